@@ -36,6 +36,7 @@ interface DeployFlags extends TargetFlags, FollowFlags, FolderOptions, ApplyOpti
   readonly seeded?: readonly string[];
   readonly discardWrites?: boolean;
   readonly force?: boolean;
+  readonly spareNames?: boolean;
 }
 
 type Action = (admin: AdminClient, name: string, flags: DeployFlags) => Promise<void>;
@@ -78,7 +79,10 @@ export function addDeployCommand(program: Command, context: CliContext): void {
     'create',
     'Clone the volume as VOLUME-green, which you can then migrate.',
     async (admin, name, flags) => {
-      const status = await admin.call('POST /-/deployments/NAME', { names: [name] });
+      const status = await admin.call('POST /-/deployments/NAME', {
+        names: [name],
+        body: { spareNames: flags.spareNames === true },
+      });
       print(
         flags,
         status,
@@ -86,7 +90,7 @@ export function addDeployCommand(program: Command, context: CliContext): void {
           `Created ${standby}. Migrate it with any tool, then run \`tidemark deploy follow ${name}\`.\n`,
       );
     },
-  );
+  ).option('--spare-names', 'use another name if a volume has VOLUME-green or VOLUME-old');
 
   const follow = sub(
     'follow',
@@ -159,7 +163,7 @@ export function addDeployCommand(program: Command, context: CliContext): void {
   confirmed(
     'switch',
     'Give the name to green; blue becomes VOLUME-old.',
-    (name) => `Switch all clients of ${name} to ${name}-green?`,
+    (name) => `Switch all clients of ${name} to green?`,
     async (admin, name, flags) => {
       print(
         flags,
@@ -172,7 +176,7 @@ export function addDeployCommand(program: Command, context: CliContext): void {
   confirmed(
     'rollback',
     'Give the name back to blue.',
-    (name) => `Switch all clients of ${name} back to ${name}-old?`,
+    (name) => `Switch all clients of ${name} back to blue?`,
     async (admin, name, flags) => {
       const body = { discardWrites: flags.discardWrites === true };
       print(

@@ -97,7 +97,7 @@ async function refuseDeployment(target: Target): Promise<void> {
   if ((await new TimelinesClient(target).settings(volume)).deployment === 'live') {
     throw refusal(
       'the volume has a deployment, whose standby could not follow a migration',
-      `If the deployment is meant for this migration, migrate ${volume}-green. Otherwise end it with \`tidemark deploy finish ${volume}\`, which drops the side that clients do not use.`,
+      `If the deployment is meant for this migration, migrate its green side, which \`tidemark deploy status ${volume}\` names. Otherwise end it with \`tidemark deploy finish ${volume}\`, which drops the side that clients do not use.`,
     );
   }
 }

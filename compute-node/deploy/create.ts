@@ -11,7 +11,6 @@ import type { VolumeId } from '../../src/log/lsn.ts';
 import { deploymentOf, type LiveMember, namingOf, standbyName } from '../../src/register/deployment.ts';
 import { DEFAULT_MODE, modeRefusal } from '../../src/register/mode.ts';
 import { cursorAt } from '../changes/start-position.ts';
-import { checkVolumeName, volumeExists } from '../cluster/io/directory.ts';
 import { volumeDropped } from '../log/write/writer-errors.ts';
 import { newVolumeId } from '../timelines/clone.ts';
 import type { ResolvedPoint } from '../timelines/point-in-time-resolver.ts';
@@ -21,12 +20,14 @@ import type { DeployContext } from './context.ts';
 import { dropStandby } from './finish.ts';
 import { NO_NAMING, withMember } from './members.ts';
 import { readSettings } from './settings.ts';
+import { chooseNames } from './standby-names.ts';
 import { notReady } from './status.ts';
 
 export async function create(
   context: DeployContext,
   live: OpenedVolume,
   label?: string,
+  allowsSpareNames = false,
 ): Promise<LiveMember> {
   const { directory, volumes, modes, timelines, random } = context;
   const { name, log } = live;
@@ -35,9 +36,8 @@ export async function create(
   if (mode.manager !== null || mode.kind !== 'writable') throw modeRefusal(name, mode, 'begin a deployment');
   if (deploymentOf(mode) !== null)
     throw notReady(`volume '${name}' is the green side of a deployment`, 'Finish that deployment first.');
-  const green = standbyName(name, 'green');
-  checkVolumeName(green);
-  if ((await directory.lookup(green)) !== null) throw volumeExists(green);
+  const names = await chooseNames(context, name, allowsSpareNames);
+  const green = standbyName({ name, ...names }, 'green');
   const named = await volumes.lookup(name);
   const generation = (named.move?.generation ?? 0) + 1;
   const creating: LiveMember = {
@@ -53,6 +53,7 @@ export async function create(
     verification: null,
     hasSwitched: false,
     keepsStandby: false,
+    ...names,
     ...(label !== undefined && { label }),
   };
   await modes.update(live, withMember(mode, 'writable', creating));

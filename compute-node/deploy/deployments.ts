@@ -7,7 +7,6 @@ import { Deposed } from '../../src/base/deposed.ts';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { deploymentOf, type LiveMember, otherSide, standbyName } from '../../src/register/deployment.ts';
 import { modeRefusal } from '../../src/register/mode.ts';
-import { checkVolumeName, volumeExists } from '../cluster/io/directory.ts';
 import type { Engine } from '../engine/api.ts';
 import { modeOf } from '../volumes/modes.ts';
 import type { OpenedVolume } from '../volumes/registry.ts';
@@ -35,6 +34,7 @@ import { AFTER_DIFFERENCES } from './plan/sql.ts';
 import { withBothSides } from './read-points.ts';
 import { beginReplay, compareReplay, withReplay } from './replays.ts';
 import type { CheckedRules } from './rules/rules.ts';
+import { reserveStandbyName } from './standby-names.ts';
 import { notFound, notReady, requireSound, statusOf } from './status.ts';
 import { Supervisor } from './supervisor.ts';
 import { completeSwitch, decide } from './switch.ts';
@@ -60,8 +60,10 @@ export class Deployments {
   }
 
   /** Clones the volume as green. */
-  create(name: string, label?: string): Promise<DeploymentStatus> {
-    return this.#atRest(name, async (live) => this.#statusOf(await create(this.#context, live, label)));
+  create(name: string, label?: string, allowsSpareNames = false): Promise<DeploymentStatus> {
+    return this.#atRest(name, async (live) =>
+      this.#statusOf(await create(this.#context, live, label, allowsSpareNames)),
+    );
   }
 
   /** Makes green follow blue, and resolves once it has caught up or halted. A later call replaces the maps. */
@@ -184,8 +186,11 @@ export class Deployments {
         `A switch requires that \`tidemark deploy verify ${name}\` has passed.${member.verification === null ? '' : ` ${AFTER_DIFFERENCES}`}`,
       );
     };
-    await this.#withLive(name, async ({ member }) => check(member));
-    await this.#requireBackup(standbyName(name, 'green'), watch);
+    const green = await this.#withLive(name, async ({ member }) => {
+      check(member);
+      return standbyNameOf(member);
+    });
+    await this.#requireBackup(green, watch);
     return this.#withLive(name, async (found) => {
       check(found.member);
       // A drop that began before green followed may have taken its name, and would go on to destroy it.
@@ -223,7 +228,7 @@ export class Deployments {
       if (loop === null && !discardWrites) {
         throw notReady(
           `a rollback would lose writes that were made after the switch: ${obstacle?.trim().replace(/\.$/, '')}`,
-          `Maps cannot be changed after a switch. To roll back without those writes, add --discard-writes; they stay in '${standbyName(name, 'green')}'.`,
+          `Maps cannot be changed after a switch. To roll back without those writes, add --discard-writes; they stay in '${standbyName(member, 'green')}'.`,
         );
       }
       return this.#swap(found, loop);
@@ -289,7 +294,8 @@ export class Deployments {
     return this.#atRest(name, async (live) => {
       const member = liveOf(live);
       if (member === null) throw notFound(name, deploymentOf(live.mode)?.name);
-      return work({ live, member });
+      // The supervisor keeps only the usual names open.
+      return this.#context.volumes.keepOpen(standbyNameOf(member), () => work({ live, member }));
     });
   }
 
@@ -318,11 +324,9 @@ export class Deployments {
 
   async #swap({ live, member }: Live, loop: FollowLoop | null): Promise<Switched> {
     const context = this.#context;
-    const { directory, volumes, clock } = context;
-    const { name, side, generation } = member;
-    const standby = standbyName(name, side);
-    checkVolumeName(standby);
-    if (!(await directory.names.reserve(standby, live.log.volume, generation))) throw volumeExists(standby);
+    const { volumes, clock } = context;
+    const { name, side } = member;
+    const standby = await reserveStandbyName(context, live);
     // Clients wait while two engines are opened: the frozen volume's and its successor's.
     await volumes.whenReady(2);
     await loop?.catchUp(new AbortController().signal);

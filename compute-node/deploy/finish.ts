@@ -30,7 +30,7 @@ export async function finish(context: DeployContext, live: OpenedVolume): Promis
   await unlessDropped(demotePredecessor(context, live));
   await (keepsStandby ? unlessDropped(release(context, live)) : dropStandby(context, member));
   if (member.hasSwitched) await directory.records.rename(live.log.volume, name, generation);
-  await directory.names.free(standbyName(name, side), live.log.volume);
+  await directory.names.free(standbyName(member, side), live.log.volume);
   await modes.update(live, withMember(modeOf(live), 'writable', null));
   context.sql.stopRecording(live);
   logger.log('info', 'finished a deployment', { name, live: side });

@@ -29,8 +29,8 @@ export function liveOf(opened: OpenedVolume): LiveMember | null {
   return member?.role === 'live' ? member : null;
 }
 
-export function standbyNameOf({ name, side }: LiveMember): string {
-  return standbyName(name, otherSide(side));
+export function standbyNameOf(member: LiveMember): string {
+  return standbyName(member, otherSide(member.side));
 }
 
 /** Returns `mode` with `member` as its deployment state, or without one for null. Other features keep their state. */

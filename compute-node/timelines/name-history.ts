@@ -60,7 +60,7 @@ export async function sinceSwitch<Resolved extends ResolvedPointInTime>(
   const member = deploymentOf(mode);
   const elsewhere =
     member?.role === 'live' && member.hasSwitched
-      ? `${standbyName(naming.name, otherSide(member.side))}@${when}`
+      ? `${standbyName(member, otherSide(member.side))}@${when}`
       : null;
   if (pointInTime.kind === 'snapshot') {
     return resolving.catch((error: unknown) => {

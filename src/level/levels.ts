@@ -56,6 +56,8 @@ export const LEVELS = {
   bundledCalls: 8,
   /** A name may hold its tenant's tokens and restrictions, which every node must heed (src/register/tenant.ts). */
   tenants: 8,
+  /** A deployment may record other names for its standby (src/register/deployment.ts). */
+  standbyNames: 9,
   /** Storage nodes report one progress number for their quiet segments (storage-node/core/segment/quiet-segments.ts). */
   quietSegments: 9,
   /** A heartbeat may carry VDL notices (src/messages/vdl-notices.ts). */

@@ -163,6 +163,8 @@ export interface LiveMember extends Member {
   readonly keepsStandby: boolean;
   /** The text by which the program that began the deployment recognises it. */
   readonly label?: string;
+  /** Present if a side may get a spare name, because its usual one is taken. It has those that were given. */
+  readonly spareNames?: Readonly<Partial<Record<Side, string>>>;
 }
 
 /** A `draft` is green while it is being migrated. It is an ordinary writable clone until it follows. */
@@ -199,6 +201,8 @@ export interface Naming {
 export const CURSOR_TABLE = '_tidemark_deployment';
 
 const SUFFIXES: Readonly<Record<Side, string>> = { blue: '-old', green: '-green' };
+/** With its suffixes, a spare name has at most 63 characters. */
+const SPARE_STEM_CHARS = 48;
 export const STANDBY_SUFFIXES: readonly string[] = Object.values(SUFFIXES);
 
 export function deploymentOf(mode: VolumeMode | undefined): DeploymentMember | null {
@@ -214,8 +218,16 @@ export function otherSide(side: Side): Side {
 }
 
 /** Returns the name that a side has while it is the standby. */
-export function standbyName(name: string, side: Side): string {
-  return name + SUFFIXES[side];
+export function standbyName(
+  { name, spareNames }: Pick<LiveMember, 'name' | 'spareNames'>,
+  side: Side,
+): string {
+  return spareNames?.[side] ?? name + SUFFIXES[side];
+}
+
+/** Returns a name for a side that no user will have chosen. `random` consists of lower-case letters and digits. */
+export function spareName(name: string, side: Side, random: string): string {
+  return `${name.slice(0, SPARE_STEM_CHARS)}-${random.slice(0, 8)}${SUFFIXES[side]}`;
 }
 
 /** Returns false if a volume of this name is certainly no standby, which saves reading its mode. */

@@ -123,10 +123,6 @@ export class PlainOnline implements DeploymentClient {
     this.deployment = null;
   }
 
-  async hasVolume(): Promise<boolean> {
-    return false;
-  }
-
   async dropClone(): Promise<void> {
     this.#replay = null;
   }

@@ -26,7 +26,6 @@ export interface DeploymentClient {
   switch(): Promise<Switched>;
   /** Ends the deployment and drops green. With a label, it ends only that deployment, before its switch. */
   abandon(label: string | undefined): Promise<unknown>;
-  hasVolume(volume: string): Promise<boolean>;
   /** Does not fail: a clone that cannot be dropped now expires. */
   dropClone(clone: string): Promise<unknown>;
 }
@@ -67,7 +66,8 @@ export function remoteDeployment(target: Target, onActivity: (activity: string) 
         if (isTidemarkError(error, 'DEPLOYMENT_NOT_FOUND')) return null;
         throw error;
       }),
-    create: (label) => admin.call('POST /-/deployments/NAME', { names, body: { label } }, NO_TIMEOUT),
+    create: (label) =>
+      admin.call('POST /-/deployments/NAME', { names, body: { label, spareNames: true } }, NO_TIMEOUT),
     follow: ({ maps, mapsBack, own, renames = [], drops = [], seeded = [], online }) => {
       const lists = { own: [...own], renames: [...renames], drops: [...drops], seeded: [...seeded] };
       const body = { maps, mapsBack, ...lists, online };
@@ -81,11 +81,6 @@ export function remoteDeployment(target: Target, onActivity: (activity: string) 
     },
     switch: () => resultOf(admin.lines('POST /-/deployments/NAME/switch', { names })),
     abandon: (label) => admin.call('POST /-/deployments/NAME/finish', { names, body: { label } }, NO_TIMEOUT),
-    hasVolume: (volume) =>
-      admin.call('GET /-/volumes/NAME/settings', { names: [volume] }).then(
-        () => true,
-        (error: unknown) => (isTidemarkError(error, 'VOLUME_NOT_FOUND') ? false : Promise.reject(error)),
-      ),
     dropClone: (clone) =>
       admin.call('DELETE /-/volumes/NAME', { names: [clone] }, NO_TIMEOUT).catch((error: unknown) => {
         if (!isTidemarkError(error)) throw error;

@@ -12,7 +12,7 @@ import type { DeploymentStatus } from '../../../compute-node/deploy/api.ts';
 import { type Analysis, analyze, whileUnwritten } from '../../../compute-node/deploy/online/api.ts';
 import { isTidemarkError, messageAlone, TidemarkError } from '../../../src/base/errors.ts';
 import { hasCodeIn, MIGRATION_RETRIES } from '../../../src/base/retry-codes.ts';
-import { ONLINE_MARK, standbyName } from '../../../src/register/deployment.ts';
+import { ONLINE_MARK } from '../../../src/register/deployment.ts';
 import type { ApplyOptions, FollowOptions, OnlineOutcome } from '../api.ts';
 import { applyPending } from '../apply-pending.ts';
 import { delayAfter, MAX_ATTEMPTS } from '../backoff.ts';
@@ -78,12 +78,6 @@ export async function planOnline(
   }));
   if (work.journal.pending.length === 0) return { status, work, analysis: null };
   if (status !== null && !isDisposable(status)) throw inTheWay(status);
-  const old = standbyName(deployment.name, 'blue');
-  if (await retried(hooks, () => deployment.hasVolume(old)))
-    throw refusal(
-      `the switch would give blue the name '${old}', but a volume has it`,
-      'Drop that volume, or run the command without --online.',
-    );
   const { maps = {}, mapsBack = {}, own = [], renames = [], drops = [] } = options;
   const rules = { maps, mapsBack, own, renames, drops };
   const analysis = await analyze(work.schema, work.statements, rules, folder.journal).catch(rethrowWithPlace);

@@ -56,7 +56,7 @@ export async function verifyByReplay(
     await applyPending(deployment.connectTo(clone), folder, options, {
       onBegin: (migration) => onActivity(`replaying ${migration.name} on a clone`),
     });
-    const green = standbyName(name, 'green');
+    const green = (await deployment.status())?.standby ?? standbyName({ name }, 'green');
     const connection = await deployment.connectTo(green)();
     const columns = await columnsOf(connection, folder.journal).finally(() => connection.close());
     const ofRun = columns.filter((column) => OF_THE_RUN.includes(column));

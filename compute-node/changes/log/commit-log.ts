@@ -236,7 +236,7 @@ class Search {
   *#endAtSwitch({ lsn, micros }: VolumeState, since: number): Generator<LogLine> {
     const member = deploymentOf(this.#mode);
     const isKept = member?.role === 'live' && member.hasSwitched;
-    const other = isKept ? standbyName(member.name, otherSide(member.side)) : null;
+    const other = isKept ? standbyName(member, otherSide(member.side)) : null;
     const entry = {
       kind: 'commit',
       lsn,

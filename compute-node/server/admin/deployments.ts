@@ -60,9 +60,9 @@ export const DEPLOYMENT_ROUTES = {
     ...COMMON,
     what: 'begins a deployment',
     status: 201,
-    body: v.object({ label }),
+    body: v.object({ label, spareNames: offByDefault }),
     isBodyOptional: true,
-    handle: ({ node, name, body }) => node.deployments.create(name, body.label),
+    handle: ({ node, name, body }) => node.deployments.create(name, body.label, body.spareNames),
   }),
   'GET /-/deployments/NAME': route({
     ...COMMON,

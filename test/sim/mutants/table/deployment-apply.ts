@@ -219,9 +219,7 @@ export const DEPLOYMENT_APPLY_MUTANTS: readonly Mutant[] = [
     name: 'switch-without-a-backup',
     rule: 'A switch needs a current backup of green.',
     arena: 'deployment-cases',
-    edits: [
-      { file: COMMANDS, find: "await this.#requireBackup(standbyName(name, 'green'), watch);", replace: '' },
-    ],
+    edits: [{ file: COMMANDS, find: 'await this.#requireBackup(green, watch);', replace: '' }],
   },
   {
     name: 'switch-to-a-dropped-green',
