@@ -19,6 +19,7 @@ import type { TidemarkError } from '../src/base/errors.ts';
 import { ProcessLevel } from '../src/level/process-level.ts';
 import type { NodeId } from '../src/log/lsn.ts';
 import type { StorageNodeClient } from '../src/messages/transport.ts';
+import type { Purpose } from '../src/register/purpose.ts';
 import type { ClusterNode, ComputeNodeEntry } from '../src/register/values.ts';
 import { assembleNode, type NodeEnvironment, type NodeParts } from './assembly.ts';
 import type { Backups } from './backup/backups.ts';
@@ -63,6 +64,7 @@ import { PeerUnreachable } from './peers/links.ts';
 import { peerHeaders } from './peers/peer-key.ts';
 import type { Previews } from './previews/previews.ts';
 import { VolumeList } from './tenants/list/volume-list.ts';
+import { readPurpose } from './tenants/purpose.ts';
 import type { NodeUsage } from './tenants/usage/usage.ts';
 import { PageEraser } from './timelines/page-eraser.ts';
 import { httpPrimaryAccess } from './timelines/primary-access.ts';
@@ -406,6 +408,11 @@ export class ComputeNode {
   /** Rejects with VOLUME_NOT_FOUND or BAD_NAME. */
   async tenant(name: string): Promise<Tenant> {
     return tenantOf(await this.#parts.volumes.lookup(name));
+  }
+
+  /** Returns null if the name is free. */
+  purpose(name: string): Promise<Purpose | null> {
+    return readPurpose(this.#parts.context.directory, name);
   }
 
   /** The number of SQL engines on this node, and of spare threads. */

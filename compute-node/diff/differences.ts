@@ -26,10 +26,17 @@ type Timelines = Pick<TimelinesOnNode, 'resolve' | 'resolveKept' | 'openPoint'>;
 export class Differences implements Comparer {
   readonly context: ComputeContext;
   readonly #timelines: Timelines;
+  readonly #signal: AbortSignal | undefined;
 
-  constructor(context: ComputeContext, timelines: Timelines) {
+  constructor(context: ComputeContext, timelines: Timelines, signal?: AbortSignal) {
     this.context = context;
     this.#timelines = timelines;
+    this.#signal = signal;
+  }
+
+  /** Returns a comparer whose reads stop when the signal aborts, and reject with its reason. */
+  until(signal: AbortSignal): Differences {
+    return new Differences(this.context, this.#timelines, signal);
   }
 
   /** Yields the changes that turn `from` into `to`. Rejects with the same errors as Timelines.resolve. */
@@ -83,7 +90,7 @@ export class Differences implements Comparer {
   async openSide(point: ResolvedPoint): Promise<OpenSide> {
     const { engine, log, release } = await this.#timelines.openPoint(point);
     try {
-      const { side, close } = await openEngineSide(log, engine);
+      const { side, close } = await openEngineSide(log, engine, this.#signal);
       return { side, close: () => close().then(release) };
     } catch (error) {
       release();

@@ -16,6 +16,7 @@ import {
   type Step,
 } from '../engine/api.ts';
 import type { DiffSide, Query, Row } from './side.ts';
+import { stoppedBy } from './stopped-connection.ts';
 
 /** The part of a volume's log that is needed to read pages at a fixed read point. */
 export interface PointLog {
@@ -28,9 +29,10 @@ export interface OpenSide {
   close(): Promise<void>;
 }
 
-export async function openEngineSide(log: PointLog, engine: Engine): Promise<OpenSide> {
-  const connection = await engine.connect({ readonly: true, isInternal: true });
+export async function openEngineSide(log: PointLog, engine: Engine, signal?: AbortSignal): Promise<OpenSide> {
+  const connection = stoppedBy(signal, await engine.connect({ readonly: true, isInternal: true }));
   const readPages: DiffSide['readPages'] = async (pages) => {
+    signal?.throwIfAborted();
     const versions = await log.readPages(log.vdl, pages.map(toPageNumber));
     return versions.map(({ data }) => (data.length === 0 ? null : data));
   };

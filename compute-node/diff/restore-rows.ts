@@ -17,6 +17,7 @@ import { type RestoreSelect, parseSelect, selectOf } from './restore-select.ts';
 import { type TableShape, readSchema } from './schema.ts';
 import { isInternalName, isSameName, quoted } from '../engine/sql/names.ts';
 import { type DiffSide, type Query, type Row, queryOne } from './side.ts';
+import { stoppedBy } from './stopped-connection.ts';
 
 export interface RestoreRequest {
   /** The point in time to restore from, as NAME@WHEN. */
@@ -28,6 +29,10 @@ export interface RestoreRequest {
   readonly dryRun: boolean;
   /** The tenant of a bound token. The client reaches no volume of another. */
   readonly tenant?: VolumeId | undefined;
+  /** Stops the restore, and rolls it back. */
+  readonly signal?: AbortSignal;
+  /** Rejects if the client may no longer write. After a stall, the signal can be late. */
+  readonly beforeCommit?: () => Promise<unknown>;
 }
 
 export interface RestoreOutcome {
@@ -71,7 +76,7 @@ export async function restoreRows(differences: Comparer, request: RestoreRequest
       const present = await tableOf(sqlSide(connection), select.table, name);
       const plan = planOf(past, present);
       const rows = await selectRows(side, plan, select);
-      return await restore(connection, plan, rows, request);
+      return await restore(stoppedBy(request.signal, connection), plan, rows, request);
     } finally {
       await connection.close();
     }
@@ -175,7 +180,7 @@ async function restore(
   connection: EngineConnection,
   plan: RestorePlan,
   rows: readonly Row[],
-  { overwrite, dryRun }: RestoreRequest,
+  { overwrite, dryRun, beforeCommit }: RestoreRequest,
 ): Promise<RestoreOutcome> {
   const counts = { inserted: 0, overwritten: 0, unchanged: 0, different: 0 };
   const differentKeys: Row[] = [];
@@ -212,6 +217,7 @@ async function restore(
       if (written.some((returned) => returned.length === 0)) throw skippedByTrigger(plan.table.name);
     }
     const isApplied = !dryRun && (overwrite || counts.different === 0);
+    await beforeCommit?.();
     isOver = true;
     const { lsn } = await connection.runScript(isApplied ? 'COMMIT' : 'ROLLBACK', STRONG);
     const { table, keyColumns, omittedColumns } = plan;

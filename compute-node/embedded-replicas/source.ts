@@ -30,7 +30,10 @@ export class ReplicaSourceOnNode implements ReplicaSource {
     if (!isHandshake) await this.#context.blocks?.require(name, 'read');
     return {
       point: current.point,
-      updateFrom: (lsn) => openPageUpdate(this.#context, current, lsn, this.#checkedSchemas),
+      updateFrom: async (lsn) => {
+        const update = await openPageUpdate(this.#context, current, lsn, this.#checkedSchemas);
+        return { ...update, read: () => this.#whileUnblocked(name, update.read()) };
+      },
     };
   }
 
@@ -56,6 +59,13 @@ export class ReplicaSourceOnNode implements ReplicaSource {
       `embedded replicas can write only when the cluster is at level ${LEVELS.embeddedReplicas}`,
       { nextStep: 'Finish the upgrade with `tidemark upgrade`.' },
     );
+  }
+
+  async *#whileUnblocked<T>(name: string, chunks: AsyncIterable<T>): AsyncGenerator<T> {
+    for await (const chunk of chunks) {
+      await this.#context.blocks?.require(name, 'read');
+      yield chunk;
+    }
   }
 
   get #isLevelReached(): boolean {

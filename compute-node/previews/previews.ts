@@ -109,7 +109,7 @@ export class Previews {
         old = await this.#replaced(name, choices);
         plan = await planPreview(context, from, old, choices);
       }
-      await this.#prepare(named, from, plan, keepers);
+      await this.#prepare(named, from, plan, keepers, choices);
       if (watch?.signal.aborted === true) throw interrupted();
       if (old === null) await this.#giveName(named, choices);
       else await moveName(context, old, named, requireAsPlanned.bind(null, context, old, plan));
@@ -154,16 +154,17 @@ export class Previews {
     throw changedDuringReset(name);
   }
 
-  /** Gives the new volume its settings, origin and expiry. It adds each keeper that it creates to `keepers`. */
+  /** Gives the new volume its settings, limits, origin and expiry. It adds each keeper that it creates to `keepers`. */
   async #prepare(
     named: NamedVolume,
     from: ResolvedPoint,
     plan: PreviewPlan,
     keepers: KeptSnapshot[],
+    choices: PreviewChoices,
   ): Promise<void> {
     const context = this.#context;
     const { registers, settings } = context.directory;
-    const { origin, expiresAtMicros } = plan;
+    const { origin, expiresAtMicros, limits } = plan;
     const listed = plan.snapshots.length === 0 ? [] : await context.timelines.snapshots(named.name);
     for (const pin of plan.snapshots) {
       const snapshot = listed.find(({ name }) => SNAPSHOT_PIN_PREFIX + name === pin.name);
@@ -172,9 +173,14 @@ export class Previews {
     }
     const mode = modeWithOrigin(context, { ...origin, snapshots: [...(origin.snapshots ?? []), ...keepers] });
     const inherited = sqlSettingsOf(await settings.read(from.point.volume));
-    const isSet = await settings.swapMode(named.volume, DEFAULT_MODE, mode, inherited);
+    const { maxBytes = limits?.maxBytes ?? inherited.maxBytes } = choices;
+    const isSet = await settings.swapMode(named.volume, DEFAULT_MODE, mode, { ...inherited, maxBytes });
+    const changes = {
+      ...(expiresAtMicros !== undefined && { expiresAtMicros }),
+      ...(limits && { windowMs: limits.windowMs }),
+    };
     const { dropped } = await changeRetention(registers, named, (current) =>
-      current.dropped || expiresAtMicros === undefined ? null : { ...current, expiresAtMicros },
+      current.dropped || Object.keys(changes).length === 0 ? null : { ...current, ...changes },
     );
     if (!isSet || dropped) throw creationTimedOut(named.name);
   }

@@ -20,6 +20,8 @@ export interface PreviewChoices {
   readonly mask?: string | undefined;
   /** Null means no expiry. If absent, a reset renews the expiry that the volume has. */
   readonly expiresInMs?: number | null | undefined;
+  /** Null means no maximum size. If absent, a reset keeps the one that the volume has. */
+  readonly maxBytes?: number | null | undefined;
   /** Throws unless the client has the role `admin` on the name. */
   readonly requireAdmin: () => void;
 }
@@ -31,6 +33,8 @@ export interface PreviewPlan {
   readonly snapshots: readonly Pin[];
   /** The expiry that the replaced volume had. */
   readonly expiryBefore?: number | undefined;
+  /** The limits of the replaced volume. Only the role `admin` may change them, so the name keeps them. */
+  readonly limits?: { readonly maxBytes: number | null; readonly windowMs: number };
   /** True if a masked copy replaces a volume that had the original values. */
   readonly isNewlyMasked: boolean;
 }
@@ -52,10 +56,11 @@ export async function planPreview(
   }
 
   const { name, volume } = old.named;
-  const [lineage, retention, kept] = await Promise.all([
+  const [lineage, retention, kept, { maxBytes = null }] = await Promise.all([
     readNameLineage(context, volume),
     readRetention(context.directory.registers, old.named),
     keptSnapshots(context, old.named),
+    context.directory.settings.read(volume),
   ]);
   const { origin } = lineage;
   requireUnmanaged(old, origin);
@@ -86,11 +91,12 @@ export async function planPreview(
     expiresAtMicros: renewed && expiresInMs === undefined ? Math.max(renewed, before ?? 0) : renewed,
     snapshots,
     expiryBefore: before,
+    limits: { maxBytes, windowMs: retention.windowMs },
     isNewlyMasked,
   };
 }
 
-/** Rejects if the volume's snapshots, expiry or manager have changed since the plan was made. */
+/** Rejects if the volume's snapshots, expiry, limits or manager have changed since the plan was made. */
 export async function requireAsPlanned(
   { directory, blocks }: ComputeContext,
   old: ReplacedVolume,
@@ -98,7 +104,11 @@ export async function requireAsPlanned(
 ): Promise<void> {
   requireUnmanaged(old, plan.origin);
   await blocks?.require(old.named.name, 'write');
-  const { pins, expiresAtMicros } = await readRetention(directory.registers, old.named);
+  const [{ pins, expiresAtMicros, windowMs }, { maxBytes = null }] = await Promise.all([
+    readRetention(directory.registers, old.named),
+    directory.settings.read(old.named.volume),
+  ]);
+  if (!isDeepStrictEqual({ maxBytes, windowMs }, plan.limits)) throw changedDuringReset(old.named.name);
   if (expiresAtMicros !== plan.expiryBefore || !isDeepStrictEqual(pins.filter(isSnapshotPin), plan.snapshots))
     throw changedDuringReset(old.named.name);
 }

@@ -125,6 +125,19 @@ it('replaces only a volume that was made from the source, through resets and dep
   await expect(reset('shop', 'staging')).rejects.toMatchObject(refused);
 });
 
+it('keeps the maximum size and the history window of the name, unless the request has a size', async () => {
+  const { settings, registers } = heir.directory;
+  await reset('main', 'limited', { maxBytes: 1_000_000 });
+  await node.timelines.setWindow('limited', 5 * HOUR_MS);
+  const { volume } = await reset('main', 'limited');
+  expect(await settings.read(volume)).toMatchObject({ maxBytes: 1_000_000 });
+  expect(await readRetention(registers, (await heir.directory.lookup('limited'))!)).toMatchObject({
+    windowMs: 5 * HOUR_MS,
+  });
+  const lifted = await reset('main', 'limited', { maxBytes: null });
+  expect((await settings.read(lifted.volume)).maxBytes).toBeUndefined();
+});
+
 it('keeps the old state for clones and snapshots, until they are dropped', async () => {
   await reset('main', 'kept');
   await write('kept', 'one');

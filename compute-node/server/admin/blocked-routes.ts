@@ -1,4 +1,4 @@
-/** Says which admin routes a block refuses. A test requires every other route to be listed as unaffected. */
+/** Says which admin routes a block refuses or stops. A test requires every other route to be listed as unaffected. */
 import { covers, roleAt } from '../../../src/access/roles.ts';
 import { splitPointInTime } from '../../../src/timeline/point-in-time.ts';
 import type { DataAccess } from '../../session/block-checks.ts';
@@ -7,6 +7,7 @@ import type { ADMIN_ROUTES } from './routes.ts';
 
 /** Maps the NAME in the path, or a field of the body, to what happens to that volume. Only `admin` may `export` despite a block. */
 type Accesses = Readonly<Record<string, DataAccess | 'export'>>;
+type Call = Pick<RouteContext, 'node' | 'client' | 'name' | 'body'>;
 
 export const BLOCKED_ROUTES: Readonly<Record<string, Accesses>> = {
   'GET /-/volumes/NAME/database': { NAME: 'export' },
@@ -32,15 +33,42 @@ export const BLOCKED_ROUTES: Readonly<Record<string, Accesses>> = {
 } satisfies Partial<Record<keyof typeof ADMIN_ROUTES, Accesses>>;
 
 /** Rejects with VOLUME_BLOCKED. Call it after the roles were checked, because the error shows the operator's reason. */
-export async function requireUnblocked(
-  route: string,
-  { node, client, name, body }: Pick<RouteContext, 'node' | 'client' | 'name' | 'body'>,
-): Promise<void> {
+export async function requireUnblocked(route: string, call: Call): Promise<void> {
+  for (const [volume, access] of accessesOf(route, call)) await call.node.blocks.require(volume, access);
+}
+
+/** Yields the volumes whose blocks apply to the call. */
+function* accessesOf(route: string, { client, name, body }: Call): Generator<[string, DataAccess]> {
   for (const [field, access] of Object.entries(BLOCKED_ROUTES[route] ?? {})) {
     const text = field === 'NAME' ? name : (body as Readonly<Record<string, unknown>>)[field];
     if (typeof text !== 'string') continue;
     const volume = splitPointInTime(text).name;
-    if (access !== 'export') await node.blocks.require(volume, access);
-    else if (!covers(roleAt(client.grants, volume), 'admin')) await node.blocks.require(volume, 'read');
+    if (access !== 'export') yield [volume, access];
+    else if (!covers(roleAt(client.grants, volume), 'admin')) yield [volume, 'read'];
+  }
+}
+
+/**
+ * Runs `work` with a signal that aborts when the bound token ends or reads are blocked. The watches last as long as
+ * the work, which may outlast the client's connection. Rejects with UNAUTHORIZED, UNAVAILABLE or VOLUME_BLOCKED.
+ */
+export async function whilePermitted(
+  route: string,
+  call: Call,
+  work: (signal: AbortSignal) => Promise<void>,
+): Promise<void> {
+  const { node, client } = call;
+  await requireUnblocked(route, call);
+  const stopper = new AbortController();
+  const stop = (refusal: Error): void => stopper.abort(refusal);
+  const watches: (() => void)[] = [];
+  try {
+    // The body, or an earlier attempt, may have taken long since the token was admitted.
+    if (client.binding !== undefined)
+      watches.push(node.tokens.watch(client.binding, await node.tokens.check(client.binding), stop));
+    for (const [volume] of accessesOf(route, call)) watches.push(node.blocks.watchReads(volume, stop));
+    await work(stopper.signal);
+  } finally {
+    for (const unwatch of watches) unwatch();
   }
 }

@@ -6,7 +6,7 @@
 import type { ServerResponse } from 'node:http';
 import * as v from 'valibot';
 import { ChangesetWriter } from '../../diff/changeset.ts';
-import type { DiffOptions } from '../../diff/differences.ts';
+import type { Differences, DiffOptions } from '../../diff/differences.ts';
 import { firstRows, type RestOfTable } from '../../diff/first-rows.ts';
 import { findOldNames } from '../../diff/identity/renames.ts';
 import {
@@ -20,7 +20,6 @@ import {
 import { merge } from '../../diff/merge/merge.ts';
 import type { MergeOutcome } from '../../diff/merge/outcome.ts';
 import type { RestoreOutcome } from '../../diff/restore-rows.ts';
-import type { ComputeNode } from '../../node.ts';
 import type { AccessClient } from '../access/caller.ts';
 import { mayRead } from '../access/require.ts';
 import { count, offByDefault, oneOf, text, texts } from './body.ts';
@@ -41,10 +40,18 @@ export const DIFF_ROUTES = {
       rowsPerTable: v.optional(count),
       format: v.nullish(oneOf(['json', 'changeset']), 'json'),
     }),
-    handle: ({ node, body: { from, to, table = null, rowsPerTable = Number.POSITIVE_INFINITY, format } }) =>
+    handle: ({
+      node,
+      signal,
+      body: { from, to, table = null, rowsPerTable = Number.POSITIVE_INFINITY, format },
+    }) =>
       format === 'json'
-        ? jsonLines((isAbandoned) => eventsToJson(node, { from, to, table }, rowsPerTable, isAbandoned))
-        : new Streamed((response) => sendChangeset(node, { from, to, table }, response)),
+        ? jsonLines((isAbandoned) =>
+            eventsToJson(node.differences.until(signal), { from, to, table }, rowsPerTable, isAbandoned),
+          )
+        : new Streamed((response) =>
+            sendChangeset(node.differences.until(signal), { from, to, table }, response),
+          ),
   }),
   'POST /-/merge': route({
     what: 'merges changes into a volume',
@@ -61,8 +68,9 @@ export const DIFF_ROUTES = {
       journals: texts,
     }),
     forward: 'primary',
-    handle: async ({ node: { differences }, body, client }) => {
-      const run = (): Promise<MergeOutcome> => merge(differences, { ...body, base: body.base ?? null });
+    handle: async ({ node: { differences }, body, client, signal }) => {
+      const run = (): Promise<MergeOutcome> =>
+        merge(differences.until(signal), { ...body, base: body.base ?? null });
       return mergeResponse(await differences.context.volumes.keepOpen(body.into, run), client);
     },
   }),
@@ -71,8 +79,11 @@ export const DIFF_ROUTES = {
     need: { body: { from: 'write' } },
     body: v.object({ from: text, select: text, overwrite: offByDefault, dryRun: offByDefault }),
     forward: 'primary',
-    handle: async ({ node, client, body }): Promise<RestoreJson> => {
-      const outcome = await node.differences.restoreRows({ ...body, tenant: client.tenant });
+    handle: async ({ node, client: { tenant, binding }, body, signal }): Promise<RestoreJson> => {
+      const beforeCommit = async (): Promise<unknown> => binding && node.tokens.check(binding);
+      const outcome = await node.differences
+        .until(signal)
+        .restoreRows({ ...body, tenant, signal, beforeCommit });
       return { ...outcome, differentKeys: outcome.differentKeys.map(rowToJson) };
     },
   }),
@@ -100,12 +111,12 @@ export interface RestoreJson extends Omit<RestoreOutcome, 'differentKeys'> {
 }
 
 async function* eventsToJson(
-  node: ComputeNode,
+  differences: Differences,
   options: DiffOptions,
   rowsPerTable: number,
   isAbandoned: () => boolean,
 ): AsyncGenerator<DiffEventJson | RestOfTable> {
-  for await (const event of firstRows(node.differences.compare(options, findOldNames), rowsPerTable)) {
+  for await (const event of firstRows(differences.compare(options, findOldNames), rowsPerTable)) {
     if (isAbandoned()) return;
     yield event.kind === 'rest' ? event : diffEventToJson(event);
   }
@@ -116,14 +127,14 @@ async function* eventsToJson(
  * whose key contains NULL.
  */
 async function sendChangeset(
-  node: ComputeNode,
+  differences: Differences,
   options: DiffOptions,
   response: ServerResponse,
 ): Promise<void> {
   const writer = new ChangesetWriter();
   let schemaChanges = 0;
   let rows = 0;
-  for await (const event of node.differences.compare(options, findOldNames)) {
+  for await (const event of differences.compare(options, findOldNames)) {
     if (event.kind === 'schema') schemaChanges += 1;
     // The rows of a dropped table need no changes of their own.
     if (event.kind !== 'row' || event.table.shapes[1] === null) continue;

@@ -55,7 +55,10 @@ export const FILE_ROUTES = {
   }),
 };
 
-async function exportDatabase({ node, name, client }: RouteContext, response: ServerResponse): Promise<void> {
+async function exportDatabase(
+  { node, name, client, signal }: RouteContext,
+  response: ServerResponse,
+): Promise<void> {
   const { engine, lsn, release } = await exportSource(node, name, client.tenant);
   try {
     let functions: readonly string[] = [];
@@ -71,6 +74,7 @@ async function exportDatabase({ node, name, client }: RouteContext, response: Se
     for await (const chunk of engine.exportDatabase()) {
       // Waiting for this before the export has taken its read point would make `lsn` too old.
       if (!response.headersSent) functions = await calledFunctions(engine);
+      signal.throwIfAborted();
       if (response.destroyed)
         throw new TidemarkError('INTERRUPTED', 'the client disconnected during the export');
       if (!response.headersSent) begin(databaseBytes(chunk));

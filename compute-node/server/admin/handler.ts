@@ -17,7 +17,7 @@ import { readCall } from './call.ts';
 import { readJson, sendJson } from './http.ts';
 import { type Identity, type RouteContext, type RouteDeclaration, Streamed } from './route.ts';
 import { urlInDomain, type VolumeDomain } from '../../../src/access/volume-domain.ts';
-import { requireUnblocked } from './blocked-routes.ts';
+import { whilePermitted } from './blocked-routes.ts';
 
 /** `proxy` proxies the request to another compute node. It is null if there are none. */
 type AdminHandler = (
@@ -43,8 +43,7 @@ export function adminHandler(
       readJson(request),
     );
     const isOwn = search.get('own') === 'true';
-    const attempt = async (): Promise<void> => {
-      await requireUnblocked(route, { node, client, name, body });
+    const handle = async (signal: AbortSignal): Promise<void> => {
       const result = await declaration.handle({
         node,
         identity,
@@ -56,10 +55,12 @@ export function adminHandler(
         isOwn,
         body,
         request,
+        signal,
       });
-      if (result instanceof Streamed) await result.send(response);
+      if (result instanceof Streamed) await result.send(response, signal);
       else sendJson(response, declaration.status ?? 200, result);
     };
+    const attempt = (): Promise<void> => whilePermitted(route, { node, client, name, body }, handle);
     const isRead = request.method === 'GET' || route === 'POST /-/diff';
     const respond = (): Promise<void> =>
       attempt().catch((error: unknown) => {

@@ -10,7 +10,7 @@ interface Line {
 
 interface Observer<Progress> {
   readonly onProgress: (progress: Progress) => void;
-  /** Aborts when the client has gone. */
+  /** Aborts when the client has gone, or has lost its permission. */
   readonly signal: AbortSignal;
 }
 
@@ -29,9 +29,10 @@ export function withProgress<Progress extends Line, Result extends object>(
   listing: OperationListing<Progress>,
   work: (watch: Observer<Progress>) => Promise<Result>,
 ): Streamed<ProgressLine<Progress, Result>> {
-  return new Streamed(async (response) => {
+  return new Streamed(async (response, signal) => {
     const aborter = new AbortController();
     response.once('close', () => aborter.abort());
+    signal?.addEventListener('abort', () => aborter.abort(signal.reason));
     await sendLines(
       response,
       linesOf((watch: Observer<Progress>) => runListed(listing, work, watch), aborter.signal),

@@ -36,6 +36,8 @@ export interface RouteContext<Body = unknown> {
   /** The validated JSON body. */
   readonly body: Body;
   readonly request: IncomingMessage;
+  /** Aborts, with the refusal, when the client's bound token ends or reads of the route's volumes are blocked. */
+  readonly signal: AbortSignal;
 }
 
 /** A schema for a JSON body, `raw` if the handler reads the request itself, or undefined for no body. */
@@ -78,9 +80,9 @@ export function route<Result, Body extends BodyKind = undefined>(
 export class Streamed<Line = never> {
   /** Exists only as a type, for clients. */
   declare readonly line: Line;
-  readonly send: (response: ServerResponse) => Promise<void>;
+  readonly send: (response: ServerResponse, signal?: AbortSignal) => Promise<void>;
 
-  constructor(send: (response: ServerResponse) => Promise<void>) {
+  constructor(send: (response: ServerResponse, signal?: AbortSignal) => Promise<void>) {
     this.send = send;
   }
 }

@@ -8,10 +8,11 @@ import { parsePointInTime, splitPointInTime } from '../../../src/timeline/point-
 import type { MaskObserver, MaskProgress } from '../../previews/masked-copies.ts';
 import type { Preview } from '../../previews/previews.ts';
 import type { PreviewChoices } from '../../previews/reset-plan.ts';
-import type { ResolvedPointInTime } from '../../timelines/api.ts';
+import type { ResolvedPointInTime, Clone } from '../../timelines/api.ts';
 import { requireVolume } from '../access/require.ts';
 import { count, maxSize, offByDefault, oneOf, text } from './body.ts';
 import { bad } from './http.ts';
+import { createUnlessOwn } from '../access/own-volumes.ts';
 import { withProgress } from './progress-lines.ts';
 import { type RouteContext, route } from './route.ts';
 
@@ -44,10 +45,11 @@ export const TIMELINE_ROUTES = {
       if ((purpose ?? 'user') !== 'user' && (reset || expiresInMs === undefined))
         throw bad(`a clone with the purpose "${purpose}" needs "expiresInMs", and cannot have "reset"`);
       if (maxBytes !== undefined) requireVolume(context.client, 'admin', name);
-      if (maxBytes !== undefined && reset) throw bad('"maxBytes" cannot be combined with "reset"');
       if (reset) return makePreview(context);
       const choices = { expiresInMs, maxBytes, purpose: purpose ?? unstatedPurpose(name, expiresInMs) };
-      const clone = await context.node.timelines.clone(splitPointInTime(source), name, choices);
+      const { node } = context;
+      const create = (): Promise<Clone> => node.timelines.clone(splitPointInTime(source), name, choices);
+      const clone = await (choices.purpose === 'user' ? createUnlessOwn({ node, name }, create) : create());
       const from = pointInTimeBody(clone.from);
       return { ...clone, from, startLsn: from.point.lsn, wasReset: false, warnings: [] };
     },

@@ -9,6 +9,7 @@ import { readableVolumes, type TreePage } from '../../timelines/volume-tree.ts';
 import type { CatalogEntry } from '../../volumes/catalog.ts';
 import { mayRead, requireVolume } from '../access/require.ts';
 import { count, flag, maxSize, text } from './body.ts';
+import { createUnlessOwn } from '../access/own-volumes.ts';
 import { type RouteContext, route } from './route.ts';
 
 const SETTINGS = {
@@ -51,7 +52,8 @@ export const VOLUME_ROUTES = {
       ...SETTINGS,
     }),
     status: 201,
-    handle: ({ node, body: { name, ...settings } }) => node.createVolume(name, settings),
+    handle: ({ node, body: { name, ...settings } }) =>
+      createUnlessOwn({ node, name }, () => node.createVolume(name, settings)),
   }),
   'DELETE /-/volumes/NAME': route({
     what: 'drops the volume',

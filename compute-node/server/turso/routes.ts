@@ -9,6 +9,7 @@ import { NO_RESTRICTIONS, type Restrictions } from '../../../src/register/tenant
 import { mayRead } from '../access/require.ts';
 import { parseBody } from '../admin/body.ts';
 import { readJson } from '../admin/http.ts';
+import { hideOwnVolume } from '../access/own-volumes.ts';
 import { type RouteContext, type RouteDeclaration, route } from '../admin/route.ts';
 import { hasBody } from '../transport/http-reply.ts';
 import { callAdmin } from './admin-call.ts';
@@ -31,6 +32,7 @@ export const TURSO_ROUTES: Readonly<Record<string, RouteDeclaration>> = {
     handle: async (context) => {
       parseQuery(NO_QUERY, context);
       const { name, seed, size_limit: maxBytes } = context.body;
+      if (seed != null) await hideOwnVolume({ node: context.node, name: seed.name });
       const source = seed?.timestamp == null ? seed?.name : `${seed.name}@${seed.timestamp}`;
       const { volume } = await (source === undefined
         ? callAdmin(context, 'POST /-/volumes', { body: { name, maxBytes } })
@@ -52,6 +54,7 @@ export const TURSO_ROUTES: Readonly<Record<string, RouteDeclaration>> = {
   'GET databases/NAME': route({
     what: 'describes the volume',
     need: { volume: 'read' },
+    precondition: hideOwnVolume,
     handle: async (context) => {
       const tenant = await context.node.tenant(context.name);
       return { database: databaseOf(context, context.name, tenant.id, tenant) };
@@ -60,6 +63,7 @@ export const TURSO_ROUTES: Readonly<Record<string, RouteDeclaration>> = {
   'DELETE databases/NAME': route({
     what: 'drops the volume, even if it is in use',
     need: { volume: 'admin' },
+    precondition: hideOwnVolume,
     forward: 'primary',
     handle: async (context) => {
       parseQuery(NO_QUERY, context);
@@ -71,11 +75,17 @@ export const TURSO_ROUTES: Readonly<Record<string, RouteDeclaration>> = {
     what: 'issues a bound token',
     need: { volume: 'admin' },
     body: 'raw',
-    handle: (context) => issue(context, 'POST /-/volumes/NAME/tokens'),
+    handle: async (context) => {
+      const issued = await issue(context, 'POST /-/volumes/NAME/tokens');
+      // A check beforehand would miss a copy that gets the name meanwhile.
+      await hideOwnVolume(context);
+      return issued;
+    },
   }),
   'POST databases/NAME/auth/rotate': route({
     what: 'revokes all bound tokens of the volume',
     need: { volume: 'admin' },
+    precondition: hideOwnVolume,
     handle: async (context) => {
       await callAdmin(context, 'DELETE /-/volumes/NAME/tokens');
       // The client parses every response as JSON.
@@ -91,6 +101,7 @@ export const TURSO_ROUTES: Readonly<Record<string, RouteDeclaration>> = {
   'GET databases/NAME/usage': route({
     what: 'returns the usage of the volume',
     need: { volume: 'read' },
+    precondition: hideOwnVolume,
     handle: async (context) => {
       const query = parseQuery(USAGE_QUERY, context);
       const report = await callAdmin(context, 'GET /-/volumes/NAME/usage', { query });
@@ -118,11 +129,13 @@ export const TURSO_ROUTES: Readonly<Record<string, RouteDeclaration>> = {
   'GET databases/NAME/configuration': route({
     what: 'returns the maximum size, the blocks and the protection',
     need: { volume: 'read' },
+    precondition: hideOwnVolume,
     handle: configurationOf,
   }),
   'PATCH databases/NAME/configuration': route({
     what: 'changes them',
     need: { volume: 'admin' },
+    precondition: hideOwnVolume,
     body: CONFIGURATION,
     handle: async (context) => {
       parseQuery(NO_QUERY, context);
