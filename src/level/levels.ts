@@ -60,7 +60,7 @@ export const LEVELS = {
   standbyNames: 9,
   /** Storage nodes report one progress number for their quiet segments (storage-node/core/segment/quiet-segments.ts). */
   quietSegments: 9,
-  /** A heartbeat may carry VDL notices (src/messages/vdl-notices.ts). */
+  /** A heartbeat may carry VDL notices (src/messages/heartbeats.ts). */
   vdlNotices: 9,
   /** The appends of a train are packed into one message (src/adapters/grpc/packed-appends.ts). */
   trains: 9,

@@ -37,6 +37,20 @@ export class HeartbeatUpdate {
     return pgs;
   }
 
+  /** Returns the PGs of a notice: those that have not been sent the VDL. */
+  newsFor(node: NodeLink, tracker: VolumeTracker): HeartbeatVolume['pgs'] {
+    const vdl = tracker.settledLsn;
+    const pgs: { pg: PgIndex; vdl: Lsn; tail: Lsn }[] = [];
+    for (const lane of this.#rotated(node.lanes)) {
+      const pg = lane.pgIndex as PgIndex;
+      lane.sentAtNotice = tracker.lastSentLsnOf(pg);
+      if (lane.reportedVdl >= vdl || pgs.length === MAX_PGS) continue;
+      lane.reportedVdl = vdl;
+      pgs.push({ pg, vdl, tail: tracker.tailOf(pg) });
+    }
+    return pgs;
+  }
+
   /** Rotates the lanes if they do not fit in one heartbeat, keeping PG 0 first. */
   #rotated(lanes: readonly Lane[]): readonly Lane[] {
     if (lanes.length <= MAX_PGS) return lanes;

@@ -17,7 +17,7 @@ import { BoxcarBuffer } from './writer-buffer.ts';
 import { Lane, type NodeLink } from './writer-lane.ts';
 import type { WriterEpoch } from './writer-epoch.ts';
 import type { WriterLimits } from './writer-types.ts';
-import { SendWindow } from './pacing/send-window.ts';
+import { SendWindow } from '../../cluster/send-window.ts';
 
 export class PgStream {
   readonly pg: PgIndex;

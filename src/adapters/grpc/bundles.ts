@@ -1,8 +1,10 @@
 /**
  * Lets a stream's requests share one gRPC message, and likewise the replies to appends and calls. The first message carries
- * the others, serialized, in its field `more`. Only the transport knows that field.
+ * the others, serialized, in its field `more` or `packed`. Only the transport knows those fields.
  */
 import { KIB } from '../../base/limits.ts';
+import type { AppendReply, AppendRequest } from '../../messages/log.ts';
+import { unpack } from './packed-appends.ts';
 import type { Decoded } from './wire.ts';
 
 const MAX_MESSAGES = 64;
@@ -11,6 +13,8 @@ export const MAX_BUNDLED_BYTES = 15 * KIB;
 
 interface BundlerOptions {
   readonly serialize: (message: object) => Uint8Array;
+  /** Encodes the other messages together, or returns null to have each one serialized. */
+  pack?(first: object, others: readonly object[]): Uint8Array | null;
   readonly write: (message: object) => void;
   /** Calls `flush` once the messages that are ready together have been added. */
   readonly schedule: (flush: () => void) => void;
@@ -24,10 +28,6 @@ export class Bundler {
     this.#options = options;
   }
 
-  get isEmpty(): boolean {
-    return this.#waiting.length === 0;
-  }
-
   add(message: object): void {
     const count = this.#waiting.push(message);
     if (count === 1) this.#options.schedule(this.flush);
@@ -35,17 +35,31 @@ export class Bundler {
   }
 
   readonly flush = (): void => {
-    if (this.isEmpty) return;
+    if (this.#waiting.length === 0) return;
     const [first, ...others] = this.#waiting as [object, ...object[]];
-    const { serialize, write } = this.#options;
+    const { serialize, pack, write } = this.#options;
     this.#waiting = [];
-    write(others.length === 0 ? first : { ...first, more: others.map((other) => serialize(other)) });
+    if (others.length === 0) {
+      write(first);
+      return;
+    }
+    const packed = pack?.(first, others) ?? null;
+    write(
+      packed === null ? { ...first, more: others.map((other) => serialize(other)) } : { ...first, packed },
+    );
   };
 }
+
+/** proto-loader adds `_packed` to show that the optional field is present. */
+type PackedBundle = (AppendRequest | AppendReply) & { more: unknown; _packed: unknown; packed: Uint8Array };
 
 /** Returns the message and those that came with it, in order. */
 export function unbundle(message: Decoded, deserialize: (bytes: Buffer) => Decoded): readonly Decoded[] {
   if (!('more' in message)) return [message];
+  if ('packed' in message) {
+    const { more: _, _packed, packed, ...first } = message as unknown as PackedBundle;
+    return [first, ...unpack(first, packed)];
+  }
   const messages = [withoutMore(message)];
   for (const bytes of message.more as readonly Buffer[]) messages.push(withoutMore(deserialize(bytes)));
   return messages;

@@ -45,6 +45,9 @@ export function lacksRecords({ leases }: NodeContext, segment: Segment): boolean
   if (!segment.isInEpoch) return false;
   const { scl, tail, held, peers, volume } = segment;
   if (scl < tail) return true;
+  // Orphaned records may have been acknowledged, and nobody may take the volume over for a long time.
+  if (peers.all.some((peer) => peer.node.isUp && Math.min(peer.scl, peer.orphanedLsn ?? 0) > scl))
+    return true;
   // A writer that died may have left a gap that no peer can fill. It stays until the next takeover.
   return held.hasGap && (leases.primaryOf(volume) !== null || peers.all.some((peer) => peer.scl > scl));
 }

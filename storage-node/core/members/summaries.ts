@@ -41,6 +41,7 @@ export function summaryOf(ctx: NodeContext, segment: Segment): SegmentSummary {
     tail,
     flushedLsn,
     isDropped,
+    orphanedLsn: segment.orphanedLsn,
   };
 }
 
@@ -89,7 +90,17 @@ export class SummaryInbox {
 function apply(ctx: NodeContext, segment: Segment, { node, generation, summary }: Received): void {
   const { installed, scl, flushedLsn } = summary;
   const hasSegment = installed !== null;
-  segment.peers.receive({ node, generation, source: 'summary', hasSegment, scl, flushedLsn, news: summary });
+  const orphanedLsn = compareRuns(summary, segment) === 0 ? (summary.orphanedLsn ?? NO_LSN) : NO_LSN;
+  segment.peers.receive({
+    node,
+    generation,
+    source: 'summary',
+    hasSegment,
+    scl,
+    flushedLsn,
+    orphanedLsn,
+    news: summary,
+  });
   learnFromSummaries(segment);
   if (segment.peers.of(node.nodeId)?.news === summary) segment.gossip.hurry();
   ctx.segments.woken.add(segment);

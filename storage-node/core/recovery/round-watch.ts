@@ -66,6 +66,6 @@ export class RoundWatch {
 function withoutItems<Emptied extends Message>(message: Emptied): Emptied {
   const none = { segments: [], registers: [] };
   if (message.recalls === null) return { ...message, ...none };
-  const { incarnation, after, through, done } = message.recalls;
-  return { ...message, ...none, recalls: { ...none, incarnation, after, through, done } };
+  const { incarnation, progress = 0, after, through, done } = message.recalls;
+  return { ...message, ...none, recalls: { ...none, incarnation, progress, after, through, done } };
 }

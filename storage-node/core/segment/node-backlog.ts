@@ -4,7 +4,7 @@ import type { Segment } from './segment.ts';
 
 /**
  * Returns true if the node holds too many records, and this segment should take no more for now. A segment whose
- * backlog is less than one round always takes records, so a quiet volume does not wait for the busy ones. Records
+ * backlog is less than one round always takes records, so a lightly used volume does not wait for the busy ones. Records
  * that are not settled are no backlog, because only further records can settle them.
  */
 export function overfillsNode({ limits, segments }: NodeContext, { held, settledLsn }: Segment): boolean {

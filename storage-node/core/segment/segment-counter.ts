@@ -10,7 +10,7 @@ export class SegmentCounter {
   readonly #notable = new Map<string, Segment>();
 
   constructor(segments: SegmentTable) {
-    this.#changed = segments.watch();
+    this.#changed = segments.watch({ seesRecords: true });
   }
 
   /** Takes in the changes. It is called on every tick, so it sees a tombstone before that is forgotten. */

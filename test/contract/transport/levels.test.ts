@@ -57,6 +57,7 @@ describe('levels between processes', () => {
   it.each([
     [5, false],
     [6, true],
+    [9, true],
   ])(
     'appends of several volumes keep their order, and at level %i share messages: %s',
     async (level, isBundled) => {
@@ -65,10 +66,10 @@ describe('levels between processes', () => {
           server.reply(id, { method: 'append', body: appendReply((body as AppendRequest).vdl) }),
         onAbandoned: () => {},
       };
-      const server = await StorageNodeServer.listen('127.0.0.1:0', handlers, knows(6, level, 'node'));
+      const server = await StorageNodeServer.listen('127.0.0.1:0', handlers, knows(9, level, 'node'));
       opened.push(server);
       const log = new StreamLog<'append'>();
-      const stream = connect(server.address, knows(6, level)).openStream('append', log);
+      const stream = connect(server.address, knows(9, level)).openStream('append', log);
       await log.until(log.has('up'));
       const bundled = vi.spyOn(Bundler.prototype, 'add');
       const lsns = Array.from({ length: 300 }, (_, i) => i + 1);

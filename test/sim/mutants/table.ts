@@ -29,6 +29,7 @@ import { READERS } from './table/readers.ts';
 import { READS_AND_HISTORY } from './table/reads-and-history.ts';
 import { REGISTERS_AND_LEASES } from './table/registers-and-leases.ts';
 import { SEALED_RUN_MUTANTS } from './table/sealed-runs.ts';
+import { QUIET_SEGMENTS } from './table/quiet-segments.ts';
 import { SLEEP_MUTANTS } from './table/sleep.ts';
 import { SPAN_MUTANTS } from './table/spans.ts';
 import { STANDING_LEASES } from './table/standing-leases.ts';
@@ -52,6 +53,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...MEMBERS,
   ...FORGETTING_MUTANTS,
   ...SLEEP_MUTANTS,
+  ...QUIET_SEGMENTS,
   ...READS_AND_HISTORY,
   ...READERS,
   ...JSON_ROWS,

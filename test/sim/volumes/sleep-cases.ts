@@ -48,6 +48,17 @@ class IdleCluster extends StorageCluster {
     for (const node of nodes) assert.equal(this.ask(node, 'append', append).refusal, null);
   }
 
+  /** Writes for three seconds as a live primary, which keeps the segments quiet. */
+  writeQuietly(nodes: readonly NodeId[]): void {
+    for (let commit = 0; commit < 6; commit += 1) {
+      const primary = { computeId: 'one', computeUrl: '', atMs: this.nowMs };
+      for (const node of nodes) this.core(node)?.leases.heard(this.volume.volume, primary);
+      this.write(nodes);
+      this.advance(500);
+    }
+    assert.ok(this.core(FIRST)?.quiet.isUnannounced(this.segment()));
+  }
+
   tell(nodes: readonly NodeId[], value: RetentionValue): void {
     const body = { clusterId: TEST_CLUSTER, volume: value.volume, retention: encodeRetention(value) };
     for (const node of nodes) this.ask(node, 'tellRetention', body);
@@ -138,23 +149,26 @@ export const SLEEP_CASES: Readonly<Record<string, () => void>> = {
       assert.equal(cluster.segment(FIRST, volume).coalesced, volume.lastLsn);
   },
 
-  'small backlogs of many segments wait for their rounds, but a missed write does not'() {
+  'a newcomer copies a quiet segment, and its memory alone exposes an old disk image'() {
     const cluster = new IdleCluster();
-    const volumes = Array.from(
-      { length: 300 },
-      (_, i) => new TestVolume(`vol1${String(i).padStart(4, '0')}`),
-    );
-    const waiting = () => volumes.filter((one) => cluster.segment(FIRST, one).coalesced < one.lastLsn);
-    for (const volume of volumes) cluster.install(SIX, volume);
-    for (const volume of volumes) cluster.write(SIX, volume, 1);
-    cluster.advance(3_000);
-    const late = waiting();
-    assert.ok(late.length > 200);
-    for (const volume of late) cluster.write(OTHERS, volume);
-    cluster.advance(3_000);
-    for (const volume of late) assert.equal(cluster.segment(FIRST, volume).scl, volume.lastLsn);
-    cluster.rest(10_000);
-    assert.equal(waiting().length, 0);
+    const [leaver, ...stayers] = OTHERS as [NodeId, ...NodeId[]];
+    const members = [FIRST, ...stayers, SPARE];
+    cluster.writeQuietly(SIX);
+    cluster.volume.propose(leaver, SPARE);
+    cluster.install([...SIX, SPARE]);
+    cluster.writeQuietly(SIX);
+    assert.ok(cluster.segment(SPARE).isHydrated);
+    cluster.volume.endChange('new');
+    cluster.install([...SIX, SPARE]);
+    cluster.writeQuietly(members);
+    assert.equal(cluster.segment(SPARE).scl, cluster.volume.lastLsn);
+    const image = cluster.disk(FIRST).copy();
+    for (const other of OTHERS) cluster.cut(FIRST, other);
+    cluster.writeQuietly(members);
+    cluster.heal();
+    cluster.putBack(FIRST, image);
+    cluster.pump();
+    assert.ok(cluster.segment().isQuarantined);
   },
 
   'a VDL from another epoch does not make a ghost durable': () =>
@@ -304,6 +318,7 @@ export const SLEEP_CASES: Readonly<Record<string, () => void>> = {
       () => segment.promise({ ...epoch, number: 2 }),
       () => segment.learnRetention(volume.retention(1), Uint8Array.of(1)),
       () => segment.recall({ promised: epoch, watermark: 9 as Lsn }),
+      () => segment.markOrphaned(),
       () => segment.markSuspect(),
       () => segment.notePeer(SPARE, lastLsn, true, epoch),
       () => segment.distrust('a test'),

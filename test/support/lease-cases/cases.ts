@@ -129,8 +129,10 @@ export const LEASE_CASES: Readonly<Record<string, (rig: LeaseRig) => Promise<voi
   async 'a refused entry ends the renewals'(rig) {
     rig.answer = (node, request) => {
       const volumes = request.volumes.map((entry) => ({ ...entry, epoch: RIVAL }));
-      return rig.deliver(node, { ...request, volumes });
+      const reply = rig.deliver(node, { ...request, volumes });
+      return reply && { ...reply, takesNotices: false };
     };
+    await rig.pass(100);
     await rig.commit();
     await expectLeaseToEndFirst(rig);
   },

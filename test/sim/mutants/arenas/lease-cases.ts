@@ -1,10 +1,11 @@
-/** Runs the fixed case of standing leases or tenants (test/support/lease-cases) whose title contains the hint's `title`. */
+/** Runs the fixed case of standing leases, quiet segments or tenants (test/support/lease-cases) whose title contains the hint's `title`. */
 import { LEASE_CASES } from '../../../support/lease-cases/cases.ts';
+import { QUIET_CASES } from '../../../support/lease-cases/quiet-cases.ts';
 import { LeaseRig } from '../../../support/lease-cases/rig.ts';
 import { TENANT_CASES } from '../../../support/lease-cases/tenant-cases.ts';
 import { type Arena, caseTitled, fixedCase } from './arena.ts';
 
 export function leaseCases({ title }: Readonly<Record<string, unknown>>): Arena {
-  const run = caseTitled({ ...LEASE_CASES, ...TENANT_CASES }, title);
+  const run = caseTitled({ ...LEASE_CASES, ...QUIET_CASES, ...TENANT_CASES }, title);
   return fixedCase(() => LeaseRig.start().then(run));
 }

@@ -42,7 +42,7 @@ export const PEERS_MEMORY: readonly Mutant[] = [
     edits: [
       {
         file: ROLLBACK_DETECTION,
-        find: 'if (lapses.length > 0 || isOldImage) {',
+        find: 'if (lapses.length > 0 || isOldImage || isRolledBack) {',
         replace: 'if (lapses.length < 0) {',
       },
     ],
@@ -109,7 +109,7 @@ export const PEERS_MEMORY: readonly Mutant[] = [
     edits: [
       {
         file: MEMORY,
-        find: 'const groups = [this.#incarnationOps, ...changes];',
+        find: 'const groups = [this.#nodeOps, ...changes];',
         replace: 'const groups: DurableOp[][] = [];',
       },
     ],
@@ -174,7 +174,7 @@ export const PEERS_MEMORY: readonly Mutant[] = [
       // Peer memory would otherwise compensate for the lost promise.
       {
         file: ROLLBACK_DETECTION,
-        find: 'if (lapses.length > 0 || isOldImage) {',
+        find: 'if (lapses.length > 0 || isOldImage || isRolledBack) {',
         replace: 'if (lapses.length < 0) {',
       },
     ],

@@ -6,10 +6,11 @@ const SUMMARIES = `${CORE}/members/summaries.ts`;
 
 /** The text before each call of `onChange` in segment.ts. */
 const BEFORE_ON_CHANGE: Readonly<Record<string, string>> = {
-  records: 'if (admission.pieces.length === 0) return [];\n    ',
+  records: 'if (admission.pieces.length === 0) return [];\n    if (!isFromWriter) ',
   round: 'this.log.remember(round, forgotten);\n    ',
   promise: 'this.#promised = epoch;\n    ',
-  vdl: 'this.#tail = tail;\n    ',
+  vdl: 'this.#tail = tail;\n    if (!isFromWriter) ',
+  orphans: 'this.#orphanedLsn = this.scl;\n    ',
   manifest: 'this.#manifest = manifest;\n    ',
   retention: 'this.#retentionBytes = bytes;\n    ',
   flush: 'this.log.spareThrough) ',

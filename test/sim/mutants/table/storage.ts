@@ -76,7 +76,7 @@ export const STORAGE: readonly Mutant[] = [
       },
       {
         file: 'storage-node/core/recovery/rollback-detection.ts',
-        find: 'if (lapses.length > 0 || isOldImage) {',
+        find: 'if (lapses.length > 0 || isOldImage || isRolledBack) {',
         replace: 'if (lapses.length < 0) {',
       },
     ],

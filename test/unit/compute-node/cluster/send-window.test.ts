@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { SendWindow } from '../../../../../../compute-node/log/write/pacing/send-window.ts';
+import { SendWindow } from '../../../../compute-node/cluster/send-window.ts';
 
 function noted(window: SendWindow, elapsedMs: number, times: number): number {
   for (let i = 0; i < times; i += 1) window.note(elapsedMs);
