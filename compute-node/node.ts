@@ -336,6 +336,10 @@ export class ComputeNode {
     return openImport({ ...file, level: level.inForce, tempDirectory }, this.#options.workerUrl);
   }
 
+  get directory(): VolumeDirectory {
+    return this.#directory;
+  }
+
   get tempDirectory(): string {
     return this.#options.engineLimits.tempDirectory;
   }

@@ -1,10 +1,10 @@
 /**
  * `tidemark restore` restores a point in time from a backup into a volume or a SQLite file. A cluster
  * restores from its own backup store by itself. This process reads any other store, with the user's
- * credentials and key, and sends the result as an import, because a compute node never connects to an address
- * that a request supplies.
+ * credentials and key, and sends the result, because a compute node never connects to an address
+ * that a request supplies. Without a target, it recovers all volumes of a pattern (../recovery/).
  */
-import { once } from 'node:events';
+import { setMaxListeners } from 'node:events';
 import { statSync } from 'node:fs';
 import { resolve } from 'node:path';
 import type { Command } from 'commander';
@@ -12,17 +12,16 @@ import { type RestoreSelection, stateText } from '../../compute-node/backup/rest
 import type { RebuiltState, RestoreProgress } from '../../compute-node/backup/restore/messages.ts';
 import { rebuildFile, withRebuilt } from '../../compute-node/backup/restore/rebuild.ts';
 import { restoreSettings } from '../../compute-node/backup/restore/settings.ts';
-import type { ImportSource } from '../../compute-node/engine/api.ts';
 import { parseLocation } from '../../src/adapters/object-store/location.ts';
-import { TidemarkError } from '../../src/base/errors.ts';
+import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { formatBytes } from '../../src/base/format-bytes.ts';
 import { splitPointInTime } from '../../src/timeline/point-in-time.ts';
 import { AdminClient } from '../../client/remote/admin.ts';
-import { BackupClient } from '../../client/remote/backups.ts';
+import { BackupClient, sentBackup } from '../../client/remote/backups.ts';
 import { checkVolume } from '../../client/remote/target.ts';
 import { TimelinesClient } from '../../client/remote/timelines.ts';
 import type { CliContext } from '../terminal/context.ts';
-import { formatDuration } from '../terminal/progress.ts';
+import { formatDuration, ProgressBar } from '../terminal/progress.ts';
 import { printable, printableJson } from '../terminal/width.ts';
 import {
   addBackupOptions,
@@ -34,12 +33,23 @@ import {
 import { targetOf } from './target-options.ts';
 import { refuseExisting } from './transfer.ts';
 import { locate } from '../../client/remote/locate.ts';
+import { isVolumePattern } from '../../src/access/roles.ts';
+import {
+  countsOf,
+  NEVER_RESTORED,
+  outcomeLines,
+  summaryLine,
+  type VolumeOutcome,
+} from '../recovery/report.ts';
+import { EXIT_FAILURE } from '../terminal/exit.ts';
 
 interface RestoreFlags extends BackupFlags {
   readonly file?: string;
   readonly id?: string;
   readonly force?: boolean;
   readonly check: boolean;
+  readonly dryRun?: boolean;
+  readonly jobs?: string;
 }
 
 interface Restore {
@@ -49,25 +59,42 @@ interface Restore {
   readonly onProgress: (progress: RestoreProgress) => void;
 }
 
-const PAGES_PER_CHUNK = 256;
+const DEFAULT_JOBS = 8;
+/** The client of a bucket has 50 sockets. */
+const MAX_JOBS = 48;
+/** How a compute node refuses tenants: for the token's role, for its own release, or for the cluster's level. */
+const ONLY_IMPORTS: readonly string[] = ['FORBIDDEN', 'BAD_REQUEST', 'UNSUPPORTED'];
 
 export function addRestoreCommand(program: Command, context: CliContext): void {
   addBackupOptions(program.command('restore'))
-    .description('Restore a point in time from a backup, to a new volume or a SQLite file.')
+    .description(
+      'Restore a point in time from a backup, to a new volume or a SQLite file, or recover all volumes of a pattern.',
+    )
     .argument('<URL>', 'backup location: a directory or s3://BUCKET/PREFIX')
     .argument(
       '<VOLUME[@WHEN]>',
-      'volume to restore; WHEN is a timestamp, a relative time, lsn:N or a snapshot; default: the latest point in time',
+      'volume to restore, or a pattern with *; WHEN is a timestamp, a relative time, lsn:N or a snapshot; default: the latest point in time',
     )
-    .argument('[NEW]', 'target volume, which must be new or empty')
+    .argument(
+      '[NEW]',
+      'target volume, which must be new or empty; without a target, each living volume that matches gets its own name',
+    )
     .option('--file <FILE>', 'write a SQLite file instead of a volume; needs no cluster')
     .option('--force', 'overwrite the file if it exists')
     .option('--no-check', "skip SQLite's integrity check")
     .option('--id <ID>', 'id of the backup, if several volumes have had this name')
+    .option('--dry-run', 'without a target: show what would be restored, and change nothing')
+    .option('--jobs <N>', `without a target: how many volumes to restore at once (default: ${DEFAULT_JOBS})`)
     .action(async (address: string, source: string, volume: string | undefined, flags: RestoreFlags) => {
       const { file } = flags;
       const into = volume ?? file;
-      if (into === undefined || (volume !== undefined && file !== undefined)) {
+      if (into === undefined) return recoverAll(parseLocation(address).url, source, flags, context);
+      if (flags.dryRun === true || flags.jobs !== undefined || source.includes('*')) {
+        throw new TidemarkError('BAD_REQUEST', 'a pattern, --dry-run and --jobs cannot have a target', {
+          nextStep: 'Leave the target out to restore each volume under its own name.',
+        });
+      }
+      if (volume !== undefined && file !== undefined) {
         throw new TidemarkError('BAD_REQUEST', 'a restore needs exactly one target: a volume or a file', {
           nextStep: 'Specify either the new volume or --file FILE.',
         });
@@ -124,33 +151,101 @@ async function toVolume(
 ): Promise<RebuiltState> {
   const { url, selection, onProgress } = restore;
   checkVolume(volume);
-  const admin = new AdminClient(await locate(targetOf(flags, context)));
+  const target = await locate(targetOf(flags, context));
+  const admin = new AdminClient(target);
   const client = new BackupClient(admin);
-  // This request checks that the cluster is up and accepts the token before the long work starts.
-  await admin.volumes();
+  // This request also checks that the cluster is up and accepts the token before the long work starts.
+  const refusal = await client.nameState(volume).then(
+    () => null,
+    (error: unknown) => {
+      if (!isTidemarkError(error) || !ONLY_IMPORTS.includes(error.code)) throw error;
+      return error.message;
+    },
+  );
   const own = await client.status().catch(() => null);
   if (own?.url === url) return client.restore(selection, volume, restore.isChecked, onProgress);
   const masters = await mastersOf(flags, context);
+  const isOwnName = volume === selection.name;
   return interruptible((signal) =>
-    withRebuilt({ ...restore, masters, signal }, async (rebuilt, source) => {
-      const { sizeBytes, foreignKeys } = rebuilt;
-      const importing = admin.importDatabase(
+    withRebuilt({ ...restore, masters, signal, isOwnName }, async (rebuilt, source) => {
+      const { sizeBytes, foreignKeys, notes } = rebuilt;
+      // The compute node abandons the load when the request breaks off.
+      const sender = new AdminClient(target, signal);
+      if (refusal === null) {
+        const more = await new BackupClient(sender).install(volume, rebuilt, source, { onProgress });
+        return { ...rebuilt, notes: [...notes, ...more] };
+      }
+      await sender.importDatabase(
         volume,
-        { path: `the backup of ${selection.name}`, sizeBytes, chunks: () => chunksOf(source) },
+        sentBackup(selection.name, source),
         { isPartial: false, foreignKeys },
         (done) => onProgress({ phase: 'writing', done, total: sizeBytes }),
         (done) => onProgress({ phase: 'sending', done, total: sizeBytes }),
       );
-      // The compute node abandons the import when this process exits.
-      await Promise.race([importing, once(signal, 'abort')]);
-      if (signal.aborted) return rebuilt;
-      const timelines = new TimelinesClient(await locate(targetOf(flags, context)));
-      return restoreSettings(rebuilt, (settings) => timelines.changeSettings(volume, settings));
+      const loss = `the id, bound tokens, blocks, protection and history window are not restored: ${refusal}`;
+      return restoreSettings({ ...rebuilt, notes: isOwnName ? [...notes, loss] : notes }, (settings) =>
+        new TimelinesClient(target).changeSettings(volume, settings),
+      );
     }),
   );
 }
 
-async function* chunksOf({ pages, read }: ImportSource): AsyncGenerator<Uint8Array> {
-  for (let first = 1; first <= pages; first += PAGES_PER_CHUNK)
-    yield await read(first, Math.min(PAGES_PER_CHUNK, pages - first + 1));
+async function recoverAll(
+  url: string,
+  source: string,
+  flags: RestoreFlags,
+  context: CliContext,
+): Promise<void> {
+  const { stdout, stderr } = context;
+  const selection = { ...splitPointInTime(source), id: null };
+  if (!isVolumePattern(selection.name)) checkVolume(selection.name);
+  const jobs = Number(flags.jobs ?? DEFAULT_JOBS);
+  if (!Number.isInteger(jobs) || jobs < 1 || jobs > MAX_JOBS)
+    throw new TidemarkError('BAD_REQUEST', `--jobs must be a whole number from 1 to ${MAX_JOBS}`);
+  if (flags.id !== undefined || flags.force === true) {
+    throw new TidemarkError('BAD_REQUEST', '--id and --force need a target', {
+      nextStep: 'Specify one volume, and then either the new volume or --file FILE.',
+    });
+  }
+  const { json = false, dryRun: isDryRun = false, check: isChecked } = flags;
+  const target = await locate(targetOf(flags, context));
+  const masters = await mastersOf(flags, context);
+  // No other command needs SQLite in this thread.
+  const { recoverVolumes } = await import('../recovery/recover-volumes.ts');
+  const bar = new ProgressBar(stderr, 'Volumes', 'rows');
+  const onOutcome = (outcome: VolumeOutcome, done: number, total: number): void => {
+    if (!json && outcome.state !== 'present' && outcome.state !== 'dropped') {
+      bar.clear();
+      (outcome.state === 'failed' ? stderr : stdout).write(outcomeLines(outcome));
+    }
+    bar.update(done, total);
+  };
+  context.finishWithoutReader();
+  const startedMs = performance.now();
+  const volumes = await interruptible((signal) => {
+    setMaxListeners(0, signal);
+    const client = new BackupClient(new AdminClient(target, signal));
+    return recoverVolumes({
+      url,
+      masters,
+      selection,
+      signal,
+      client,
+      isChecked,
+      isDryRun,
+      jobs,
+      onOutcome,
+    });
+  }).finally(() => bar.clear());
+  const elapsedMs = Math.round(performance.now() - startedMs);
+  const counts = countsOf(volumes);
+  const notes = counts.restored || counts.planned ? [NEVER_RESTORED] : [];
+  const hasNone = counts.dropped === volumes.length;
+  if (hasNone) notes.push('only dropped volumes match; to restore one, give its name and a target');
+  if (counts.failed || hasNone) context.setExitCode(EXIT_FAILURE);
+  if (json) stdout.write(`${printableJson({ isDryRun, volumes, counts, notes, elapsedMs })}\n`);
+  else {
+    stdout.write(summaryLine(volumes, elapsedMs));
+    for (const note of notes) stderr.write(`Note: ${note}\n`);
+  }
 }

@@ -189,17 +189,28 @@ export class AdminClient {
   }
 
   /** Uploads a SQLite database file. `onProgress` gets the server's progress once the upload is complete. */
-  async importDatabase(
+  importDatabase(
     volume: string,
     file: SentDatabase,
     { isPartial, foreignKeys }: { readonly isPartial: boolean; readonly foreignKeys?: boolean },
     onProgress: (doneBytes: number, totalBytes: number | null) => void,
     onSent: (doneBytes: number) => void = () => undefined,
   ): Promise<ImportOutcome> {
-    const { method, path } = encodeRequest('PUT /-/volumes/NAME/database', {
+    const target = encodeRequest('PUT /-/volumes/NAME/database', {
       names: [volume],
       query: { file: file.path, partial: isPartial || undefined, 'foreign-keys': foreignKeys },
     });
+    return this.upload(target, volume, file, onProgress, onSent);
+  }
+
+  /** Sends a database to a route that responds as an import does. */
+  async upload(
+    { method, path }: { readonly method: string; readonly path: string },
+    volume: string,
+    file: SentDatabase,
+    onProgress: (doneBytes: number, totalBytes: number | null) => void,
+    onSent: (doneBytes: number) => void,
+  ): Promise<ImportOutcome> {
     const response = await new Promise<IncomingMessage>((resolve, reject) => {
       const request = this.#open(method, path, {
         'content-type': 'application/vnd.sqlite3',

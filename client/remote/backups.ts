@@ -2,15 +2,20 @@
 import type { Verification } from '../../compute-node/backup/archive/label.ts';
 import type { BackupSummary } from '../../compute-node/backup/archive/summary.ts';
 import type { RestoreSelection } from '../../compute-node/backup/restore/choose.ts';
-import type { RebuiltState, RestoreProgress } from '../../compute-node/backup/restore/messages.ts';
+import type { Rebuilt, RebuiltState, RestoreProgress } from '../../compute-node/backup/restore/messages.ts';
 import type { BackupStatus } from '../../compute-node/backup/status.ts';
 import type { PageEnd, PageQuery } from '../../src/access/paging.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { formatPointInTime } from '../../src/timeline/point-in-time.ts';
-import type { AdminClient } from './admin.ts';
+import type { AdminClient, SentDatabase } from './admin.ts';
+import type { ImportSource } from '../../compute-node/engine/api.ts';
+import { encodeRequest, type ResponseOf } from '../../compute-node/server/admin/api.ts';
+import { PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
+import { sqlSettingsOf } from '../../src/register/settings.ts';
 
 /** Some requests have no timeout, because their duration grows with the amount of data. */
 const NO_TIMEOUT = 0;
+const PAGES_PER_CHUNK = 256;
 
 export class BackupClient {
   readonly #admin: AdminClient;
@@ -41,6 +46,32 @@ export class BackupClient {
     await this.#admin.call('POST /-/backup-keys', { body: { newest, retire: [...retire] } }, NO_TIMEOUT);
   }
 
+  nameState(name: string): Promise<ResponseOf<'GET /-/restores/NAME'>> {
+    return this.#admin.call('GET /-/restores/NAME', { names: [name] });
+  }
+
+  /** Stores a database that this process has rebuilt, and returns the compute node's notes. `isNew` refuses an empty target. */
+  async install(
+    name: string,
+    rebuilt: Rebuilt,
+    source: ImportSource,
+    {
+      isNew,
+      onProgress,
+    }: { readonly isNew?: boolean; readonly onProgress?: (progress: RestoreProgress) => void },
+  ): Promise<readonly string[]> {
+    const { profile, sizeBytes: total } = rebuilt;
+    const query = { volume: JSON.stringify({ ...sqlSettingsOf(rebuilt), profile }), new: isNew };
+    const { notes } = await this.#admin.upload(
+      encodeRequest('PUT /-/restores/NAME', { names: [name], query }),
+      name,
+      sentBackup(name, source),
+      (done) => onProgress?.({ phase: 'writing', done, total }),
+      (done) => onProgress?.({ phase: 'sending', done, total }),
+    );
+    return notes;
+  }
+
   async restore(
     { name: volume, pointInTime, id }: RestoreSelection,
     name: string,
@@ -69,4 +100,15 @@ export class BackupClient {
       },
     );
   }
+}
+
+export function sentBackup(name: string, { pages, read }: ImportSource): SentDatabase {
+  return {
+    path: `the backup of ${name}`,
+    sizeBytes: pages * PAGE_SIZE_BYTES,
+    async *chunks() {
+      for (let first = 1; first <= pages; first += PAGES_PER_CHUNK)
+        yield await read(first, Math.min(PAGES_PER_CHUNK, pages - first + 1));
+    },
+  };
 }

@@ -25,6 +25,8 @@ import { BackgroundTask } from './upload/background-task.ts';
 import type { BackupContext } from './upload/context.ts';
 import { VolumeBackup } from './upload/volume-backup.ts';
 import { backupNameOf } from './upload/volume-facts.ts';
+import { isListedTemporary, isTemporary } from './upload/temporary.ts';
+import { TenantRecords } from './upload/tenant-records.ts';
 
 export interface BackupsOptions extends Omit<SweepOptions, 'retention'> {
   readonly primaries: PrimaryAccess;
@@ -36,11 +38,13 @@ export class Backups implements VolumeWatcher, BackupHooks {
   /** All running backups, including those that are still uploading after their epoch ended. */
   readonly #unfinished = new Set<VolumeBackup>();
   readonly #sweep: BackupSweep;
+  readonly #records: TenantRecords;
   readonly #sweeping: BackgroundTask;
 
   constructor(options: BackupsOptions) {
     this.#options = { ...options, retention: new RetentionClock(options) };
     this.#sweep = new BackupSweep(this.#options, this.#held);
+    this.#records = new TenantRecords(this.#options, options.isIncluded);
     this.#sweeping = new BackgroundTask(options, 'checking the backups of closed volumes', async () =>
       this.#sweeping.within((await this.#sweep.run()) ? options.limits.sweepMs : 0),
     );
@@ -50,7 +54,7 @@ export class Backups implements VolumeWatcher, BackupHooks {
 
   /** The backups of the volumes that are open on this node. */
   get held(): readonly VolumeBackup[] {
-    return [...this.#held.values()];
+    return [...this.#held.values()].filter((backup) => !backup.isTemporary);
   }
 
   /** Those of them that may be behind. The others rest. */
@@ -59,7 +63,8 @@ export class Backups implements VolumeWatcher, BackupHooks {
   }
 
   of(name: string): VolumeBackup | null {
-    return this.#held.get(name) ?? null;
+    const held = this.#held.get(name);
+    return held === undefined || held.isTemporary ? null : held;
   }
 
   /** The number of volumes known to this node whose backup is failing or failed its last trial restore. */
@@ -71,7 +76,13 @@ export class Backups implements VolumeWatcher, BackupHooks {
   statusOfClosed({ name, volume }: { readonly name: string; readonly volume: string }): VolumeBackupStatus {
     this.#sweep.onReportedClosed(volume as VolumeId);
     const state = this.#sweep.stateOf(volume as VolumeId);
-    if (state === null) return statusOfClosed(name, this.#options.isIncluded(name) ? 'waiting' : 'excluded');
+    if (state === null) {
+      const { directory, isIncluded } = this.#options;
+      const isCopy =
+        this.#held.get(name)?.isTemporary ??
+        isListedTemporary(directory, { name, volume: volume as VolumeId });
+      return statusOfClosed(name, isIncluded(name) && !isCopy ? 'waiting' : 'excluded');
+    }
     const { seen, isComplete, error } = state;
     if (error !== null) return statusOfClosed(name, 'failing', seen?.summary, error);
     return statusOfClosed(name, isComplete ? 'complete' : 'waiting', seen?.summary);
@@ -124,6 +135,7 @@ export class Backups implements VolumeWatcher, BackupHooks {
     const mark = async (): Promise<void> => {
       await this.#held.get(name)?.finished;
       await maintainDropped(this.#options, backupName);
+      await this.#records.flush();
     };
     const marking = mark().catch((error: unknown) => {
       if (!isTidemarkError(error)) throw error;
@@ -136,6 +148,7 @@ export class Backups implements VolumeWatcher, BackupHooks {
   discardEmpty(name: string, volume: VolumeId): Promise<void> {
     const discard = async (): Promise<void> => {
       await this.#held.get(name)?.finished;
+      await this.#records.flush();
       for (const backup of await this.#options.archive.named(name))
         if (backup.place.volume === volume) await backup.deleteAll();
     };
@@ -156,6 +169,7 @@ export class Backups implements VolumeWatcher, BackupHooks {
         return true;
       if (!this.#held.has(name)) {
         const named = await volumes.lookup(name);
+        if (await isTemporary(this.#options.directory, named)) return true;
         const seen = await this.#see(named);
         const hasOpenings = (seen.run?.opening.lsn ?? 0) <= (newestOf(seen)?.lsn ?? 0);
         if (hasOpenings && (await hasAll(this.#options.directory, named, seen))) return true;
@@ -181,6 +195,12 @@ export class Backups implements VolumeWatcher, BackupHooks {
 
   /** Runs a trial restore. Rejects with VOLUME_HELD, NO_BACKUP or the error that prevented the trial. */
   async verify(name: string): Promise<Verification> {
+    const { directory, volumes } = this.#options;
+    if (await isTemporary(directory, await volumes.lookup(name))) {
+      throw new TidemarkError('NO_BACKUP', `volume '${name}' is a temporary copy, which is not backed up`, {
+        nextStep: 'Remove its expiry to keep it and back it up.',
+      });
+    }
     return (await this.#open(name)).verify();
   }
 
@@ -196,7 +216,11 @@ export class Backups implements VolumeWatcher, BackupHooks {
   /** Waits for the last uploads. Must be called after the volumes are closed. */
   async finish(timeoutMs: number): Promise<void> {
     await this.#within(timeoutMs, Promise.all([...this.#unfinished].map(({ finished }) => finished)), []);
-    await this.#within(timeoutMs, this.#sweep.index.close(), undefined);
+    await this.#within<unknown>(
+      timeoutMs,
+      Promise.all([this.#sweep.index.close(), this.#records.close()]),
+      null,
+    );
   }
 
   async #open(name: string): Promise<VolumeBackup> {

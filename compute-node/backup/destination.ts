@@ -25,6 +25,7 @@ export class BackupDestination {
   readonly #closed = new AbortController();
   /** Trial restores run one at a time, because each needs disk space for a whole database. */
   #trials: Promise<unknown> = Promise.resolve();
+  #seeds: Promise<unknown> = Promise.resolve();
 
   /**
    * Sends no request to the store, so an unavailable store cannot keep a compute node from starting. Rejects
@@ -87,6 +88,13 @@ export class BackupDestination {
       signal,
       tempDirectory: this.#tempDirectory,
     };
+  }
+
+  /** Runs the restores for seeds one at a time, because clients with the role `branch` can ask for any number. */
+  queueSeed<T>(restore: () => Promise<T>): Promise<T> {
+    const seed = this.#seeds.then(restore);
+    this.#seeds = seed.catch(() => undefined);
+    return seed;
   }
 
   /** Rejects with IN_USE while the backup needs one of the `old` master keys. */

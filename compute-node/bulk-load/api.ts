@@ -14,8 +14,10 @@
  */
 import type { VolumeId } from '../../src/log/lsn.ts';
 import type { VolumeMode } from '../../src/register/mode.ts';
+import type { SettingsChange } from '../../src/register/settings.ts';
+import type { Tenant } from '../../src/register/tenant.ts';
 
-export interface BulkLoadSettings {
+export interface BulkLoadSettings extends SettingsChange {
   /**
    * The commit time of the loaded state, in microseconds since 1970. Points in time of the new volume,
    * including its first, are resolved against it. The default is now.
@@ -23,8 +25,8 @@ export interface BulkLoadSettings {
   readonly committedAtMicros?: number;
   /** The history window. The default is that of any volume created on this node. */
   readonly windowMs?: number;
-  /** Whether foreign keys are enforced. The default is true. */
-  readonly foreignKeys?: boolean;
+  /** A tenant that is recovered from a backup. It is committed together with the name. */
+  readonly tenant?: Tenant;
   /** The volume's first mode, which is committed before the name. */
   readonly mode?: VolumeMode;
   /** If true, the name may be in use, and the caller assigns it right after `finish`. */

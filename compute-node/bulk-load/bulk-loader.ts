@@ -31,6 +31,7 @@ import type { BulkLoad, BulkLoader, BulkLoadSettings } from './api.ts';
 import { VolumeBulkLoad } from './bulk-load.ts';
 import { bulkLoadedRetention } from './first-values.ts';
 import { Keepalive } from './keepalive.ts';
+import { sqlSettingsOf } from '../../src/register/settings.ts';
 
 const ID_CHARS = 16;
 /** The keepalive interval. An unnamed volume is deleted after two minutes without a keepalive. */
@@ -92,7 +93,8 @@ export class NodeBulkLoader implements BulkLoader {
       epoch: { number: 1, writerId: random.id(ID_CHARS) },
       pgPages: this.#options.pgPages ?? directory.cluster.constants.defaultPgPages,
       committedAtMicros: settings.committedAtMicros ?? clock.now().wallMicros,
-      foreignKeys: settings.foreignKeys ?? true,
+      sqlSettings: sqlSettingsOf(settings),
+      tenant: settings.tenant,
       mode: settings.mode,
       isUnnamed: settings.isUnnamed,
       keepalive,

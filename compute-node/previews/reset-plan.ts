@@ -4,11 +4,17 @@ import { TidemarkError } from '../../src/base/errors.ts';
 import type { VolumeId } from '../../src/log/lsn.ts';
 import { deploymentOf } from '../../src/register/deployment.ts';
 import { modeRefusal } from '../../src/register/mode.ts';
-import { readManifest, readRetention } from '../cluster/io/volume-registers.ts';
+import { readRetention } from '../cluster/io/volume-registers.ts';
 import { expiryAfter } from '../timelines/clone-expiry.ts';
 import type { ComputeContext } from '../timelines/context.ts';
 import { keptSnapshots } from '../timelines/keepers.ts';
-import { type NameLineage, originOf, readNameLineage, type VolumeOrigin } from '../timelines/origin.ts';
+import {
+  type NameLineage,
+  originOf,
+  readNameLineage,
+  readSource,
+  type VolumeOrigin,
+} from '../timelines/origin.ts';
 import { isSnapshotPin, type Pin } from '../timelines/pins/pins.ts';
 import type { ResolvedPoint } from '../timelines/point-in-time-resolver.ts';
 import { modeOf } from '../volumes/modes.ts';
@@ -64,7 +70,9 @@ export async function planPreview(
   ]);
   const { origin } = lineage;
   requireUnmanaged(old, origin);
-  if (!(await isMadeFrom(context, lineage, from.point.volume)))
+  const { copyOf } = (await readNameLineage(context, from.point.volume)).origin;
+  const isOwnBackup = copyOf !== undefined && lineage.volumes.has(copyOf);
+  if (!isOwnBackup && !(await isMadeFrom(context, lineage, from.point.volume)))
     throw refusal(name, `it was not made from '${from.name}'`, 'Name its source, or drop it first.');
   if (origin.isMasked === true && !isMasked)
     throw refusal(name, 'it is masked, and would get the original values', 'Pass --mask, or drop it first.');
@@ -85,8 +93,13 @@ export async function planPreview(
     });
   }
   const renewed = await expiryIn(lifetimeMs);
+  // A volume that goes back to its own backup keeps its source, and does not become disposable.
+  const unchanged = isOwnBackup && {
+    source: (await readSource(context.directory, lineage)) ?? own.source,
+    isResettable: origin.isResettable === true,
+  };
   return {
-    origin: { ...own, first: origin.first ?? lineage.original, lifetimeMs, snapshots: kept },
+    origin: { ...own, ...unchanged, first: origin.first ?? lineage.original, lifetimeMs, snapshots: kept },
     // An expiry that was extended since is not shortened unless the request says so.
     expiresAtMicros: renewed && expiresInMs === undefined ? Math.max(renewed, before ?? 0) : renewed,
     snapshots,
@@ -124,24 +137,14 @@ function requireUnmanaged({ opened }: ReplacedVolume, { keeps }: VolumeOrigin): 
 }
 
 /** Returns true if the volume was made from `source`, or from one whose name went on to `source`. */
-async function isMadeFrom(
-  context: ComputeContext,
-  { original, origin }: NameLineage,
-  source: VolumeId,
-): Promise<boolean> {
-  const madeFrom = origin.source ?? (await parentOf(context, original));
+async function isMadeFrom(context: ComputeContext, lineage: NameLineage, source: VolumeId): Promise<boolean> {
+  const madeFrom = await readSource(context.directory, lineage);
   if (madeFrom === null) return false;
   // A keeper stands for the name whose snapshot it holds.
   const lineageOf = async (volume: VolumeId): Promise<NameLineage> =>
     readNameLineage(context, originOf(await context.readMode?.(volume)).keeps?.successor ?? volume);
   const [then, now] = await Promise.all([lineageOf(madeFrom), lineageOf(source)]);
   return [...then.volumes].some((volume) => now.volumes.has(volume));
-}
-
-async function parentOf({ directory }: ComputeContext, volume: VolumeId): Promise<VolumeId | null> {
-  const record = await directory.records.read(volume);
-  const parent = record && (await readManifest(directory.registers, record)).runs[0]?.parent?.volume;
-  return parent === volume ? null : (parent ?? null);
 }
 
 function refusal(name: string, because: string, nextStep: string): TidemarkError {

@@ -36,7 +36,10 @@ export function keeperName(name: string, keeper: VolumeId): string {
 }
 
 /** Returns the snapshots from before the name's resets that have not been dropped. */
-export async function keptSnapshots(context: ComputeContext, named: NamedVolume): Promise<KeptSnapshot[]> {
+export async function keptSnapshots(
+  context: Pick<ComputeContext, 'directory' | 'readMode'>,
+  named: NamedVolume,
+): Promise<KeptSnapshot[]> {
   if (named.move === undefined) return [];
   const kept: KeptSnapshot[] = [];
   for (const snapshot of (await readNameLineage(context, named.volume)).origin.snapshots ?? []) {

@@ -7,6 +7,8 @@ import { deploymentOf, namingOf } from '../../src/register/deployment.ts';
 import { DEFAULT_MODE, type VolumeMode } from '../../src/register/mode.ts';
 import type { Purpose } from '../../src/register/purpose.ts';
 import type { ComputeContext } from './context.ts';
+import type { VolumeDirectory } from '../cluster/io/directory.ts';
+import { readManifest } from '../cluster/io/volume-registers.ts';
 
 const MODE_ID_CHARS = 12;
 
@@ -21,8 +23,10 @@ export interface KeptSnapshot {
 export interface VolumeOrigin {
   /** The volume that this one was made from. If absent, that is the parent in its manifest. */
   readonly source?: VolumeId;
-  /** The volume that had the name before the first reset. */
+  /** The volume that had the name before the first reset or recovery. */
   readonly first?: VolumeId;
+  /** Present in a volume that was restored under another name: the first volume of the original's name. */
+  readonly copyOf?: VolumeId;
   readonly isMasked?: boolean;
   /** True if the volume was made with `--reset`, which declares it disposable. */
   readonly isResettable?: boolean;
@@ -31,6 +35,11 @@ export interface VolumeOrigin {
   readonly snapshots?: readonly KeptSnapshot[];
   /** Present in a keeper: the snapshot that it holds, and the volume that its reset gave the name to. */
   readonly keeps?: { readonly name: string; readonly snapshot: string; readonly successor: VolumeId };
+}
+
+/** The part of an origin that a backup keeps. Each id is that of a name's first volume, which a recovery preserves. */
+export interface Ancestry extends Omit<VolumeOrigin, 'snapshots' | 'keeps'> {
+  readonly first: VolumeId;
 }
 
 /** What is known about the volumes that have had one name, through resets and deployments. */
@@ -60,10 +69,37 @@ export function modeWithOrigin({ random }: Pick<ComputeContext, 'random'>, origi
 }
 
 /** The volume may have been dropped, because its mode stays while another one names it (forget/referenced.ts). */
-export async function readNameLineage({ readMode }: ComputeContext, volume: VolumeId): Promise<NameLineage> {
+export async function readNameLineage(
+  { readMode }: Pick<ComputeContext, 'readMode'>,
+  volume: VolumeId,
+): Promise<NameLineage> {
   const mode = await readMode?.(volume);
   const switched = namingOf(mode)?.switches.flatMap(({ from, to }) => [from, to]) ?? [];
   const [original = volume] = switched;
   const origin = originOf(original === volume ? mode : await readMode?.(original));
   return { volumes: new Set([volume, ...switched, origin.first ?? original]), original, origin };
+}
+
+/** Returns the volume that the name's volume was made from, or null if there is none. */
+export async function readSource(
+  directory: VolumeDirectory,
+  { original, origin }: NameLineage,
+): Promise<VolumeId | null> {
+  if (origin.source !== undefined) return origin.source;
+  const record = await directory.records.read(original);
+  const parent = record && (await readManifest(directory.registers, record)).runs[0]?.parent?.volume;
+  return parent === original ? null : (parent ?? null);
+}
+
+export async function readAncestry(directory: VolumeDirectory, volume: VolumeId): Promise<Ancestry> {
+  const modes = { readMode: (id: VolumeId) => directory.settings.readMode(id) };
+  const firstOf = ({ origin, original }: NameLineage): VolumeId => origin.first ?? original;
+  const lineage = await readNameLineage(modes, volume);
+  const source = await readSource(directory, lineage);
+  const { snapshots: _snapshots, keeps: _keeps, ...kept } = lineage.origin;
+  return {
+    ...kept,
+    first: firstOf(lineage),
+    ...(source && { source: firstOf(await readNameLineage(modes, source)) }),
+  };
 }

@@ -141,7 +141,8 @@ export class TimelinesOnNode implements Timelines {
 
   /** Moves a clone's expiry to `afterMs` from now, or removes it for null. Returns the new expiry. */
   changeExpiry(name: string, afterMs: number | null): Promise<number | null> {
-    return despiteReset(this.#context, name, () => changeExpiry(this.#context, name, afterMs));
+    const change = (): Promise<number | null> => changeExpiry(this.#context, name, afterMs);
+    return this.#backedUp(name, despiteReset(this.#context, name, change));
   }
 
   /** Cleans up a volume whose creation failed, including its name if it has one. */
@@ -199,7 +200,7 @@ export class TimelinesOnNode implements Timelines {
   }
 
   setWindow(name: string, windowMs: number): Promise<HistoryWindow> {
-    return this.#windows.set(name, windowMs);
+    return this.#backedUp(name, this.#windows.set(name, windowMs));
   }
 
   volumes(): Promise<readonly VolumeNode[]> {

@@ -64,6 +64,8 @@ export const LEVELS = {
   vdlNotices: 9,
   /** The appends of a train are packed into one message (src/adapters/grpc/packed-appends.ts). */
   trains: 9,
+  /** Backups record tenants, which every node must keep current (compute-node/backup/archive/tenant-record.ts). */
+  tenantRecords: 9,
 } as const satisfies Readonly<Record<string, number>>;
 
 export const FIRST_LEVEL: number = LEVELS.first;

@@ -4,6 +4,8 @@ import type { State } from '../../../src/backup/piece.ts';
 import type { Lsn } from '../../../src/log/lsn.ts';
 import type { StoredSettings } from '../../../src/register/settings.ts';
 import type { SkewedPeriod } from '../../../src/register/values.ts';
+import type { Ancestry } from '../../timelines/origin.ts';
+import type { VersionedTenant } from './tenant-record.ts';
 
 /** The metadata that is copied from the volume's registers. */
 export interface VolumeFacts extends StoredSettings {
@@ -15,6 +17,14 @@ export interface VolumeFacts extends StoredSettings {
    * null while it still has it.
    */
   readonly namePeriods?: readonly { readonly fromMicros: number; readonly toMicros: number | null }[];
+  /** The tenant when the volume last had the name. This and the following fields are absent below level 9. */
+  readonly tenant?: VersionedTenant;
+  readonly windowMs?: number;
+  readonly hasExpiry?: boolean;
+  /** True if a deployment or a global database manages the volume. */
+  readonly isManaged?: boolean;
+  /** It never changes, so it is read only for the first label. */
+  readonly ancestry?: Ancestry;
 }
 
 /** The result of a trial restore. */

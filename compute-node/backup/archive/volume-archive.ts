@@ -5,7 +5,9 @@
  *     pieces/…                     a log, or the list of a copy's parts (src/backup/piece.ts)
  *     parts/LSN_COPY/NUMBER_HASH   pages of a copy
  *     labels/EPOCH_SEQUENCE_HASH   metadata (label.ts)
+ *     tenant/DROPPED_VERSION_HASH  tokens, blocks and the drop (tenant-record.ts)
  */
+import { isDeepStrictEqual } from 'node:util';
 import { Catalogue } from '../../../src/backup/catalogue.ts';
 import { type Piece, type PieceShape, parsePiece, sortable, stemOf } from '../../../src/backup/piece.ts';
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
@@ -15,6 +17,7 @@ import type { ObjectCodec } from './codec.ts';
 import type { BackupLabel } from './label.ts';
 import { putChecked } from './put-checked.ts';
 import { readAhead } from './read-ahead.ts';
+import { RECORD_NAME, recordStem, type TenantRecord } from './tenant-record.ts';
 
 export interface ArchivePlace {
   readonly name: string;
@@ -163,6 +166,38 @@ export class VolumeArchive {
     );
   }
 
+  /** Returns the names of the tenant records, newest first. */
+  async recordNames(): Promise<readonly string[]> {
+    return (await this.#list('tenant')).objects
+      .filter((name) => RECORD_NAME.test(name))
+      .sort()
+      .reverse();
+  }
+
+  /** Returns the newest tenant record, or null if none is later than `knownVersion`. */
+  async record(knownVersion = -1): Promise<TenantRecord | null> {
+    const [name] = await this.recordNames();
+    if (name === undefined || name < recordStem({ isDropped: false, version: knownVersion + 1 })) return null;
+    return this.#getJson<TenantRecord>('tenant', name).catch(async (error: unknown) => {
+      if (!isTidemarkError(error, 'CORRUPT') || (await this.recordNames())[0] === name) throw error;
+      return this.record(knownVersion);
+    });
+  }
+
+  /** Stores the record in place of the `listed` ones, unless another node has stored it. */
+  async putRecord(record: TenantRecord, listed: readonly string[]): Promise<void> {
+    const stem = recordStem(record);
+    if (listed[0]?.startsWith(record.isDropped ? '1_' : stem)) {
+      const stored = await this.#getJson<TenantRecord>('tenant', listed[0]).catch(() => null);
+      if (isDeepStrictEqual(stored?.state, record.state)) return;
+    }
+    const name = await this.#put('tenant', stem, Buffer.from(JSON.stringify(record)));
+    await this.#delete(
+      'tenant',
+      listed.filter((other) => other !== name),
+    ).catch(() => undefined);
+  }
+
   deletePieces(pieces: readonly Piece[]): Promise<void> {
     return this.#delete(
       'pieces',
@@ -180,6 +215,7 @@ export class VolumeArchive {
   async deleteAll(): Promise<void> {
     await this.#clear('pieces');
     await this.deleteParts(() => true);
+    await this.#clear('tenant');
     await this.#clear('labels');
   }
 

@@ -4,6 +4,9 @@ import { deploymentOf, namingOf } from '../../../src/register/deployment.ts';
 import { readRetention } from '../../cluster/io/volume-registers.ts';
 import type { VolumeArchive } from '../archive/volume-archive.ts';
 import type { BackupContext } from '../upload/context.ts';
+import type { VolumeId } from '../../../src/log/lsn.ts';
+import { keptSnapshots } from '../../timelines/keepers.ts';
+import type { BackupLabel } from '../archive/label.ts';
 
 export interface Remaining {
   /** The horizon at which the next marked backup expires. It is infinite if there is none. */
@@ -52,6 +55,7 @@ async function maintainOne(
     if (isTidemarkError(error, 'WRONG_KEY')) return null;
     throw error;
   });
+  if (survey?.label === null && survey.catalogue.pieces.length === 0) return clearUnbegun(context, backup);
   if (survey?.label?.clusterId !== links.clusterId) return survey?.label == null ? UNSETTLED : NOTHING;
   const { label, catalogue } = survey;
   if ((hasNameMoved || label.namePeriods !== undefined) && (await isDeployed(context, backup)))
@@ -66,10 +70,41 @@ async function maintainOne(
   }
   const lastMicros = Math.max(label.droppedAtMicros, catalogue.newest?.micros ?? 0);
   if (lastMicros > horizonMicros) return { expiresAtMicros: lastMicros, isSettled: true };
+  if (await hasKeptSnapshot(context, backup.place.name, label)) return UNSETTLED;
   await backup.deleteAll();
   logger.log('info', 'the backup of a dropped volume has expired', {
     name: backup.place.name,
     id: backup.id,
   });
   return NOTHING;
+}
+
+/** Marks and expires the tenant record of a volume that lost its name before its first upload. */
+async function clearUnbegun(context: BackupContext, backup: VolumeArchive): Promise<Remaining> {
+  const record = await backup.record().catch((error: unknown) => {
+    if (!isTidemarkError(error, 'WRONG_KEY') && !isTidemarkError(error, 'CORRUPT')) throw error;
+  });
+  if (record?.clusterId !== context.links.clusterId) return UNSETTLED;
+  const mayGetNameBack = await isDeployed(context, backup);
+  if (mayGetNameBack) return UNSETTLED;
+  if (record.isDropped && record.atMicros <= (await context.retention.horizon())) {
+    await backup.deleteAll();
+    return NOTHING;
+  }
+  if (record.isDropped) return { expiresAtMicros: record.atMicros, isSettled: true };
+  await context.archive.codec.prepare();
+  await backup.putRecord({ ...record, atMicros: context.clock.now().wallMicros, isDropped: true }, []);
+  return UNSETTLED;
+}
+
+/** Keepers are not backed up, so a snapshot from before a reset needs the backup of the replaced volume. */
+async function hasKeptSnapshot(
+  { directory }: BackupContext,
+  name: string,
+  { snapshots }: BackupLabel,
+): Promise<boolean> {
+  const living = snapshots.length === 0 ? null : await directory.lookup(name);
+  const readMode = (volume: VolumeId) => directory.settings.readMode(volume);
+  const kept = living === null ? [] : await keptSnapshots({ directory, readMode }, living);
+  return kept.some((one) => snapshots.some((other) => other.name === one.name && other.lsn === one.lsn));
 }

@@ -20,9 +20,12 @@ import { BackupIndex } from './backup-index.ts';
 import { type Need, type Outlook, RestingBackup } from './resting-backup.ts';
 import { DroppedBackups } from './dropped-backups.ts';
 import { OtherPrimaries } from './other-primaries.ts';
+import { isListedTemporary } from '../upload/temporary.ts';
 
 /** The pause between listings of the store's names is one sweep for each this many, and at most `surveyMs`. */
 const NAMES_PER_SWEEP = 100;
+/** A visit mostly waits for the store. More visits would take open volumes and takeovers from clients. */
+export const MAX_VISITS = 8;
 
 export interface SweepOptions extends BackupContext {
   readonly volumes: OpenVolumes;
@@ -107,6 +110,10 @@ export class BackupSweep implements BackupSupervisor {
     this.active.add(held);
   }
 
+  onTemporary(held: VolumeBackup): void {
+    this.active.delete(held);
+  }
+
   onResting(held: VolumeBackup, seen: Seen): void {
     const { volume } = held.log;
     if (seen.label?.verified?.problem == null) this.active.delete(held);
@@ -122,6 +129,7 @@ export class BackupSweep implements BackupSupervisor {
     const { log, survey, error } = held;
     const { volume } = log;
     this.active.delete(held);
+    if (held.isTemporary) return;
     const backup = this.#restingOf(held);
     if (this.#heldOf(backup) !== null) return;
     // The label of an incomplete backup may not have been stored.
@@ -173,14 +181,22 @@ export class BackupSweep implements BackupSupervisor {
       this.#agenda.set(volume, 0);
     const nowMs = this.#nowMs();
     const isOver = (): boolean => this.#isStopped || this.#nowMs() >= nowMs + limits.sweepMs;
-    for (const volume of this.#agenda.takeDue(nowMs)) {
-      await this.#lookAfter(volume);
-      if (isOver()) break;
-    }
+    await this.#lookAfterDue(nowMs, isOver);
     if (!isOver()) for (const name of changedHere) this.#changedHere.delete(name);
     if (!this.#isStopped) await this.#dropped.run(this.#outlook.horizonMicros, isOver);
     if (errors.length > 0) throw errors[0];
     return !isOver();
+  }
+
+  async #lookAfterDue(nowMs: number, isOver: () => boolean): Promise<void> {
+    const work = async (): Promise<void> => {
+      for (const volume of this.#agenda.takeDue(nowMs)) {
+        await this.#lookAfter(volume);
+        if (isOver()) break;
+      }
+    };
+    for (const result of await Promise.allSettled(Array.from({ length: MAX_VISITS }, work)))
+      if (result.status === 'rejected') throw result.reason;
   }
 
   async #refreshListing(): Promise<void> {
@@ -208,7 +224,8 @@ export class BackupSweep implements BackupSupervisor {
 
   #follow(volume: VolumeId, dueMs: number): void {
     const { directory, isIncluded } = this.#options;
-    const named = directory.listing.named(volume);
+    const listed = directory.listing.named(volume);
+    const named = listed === null || isListedTemporary(directory, listed) ? null : listed;
     const name =
       named &&
       (mayBeStandby(named.name)

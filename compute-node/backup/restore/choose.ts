@@ -7,6 +7,17 @@ import { formatPointInTime, formatTime, type PointInTime } from '../../../src/ti
 import type { Archive } from '../archive/archive.ts';
 import { isIndexedOpening } from '../archive/index-objects.ts';
 import { type ArchiveSurvey, isCutOff } from '../archive/volume-archive.ts';
+import type { VolumeId } from '../../../src/log/lsn.ts';
+import {
+  type Holder,
+  hasContent,
+  isSameTenant,
+  isSucceeded,
+  lastHolders,
+  livingHolders,
+  readHolders,
+  recovers,
+} from './holders.ts';
 
 export interface RestoreSelection {
   readonly name: string;
@@ -14,13 +25,23 @@ export interface RestoreSelection {
   readonly pointInTime: PointInTime | null;
   /** The backup's id or a prefix of it, for when several volumes had this name. */
   readonly id: string | null;
+  /** Limits the choice to this volume and the other volumes of this tenant. */
+  readonly owner?: { readonly volume: VolumeId; readonly tenantId: VolumeId | null };
 }
 
-interface ChosenState {
-  readonly survey: ArchiveSurvey;
+interface FoundState {
+  readonly survey: Holder;
   readonly bound: Bound;
   /** True if the requested time is later than the newest state in the backup. */
   readonly isPastEnd: boolean;
+}
+
+export interface ChosenState extends FoundState {
+  /** All backups of the name. */
+  readonly holders: readonly Holder[];
+  /** True if the living volume was preferred to another tenant's dropped one. */
+  readonly hasPassedOver: boolean;
+  readonly notes: readonly string[];
 }
 
 type FixedPointInTime = Exclude<PointInTime, { readonly kind: 'ago' }>;
@@ -33,32 +54,95 @@ export async function chooseState(
   selection: RestoreSelection,
   nowMicros: number,
 ): Promise<ChosenState> {
-  const { name, id } = selection;
+  return chooseAmong(archive, await readHolders(archive, selection.name), selection, nowMicros);
+}
+
+/** Works like `chooseState` with the name's backups already read. */
+export async function chooseAmong(
+  archive: Archive,
+  holders: readonly Holder[],
+  selection: RestoreSelection,
+  nowMicros: number,
+): Promise<ChosenState> {
+  const { name, id, owner, pointInTime } = selection;
+  const allowed = holders.filter(
+    ({ archive: backup, tenantId }) =>
+      backup.id.startsWith(id ?? '') &&
+      (owner === undefined || owner.volume === backup.place.volume || owner.tenantId === tenantId),
+  );
+  const found = await findState(
+    archive,
+    pointInTime === null ? allowed : allowed.filter(hasContent),
+    selection,
+    nowMicros,
+  );
+  const { survey } = found;
+  const living = livingHolders(holders);
+  if (living.some((holder) => isSameTenant(survey, holder))) {
+    const former =
+      id === null && pointInTime === null
+        ? holders.filter((other) => other.droppedAtMicros !== null && !isSameTenant(other, survey))
+        : [];
+    const notes = former.map(
+      (other) => `an earlier volume also had this name, and --id selects it: ${described(other)}`,
+    );
+    return { ...found, holders, hasPassedOver: former.length > 0, notes };
+  }
+  if (living.length > 0 && id === null) {
+    throw new TidemarkError(
+      'BAD_REQUEST',
+      `that point in time is of a dropped volume, and another one has the name '${name}' now`,
+      {
+        nextStep: `It may be another customer's data. To restore it all the same, pass --id ${survey.archive.id}.`,
+      },
+    );
+  }
+  const { droppedAtMicros } = survey;
+  const notes =
+    droppedAtMicros === null
+      ? []
+      : [`this is the data of a volume that was dropped at ${formatTime(droppedAtMicros)}`];
+  return { ...found, holders, hasPassedOver: false, notes };
+}
+
+async function findState(
+  archive: Archive,
+  all: readonly Holder[],
+  selection: RestoreSelection,
+  nowMicros: number,
+): Promise<FoundState> {
   const pointInTime =
     selection.pointInTime?.kind === 'ago'
       ? { kind: 'time' as const, micros: nowMicros - selection.pointInTime.micros }
       : selection.pointInTime;
-  const all = (await archive.survey(name)).filter((survey) => survey.archive.id.startsWith(id ?? ''));
-  const then =
-    pointInTime?.kind === 'time'
-      ? all.filter(
-          (survey) => existedAt(survey, pointInTime.micros) && !isSucceeded(survey, all, pointInTime.micros),
-        )
-      : pointInTime === null
-        ? all.filter((survey) => hasName(survey) && !isSucceeded(survey, all, Number.POSITIVE_INFINITY))
-        : all;
+  const then = holdersAt(all, pointInTime);
   const isRelative = selection.pointInTime?.kind === 'ago';
-  const outcomeOf = async (survey: ArchiveSurvey): Promise<ChosenState | TidemarkError> =>
+  const outcomeOf = async (survey: Holder): Promise<FoundState | TidemarkError> =>
     pointInTime?.kind === 'lsn' && (await isIndexedOpening(archive, survey, pointInTime.lsn))
       ? { survey, bound: { by: 'lsn', value: survey.catalogue.newest?.lsn ?? 0 }, isPastEnd: false }
       : (clockError(survey, pointInTime, isRelative, nowMicros) ?? stateIn(survey, pointInTime, nowMicros));
   const outcomes = await Promise.all((then.length > 0 ? then : all).map(outcomeOf));
-  const [first, ...others] = outcomes.filter((outcome): outcome is ChosenState => 'bound' in outcome);
+  const [first, ...others] = outcomes.filter((outcome): outcome is FoundState => 'bound' in outcome);
   if (first === undefined) throw outcomes[0] ?? (await noBackup(archive, selection));
   // A snapshot or an LSN that exists in only one of the backups identifies that backup.
   const isReported = pointInTime?.kind === 'snapshot' || pointInTime?.kind === 'lsn';
   if (others.length === 0 && (isReported || outcomes.length === 1)) return first;
-  throw new TidemarkError(
+  throw severalVolumes(selection.name, all);
+}
+
+function holdersAt(all: readonly Holder[], pointInTime: FixedPointInTime | null): readonly Holder[] {
+  if (pointInTime === null) {
+    const living = livingHolders(all);
+    return living.length > 0 ? living : lastHolders(all);
+  }
+  if (pointInTime.kind !== 'time') return all;
+  const { micros } = pointInTime;
+  const then = all.filter((holder) => existedAt(holder, micros) && !isSucceeded(holder, all, micros));
+  return then.filter((holder) => !then.some((other) => recovers(other, holder)));
+}
+
+export function severalVolumes(name: string, all: readonly Holder[]): TidemarkError {
+  return new TidemarkError(
     'BAD_REQUEST',
     `the backup contains several volumes named '${name}': ${all.map(described).join('; ')}`,
     {
@@ -67,31 +151,7 @@ export async function chooseState(
   );
 }
 
-/** Returns false for the side of a deployment that clients did not use when the backup was last written. */
-function hasName({ label }: ArchiveSurvey): boolean {
-  return label?.namePeriods === undefined || label.namePeriods.at(-1)?.toMicros === null;
-}
-
-/**
- * Returns true if a switch had given the name to another volume of the cluster by then. The label of the side
- * that lost the name may be older than that switch.
- */
-function isSucceeded({ label }: ArchiveSurvey, all: readonly ArchiveSurvey[], micros: number): boolean {
-  if (label === null) return false;
-  const starts = (label.namePeriods ?? [])
-    .map(({ fromMicros }) => fromMicros)
-    .filter((from) => from <= micros);
-  const sinceMicros = Math.max(label.begunAtMicros, ...starts);
-  const untilMicros = Math.min(micros, label.droppedAtMicros ?? micros);
-  return all
-    .flatMap(({ label: other }) => (other?.clusterId === label.clusterId ? (other.namePeriods ?? []) : []))
-    .some(
-      ({ fromMicros, toMicros }) =>
-        sinceMicros < fromMicros && fromMicros <= untilMicros && (toMicros === null || micros < toMicros),
-    );
-}
-
-function existedAt({ catalogue, label }: ArchiveSurvey, micros: number): boolean {
+function existedAt({ catalogue, label, droppedAtMicros }: Holder, micros: number): boolean {
   const hadName = label?.namePeriods?.some(
     ({ fromMicros, toMicros }) => fromMicros <= micros && micros < (toMicros ?? micros + 1),
   );
@@ -99,7 +159,7 @@ function existedAt({ catalogue, label }: ArchiveSurvey, micros: number): boolean
   // The label records when the backup began, even after its first pieces are gone.
   const starts = [catalogue.ranges[0]?.from.micros, label?.begunAtMicros].flatMap((start) => start ?? []);
   const sinceMicros = starts.length === 0 ? 0 : Math.min(...starts);
-  return sinceMicros <= micros && micros <= (label?.droppedAtMicros ?? micros);
+  return sinceMicros <= micros && micros <= (droppedAtMicros ?? micros);
 }
 
 /** Returns an error if clock skew could map the time to a state that clients did not see then, else null. */
@@ -123,10 +183,10 @@ function clockError(
 }
 
 function stateIn(
-  survey: ArchiveSurvey,
+  survey: Holder,
   pointInTime: FixedPointInTime | null,
   nowMicros: number,
-): ChosenState | TidemarkError {
+): FoundState | TidemarkError {
   const { catalogue, label } = survey;
   const what = `the backup of '${survey.archive.place.name}'`;
   const { newest } = catalogue;
@@ -211,13 +271,13 @@ async function noBackup(archive: Archive, { name, id }: RestoreSelection): Promi
   );
 }
 
-function described({ archive, catalogue, label }: ArchiveSurvey): string {
+function described({ archive, catalogue, droppedAtMicros }: Holder): string {
   const [from, to] = [catalogue.ranges[0]?.from, catalogue.newest];
   const range =
     from === undefined || to === null
       ? 'incomplete'
       : `${formatTime(from.micros)} to ${formatTime(to.micros)}`;
-  return `${archive.id} (${range}${label?.droppedAtMicros == null ? '' : ', dropped'})`;
+  return `${archive.id} (${range}${droppedAtMicros === null ? '' : ', dropped'})`;
 }
 
 export function stateText({ lsn, micros }: State): string {

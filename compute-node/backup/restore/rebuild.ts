@@ -19,7 +19,7 @@ import {
 import { avoidWasmInliningBug } from '../../engine/wasm/v8-flags.ts';
 import type { TrialOutcome } from '../upload/context.ts';
 import type { RestoreSelection } from './choose.ts';
-import type { FromRebuild, RebuildSetup, RebuiltState, RestoreProgress } from './messages.ts';
+import type { FromRebuild, RebuildSetup, Rebuilt, RestoreProgress } from './messages.ts';
 
 export interface RebuildOptions {
   readonly url: string;
@@ -29,6 +29,10 @@ export interface RebuildOptions {
   readonly signal: AbortSignal;
   /** Whether SQLite checks the restored database. The default is true. */
   readonly isChecked?: boolean;
+  /** See `Assembly`. The default is false. */
+  readonly isOwnName?: boolean;
+  /** The reference time for a relative point in time. The default is now. */
+  readonly nowMicros?: number;
   /** Also read the pieces that this state does not need. */
   readonly readsAll?: boolean;
   /** The place for a temporary file. The default is the system's temporary folder. */
@@ -37,11 +41,13 @@ export interface RebuildOptions {
   readonly onDamaged?: (piece: string | null, why: string) => void;
 }
 
+export type UseRebuilt<T> = (rebuilt: Rebuilt, source: ImportSource) => Promise<T>;
+
 const WORKER_URL = new URL('./worker.js', import.meta.url);
 const RESTORE_PREFIX = 'tidemark-restore-';
 
 /** Restores to `path`. The file appears only when it is complete, checked and flushed. */
-export async function rebuildFile(options: RebuildOptions, path: string): Promise<RebuiltState> {
+export async function rebuildFile(options: RebuildOptions, path: string): Promise<Rebuilt> {
   const parent = dirname(path);
   await access(parent).catch((cause: Error) => {
     throw cannotWriteTo(parent, cause);
@@ -56,25 +62,30 @@ export async function rebuildFile(options: RebuildOptions, path: string): Promis
 }
 
 /** Restores to an encrypted temporary file, which is deleted when `use` ends. */
-export async function withRebuilt<T>(
-  options: RebuildOptions,
-  use: (rebuilt: RebuiltState, source: ImportSource) => Promise<T>,
-): Promise<T> {
-  await removeAbandonedFolders(RESTORE_PREFIX, options.tempDirectory);
-  return inFolder(await makeTempFolder(RESTORE_PREFIX, options.tempDirectory), async (path) => {
+export async function withRebuilt<T>(options: RebuildOptions, use: UseRebuilt<T>): Promise<T> {
+  return inFolder(await makeRestoreFolder(options.tempDirectory), async (path) => {
     const key = newScratchKey();
-    const rebuilt = await run(options, path, key);
-    const file = await openPages(path, key);
-    try {
-      return await use(rebuilt, {
-        ...file,
-        pages: rebuilt.sizeBytes / PAGE_SIZE_BYTES,
-        notes: rebuilt.notes,
-      });
-    } finally {
-      await file.close();
-    }
+    return withPages(await run(options, path, key), path, key, use);
   });
+}
+
+export async function makeRestoreFolder(tempDirectory: string | undefined): Promise<TempFolder> {
+  await removeAbandonedFolders(RESTORE_PREFIX, tempDirectory);
+  return makeTempFolder(RESTORE_PREFIX, tempDirectory);
+}
+
+export async function withPages<T>(
+  rebuilt: Rebuilt,
+  path: string,
+  key: Uint8Array,
+  use: UseRebuilt<T>,
+): Promise<T> {
+  const file = await openPages(path, key);
+  try {
+    return await use(rebuilt, { ...file, pages: rebuilt.sizeBytes / PAGE_SIZE_BYTES, notes: rebuilt.notes });
+  } finally {
+    await file.close();
+  }
 }
 
 /** Runs a trial restore. Rejects only with errors that reveal nothing about the backup's condition. */
@@ -103,14 +114,10 @@ async function inFolder<T>(folder: TempFolder, work: (path: string) => Promise<T
   }
 }
 
-async function run(
-  options: RebuildOptions,
-  path: string,
-  scratchKey: Uint8Array | null,
-): Promise<RebuiltState> {
+async function run(options: RebuildOptions, path: string, scratchKey: Uint8Array | null): Promise<Rebuilt> {
   const { url, masters, selection, signal, isChecked = true, readsAll = false } = options;
   const masterKeys = masters?.ids.flatMap((id) => masters.get(id)?.bytes ?? []) ?? [];
-  const nowMicros = nodeClock.now().wallMicros;
+  const { nowMicros = nodeClock.now().wallMicros, isOwnName = false } = options;
   const setup: RebuildSetup = {
     url,
     masterKeys,
@@ -120,12 +127,13 @@ async function run(
     scratchKey,
     isChecked,
     readsAll,
+    isOwnName,
   };
   avoidWasmInliningBug();
   const worker = new Worker(WORKER_URL, { workerData: setup });
   let interrupt = (): void => {};
   try {
-    return await new Promise<RebuiltState>((resolve, reject) => {
+    return await new Promise<Rebuilt>((resolve, reject) => {
       interrupt = () =>
         reject(
           new TidemarkError('INTERRUPTED', 'the restore was interrupted; its partial output was removed'),

@@ -15,10 +15,10 @@ const LOSSES: Readonly<Record<LaterSetting, string>> = {
  * Applies those of the original's settings that differ from the defaults. The data is complete by now, so a
  * refusal, as by a cluster at a lower level, becomes a note. An older release ignores a field in `change`.
  */
-export async function restoreSettings(
-  rebuilt: RebuiltState,
+export async function restoreSettings<Restored extends SettingsChange & Pick<RebuiltState, 'notes'>>(
+  rebuilt: Restored,
   change: (settings: SettingsChange) => Promise<SettingsChange>,
-): Promise<RebuiltState> {
+): Promise<Restored> {
   const [original, defaults] = [sqlSettingsOf(rebuilt), sqlSettingsOf({})];
   const notes = [...rebuilt.notes];
   for (const [name, loss] of Object.entries(LOSSES) as [LaterSetting, string][]) {

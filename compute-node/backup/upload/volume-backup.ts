@@ -34,7 +34,9 @@ import {
   verify,
 } from './maintenance.ts';
 import { namedOf } from '../../cluster/io/volume-registers.ts';
-import { readFacts } from './volume-facts.ts';
+import { readAncestry } from '../../timelines/origin.ts';
+import { isTemporary } from './temporary.ts';
+import { readFacts, recordsTenants } from './volume-facts.ts';
 
 const LOOK_MS = 20;
 
@@ -48,6 +50,7 @@ export interface BackupSupervisor {
   /** Tells the other nodes of a loss, so that they finish its repair if this primary cannot. */
   beforeRelabel(backup: VolumeBackup, inventory: BackupInventory): Promise<void>;
   onActive(backup: VolumeBackup): void;
+  onTemporary(backup: VolumeBackup): void;
   onResting(backup: VolumeBackup, seen: Seen): void;
 }
 
@@ -74,6 +77,8 @@ export class VolumeBackup {
   #isWoken = false;
   #isInspectionDue = false;
   #isResting = false;
+  /** Null until it is known. A temporary volume's backup rests and discards its commits, until a user adopts it. */
+  #isTemporary: boolean | null = null;
   /** True if the next trial restore needs no permit, because a caller is waiting for it. */
   #isAwaited = false;
   /** The backup's contents when it last came to rest, and the supervisor's error from before that. */
@@ -117,7 +122,7 @@ export class VolumeBackup {
     );
     log.onVdl((vdl) => {
       this.#backlog.onVdl(vdl);
-      if (this.#isResting) this.wake(context.limits.roundMs);
+      if (this.#isResting && !this.isTemporary) this.wake(context.limits.roundMs);
       this.#behindSinceMs ??= this.#nowMs();
       this.#shipping.within(this.#backlog.hasBatch ? 0 : context.limits.intervalMs);
     });
@@ -140,6 +145,10 @@ export class VolumeBackup {
 
   get isResting(): boolean {
     return this.#isResting;
+  }
+
+  get isTemporary(): boolean {
+    return this.#isTemporary === true;
   }
 
   get isFailing(): boolean {
@@ -225,7 +234,7 @@ export class VolumeBackup {
     await this.#until(() => !this.isBusy);
   }
 
-  /** Works like `settle` without waiting for permits. The sweep visits only one volume at a time. */
+  /** Works like `settle` without waiting for permits. The sweep limits its visits itself. */
   async visit(): Promise<void> {
     this.#isAwaited = true;
     if (!this.#isResting) this.#maintaining.urge();
@@ -284,7 +293,19 @@ export class VolumeBackup {
     return this.#opening;
   }
 
+  async #checkTemporary(): Promise<boolean> {
+    const found = await isTemporary(this.#context.directory, namedOf(this.log));
+    // A later read may have seen the adoption first.
+    this.#isTemporary = found && this.#isTemporary !== false;
+    return this.#isTemporary;
+  }
+
   async #ship(): Promise<void> {
+    if (this.#isTemporary ?? (await this.#checkTemporary())) {
+      for (let batch = this.#backlog.oldest(); batch !== null; batch = this.#backlog.oldest())
+        this.#backlog.done(batch);
+      return;
+    }
     const epoch = await this.#open();
     const takenAtMs = this.#nowMs();
     const { lsn } = this.#backlog.durable;
@@ -300,6 +321,10 @@ export class VolumeBackup {
   }
 
   async #maintain(): Promise<void> {
+    if (this.#isTemporary !== false && (await this.#checkTemporary())) {
+      this.#isResting = true;
+      return this.#supervisor.onTemporary(this);
+    }
     if (this.#isUntouched) {
       const seen = this.#seen ?? (await this.#supervisor.recall(this));
       if (seen !== null && this.#isUntouched) return this.#rest(seen);
@@ -388,7 +413,9 @@ export class VolumeBackup {
     // A full store accepts nothing until something is deleted. The later call reports any error from this.
     if (this.error !== null) await deleteExpired(epoch, facts, damaged).catch(() => undefined);
     await this.#supervisor.beforeRelabel(this, inventory);
-    await inventory.relabel(facts);
+    const lacksAncestry = recordsTenants(directory) && inventory.label.ancestry === undefined;
+    const ancestry = lacksAncestry && { ancestry: await readAncestry(directory, this.log.volume) };
+    await inventory.relabel({ ...facts, ...ancestry });
     if (hasHole(epoch)) this.#behindSinceMs ??= this.#nowMs();
     await repair(epoch);
     if (this.#backlog.isEmpty) this.#behindSinceMs = null;

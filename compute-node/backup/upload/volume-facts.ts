@@ -11,6 +11,8 @@ import { volumeDropped } from '../../log/write/writer-errors.ts';
 import { readRetention } from '../../cluster/io/volume-registers.ts';
 import { isSnapshotPin } from '../../timelines/pins/pins.ts';
 import type { BackupLabel, VolumeFacts } from '../archive/label.ts';
+import { LEVELS } from '../../../src/level/levels.ts';
+import { tenantOf } from '../../../src/register/tenant.ts';
 
 /** Rejects with VOLUME_DROPPED after a drop, which removes snapshots that the backup must keep. */
 export async function readFacts(directory: VolumeDirectory, named: NamedVolume): Promise<VolumeFacts> {
@@ -20,22 +22,55 @@ export async function readFacts(directory: VolumeDirectory, named: NamedVolume):
     directory.skewedPeriods.read(named.volume),
   ]);
   if (retention.dropped) throw volumeDropped(named.name);
-  return factsOf(retention, settings, skewedPeriods);
+  return {
+    ...factsOf(retention, settings, skewedPeriods),
+    ...tenantFacts(directory, named.name, retention, settings),
+  };
 }
 
 /** Returns the metadata as of the listing's last refresh, or null if the volume is dropped or not listed yet. */
-export function listedFacts(
-  { listing, settings, skewedPeriods }: VolumeDirectory,
-  volume: VolumeId,
-): VolumeFacts | null {
+export function listedFacts(directory: VolumeDirectory, volume: VolumeId): VolumeFacts | null {
+  const { listing, skewedPeriods } = directory;
   const retention = listing.retention(volume);
   if (retention === null || retention.dropped) return null;
-  return factsOf(retention, settings.listed(volume), skewedPeriods.cached.get(volume) ?? []);
+  const settings = directory.settings.listed(volume);
+  return {
+    ...factsOf(retention, settings, skewedPeriods.cached.get(volume) ?? []),
+    ...tenantFacts(directory, listing.named(volume)?.name ?? '', retention, settings),
+  };
+}
+
+/** A compute node of an earlier release would carry an outdated tenant over to its own labels. */
+export function recordsTenants({ level }: VolumeDirectory): boolean {
+  return level.inForce >= LEVELS.tenantRecords;
+}
+
+/** The table of names may be behind, which does no harm, because a restore takes the highest version. */
+function tenantFacts(
+  directory: VolumeDirectory,
+  name: string,
+  { windowMs, expiresAtMicros }: RetentionValue,
+  { volume, mode }: SettingsValue,
+): Partial<VolumeFacts> {
+  if (!recordsTenants(directory)) return {};
+  const { names } = directory.listing;
+  const named = names.get(backupNameOf(name, mode));
+  return {
+    windowMs,
+    hasExpiry: expiresAtMicros !== undefined,
+    isManaged: mode?.manager != null,
+    ...(named?.volume === volume && {
+      tenant: { version: names.versionOf(named.name), state: tenantOf(named) },
+    }),
+  };
 }
 
 export function hasFacts(label: BackupLabel, facts: VolumeFacts): boolean {
   const stored = { ...label, ...sqlSettingsOf(label) };
-  return isDeepStrictEqual({ ...stored, ...facts }, stored);
+  // The version also rises when the volume's registers move.
+  const same = isDeepStrictEqual(label.tenant?.state, facts.tenant?.state) &&
+    label.tenant && { tenant: label.tenant };
+  return isDeepStrictEqual({ ...stored, ...facts, ...same }, stored);
 }
 
 function factsOf(

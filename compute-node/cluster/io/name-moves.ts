@@ -45,9 +45,16 @@ export class NameMoves {
     return bytes && droppedIn(decodeName(bytes));
   }
 
+  /** Returns the stored tenant that a free name had last, as far as the table knows. */
+  droppedTenant(name: string): Tenant | undefined {
+    const bytes = this.#options.table.bytesOf(name);
+    const value = bytes && decodeName(bytes);
+    return value?.volume === null ? value.tenant : undefined;
+  }
+
   /** Gives a free name to a new volume once `after` has resolved. Returns the volume that has the name then. */
-  async give(to: NamedVolume, after?: Promise<unknown>): Promise<VolumeId | null> {
-    const change: NameChange = (current) => (isFree(current) ? { ...to, tenant: undefined } : null);
+  async give(to: NamedVolume, after?: Promise<unknown>, tenant?: Tenant): Promise<VolumeId | null> {
+    const change: NameChange = (current) => (isFree(current) ? { ...to, tenant } : null);
     return (await this.#changeAfterDrop(to.name, change, after)).volume;
   }
 

@@ -11,22 +11,29 @@ import {
 } from '../../../src/access/paging.ts';
 import { nodeTimers } from '../../../src/adapters/timers.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
+import { MAX_WINDOW_MS } from '../../../src/base/limits.ts';
+import { LEVELS } from '../../../src/level/levels.ts';
+import { MAX_BLOCK_REASON_CHARS } from '../../../src/register/tenant.ts';
+import { checkVolumeName, volumeExists } from '../../cluster/io/directory.ts';
 import { parsePointInTime } from '../../../src/timeline/point-in-time.ts';
 import { readAhead } from '../../backup/archive/read-ahead.ts';
 import { type BackupSummary, summaryOf } from '../../backup/archive/summary.ts';
 import type { RestoreSelection } from '../../backup/restore/choose.ts';
 import type { RebuiltState, RestoreProgress } from '../../backup/restore/messages.ts';
 import { withRebuilt } from '../../backup/restore/rebuild.ts';
-import { restoreSettings } from '../../backup/restore/settings.ts';
 import { type BackupStatus, statusOfOpen, type VolumeBackupStatus } from '../../backup/status.ts';
-import { checkVolumeName } from '../../cluster/io/directory.ts';
 import { pause } from '../../cluster/io/pause.ts';
 import type { ComputeNode } from '../../node.ts';
 import type { Timeline } from '../../timelines/history.ts';
 import type { CatalogEntry } from '../../volumes/catalog.ts';
-import { flag, text } from './body.ts';
-import { closingOf, loadDatabase, refuseUnlessEmpty, reportProgress } from './files.ts';
-import { route, Streamed } from './route.ts';
+import { count, flag, maxSize, parseBody, text } from './body.ts';
+import { closingOf, reportProgress } from './files.ts';
+import { bad } from './http.ts';
+import { type RouteContext, route, Streamed } from './route.ts';
+import { installRestored, type RestoredVolume, readNameState } from '../loading/install.ts';
+import { withUpload } from '../loading/upload.ts';
+import { refuseUnlessEmpty } from '../loading/load-volume.ts';
+import type { JsonObject } from '../hrana/json-read.ts';
 
 const REQUEST_TIMEOUT_MS = 1_500;
 /** A survey is a series of small requests. The S3 client has 50 sockets, and uploads need some of them. */
@@ -38,6 +45,29 @@ const RESTORE = v.object({
   id: v.nullish(text, null),
   name: text,
   check: v.optional(flag),
+});
+
+const ID = v.pipe(text, v.regex(/^\w{1,64}$/, 'must be an id'));
+const RESTORED = v.object({
+  foreignKeys: flag,
+  concurrentTransactions: v.optional(flag),
+  maxBytes: maxSize,
+  profile: v.object({
+    windowMs: v.optional(v.pipe(count, v.maxValue(MAX_WINDOW_MS))),
+    origin: v.partial(
+      v.object({ first: ID, source: ID, copyOf: ID, isMasked: flag, isResettable: flag, lifetimeMs: count }),
+    ),
+    tenant: v.nullable(
+      v.object({
+        id: ID,
+        tokens: v.nullable(v.object({ identity: ID, generation: count })),
+        blockReads: flag,
+        blockWrites: flag,
+        blockReason: v.nullable(v.pipe(text, v.maxLength(MAX_BLOCK_REASON_CHARS))),
+        deleteProtection: flag,
+      }),
+    ),
+  }),
 });
 
 export const BACKUP_ROUTES = {
@@ -80,6 +110,20 @@ export const BACKUP_ROUTES = {
       new Streamed<RestoreProgress | { readonly done: true; readonly restored: RebuiltState }>((response) =>
         restoreBackup(node, body, response),
       ),
+  }),
+  'GET /-/restores/NAME': route({
+    what: 'tells a recovery which tenant has the name',
+    need: { cluster: 'admin' },
+    forward: 'primary',
+    handle: ({ node, name }) => readNameState(node, name),
+  }),
+  // `?volume=` has the settings and the profile as JSON. `?new=true` refuses even an empty volume.
+  'PUT /-/restores/NAME': route({
+    what: 'stores a volume that the command has read from a backup',
+    need: { cluster: 'admin' },
+    body: 'raw',
+    forward: 'primary',
+    handle: (context) => new Streamed((response) => receiveRestored(context, response)),
   }),
   'POST /-/backup-keys': route({
     what: 'removes old master keys from the backup',
@@ -190,17 +234,46 @@ async function restoreBackup(
   await reportProgress(node.runningOperations.begin('restore', name), response, async (notify) => {
     const onProgress = (progress: RestoreProgress): void => notify(progress, progress.done, progress.total);
     const restored: RebuiltState = await withRebuilt(
-      { ...destination.rebuildOf(options, signal), isChecked: check, onProgress },
-      async (rebuilt, source) => {
-        const { foreignKeys, sizeBytes: total } = rebuilt;
-        await loadDatabase(node, { name, exists, foreignKeys, signal }, source, ({ doneBytes: done }) =>
-          onProgress({ phase: 'writing', done, total }),
+      { ...destination.rebuildOf(options, signal), isChecked: check, isOwnName: name === volume, onProgress },
+      async ({ profile, isPastEnd: _, ...rebuilt }, source) => {
+        const notes = await installRestored(
+          node,
+          { name, exists, signal },
+          { ...rebuilt, profile },
+          source,
+          ({ doneBytes: done }) => onProgress({ phase: 'writing', done, total: rebuilt.sizeBytes }),
         );
-        return restoreSettings(rebuilt, (settings) => node.timelines.changeSettings(name, settings));
+        return { ...rebuilt, notes: [...rebuilt.notes, ...notes] };
       },
     );
     return { restored: { ...restored, notes: [...restored.notes, ...behind] } };
   });
+}
+
+async function receiveRestored(
+  { node, name, search, request }: RouteContext,
+  response: ServerResponse,
+): Promise<void> {
+  node.directory.settings.requireLevel(LEVELS.tenants, 'a recovery of tenants');
+  const restored = parseBody(RESTORED, jsonOf(search.get('volume'))) as RestoredVolume;
+  const exists = await refuseUnlessEmpty(node, name);
+  if (exists && search.get('new') === 'true') throw volumeExists(name);
+  await withUpload(request, node.tempDirectory, async (source) => {
+    const target = { name, exists, signal: closingOf(response) };
+    await reportProgress(node.runningOperations.begin('restore', name), response, async (notify) => ({
+      notes: await installRestored(node, target, restored, source, (progress) =>
+        notify(progress, progress.doneBytes, progress.totalBytes),
+      ),
+    }));
+  });
+}
+
+function jsonOf(parameter: string | null): JsonObject {
+  try {
+    return JSON.parse(parameter ?? '');
+  } catch {
+    throw bad('the parameter "volume" must be JSON');
+  }
 }
 
 function backupOf({ backup }: ComputeNode): NonNullable<ComputeNode['backup']> {

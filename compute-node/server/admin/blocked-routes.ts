@@ -24,6 +24,7 @@ export const BLOCKED_ROUTES: Readonly<Record<string, Accesses>> = {
   'POST /-/merge': { from: 'read', base: 'read', into: 'write' },
   'POST /-/restore-rows': { from: 'write' },
   'POST /-/restores': { name: 'write' },
+  'PUT /-/restores/NAME': { NAME: 'write' },
   'POST /-/deployments/NAME': { NAME: 'write' },
   'POST /-/deployments/NAME/follow': { NAME: 'read' },
   'POST /-/deployments/NAME/replay': { NAME: 'read' },

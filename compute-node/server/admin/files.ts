@@ -5,23 +5,21 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { join } from 'node:path';
 import { receiveScratch } from '../../../src/adapters/encryption/scratch-file.ts';
-import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
+import { TidemarkError } from '../../../src/base/errors.ts';
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import type { Lsn, VolumeId } from '../../../src/log/lsn.ts';
 import { splitPointInTime } from '../../../src/timeline/point-in-time.ts';
-import { bulkLoadDatabase } from '../../bulk-load/load-database.ts';
-import { checkVolumeName } from '../../cluster/io/directory.ts';
-import { runQueries, tryQueries } from '../../diff/engine-side.ts';
+import { tryQueries } from '../../diff/engine-side.ts';
 import type { Engine, ImportSource, TransferProgress } from '../../engine/api.ts';
 import { makeTempFolder } from '../../engine/scratch/temp-folder.ts';
 import { sqleanCallsIn } from '../../engine/worker/sqlean/catalog.ts';
 import type { ComputeNode } from '../../node.ts';
 import type { RunningOperation } from '../../operations/running-operations.ts';
+import { loadDatabase, refuseUnlessEmpty } from '../loading/load-volume.ts';
+import { MAX_SILENCE_MS } from '../loading/upload.ts';
 import { drained, errorBody, flagParameter } from './http.ts';
 import { type RouteContext, route, Streamed } from './route.ts';
 
-/** An upload may take as long as its bytes keep coming. */
-const MAX_SILENCE_MS = 60_000;
 const MAX_NAME_LENGTH = 1_000;
 
 /** The last line of a successful import. */
@@ -160,49 +158,6 @@ async function importDatabase(
   }
 }
 
-interface LoadedInto {
-  readonly name: string;
-  /** True if the volume already exists, in which case it is empty. */
-  readonly exists: boolean;
-  /** If undefined, the volume keeps its setting, and a new one gets the default. */
-  readonly foreignKeys: boolean | undefined;
-  /** Aborts a bulk load when the client disconnects, since it would not know that the volume exists. */
-  readonly signal: AbortSignal;
-}
-
-/** Loads the database by bulk load if possible, and otherwise through the log. */
-export async function loadDatabase(
-  node: ComputeNode,
-  { name, exists, foreignKeys, signal }: LoadedInto,
-  source: ImportSource,
-  onProgress: (progress: TransferProgress) => void,
-): Promise<{ readonly pages: number; readonly lsn: number }> {
-  // The upload or the restore may have taken hours.
-  if (exists) await node.blocks.require(name, 'write');
-  if (exists || !node.bulkLoader.isPossible || source.pages === 0) {
-    if (!exists) await node.ensureVolume(name);
-    if (foreignKeys !== undefined) await node.timelines.changeSettings(name, { foreignKeys });
-    const { engine } = await node.volume(name);
-    return engine.importDatabase(source, onProgress).catch((error: unknown) => {
-      throw exists ? error : withEmptyVolume(error, name);
-    });
-  }
-  const bulkLoad = await node.bulkLoader.open(name, { foreignKeys });
-  const abort = (): void => void bulkLoad.abort();
-  signal.addEventListener('abort', abort);
-  if (signal.aborted) abort();
-  try {
-    const filled = await bulkLoadDatabase(bulkLoad, source, onProgress);
-    node.backup?.volumes.onChanged(name);
-    return filled;
-  } catch (error) {
-    await bulkLoad.abort();
-    throw error;
-  } finally {
-    signal.removeEventListener('abort', abort);
-  }
-}
-
 export function closingOf(response: ServerResponse): AbortSignal {
   const closing = new AbortController();
   response.once('close', () => closing.abort());
@@ -235,30 +190,4 @@ export async function reportProgress(
   } finally {
     if (response.headersSent) response.end();
   }
-}
-
-/** Throws NOT_EMPTY before a large file is sent in vain. Returns false if the volume does not exist. */
-export async function refuseUnlessEmpty(node: ComputeNode, name: string): Promise<boolean> {
-  checkVolumeName(name);
-  if (!(await node.hasVolume(name, { isFresh: true }))) return false;
-  const { engine } = await node.volume(name);
-  const connection = await engine.connect({ readonly: true, isInternal: true });
-  try {
-    const [rows] = await runQueries(connection, [{ sql: 'SELECT count(*) FROM sqlite_schema', args: [] }]);
-    if (rows?.[0]?.[0] === 0n) return true;
-  } finally {
-    await connection.close();
-  }
-  throw new TidemarkError('NOT_EMPTY', `volume '${name}' already has tables`, {
-    nextStep: 'Specify a volume that does not exist yet.',
-  });
-}
-
-/** Adds to the error that an empty volume remains. The file was accepted, so the import can be retried. */
-function withEmptyVolume(error: unknown, name: string): unknown {
-  if (!isTidemarkError(error) || error.code === 'OUTCOME_UNKNOWN') return error;
-  return new TidemarkError(error.code, error.message, {
-    cause: error,
-    nextStep: `${error.nextStep ?? 'Retry the import.'} Volume '${name}' was created for the import, and is empty.`,
-  });
 }

@@ -11,6 +11,7 @@ import { parseBody } from '../admin/body.ts';
 import { readJson } from '../admin/http.ts';
 import { hideOwnVolume } from '../access/own-volumes.ts';
 import { type RouteContext, type RouteDeclaration, route } from '../admin/route.ts';
+import { seedFromBackup } from './seed.ts';
 import { hasBody } from '../transport/http-reply.ts';
 import { callAdmin } from './admin-call.ts';
 import {
@@ -36,7 +37,9 @@ export const TURSO_ROUTES: Readonly<Record<string, RouteDeclaration>> = {
       const source = seed?.timestamp == null ? seed?.name : `${seed.name}@${seed.timestamp}`;
       const { volume } = await (source === undefined
         ? callAdmin(context, 'POST /-/volumes', { body: { name, maxBytes } })
-        : callAdmin(context, 'POST /-/clones', { body: { source, name, maxBytes, purpose: 'user' } }));
+        : callAdmin(context, 'POST /-/clones', { body: { source, name, maxBytes, purpose: 'user' } }).catch(
+            (error: unknown) => seedFromBackup(context, { source, name, maxBytes }, error),
+          ));
       return { database: databaseOf(context, name, volume as VolumeId, NO_RESTRICTIONS) };
     },
   }),

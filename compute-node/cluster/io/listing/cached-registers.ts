@@ -60,6 +60,11 @@ export class CachedRegisters<T> {
     return packed == null ? null : unpack(packed);
   }
 
+  /** Returns the number of changes that led to the value, or 0 if there is none. */
+  versionOf(key: string): number {
+    return this.#known.get(key)?.content.version ?? 0;
+  }
+
   /** Takes note of a committed value that was read or written, unless a newer one is known. */
   learn(key: string, { ballot, version, value }: RegisterContent): void {
     const content = { ...ballot, version, value: value && pack(value) };

@@ -54,26 +54,38 @@ class Refused extends Error {
   }
 }
 
+export type DatabaseChecker = (setup: CheckSetup) => CheckResult;
+
 export async function checkDatabase(
   setup: CheckSetup,
   share: MemoryShare | null = null,
 ): Promise<CheckResult> {
+  return (await loadChecker(setup.level, share))(setup);
+}
+
+/** Loads an instance of SQLite that can check many files. */
+export async function loadChecker(
+  level: number = HIGHEST_LEVEL,
+  share: MemoryShare | null = null,
+): Promise<DatabaseChecker> {
   const lib = await SqliteLibrary.load(null, share);
-  enableVectors(lib, setup.level ?? HIGHEST_LEVEL);
-  enableSqlean(lib, setup.level ?? HIGHEST_LEVEL);
+  enableVectors(lib, level);
+  enableSqlean(lib, level);
   const bugs: unknown[] = [];
   const vfs = installVfs(lib, (error) => bugs.push(error));
-  try {
-    return new Check(lib, vfs, setup).run();
-  } catch (error) {
-    if (bugs.length > 0) throw bugs[0];
-    if (error instanceof Refused) return error.refusal;
-    if (isOutOfMemory(error)) {
-      const { code, message, nextStep = '' } = lib.outOfMemory();
-      return { kind: 'refused', code, why: `could not be checked: ${message}`, nextStep };
+  return (setup) => {
+    try {
+      return new Check(lib, vfs, setup).run();
+    } catch (error) {
+      if (bugs.length > 0) throw bugs[0];
+      if (error instanceof Refused) return error.refusal;
+      if (isOutOfMemory(error)) {
+        const { code, message, nextStep = '' } = lib.outOfMemory();
+        return { kind: 'refused', code, why: `could not be checked: ${message}`, nextStep };
+      }
+      throw error;
     }
-    throw error;
-  }
+  };
 }
 
 class Check {

@@ -44,7 +44,71 @@ function mutant(
   };
 }
 
+function ofTenants(
+  name: string,
+  rule: string,
+  title: string,
+  [file, find, replace]: readonly [string, string, string],
+): Mutant {
+  const hint = { file: 'test/unit/compute-node/backup/tenants.test.ts', title };
+  return {
+    name,
+    rule,
+    arena: 'tests',
+    hint,
+    edits: [{ file: `compute-node/backup/${file}`, find, replace }],
+  };
+}
+
 export const BACKUP_MUTANTS: readonly Mutant[] = [
+  ofTenants(
+    'revocation-waits-for-a-label',
+    'A revocation, a block or a drop reaches the backup without the primary.',
+    'within seconds',
+    ['upload/tenant-records.ts', 'this.task.within(0);', ''],
+  ),
+  ofTenants(
+    'sweep-ignores-tenants',
+    'The sweep stores a change of a tenant whose record was never written.',
+    'restart: true',
+    ['upload/volume-facts.ts', '...facts, ...same }', '...facts, tenant: label.tenant }'],
+  ),
+  ofTenants(
+    'restore-rewinds-the-tenant',
+    'Every point in time is restored with the newest state of its tenant.',
+    'before a reset the newest',
+    ['restore/profile.ts', 'const state = present.tenant', 'const state = chosen.tenant'],
+  ),
+  ofTenants(
+    'restore-skips-a-damaged-record',
+    'Tokens do not come back if a damaged record may have revoked them.',
+    'record is damaged',
+    ['restore/holders.ts', 'hasDamagedRecord = true;', ''],
+  ),
+  ofTenants(
+    'restore-gives-a-former-tenant',
+    "A dropped tenant's backup needs its id while another tenant has the name.",
+    'needs the id',
+    ['restore/choose.ts', 'living.length > 0 && id === null', 'false'],
+  ),
+  ofTenants(
+    'temporary-copy-is-backed-up',
+    'The copies that Tidemark makes for itself get no backup.',
+    'a rehearsal copy',
+    ['upload/temporary.ts', 'return dropped || expiresAtMicros !== undefined;', 'return false;'],
+  ),
+  ofTenants(
+    'adopted-copy-is-not-backed-up',
+    'A copy is backed up once its expiry is removed.',
+    'a scratch copy',
+    ['upload/temporary.ts', 'return dropped || expiresAtMicros !== undefined;', 'return true;'],
+  ),
+  ofTenants(
+    'kept-snapshot-expires',
+    "A replaced volume's backup stays while one of its snapshots is kept.",
+    'keeps a snapshot',
+    ['closed/dropped.ts', 'await hasKeptSnapshot(context, backup.place.name, label)', 'false'],
+  ),
   mutant(
     'backup-above-vdl',
     'Only commits at or below VDL are uploaded.',

@@ -76,7 +76,7 @@ it('names the nearest points in time when the requested one is unavailable', asy
 it('resolves a time after the last commit to that commit, unless later ones are known', async () => {
   const archive = await archiveOf({ a: [[10, 20]] });
   const { survey, ...chosen } = await choose(archive, 50);
-  expect(chosen).toEqual({ bound: { by: 'lsn', value: 20 }, isPastEnd: true });
+  expect(chosen).toMatchObject({ bound: { by: 'lsn', value: 20 }, isPastEnd: true });
   await survey.archive.putLog({ from: state(30), to: state(40), level: 0 }, new Uint8Array(0));
   await expect(choose(archive, 50)).rejects.toMatchObject({ code: 'NO_BACKUP' });
 });
@@ -134,7 +134,13 @@ describe('when the side that lost the name has an outdated label', () => {
       expect(await chosenWith(labels, [49, 69, 70, null])).toEqual(['blue', 'green', 'blue', 'blue']);
   });
 
-  it.each([{ clusterId: 'another' }, { droppedAtMicros: 15 }, { begunAtMicros: 60 }])(
+  it('prefers the living volume to one that was dropped before the switch, and does not take that for its past', async () => {
+    const labels = { blue: { droppedAtMicros: 15 }, green: { namePeriods: [period(50)] } };
+    expect(await chosenWith(labels, [null])).toEqual(['green']);
+    await expect(chosenWith(labels, [12])).rejects.toThrow(/dropped volume/);
+  });
+
+  it.each([{ clusterId: 'another' }, { begunAtMicros: 60 }])(
     'does not take a volume with %j for the other side',
     async (blue) => {
       const green = { namePeriods: [period(50)] };

@@ -9,7 +9,7 @@ import { MemoryTenants, memoryBlocks } from '../../../../support/memory-blocks.t
 /** The routes that neither show nor change a volume's data, and those of backups, replication and drops. V is volumes/NAME. */
 const UNAFFECTED = {
   GET: `backup backups deployments/NAME global global/NAME insights level load me nodes operations pulse statements
-    status topology tree usage volumes V/commits V/members V/moment V/restrictions V/settings V/snapshots V/timeline
+    restores/NAME status topology tree usage volumes V/commits V/members V/moment V/restrictions V/settings V/snapshots V/timeline
     V/usage V/window`,
   POST: `backup-keys deployments/NAME/finish global/NAME global/NAME/detach global/NAME/link global/NAME/promote
     global/NAME/switchover global/NAME/verify level load nodes nodes/NAME/drain nodes/NAME/replace scrub

@@ -1,0 +1,156 @@
+/**
+ * Restores the living volumes of a pattern under their own names. It keeps no state: a name that has the backup's tenant
+ * is completely restored (compute-node/server/loading/install.ts), so a repetition skips it.
+ */
+import type { BackupClient } from '../../client/remote/backups.ts';
+import { type Archive, openArchive } from '../../compute-node/backup/archive/archive.ts';
+import { type ChosenState, chooseAmong, severalVolumes } from '../../compute-node/backup/restore/choose.ts';
+import { type Holder, livingHolders, readHolders } from '../../compute-node/backup/restore/holders.ts';
+import { profileOfRecovery } from '../../compute-node/backup/restore/profile.ts';
+import type { RebuildOptions } from '../../compute-node/backup/restore/rebuild.ts';
+import { SharedRebuilder } from '../../compute-node/backup/restore/shared-rebuilder.ts';
+import { matchesVolume } from '../../src/access/roles.ts';
+import { nodeClock } from '../../src/adapters/clock.ts';
+import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
+import { purposeByName } from '../../src/register/purpose.ts';
+import type { VolumeOutcome } from './report.ts';
+
+/** The name in `selection` is the pattern. */
+export interface Recovery extends Omit<RebuildOptions, 'onProgress'> {
+  readonly client: BackupClient;
+  readonly isDryRun: boolean;
+  readonly jobs: number;
+  readonly onOutcome: (outcome: VolumeOutcome, done: number, total: number) => void;
+}
+
+interface Run extends Recovery {
+  readonly archive: Archive;
+  readonly rebuilder: SharedRebuilder;
+  readonly nowMicros: number;
+}
+
+type Outcome = Omit<VolumeOutcome, 'name'>;
+
+/** How releases that backed up keepers named them. */
+const OLDER_KEEPER = /-kept-\w{6}$/;
+
+/** Returns an outcome for each matching name in the store, by name. One volume's failure does not stop the others. */
+export async function recoverVolumes(recovery: Recovery): Promise<readonly VolumeOutcome[]> {
+  const { url, masters, selection, client, signal } = recovery;
+  const { archive } = await openArchive(url, masters);
+  const run = {
+    ...recovery,
+    archive,
+    rebuilder: new SharedRebuilder(),
+    nowMicros: nodeClock.now().wallMicros,
+  };
+  try {
+    const names = (await archive.names()).filter((name) => matchesVolume(selection.name, name));
+    if (names[0] === undefined) {
+      throw new TidemarkError(
+        'NO_BACKUP',
+        `${url} has no backup of a volume that matches '${selection.name}'`,
+        {
+          nextStep: '`tidemark backup list URL` shows what can be restored.',
+        },
+      );
+    }
+    // A wrong address or token thus fails once, and not for each volume.
+    await client.nameState(names[0]);
+    const outcomes: VolumeOutcome[] = [];
+    const waiting = names.values();
+    const work = async (): Promise<void> => {
+      for (const name of waiting) {
+        if (signal.aborted) return;
+        const outcome = { name, ...(await recoverOne(run, name).catch(failure)) };
+        recovery.onOutcome(outcome, outcomes.push(outcome), names.length);
+      }
+    };
+    await Promise.all(Array.from({ length: recovery.jobs }, work));
+    return outcomes.sort((a, b) => (a.name < b.name ? -1 : 1));
+  } finally {
+    await run.rebuilder.close();
+    archive.store.close();
+  }
+}
+
+async function recoverOne(run: Run, name: string): Promise<Outcome> {
+  const { archive, client } = run;
+  const [holders, target] = await Promise.all([readHolders(archive, name), client.nameState(name)]);
+  const living = livingHolders(holders);
+  // The new cluster may already back up its own volume of that name to the same store.
+  const lost = living.filter(({ clusterId }) => clusterId !== target.clusterId);
+  const [holder, ...others] = lost.length > 0 ? lost : living;
+  if (holder === undefined) {
+    if (holders.some(({ droppedAtMicros }) => droppedAtMicros !== null))
+      return { state: 'dropped', notes: [] };
+    throw new TidemarkError(
+      'NO_BACKUP',
+      `the backup has nothing of the volume that was named '${name}' last`,
+    );
+  }
+  if ([holder, ...others].some(({ tenantId }) => tenantId === target.tenantId))
+    return { state: 'present', notes: [] };
+  if (others.length > 0) throw severalVolumes(name, holders);
+  const reason = reasonToSkip(holder, target.droppedTenantId);
+  if (reason !== null)
+    return { state: 'skipped', notes: [`${reason}; to restore it, give its name as the target too`] };
+  if (holder.hasDamagedRecord) {
+    throw new TidemarkError('CORRUPT', `the newest tenant record of '${name}' is damaged`, {
+      nextStep:
+        'It may have been a revocation, a block or a drop. Give the name as the target too, to restore it without its tokens.',
+    });
+  }
+  const isNew = target.tenantId === null;
+  if (!isNew && !target.isUnused) {
+    throw new TidemarkError('VOLUME_EXISTS', `another volume has the name '${name}'`, {
+      nextStep:
+        'It was left as it is. Drop it and repeat the command, or restore the backup under another name.',
+    });
+  }
+  const chosen = await choose(run, holder, holders);
+  const { id } = chosen.survey.archive;
+  if (run.isDryRun) return { state: 'planned', id, notes: profileOfRecovery(chosen.survey, holders).losses };
+  const options = { ...run, selection: { ...run.selection, name } };
+  return run.rebuilder.with(chosen, options, async (rebuilt, source) => {
+    const notes = [...rebuilt.notes, ...(await client.install(name, rebuilt, source, { isNew }))];
+    return { state: 'restored', id, ...rebuilt.state, bytes: rebuilt.sizeBytes, notes };
+  });
+}
+
+function choose(
+  { archive, selection, nowMicros }: Run,
+  holder: Holder,
+  all: readonly Holder[],
+): Promise<ChosenState> {
+  const { pointInTime } = selection;
+  const { name, volume } = holder.archive.place;
+  const id = pointInTime === null ? holder.archive.id : null;
+  return chooseAmong(
+    archive,
+    all,
+    { name, pointInTime, id, owner: { volume, tenantId: holder.tenantId } },
+    nowMicros,
+  );
+}
+
+function reasonToSkip(
+  { archive, label, tenant, tenantId }: Holder,
+  droppedTenantId: string | null,
+): string | null {
+  if (tenantId === droppedTenantId) return 'the volume has been dropped in this cluster';
+  const { name } = archive.place;
+  const isCopy = purposeByName(name) !== 'user' || (OLDER_KEEPER.test(name) && label?.snapshots.length === 1);
+  return tenant === null && isCopy
+    ? 'the name is that of a copy which an earlier release made for itself'
+    : null;
+}
+
+function failure(error: unknown): Outcome {
+  // A response that breaks off has only the system's error code.
+  const isCut = (error as NodeJS.ErrnoException).code === 'ECONNRESET';
+  const { code, message, nextStep } = isTidemarkError(error)
+    ? error
+    : new TidemarkError(isCut ? 'OUTCOME_UNKNOWN' : 'INTERNAL', String(error));
+  return { state: 'failed', notes: [], error: { code, message, nextStep } };
+}

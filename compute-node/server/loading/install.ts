@@ -1,0 +1,112 @@
+/**
+ * Turns a rebuilt database into a volume.
+ *
+ * Invariant: one write gives a new volume its name and its tenant, after all else is stored. So no client sees it without
+ * its blocks, and a name that has the backup's tenant proves a complete restore.
+ */
+import { nodeRandom } from '../../../src/adapters/random.ts';
+import { isTidemarkError } from '../../../src/base/errors.ts';
+import { LEVELS } from '../../../src/level/levels.ts';
+import type { VolumeId } from '../../../src/log/lsn.ts';
+import { type StoredSettings, sqlSettingsOf } from '../../../src/register/settings.ts';
+import { tenantOf } from '../../../src/register/tenant.ts';
+import { type VolumeProfile, withRevocationsOf } from '../../backup/restore/profile.ts';
+import { restoreSettings } from '../../backup/restore/settings.ts';
+import type { ImportSource, TransferProgress } from '../../engine/api.ts';
+import type { ComputeNode } from '../../node.ts';
+import { modeWithOrigin } from '../../timelines/origin.ts';
+import { loadDatabase, refuseUnlessEmpty } from './load-volume.ts';
+
+export interface RestoredVolume extends StoredSettings {
+  readonly profile: VolumeProfile;
+}
+
+export interface RestoreTarget {
+  readonly name: string;
+  /** True if an empty volume has the name. */
+  readonly exists: boolean;
+  readonly signal: AbortSignal;
+}
+
+/** What a recovery must know about a name. */
+export interface NameState {
+  readonly clusterId: string;
+  /** Null if the name is free. */
+  readonly tenantId: VolumeId | null;
+  /** True if the name's volume has no tables, and has never had a bound token or a restriction. */
+  readonly isUnused: boolean;
+  /** The tenant that had a free name, while the cluster remembers it. */
+  readonly droppedTenantId: VolumeId | null;
+}
+
+/** Rejects with UNSUPPORTED if the cluster cannot store tenants. */
+export async function readNameState(node: ComputeNode, name: string): Promise<NameState> {
+  const { directory } = node;
+  directory.settings.requireLevel(LEVELS.tenants, 'a recovery of tenants');
+  const named = await directory.lookup(name);
+  return {
+    clusterId: directory.cluster.clusterId,
+    tenantId: named && tenantOf(named).id,
+    isUnused: named !== null && named.tenant === undefined && (await isEmpty(node, name)),
+    droppedTenantId: directory.names.droppedTenant(name)?.id ?? null,
+  };
+}
+
+function isEmpty(node: ComputeNode, name: string): Promise<boolean> {
+  return refuseUnlessEmpty(node, name).catch((error: unknown) => {
+    if (!isTidemarkError(error, 'NOT_EMPTY')) throw error;
+    return false;
+  });
+}
+
+/** Returns notes about what the volume did not get. */
+export async function installRestored(
+  node: ComputeNode,
+  target: RestoreTarget,
+  restored: RestoredVolume,
+  source: ImportSource,
+  onProgress: (progress: TransferProgress) => void,
+): Promise<readonly string[]> {
+  const { name, exists } = target;
+  const { foreignKeys, profile } = restored;
+  const { tenant, windowMs, origin } = profile;
+  if (exists || node.level.inForce < LEVELS.tenants) {
+    await loadDatabase(node, { ...target, foreignKeys }, source, onProgress);
+    const { notes } = await restoreSettings({ ...restored, notes: [] as readonly string[] }, (settings) =>
+      node.timelines.changeSettings(name, settings),
+    );
+    return [...notes, ...(await adoptTenant(node, name, profile))];
+  }
+  const first = {
+    ...sqlSettingsOf(restored),
+    ...(windowMs !== undefined && { windowMs }),
+    ...(tenant !== null && { tenant: withRevocationsOf(node.directory.names.droppedTenant(name), tenant) }),
+    mode: modeWithOrigin({ random: nodeRandom }, origin),
+  };
+  if (source.pages === 0) await node.createVolume(name, first);
+  else await loadDatabase(node, { ...target, foreignKeys, first }, source, onProgress);
+  return [];
+}
+
+/** Gives the tenant to a volume that existed before the restore, unless that has a tenant of its own. */
+async function adoptTenant(
+  node: ComputeNode,
+  name: string,
+  profile: VolumeProfile,
+): Promise<readonly string[]> {
+  const { tenant, windowMs, origin } = profile;
+  if (tenant === null) return [];
+  const loss = 'the id, bound tokens, blocks and protection are not restored, because';
+  if (node.level.inForce < LEVELS.tenants) return [`${loss} the cluster is below level ${LEVELS.tenants}`];
+  const { volume } = (await node.volume(name)).log;
+  if (windowMs !== undefined) await node.timelines.setWindow(name, windowMs);
+  const named = await node.directory.names.change(name, (current) =>
+    current.volume === volume && current.tenant === undefined ? { ...current, tenant } : null,
+  );
+  return [
+    ...(named.tenant?.id === tenant.id ? [] : [`${loss} the target has its own`]),
+    ...(origin.first === undefined
+      ? []
+      : ['the target existed, so no reset links it to a former source or clone']),
+  ];
+}
