@@ -135,6 +135,10 @@ export const SUITES: Readonly<Record<string, Entry>> = {
     about: 'commit throughput with continuous backup and with encryption at rest; backup lag; restore speed',
     load: async () => (await import('./suites/backup.ts')).backup,
   },
+  restore: {
+    about: 'the CPU time and memory with which one command recovers 1,000 customers from a backup',
+    load: async () => (await import('./suites/restore.ts')).restore,
+  },
   recovery: {
     about: 'time from takeover to the first commit, by log length',
     load: async () => (await import('./suites/recovery.ts')).recovery,
