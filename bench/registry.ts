@@ -195,6 +195,10 @@ export const SUITES: Readonly<Record<string, Entry>> = {
     about: '10,000 volumes: load, wakes, idling, migrations and failures, compared with PostgreSQL',
     load: async () => (await import('./suites/tenants.ts')).tenants,
   },
+  shares: {
+    about: "a customer's failures and waits while another exhausts each shared resource; part of tenants",
+    load: async () => (await import('./suites/shares.ts')).shares,
+  },
   release: {
     about: "one volume's throughput and failover time, compared with the release that --beside names",
     load: async () => (await import('./suites/release.ts')).release,

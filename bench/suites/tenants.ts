@@ -20,6 +20,7 @@ import {
 import { besideNuisances, killOwner } from '../tenants/disturbances.ts';
 import { measureFirstLists, measureLists } from '../tenants/lists.ts';
 import { repairs } from '../tenants/repairs.ts';
+import { measureShares } from '../tenants/shares.ts';
 import { BUSY, measureSpread, useAll } from '../tenants/spread.ts';
 import { TenantCluster, withTenantCluster } from '../tenants/tenant-cluster.ts';
 import { measureWakes } from '../tenants/wakes.ts';
@@ -33,6 +34,7 @@ export const tenants: Suite = {
   name: 'tenants',
   run: async (context) => {
     await measureCustomers(context);
+    context.found(await measureShares(context));
     const { own, target } = await ownCluster(context, 'this suite wipes and replaces storage nodes', {
       isApart: true,
       computeNodes: 2,

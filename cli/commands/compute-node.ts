@@ -220,6 +220,12 @@ const SETTINGS = {
     help: 'maximum number of SQL connections per volume; default 10000',
     parse: wholeNumber(1),
   },
+  maxSockets: {
+    key: 'maxSockets',
+    placeholder: 'N',
+    help: 'maximum number of client sockets; default three quarters of the limit on open files, and at most 100000, or less in a small container',
+    parse: wholeNumber(1),
+  },
   slowStatementMs: {
     key: 'slowStatementMs',
     placeholder: 'MS',

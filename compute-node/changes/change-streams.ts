@@ -1,5 +1,6 @@
 /** Opens the change streams of a compute node (docs/internals/changes.md). */
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
+import { Shares } from '../../src/base/fair-shares.ts';
 import { LEVELS } from '../../src/level/levels.ts';
 import type { VolumeId } from '../../src/log/lsn.ts';
 import type { PointInTime } from '../../src/timeline/point-in-time.ts';
@@ -69,12 +70,17 @@ export interface ChangeStreamsContext extends Omit<LiveEndContext, 'volumes' | '
   readonly scratchLimits: ScratchLimits;
 }
 
+interface StreamUser {
+  readonly name: string;
+  readonly subject: string;
+}
+
 export class ChangeStreams {
   readonly #context: ChangeStreamsContext;
   readonly #threads: DecoderThreads;
-  /** The open streams, with the subjects of their clients. */
-  readonly #live = new Map<ChangeStream, string>();
-  readonly #bounded = new Map<ChangeStream, string>();
+  /** The open streams, with their volumes and the subjects of their clients. */
+  readonly #live = new Map<ChangeStream, StreamUser>();
+  readonly #bounded = new Map<ChangeStream, StreamUser>();
   /** The followed volumes, by id. */
   readonly #ends = new Map<string, LiveEnd>();
   readonly #netReaders = new Set<NetChanges>();
@@ -217,7 +223,8 @@ export class ChangeStreams {
     const streams = isLive ? this.#live : this.#bounded;
     if (this.#isClosed) throw stopping();
     const { subject = '' } = options;
-    requireRoom([...streams.values()], subject);
+    const user = { name: last.name, subject };
+    makeRoom(streams, user);
     const live = isLive && crossing === null ? this.#liveEndOf(last) : null;
     const thread = this.#threads.take();
     const { tables = [], format = { kind: 'tidemark' } } = options;
@@ -251,7 +258,7 @@ export class ChangeStreams {
         return this.#threads.release(thread);
       },
     });
-    streams.set(stream, subject);
+    streams.set(stream, user);
     live?.watchers.add(stream);
     live?.reportHolds();
     unwatchBlocks = this.#context.blocks?.watchReads(last.name, (refusal) => void stream.close(refusal));
@@ -298,16 +305,24 @@ export class ChangeStreams {
   }
 }
 
-/** Throws OVERLOADED unless the client may open another stream besides those that `holders` have. */
-function requireRoom(holders: readonly string[], subject: string): void {
-  const isShareUsed = holders.filter((holder) => holder === subject).length >= MAX_STREAMS_PER_CLIENT;
-  if (!isShareUsed && holders.length < MAX_STREAMS) return;
+/** Ends a stream of the largest holder if necessary, or throws OVERLOADED. */
+function makeRoom(streams: Map<ChangeStream, StreamUser>, { name, subject }: StreamUser): void {
+  const isShareUsed =
+    [...streams.values()].filter((user) => user.subject === subject).length >= MAX_STREAMS_PER_CLIENT;
+  if (!isShareUsed && streams.size < MAX_STREAMS) return;
   const served = isShareUsed
     ? `${MAX_STREAMS_PER_CLIENT} change streams${subject === '' ? '' : ' for this token'}`
     : `${MAX_STREAMS} change streams`;
-  throw new TidemarkError('OVERLOADED', `this compute node already serves ${served}`, {
+  const refusal = new TidemarkError('OVERLOADED', `this compute node already serves ${served}`, {
     nextStep: 'Close one, or use another compute node. One stream can carry several tables.',
   });
+  const [victim] =
+    Shares.of(streams, ([, user]) => user.name)
+      .victimsFor(name)
+      .at(-1) ?? [];
+  if (isShareUsed || victim === undefined) throw refusal;
+  streams.delete(victim);
+  void victim.close(refusal);
 }
 
 function stopping(): TidemarkError {

@@ -1,6 +1,7 @@
 /** Turns a compute node's settings and its memory plan into the limits of its engines, sessions and client protocol. */
 import { tmpdir } from 'node:os';
 import { resolve } from 'node:path';
+import { existsSync, readFileSync } from 'node:fs';
 import { scaledToMemory } from '../../src/adapters/process-memory.ts';
 import { DEFAULT_COMMIT_TIMEOUT_MS, MAX_SQL_BYTES, MIB } from '../../src/base/limits.ts';
 import type { EngineLimits } from '../engine/api.ts';
@@ -8,6 +9,8 @@ import type { PoolLimits } from '../engine/pool/limits.ts';
 import type { MemoryPlan, MemorySettings } from '../memory-plan.ts';
 import { DEFAULT_SESSION_LIMITS, type SessionLimits } from '../session/limits.ts';
 import { DEFAULT_HRANA_LIMITS, type HranaLimits } from './transport/limits.ts';
+
+const PROCESS_LIMITS = '/proc/self/limits';
 
 export interface EngineSettings extends MemorySettings {
   readonly commitTimeoutMs?: number;
@@ -18,6 +21,7 @@ export interface EngineSettings extends MemorySettings {
   readonly tempDir?: string;
   readonly tempBytes?: number;
   readonly maxConnections?: number;
+  readonly maxSockets?: number;
 }
 
 export function engineLimits(settings: EngineSettings, plan: MemoryPlan): EngineLimits {
@@ -53,6 +57,13 @@ export function hranaLimits({ requestsBytes, resultsBytes, allowance }: MemoryPl
     maxOutstandingRequestBytes: Math.min(scaled(full.maxOutstandingRequestBytes), requestsBytes / 2),
     maxSocketBufferBytes: scaled(full.maxSocketBufferBytes),
   };
+}
+
+/** Leaves a quarter of the file descriptors to cache files, scratch files and other nodes. Only Linux shows the limit. */
+export function socketLimit({ allowance }: MemoryPlan): number {
+  const limits = existsSync(PROCESS_LIMITS) ? readFileSync(PROCESS_LIMITS, 'utf8') : '';
+  const descriptors = Number(/^Max open files +(\d+)/m.exec(limits)?.[1] ?? Number.POSITIVE_INFINITY);
+  return Math.floor(Math.min(DEFAULT_HRANA_LIMITS.maxSockets * allowance.scale, 0.75 * descriptors));
 }
 
 export function sessionLimits({ allowance }: MemoryPlan): SessionLimits {

@@ -1,9 +1,10 @@
 /** Authenticates an HTTP request, and gives it to a page of the server, the console, the admin API or a volume. */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { roleForPath, ROUTES } from '../../src/access/needs.ts';
+import { holderOf } from '../../src/base/fair-shares.ts';
 import { reportError, SessionError } from '../session/errors.ts';
 import { ANONYMOUS_CLIENT, type Caller } from './access/caller.ts';
-import { requireCluster } from './access/require.ts';
+import { requireCluster, mayRead } from './access/require.ts';
 import { type Requested, recordRequest } from './audit/audited-requests.ts';
 import type { ReplicaEndpoints } from './embedded-replicas/endpoints.ts';
 import { setErrorStatus } from './embedded-replicas/grpc-web.ts';
@@ -13,6 +14,7 @@ import { handleVolumeRequest, noSuchEndpoint } from './http/endpoints.ts';
 import { allowAnyOrigin, replyError, replyJson, replyPreflight, replyText } from './transport/http-reply.ts';
 import { authenticatePeer } from './peers/authenticate.ts';
 import { claimsToBePeer } from '../peers/peer-key.ts';
+import type { ServerRequest } from './transport/http-request.ts';
 import { normalizeTarget } from './transport/request-target.ts';
 import { isReplicaPath, parseRoute, type Route, type ServerPage } from './http/routes.ts';
 import { noteIfBug, type ServerContext } from './http/server-context.ts';
@@ -114,6 +116,7 @@ export class RequestRouter {
       if (peer === null) this.#context.origins.checkAdminRequest(request);
       requested.client = peer ?? (await this.#callerOf(request, response));
       const client = await admitBound(this.#context, requested.client, response, 'admin');
+      this.#countFor(client.binding?.name ?? `admin ${client.subject}`, request);
       const { admin } = this.#options;
       if (admin === null) throw noSuchEndpoint(request.method ?? 'GET', '-/');
       const onOutcome = (outcome: string): void => {
@@ -129,10 +132,17 @@ export class RequestRouter {
     requested.client = caller;
     if (caller.binding !== undefined && !isPublic(request, route.path))
       await admitBound(this.#context, caller, response, isReplicaPath(route.path) ? 'replica' : 'sql');
+    const holder = holderOf(route.volume);
+    if (mayRead(caller, holder)) this.#countFor(holder, request);
     const call = { volume: route.volume, caller, place: route.place ?? null };
     if (request.method === 'POST' && isReplicaPath(route.path))
       return this.#replicas.handle(call, route.path, request, response);
     return handleVolumeRequest(this.#context, call, route.path, request, response);
+  }
+
+  #countFor(holder: string, request: IncomingMessage): void {
+    (request as ServerRequest).holder = holder;
+    this.#context.sockets.assign(request.socket, holder);
   }
 
   /** Authenticates the client. A GET that requires no role falls back to a caller without rights. */

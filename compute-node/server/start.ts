@@ -23,7 +23,14 @@ import type { BackupConfig } from '../backup/config.ts';
 import { memoryWarning, planMemory } from '../memory-plan.ts';
 import type { DefaultConsistencies } from './http/consistency.ts';
 import { startHttpServer } from './http-server.ts';
-import { type EngineSettings, engineLimits, hranaLimits, poolLimits, sessionLimits } from './node-limits.ts';
+import {
+  type EngineSettings,
+  engineLimits,
+  hranaLimits,
+  poolLimits,
+  sessionLimits,
+  socketLimit,
+} from './node-limits.ts';
 import { DEFAULT_VOLUME } from './http/routes.ts';
 import { readAnyCall } from './turso/call.ts';
 import { metricsText } from './metrics.ts';
@@ -223,7 +230,7 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
     volumeDomain,
     allowedOrigins: config.allowOrigin ?? [],
     unsafeReplicaTransactions: config.unsafeReplicaTransactions ?? false,
-    limits: hranaLimits(plan),
+    limits: { ...hranaLimits(plan), maxSockets: config.maxSockets ?? socketLimit(plan) },
     logger,
   });
   const advertiseUrl = config.advertiseUrl ?? server.url;

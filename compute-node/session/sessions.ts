@@ -1,6 +1,7 @@
 /**
- * Tracks all streams of the process, across protocols and volumes, to limit them and close them.
+ * Tracks all streams of the process, across protocols and volumes, to share them fairly and close them.
  */
+import { holderOf, Shares } from '../../src/base/fair-shares.ts';
 import type { EngineConnection } from '../engine/api.ts';
 import { SessionError } from './errors.ts';
 import type { SessionLimits } from './limits.ts';
@@ -15,12 +16,12 @@ export class Sessions {
   readonly limits: SessionLimits;
   readonly timers: IdleTimers;
   readonly lostSettings: LostSettings = new Map();
-  readonly #streams = new Set<SessionStream>();
+  readonly #streams = new Shares<SessionStream>();
   /**
-   * Evicts an idle stream, or returns false if there is none. HttpStreams sets it, because its clients may be
-   * gone without notice.
+   * Expires a chosen stream that is idle outside a transaction, or returns false if there is none. HttpStreams sets
+   * it, because its clients may be gone without notice. No client notices the loss of a replaceable stream.
    */
-  makeRoom: () => boolean = () => false;
+  makeRoom: (isChosen?: (stream: SessionStream, isReplaceable: boolean) => boolean) => boolean = () => false;
 
   constructor(limits: SessionLimits, timers: IdleTimers) {
     this.limits = limits;
@@ -28,19 +29,24 @@ export class Sessions {
   }
 
   get count(): number {
-    return this.#streams.size;
+    return this.#streams.total;
   }
 
   /** Streams with a request running or waiting. */
   get busyCount(): number {
     let count = 0;
-    for (const stream of this.#streams) if (stream.isBusy) count += 1;
+    for (const stream of this.#streams.items()) if (stream.isBusy) count += 1;
     return count;
   }
 
   /** Opens a stream. Throws OVERLOADED at `maxStreams` if no stream can be evicted. */
-  open(connect: () => Promise<EngineConnection>, settings: StreamSettings | null = null): SessionStream {
-    if (this.#streams.size >= this.limits.maxStreams && !this.makeRoom()) {
+  open(
+    connect: () => Promise<EngineConnection>,
+    settings: StreamSettings | null = null,
+    volume = '',
+  ): SessionStream {
+    const holder = holderOf(volume);
+    if (this.#streams.total >= this.limits.maxStreams && !this.#makeRoomFor(holder)) {
       throw new SessionError(
         'OVERLOADED',
         `this compute node has reached its limit of ${this.limits.maxStreams} open streams`,
@@ -54,8 +60,25 @@ export class Sessions {
       timers: this.timers,
       onClosed: () => this.#streams.delete(stream),
     });
-    this.#streams.add(stream);
+    this.#streams.set(stream, holder);
     return stream;
+  }
+
+  /** Ends the stream whose loss matters least, and nothing that a smaller holder would miss. */
+  #makeRoomFor(holder: string): boolean {
+    const streams = this.#streams;
+    const expireFrom = (amount: number): boolean =>
+      this.makeRoom((stream) => (streams.holdingOf(stream)?.amount ?? 0) >= amount);
+    if (expireFrom(streams.largest()?.amount ?? 0) || this.makeRoom((_, isReplaceable) => isReplaceable))
+      return true;
+    const victims = streams.victimsFor(holder).filter(({ isOpen }) => isOpen);
+    const victim =
+      victims.find(({ hasNothingToLose }) => hasNothingToLose) ??
+      victims.find(({ canBeSpared }) => canBeSpared) ??
+      victims.find(({ isBusy }) => !isBusy) ??
+      victims.at(-1);
+    victim?.evict();
+    return victim !== undefined || expireFrom(streams.heldBy(holder));
   }
 
   /** Resolves when no stream has a transaction that can still commit, or after `timeoutMs`. */
@@ -64,13 +87,13 @@ export class Sessions {
     const deadline = this.timers.after(timeoutMs, () => {
       isLate = true;
     });
-    while (!isLate && [...this.#streams].some((stream) => stream.hasLiveTransaction)) {
+    while (!isLate && [...this.#streams.items()].some((stream) => stream.hasLiveTransaction)) {
       await new Promise<void>((resolve) => this.timers.after(DRAIN_POLL_MS, resolve));
     }
     deadline.cancel();
   }
 
   async closeAll(): Promise<void> {
-    await Promise.all([...this.#streams].map((stream) => stream.close()));
+    await Promise.all([...this.#streams.items()].map((stream) => stream.close()));
   }
 }

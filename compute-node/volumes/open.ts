@@ -20,6 +20,7 @@ import type { AdministeredLog, LogLoan, VolumeLog } from '../log/volume-log.ts';
 import { volumeDropped } from '../log/write/writer-errors.ts';
 import type { Destination } from '../peers/messages.ts';
 import { Eligibility } from './eligibility.ts';
+import { Evictions } from './evictions.ts';
 import { type Reopening, SlotGuard } from './guard.ts';
 import { VolumeOpener, type VolumeOpenerOptions, type VolumeWatcher } from './opener.ts';
 import type { RecentCreation } from './recent-creations.ts';
@@ -83,6 +84,8 @@ export class OpenVolumes {
       logger,
     });
     options.engines.watchUse?.((log) => this.#registry.noteUse(log));
+    const evictions = new Evictions(this.#registry, logger);
+    options.engines.watchPressure?.((pressure) => evictions.relieve(pressure));
     this.#idleTimers = [
       timers.every(IDLE_POINTS_IN_TIME_INTERVAL_MS, () =>
         this.#registry.closeIdlePointsInTime(isSleepingReplica),

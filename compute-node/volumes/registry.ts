@@ -6,7 +6,8 @@
  *
  * Invariants
  * 1. The number of entries is bounded, because each takes memory even while it sleeps. To make room,
- *    one without connections is closed, or else one whose connections are all idle and have no state.
+ *    one without connections is closed, or else one whose connections are all idle and have no state. The volume
+ *    with the most points in time gives way first, and loses one that is in use if nothing else can be closed.
  * 2. A volume is not closed as idle, or to make room, while it could not be opened again: reads need three
  *    storage nodes, but a takeover needs four.
  * 3. No request opens a volume during its planned failover. The next primary sends no heartbeats yet, so the
@@ -15,6 +16,7 @@
 import { Deposed } from '../../src/base/deposed.ts';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import type { Logger } from '../../src/adapters/logger.ts';
+import { holderOf, Shares } from '../../src/base/fair-shares.ts';
 import type { Lsn, VolumeId } from '../../src/log/lsn.ts';
 import type { VolumeMode } from '../../src/register/mode.ts';
 import { ByVolume } from '../cluster/by-volume.ts';
@@ -26,6 +28,8 @@ import { UseOrder } from './use-order.ts';
 
 /** To make room, an entry without connections is preferred among this many of the least recently used. */
 const EVICTION_CANDIDATES = 64;
+/** A comparison needs this many points in time at once, so no volume loses them while they are in use. */
+const COMPARED_POINTS = 2;
 /** A node that stops releases the leases of this many volumes. More would take longer than the leases last. */
 const MAX_LAST_RELEASES = 1_024;
 
@@ -87,6 +91,8 @@ export class VolumeRegistry {
   readonly #order = new UseOrder<VolumeSlot<OpenedPast>>();
   /** The slots that have finished opening, by their logs. */
   readonly #byLog = new Map<VolumeLog, VolumeSlot<OpenedPast>>();
+  /** The open points in time, by the volume's id in their keys. */
+  readonly #pastShares = new Shares<VolumeSlot<OpenedPast>>();
   readonly #byId = new ByVolume<VolumeLog>();
   readonly #watchers: UseWatcher[] = [];
   readonly #counts = { volumes: 0, pointsInTime: 0 };
@@ -281,6 +287,15 @@ export class VolumeRegistry {
     );
   }
 
+  /** Closes an entry although it is in use. Returns false for a volume that is not `closable`. */
+  evict(opened: OpenedPast, reason: TidemarkError): boolean {
+    const slot = this.#byLog.get(opened.log);
+    if (slot === undefined || (this.#asVolume(slot) !== null && this.closable(slot.key) === null))
+      return false;
+    void slot.closeNow(reason);
+    return true;
+  }
+
   /** Announces that all volumes are about to be closed. */
   beginStop(): void {
     this.#releasesLeft = Math.min(this.#releasesLeft, MAX_LAST_RELEASES);
@@ -307,7 +322,7 @@ export class VolumeRegistry {
     holds: number,
     open: OpenInSlot<T>,
   ): Promise<SlotEntry<T>> {
-    if (slots.get(key)?.entry == null) await this.#makeRoom();
+    if (slots.get(key)?.entry == null) await this.#makeRoom(holderOf(key));
     this.#requireRunning();
     const slot = this.#slotOf(slots, key);
     const entry = slot.enter(open);
@@ -352,6 +367,7 @@ export class VolumeRegistry {
     const { log } = slot.opened as OpenedPast;
     this.#byLog.set(log, slot);
     this.#byId.add(log);
+    if (slot.key.includes('@')) this.#pastShares.set(slot, holderOf(slot.key));
     this.#counts[this.#asVolume(slot) === null ? 'pointsInTime' : 'volumes'] += 1;
     this.noteUse(log);
   }
@@ -363,6 +379,7 @@ export class VolumeRegistry {
     for (const watcher of this.#watchers) watcher.onClosing(opened);
     this.#byLog.delete(opened.log);
     this.#byId.delete(opened.log);
+    this.#pastShares.delete(slot);
     this.#counts[this.#asVolume(slot) === null ? 'pointsInTime' : 'volumes'] -= 1;
   }
 
@@ -370,9 +387,17 @@ export class VolumeRegistry {
     if (this.#isClosed) throw new TidemarkError('UNAVAILABLE', 'this compute node is stopping');
   }
 
-  async #makeRoom(): Promise<void> {
+  async #makeRoom(holder: string): Promise<void> {
     while (this.#order.size >= this.#options.maxOpenVolumes) {
-      const closing = this.#evict();
+      const most = [...(this.#pastShares.largest()?.items.keys() ?? [])];
+      const spare = most.length > 1 ? most.find(({ entry }) => entry !== null && isAtRest(entry)) : undefined;
+      const closing =
+        spare?.closeNow(evicted()) ??
+        this.#evict() ??
+        this.#pastShares
+          .victimsFor(holder, COMPARED_POINTS)
+          .at(-1)
+          ?.closeNow(heldTheMost('open volumes (--max-open-volumes)'));
       if (closing === undefined) {
         const pointsInTime = occupied(this.#pointsInTime).length;
         throw new TidemarkError(
@@ -467,4 +492,10 @@ function evicted(): TidemarkError {
       nextStep: 'Retry the request; the volume reopens automatically.',
     },
   );
+}
+
+export function heldTheMost(resource: string): TidemarkError {
+  return new Deposed('evicted', `this compute node ran out of ${resource}, and this volume held the most`, {
+    nextStep: 'Retry the request; the volume reopens automatically.',
+  });
 }

@@ -44,7 +44,7 @@ export async function openEngine({
   const pool = startPool(workerUrl);
   if (process.env.TIDEMARK_TEST_MOVES === '1') forceMoves(pool);
   const takeReader = pool.takeReader.bind(pool);
-  pool.takeReader = (isFirst) => (mayTakeReader?.() === false ? null : takeReader(isFirst));
+  pool.takeReader = (...args) => (mayTakeReader?.() === false ? null : takeReader(...args));
   await startFirstThread(pool);
   const engine = openInPool({ ...options, pool });
   const close = engine.close.bind(engine);

@@ -34,6 +34,7 @@ const SHED_SHARE = 1 / 8;
 const LOOKED_AT = 128;
 
 export interface Waiter {
+  readonly name: string;
   readonly thread: SqlThread | null;
   /** True if the volume has work, and no thread has claimed it. */
   readonly isWaiting: boolean;
@@ -110,6 +111,14 @@ export class Dispatcher {
 
   forget(waiter: Waiter): void {
     this.#waiting.delete(waiter);
+  }
+
+  /** Returns the volumes whose work has waited this long. */
+  waitingFor(ms: number, nowMs: number): string[] {
+    const latestMs = nowMs - ms + this.#threads.limits.maxWaitMs;
+    return [...this.#waiting].flatMap(([{ name, isWaiting }, { deadlineMs }]) =>
+      isWaiting && deadlineMs <= latestMs ? name : [],
+    );
   }
 
   refuseUnseated(error: TidemarkError): void {

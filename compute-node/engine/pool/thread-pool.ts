@@ -2,6 +2,7 @@
  * The SQL threads that all volumes of a compute node share. It starts threads as they are needed, and ends those that
  * no longer are. Reader threads are a set of their own, because their priority cannot be raised again.
  */
+import { Shares } from '../../../src/base/fair-shares.ts';
 import { brokenError } from '../outcome.ts';
 import { processMemoryBudget } from '../wasm/memory-budget.ts';
 import type { ThreadRole } from '../worker-messages.ts';
@@ -25,12 +26,17 @@ export interface PoolStatus {
 }
 
 const TICK_MS = 500;
+/** A volume that can move waits less than this behind another. */
+const STARVED_MS = 200;
 /** A writer thread ends when the others have been enough for this long. */
 const UNNEEDED_MS = 30_000;
 const NEEDED_LOAD = 0.2;
 /** A start takes a core for a quarter of a second, and the need may have passed by then. */
 const MAX_STARTING = 2;
-/** A volume gets its first reader even beyond this, up to as many more as there may be writer threads. */
+/**
+ * The largest holder gets no reader beyond this. Smaller ones may double it, which spares running reads. A volume gets
+ * its first reader even then, up to as many more as there may be writer threads.
+ */
 const MAX_READERS = 16;
 /** The operator is warned, at most once in the interval, when this share of the writer threads is in use. */
 const WARNING_SHARE = 0.8;
@@ -42,6 +48,9 @@ export class ThreadPool implements WriterThreads {
   readonly awake: AwakeVolumes;
   /** All volumes of the pool, also those that sleep. */
   readonly open = new Set<Sleeper>();
+  /** Gets the volumes that wait in vain for a writer thread, at every tick. */
+  onTick: (starved: readonly string[]) => void = () => {};
+  readonly #readerHolders = new WeakMap<SqlThread, string>();
   readonly #workers: EngineWorkers;
   readonly #onScarce: (status: PoolStatus) => void;
   readonly #threads: Record<ThreadRole, readonly SqlThread[]> = { writer: [], reader: [] };
@@ -110,15 +119,23 @@ export class ThreadPool implements WriterThreads {
   }
 
   /** Returns a reader thread without a seat, or null at the limit. `isFirst` means that the volume has none yet. */
-  takeReader(isFirst: boolean): SqlThread | null {
+  takeReader(isFirst: boolean, holder = ''): SqlThread | null {
     const live = this.#threads.reader.filter(({ state }) => state !== 'ending');
+    const shares = Shares.of(live, (thread) => this.#readerHolders.get(thread) ?? '');
+    const isSmaller = live.length < 2 * MAX_READERS && shares.victimsFor(holder).length > 0;
+    const thread = this.#findReader(live, isFirst || isSmaller);
+    if (thread !== null) this.#readerHolders.set(thread, holder);
+    return thread;
+  }
+
+  #findReader(live: readonly SqlThread[], mayOverdraw: boolean): SqlThread | null {
     const hasMemory = live.length === 0 || this.#workers.spares > 0 || processMemoryBudget.hasRoomForThread;
     const hasRoom = hasMemory && live.length < MAX_READERS;
     if (this.#isClosed) return null;
     if (this.limits.threadPerVolume && hasRoom) return this.#start('reader');
     const freed = live.find((thread) => thread.isIdle && thread.evictAll());
     if (freed !== undefined) return freed.state === 'ending' ? this.#start('reader') : freed;
-    return hasRoom || (isFirst && hasMemory && live.length < MAX_READERS + this.limits.maxSqlThreads)
+    return hasRoom || (mayOverdraw && hasMemory && live.length < MAX_READERS + this.limits.maxSqlThreads)
       ? this.#start('reader')
       : null;
   }
@@ -126,6 +143,7 @@ export class ThreadPool implements WriterThreads {
   /** A timer calls this. */
   tick(nowMs: number): void {
     this.awake.tick(nowMs);
+    this.onTick(this.canGrow ? [] : this.dispatcher.waitingFor(STARVED_MS, nowMs));
     for (const thread of this.#threads.reader) if (thread.seats === 0 && thread.isIdle) thread.end();
     const ready = this.writers.filter(({ state }) => state === 'ready');
     const claimed = ready.filter(({ isClaimed }) => isClaimed).length;

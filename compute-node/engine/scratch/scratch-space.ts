@@ -5,6 +5,8 @@
  * Invariants
  * 1. A file is unlinked as soon as it is open, so it disappears with its thread or process.
  * 2. A thread counts a sector before it compares the total, so two threads cannot both take the last one.
+ * 3. The largest holder gets nothing beyond the quota. A smaller one may overdraw it, because a statement cannot wait
+ *    for another thread's files. If that lasts, the largest holder is evicted (volumes/evictions.ts).
  */
 import { randomUUID } from 'node:crypto';
 import { closeSync, mkdirSync, openSync, statfsSync, unlinkSync } from 'node:fs';
@@ -12,6 +14,10 @@ import { join } from 'node:path';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { MIB, PAGE_SIZE_BYTES, sizeText } from '../../../src/base/limits.ts';
 import { type BudgetSlot, TOTAL_CELL } from '../wasm/memory-budget.ts';
+import { ScratchShares, scratchHolderOf } from './scratch-shares.ts';
+
+/** This leaves a second volume half of the quota while the first still has all of it. */
+const OVERDRAFT_FACTOR = 1.5;
 
 export interface ScratchLimits {
   readonly tempDirectory: string;
@@ -23,13 +29,20 @@ export class ScratchSpace {
   readonly #limits: ScratchLimits;
   readonly #cells: Int32Array;
   readonly #own: number;
+  readonly #shares: ScratchShares | null;
+  readonly #volume: string;
+  #holder = '';
+  #row: number | null = null;
+  #sectors = 0;
   #quotaBytes = 0;
 
-  /** Without a `slot`, only this space's own files count against the quota. */
-  constructor(limits: ScratchLimits, slot: BudgetSlot | null = null) {
+  /** Without a `slot`, only this space's own files count against the quota. Spaces without a volume count as one holder. */
+  constructor(limits: ScratchLimits, slot: BudgetSlot | null = null, volume = '') {
     this.#limits = limits;
     this.#cells = slot?.scratchCells ?? new Int32Array(2);
     this.#own = slot?.own ?? 1;
+    this.#shares = slot && new ScratchShares(slot.shareCells);
+    this.#volume = volume;
   }
 
   /** The limits, from which another thread builds its own space. */
@@ -63,7 +76,7 @@ export class ScratchSpace {
   /** Counts one more sector. Throws TOO_LARGE if the quota is spent. */
   reserve(): void {
     this.#count(1);
-    if (this.usedBytes <= this.#quotaBytes) return;
+    if (this.usedBytes <= this.#quotaBytes || this.#mayOverdraw()) return;
     this.#count(-1);
     const { tempDirectory, tempBytes } = this.#limits;
     const origin = tempBytes === null ? ', half of the free space there' : '';
@@ -101,7 +114,18 @@ export class ScratchSpace {
     return Math.floor((bavail * bsize + this.usedBytes) / 2 / MIB) * MIB;
   }
 
+  #mayOverdraw(): boolean {
+    if (this.#row === null || this.usedBytes > OVERDRAFT_FACTOR * this.#quotaBytes) return false;
+    return this.#shares?.overdraw(this.#holder, Math.floor(this.#quotaBytes / PAGE_SIZE_BYTES)) === true;
+  }
+
   #count(sectors: number): void {
+    if (this.#sectors === 0) {
+      this.#holder ||= scratchHolderOf(this.#volume);
+      this.#row = this.#shares?.claim(this.#own, this.#holder) ?? null;
+    }
+    this.#sectors += sectors;
+    if (this.#row !== null) this.#shares?.set(this.#row, this.#sectors);
     Atomics.add(this.#cells, this.#own, sectors);
     Atomics.add(this.#cells, TOTAL_CELL, sectors);
   }

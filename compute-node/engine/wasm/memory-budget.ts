@@ -13,6 +13,7 @@
 import { Worker, type WorkerOptions } from 'node:worker_threads';
 import { hasMemoryFor, memoryAllowance } from '../../../src/adapters/process-memory.ts';
 import { KIB, MIB } from '../../../src/base/limits.ts';
+import { newShareCells, ScratchShares } from '../scratch/scratch-shares.ts';
 
 export const UNCOUNTED_BYTES = 32 * MIB;
 /** SQLite's heap has this size once it has loaded and run a few statements. */
@@ -29,12 +30,16 @@ export interface BudgetSlot {
   readonly cells: Int32Array;
   /** The sectors of each thread's scratch files (scratch/scratch-space.ts). */
   readonly scratchCells: Int32Array;
+  /** The same sectors by volume (scratch/scratch-shares.ts). */
+  readonly shareCells: Int32Array;
   readonly own: number;
 }
 
 export class MemoryBudget {
   readonly #cells = new Int32Array(new SharedArrayBuffer(4 * (MAX_THREADS + 1))).fill(NO_LIMIT_KIB, 0, 1);
   readonly #scratchCells = new Int32Array(new SharedArrayBuffer(4 * (MAX_THREADS + 1)));
+  readonly #shareCells = newShareCells();
+  readonly scratchShares = new ScratchShares(this.#shareCells);
   readonly #freeCells: number[] = [];
   #lastCell = LIMIT_CELL;
   #threads = 0;
@@ -56,6 +61,7 @@ export class MemoryBudget {
     return {
       cells: this.#cells,
       scratchCells: this.#scratchCells,
+      shareCells: this.#shareCells,
       own: this.#freeCells.pop() ?? ++this.#lastCell,
     };
   }
@@ -69,6 +75,7 @@ export class MemoryBudget {
       this.#threads -= 1;
       Atomics.store(this.#cells, memory.own, 0);
       Atomics.sub(this.#scratchCells, TOTAL_CELL, Atomics.exchange(this.#scratchCells, memory.own, 0));
+      this.scratchShares.freeThread(memory.own);
       this.#freeCells.push(memory.own);
     });
     return worker;

@@ -4,6 +4,7 @@
  * client's next request reports the loss.
  */
 import { randomBytes } from 'node:crypto';
+import { Shares } from '../../../src/base/fair-shares.ts';
 import type { Timer } from '../../../src/env/env.ts';
 import { KeyedMutex } from '../../cluster/io/keyed-mutex.ts';
 import type { ReplicaSource } from '../../embedded-replicas/api.ts';
@@ -15,7 +16,7 @@ import { noteIfBug, type ServerContext } from '../http/server-context.ts';
 import { BeginReceipts, type Receipt } from './begin-receipts.ts';
 import { LateStatements } from './late-statements.ts';
 
-/** Above this many connections, the one that has been idle longest outside a transaction is closed. */
+/** Above this many connections, the largest holder loses the one that has been idle longest outside a transaction. */
 const MAX_CONNECTIONS = 1_000;
 
 export interface ReplicaConnection {
@@ -64,7 +65,7 @@ export class ClientConnections {
     const { sessions, resolveVolume } = this.#context;
     const connectOptions = { isNearby: false, grants: caller.grants, client: caller };
     const settings = settingsFor(this.#context, name, caller, 'client');
-    const stream = sessions.open(connector(resolveVolume, name, connectOptions), settings);
+    const stream = sessions.open(connector(resolveVolume, name, connectOptions), settings, name);
     // The client may have written on an earlier connection, so `last_insert_rowid()` must not return 0.
     stream.replaceAnother();
     return {
@@ -96,8 +97,14 @@ export class ClientConnections {
     const timer = timers.after(limits.streamIdleMs, () => void this.discard(connection));
     this.#idle.set(connection.key, { connection, timer });
     if (this.#idle.size <= MAX_CONNECTIONS) return;
-    for (const { connection: oldest } of this.#idle.values())
-      if (!oldest.isInTransaction) return void this.discard(oldest);
+    const spare = [...this.#idle.values()].flatMap((idle) =>
+      idle.connection.isInTransaction ? [] : idle.connection,
+    );
+    const [oldest] =
+      Shares.of(spare, ({ name }) => name)
+        .largest()
+        ?.items.keys() ?? [];
+    if (oldest !== undefined) void this.discard(oldest);
   }
 
   /** Closes the connection, and rolls back its transaction. Idempotent. */

@@ -89,7 +89,7 @@ export async function handleExecute(call: ReplicaCall, connections: ClientConnec
     }
     const isUnconfirmed = connection !== null && !knowsOfBegin(connection, steps);
     if (isUnconfirmed) await connections.discard(connection);
-    const account = context.budget.account();
+    const account = context.budget.account(call.name, response);
     try {
       const isLost = listing !== null && (connection === null || isUnconfirmed);
       const reason = isUnconfirmed ? BEGIN_UNCONFIRMED : CONNECTION_LOST;
@@ -146,6 +146,11 @@ async function execute(
   connection.receipt = null;
   response.once('close', () => response.writableFinished || discard());
   if (response.closed) discard();
+  connection.stream.onEvicted = () => {
+    discard();
+    // The response could report a BEGIN whose transaction is gone.
+    if (!response.writableEnded) response.destroy();
+  };
   try {
     const outcome = await runSteps(context, connection, steps, account);
     const { isInTransaction } = outcome;

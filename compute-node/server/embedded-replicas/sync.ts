@@ -43,7 +43,7 @@ export async function handleFrames(call: ReplicaCall, form: keyof typeof FRAME_H
   if (replicaLsn !== null && replicaLsn > point.lsn) throw replicaAhead(name);
   // A snapshot always has a frame, which commits it.
   if (replicaLsn === point.lsn && form === 'batch') return replyMessage(response, EMPTY);
-  const account = context.budget.account();
+  const account = context.budget.account(call.name, response);
   let update: PageUpdate | null = null;
   try {
     if (!account.grow(UPDATE_BYTES)) throw tooManyUpdates();

@@ -71,7 +71,7 @@ export async function handlePipeline<T extends Part>(
     if (!response.writableFinished) context.httpStreams.end(taken).catch(() => undefined);
   };
   response.once('close', onGone);
-  const account = context.budget.account();
+  const account = context.budget.account(call.volume, response);
   try {
     const decode = { version, sqls: taken.sqls, maxConditionDepth };
     const { requests, closes } = decodePipeline(body.requests, decode);
@@ -139,7 +139,8 @@ async function performEntry<T>(
     case 'refused':
       throw entry.error;
     case 'perform':
-      if (!taken.stream.isOpen) throw new SessionError('STREAM_CLOSED', 'the client disconnected');
+      if (!taken.stream.isOpen)
+        throw new SessionError('STREAM_CLOSED', 'the stream was closed before this request ran');
       return perform(entry.request);
   }
 }

@@ -5,6 +5,7 @@ import type { Sessions } from '../../session/sessions.ts';
 import type { ResolveVolume } from '../../session/volume-sessions.ts';
 import type { AuditLog } from '../audit/audit-log.ts';
 import type { Auth } from '../access/auth.ts';
+import type { ClientSockets } from '../transport/client-sockets.ts';
 import type { DefaultConsistencies } from './consistency.ts';
 import type { HttpStreams } from './streams.ts';
 import type { HranaLimits } from '../transport/limits.ts';
@@ -26,6 +27,7 @@ export type FindLabelled = (
 export interface ServerContext {
   readonly sessions: Sessions;
   readonly httpStreams: HttpStreams;
+  readonly sockets: ClientSockets;
   readonly member: () => Promise<ClusterMember>;
   readonly findLabelled: FindLabelled;
   readonly hasVolume: HasVolume;

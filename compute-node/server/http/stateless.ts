@@ -42,7 +42,7 @@ export async function handleV1(
     endpoint === 'execute'
       ? { kind: 'execute', statement: decodeStmt(body.stmt, decode) }
       : { kind: 'batch', steps: decodeBatch(body.batch, decode) };
-  const account = context.budget.account();
+  const account = context.budget.account(call.volume, response);
   try {
     const { answer, lsn } = await onFreshStream(context, call, response, async (stream) => {
       await refuseLoneCall(stream, scriptsOf(requested));
@@ -72,7 +72,7 @@ export async function handleLegacy(
   const consistency = consistencyOf(request, call, context.defaultConsistency);
   const statements = decodeLegacyStatements(body.statements);
   if (statements.length === 0) return replyJson(response, 200, '[]');
-  const account = context.budget.account();
+  const account = context.budget.account(call.volume, response);
   const stopper = new AbortController();
   const collector = new LegacyCollector({
     account,
@@ -123,6 +123,7 @@ export async function onFreshStream<T>(
       client: caller,
     }),
     settingsFor(context, volume, caller),
+    volume,
   );
   const close = () => {
     stream.close().catch((error: unknown) => noteIfBug(context, error, 'closing a stream'));

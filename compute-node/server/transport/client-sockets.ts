@@ -1,21 +1,41 @@
-/** The connections that a stopping server waits for. */
+/**
+ * The clients' connections, which a stopping server waits for. Each counts for the volume of its latest request, and
+ * those without one count together. A new connection's volume is unknown, so the largest holder always makes room.
+ */
 import type { Socket } from 'node:net';
+import { Shares } from '../../../src/base/fair-shares.ts';
 
 export class ClientSockets {
-  readonly #open = new Set<Socket>();
+  readonly #open = new Shares<Socket>();
   readonly #onEmpty: (() => void)[] = [];
+  readonly #limit: number;
+  readonly #evict: (socket: Socket) => void;
+
+  constructor(limit: number, evict: (socket: Socket) => void) {
+    this.#evict = evict;
+    this.#limit = limit;
+  }
 
   add(socket: Socket): void {
-    this.#open.add(socket);
+    const [oldest] = this.#open.total < this.#limit ? [] : (this.#open.largest()?.items.keys() ?? []);
+    this.#open.set(socket, '');
     socket.once('close', () => this.delete(socket));
+    if (oldest === undefined) return;
+    this.delete(oldest);
+    this.#evict(oldest);
+  }
+
+  assign(socket: Socket, holder: string): void {
+    const holding = this.#open.holdingOf(socket);
+    if (holding !== undefined && holding.holder !== holder) this.#open.set(socket, holder);
   }
 
   delete(socket: Socket): void {
     this.#open.delete(socket);
-    if (this.#open.size === 0) for (const resolve of this.#onEmpty.splice(0)) resolve();
+    if (this.#open.total === 0) for (const resolve of this.#onEmpty.splice(0)) resolve();
   }
 
   whenEmpty(): Promise<void> {
-    return this.#open.size === 0 ? Promise.resolve() : new Promise((resolve) => this.#onEmpty.push(resolve));
+    return this.#open.total === 0 ? Promise.resolve() : new Promise((resolve) => this.#onEmpty.push(resolve));
   }
 }

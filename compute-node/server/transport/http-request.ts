@@ -8,11 +8,13 @@ import type { BufferAccount, BufferBudget } from '../hrana/buffer-budget.ts';
 import type { ChargedRequest } from '../hrana/http-body.ts';
 
 export class ServerRequest extends IncomingMessage implements ChargedRequest {
+  /** The volume that the body counts for. It is empty unless the client has a role on one. */
+  holder = '';
   #memory: { readonly account: BufferAccount; readonly response: ServerResponse } | null = null;
 
   /** Makes `reserve` count the body against `budget` until the response has ended. */
   chargeTo(budget: BufferBudget, response: ServerResponse): void {
-    this.#memory = { account: budget.account(), response };
+    this.#memory = { account: budget.account(() => this.holder, response), response };
   }
 
   reserve(bodyBytes: number): boolean {

@@ -2,6 +2,8 @@
 import { CLOSE_PROCESS_TIMEOUT_MS, MIB } from '../../../src/base/limits.ts';
 
 export interface HranaLimits {
+  /** The limit on client connections, each of which takes a file descriptor and some 20 KiB. */
+  readonly maxSockets: number;
   /** The size limit of one HTTP request body or WebSocket message. */
   readonly maxRequestBytes: number;
   /** The limit on all large requests in the process that are arriving or running. */
@@ -41,6 +43,7 @@ export interface HranaLimits {
 }
 
 export const DEFAULT_HRANA_LIMITS: HranaLimits = {
+  maxSockets: 100_000,
   maxRequestBytes: 32 * MIB,
   maxBufferedRequestBytes: 256 * MIB,
   receiveRequestMs: 5 * 60_000,

@@ -139,7 +139,12 @@ export class WsConnection<T extends Part> {
     this.#helloTimer = context.sessions.timers.after(HELLO_TIMEOUT_MS, () => {
       if (this.#status === 'new') this.#break(new ProtocolError('no hello message was received'));
     });
-    const intake = new WsIntake(options.socket, context.requestBudget, () => this.#refuseMessage());
+    const intake = new WsIntake(
+      options.socket,
+      context.requestBudget,
+      () => (this.#client === null ? '' : options.volume),
+      () => this.#refuseMessage(),
+    );
     webSocket.on('message', (data, isBinary) => {
       const memory = intake.take();
       if (!this.#onMessage(data as Buffer, isBinary, memory)) memory.release();
@@ -271,6 +276,7 @@ export class WsConnection<T extends Part> {
       requireVolume(client, ROUTES['WebSocket /VOLUME/'].volume, volume);
       const { name } = splitPointInTime(volume);
       this.#maxRole = maxRole;
+      this.#context.sockets.assign(this.#options.socket, name);
       const connect = connector(this.#context.resolveVolume, volume, {
         isNearby: place !== null,
         grants: maxRole === null ? client.grants : narrowGrants(client.grants, name, maxRole),
@@ -334,7 +340,7 @@ export class WsConnection<T extends Part> {
       throw new ProtocolError('request_id must be a 32-bit integer', 1007);
     }
     this.#flow.requestBegins(bytes);
-    const account = this.#context.budget.account();
+    const account = this.#context.budget.account(this.#options.volume, this.#options.socket);
     this.#perform(message.request, account)
       .then(({ answer, lsn }) => {
         if (lsn > this.#seenLsn) this.#seenLsn = lsn;
@@ -440,7 +446,11 @@ export class WsConnection<T extends Part> {
     // The id stays reserved until close_stream, even if opening fails.
     this.#streams.set(id, null);
     const settings = this.#client && settingsFor(this.#context, this.#options.volume, this.#client);
-    const stream = this.#context.sessions.open(this.#connect, isWholeSession ? null : settings);
+    const stream = this.#context.sessions.open(
+      this.#connect,
+      isWholeSession ? null : settings,
+      this.#options.volume,
+    );
     this.#streams.set(id, { stream, cursorId: null, requests: 0 });
     await stream.open();
     return done('open_stream');

@@ -9,14 +9,14 @@ import type { BufferAccount, BufferBudget } from '../hrana/buffer-budget.ts';
 const CONTROL_HEADER_BYTES = 6;
 
 export class WsIntake {
-  readonly #budget: BufferBudget;
+  readonly #newAccount: () => BufferAccount;
   #account: BufferAccount;
   #arrivedBytes = 0;
 
   /** `onExhausted` is called when the node has no memory for the message that is arriving. */
-  constructor(socket: Socket, budget: BufferBudget, onExhausted: () => void) {
-    this.#budget = budget;
-    this.#account = budget.account();
+  constructor(socket: Socket, budget: BufferBudget, volume: () => string, onExhausted: () => void) {
+    this.#newAccount = () => budget.account(volume, socket);
+    this.#account = this.#newAccount();
     const count = (chunk: Buffer): void => {
       this.#arrivedBytes += chunk.length;
       if (this.#account.grow(this.#arrivedBytes)) return;
@@ -37,7 +37,7 @@ export class WsIntake {
   /** Call it for each complete message. Returns its account, which the caller releases. */
   take(): BufferAccount {
     const account = this.#account;
-    this.#account = this.#budget.account();
+    this.#account = this.#newAccount();
     this.#arrivedBytes = 0;
     return account;
   }

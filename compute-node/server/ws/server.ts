@@ -3,6 +3,7 @@ import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { WebSocket, WebSocketServer } from 'ws';
+import { holderOf } from '../../../src/base/fair-shares.ts';
 import { sizeText } from '../../../src/base/limits.ts';
 import type { Consistency } from '../../session/consistency.ts';
 import { reportError, SessionError } from '../../session/errors.ts';
@@ -78,8 +79,11 @@ export class WsServer {
         const { secret, incarnation } = await this.#context.member();
         checkPeer(request.headers, secret, incarnation);
       } else if (place !== null && place !== NEARBY) {
-        if (await passSocketToLabel(this.#context, place, request, socket, head))
+        if (await passSocketToLabel(this.#context, place, request, socket, head)) {
+          // Only the other node sees the token, so the socket must not count against the volume's own.
+          this.#context.sockets.assign(socket, `proxied ${holderOf(target.volume)}`);
           return this.closeAtShutdown(socket);
+        }
       }
     } catch (error) {
       noteIfBug(this.#context, error, `the upgrade of ${request.url}`);

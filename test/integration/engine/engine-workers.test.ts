@@ -26,11 +26,12 @@ it('two threads are started in advance on request', async () => {
   expect([1, 2, 3].map(() => workers.take().worker.threadId < later)).toEqual([true, true, false]);
 });
 
-it('threads for long reads are limited, but a volume that has none always gets one', () => {
+it('threads for long reads are limited, but a volume that has none, or fewer than another, gets one', () => {
   const pool = new ThreadPool(new EngineWorkers(IDLE_WORKER));
   onTestFinished(() => pool.close());
   const busy = { isIdle: () => false, evict: () => false, receive: () => {}, onLost: () => {} };
-  const take = (isFirst: boolean): boolean => pool.takeReader(isFirst)?.admit(busy) !== undefined;
+  const take = (isFirst: boolean, holder = 'greedy'): boolean =>
+    pool.takeReader(isFirst, holder)?.admit(busy) !== undefined;
   expect(Array.from({ length: 20 }, () => take(false)).filter(Boolean)).toHaveLength(16);
-  expect([take(true), take(false)]).toEqual([true, false]);
+  expect([take(true), take(false), take(false, 'quiet')]).toEqual([true, false, true]);
 });

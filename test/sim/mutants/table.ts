@@ -2,6 +2,7 @@
 import type { Mutant } from './mutant.ts';
 import { BACKUP_MUTANTS } from './table/backups.ts';
 import { BULK_LOAD_MUTANTS } from './table/bulk-load.ts';
+import { ISOLATION_MUTANTS } from './table/isolation.ts';
 import { REPLICA_MUTANTS } from './table/read-replicas.ts';
 import { CLONE_GROUP_MUTANTS } from './table/clone-groups.ts';
 import { CONCURRENT_MUTANTS } from './table/concurrent.ts';
@@ -73,6 +74,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...DEPLOYMENT_APPLY_MUTANTS,
   ...DEPLOYMENT_SWITCH_MUTANTS,
   ...BLOCK_MUTANTS,
+  ...ISOLATION_MUTANTS,
   ...PARKING_MUTANTS,
   ...USAGE_MUTANTS,
   ...PREVIEW_MUTANTS,

@@ -138,12 +138,14 @@ test('a node serves 16 live streams, and searches of the log do not count', asyn
   expect(starts).toHaveLength(18);
 });
 
-test('one token gets at most half of the streams', async () => {
+test('one token gets at most half of the streams, and the volume with the most loses one to another', async () => {
   const open = (subject: string) => streams.open('main', { subject });
   for (let i = 0; i < 16; i += 1) await open('a');
   await expect(open('a')).rejects.toThrow('16 change streams for this token');
   for (let i = 0; i < 16; i += 1) await open('b');
   await expect(open('c')).rejects.toThrow('32 change streams');
+  await streams.open('other', { subject: 'c' });
+  await expect(open('b')).rejects.toThrow('32 change streams');
 });
 
 test('a cluster that has not been upgraded refuses streams', async () => {

@@ -1,0 +1,59 @@
+/** Mutants of the rules that hold a customer to its own data, permission, limits and share. */
+import type { Mutant } from '../mutant.ts';
+
+const ISOLATION = 'test/integration/tenants/isolation.test.ts';
+const SHARES = 'test/unit/compute-node/server/fair-shares.test.ts';
+
+function mutant(
+  name: string,
+  rule: string,
+  [tests, title]: [string, string],
+  [file, find, replace]: [string, string, string],
+): Mutant {
+  return {
+    name,
+    rule,
+    arena: 'tests',
+    hint: { file: tests, title },
+    edits: [{ file: `compute-node/${file}`, find, replace }],
+  };
+}
+
+export const ISOLATION_MUTANTS: readonly Mutant[] = [
+  mutant(
+    'standby-gets-platform-token',
+    "The platform API issues no token for Tidemark's own volumes.",
+    [ISOLATION, 'hands out none'],
+    ['server/turso/routes.ts', 'await hideOwnVolume(context);', ''],
+  ),
+  mutant(
+    'revoked-restore-commits',
+    'A row restore checks its token before it commits.',
+    [ISOLATION, 'watch is late'],
+    ['diff/restore-rows.ts', 'await beforeCommit?.();', ''],
+  ),
+  mutant(
+    'block-spares-admin-request',
+    'A block of reads stops the admin requests that are under way.',
+    [ISOLATION, 'admitted export'],
+    ['server/admin/blocked-routes.ts', 'watchReads(volume, stop)', 'watchReads(volume, () => {})'],
+  ),
+  mutant(
+    'reopening-doubles-size',
+    'A reopening does not let deletions grow a full volume further.',
+    ['test/unit/compute-node/engine/max-size.test.ts', 'however often'],
+    ['engine/worker/handle/size-limit.ts', 'this.#smallestBytes === UNSET', 'false'],
+  ),
+  mutant(
+    'evicted-commit-looks-undone',
+    'The running batch of an evicted stream has an unknown outcome.',
+    [SHARES, 'unknown outcome'],
+    ['session/session-stream.ts', 'this.#isEvicted && request.length > 0', 'false'],
+  ),
+  mutant(
+    'evicted-stream-is-replaced',
+    'No new stream silently continues the transaction of an evicted one.',
+    [SHARES, 'unknown outcome'],
+    ['session/session-stream.ts', ' && !this.#isEvicted', ''],
+  ),
+];
