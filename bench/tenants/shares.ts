@@ -17,6 +17,7 @@ const FLAGS = [
   `--max-open-volumes=${OPEN_VOLUMES}`,
   `--max-sql-threads=${SQL_THREADS}`,
   '--temp-bytes=64MiB',
+  '--memory-bytes=4GiB',
 ];
 const SNAPSHOTS = Array.from({ length: OPEN_VOLUMES + 1 }, (_, i) => `state-${i}`);
 const PROBES = 3;
@@ -35,12 +36,12 @@ const RESOURCES: readonly Resource[] = [
   {
     name: 'scratch space, MiB',
     exhaust: (greedy) => greedy.scratchMib(),
-    sql: 'CREATE TEMP TABLE sorted AS SELECT zeroblob(1000000) FROM generate_series(1, 14)',
+    sql: 'CREATE TEMP TABLE sorted AS SELECT zeroblob(1000000) FROM generate_series(1, 20)',
   },
   {
     name: 'result buffers, MiB',
     exhaust: (greedy) => greedy.resultsMib(),
-    sql: `SELECT hex(zeroblob(${4 * MIB}))`,
+    sql: `SELECT hex(zeroblob(${2.5 * MIB}))`,
   },
   { name: 'request buffers, MiB', exhaust: (greedy) => greedy.requestsMib(), paddingBytes: 2 * MIB },
   { name: 'cached statements', exhaust: (greedy) => greedy.statements(400) },
@@ -52,7 +53,7 @@ const RESOURCES: readonly Resource[] = [
   {
     name: 'reader threads',
     exhaust: (greedy, target) => greedy.readers(20, () => readerThreads(target)),
-    sql: 'SELECT sum(value) FROM generate_series(1, 500000)',
+    sql: 'SELECT sum(value) FROM generate_series(1, 200000)',
   },
 ];
 

@@ -20,6 +20,8 @@ export const ACTIVITY = {
   seat: 4,
   /** 1 while claimed seats keep the thread from replacing a wasteful heap. */
   isDraining: 5,
+  /** A reader thread's id in the operating system, or 0 if it has none. */
+  systemId: 6,
 } as const;
 
 /** The first message to a thread. */

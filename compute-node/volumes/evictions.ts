@@ -1,19 +1,11 @@
 /** Takes scratch space and SQL threads back from their largest holder, by closing the engines that keep them. */
 import type { Logger } from '../../src/adapters/logger.ts';
 import { holderOf, Shares } from '../../src/base/fair-shares.ts';
-import { scratchHolderOf } from '../engine/scratch/scratch-shares.ts';
+import { scratchHolderOf } from '../engine/wasm/scratch-shares.ts';
 import { heldTheMost, type OpenedPast, type VolumeRegistry } from './registry.ts';
 
 /** An overdraft that ends within two seconds costs the largest holder nothing. */
 const OVERDRAFT_TICKS = 4;
-
-export interface Pressure {
-  /** The largest holder of scratch space while its quota is overdrawn, and otherwise null. */
-  readonly scratchDebtor: string | null;
-  /** The volumes and points in time for which no SQL thread is left. */
-  readonly starved: readonly string[];
-  readonly maxSqlThreads: number;
-}
 
 export class Evictions {
   readonly #registry: VolumeRegistry;
@@ -25,7 +17,8 @@ export class Evictions {
     this.#logger = logger;
   }
 
-  relieve({ scratchDebtor, starved, maxSqlThreads }: Pressure): void {
+  /** Call it twice a second, with the largest holder while the quota is overdrawn. */
+  reclaimScratch(scratchDebtor: string | null): void {
     const registry = this.#registry;
     this.#overdraftTicks = scratchDebtor === null ? 0 : this.#overdraftTicks + 1;
     if (this.#overdraftTicks > OVERDRAFT_TICKS) {
@@ -36,9 +29,13 @@ export class Evictions {
         'scratch space (--temp-bytes)',
       );
     }
+  }
+
+  /** `starved` has the volumes and points in time for which no SQL thread is left. */
+  reclaimThreads(starved: readonly string[], maxSqlThreads: number): void {
     if (starved.length === 0) return;
     // A volume has one writer thread, so it holds many only through its points in time.
-    const shares = Shares.of(registry.openPointsInTime().filter(isBusy), ({ name }) => holderOf(name));
+    const shares = Shares.of(this.#registry.openPointsInTime().filter(isBusy), ({ name }) => holderOf(name));
     const smallest = starved.map(holderOf).reduce((a, b) => (shares.heldBy(b) < shares.heldBy(a) ? b : a));
     const victims = shares.victimsFor(smallest);
     if (victims.length >= maxSqlThreads / 2) this.#evict(victims, 'SQL threads (--max-sql-threads)');

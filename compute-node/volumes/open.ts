@@ -84,8 +84,7 @@ export class OpenVolumes {
       logger,
     });
     options.engines.watchUse?.((log) => this.#registry.noteUse(log));
-    const evictions = new Evictions(this.#registry, logger);
-    options.engines.watchPressure?.((pressure) => evictions.relieve(pressure));
+    options.engines.reportPressure?.(new Evictions(this.#registry, logger));
     this.#idleTimers = [
       timers.every(IDLE_POINTS_IN_TIME_INTERVAL_MS, () =>
         this.#registry.closeIdlePointsInTime(isSleepingReplica),

@@ -64,6 +64,7 @@ class ModelThread {
 }
 
 export class ModelVolume implements Waiter, Occupant {
+  readonly name = 'model';
   thread: SqlThread | null = null;
   seat = 0;
   hasNewSeat = false;

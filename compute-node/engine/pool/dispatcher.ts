@@ -66,6 +66,8 @@ export class Dispatcher {
   moves = 0;
   refusals = 0;
   sharedTurns = 0;
+  /** Gets the waiting volumes, again and again, while others keep all threads. */
+  onStarved: (names: readonly string[]) => void = () => {};
   readonly #threads: WriterThreads;
   readonly #turns: SharedTurns;
   /** Oldest first. */
@@ -76,6 +78,8 @@ export class Dispatcher {
   #rotation: IterableIterator<Waiter> | null = null;
   #watchdog: NodeJS.Timeout | null = null;
   #clockMs = 0;
+  /** When a thread last was moving, or could be started. */
+  #progressAtMs = 0;
   /** The average delay of the watchdog's timer. */
   #lateMs = 0;
 
@@ -111,14 +115,6 @@ export class Dispatcher {
 
   forget(waiter: Waiter): void {
     this.#waiting.delete(waiter);
-  }
-
-  /** Returns the volumes whose work has waited this long. */
-  waitingFor(ms: number, nowMs: number): string[] {
-    const latestMs = nowMs - ms + this.#threads.limits.maxWaitMs;
-    return [...this.#waiting].flatMap(([{ name, isWaiting }, { deadlineMs }]) =>
-      isWaiting && deadlineMs <= latestMs ? name : [],
-    );
   }
 
   refuseUnseated(error: TidemarkError): void {
@@ -161,6 +157,11 @@ export class Dispatcher {
     }
     this.#turns.count(unseated);
     if (unplaced > 0 && !this.#areEnough(moving)) this.#threads.grow(unplaced);
+    if (moving.length > 0 || this.#threads.canGrow) this.#progressAtMs = this.#clockMs;
+    else if (this.#clockMs - this.#progressAtMs >= SILENT_PATIENCE_MS) {
+      this.#progressAtMs = this.#clockMs;
+      this.onStarved([...this.#waiting.keys()].map(({ name }) => name));
+    }
     this.#watchdog = null;
     this.watch();
   }

@@ -19,6 +19,7 @@ import {
   type ThreadSetup,
   type ToThread,
 } from '../thread-messages.ts';
+import { lowerThreadPriority } from '../worker/thread/thread-priority.ts';
 
 /** How often a thread that is to end tries again to evict its volumes. */
 const EVICT_RETRY_MS = 2;
@@ -65,7 +66,7 @@ export class SqlThread {
   /** The last time at which the other threads would not have been enough. */
   neededAtMs = performance.now();
   readonly #worker: Worker;
-  readonly #isForOneVolume: boolean;
+  #isForOneVolume: boolean;
   readonly #activity = new Int32Array(new SharedArrayBuffer(4 * Object.keys(ACTIVITY).length));
   readonly #occupants = new Map<number, Occupant>();
   readonly #claimAge = new Age();
@@ -111,6 +112,12 @@ export class SqlThread {
 
   get state(): 'starting' | 'ready' | 'ending' {
     return this.#state;
+  }
+
+  /** Makes a reader thread give way to the others. It then serves no other volume. */
+  demote(): void {
+    this.#isForOneVolume = true;
+    lowerThreadPriority(Atomics.load(this.#activity, ACTIVITY.systemId), 'demoted');
   }
 
   get seats(): number {

@@ -26,8 +26,6 @@ export interface PoolStatus {
 }
 
 const TICK_MS = 500;
-/** A volume that can move waits less than this behind another. */
-const STARVED_MS = 200;
 /** A writer thread ends when the others have been enough for this long. */
 const UNNEEDED_MS = 30_000;
 const NEEDED_LOAD = 0.2;
@@ -48,8 +46,7 @@ export class ThreadPool implements WriterThreads {
   readonly awake: AwakeVolumes;
   /** All volumes of the pool, also those that sleep. */
   readonly open = new Set<Sleeper>();
-  /** Gets the volumes that wait in vain for a writer thread, at every tick. */
-  onTick: (starved: readonly string[]) => void = () => {};
+  onTick: () => void = () => {};
   readonly #readerHolders = new WeakMap<SqlThread, string>();
   readonly #workers: EngineWorkers;
   readonly #onScarce: (status: PoolStatus) => void;
@@ -122,7 +119,10 @@ export class ThreadPool implements WriterThreads {
   takeReader(isFirst: boolean, holder = ''): SqlThread | null {
     const live = this.#threads.reader.filter(({ state }) => state !== 'ending');
     const shares = Shares.of(live, (thread) => this.#readerHolders.get(thread) ?? '');
-    const isSmaller = live.length < 2 * MAX_READERS && shares.victimsFor(holder).length > 0;
+    const victims =
+      live.length >= MAX_READERS && !live.some(({ isIdle }) => isIdle) ? shares.victimsFor(holder) : [];
+    for (const victim of victims) victim.demote();
+    const isSmaller = live.length < 2 * MAX_READERS && victims.length > 0;
     const thread = this.#findReader(live, isFirst || isSmaller);
     if (thread !== null) this.#readerHolders.set(thread, holder);
     return thread;
@@ -143,7 +143,7 @@ export class ThreadPool implements WriterThreads {
   /** A timer calls this. */
   tick(nowMs: number): void {
     this.awake.tick(nowMs);
-    this.onTick(this.canGrow ? [] : this.dispatcher.waitingFor(STARVED_MS, nowMs));
+    this.onTick();
     for (const thread of this.#threads.reader) if (thread.seats === 0 && thread.isIdle) thread.end();
     const ready = this.writers.filter(({ state }) => state === 'ready');
     const claimed = ready.filter(({ isClaimed }) => isClaimed).length;

@@ -14,7 +14,7 @@ import { join } from 'node:path';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { MIB, PAGE_SIZE_BYTES, sizeText } from '../../../src/base/limits.ts';
 import { type BudgetSlot, TOTAL_CELL } from '../wasm/memory-budget.ts';
-import { ScratchShares, scratchHolderOf } from './scratch-shares.ts';
+import { ScratchShares, scratchHolderOf } from '../wasm/scratch-shares.ts';
 
 /** This leaves a second volume half of the quota while the first still has all of it. */
 const OVERDRAFT_FACTOR = 1.5;

@@ -13,7 +13,7 @@
 import { Worker, type WorkerOptions } from 'node:worker_threads';
 import { hasMemoryFor, memoryAllowance } from '../../../src/adapters/process-memory.ts';
 import { KIB, MIB } from '../../../src/base/limits.ts';
-import { newShareCells, ScratchShares } from '../scratch/scratch-shares.ts';
+import { newShareCells, ScratchShares } from './scratch-shares.ts';
 
 export const UNCOUNTED_BYTES = 32 * MIB;
 /** SQLite's heap has this size once it has loaded and run a few statements. */
@@ -30,7 +30,7 @@ export interface BudgetSlot {
   readonly cells: Int32Array;
   /** The sectors of each thread's scratch files (scratch/scratch-space.ts). */
   readonly scratchCells: Int32Array;
-  /** The same sectors by volume (scratch/scratch-shares.ts). */
+  /** The same sectors by volume (scratch-shares.ts). */
   readonly shareCells: Int32Array;
   readonly own: number;
 }

@@ -1,9 +1,9 @@
 /** Keeps an application from taking a copy that Tidemark has made of one customer's data for another customer's volume. */
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
-import type { ComputeNode } from '../../node.ts';
+import type { Purpose } from '../../../src/register/purpose.ts';
 
 interface Named {
-  readonly node: Pick<ComputeNode, 'purpose'>;
+  readonly node: { purpose(name: string): Promise<Purpose | null> };
   readonly name: string;
 }
 

@@ -21,7 +21,7 @@ beforeAll(async () => {
   node = await cluster.openCompute('c1', silentLogger, {
     engineLimits: {
       ...testLimits,
-      tempBytes: 8 * MIB,
+      tempBytes: 40 * MIB,
       transactionMemoryBytes: 64 * KIB,
       statementTimeoutMs: 0,
     },
@@ -56,7 +56,7 @@ it('lends scratch space to a smaller holder, and takes it back from the largest 
     await runOn(connection, 'CREATE TEMP TABLE staged (b)');
     let rows = 0n;
     for (; processMemoryBudget.scratchShares.debtor() === null; rows += 1n)
-      await runOn(connection, `INSERT INTO staged VALUES (zeroblob(${MIB / 2}))`);
+      await runOn(connection, `INSERT INTO staged VALUES (zeroblob(${MIB}))`);
     return rows;
   };
   await expect(stage(greedy)).rejects.toThrow('quota');

@@ -5,16 +5,23 @@
 import { readlinkSync } from 'node:fs';
 import { setPriority } from 'node:os';
 
-/** This gives the thread about a third of a normal thread's CPU share, so it is never starved. */
-const NICENESS = 5;
+/** These give a thread about a third and a thirtieth of a normal thread's CPU share, so it is never starved. */
+const NICENESS = { reader: 5, demoted: 15 } as const;
 
-/** Lowers this thread's priority permanently, because raising it again requires a privilege. */
-export function lowerThreadPriority(): void {
-  if (process.platform !== 'linux') return;
+/** Returns this thread's id in the operating system, or 0. */
+export function ownSystemId(): number {
   try {
-    const thread = Number(readlinkSync('/proc/thread-self').split('/').at(-1));
-    if (thread > 0) setPriority(thread, NICENESS);
+    return Number(readlinkSync('/proc/thread-self').split('/').at(-1));
   } catch {
-    // The thread keeps its normal priority.
+    return 0;
+  }
+}
+
+/** Lowers a thread's priority permanently, because raising it again requires a privilege. */
+export function lowerThreadPriority(systemId = ownSystemId(), to: keyof typeof NICENESS = 'reader'): void {
+  try {
+    if (systemId > 0) setPriority(systemId, NICENESS[to]);
+  } catch {
+    // The thread keeps its priority.
   }
 }
