@@ -322,7 +322,9 @@ describe('the read point of an LSN', () => {
 it("routes and hedges a volume's first read by what other volumes have measured", () => {
   const estimates = new Map();
   new Bench(NODES, undefined, estimates).teach((node) => (node === c ? 40 : 80));
-  const next = new Bench(NODES, undefined, estimates);
+  const next = new Bench([], undefined, estimates);
+  // These are the events that a reader gets when it joins the streams.
+  for (const node of NODES) for (const kind of ['node-down', 'node-up'] as const) next.step({ kind, node });
   next.start(1);
   next.pass(50);
   expect(next.sends.map(({ node }) => node)).toEqual([c]);
