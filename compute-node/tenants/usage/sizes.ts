@@ -20,6 +20,8 @@ import { within } from './within.ts';
 const MAX_CACHED_POINTS = 64;
 /** A read usually takes far less. */
 const FIRST_WAIT_MS = 50;
+/** A slow read of an open volume usually means a busy cluster, which a check for a drop would only slow further. */
+const OPEN_WAIT_MS = 800;
 
 /** Each method returns null if the data is gone, and rejects with NO_QUORUM. */
 export class DatabaseSizes {
@@ -88,8 +90,10 @@ export class DatabaseSizes {
       const reading = log.readPages(point.lsn, [toPageNumber(1)]);
       const isRead = reading.then(() => true);
       // A read of a dropped volume would be retried until its timeout.
-      for (let waitMs = FIRST_WAIT_MS; !(await within(timers, waitMs, isRead)); waitMs *= 4)
+      for (let waitMs = FIRST_WAIT_MS; !(await within(timers, waitMs, isRead)); waitMs *= 4) {
+        if (waitMs < OPEN_WAIT_MS && this.#context.volumes.withId(point.volume) !== null) continue;
         if (await this.#isDropped(point.volume)) return null;
+      }
       const [first] = await reading;
       const pages = first === undefined || first.data.length === 0 ? 0 : databasePages(first.data);
       return { pages, lsn: point.lsn };
