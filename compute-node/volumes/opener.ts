@@ -8,8 +8,14 @@ import type { Crc32 } from '../../src/base/crc32.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import type { Clock, Random, Timers } from '../../src/env/env.ts';
 import type { VolumeMode } from '../../src/register/mode.ts';
-import { type NamedVolume, type VolumeDirectory, volumeNotFound } from '../cluster/io/directory.ts';
-import type { VolumePrimary } from '../cluster/io/primary-survey.ts';
+import type { RegisterContent } from '../../src/register/proposer.ts';
+import {
+  checkVolumeName,
+  type NamedVolume,
+  type VolumeDirectory,
+  volumeNotFound,
+} from '../cluster/io/directory.ts';
+import { surveyFrom, type VolumePrimary, type VolumeSurvey } from '../cluster/io/primary-survey.ts';
 import type { StorageNodeClients } from '../cluster/io/registers.ts';
 import type { StorageLinks } from '../cluster/io/storage-links.ts';
 import { type TakeOverVolumeOptions, takeOverVolume } from '../log/take-over/io/run.ts';
@@ -67,7 +73,7 @@ export interface VolumeWatcher {
 }
 
 export type TakeOverHow = Partial<
-  Pick<TakeOverVolumeOptions, 'rewindTo' | 'ownLastEpoch' | 'awaits' | 'force' | 'openAboveLsn'>
+  Pick<TakeOverVolumeOptions, 'rewindTo' | 'ownLastEpoch' | 'awaits' | 'force' | 'openAboveLsn' | 'survey'>
 >;
 
 export class VolumeOpener {
@@ -106,8 +112,8 @@ export class VolumeOpener {
   }
 
   /** Looks up a volume by name. Rejects with VOLUME_NOT_FOUND. */
-  async lookup(name: string): Promise<NamedVolume> {
-    const found = await this.#options.directory.lookup(name);
+  async lookup(name: string, peeked?: RegisterContent): Promise<NamedVolume> {
+    const found = await this.#options.directory.lookup(name, peeked);
     if (found !== null) return found;
     throw volumeNotFound(name);
   }
@@ -217,15 +223,25 @@ export class VolumeOpener {
   }
 
   #takeOverByName(name: string): Promise<TakenOver> {
+    const { directory, timers } = this.#options;
+    let survey: VolumeSurvey | null = null;
     const find = async (): Promise<NamedVolume> => {
+      // A malformed name would fail the call that it shares with other volumes.
+      checkVolumeName(name);
+      const peeked = await directory.peeks.opening(name);
       // The manifest may name nodes that have only just joined.
-      const [found] = await Promise.all([this.lookup(name), this.#options.directory.view.refresh()]);
+      const [found] = await Promise.all([
+        this.lookup(name, peeked?.name),
+        directory.view.refresh(peeked?.cluster),
+      ]);
+      survey = null;
       if (this.#eligibility.wasRefused(found.volume)) await this.#eligibility.beforeTakeover(found);
+      else if (peeked !== null) survey = surveyFrom(found.volume, peeked.reports, timers);
       return found;
     };
     return this.#queue.run(name, () =>
       this.#recentCreations.takeOver(name, find, (named, ownLastEpoch) =>
-        this.takeOver(named, { ownLastEpoch }),
+        this.takeOver(named, { ownLastEpoch, survey }),
       ),
     );
   }

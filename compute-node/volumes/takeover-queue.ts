@@ -6,8 +6,8 @@ import { deadlinesOf } from '../../src/base/deadlines.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import type { Timers } from '../../src/env/env.ts';
 
-/** This many share their messages and journal writes well. More would delay the page reads of the volumes just opened. */
-export const MAX_RUNNING = 16;
+/** This many share their messages and journal writes well. With far more, a takeover would outlast the time for which rivals wait. */
+export const MAX_RUNNING = 48;
 /** A longer queue could not be served within MAX_WAIT_MS. */
 export const MAX_WAITING = 4_096;
 export const MAX_WAIT_MS = 30_000;

@@ -58,6 +58,8 @@ export const LEVELS = {
   tenants: 8,
   /** A deployment may record other names for its standby (src/register/deployment.ts). */
   standbyNames: 9,
+  /** One call may read several registers, and a fence may read one (src/messages/peek.ts). */
+  combinedPeeks: 9,
   /** Storage nodes report one progress number for their quiet segments (storage-node/core/segment/quiet-segments.ts). */
   quietSegments: 9,
   /** A heartbeat may carry VDL notices (src/messages/heartbeats.ts). */

@@ -31,6 +31,7 @@ import type {
   ReadPagesReply,
   ReadPagesRequest,
 } from './pages.ts';
+import type { PeekReply, PeekRequest } from './peek.ts';
 import type {
   RegisterAcceptReply,
   RegisterAcceptRequest,
@@ -65,6 +66,7 @@ export interface StorageNodeMethods {
   registerAccept: { request: RegisterAcceptRequest; reply: RegisterAcceptReply };
   registerList: { request: RegisterListRequest; reply: RegisterListReply };
   registerScan: { request: RegisterScanRequest; reply: RegisterScanReply };
+  peek: { request: PeekRequest; reply: PeekReply };
   fence: { request: FenceRequest; reply: FenceReply };
   inventory: { request: InventoryRequest; reply: InventoryReply };
   install: { request: InstallRequest; reply: InstallReply };

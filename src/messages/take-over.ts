@@ -2,6 +2,7 @@
 import type { Epoch } from '../log/epoch.ts';
 import type { Lsn, PgIndex, VolumeId } from '../log/lsn.ts';
 import type { Refusal } from './refusal.ts';
+import type { RegisterPrepareReply } from './registers.ts';
 
 export interface FenceRequest {
   readonly clusterId: string;
@@ -9,6 +10,8 @@ export interface FenceRequest {
   readonly pg: PgIndex;
   readonly epoch: Epoch;
   readonly configVersion: number;
+  /** A register to peek at. It is absent or empty if there is none. */
+  readonly peekKey?: string | undefined;
 }
 
 export interface FenceReply {
@@ -25,6 +28,7 @@ export interface FenceReply {
   readonly entryCount: number;
   readonly refusal: Refusal | null;
   readonly sealableLsn: Lsn;
+  readonly peeked?: RegisterPrepareReply | null;
 }
 
 export interface InventoryRequest {

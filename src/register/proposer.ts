@@ -383,6 +383,12 @@ export class Proposer {
   }
 }
 
+/** Returns the committed content that the peeks of distinct acceptors prove, or null if no four agree. */
+export function agreedContent(peeks: readonly RegisterPrepareReply[]): RegisterContent | null {
+  const { committed, conflict } = summarize(peeks.filter(({ refusal }) => refusal === null));
+  return conflict ? null : committed;
+}
+
 interface Summary {
   /** The accepted content with the highest (ballot, version). */
   readonly highest: RegisterContent;

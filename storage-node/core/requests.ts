@@ -24,6 +24,7 @@ import {
   whyNoVote,
 } from './registers/acceptor.ts';
 import { onRegisterList, onRegisterScan } from './registers/listing.ts';
+import { onPeek } from './peek.ts';
 import { type Scrub, onScrub } from './scrub/scrub.ts';
 import type { NodeRequest, ReplyTo } from './api/effects.ts';
 import { refusal, refuse } from './api/refusals.ts';
@@ -85,8 +86,11 @@ export function serve(
     case 'registerScan':
       onRegisterScan(ctx, registers, { to, body: request.body });
       return;
+    case 'peek':
+      onPeek(ctx, registers, { to, body: request.body });
+      return;
     case 'fence':
-      ctx.run(unlessForgotten(ctx, to, request, () => onFence(ctx, { to, body: request.body })));
+      ctx.run(unlessForgotten(ctx, to, request, () => onFence(ctx, registers, { to, body: request.body })));
       return;
     case 'inventory':
       onInventory(ctx, { to, body: request.body });

@@ -98,6 +98,12 @@ function soundRequest(random: SeededRandom, method: StorageNodeMethod, volume: T
         key: random.pick(KEYS),
         ballot: random.chance(0.5) ? NO_EPOCH : epochOf(random),
       } satisfies Body<'registerPrepare'>;
+    case 'peek':
+      return {
+        clusterId,
+        keys: KEYS.slice(random.below(KEYS.length)),
+        names: ['main', random.pick(STRINGS)],
+      } satisfies Body<'peek'>;
     case 'registerAccept':
       return {
         clusterId,

@@ -46,8 +46,9 @@ export class ClusterView {
     this.#listeners.add(listener);
   }
 
-  /** Reads the currently committed value. Rejects with NO_QUORUM. */
-  refresh(): Promise<ClusterValue> {
+  /** Reads the currently committed value, unless the caller has just `peeked` it. Rejects with NO_QUORUM. */
+  refresh(peeked?: RegisterContent): Promise<ClusterValue> {
+    if (peeked !== undefined) return Promise.resolve(this.#take(peeked));
     this.#refreshing ??= this.#read().finally(() => {
       this.#refreshing = null;
     });

@@ -5,6 +5,7 @@
 import { TidemarkError } from '../../../src/base/errors.ts';
 import type { Clock, Timers } from '../../../src/env/env.ts';
 import type { NodeId, VolumeId } from '../../../src/log/lsn.ts';
+import type { SurveyReport } from '../../../src/messages/peek.ts';
 import type { SegmentStatus, StatusReply } from '../../../src/messages/status.ts';
 import { QuorumSet } from '../../../src/quorum/quorum-set.ts';
 import { READ_QUORUM, WRITE_QUORUM } from '../../../src/quorum/quorum.ts';
@@ -104,6 +105,22 @@ export async function surveyVolume(options: SurveyOptions): Promise<VolumeSurvey
   }
 }
 
+/**
+ * Returns the survey that the reports of a combined peek amount to, or null if a full one is needed: because fewer than
+ * four are from nodes of the volume's first PG, or because one shows a recent heartbeat.
+ */
+export function surveyFrom(
+  volume: VolumeId,
+  reports: readonly SurveyReport[],
+  timers: Timers,
+): VolumeSurvey | null {
+  const ofMembers = reports.filter(({ segments }) => segments[0]?.volume === volume);
+  if (ofMembers.length < WRITE_QUORUM) return null;
+  // The PG may have any number of other nodes, so the reports cannot show that a primary is cut off.
+  const survey = summarizeSurvey(volume, Number.POSITIVE_INFINITY, ofMembers, deadlinesOf(timers).silentMs);
+  return survey.primary === null ? survey : null;
+}
+
 interface Responses {
   readonly replies: readonly StatusReply[];
   readonly problems: readonly string[];
@@ -177,18 +194,18 @@ function requestStatus(
 export function summarizeSurvey(
   volume: VolumeId,
   requested: number,
-  replies: readonly StatusReply[],
+  replies: readonly SurveyReport[],
   silentMs = DEFAULT_DEADLINES.silentMs,
 ): VolumeSurvey {
   const hasRecentHeartbeat = ({ holderId, holderAgeMs }: SegmentStatus): boolean =>
     holderId !== '' && holderAgeMs < silentMs;
-  const segmentsOf = (reply: StatusReply): readonly SegmentStatus[] =>
+  const segmentsOf = (reply: SurveyReport): readonly SegmentStatus[] =>
     reply.segments.filter((segment) => segment.volume === volume);
   const segments = replies.flatMap(segmentsOf);
   const [newest] = segments
     .filter(({ holderId }) => holderId !== '')
     .sort((a, b) => a.holderAgeMs - b.holderAgeMs);
-  const hasHeartbeat = (reply: StatusReply): boolean =>
+  const hasHeartbeat = (reply: SurveyReport): boolean =>
     segmentsOf(reply).some((segment) => hasRecentHeartbeat(segment) && segment.holderId === newest?.holderId);
   // A node that has just started does not count, because the primary may not have reconnected to it yet.
   const withoutHeartbeat = replies.filter((reply) => reply.uptimeMs >= silentMs && !hasHeartbeat(reply));

@@ -14,6 +14,7 @@ import { decodeSettings, encodeSettings } from '../../../src/register/codec.ts';
 import { DEFAULT_MODE, type VolumeMode } from '../../../src/register/mode.ts';
 import type { SettingsChange } from '../../../src/register/settings.ts';
 import { REGISTER_FORMAT, type SettingsValue } from '../../../src/register/values.ts';
+import type { CombinedPeeks } from './combined-peeks.ts';
 import { CachedRegisters } from './listing/cached-registers.ts';
 import type { VolumeRecordsOptions } from './volume-records.ts';
 
@@ -25,8 +26,10 @@ export class VolumeSettingsRegisters {
   readonly cached: CachedRegisters<SettingsValue>;
   readonly #options: VolumeRecordsOptions;
   readonly #level: { readonly inForce: number };
+  readonly #peeks: CombinedPeeks | undefined;
 
-  constructor(options: VolumeRecordsOptions, level: { readonly inForce: number }) {
+  constructor(options: VolumeRecordsOptions, level: { readonly inForce: number }, peeks?: CombinedPeeks) {
+    this.#peeks = peeks;
     this.#options = options;
     this.cached = new CachedRegisters(options, PREFIX, (bytes) => decodeSettings(bytes));
     this.#level = level;
@@ -42,7 +45,8 @@ export class VolumeSettingsRegisters {
 
   async read(volume: VolumeId): Promise<SettingsValue> {
     const { registers, members } = this.#options;
-    const { value } = await registers.read(PREFIX + volume, members);
+    const { value } =
+      (await this.#peeks?.register(PREFIX + volume)) ?? (await registers.read(PREFIX + volume, members));
     return value === null ? ofFirstRelease(volume) : decodeSettings(value);
   }
 

@@ -17,9 +17,11 @@ import { isTidemarkError } from '../../../src/base/errors.ts';
 import { type Epoch, compareEpochs } from '../../../src/log/epoch.ts';
 import { type Lsn, NO_LSN, type NodeId, type PgIndex } from '../../../src/log/lsn.ts';
 import type { Refusal } from '../../../src/messages/refusal.ts';
+import type { RegisterPrepareReply } from '../../../src/messages/registers.ts';
 import type { FenceReply, InventoryEntry, InventoryReply } from '../../../src/messages/take-over.ts';
 import { decodeManifest } from '../../../src/register/codec.ts';
 import { QuorumSet } from '../../../src/quorum/quorum-set.ts';
+import { WRITE_QUORUM } from '../../../src/quorum/quorum.ts';
 import type { ManifestValue } from '../../../src/register/values.ts';
 import type { CallOutcome, Calls } from './calls.ts';
 import type { PgReports, SegmentReport } from './compute.ts';
@@ -57,6 +59,8 @@ interface FenceContext {
   readonly clusterId: string;
   readonly epoch: Epoch;
   readonly calls: Calls;
+  /** The register that the fences of the first PG peek at. */
+  readonly peekKey?: string | undefined;
   readonly onDeposed: (promised: Epoch, by: NodeId) => void;
 }
 
@@ -115,6 +119,16 @@ export class Fencing {
     }));
   }
 
+  /** Returns the peeks that came with the promises of these nodes, or null while four promises are still expected. */
+  peeksOf(acceptors: readonly NodeId[]): readonly RegisterPrepareReply[] | null {
+    if (this.#context.peekKey === undefined) return [];
+    const asked = this.segmentsOf(0).filter(({ node }) => acceptors.includes(node));
+    const promises = asked.flatMap(({ promise }) => promise ?? []);
+    const awaited = asked.filter(({ promise, problem }) => promise === null && problem === null).length;
+    if (promises.length < WRITE_QUORUM && promises.length + awaited >= WRITE_QUORUM) return null;
+    return promises.flatMap(({ peeked }) => peeked ?? []);
+  }
+
   /** Returns the LSN up to which the node reported that it no longer needs the PG's log. */
   sealableLsn(pg: PgIndex, node: NodeId): Lsn {
     const segment = this.segmentsOf(pg).find((candidate) => candidate.node === node);
@@ -146,7 +160,8 @@ export class Fencing {
     const { clusterId, epoch, calls } = this.#context;
     const { pg, configVersion, node } = segment;
     segment.state = 'fencing';
-    const request = { clusterId, volume: this.#manifest.volume, pg, epoch, configVersion };
+    const peekKey = pg === 0 ? this.#context.peekKey : undefined;
+    const request = { clusterId, volume: this.#manifest.volume, pg, epoch, configVersion, peekKey };
     calls.send(node, 'fence', request, (outcome) => this.#onFence(segment, outcome));
   }
 

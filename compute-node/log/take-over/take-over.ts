@@ -26,7 +26,7 @@ import { type Epoch, compareEpochs, formatEpoch } from '../../../src/log/epoch.t
 import { HIGHEST_LEVEL, LEVELS } from '../../../src/level/levels.ts';
 import { type Lsn, NO_LSN, type NodeId, type PgIndex, type VolumeId, toLsn } from '../../../src/log/lsn.ts';
 import { decodeManifest, decodeRetention, encodeManifest } from '../../../src/register/codec.ts';
-import { placeOf } from '../../../src/register/place.ts';
+import { placeOf, registerKey } from '../../../src/register/place.ts';
 import {
   type ClusterValue,
   type ManifestValue,
@@ -108,16 +108,17 @@ export class TakeOver {
 
   constructor(options: TakeOverOptions) {
     this.#options = options;
+    const { volume } = options.name;
+    const place = placeOf(options.name);
     this.#context = {
       clusterId: options.cluster.clusterId,
       openerId: options.openerId,
       epoch: options.epoch,
       crc32: options.crc32,
       calls: this.#calls,
+      peekKey: this.#level < LEVELS.combinedPeeks ? undefined : registerKey('retention', volume, place),
       onDeposed: (promised: Epoch, by: string) => this.#onDeposed(promised, by),
     };
-    const { volume } = options.name;
-    const place = placeOf(options.name);
     this.#register = new ManifestRegister(this.#context, volume, place);
     this.#retention = new RegisterReader(this.#context, 'retention', volume, place);
   }
@@ -201,7 +202,8 @@ export class TakeOver {
     this.#fencing ??= new Fencing(this.#context, base);
     this.#replication ??= new Replication(this.#context, base, this.#fencing);
     this.#stamp ??= new StampProbe(this.#context, base, this.#fencing);
-    this.#retention.decide();
+    const fencing = this.#fencing;
+    this.#retention.decide((acceptors) => fencing.peeksOf(acceptors));
     this.#fencing.decide();
     const { newerInstalled } = this.#fencing;
     if (newerInstalled !== null) {

@@ -10,6 +10,7 @@ import { assert, assertNever } from '../../../src/base/assert.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import type { Epoch } from '../../../src/log/epoch.ts';
 import type { NodeId, VolumeId } from '../../../src/log/lsn.ts';
+import type { RegisterPrepareReply } from '../../../src/messages/registers.ts';
 import {
   decodeMoved,
   movedFrom,
@@ -18,6 +19,7 @@ import {
   type VolumeRegister,
 } from '../../../src/register/place.ts';
 import {
+  agreedContent,
   type FailedProposal,
   Proposer,
   type ProposerEffect,
@@ -209,7 +211,15 @@ export class RegisterReader {
     return this.#problem?.message ?? 'no response yet';
   }
 
-  decide(): void {
+  /** `peeksOf` returns the peeks at the first location that other calls have carried, or null to wait for them. */
+  decide(peeksOf: (acceptors: readonly NodeId[]) => readonly RegisterPrepareReply[] | null = () => []): void {
+    if (this.#attempts === 0) {
+      const peeks = peeksOf(this.#place.members);
+      if (peeks === null) return;
+      this.#attempts = 1;
+      const agreed = agreedContent(peeks);
+      if (agreed !== null) this.#onRead(agreed);
+    }
     if (this.result !== null || this.#isReading || this.#context.calls.nowMs < this.#nextAtMs) return;
     this.#isReading = true;
     this.#attempts += 1;

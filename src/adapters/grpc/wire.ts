@@ -33,6 +33,7 @@ export const WIRE_METHODS: Readonly<
   registerAccept: { name: 'RegisterAccept', isStream: false },
   registerList: { name: 'RegisterList', isStream: false },
   registerScan: { name: 'RegisterScan', isStream: false },
+  peek: { name: 'Peek', isStream: false },
   fence: { name: 'Fence', isStream: false },
   inventory: { name: 'Inventory', isStream: false },
   install: { name: 'Install', isStream: false },

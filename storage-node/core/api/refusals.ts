@@ -106,6 +106,8 @@ export function refuse(request: NodeRequest, because: Refusal, self: Refuser): N
       };
     case 'registerAccept':
       return { method, body: { accepted: false, promisedBallot: null, refusal: because } };
+    case 'peek':
+      return { method, body: { registers: [], reports: [], refusal: because } };
     case 'registerList':
       return { method, body: { keys: [], refusal: because } };
     case 'registerScan':

@@ -23,11 +23,12 @@ import { compareManifests, configOf, hostsOf, whyNotExtends } from '../segment/m
 import { installManifest, leaveIfNoHost, openSegment, whyLeft } from '../members/membership.ts';
 import { refusal, refusalOf, refuse, stale } from '../api/refusals.ts';
 import { sealableLsn } from '../pages/flush.ts';
+import { peekAt, type Registers } from '../registers/acceptor.ts';
 import type { Segment } from '../segment/segment.ts';
 
 const EMPTY = new Uint8Array(0);
 
-export function onFence(ctx: NodeContext, { to, body }: Request<'fence'>): void {
+export function onFence(ctx: NodeContext, registers: Registers, { to, body }: Request<'fence'>): void {
   const refuseWith = (because: Refusal) => ctx.reply(to, refuse({ method: 'fence', body }, because, ctx));
   const { volume, pg, configVersion } = body;
   const known = ctx.segments.known(volume, pg);
@@ -74,6 +75,7 @@ export function onFence(ctx: NodeContext, { to, body }: Request<'fence'>): void 
           entryCount: segment.held.countAbove(segment.vdl),
           refusal: null,
           sealableLsn: sealableLsn(ctx, segment),
+          peeked: body.peekKey ? peekAt(ctx, registers, body.peekKey) : null,
         },
       },
     },

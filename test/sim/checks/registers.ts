@@ -8,7 +8,7 @@ import { Buffer } from 'node:buffer';
 import type { IncomingRequest, OutgoingReply } from '../../../src/adapters/grpc/server.ts';
 import { formatEpoch } from '../../../src/log/epoch.ts';
 import type { NodeId, VolumeId } from '../../../src/log/lsn.ts';
-import type { RegisterAcceptRequest } from '../../../src/messages/registers.ts';
+import type { RegisterAcceptRequest, RegisterPrepareReply } from '../../../src/messages/registers.ts';
 import type { InstallRequest } from '../../../src/messages/take-over.ts';
 import { WRITE_QUORUM } from '../../../src/quorum/quorum.ts';
 import type { ReadPoint } from '../../../src/log/run.ts';
@@ -75,10 +75,13 @@ export class ChosenValues {
   onExchange(node: NodeId, request: IncomingRequest, reply: OutgoingReply): void {
     if (request.method === 'registerAccept' && reply.method === 'registerAccept' && reply.body.accepted)
       this.#onAccepted(node, request.body);
-    if (request.method === 'registerPrepare' && reply.method === 'registerPrepare') {
-      const { acceptedBallot: ballot, acceptedVersion: version, acceptedValue: value } = reply.body;
-      if (ballot !== null) this.#onAccepted(node, { key: request.body.key, ballot, version, value });
-    }
+    if (request.method === 'registerPrepare' && reply.method === 'registerPrepare')
+      this.#onReported(node, request.body.key, reply.body);
+    if (request.method === 'peek' && reply.method === 'peek')
+      for (const [at, peeked] of reply.body.registers.entries())
+        this.#onReported(node, request.body.keys[at]!, peeked);
+    if (request.method === 'fence' && reply.method === 'fence' && reply.body.peeked)
+      this.#onReported(node, request.body.peekKey!, reply.body.peeked);
     if (request.method === 'install' && reply.method === 'install' && reply.body.installed)
       this.#onInstalled(node, request.body);
   }
@@ -182,6 +185,11 @@ export class ChosenValues {
     const retention = this.retentionOf(clone);
     if (retention?.dropped !== true || retention.pins.length > 0)
       this.#world.violate('pin', `clone ${clone} lost ${what} before it was finally dropped`);
+  }
+
+  #onReported(node: NodeId, key: string, reply: RegisterPrepareReply): void {
+    const { acceptedBallot: ballot, acceptedVersion: version, acceptedValue: value } = reply;
+    if (ballot !== null) this.#onAccepted(node, { key, ballot, version, value });
   }
 
   #onInstalled(node: NodeId, { volume, manifest }: InstallRequest): void {

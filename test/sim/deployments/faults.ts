@@ -4,7 +4,7 @@
  * of the node works on.
  */
 import { pause } from '../../../compute-node/cluster/io/pause.ts';
-import type { Registers } from '../../../compute-node/cluster/io/registers.ts';
+import type { VolumeDirectory } from '../../../compute-node/cluster/io/directory.ts';
 import type { SimComputeNode } from '../cluster/compute-node.ts';
 import { VOLUME } from '../regions/region.ts';
 import type { Chance } from '../world/random.ts';
@@ -56,7 +56,7 @@ export class DeploymentFaults implements SidesWatcher {
         this.#writer = cluster.computes.find(({ computeId }) => computeId === from) ?? this.#writer;
     });
     for (const compute of cluster.computes)
-      compute.onJoined = ({ context }) => this.#addStalls(compute, context.directory.registers);
+      compute.onJoined = ({ context }) => this.#addStalls(compute, context.directory);
   }
 
   start(): void {
@@ -112,7 +112,7 @@ export class DeploymentFaults implements SidesWatcher {
   }
 
   /** A read stalls after it has its result, and a change before it begins. */
-  #addStalls(compute: SimComputeNode, registers: Registers): void {
+  #addStalls(compute: SimComputeNode, { registers, peeks }: VolumeDirectory): void {
     const { process } = compute;
     const stall = async (operation: string): Promise<void> => {
       const { stalls, stalled, stallsMs, aimAtStalls } = this.#shape;
@@ -127,6 +127,9 @@ export class DeploymentFaults implements SidesWatcher {
     };
     const [read, change] = [registers.read.bind(registers), registers.change.bind(registers)];
     registers.read = (key, members) => read(key, members).finally(() => stall(`read ${key}`));
+    const [register, opening] = [peeks.register.bind(peeks), peeks.opening.bind(peeks)];
+    peeks.register = (key) => register(key).finally(() => stall(`read ${key}`));
+    peeks.opening = (name) => opening(name).finally(() => stall(`read name/${name}`));
     registers.change = async (key, members, next, after) => {
       if (after === undefined) await stall(`change ${key}`);
       return change(key, members, next, after);

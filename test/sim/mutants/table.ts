@@ -35,6 +35,7 @@ import { SLEEP_MUTANTS } from './table/sleep.ts';
 import { SPAN_MUTANTS } from './table/spans.ts';
 import { STANDING_LEASES } from './table/standing-leases.ts';
 import { STORAGE } from './table/storage.ts';
+import { PEEK_MUTANTS } from './table/peeks.ts';
 import { TAKE_OVER_MUTANTS } from './table/take-over.ts';
 import { TENANT_MUTANTS } from './table/tenants.ts';
 import { TIMELINE_MUTANTS } from './table/timelines.ts';
@@ -44,6 +45,7 @@ import { TOKEN_MUTANTS } from './table/tokens.ts';
 export const MUTANTS: readonly Mutant[] = [
   ...WRITE_PATH,
   ...TAKE_OVER_MUTANTS,
+  ...PEEK_MUTANTS,
   ...REGISTERS_AND_LEASES,
   ...STANDING_LEASES,
   ...TENANT_MUTANTS,

@@ -80,6 +80,8 @@ export interface TakeOverVolumeOptions {
    * written its manifest wins.
    */
   readonly ownLastEpoch?: Epoch | null;
+  /** A survey that the caller has just made. It replaces the first one. */
+  readonly survey?: VolumeSurvey | null;
   /** The target of a backtrack. See TakeOverOptions. */
   readonly rewindTo?: NewEpoch['rewindTo'];
   readonly openAboveLsn?: NewEpoch['openAboveLsn'];
@@ -118,7 +120,9 @@ export async function takeOverVolume(options: TakeOverVolumeOptions): Promise<Ta
   let rivalUntilMs = startedMs + (isOrdered ? 0 : (options.rivalWaitMs ?? 0));
   for (let isFirst = true; ; isFirst = false) {
     if (!isFirst || ownLastEpoch === null) {
-      const survey = await surveyVolume({ ...options, name: options.name, deadlineMs });
+      const survey =
+        (isFirst ? options.survey : null) ??
+        (await surveyVolume({ ...options, name: options.name, deadlineMs }));
       const silenceMs = options.force ? 0 : await missingSilence(options, survey);
       if (silenceMs > 0 && survey.primary !== null) {
         // A primary that keeps sending heartbeats is alive, whatever the probe of its address showed.
