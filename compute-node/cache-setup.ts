@@ -5,7 +5,7 @@ import type { Logger } from '../src/adapters/logger.ts';
 import { sameEpoch } from '../src/log/epoch.ts';
 import type { VolumeId } from '../src/log/lsn.ts';
 import { headRun } from '../src/timeline/visibility.ts';
-import { isStoragePlain } from './cluster/io/storage-encryption.ts';
+import { isStoragePlain } from './cluster/io/status/storage-encryption.ts';
 import { Lineage } from './diff/lineage.ts';
 import { type HistoryContext, pagesBetween, pointAt } from './diff/pages-between.ts';
 import { CacheDirectory } from './engine/cache/cache-directory.ts';

@@ -1,7 +1,7 @@
 /** Keeps a compute node without the master key from uploading as plaintext what storage nodes encrypt. */
 import { TidemarkError } from '../../src/base/errors.ts';
 import type { StorageNodeClients } from '../cluster/io/registers.ts';
-import { isStoragePlain } from '../cluster/io/storage-encryption.ts';
+import { isStoragePlain } from '../cluster/io/status/storage-encryption.ts';
 import { Archive } from './archive/archive.ts';
 
 /** Wraps the archive so that `prepare` fails until storage nodes have reported that they do not encrypt. */

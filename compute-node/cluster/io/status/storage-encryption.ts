@@ -1,7 +1,7 @@
 /** Finds out whether the storage nodes encrypt their data, so that a compute node writes no plaintext copy of it. */
-import { TidemarkError } from '../../../src/base/errors.ts';
-import { NO_VOLUME } from '../../../src/messages/status.ts';
-import type { StorageNodeClients } from './registers.ts';
+import { TidemarkError } from '../../../../src/base/errors.ts';
+import { NO_VOLUME } from '../../../../src/messages/status.ts';
+import type { StorageNodeClients } from '../registers.ts';
 
 const STATUS_TIMEOUT_MS = 1_500;
 
