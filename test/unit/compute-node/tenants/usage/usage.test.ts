@@ -26,6 +26,8 @@ describe('on a cluster', () => {
 
   async function start(): Promise<void> {
     node = await cluster.startNode('http://one');
+    // Until then, the list of compute nodes may still name the killed one.
+    await cluster.finish(node.computeNodes.enter());
     usage = node.usage;
   }
 
