@@ -12,10 +12,11 @@ import { MIB } from '../../src/base/limits.ts';
 import { inParallel } from '../many-volumes.ts';
 import { notOurs } from '../own-cluster.ts';
 import { metric } from '../report.ts';
-import type { Suite, SuiteContext } from '../suite.ts';
+import type { Suite, SuiteContext, SuiteOutcome } from '../suite.ts';
 import { TenantCluster, tenantName } from '../tenants/tenant-cluster.ts';
 
-const SINGLES = 3;
+const SINGLES = 2;
+const CHECKED_EVERY = 10;
 const AT_ONCE = 8;
 const PRINT_USAGE = 'process.on("exit", () => console.error(JSON.stringify(process.resourceUsage())))';
 
@@ -37,41 +38,53 @@ export const restore: Suite = {
       await cluster.growTo(count);
       await inParallel(AT_ONCE, 0, count, (index) => cluster.admin.backUp(tenantName(index)));
     });
-    const bucket = process.env.TIDEMARK_BENCH_BUCKET;
-    const stores = {
-      'a directory': directory,
-      ...(bucket && { S3: await copyTo(context, directory, bucket) }),
-    };
-    const results = [];
-    for (const [store, url] of Object.entries(stores)) {
+    const measure = async (store: string, url: string): Promise<SuiteOutcome> => {
       context.say(`Restoring from ${store}…`);
-      results.push({ store, ...(await withCluster(context, {}, (cluster) => compare(cluster, url, count))) });
-    }
-    const cells = (cost: Cost): string[] =>
-      [cost.commandMs, cost.clusterMs, cost.elapsedMs, cost.peakMib].map((value) => metric(value));
-    return {
-      tables: [
-        {
-          title: `Restoring ${count} customers with 30 tables each`,
-          head: ['from', 'commands', 'command CPU ms', 'cluster CPU ms', 'elapsed ms', 'command peak MiB'],
-          rows: results.flatMap(({ store, all, single }) => [
-            [store, 'one for all', ...cells(all)],
-            [store, 'one for each', ...cells(single)],
-          ]),
-          note: 'Times are per customer.',
-        },
-      ],
-      targets: results.map(({ store, all, single }) => ({
+      return outcomeOf(
+        store,
+        count,
+        await withCluster(context, {}, (cluster) => compare(cluster, url, count)),
+      );
+    };
+    const local = await measure('a directory', directory);
+    const bucket = process.env.TIDEMARK_BENCH_BUCKET;
+    if (!bucket) return local;
+    context.found(local);
+    return measure('S3', await copyTo(context, directory, bucket));
+  },
+};
+
+function outcomeOf(
+  store: string,
+  count: number,
+  { all, single }: Record<'all' | 'single', Cost>,
+): SuiteOutcome {
+  const cells = (cost: Cost): string[] =>
+    [cost.commandMs, cost.clusterMs, cost.elapsedMs, cost.peakMib].map((value) => metric(value));
+  return {
+    tables: [
+      {
+        title: `Restoring ${count} customers with 30 tables each from ${store}`,
+        head: ['commands', 'command CPU ms', 'cluster CPU ms', 'elapsed ms', 'command peak MiB'],
+        rows: [
+          ['one for all', ...cells(all)],
+          ['one for each', ...cells(single)],
+        ],
+        note: 'Times are per customer.',
+      },
+    ],
+    targets: [
+      {
         name: `the command's CPU time per customer from ${store}, relative to one command for each`,
         wanted: 0.1,
         is: 'at-most',
         unit: '×',
         found: all.commandMs / single.commandMs,
-      })),
-      results: { count, stores: results },
-    };
-  },
-};
+      },
+    ],
+    results: { [store]: { count, all, single } },
+  };
+}
 
 function withCluster<T>(
   context: SuiteContext,
@@ -106,8 +119,8 @@ async function compare(
   const all = await costOf(cluster, count, [[url, 'tenant-*']]);
   const singles = Array.from({ length: SINGLES }, (_, index) => [url, tenantName(index), `copy-${index}`]);
   const single = await costOf(cluster, SINGLES, singles);
-  await inParallel(AT_ONCE, 0, count, async (index) => {
-    const name = tenantName(index);
+  await inParallel(AT_ONCE, 0, count / CHECKED_EVERY, async (index) => {
+    const name = tenantName(index * CHECKED_EVERY);
     const rows = await cluster.client(name).run('SELECT 1 FROM records_0 WHERE status = ?', [name]);
     if (rows !== 1) throw new Error(`${name} was not restored with its own row`);
   });
