@@ -144,6 +144,7 @@ it.each(['rehearsal', 'replay', 'scratch'] as const)(
       );
       await cluster.finish(node.timelines.changeExpiry(name, null));
       await pass(20_000);
+      expect(await archive.names()).toContain(name);
       expect(await restored(name)).toBe(8);
     }
   },
