@@ -54,7 +54,7 @@ export interface SuiteContext {
    */
   readonly isQuick: boolean;
   readonly load: LoadSettings;
-  /** Replaces `load` in a suite that has a one-minute form. Null with --quick or --full. */
+  /** Replaces `load` in a suite that has a two-minute form. Null with --quick or --full. */
   readonly shortLoad: ShortLoad | null;
   /** True with --check, which judges targets even in a run that is too short for a reliable verdict. */
   readonly isChecked: boolean;

@@ -1,8 +1,9 @@
 /**
  * Write-quorum latency: one-row updates of about 100 bytes by primary key, each in its own commit, which four
  * of six storage nodes acknowledge. Tidemark takes turns with the baseline (bench/floor) and with the other
- * systems that are installed. The default form ends within a minute; --full measures every contender.
+ * systems that are installed. The default form ends within two minutes; --full measures every contender.
  *
+ * Each contender first warms up until its rate is steady (bench/steady.ts), within a limit that grows with --warm-up.
  * On a slow machine, the default form skips later rounds to end on time. --seconds, --warm-up, --rounds and
  * --clients turn that limit off. So does --peers install, which also adds etcd and dqlite. The p99.9 and the
  * maximum come from the samples of all rounds together.
@@ -18,12 +19,10 @@ import {
   type Contender,
   clientsText,
   contest,
-  durationText,
   findStanding,
   hasRoughMetric,
   labelOf,
   latencyCells,
-  measure,
   ROUGH_NOTE,
   type Standing,
   standingsCharts,
@@ -33,7 +32,8 @@ import {
 import { floorContender } from '../floor/floor.ts';
 import { openPutPeers, openSqlPeers } from '../peers/open.ts';
 import { metric } from '../report.ts';
-import type { LoadSettings, Suite, SuiteContext, SuiteOutcome, Table } from '../suite.ts';
+import { coldTables, unsteadyNotes, type WarmUp, warmUntilSteady } from '../steady.ts';
+import type { Suite, SuiteContext, SuiteOutcome, Table } from '../suite.ts';
 import { atMost, ratio, type Target } from '../target.ts';
 import { openWays, WAYS } from '../ways/open.ts';
 import { updates } from '../workloads/update.ts';
@@ -44,12 +44,15 @@ import { NEAR_COPIES, withDistantZones } from '../zones/distant-zones.ts';
 /** The number of clients in the throughput targets. */
 const MANY_CLIENTS = 64;
 /** The default form's rounds end by this time, which leaves room for the breakdown and the shutdown. */
-const ROUNDS_END_MS = 51_000;
-/** The warm-up with each number of clients takes this long. */
-const TIDEMARK_WARM_UP_MS = 2_200;
-const OTHER_WARM_UP_MS = 250;
-/** In the default form, one client gets most of a round, because a p99 needs 1,000 samples. */
-const PHASE_MS = { oneClient: 1_100, more: 300 };
+const ROUNDS_END_MS = 110_000;
+/** Its warm-up leaves this long for the rounds. */
+const ROUNDS_MS = 35_000;
+/** The whole warm-up takes at most this many times --warm-up, and never more than `mostMs`. */
+const WARM_UP_LIMIT = { factor: 700, mostMs: 180_000 };
+/** The other systems have little or nothing to compile. */
+const WARM_UP_PHASE_MS = { tidemark: 1_000, other: 150 };
+/** In the default form, one client gets the longest phase, because a p99 needs 1,000 samples. */
+const PHASE_MS = { oneClient: 1_100, more: 600 };
 
 const BASELINE_NOTE =
   'Baseline (floor): six bare processes that only append and sync, of which four must reply; no SQL, no database.';
@@ -64,12 +67,12 @@ export const quorum: Suite = {
     const isFull = !isQuick && shortLoad === null;
     const load = shortLoad ?? given.load;
     const clients = load.clients ?? (isFull ? [1, 8, 32, 64, 256] : [1, 8, 64]);
-    say(`Starting the cluster${deadlineMs < Infinity ? '; the whole run takes less than a minute' : ''}…`);
+    say(`Starting the cluster${deadlineMs < Infinity ? '; the whole run takes at most two minutes' : ''}…`);
     const delays = zoneDelayMs > 0 ? new Delays(zoneDelayMs) : undefined;
     const context = delays === undefined ? given : await withDistantZones(given, delays);
     const contenders = await openContenders(context, isFull, delays);
     // With --quick, the shared cluster is already warm.
-    if (!isQuick) await warmUpBriefly(contenders, clients, load, say);
+    const warmUps = isQuick ? [] : await warmUp(contenders, clients, { load, say }, deadlineMs - ROUNDS_MS);
     const { own } = await context.cluster();
     const hasBreakdown = own !== null && !isQuick;
     const afterwardsMs = hasBreakdown ? commitTimeMs(load, clients) : 0;
@@ -93,10 +96,14 @@ export const quorum: Suite = {
 
     const [throughput, ...latencies] = standingsCharts('commits', standings);
     const measured: SuiteOutcome = {
-      tables: [latencyTable(standings, context), ...putTables(puts, putPeers)],
+      tables: [
+        withNotes(latencyTable(standings, context), ...unsteadyNotes(warmUps)),
+        ...coldTables(warmUps),
+        ...putTables(puts, putPeers),
+      ],
       charts: [...latencies, throughput!],
       targets: [],
-      results: { standings, puts },
+      results: { standings, puts, warmUps },
     };
     // The tables are printed together, after all progress lines, and also if the breakdown fails.
     try {
@@ -125,24 +132,17 @@ async function openContenders(
   return [...[...ways, ...peers].map((way) => workloadContender(workload, way)), floor];
 }
 
-/**
- * A new Tidemark process is several times slower until V8 has compiled its hot paths. One client takes other paths
- * than many do, so the warm-up uses every number of clients, and ends with the one that is measured first.
- */
-async function warmUpBriefly(
+function warmUp(
   contenders: readonly Contender[],
   clients: readonly number[],
-  load: LoadSettings,
-  print: SuiteContext['say'],
-): Promise<void> {
-  const timeMs = ({ name }: Contender): number =>
-    Math.min(5 * load.durationMs, WAYS.some((way) => way === name) ? TIDEMARK_WARM_UP_MS : OTHER_WARM_UP_MS);
-  const totalMs = clients.length * contenders.reduce((sum, one) => sum + timeMs(one), 0);
-  print(`Warming up for ${durationText(totalMs)}…`);
-  for (const count of clients.toReversed()) {
-    for (const contender of contenders)
-      await measure(contender, count, { warmUpMs: 0, durationMs: timeMs(contender) });
-  }
+  { load, say }: Pick<SuiteContext, 'load' | 'say'>,
+  latestMs: number,
+): Promise<WarmUp[]> {
+  const phaseMs = ({ name }: Contender): number =>
+    Math.min(2 * load.durationMs, WARM_UP_PHASE_MS[WAYS.some((way) => way === name) ? 'tidemark' : 'other']);
+  const limitMs = Math.min(WARM_UP_LIMIT.factor * load.warmUpMs, WARM_UP_LIMIT.mostMs);
+  const deadlineMs = Math.min(performance.now() + limitMs, latestMs);
+  return warmUntilSteady({ contenders, clients, phaseMs, deadlineMs, say });
 }
 
 function latencyTable(standings: readonly Standing[], { shortLoad, zoneDelayMs }: SuiteContext): Table {

@@ -49,7 +49,9 @@ type Defaults = Pick<LoadSettings, 'durationMs' | 'warmUpMs' | 'rounds'>;
 export function addBenchCommand(program: Command, context: CliContext): void {
   program
     .command('bench')
-    .description('Benchmark a temporary cluster, or the one at --url. `bench quorum` takes under a minute.')
+    .description(
+      'Benchmark a temporary cluster, or the one at --url. `bench quorum` takes up to two minutes.',
+    )
     .argument('[suites...]', 'any of the suites below; default: all')
     .option('--only <LIST>', 'suites to run, separated by commas')
     .option(

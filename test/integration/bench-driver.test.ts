@@ -93,6 +93,8 @@ describe.each(['ws', 'http', 'libsql'] as const)('access by %s', (name) => {
 
 describe('the harness', () => {
   const load = { clients: [1, 3], durationMs: 100, warmUpMs: 30, rounds: 2 };
+  /** The limit of the warm-up of `quorum` grows with `warmUpMs`. */
+  const barelyWarm = { ...load, warmUpMs: 2 };
   let written = '';
   let stopped = 0;
   const run = (suites: readonly DescribedSuite[], more: Partial<RunOptions> = {}) => {
@@ -124,7 +126,10 @@ describe('the harness', () => {
   };
 
   it('measures updates and selects through every interface', async () => {
-    const report = await run(await loadSuites(['select', 'quorum'], false), { isQuick: false });
+    const report = await run(await loadSuites(['select', 'quorum'], false), {
+      isQuick: false,
+      load: barelyWarm,
+    });
     expect(report.suites.map(({ suite, failure }) => [suite, failure])).toEqual([
       ['quorum', null],
       ['select', null],
@@ -144,7 +149,7 @@ describe('the harness', () => {
   });
 
   it('leads the default quorum report with latency, and keeps the short names in the results', async () => {
-    const shortLoad = { ...load, clients: null, rounds: 1, isTimeLimited: false };
+    const shortLoad = { ...barelyWarm, clients: null, rounds: 1, isTimeLimited: false };
     const report = await run(await loadSuites(['quorum'], false), { isQuick: false, shortLoad });
     const { tables, results, failure } = report.suites[0]!;
     expect(failure).toBeNull();
@@ -156,13 +161,15 @@ describe('the harness', () => {
       ]),
       puts: [],
     });
+    expect(written).toMatch(/Tidemark, WebSocket, cold +64 /);
+    expect(written).toContain('Not steady when the warm-up ended');
     expect(written).toContain('Baseline (floor): six bare processes');
     expect(written).toMatch(/p50 at 1 client over WebSocket, relative to the baseline's +\d/);
     expect(written).not.toMatch(/Met:|Missed:|Not measured:/);
   });
 
   it('judges the default quorum run only with --check', async () => {
-    const shortLoad = { ...load, clients: [1], rounds: 1, isTimeLimited: false };
+    const shortLoad = { ...barelyWarm, clients: [1], rounds: 1, isTimeLimited: false };
     await run(await loadSuites(['quorum'], false), { isQuick: false, shortLoad, isChecked: true });
     expect(written).toContain("Tidemark's throughput at 64 clients in process was not compared with etcd's.");
   });
