@@ -2,7 +2,7 @@
 import { CLIENTS } from '../tenants/tenant-cluster.ts';
 import { failoverTurns, restartTurns, SECONDS } from './kills.ts';
 import { type Part, upTo } from './part.ts';
-import { coldReadTurns, copiesTurns, takeoverTurns } from './probes.ts';
+import { COPIES, coldReadTurns, copiesTurns, takeoverTurns } from './probes.ts';
 import { ZONE_DELAY_MS } from './side.ts';
 import { bulkLoad, CPU, frozenZone, MEMORY, P50, P99, RATE, type Updates, updateTurns } from './updates.ts';
 
@@ -75,7 +75,7 @@ export function allParts(scale: number): readonly Part[] {
     {
       ...USUAL,
       name: 'copies',
-      title: "from a writer's death until two busy storage nodes have the commit that they missed",
+      title: `from a writer's death until two busy nodes have the commit that they missed, or ${COPIES.limitMs / 1_000} s pass`,
       turnsPerRound: 2 / 3,
       goals: [{ figure: SECONDS, of: 'highest value', is: 'at-most', wanted: 5 }],
       prepare: copiesTurns,

@@ -12,7 +12,7 @@ import { whileRepeating } from './updates.ts';
 
 /** A storage node stops refreshing hot pages 2 s after a read, so the first reads after that are the slowest. */
 const UNREAD_SHARE = 0.5;
-const COPIES = { pollMs: 50, limitMs: 45_000, busyClients: 2 };
+export const COPIES = { pollMs: 50, limitMs: 10_000, busyClients: 2 };
 
 interface Probe {
   readonly volume: string;

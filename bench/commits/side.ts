@@ -27,9 +27,9 @@ const SINGLE = { volume: 'single', rows: 10_000 };
 const ENV = { TIDEMARK_IDLE_SLEEP_MS: '3600000', TIDEMARK_AUTH_TOKEN: '' };
 /**
  * A storage node starts deferred work after a second of idleness, or after 30 s. An idle process uses at most `share`
- * of a core.
+ * of a core, and each open volume adds `volumeShare` to the cluster's total.
  */
-const SETTLE = { firstMs: 1_200, windowMs: 400, share: 0.05, limitMs: 35_000 };
+const SETTLE = { firstMs: 1_200, windowMs: 400, share: 0.05, volumeShare: 0.0001, limitMs: 35_000 };
 const STATUS_TIMEOUT_MS = 30_000;
 export const TOTALS = { onlyTotals: true, maxSegments: 1 };
 
@@ -131,13 +131,14 @@ export class Side {
 
   /** Waits until the servers are idle and have coalesced every record. */
   async settle(): Promise<void> {
-    const { pids, say } = this.cluster;
+    const { pids, say, size } = this.cluster;
+    const idleShare = pids.length * SETTLE.share + size * SETTLE.volumeShare;
     const endMs = performance.now() + SETTLE.limitMs;
     await sleep(SETTLE.firstMs);
     while (performance.now() < endMs) {
       const readCpu = startCpuWatch(pids);
       await sleep(SETTLE.windowMs);
-      if (readCpu().allMicros / 1_000 > pids.length * SETTLE.share * SETTLE.windowMs) continue;
+      if (readCpu().allMicros / 1_000 > idleShare * SETTLE.windowMs) continue;
       // A node that has just restarted may not be connected yet.
       const statuses = await this.statuses(TOTALS).catch(() => null);
       if (statuses?.every((status) => totalsOf(status).uncoalescedRecords === 0)) return;
