@@ -24,7 +24,7 @@ beforeEach(async () => {
   const identity = { computeId: 'c1', version: '0', url: '', uptimeMs: 0 };
   const volumeList = { page: async () => ({ volumes: [], next: null, total: 0 }) };
   const admin = adminHandler(
-    { volumeList, timelines, blocks: memoryBlocks() } as unknown as ComputeNode,
+    { volumeList, timelines, blocks: memoryBlocks(), purpose: async () => 'user' } as unknown as ComputeNode,
     identity,
   );
   server = createServer((request, response) => {
