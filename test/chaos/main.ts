@@ -77,8 +77,8 @@ const COMMANDS: Readonly<Record<string, Command>> = {
   },
   upgrade: {
     usage: 'upgrade --rounds N',
-    does: 'processes are upgraded one by one under load; then the level is raised',
-    run: (context, { rounds }) => runUpgrades(context, rounds ?? 3),
+    does: 'processes are upgraded one by one under load, also --from CHECKOUT; then the level is raised',
+    run: (context, { rounds }, { from }) => runUpgrades(context, rounds ?? 3, from),
   },
   idle: {
     usage: 'idle --rounds N --minutes M',

@@ -3,11 +3,12 @@
  * time and in random order. As an operator would, it stops each process and starts it with the next release.
  * Some are downgraded and upgraded again, and sometimes another process is killed meanwhile. The level is
  * raised last, under load, and must not rise before every process supports it. The next release is the
- * current build with one more level.
+ * current build with one more level. With `--from CHECKOUT`, the cluster goes from that release to the current build.
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { HIGHEST_LEVEL } from '../../../src/level/levels.ts';
 import { buildChanged, NEXT_LEVEL, NEXT_RELEASE } from '../../support/changed-build.ts';
 import { MAIN } from '../../support/real-cluster.ts';
 import { tidemarkOf, writerOf } from '../operator.ts';
@@ -27,20 +28,21 @@ import type { Trial } from '../trial.ts';
 const BACK = 0.15;
 const KILLS = 0.2;
 
-export async function runUpgrades(context: CommandContext, rounds: number): Promise<Report> {
+export async function runUpgrades(context: CommandContext, rounds: number, from?: string): Promise<Report> {
   const folder = await mkdtemp(join(tmpdir(), 'tidemark-next-'));
   try {
-    const next = join(await buildChanged(folder, NEXT_RELEASE), 'cli/main.js');
+    const previous = from === undefined ? MAIN : join(from, 'dist/cli/main.js');
+    const next = from !== undefined ? MAIN : join(await buildChanged(folder, NEXT_RELEASE), 'cli/main.js');
     const upgraded = new Set<ProcessName>();
     const pausesMs: number[] = [];
     const trials = await runSeries(context, {
       rounds,
       // Each round needs a new cluster, because the level cannot be lowered.
       roundsPerTrial: 1,
-      trial: { cluster: { releaseOf: (name) => (upgraded.has(name as ProcessName) ? next : MAIN) } },
+      trial: { cluster: { releaseOf: (name) => (upgraded.has(name as ProcessName) ? next : previous) } },
       round: async (trial) => {
         await exchangeAll(trial, upgraded, pausesMs);
-        await raiseLevel(trial, next);
+        await raiseLevel(trial, next, from === undefined ? NEXT_LEVEL : HIGHEST_LEVEL);
       },
       conclude: async () => upgraded.clear(),
     });
@@ -80,9 +82,9 @@ async function exchangeAll(trial: Trial, upgraded: Set<ProcessName>, pausesMs: n
   }
 }
 
-async function raiseLevel({ stage, urls, report }: Trial, next: string): Promise<void> {
+async function raiseLevel({ stage, urls, report }: Trial, next: string, level: number): Promise<void> {
   const { url } = await writerOf(urls);
   const { isDone, said } = await tidemarkOf(next, 'upgrade', '--yes', '--url', url);
   stage.log(said);
-  if (!isDone || !said.includes(`level ${NEXT_LEVEL}`)) report(`the level was not raised: ${said}`);
+  if (!isDone || !said.includes(`level ${level}`)) report(`the level was not raised: ${said}`);
 }
