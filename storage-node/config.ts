@@ -31,6 +31,8 @@ export interface StorageNodeConfig {
   readonly journalBytes?: number;
   /** Whether new page images go to value files from level 7 on (default false). Existing files are read either way. */
   readonly addsValueFiles?: boolean;
+  /** The time after which no file has the rows of a deleted volume (default one day). */
+  readonly eraseWithinMs?: number;
   /** The memory of the whole process. The default is that of the container or the machine. */
   readonly memoryBytes?: number;
   /** How many nodes share this process (default 1). Each gets and reports an equal share of its memory. */
@@ -60,6 +62,7 @@ export interface StorageNodeConfig {
 const MIN_JOURNAL_BYTES = 8 * MIB;
 /** Checking this much takes about a fifth of a second. */
 const DEFER_CHECKS_ABOVE_BYTES = 64 * MIB;
+const DEFAULT_ERASE_WITHIN_MS = 24 * 3_600_000;
 
 export type CheckedConfig = Required<
   Omit<StorageNodeConfig, 'advertise' | 'nodeId' | 'onFatal' | 'coreLimits'>
@@ -107,6 +110,7 @@ export function checkConfig(config: StorageNodeConfig): CheckedConfig {
     nodes: config.nodes,
     journalBytes,
     addsValueFiles: config.addsValueFiles ?? false,
+    eraseWithinMs: config.eraseWithinMs ?? DEFAULT_ERASE_WITHIN_MS,
     deferChecksAboveBytes: config.deferChecksAboveBytes ?? DEFER_CHECKS_ABOVE_BYTES,
     memoryBytes: config.memoryBytes ?? containerMemoryBytes(),
     processNodes: config.processNodes ?? 1,

@@ -8,6 +8,7 @@ import type { ReadFreeSpace } from '../src/adapters/free-space.ts';
 import type { Logger } from '../src/adapters/logger.ts';
 import { GIB, MIB } from '../src/base/limits.ts';
 import type { Clock } from '../src/env/env.ts';
+import type { VolumeId } from '../src/log/lsn.ts';
 import type { DataDirectory } from './adapters/data-directory.ts';
 import { EncryptedStore, type FileStore } from './adapters/encrypted-store.ts';
 import { LevelStore, type LevelStoreOptions } from './adapters/level-store.ts';
@@ -15,12 +16,15 @@ import { type CheckedStore, checkedStore } from './adapters/leveldb-files/checke
 import { ConfirmedStore } from './adapters/leveldb-files/confirmed-store.ts';
 import { LiveTables, type TableFiles } from './adapters/leveldb-files/live-tables.ts';
 import { SuspectRanges } from './adapters/leveldb-files/suspect-ranges.ts';
+import { TableErasure } from './adapters/leveldb-files/table-erasure.ts';
 import { TablePurge } from './adapters/leveldb-files/table-purge.ts';
 import type { UncheckedTables } from './adapters/leveldb-files/unchecked-tables.ts';
+import type { MoveConditions } from './adapters/value-files/collector.ts';
 import { recordLostValues, withValueFiles } from './adapters/value-files/file-checks.ts';
 import { SeparatedStore, type SeparationLimits } from './adapters/value-files/separated-store.ts';
 import { DividedStore, isDivided } from './driver/divided-store.ts';
 import type { StoreFaults } from './driver/driver.ts';
+import type { ErasurePass } from './driver/eraser.ts';
 
 /**
  * The log is deleted soon after it is written, so compressing it is wasted work. LevelDB merges every four flushed
@@ -62,6 +66,7 @@ interface Part {
   /** The layer of `store` that has the value files. */
   readonly separated: SeparatedStore;
   readonly purge: TablePurge;
+  readonly erasure: TableErasure;
   readonly checked: CheckedStore;
 }
 
@@ -70,17 +75,22 @@ export class StoreFiles {
   readonly tables: TableFiles;
   readonly #separated: SeparatedStore[];
   readonly #purges: TablePurge[];
+  readonly #erasures: TableErasure[];
   readonly #options: StoreFilesOptions;
   readonly #pages: FileStore;
   readonly #checked: CheckedStore[];
   #log: FileStore | null = null;
   #division: Promise<void> = Promise.resolve();
 
-  private constructor(options: StoreFilesOptions, { store: pages, separated, purge, checked }: Part) {
+  private constructor(
+    options: StoreFilesOptions,
+    { store: pages, separated, purge, erasure, checked }: Part,
+  ) {
     const { storePath, logStorePath } = options.directory;
     this.store = new DividedStore(pages);
     this.#separated = [separated];
     this.#purges = [purge];
+    this.#erasures = [erasure];
     this.tables = withValueFiles(new LiveTables([storePath, logStorePath]), this.#separated);
     this.#options = options;
     this.#pages = pages;
@@ -112,7 +122,7 @@ export class StoreFiles {
     }
     const { journalBytes = 0, hasLargeBuffers = true } = this.#options;
     const tuning = hasLargeBuffers && journalBytes >= TUNED_FROM_JOURNAL_BYTES ? LOG_STORE : {};
-    const { store, separated, purge, checked } = await openPart(
+    const { store, separated, purge, erasure, checked } = await openPart(
       logStorePath,
       { ...this.#options, isExpected },
       tuning,
@@ -120,6 +130,7 @@ export class StoreFiles {
     this.#log = store;
     this.#separated.push(separated);
     this.#purges.push(purge);
+    this.#erasures.push(erasure);
     this.#checked.push(checked);
     await this.store.divide(this.#log);
   }
@@ -140,6 +151,19 @@ export class StoreFiles {
   /** A division adds one to this list too. */
   get purges(): readonly TablePurge[] {
     return this.#purges;
+  }
+
+  /** Removes the deleted entries of these volumes from all files of both parts. */
+  async *erase(isGone: (volume: VolumeId) => boolean, conditions: MoveConditions): ErasurePass {
+    let isComplete = true;
+    for (const erasure of this.#erasures) yield* erasure.erase(isGone);
+    for (const { values, collector } of this.#separated) {
+      for (const file of [...values.files.sizes.keys()]) {
+        if (!(await collector.erase(file, isGone, conditions))) isComplete = false;
+        yield;
+      }
+    }
+    return isComplete;
   }
 
   /** The deferred checks of both parts. */
@@ -190,6 +214,7 @@ async function openPart(
       store: encryptor === null ? separated : new EncryptedStore(separated, encryptor),
       separated,
       purge: new TablePurge(tables),
+      erasure: new TableErasure(tables),
       checked: {
         ...checked,
         findings: [...checked.findings, ...lost.findings],

@@ -15,6 +15,7 @@ import type { StorageNodeConfig } from '../../storage-node/config.ts';
 import type { HostedNodeEvent } from '../../storage-node/host.ts';
 import { DEADLINE_SETTINGS } from '../process/deadline-settings.ts';
 import { ENCRYPTION_SETTINGS } from '../process/encryption-settings.ts';
+import { ERASURE_SETTINGS } from '../process/erasure-settings.ts';
 import { LOG_SETTINGS, loggerOf } from '../process/log-settings.ts';
 import { MEMORY_SETTINGS } from '../process/memory-settings.ts';
 import { type Served, serve } from '../process/serve.ts';
@@ -95,6 +96,7 @@ const SETTINGS = {
     help: 'address that serves /metrics for Prometheus; default: disabled',
     parse: checkedAddress({ allowPortZero: true }),
   },
+  ...ERASURE_SETTINGS,
   ...MEMORY_SETTINGS,
   ...DEADLINE_SETTINGS,
   ...TLS_SETTINGS,
@@ -252,6 +254,7 @@ function configOf(
     onProgress: reportProgress(nodeId),
     onShortage: (shortage) => notifyParent({ nodeId, notice: { kind: 'shortage', shortage } }),
     ...(settings.memoryBytes === undefined ? {} : { memoryBytes: settings.memoryBytes }),
+    ...(settings.eraseWithin === undefined ? {} : { eraseWithinMs: settings.eraseWithin }),
     ...(settings.journalBytes === undefined ? {} : { journalBytes: settings.journalBytes }),
   };
 }

@@ -30,6 +30,7 @@ import { plainWarning } from '../../src/adapters/tls/options.ts';
 import { HTTPS_SETTINGS, openTls, TLS_SETTINGS, tlsVariables } from '../process/tls-settings.ts';
 import { printable } from '../terminal/width.ts';
 import { DEADLINE_SETTINGS } from '../process/deadline-settings.ts';
+import { ERASURE_SETTINGS } from '../process/erasure-settings.ts';
 import { DOMAIN_SETTINGS } from '../process/domain-settings.ts';
 import {
   formatVolumeDomain,
@@ -91,6 +92,7 @@ export function addUpCommand(program: Command, context: CliContext): void {
   addSharedFlags(command, DOMAIN_SETTINGS);
   addSharedFlags(command, MEMORY_SETTINGS);
   addSharedFlags(command, DEADLINE_SETTINGS);
+  addSharedFlags(command, ERASURE_SETTINGS);
   addSharedFlags(command, CACHE_SETTINGS);
   addSharedFlags(command, AUTH_SETTINGS);
   addSharedFlags(command, SHARED_SETTINGS);
@@ -123,6 +125,7 @@ async function up(flags: UpFlags, context: CliContext): Promise<void> {
   const { volumeDomain = '' } = resolveSharedSettings(DOMAIN_SETTINGS, flags, context.env);
   const { memoryBytes } = resolveSharedSettings(MEMORY_SETTINGS, flags, context.env);
   const { deadlineFactor } = resolveSharedSettings(DEADLINE_SETTINGS, flags, context.env);
+  const { eraseWithin } = resolveSharedSettings(ERASURE_SETTINGS, flags, context.env);
   const { cacheDir, cacheDiskBytes } = resolveSharedSettings(CACHE_SETTINGS, flags, context.env);
   const tlsSettings = resolveSharedSettings(SHARED_SETTINGS, flags, context.env);
   const tls = await openTls(tlsSettings, silentLogger);
@@ -177,6 +180,9 @@ async function up(flags: UpFlags, context: CliContext): Promise<void> {
             TIDEMARK_MODELS: models,
             ...(cacheDir === undefined ? {} : { TIDEMARK_CACHE_DIR: cacheDir }),
             ...(cacheDiskBytes === undefined ? {} : { TIDEMARK_CACHE_DISK_BYTES: String(cacheDiskBytes) }),
+            ...(eraseWithin === undefined
+              ? {}
+              : { TIDEMARK_ERASE_WITHIN: `${Math.floor(eraseWithin / 1_000)}s` }),
             ...(deadlineFactor === undefined ? {} : { TIDEMARK_DEADLINE_FACTOR: String(deadlineFactor) }),
           },
           onEvent: (event) => reporter.onEvent(event),

@@ -21,6 +21,7 @@ export class RingSpace {
   #first = 0;
   #head = 0;
   #liveSectors = 0;
+  #newest: LiveEntry | undefined;
 
   constructor(sectors: number) {
     this.sectors = sectors;
@@ -46,7 +47,8 @@ export class RingSpace {
     );
     const sector = this.#find(sectors);
     if (sector === null) return null;
-    this.#live.push({ sequence, sector, sectors });
+    this.#newest = { sequence, sector, sectors };
+    this.#live.push(this.#newest);
     this.#liveSectors += sectors;
     this.#head = (sector + sectors) % this.sectors;
     return sector;
@@ -64,6 +66,18 @@ export class RingSpace {
       this.#live = this.#live.slice(this.#first);
       this.#first = 0;
     }
+  }
+
+  /** Returns the runs of sectors in [from, to) outside the live entries and the entry that was placed last. */
+  spentIn(from: number, to: number): readonly { readonly from: number; readonly to: number }[] {
+    const kept = this.#live
+      .slice(this.#first)
+      .concat(this.#newest ?? [])
+      .filter(({ sector, sectors }) => sector < to && sector + sectors > from)
+      .sort((a, b) => a.sector - b.sector);
+    return [from, ...kept.map(({ sector, sectors }) => sector + sectors)]
+      .map((start, i) => ({ from: start, to: kept[i]?.sector ?? to }))
+      .filter((run) => run.from < run.to);
   }
 
   #find(sectors: number): number | null {

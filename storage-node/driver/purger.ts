@@ -6,6 +6,7 @@
  */
 import type { Clock, Timer, Timers } from '../../src/env/env.ts';
 import { isShort } from '../../src/messages/shortages.ts';
+import type { DiskSpace } from '../../src/messages/status.ts';
 import type { TablePurge } from '../adapters/leveldb-files/table-purge.ts';
 import type { StorageNodeDriver } from './driver.ts';
 import type { Gauges } from './gauges.ts';
@@ -21,6 +22,10 @@ const STEP_PAUSE_MS = 100;
  * space that transactions need: 32 MiB, or less on a small disk.
  */
 const ROOM_SHARE = 1 / 12;
+
+export function hasRoomToCompact({ freeBytes, neededBytes }: DiskSpace): boolean {
+  return freeBytes >= neededBytes * ROOM_SHARE;
+}
 
 interface PurgerOptions {
   /** The list grows when the store is divided. */
@@ -66,8 +71,7 @@ export class Purger {
     if (disk === null) return INTERVAL_MS;
     const startedMs = clock.now().monotonicMs;
     if (isShort(disk)) this.#untilMs = startedMs + AFTER_SHORTAGE_MS;
-    if (startedMs > this.#untilMs || !driver.isIdle || disk.freeBytes < disk.neededBytes * ROOM_SHARE)
-      return INTERVAL_MS;
+    if (startedMs > this.#untilMs || !driver.isIdle || !hasRoomToCompact(disk)) return INTERVAL_MS;
     let isFinished = true;
     for (const purge of purges) if (!this.#isStopped && (await purge.step())) isFinished = false;
     if (isFinished) {

@@ -1,7 +1,8 @@
 /** Reads the tables of open stores alongside LevelDB, which never modifies a table. */
 import { readFile, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { inspectTable } from './table-format.ts';
+import { TidemarkError } from '../../../src/base/errors.ts';
+import { type IndexEntry, inspectTable } from './table-format.ts';
 
 const TABLE_NAME = /^\d+\.(?:ldb|sst)$/;
 
@@ -39,6 +40,20 @@ export class LiveTables implements TableFiles {
     const verdict = inspectTable(bytes);
     return verdict.kind === 'intact' ? null : verdict.why;
   }
+}
+
+export interface IntactTable {
+  readonly bytes: Uint8Array;
+  readonly index: readonly IndexEntry[];
+}
+
+/** Returns null for a deleted table. Rejects for a damaged one, which a compaction would copy under new checksums. */
+export async function readIntactTable(path: string): Promise<IntactTable | null> {
+  const bytes = await readFile(path).catch(goneIs(null));
+  if (bytes === null) return null;
+  const verdict = inspectTable(bytes);
+  if (verdict.kind === 'intact') return { bytes, index: verdict.index };
+  throw new TidemarkError('CORRUPT', `table ${path} is damaged: ${verdict.why}`);
 }
 
 export function goneIs<Value>(value: Value): (error: NodeJS.ErrnoException) => Value {

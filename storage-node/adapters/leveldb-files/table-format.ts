@@ -48,7 +48,7 @@ export type TableVerdict =
     }
   | { readonly kind: 'unreadable'; readonly why: string };
 
-interface IndexEntry {
+export interface IndexEntry {
   readonly handle: BlockHandle;
   /** A key at or above the block's last key. */
   readonly upToKey: Uint8Array;

@@ -7,11 +7,9 @@
  * 1. A step's work is bounded: it compacts the tables around one key.
  * 2. Each table is read once and chosen at most once, and a compaction removes its key's deletion. So a purge ends.
  */
-import { readFile } from 'node:fs/promises';
-import { TidemarkError } from '../../../src/base/errors.ts';
 import type { LevelStore, LevelTable } from '../level-store.ts';
-import { goneIs } from './live-tables.ts';
-import { inspectTable, tableEntries } from './table-format.ts';
+import { readIntactTable } from './live-tables.ts';
+import { tableEntries } from './table-format.ts';
 
 /** This is more than a compaction leaves to be read, so that a step also sees new deletions. */
 const TABLES_PER_STEP = 48;
@@ -68,16 +66,12 @@ function candidatesOf(tables: readonly LevelTable[]): readonly LevelTable[] {
 }
 
 async function deletionsIn(path: string): Promise<Deletions | null> {
-  const bytes = await readFile(path).catch(goneIs(null));
-  if (bytes === null) return null;
-  const verdict = inspectTable(bytes);
-  // A compaction would copy the damage under new checksums.
-  if (verdict.kind !== 'intact')
-    throw new TidemarkError('CORRUPT', `table ${path} is damaged: ${verdict.why}`);
+  const table = await readIntactTable(path);
+  if (table === null) return null;
   const deleted: Uint8Array[] = [];
   let firstKey: Uint8Array | null = null;
   let hasOtherKeys = false;
-  for (const { key, value } of tableEntries(bytes, verdict.index)) {
+  for (const { key, value } of tableEntries(table.bytes, table.index)) {
     firstKey ??= key;
     hasOtherKeys ||= Buffer.compare(key, firstKey) !== 0;
     if (value === null) deleted.push(key);

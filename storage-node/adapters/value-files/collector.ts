@@ -9,7 +9,8 @@
  */
 import { nodeRandom } from '../../../src/adapters/random.ts';
 import { MIB } from '../../../src/base/limits.ts';
-import { compareKeys } from '../../core/api/keys.ts';
+import type { VolumeId } from '../../../src/log/lsn.ts';
+import { compareKeys, parseKey } from '../../core/api/keys.ts';
 import type { FileList } from './block-files.ts';
 import { type Compression, WORTHWHILE_SHARE } from './compression.ts';
 import type { Summary } from './format.ts';
@@ -25,6 +26,8 @@ export interface Conditions {
   /** Called between two steps. It may wait, so that other work comes first. */
   pause(): Promise<void>;
 }
+
+export type MoveConditions = Omit<Conditions, 'load'>;
 
 /** A file is rewritten once this share of it is dead. Under load, each moved byte must free at least one. */
 const DEAD_SHARE: Readonly<Record<Load, number>> = { busy: 1 / 2, idle: 1 / 5, short: 1 / 8 };
@@ -58,6 +61,23 @@ export class Collector {
   /** Rewrites the files that are sparse or, unless the node is busy, uncompressed. */
   rewrite(conditions: Conditions): Promise<void> {
     return this.#alone(() => this.#rewrite(conditions));
+  }
+
+  /** Rewrites the file if it may hold a value of a volume that is gone. Returns false if it had to leave one. */
+  async erase(
+    file: number,
+    isGone: (volume: VolumeId) => boolean,
+    conditions: MoveConditions,
+  ): Promise<boolean> {
+    const { files } = this.#values;
+    const { values, brokenAt } = await files.list(file);
+    const volumes = new Set(values.flatMap(({ key }) => parseKey(key)?.volume ?? []));
+    if (brokenAt === null && ![...volumes].some(isGone)) return true;
+    await this.#alone(async () => {
+      if (files.sizes.has(file) && (await this.#moveOut(file, conditions, () => true)))
+        await this.#values.remove([file]);
+    });
+    return !files.sizes.has(file);
   }
 
   /** Corrects a file's estimate, which overwritten keys inflate. */
@@ -168,7 +188,7 @@ export class Collector {
   }
 
   /** Moves the file's live values while `isWanted` holds and they fit. Returns whether the file has none left. */
-  async #moveOut(file: number, conditions: Conditions, isWanted: () => boolean): Promise<boolean> {
+  async #moveOut(file: number, conditions: MoveConditions, isWanted: () => boolean): Promise<boolean> {
     const values = this.#values;
     const leftOverBytes = async (): Promise<number> =>
       (await conditions.spareBytes()) - (values.summaries.get(file)?.liveBytes ?? 0);

@@ -238,6 +238,7 @@ export function* removeData(ctx: NodeContext, tombstone: Segment): Coroutine<voi
       unreclaimedBytes = 0;
     }
   }
+  ctx.segments.deletions += 1;
   ctx.log('info', 'deleted the data of a moved segment', { segment: tombstone.name, bytes });
 }
 

@@ -106,6 +106,43 @@ const hardStateOf = (recovery: JournalRecovery): Record<string, string> =>
   Object.fromEntries([...recovery.hardState].map(([key, value]) => [key, Buffer.from(value).toString()]));
 
 describe('journal', () => {
+  it.each([1, 5, 6, 11])(
+    'erases old entries (%i) beside appends, and survives a power cut after each write',
+    async (count) => {
+      const bench = await Bench.open();
+      const hasSecret = () => Buffer.from(bench.disk.image().ring).includes('secret');
+      for (let i = 0; i < count; i++)
+        await bench.append(home(i, 'secret'.repeat(1_500)), hardState('promise', 'kept'));
+      expect(hasSecret()).toBe(true);
+      const acknowledged = [...bench.given];
+      const cuts: { image: JournalImage; unflushed: string[] }[] = [];
+      bench.disk.onRingWritten = () =>
+        cuts.push({
+          image: bench.disk.image(),
+          unflushed: acknowledged.filter((key) => !bench.flushed.has(key)),
+        });
+      const readRing = bench.disk.readRing.bind(bench.disk);
+      bench.disk.readRing = async (offset, lengthBytes) => {
+        await bench.appendEach(home(100, 'new'), home(101, 'new'));
+        acknowledged.push('0064', '0065');
+        return readRing(offset, lengthBytes);
+      };
+      for await (const _ of bench.journal.erase());
+      expect(hasSecret()).toBe(false);
+      for (const { image, unflushed } of cuts) {
+        const { recovery } = await Bench.open(image);
+        expect([recovery.findings, hardStateOf(recovery)]).toEqual([[], { promise: 'kept' }]);
+        for (const key of unflushed) expect(homesOf(recovery).join()).toContain(`${key}=`);
+      }
+    },
+  );
+
+  it('ends an erasure when the disk fails', async () => {
+    const bench = await Bench.open();
+    bench.disk.powerCut = () => 0;
+    await expect(bench.journal.erase().next()).rejects.toThrow('failed');
+  });
+
   it('returns what was appended, oldest first, and the newest value of each hard state key', async () => {
     const first = await Bench.open();
     await first.append(home(1, 'a'), hardState('promise', '1'));

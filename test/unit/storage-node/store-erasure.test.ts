@@ -1,0 +1,127 @@
+/** Erasure from the real LevelDB and from value files. The oracle is a search of all files. */
+import { randomBytes } from 'node:crypto';
+import { mkdtemp, readdir, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, beforeEach, expect, it } from 'vitest';
+import { nodeClock } from '../../../src/adapters/clock.ts';
+import { freeSpaceOf } from '../../../src/adapters/free-space.ts';
+import { silentLogger } from '../../../src/adapters/logger.ts';
+import type { Lsn, PageNumber, PgIndex, VolumeId } from '../../../src/log/lsn.ts';
+import { SegmentKeys } from '../../../storage-node/core/api/keys.ts';
+import { StoreFiles } from '../../../storage-node/store-files.ts';
+import { filesWith, marked } from '../../support/markers.ts';
+
+const UNSYNCED = { sync: false };
+const [GONE, KEPT] = [randomBytes(16), randomBytes(16)];
+const isGone = (volume: string): boolean => volume.endsWith('gone');
+let directory: string;
+let files: StoreFiles;
+
+beforeEach(async () => {
+  directory = await mkdtemp(join(tmpdir(), 'tidemark-erasure-'));
+});
+afterEach(async () => {
+  await files.close();
+  await rm(directory, { recursive: true });
+});
+
+async function open(hasValueFiles = false): Promise<void> {
+  files = await StoreFiles.open({
+    directory: { storePath: join(directory, 'store'), logStorePath: join(directory, 'log-store') },
+    encryptor: null,
+    isExpected: false,
+    hasValueFiles: () => hasValueFiles,
+    valueFileLimits: { chunkBytes: 1_000, blockBytes: 1_000 },
+    logger: silentLogger,
+    clock: nodeClock,
+    readSpace: freeSpaceOf(directory),
+    onProgress: () => {},
+  });
+  await files.divide();
+}
+
+async function write(volume: string, pages: number, sizeBytes = 4_000) {
+  const keys = new SegmentKeys(volume as VolumeId, 0 as PgIndex);
+  const puts = Array.from({ length: pages }, (_, page) => keys.image(page as PageNumber, 1 as Lsn))
+    .concat([keys.chunk(1 as Lsn)])
+    .map((key) => ({ type: 'put' as const, key, value: marked(isGone(volume) ? GONE : KEPT, sizeBytes) }));
+  await files.store.batch(puts, UNSYNCED);
+  return puts;
+}
+type Puts = Awaited<ReturnType<typeof write>>;
+
+const remove = (puts: Puts) =>
+  files.store.batch(
+    puts.map(({ key }) => ({ type: 'del', key })),
+    UNSYNCED,
+  );
+
+async function erase(between = async () => {}, spareBytes = Number.POSITIVE_INFINITY): Promise<boolean> {
+  const steps = files.erase(isGone, { spareBytes: () => spareBytes, pause: async () => {} });
+  for (let count = 0; ; count += 1) {
+    expect(count).toBeLessThan(200);
+    const { done, value } = await steps.next();
+    if (done) return value;
+    await between();
+  }
+}
+
+async function expectIntact(puts: Puts): Promise<void> {
+  const values = await files.store.getMany(puts.map(({ key }) => key));
+  expect(puts.filter(({ value }, i) => !value.equals(values[i] ?? Buffer.of())).length).toBe(0);
+}
+
+it.each([
+  ['in a write-ahead log', '.log', 2, false],
+  ['in many tables', '.ldb', 40, false],
+  ['in tables after a restart', '.ldb', 40, true],
+  ['in value files', '.values', 10, false],
+  ['in value files after a restart', '.values', 10, true],
+])('erases values %s, and keeps the others', async (_, extension, count, restarts) => {
+  await open(extension === '.values');
+  const [kept, gone]: [Puts, Puts] = [[], []];
+  for (let i = 0; i < count; i += 1) {
+    const stem = (i * 37) % 101;
+    kept.push(...(await write(`${stem}-stays`, 60)));
+    gone.push(...(await (i % 2 === 0 ? write(`${stem}-gone`, 1, 40) : write(`${stem}-gone`, 30))));
+  }
+  await remove(gone);
+  if (restarts) await files.close().then(() => open(extension === '.values'));
+  expect((await filesWith(directory, GONE)).join()).toContain(extension);
+  let added = 0;
+  expect(await erase(async () => void kept.push(...(await write(`${added++}-new`, 20))))).toBe(true);
+  expect(await filesWith(directory, GONE)).toEqual([]);
+  await expectIntact(kept);
+});
+
+it('erases a table with a single key, and then rewrites nothing', async () => {
+  await open();
+  await remove(await write('gone', 1));
+  await erase();
+  expect(await filesWith(directory, GONE)).toEqual([]);
+  await write('stays', 5);
+  await files.store.flush();
+  const tables = async () =>
+    (await readdir(directory, { recursive: true })).filter((name) => name.endsWith('.ldb'));
+  const before = await tables();
+  await erase();
+  expect(await tables()).toEqual(before);
+});
+
+it.each([false, true])(
+  'loses no live value of a volume that is taken for gone (value files: %s)',
+  async (hasFiles) => {
+    await open(hasFiles);
+    const puts = await write('gone', 5);
+    await erase();
+    await expectIntact(puts);
+  },
+);
+
+it('reports a value file that it has no room to rewrite', async () => {
+  await open(true);
+  await write('stays', 5);
+  await remove(await write('gone', 1));
+  expect(await erase(undefined, 0)).toBe(false);
+});
