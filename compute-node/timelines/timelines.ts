@@ -31,6 +31,7 @@ import { type Commits, type CommitsOptions, Histories, type Timeline } from './h
 import { HistoryExpiry } from './history-expiry/history-expiry.ts';
 import { HistoryWindows } from './history-window.ts';
 import { releaseIfAbandoned } from './keepers.ts';
+import { LeftoverCopies } from './leftover-copies.ts';
 import { type OpenedPoint, OpenPointsInTime } from './open-points-in-time.ts';
 import { PointInTimeResolver, type ResolvedPoint } from './point-in-time-resolver.ts';
 import type { PointInTimeJson } from './primary-access.ts';
@@ -62,6 +63,7 @@ export class TimelinesOnNode implements Timelines {
   readonly #clonePins: ClonePins;
   readonly #backtracks: Backtracks;
   readonly #drops: Drops;
+  readonly #leftovers: LeftoverCopies;
   /** The volumes that were opened, or whose registers have changed, since the last sweep. */
   readonly #changed: Set<VolumeId>;
   readonly #sweeps: PeriodicTask;
@@ -87,6 +89,7 @@ export class TimelinesOnNode implements Timelines {
     this.#clonePins = new ClonePins(context, groupLimits);
     this.#backtracks = new Backtracks(context, this.#resolver);
     this.#drops = new Drops(context, orphanAgeMs, onReleased);
+    this.#leftovers = new LeftoverCopies(context, this.#drops);
     this.#changed = context.directory.listing.watch();
     context.volumes.watch({ onReady: ({ log }) => void this.#changed.add(log.volume), needs: () => false });
     this.#sweeps = this.scheduler.every({
@@ -132,6 +135,14 @@ export class TimelinesOnNode implements Timelines {
 
   drop(name: string, options?: DropOptions): Promise<{ readonly name: string }> {
     return this.#drops.drop(name, options);
+  }
+
+  /** Drops Tidemark's own copies of dropped volumes without waiting for the sweep, which makes up for a failure. */
+  dropLeftoverCopies(): Promise<void> {
+    return this.#sweeps.attempt(async () => {
+      await this.#leftovers.refresh();
+      await this.#leftovers.drop((step) => step());
+    });
   }
 
   /** Stops serving a volume that another compute node has dropped. */
@@ -240,6 +251,9 @@ export class TimelinesOnNode implements Timelines {
       await this.#sweeps.attempt(() => releaseIfAbandoned(this.#context, named));
       await this.#sweeps.attempt(() => this.#drops.expire(named, nowMicros));
     }
+    await this.#leftovers.drop(async (step) =>
+      this.#sweeps.isStopped ? undefined : this.#sweeps.attempt(step),
+    );
   }
 
   async #backedUp<T>(name: string, changing: Promise<T>): Promise<T> {

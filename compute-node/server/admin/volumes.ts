@@ -59,11 +59,14 @@ export const VOLUME_ROUTES = {
     what: 'drops the volume',
     need: { volume: 'admin' },
     forward: 'primary',
-    handle: ({ node, name, search }) =>
-      node.timelines.drop(name, {
+    handle: async ({ node, name, search }) => {
+      const dropped = await node.timelines.drop(name, {
         force: search.get('force') === 'true',
         volume: search.get('volume') ?? undefined,
-      }),
+      });
+      await node.timelines.dropLeftoverCopies();
+      return dropped;
+    },
   }),
   'POST /-/volumes/NAME/dropped': route({
     what: 'closes a volume that another compute node has dropped',

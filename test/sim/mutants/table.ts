@@ -11,6 +11,7 @@ import { DEPLOYMENT_SWITCH_MUTANTS } from './table/deployment-switch.ts';
 import { FORGETTING_MUTANTS } from './table/forgetting.ts';
 import { GLOBAL_MUTANTS } from './table/global.ts';
 import { MANY_REGION_MUTANTS } from './table/global-many.ts';
+import { ERASURE_MUTANTS } from './table/erasure.ts';
 import { HANDLE_MUTANTS } from './table/handles.ts';
 import { LEVELDB_MUTANTS } from './table/leveldb.ts';
 import { LEVELS } from './table/levels.ts';
@@ -61,6 +62,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...READERS,
   ...JSON_ROWS,
   ...POOL_MUTANTS,
+  ...ERASURE_MUTANTS,
   ...HANDLE_MUTANTS,
   ...MISS_MUTANTS,
   ...CONCURRENT_MUTANTS,

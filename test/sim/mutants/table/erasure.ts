@@ -1,0 +1,55 @@
+/** The rules by which a dropped volume's bytes are erased, and nothing else is. */
+import type { Mutant } from '../mutant.ts';
+
+const JOURNAL = 'storage-node/adapters/journal.ts';
+const STORE = 'storage-node/adapters/level-store.ts';
+const COPIES = 'compute-node/timelines/leftover-copies.ts';
+const JOURNAL_TESTS = 'test/unit/storage-node/adapters/journal.test.ts';
+const STORE_TESTS = 'test/unit/storage-node/store-erasure.test.ts';
+const COPY_TESTS = 'test/unit/compute-node/timelines/leftover-copies.test.ts';
+
+export const ERASURE_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'erasure-overwrites-live-entries',
+    rule: 'An erasure overwrites only the journal entries that a checkpoint has released.',
+    arena: 'tests',
+    hint: { file: JOURNAL_TESTS, title: 'erases old entries' },
+    edits: [{ file: JOURNAL, find: 'this.#ring.spentIn(first, end)', replace: '[{ from: first, to: end }]' }],
+  },
+  {
+    name: 'erasure-deletes-live-key',
+    rule: 'An erasure repeats the deletion only of a key that has no value.',
+    arena: 'tests',
+    hint: { file: STORE_TESTS, title: 'loses no live value' },
+    edits: [
+      { file: STORE, find: 'if ((await this.#db.get(first)) !== undefined) return false;', replace: '' },
+    ],
+  },
+  {
+    name: 'erasure-spares-value-files',
+    rule: 'An erasure rewrites a value file, however little of it is dead.',
+    arena: 'tests',
+    hint: { file: STORE_TESTS, title: 'in value files after' },
+    edits: [
+      {
+        file: 'storage-node/adapters/value-files/collector.ts',
+        find: '.some(isGone)',
+        replace: '.every(isGone)',
+      },
+    ],
+  },
+  {
+    name: 'erasure-forgotten-in-restart',
+    rule: 'An erasure follows every restart.',
+    arena: 'tests',
+    hint: { file: 'test/unit/storage-node/driver/eraser.test.ts', title: 'after a restart' },
+    edits: [{ file: 'storage-node/driver/eraser.ts', find: '!options.isNewDirectory', replace: 'false' }],
+  },
+  {
+    name: 'erasure-drops-clone-of-user',
+    rule: "Only Tidemark's own copies are dropped with their source.",
+    arena: 'tests',
+    hint: { file: COPY_TESTS, title: 'has taken over' },
+    edits: [{ file: COPIES, find: "purpose !== 'user'", replace: 'true' }],
+  },
+];
