@@ -45,16 +45,21 @@ async function showUsage(context: CliContext, pattern: string | undefined, flags
   const missing = new Set<string>();
   let { from, to } = flags;
   let after: string | undefined;
+  let omitted = 0;
   do {
     const query = { pattern, from, to, after, all: flags.all, limit: MAX_PAGE_ENTRIES };
     const page = await client.call('GET /-/usage', { query });
     tenants.push(...page.volumes);
     for (const node of page.missingNodes) missing.add(node);
+    // An older compute node sends neither of these fields.
+    omitted += page.omittedTenants ?? 0;
+    if (page.coversPattern === false && after === undefined)
+      context.stderr.write('note: this lists only the volumes that your token may read\n');
     // The month may end between two pages.
     ({ from, to } = page);
     after = page.next ?? undefined;
   } while (after !== undefined);
-  if (tenants.length === 0 && pattern !== undefined) {
+  if (tenants.length === 0 && omitted === 0 && pattern !== undefined) {
     throw new TidemarkError('VOLUME_NOT_FOUND', `no volume matches '${pattern}' in that period`, {
       nextStep: 'List the volumes that your token may read with `tidemark volumes`.',
     });
@@ -64,6 +69,12 @@ async function showUsage(context: CliContext, pattern: string | undefined, flags
     flags.mode === 'table' && tenants.every((tenant) => tenant.from === from && tenant.to === to);
   if (isBrief) context.stdout.write(`Usage from ${from} to ${to}\n`);
   await print(context, flags, tenants, isBrief ? TABLE_COLUMNS : COLUMNS.length);
+  if (omitted > 0) {
+    context.setExitCode(1);
+    context.stderr.write(
+      `warning: dropped volumes are left out (${omitted}); use a token with the role admin on their names\n`,
+    );
+  }
   if (missing.size === 0) return;
   context.setExitCode(1);
   context.stderr.write(

@@ -15,7 +15,7 @@ import { isTidemarkError, type TidemarkError } from '../../src/base/errors.ts';
 import { PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
 import { type Lsn, toLsn } from '../../src/log/lsn.ts';
 import type { VolumeLog } from '../log/volume-log.ts';
-import type { BatchEvent } from './api.ts';
+import { type BatchEvent, type RowCounts, type Step, StepCounts } from './api.ts';
 import type { LargeCommitProgress, LargeCommitSource } from './large-commit-source.ts';
 import { outcomeUnknown } from './outcome.ts';
 import type { BatchUse } from './statement-use.ts';
@@ -39,6 +39,8 @@ interface Piece {
 interface BatchRunOptions {
   readonly volume: VolumeLog;
   readonly isStrong: boolean;
+  /** Absent unless the batch consists of steps. */
+  readonly steps?: readonly Step[] | undefined;
   readonly onEvent: ((event: BatchEvent) => void | Promise<void>) | null;
   /** Reports, for flow control, that `bytes` of output were delivered. */
   readonly credit: (bytes: number) => void;
@@ -53,6 +55,8 @@ interface BatchRunOptions {
 
 export class BatchRun {
   readonly finished: Promise<FinishedRun>;
+  /** What the worker has reported so far, whether or not the client gets it. */
+  readonly counts: { steps?: StepCounts; script?: RowCounts } = {};
   readonly #options: BatchRunOptions;
   /** The queued output. The first piece is being released. */
   readonly #pieces: Piece[] = [];
@@ -121,6 +125,7 @@ export class BatchRun {
 
   /** Queues output. Pieces posted together share `confirm`, which starts after all of them were computed. */
   accept(message: OutputMessage, confirm: () => Promise<void>, credit = this.#options.credit): void {
+    this.#count(message);
     if (this.#failure !== null) {
       this.#options.use?.noteDropped(message.events);
       this.#settle(message, credit);
@@ -131,6 +136,14 @@ export class BatchRun {
     confirmation?.catch(() => {});
     this.#pieces.push({ message, confirmation, credit, delivered: 0 });
     if (!this.#isGiving) void this.#give();
+  }
+
+  #count({ events, done }: OutputMessage): void {
+    const { steps } = this.#options;
+    if (done?.counts !== undefined) this.counts.script = done.counts;
+    if (steps === undefined) return;
+    this.counts.steps ??= new StepCounts();
+    for (const event of events) this.counts.steps.add(event, steps);
   }
 
   /** Drops undelivered output, and fails the batch once the worker has stopped it. */

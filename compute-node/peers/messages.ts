@@ -135,7 +135,12 @@ export type FromPrimary =
     }
   /** The connection's state changed while none of its batches was running. */
   | { readonly kind: 'state'; readonly connection: number; readonly state: ConnectionState }
-  | { readonly kind: 'disconnected'; readonly connection: number }
+  | {
+      readonly kind: 'disconnected';
+      readonly connection: number;
+      /** Those of the batches that the closing has stopped. Older releases neither send nor read them. */
+      readonly receipts?: readonly { readonly run: number; readonly receipt: BatchReceipt }[];
+    }
   /** The sender has abandoned the connection and will not report the outcome of its batches. */
   | { readonly kind: 'given-up'; readonly connection: number; readonly error: SerializedError }
   | {

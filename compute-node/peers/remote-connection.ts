@@ -158,6 +158,7 @@ export class RemoteConnection implements EngineConnection {
         this.#state = message.state;
         return;
       case 'disconnected':
+        for (const { run, receipt } of message.receipts ?? []) this.#runs.get(run)?.onReceipt?.(receipt);
         this.onLinkLost(new TidemarkError('INTERRUPTED', 'the connection was closed'));
         return;
       default:

@@ -128,10 +128,12 @@ export class ServedConnection {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.#looking?.cancel();
-    for (const id of this.#runs.keys()) this.stop(id);
+    const stopped = [...this.#runs];
+    for (const [id] of stopped) this.stop(id);
     const connection = await this.#options.opening.catch(() => null);
     await connection?.close().catch((error: unknown) => this.#noteIfBug(error));
-    this.#send({ kind: 'disconnected', connection: this.#id });
+    const receipts = stopped.flatMap(([run, { receipt }]) => (receipt === undefined ? [] : { run, receipt }));
+    this.#send({ kind: 'disconnected', connection: this.#id, ...(receipts.length > 0 && { receipts }) });
   }
 
   #noteIfBug(error: unknown): void {

@@ -28,6 +28,18 @@ export const MAY_HAVE_COMMITTED = codes('OUTCOME_UNKNOWN', 'UNAVAILABLE', 'INTER
 /** A request that fails as a whole with one of these errors has written nothing. */
 export const REFUSED_WHOLE = codes('VOLUME_BLOCKED', 'VOLUME_NOT_FOUND');
 
+/** A batch that fails with one of these errors has committed nothing and is not at fault, so usage leaves it out. */
+export const CLUSTER_FAULTS = codes(
+  'VOLUME_HELD',
+  'DEPOSED',
+  'UNAVAILABLE',
+  'NO_QUORUM',
+  'TIMEOUT',
+  'BACKTRACKED',
+  'VOLUME_DROPPED',
+  'CUT',
+);
+
 /** A session's engine has ended, and its connection with it. */
 export const ENGINE_ENDED = codes('DEPOSED', 'UNAVAILABLE', 'BACKTRACKED', 'VOLUME_DROPPED');
 

@@ -5,6 +5,7 @@
  */
 import type { ServerResponse } from 'node:http';
 import * as v from 'valibot';
+import { splitPointInTime } from '../../../src/timeline/point-in-time.ts';
 import { ChangesetWriter } from '../../diff/changeset.ts';
 import type { Differences, DiffOptions } from '../../diff/differences.ts';
 import { firstRows, type RestOfTable } from '../../diff/first-rows.ts';
@@ -68,10 +69,13 @@ export const DIFF_ROUTES = {
       journals: texts,
     }),
     forward: 'primary',
-    handle: async ({ node: { differences }, body, client, signal }) => {
+    handle: async ({ node: { differences, usage }, body, client, signal }) => {
       const run = (): Promise<MergeOutcome> =>
         merge(differences.until(signal), { ...body, base: body.base ?? null });
-      return mergeResponse(await differences.context.volumes.keepOpen(body.into, run), client);
+      const outcome = await differences.context.volumes.keepOpen(body.into, run);
+      const rows = outcome.tables.reduce((sum, one) => sum + one.inserts + one.updates + one.deletes, 0);
+      usage.countRows(body.into, rows, outcome.applied ? rows : 0);
+      return mergeResponse(outcome, client);
     },
   }),
   'POST /-/restore-rows': route({
@@ -84,6 +88,8 @@ export const DIFF_ROUTES = {
       const outcome = await node.differences
         .until(signal)
         .restoreRows({ ...body, tenant, signal, beforeCommit });
+      const rowsWritten = outcome.applied ? outcome.inserted + outcome.overwritten : 0;
+      node.usage.countRows(splitPointInTime(body.from).name, outcome.found, rowsWritten);
       return { ...outcome, differentKeys: outcome.differentKeys.map(rowToJson) };
     },
   }),

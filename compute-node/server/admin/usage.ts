@@ -1,10 +1,13 @@
-/** The admin routes that report usage. Only an administrator of the cluster sees dropped tenants. */
+/**
+ * The admin routes that report usage. The role `admin` on a name shows its dropped tenants. A token that is bound to
+ * one tenant learns nothing of the others.
+ */
 import * as v from 'valibot';
 import { DEFAULT_PAGE_ENTRIES, readPageRequest } from '../../../src/access/paging.ts';
 import { covers, EVERY_VOLUME, matchesVolume, roleAt } from '../../../src/access/roles.ts';
 import type { VolumeId } from '../../../src/log/lsn.ts';
 import { parseRange, type UsageRange } from '../../tenants/usage/range.ts';
-import { requireCluster } from '../access/require.ts';
+import { requireCluster, requireVolume } from '../access/require.ts';
 import { text } from './body.ts';
 import { bad, flagParameter } from './http.ts';
 import { route } from './route.ts';
@@ -15,23 +18,29 @@ export const USAGE_ROUTES = {
     need: { volume: 'read' },
     handle: ({ node, client, name, search }) => {
       const tenantId = search.get('tenant') as VolumeId | null;
-      if (tenantId !== null) requireCluster(client, 'admin');
+      if (tenantId !== null) {
+        if (client.binding === undefined) requireVolume(client, 'admin', name);
+        else requireCluster(client, 'admin');
+      }
       return node.usage.report(name, rangeIn(search, ['tenant']), tenantId);
     },
   }),
   'GET /-/usage': route({
     what: 'lists the usage of the volumes that the token may read',
     need: { anyToken: true },
-    handle: ({ node, client: { grants }, search }) => {
+    handle: async ({ node, client: { grants, binding }, search }) => {
       const { pattern = EVERY_VOLUME, after, limit = DEFAULT_PAGE_ENTRIES } = readPageRequest(search) ?? {};
-      return node.usage.page({
+      const page = await node.usage.page({
         range: rangeIn(search, ['pattern', 'limit', 'after', 'all']),
         isWanted: (name) => matchesVolume(pattern, name) && roleAt(grants, name) !== null,
-        includesDropped: covers(roleAt(grants, EVERY_VOLUME), 'admin'),
+        includesDropped: binding === undefined,
+        hidesDropped: (name) => !covers(roleAt(grants, name), 'admin'),
         includesAuxiliary: flagParameter(search, 'all') ?? !pattern.includes('*'),
         after: after?.name ?? null,
         limit,
       });
+      // A grant that matches the pattern as a text matches every name that the pattern does.
+      return { ...page, coversPattern: roleAt(grants, pattern) !== null };
     },
   }),
   'POST /-/usage': route({

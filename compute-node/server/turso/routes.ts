@@ -179,6 +179,7 @@ function databaseOf(
     group: 'default',
     regions: [],
     type: 'logical',
+    database_type: 'libsql',
     version: context.identity.version,
     is_schema: false,
     sleeping: false,

@@ -2,7 +2,7 @@
  * Counts a client's batches on the compute node that it is connected to. Only that node knows which attempt at a batch
  * the client saw, so a batch counts once however often it was forwarded or repeated.
  */
-import { isTidemarkError } from '../../../src/base/errors.ts';
+import { CLUSTER_FAULTS, hasCodeIn } from '../../../src/base/retry-codes.ts';
 import type { VolumeId } from '../../../src/log/lsn.ts';
 import {
   type BatchReceipt,
@@ -10,8 +10,8 @@ import {
   type EngineConnection,
   NO_COUNTS,
   type RunOptions,
-  SqlFailure,
   type Step,
+  StepCounts,
 } from '../../engine/api.ts';
 import { WrappedConnection } from '../../volumes/wrapped-engine.ts';
 import type { UsageMeter } from './meter.ts';
@@ -29,35 +29,38 @@ export class CountedConnection extends WrappedConnection {
 
   override async run(steps: readonly Step[], options: RunOptions): Promise<BatchResult> {
     const { onEvent, onRestart } = options;
-    let counts = { ...NO_COUNTS };
+    let delivered = new StepCounts();
+    let reported = NO_COUNTS;
+    let isCounted = true;
     try {
       return await super.run(steps, {
         ...options,
-        onReceipt: this.#onReceipt,
+        onReceipt: (receipt) => {
+          this.#volume = receipt.volume;
+          reported = receipt.steps ?? NO_COUNTS;
+        },
         onRestart:
           onRestart &&
           (() => {
-            counts = { ...NO_COUNTS };
+            delivered = new StepCounts();
+            reported = NO_COUNTS;
             onRestart();
           }),
         onEvent: (event) => {
-          const isEnd = event.kind === 'step-end' || event.kind === 'step-error';
-          if (isEnd && steps[event.step]?.statement.isUncounted !== true) {
-            counts.statements += 1;
-            if (event.kind === 'step-end') {
-              counts.rowsRead += event.rowsRead;
-              counts.rowsWritten += event.rowsWritten;
-            }
-          }
+          delivered.add(event, steps);
           return onEvent(event);
         },
       });
     } catch (error) {
-      // The client gets none of the buffered results and nothing was committed, so it will send the batch again.
-      if (onRestart !== undefined && !isTidemarkError(error, 'OUTCOME_UNKNOWN')) counts.statements = 0;
+      if (hasCodeIn(error, CLUSTER_FAULTS)) {
+        reported = NO_COUNTS;
+        // The client gets none of the buffered results and nothing was committed, so it will send the batch again.
+        isCounted = onRestart === undefined;
+      }
       throw error;
     } finally {
-      if (counts.statements > 0) this.#meter.count(this.#name, this.#volume, counts);
+      const counts = reported.statements > delivered.statements ? reported : delivered;
+      if (isCounted && counts.statements > 0) this.#meter.count(this.#name, this.#volume, counts);
     }
   }
 
@@ -70,14 +73,10 @@ export class CountedConnection extends WrappedConnection {
     try {
       return await super.runScript(sql, { ...options, onReceipt });
     } catch (error) {
-      if (!(error instanceof SqlFailure) && !isTidemarkError(error, 'OUTCOME_UNKNOWN')) counts = NO_COUNTS;
+      if (hasCodeIn(error, CLUSTER_FAULTS)) counts = NO_COUNTS;
       throw error;
     } finally {
       if (counts.statements > 0) this.#meter.count(this.#name, this.#volume, counts);
     }
   }
-
-  readonly #onReceipt = ({ volume }: BatchReceipt): void => {
-    this.#volume = volume;
-  };
 }

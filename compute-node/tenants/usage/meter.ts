@@ -4,10 +4,10 @@ import { isTidemarkError } from '../../../src/base/errors.ts';
 import type { Clock, Random, Timer, Timers } from '../../../src/env/env.ts';
 import type { VolumeId } from '../../../src/log/lsn.ts';
 import { coalesced } from '../../cluster/io/listing/refreshing.ts';
-import type { RowCounts } from '../../engine/api.ts';
+import { addCounts, type RowCounts } from '../../engine/api.ts';
 import { INBOXES, inboxOf } from './ledgers.ts';
 import { UsageOutbox } from './outbox.ts';
-import { addCounts, hourOf, type MeasuredSize, sizeRow, type TenantKey } from './steps.ts';
+import { hourOf, type MeasuredSize, sizeRow, type TenantKey } from './steps.ts';
 import type { UsageStore } from './store.ts';
 import { within } from './within.ts';
 

@@ -1,9 +1,8 @@
 /** Adds up a tenant's steps over a range. A step belongs to the range in which it begins, so adjacent ranges add up. */
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
-import { NO_COUNTS, type RowCounts } from '../../engine/api.ts';
+import { addCounts, NO_COUNTS, type RowCounts } from '../../engine/api.ts';
 import type { UsageRange } from './range.ts';
 import {
-  addCounts,
   endOf,
   HOUR_MS,
   type MeasuredSize,

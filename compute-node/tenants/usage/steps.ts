@@ -3,7 +3,7 @@
  * in which nothing happened have no step. Times are whole hours since the Unix epoch.
  */
 import type { VolumeId } from '../../../src/log/lsn.ts';
-import { NO_COUNTS, type RowCounts } from '../../engine/api.ts';
+import { addCounts, NO_COUNTS, type RowCounts } from '../../engine/api.ts';
 
 export const HOUR_MS = 3_600_000;
 export const DAY_HOURS = 24;
@@ -66,14 +66,6 @@ export function sizeRow({ name, tenantId }: TenantKey, hour: number, size: Measu
 
 export function newerSize(a: MeasuredSize | null, b: MeasuredSize | null): MeasuredSize | null {
   return a === null || (b !== null && b.lsn > a.lsn) ? b : a;
-}
-
-export function addCounts(a: RowCounts, b: RowCounts): RowCounts {
-  return {
-    rowsRead: a.rowsRead + b.rowsRead,
-    rowsWritten: a.rowsWritten + b.rowsWritten,
-    statements: a.statements + b.statements,
-  };
 }
 
 /** Adds up the rows of each tenant, and returns them by `keyOf`. */

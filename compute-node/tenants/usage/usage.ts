@@ -44,6 +44,8 @@ export interface UsageReport extends TenantUsage, UsageCompleteness {
 
 export interface UsagePage extends UsagePeriod, UsageCompleteness {
   readonly volumes: readonly TenantUsage[];
+  /** The number of dropped tenants that this page leaves out, because the token may not see them. */
+  readonly omittedTenants: number;
   /** The `after` of the next page, or null if this is the last. */
   readonly next: string | null;
 }
@@ -52,6 +54,8 @@ export interface UsagePageRequest {
   readonly range: UsageRange;
   readonly isWanted: (name: string) => boolean;
   readonly includesDropped: boolean;
+  /** The dropped tenants of such a name count only as omitted. */
+  readonly hidesDropped?: (name: string) => boolean;
   /** If true, the volumes that Tidemark has created for its own work are listed too. */
   readonly includesAuxiliary?: boolean;
   readonly after: string | null;
@@ -102,6 +106,11 @@ export class NodeUsage {
     return new CountedConnection(connection, name, this.#meter);
   }
 
+  /** Counts the rows of a restore or a merge, as one statement. */
+  countRows(name: string, rowsRead: number, rowsWritten: number): void {
+    this.#meter.count(name, null, { rowsRead, rowsWritten, statements: 1 });
+  }
+
   /** Records the end of a tenant whose data is about to be deleted. */
   end(named: NamedVolume): Promise<void> {
     return this.#meter.end(tenantKeyOf(named));
@@ -143,17 +152,19 @@ export class NodeUsage {
     const head = { ...periodOf(range), ...(await this.#everywhere.run(null, REPORT_WAIT_MS)) };
     const firstInbox = after === null ? 0 : inboxOf(after);
     const volumes: TenantUsage[] = [];
+    let omittedTenants = 0;
     for (const inbox of INBOXES.slice(firstInbox)) {
       const isWanted = (name: string): boolean =>
         (inbox > firstInbox || name > (after ?? '')) && request.isWanted(name);
       const named = listed.filter(({ name }) => inboxOf(name) === inbox && isWanted(name));
       for (const usage of await this.#usageAt(inbox, named, { ...request, isWanted })) {
         const next = volumes.at(-1)?.name ?? null;
-        if (volumes.length >= limit && usage.name !== next) return { ...head, volumes, next };
-        volumes.push(usage);
+        if (volumes.length >= limit && usage.name !== next) return { ...head, volumes, omittedTenants, next };
+        if (usage.isDropped && request.hidesDropped?.(usage.name)) omittedTenants += 1;
+        else volumes.push(usage);
       }
     }
-    return { ...head, volumes, next: null };
+    return { ...head, volumes, omittedTenants, next: null };
   }
 
   /**

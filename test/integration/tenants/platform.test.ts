@@ -78,6 +78,7 @@ it.each([{}, { seed }])('gives two creations of one name one database and one 40
   const found = await platform(1).databases.get('twice');
   expect(won).toMatchObject({ value: { name: 'twice', id: found.id } });
   expect(lost).toMatchObject({ reason: { status: 409, message: expect.stringContaining('already exists') } });
+  expect(found.database_type).toBe('libsql');
   expect(found.hostname).toBe(hostOf('twice', 1));
   expect(await platform(1).databases.list({ group: 'any' })).toContainEqual(found);
   expect(await platform().databases.delete('twice')).toEqual({ database: 'twice' });

@@ -1,12 +1,14 @@
 /** Usage through two compute node processes. The oracle is the sum of what the clients were told. */
 import { execFile } from 'node:child_process';
+import { once } from 'node:events';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, it } from 'vitest';
+import { WebSocket } from 'ws';
 import type { UsagePage, UsageReport } from '../../../compute-node/tenants/usage/usage.ts';
 import { MAIN, RealCluster, STORAGE_NODES } from '../../support/real-cluster.ts';
 import { callGrpc, EXECUTE, executeBody } from '../../support/replica-requests.ts';
-import { eventually } from '../../support/until.ts';
+import { eventually, until } from '../../support/until.ts';
 
 const [ONE, TWO] = ['compute-1', 'compute-2'] as const;
 /** The default range would change if the month ended during the test. */
@@ -144,6 +146,58 @@ it("leaves Tidemark's own volumes out of a pattern, also after their drop", asyn
   expect(await namesOf('acme-*&all=true')).toEqual(['adopted', 'gone', 'green', 'live', 'old']);
   expect(await namesOf('acme-*')).toEqual(['adopted']);
   expect(await namesOf('acme-gone')).toEqual(['gone']);
+});
+
+it('counts the rows of a failed script, a restore and a merge', async () => {
+  await send('POST /-/volumes', { name: 'rows' });
+  await sql('rows', 'CREATE TABLE t (x INTEGER PRIMARY KEY)');
+  const script = 'INSERT OR FAIL INTO t SELECT value % 500 FROM generate_series(1, 501)';
+  await send(
+    'POST /rows/v2/pipeline',
+    { requests: [{ type: 'sequence', sql: script }, { type: 'close' }] },
+    TWO,
+  );
+  tell('rows', 0, 500);
+  await send('POST /-/volumes/rows/snapshots', { name: 's' });
+  await sql('rows', 'DELETE FROM t WHERE x < 200');
+  await send('POST /-/restore-rows', { from: 'rows@s', select: 'SELECT * FROM t' }, TWO);
+  tell('rows', 500, 200);
+  await send('POST /-/clones', { source: 'rows', name: 'rows-clone' });
+  await sql('rows-clone', 'INSERT INTO t VALUES (-1), (-2)');
+  await send('POST /-/merge', { from: 'rows-clone', into: 'rows' });
+  tell('rows', 2, 2);
+  await expectExact('rows');
+});
+
+it.each([
+  ['http', ONE, ''],
+  ['http', TWO, ''],
+  ['ws', ONE, 'INSERT INTO t'],
+  ['ws', TWO, 'INSERT INTO t'],
+])('counts what an abandoned statement has read, over %s at %s %s', async (transport, node, head) => {
+  const { rowsRead, rowsWritten, statements } = await totalOf('rows');
+  const stmt = { sql: `${head} SELECT sum(a.x) FROM t a, t b, t c, t d` };
+  const stopper = new AbortController();
+  const { signal } = stopper;
+  if (transport === 'http') {
+    const body = JSON.stringify({ requests: [{ type: 'execute', stmt }] });
+    fetch(`${cluster.url(node)}/rows/v2/pipeline`, { method: 'POST', body, signal }).catch(() => {});
+  } else {
+    const socket = new WebSocket(`ws://${cluster.addressOf(node)}/rows/`, 'hrana3');
+    signal.onabort = () => socket.terminate();
+    await once(socket, 'open');
+    socket.send(JSON.stringify({ type: 'hello' }));
+    for (const [id, type] of ['open_stream', 'execute'].entries())
+      socket.send(JSON.stringify({ type: 'request', request_id: id, request: { type, stream_id: 1, stmt } }));
+  }
+  const hasRunLong = async (at: string): Promise<boolean> =>
+    /"ageMs":\d{4}/.test(await (await send('GET /-/statements', undefined, at)).text());
+  await until(async () => (await hasRunLong(ONE)) || hasRunLong(TWO), 'the statement', { interval: 500 });
+  stopper.abort();
+  await eventually(async () =>
+    expect(await totalOf('rows')).toMatchObject({ rowsWritten, statements: statements + 1 }),
+  );
+  expect((await totalOf('rows')).rowsRead).toBeGreaterThan(rowsRead);
 });
 
 it('loses nothing when a node stops, or an application ends without closing', async () => {

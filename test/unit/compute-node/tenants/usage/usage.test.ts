@@ -109,6 +109,15 @@ describe('on a cluster', () => {
     expect((await report('a')).total).toMatchObject({ rowsRead: 11, statements: 2 });
   });
 
+  it('says how many dropped tenants it hides', async () => {
+    await clone('b');
+    await read('b', 1);
+    await cluster.finish(node.timelines.drop('b'));
+    const request = { range: ALWAYS, isWanted: () => true, includesDropped: true, after: null, limit: 9 };
+    const hidden = await cluster.finish(usage.page({ ...request, hidesDropped: () => true }));
+    expect(hidden).toMatchObject({ volumes: [{ name: 'a' }], omittedTenants: 1 });
+  });
+
   it('loses only what is unflushed in a crash, and nothing in a stop', async () => {
     await read('a', 1);
     await cluster.pass(2 * FLUSH_AFTER_MS, FLUSH_AFTER_MS);
