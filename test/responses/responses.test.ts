@@ -29,6 +29,20 @@ const seeds = Array.from({ length: last - first + 1 }, (_, i) => first + i);
 const digestOf = (response: string): string =>
   createHash('sha256').update(response).digest('base64').slice(0, 5);
 
+/** The counts that 0.6.0 got wrong. Only the right value, in the response to that statement, stands for the old one. */
+const CORRECTED_COUNTS = [
+  {
+    sql: 'SELECT count(*) FROM events',
+    right: /("value":"(\d+)"}\]\],[^{}]*"rows_read":)\2,/g,
+    old: 1,
+  },
+  {
+    sql: 'CREATE TEMP TABLE scratch AS SELECT 1 AS a',
+    right: /("affected_row_count":0,[^{}]*"rows_written":)1,/g,
+    old: 0,
+  },
+];
+
 let releases: Release[] = [];
 
 beforeAll(async () => {
@@ -52,10 +66,18 @@ it.each(seeds)('responds to the script of seed %i as the other release does', as
   expect(ours).toHaveLength(expected.length);
   const differences = ours.flatMap((response, i) => {
     if (digestOf(response) === expected[i]) return [];
+    if (digestOf(withOldCounts(exactJson(script[i]!), response)) === expected[i]) return [];
     return `exchange ${i}: ${exactJson(script[i]!).slice(0, 2 * SHOWN.characters)}\n${contrast(response, theirs?.[i])}`;
   });
   expect(differences.length, differences.slice(0, SHOWN.differences).join('\n\n')).toBe(0);
 });
+
+function withOldCounts(request: string, response: string): string {
+  return CORRECTED_COUNTS.filter(({ sql }) => request.includes(`"${sql}"`)).reduce(
+    (text, { right, old }) => text.replace(right, (_, head: string) => `${head}${old},`),
+    response,
+  );
+}
 
 function contrast(ours: string, theirs: string | undefined): string {
   let same = 0;
