@@ -12,7 +12,12 @@ import type { LevelStore } from './level-store.ts';
 
 export type FileStore = Omit<
   LevelStore,
-  'rangeWithReach' | 'rewriteTableAt' | 'hasUnflushedDeletions' | 'tables'
+  | 'rangeWithReach'
+  | 'rewriteTableAt'
+  | 'compactDeleted'
+  | 'deleteReplacedTables'
+  | 'hasUnflushedDeletions'
+  | 'tables'
 >;
 
 const DAMAGED = new Uint8Array(0);
