@@ -139,7 +139,7 @@ describe('journal', () => {
 
   it('ends an erasure when the disk fails', async () => {
     const bench = await Bench.open();
-    bench.disk.powerCut = () => 0;
+    bench.disk.writeRing = () => Promise.reject(new Error('EIO'));
     await expect(bench.journal.erase().next()).rejects.toThrow('failed');
   });
 
