@@ -44,7 +44,7 @@ import { NEAR_COPIES, withDistantZones } from '../zones/distant-zones.ts';
 /** The number of clients in the throughput targets. */
 const MANY_CLIENTS = 64;
 /** The default form's rounds end by this time, which leaves room for the breakdown and the shutdown. */
-const ROUNDS_END_MS = 110_000;
+const ROUNDS_END_MS = 107_000;
 /** Its warm-up leaves this long for the rounds. */
 const ROUNDS_MS = 35_000;
 /** The whole warm-up takes at most this many times --warm-up, and never more than `mostMs`. */
