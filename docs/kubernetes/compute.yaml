@@ -35,7 +35,7 @@ spec:
           # The node derives its budgets from the memory limit. A CPU limit would stall the node and cause failovers.
           resources:
             # The disk space is for the scratch files, the cache files, the temporary copies of imports and restores, and the log.
-            requests: { cpu: "1", memory: 4Gi, ephemeral-storage: 36Gi }
+            requests: { cpu: "1", memory: 4Gi, ephemeral-storage: 44Gi }
             limits: { memory: 4Gi }
           ports: [{ containerPort: 8080 }]
           # The node responds with 503 while it starts, and as soon as it begins to stop.
