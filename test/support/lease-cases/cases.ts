@@ -241,6 +241,9 @@ export const LEASE_CASES: Readonly<Record<string, (rig: LeaseRig) => Promise<voi
     await rig.commit(PG_PAGES + 1);
     await expectRest(rig);
     for (let commits = 0; commits < 3; commits += 1) {
+      // The second commit falls between a heartbeat and the tick at which the log may rest.
+      await rig.commit();
+      await rig.pass(90);
       await rig.commit();
       await rig.pass(102);
       for (const node of NODES)

@@ -122,6 +122,7 @@ export const QUIET_CASES: Readonly<Record<string, (rig: LeaseRig) => Promise<voi
   },
 
   async 'a quiet segment fills a gap at once'(rig) {
+    keepBusy(rig);
     await stopAudits(rig);
     await commitFor(rig, 500);
     rig.deaf.add(FIRST);
