@@ -9,8 +9,8 @@ export const ENTRIES_PER_QUERY = 256;
 const QUERY_BYTES = 4 * MIB;
 /** This many segments are loaded together, which bounds the entries and queries in flight. */
 const SEGMENTS_PER_BATCH = 128;
-/** Passing the keys of this much log costs less than a query. */
-const SMALL_LOG_BYTES = 32 * KIB;
+/** Passing the keys of this much log costs less than a query, even if each chunk is one small commit. */
+const SMALL_LOG_BYTES = 4 * KIB;
 
 /** Divides the segments into batches whose keys are adjacent and in order. */
 export function* batchesOf(segments: Iterable<Segment>): Generator<readonly Segment[]> {

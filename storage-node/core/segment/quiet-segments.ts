@@ -23,8 +23,8 @@ import type { SegmentTable } from './segment-table.ts';
 const SILENCE_MS = 1_000;
 /** The VDL normally follows an append within one heartbeat. */
 const UNSETTLED_MS = 300;
-/** How many segments may end their quiet in a tick: in a hurry, and otherwise. A hundredth of all always may. */
-const ENDS_PER_TICK = { hurried: 32, usual: 2 };
+/** A tick ends this many quiets, or this share of all. A burst of rounds would slow down a failover or a peer's start. */
+const ENDS_PER_TICK = { least: 4, share: 1 / 300 };
 /** About what a held boxcar takes in memory besides its bytes. */
 const BOXCAR_OVERHEAD_BYTES = 512;
 
@@ -127,7 +127,7 @@ export class QuietSegments {
     const { limits, isShortOfSpace } = this.#node;
     const isHurried = isShortOfSpace || nowMs - this.#appendedAtMs >= SILENCE_MS;
     const maxBytes = Math.min(limits.quietBytes, limits.nodeHeldBytes / 2);
-    let left = Math.max(ENDS_PER_TICK[isHurried ? 'hurried' : 'usual'], this.#quiet.size / 100);
+    let left = Math.max(ENDS_PER_TICK.least, this.#quiet.size * ENDS_PER_TICK.share);
     for (const [segment, { sinceMs }] of this.#quiet) {
       const isDue = left > 0 && (isHurried || nowMs - sinceMs >= limits.quietMs);
       if (!isDue && this.#bytes <= maxBytes) return;
