@@ -6,9 +6,15 @@ import type { BackupClient } from '../../client/remote/backups.ts';
 import { type Archive, openArchive } from '../../compute-node/backup/archive/archive.ts';
 import { type ChosenState, chooseAmong, severalVolumes } from '../../compute-node/backup/restore/choose.ts';
 import { type Holder, livingHolders, readHolders } from '../../compute-node/backup/restore/holders.ts';
+import {
+  type IndexedVolume,
+  isMissing,
+  readIndexedVolumes,
+} from '../../compute-node/backup/restore/indexed-volumes.ts';
 import { profileOfRecovery } from '../../compute-node/backup/restore/profile.ts';
 import type { RebuildOptions } from '../../compute-node/backup/restore/rebuild.ts';
 import { SharedRebuilder } from '../../compute-node/backup/restore/shared-rebuilder.ts';
+import type { NameState } from '../../compute-node/server/loading/install.ts';
 import { matchesVolume } from '../../src/access/roles.ts';
 import { nodeClock } from '../../src/adapters/clock.ts';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
@@ -34,7 +40,7 @@ type Outcome = Omit<VolumeOutcome, 'name'>;
 /** How releases that backed up keepers named them. */
 const OLDER_KEEPER = /-kept-\w{6}$/;
 
-/** Returns an outcome for each matching name in the store, by name. One volume's failure does not stop the others. */
+/** Returns an outcome for each matching name in the store or its index, by name. One volume's failure does not stop the others. */
 export async function recoverVolumes(recovery: Recovery): Promise<readonly VolumeOutcome[]> {
   const { url, masters, selection, client, signal } = recovery;
   const { archive } = await openArchive(url, masters);
@@ -45,8 +51,12 @@ export async function recoverVolumes(recovery: Recovery): Promise<readonly Volum
     nowMicros: nodeClock.now().wallMicros,
   };
   try {
-    const names = (await archive.names()).filter((name) => matchesVolume(selection.name, name));
-    if (names[0] === undefined) {
+    // A wrong address or token thus fails once, and not for each volume.
+    const { clusterId } = await client.nameState(selection.name.replaceAll('*', 'x'));
+    const indexed = await readIndexedVolumes(archive, clusterId);
+    const known = new Set([...(await archive.names()), ...indexed.keys()]);
+    const names = [...known].filter((name) => matchesVolume(selection.name, name));
+    if (names.length === 0) {
       throw new TidemarkError(
         'NO_BACKUP',
         `${url} has no backup of a volume that matches '${selection.name}'`,
@@ -55,14 +65,12 @@ export async function recoverVolumes(recovery: Recovery): Promise<readonly Volum
         },
       );
     }
-    // A wrong address or token thus fails once, and not for each volume.
-    await client.nameState(names[0]);
     const outcomes: VolumeOutcome[] = [];
     const waiting = names.values();
     const work = async (): Promise<void> => {
       for (const name of waiting) {
         if (signal.aborted) return;
-        const outcome = { name, ...(await recoverOne(run, name).catch(failure)) };
+        const outcome = { name, ...(await recoverOne(run, name, indexed.get(name)).catch(failure)) };
         recovery.onOutcome(outcome, outcomes.push(outcome), names.length);
       }
     };
@@ -74,9 +82,10 @@ export async function recoverVolumes(recovery: Recovery): Promise<readonly Volum
   }
 }
 
-async function recoverOne(run: Run, name: string): Promise<Outcome> {
+async function recoverOne(run: Run, name: string, indexed: IndexedVolume | undefined): Promise<Outcome> {
   const { archive, client } = run;
   const [holders, target] = await Promise.all([readHolders(archive, name), client.nameState(name)]);
+  if (indexed !== undefined && isMissing(indexed, holders)) return outcomeOfMissing(indexed, target);
   const living = livingHolders(holders);
   // The new cluster may already back up its own volume of that name to the same store.
   const lost = living.filter(({ clusterId }) => clusterId !== target.clusterId);
@@ -115,6 +124,14 @@ async function recoverOne(run: Run, name: string): Promise<Outcome> {
   return run.rebuilder.with(chosen, options, async (rebuilt, source) => {
     const notes = [...rebuilt.notes, ...(await client.install(name, rebuilt, source, { isNew }))];
     return { state: 'restored', id, ...rebuilt.state, bytes: rebuilt.sizeBytes, notes };
+  });
+}
+
+function outcomeOfMissing({ name, tenantId }: IndexedVolume, target: NameState): Outcome {
+  if (tenantId === target.tenantId) return { state: 'present', notes: [] };
+  if (tenantId === target.droppedTenantId) return { state: 'dropped', notes: [] };
+  throw new TidemarkError('NO_BACKUP', `the lost cluster had a volume '${name}', but its backup is gone`, {
+    nextStep: `Unless you have erased it, bring back v1/volumes/${name}/ from a copy or an earlier version of the store.`,
   });
 }
 

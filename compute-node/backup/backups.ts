@@ -132,12 +132,7 @@ export class Backups implements VolumeWatcher, BackupHooks {
   }
 
   afterDrop(name: string, backupName = name): Promise<void> {
-    const mark = async (): Promise<void> => {
-      await this.#held.get(name)?.finished;
-      await maintainDropped(this.#options, backupName);
-      await this.#records.flush();
-    };
-    const marking = mark().catch((error: unknown) => {
+    const marking = this.#markDropped(name, backupName).catch((error: unknown) => {
       if (!isTidemarkError(error)) throw error;
       this.#sweep.onUnmarked(backupName);
     });
@@ -147,8 +142,7 @@ export class Backups implements VolumeWatcher, BackupHooks {
   /** Such a backup would make every restore of its name ambiguous. If this fails, it expires as usual. */
   discardEmpty(name: string, volume: VolumeId): Promise<void> {
     const discard = async (): Promise<void> => {
-      await this.#held.get(name)?.finished;
-      await this.#records.flush();
+      await this.#markDropped(name, name);
       for (const backup of await this.#options.archive.named(name))
         if (backup.place.volume === volume) await backup.deleteAll();
     };
@@ -221,6 +215,12 @@ export class Backups implements VolumeWatcher, BackupHooks {
       Promise.all([this.#sweep.index.close(), this.#records.close()]),
       null,
     );
+  }
+
+  async #markDropped(name: string, backupName: string): Promise<void> {
+    await this.#held.get(name)?.finished;
+    await maintainDropped({ ...this.#options, index: this.#sweep.index }, backupName);
+    await this.#records.flush();
   }
 
   async #open(name: string): Promise<VolumeBackup> {

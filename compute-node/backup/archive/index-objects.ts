@@ -11,6 +11,7 @@ export type IndexEntry = readonly [VolumeId, Seen];
 
 /** Only a store that refuses deletions has more objects, and the newest ones then include a full rewrite. */
 export const MAX_INDEX_OBJECTS = 2_048;
+export const INDEX_FOLDER = 'v1/index';
 const NAME = /^\d{16}_[0-9a-f]+$/;
 
 export class IndexObjects {
@@ -19,7 +20,7 @@ export class IndexObjects {
 
   constructor(archive: Archive, clusterId: string) {
     this.#archive = archive;
-    this.#folder = `v1/index/${clusterId}`;
+    this.#folder = `${INDEX_FOLDER}/${clusterId}`;
   }
 
   async names(): Promise<readonly string[]> {

@@ -28,6 +28,7 @@ export class BackupIndex {
   readonly #onLoaded: (volume: VolumeId) => void;
   readonly #entries = new Map<VolumeId, Seen>();
   readonly #unsaved = new Set<VolumeId>();
+  readonly #unsavedDrops = new Map<VolumeId, Seen>();
   /** The weight of each object that this node has read or written. It is 0 once the node has replaced it. */
   readonly #weights = new Map<string, number>();
   readonly #saving: BackgroundTask;
@@ -66,6 +67,16 @@ export class BackupIndex {
       this.#unsaved.add(volume);
     }
     return this.save();
+  }
+
+  /** Stores at once that the volume was dropped, so that a recovery does not miss its backup after an erasure. */
+  async noteDrop(volume: VolumeId, label: BackupLabel): Promise<void> {
+    if (label.tenant === undefined) return;
+    const { tenant: _, ...rest } = label;
+    this.#unsavedDrops.set(volume, { label: rest, summary: null, trimMicros: null, run: null });
+    this.#unsaved.add(volume);
+    await this.save();
+    this.#unsavedDrops.delete(volume);
   }
 
   delete(volume: VolumeId): void {
@@ -139,7 +150,7 @@ export class BackupIndex {
   async #put(volumes: readonly VolumeId[]): Promise<void> {
     for (let at = 0; at < volumes.length; at += ENTRIES_PER_OBJECT) {
       const entries = volumes.slice(at, at + ENTRIES_PER_OBJECT).flatMap((volume): IndexEntry[] => {
-        const seen = this.get(volume);
+        const seen = this.#unsavedDrops.get(volume) ?? this.get(volume);
         return seen !== null && (isSound(seen) || isWithdrawal(seen)) ? [[volume, seen]] : [];
       });
       if (entries.length === 0) continue;

@@ -1,14 +1,13 @@
 /** Decides when to look for the backups of dropped volumes. Between its mark and its expiry, one causes no request. */
 import { Agenda } from '../../cluster/io/listing/agenda.ts';
 import type { VolumeArchive } from '../archive/volume-archive.ts';
-import type { BackupContext } from '../upload/context.ts';
-import { maintainDropped } from './dropped.ts';
+import { type DropContext, maintainDropped } from './dropped.ts';
 
 /** The pause grows by this factor while a name has a backup that cannot be marked. */
 const BACKOFF_FACTOR = 4;
 
 export class DroppedBackups {
-  readonly #context: BackupContext;
+  readonly #context: DropContext;
   /** For each name in the store, the ids of its backups that do not belong to the volume of that name. */
   readonly #others = new Map<string, string>();
   /** The names in the store that this node has not listed yet. */
@@ -17,7 +16,7 @@ export class DroppedBackups {
   readonly #byHorizon = new Agenda<string>();
   readonly #pausesMs = new Map<string, number>();
 
-  constructor(context: BackupContext) {
+  constructor(context: DropContext) {
     this.#context = context;
   }
 

@@ -7,6 +7,11 @@ import type { BackupContext } from '../upload/context.ts';
 import type { VolumeId } from '../../../src/log/lsn.ts';
 import { keptSnapshots } from '../../timelines/keepers.ts';
 import type { BackupLabel } from '../archive/label.ts';
+import type { BackupIndex } from './backup-index.ts';
+
+export interface DropContext extends BackupContext {
+  readonly index?: Pick<BackupIndex, 'noteDrop'>;
+}
 
 export interface Remaining {
   /** The horizon at which the next marked backup expires. It is infinite if there is none. */
@@ -19,7 +24,7 @@ const NOTHING: Remaining = { expiresAtMicros: Number.POSITIVE_INFINITY, isSettle
 const UNSETTLED: Remaining = { ...NOTHING, isSettled: false };
 
 /** Handles the backups with this name. Never touches other clusters' backups. */
-export async function maintainDropped(context: BackupContext, name: string): Promise<Remaining> {
+export async function maintainDropped(context: DropContext, name: string): Promise<Remaining> {
   const backups = await context.archive.named(name);
   // The lookup must follow the listing, because a volume gets its name before it gets a backup.
   const living = await context.directory.lookup(name);
@@ -45,7 +50,7 @@ async function isDeployed({ directory }: BackupContext, { place }: VolumeArchive
 }
 
 async function maintainOne(
-  context: BackupContext,
+  context: DropContext,
   backup: VolumeArchive,
   hasNameMoved: boolean,
 ): Promise<Remaining> {
@@ -65,7 +70,10 @@ async function maintainOne(
   if (label.droppedAtMicros === null) {
     await archive.codec.prepare();
     const droppedAtMicros = clock.now().wallMicros;
-    await backup.putLabel({ ...label, sequence: label.sequence + 1, droppedAtMicros });
+    const marked = { ...label, sequence: label.sequence + 1, droppedAtMicros };
+    // The label comes last, because it ends the retries.
+    await context.index?.noteDrop(backup.place.volume, marked);
+    await backup.putLabel(marked);
     return UNSETTLED;
   }
   const lastMicros = Math.max(label.droppedAtMicros, catalogue.newest?.micros ?? 0);

@@ -64,7 +64,7 @@ export class BackupSweep implements BackupSupervisor {
     this.#held = held;
     this.#changed = options.directory.listing.watch();
     this.index = new BackupIndex(options, (volume) => this.#agenda.advance(volume, this.#nowMs()));
-    this.#dropped = new DroppedBackups(options);
+    this.#dropped = new DroppedBackups({ ...options, index: this.index });
     this.#outlook = {
       position: { rank: 0, count: 1 },
       horizonMicros: Number.NEGATIVE_INFINITY,

@@ -6,6 +6,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { VolumeOutcome } from '../../../cli/recovery/report.ts';
+import { openArchive } from '../../../compute-node/backup/archive/archive.ts';
+import { readIndexedVolumes } from '../../../compute-node/backup/restore/indexed-volumes.ts';
 import { unpack } from '../../support/old-release.ts';
 import { MAIN, RealCluster } from '../../support/real-cluster.ts';
 import { until } from '../../support/until.ts';
@@ -113,6 +115,8 @@ beforeAll(async () => {
   });
   for (const name of LIVING) await backUp(name);
   before = await Promise.all(LIVING.map(describeVolume));
+  const { archive } = await openArchive(join(folder, 'store'), null);
+  await until(async () => (await readIndexedVolumes(archive, '')).has('t-unpaid'));
   await cluster.destroy();
   cpSync(join(folder, 'store'), join(folder, 'old'), { recursive: true });
   cluster = await RealCluster.start({ separate: [], deadlineFactor: 4, environment });
@@ -132,6 +136,7 @@ it('changes nothing in a dry run', async () => {
 it('fails for a missing volume and for a taken name, and restores the others', async () => {
   const backups = join(folder, 'old/v1/volumes/t-large');
   rmSync(join(backups, readdirSync(backups)[0]!, 'pieces'), { recursive: true });
+  rmSync(join(folder, 'old/v1/volumes/t-unpaid'), { recursive: true });
   await call('POST', 'volumes', { name: 't-reset' });
   await run('t-reset', ADMIN, "CREATE TABLE note AS SELECT 'newcomer' AS body");
   expect(await recover('old', '*')).toEqual({
@@ -139,6 +144,7 @@ it('fails for a missing volume and for a taken name, and restores the others', a
     code: 1,
     't-large': 'NO_BACKUP',
     't-reset': 'VOLUME_EXISTS',
+    't-unpaid': 'NO_BACKUP',
   });
   expect(await run('t-reset')).toBe('newcomer');
   await drop('t-reset');
@@ -150,6 +156,7 @@ it('continues where it stopped, and overwrites nothing', async () => {
     ...allAre('present'),
     't-large': 'restored',
     't-reset': 'restored',
+    't-unpaid': 'restored',
   });
   expect(await run('t-acme', tokens['t-acme'])).toBe('welcome,early,late,new');
 });

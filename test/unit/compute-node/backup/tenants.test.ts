@@ -3,6 +3,7 @@ import { expect, it, vi } from 'vitest';
 import { MAX_VISITS } from '../../../../compute-node/backup/closed/sweep.ts';
 import { chooseState } from '../../../../compute-node/backup/restore/choose.ts';
 import { livingHolders, readHolders } from '../../../../compute-node/backup/restore/holders.ts';
+import { isMissing, readIndexedVolumes } from '../../../../compute-node/backup/restore/indexed-volumes.ts';
 import { profileOfCopy, profileOfRecovery } from '../../../../compute-node/backup/restore/profile.ts';
 import { DAY_MS } from '../../../../src/backup/limits.ts';
 import { TidemarkError } from '../../../../src/base/errors.ts';
@@ -124,6 +125,23 @@ it('knows of a volume before its first upload, and forgets it after its drop', a
   await cluster.finish(directory.takeName(named));
   await pass(6 * WEEK_MS);
   expect(await archive.names()).toEqual(['closed', 'open']);
+});
+
+it("misses a living volume's deleted backup, but not an erased customer's", async () => {
+  const { cluster, node, store, reset, pass, archive } = await scene(2);
+  for (const name of ['open-erased', 'open-lost', 'open-reset'])
+    await cluster.finish(node.timelines.clone(SOURCE, name));
+  await pass(120_000);
+  await reset('open-erased');
+  const { volume } = await reset('open-reset');
+  await pass(120_000);
+  await cluster.finish(node.timelines.drop('open-erased', { force: true }));
+  for (const key of store.objects.keys())
+    if (/open-(erased|lost)/.test(key) || key.includes(volume)) store.objects.delete(key);
+  const missing: string[] = [];
+  for (const [name, indexed] of await readIndexedVolumes(archive, 'successor'))
+    if (isMissing(indexed, await readHolders(archive, name))) missing.push(name);
+  expect(missing.sort()).toEqual(['open-lost', 'open-reset']);
 });
 
 it.each(['rehearsal', 'replay', 'scratch'] as const)(
