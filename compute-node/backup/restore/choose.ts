@@ -15,6 +15,7 @@ import {
   isSucceeded,
   lastHolders,
   livingHolders,
+  mayHaveBeenReset,
   readHolders,
   recovers,
 } from './holders.ts';
@@ -87,6 +88,10 @@ export async function chooseAmong(
       (other) => `an earlier volume also had this name, and --id selects it: ${described(other)}`,
     );
     return { ...found, holders, hasPassedOver: former.length > 0, notes };
+  }
+  if (mayHaveBeenReset(survey, holders)) {
+    const note = `this is the data of an earlier volume named '${name}', which was reset or dropped; if it was dropped, it may be another customer's`;
+    return { ...found, holders, hasPassedOver: false, notes: [note] };
   }
   if (living.length > 0 && id === null) {
     throw new TidemarkError(

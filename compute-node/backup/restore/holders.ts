@@ -85,6 +85,18 @@ export function isSameTenant(holder: Holder, living: Holder): boolean {
   return !hasName(holder) || isSucceeded(holder, [living], Number.POSITIVE_INFINITY);
 }
 
+/** A label from below level 9 does not show whether a reset or a drop has ended its volume. */
+export function mayHaveBeenReset(holder: Holder, all: readonly Holder[]): boolean {
+  if (holder.tenant !== null) return false;
+  const later = all.filter(
+    ({ clusterId, begunAtMicros }) => clusterId === holder.clusterId && begunAtMicros > holder.begunAtMicros,
+  );
+  const beganLater = ({ label, archive }: Holder): boolean =>
+    label?.ancestry !== undefined &&
+    later.some((other) => other.archive.place.volume === (label.ancestry?.first ?? archive.place.volume));
+  return livingHolders(all).some((living) => later.includes(living) && !beganLater(living));
+}
+
 /** Returns false for the side of a deployment that clients did not use when the backup was last written. */
 function hasName({ label }: ArchiveSurvey): boolean {
   return label?.namePeriods === undefined || label.namePeriods.at(-1)?.toMicros === null;

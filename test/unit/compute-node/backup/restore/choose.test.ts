@@ -140,6 +140,15 @@ describe('when the side that lost the name has an outdated label', () => {
     await expect(chosenWith(labels, [12])).rejects.toThrow(/dropped volume/);
   });
 
+  it('restores a time that may precede a reset, unless the living volume is known to have begun later', async () => {
+    const earlier = (ancestry?: object) =>
+      chosenWith({ blue: { droppedAtMicros: 19 }, green: { begunAtMicros: 20, ancestry } }, [12]);
+    for (const ancestry of [undefined, { first: 'blue' }, { first: 'expired' }])
+      expect(await earlier(ancestry)).toEqual(['blue']);
+    for (const ancestry of [{}, { first: 'green' }])
+      await expect(earlier(ancestry)).rejects.toThrow(/dropped volume/);
+  });
+
   it.each([{ clusterId: 'another' }, { begunAtMicros: 60 }])(
     'does not take a volume with %j for the other side',
     async (blue) => {
