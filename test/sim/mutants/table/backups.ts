@@ -95,13 +95,13 @@ export const BACKUP_MUTANTS: readonly Mutant[] = [
     'temporary-copy-is-backed-up',
     'The copies that Tidemark makes for itself get no backup.',
     'a rehearsal copy',
-    ['upload/temporary.ts', 'return dropped || expiresAtMicros !== undefined;', 'return false;'],
+    ['upload/temporary.ts', 'return retention.dropped || isExpiring;', 'return false;'],
   ),
   ofTenants(
     'adopted-copy-is-not-backed-up',
     'A copy is backed up once its expiry is removed.',
     'a scratch copy',
-    ['upload/temporary.ts', 'return dropped || expiresAtMicros !== undefined;', 'return true;'],
+    ['upload/temporary.ts', 'return retention.dropped || isExpiring;', 'return true;'],
   ),
   ofTenants(
     'kept-snapshot-expires',

@@ -168,6 +168,22 @@ it.each(['rehearsal', 'replay', 'scratch'] as const)(
   },
 );
 
+it.each(['open', 'closed'])('backs up a copy that protection or a snapshot keeps (%s)', async (state) => {
+  const { cluster, node, change, pass, restored } = await scene(2);
+  const names = [`${state}-protected`, `${state}-pinned`] as const;
+  for (const name of names) {
+    await cluster.finish(node.timelines.clone(SOURCE, name, { purpose: 'scratch', expiresInMs: DAY_MS }));
+    await node.write(name, 8);
+    if (state === 'closed') await node.close(name);
+  }
+  await pass(60_000);
+  await change(names[0], { deleteProtection: true });
+  await cluster.finish(node.timelines.createSnapshot(names[1], 'kept', null));
+  if (state === 'closed') await node.close(names[1]);
+  await pass(120_000);
+  expect(await Promise.all(names.map(restored))).toEqual([8, 8]);
+});
+
 it("keeps a snapshot from before a reset under the customer's name, until it is dropped", async () => {
   const { cluster, node, reset, pass, archive, restoredAt } = await scene();
   await cluster.finish(node.timelines.clone(SOURCE, 'open-acme'));
