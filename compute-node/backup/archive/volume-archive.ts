@@ -212,10 +212,10 @@ export class VolumeArchive {
   }
 
   /** Deletes the labels last: after an interruption, they show that the backup is due for deletion. */
-  async deleteAll(): Promise<void> {
+  async deleteAll({ keepsRecord = false } = {}): Promise<void> {
     await this.#clear('pieces');
     await this.deleteParts(() => true);
-    await this.#clear('tenant');
+    if (!keepsRecord) await this.#clear('tenant');
     await this.#clear('labels');
   }
 

@@ -7,6 +7,7 @@ import type { BackupContext } from '../upload/context.ts';
 import type { VolumeId } from '../../../src/log/lsn.ts';
 import { keptSnapshots } from '../../timelines/keepers.ts';
 import type { BackupLabel } from '../archive/label.ts';
+import { readHolders } from '../restore/holders.ts';
 import type { BackupIndex } from './backup-index.ts';
 
 export interface DropContext extends BackupContext {
@@ -79,7 +80,7 @@ async function maintainOne(
   const lastMicros = Math.max(label.droppedAtMicros, catalogue.newest?.micros ?? 0);
   if (lastMicros > horizonMicros) return { expiresAtMicros: lastMicros, isSettled: true };
   if (await hasKeptSnapshot(context, backup.place.name, label)) return UNSETTLED;
-  await backup.deleteAll();
+  await backup.deleteAll({ keepsRecord: await endsRecoveredTenant(context, backup) });
   logger.log('info', 'the backup of a dropped volume has expired', {
     name: backup.place.name,
     id: backup.id,
@@ -96,13 +97,30 @@ async function clearUnbegun(context: BackupContext, backup: VolumeArchive): Prom
   const mayGetNameBack = await isDeployed(context, backup);
   if (mayGetNameBack) return UNSETTLED;
   if (record.isDropped && record.atMicros <= (await context.retention.horizon())) {
-    await backup.deleteAll();
+    await backup.deleteAll({ keepsRecord: await endsRecoveredTenant(context, backup) });
     return NOTHING;
   }
   if (record.isDropped) return { expiresAtMicros: record.atMicros, isSettled: true };
   await context.archive.codec.prepare();
   await backup.putRecord({ ...record, atMicros: context.clock.now().wallMicros, isDropped: true }, []);
   return UNSETTLED;
+}
+
+/** A lost cluster's backup never expires, so without the record of the drop the next recovery would revive its tenant. */
+async function endsRecoveredTenant(
+  { archive, links }: BackupContext,
+  backup: VolumeArchive,
+): Promise<boolean> {
+  try {
+    const record = await backup.record();
+    if (record?.isDropped !== true) return false;
+    return (await readHolders(archive, backup.place.name)).some(
+      ({ clusterId, tenantId }) => clusterId !== links.clusterId && tenantId === record.state.id,
+    );
+  } catch (error) {
+    if (!isTidemarkError(error, 'WRONG_KEY') && !isTidemarkError(error, 'CORRUPT')) throw error;
+    return false;
+  }
 }
 
 /** Keepers are not backed up, so a snapshot from before a reset needs the backup of the replaced volume. */

@@ -35,7 +35,11 @@ export function presentOf(chosen: Holder, all: readonly Holder[]): Holder | null
 export function profileOfRecovery(chosen: Holder, all: readonly Holder[]): Profiled {
   const present = presentOf(chosen, all);
   const { label } = present ?? chosen;
-  const snapshots = label?.snapshots.map(({ name }) => name) ?? [];
+  // The snapshots from before a reset are in the backup of the replaced volume.
+  const own = all.filter((holder) => isSameTenant(holder, present ?? chosen));
+  const snapshots = [
+    ...new Set(own.flatMap((holder) => holder.label?.snapshots ?? []).map(({ name }) => name)),
+  ];
   const losses = [
     snapshots.length > 0 &&
       `snapshots stay in the backup, and can be restored as volumes: ${snapshots.join(', ')}`,

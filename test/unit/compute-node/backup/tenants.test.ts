@@ -7,6 +7,7 @@ import { isMissing, readIndexedVolumes } from '../../../../compute-node/backup/r
 import { profileOfCopy, profileOfRecovery } from '../../../../compute-node/backup/restore/profile.ts';
 import { DAY_MS } from '../../../../src/backup/limits.ts';
 import { TidemarkError } from '../../../../src/base/errors.ts';
+import type { VolumeId } from '../../../../src/log/lsn.ts';
 import type { Tenant } from '../../../../src/register/tenant.ts';
 import type { PointInTime } from '../../../../src/timeline/point-in-time.ts';
 import { backedUp, WEEK_MS } from '../../../support/backed-up-cluster.ts';
@@ -144,6 +145,18 @@ it("misses a living volume's deleted backup, but not an erased customer's", asyn
   expect(missing.sort()).toEqual(['open-lost', 'open-reset']);
 });
 
+it("keeps the drop of a recovered tenant for as long as the lost cluster's backup", async () => {
+  const { cluster, node, pass, archive, choose } = await scene();
+  const { label } = (await choose('closed')).survey;
+  const lost = archive.at({ name: 'closed', volume: 'lost' as VolumeId, generation: 1 });
+  await lost.putLabel({ ...label!, clusterId: 'lost', begunAtMicros: 0 });
+  await cluster.finish(node.timelines.drop('closed', { force: true }));
+  await pass(6 * WEEK_MS);
+  const holders = await readHolders(archive, 'closed');
+  expect(holders.map(({ catalogue }) => catalogue.pieces)).toEqual([[], []]);
+  expect(livingHolders(holders)).toEqual([]);
+});
+
 it.each(['rehearsal', 'replay', 'scratch'] as const)(
   'backs up a %s copy only once it is adopted',
   async (purpose) => {
@@ -185,7 +198,7 @@ it.each(['open', 'closed'])('backs up a copy that protection or a snapshot keeps
 });
 
 it("keeps a snapshot from before a reset under the customer's name, until it is dropped", async () => {
-  const { cluster, node, reset, pass, archive, restoredAt } = await scene();
+  const { cluster, node, reset, pass, archive, restoredAt, choose } = await scene();
   await cluster.finish(node.timelines.clone(SOURCE, 'open-acme'));
   await node.write('open-acme', 8);
   await cluster.finish(node.timelines.createSnapshot('open-acme', 'kept', null));
@@ -193,6 +206,8 @@ it("keeps a snapshot from before a reset under the customer's name, until it is 
   await pass(6 * WEEK_MS);
   expect(await archive.names()).toEqual(['closed', 'open', 'open-acme']);
   expect(await restoredAt('open-acme', { kind: 'snapshot', name: 'kept' })).toBe(8);
+  const { survey, holders } = await choose('open-acme');
+  expect(profileOfRecovery(survey, holders).losses).toEqual([expect.stringMatching(/snapshots.*: kept$/)]);
   await cluster.finish(node.timelines.drop('open-acme', { force: true }));
   await pass(6 * WEEK_MS);
   expect(await archive.names()).toEqual(['closed', 'open']);
