@@ -94,8 +94,12 @@ export async function readSource(
 export async function readAncestry(directory: VolumeDirectory, volume: VolumeId): Promise<Ancestry> {
   const modes = { readMode: (id: VolumeId) => directory.settings.readMode(id) };
   const firstOf = ({ origin, original }: NameLineage): VolumeId => origin.first ?? original;
+  const mode = await modes.readMode(volume);
   const lineage = await readNameLineage(modes, volume);
   const source = await readSource(directory, lineage);
+  // Green's backup begins before the switch that makes it the successor of its source.
+  const awaitsSwitch = deploymentOf(mode) !== null && namingOf(mode)?.periods.length === 0;
+  if (awaitsSwitch && lineage.original === volume && source !== null) return readAncestry(directory, source);
   const { snapshots: _snapshots, keeps: _keeps, ...kept } = lineage.origin;
   return {
     ...kept,

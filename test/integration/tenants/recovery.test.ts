@@ -31,7 +31,13 @@ async function call(method: string, path: string, body?: object, token = ADMIN) 
   });
   const text = await response.text();
   if (!response.ok) throw new Error(text);
-  return JSON.parse(text);
+  // Lines of progress may precede the result.
+  return JSON.parse(
+    text
+      .trim()
+      .split(/\n(?=\{)/)
+      .at(-1)!,
+  );
 }
 
 async function run(volume: string, token = ADMIN, sql = 'SELECT body FROM note'): Promise<string> {
@@ -100,6 +106,10 @@ beforeAll(async () => {
   for (const name of ['t-acme', 't-reused']) await backUp(name);
   earlier = new Date().toISOString();
   await call('DELETE', 'volumes/t-acme/tokens');
+  await call('POST', 'deployments/t-acme', {});
+  await backUp('t-acme-green');
+  for (const step of ['follow', 'verify', 'switch', 'finish'])
+    await call('POST', `deployments/t-acme/${step}`, {});
   await write('t-acme', 'late');
   await run('t-large', ADMIN, 'CREATE TABLE large AS SELECT randomblob(9000000)');
   for (const name of ['t-gone', 't-reused']) await drop(name);
