@@ -68,6 +68,8 @@ export class MemoryTimelines implements Timelines {
     return { name: newName, volume, from };
   }
 
+  async dropLeftoverCopies(): Promise<void> {}
+
   async drop(name: string, options: { readonly force?: boolean } = {}): Promise<{ readonly name: string }> {
     this.calls.push(`drop ${name}${options.force === true ? ' force' : ''}`);
     this.#held(name);

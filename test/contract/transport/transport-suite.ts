@@ -230,6 +230,7 @@ export function transportSuite(name: string, start: (response: Reply) => Promise
         incarnation: 'i',
         grants: [],
         shortage: null,
+        takesNotices: true,
         session: 2,
         previous: 3,
         recalled: [VOLUME],

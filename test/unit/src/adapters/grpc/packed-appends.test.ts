@@ -4,7 +4,7 @@ import { methodDefinition } from '../../../../../src/adapters/grpc/wire.ts';
 import { TidemarkError } from '../../../../../src/base/errors.ts';
 import { appendReply, appendRequest } from '../../../../contract/transport/transport-suite.ts';
 
-const LSNS = [0, 2 ** 32, Number.MAX_SAFE_INTEGER];
+const LSNS = [1, 2 ** 32, Number.MAX_SAFE_INTEGER];
 const request = appendRequest(1, Uint8Array.of(1));
 const reply = appendReply(1);
 const requests = LSNS.map((lsn, i) => appendRequest(lsn, new Uint8Array(i).fill(7)));
