@@ -173,7 +173,9 @@ export class Previews {
     }
     const mode = modeWithOrigin(context, { ...origin, snapshots: [...(origin.snapshots ?? []), ...keepers] });
     const inherited = sqlSettingsOf(await settings.read(from.point.volume));
-    const { maxBytes = limits?.maxBytes ?? inherited.maxBytes } = choices;
+    // A preview that expires must have room for a source whose limit was raised.
+    const followed = plan.expiryBefore === undefined ? null : inherited.maxBytes;
+    const { maxBytes = followed ?? limits?.maxBytes ?? inherited.maxBytes } = choices;
     const isSet = await settings.swapMode(named.volume, DEFAULT_MODE, mode, { ...inherited, maxBytes });
     const changes = {
       ...(expiresAtMicros !== undefined && { expiresAtMicros }),

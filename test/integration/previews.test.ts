@@ -138,6 +138,14 @@ it('keeps the maximum size and the history window of the name, unless the reques
   expect((await settings.read(lifted.volume)).maxBytes).toBeUndefined();
 });
 
+it('gives a preview with an expiry the raised maximum size of its source', async () => {
+  for (const maxBytes of [1_000_000, 2_000_000]) {
+    await reset('main', 'growing', { maxBytes });
+    const { volume } = await reset('growing', 'follower', { expiresInMs: HOUR_MS });
+    expect(await heir.directory.settings.read(volume)).toMatchObject({ maxBytes });
+  }
+});
+
 it('keeps the old state for clones and snapshots, until they are dropped', async () => {
   await reset('main', 'kept');
   await write('kept', 'one');
