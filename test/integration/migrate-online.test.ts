@@ -137,6 +137,20 @@ async function violateGuard(): Promise<void> {
   expect(await admin('POST', 'deployments/guarded/verify')).toContain('"hasPassed":true');
 }
 
+it("uses spare names where users' volumes have the usual ones, and leaves those volumes alone", async () => {
+  const names = ['inn', 'inn-green', 'inn-old'];
+  for (const name of names) await createVolume(name);
+  expect(await admin('POST', 'deployments/inn')).toContain('--spare-names');
+  const folder = folderWith({ '1_note.sql': "ALTER TABLE item ADD note DEFAULT 'new'" });
+  await migrate({ folder, url: cluster.url('compute-2'), volumes: 'inn', online: true });
+  expect(await sql('inn', 'SELECT note FROM item')).toBe('new');
+  expect(await admin('GET', 'deployments/inn')).toMatch(/"standby":"inn-\w{8}-old"/);
+  expect(await admin('POST', 'deployments/inn/rollback', {})).toMatch(/"standby":"inn-\w{8}-green"/);
+  await admin('POST', 'deployments/inn/finish', {});
+  expect(await volumesOf('inn')).toEqual(names);
+  for (const name of names) expect(await sql(name, 'SELECT * FROM item')).toBe('1,pen,2');
+});
+
 it('goes on after interruptions and the death of the primary, under continuous writes', async () => {
   await violateGuard();
   await createVolume('app-1');
@@ -195,18 +209,4 @@ it('goes on after interruptions and the death of the primary, under continuous w
   );
   expect(await sql('guarded', 'UPDATE item SET name = 1; SELECT price FROM item')).toBe('2 900');
   expect(await volumesOf('app-1')).toEqual(['app-1', 'app-1-old']);
-});
-
-it("uses spare names where users' volumes have the usual ones, and leaves those volumes alone", async () => {
-  const names = ['inn', 'inn-green', 'inn-old'];
-  for (const name of names) await createVolume(name);
-  expect(await admin('POST', 'deployments/inn')).toContain('--spare-names');
-  const folder = folderWith({ '1_note.sql': "ALTER TABLE item ADD note DEFAULT 'new'" });
-  await migrate({ folder, url: cluster.url('compute-2'), volumes: 'inn', online: true });
-  expect(await sql('inn', 'SELECT note FROM item')).toBe('new');
-  expect(await admin('GET', 'deployments/inn')).toMatch(/"standby":"inn-\w{8}-old"/);
-  expect(await admin('POST', 'deployments/inn/rollback', {})).toMatch(/"standby":"inn-\w{8}-green"/);
-  await admin('POST', 'deployments/inn/finish', {});
-  expect(await volumesOf('inn')).toEqual(names);
-  for (const name of names) expect(await sql(name, 'SELECT * FROM item')).toBe('1,pen,2');
 });
