@@ -15,7 +15,7 @@ import { SimJournalDisk } from '../disk/journal-disk.ts';
 import { World } from '../world/world.ts';
 
 export const GRACE_MS = 2_000;
-/** The scrub's position, and the 16 inboxes that keep the usage of dropped volumes for their last bills. */
+/** The scrub's position, the progress numbers, and the 16 inboxes that keep the usage of dropped volumes for their last bills. */
 const UNRELATED_TO_VOLUMES = /^progress\/|^node\/progress$|^node\/scrub$|register\/usage\/inbox-\d+$/;
 const LIMIT_MS = 400_000;
 const PATIENCE_MS = 30_000;
