@@ -78,7 +78,7 @@ export class LeftoverCopies {
     return found.sort((a, b) => b.depth - a.depth).map(({ named }) => named);
   }
 
-  /** Returns the volumes whose name a living one has taken over. It lists anew, because the name moves before the drop. */
+  /** Returns the volumes that have a living successor. The names are read again, because a name moves before the drop. */
   async #succeededVolumes(): Promise<ReadonlySet<VolumeId>> {
     const { listing, settings } = this.#context.directory;
     this.#isSettled = false;

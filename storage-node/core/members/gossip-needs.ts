@@ -45,7 +45,7 @@ export function lacksRecords({ leases }: NodeContext, segment: Segment): boolean
   if (!segment.isInEpoch) return false;
   const { scl, tail, held, peers, volume } = segment;
   if (scl < tail) return true;
-  // Orphaned records may have been acknowledged, and nobody may take the volume over for a long time.
+  // The writer may have acknowledged orphaned records, and the next takeover may come much later.
   if (peers.all.some((peer) => peer.node.isUp && Math.min(peer.scl, peer.orphanedLsn ?? 0) > scl))
     return true;
   // A writer that died may have left a gap that no peer can fill. It stays until the next takeover.
