@@ -21,7 +21,7 @@
 # Ports are published on 127.0.0.1 only. Settings: see .env.example.
 
 x-storage-node: &storage-node
-  image: tidemark:${TIDEMARK_VERSION:-0.6.0}
+  image: tidemark:${TIDEMARK_VERSION:-0.7.0}
   build: .
   command: ["storage-node"]
   restart: unless-stopped
@@ -56,7 +56,7 @@ x-storage-environment: &storage-environment
 services:
   # Runs once before the other services. No other container sees the CA's key. The certificate lasts ten years, because only this service renews it.
   certs:
-    image: tidemark:${TIDEMARK_VERSION:-0.6.0}
+    image: tidemark:${TIDEMARK_VERSION:-0.7.0}
     build: .
     command: ["certs", "create", "--if-needed", "--dir=/certs", "--ca-key=/data/ca.key", "--days=3650", "--host=compute,compute-2,${TIDEMARK_TLS_HOSTS:-}"]
     volumes: ["certs:/certs", "ca-key:/data"]
@@ -94,7 +94,7 @@ services:
     networks: [az3, backbone]
 
   compute: &compute-node
-    image: tidemark:${TIDEMARK_VERSION:-0.6.0}
+    image: tidemark:${TIDEMARK_VERSION:-0.7.0}
     build: .
     command: ["compute-node"]
     restart: unless-stopped
@@ -154,7 +154,7 @@ services:
     ports: ["127.0.0.1:${TIDEMARK_SECOND_PUBLISHED_PORT:-8081}:8080"]
 
   shell:
-    image: tidemark:${TIDEMARK_VERSION:-0.6.0}
+    image: tidemark:${TIDEMARK_VERSION:-0.7.0}
     command: ["sql", "https://compute:8080"]
     environment:
       TIDEMARK_AUTH_TOKEN: ${TIDEMARK_AUTH_TOKEN:-}
