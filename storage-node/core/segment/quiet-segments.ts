@@ -91,6 +91,15 @@ export class QuietSegments {
     if (segment.chains.isRefreshUrgent) segments.woken.add(segment);
   }
 
+  /** Lets a backlog from before a restart wait for its turn. Most segments may have one. */
+  onLoaded(segment: Segment): void {
+    const { limits, now } = this.#node;
+    if (!hasBacklog(segment) || isBacklogFull(segment, limits) || !isHealthy(segment)) return;
+    const { bytes } = segment.held;
+    this.#quiet.set(segment, { sinceMs: now.monotonicMs - limits.quietMs, bytes });
+    this.#bytes += bytes;
+  }
+
   /** Takes note of the storage nodes to which a writer has no connection. */
   onUnreached(computeId: string, unreached: readonly NodeId[]): void {
     for (const { nodeId, isUp, heardAtMs } of this.#node.peerNodes.all())

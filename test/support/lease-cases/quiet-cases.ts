@@ -4,6 +4,7 @@ import { LEVELS } from '../../../src/level/levels.ts';
 import type { Lsn, NodeId, PageNumber, PgIndex } from '../../../src/log/lsn.ts';
 import { RoundWatch } from '../../../storage-node/core/recovery/round-watch.ts';
 import type { Registers } from '../../../storage-node/core/registers/acceptor.ts';
+import { hasBacklog } from '../../../storage-node/core/segment/backlog.ts';
 import type { Segment } from '../../../storage-node/core/segment/segment.ts';
 import { TestVolume } from '../storage-volume.ts';
 import { type LeaseRig, NODES } from './rig.ts';
@@ -103,6 +104,23 @@ export const QUIET_CASES: Readonly<Record<string, (rig: LeaseRig) => Promise<voi
     await rig.commit();
     await rig.pass(2_500);
     assert.equal(segmentAt(rig, FIRST).coalesced, rig.log.vdl);
+  },
+
+  async 'a restarted node coalesces its backlogs a few at a time, even while it is busy'(rig) {
+    const { clusterId } = rig.links;
+    for (let i = 100; i < 300; i += 1) {
+      const volume = new TestVolume(`vol00${i}`);
+      rig.storage.call(FIRST, 'install', { ...volume.install(), clusterId });
+      const append = volume.append([volume.write(1, 1)], { vdl: volume.lastLsn });
+      rig.storage.call(FIRST, 'append', { ...append, clusterId });
+    }
+    rig.storage.restart(FIRST);
+    keepBusy(rig);
+    const waiting = (): number => [...rig.core(FIRST).segments.all()].filter(hasBacklog).length;
+    await rig.pass(3_000);
+    assert.ok(waiting() > 50, `only ${waiting()} wait`);
+    await rig.pass(6_000);
+    assert.ok(waiting() <= 1, `${waiting()} still wait`);
   },
 
   async 'quiet segments hold a bounded amount of memory, and count in the total'(rig) {

@@ -146,6 +146,11 @@ export const QUIET_SEGMENTS: readonly Mutant[] = [
     'reply.takesNotices === true',
     'true',
   ]),
+  mutant('backlogs-coalesce-at-once', 'The backlogs from before a restart take turns.', 'a few at a time', [
+    `${CORE}/recovery/recovery.ts`,
+    'ctx.quiet.onLoaded(segment)',
+    'void segment',
+  ]),
   mutant('notice-to-a-lagging-node', 'A lagging node is asked for its SCL.', 'acknowledges nothing', [
     IDLENESS,
     'lane.scl < lane.sentAtNotice ||',
