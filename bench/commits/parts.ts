@@ -7,12 +7,14 @@ import { ZONE_DELAY_MS } from './side.ts';
 import { bulkLoad, CPU, frozenZone, MEMORY, P50, P99, RATE, type Updates, updateTurns } from './updates.ts';
 
 export const FAILOVER = 'kill/compute';
-/** The lengths of turns, relative to --seconds. By default, a sustained turn outlasts two deferrals of 30 s. */
+/** The lengths of turns, relative to --seconds. By default, a sustained turn lasts over a minute. */
 const TURN = { short: 0.4, sustained: 12.2 };
 const ALONE: Updates = { volumes: 1, clients: 1 };
 const FEW: Updates = { volumes: 16, clients: 4 };
 const PAUSING: Updates = { volumes: 16, clients: 4, pauseMs: 40 };
 const USUAL = { clusters: 'direct', turnsPerRound: 1 } as const;
+/** The ratio of two short turns' p99 varies by half, so their median needs more of them. */
+const NOISY = { ...USUAL, turnsPerRound: 7 / 3 } as const;
 
 function describe({ volumes, clients, pauseMs }: Updates): string {
   const who = clients === 1 ? 'one client updates' : `${clients} clients update`;
@@ -21,7 +23,7 @@ function describe({ volumes, clients, pauseMs }: Updates): string {
 }
 
 function short(name: string, updates: Updates, goals: Part['goals']): Part {
-  return { ...USUAL, name, title: describe(updates), goals, prepare: updateTurns(updates, TURN.short) };
+  return { ...NOISY, name, title: describe(updates), goals, prepare: updateTurns(updates, TURN.short) };
 }
 
 function distant(name: string, updates: Updates): Part {
@@ -52,7 +54,7 @@ export function allParts(scale: number): readonly Part[] {
     ]),
     short('near/pausing', PAUSING, upTo(1.05, P50, P99)),
     {
-      ...USUAL,
+      ...NOISY,
       name: 'frozen',
       title: `${describe(FEW)}, from the moment that a zone freezes`,
       goals: upTo(1.1, P99),
