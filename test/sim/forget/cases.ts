@@ -10,7 +10,7 @@ import { Forgetter } from '../../../compute-node/timelines/forget/forgetter.ts';
 import { type ForgottenBatch, Rounds } from '../../../compute-node/timelines/forget/rounds.ts';
 import { findTombstone } from '../../../compute-node/timelines/forget/tombstones.ts';
 import { modeWithOrigin, readNameLineage } from '../../../compute-node/timelines/origin.ts';
-import type { NodeId } from '../../../src/log/lsn.ts';
+import type { NodeId, PgIndex } from '../../../src/log/lsn.ts';
 import {
   decodeRound,
   encodeRound,
@@ -108,6 +108,11 @@ export const FORGETTING_CASES: Readonly<Record<string, () => Promise<void>>> = {
       stage.second.process.goOn();
       await assert.rejects(stage.write('gone', stage.second));
       await assert.rejects(log.confirmReadable());
+      // A candidate that was paused before its fence would send this.
+      const epoch = { number: 9, writerId: 'paused' };
+      const fence = { volume: gone.volume, pg: 0 as PgIndex, epoch, configVersion: 1 };
+      for (const node of stage.nodes)
+        assert.equal((await stage.call(node, 'fence', fence)).refusal?.code, 'VOLUME_DROPPED');
       assert.deepEqual(await stage.traces(`holds ${gone.volume}`), []);
     },
     { storageNodes: 9 },

@@ -159,14 +159,17 @@ export const NAME_CASES: Readonly<Record<string, (cluster: LeanCluster) => Promi
   async 'a first opening cannot create the segments of a dropped volume'(cluster) {
     const { primary, dropper } = await stage(cluster);
     await primary.catalog.create(NAME);
+    const { volume } = await primary.volumes.lookup(NAME);
     const resume = hold(primary, 'fence');
     const opening = primary.volumes.get(NAME);
     await cluster.pause(50);
+    const [away, ...told] = cluster.storage.nodeIds;
     // The volume's record stays until this node returns.
-    dropper.gate.unreachable.add(cluster.storage.nodeIds[0]!);
+    dropper.gate.unreachable.add(away!);
     await drop(dropper, NAME);
     resume();
     await rejects(opening, { code: 'VOLUME_NOT_FOUND' });
+    for (const node of told) equal(cluster.storage.core(node)?.segments.knownOf(volume).length, 0);
   },
 
   async 'the slower of two drops leaves the next volume open'(cluster) {
