@@ -7,6 +7,8 @@
  * 2. Every change is a compare-and-set on a mode that was confirmed in this way, or that this primary wrote.
  * 3. A change of kind takes effect through a forced takeover, which fences every primary that read the old
  *    mode. After a change that failed, the volume is closed, because the stored mode is then unknown.
+ * 4. A change succeeds only if that takeover finds the new mode. A rival may have been the primary in between, and
+ *    may have made a frozen volume writable again.
  */
 import { Deposed } from '../../src/base/deposed.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
@@ -75,8 +77,10 @@ export class VolumeModes {
           { nextStep: 'Nothing was changed. Retry when it has ended.' },
         );
       }
-      await this.#commit(guard, opened, next);
-      return guard.reopen(modeChanged(name), { find, force: true });
+      const { id } = await this.#commit(guard, opened, next);
+      const reopened = await guard.reopen(modeChanged(name), { find, force: true });
+      if (modeOf(reopened).id !== id) throw modeChanged(name);
+      return reopened;
     });
   }
 

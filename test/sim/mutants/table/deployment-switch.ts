@@ -68,6 +68,13 @@ export const DEPLOYMENT_SWITCH_MUTANTS: readonly Mutant[] = [
       'false',
     ),
   ),
+  {
+    name: 'undone-freeze-counts',
+    rule: 'A change of mode succeeds only if the takeover after it finds that mode.',
+    arena: 'tests',
+    hint: { file: 'test/unit/compute-node/volumes/modes.test.ts', title: 'a rival has made it writable' },
+    edits: [edit('compute-node/volumes/modes.ts', 'modeOf(reopened).id !== id', 'false')],
+  },
   mutant(
     'undecided-switch-is-completed',
     'The next primary gives up a switch that was not decided.',

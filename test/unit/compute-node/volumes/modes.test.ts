@@ -101,6 +101,21 @@ function submit(log: VolumeLog): Promise<void> {
 }
 
 describe('the mode of a volume', () => {
+  it.each(['writable', 'frozen'] as const)(
+    'does not count as changed if a rival has made it %s since',
+    async (kind) => {
+      const { volumes, modes } = computeNode('c1', async () => {
+        const stored = await directory.settings.readMode(id);
+        if (stored.kind === 'frozen')
+          await directory.settings.swapMode(id, stored, { ...modeFor(kind), id: 'rival' });
+      });
+      await expect(modes.change(await volumes.get('main'), modeFor('frozen'))).rejects.toMatchObject({
+        code: 'DEPOSED',
+      });
+      expect(modeOf(await volumes.get('main'))).toMatchObject({ kind, id: 'rival' });
+    },
+  );
+
   it('is stored with its features, survives other settings, and is not cloned', async () => {
     const { volumes, modes, context } = computeNode('c1');
     expect(modeOf(await volumes.get('main'))).toBe(DEFAULT_MODE);
