@@ -105,8 +105,8 @@ export const QUIET_SEGMENTS: readonly Mutant[] = [
   ),
   mutant('gap-stays-quiet', 'A segment that lacks records announces that.', 'fills a gap at once', [
     QUIET,
-    ' || !isHealthy(segment)',
-    '',
+    ' || !isHealthy(segment)) {',
+    ') {',
   ]),
   mutant('quiet-below-its-level', 'Below level 9, peers get every watermark.', 'level rises under load', [
     QUIET,
