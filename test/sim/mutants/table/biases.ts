@@ -123,9 +123,6 @@ export const REPLICAS: SeedBias = {
   scenario: { ...MANY_NODES, windowMs: 2_000, workload: { clients: 10, pauseMs: 12, writes: 0.5 } },
 };
 
-/** The same, while live primaries are deposed. */
-export const RIVALS: SeedBias = { ...REPLICAS, weights: { failover: 10_000 } };
-
 /** The same, while compute nodes restart and so know no other node. */
 export const NEWCOMERS: SeedBias = {
   faultCount: 4,

@@ -1,6 +1,6 @@
 /** Mutants of serving any volume from any compute node: read replicas, forwarded batches and takeovers. */
 import type { Mutant } from '../mutant.ts';
-import { REPLICAS, REPLICAS_IN_PEACE, NEWCOMERS, RIVALS } from './biases.ts';
+import { REPLICAS, REPLICAS_IN_PEACE, NEWCOMERS } from './biases.ts';
 
 const READ_REPLICAS = 'compute-node/volumes/routing/read-replicas.ts';
 const REPLICA_LOG = 'compute-node/log/replica/io/replica-log.ts';
@@ -137,8 +137,8 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: 'deposed-primary-takes-it-back-at-once',
     rule: 'A deposed primary gives its successor time to become known, unless it is ordered to take the volume back.',
-    arena: 'cluster',
-    hint: RIVALS,
+    arena: 'tests',
+    hint: { file: 'test/unit/compute-node/volumes/open.test.ts', title: 'are left to a successor' },
     edits: [
       {
         file: 'compute-node/volumes/opener.ts',

@@ -18,6 +18,7 @@ import { nodeTimers } from '../../../../src/adapters/timers.ts';
 import { TidemarkError } from '../../../../src/base/errors.ts';
 import type { PageNumber } from '../../../../src/log/lsn.ts';
 import { headRun } from '../../../../src/timeline/visibility.ts';
+import { Openings } from '../../../../storage-node/core/api/openings.ts';
 import { TEST_NODES } from '../../../support/storage-cluster.ts';
 import { MemoryTransport } from '../../../support/writer-memory-transport.ts';
 
@@ -108,6 +109,9 @@ describe('open volumes', () => {
   });
 
   it('are left to a successor that has fenced them and whose heartbeats have not arrived yet', async () => {
+    // The storage nodes do not report the successor's takeover, as after their restart.
+    const begin = vi.spyOn(Openings.prototype, 'begin').mockReturnValue();
+    closing.push(() => begin.mockRestore());
     // With this clock the timeout outlasts the test, however busy this machine is.
     const clock = {
       ...nodeClock,
