@@ -1,7 +1,7 @@
 /** Adapts a change stream of the in-process compute node to an iterator of events. */
-import type { ContinuedStream } from '../compute-node/changes/switches.ts';
-import type { ChangeEvent } from '../compute-node/changes/format/events.ts';
-import { parseLines } from '../compute-node/changes/format/parse-lines.ts';
+import type { ContinuedStream } from '../compute-node/features/changes/switches.ts';
+import type { ChangeEvent } from '../compute-node/features/changes/format/events.ts';
+import { parseLines } from '../compute-node/features/changes/format/parse-lines.ts';
 import { awaited } from '../src/adapters/guest.ts';
 import { toClientError } from './convert-errors.ts';
 

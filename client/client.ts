@@ -3,8 +3,8 @@
  * transactions behave as in `@libsql/client`. in-process.ts starts the compute node that it uses.
  */
 import { setMaxListeners } from 'node:events';
-import type { ChangeStreams } from '../compute-node/changes/change-streams.ts';
-import type { ChangeEvent } from '../compute-node/changes/format/events.ts';
+import type { ChangeStreams } from '../compute-node/features/changes/change-streams.ts';
+import type { ChangeEvent } from '../compute-node/features/changes/format/events.ts';
 import type { Statement } from '../compute-node/engine/api.ts';
 import { type Consistency, STRONG } from '../compute-node/session/consistency.ts';
 import type { Sessions } from '../compute-node/session/sessions.ts';

@@ -136,7 +136,8 @@ async function joinCluster(
   tls: Tls | null,
 ): Promise<ClientNode> {
   // Most programs declare no models, so they do not load that code.
-  const modelCode = config.models === undefined ? null : await import('../compute-node/models/models.ts');
+  const modelCode =
+    config.models === undefined ? null : await import('../compute-node/features/models/models.ts');
   const models = await modelCode?.openModels(config.models, config.logger ?? silentLogger);
   const listener = await listenForPeers(nodes[0]?.address ?? '', tls);
   const warning = plainWarning(new URL(listener.url).hostname, tls);

@@ -3,7 +3,7 @@
  * last commits. It waits while the backups make progress, and otherwise emits a process warning, because its
  * log may go unread.
  */
-import type { Backups } from '../compute-node/backup/backups.ts';
+import type { Backups } from '../compute-node/features/backup/backups.ts';
 import { awaited } from '../src/adapters/guest.ts';
 
 /** Uploads pending commits on `beforeExit`. Returns a function that does the same for an explicit close. */

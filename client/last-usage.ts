@@ -1,5 +1,5 @@
 /** Stores the usage of an application that ends without closing its client. */
-import type { NodeUsage } from '../compute-node/tenants/usage/usage.ts';
+import type { NodeUsage } from '../compute-node/features/tenants/usage/usage.ts';
 import { awaited } from '../src/adapters/guest.ts';
 
 const open = new Set<NodeUsage>();

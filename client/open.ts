@@ -20,7 +20,7 @@ export type {
   CommitEvent,
   RowEvent,
   SchemaEvent,
-} from '../compute-node/changes/format/events.ts';
+} from '../compute-node/features/changes/format/events.ts';
 export type {
   ChangesOptions,
   Client,

@@ -4,7 +4,7 @@
  * stand in for the other in code that uses that interface, plus a few methods that only an in-process client
  * can offer. The types are declared here so that users need no other package for them.
  */
-import type { ChangeEvent } from '../compute-node/changes/format/events.ts';
+import type { ChangeEvent } from '../compute-node/features/changes/format/events.ts';
 
 /** How SQLite integers are returned. `number` throws a RangeError for those it cannot hold exactly. */
 export type IntMode = 'number' | 'bigint' | 'string';

@@ -13,7 +13,7 @@ import {
   type VolumeConnectOptions,
   type VolumeSessions,
 } from './session/volume-sessions.ts';
-import { GuardedConnection } from './tenants/guarded-connection.ts';
+import { GuardedConnection } from './features/tenants/guarded-connection.ts';
 import type { OpenedPointInTime } from './timelines/api.ts';
 import { TimelineConnection } from './timelines/sql/connection.ts';
 import type { TimelinesOnNode } from './timelines/timelines.ts';

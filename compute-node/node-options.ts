@@ -4,12 +4,12 @@ import type { Tls } from '../src/adapters/tls/tls.ts';
 import type { ProcessLevel } from '../src/level/process-level.ts';
 import type { StorageNodeClient } from '../src/messages/transport.ts';
 import type { ClusterNode } from '../src/register/values.ts';
-import type { BackupConfig } from './backup/config.ts';
+import type { BackupConfig } from './features/backup/config.ts';
 import type { CacheFileOptions } from './cache-setup.ts';
 import type { EngineLimits } from './engine/api.ts';
 import type { ModelProvider } from './engine/model-calls.ts';
 import type { PoolLimits } from './engine/pool/limits.ts';
-import type { Regions } from './global/link/messages.ts';
+import type { Regions } from './features/global/link/messages.ts';
 import type { Dial } from './peers/links.ts';
 import type { Deadlines } from '../src/base/deadlines.ts';
 

@@ -22,14 +22,14 @@ import type { StorageNodeClient } from '../src/messages/transport.ts';
 import type { Purpose } from '../src/register/purpose.ts';
 import type { ClusterNode, ComputeNodeEntry } from '../src/register/values.ts';
 import { assembleNode, type NodeEnvironment, type NodeParts } from './assembly.ts';
-import type { Backups } from './backup/backups.ts';
-import type { BackupDestination } from './backup/destination.ts';
-import { balancedNode } from './balance/balanced-node.ts';
-import { Balancer } from './balance/balancer.ts';
-import type { MoveOffer } from './balance/plan.ts';
+import type { Backups } from './features/backup/backups.ts';
+import type { BackupDestination } from './features/backup/destination.ts';
+import { balancedNode } from './features/balance/balanced-node.ts';
+import { Balancer } from './features/balance/balancer.ts';
+import type { MoveOffer } from './features/balance/plan.ts';
 import type { NodeBulkLoader } from './bulk-load/bulk-loader.ts';
 import { type DiskCache, historyOf, openDiskCache } from './cache-setup.ts';
-import type { ChangeStreams } from './changes/change-streams.ts';
+import type { ChangeStreams } from './features/changes/change-streams.ts';
 import { newIncarnation } from './cluster/incarnation.ts';
 import type { ClusterLevel } from './cluster/io/cluster-level.ts';
 import { cachedClusterSecret } from './cluster/io/cluster-secret.ts';
@@ -38,9 +38,9 @@ import { isOfTenant, type Tenant, tenantOf } from '../src/register/tenant.ts';
 import { openDirectory, type VolumeDirectory } from './cluster/io/directory.ts';
 import { NodeClients } from './cluster/io/node-clients.ts';
 import { bootstrapSix } from './cluster/placement.ts';
-import type { Deployments } from './deploy/deployments.ts';
-import { Differences } from './diff/differences.ts';
-import type { ReplicaSource } from './embedded-replicas/api.ts';
+import type { Deployments } from './features/deploy/deployments.ts';
+import { Differences } from './features/diff/differences.ts';
+import type { ReplicaSource } from './features/embedded-replicas/api.ts';
 import type { EngineConnection, ImportFile, ImportSource } from './engine/api.ts';
 import type { CacheFiles } from './engine/cache/cache-files.ts';
 import { openImport } from './engine/import-database.ts';
@@ -49,9 +49,9 @@ import type { RunningBatches } from './engine/running-batches.ts';
 import { ScratchSpace } from './engine/scratch/scratch-space.ts';
 import { prepareTempDirectory } from './engine/scratch/temp-directory.ts';
 import { mainThreadSlot } from './engine/wasm/memory-budget.ts';
-import type { GlobalDatabases } from './global/global-databases.ts';
-import { Insights } from './insights/insights.ts';
-import { slowLog } from './insights/slow-log.ts';
+import type { GlobalDatabases } from './features/global/global-databases.ts';
+import { Insights } from './features/insights/insights.ts';
+import { slowLog } from './features/insights/slow-log.ts';
 import { Monitor } from './monitoring/monitor.ts';
 import type { ComputeNodeOptions } from './node-options.ts';
 import { httpMembers } from './operations/members-access.ts';
@@ -62,10 +62,10 @@ import type { MembersAccess } from './operations/segment-mover.ts';
 import type { LinkAcceptor } from './peers/link-acceptor.ts';
 import { PeerUnreachable } from './peers/links.ts';
 import { peerHeaders } from './peers/peer-key.ts';
-import type { Previews } from './previews/previews.ts';
-import { VolumeList } from './tenants/list/volume-list.ts';
-import { readPurpose } from './tenants/purpose.ts';
-import type { NodeUsage } from './tenants/usage/usage.ts';
+import type { Previews } from './features/previews/previews.ts';
+import { VolumeList } from './features/tenants/list/volume-list.ts';
+import { readPurpose } from './features/tenants/purpose.ts';
+import type { NodeUsage } from './features/tenants/usage/usage.ts';
 import { PageEraser } from './timelines/page-eraser.ts';
 import { httpPrimaryAccess } from './timelines/primary-access.ts';
 import type { TimelinesOnNode } from './timelines/timelines.ts';
@@ -78,9 +78,9 @@ import type { LogLoan } from './log/volume-log.ts';
 import type { MovedVolume } from './volumes/routing/planned-failovers.ts';
 import { sessionsOf } from './connections.ts';
 import type { VolumeConnectOptions, VolumeSessions } from './session/volume-sessions.ts';
-import type { Blocks } from './tenants/blocks/blocks.ts';
-import type { TenantRestrictions } from './tenants/blocks/restrictions.ts';
-import type { BoundTokens } from './tenants/tokens/bound-tokens.ts';
+import type { Blocks } from './features/tenants/blocks/blocks.ts';
+import type { TenantRestrictions } from './features/tenants/blocks/restrictions.ts';
+import type { BoundTokens } from './features/tenants/tokens/bound-tokens.ts';
 
 /** The idle timeout of HTTP connections to other compute nodes. It is far shorter than the server's. */
 const IDLE_CONNECTION_MS = 4_000;
@@ -139,7 +139,7 @@ export class ComputeNode {
     const destination =
       options.backup === undefined
         ? null
-        : await (await import('./backup/destination.ts')).BackupDestination.open(
+        : await (await import('./features/backup/destination.ts')).BackupDestination.open(
             options.backup,
             options.engineLimits.tempDirectory,
             options.logger,

@@ -13,7 +13,7 @@ export const CONSOLE_SOURCES = [
   'cli/shell/import',
   'cli/shell/splitter.ts',
   'client/text',
-  'compute-node/dump',
+  'compute-node/features/dump',
   'compute-node/engine/api.ts',
   'compute-node/engine/sql',
   'compute-node/engine/worker/sqlite/sql-errors.ts',

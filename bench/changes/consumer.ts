@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { get, type IncomingMessage } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { ChangeEvent } from '../../compute-node/changes/format/events.ts';
+import type { ChangeEvent } from '../../compute-node/features/changes/format/events.ts';
 import type { WsTarget } from '../drivers/ws.ts';
 
 /** By this time, the storage nodes have turned the last records into page history. */

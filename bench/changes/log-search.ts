@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import type { LogLine } from '../../compute-node/changes/log/entries.ts';
+import type { LogLine } from '../../compute-node/features/changes/log/entries.ts';
 import { median } from '../contest.ts';
 import { AdminDriver } from '../drivers/admin.ts';
 import type { WsTarget } from '../drivers/ws.ts';

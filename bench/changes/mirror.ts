@@ -1,6 +1,6 @@
 /** Keeps a mirror from a change stream while the compute node is killed and the volume is backtracked. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { ChangeEvent, ChangeRow } from '../../compute-node/changes/format/events.ts';
+import type { ChangeEvent, ChangeRow } from '../../compute-node/features/changes/format/events.ts';
 import { AdminDriver } from '../drivers/admin.ts';
 import type { WsTarget } from '../drivers/ws.ts';
 import type { OwnCluster, SuiteContext, SuiteOutcome } from '../suite.ts';

@@ -1,7 +1,7 @@
 /** A volume with one large table, and the commands that migrate it. */
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { Comparison, DeploymentStatus } from '../../compute-node/deploy/api.ts';
+import type { Comparison, DeploymentStatus } from '../../compute-node/features/deploy/api.ts';
 import { PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
 import type { Side } from '../../src/register/deployment.ts';
 import { AdminDriver } from '../drivers/admin.ts';

@@ -1,7 +1,7 @@
 /** Clusters with a long round trip between them, and the commands of their global volumes. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { DEFAULT_STORAGE_PROCESSES } from '../../client/local-cluster/storage-processes.ts';
-import type { GlobalStatus, Verified } from '../../compute-node/global/api.ts';
+import type { GlobalStatus, Verified } from '../../compute-node/features/global/api.ts';
 import { AdminDriver } from '../drivers/admin.ts';
 import type { WsTarget } from '../drivers/ws.ts';
 import { ownCluster } from '../own-cluster.ts';

@@ -5,7 +5,7 @@
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { BackupStatus } from '../../compute-node/backup/status.ts';
+import type { BackupStatus } from '../../compute-node/features/backup/status.ts';
 import { newKeyText } from '../../src/adapters/encryption/master-keys.ts';
 import { PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
 import { measure, median } from '../contest.ts';

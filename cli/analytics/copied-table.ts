@@ -7,7 +7,7 @@ import type {
   ChangeValue,
   RowEvent,
   SchemaEvent,
-} from '../../compute-node/changes/format/events.ts';
+} from '../../compute-node/features/changes/format/events.ts';
 import { quoted } from '../../compute-node/engine/sql/names.ts';
 import { appendRows } from './append-rows.ts';
 import { rulesReader } from './column-rules.ts';

@@ -1,7 +1,7 @@
 /** Runs the shell's statements in DuckDB, on a copy that is attached for reading only. */
 import { existsSync, realpathSync, rmSync } from 'node:fs';
 import type { DuckDBPreparedStatement, DuckDBType, DuckDBValue, StatementType } from '@duckdb/node-api';
-import type { OnEvent, SqlClient, SqlStatement } from '../../compute-node/dump/sql-client.ts';
+import type { OnEvent, SqlClient, SqlStatement } from '../../compute-node/features/dump/sql-client.ts';
 import type { SqlError, SqlValue } from '../../compute-node/engine/api.ts';
 import {
   makeTempFolder,

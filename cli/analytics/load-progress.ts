@@ -1,5 +1,5 @@
 /** Shows how far the load of a copy has got: as a bar on a terminal, and otherwise as an occasional line. */
-import { query } from '../../compute-node/dump/sql-client.ts';
+import { query } from '../../compute-node/features/dump/sql-client.ts';
 import { quoted } from '../../compute-node/engine/sql/names.ts';
 import { HranaSqlClient } from '../../client/remote/hrana-client.ts';
 import type { Target } from '../../client/remote/target.ts';

@@ -1,6 +1,10 @@
 /** Keeps a copy in step with its volume (docs/guides/analytics.md). */
 import { Readable } from 'node:stream';
-import { type ChangeCursor, formatCursor, parseCursor } from '../../compute-node/changes/format/cursor.ts';
+import {
+  type ChangeCursor,
+  formatCursor,
+  parseCursor,
+} from '../../compute-node/features/changes/format/cursor.ts';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { CHANGE_STREAM_RECONNECTS, hasCodeIn } from '../../src/base/retry-codes.ts';
 import {

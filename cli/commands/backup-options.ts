@@ -1,6 +1,6 @@
 /** Helpers for commands that read a backup directly: the master key, progress bars and cleanup on Ctrl-C. */
 import type { Command } from 'commander';
-import type { RestoreProgress } from '../../compute-node/backup/restore/messages.ts';
+import type { RestoreProgress } from '../../compute-node/features/backup/restore/messages.ts';
 import {
   type EncryptionSettings,
   keySourceIn,

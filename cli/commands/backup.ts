@@ -1,8 +1,8 @@
 /** `tidemark backup` shows how current the backups are, lists them, and verifies that they restore. */
 import type { Command } from 'commander';
-import { openArchive } from '../../compute-node/backup/archive/archive.ts';
-import { summaryOf } from '../../compute-node/backup/archive/summary.ts';
-import { tryRebuild } from '../../compute-node/backup/restore/rebuild.ts';
+import { openArchive } from '../../compute-node/features/backup/archive/archive.ts';
+import { summaryOf } from '../../compute-node/features/backup/archive/summary.ts';
+import { tryRebuild } from '../../compute-node/features/backup/restore/rebuild.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { AdminClient } from '../../client/remote/admin.ts';
 import { BackupClient } from '../../client/remote/backups.ts';

@@ -3,7 +3,7 @@ import { fdatasync } from 'node:fs';
 import { access, constants, readFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { type Command, Option } from 'commander';
-import { parseCursor } from '../../compute-node/changes/format/cursor.ts';
+import { parseCursor } from '../../compute-node/features/changes/format/cursor.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { followChanges } from '../../client/remote/changes.ts';
 import { checkVolume } from '../../client/remote/target.ts';

@@ -3,7 +3,7 @@ import type { Command } from 'commander';
 import type { ApplyOptions, FolderOptions } from '../../client/migrate/api.ts';
 import { AdminClient } from '../../client/remote/admin.ts';
 import { withVolume } from '../../client/remote/target.ts';
-import type { FollowPlan, Progress } from '../../compute-node/deploy/api.ts';
+import type { FollowPlan, Progress } from '../../compute-node/features/deploy/api.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import {
   planText,

@@ -1,7 +1,7 @@
 /** `tidemark global` replicates a volume to other regions, and changes which region is its primary. */
 import type { Command } from 'commander';
-import type { GlobalStatus, PageProgress } from '../../compute-node/global/api.ts';
-import { MAX_MAX_LAG_MS, MIN_MAX_LAG_MS } from '../../compute-node/global/link/limits.ts';
+import type { GlobalStatus, PageProgress } from '../../compute-node/features/global/api.ts';
+import { MAX_MAX_LAG_MS, MIN_MAX_LAG_MS } from '../../compute-node/features/global/link/limits.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
 import { AdminClient } from '../../client/remote/admin.ts';

@@ -1,6 +1,6 @@
 /** `tidemark insights` shows which statements take the most time and what they wait for. */
 import type { Command } from 'commander';
-import type { InsightsReport } from '../../compute-node/insights/report.ts';
+import type { InsightsReport } from '../../compute-node/features/insights/report.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { parsePointInTime } from '../../src/timeline/point-in-time.ts';
 import { AdminClient } from '../../client/remote/admin.ts';

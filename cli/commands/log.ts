@@ -1,6 +1,6 @@
 /** `tidemark log` lists a volume's commits, newest first, with what each one did. */
 import type { Command } from 'commander';
-import type { LogEnd, LogEntry } from '../../compute-node/changes/log/entries.ts';
+import type { LogEnd, LogEntry } from '../../compute-node/features/changes/log/entries.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { splitPointInTime } from '../../src/timeline/point-in-time.ts';
 import { AdminClient } from '../../client/remote/admin.ts';

@@ -6,7 +6,7 @@ import type { Command } from 'commander';
 import { checkVolume, DEFAULT_URL, type Target } from '../../client/remote/target.ts';
 import { ignoredByOlderRelease, TimelinesClient } from '../../client/remote/timelines.ts';
 import { readScript } from '../../client/text/text-file.ts';
-import type { Preview } from '../../compute-node/previews/previews.ts';
+import type { Preview } from '../../compute-node/features/previews/previews.ts';
 import type { Clone } from '../../compute-node/timelines/api.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { formatBytes } from '../../src/base/format-bytes.ts';

@@ -141,7 +141,7 @@ async function up(flags: UpFlags, context: CliContext): Promise<void> {
   const { models = '' } = resolveSharedSettings(MODEL_SETTINGS, flags, context.env);
   // Report a wrong declaration before any node starts.
   if (models !== '')
-    await (await import('../../compute-node/models/declarations.ts')).loadDeclarations(models);
+    await (await import('../../compute-node/features/models/declarations.ts')).loadDeclarations(models);
   if (flags.ephemeral === true) await removeAbandonedFolders(EPHEMERAL_PREFIX);
   const ephemeral = flags.ephemeral === true ? await makeTempFolder(EPHEMERAL_PREFIX) : null;
   const directory =

@@ -1,7 +1,7 @@
 /** `tidemark usage` shows what each volume has used. */
 import { type Command, Option } from 'commander';
 import { AdminClient } from '../../client/remote/admin.ts';
-import type { TenantUsage } from '../../compute-node/tenants/usage/report.ts';
+import type { TenantUsage } from '../../compute-node/features/tenants/usage/report.ts';
 import { MAX_PAGE_ENTRIES } from '../../src/access/paging.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { createRenderer } from '../shell/render/create.ts';

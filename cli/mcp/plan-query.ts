@@ -1,5 +1,5 @@
 /** Builds the query for the plan of a statement that has no values, such as a pattern from `top_statements`. */
-import type { SqlStatement } from '../../compute-node/dump/sql-client.ts';
+import type { SqlStatement } from '../../compute-node/features/dump/sql-client.ts';
 import { keywordOf } from '../../compute-node/engine/sql/syntax.ts';
 import { tokensOf } from '../../compute-node/engine/sql/tokens.ts';
 import { TidemarkError } from '../../src/base/errors.ts';

@@ -13,7 +13,7 @@ import { AdminClient } from '../../client/remote/admin.ts';
 import { HranaSqlClient } from '../../client/remote/hrana-client.ts';
 import { checkVolume, type Target } from '../../client/remote/target.ts';
 import { ignoredByOlderRelease, TimelinesClient } from '../../client/remote/timelines.ts';
-import { query } from '../../compute-node/dump/sql-client.ts';
+import { query } from '../../compute-node/features/dump/sql-client.ts';
 import type { Clone, VolumeNode } from '../../compute-node/timelines/api.ts';
 import { matchesVolume, type Role } from '../../src/access/roles.ts';
 import { TidemarkError } from '../../src/base/errors.ts';

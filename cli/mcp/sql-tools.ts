@@ -1,7 +1,11 @@
 /** The tools that run SQL. */
-import { untypedToJson, type ValueJson, valueToJson } from '../../compute-node/diff/json.ts';
-import { type SqlClient, type SqlStatement, StatementError } from '../../compute-node/dump/sql-client.ts';
-import { listTables } from '../../compute-node/dump/tables.ts';
+import { untypedToJson, type ValueJson, valueToJson } from '../../compute-node/features/diff/json.ts';
+import {
+  type SqlClient,
+  type SqlStatement,
+  StatementError,
+} from '../../compute-node/features/dump/sql-client.ts';
+import { listTables } from '../../compute-node/features/dump/tables.ts';
 import type { BatchEvent, Column, SqlError, SqlValue } from '../../compute-node/engine/api.ts';
 import { statementsIn } from '../../compute-node/engine/sql/script.ts';
 import { affinityOf } from '../../compute-node/engine/worker/sqlite/table-layout.ts';

@@ -1,7 +1,7 @@
 /** The tools that use the admin API. Apart from `create_clone`, they call only routes that read. */
 import { checkVolume } from '../../client/remote/target.ts';
-import { CHANGE_KINDS, type ChangeKind } from '../../compute-node/changes/log/entries.ts';
-import type { InsightsReport } from '../../compute-node/insights/report.ts';
+import { CHANGE_KINDS, type ChangeKind } from '../../compute-node/features/changes/log/entries.ts';
+import type { InsightsReport } from '../../compute-node/features/insights/report.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { formatTime } from '../../src/timeline/point-in-time.ts';
 import { durationMs } from '../terminal/points-in-time.ts';

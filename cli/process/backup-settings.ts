@@ -1,5 +1,5 @@
 /** Settings that control where and how compute nodes write backups. */
-import type { BackupConfig } from '../../compute-node/backup/config.ts';
+import type { BackupConfig } from '../../compute-node/features/backup/config.ts';
 import { isVolumePattern } from '../../src/access/roles.ts';
 import { parseLocation } from '../../src/adapters/object-store/location.ts';
 import { TidemarkError } from '../../src/base/errors.ts';

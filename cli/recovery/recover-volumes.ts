@@ -3,17 +3,25 @@
  * is completely restored (compute-node/server/loading/install.ts), so a repetition skips it.
  */
 import type { BackupClient } from '../../client/remote/backups.ts';
-import { type Archive, openArchive } from '../../compute-node/backup/archive/archive.ts';
-import { type ChosenState, chooseAmong, severalVolumes } from '../../compute-node/backup/restore/choose.ts';
-import { type Holder, livingHolders, readHolders } from '../../compute-node/backup/restore/holders.ts';
+import { type Archive, openArchive } from '../../compute-node/features/backup/archive/archive.ts';
+import {
+  type ChosenState,
+  chooseAmong,
+  severalVolumes,
+} from '../../compute-node/features/backup/restore/choose.ts';
+import {
+  type Holder,
+  livingHolders,
+  readHolders,
+} from '../../compute-node/features/backup/restore/holders.ts';
 import {
   type IndexedVolume,
   isMissing,
   readIndexedVolumes,
-} from '../../compute-node/backup/restore/indexed-volumes.ts';
-import { profileOfRecovery } from '../../compute-node/backup/restore/profile.ts';
-import type { RebuildOptions } from '../../compute-node/backup/restore/rebuild.ts';
-import { SharedRebuilder } from '../../compute-node/backup/restore/shared-rebuilder.ts';
+} from '../../compute-node/features/backup/restore/indexed-volumes.ts';
+import { profileOfRecovery } from '../../compute-node/features/backup/restore/profile.ts';
+import type { RebuildOptions } from '../../compute-node/features/backup/restore/rebuild.ts';
+import { SharedRebuilder } from '../../compute-node/features/backup/restore/shared-rebuilder.ts';
 import type { NameState } from '../../compute-node/server/loading/install.ts';
 import { matchesVolume } from '../../src/access/roles.ts';
 import { nodeClock } from '../../src/adapters/clock.ts';

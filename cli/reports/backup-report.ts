@@ -1,6 +1,6 @@
 /** Formats backup status and backup lists for display. */
-import type { BackupSummary } from '../../compute-node/backup/archive/summary.ts';
-import type { BackupStatus, VolumeBackupStatus } from '../../compute-node/backup/status.ts';
+import type { BackupSummary } from '../../compute-node/features/backup/archive/summary.ts';
+import type { BackupStatus, VolumeBackupStatus } from '../../compute-node/features/backup/status.ts';
 import { DAY_MS } from '../../src/backup/limits.ts';
 import { formatBytes } from '../../src/base/format-bytes.ts';
 import { formatTime } from '../../src/timeline/point-in-time.ts';

@@ -6,7 +6,7 @@ import type {
   PlannedTable,
   Progress,
   Switched,
-} from '../../compute-node/deploy/api.ts';
+} from '../../compute-node/features/deploy/api.ts';
 import { formatTime } from '../../src/timeline/point-in-time.ts';
 import { formatDuration } from '../terminal/progress.ts';
 import type { Style } from '../terminal/style.ts';

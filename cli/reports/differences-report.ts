@@ -1,7 +1,7 @@
 /** Formats the results of diff, merge and restore-rows for display. */
 
-import { optionFor } from '../../compute-node/diff/identity/declarations.ts';
-import type { DiffEventJson, NumberJson, RowJson, ValueJson } from '../../compute-node/diff/json.ts';
+import { optionFor } from '../../compute-node/features/diff/identity/declarations.ts';
+import type { DiffEventJson, NumberJson, RowJson, ValueJson } from '../../compute-node/features/diff/json.ts';
 import type { ConflictJson, MergeJson, RestoreJson } from '../../compute-node/server/admin/api.ts';
 import type { Style } from '../terminal/style.ts';
 import { printableLine } from '../terminal/width.ts';

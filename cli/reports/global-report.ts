@@ -5,7 +5,7 @@ import {
   type SecondaryStatus,
   secondariesOf,
   type Verified,
-} from '../../compute-node/global/api.ts';
+} from '../../compute-node/features/global/api.ts';
 import { formatDuration } from '../terminal/progress.ts';
 import type { Style } from '../terminal/style.ts';
 import { tableText } from './status-report.ts';

@@ -1,5 +1,5 @@
 /** Formats statement timings and waits as a table. */
-import type { InsightsReport, StatementReport } from '../../compute-node/insights/report.ts';
+import type { InsightsReport, StatementReport } from '../../compute-node/features/insights/report.ts';
 import type { Style } from '../terminal/style.ts';
 import { lineOf } from './statements-report.ts';
 import { tableText } from './status-report.ts';

@@ -1,5 +1,5 @@
 /** Formats a volume's commit log for display. */
-import type { LogEntry, LogSwitch } from '../../compute-node/changes/log/entries.ts';
+import type { LogEntry, LogSwitch } from '../../compute-node/features/changes/log/entries.ts';
 import type { Style } from '../terminal/style.ts';
 import { printableLine } from '../terminal/width.ts';
 

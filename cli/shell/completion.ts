@@ -4,7 +4,7 @@ import { foldName } from '../../compute-node/engine/sql/names.ts';
 import { namesIn } from '../../compute-node/engine/sql/syntax.ts';
 import { tokensOf } from '../../compute-node/engine/sql/tokens.ts';
 import type { SchemaNames } from './import/schema.ts';
-import { quoteName } from '../../compute-node/dump/literals.ts';
+import { quoteName } from '../../compute-node/features/dump/literals.ts';
 
 export interface DotWords {
   readonly names: readonly string[];

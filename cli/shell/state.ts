@@ -1,5 +1,5 @@
 /** The shell's settings and options, and the part of the shell that dot-commands may use. */
-import type { SqlClient } from '../../compute-node/dump/sql-client.ts';
+import type { SqlClient } from '../../compute-node/features/dump/sql-client.ts';
 import type { Target } from '../../client/remote/target.ts';
 import type { Style } from '../terminal/style.ts';
 import type { Encoding } from '../../client/text/encodings.ts';

@@ -6,7 +6,7 @@
  * 2. The journal is read again under the writer lock, so of several commands only one applies the migration.
  * 3. Foreign keys are off unless the file or the user turns them on, and a new violation prevents the commit.
  */
-import type { SqlStatement } from '../../compute-node/dump/sql-client.ts';
+import type { SqlStatement } from '../../compute-node/features/dump/sql-client.ts';
 import { changesExistingRows, quoted } from '../../compute-node/engine/sql/api.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { isJournalTable, JOURNAL_MARK_PREFIX } from '../../src/base/journal-tables.ts';

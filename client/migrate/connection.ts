@@ -1,5 +1,5 @@
 /** Runs statements on one connection to a volume. */
-import type { SqlClient, SqlStatement } from '../../compute-node/dump/sql-client.ts';
+import type { SqlClient, SqlStatement } from '../../compute-node/features/dump/sql-client.ts';
 import type { SqlError, SqlValue } from '../../compute-node/engine/api.ts';
 import { type ErrorCode, TidemarkError } from '../../src/base/errors.ts';
 

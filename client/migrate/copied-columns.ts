@@ -2,7 +2,7 @@
 import { SqlFailure } from '../../compute-node/engine/api.ts';
 import { firstWords, verbOf } from '../../compute-node/engine/sql/api.ts';
 import { queryOne, type SqlConnection } from './connection.ts';
-import { type Access, EmptyCopy, SCHEMA_QUERY } from '../../compute-node/deploy/online/api.ts';
+import { type Access, EmptyCopy, SCHEMA_QUERY } from '../../compute-node/features/deploy/online/api.ts';
 import type { MigrationStatement } from './script.ts';
 
 export interface ObservedStatement {

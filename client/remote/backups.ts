@@ -1,9 +1,13 @@
 /** A client for the backup routes of the admin API. */
-import type { Verification } from '../../compute-node/backup/archive/label.ts';
-import type { BackupSummary } from '../../compute-node/backup/archive/summary.ts';
-import type { RestoreSelection } from '../../compute-node/backup/restore/choose.ts';
-import type { Rebuilt, RebuiltState, RestoreProgress } from '../../compute-node/backup/restore/messages.ts';
-import type { BackupStatus } from '../../compute-node/backup/status.ts';
+import type { Verification } from '../../compute-node/features/backup/archive/label.ts';
+import type { BackupSummary } from '../../compute-node/features/backup/archive/summary.ts';
+import type { RestoreSelection } from '../../compute-node/features/backup/restore/choose.ts';
+import type {
+  Rebuilt,
+  RebuiltState,
+  RestoreProgress,
+} from '../../compute-node/features/backup/restore/messages.ts';
+import type { BackupStatus } from '../../compute-node/features/backup/status.ts';
 import type { PageEnd, PageQuery } from '../../src/access/paging.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { formatPointInTime } from '../../src/timeline/point-in-time.ts';

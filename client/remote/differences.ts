@@ -1,6 +1,6 @@
 /** A client for the diff, merge and restore-rows routes of the admin API. */
 
-import type { DiffEventJson } from '../../compute-node/diff/json.ts';
+import type { DiffEventJson } from '../../compute-node/features/diff/json.ts';
 import type { BodyOf, LineOf, MergeJson, RestoreJson } from '../../compute-node/server/admin/api.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { AdminClient } from './admin.ts';

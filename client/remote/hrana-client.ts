@@ -7,7 +7,12 @@
  * noticing, the next run throws TRANSACTION_LOST instead of running its statements outside the transaction.
  */
 
-import type { OnEvent, SqlClient, SqlRunOptions, SqlStatement } from '../../compute-node/dump/sql-client.ts';
+import type {
+  OnEvent,
+  SqlClient,
+  SqlRunOptions,
+  SqlStatement,
+} from '../../compute-node/features/dump/sql-client.ts';
 import type { BatchEvent, Column, SqlError, SqlValue } from '../../compute-node/engine/api.ts';
 import {
   MAY_SET,

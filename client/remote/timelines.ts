@@ -1,6 +1,6 @@
 /** A client for the timeline routes of the admin API: clones, snapshots, backtracks and history windows. */
-import type { MaskProgress } from '../../compute-node/previews/masked-copies.ts';
-import type { Preview } from '../../compute-node/previews/previews.ts';
+import type { MaskProgress } from '../../compute-node/features/previews/masked-copies.ts';
+import type { Preview } from '../../compute-node/features/previews/previews.ts';
 import type { AdminRequest, AdminRoute, BodyOf, ResponseOf } from '../../compute-node/server/admin/api.ts';
 import type {
   Backtracked,

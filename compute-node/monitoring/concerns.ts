@@ -3,10 +3,10 @@ import { formatBytes } from '../../src/base/format-bytes.ts';
 import type { SegmentStatus } from '../../src/messages/status.ts';
 import { blockText } from '../../src/register/restrictions-text.ts';
 import { stampLeadMicros } from '../../src/timeline/clock-skew.ts';
-import type { VolumeBackupStatus } from '../backup/status.ts';
-import { type GlobalStatus, secondariesOf } from '../global/api.ts';
+import type { VolumeBackupStatus } from '../features/backup/status.ts';
+import { type GlobalStatus, secondariesOf } from '../features/global/api.ts';
 import type { VolumeLogStatus } from '../log/volume-log.ts';
-import type { VolumeSummary } from '../tenants/list/volume-list.ts';
+import type { VolumeSummary } from '../features/tenants/list/volume-list.ts';
 import type { OpenedVolume } from '../volumes/registry.ts';
 
 /** The most urgent kind comes first. */

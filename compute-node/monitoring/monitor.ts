@@ -1,14 +1,14 @@
 /** Produces a compute node's reports: the cluster status, a volume's live status, and the topology. */
 import { nodeClock } from '../../src/adapters/clock.ts';
 import { nodeTimers } from '../../src/adapters/timers.ts';
-import type { Balancer } from '../balance/balancer.ts';
+import type { Balancer } from '../features/balance/balancer.ts';
 import type { Credentials } from '../cluster/io/compute-node-request.ts';
 import type { ComputeNodes } from '../cluster/io/compute-nodes.ts';
 import type { VolumeDirectory } from '../cluster/io/directory.ts';
 import type { StorageNodeClients } from '../cluster/io/registers.ts';
 import type { StorageLinks } from '../cluster/io/storage-links.ts';
 import { bootstrapSix } from '../cluster/placement.ts';
-import type { GlobalStatus } from '../global/api.ts';
+import type { GlobalStatus } from '../features/global/api.ts';
 import type { OpenVolumes } from '../volumes/open.ts';
 import type { VolumeLocator } from '../volumes/routing/locator.ts';
 import type { ReadReplicas } from '../volumes/routing/read-replicas.ts';

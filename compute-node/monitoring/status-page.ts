@@ -10,11 +10,11 @@ import type { Timers } from '../../src/env/env.ts';
 import { isUnhealthy, totalsOf } from '../../src/messages/segment-totals.ts';
 import { SEGMENTS_PER_STATUS, type SegmentStatus } from '../../src/messages/status.ts';
 import { WRITE_QUORUM } from '../../src/quorum/quorum.ts';
-import type { BackupStatus } from '../backup/status.ts';
+import type { BackupStatus } from '../features/backup/status.ts';
 import type { VolumeDirectory } from '../cluster/io/directory.ts';
 import type { StorageNodeClients } from '../cluster/io/registers.ts';
 import { visitSegments } from '../cluster/io/status/visit-segments.ts';
-import type { VolumeSummary } from '../tenants/list/volume-list.ts';
+import type { VolumeSummary } from '../features/tenants/list/volume-list.ts';
 import type { CatalogEntry } from '../volumes/catalog.ts';
 import type { OpenVolumes } from '../volumes/open.ts';
 import {

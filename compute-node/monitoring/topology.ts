@@ -4,12 +4,12 @@ import { matchesVolume } from '../../src/access/roles.ts';
 import { nodeTimers } from '../../src/adapters/timers.ts';
 import { isTidemarkError } from '../../src/base/errors.ts';
 import type { Lsn } from '../../src/log/lsn.ts';
-import type { BalanceStatus } from '../balance/balancer.ts';
+import type { BalanceStatus } from '../features/balance/balancer.ts';
 import { callComputeNode, type Credentials } from '../cluster/io/compute-node-request.ts';
 import { nameOfIncarnation } from '../cluster/incarnation.ts';
 import type { ComputeNodes } from '../cluster/io/compute-nodes.ts';
 import { pause } from '../cluster/io/pause.ts';
-import type { GlobalStatus } from '../global/api.ts';
+import type { GlobalStatus } from '../features/global/api.ts';
 import type { Deadlines } from '../../src/base/deadlines.ts';
 import type { Concern } from './concerns.ts';
 

@@ -7,7 +7,7 @@
  * 2. A counter of the others grows by what volumes do while they are not listed, so it never falls.
  */
 import type { Clock } from '../../src/env/env.ts';
-import { OTHER_VOLUMES } from '../insights/insights.ts';
+import { OTHER_VOLUMES } from '../features/insights/insights.ts';
 import { ReplicaLog } from '../log/replica/io/replica-log.ts';
 import type { VolumeLogStatus } from '../log/volume-log.ts';
 import type { OpenVolumes } from '../volumes/open.ts';

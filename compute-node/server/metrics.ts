@@ -1,9 +1,9 @@
 /** The compute node's Prometheus metrics, all read from memory. */
 import { requestBugCount } from '../../src/adapters/request-bugs.ts';
 import { counter, gauge, histogram, prometheusText, type Sample } from '../../src/base/prometheus.ts';
-import type { VolumeBackup } from '../backup/upload/volume-backup.ts';
+import type { VolumeBackup } from '../features/backup/upload/volume-backup.ts';
 import type { CacheFilesStatus } from '../engine/cache/cache-files.ts';
-import { type GlobalStatus, secondariesOf } from '../global/api.ts';
+import { type GlobalStatus, secondariesOf } from '../features/global/api.ts';
 import type { ComputeNode } from '../node.ts';
 import type { StorageProbe } from '../monitoring/storage-probe.ts';
 import { highest, type Summed } from '../monitoring/volume-series.ts';

@@ -7,7 +7,7 @@ import type { Socket } from 'node:net';
 import { WebSocketServer } from 'ws';
 import { ROUTES } from '../../src/access/needs.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
-import type { GlobalDatabases } from '../global/global-databases.ts';
+import type { GlobalDatabases } from '../features/global/global-databases.ts';
 import type { FromPrimary, ToPrimary } from '../peers/messages.ts';
 import { checkPeer, claimsToBePeer } from '../peers/peer-key.ts';
 import { requireVolume } from './access/require.ts';

@@ -7,18 +7,18 @@ import type { AccessClient } from './access/caller.ts';
 import type { AuditLog } from './audit/audit-log.ts';
 import type { Tokens } from './access/tokens.ts';
 import type { DefaultConsistencies } from './http/consistency.ts';
-import type { ReplicaSource } from '../embedded-replicas/api.ts';
+import type { ReplicaSource } from '../features/embedded-replicas/api.ts';
 import type { ProxyToPrimary } from './admin/at-primary.ts';
 import type { HranaLimits } from './transport/limits.ts';
 import type { Logger } from '../../src/adapters/logger.ts';
 import type { ClusterMember } from './peers/member.ts';
 import type { Watch } from './peers/proxy-request.ts';
-import type { GlobalDatabases } from '../global/global-databases.ts';
+import type { GlobalDatabases } from '../features/global/global-databases.ts';
 import type { FindLabelled } from './http/server-context.ts';
 import type { HasVolume } from './http/volume-target.ts';
 import type { Tls } from '../../src/adapters/tls/tls.ts';
 import type { VolumeDomain } from '../../src/access/volume-domain.ts';
-import type { BoundTokens } from '../tenants/tokens/bound-tokens.ts';
+import type { BoundTokens } from '../features/tenants/tokens/bound-tokens.ts';
 
 export interface HttpServerOptions {
   readonly host: string;

@@ -19,7 +19,7 @@ import { type ExpectedClaims, requireKeysForClaims } from './access/expected-cla
 import { KeySource } from './access/key-source.ts';
 import { Tokens } from './access/tokens.ts';
 import { adminHandler } from './admin/handler.ts';
-import type { BackupConfig } from '../backup/config.ts';
+import type { BackupConfig } from '../features/backup/config.ts';
 import { memoryWarning, planMemory } from '../memory-plan.ts';
 import type { DefaultConsistencies } from './http/consistency.ts';
 import { startHttpServer } from './http-server.ts';
@@ -39,7 +39,7 @@ import { ComputeNode } from '../node.ts';
 import type { StorageProbe } from '../monitoring/storage-probe.ts';
 import { awaitStorage } from './await-storage.ts';
 import { idleTimers } from '../session/idle-timers.ts';
-import { openModels } from '../models/models.ts';
+import { openModels } from '../features/models/models.ts';
 import { Sessions } from '../session/sessions.ts';
 import { PeerServer } from './peer-server.ts';
 import { dialBy } from './peers/dial.ts';

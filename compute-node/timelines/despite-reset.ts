@@ -1,5 +1,5 @@
 /**
- * Orders requests with a reset (compute-node/previews), which gives their volume's name to another volume.
+ * Orders requests with a reset (compute-node/features/previews), which gives their volume's name to another volume.
  *
  * Invariant: a reset keeps every acknowledged change of the snapshots or the expiry. It announces itself in the mode
  * and then checks the retention register, whereas a change writes that register and then reads the mode. So either

@@ -1,5 +1,5 @@
 /**
- * Records where a preview came from, in its mode (src/register/mode.ts). A reset (compute-node/previews) gives a name
+ * Records where a preview came from, in its mode (src/register/mode.ts). A reset (compute-node/features/previews) gives a name
  * to a new volume, and that volume's origin carries what the name keeps.
  */
 import type { Lsn, VolumeId } from '../../src/log/lsn.ts';

@@ -1,8 +1,8 @@
 /** The administration of the compute node. */
-import type { BackupStatus } from '../../compute-node/backup/status.ts';
-import type { LogEntry } from '../../compute-node/changes/log/entries.ts';
-import type { DiffEventJson } from '../../compute-node/diff/json.ts';
-import type { InsightsReport, StatementReport } from '../../compute-node/insights/report.ts';
+import type { BackupStatus } from '../../compute-node/features/backup/status.ts';
+import type { LogEntry } from '../../compute-node/features/changes/log/entries.ts';
+import type { DiffEventJson } from '../../compute-node/features/diff/json.ts';
+import type { InsightsReport, StatementReport } from '../../compute-node/features/insights/report.ts';
 import type { LiveStatus } from '../../compute-node/monitoring/live-status.ts';
 import type { Topology, TopologyNode } from '../../compute-node/monitoring/topology.ts';
 import type { NodeSummary, OperationProgress } from '../../compute-node/operations/nodes.ts';

@@ -9,7 +9,7 @@ import { readRows } from '../../cli/shell/import/records.ts';
 import { RowError, Stage } from '../../cli/shell/import/stage.ts';
 import { surveyFile } from '../../cli/shell/import/survey.ts';
 import { decodePieces, type ReadText } from '../../client/text/text-reader.ts';
-import { tableColumns } from '../../compute-node/dump/tables.ts';
+import { tableColumns } from '../../compute-node/features/dump/tables.ts';
 import { ApiError } from '../api/request.ts';
 import { ImportSession } from './import-session.ts';
 

@@ -20,7 +20,7 @@ export const LEVELS = {
   pullHistory: 5,
   /** A volume's settings may turn on concurrent transactions (src/register/codec.ts). */
   concurrentSetting: 5,
-  /** Registers list the transactions of embedded replicas (compute-node/embedded-replicas). */
+  /** Registers list the transactions of embedded replicas (compute-node/features/embedded-replicas). */
   embeddedReplicas: 5,
   /** A volume's settings may hold a mode (src/register/mode.ts). */
   modes: 5,
@@ -44,9 +44,9 @@ export const LEVELS = {
   earlyChecks: 7,
   /** Schemas can use SQLean's functions (compute-node/engine/worker/sqlean). */
   sqlean: 7,
-  /** A volume's mode may hold its origin and announce a reset, which every node must heed (compute-node/previews). */
+  /** A volume's mode may hold its origin and announce a reset, which every node must heed (compute-node/features/previews). */
   previews: 7,
-  /** A global volume's mode may list more than two regions (compute-node/global/link/pair-format.ts). */
+  /** A global volume's mode may list more than two regions (compute-node/features/global/link/pair-format.ts). */
   manyRegions: 7,
   /** Stored state is laid out for very many volumes (docs/internals/many-volumes.md). */
   manyVolumes: 8,
@@ -66,7 +66,7 @@ export const LEVELS = {
   vdlNotices: 9,
   /** The appends of a train are packed into one message (src/adapters/grpc/packed-appends.ts). */
   trains: 9,
-  /** Backups record tenants, which every node must keep current (compute-node/backup/archive/tenant-record.ts). */
+  /** Backups record tenants, which every node must keep current (compute-node/features/backup/archive/tenant-record.ts). */
   tenantRecords: 9,
 } as const satisfies Readonly<Record<string, number>>;
 

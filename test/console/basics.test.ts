@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
-import type { InsightsReport } from '../../compute-node/insights/report.ts';
+import type { InsightsReport } from '../../compute-node/features/insights/report.ts';
 import {
   button,
   closeBrowser,

@@ -1,6 +1,6 @@
 /** Follows docs/guides/from-sqlite.md. */
 import { expect, it } from 'vitest';
-import type { BackupStatus } from '../../compute-node/backup/status.ts';
+import type { BackupStatus } from '../../compute-node/features/backup/status.ts';
 import { followGuide } from '../support/guide.ts';
 import { until } from '../support/until.ts';
 

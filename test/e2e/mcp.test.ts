@@ -16,7 +16,7 @@ import { AdminClient } from '../../client/remote/admin.ts';
 import { HranaSqlClient } from '../../client/remote/hrana-client.ts';
 import { parseTarget, type Target } from '../../client/remote/target.ts';
 import { TimelinesClient } from '../../client/remote/timelines.ts';
-import { query } from '../../compute-node/dump/sql-client.ts';
+import { query } from '../../compute-node/features/dump/sql-client.ts';
 import { installPackage } from '../support/installed-package.ts';
 import { RealCluster } from '../support/real-cluster.ts';
 import { TokenMaker } from '../support/token-maker.ts';

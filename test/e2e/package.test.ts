@@ -92,7 +92,7 @@ it('has types that a strict compiler accepts, without those of Node.js or of the
     ...['config', 'errors', 'migrate/api', 'migrate/formats/api', 'open', 'retry', 'types'].map(
       (name) => `client/${name}.d.ts`,
     ),
-    'compute-node/changes/format/events.d.ts',
+    'compute-node/features/changes/format/events.d.ts',
     'src/adapters/logger.d.ts',
   ]);
 });

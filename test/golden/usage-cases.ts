@@ -6,8 +6,8 @@ import {
   encodeLedger,
   packRow,
   unpackRow,
-} from '../../compute-node/tenants/usage/codec.ts';
-import type { UsageRow } from '../../compute-node/tenants/usage/steps.ts';
+} from '../../compute-node/features/tenants/usage/codec.ts';
+import type { UsageRow } from '../../compute-node/features/tenants/usage/steps.ts';
 import type { VolumeId } from '../../src/log/lsn.ts';
 import type { GoldenCase } from './golden-case.ts';
 

@@ -12,7 +12,7 @@ import { CopyClient } from '../../cli/analytics/copy-client.ts';
 import { DuckSession, textLiteral } from '../../cli/analytics/duckdb.ts';
 import { LocalCopy } from '../../cli/analytics/local-copy.ts';
 import { parseTarget } from '../../client/remote/target.ts';
-import { query } from '../../compute-node/dump/sql-client.ts';
+import { query } from '../../compute-node/features/dump/sql-client.ts';
 import { ChangingSchemas, EXPECTED_FAILURE, type TextRows } from '../support/changing-schemas.ts';
 import { contentsOfCopy, contentsOfSqlite } from '../support/copy-contents.ts';
 import { MAIN, RealCluster } from '../support/real-cluster.ts';

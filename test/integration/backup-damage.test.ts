@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createClient } from '@libsql/client';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { openArchive } from '../../compute-node/backup/archive/archive.ts';
+import { openArchive } from '../../compute-node/features/backup/archive/archive.ts';
 import { MasterKeys, masterKey } from '../../src/adapters/encryption/master-keys.ts';
 import { DirectoryStore } from '../../src/adapters/object-store/directory-store.ts';
 import { MAIN } from '../support/real-cluster.ts';

@@ -22,8 +22,8 @@ import { promisify } from 'node:util';
 import { inflateRawSync } from 'node:zlib';
 import { createClient } from '@libsql/client';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import type { BackupSummary } from '../../compute-node/backup/archive/summary.ts';
-import type { BackupStatus } from '../../compute-node/backup/status.ts';
+import type { BackupSummary } from '../../compute-node/features/backup/archive/summary.ts';
+import type { BackupStatus } from '../../compute-node/features/backup/status.ts';
 import { MAIN, RealCluster, STORAGE_NODES } from '../support/real-cluster.ts';
 import { hasS3Server, S3_ENVIRONMENT, startS3Server } from '../support/s3-server.ts';
 

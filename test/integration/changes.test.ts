@@ -8,7 +8,7 @@ import { Readable } from 'node:stream';
 import { promisify } from 'node:util';
 import { createClient } from '@libsql/client';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
-import type { ChangeEvent } from '../../compute-node/changes/format/events.ts';
+import type { ChangeEvent } from '../../compute-node/features/changes/format/events.ts';
 import { ChangeMirror } from '../support/change-mirror.ts';
 import { isNginxInstalled, startNginx } from '../support/nginx.ts';
 import { MAIN, RealCluster, STORAGE_NODES } from '../support/real-cluster.ts';

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
-import { query } from '../../compute-node/dump/sql-client.ts';
+import { query } from '../../compute-node/features/dump/sql-client.ts';
 import { startTestServer, type TestServer } from '../support/hrana-server.ts';
 import { ShellHarness } from '../support/shell-harness.ts';
 

@@ -10,7 +10,7 @@ import { promisify } from 'node:util';
 import { type Client, createClient } from '@libsql/client';
 import Database from 'libsql';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
-import type { ChangeEvent } from '../../compute-node/changes/format/events.ts';
+import type { ChangeEvent } from '../../compute-node/features/changes/format/events.ts';
 import { MAX_DEADLINE_FACTOR } from '../../src/base/deadlines.ts';
 import { ChangeMirror } from '../support/change-mirror.ts';
 import { MAIN, RealCluster } from '../support/real-cluster.ts';

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeEach, describe, expect, it } from 'vitest';
-import type { CurrentState, ReplicaSource } from '../../compute-node/embedded-replicas/api.ts';
+import type { CurrentState, ReplicaSource } from '../../compute-node/features/embedded-replicas/api.ts';
 import { toPageNumber } from '../../src/log/lsn.ts';
 import type { ReadPoint } from '../../src/log/run.ts';
 import { type FaultyNetwork, startFaultyNetwork } from '../support/faulty-network.ts';

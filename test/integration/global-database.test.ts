@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { type Client, createClient } from '@libsql/client';
 import { afterAll, afterEach, beforeAll, expect, it, onTestFinished } from 'vitest';
-import type { GlobalStatus } from '../../compute-node/global/api.ts';
+import type { GlobalStatus } from '../../compute-node/features/global/api.ts';
 import { MAIN } from '../support/real-cluster.ts';
 import { TokenMaker } from '../support/token-maker.ts';
 import { type RegionName, type RealRegions, startRealRegions } from '../support/real-regions.ts';

@@ -4,7 +4,7 @@ import { promisify } from 'node:util';
 import { createClient } from '@libsql/client';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { RunningStatement } from '../../compute-node/engine/running-batches.ts';
-import type { InsightsReport } from '../../compute-node/insights/report.ts';
+import type { InsightsReport } from '../../compute-node/features/insights/report.ts';
 import { MAX_DEADLINE_FACTOR } from '../../src/base/deadlines.ts';
 import { MAIN, RealCluster } from '../support/real-cluster.ts';
 

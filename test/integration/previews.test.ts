@@ -10,9 +10,9 @@ import { afterAll, afterEach, beforeAll, expect, it, onTestFinished, vi } from '
 import { NameMoves } from '../../compute-node/cluster/io/name-moves.ts';
 import { readRetention } from '../../compute-node/cluster/io/volume-registers.ts';
 import { VolumeSettingsRegisters } from '../../compute-node/cluster/io/volume-settings.ts';
-import { merge } from '../../compute-node/diff/merge/merge.ts';
+import { merge } from '../../compute-node/features/diff/merge/merge.ts';
 import type { ComputeNode } from '../../compute-node/node.ts';
-import type { PreviewChoices } from '../../compute-node/previews/reset-plan.ts';
+import type { PreviewChoices } from '../../compute-node/features/previews/reset-plan.ts';
 import { adminHandler } from '../../compute-node/server/admin/handler.ts';
 import { PointInTimeResolver } from '../../compute-node/timelines/point-in-time-resolver.ts';
 import { VolumeModes } from '../../compute-node/volumes/modes.ts';

@@ -1,7 +1,7 @@
 /** A merge starts from the last one between its volumes, or asks for a base. */
 import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest';
 import { MergeRegisters } from '../../compute-node/cluster/io/merge-registers.ts';
-import { type MergeRequest, merge } from '../../compute-node/diff/merge/merge.ts';
+import { type MergeRequest, merge } from '../../compute-node/features/diff/merge/merge.ts';
 import type { ComputeNode } from '../../compute-node/node.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import type { Lsn } from '../../src/log/lsn.ts';

@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { createClient } from '@libsql/client';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import type { GlobalStatus } from '../../compute-node/global/api.ts';
+import type { GlobalStatus } from '../../compute-node/features/global/api.ts';
 import { MAIN } from '../support/real-cluster.ts';
 import { COMPUTE_NODES, type RealRegions, startRealRegions } from '../support/real-regions.ts';
 import { eventually, until } from '../support/until.ts';

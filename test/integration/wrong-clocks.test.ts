@@ -1,6 +1,6 @@
 /** A time names the state that clients saw then, or is refused, whatever the compute node's clock has done. */
 import { afterAll, afterEach, beforeAll, expect, it, vi } from 'vitest';
-import { readFacts } from '../../compute-node/backup/upload/volume-facts.ts';
+import { readFacts } from '../../compute-node/features/backup/upload/volume-facts.ts';
 import type { ComputeNode } from '../../compute-node/node.ts';
 import { nodeClock } from '../../src/adapters/clock.ts';
 import { TidemarkError } from '../../src/base/errors.ts';

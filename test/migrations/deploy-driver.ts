@@ -7,7 +7,7 @@
  * Its user gives the right maps at once, or only when `follow` asks for one. With those maps, the result must be
  * right. Without them, or where no map can express the migration, it may differ after a warning.
  */
-import type { FollowRequest } from '../../compute-node/deploy/api.ts';
+import type { FollowRequest } from '../../compute-node/features/deploy/api.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import type { Side } from '../../src/register/deployment.ts';
 import type { PlainDatabase } from '../support/diff-database.ts';

@@ -1,9 +1,9 @@
 /** A cluster with backups to a store that counts its requests, with the default limits, in time that can skip. */
-import { Archive } from '../../compute-node/backup/archive/archive.ts';
-import type { ArchivePlace } from '../../compute-node/backup/archive/volume-archive.ts';
-import { Backups } from '../../compute-node/backup/backups.ts';
-import { chooseState } from '../../compute-node/backup/restore/choose.ts';
-import { replay } from '../../compute-node/backup/restore/replay.ts';
+import { Archive } from '../../compute-node/features/backup/archive/archive.ts';
+import type { ArchivePlace } from '../../compute-node/features/backup/archive/volume-archive.ts';
+import { Backups } from '../../compute-node/features/backup/backups.ts';
+import { chooseState } from '../../compute-node/features/backup/restore/choose.ts';
+import { replay } from '../../compute-node/features/backup/restore/replay.ts';
 import { DAY_MS, DEFAULT_BACKUP_LIMITS } from '../../src/backup/limits.ts';
 import type { ObjectStore } from '../../src/env/object-store.ts';
 import type { PointInTime } from '../../src/timeline/point-in-time.ts';

@@ -8,7 +8,7 @@ import type {
   ChangeValue,
   RowEvent,
   SchemaEvent,
-} from '../../compute-node/changes/format/events.ts';
+} from '../../compute-node/features/changes/format/events.ts';
 
 interface MirroredTable {
   defaults: readonly ChangeValue[];

@@ -5,7 +5,7 @@
 import type { SqlValue } from '../../compute-node/engine/api.ts';
 import { SqliteLibrary } from '../../compute-node/engine/worker/sqlite/sqlite-library.ts';
 import { PreparedStatement } from '../../compute-node/engine/worker/sqlite/statement.ts';
-import type { DiffSide, Query, Row } from '../../compute-node/diff/side.ts';
+import type { DiffSide, Query, Row } from '../../compute-node/features/diff/side.ts';
 import { compiledSqlite } from './compiled-sqlite.ts';
 
 const PAGE = 4_096;

@@ -1,11 +1,15 @@
 /** A plain SQLite database with a history of page changes, which the change decoder reads without a cluster. */
-import { CatalogReader } from '../../compute-node/changes/decoder/catalog.ts';
-import { LineProducer } from '../../compute-node/changes/decoder/line-producer.ts';
-import type { DecoderOutput, DecoderTask, StreamStart } from '../../compute-node/changes/decoder/messages.ts';
-import type { FetchPages } from '../../compute-node/changes/decoder/pages.ts';
-import type { ChangeCursor } from '../../compute-node/changes/format/cursor.ts';
-import type { ChangeEvent } from '../../compute-node/changes/format/events.ts';
-import { parseLines } from '../../compute-node/changes/format/parse-lines.ts';
+import { CatalogReader } from '../../compute-node/features/changes/decoder/catalog.ts';
+import { LineProducer } from '../../compute-node/features/changes/decoder/line-producer.ts';
+import type {
+  DecoderOutput,
+  DecoderTask,
+  StreamStart,
+} from '../../compute-node/features/changes/decoder/messages.ts';
+import type { FetchPages } from '../../compute-node/features/changes/decoder/pages.ts';
+import type { ChangeCursor } from '../../compute-node/features/changes/format/cursor.ts';
+import type { ChangeEvent } from '../../compute-node/features/changes/format/events.ts';
+import { parseLines } from '../../compute-node/features/changes/format/parse-lines.ts';
 import { SqliteLibrary } from '../../compute-node/engine/worker/sqlite/sqlite-library.ts';
 import { type Step, StepWriter } from '../../src/backup/steps.ts';
 import { PAGE_SIZE_BYTES } from '../../src/base/limits.ts';

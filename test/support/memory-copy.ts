@@ -2,8 +2,8 @@
 import { type CopyState, EMPTY_STATE } from '../../cli/analytics/copy-file.ts';
 import { CopyWriter } from '../../cli/analytics/copy-writer.ts';
 import { DuckSession } from '../../cli/analytics/duckdb.ts';
-import type { DecoderTask } from '../../compute-node/changes/decoder/messages.ts';
-import { heartbeatEvent } from '../../compute-node/changes/format/tidemark.ts';
+import type { DecoderTask } from '../../compute-node/features/changes/decoder/messages.ts';
+import { heartbeatEvent } from '../../compute-node/features/changes/format/tidemark.ts';
 import type { Step } from '../../src/backup/steps.ts';
 import type { TextRows } from './changing-schemas.ts';
 import { type Contents, contentsOfCopy } from './copy-contents.ts';

@@ -1,6 +1,6 @@
 /** In-memory implementations of the object store and of a restore's page sink. */
-import type { ObjectCodec } from '../../compute-node/backup/archive/codec.ts';
-import type { PageSink } from '../../compute-node/backup/restore/replay.ts';
+import type { ObjectCodec } from '../../compute-node/features/backup/archive/codec.ts';
+import type { PageSink } from '../../compute-node/features/backup/restore/replay.ts';
 import { nodeCrc32 } from '../../src/adapters/crc32.ts';
 import { PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
 import type { FolderListing, ObjectStore } from '../../src/env/object-store.ts';

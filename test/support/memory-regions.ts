@@ -5,11 +5,11 @@ import {
   type VolumeDirectory,
 } from '../../compute-node/cluster/io/directory.ts';
 import { StorageLinks } from '../../compute-node/cluster/io/storage-links.ts';
-import { GlobalDatabases } from '../../compute-node/global/global-databases.ts';
-import { type GlobalContext, NO_REGIONS } from '../../compute-node/global/link/context.ts';
-import type { Question, Regions, View } from '../../compute-node/global/link/messages.ts';
-import { globalStateOf } from '../../compute-node/global/link/mode.ts';
-import type { GlobalState } from '../../compute-node/global/link/state.ts';
+import { GlobalDatabases } from '../../compute-node/features/global/global-databases.ts';
+import { type GlobalContext, NO_REGIONS } from '../../compute-node/features/global/link/context.ts';
+import type { Question, Regions, View } from '../../compute-node/features/global/link/messages.ts';
+import { globalStateOf } from '../../compute-node/features/global/link/mode.ts';
+import type { GlobalState } from '../../compute-node/features/global/link/state.ts';
 import { Drops } from '../../compute-node/timelines/drops.ts';
 import { VolumeModes } from '../../compute-node/volumes/modes.ts';
 import { OpenVolumes } from '../../compute-node/volumes/open.ts';

@@ -1,6 +1,6 @@
 /** What a compute node offers to embedded replicas, over registers in memory and pages that a test provides. */
-import type { ReplicaSource } from '../../compute-node/embedded-replicas/api.ts';
-import { ClientRegister } from '../../compute-node/embedded-replicas/client-register.ts';
+import type { ReplicaSource } from '../../compute-node/features/embedded-replicas/api.ts';
+import { ClientRegister } from '../../compute-node/features/embedded-replicas/client-register.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import type { Clock } from '../../src/env/env.ts';
 import type { RegisterContent } from '../../src/register/proposer.ts';

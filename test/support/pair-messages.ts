@@ -5,7 +5,7 @@ import type {
   Question,
   RegionReply,
   RegionRequest,
-} from '../../compute-node/global/link/messages.ts';
+} from '../../compute-node/features/global/link/messages.ts';
 
 export function pairRequest({ to, view, question }: RegionRequest): RegionRequest {
   return { to, view: pairView(view), question: pairQuestion(question) };

@@ -1,21 +1,21 @@
 /** Runs a deployment between two plain volumes, with the real rules, plan, decoder, applier and checks. */
-import type { Comparison, FollowPlan, FollowRequest } from '../../compute-node/deploy/api.ts';
-import { dropCursor } from '../../compute-node/deploy/apply/applier.ts';
-import { requireUnchangedInputs } from '../../compute-node/deploy/check/inputs.ts';
+import type { Comparison, FollowPlan, FollowRequest } from '../../compute-node/features/deploy/api.ts';
+import { dropCursor } from '../../compute-node/features/deploy/apply/applier.ts';
+import { requireUnchangedInputs } from '../../compute-node/features/deploy/check/inputs.ts';
 import {
   type ForeignKeyCheck,
   foreignKeyProblems,
   guardedTables,
   indexProblems,
   requireMatchingIndexes,
-} from '../../compute-node/deploy/check/soundness.ts';
-import { verify } from '../../compute-node/deploy/check/verify.ts';
-import type { ApplyPlan } from '../../compute-node/deploy/plan/plan.ts';
-import { withConnection } from '../../compute-node/deploy/plan/sql.ts';
-import { checkRules, recheckRules } from '../../compute-node/deploy/rules/rules.ts';
-import { Session, withWideningReach } from '../../compute-node/deploy/session.ts';
-import type { SpillOptions } from '../../compute-node/deploy/spill/spill-pool.ts';
-import { notReady } from '../../compute-node/deploy/status.ts';
+} from '../../compute-node/features/deploy/check/soundness.ts';
+import { verify } from '../../compute-node/features/deploy/check/verify.ts';
+import type { ApplyPlan } from '../../compute-node/features/deploy/plan/plan.ts';
+import { withConnection } from '../../compute-node/features/deploy/plan/sql.ts';
+import { checkRules, recheckRules } from '../../compute-node/features/deploy/rules/rules.ts';
+import { Session, withWideningReach } from '../../compute-node/features/deploy/session.ts';
+import type { SpillOptions } from '../../compute-node/features/deploy/spill/spill-pool.ts';
+import { notReady } from '../../compute-node/features/deploy/status.ts';
 import {
   type FollowRules,
   otherSide,

@@ -1,13 +1,13 @@
 /** Runs the real merge between plain in-memory databases that start from the same bytes, without threads. */
 
-import type { Comparer } from '../../compute-node/diff/comparer.ts';
-import { diff, type Projections } from '../../compute-node/diff/diff.ts';
-import type { MarkedStep } from '../../compute-node/diff/identity/history.ts';
-import { type MergeRequest, merge } from '../../compute-node/diff/merge/merge.ts';
-import type { MergeOutcome } from '../../compute-node/diff/merge/outcome.ts';
-import type { Journals } from '../../compute-node/diff/migration/journals.ts';
-import { migrationMark } from '../../compute-node/diff/migration/migrated-rows.ts';
-import type { Row } from '../../compute-node/diff/side.ts';
+import type { Comparer } from '../../compute-node/features/diff/comparer.ts';
+import { diff, type Projections } from '../../compute-node/features/diff/diff.ts';
+import type { MarkedStep } from '../../compute-node/features/diff/identity/history.ts';
+import { type MergeRequest, merge } from '../../compute-node/features/diff/merge/merge.ts';
+import type { MergeOutcome } from '../../compute-node/features/diff/merge/outcome.ts';
+import type { Journals } from '../../compute-node/features/diff/migration/journals.ts';
+import { migrationMark } from '../../compute-node/features/diff/migration/migrated-rows.ts';
+import type { Row } from '../../compute-node/features/diff/side.ts';
 import {
   type ChangesetPart,
   type ConflictPolicy,

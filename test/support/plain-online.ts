@@ -6,10 +6,10 @@ import type {
   DeploymentStatus,
   FinishedReplay,
   FollowRequest,
-} from '../../compute-node/deploy/api.ts';
-import { withConnection } from '../../compute-node/deploy/plan/sql.ts';
-import { compareWithReplay } from '../../compute-node/deploy/replay/compare.ts';
-import { withReplay } from '../../compute-node/deploy/replays.ts';
+} from '../../compute-node/features/deploy/api.ts';
+import { withConnection } from '../../compute-node/features/deploy/plan/sql.ts';
+import { compareWithReplay } from '../../compute-node/features/deploy/replay/compare.ts';
+import { withReplay } from '../../compute-node/features/deploy/replays.ts';
 import { PlainDeployment } from './plain-deployment.ts';
 import { PlainVolume } from './plain-volume.ts';
 

@@ -2,10 +2,10 @@
  * A volume without threads or storage nodes: the file after each commit, connections in plain SQLite, and the real
  * change decoder. Each connection works on its own copy, so only one may write at a time.
  */
-import { CatalogReader } from '../../compute-node/changes/decoder/catalog.ts';
-import { LineProducer } from '../../compute-node/changes/decoder/line-producer.ts';
-import type { DecoderOutput, ToDecoder } from '../../compute-node/changes/decoder/messages.ts';
-import { NetChanges, type ReadOptions } from '../../compute-node/changes/net-changes.ts';
+import { CatalogReader } from '../../compute-node/features/changes/decoder/catalog.ts';
+import { LineProducer } from '../../compute-node/features/changes/decoder/line-producer.ts';
+import type { DecoderOutput, ToDecoder } from '../../compute-node/features/changes/decoder/messages.ts';
+import { NetChanges, type ReadOptions } from '../../compute-node/features/changes/net-changes.ts';
 import {
   type BatchEvent,
   type ConnectOptions,

@@ -1,5 +1,5 @@
 /** Builds the schema history of a plain database from its bytes, as the product does from a volume's log. */
-import type { SchemaHistory, SchemaStep } from '../../compute-node/diff/identity/history.ts';
+import type { SchemaHistory, SchemaStep } from '../../compute-node/features/diff/identity/history.ts';
 import { SCHEMA_COOKIE_AT, u32 } from '../../compute-node/engine/database-file/sqlite-header.ts';
 import { differingPages } from './diff-database.ts';
 

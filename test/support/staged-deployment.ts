@@ -2,12 +2,12 @@
  * Runs the real commands, supervisor and follow loop of a deployment on two plain volumes, up to the decision of a
  * switch. No timer fires, so green follows only when a command needs it to.
  */
-import type { ReadOptions } from '../../compute-node/changes/net-changes.ts';
-import type { FollowRequest, Observer } from '../../compute-node/deploy/api.ts';
-import type { DeployContext } from '../../compute-node/deploy/context.ts';
-import { Deployments } from '../../compute-node/deploy/deployments.ts';
-import { withMember } from '../../compute-node/deploy/members.ts';
-import { Session, type SessionOptions } from '../../compute-node/deploy/session.ts';
+import type { ReadOptions } from '../../compute-node/features/changes/net-changes.ts';
+import type { FollowRequest, Observer } from '../../compute-node/features/deploy/api.ts';
+import type { DeployContext } from '../../compute-node/features/deploy/context.ts';
+import { Deployments } from '../../compute-node/features/deploy/deployments.ts';
+import { withMember } from '../../compute-node/features/deploy/members.ts';
+import { Session, type SessionOptions } from '../../compute-node/features/deploy/session.ts';
 import type { ConnectOptions } from '../../compute-node/engine/api.ts';
 import { silentLogger } from '../../src/adapters/logger.ts';
 import { DEFAULT_DEADLINES } from '../../src/base/deadlines.ts';

@@ -49,7 +49,7 @@ function declarations() {
   const client = ['types', 'errors', 'config', 'retry', 'migrate/api', 'open'].map((name) =>
     read(`client/${name}.d.ts`),
   );
-  return [logger, read('compute-node/changes/format/events.d.ts'), ...formats, ...client]
+  return [logger, read('compute-node/features/changes/format/events.d.ts'), ...formats, ...client]
     .join('\n')
     .replace(/^(?:import|export(?: type)?) \{[^}]*\}.*\n/gm, '')
     .replace(/^import .*\n/gm, '')

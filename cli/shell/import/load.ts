@@ -10,7 +10,7 @@
 import { createHash, type Hash } from 'node:crypto';
 import { resolve } from 'node:path';
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
-import type { SqlClient } from '../../../compute-node/dump/sql-client.ts';
+import type { SqlClient } from '../../../compute-node/features/dump/sql-client.ts';
 import { fileSize, textOfFile } from '../../../client/text/text-file.ts';
 import type { ReadText } from '../../../client/text/text-reader.ts';
 import { layoutNotes, layoutOf } from './layout.ts';
@@ -19,7 +19,7 @@ import type { ImportOptions } from './options.ts';
 import { planImport } from './plan.ts';
 import { ImportQuestion } from './question.ts';
 import { readRows } from './records.ts';
-import { tableColumns } from '../../../compute-node/dump/tables.ts';
+import { tableColumns } from '../../../compute-node/features/dump/tables.ts';
 import { type Survey, surveyFile } from './survey.ts';
 import { ImportRecord, type Unfinished } from './unfinished.ts';
 

@@ -3,7 +3,7 @@
  * import stops, the error states which rows were loaded.
  */
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
-import type { SqlClient, SqlStatement } from '../../../compute-node/dump/sql-client.ts';
+import type { SqlClient, SqlStatement } from '../../../compute-node/features/dump/sql-client.ts';
 import type { ImportOptions } from './options.ts';
 import { optionsText } from './options-text.ts';
 import { type Plan, valuesOf } from './plan.ts';

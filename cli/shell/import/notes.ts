@@ -1,7 +1,7 @@
 /** Builds the notes that an import prints when a value gives a column a type that the user may not expect. */
 import { numberIn } from './numbers.ts';
 import type { ImportOptions } from './options.ts';
-import type { InsertableColumn } from '../../../compute-node/dump/tables.ts';
+import type { InsertableColumn } from '../../../compute-node/features/dump/tables.ts';
 import type { FileColumn, Seen } from './survey.ts';
 
 /** Text values count as exceptions if the column has at least this many numbers for each of them. */

@@ -3,7 +3,7 @@
  * reads back exactly as written, which preserves versions (1.10), article numbers (1e5) and postcodes
  * (00501).
  */
-import { realText } from '../../../compute-node/dump/literals.ts';
+import { realText } from '../../../compute-node/features/dump/literals.ts';
 
 /**
  * The class of a text value. `integer` is a SQLite INTEGER in canonical form, `real` a REAL with a fraction,

@@ -5,7 +5,7 @@
 import type { SqlValue } from '../../../compute-node/engine/api.ts';
 import { isSameName } from '../../../compute-node/engine/sql/names.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
-import { quoteName, realText } from '../../../compute-node/dump/literals.ts';
+import { quoteName, realText } from '../../../compute-node/features/dump/literals.ts';
 import { type BlobEncoding, decodeBlob, isBlobType, isVectorType } from './blobs.ts';
 import type { Layout } from './layout.ts';
 import { type Kind, kindOf, numberIn, withPoint } from './numbers.ts';
@@ -13,7 +13,7 @@ import { likelyNumber, quoted, nonNumericNote, textNote, thousandsNote } from '.
 import type { ImportOptions } from './options.ts';
 import { type Choice, ImportQuestion } from './question.ts';
 import type { FileRow } from './records.ts';
-import type { InsertableColumn } from '../../../compute-node/dump/tables.ts';
+import type { InsertableColumn } from '../../../compute-node/features/dump/tables.ts';
 import type { FileColumn, Survey } from './survey.ts';
 
 interface PlannedColumn {

@@ -1,5 +1,5 @@
 /** The names in a volume's schema, for the shell's completion. */
-import { query, type SqlClient } from '../../../compute-node/dump/sql-client.ts';
+import { query, type SqlClient } from '../../../compute-node/features/dump/sql-client.ts';
 import { foldName } from '../../../compute-node/engine/sql/names.ts';
 import { shadowTest, VIRTUAL_TABLES } from '../../../compute-node/engine/sql/virtual-table-definition.ts';
 

@@ -8,8 +8,8 @@ import {
   type SqlClient,
   type SqlStatement,
   StatementError,
-} from '../../../compute-node/dump/sql-client.ts';
-import { quoteName, sqlLiteral } from '../../../compute-node/dump/literals.ts';
+} from '../../../compute-node/features/dump/sql-client.ts';
+import { quoteName, sqlLiteral } from '../../../compute-node/features/dump/literals.ts';
 
 const STAGE = 'temp.tidemark_import_rows';
 const SAVEPOINT = 'tidemark_import';

@@ -5,7 +5,7 @@
  */
 import { createHash, type Hash } from 'node:crypto';
 import type { SqlValue } from '../../../compute-node/engine/api.ts';
-import { query, type SqlClient, type SqlStatement } from '../../../compute-node/dump/sql-client.ts';
+import { query, type SqlClient, type SqlStatement } from '../../../compute-node/features/dump/sql-client.ts';
 
 const RECORDS = 'tidemark_import';
 

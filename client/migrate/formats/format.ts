@@ -1,5 +1,5 @@
 /** Defines what Tidemark must know of a migration tool: how it lays out its folder, and how it keeps its journal. */
-import type { SqlStatement } from '../../../compute-node/dump/sql-client.ts';
+import type { SqlStatement } from '../../../compute-node/features/dump/sql-client.ts';
 import type { SqlValue } from '../../../compute-node/engine/api.ts';
 import { isBlank } from '../../../compute-node/engine/sql/api.ts';
 import type { FormatName, Resolution } from './api.ts';

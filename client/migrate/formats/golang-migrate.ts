@@ -1,5 +1,5 @@
 /** golang-migrate: pairs of up and down files, and a journal whose one row has the newest number. */
-import type { SqlStatement } from '../../../compute-node/dump/sql-client.ts';
+import type { SqlStatement } from '../../../compute-node/features/dump/sql-client.ts';
 import { type Format, numberedMigrations } from './format.ts';
 
 const UP_FILE = /^(\d[^/]*)\.up\.+sql(?:ite3?)?$/;

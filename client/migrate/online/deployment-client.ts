@@ -6,7 +6,7 @@ import type {
   FollowRequest,
   Progress,
   Switched,
-} from '../../../compute-node/deploy/api.ts';
+} from '../../../compute-node/features/deploy/api.ts';
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import { AdminClient } from '../../remote/admin.ts';
 import { HranaSqlClient } from '../../remote/hrana-client.ts';

@@ -8,8 +8,8 @@
  * 3. The switch follows a replay that this run has seen pass.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { DeploymentStatus } from '../../../compute-node/deploy/api.ts';
-import { type Analysis, analyze, whileUnwritten } from '../../../compute-node/deploy/online/api.ts';
+import type { DeploymentStatus } from '../../../compute-node/features/deploy/api.ts';
+import { type Analysis, analyze, whileUnwritten } from '../../../compute-node/features/deploy/online/api.ts';
 import { isTidemarkError, messageAlone, TidemarkError } from '../../../src/base/errors.ts';
 import { hasCodeIn, MIGRATION_RETRIES } from '../../../src/base/retry-codes.ts';
 import { ONLINE_MARK } from '../../../src/register/deployment.ts';

@@ -4,7 +4,7 @@ import {
   RejectedStatement,
   SCHEMA_QUERY,
   type SchemaDefinition,
-} from '../../../compute-node/deploy/online/api.ts';
+} from '../../../compute-node/features/deploy/online/api.ts';
 import { messageAlone } from '../../../src/base/errors.ts';
 import type { ApplyOptions } from '../api.ts';
 import { pendingOf } from '../apply-pending.ts';

@@ -1,7 +1,7 @@
 /** Verifies a deployment by running its migrations again, on a clone of blue that corresponds to green. */
 import { randomBytes } from 'node:crypto';
-import type { Comparison, UncomparedColumn } from '../../../compute-node/deploy/api.ts';
-import { findUncompared } from '../../../compute-node/deploy/online/api.ts';
+import type { Comparison, UncomparedColumn } from '../../../compute-node/features/deploy/api.ts';
+import { findUncompared } from '../../../compute-node/features/deploy/online/api.ts';
 import { standbyName } from '../../../src/register/deployment.ts';
 import type { Target } from '../../remote/target.ts';
 import type { ApplyOptions, FolderOptions } from '../api.ts';

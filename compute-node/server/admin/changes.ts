@@ -2,10 +2,10 @@
 import type { ServerResponse } from 'node:http';
 import { nodeTimers } from '../../../src/adapters/timers.ts';
 import type { Timer } from '../../../src/env/env.ts';
-import type { ContinuedStream } from '../../changes/switches.ts';
-import type { ChangeStreamOptions } from '../../changes/change-streams.ts';
-import type { ChangeFormat } from '../../changes/format/encoder.ts';
-import type { ChangeEvent } from '../../changes/format/events.ts';
+import type { ContinuedStream } from '../../features/changes/switches.ts';
+import type { ChangeStreamOptions } from '../../features/changes/change-streams.ts';
+import type { ChangeFormat } from '../../features/changes/format/encoder.ts';
+import type { ChangeEvent } from '../../features/changes/format/events.ts';
 import { SessionError } from '../../session/errors.ts';
 import { bad, drained, errorBody, flagParameter } from './http.ts';
 import { route, Streamed } from './route.ts';

@@ -1,7 +1,7 @@
 /** The admin routes of blue/green deployments. NAME is the volume that clients use. */
 import * as v from 'valibot';
 import { type OnlineRules, STANDBY_SUFFIXES } from '../../../src/register/deployment.ts';
-import type { Progress } from '../../deploy/api.ts';
+import type { Progress } from '../../features/deploy/api.ts';
 import type { ComputeNode } from '../../node.ts';
 import type { OperationKind } from '../../operations/running-operations.ts';
 import { requireVolume } from '../access/require.ts';

@@ -6,10 +6,10 @@
 import type { ServerResponse } from 'node:http';
 import * as v from 'valibot';
 import { splitPointInTime } from '../../../src/timeline/point-in-time.ts';
-import { ChangesetWriter } from '../../diff/changeset.ts';
-import type { Differences, DiffOptions } from '../../diff/differences.ts';
-import { firstRows, type RestOfTable } from '../../diff/first-rows.ts';
-import { findOldNames } from '../../diff/identity/renames.ts';
+import { ChangesetWriter } from '../../features/diff/changeset.ts';
+import type { Differences, DiffOptions } from '../../features/diff/differences.ts';
+import { firstRows, type RestOfTable } from '../../features/diff/first-rows.ts';
+import { findOldNames } from '../../features/diff/identity/renames.ts';
 import {
   type DiffEventJson,
   diffEventToJson,
@@ -17,10 +17,10 @@ import {
   numberToJson,
   type RowJson,
   rowToJson,
-} from '../../diff/json.ts';
-import { merge } from '../../diff/merge/merge.ts';
-import type { MergeOutcome } from '../../diff/merge/outcome.ts';
-import type { RestoreOutcome } from '../../diff/restore-rows.ts';
+} from '../../features/diff/json.ts';
+import { merge } from '../../features/diff/merge/merge.ts';
+import type { MergeOutcome } from '../../features/diff/merge/outcome.ts';
+import type { RestoreOutcome } from '../../features/diff/restore-rows.ts';
 import type { AccessClient } from '../access/caller.ts';
 import { mayRead } from '../access/require.ts';
 import { count, offByDefault, oneOf, text, texts } from './body.ts';

@@ -9,7 +9,7 @@ import { TidemarkError } from '../../../src/base/errors.ts';
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import type { Lsn, VolumeId } from '../../../src/log/lsn.ts';
 import { splitPointInTime } from '../../../src/timeline/point-in-time.ts';
-import { tryQueries } from '../../diff/engine-side.ts';
+import { tryQueries } from '../../features/diff/engine-side.ts';
 import type { Engine, ImportSource, TransferProgress } from '../../engine/api.ts';
 import { makeTempFolder } from '../../engine/scratch/temp-folder.ts';
 import { sqleanCallsIn } from '../../engine/worker/sqlean/catalog.ts';

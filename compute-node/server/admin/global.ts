@@ -1,9 +1,9 @@
 /** The admin routes of global databases, including the two that the other regions call. */
 import * as v from 'valibot';
 import { pageOfNames, readPageRequest } from '../../../src/access/paging.ts';
-import type { PageProgress } from '../../global/api.ts';
-import { MAX_MAX_LAG_MS, MIN_MAX_LAG_MS } from '../../global/link/limits.ts';
-import { COPY_FRAME, REGION_REQUEST } from '../../global/link/messages.ts';
+import type { PageProgress } from '../../features/global/api.ts';
+import { MAX_MAX_LAG_MS, MIN_MAX_LAG_MS } from '../../features/global/link/limits.ts';
+import { COPY_FRAME, REGION_REQUEST } from '../../features/global/link/messages.ts';
 import type { ComputeNode } from '../../node.ts';
 import type { OperationKind } from '../../operations/running-operations.ts';
 import { mayRead } from '../access/require.ts';

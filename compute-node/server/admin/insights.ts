@@ -1,13 +1,13 @@
 /** Collects the last hour's statement durations and waits from all compute nodes that respond in time. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { MINUTE_MS } from '../../insights/insights.ts';
+import { MINUTE_MS } from '../../features/insights/insights.ts';
 import {
   type InsightsReport,
   reportOf,
   type InsightsSpan,
   type InsightsJson,
   insightsToJson,
-} from '../../insights/report.ts';
+} from '../../features/insights/report.ts';
 import type { ComputeNode } from '../../node.ts';
 import { SessionError } from '../../session/errors.ts';
 import { bad } from './http.ts';

@@ -1,4 +1,4 @@
-/** The admin routes with which compute nodes balance their load (compute-node/balance). */
+/** The admin routes with which compute nodes balance their load (compute-node/features/balance). */
 import * as v from 'valibot';
 import { text } from './body.ts';
 import { route } from './route.ts';

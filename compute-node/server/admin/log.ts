@@ -1,8 +1,8 @@
 /** The route of a volume's commit log (docs/guides/history.md). Every compute node serves it itself. */
 import { nodeClock } from '../../../src/adapters/clock.ts';
 import { type PointInTime, parsePointInTime } from '../../../src/timeline/point-in-time.ts';
-import { commitLog, type LogRequest } from '../../changes/log/commit-log.ts';
-import { CHANGE_KINDS, type ChangeKind } from '../../changes/log/entries.ts';
+import { commitLog, type LogRequest } from '../../features/changes/log/commit-log.ts';
+import { CHANGE_KINDS, type ChangeKind } from '../../features/changes/log/entries.ts';
 import { DEFAULT_COMMITS, MAX_COMMITS, numberIn } from './history.ts';
 import { bad } from './http.ts';
 import { jsonLines, route } from './route.ts';

@@ -4,7 +4,7 @@ import type { StartProgress } from '../../../src/adapters/grpc/starting-server.t
 import { nodeTimers } from '../../../src/adapters/timers.ts';
 import type { Timers } from '../../../src/env/env.ts';
 import type { StatusReply } from '../../../src/messages/status.ts';
-import type { BackupStatus } from '../../backup/status.ts';
+import type { BackupStatus } from '../../features/backup/status.ts';
 import { pause } from '../../cluster/io/pause.ts';
 import type { LevelReport } from '../../cluster/level-report.ts';
 import type { EngineStatus } from '../../engine/api.ts';

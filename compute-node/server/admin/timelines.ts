@@ -5,9 +5,9 @@
 import * as v from 'valibot';
 import { STORED_PURPOSES, unstatedPurpose } from '../../../src/register/purpose.ts';
 import { parsePointInTime, splitPointInTime } from '../../../src/timeline/point-in-time.ts';
-import type { MaskObserver, MaskProgress } from '../../previews/masked-copies.ts';
-import type { Preview } from '../../previews/previews.ts';
-import type { PreviewChoices } from '../../previews/reset-plan.ts';
+import type { MaskObserver, MaskProgress } from '../../features/previews/masked-copies.ts';
+import type { Preview } from '../../features/previews/previews.ts';
+import type { PreviewChoices } from '../../features/previews/reset-plan.ts';
 import type { ResolvedPointInTime, Clone } from '../../timelines/api.ts';
 import { requireVolume } from '../access/require.ts';
 import { count, maxSize, offByDefault, oneOf, text } from './body.ts';

@@ -6,7 +6,7 @@ import * as v from 'valibot';
 import { DEFAULT_PAGE_ENTRIES, readPageRequest } from '../../../src/access/paging.ts';
 import { covers, EVERY_VOLUME, matchesVolume, roleAt } from '../../../src/access/roles.ts';
 import type { VolumeId } from '../../../src/log/lsn.ts';
-import { parseRange, type UsageRange } from '../../tenants/usage/range.ts';
+import { parseRange, type UsageRange } from '../../features/tenants/usage/range.ts';
 import { requireCluster, requireVolume } from '../access/require.ts';
 import { text } from './body.ts';
 import { bad, flagParameter } from './http.ts';

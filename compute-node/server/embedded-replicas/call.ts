@@ -1,7 +1,7 @@
 /** One call of an embedded replica, and how it is proxied to another compute node. */
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import type { ReplicaSource } from '../../embedded-replicas/api.ts';
-import type { NodeAddress } from '../../embedded-replicas/client-register.ts';
+import type { ReplicaSource } from '../../features/embedded-replicas/api.ts';
+import type { NodeAddress } from '../../features/embedded-replicas/client-register.ts';
 import { SessionError } from '../../session/errors.ts';
 import type { Caller } from '../access/caller.ts';
 import type { MessageReader } from '../hrana/protobuf/reader.ts';

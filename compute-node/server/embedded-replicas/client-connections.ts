@@ -7,7 +7,7 @@ import { randomBytes } from 'node:crypto';
 import { Shares } from '../../../src/base/fair-shares.ts';
 import type { Timer } from '../../../src/env/env.ts';
 import { KeyedMutex } from '../../cluster/io/keyed-mutex.ts';
-import type { ReplicaSource } from '../../embedded-replicas/api.ts';
+import type { ReplicaSource } from '../../features/embedded-replicas/api.ts';
 import type { SessionStream } from '../../session/session-stream.ts';
 import { connector } from '../../session/volume-sessions.ts';
 import type { Caller } from '../access/caller.ts';

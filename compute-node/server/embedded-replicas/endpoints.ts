@@ -3,7 +3,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { ROUTES } from '../../../src/access/needs.ts';
 import { KIB } from '../../../src/base/limits.ts';
 import { splitPointInTime } from '../../../src/timeline/point-in-time.ts';
-import type { ReplicaSource } from '../../embedded-replicas/api.ts';
+import type { ReplicaSource } from '../../features/embedded-replicas/api.ts';
 import { SessionError } from '../../session/errors.ts';
 import { requireVolume } from '../access/require.ts';
 import { readBody } from '../hrana/http-body.ts';

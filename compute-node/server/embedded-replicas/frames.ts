@@ -6,7 +6,7 @@ import { createHash } from 'node:crypto';
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import type { VolumeId } from '../../../src/log/lsn.ts';
 import type { ReadPoint } from '../../../src/log/run.ts';
-import type { PageUpdate } from '../../embedded-replicas/api.ts';
+import type { PageUpdate } from '../../features/embedded-replicas/api.ts';
 import { HEADER_BYTES, SCHEMA_COOKIE_AT, SQLITE_MAGIC } from '../../engine/database-file/sqlite-header.ts';
 import { join, MessageWriter } from '../hrana/protobuf/writer.ts';
 import { prefix } from './grpc-web.ts';

@@ -12,7 +12,7 @@
  *    then the server has closed the sockets from before the rollback, and an idle client needs a new one.
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
-import { digestOf, type Rollback } from '../../embedded-replicas/client-register.ts';
+import { digestOf, type Rollback } from '../../features/embedded-replicas/client-register.ts';
 import type { Step } from '../../engine/api.ts';
 import { transactionEffect } from '../../engine/sql/transaction-statement.ts';
 import type { ReplicaCall } from './call.ts';

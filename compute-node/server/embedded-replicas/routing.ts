@@ -17,7 +17,7 @@ import {
   listingChanged,
   type NodeAddress,
   type Rollback,
-} from '../../embedded-replicas/client-register.ts';
+} from '../../features/embedded-replicas/client-register.ts';
 import { SessionError } from '../../session/errors.ts';
 import { queryOf } from '../transport/request-target.ts';
 import { LISTING, proxyTo, type ReplicaCall } from './call.ts';

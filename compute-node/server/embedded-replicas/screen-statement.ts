@@ -7,7 +7,7 @@
  *    shown that it sent it. Obeying a late one would let the rest of a newer transaction commit alone, and
  *    refusing a new one would leave later writes in a transaction that never commits.
  */
-import { digestOf, type Listing } from '../../embedded-replicas/client-register.ts';
+import { digestOf, type Listing } from '../../features/embedded-replicas/client-register.ts';
 import type { Step } from '../../engine/api.ts';
 import { transactionEffect } from '../../engine/sql/transaction-statement.ts';
 import type { ReplicaCall } from './call.ts';

@@ -13,7 +13,7 @@
  *    the operator allows it (behind-proxy.ts).
  */
 import { NO_LSN } from '../../../src/log/lsn.ts';
-import { digestOf, type Listing } from '../../embedded-replicas/client-register.ts';
+import { digestOf, type Listing } from '../../features/embedded-replicas/client-register.ts';
 import type { Step } from '../../engine/api.ts';
 import { outcomeUnknown } from '../../engine/outcome.ts';
 import { reportError, SessionError } from '../../session/errors.ts';

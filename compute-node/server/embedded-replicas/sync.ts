@@ -12,7 +12,7 @@ import { TidemarkError } from '../../../src/base/errors.ts';
 import { MIB } from '../../../src/base/limits.ts';
 import type { Lsn } from '../../../src/log/lsn.ts';
 import type { ReadPoint } from '../../../src/log/run.ts';
-import type { PageUpdate } from '../../embedded-replicas/api.ts';
+import type { PageUpdate } from '../../features/embedded-replicas/api.ts';
 import { MalformedError } from '../hrana/protocol-error.ts';
 import type { MessageReader } from '../hrana/protobuf/reader.ts';
 import { EMPTY, MessageWriter } from '../hrana/protobuf/writer.ts';

@@ -16,7 +16,7 @@ import type { RequestProxy } from '../peers/proxy-request.ts';
 import type { BufferBudget } from '../hrana/buffer-budget.ts';
 import type { HasVolume } from './volume-target.ts';
 import type { Tls } from '../../../src/adapters/tls/tls.ts';
-import type { BoundTokens } from '../../tenants/tokens/bound-tokens.ts';
+import type { BoundTokens } from '../../features/tenants/tokens/bound-tokens.ts';
 import type { VolumeHosts } from './volume-hosts.ts';
 
 /** Returns the compute nodes with a label, or null if this node has it. */

@@ -3,7 +3,7 @@ import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import type { BulkLoadSettings } from '../../bulk-load/api.ts';
 import { bulkLoadDatabase } from '../../bulk-load/load-database.ts';
 import { checkVolumeName } from '../../cluster/io/directory.ts';
-import { runQueries } from '../../diff/engine-side.ts';
+import { runQueries } from '../../features/diff/engine-side.ts';
 import type { ImportSource, TransferProgress } from '../../engine/api.ts';
 import type { ComputeNode } from '../../node.ts';
 

@@ -9,14 +9,14 @@ import type { Logger } from '../../../src/adapters/logger.ts';
 import { readPem } from '../../../src/adapters/tls/certificates.ts';
 import type { Tls } from '../../../src/adapters/tls/tls.ts';
 import { type ErrorCode, isTidemarkError, messageAlone, TidemarkError } from '../../../src/base/errors.ts';
-import { unknownRegion } from '../../global/link/context.ts';
+import { unknownRegion } from '../../features/global/link/context.ts';
 import {
   type CopyFrame,
   REGION_REPLY,
   type RegionReply,
   type RegionRequest,
   type Regions,
-} from '../../global/link/messages.ts';
+} from '../../features/global/link/messages.ts';
 import type { FromPrimary, PeerChannel, ToPrimary } from '../../peers/messages.ts';
 import { MAX_PEER_MESSAGE_BYTES, SocketChannel } from '../peers/socket-channel.ts';
 import type { RegionsConfig } from './config.ts';

@@ -2,7 +2,7 @@
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import { tenantOf } from '../../../src/register/tenant.ts';
 import { splitPointInTime } from '../../../src/timeline/point-in-time.ts';
-import { withRebuilt } from '../../backup/restore/rebuild.ts';
+import { withRebuilt } from '../../features/backup/restore/rebuild.ts';
 import { readAncestry } from '../../timelines/origin.ts';
 import type { RouteContext } from '../admin/route.ts';
 import { installRestored } from '../loading/install.ts';

@@ -1,5 +1,5 @@
 /** Lists the volumes that are replicated between regions, with one line for each secondary region. */
-import type { GlobalStatus, SecondaryStatus } from '../../../compute-node/global/api.ts';
+import type { GlobalStatus, SecondaryStatus } from '../../../compute-node/features/global/api.ts';
 import { sentence } from '../../state/notices.ts';
 
 export function Regions({ statuses }: { readonly statuses: readonly GlobalStatus[] }) {

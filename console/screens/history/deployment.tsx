@@ -1,5 +1,5 @@
 /** Shows the state, lag and verification of the deployment that the volume belongs to. */
-import type { DeploymentStatus } from '../../../compute-node/deploy/api.ts';
+import type { DeploymentStatus } from '../../../compute-node/features/deploy/api.ts';
 import { admin } from '../../api/admin.ts';
 import { timeText } from '../../state/point-in-time.ts';
 import { useRights } from '../../state/rights.ts';

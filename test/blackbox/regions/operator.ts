@@ -1,6 +1,6 @@
 /** The operator of two regions moves the primary role, cuts the network and stops processes. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { GlobalStatus, Verified } from '../../../compute-node/global/api.ts';
+import type { GlobalStatus, Verified } from '../../../compute-node/features/global/api.ts';
 import type { SeededRandom } from '../../support/seeded-random.ts';
 import { COMPUTE_NODES, otherOf, type RegionName, type RealRegions } from '../../support/real-regions.ts';
 import type { Admin } from '../admin.ts';

@@ -3,15 +3,15 @@
  * finishes it.
  */
 import { afterAll, beforeAll, beforeEach, expect, it, vi } from 'vitest';
-import { Backups } from '../../../compute-node/backup/backups.ts';
-import type { ChangeEvent } from '../../../compute-node/changes/format/events.ts';
-import { parseLines } from '../../../compute-node/changes/format/parse-lines.ts';
+import { Backups } from '../../../compute-node/features/backup/backups.ts';
+import type { ChangeEvent } from '../../../compute-node/features/changes/format/events.ts';
+import { parseLines } from '../../../compute-node/features/changes/format/parse-lines.ts';
 import type { NamedVolume, VolumeDirectory } from '../../../compute-node/cluster/io/directory.ts';
 import { Heartbeats } from '../../../compute-node/cluster/io/heartbeats.ts';
 import { NameMoves } from '../../../compute-node/cluster/io/name-moves.ts';
 import { readRetention } from '../../../compute-node/cluster/io/volume-registers.ts';
 import { VolumeSettingsRegisters } from '../../../compute-node/cluster/io/volume-settings.ts';
-import { merge } from '../../../compute-node/diff/merge/merge.ts';
+import { merge } from '../../../compute-node/features/diff/merge/merge.ts';
 import { PointInTimeResolver } from '../../../compute-node/timelines/point-in-time-resolver.ts';
 import { OpenVolumes } from '../../../compute-node/volumes/open.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';

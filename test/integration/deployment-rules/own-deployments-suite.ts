@@ -2,8 +2,8 @@
 import { afterEach, expect, it, vi } from 'vitest';
 import type { NamedVolume } from '../../../compute-node/cluster/io/directory.ts';
 import { NameMoves } from '../../../compute-node/cluster/io/name-moves.ts';
-import type { FollowLoop } from '../../../compute-node/deploy/follow-loop.ts';
-import { merge } from '../../../compute-node/diff/merge/merge.ts';
+import type { FollowLoop } from '../../../compute-node/features/deploy/follow-loop.ts';
+import { merge } from '../../../compute-node/features/diff/merge/merge.ts';
 import { TimelinesOnNode } from '../../../compute-node/timelines/timelines.ts';
 import { VolumeModes } from '../../../compute-node/volumes/modes.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';

@@ -7,7 +7,7 @@ import { afterAll, beforeEach, describe, expect, it, onTestFinished } from 'vite
 import type { BatchEvent, EngineConnection } from '../../../compute-node/engine/api.ts';
 import { openEngine } from '../../support/open-engine.ts';
 import type { StatementUse } from '../../../compute-node/engine/statement-use.ts';
-import { openModels } from '../../../compute-node/models/models.ts';
+import { openModels } from '../../../compute-node/features/models/models.ts';
 import type { ComputeNode } from '../../../compute-node/node.ts';
 import { AuditLog } from '../../../compute-node/server/audit/audit-log.ts';
 import { listenForPeers } from '../../../compute-node/server/peer-listener.ts';

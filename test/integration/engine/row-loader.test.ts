@@ -1,9 +1,9 @@
 /** A deployment's applier writes scattered rows of a table that is not cached, after a probe has loaded them. */
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { RowWriter } from '../../../compute-node/deploy/apply/row-writer.ts';
-import type { FollowedTable } from '../../../compute-node/deploy/plan/table-plan.ts';
-import { runAll } from '../../../compute-node/deploy/plan/sql.ts';
-import { SpillPool } from '../../../compute-node/deploy/spill/spill-pool.ts';
+import { RowWriter } from '../../../compute-node/features/deploy/apply/row-writer.ts';
+import type { FollowedTable } from '../../../compute-node/features/deploy/plan/table-plan.ts';
+import { runAll } from '../../../compute-node/features/deploy/plan/sql.ts';
+import { SpillPool } from '../../../compute-node/features/deploy/spill/spill-pool.ts';
 import { openEngine } from '../../support/open-engine.ts';
 import { testLimits } from '../../support/core-harness.ts';
 import { engineWorkerUrl } from '../../support/engine-worker.ts';

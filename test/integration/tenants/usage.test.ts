@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { WebSocket } from 'ws';
-import type { UsagePage, UsageReport } from '../../../compute-node/tenants/usage/usage.ts';
+import type { UsagePage, UsageReport } from '../../../compute-node/features/tenants/usage/usage.ts';
 import { MAIN, RealCluster, STORAGE_NODES } from '../../support/real-cluster.ts';
 import { callGrpc, EXECUTE, executeBody } from '../../support/replica-requests.ts';
 import { eventually, until } from '../../support/until.ts';

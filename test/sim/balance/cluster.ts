@@ -2,7 +2,7 @@
  * Runs the real balancers of many compute nodes in virtual time. A volume is only a load here, which its engine reports
  * with noise. Every call between nodes yields, so the nodes' rounds interleave and act on outdated loads.
  */
-import { type BalancedNode, Balancer, ROUND_MS } from '../../../compute-node/balance/balancer.ts';
+import { type BalancedNode, Balancer, ROUND_MS } from '../../../compute-node/features/balance/balancer.ts';
 import { silentLogger } from '../../../src/adapters/logger.ts';
 import type { Timers } from '../../../src/env/env.ts';
 import { ManualClock } from '../../support/manual-clock.ts';

@@ -6,10 +6,13 @@
  * - a dropped volume's backup has its last commits;
  * - every backup catches up after the faults end, and has no gap in a run without faults.
  */
-import { Archive } from '../../../compute-node/backup/archive/archive.ts';
-import type { ArchivePlace, ArchiveSurvey } from '../../../compute-node/backup/archive/volume-archive.ts';
-import { replay } from '../../../compute-node/backup/restore/replay.ts';
-import type { BackupContext, TrialOutcome } from '../../../compute-node/backup/upload/context.ts';
+import { Archive } from '../../../compute-node/features/backup/archive/archive.ts';
+import type {
+  ArchivePlace,
+  ArchiveSurvey,
+} from '../../../compute-node/features/backup/archive/volume-archive.ts';
+import { replay } from '../../../compute-node/features/backup/restore/replay.ts';
+import type { BackupContext, TrialOutcome } from '../../../compute-node/features/backup/upload/context.ts';
 import type { Bound } from '../../../src/backup/catalogue.ts';
 import type { BackupLimits } from '../../../src/backup/limits.ts';
 import type { State } from '../../../src/backup/piece.ts';

@@ -1,5 +1,5 @@
 /** The whole simulated cluster: storage nodes, compute nodes, clients, the network and the checks. */
-import type { Regions } from '../../../compute-node/global/link/messages.ts';
+import type { Regions } from '../../../compute-node/features/global/link/messages.ts';
 import type { IncomingRequest } from '../../../src/adapters/grpc/server.ts';
 import type { NodeId, VolumeId } from '../../../src/log/lsn.ts';
 import type { ClusterNode } from '../../../src/register/values.ts';

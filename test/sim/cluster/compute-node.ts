@@ -9,7 +9,7 @@ import { type Lsn, type NodeId, NO_LSN, type VolumeId } from '../../../src/log/l
 import { decodeRetention, encodeRetention } from '../../../src/register/codec.ts';
 import type { ClusterNode, RetentionValue } from '../../../src/register/values.ts';
 import { assembleNode, type NodeParts } from '../../../compute-node/assembly.ts';
-import { Backups } from '../../../compute-node/backup/backups.ts';
+import { Backups } from '../../../compute-node/features/backup/backups.ts';
 import type { BackupChecks } from '../checks/backups.ts';
 import { newIncarnation } from '../../../compute-node/cluster/incarnation.ts';
 import {
@@ -19,10 +19,10 @@ import {
 } from '../../../compute-node/cluster/io/directory.ts';
 import type { VolumePrimary } from '../../../compute-node/cluster/io/primary-survey.ts';
 import { NodeClients } from '../../../compute-node/cluster/io/node-clients.ts';
-import type { DeploySql } from '../../../compute-node/deploy/context.ts';
+import type { DeploySql } from '../../../compute-node/features/deploy/context.ts';
 import type { ConnectOptions, Engine } from '../../../compute-node/engine/api.ts';
-import type { GlobalDatabases } from '../../../compute-node/global/global-databases.ts';
-import type { Regions } from '../../../compute-node/global/link/messages.ts';
+import type { GlobalDatabases } from '../../../compute-node/features/global/global-databases.ts';
+import type { Regions } from '../../../compute-node/features/global/link/messages.ts';
 import { changesOf } from '../../../compute-node/log/replica/feed.ts';
 import type { TakenOver } from '../../../compute-node/log/take-over/taken-over.ts';
 import { type TakeOverVolumeOptions, takeOverVolume } from '../../../compute-node/log/take-over/io/run.ts';

@@ -4,10 +4,10 @@
  * to the standby together with its cursor.
  */
 import { pause } from '../../../compute-node/cluster/io/pause.ts';
-import type { DeploySql, FollowSession } from '../../../compute-node/deploy/context.ts';
-import type { ApplyPlan } from '../../../compute-node/deploy/plan/plan.ts';
-import type { CheckedRules } from '../../../compute-node/deploy/rules/rules.ts';
-import type { SessionOptions } from '../../../compute-node/deploy/session.ts';
+import type { DeploySql, FollowSession } from '../../../compute-node/features/deploy/context.ts';
+import type { ApplyPlan } from '../../../compute-node/features/deploy/plan/plan.ts';
+import type { CheckedRules } from '../../../compute-node/features/deploy/rules/rules.ts';
+import type { SessionOptions } from '../../../compute-node/features/deploy/session.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import type { Lsn } from '../../../src/log/lsn.ts';
 import type { SimComputeNode } from '../cluster/compute-node.ts';

@@ -9,7 +9,7 @@
 import type { NodeParts } from '../../../compute-node/assembly.ts';
 import type { NamedVolume } from '../../../compute-node/cluster/io/directory.ts';
 import { pause } from '../../../compute-node/cluster/io/pause.ts';
-import type { Deployments } from '../../../compute-node/deploy/deployments.ts';
+import type { Deployments } from '../../../compute-node/features/deploy/deployments.ts';
 import type { VolumeId } from '../../../src/log/lsn.ts';
 import type { SimComputeNode } from '../cluster/compute-node.ts';
 import { UNOBSERVED } from '../regions/operator.ts';

@@ -1,6 +1,6 @@
 /** One run of a deployment: draws a scenario from a seed, plays it with faults, and checks the result. */
 import { pause } from '../../../compute-node/cluster/io/pause.ts';
-import { standbyNameOf } from '../../../compute-node/deploy/members.ts';
+import { standbyNameOf } from '../../../compute-node/features/deploy/members.ts';
 import { playSeed, type StoryResult } from '../cli/story.ts';
 import { type Scenario, SimCluster } from '../cluster/cluster.ts';
 import { VOLUME } from '../regions/region.ts';

@@ -5,7 +5,7 @@ import type { NamedVolume } from '../../../compute-node/cluster/io/directory.ts'
 import {
   ClientRegister,
   REPLICA_REGISTERS,
-} from '../../../compute-node/embedded-replicas/client-register.ts';
+} from '../../../compute-node/features/embedded-replicas/client-register.ts';
 import { Forgetter } from '../../../compute-node/timelines/forget/forgetter.ts';
 import { type ForgottenBatch, Rounds } from '../../../compute-node/timelines/forget/rounds.ts';
 import { findTombstone } from '../../../compute-node/timelines/forget/tombstones.ts';

@@ -1,8 +1,8 @@
 /** The end of a run: once the faults have stopped, the regions must agree by themselves, and have the same pages. */
 import { Buffer } from 'node:buffer';
 import { pause } from '../../../compute-node/cluster/io/pause.ts';
-import { regionOf } from '../../../compute-node/global/link/roster.ts';
-import { otherCopies } from '../../../compute-node/global/link/state.ts';
+import { regionOf } from '../../../compute-node/features/global/link/roster.ts';
+import { otherCopies } from '../../../compute-node/features/global/link/state.ts';
 import { type Operator, type OperatorParts, UNOBSERVED } from './operator.ts';
 import { type Region, VOLUME } from './region.ts';
 

@@ -2,7 +2,7 @@
  * Faults between and inside regions. Most are aimed: they strike when a step of the protocol commits, or
  * just before a compute node writes a register, and so they hit windows that last only milliseconds.
  */
-import type { GlobalState } from '../../../compute-node/global/link/state.ts';
+import type { GlobalState } from '../../../compute-node/features/global/link/state.ts';
 import type { SimComputeNode } from '../cluster/compute-node.ts';
 import type { Link } from '../world/links.ts';
 import type { Chance } from '../world/random.ts';

@@ -6,8 +6,8 @@
  * - It was written after a promotion without an armed limit, of which the reader's region had not heard.
  * - It was committed in another region, and one of the two is detached, or any was detached by force.
  */
-import { idOf } from '../../../compute-node/global/link/roster.ts';
-import type { GlobalState } from '../../../compute-node/global/link/state.ts';
+import { idOf } from '../../../compute-node/features/global/link/roster.ts';
+import type { GlobalState } from '../../../compute-node/features/global/link/state.ts';
 import { CLOCK_RATE_ERROR } from '../../../src/base/limits.ts';
 import type { VolumeId } from '../../../src/log/lsn.ts';
 import type { ManifestValue } from '../../../src/register/values.ts';

@@ -1,7 +1,7 @@
 /** The operator of the regions. It often gives the next command before the previous one has ended. */
 import { pause } from '../../../compute-node/cluster/io/pause.ts';
-import type { GlobalDatabases } from '../../../compute-node/global/global-databases.ts';
-import { isSource, otherCopies } from '../../../compute-node/global/link/state.ts';
+import type { GlobalDatabases } from '../../../compute-node/features/global/global-databases.ts';
+import { isSource, otherCopies } from '../../../compute-node/features/global/link/state.ts';
 import type { SimComputeNode } from '../cluster/compute-node.ts';
 import type { SimProcess } from '../world/process.ts';
 import type { Chance } from '../world/random.ts';

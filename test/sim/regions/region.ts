@@ -2,8 +2,8 @@
  * A simulated region: a whole cluster, and the true state of its volume. That state comes from the
  * values that the registers have chosen and from the oracle, never from what a compute node reports.
  */
-import { globalStateOf } from '../../../compute-node/global/link/mode.ts';
-import type { GlobalState } from '../../../compute-node/global/link/state.ts';
+import { globalStateOf } from '../../../compute-node/features/global/link/mode.ts';
+import type { GlobalState } from '../../../compute-node/features/global/link/state.ts';
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import { type Lsn, toPageNumber, type VolumeId } from '../../../src/log/lsn.ts';
 import type { ReadPoint } from '../../../src/log/run.ts';

@@ -2,8 +2,8 @@
  * The true tree of tenures, from the states that the regions commit. It uses none of the product's successions, and
  * says which commits a tenure may lack.
  */
-import { maxLagOf } from '../../../compute-node/global/link/roster.ts';
-import type { GlobalState } from '../../../compute-node/global/link/state.ts';
+import { maxLagOf } from '../../../compute-node/features/global/link/roster.ts';
+import type { GlobalState } from '../../../compute-node/features/global/link/state.ts';
 import type { Region } from './region.ts';
 
 export interface TrueTenure {

@@ -8,7 +8,7 @@ import type {
   RegionReply,
   RegionRequest,
   Regions,
-} from '../../../compute-node/global/link/messages.ts';
+} from '../../../compute-node/features/global/link/messages.ts';
 import type { FromPrimary, PeerChannel, ToPrimary } from '../../../compute-node/peers/messages.ts';
 import { KEPT_CODES } from '../../../compute-node/server/regions/http-regions.ts';
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';

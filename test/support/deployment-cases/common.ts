@@ -1,5 +1,5 @@
 /** What the cases of deployments share. */
-import type { FollowRequest } from '../../../compute-node/deploy/api.ts';
+import type { FollowRequest } from '../../../compute-node/features/deploy/api.ts';
 import { PlainDeployment } from '../plain-deployment.ts';
 
 /** Cases by title. A case rejects if its rule is broken. */

@@ -1,8 +1,8 @@
 /** How backups, change streams and merges continue after the name has moved. */
 import { deepStrictEqual } from 'node:assert';
-import { maintainDropped } from '../../../compute-node/backup/closed/dropped.ts';
-import { commitsAcross } from '../../../compute-node/changes/switches.ts';
-import { divergenceOf } from '../../../compute-node/diff/merge/divergence.ts';
+import { maintainDropped } from '../../../compute-node/features/backup/closed/dropped.ts';
+import { commitsAcross } from '../../../compute-node/features/changes/switches.ts';
+import { divergenceOf } from '../../../compute-node/features/diff/merge/divergence.ts';
 import type { DurableEnd } from '../../../compute-node/log/read/durable-end.ts';
 import type { LogAdvance } from '../../../compute-node/log/read/io/commit-reader.ts';
 import type { Lsn, PageNumber } from '../../../src/log/lsn.ts';

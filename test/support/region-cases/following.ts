@@ -1,7 +1,7 @@
 /** How the other regions follow a new primary region. */
 import assert from 'node:assert/strict';
-import { globalLsnOf } from '../../../compute-node/global/link/anchors.ts';
-import { ROLLED_BACK } from '../../../compute-node/global/link/messages.ts';
+import { globalLsnOf } from '../../../compute-node/features/global/link/anchors.ts';
+import { ROLLED_BACK } from '../../../compute-node/features/global/link/messages.ts';
 import { unpin } from '../../../compute-node/timelines/pins/pins.ts';
 import { pointOf } from '../../../compute-node/timelines/retained-state.ts';
 import { rewind } from '../../../compute-node/timelines/rewind.ts';

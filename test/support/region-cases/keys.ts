@@ -1,6 +1,6 @@
 /** The keys that SQLite issues in regions that were promoted without contact. */
 import assert from 'node:assert/strict';
-import { runQueries } from '../../../compute-node/diff/engine-side.ts';
+import { runQueries } from '../../../compute-node/features/diff/engine-side.ts';
 import {
   type Copy,
   firstRoster,
@@ -8,9 +8,9 @@ import {
   merged,
   newCopy,
   type Roster,
-} from '../../../compute-node/global/link/roster.ts';
-import type { Tail } from '../../../compute-node/global/link/state.ts';
-import { advanceKeys } from '../../../compute-node/global/sql/advance-keys.ts';
+} from '../../../compute-node/features/global/link/roster.ts';
+import type { Tail } from '../../../compute-node/features/global/link/state.ts';
+import { advanceKeys } from '../../../compute-node/features/global/sql/advance-keys.ts';
 import { MemoryEngine } from '../memory-engine.ts';
 import type { Cases } from './steps.ts';
 

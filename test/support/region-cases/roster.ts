@@ -1,7 +1,7 @@
 /** Adding and detaching regions, and the limit of each. */
 import assert from 'node:assert/strict';
-import { firstIdOf, idOf, newCopy } from '../../../compute-node/global/link/roster.ts';
-import { linkIdOf } from '../../../compute-node/global/sql/link-id.ts';
+import { firstIdOf, idOf, newCopy } from '../../../compute-node/features/global/link/roster.ts';
+import { linkIdOf } from '../../../compute-node/features/global/sql/link-id.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { isolate, type Region, read, separate, UNOBSERVED, viewOf, write } from '../memory-regions.ts';
 import { pairReply, pairRequest } from '../pair-messages.ts';

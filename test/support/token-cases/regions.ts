@@ -1,7 +1,7 @@
 /** The cases of bound tokens and blocks in a global database. */
 import assert from 'node:assert/strict';
 import * as v from 'valibot';
-import { BoundTokens } from '../../../compute-node/tenants/tokens/bound-tokens.ts';
+import { BoundTokens } from '../../../compute-node/features/tenants/tokens/bound-tokens.ts';
 import { LEVELS } from '../../../src/level/levels.ts';
 import {
   NO_RESTRICTIONS,
@@ -9,9 +9,9 @@ import {
   type Tenant,
   TOKEN_IDENTITY_CHARS,
 } from '../../../src/register/tenant.ts';
-import { REGION_REPLY, REGION_REQUEST } from '../../../compute-node/global/link/messages.ts';
-import { ReplicatedTenant } from '../../../compute-node/global/link/tenant.ts';
-import { Tasks } from '../../../compute-node/global/link/tasks.ts';
+import { REGION_REPLY, REGION_REQUEST } from '../../../compute-node/features/global/link/messages.ts';
+import { ReplicatedTenant } from '../../../compute-node/features/global/link/tenant.ts';
+import { Tasks } from '../../../compute-node/features/global/link/tasks.ts';
 import { cut, type Region, twoRegions } from '../memory-regions.ts';
 import { type Cases, freeze, promote, regionsOf, when } from '../region-cases/steps.ts';
 import { manualTime, outcomeOf, verdictOf, watched } from './rig.ts';

@@ -1,8 +1,8 @@
 /** Two compute nodes on storage in memory. Their caches and token checks see time pass only when a case says so. */
 import { setImmediate } from 'node:timers/promises';
 import { openDirectory } from '../../../compute-node/cluster/io/directory.ts';
-import { NO_REGIONS } from '../../../compute-node/global/link/context.ts';
-import { BoundTokens } from '../../../compute-node/tenants/tokens/bound-tokens.ts';
+import { NO_REGIONS } from '../../../compute-node/features/global/link/context.ts';
+import { BoundTokens } from '../../../compute-node/features/tenants/tokens/bound-tokens.ts';
 import type { Binding } from '../../../src/access/binding.ts';
 import type { TidemarkError } from '../../../src/base/errors.ts';
 import { ManualClock } from '../manual-clock.ts';

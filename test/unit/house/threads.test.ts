@@ -39,7 +39,10 @@ it('only the command has a top-level await', async () => {
 it('nothing that a worker thread loads has a top-level await, packages included', async () => {
   const entryPoints = sources.filter((path) => /\bparentPort\b/.test(readFileSync(join(root, path), 'utf8')));
   expect(entryPoints).toEqual(
-    expect.arrayContaining(['compute-node/engine/worker/main.ts', 'compute-node/backup/restore/worker.ts']),
+    expect.arrayContaining([
+      'compute-node/engine/worker/main.ts',
+      'compute-node/features/backup/restore/worker.ts',
+    ]),
   );
   expect(await filesWithTopLevelAwait({ entryPoints, bundle: true })).toEqual([]);
 });

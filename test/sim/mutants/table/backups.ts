@@ -3,8 +3,8 @@ import type { BackupShape } from '../../checks/backups.ts';
 import type { Mutant, SeedBias } from '../mutant.ts';
 
 const RETAINED_STATE = 'compute-node/timelines/retained-state.ts';
-const UPLOAD = 'compute-node/backup/upload';
-const ARCHIVE = 'compute-node/backup/archive';
+const UPLOAD = 'compute-node/features/backup/upload';
+const ARCHIVE = 'compute-node/features/backup/archive';
 const NO_OPERATORS = { operators: 0, pauseMs: 100, kills: 0, maxVolumes: 1, backMs: 200 };
 const OPERATORS = { operators: 2, pauseMs: 200, kills: 0, maxVolumes: 4, backMs: 1_000 };
 
@@ -50,13 +50,13 @@ function ofTenants(
   title: string,
   [file, find, replace]: readonly [string, string, string],
 ): Mutant {
-  const hint = { file: 'test/unit/compute-node/backup/tenants.test.ts', title };
+  const hint = { file: 'test/unit/compute-node/features/backup/tenants.test.ts', title };
   return {
     name,
     rule,
     arena: 'tests',
     hint,
-    edits: [{ file: `compute-node/backup/${file}`, find, replace }],
+    edits: [{ file: `compute-node/features/backup/${file}`, find, replace }],
   };
 }
 
@@ -227,6 +227,6 @@ export const BACKUP_MUTANTS: readonly Mutant[] = [
     'backup-goes-with-its-volume',
     'A backup outlives its volume by the retention period.',
     bias({}, { timelines: OPERATORS }),
-    ['compute-node/backup/closed/dropped.ts', 'lastMicros > horizonMicros', 'false'],
+    ['compute-node/features/backup/closed/dropped.ts', 'lastMicros > horizonMicros', 'false'],
   ),
 ];

@@ -1,10 +1,10 @@
 /** Mutants of the blocks of a tenant's reads and writes. */
 import type { Mutant } from '../mutant.ts';
 
-const BLOCKS = 'compute-node/tenants/blocks/blocks.ts';
-const GUARD = 'compute-node/tenants/guarded-connection.ts';
+const BLOCKS = 'compute-node/features/tenants/blocks/blocks.ts';
+const GUARD = 'compute-node/features/tenants/guarded-connection.ts';
 const WRITE_BLOCK = 'compute-node/engine/worker/write-block.ts';
-const BLOCK_TESTS = 'test/unit/compute-node/tenants/blocks/blocks.test.ts';
+const BLOCK_TESTS = 'test/unit/compute-node/features/tenants/blocks/blocks.test.ts';
 const ENGINE_TESTS = 'test/unit/compute-node/engine/write-block.test.ts';
 
 export const BLOCK_MUTANTS: readonly Mutant[] = [

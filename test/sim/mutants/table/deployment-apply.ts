@@ -4,19 +4,19 @@
  */
 import type { Mutant } from '../mutant.ts';
 
-const VOLATILE = 'compute-node/diff/volatile.ts';
-const MAPPER = 'compute-node/deploy/plan/mapper.ts';
-const RULES = 'compute-node/deploy/rules/rules.ts';
-const APPLIER = 'compute-node/deploy/apply/applier.ts';
-const WRITER = 'compute-node/deploy/apply/row-writer.ts';
-const STEP = 'compute-node/deploy/apply/step.ts';
-const SESSION = 'compute-node/deploy/session.ts';
-const VERIFY = 'compute-node/deploy/check/verify.ts';
-const COMMANDS = 'compute-node/deploy/deployments.ts';
-const SWITCH = 'compute-node/deploy/switch.ts';
-const DROPPED = 'compute-node/backup/closed/dropped.ts';
-const STREAM = 'compute-node/changes/switches.ts';
-const MERGE = 'compute-node/diff/merge/divergence.ts';
+const VOLATILE = 'compute-node/features/diff/volatile.ts';
+const MAPPER = 'compute-node/features/deploy/plan/mapper.ts';
+const RULES = 'compute-node/features/deploy/rules/rules.ts';
+const APPLIER = 'compute-node/features/deploy/apply/applier.ts';
+const WRITER = 'compute-node/features/deploy/apply/row-writer.ts';
+const STEP = 'compute-node/features/deploy/apply/step.ts';
+const SESSION = 'compute-node/features/deploy/session.ts';
+const VERIFY = 'compute-node/features/deploy/check/verify.ts';
+const COMMANDS = 'compute-node/features/deploy/deployments.ts';
+const SWITCH = 'compute-node/features/deploy/switch.ts';
+const DROPPED = 'compute-node/features/backup/closed/dropped.ts';
+const STREAM = 'compute-node/features/changes/switches.ts';
+const MERGE = 'compute-node/features/diff/merge/divergence.ts';
 
 export const DEPLOYMENT_APPLY_MUTANTS: readonly Mutant[] = [
   {

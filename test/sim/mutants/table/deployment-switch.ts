@@ -4,8 +4,8 @@ import type { Edit, Mutant } from '../mutant.ts';
 
 type Bias = Partial<DeploymentScenario>;
 
-const SWITCH = 'compute-node/deploy/switch.ts';
-const SUPERVISOR = 'compute-node/deploy/supervisor.ts';
+const SWITCH = 'compute-node/features/deploy/switch.ts';
+const SUPERVISOR = 'compute-node/features/deploy/supervisor.ts';
 const NAMES = 'compute-node/cluster/io/name-moves.ts';
 const HISTORY = 'compute-node/timelines/name-history.ts';
 const REWIND = 'compute-node/timelines/rewind.ts';
@@ -155,7 +155,7 @@ export const DEPLOYMENT_SWITCH_MUTANTS: readonly Mutant[] = [
     'setting-not-carried',
     'A switch carries a changed setting to the successor.',
     WINDOWS,
-    edit('compute-node/deploy/settings.ts', 'windowMs !== own.windowMs', 'false'),
+    edit('compute-node/features/deploy/settings.ts', 'windowMs !== own.windowMs', 'false'),
   ),
   mutant(
     'drop-ignores-a-claim',
@@ -169,7 +169,7 @@ export const DEPLOYMENT_SWITCH_MUTANTS: readonly Mutant[] = [
     'A deployment claims the name, so that a drop which has already checked the mode fails.',
     DROP_RACES,
     edit(
-      'compute-node/deploy/create.ts',
+      'compute-node/features/deploy/create.ts',
       '!(await directory.names.claim(name, log.volume, generation))',
       'false',
     ),

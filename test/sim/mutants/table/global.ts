@@ -23,7 +23,7 @@ const OUTAGES: Bias = { ...CALM, actions: ['outage'] };
 const LIMITED_OUTAGES: Bias = { ...OUTAGES, maxLagsMs: [1_000] };
 
 export function edit(file: string, find: string, replace: string): Edit {
-  return { file: `compute-node/global/${file}`, find, replace };
+  return { file: `compute-node/features/global/${file}`, find, replace };
 }
 
 export function mutant(name: string, rule: string, hint: Bias, ...edits: Edit[]): Mutant {

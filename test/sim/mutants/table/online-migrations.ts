@@ -1,8 +1,8 @@
 /** Mutants of `migrate --online`: green gets the rows that the migration would give, or there is no switch. */
 import type { Mutant } from '../mutant.ts';
 
-const ANALYSIS = 'compute-node/deploy/online/analysis.ts';
-const UNCOMPARED = 'compute-node/deploy/online/uncompared.ts';
+const ANALYSIS = 'compute-node/features/deploy/online/analysis.ts';
+const UNCOMPARED = 'compute-node/features/deploy/online/uncompared.ts';
 const ONLINE = 'client/migrate/online/online.ts';
 const PENDING = 'client/migrate/online/pending.ts';
 const TESTS = 'test/unit/client/migrate/online.test.ts';

@@ -3,9 +3,9 @@ import type { Mutant } from '../mutant.ts';
 
 const MASK = 'compute-node/engine/worker/mask/mask-database.ts';
 const DERIVED = 'compute-node/engine/worker/mask/derived-data.ts';
-const PLAN = 'compute-node/previews/reset-plan.ts';
-const PREVIEWS = 'compute-node/previews/previews.ts';
-const REPLACE = 'compute-node/previews/replace-volume.ts';
+const PLAN = 'compute-node/features/previews/reset-plan.ts';
+const PREVIEWS = 'compute-node/features/previews/previews.ts';
+const REPLACE = 'compute-node/features/previews/replace-volume.ts';
 const MASK_TESTS = 'test/unit/compute-node/engine/mask-database.test.ts';
 const RESET_TESTS = 'test/integration/previews.test.ts';
 

@@ -1,11 +1,11 @@
 /** Mutants of the counting of usage: everything counts once, and for its own tenant. */
 import type { Mutant } from '../mutant.ts';
 
-const STORE = 'compute-node/tenants/usage/store.ts';
-const OUTBOX = 'compute-node/tenants/usage/outbox.ts';
-const STEPS = 'compute-node/tenants/usage/steps.ts';
-const STORE_TESTS = 'test/unit/compute-node/tenants/usage/store.test.ts';
-const USAGE_TESTS = 'test/unit/compute-node/tenants/usage/usage.test.ts';
+const STORE = 'compute-node/features/tenants/usage/store.ts';
+const OUTBOX = 'compute-node/features/tenants/usage/outbox.ts';
+const STEPS = 'compute-node/features/tenants/usage/steps.ts';
+const STORE_TESTS = 'test/unit/compute-node/features/tenants/usage/store.test.ts';
+const USAGE_TESTS = 'test/unit/compute-node/features/tenants/usage/usage.test.ts';
 
 export const USAGE_MUTANTS: readonly Mutant[] = [
   {

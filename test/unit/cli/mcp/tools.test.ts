@@ -7,8 +7,8 @@ import { serveMcp } from '../../../../cli/mcp/server.ts';
 import { SQL_TOOLS } from '../../../../cli/mcp/sql-tools.ts';
 import { VOLUME_TOOLS } from '../../../../cli/mcp/volume-tools.ts';
 import type { CliContext } from '../../../../cli/terminal/context.ts';
-import type { DumpSource } from '../../../../compute-node/dump/sql-client.ts';
-import { patternOf } from '../../../../compute-node/insights/pattern.ts';
+import type { DumpSource } from '../../../../compute-node/features/dump/sql-client.ts';
+import { patternOf } from '../../../../compute-node/features/insights/pattern.ts';
 import { CoreHarness } from '../../../support/core-harness.ts';
 
 const [stdin, stdout] = [new PassThrough(), new PassThrough()];

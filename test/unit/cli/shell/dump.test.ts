@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import type { SqlClient } from '../../../../compute-node/dump/sql-client.ts';
-import { dump } from '../../../../compute-node/dump/dump.ts';
+import type { SqlClient } from '../../../../compute-node/features/dump/sql-client.ts';
+import { dump } from '../../../../compute-node/features/dump/dump.ts';
 import { SqlSplitter } from '../../../../cli/shell/splitter.ts';
 import { CoreHarness, stepOf } from '../../../support/core-harness.ts';
 

@@ -1,7 +1,7 @@
 /** Statements of an unusual shape get a result or an error, and the engine goes on. */
 import { expect, it } from 'vitest';
 import { openEngine } from '../../../support/open-engine.ts';
-import { runQueries } from '../../../../compute-node/diff/engine-side.ts';
+import { runQueries } from '../../../../compute-node/features/diff/engine-side.ts';
 import { CoreHarness, testLimits } from '../../../support/core-harness.ts';
 import { engineWorkerUrl } from '../../../support/engine-worker.ts';
 import { MemoryVolume } from '../../../support/memory-volume.ts';

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { Insights } from '../../../../compute-node/insights/insights.ts';
+import { Insights } from '../../../../compute-node/features/insights/insights.ts';
 import { VolumeSeries } from '../../../../compute-node/monitoring/volume-series.ts';
 import type { ComputeNode } from '../../../../compute-node/node.ts';
 import { metricsText } from '../../../../compute-node/server/metrics.ts';

@@ -1,11 +1,11 @@
 /** Pages of the status and the topology, from a synthetic listing. */
 import { expect, it } from 'vitest';
-import { statusOfClosed } from '../../../../compute-node/backup/status.ts';
-import type { GlobalStatus } from '../../../../compute-node/global/api.ts';
+import { statusOfClosed } from '../../../../compute-node/features/backup/status.ts';
+import type { GlobalStatus } from '../../../../compute-node/features/global/api.ts';
 import { concernsOfLogs } from '../../../../compute-node/monitoring/concerns.ts';
 import { readStatusPage, type StatusSources } from '../../../../compute-node/monitoring/status-page.ts';
 import { joinedPage, ownPage, type TopologyNode } from '../../../../compute-node/monitoring/topology.ts';
-import type { VolumeSummary } from '../../../../compute-node/tenants/list/volume-list.ts';
+import type { VolumeSummary } from '../../../../compute-node/features/tenants/list/volume-list.ts';
 import type { OpenedVolume } from '../../../../compute-node/volumes/registry.ts';
 import { type PageRequest, readPageRequest } from '../../../../src/access/paging.ts';
 import { TidemarkError } from '../../../../src/base/errors.ts';

@@ -1,7 +1,7 @@
 /** Moves a dropped volume that has a clone, over real storage-node cores in memory. */
 import { expect, it, onTestFinished } from 'vitest';
 import { openDirectory } from '../../../../compute-node/cluster/io/directory.ts';
-import { NO_REGIONS } from '../../../../compute-node/global/link/context.ts';
+import { NO_REGIONS } from '../../../../compute-node/features/global/link/context.ts';
 import { DroppedMembers, droppedParents } from '../../../../compute-node/operations/dropped-members.ts';
 import { TimelinesOnNode } from '../../../../compute-node/timelines/timelines.ts';
 import { PAGE_SIZE_BYTES } from '../../../../src/base/limits.ts';

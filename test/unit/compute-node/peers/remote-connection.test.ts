@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { stepOf } from '../../../../compute-node/diff/engine-side.ts';
+import { stepOf } from '../../../../compute-node/features/diff/engine-side.ts';
 import { RemoteConnection } from '../../../../compute-node/peers/remote-connection.ts';
 import { TidemarkError } from '../../../../src/base/errors.ts';
 

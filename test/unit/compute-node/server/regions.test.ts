@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { COPY_FRAME } from '../../../../compute-node/global/link/messages.ts';
+import { COPY_FRAME } from '../../../../compute-node/features/global/link/messages.ts';
 import { checkRegions, parsePeerRegions } from '../../../../compute-node/server/regions/config.ts';
 import { RegionTokens } from '../../../../compute-node/server/regions/tokens.ts';
 import { encodeFrame, readFrames } from '../../../../compute-node/server/regions/wire.ts';

@@ -1,7 +1,7 @@
 /** Borrows the logs of closed volumes, over real storage-node cores in memory. */
 import { expect, it, onTestFinished } from 'vitest';
 import { openDirectory } from '../../../../compute-node/cluster/io/directory.ts';
-import { NO_REGIONS } from '../../../../compute-node/global/link/context.ts';
+import { NO_REGIONS } from '../../../../compute-node/features/global/link/context.ts';
 import { common, computeNode, POLLING } from '../../../support/memory-regions.ts';
 import { TEST_NODES } from '../../../support/storage-cluster.ts';
 import { untilTruthy } from '../../../support/until.ts';

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { importRows } from '../../../../../cli/shell/import/load.ts';
 import { parseImport } from '../../../../../cli/shell/import/options.ts';
-import type { SqlClient } from '../../../../../compute-node/dump/sql-client.ts';
+import type { SqlClient } from '../../../../../compute-node/features/dump/sql-client.ts';
 
 it('refuses a file that changes between the two passes and keeps its number of rows', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'tidemark-test-'));

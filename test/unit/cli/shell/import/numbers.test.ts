@@ -1,7 +1,7 @@
 /** A field is a number only if it formats back to the same text. */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { realText } from '../../../../../compute-node/dump/literals.ts';
+import { realText } from '../../../../../compute-node/features/dump/literals.ts';
 import { kindOf, withPoint } from '../../../../../cli/shell/import/numbers.ts';
 
 it.each([

@@ -3,7 +3,7 @@ import { afterEach, expect, it } from 'vitest';
 import { type Engine, type EngineConnection, SqlFailure } from '../../../../../compute-node/engine/api.ts';
 import { openEngine } from '../../../../support/open-engine.ts';
 import { processMemoryBudget } from '../../../../../compute-node/engine/wasm/memory-budget.ts';
-import { runQueries } from '../../../../../compute-node/diff/engine-side.ts';
+import { runQueries } from '../../../../../compute-node/features/diff/engine-side.ts';
 import { MIB } from '../../../../../src/base/limits.ts';
 import { CoreHarness, testLimits } from '../../../../support/core-harness.ts';
 import { engineWorkerUrl } from '../../../../support/engine-worker.ts';

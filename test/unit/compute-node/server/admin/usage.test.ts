@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { ANONYMOUS_CLIENT } from '../../../../../compute-node/server/access/caller.ts';
 import type { RouteContext } from '../../../../../compute-node/server/admin/route.ts';
 import { USAGE_ROUTES } from '../../../../../compute-node/server/admin/usage.ts';
-import type { UsagePageRequest } from '../../../../../compute-node/tenants/usage/usage.ts';
+import type { UsagePageRequest } from '../../../../../compute-node/features/tenants/usage/usage.ts';
 
 const usage = {
   report: () => 'report',

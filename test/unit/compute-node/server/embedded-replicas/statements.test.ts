@@ -1,11 +1,11 @@
 /** Two servers share one engine and one register, as two compute nodes share a volume. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { EngineConnection } from '../../../../../compute-node/engine/api.ts';
-import type { ReplicaSource } from '../../../../../compute-node/embedded-replicas/api.ts';
+import type { ReplicaSource } from '../../../../../compute-node/features/embedded-replicas/api.ts';
 import {
   decodeListings,
   encodeListings,
-} from '../../../../../compute-node/embedded-replicas/client-register.ts';
+} from '../../../../../compute-node/features/embedded-replicas/client-register.ts';
 import { SYNC_WITHIN_MS } from '../../../../../compute-node/server/embedded-replicas/begin-receipts.ts';
 import { DEFAULT_SESSION_LIMITS } from '../../../../../compute-node/session/limits.ts';
 import { TidemarkError } from '../../../../../src/base/errors.ts';

@@ -1,6 +1,6 @@
 import { request } from 'node:http';
 import { afterEach, describe, expect, it } from 'vitest';
-import type { Page } from '../../../../../compute-node/embedded-replicas/api.ts';
+import type { Page } from '../../../../../compute-node/features/embedded-replicas/api.ts';
 import { logIdOf } from '../../../../../compute-node/server/embedded-replicas/frames.ts';
 import { TidemarkError } from '../../../../../src/base/errors.ts';
 import { toPageNumber } from '../../../../../src/log/lsn.ts';

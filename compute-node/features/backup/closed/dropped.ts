@@ -1,0 +1,136 @@
+/** Marks a backup when its volume is found to be dropped, and deletes the backup `keepMs` later. */
+import { isTidemarkError } from '../../../../src/base/errors.ts';
+import { deploymentOf, namingOf } from '../../../../src/register/deployment.ts';
+import { readRetention } from '../../../cluster/io/volume-registers.ts';
+import type { VolumeArchive } from '../archive/volume-archive.ts';
+import type { BackupContext } from '../upload/context.ts';
+import type { VolumeId } from '../../../../src/log/lsn.ts';
+import { keptSnapshots } from '../../../timelines/keepers.ts';
+import type { BackupLabel } from '../archive/label.ts';
+import { readHolders } from '../restore/holders.ts';
+import type { BackupIndex } from './backup-index.ts';
+
+export interface DropContext extends BackupContext {
+  readonly index?: Pick<BackupIndex, 'noteDrop'>;
+}
+
+export interface Remaining {
+  /** The horizon at which the next marked backup expires. It is infinite if there is none. */
+  readonly expiresAtMicros: number;
+  /** False if a backup may still need a mark. A primary's last label can also replace a new mark. */
+  readonly isSettled: boolean;
+}
+
+const NOTHING: Remaining = { expiresAtMicros: Number.POSITIVE_INFINITY, isSettled: true };
+const UNSETTLED: Remaining = { ...NOTHING, isSettled: false };
+
+/** Handles the backups with this name. Never touches other clusters' backups. */
+export async function maintainDropped(context: DropContext, name: string): Promise<Remaining> {
+  const backups = await context.archive.named(name);
+  // The lookup must follow the listing, because a volume gets its name before it gets a backup.
+  const living = await context.directory.lookup(name);
+  let { expiresAtMicros, isSettled } = NOTHING;
+  for (const backup of backups) {
+    if (backup.place.volume === living?.volume) continue;
+    const remaining = await maintainOne(context, backup, living?.move !== undefined);
+    expiresAtMicros = Math.min(expiresAtMicros, remaining.expiresAtMicros);
+    isSettled &&= remaining.isSettled;
+  }
+  return { expiresAtMicros, isSettled };
+}
+
+/** Returns true if the volume lacks the backup's name only because a deployment moves that name. */
+async function isDeployed({ directory }: BackupContext, { place }: VolumeArchive): Promise<boolean> {
+  const mode = await directory.settings.readMode(place.volume);
+  if (namingOf(mode) === null) return false;
+  // The deployment may have switched and finished since the name was looked up.
+  if (deploymentOf(mode)?.name !== place.name)
+    return (await directory.lookup(place.name))?.volume === place.volume;
+  const record = await directory.records.read(place.volume);
+  return record !== null && !(await readRetention(directory.registers, record)).dropped;
+}
+
+async function maintainOne(
+  context: DropContext,
+  backup: VolumeArchive,
+  hasNameMoved: boolean,
+): Promise<Remaining> {
+  const { archive, links, clock, retention, logger } = context;
+  const survey = await backup.survey().catch((error: unknown) => {
+    // The backup belongs to another cluster, which uses a different key.
+    if (isTidemarkError(error, 'WRONG_KEY')) return null;
+    throw error;
+  });
+  if (survey?.label === null && survey.catalogue.pieces.length === 0) return clearUnbegun(context, backup);
+  if (survey?.label?.clusterId !== links.clusterId) return survey?.label == null ? UNSETTLED : NOTHING;
+  const { label, catalogue } = survey;
+  if ((hasNameMoved || label.namePeriods !== undefined) && (await isDeployed(context, backup)))
+    return UNSETTLED;
+  // Take a reading before a drop is stamped too, so that a stamp from a slow clock does not look old.
+  const horizonMicros = await retention.horizon();
+  if (label.droppedAtMicros === null) {
+    await archive.codec.prepare();
+    const droppedAtMicros = clock.now().wallMicros;
+    const marked = { ...label, sequence: label.sequence + 1, droppedAtMicros };
+    // The label comes last, because it ends the retries.
+    await context.index?.noteDrop(backup.place.volume, marked);
+    await backup.putLabel(marked);
+    return UNSETTLED;
+  }
+  const lastMicros = Math.max(label.droppedAtMicros, catalogue.newest?.micros ?? 0);
+  if (lastMicros > horizonMicros) return { expiresAtMicros: lastMicros, isSettled: true };
+  if (await hasKeptSnapshot(context, backup.place.name, label)) return UNSETTLED;
+  await backup.deleteAll({ keepsRecord: await endsRecoveredTenant(context, backup) });
+  logger.log('info', 'the backup of a dropped volume has expired', {
+    name: backup.place.name,
+    id: backup.id,
+  });
+  return NOTHING;
+}
+
+/** Marks and expires the tenant record of a volume that lost its name before its first upload. */
+async function clearUnbegun(context: BackupContext, backup: VolumeArchive): Promise<Remaining> {
+  const record = await backup.record().catch((error: unknown) => {
+    if (!isTidemarkError(error, 'WRONG_KEY') && !isTidemarkError(error, 'CORRUPT')) throw error;
+  });
+  if (record?.clusterId !== context.links.clusterId) return UNSETTLED;
+  const mayGetNameBack = await isDeployed(context, backup);
+  if (mayGetNameBack) return UNSETTLED;
+  if (record.isDropped && record.atMicros <= (await context.retention.horizon())) {
+    await backup.deleteAll({ keepsRecord: await endsRecoveredTenant(context, backup) });
+    return NOTHING;
+  }
+  if (record.isDropped) return { expiresAtMicros: record.atMicros, isSettled: true };
+  await context.archive.codec.prepare();
+  await backup.putRecord({ ...record, atMicros: context.clock.now().wallMicros, isDropped: true }, []);
+  return UNSETTLED;
+}
+
+/** A lost cluster's backup never expires, so without the record of the drop the next recovery would revive its tenant. */
+async function endsRecoveredTenant(
+  { archive, links }: BackupContext,
+  backup: VolumeArchive,
+): Promise<boolean> {
+  try {
+    const record = await backup.record();
+    if (record?.isDropped !== true) return false;
+    return (await readHolders(archive, backup.place.name)).some(
+      ({ clusterId, tenantId }) => clusterId !== links.clusterId && tenantId === record.state.id,
+    );
+  } catch (error) {
+    if (!isTidemarkError(error, 'WRONG_KEY') && !isTidemarkError(error, 'CORRUPT')) throw error;
+    return false;
+  }
+}
+
+/** Keepers are not backed up, so a snapshot from before a reset needs the backup of the replaced volume. */
+async function hasKeptSnapshot(
+  { directory }: BackupContext,
+  name: string,
+  { snapshots }: BackupLabel,
+): Promise<boolean> {
+  const living = snapshots.length === 0 ? null : await directory.lookup(name);
+  const readMode = (volume: VolumeId) => directory.settings.readMode(volume);
+  const kept = living === null ? [] : await keptSnapshots({ directory, readMode }, living);
+  return kept.some((one) => snapshots.some((other) => other.name === one.name && other.lsn === one.lsn));
+}

@@ -1,0 +1,124 @@
+/** Represents a compute node's configured backup destination: the store, its keys, and restores from it. */
+import { matchesVolume } from '../../../src/access/roles.ts';
+import { readMasterKeys } from '../../../src/adapters/encryption/key-source.ts';
+import type { Logger } from '../../../src/adapters/logger.ts';
+import { type FileWatch, watchFiles } from '../../../src/adapters/watched-files.ts';
+import type { BackupLimits } from '../../../src/backup/limits.ts';
+import { type Archive, type OpenedArchive, openArchive } from './archive/archive.ts';
+import type { DataKeys } from './archive/data-keys.ts';
+import type { ArchivePlace } from './archive/volume-archive.ts';
+import { Backups, type BackupsOptions } from './backups.ts';
+import { type BackupConfig, limitsOf } from './config.ts';
+import { unlessStorageEncrypts } from './plaintext-check.ts';
+import type { RestoreSelection } from './restore/choose.ts';
+import { type RebuildOptions, tryRebuild } from './restore/rebuild.ts';
+import type { BackupStatus } from './status.ts';
+import type { TrialOutcome } from './upload/context.ts';
+
+export class BackupDestination {
+  readonly archive: Archive;
+  readonly #keys: DataKeys;
+  readonly #config: BackupConfig;
+  readonly #limits: BackupLimits;
+  readonly #tempDirectory: string;
+  readonly #watch: FileWatch | null = null;
+  readonly #closed = new AbortController();
+  /** Trial restores run one at a time, because each needs disk space for a whole database. */
+  #trials: Promise<unknown> = Promise.resolve();
+  #seeds: Promise<unknown> = Promise.resolve();
+
+  /**
+   * Sends no request to the store, so an unavailable store cannot keep a compute node from starting. Rejects
+   * with BAD_REQUEST or IO_ERROR.
+   */
+  static async open(config: BackupConfig, tempDirectory: string, logger: Logger): Promise<BackupDestination> {
+    const limits = limitsOf(config);
+    const masters = config.keySource === null ? null : await readMasterKeys(config.keySource);
+    return new BackupDestination(
+      await openArchive(config.url, masters),
+      config,
+      limits,
+      tempDirectory,
+      logger,
+    );
+  }
+
+  private constructor(
+    { archive, keys }: OpenedArchive,
+    config: BackupConfig,
+    limits: BackupLimits,
+    tempDirectory: string,
+    logger: Logger,
+  ) {
+    const { keySource } = config;
+    this.archive = archive;
+    this.#keys = keys;
+    this.#config = config;
+    this.#limits = limits;
+    this.#tempDirectory = tempDirectory;
+    if (keySource?.kind !== 'file') return;
+    this.#watch = watchFiles([keySource.path], () =>
+      this.#readKeys().catch((error: unknown) =>
+        logger.log('warn', 'the backup does not use the new master key yet', { error }),
+      ),
+    );
+  }
+
+  get settings(): Omit<BackupStatus, 'volumes'> {
+    const masterKey = this.#keys.masters?.newest.id ?? null;
+    return { url: this.archive.store.url, keepMs: this.#limits.keepMs, masterKey };
+  }
+
+  start(node: Omit<BackupsOptions, 'archive' | 'limits' | 'tryRestore' | 'isIncluded'>): Backups {
+    const { volumes: patterns = ['*'] } = this.#config;
+    return new Backups({
+      ...node,
+      archive: this.#keys.masters === null ? unlessStorageEncrypts(this.archive, node.clients) : this.archive,
+      limits: this.#limits,
+      tryRestore: (place, readsAll) => this.#tryRestore(place, readsAll),
+      isIncluded: (name) => patterns.some((pattern) => matchesVolume(pattern, name)),
+    });
+  }
+
+  rebuildOf(selection: RestoreSelection, signal: AbortSignal = this.#closed.signal): RebuildOptions {
+    return {
+      url: this.archive.store.url,
+      masters: this.#keys.masters,
+      selection,
+      signal,
+      tempDirectory: this.#tempDirectory,
+    };
+  }
+
+  /** Runs the restores for seeds one at a time, because clients with the role `branch` can ask for any number. */
+  queueSeed<T>(restore: () => Promise<T>): Promise<T> {
+    const seed = this.#seeds.then(restore);
+    this.#seeds = seed.catch(() => undefined);
+    return seed;
+  }
+
+  /** Rejects with IN_USE while the backup needs one of the `old` master keys. */
+  async retireKeys(newest: string, old: readonly string[]): Promise<void> {
+    await this.#readKeys();
+    await this.#keys.retire(newest, old);
+  }
+
+  close(): void {
+    this.#watch?.stop();
+    this.#closed.abort();
+    this.archive.store.close();
+  }
+
+  async #readKeys(): Promise<void> {
+    if (this.#config.keySource === null) return;
+    this.#keys.setMasters(await readMasterKeys(this.#config.keySource));
+    await this.#keys.toWrite();
+  }
+
+  #tryRestore(place: ArchivePlace, readsAll: boolean): Promise<TrialOutcome> {
+    const selection = { name: place.name, id: this.archive.at(place).id, pointInTime: null };
+    const trial = this.#trials.then(() => tryRebuild({ ...this.rebuildOf(selection), readsAll }));
+    this.#trials = trial.catch(() => undefined);
+    return trial;
+  }
+}

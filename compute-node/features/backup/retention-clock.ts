@@ -1,0 +1,98 @@
+/**
+ * The only time source for backup expiry (src/backup/retention.ts has the rule). Its readings are stored as
+ * `v1/clocks/CLUSTER-ID/ELAPSED_HASH`, so they survive restarts. Losing them only delays expiry.
+ */
+import { sortable } from '../../../src/backup/piece.ts';
+import { allowanceOf, type ClockReading, expiryHorizon, withReading } from '../../../src/backup/retention.ts';
+import { isTidemarkError } from '../../../src/base/errors.ts';
+import { putChecked } from './archive/put-checked.ts';
+import type { BackupContext } from './upload/context.ts';
+
+type Context = Pick<BackupContext, 'archive' | 'clock' | 'limits' | 'logger'> & {
+  readonly links: Pick<BackupContext['links'], 'clusterId'>;
+};
+
+const NAME = /^\d{16}_[0-9a-f]+$/;
+
+export class RetentionClock {
+  /** The time between the last stored reading and this node's first. */
+  downtimeMs = 0;
+  readonly #context: Context;
+  /** The clock readings, or null until they are loaded. */
+  #readings: readonly ClockReading[] | null = null;
+  #readAtMs: number | null = null;
+  #savedAtMs = Number.NEGATIVE_INFINITY;
+
+  constructor(context: Context) {
+    this.#context = context;
+  }
+
+  /** Takes a reading and returns the timestamp up to which data has expired. Rejects on a store error. */
+  async horizon(): Promise<number> {
+    const { clock, limits, logger } = this.#context;
+    const loaded = this.#readings ?? (await this.#load());
+    // Another call may have taken a reading while this one was loading.
+    const before = this.#readings ?? loaded;
+    const keepMicros = limits.keepMs * 1_000;
+    const { monotonicMs, wallMicros } = clock.now();
+    const measuredMicros = (monotonicMs - (this.#readAtMs ?? monotonicMs)) * 1_000;
+    const readings = withReading(before, wallMicros, measuredMicros, keepMicros);
+    if (this.#readings === null)
+      this.downtimeMs = (wallMicros - (before.at(-1)?.wallMicros ?? wallMicros)) / 1_000;
+    this.#readings = readings;
+    this.#readAtMs = monotonicMs;
+    const jumpMicros = wallMicros - (before.at(-1)?.wallMicros ?? wallMicros) - measuredMicros;
+    const hasJumped = Math.abs(jumpMicros) > allowanceOf(keepMicros);
+    if (hasJumped) {
+      const message =
+        'the clock jumped, or the cluster was stopped for a long time; backup expiry is postponed';
+      logger.log('warn', message, { jumpMs: Math.round(jumpMicros / 1_000) });
+    }
+    if (hasJumped || monotonicMs - this.#savedAtMs >= limits.surveyMs / 2) {
+      this.#savedAtMs = monotonicMs;
+      // A failed save must not block expiry: a full store accepts nothing until something has expired.
+      await this.#save(readings).catch((error: unknown) => {
+        if (!isTidemarkError(error)) throw error;
+      });
+    }
+    return expiryHorizon(readings, keepMicros);
+  }
+
+  get #folder(): string {
+    return `v1/clocks/${this.#context.links.clusterId}`;
+  }
+
+  /** Returns the names of the stored readings, newest first. */
+  async #names(): Promise<readonly string[]> {
+    const { objects } = await this.#context.archive.store.list(this.#folder);
+    return objects
+      .filter((name) => NAME.test(name))
+      .sort()
+      .reverse();
+  }
+
+  async #load(): Promise<readonly ClockReading[]> {
+    const { store, codec } = this.#context.archive;
+    for (const name of await this.#names()) {
+      const stored = await store.get(`${this.#folder}/${name}`);
+      if (stored === null || !name.endsWith(`_${await codec.hash(stored)}`)) continue;
+      try {
+        return JSON.parse(new TextDecoder().decode(await codec.decode(stored, this.#folder)));
+      } catch (error) {
+        if (!isTidemarkError(error, 'WRONG_KEY') && !isTidemarkError(error, 'CORRUPT')) throw error;
+      }
+    }
+    return [];
+  }
+
+  async #save(readings: readonly ClockReading[]): Promise<void> {
+    const { store, codec } = this.#context.archive;
+    await codec.prepare();
+    const stored = await codec.encode(Buffer.from(JSON.stringify(readings)), this.#folder);
+    const name = `${sortable(readings.at(-1)?.elapsedMicros ?? 0)}_${await codec.hash(stored)}`;
+    await putChecked(store, `${this.#folder}/${name}`, stored);
+    // Keep one other object, for a node that has just listed it.
+    const others = (await this.#names()).filter((other) => other !== name);
+    for (const old of others.slice(1)) await store.delete(`${this.#folder}/${old}`);
+  }
+}

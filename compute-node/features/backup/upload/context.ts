@@ -1,0 +1,43 @@
+/** Defines the dependencies that the components of a volume's backup share. */
+import type { Logger } from '../../../../src/adapters/logger.ts';
+import type { BackupLimits } from '../../../../src/backup/limits.ts';
+import type { Crc32 } from '../../../../src/base/crc32.ts';
+import type { Clock, Random, Timers } from '../../../../src/env/env.ts';
+import { LEVELS } from '../../../../src/level/levels.ts';
+import type { VolumeDirectory } from '../../../cluster/io/directory.ts';
+import type { StorageNodeClients } from '../../../cluster/io/registers.ts';
+import type { StorageLinks } from '../../../cluster/io/storage-links.ts';
+import type { Archive } from '../archive/archive.ts';
+import type { ArchivePlace } from '../archive/volume-archive.ts';
+
+export interface TrialOutcome {
+  /** What went wrong, or null if the trial restore succeeded. */
+  readonly problem: string | null;
+  /** Pieces that could not be read. */
+  readonly damaged: readonly string[];
+}
+
+export interface BackupContext {
+  readonly archive: Archive;
+  readonly limits: BackupLimits;
+  /** Data with a timestamp at or before `horizon()` has expired. */
+  readonly retention: { readonly downtimeMs: number; horizon(): Promise<number> };
+  /**
+   * Restores and checks the newest state. With `readsAll`, it also reads all other pieces. Rejects if the
+   * trial could not run.
+   */
+  readonly tryRestore: (place: ArchivePlace, readsAll: boolean) => Promise<TrialOutcome>;
+  readonly directory: VolumeDirectory;
+  readonly clients: StorageNodeClients;
+  readonly links: StorageLinks;
+  readonly clock: Clock;
+  readonly timers: Timers;
+  readonly random: Random;
+  readonly crc32: Crc32;
+  readonly logger: Logger;
+}
+
+/** Compute nodes of release 0.5.0 do not read the backup index, and expect a piece and a label for every opening. */
+export function hasIndex({ directory }: BackupContext): boolean {
+  return directory.level.inForce >= LEVELS.manyVolumes;
+}

@@ -1,0 +1,45 @@
+/** The dependencies that the parts of a deployment share. */
+import type { LiveMember } from '../../../src/register/deployment.ts';
+import type { ChangeCursor } from '../changes/format/cursor.ts';
+import type { NetChanges } from '../changes/net-changes.ts';
+import type { ComputeContext } from '../../timelines/context.ts';
+import type { TimelinesOnNode } from '../../timelines/timelines.ts';
+import type { VolumeModes } from '../../volumes/modes.ts';
+import type { OpenedVolume } from '../../volumes/registry.ts';
+import type { Applier } from './apply/applier.ts';
+import type { Connectable } from './plan/sql.ts';
+import type { FollowRequest } from './rules/follow.ts';
+import type { CheckedRules, recheckRules } from './rules/rules.ts';
+import type { Session, SessionOptions } from './session.ts';
+
+export interface DeployContext extends ComputeContext {
+  readonly modes: VolumeModes;
+  readonly timelines: TimelinesOnNode;
+  readonly sql: DeploySql;
+  /** Waits a while for the volume's backup, and returns true if it is complete. Absent without backups. */
+  readonly catchUpBackup?: ((name: string) => Promise<boolean>) | undefined;
+}
+
+/** The work of a deployment that needs SQLite (sqlite.ts). The simulator, which has only pages, replaces it. */
+export interface DeploySql {
+  /** Derives the rules from green's migration. Rejects if green cannot follow. */
+  checkMigration(
+    context: DeployContext,
+    member: LiveMember,
+    green: Connectable,
+    request: FollowRequest,
+  ): Promise<CheckedRules>;
+  /** Resolves once the live volume's commits carry the fates of their rows. */
+  startRecording(live: OpenedVolume): Promise<void>;
+  stopRecording(live: OpenedVolume): void;
+  readonly recheckRules: typeof recheckRules;
+  openSession(options: SessionOptions): Promise<FollowSession>;
+  /** Opens a reader of the live volume's changes after `cursor`. */
+  openChanges(name: string, cursor: ChangeCursor): Promise<FollowedChanges>;
+}
+
+export interface FollowSession extends Omit<Session, 'applier'> {
+  readonly applier: Pick<Applier, 'hasEnded' | 'readCursor' | 'readWrites'>;
+}
+
+export type FollowedChanges = Pick<NetChanges, 'read' | 'close'>;

@@ -1,0 +1,35 @@
+/** Defines what merges and row restores need in order to read and compare points in time. */
+import type { ComputeContext } from '../../timelines/context.ts';
+import type { ResolvedPoint } from '../../timelines/point-in-time-resolver.ts';
+import type { DiffEvent, OldNames, Projections } from './diff.ts';
+import type { OpenSide } from './engine-side.ts';
+import type { Lineage } from './lineage.ts';
+import type { SchemaOnSide } from './schema.ts';
+
+export interface ComparedPoint extends SchemaOnSide {
+  readonly point: ResolvedPoint;
+}
+
+/** Finds the renamed columns of one table or, if `table` is null, of all (identity/renames.ts). */
+export type OldNameFinder = (
+  comparer: Comparer,
+  lineage: Lineage,
+  left: ComparedPoint,
+  right: ComparedPoint,
+  table: string | null,
+) => Promise<ReadonlyMap<string, OldNames>>;
+
+export interface Comparer {
+  readonly context: ComputeContext;
+  /** Resolves VOLUME or VOLUME@WHEN. */
+  resolve(text: string): Promise<ResolvedPoint>;
+  /** Yields the changes that turn `left` into `right`, in one table or, if `table` is null, in all. */
+  comparePoints(
+    lineage: Lineage,
+    left: ResolvedPoint,
+    right: ResolvedPoint,
+    table: string | null,
+    projections?: Projections,
+  ): AsyncGenerator<DiffEvent>;
+  openSide(point: ResolvedPoint): Promise<OpenSide>;
+}

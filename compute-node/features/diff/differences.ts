@@ -1,0 +1,106 @@
+/**
+ * Compares points in time of the volumes that this compute node can reach. It is also the entry point for
+ * row restores (restore-rows.ts).
+ */
+import { splitPointInTime } from '../../../src/timeline/point-in-time.ts';
+import type { ComputeContext } from '../../timelines/context.ts';
+import type { ResolvedPoint } from '../../timelines/point-in-time-resolver.ts';
+import type { TimelinesOnNode } from '../../timelines/timelines.ts';
+import type { Comparer, OldNameFinder } from './comparer.ts';
+import { type DiffEvent, type DiffRequest, diff, type Projections } from './diff.ts';
+import { type OpenSide, openEngineSide } from './engine-side.ts';
+import { Lineage } from './lineage.ts';
+import { pagesBetween } from './point-pages.ts';
+import { type RestoreOutcome, type RestoreRequest, restoreRows } from './restore-rows.ts';
+
+/** `from` and `to` are volume names, each with an optional point in time: `dev`, `main@-15m`. */
+export interface DiffOptions {
+  readonly from: string;
+  readonly to: string;
+  /** The only table to compare, or null for all tables. */
+  readonly table: string | null;
+}
+
+type Timelines = Pick<TimelinesOnNode, 'resolve' | 'resolveKept' | 'openPoint'>;
+
+export class Differences implements Comparer {
+  readonly context: ComputeContext;
+  readonly #timelines: Timelines;
+  readonly #signal: AbortSignal | undefined;
+
+  constructor(context: ComputeContext, timelines: Timelines, signal?: AbortSignal) {
+    this.context = context;
+    this.#timelines = timelines;
+    this.#signal = signal;
+  }
+
+  /** Returns a comparer whose reads stop when the signal aborts, and reject with its reason. */
+  until(signal: AbortSignal): Differences {
+    return new Differences(this.context, this.#timelines, signal);
+  }
+
+  /** Yields the changes that turn `from` into `to`. Rejects with the same errors as Timelines.resolve. */
+  async *compare({ from, to, table }: DiffOptions, findOldNames: OldNameFinder): AsyncGenerator<DiffEvent> {
+    const resolve = (text: string): Promise<ResolvedPoint> => {
+      const { name, pointInTime } = splitPointInTime(text);
+      return this.#timelines.resolveKept(name, pointInTime);
+    };
+    const [left, right] = await Promise.all([resolve(from), resolve(to)]);
+    const lineage = new Lineage(this.context.directory);
+    yield* this.#diff(lineage, left, right, {
+      table,
+      findOldNames: (before, after) =>
+        findOldNames(this, lineage, { ...before, point: left }, { ...after, point: right }, table),
+    });
+  }
+
+  async resolve(text: string): Promise<ResolvedPoint> {
+    const { name, pointInTime } = splitPointInTime(text);
+    return this.#timelines.resolve(name, pointInTime);
+  }
+
+  comparePoints(
+    lineage: Lineage,
+    left: ResolvedPoint,
+    right: ResolvedPoint,
+    table: string | null,
+    projections: Projections = new Map(),
+  ): AsyncGenerator<DiffEvent> {
+    return this.#diff(lineage, left, right, { table, projections });
+  }
+
+  async *#diff(
+    lineage: Lineage,
+    left: ResolvedPoint,
+    right: ResolvedPoint,
+    request: Omit<DiffRequest, 'sides' | 'changedPages'>,
+  ): AsyncGenerator<DiffEvent> {
+    const [pages, a, b] = await Promise.all([
+      pagesBetween(this.context, lineage, left, right),
+      this.openSide(left),
+      this.openSide(right),
+    ]);
+    try {
+      yield* diff({ sides: [a.side, b.side], changedPages: pages, ...request });
+    } finally {
+      await Promise.all([a.close(), b.close()]);
+    }
+  }
+
+  async openSide(point: ResolvedPoint): Promise<OpenSide> {
+    const { engine, log, release } = await this.#timelines.openPoint(point);
+    try {
+      const { side, close } = await openEngineSide(log, engine, this.#signal);
+      return { side, close: () => close().then(release) };
+    } catch (error) {
+      release();
+      throw error;
+    }
+  }
+
+  async restoreRows(request: RestoreRequest): Promise<RestoreOutcome> {
+    return this.context.volumes.keepOpen(splitPointInTime(request.from).name, () =>
+      restoreRows(this, request),
+    );
+  }
+}

@@ -1,0 +1,301 @@
+/**
+ * Merges one volume into another. The source's changes since the two diverged are applied to the target in
+ * one transaction: first its migrations (migration/plan.ts), then its rows, as a changeset of SQLite's session
+ * extension. A change on both sides is a conflict unless both made the same change. The policy decides how
+ * conflicts are resolved.
+ *
+ * Invariants
+ * 1. A merge is atomic. If it is not applied, its transaction is rolled back.
+ * 2. Nothing is applied that does not match the target's schema (fit.ts), and a virtual table matches the merged
+ *    rows (virtual-tables.ts).
+ * 3. No policy attaches a row to a parent other than the one that it referred to (reassigned-rows.ts).
+ * 4. A value that one side wrote is never dropped by the other side's migration without a conflict
+ *    (migration/lost-writes.ts).
+ * 5. Columns and rows are matched only by proof or by declaration (identity/identify.ts, by-content.ts). Where
+ *    several readings fit, the merge continues only if they all give the same result.
+ * 6. A migration that has missed the other side's rows is merged only if the user agrees (migration/missed-rows.ts).
+ * 7. A merge is recorded, and the next one starts from it (earlier-merges.ts). Merges into one volume run one at a
+ *    time, so that each sees the record of the one before.
+ * 8. A migration that both sides have run is not applied again (shared/shared-migrations.ts).
+ */
+import { isTidemarkError, TidemarkError } from '../../../../src/base/errors.ts';
+import { KeyedMutex } from '../../../cluster/io/keyed-mutex.ts';
+import { type ConflictPolicy, type Engine, type MergeConnection, SqlFailure } from '../../../engine/api.ts';
+import { samePoint } from '../../../timelines/pins/pins.ts';
+import type { ResolvedPoint } from '../../../timelines/point-in-time-resolver.ts';
+import type { Comparer } from '../comparer.ts';
+import { type OpenSide, sqlSide } from '../engine-side.ts';
+import type { Declarations } from '../identity/declarations.ts';
+import { openQuestion } from '../identity/identify.ts';
+import { Lineage } from '../lineage.ts';
+import { Conflicts } from '../migration/conflicts.ts';
+import { adviceFor, MissedRowsRefusal, withAdvice } from '../migration/dead-ends.ts';
+import { refuseOrphanedDependents } from '../migration/dependents.ts';
+import { Journals } from '../migration/journals.ts';
+import type { CommitComparer } from '../migration/migrated-rows.ts';
+import { hasRowChanges, type TargetChanges, UndecidedColumn } from '../migration/lost-writes.ts';
+import { MissedRows } from '../migration/missed-rows.ts';
+import { type MergeInputs, type MigrationPlan, planMigration } from '../migration/plan.ts';
+import { Projector } from '../migration/projector.ts';
+import {
+  equalNumberWarnings,
+  isSameVersion,
+  presumedJournalWarnings,
+  readVersion,
+  withoutSharedEntries,
+} from '../migration/versions.ts';
+import { readSchema, type SchemaOnSide } from '../schema.ts';
+import type { DiffSide } from '../side.ts';
+import { collectChanges } from './changes.ts';
+import { type MergeHistory, readMergeHistory } from './history.ts';
+import type { MergeOutcome } from './outcome.ts';
+import { findStartingPoint } from './starting-point.ts';
+import { mergeInTransaction, schemaVersionOf } from './transaction.ts';
+
+export interface MergeRequest extends Partial<Declarations> {
+  /** The source, as NAME or NAME@WHEN. Its changes since the base are merged. */
+  readonly from: string;
+  readonly into: string;
+  /**
+   * The merge base as NAME@WHEN, or null for the last merge or else the point at which the volumes diverged. To
+   * undo a commit, pass that commit as `base` and the point in time before it as `from`.
+   */
+  readonly base: string | null;
+  readonly policy: ConflictPolicy;
+  /** If true, the merge runs and reports its outcome, but is rolled back. */
+  readonly dryRun: boolean;
+  /** If true, rows that a migration has missed are merged as they are. */
+  readonly asIs?: boolean;
+  /** The tables in which the application records its migrations, besides those that are known as journals. */
+  readonly journals?: readonly string[];
+}
+
+/** How often a merge is planned, if the target changes in a way that outdates the plan before the merge gets the writer lock. */
+const MAX_ATTEMPTS = 3;
+
+const SHARED_ADVICE =
+  'Both sides have run a migration, and these rows differed afterwards. Pass --policy ours to keep them as the target has them, and to merge the rest. If they are ordinary writes or corrections, pass --as-is instead, which merges all changes to their tables.';
+
+const mutexes = new WeakMap<Engine, KeyedMutex>();
+
+export async function merge(
+  differences: Comparer,
+  request: MergeRequest,
+  readHistory: typeof readMergeHistory = readMergeHistory,
+): Promise<MergeOutcome> {
+  const { into } = request;
+  if (into.includes('@')) {
+    throw new TidemarkError(
+      'BAD_REQUEST',
+      `'${into}' is a read-only point in time; the target of a merge must be a volume`,
+      {
+        nextStep: 'Specify only the volume name, or clone that point in time and merge into the clone.',
+      },
+    );
+  }
+  // Take the target over before reading anything, so that a node that cannot write to it fails at once.
+  const { engine } = await differences.context.volumes.get(into);
+  const mutex = mutexes.get(engine) ?? new KeyedMutex();
+  mutexes.set(engine, mutex);
+  return mutex.take(into, () => mergeAlone(differences, engine, request, readHistory));
+}
+
+async function mergeAlone(
+  differences: Comparer,
+  engine: Engine,
+  request: MergeRequest,
+  readHistory: typeof readMergeHistory,
+): Promise<MergeOutcome> {
+  const { into, policy } = request;
+  const [theirs, ours] = await Promise.all([differences.resolve(request.from), differences.resolve(into)]);
+  const lineage = new Lineage(differences.context.directory);
+  const chosen = request.base === null ? null : await differences.resolve(request.base);
+  const history = await readHistory(differences.context, lineage, { theirs, ours, base: chosen });
+  const { base } = history;
+  const opened: { close(): Promise<void> }[] = [];
+  const kept = <T extends (typeof opened)[number]>(resource: T): T => {
+    opened.push(resource);
+    return resource;
+  };
+  try {
+    const sides = {
+      base: kept(await differences.openSide(base)).side,
+      source: kept(await differences.openSide(theirs)).side,
+      target: sqlSide(kept(await engine.connect({ readonly: true, isInternal: true }))),
+    };
+    const connection = kept(await engine.connectToMerge());
+    for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt += 1) {
+      const outcome = await tryMerge({ differences, lineage, history, theirs, sides, connection }, request);
+      if (outcome !== null)
+        return {
+          ...outcome,
+          policy,
+          fromLsn: theirs.point.lsn,
+          base: { volume: base.name, lsn: base.point.lsn },
+        };
+    }
+    throw new TidemarkError(
+      'MERGE_CONFLICT',
+      `the schema of '${into}' or its rowids kept changing during the merge`,
+      {
+        nextStep: 'Merge again after its migration has finished.',
+      },
+    );
+  } finally {
+    await Promise.all(opened.map((resource) => resource.close()));
+  }
+}
+
+interface OpenedMerge {
+  readonly differences: Comparer;
+  readonly lineage: Lineage;
+  readonly history: MergeHistory;
+  readonly theirs: ResolvedPoint;
+  readonly sides: MergeInputs;
+  readonly connection: MergeConnection;
+}
+
+async function tryMerge(
+  { differences, lineage, history, theirs, sides: given, connection }: OpenedMerge,
+  { into, policy, dryRun, asIs = false, renames = [], drops = [], journals: declared = [] }: MergeRequest,
+): ReturnType<typeof mergeInTransaction> {
+  let { base } = history;
+  const sides = { ...given };
+  let movedBase: OpenSide | undefined;
+  const reader: CommitComparer = {
+    openSide: (point) => differences.openSide(point),
+    compare: (...compared) => differences.comparePoints(lineage, ...compared),
+  };
+  // The target's newest state stays open, because it may be compared once for each table.
+  let held: { close(): Promise<void> } | undefined;
+  const targetChanges: TargetChanges = async function* (since, table) {
+    const ours = await differences.resolve(into);
+    const opened = await differences.openSide(ours);
+    const previous = held;
+    held = opened;
+    await previous?.close();
+    yield* differences.comparePoints(lineage, since === 'base' ? base : theirs, ours, table);
+  };
+  let plan: MigrationPlan | null = null;
+  let advice: string | null = null;
+  try {
+    // The versions are read first, so a migration that the history lacks outdates the plan.
+    const schemaVersion = await schemaVersionOf(sides.target);
+    const [target, source] = [await withSchema(sides.target), await withSchema(sides.source)];
+    const old = await withSchema(sides.base);
+    const journals = await Journals.read([target, source, old], declared, !asIs);
+    const versions = {
+      target: await readVersion(target, journals),
+      source: await readVersion(source, journals),
+      base: await readVersion(old, journals),
+    };
+    const ours = await differences.resolve(into);
+    const names = { source: theirs.name, target: into };
+    advice = adviceFor(versions, names);
+    const doubts = asIs ? equalNumberWarnings(versions) : presumedJournalWarnings(versions, journals);
+    const [conflicts, warnings] = [new Conflicts(), new Set(doubts)];
+    const { start, steps, shared, ownChanges } = await findStartingPoint({
+      ...{ history, reader, journals, policy, asIs, conflicts, warnings },
+      hasDeclarations: renames.length + drops.length > 0,
+      states: {
+        base: { point: base, version: versions.base },
+        source: { point: theirs, version: versions.source },
+        target: { point: ours, version: versions.target },
+      },
+    });
+    if (start.point !== base) {
+      movedBase = await differences.openSide(start.point);
+      [base, sides.base, versions.base] = [start.point, movedBase.side, start.version];
+    }
+    const histories = {
+      source: await history.schemaSteps(base, theirs),
+      target: await history.schemaSteps(base, ours),
+    };
+    const schemas = { base: start.version.schema, source: source.schema, target: target.schema };
+    plan = await planMigration({ sides, schemas, histories, declarations: { renames, drops }, into });
+    refuseOrphanedDependents(plan);
+    if (movedBase === undefined) await shared?.separate(plan);
+    const separated = shared?.tables ?? [];
+    // A renumbered table that the target has not changed can become a copy of the source's, rowid by rowid.
+    const renumbered = new Map<string, boolean>();
+    const untouched: string[] = [];
+    for (const { name, key, isRenumbered } of plan.tables) {
+      if (key === null || !(isRenumbered.source || isRenumbered.target)) continue;
+      if (await hasRowChanges(targetChanges('base', name))) renumbered.set(name, isRenumbered.source);
+      else untouched.push(name);
+    }
+    const projector = new Projector(plan, sides, policy, new Set(renumbered.keys()));
+    const missed = new MissedRows({
+      ...{ plan, sides, versions, names, asIs, reader, journals, steps },
+      isLeftOut: (step, table) => shared?.leavesOut(step, table) === true,
+      targetChanges: (table, projections) => reader.compare(base, ours, table, projections),
+    });
+    const compared = new Map([...projector.projections, ...separated.map((name) => [name, null] as const)]);
+    const events = ownChanges(reader.compare(base, theirs, null, compared));
+    const changes = await collectChanges(
+      connection,
+      withoutSharedEntries(missed.watchSource(events), versions, journals),
+      projector,
+      policy,
+      renumbered,
+    );
+    await missed.examine(projector);
+    const outcome = await mergeInTransaction(connection, {
+      ...{ sides, plan, projector, changes, policy, dryRun, schemaVersion, untouched, targetChanges },
+      ...{ journals, shared: { conflicts, tables: separated } },
+      sourceChanges: (table, projections) => reader.compare(base, theirs, table, projections),
+      checkMissedRows: async () => {
+        const now = await differences.resolve(into);
+        if (!isSameVersion(versions.target, await readVersion(target, journals))) return null;
+        if (samePoint(now.point, ours.point)) return missed.conclude(null);
+        return missed.conclude(differences.comparePoints(lineage, ours, now, null));
+      },
+      recordIntention: async () =>
+        history.recordIntention(await differences.resolve(into), missed.hasSourceMigratedRows),
+    });
+    if (outcome === null) return null;
+    for (const warning of shared?.warnings(outcome.tables.length > 0) ?? []) warnings.add(warning);
+    const nextStep = conflicts.unsettled > 0 ? SHARED_ADVICE : advice;
+    return {
+      ...outcome,
+      migrations: [...(shared?.recognized ?? []), ...outcome.migrations],
+      warnings: [...outcome.warnings, ...warnings],
+      ...(outcome.unsettled > 0 && nextStep !== null && { nextStep }),
+    };
+  } catch (error) {
+    throw withAdvice(
+      withOpenColumn(error instanceof SqlFailure ? asRefusal(error, into) : error, plan),
+      advice,
+    );
+  } finally {
+    await Promise.all([held?.close(), movedBase?.close()]);
+  }
+}
+
+async function withSchema(side: DiffSide): Promise<SchemaOnSide> {
+  return { side, schema: await readSchema(side) };
+}
+
+/** A column whose fate is open counts as dropped, which may be the only reason for a refusal. */
+function withOpenColumn(error: unknown, plan: MigrationPlan | null): unknown {
+  const [question] = (plan?.tables ?? []).flatMap(({ name, openColumns }) =>
+    [...openColumns].map(([column, fates]) => openQuestion(name, column, fates)),
+  );
+  const isComplete = error instanceof UndecidedColumn || error instanceof MissedRowsRefusal;
+  if (question === undefined || !isTidemarkError(error, 'MERGE_CONFLICT') || isComplete) return error;
+  return new TidemarkError('MERGE_CONFLICT', `${error.message}; ${question.message}`, {
+    nextStep: `${question.nextStep} If the problem remains: ${error.nextStep}`,
+  });
+}
+
+function asRefusal({ error }: SqlFailure, into: string): TidemarkError {
+  if (error.code === 'SQLITE_FULL')
+    return new TidemarkError(error.code, `nothing was merged into '${into}': ${error.message}`);
+  return new TidemarkError(
+    'MERGE_CONFLICT',
+    `nothing was merged into '${into}': ${error.message} (${error.code})`,
+    {
+      nextStep: 'Resolve the problem in the target volume, then merge again.',
+    },
+  );
+}

@@ -1,0 +1,172 @@
+/**
+ * Finds and reads the pages that bring an embedded replica from an earlier state of a volume to the current
+ * one. It reads from the storage nodes directly, and opens no SQL engine.
+ *
+ * Invariants
+ * 1. An update has page 1, every page with a record that only one of the two states sees, and every page
+ *    beyond the earlier size. The last matters because a page can return unchanged after a truncation.
+ * 2. If the earlier state is unknown or no longer retained, the update has all pages.
+ * 3. There is no update to a state whose schema a replica cannot parse (client-syntax.ts).
+ */
+import { isTidemarkError, type TidemarkError } from '../../../src/base/errors.ts';
+import { type Lsn, type PageNumber, toPageNumber } from '../../../src/log/lsn.ts';
+import { readEntries } from '../diff/identity/stored-schema.ts';
+import { pagesBetween, pointAt } from '../diff/pages-between.ts';
+import { openLog } from '../diff/point-pages.ts';
+import {
+  databasePages,
+  LOCK_BYTE_PAGE,
+  SCHEMA_COOKIE_AT,
+  u32,
+} from '../../engine/database-file/sqlite-header.ts';
+import { sqleanCallsIn } from '../../engine/worker/sqlean/catalog.ts';
+import type { PastLog } from '../../log/read/io/past-log.ts';
+import type { ComputeContext } from '../../timelines/context.ts';
+import type { ResolvedPoint } from '../../timelines/point-in-time-resolver.ts';
+import type { Page, PageUpdate } from './api.ts';
+import { refusalOf } from './client-syntax.ts';
+
+export const PAGES_PER_READ = 64;
+/** How long each read protects the state from garbage collection. A client may stall for half of that. */
+const HOLD_MS = 10 * 60_000;
+
+const MAX_CHECKED_SCHEMAS = 1_000;
+const NEEDS_SQLEAN =
+  "an embedded replica receives a schema that calls SQLean's functions; its local reads that need them fail unless it loads that extension";
+
+/** The refusal for each schema that was checked, or null if replicas can read it. */
+export type CheckedSchemas = Map<string, TidemarkError | null>;
+
+/** What a replica already has. */
+export interface EarlierState {
+  readonly databasePages: number;
+  readonly changed: ReadonlySet<number>;
+}
+
+const NOTHING: EarlierState = { databasePages: 0, changed: new Set() };
+
+export async function openPageUpdate(
+  context: ComputeContext,
+  current: ResolvedPoint,
+  sinceLsn: Lsn | null,
+  checked: CheckedSchemas,
+): Promise<PageUpdate> {
+  const { name, point } = current;
+  const log = openLog(context, current);
+  const reader = `embedded replica ${context.random.id(8)}`;
+  const hold = async (forMs: number): Promise<void> =>
+    (await context.volumes.current(name, point.volume))?.log.past.holdReadPoint(reader, point.lsn, forMs);
+  const close = (): void => {
+    void hold(0);
+    void log.close();
+  };
+  const read = (pages: readonly PageNumber[]): Promise<readonly Page[]> => {
+    void hold(HOLD_MS);
+    return log.readPages(point.lsn, pages);
+  };
+  try {
+    hold(HOLD_MS);
+    const [first, earlier] = await Promise.all([firstPage(log), earlierState(context, current, sinceLsn)]);
+    if (first !== null) await checkSchema(context, checked, current, first, read);
+    const size = sizeOf(first);
+    const { count, pages } = pagesToSend(earlier, size);
+    return { databasePages: size, pageCount: count, read: () => readAhead(pages(), read), close };
+  } catch (error) {
+    close();
+    throw error;
+  }
+}
+
+/** Applies invariant 3. After a backtrack, which starts a run, one cookie can stand for another schema. */
+async function checkSchema(
+  { logger }: ComputeContext,
+  checked: CheckedSchemas,
+  { name, point }: ResolvedPoint,
+  first: Uint8Array,
+  read: (pages: readonly PageNumber[]) => Promise<readonly Page[]>,
+): Promise<void> {
+  const key = `${point.volume} ${point.run} ${u32(first, SCHEMA_COOKIE_AT)}`;
+  let refusal = checked.get(key);
+  if (refusal === undefined) {
+    const readPages = async (pages: readonly number[]): Promise<(Uint8Array | null)[]> =>
+      (await read(pages.map(toPageNumber))).map(({ data }) => (data.length === 0 ? null : data));
+    const entries = await readEntries({ readPages });
+    refusal = refusalOf(entries);
+    // The protocol has no warnings, and a replica may never read what needs a function.
+    const functions = sqleanCallsIn(entries.map(({ sql }) => sql));
+    if (functions.length > 0)
+      logger.log('warn', NEEDS_SQLEAN, { volume: name, functions: functions.join(', ') });
+    if (checked.size >= MAX_CHECKED_SCHEMAS) checked.clear();
+    checked.set(key, refusal);
+  }
+  if (refusal !== null) throw refusal;
+}
+
+/** Applies invariant 1. The lock-byte page is left out, because SQLite never writes it. */
+export function pagesToSend(
+  earlier: EarlierState,
+  size: number,
+): { readonly count: number; readonly pages: () => Generator<PageNumber> } {
+  const sharedSize = Math.max(1, Math.min(earlier.databasePages, size));
+  const changed = Uint32Array.from(earlier.changed)
+    .filter((page) => page > 1 && page <= sharedSize && page !== LOCK_BYTE_PAGE)
+    .sort();
+  const added = size - sharedSize - (sharedSize < LOCK_BYTE_PAGE && LOCK_BYTE_PAGE <= size ? 1 : 0);
+  function* pages(): Generator<PageNumber> {
+    yield toPageNumber(1);
+    for (const page of changed) yield toPageNumber(page);
+    for (let page = sharedSize + 1; page <= size; page += 1)
+      if (page !== LOCK_BYTE_PAGE) yield toPageNumber(page);
+  }
+  return { count: 1 + changed.length + added, pages };
+}
+
+async function earlierState(
+  context: ComputeContext,
+  current: ResolvedPoint,
+  lsn: Lsn | null,
+): Promise<EarlierState> {
+  const earlier = lsn === null ? null : pointAt(current, lsn);
+  if (earlier === null) return NOTHING;
+  const log = openLog(context, earlier);
+  try {
+    const [first, changed] = await Promise.all([firstPage(log), pagesBetween(context, earlier, current)]);
+    return changed === null ? NOTHING : { databasePages: sizeOf(first), changed };
+  } catch (error) {
+    if (isTidemarkError(error, 'GONE') || isTidemarkError(error, 'CUT')) return NOTHING;
+    throw error;
+  } finally {
+    void log.close();
+  }
+}
+
+/** Returns null for a volume without pages. */
+async function firstPage(log: PastLog): Promise<Uint8Array | null> {
+  const [first] = await log.readPages(log.vdl, [toPageNumber(1)]);
+  return first === undefined || first.data.length === 0 ? null : first.data;
+}
+
+function sizeOf(first: Uint8Array | null): number {
+  return first === null ? 1 : Math.max(1, databasePages(first));
+}
+
+async function* readAhead(
+  pages: Iterator<PageNumber>,
+  read: (pages: readonly PageNumber[]) => Promise<readonly Page[]>,
+): AsyncGenerator<readonly Page[]> {
+  const readNext = (): Promise<readonly Page[]> | null => {
+    const wanted: PageNumber[] = [];
+    for (let next = pages.next(); next.done !== true; next = pages.next())
+      if (wanted.push(next.value) === PAGES_PER_READ) break;
+    if (wanted.length === 0) return null;
+    const reading = read(wanted);
+    // The error is thrown when the read is awaited, which never happens if the client disconnects.
+    reading.catch(() => undefined);
+    return reading;
+  };
+  for (let reading = readNext(); reading !== null; ) {
+    const following = readNext();
+    yield await reading;
+    reading = following;
+  }
+}

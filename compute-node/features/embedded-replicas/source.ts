@@ -1,0 +1,74 @@
+/** Implements ReplicaSource for the volumes that this compute node can reach. */
+import { TidemarkError } from '../../../src/base/errors.ts';
+import { LEVELS } from '../../../src/level/levels.ts';
+import { bootstrapSix } from '../../cluster/placement.ts';
+import type { ComputeContext } from '../../timelines/context.ts';
+import type { TimelinesOnNode } from '../../timelines/timelines.ts';
+import type { ReplicaSource, CurrentState } from './api.ts';
+import { ClientRegister, type NodeAddress } from './client-register.ts';
+import { type CheckedSchemas, openPageUpdate } from './page-update.ts';
+
+type Timelines = Pick<TimelinesOnNode, 'resolve' | 'settings'>;
+
+export class ReplicaSourceOnNode implements ReplicaSource {
+  readonly clients: ClientRegister;
+  closeIdleConnections = async (_name: string): Promise<void> => {};
+  readonly #context: ComputeContext;
+  readonly #timelines: Timelines;
+  readonly #checkedSchemas: CheckedSchemas = new Map();
+
+  constructor(context: ComputeContext, timelines: Timelines) {
+    const { registers, cluster } = context.directory;
+    this.#context = context;
+    this.#timelines = timelines;
+    this.clients = new ClientRegister(registers, bootstrapSix(cluster.nodes), context.clock);
+  }
+
+  async currentState(name: string, { isHandshake = false } = {}): Promise<CurrentState> {
+    const current = await this.#timelines.resolve(name, null);
+    // The client retries a refused handshake for 100 seconds, so a block refuses its request for pages instead.
+    if (!isHandshake) await this.#context.blocks?.require(name, 'read');
+    return {
+      point: current.point,
+      updateFrom: async (lsn) => {
+        const update = await openPageUpdate(this.#context, current, lsn, this.#checkedSchemas);
+        return { ...update, read: () => this.#whileUnblocked(name, update.read()) };
+      },
+    };
+  }
+
+  isPrimary(name: string): boolean {
+    return this.#context.volumes.peek(name) !== null;
+  }
+
+  async primaryElsewhere(name: string): Promise<NodeAddress | null> {
+    if (this.isPrimary(name) || !this.#isLevelReached) return null;
+    const { volumes } = this.#context;
+    const primary = await volumes.primaryElsewhere(await volumes.lookup(name));
+    return primary === null ? null : { incarnation: primary.computeId, url: primary.url };
+  }
+
+  async enforcesForeignKeys(name: string): Promise<boolean> {
+    return (await this.#timelines.settings(name)).foreignKeys;
+  }
+
+  requireLevel(): void {
+    if (this.#isLevelReached) return;
+    throw new TidemarkError(
+      'NOT_UPGRADED',
+      `embedded replicas can write only when the cluster is at level ${LEVELS.embeddedReplicas}`,
+      { nextStep: 'Finish the upgrade with `tidemark upgrade`.' },
+    );
+  }
+
+  async *#whileUnblocked<T>(name: string, chunks: AsyncIterable<T>): AsyncGenerator<T> {
+    for await (const chunk of chunks) {
+      await this.#context.blocks?.require(name, 'read');
+      yield chunk;
+    }
+  }
+
+  get #isLevelReached(): boolean {
+    return this.#context.directory.level.inForce >= LEVELS.embeddedReplicas;
+  }
+}

@@ -1,0 +1,74 @@
+/**
+ * A backtrack to a state that the copy does not have makes the copy stale. With `--max-lag`, a stale copy stops the
+ * primary region's writes, so the primary region checks with each such region before it backtracks.
+ */
+import { isTidemarkError } from '../../../../src/base/errors.ts';
+import type { Lsn } from '../../../../src/log/lsn.ts';
+import { isRetained } from '../../../../src/timeline/retained.ts';
+import { pointOf } from '../../../timelines/retained-state.ts';
+import { namedOf, readRetention } from '../../../cluster/io/volume-registers.ts';
+import { translate } from '../link/anchors.ts';
+import type { Contact } from '../link/contact.ts';
+import { closedAnchors, dataAt, lsnShowing, lsnsWithDataOf } from '../link/global-lsns.ts';
+import { notReady } from '../link/context.ts';
+import { dataLsnOf, isSameData } from '../link/history.ts';
+import type { RegionLink } from '../link/link.ts';
+import type { BacktrackTarget } from '../link/messages.ts';
+import { maxLagOf } from '../link/roster.ts';
+import { detachCommand } from '../link/state.ts';
+
+/** Describes the state at `lsn` as a backtrack target for the secondary regions. */
+export function targetOf(link: RegionLink, lsn: Lsn): BacktrackTarget {
+  const data = dataAt(link, lsn);
+  return {
+    lsn: dataLsnOf(link.log.past.manifest, lsn),
+    yours: data.copy === link.state.copy ? null : data.lsn,
+    data,
+  };
+}
+
+/** Returns this secondary region's LSN for a target, or null if it never had that data. */
+export function ownTargetOf(link: RegionLink, { lsn, yours, data }: BacktrackTarget): Lsn | null {
+  if (data !== undefined) return lsnShowing(link, data);
+  return translate(closedAnchors(link), link.state.primary, lsn) ?? yours;
+}
+
+/** Rejects with GLOBAL_NOT_READY if a backtrack to `lsn` would stop this primary region. */
+export async function requireRepeatable(link: RegionLink, lsn: Lsn): Promise<void> {
+  const limited = link.contacts.filter(({ copy }) => maxLagOf(link.state.roster, copy) !== null);
+  await Promise.all(limited.map((contact) => requireRepeatableIn(link, contact, lsn)));
+}
+
+async function requireRepeatableIn(link: RegionLink, contact: Contact, lsn: Lsn): Promise<void> {
+  const { name, state } = link;
+  const reason = await link.callCopy(contact, { kind: 'backtrack', target: targetOf(link, lsn) }).then(
+    ({ gone }) => gone,
+    (error: unknown) => {
+      link.requireOpen();
+      if (!isTidemarkError(error)) throw error;
+      return `it has not confirmed that it has that point in time (${error.message})`;
+    },
+  );
+  if (reason === null) return;
+  throw notReady(
+    `region '${contact.region}' may be unable to repeat this backtrack, because ${reason}; with --max-lag, volume '${name}' would then accept no writes until it is detached`,
+    `Nothing was changed. Run \`${detachCommand(name, state, contact.copy)}\` first, or confirm with \`tidemark backtrack ${name} --to lsn:${lsn} --force\`.`,
+  );
+}
+
+/** Returns the reason why this secondary region could not repeat a backtrack to `target`, or null. */
+export async function whyNotRepeatable(link: RegionLink, target: BacktrackTarget): Promise<string | null> {
+  const { context, log } = link;
+  const retention = await readRetention(context.directory.registers, namedOf(log));
+  const { position, state } = link;
+  if (position === null) return state.stale ?? 'it is not following';
+  // The copy has not passed the target yet, and will reach it before it repeats the backtrack.
+  if (target.lsn >= position.other) return null;
+  const own = ownTargetOf(link, target);
+  if (own === null) return 'its copy begins after that point in time';
+  const { manifest } = log.past;
+  const isKept =
+    isSameData(manifest, own, log.vdl) ||
+    [...lsnsWithDataOf(link, own)].some((lsn) => isRetained(manifest.runs, retention, pointOf(log, lsn)));
+  return isKept ? null : 'that point in time has left its history window';
+}

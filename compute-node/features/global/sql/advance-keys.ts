@@ -1,0 +1,59 @@
+/**
+ * Advances every AUTOINCREMENT counter after a promotion. The old primary region may have issued keys that were not
+ * replicated. Its rows can be merged later only if the new primary region does not issue the same keys.
+ *
+ * With more than two regions, several may be promoted without contact, and from different states. The keys are then
+ * divided into blocks of the gap's size, which go to the slots of the roster in turn, and a counter moves to the start
+ * of a block of this region.
+ */
+import { runQueries } from '../../diff/engine-side.ts';
+import type { Engine } from '../../../engine/api.ts';
+import { MAX_REGIONS } from '../link/limits.ts';
+import { slotsOf } from '../link/roster.ts';
+import type { GlobalState } from '../link/state.ts';
+
+/**
+ * Adds the counters of tables that never had a row. The LIKE may also match a table without AUTOINCREMENT, whose
+ * counter SQLite ignores.
+ */
+const ADD_MISSING = `INSERT INTO sqlite_sequence (name, seq)
+  SELECT name, 0 FROM sqlite_schema
+  WHERE type = 'table' AND sql LIKE '%autoincrement%' AND name NOT IN (SELECT name FROM sqlite_sequence WHERE name IS NOT NULL)`;
+const ADVANCE = 'UPDATE sqlite_sequence SET seq = seq + ?1 WHERE seq <= 9223372036854775807 - 2 * ?1';
+/** Moves on to the next key that leaves the remainder ?2 when it is divided by ?1. */
+const ALIGN = `UPDATE sqlite_sequence SET seq = seq + (?1 + ?2 - seq % ?1) % ?1
+  WHERE seq <= 9223372036854775807 - 2 * ?1`;
+
+type Promoted = Pick<GlobalState, 'keyGap' | 'roster' | 'copy' | 'tails'>;
+
+/** Repeating it after a crash only leaves a larger gap. */
+export async function advanceKeys(engine: Engine, state: Promoted): Promise<void> {
+  const connection = await engine.connect({ readonly: false, isInternal: true });
+  try {
+    const [found] = await runQueries(connection, [
+      { sql: "SELECT 1 FROM sqlite_schema WHERE name = 'sqlite_sequence'", args: [] },
+    ]);
+    if (found?.length === 0) return;
+    await runQueries(connection, [
+      { sql: 'BEGIN IMMEDIATE', args: [] },
+      { sql: ADD_MISSING, args: [] },
+      ...updatesFor(state),
+      { sql: 'COMMIT', args: [] },
+    ]);
+  } finally {
+    await connection.close();
+  }
+}
+
+function updatesFor({ keyGap, roster, copy, tails }: Promoted): { sql: string; args: bigint[] }[] {
+  const gap = BigInt(keyGap);
+  const slots = slotsOf(roster);
+  if (slots.size <= 2) return [{ sql: ADVANCE, args: [gap] }];
+  const round = gap * BigInt(MAX_REGIONS);
+  // The second gap is for a region that has not heard of a third one. Each tail may hold a block of this region.
+  const distance = 2n * gap + BigInt(tails.length) * round;
+  return [
+    { sql: ADVANCE, args: [distance] },
+    { sql: ALIGN, args: [round, gap * BigInt(slots.get(copy) ?? 0)] },
+  ];
+}

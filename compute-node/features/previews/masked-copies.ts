@@ -1,0 +1,199 @@
+/**
+ * Builds masked copies. The source is exported to a scratch file, a thread masks that file and rewrites it
+ * (engine/worker/mask), and the result is bulk-loaded as a volume without a name.
+ *
+ * Invariant: the original values never reach the new volume. They are only in a scratch file, whose key is in memory.
+ */
+import { join } from 'node:path';
+import { Readable } from 'node:stream';
+import {
+  newScratchKey,
+  receiveScratch,
+  type ScratchKey,
+} from '../../../src/adapters/encryption/scratch-file.ts';
+import { TidemarkError } from '../../../src/base/errors.ts';
+import { formatBytes } from '../../../src/base/format-bytes.ts';
+import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
+import type { VolumeId } from '../../../src/log/lsn.ts';
+import type { BulkLoader } from '../../bulk-load/api.ts';
+import { bulkLoadDatabase } from '../../bulk-load/load-database.ts';
+import type { TransferProgress } from '../../engine/api.ts';
+import { exportPages } from '../../engine/export-database.ts';
+import { openPages } from '../../engine/import-database.ts';
+import type { ScratchLimits } from '../../engine/scratch/scratch-space.ts';
+import { cannotWriteTo, makeTempFolder } from '../../engine/scratch/temp-folder.ts';
+import { statementsIn } from '../../engine/sql/script.ts';
+import { processMemoryBudget } from '../../engine/wasm/memory-budget.ts';
+import { avoidWasmInliningBug } from '../../engine/wasm/v8-flags.ts';
+import type { MaskResult, MaskSetup } from '../../engine/worker-messages.ts';
+import type { ResolvedPoint } from '../../timelines/point-in-time-resolver.ts';
+import type { PreviewContext } from './replace-volume.ts';
+
+/** Each copy takes a thread, and twice its database's size on disk. */
+const MAX_RUNNING_COPIES = 4;
+/** While the mask runs, progress is repeated this often, so that no proxy closes the response as idle. */
+const REPEAT_PROGRESS_MS = 10_000;
+
+export interface MaskingOptions {
+  readonly bulkLoader: BulkLoader;
+  readonly workerUrl: URL;
+  readonly scratchLimits: ScratchLimits;
+}
+
+export interface MaskProgress extends TransferProgress {
+  readonly kind: 'progress';
+  readonly phase: 'reading' | 'masking' | 'loading';
+}
+
+export interface MaskObserver {
+  readonly onProgress: (progress: MaskProgress) => void;
+  readonly signal: AbortSignal;
+}
+
+interface MaskedCopy {
+  readonly volume: VolumeId;
+  readonly warnings: readonly string[];
+}
+
+export class MaskedCopies {
+  readonly #context: PreviewContext;
+  readonly #options: MaskingOptions;
+  readonly #running = new Set<AbortController>();
+
+  constructor(context: PreviewContext, options: MaskingOptions) {
+    this.#context = context;
+    this.#options = options;
+  }
+
+  abort(): void {
+    for (const copy of this.#running) copy.abort(interrupted());
+  }
+
+  /** Rejects with BAD_REQUEST if the mask fails, and with OVERLOADED, TOO_LARGE, IO_ERROR or INTERRUPTED. */
+  async make(from: ResolvedPoint, name: string, sql: string, watch?: MaskObserver): Promise<MaskedCopy> {
+    if (statementsIn(sql).next().done === true) {
+      throw new TidemarkError('BAD_REQUEST', 'the mask has no statements', {
+        nextStep: 'Write the UPDATE or DELETE statements that remove the private values.',
+      });
+    }
+    if (sql.includes('\0')) {
+      throw new TidemarkError('BAD_REQUEST', 'the mask has a NUL character, where SQLite would stop', {
+        nextStep: 'Remove it, or write char(0).',
+      });
+    }
+    if (this.#running.size >= MAX_RUNNING_COPIES) {
+      throw new TidemarkError(
+        'OVERLOADED',
+        `this compute node is already masking ${MAX_RUNNING_COPIES} volumes`,
+        {
+          nextStep: 'Retry when one of them has finished.',
+        },
+      );
+    }
+    const aborter = new AbortController();
+    const abort = (): void => aborter.abort(interrupted());
+    watch?.signal.addEventListener('abort', abort);
+    if (watch?.signal.aborted === true) abort();
+    this.#running.add(aborter);
+    const onProgress = (progress: MaskProgress): void => {
+      aborter.signal.throwIfAborted();
+      watch?.onProgress(progress);
+    };
+    try {
+      return await this.#copy(from, name, sql, { onProgress, signal: aborter.signal });
+    } finally {
+      this.#running.delete(aborter);
+    }
+  }
+
+  async #copy(from: ResolvedPoint, name: string, sql: string, watch: MaskObserver): Promise<MaskedCopy> {
+    const { directory } = this.#context;
+    const { scratchLimits } = this.#options;
+    const { foreignKeys, maxBytes } = await directory.settings.read(from.point.volume);
+    const folder = await makeTempFolder('tidemark-mask-', scratchLimits.tempDirectory);
+    try {
+      const path = join(folder.path, 'original.sqlite');
+      const original = { path, ...(await this.#export(from, path, watch)) };
+      const masked = { path: join(folder.path, 'masked.sqlite'), key: newScratchKey() };
+      const level = directory.level.inForce;
+      const setup = { kind: 'mask', original, masked, sql, foreignKeys, level, scratchLimits } as const;
+      const { pages, warnings } = await this.#mask(setup, watch);
+      if (maxBytes != null && pages * PAGE_SIZE_BYTES > Math.max(maxBytes, original.sizeBytes)) {
+        throw new TidemarkError(
+          'TOO_LARGE',
+          `the masked copy exceeds the maximum size of ${formatBytes(maxBytes)}`,
+          {
+            nextStep: 'Make the mask write less, or raise the maximum size of the source.',
+          },
+        );
+      }
+      return { volume: await this.#load(name, from, { ...masked, pages }, watch), warnings };
+    } finally {
+      await folder.remove();
+    }
+  }
+
+  async #export(from: ResolvedPoint, path: string, { onProgress }: MaskObserver): Promise<ScratchKey> {
+    const { log, release } = await this.#context.timelines.openPoint(from);
+    try {
+      const chunks = exportPages(log, log.vdl, (done) =>
+        onProgress({ kind: 'progress', phase: 'reading', ...done }),
+      );
+      return await receiveScratch(Readable.from(chunks), path);
+    } catch (error) {
+      const isOfDisk = (error as NodeJS.ErrnoException).syscall !== undefined;
+      throw isOfDisk ? cannotWriteTo(this.#options.scratchLimits.tempDirectory, error as Error) : error;
+    } finally {
+      release();
+    }
+  }
+
+  async #mask(setup: MaskSetup, { onProgress, signal }: MaskObserver) {
+    const report = (): void => {
+      const totalBytes = setup.original.sizeBytes;
+      if (!signal.aborted) onProgress({ kind: 'progress', phase: 'masking', doneBytes: 0, totalBytes });
+    };
+    signal.throwIfAborted();
+    report();
+    avoidWasmInliningBug();
+    const worker = processMemoryBudget.startWorker(this.#options.workerUrl, setup);
+    const timer = this.#context.timers.every(REPEAT_PROGRESS_MS, report);
+    try {
+      const result = await new Promise<MaskResult>((resolve, reject) => {
+        worker.once('message', resolve);
+        worker.on('error', reject);
+        worker.once('exit', () => reject(new Error('the thread that masks a copy exited without a result')));
+        signal.addEventListener('abort', () => reject(signal.reason));
+      });
+      if (result.kind === 'masked') return result;
+      throw new TidemarkError(result.code, result.message, { nextStep: result.nextStep });
+    } finally {
+      timer.cancel();
+      await worker.terminate();
+    }
+  }
+
+  async #load(
+    name: string,
+    { retention }: ResolvedPoint,
+    { path, key, pages }: MaskSetup['masked'] & { readonly pages: number },
+    { onProgress }: MaskObserver,
+  ): Promise<VolumeId> {
+    const load = await this.#options.bulkLoader.open(name, { windowMs: retention.windowMs, isUnnamed: true });
+    try {
+      const file = await openPages(path, key);
+      const report = (done: TransferProgress): void =>
+        onProgress({ kind: 'progress', phase: 'loading', ...done });
+      await bulkLoadDatabase(load, { ...file, pages, notes: [] }, report).finally(file.close);
+      return load.volume;
+    } finally {
+      await load.abort();
+    }
+  }
+}
+
+export function interrupted(): TidemarkError {
+  return new TidemarkError('INTERRUPTED', 'the masked copy was aborted', {
+    nextStep: 'Run the command again; nothing was left behind.',
+  });
+}

@@ -1,0 +1,214 @@
+/**
+ * Makes previews: clones that can be reset, and masked copies. Either is first built as a volume without a name,
+ * which no client can reach and which the sweep (timelines/sweep.ts) removes after a crash. It gets the name last.
+ */
+import { isTidemarkError } from '../../../src/base/errors.ts';
+import { LEVELS } from '../../../src/level/levels.ts';
+import type { Lsn, VolumeId } from '../../../src/log/lsn.ts';
+import { BULK_LOADED_LSN } from '../../../src/register/bulk-loaded.ts';
+import { DEFAULT_MODE } from '../../../src/register/mode.ts';
+import { sqlSettingsOf } from '../../../src/register/settings.ts';
+import { SNAPSHOT_PIN_PREFIX } from '../../../src/timeline/resolve-point-in-time.ts';
+import { checkVolumeName, type NamedVolume, volumeExists } from '../../cluster/io/directory.ts';
+import { KeyedMutex } from '../../cluster/io/keyed-mutex.ts';
+import { creationTimedOut } from '../../cluster/io/volume-records.ts';
+import type { Clone } from '../../timelines/api.ts';
+import { type CloneSource, namesLsn, refuseCycle } from '../../timelines/clone.ts';
+import { despiteReset } from '../../timelines/despite-reset.ts';
+import { type KeptSnapshot, modeWithOrigin } from '../../timelines/origin.ts';
+import { changeRetention } from '../../timelines/pins/pins.ts';
+import type { ResolvedPoint } from '../../timelines/point-in-time-resolver.ts';
+import { interrupted, MaskedCopies, type MaskingOptions, type MaskObserver } from './masked-copies.ts';
+import {
+  changedDuringReset,
+  dropReplaced,
+  keepSnapshot,
+  moveName,
+  type PreviewContext,
+  type ReplacedVolume,
+  resetWatcher,
+} from './replace-volume.ts';
+import { type PreviewChoices, type PreviewPlan, planPreview, requireAsPlanned } from './reset-plan.ts';
+import { requireUnprotected } from '../../../src/register/tenant.ts';
+
+const EARLIER_VOLUME_WARNING =
+  'the volume that had this name was not masked, so its clones and backups still have the original values';
+
+export interface Preview extends Clone {
+  /** The LSN of the volume's first point in time. A diff from there shows what has changed in it since. */
+  readonly startLsn: Lsn;
+  /** True if the volume has replaced another. */
+  readonly wasReset: boolean;
+  /** Sentences about original values that a masked volume may still have. */
+  readonly warnings: readonly string[];
+}
+
+export class Previews {
+  readonly #context: PreviewContext;
+  readonly #copies: MaskedCopies;
+  readonly #mutex = new KeyedMutex();
+
+  constructor(context: PreviewContext, masking: MaskingOptions) {
+    this.#context = context;
+    this.#copies = new MaskedCopies(context, masking);
+    context.volumes.watch(resetWatcher(context));
+  }
+
+  /**
+   * Creates or resets the volume `name`. Rejects like Timelines.clone, and with VOLUME_HELD if another node is the
+   * primary of the volume to reset.
+   */
+  async make(
+    source: CloneSource,
+    name: string,
+    choices: PreviewChoices,
+    watch?: MaskObserver,
+  ): Promise<Preview> {
+    const { directory, volumes } = this.#context;
+    checkVolumeName(name);
+    refuseCycle(source, name);
+    directory.settings.requireLevel(LEVELS.previews, 'a reset or a mask');
+    const attempt = (): Promise<Preview> =>
+      volumes.keepOpen(name, () => this.#make(source, name, choices, watch));
+    return this.#mutex.take(name, () => despiteReset(this.#context, source.name, attempt));
+  }
+
+  /** Aborts the masked copies in progress, and resolves when they have been cleaned up. */
+  async close(): Promise<void> {
+    this.#copies.abort();
+    await this.#mutex.settled();
+  }
+
+  async #make(
+    source: CloneSource,
+    name: string,
+    choices: PreviewChoices,
+    watch?: MaskObserver,
+  ): Promise<Preview> {
+    const context = this.#context;
+    const { mask } = choices;
+    let old = await this.#replaced(name, choices);
+    const from = await context.timelines.resolveKept(source.name, source.pointInTime);
+    let plan = await planPreview(context, from, old, choices);
+    const {
+      volume,
+      warnings,
+      from: branch,
+    } = mask === undefined
+      ? {
+          ...(await context.timelines.cloneAt(from, name, { isUnnamed: true, isExact: namesLsn(source) })),
+          warnings: [],
+        }
+      : { ...(await this.#copies.make(from, name, mask, watch)), from };
+    const named = await context.directory.records.read(volume);
+    if (named === null) throw creationTimedOut(name);
+    const keepers: KeptSnapshot[] = [];
+    try {
+      if (mask !== undefined) {
+        // The copy may have taken hours.
+        old = await this.#replaced(name, choices);
+        plan = await planPreview(context, from, old, choices);
+      }
+      await this.#prepare(named, from, plan, keepers, choices);
+      if (watch?.signal.aborted === true) throw interrupted();
+      if (old === null) await this.#giveName(named, choices);
+      else await moveName(context, old, named, requireAsPlanned.bind(null, context, old, plan));
+    } catch (error) {
+      if (!isTidemarkError(error, 'OUTCOME_UNKNOWN'))
+        await this.#cleanUp([...keepers.map(({ keeper }) => keeper), volume]);
+      throw error;
+    }
+    const { origin, expiresAtMicros, isNewlyMasked } = plan;
+    if (old !== null) await dropReplaced(context, old.named);
+    context.backups?.onChanged(name);
+    const event = old === null ? 'made a preview' : 'reset a volume';
+    context.logger.log('info', event, { name, volume, from: source.name, isMasked: origin.isMasked });
+    return {
+      name,
+      volume,
+      from: branch,
+      ...(expiresAtMicros !== undefined && { expiresAtMicros }),
+      startLsn: mask === undefined ? branch.point.lsn : BULK_LOADED_LSN,
+      wasReset: old !== null,
+      warnings: isNewlyMasked ? [...warnings, EARLIER_VOLUME_WARNING] : warnings,
+    };
+  }
+
+  /** Opens the volume that has the name, or returns null if there is none. */
+  async #replaced(name: string, { reset }: PreviewChoices): Promise<ReplacedVolume | null> {
+    const { directory, volumes } = this.#context;
+    const found = await directory.lookup(name);
+    if (found === null) return null;
+    if (!reset) throw volumeExists(name);
+    requireUnprotected(found);
+    await this.#context.blocks?.require(name, 'write');
+    try {
+      const opened = await volumes.get(name);
+      // The opening may have claimed the name, so this lookup comes after it.
+      const named = await volumes.lookup(name);
+      if (named.volume === opened.log.volume) return { named, opened };
+    } catch (error) {
+      if (!isTidemarkError(error, 'VOLUME_DROPPED') && !isTidemarkError(error, 'VOLUME_NOT_FOUND'))
+        throw error;
+    }
+    throw changedDuringReset(name);
+  }
+
+  /** Gives the new volume its settings, limits, origin and expiry. It adds each keeper that it creates to `keepers`. */
+  async #prepare(
+    named: NamedVolume,
+    from: ResolvedPoint,
+    plan: PreviewPlan,
+    keepers: KeptSnapshot[],
+    choices: PreviewChoices,
+  ): Promise<void> {
+    const context = this.#context;
+    const { registers, settings } = context.directory;
+    const { origin, expiresAtMicros, limits } = plan;
+    const listed = plan.snapshots.length === 0 ? [] : await context.timelines.snapshots(named.name);
+    for (const pin of plan.snapshots) {
+      const snapshot = listed.find(({ name }) => SNAPSHOT_PIN_PREFIX + name === pin.name);
+      if (snapshot === undefined) throw changedDuringReset(named.name);
+      keepers.push(await keepSnapshot(context, named, pin, snapshot.committedAtMicros));
+    }
+    const mode = modeWithOrigin(context, { ...origin, snapshots: [...(origin.snapshots ?? []), ...keepers] });
+    const inherited = sqlSettingsOf(await settings.read(from.point.volume));
+    // A preview that expires must have room for a source whose limit was raised.
+    const followed = plan.expiryBefore === undefined ? null : inherited.maxBytes;
+    const { maxBytes = followed ?? limits?.maxBytes ?? inherited.maxBytes } = choices;
+    const isSet = await settings.swapMode(named.volume, DEFAULT_MODE, mode, { ...inherited, maxBytes });
+    const changes = {
+      ...(expiresAtMicros !== undefined && { expiresAtMicros }),
+      ...(limits && { windowMs: limits.windowMs }),
+    };
+    const { dropped } = await changeRetention(registers, named, (current) =>
+      current.dropped || Object.keys(changes).length === 0 ? null : { ...current, ...changes },
+    );
+    if (!isSet || dropped) throw creationTimedOut(named.name);
+  }
+
+  async #giveName(named: NamedVolume, { reset }: PreviewChoices): Promise<void> {
+    const { directory } = this.#context;
+    try {
+      await directory.giveName(named);
+    } catch (error) {
+      // Another request has created the volume meanwhile, so a repetition of this one resets it.
+      const isTaken =
+        isTidemarkError(error, 'VOLUME_EXISTS') && (await directory.lookup(named.name)) !== null;
+      throw reset && isTaken ? changedDuringReset(named.name) : error;
+    }
+  }
+
+  async #cleanUp(volumes: readonly VolumeId[]): Promise<void> {
+    const { directory, timelines, logger } = this.#context;
+    try {
+      for (const volume of volumes) {
+        const record = await directory.records.read(volume);
+        if (record !== null) await timelines.giveUp(record);
+      }
+    } catch (error) {
+      if (!isTidemarkError(error)) throw error;
+      logger.log('warn', 'cleanup of an incomplete preview is deferred', { error });
+    }
+  }
+}

@@ -1,0 +1,51 @@
+/** Finds a volume's purpose (src/register/purpose.ts) in the cached listing, or in its registers. */
+import { type Purpose, purposeByName } from '../../../src/register/purpose.ts';
+import type { SettingsValue } from '../../../src/register/values.ts';
+import type { NamedVolume, VolumeDirectory } from '../../cluster/io/directory.ts';
+import { readRetention } from '../../cluster/io/volume-registers.ts';
+import { purposeByMode } from '../../timelines/origin.ts';
+
+type Listings = Pick<VolumeDirectory, 'listing' | 'settings'>;
+
+/**
+ * Returns all volumes by name, after refreshing their settings and whatever else `purposeOf` needs. That is usually a
+ * third of the listing, which a compute node that has just started must load first. Rejects with NO_QUORUM.
+ */
+export async function listWithPurposes({ listing, settings }: Listings): Promise<readonly NamedVolume[]> {
+  // The names come first, because a creation writes them last.
+  const all = await listing.names.list();
+  await settings.cached.refresh();
+  if (all.some(({ volume }) => (settings.listed(volume).purpose ?? 'user') !== 'user'))
+    await listing.refresh();
+  return all;
+}
+
+/** The volume must come from `listWithPurposes`. */
+export function purposeOf(
+  { listing, settings }: Listings,
+  { name, volume }: Pick<NamedVolume, 'name' | 'volume'>,
+): Purpose {
+  return purposeFrom(name, settings.listed(volume), () => listing.retention(volume));
+}
+
+/** Returns the committed purpose of the name's volume, or null if the name is free. Rejects with NO_QUORUM. */
+export async function readPurpose(directory: VolumeDirectory, name: string): Promise<Purpose | null> {
+  const named = await directory.lookup(name);
+  if (named === null) return null;
+  const settings = await directory.settings.read(named.volume);
+  const retention =
+    (settings.purpose ?? 'user') === 'user' ? null : await readRetention(directory.registers, named);
+  return purposeFrom(name, settings, () => retention);
+}
+
+function purposeFrom(
+  name: string,
+  { mode, purpose }: SettingsValue,
+  retention: () => { readonly expiresAtMicros?: number | undefined } | null | undefined,
+): Purpose {
+  const byMode = purposeByMode(name, mode);
+  if (byMode !== null) return byMode;
+  if (purpose === undefined) return purposeByName(name);
+  // A user who removes the expiry of a temporary clone takes it over.
+  return purpose === 'user' || retention()?.expiresAtMicros === undefined ? 'user' : purpose;
+}

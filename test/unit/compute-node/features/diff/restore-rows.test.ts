@@ -1,0 +1,193 @@
+/** A row restore never restores more than was requested, replaces other rows, or alters values. */
+import { describe, expect, test } from 'vitest';
+import type { Differences } from '../../../../../compute-node/features/diff/differences.ts';
+import {
+  type RestoreOutcome,
+  type RestoreRequest,
+  restoreRows,
+} from '../../../../../compute-node/features/diff/restore-rows.ts';
+import type { DiffSide, Row } from '../../../../../compute-node/features/diff/side.ts';
+import { type EngineConnection, SqlFailure } from '../../../../../compute-node/engine/api.ts';
+import { NO_LSN } from '../../../../../src/log/lsn.ts';
+import { PlainDatabase, type Snapshot } from '../../../../support/diff-database.ts';
+
+function failing<T>(work: () => T): T {
+  try {
+    return work();
+  } catch (error) {
+    throw new SqlFailure({ code: 'SQLITE_ERROR', message: String(error), extendedCode: null, offset: null });
+  }
+}
+
+function sideOf(snapshot: Snapshot): DiffSide {
+  return {
+    readPages: (pages) => snapshot.readPages(pages),
+    query: async (statements) =>
+      statements.map(({ sql, args }) => failing(() => snapshot.database.rows(sql, args))),
+  };
+}
+
+/** Returns the part of a connection that a row restore needs. */
+function connectionOf(database: PlainDatabase): Pick<EngineConnection, 'run' | 'runScript' | 'close'> {
+  const result = { lsn: NO_LSN, isAutocommit: true };
+  return {
+    close: async () => {},
+    runScript: async (sql) => {
+      failing(() => database.run(sql));
+      return result;
+    },
+    run: async (steps, { onEvent }) => {
+      for (const [step, { statement }] of steps.entries()) {
+        await onEvent({ kind: 'step-begin', step, columns: [] });
+        const rows = failing(() => database.rows(statement.sql, statement.args));
+        await onEvent({ kind: 'rows', rows });
+      }
+      return result;
+    },
+  };
+}
+
+async function restored(
+  before: string,
+  after: string,
+  select: string,
+  options: Partial<RestoreRequest> = {},
+): Promise<{ readonly outcome: RestoreOutcome; readonly rows: readonly Row[] }> {
+  const database = await PlainDatabase.open();
+  try {
+    database.run(before);
+    const past = await database.snapshot();
+    database.run(after);
+    const differences = {
+      context: {
+        volumes: { getFor: async () => ({ engine: { connect: async () => connectionOf(database) } }) },
+      },
+      resolve: async () => ({}),
+      openSide: async () => ({ side: sideOf(past), close: async () => past.database.close() }),
+    } as unknown as Differences;
+    const request = { from: 'main@-5m', select, overwrite: false, dryRun: false, ...options };
+    const outcome = await restoreRows(differences, request).catch((error: unknown) => {
+      throw Object.assign(error as Error, { rows: database.rows('SELECT * FROM t ORDER BY 1') });
+    });
+    return { outcome, rows: database.rows('SELECT * FROM t ORDER BY 1') };
+  } finally {
+    database.close();
+  }
+}
+
+describe('restored rows', () => {
+  const BEFORE =
+    "CREATE TABLE t (id INTEGER PRIMARY KEY, v); INSERT INTO t VALUES (1, 'a'), (2, 'b'), (3, 'c')";
+
+  test('are those that the SELECT returns, even if it ends in a comment', async () => {
+    const { outcome, rows } = await restored(
+      BEFORE,
+      "DELETE FROM t WHERE id < 3; UPDATE t SET v = 'now' WHERE id = 3",
+      'SELECT * FROM t AS x WHERE x.id IN (SELECT 1 UNION SELECT 2) -- the first two',
+    );
+    expect(outcome).toMatchObject({ applied: true, inserted: 2, different: 0 });
+    expect(rows).toEqual([
+      [1n, 'a'],
+      [2n, 'b'],
+      [3n, 'now'],
+    ]);
+  });
+
+  test('may refer to each other, in whatever order they come', async () => {
+    const { rows } = await restored(
+      'PRAGMA foreign_keys = ON; CREATE TABLE t (id INTEGER PRIMARY KEY, of REFERENCES t); INSERT INTO t VALUES (2, NULL), (1, 2)',
+      'DELETE FROM t WHERE id = 1; DELETE FROM t',
+      'SELECT * FROM t',
+    );
+    expect(rows).toEqual([
+      [1n, 2n],
+      [2n, null],
+    ]);
+  });
+
+  test('are refused without the rows that they refer to, which are named', async () => {
+    await expect(
+      restored(
+        `PRAGMA foreign_keys = ON; CREATE TABLE invoice (id INTEGER PRIMARY KEY); CREATE TABLE t (id INTEGER PRIMARY KEY, of REFERENCES invoice);
+         INSERT INTO invoice VALUES (1); INSERT INTO t VALUES (7, 1)`,
+        'DELETE FROM t; DELETE FROM invoice',
+        'SELECT * FROM t',
+      ),
+    ).rejects.toMatchObject({
+      code: 'MERGE_CONFLICT',
+      nextStep: expect.stringContaining("'invoice'"),
+      rows: [],
+    });
+  });
+
+  test('do not replace an existing row, even if the table is declared to do so', async () => {
+    const table =
+      "CREATE TABLE t (id INTEGER PRIMARY KEY, v UNIQUE ON CONFLICT REPLACE); INSERT INTO t VALUES (1, 'a')";
+    const meanwhile = "DELETE FROM t; INSERT INTO t VALUES (7, 'a')";
+    await expect(restored(table, meanwhile, 'SELECT * FROM t')).rejects.toMatchObject({
+      code: 'MERGE_CONFLICT',
+      rows: [[7n, 'a']],
+    });
+    const changed = "UPDATE t SET v = 'b' WHERE id = 1; INSERT INTO t VALUES (7, 'a')";
+    await expect(restored(table, changed, 'SELECT * FROM t', { overwrite: true })).rejects.toMatchObject({
+      code: 'MERGE_CONFLICT',
+      rows: [
+        [1n, 'b'],
+        [7n, 'a'],
+      ],
+    });
+  });
+
+  test('are refused if their key is incomplete, because one row would stand for all of them', async () => {
+    const table =
+      "CREATE TABLE t (a, b, v, PRIMARY KEY (a, b)); INSERT INTO t VALUES (NULL, 1, 'x'), (NULL, 1, 'y')";
+    await expect(restored(table, 'DELETE FROM t', 'SELECT * FROM t')).rejects.toMatchObject({
+      code: 'UNSUPPORTED',
+      rows: [],
+    });
+    const joined = `${BEFORE}; CREATE TABLE u (id); INSERT INTO u VALUES (1), (9)`;
+    const right = 'SELECT * FROM t RIGHT JOIN u ON t.id = u.id';
+    await expect(restored(joined, 'DELETE FROM t', right)).rejects.toMatchObject({ code: 'UNSUPPORTED' });
+  });
+
+  test('are rows of the table alone', async () => {
+    const more = "CREATE TABLE u (v, id); INSERT INTO u VALUES ('no', 'row of t')";
+    for (const select of [
+      'SELECT * FROM t UNION SELECT * FROM u',
+      'SELECT * FROM t WHERE id = 1 union all SELECT * FROM u',
+      'SELECT * FROM t) UNION SELECT * FROM (SELECT * FROM u',
+    ]) {
+      await expect(restored(`${BEFORE}; ${more}`, 'DELETE FROM t', select), select).rejects.toMatchObject({
+        code: 'BAD_REQUEST',
+        rows: [],
+      });
+    }
+  });
+
+  test('are refused if they exceed the memory limit', async () => {
+    const large = `${BEFORE}; UPDATE t SET v = zeroblob(50000000)`;
+    await expect(restored(large, 'DELETE FROM t', 'SELECT * FROM t')).rejects.toMatchObject({
+      code: 'TOO_LARGE',
+    });
+  });
+});
+
+describe('an incomplete restore', () => {
+  const TABLE =
+    "CREATE TABLE t (id INTEGER PRIMARY KEY, a, b); INSERT INTO t VALUES (1, 'a', 'b'), (2, 'a', 'b')";
+
+  test('names the columns that the table no longer has', async () => {
+    const after = 'DELETE FROM t WHERE id = 1; ALTER TABLE t RENAME a TO A; ALTER TABLE t RENAME b TO c';
+    const { outcome, rows } = await restored(TABLE, after, 'SELECT * FROM t');
+    expect([outcome.omittedColumns, rows[0]]).toEqual([['b'], [1n, 'a', null]]);
+  });
+
+  test('is rolled back when a trigger skips a row', async () => {
+    const after =
+      'DELETE FROM t; CREATE TRIGGER skip BEFORE INSERT ON t WHEN new.id = 2 BEGIN SELECT raise(IGNORE); END';
+    await expect(restored(TABLE, after, 'SELECT * FROM t')).rejects.toMatchObject({
+      code: 'MERGE_CONFLICT',
+      rows: [],
+    });
+  });
+});

@@ -1,0 +1,8 @@
+/** The rules of three or more regions that the simulator reaches rarely or never. */
+import { afterEach, it } from 'vitest';
+import { closeRegions } from '../../../../support/memory-regions.ts';
+import { REGION_CASES } from '../../../../support/region-cases/cases.ts';
+
+afterEach(closeRegions);
+
+for (const [title, run] of Object.entries(REGION_CASES)) it(title, run);

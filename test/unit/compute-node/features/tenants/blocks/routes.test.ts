@@ -1,0 +1,69 @@
+/** What blocks mean to the admin routes, and which changes of restrictions are accepted. */
+import { expect, it } from 'vitest';
+import { parseBody } from '../../../../../../compute-node/server/admin/body.ts';
+import type { RouteContext } from '../../../../../../compute-node/server/admin/route.ts';
+import { ADMIN_ROUTES } from '../../../../../../compute-node/server/admin/routes.ts';
+import {
+  BLOCKED_ROUTES,
+  requireUnblocked,
+} from '../../../../../../compute-node/server/admin/blocked-routes.ts';
+import { MemoryTenants, memoryBlocks } from '../../../../../support/memory-blocks.ts';
+
+/** The routes that neither show nor change a volume's data, and those of backups, replication and drops. V is volumes/NAME. */
+const UNAFFECTED = {
+  GET: `backup backups deployments/NAME global global/NAME insights level load me nodes operations pulse statements
+    restores/NAME status topology tree usage volumes V/commits V/members V/moment V/restrictions V/settings V/snapshots V/timeline
+    V/usage V/window`,
+  POST: `backup-keys deployments/NAME/finish global/NAME global/NAME/detach global/NAME/link global/NAME/promote
+    global/NAME/switchover global/NAME/verify level load nodes nodes/NAME/drain nodes/NAME/replace scrub
+    statements/NAME/kill tokens usage volumes V/backup V/close V/dropped V/failover V/members V/settings V/tokens
+    V/verify-backup`,
+  PUT: 'global/NAME/copy V/expiry V/restrictions V/settings V/window',
+  DELETE: 'V V/tokens',
+};
+
+it('has every route either in BLOCKED_ROUTES or in the list of unaffected ones', () => {
+  const unaffected = Object.entries(UNAFFECTED).flatMap(([method, paths]) =>
+    paths.split(/\s+/).map((path) => `${method} /-/${path.replace('V', 'volumes/NAME')}`),
+  );
+  expect(
+    Object.keys(ADMIN_ROUTES).filter((route) => route in BLOCKED_ROUTES === unaffected.includes(route)),
+  ).toEqual([]);
+});
+
+it('names only fields that the routes have', () => {
+  for (const [route, { body }] of Object.entries(ADMIN_ROUTES)) {
+    const fields = [
+      ...route.split('/'),
+      ...Object.keys((body as { entries?: object } | undefined)?.entries ?? {}),
+    ];
+    expect(fields, route).toEqual(expect.arrayContaining(Object.keys(BLOCKED_ROUTES[route] ?? {})));
+  }
+});
+
+it('lets only an administrator export a blocked volume', async () => {
+  const tenants = new MemoryTenants();
+  tenants.set('acme', { blockReads: true });
+  const exportAs = (role: string) => {
+    const context = {
+      node: { blocks: memoryBlocks(tenants) },
+      client: { grants: [{ volumes: 'acme', role }] },
+      name: 'acme@-1s',
+    };
+    return requireUnblocked('GET /-/volumes/NAME/database', context as unknown as RouteContext);
+  };
+  await exportAs('admin');
+  await expect(exportAs('branch')).rejects.toMatchObject({ code: 'VOLUME_BLOCKED' });
+});
+
+it.each([
+  { block_reads: true },
+  { blockReads: 'true' },
+  { deleteProtection: null },
+  ...[7, 'x'.repeat(501), 'a\r\nb', '\u001b[2J', '\u009b', '\u202e', '\ud800'].map((blockReason) => ({
+    blockReason,
+  })),
+])('refuses the bad change %#, and names its field', (json) => {
+  const { body } = ADMIN_ROUTES['PUT /-/volumes/NAME/restrictions'];
+  expect(() => parseBody(body!, json as never)).toThrow(`"${Object.keys(json)[0]}"`);
+});
