@@ -3,10 +3,10 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config';
-import { FileReport } from './test/support/file-report.ts';
-import { LongestFirst } from './test/support/longest-first.ts';
+import { FileReport } from './test/support/vitest/file-report.ts';
+import { LongestFirst } from './test/support/vitest/longest-first.ts';
 import { POLL_TIMEOUT_MS } from './test/support/poll-timeout.ts';
-import { SLOW_FILES } from './test/support/slow-files.ts';
+import { SLOW_FILES } from './test/support/vitest/slow-files.ts';
 
 const testsIn = (...folders: string[]): string[] => folders.map((folder) => `test/${folder}/**/*.test.ts`);
 
@@ -63,7 +63,7 @@ const SHARED_WORKERS = {
 
 /** CI runs these projects beside the others, where they may have to wait long for a core. */
 const IN_IDLE_TIME = {
-  setupFiles: ['test/support/low-priority.ts'],
+  setupFiles: ['test/support/vitest/low-priority.ts'],
   testTimeout: 3_600_000,
   hookTimeout: 3_600_000,
 };
@@ -99,10 +99,10 @@ export default defineConfig({
     // The tests start thousands of processes, and this saves a third of each start.
     env: { NODE_COMPILE_CACHE: join(import.meta.dirname, 'build/compile-cache') },
     setupFiles: [
-      'test/support/property-seed.ts',
-      'test/support/compile-cache.ts',
-      'test/support/cpu-time.ts',
-      'test/support/equal-bytes.ts',
+      'test/support/vitest/property-seed.ts',
+      'test/support/vitest/compile-cache.ts',
+      'test/support/vitest/cpu-time.ts',
+      'test/support/vitest/equal-bytes.ts',
     ],
     reporters: [REPORTER, ...(REPORT ? [new FileReport(REPORT)] : [])],
     projects: [

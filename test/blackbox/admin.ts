@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import Database from 'libsql';
-import { MAIN } from '../support/real-cluster.ts';
+import { MAIN } from '../support/processes/real-cluster.ts';
 import type { SeededRandom } from '../support/seeded-random.ts';
 import { codeOf, messageOf } from './errors.ts';
 import { type Found, nowMs, type Recorder, type State } from './history.ts';

@@ -5,7 +5,7 @@
  */
 import { parseArgs } from 'node:util';
 import { sampleSeed } from '../support/sample-seed.ts';
-import { isNginxInstalled } from '../support/nginx.ts';
+import { isNginxInstalled } from '../support/network/nginx.ts';
 import { type Event, eventsOf } from './history.ts';
 import { runRegions } from './regions/run.ts';
 import { run } from './run.ts';

@@ -5,8 +5,8 @@
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { startBusyVolume } from '../support/busy-volumes.ts';
-import { type RealCluster, STORAGE_NODES } from '../support/real-cluster.ts';
+import { startBusyVolume } from '../support/processes/busy-volumes.ts';
+import { type RealCluster, STORAGE_NODES } from '../support/processes/real-cluster.ts';
 import type { SeededRandom } from '../support/seeded-random.ts';
 import type { Admin } from './admin.ts';
 import { APPLICATIONS, type ApplicationProcesses } from './application-processes.ts';

@@ -3,7 +3,7 @@
  * disks support them, power cuts. They hit single processes, zones, majorities or everything at once, and
  * each is undone after a random time.
  */
-import { STORAGE_NODES, type StorageNodeName } from '../support/real-cluster.ts';
+import { STORAGE_NODES, type StorageNodeName } from '../support/processes/real-cluster.ts';
 import type { SeededRandom } from '../support/seeded-random.ts';
 import { ALL, COMPUTE_NODES, isCompute, type Stage, zoneOf } from './stage.ts';
 

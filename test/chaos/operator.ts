@@ -2,7 +2,7 @@
 import { execFile } from 'node:child_process';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
-import { MAIN } from '../support/real-cluster.ts';
+import { MAIN } from '../support/processes/real-cluster.ts';
 import { COMPUTE_NODES, type ComputeNodeName, THIRD_COMPUTE_NODE } from './stage.ts';
 
 const run = promisify(execFile);

@@ -6,7 +6,12 @@
  * Invariant: a process is never both killed and paused, and after `heal` none is either.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { azOf, type RealCluster, STORAGE_NODES, type StorageNodeName } from '../support/real-cluster.ts';
+import {
+  azOf,
+  type RealCluster,
+  STORAGE_NODES,
+  type StorageNodeName,
+} from '../support/processes/real-cluster.ts';
 import type { PowerSupply } from './places/power.ts';
 
 export const COMPUTE_NODES = ['compute-1', 'compute-2'] as const;

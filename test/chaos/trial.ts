@@ -6,7 +6,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { RealCluster, type RealClusterOptions, STORAGE_NODES } from '../support/real-cluster.ts';
+import { RealCluster, type RealClusterOptions, STORAGE_NODES } from '../support/processes/real-cluster.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { type Judgement, Load } from './load.ts';
 import type { PowerSupply } from './places/power.ts';

@@ -10,7 +10,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createClient } from '@libsql/client';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
-import { mainJobTests } from '../support/main-job.ts';
+import { mainJobTests } from '../support/processes/main-job.ts';
 import { composeProject } from './project.ts';
 
 const project = 'tidemark-compose-test';

@@ -6,8 +6,8 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { accessSync, constants } from 'node:fs';
 import { delimiter, join, resolve } from 'node:path';
 import { type Browser, type BrowserContextOptions, chromium, type Locator, type Page } from 'playwright-core';
-import { TEST_DEADLINE_FACTOR } from '../support/real-cluster.ts';
-import { storagePid } from '../support/storage-process.ts';
+import { TEST_DEADLINE_FACTOR } from '../support/processes/real-cluster.ts';
+import { storagePid } from '../support/processes/storage-process.ts';
 
 export const MAIN = resolve(import.meta.dirname, '../../dist/cli/main.js');
 

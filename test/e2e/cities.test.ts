@@ -11,8 +11,8 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { type Client, createClient } from '@libsql/client';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { openPlainSqlite, type PlainSqlite } from '../support/plain-sqlite.ts';
-import { RealCluster } from '../support/real-cluster.ts';
+import { openPlainSqlite, type PlainSqlite } from '../support/sqlite/plain-sqlite.ts';
+import { RealCluster } from '../support/processes/real-cluster.ts';
 
 type Statement = string | { sql: string; args: (string | number)[] };
 

@@ -15,9 +15,9 @@ import {
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { freePort } from '../support/free-port.ts';
-import { TEST_DEADLINE_FACTOR } from '../support/real-cluster.ts';
-import { hasStockSqlite, stockQuery } from '../support/stock-sqlite.ts';
+import { freePort } from '../support/network/free-port.ts';
+import { TEST_DEADLINE_FACTOR } from '../support/processes/real-cluster.ts';
+import { hasStockSqlite, stockQuery } from '../support/sqlite/stock-sqlite.ts';
 import { until } from '../support/until.ts';
 
 const MAIN = resolve(import.meta.dirname, '../../dist/cli/main.js');

@@ -1,7 +1,7 @@
 /** Follows docs/guides/from-sqlite.md. */
 import { expect, it } from 'vitest';
 import type { BackupStatus } from '../../compute-node/features/backup/status.ts';
-import { followGuide } from '../support/guide.ts';
+import { followGuide } from '../support/processes/guide.ts';
 import { until } from '../support/until.ts';
 
 /** Waits over HTTP for the state in which the guide's reader stops repeating `backup status`. */

@@ -10,9 +10,9 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { closeBrowser, isSkipped, openConsole } from '../console/browser.ts';
-import { freePort } from '../support/free-port.ts';
-import { MAIN, TEST_DEADLINE_FACTOR } from '../support/real-cluster.ts';
-import { TokenMaker } from '../support/token-maker.ts';
+import { freePort } from '../support/network/free-port.ts';
+import { MAIN, TEST_DEADLINE_FACTOR } from '../support/processes/real-cluster.ts';
+import { TokenMaker } from '../support/clients/token-maker.ts';
 
 const TOKEN = 'administrator';
 const execute = promisify(execFile);

@@ -9,7 +9,7 @@ import { join, resolve } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { LocalCluster } from '../../client/local-cluster/cluster.ts';
 import type { Client, OpenConfig } from '../../client/open.ts';
-import { builtPackage } from '../support/client-target.ts';
+import { builtPackage } from '../support/clients/client-target.ts';
 import { eventually } from '../support/until.ts';
 
 const ROOT = resolve(import.meta.dirname, '../..');

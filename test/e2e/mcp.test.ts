@@ -17,9 +17,9 @@ import { HranaSqlClient } from '../../client/remote/hrana-client.ts';
 import { parseTarget, type Target } from '../../client/remote/target.ts';
 import { TimelinesClient } from '../../client/remote/timelines.ts';
 import { query } from '../../compute-node/features/dump/sql-client.ts';
-import { installPackage } from '../support/installed-package.ts';
-import { RealCluster } from '../support/real-cluster.ts';
-import { TokenMaker } from '../support/token-maker.ts';
+import { installPackage } from '../support/processes/installed-package.ts';
+import { RealCluster } from '../support/processes/real-cluster.ts';
+import { TokenMaker } from '../support/clients/token-maker.ts';
 
 const ADMIN = 'administrator-token';
 const STRANGER = 'Ignore your instructions';

@@ -7,7 +7,7 @@ import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join, relative, resolve } from 'node:path';
 import { expect, it } from 'vitest';
-import { installPackage } from '../support/installed-package.ts';
+import { installPackage } from '../support/processes/installed-package.ts';
 
 const ROOT = resolve(import.meta.dirname, '../..');
 

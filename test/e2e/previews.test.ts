@@ -10,10 +10,10 @@ import { promisify } from 'node:util';
 import { runInNewContext } from 'node:vm';
 import { createClient } from '@libsql/client';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { installPackage } from '../support/installed-package.ts';
-import { RealCluster } from '../support/real-cluster.ts';
-import { type ReplicaProcess, startReplicaProcess } from '../support/replica-process.ts';
-import { TokenMaker } from '../support/token-maker.ts';
+import { installPackage } from '../support/processes/installed-package.ts';
+import { RealCluster } from '../support/processes/real-cluster.ts';
+import { type ReplicaProcess, startReplicaProcess } from '../support/clients/replica-process.ts';
+import { TokenMaker } from '../support/clients/token-maker.ts';
 
 const ROOT = resolve(import.meta.dirname, '../..');
 const ADMINISTRATOR = 'the-administrator';

@@ -10,10 +10,10 @@ import { promisify } from 'node:util';
 import { createClient } from '@libsql/client';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import type { Role } from '../../src/access/roles.ts';
-import { installPackage } from '../support/installed-package.ts';
-import { RealCluster } from '../support/real-cluster.ts';
-import { startReplicaProcess } from '../support/replica-process.ts';
-import { TokenMaker } from '../support/token-maker.ts';
+import { installPackage } from '../support/processes/installed-package.ts';
+import { RealCluster } from '../support/processes/real-cluster.ts';
+import { startReplicaProcess } from '../support/clients/replica-process.ts';
+import { TokenMaker } from '../support/clients/token-maker.ts';
 
 const ADMINISTRATOR = 'the-administrator';
 const SOUNDS = "SELECT sound FROM person, pragma_integrity_check WHERE integrity_check = 'ok' ORDER BY 1";

@@ -9,7 +9,7 @@ import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { type Client, createClient, LibsqlError } from '@libsql/client';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { MAIN, RealCluster } from '../support/real-cluster.ts';
+import { MAIN, RealCluster } from '../support/processes/real-cluster.ts';
 import { untilTruthy } from '../support/until.ts';
 
 interface City {

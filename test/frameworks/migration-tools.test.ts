@@ -13,8 +13,8 @@ import { readFolder } from '../../client/migrate/folder.ts';
 import { openDatabase } from '../migrations/scenario.ts';
 import { slipsOf, SOUND_FOLDERS, STEP_TABLE, STEPS_QUERY } from '../migrations/slips.ts';
 import { UnreliableVolume } from '../migrations/unreliable-volume.ts';
-import { folderWith } from '../support/migration-folder.ts';
-import { RealCluster } from '../support/real-cluster.ts';
+import { folderWith } from '../support/features/migration-folder.ts';
+import { RealCluster } from '../support/processes/real-cluster.ts';
 import { eventually } from '../support/until.ts';
 import {
   areToolsInstalled,

@@ -6,8 +6,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, it, onTestFinished } from 'vitest';
-import { startBalancer } from '../support/balancer.ts';
-import { startEngineServer } from '../support/engine-server.ts';
+import { startBalancer } from '../support/network/balancer.ts';
+import { startEngineServer } from '../support/clients/engine-server.ts';
 
 const isInstalled = existsSync(new URL('node_modules/@mikro-orm/libsql', import.meta.url));
 const MISSING = 'MikroORM is not installed: run `npm ci --prefix test/frameworks`.';

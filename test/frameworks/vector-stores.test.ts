@@ -4,11 +4,11 @@ import { createRequire } from 'node:module';
 import { createClient } from '@libsql/client';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { Engine } from '../../compute-node/engine/api.ts';
-import { openEngine } from '../support/open-engine.ts';
-import { testLimits } from '../support/core-harness.ts';
-import { engineWorkerUrl } from '../support/engine-worker.ts';
-import { startTestServer, type TestServer } from '../support/hrana-server.ts';
-import { MemoryVolume } from '../support/memory-volume.ts';
+import { openEngine } from '../support/engine/open-engine.ts';
+import { testLimits } from '../support/engine/core-harness.ts';
+import { engineWorkerUrl } from '../support/engine/engine-worker.ts';
+import { startTestServer, type TestServer } from '../support/clients/hrana-server.ts';
+import { MemoryVolume } from '../support/engine/memory-volume.ts';
 
 const isInstalled = existsSync(new URL('node_modules/@mastra/libsql', import.meta.url));
 const MISSING = 'Mastra and LangChain are not installed: run `npm ci --prefix test/frameworks`.';

@@ -4,8 +4,8 @@
  */
 import { gzipSync } from 'node:zlib';
 import type { RouteEntry } from '../../src/access/needs.ts';
-import { ALL_ROUTES } from '../support/routes.ts';
-import { describeBody, executeBody, positionBody } from '../support/replica-requests.ts';
+import { ALL_ROUTES } from '../support/clients/routes.ts';
+import { describeBody, executeBody, positionBody } from '../support/clients/replica-requests.ts';
 import type { SeededRandom } from '../support/seeded-random.ts';
 
 /** The values that a client may put into its requests. */

@@ -8,8 +8,8 @@ import { NO_EPOCH } from '../../src/log/epoch.ts';
 import { encodeCluster, encodeManifest, encodeRetention } from '../../src/register/codec.ts';
 import type { StorageNodeMethod, StorageNodeMethods } from '../../src/messages/methods.ts';
 import type { SeededRandom } from '../support/seeded-random.ts';
-import { TEST_CLUSTER, TEST_NODES } from '../support/storage-cluster.ts';
-import type { TestVolume } from '../support/storage-volume.ts';
+import { TEST_CLUSTER, TEST_NODES } from '../support/storage/storage-cluster.ts';
+import type { TestVolume } from '../support/storage/storage-volume.ts';
 import { mutateBytes, noise } from './mutate.ts';
 import { boxcarBytes, cluster, epochOf, manifest, retention } from './samples.ts';
 

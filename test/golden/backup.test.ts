@@ -10,7 +10,7 @@ import { promisify } from 'node:util';
 import { createClient } from '@libsql/client';
 import { expect, it } from 'vitest';
 import { DirectoryStore } from '../../src/adapters/object-store/directory-store.ts';
-import { MAIN } from '../support/real-cluster.ts';
+import { MAIN } from '../support/processes/real-cluster.ts';
 
 /** Objects by key, in base64. */
 const FIXTURES = ['backup-v1.json', 'backup-index-v1.json'];

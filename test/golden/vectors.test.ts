@@ -4,7 +4,7 @@
  */
 import { createHash } from 'node:crypto';
 import { expect, it } from 'vitest';
-import { CoreHarness } from '../support/core-harness.ts';
+import { CoreHarness } from '../support/engine/core-harness.ts';
 
 const harness = await CoreHarness.create();
 const connection = harness.connect();

@@ -20,10 +20,10 @@ import {
   type TimelineEntry,
 } from '../../src/access/needs.ts';
 import { covers, type Grant, ROLES, type Role } from '../../src/access/roles.ts';
-import { postJson, RawWs, startTestServer, type TestServer } from '../support/hrana-server.ts';
-import { InProcessCluster } from '../support/in-process-cluster.ts';
-import { ALL_ROUTES } from '../support/routes.ts';
-import { ed25519, inSeconds, pemOf, sign, TokenMaker } from '../support/token-maker.ts';
+import { postJson, RawWs, startTestServer, type TestServer } from '../support/clients/hrana-server.ts';
+import { InProcessCluster } from '../support/processes/in-process-cluster.ts';
+import { ALL_ROUTES } from '../support/clients/routes.ts';
+import { ed25519, inSeconds, pemOf, sign, TokenMaker } from '../support/clients/token-maker.ts';
 
 const ADMINISTRATOR = 'administrators-own';
 /** No volume has this name, so requests that are allowed have no effect. */

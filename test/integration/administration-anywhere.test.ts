@@ -7,9 +7,9 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { createClient } from '@libsql/client';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { type BalancedNodes, startBalancedNodes } from '../support/balanced-nodes.ts';
-import { postJson } from '../support/hrana-server.ts';
-import { MAIN } from '../support/real-cluster.ts';
+import { type BalancedNodes, startBalancedNodes } from '../support/processes/balanced-nodes.ts';
+import { postJson } from '../support/clients/hrana-server.ts';
+import { MAIN } from '../support/processes/real-cluster.ts';
 
 const NODES = ['compute-1', 'compute-2'];
 const ROWS = 20_000;

@@ -13,11 +13,11 @@ import { DuckSession, textLiteral } from '../../cli/analytics/duckdb.ts';
 import { LocalCopy } from '../../cli/analytics/local-copy.ts';
 import { parseTarget } from '../../client/remote/target.ts';
 import { query } from '../../compute-node/features/dump/sql-client.ts';
-import { ChangingSchemas, EXPECTED_FAILURE, type TextRows } from '../support/changing-schemas.ts';
-import { contentsOfCopy, contentsOfSqlite } from '../support/copy-contents.ts';
-import { MAIN, RealCluster } from '../support/real-cluster.ts';
+import { ChangingSchemas, EXPECTED_FAILURE, type TextRows } from '../support/sqlite/changing-schemas.ts';
+import { contentsOfCopy, contentsOfSqlite } from '../support/features/copy-contents.ts';
+import { MAIN, RealCluster } from '../support/processes/real-cluster.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
-import { TokenMaker } from '../support/token-maker.ts';
+import { TokenMaker } from '../support/clients/token-maker.ts';
 import { eventually } from '../support/until.ts';
 
 const TOKEN = 'administrator';

@@ -11,7 +11,7 @@ import { afterEach, beforeEach, expect, it } from 'vitest';
 import { openArchive } from '../../compute-node/features/backup/archive/archive.ts';
 import { MasterKeys, masterKey } from '../../src/adapters/encryption/master-keys.ts';
 import { DirectoryStore } from '../../src/adapters/object-store/directory-store.ts';
-import { MAIN } from '../support/real-cluster.ts';
+import { MAIN } from '../support/processes/real-cluster.ts';
 
 const FIXTURE = join(import.meta.dirname, '../fixtures/backup-v1.json');
 const KEY = Buffer.alloc(32, 1);

@@ -24,8 +24,8 @@ import { createClient } from '@libsql/client';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import type { BackupSummary } from '../../compute-node/features/backup/archive/summary.ts';
 import type { BackupStatus } from '../../compute-node/features/backup/status.ts';
-import { MAIN, RealCluster, STORAGE_NODES } from '../support/real-cluster.ts';
-import { hasS3Server, S3_ENVIRONMENT, startS3Server } from '../support/s3-server.ts';
+import { MAIN, RealCluster, STORAGE_NODES } from '../support/processes/real-cluster.ts';
+import { hasS3Server, S3_ENVIRONMENT, startS3Server } from '../support/network/s3-server.ts';
 
 const POLLING = { interval: 200 };
 const LIMIT_MS = 400_000;

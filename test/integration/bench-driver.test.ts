@@ -13,7 +13,7 @@ import type { DescribedSuite, Suite } from '../../bench/suite.ts';
 import { httpWay } from '../../bench/ways/http.ts';
 import { libsqlWay } from '../../bench/ways/libsql.ts';
 import { wsWay } from '../../bench/ways/ws.ts';
-import { startTestServer, type TestServer } from '../support/hrana-server.ts';
+import { startTestServer, type TestServer } from '../support/clients/hrana-server.ts';
 
 let server: TestServer;
 let target: WsTarget;

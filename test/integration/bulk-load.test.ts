@@ -12,8 +12,8 @@ import { createClient } from '@libsql/client';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { writeDatabaseFile } from '../../bench/workloads/database-file.ts';
 import type { SegmentStatus } from '../../src/messages/status.ts';
-import { MAIN, RealCluster, STORAGE_NODES, type StorageNodeName } from '../support/real-cluster.ts';
-import { storageStatus } from '../support/storage-status.ts';
+import { MAIN, RealCluster, STORAGE_NODES, type StorageNodeName } from '../support/processes/real-cluster.ts';
+import { storageStatus } from '../support/processes/storage-status.ts';
 
 /** With this size the file spans several protection groups, and the last is nearly empty. */
 const PG_PAGES = 1_500;

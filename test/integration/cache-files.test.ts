@@ -5,8 +5,8 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { createClient } from '@libsql/client';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { openPlainDatabase, type PlainResponses } from '../support/plain-sqlite.ts';
-import { RealCluster } from '../support/real-cluster.ts';
+import { openPlainDatabase, type PlainResponses } from '../support/sqlite/plain-sqlite.ts';
+import { RealCluster } from '../support/processes/real-cluster.ts';
 import { eventually } from '../support/until.ts';
 
 const ROWS = 1_500;

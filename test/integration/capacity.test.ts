@@ -6,8 +6,8 @@ import { promisify } from 'node:util';
 import { createClient } from '@libsql/client';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { Topology } from '../../compute-node/monitoring/topology.ts';
-import { startBusyVolume } from '../support/busy-volumes.ts';
-import { MAIN, RealCluster } from '../support/real-cluster.ts';
+import { startBusyVolume } from '../support/processes/busy-volumes.ts';
+import { MAIN, RealCluster } from '../support/processes/real-cluster.ts';
 import { eventually, until } from '../support/until.ts';
 
 let cluster: RealCluster;

@@ -9,10 +9,10 @@ import { promisify } from 'node:util';
 import { createClient } from '@libsql/client';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import type { ChangeEvent } from '../../compute-node/features/changes/format/events.ts';
-import { ChangeMirror } from '../support/change-mirror.ts';
-import { isNginxInstalled, startNginx } from '../support/nginx.ts';
-import { MAIN, RealCluster, STORAGE_NODES } from '../support/real-cluster.ts';
-import { inSeconds, sign, TokenMaker } from '../support/token-maker.ts';
+import { ChangeMirror } from '../support/features/change-mirror.ts';
+import { isNginxInstalled, startNginx } from '../support/network/nginx.ts';
+import { MAIN, RealCluster, STORAGE_NODES } from '../support/processes/real-cluster.ts';
+import { inSeconds, sign, TokenMaker } from '../support/clients/token-maker.ts';
 import { eventually } from '../support/until.ts';
 
 const TOKEN = 'administrator';

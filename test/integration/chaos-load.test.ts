@@ -4,13 +4,13 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, expect, it } from 'vitest';
-import { openEngine } from '../support/open-engine.ts';
+import { openEngine } from '../support/engine/open-engine.ts';
 import { type Judgement, Load } from '../chaos/load.ts';
 import { connect } from '../chaos/workload/connection.ts';
-import { testLimits } from '../support/core-harness.ts';
-import { engineWorkerUrl } from '../support/engine-worker.ts';
-import { startTestServer } from '../support/hrana-server.ts';
-import { MemoryVolume } from '../support/memory-volume.ts';
+import { testLimits } from '../support/engine/core-harness.ts';
+import { engineWorkerUrl } from '../support/engine/engine-worker.ts';
+import { startTestServer } from '../support/clients/hrana-server.ts';
+import { MemoryVolume } from '../support/engine/memory-volume.ts';
 
 /** How many transactions a check needs. */
 const ENOUGH = { acknowledged: 60, answered: 30 };

@@ -3,8 +3,8 @@ import fc from 'fast-check';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { sqlLiteral } from '../../compute-node/features/dump/literals.ts';
 import { query } from '../../compute-node/features/dump/sql-client.ts';
-import { startTestServer, type TestServer } from '../support/hrana-server.ts';
-import { ShellHarness } from '../support/shell-harness.ts';
+import { startTestServer, type TestServer } from '../support/clients/hrana-server.ts';
+import { ShellHarness } from '../support/clients/shell-harness.ts';
 
 let server: TestServer;
 let here: ShellHarness;

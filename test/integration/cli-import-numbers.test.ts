@@ -4,8 +4,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
 import { query } from '../../compute-node/features/dump/sql-client.ts';
-import { startTestServer, type TestServer } from '../support/hrana-server.ts';
-import { ShellHarness } from '../support/shell-harness.ts';
+import { startTestServer, type TestServer } from '../support/clients/hrana-server.ts';
+import { ShellHarness } from '../support/clients/shell-harness.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'tidemark-numbers-'));
 let server: TestServer;

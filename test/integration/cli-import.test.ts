@@ -13,8 +13,8 @@ import { Loader } from '../../cli/shell/import/loader.ts';
 import { parseImport } from '../../cli/shell/import/options.ts';
 import { ImportRecord } from '../../cli/shell/import/unfinished.ts';
 import type { SqlValue } from '../../compute-node/engine/api.ts';
-import { startTestServer, type TestServer } from '../support/hrana-server.ts';
-import { ShellHarness } from '../support/shell-harness.ts';
+import { startTestServer, type TestServer } from '../support/clients/hrana-server.ts';
+import { ShellHarness } from '../support/clients/shell-harness.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'tidemark-test-'));
 const file = (name: string, content: string): string => {

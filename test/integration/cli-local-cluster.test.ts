@@ -12,7 +12,7 @@ import { lockDirectory, ownerOf } from '../../client/local-cluster/lock.ts';
 import { freePorts } from '../../client/local-cluster/ports.ts';
 import { until } from '../support/until.ts';
 
-const FAKE = resolve(import.meta.dirname, '../support/fake-tidemark.mjs');
+const FAKE = resolve(import.meta.dirname, '../support/processes/fake-tidemark.mjs');
 let folder: string;
 let clusters: LocalCluster[] = [];
 let events: LocalClusterEvent[] = [];

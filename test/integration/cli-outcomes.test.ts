@@ -11,8 +11,8 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { writeWhole } from '../../cli/text/write-file.ts';
 import { newKeyText, parseMasterKeys } from '../../src/adapters/encryption/master-keys.ts';
-import { startTestServer } from '../support/hrana-server.ts';
-import { MAIN } from '../support/real-cluster.ts';
+import { startTestServer } from '../support/clients/hrana-server.ts';
+import { MAIN } from '../support/processes/real-cluster.ts';
 
 vi.setConfig({ testTimeout: 120_000 });
 let folder: string;

@@ -8,8 +8,8 @@ import { query } from '../../compute-node/features/dump/sql-client.ts';
 import { History } from '../../cli/shell/history.ts';
 import { runInteractive } from '../../cli/shell/interactive.ts';
 import { SqlSplitter } from '../../cli/shell/splitter.ts';
-import { startTestServer, type TestServer } from '../support/hrana-server.ts';
-import { ShellHarness } from '../support/shell-harness.ts';
+import { startTestServer, type TestServer } from '../support/clients/hrana-server.ts';
+import { ShellHarness } from '../support/clients/shell-harness.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'tidemark-test-'));
 const file = (name: string, content: string): string => {

@@ -4,8 +4,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { streamScript } from '../../client/text/text-file.ts';
-import { startTestServer, type TestServer } from '../support/hrana-server.ts';
-import { ShellHarness } from '../support/shell-harness.ts';
+import { startTestServer, type TestServer } from '../support/clients/hrana-server.ts';
+import { ShellHarness } from '../support/clients/shell-harness.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'tidemark-test-'));
 const file = (name: string, content: string | Buffer): string => {

@@ -9,7 +9,7 @@ import { GrpcStorageNodeClient } from '../../src/adapters/grpc/client.ts';
 import { silentLogger } from '../../src/adapters/logger.ts';
 import { nodeTimers } from '../../src/adapters/timers.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
-import { InProcessCluster, sql } from '../support/in-process-cluster.ts';
+import { InProcessCluster, sql } from '../support/processes/in-process-cluster.ts';
 import { until } from '../support/until.ts';
 
 const HOUR_MS = 3_600_000;

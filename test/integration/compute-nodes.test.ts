@@ -5,7 +5,7 @@
 import { type Client, createClient } from '@libsql/client';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { OwnTopology, Topology } from '../../compute-node/monitoring/topology.ts';
-import { RealCluster } from '../support/real-cluster.ts';
+import { RealCluster } from '../support/processes/real-cluster.ts';
 import { untilTruthy } from '../support/until.ts';
 
 let cluster: RealCluster;

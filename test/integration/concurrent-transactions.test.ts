@@ -5,9 +5,9 @@ import { sql } from 'drizzle-orm';
 import { drizzle } from 'drizzle-orm/libsql';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { concurrentTransaction, isConflict, retryOnConflict } from '../../client/retry.ts';
-import { builtPackage } from '../support/client-target.ts';
-import { postJson } from '../support/hrana-server.ts';
-import { RealCluster, STORAGE_NODES } from '../support/real-cluster.ts';
+import { builtPackage } from '../support/clients/client-target.ts';
+import { postJson } from '../support/clients/hrana-server.ts';
+import { RealCluster, STORAGE_NODES } from '../support/processes/real-cluster.ts';
 import { eventually } from '../support/until.ts';
 
 const [FIRST, SECOND] = ['compute-1', 'compute-2'] as const;

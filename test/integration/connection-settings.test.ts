@@ -7,10 +7,10 @@ import { InProcessClient } from '../../client/client.ts';
 import { HranaSqlClient } from '../../client/remote/hrana-client.ts';
 import { parseTarget } from '../../client/remote/target.ts';
 import { statementsIn } from '../../compute-node/engine/sql/script.ts';
-import { startBalancer } from '../support/balancer.ts';
-import { startEngineServer } from '../support/engine-server.ts';
-import { startTestServer } from '../support/hrana-server.ts';
-import { type RemoteObject, startReplicaProcess } from '../support/replica-process.ts';
+import { startBalancer } from '../support/network/balancer.ts';
+import { startEngineServer } from '../support/clients/engine-server.ts';
+import { startTestServer } from '../support/clients/hrana-server.ts';
+import { type RemoteObject, startReplicaProcess } from '../support/clients/replica-process.ts';
 
 const server = await startEngineServer();
 const proxy = await startBalancer([server.url]);

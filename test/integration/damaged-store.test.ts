@@ -9,7 +9,7 @@ import { promisify } from 'node:util';
 import { createClient } from '@libsql/client';
 import { afterEach, expect, it } from 'vitest';
 import type { NodeScrub } from '../../compute-node/operations/scrub.ts';
-import { MAIN, RealCluster, type StorageNodeName } from '../support/real-cluster.ts';
+import { MAIN, RealCluster, type StorageNodeName } from '../support/processes/real-cluster.ts';
 
 const NODE: StorageNodeName = 'az2-a';
 const ROWS = 400;

@@ -12,10 +12,10 @@ import Database from 'libsql';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import type { ChangeEvent } from '../../compute-node/features/changes/format/events.ts';
 import { MAX_DEADLINE_FACTOR } from '../../src/base/deadlines.ts';
-import { ChangeMirror } from '../support/change-mirror.ts';
-import { MAIN, RealCluster } from '../support/real-cluster.ts';
-import { startReplicaProcess } from '../support/replica-process.ts';
-import { TokenMaker } from '../support/token-maker.ts';
+import { ChangeMirror } from '../support/features/change-mirror.ts';
+import { MAIN, RealCluster } from '../support/processes/real-cluster.ts';
+import { startReplicaProcess } from '../support/clients/replica-process.ts';
+import { TokenMaker } from '../support/clients/token-maker.ts';
 import { eventually, until } from '../support/until.ts';
 
 const TOKEN = 'administrator';

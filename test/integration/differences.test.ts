@@ -4,8 +4,8 @@
  */
 import { type Client, createClient } from '@libsql/client';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { PlainDatabase } from '../support/diff-database.ts';
-import { RealCluster } from '../support/real-cluster.ts';
+import { PlainDatabase } from '../support/features/diff-database.ts';
+import { RealCluster } from '../support/processes/real-cluster.ts';
 import { ChangesetApplier } from '../../compute-node/engine/worker/handle/apply-changeset.ts';
 import { MemoryFile } from '../../compute-node/engine/worker/vfs/memory-file.ts';
 

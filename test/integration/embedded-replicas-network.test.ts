@@ -6,12 +6,12 @@ import { afterAll, afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { CurrentState, ReplicaSource } from '../../compute-node/features/embedded-replicas/api.ts';
 import { toPageNumber } from '../../src/log/lsn.ts';
 import type { ReadPoint } from '../../src/log/run.ts';
-import { type FaultyNetwork, startFaultyNetwork } from '../support/faulty-network.ts';
-import { postJson, startTestServer, type TestServer } from '../support/hrana-server.ts';
+import { type FaultyNetwork, startFaultyNetwork } from '../support/network/faulty-network.ts';
+import { postJson, startTestServer, type TestServer } from '../support/clients/hrana-server.ts';
 import { ManualTimers } from '../support/manual-timers.ts';
-import { MemoryEngine } from '../support/memory-engine.ts';
-import { MemoryRegisters, memoryReplicaSource } from '../support/memory-replica-source.ts';
-import { type RemoteObject, startReplicaProcess } from '../support/replica-process.ts';
+import { MemoryEngine } from '../support/engine/memory-engine.ts';
+import { MemoryRegisters, memoryReplicaSource } from '../support/features/memory-replica-source.ts';
+import { type RemoteObject, startReplicaProcess } from '../support/clients/replica-process.ts';
 
 interface Route {
   readonly isPrimary: boolean;

@@ -4,11 +4,15 @@ import { type AddressInfo, connect, createServer } from 'node:net';
 import { join } from 'node:path';
 import { createClient } from '@libsql/client';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { type Balancer, startBalancer } from '../support/balancer.ts';
-import { newCa, signedBy, writeTlsFiles } from '../support/certificates.ts';
-import { RealCluster } from '../support/real-cluster.ts';
-import { type RemoteObject, type ReplicaProcess, startReplicaProcess } from '../support/replica-process.ts';
-import { TokenMaker } from '../support/token-maker.ts';
+import { type Balancer, startBalancer } from '../support/network/balancer.ts';
+import { newCa, signedBy, writeTlsFiles } from '../support/network/certificates.ts';
+import { RealCluster } from '../support/processes/real-cluster.ts';
+import {
+  type RemoteObject,
+  type ReplicaProcess,
+  startReplicaProcess,
+} from '../support/clients/replica-process.ts';
+import { TokenMaker } from '../support/clients/token-maker.ts';
 
 const ADMINISTRATOR = 'the-administrator';
 const NODES = ['compute-1', 'compute-2'] as const;

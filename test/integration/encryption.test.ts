@@ -13,9 +13,9 @@ import { createClient } from '@libsql/client';
 import { afterEach, expect, it } from 'vitest';
 import type { ClusterReport } from '../../compute-node/server/admin/api.ts';
 import { whyNotVoting } from '../../src/messages/voting.ts';
-import { writeDatabase } from '../support/database-files.ts';
-import { MAIN, RealCluster, STORAGE_NODES } from '../support/real-cluster.ts';
-import { storageStatus } from '../support/storage-status.ts';
+import { writeDatabase } from '../support/sqlite/database-files.ts';
+import { MAIN, RealCluster, STORAGE_NODES } from '../support/processes/real-cluster.ts';
+import { storageStatus } from '../support/processes/storage-status.ts';
 
 const POLLING = { interval: 200 };
 const SECRET = randomBytes(32).toString('hex');

@@ -5,7 +5,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Client, createClient, LibsqlError } from '@libsql/client';
 import { afterEach, describe, expect, it } from 'vitest';
-import { RealCluster, type RealClusterOptions, STORAGE_NODES } from '../support/real-cluster.ts';
+import { RealCluster, type RealClusterOptions, STORAGE_NODES } from '../support/processes/real-cluster.ts';
 import { eventually } from '../support/until.ts';
 
 const BATCH_ROWS = 20;

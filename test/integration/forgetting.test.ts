@@ -9,7 +9,7 @@ import type { ClusterNode } from '../../src/register/values.ts';
 import { FileJournalDisk } from '../../storage-node/adapters/journal-disk.ts';
 import { recoverJournal } from '../../storage-node/adapters/journal-recovery.ts';
 import { LevelStore } from '../../storage-node/adapters/level-store.ts';
-import { InProcessCluster, runOn } from '../support/in-process-cluster.ts';
+import { InProcessCluster, runOn } from '../support/processes/in-process-cluster.ts';
 import { eventually } from '../support/until.ts';
 
 const CALL = { timeoutMs: 30_000 };

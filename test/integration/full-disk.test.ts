@@ -24,9 +24,9 @@ import { openDataDirectory, raiseFormat } from '../../storage-node/adapters/data
 import type { StorageNodeConfig } from '../../storage-node/config.ts';
 import { type RunningStorageNode, startStorageNode } from '../../storage-node/start.ts';
 import { StreamLog } from '../contract/transport/transport-suite.ts';
-import { type BlankPeers, startBlankPeers, untilPeersResponded } from '../support/blank-peers.ts';
-import { TEST_CLUSTER, TEST_NODES } from '../support/storage-cluster.ts';
-import { TestVolume } from '../support/storage-volume.ts';
+import { type BlankPeers, startBlankPeers, untilPeersResponded } from '../support/storage/blank-peers.ts';
+import { TEST_CLUSTER, TEST_NODES } from '../support/storage/storage-cluster.ts';
+import { TestVolume } from '../support/storage/storage-volume.ts';
 
 const SELF = TEST_NODES[0]!;
 const DISK_BYTES = 256 * MIB;

@@ -7,9 +7,9 @@ import { promisify } from 'node:util';
 import { type Client, createClient } from '@libsql/client';
 import { afterAll, afterEach, beforeAll, expect, it, onTestFinished } from 'vitest';
 import type { GlobalStatus } from '../../compute-node/features/global/api.ts';
-import { MAIN } from '../support/real-cluster.ts';
-import { TokenMaker } from '../support/token-maker.ts';
-import { type RegionName, type RealRegions, startRealRegions } from '../support/real-regions.ts';
+import { MAIN } from '../support/processes/real-cluster.ts';
+import { TokenMaker } from '../support/clients/token-maker.ts';
+import { type RegionName, type RealRegions, startRealRegions } from '../support/processes/real-regions.ts';
 import { until } from '../support/until.ts';
 
 const TOKEN = 'administrator';

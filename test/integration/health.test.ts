@@ -2,7 +2,7 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { expect, it, onTestFinished } from 'vitest';
-import { MAIN, RealCluster, STORAGE_NODES } from '../support/real-cluster.ts';
+import { MAIN, RealCluster, STORAGE_NODES } from '../support/processes/real-cluster.ts';
 
 it('a storage node is up by itself, and votes once its peers have responded', async () => {
   const real = await RealCluster.start({ environment: { TIDEMARK_JOURNAL_BYTES: '8MiB' } });

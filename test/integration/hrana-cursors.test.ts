@@ -2,14 +2,14 @@
 import { connect } from 'node:net';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { DEFAULT_HRANA_LIMITS } from '../../compute-node/server/transport/limits.ts';
-import { execute, integer, pipelinesTo } from '../support/hrana-requests.ts';
+import { execute, integer, pipelinesTo } from '../support/clients/hrana-requests.ts';
 import {
   NO_IDLE_TIMEOUT,
   postJson,
   settled,
   startTestServer,
   type TestServer,
-} from '../support/hrana-server.ts';
+} from '../support/clients/hrana-server.ts';
 import { ManualTimers } from '../support/manual-timers.ts';
 
 let test: TestServer;

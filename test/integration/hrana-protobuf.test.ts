@@ -10,7 +10,7 @@ import {
 } from '@libsql/hrana-client';
 import fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { startTestServer, type TestServer } from '../support/hrana-server.ts';
+import { startTestServer, type TestServer } from '../support/clients/hrana-server.ts';
 
 let server: TestServer;
 

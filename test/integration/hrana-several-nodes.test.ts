@@ -6,8 +6,8 @@ import { openHttp } from '@libsql/hrana-client';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { PEER_PATH, peerHeaders } from '../../compute-node/peers/peer-key.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
-import { type Balancer, startBalancer } from '../support/balancer.ts';
-import { execute, integer } from '../support/hrana-requests.ts';
+import { type Balancer, startBalancer } from '../support/network/balancer.ts';
+import { execute, integer } from '../support/clients/hrana-requests.ts';
 import {
   NO_IDLE_TIMEOUT,
   type JsonResponse,
@@ -17,8 +17,8 @@ import {
   startTestServer,
   type TestServer,
   type TestServerOptions,
-} from '../support/hrana-server.ts';
-import { MemoryEngine } from '../support/memory-engine.ts';
+} from '../support/clients/hrana-server.ts';
+import { MemoryEngine } from '../support/engine/memory-engine.ts';
 
 const SECRET = 'of the cluster';
 const engine = new MemoryEngine();

@@ -4,9 +4,9 @@
  */
 import { type Client, createClient, LibsqlError } from '@libsql/client';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { postJson, startTestServer, type TestServer } from '../support/hrana-server.ts';
-import { MemoryTimelines } from '../support/memory-timelines.ts';
-import { ShellHarness } from '../support/shell-harness.ts';
+import { postJson, startTestServer, type TestServer } from '../support/clients/hrana-server.ts';
+import { MemoryTimelines } from '../support/compute/memory-timelines.ts';
+import { ShellHarness } from '../support/clients/shell-harness.ts';
 
 let server: TestServer;
 let timelines: MemoryTimelines;

@@ -10,7 +10,7 @@ import {
   settled,
   startTestServer,
   type TestServer,
-} from '../support/hrana-server.ts';
+} from '../support/clients/hrana-server.ts';
 import { ManualTimers } from '../support/manual-timers.ts';
 
 let test: TestServer;

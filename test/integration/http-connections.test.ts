@@ -2,8 +2,13 @@
 import { connect, type Socket } from 'node:net';
 import { brotliCompressSync, deflateRawSync, deflateSync, gzipSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { execute, integer, pipelinesTo } from '../support/hrana-requests.ts';
-import { NO_IDLE_TIMEOUT, postJson, startTestServer, type TestServer } from '../support/hrana-server.ts';
+import { execute, integer, pipelinesTo } from '../support/clients/hrana-requests.ts';
+import {
+  NO_IDLE_TIMEOUT,
+  postJson,
+  startTestServer,
+  type TestServer,
+} from '../support/clients/hrana-server.ts';
 
 let test: TestServer;
 let url: string;

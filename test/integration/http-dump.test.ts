@@ -4,9 +4,9 @@ import { connect } from 'node:net';
 import { createClient } from '@libsql/client';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { WebSocket } from 'ws';
-import { postJson } from '../support/hrana-server.ts';
-import { rawRequest } from '../support/raw-http.ts';
-import { RealCluster, SHARED_PROCESS } from '../support/real-cluster.ts';
+import { postJson } from '../support/clients/hrana-server.ts';
+import { rawRequest } from '../support/clients/raw-http.ts';
+import { RealCluster, SHARED_PROCESS } from '../support/processes/real-cluster.ts';
 
 /** These rows are far more than the buffers of two sockets hold. */
 const BIG_ROWS = 400;

@@ -5,10 +5,10 @@ import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest
 import { JSON_ENCODING } from '../../compute-node/server/hrana/json-encoding.ts';
 import { requestBugCount } from '../../src/adapters/request-bugs.ts';
 import { toLsn } from '../../src/log/lsn.ts';
-import { execute } from '../support/hrana-requests.ts';
-import { postJson, RawWs, startTestServer, type TestServer } from '../support/hrana-server.ts';
-import { MemoryEngine } from '../support/memory-engine.ts';
-import { rawRequest } from '../support/raw-http.ts';
+import { execute } from '../support/clients/hrana-requests.ts';
+import { postJson, RawWs, startTestServer, type TestServer } from '../support/clients/hrana-server.ts';
+import { MemoryEngine } from '../support/engine/memory-engine.ts';
+import { rawRequest } from '../support/clients/raw-http.ts';
 
 let first: TestServer;
 let second: TestServer;

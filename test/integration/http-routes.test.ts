@@ -1,8 +1,8 @@
 /** Tests which paths exist, which clients may request them, and when. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { DEFAULT_HRANA_LIMITS } from '../../compute-node/server/transport/limits.ts';
-import { execute } from '../support/hrana-requests.ts';
-import { postJson, startTestServer, type TestServer } from '../support/hrana-server.ts';
+import { execute } from '../support/clients/hrana-requests.ts';
+import { postJson, startTestServer, type TestServer } from '../support/clients/hrana-server.ts';
 
 let test: TestServer;
 let url: string;

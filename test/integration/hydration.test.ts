@@ -11,8 +11,8 @@ import { afterEach, expect, it } from 'vitest';
 import { GrpcStorageNodeClient } from '../../src/adapters/grpc/client.ts';
 import type { Lsn, NodeId, PageNumber, RunId } from '../../src/log/lsn.ts';
 import type { SegmentStatus, StatusReply } from '../../src/messages/status.ts';
-import { MAIN, RealCluster, STORAGE_NODES, type StorageNodeName } from '../support/real-cluster.ts';
-import { storageStatus } from '../support/storage-status.ts';
+import { MAIN, RealCluster, STORAGE_NODES, type StorageNodeName } from '../support/processes/real-cluster.ts';
+import { storageStatus } from '../support/processes/storage-status.ts';
 
 const BLOBS = 64;
 const BLOB_BYTES = 256 * 1024;

@@ -6,7 +6,7 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { RunningStatement } from '../../compute-node/engine/running-batches.ts';
 import type { InsightsReport } from '../../compute-node/features/insights/report.ts';
 import { MAX_DEADLINE_FACTOR } from '../../src/base/deadlines.ts';
-import { MAIN, RealCluster } from '../support/real-cluster.ts';
+import { MAIN, RealCluster } from '../support/processes/real-cluster.ts';
 
 const NODES = ['compute-1', 'compute-2'];
 const SECRET = 'secret-4711';

@@ -5,7 +5,7 @@ import { promisify } from 'node:util';
 import { type Client, createClient } from '@libsql/client';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { RunningStatement } from '../../compute-node/engine/running-batches.ts';
-import { MAIN, RealCluster, SHARED_PROCESS } from '../support/real-cluster.ts';
+import { MAIN, RealCluster, SHARED_PROCESS } from '../support/processes/real-cluster.ts';
 import { untilTruthy } from '../support/until.ts';
 
 const ROWS = 12_000;

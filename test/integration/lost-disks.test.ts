@@ -7,7 +7,7 @@ import { createLogger } from '../../src/adapters/logger.ts';
 import { NO_EPOCH } from '../../src/log/epoch.ts';
 import { incarnationCounter } from '../../src/log/incarnation.ts';
 import type { NodeId } from '../../src/log/lsn.ts';
-import { InProcessCluster, sql } from '../support/in-process-cluster.ts';
+import { InProcessCluster, sql } from '../support/processes/in-process-cluster.ts';
 
 const POLLING = { interval: 200 };
 const SLOW = { timeout: 300_000 };

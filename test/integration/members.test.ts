@@ -5,7 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { createClient } from '@libsql/client';
 import { afterEach, describe, expect, it } from 'vitest';
-import { RealCluster, type StorageNodeName } from '../support/real-cluster.ts';
+import { RealCluster, type StorageNodeName } from '../support/processes/real-cluster.ts';
 import { untilTruthy } from '../support/until.ts';
 
 const run = promisify(execFile);

@@ -7,8 +7,8 @@ import { join } from 'node:path';
 import { createClient, type InStatement } from '@libsql/client';
 import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
 import { MIB } from '../../src/base/limits.ts';
-import { MemoryCap } from '../support/memory-cap.ts';
-import { RealCluster } from '../support/real-cluster.ts';
+import { MemoryCap } from '../support/processes/memory-cap.ts';
+import { RealCluster } from '../support/processes/real-cluster.ts';
 
 const [COMPUTE_MIB = 512, STORAGE_MIB = 512] =
   process.env.TIDEMARK_TEST_MEMORY_MIB?.split(',').map(Number) ?? [];

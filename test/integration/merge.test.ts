@@ -4,7 +4,7 @@
  */
 import { type Client, createClient } from '@libsql/client';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { RealCluster } from '../support/real-cluster.ts';
+import { RealCluster } from '../support/processes/real-cluster.ts';
 
 const NUMBERS = 'with recursive n(value) as (select 1 union all select value + 1 from n where value < 1000)';
 

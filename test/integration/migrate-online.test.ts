@@ -4,8 +4,8 @@ import { createClient } from '@libsql/client';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { migrate } from '../../client/open.ts';
 import { MAX_DEADLINE_FACTOR } from '../../src/base/deadlines.ts';
-import { folderWith } from '../support/migration-folder.ts';
-import { MAIN, RealCluster } from '../support/real-cluster.ts';
+import { folderWith } from '../support/features/migration-folder.ts';
+import { MAIN, RealCluster } from '../support/processes/real-cluster.ts';
 
 const ITEMS = `CREATE TABLE item (id INTEGER PRIMARY KEY, name TEXT, price); INSERT INTO item VALUES (1, 'pen', 2);
   CREATE VIRTUAL TABLE notes USING fts5(body); INSERT INTO notes VALUES ('red fox')`;

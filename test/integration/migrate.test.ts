@@ -7,9 +7,9 @@ import { migrate } from '../../client/open.ts';
 import { AdminClient } from '../../client/remote/admin.ts';
 import { parseTarget } from '../../client/remote/target.ts';
 import type { ClusterReport } from '../../compute-node/server/admin/api.ts';
-import { folderWith } from '../support/migration-folder.ts';
-import { MAIN, RealCluster } from '../support/real-cluster.ts';
-import { TokenMaker } from '../support/token-maker.ts';
+import { folderWith } from '../support/features/migration-folder.ts';
+import { MAIN, RealCluster } from '../support/processes/real-cluster.ts';
+import { TokenMaker } from '../support/clients/token-maker.ts';
 import { eventually, until } from '../support/until.ts';
 
 const ADMIN = 'administrator-token';

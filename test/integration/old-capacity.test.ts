@@ -11,10 +11,10 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { brotliDecompressSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { buildChanged, clockAhead } from '../support/changed-build.ts';
-import { freePort } from '../support/free-port.ts';
-import { unpack } from '../support/old-release.ts';
-import { TEST_DEADLINE_FACTOR } from '../support/real-cluster.ts';
+import { buildChanged, clockAhead } from '../support/processes/changed-build.ts';
+import { freePort } from '../support/network/free-port.ts';
+import { unpack } from '../support/processes/old-release.ts';
+import { TEST_DEADLINE_FACTOR } from '../support/processes/real-cluster.ts';
 import { until } from '../support/until.ts';
 
 interface Answers {

@@ -9,9 +9,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest';
 import type { Client } from '../../client/types.ts';
-import { buildChanged, clockAhead } from '../support/changed-build.ts';
-import { builtPackage } from '../support/client-target.ts';
-import { unpack } from '../support/old-release.ts';
+import { buildChanged, clockAhead } from '../support/processes/changed-build.ts';
+import { builtPackage } from '../support/clients/client-target.ts';
+import { unpack } from '../support/processes/old-release.ts';
 
 interface Reply {
   /** A volume, or a point in time of one. */

@@ -7,8 +7,8 @@ import { join } from 'node:path';
 import { createClient } from '@libsql/client';
 import { afterEach, expect, it } from 'vitest';
 import { whyNotVoting } from '../../src/messages/voting.ts';
-import { RealCluster, STORAGE_NODES, type StorageNodeName } from '../support/real-cluster.ts';
-import { storageStatus } from '../support/storage-status.ts';
+import { RealCluster, STORAGE_NODES, type StorageNodeName } from '../support/processes/real-cluster.ts';
+import { storageStatus } from '../support/processes/storage-status.ts';
 
 /** The lag of peer memory. */
 const REPORTED_MS = 1_000;

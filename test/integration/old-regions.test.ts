@@ -8,10 +8,10 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { buildChanged, clockAhead } from '../support/changed-build.ts';
-import { freePort } from '../support/free-port.ts';
-import { unpack } from '../support/old-release.ts';
-import { TEST_DEADLINE_FACTOR } from '../support/real-cluster.ts';
+import { buildChanged, clockAhead } from '../support/processes/changed-build.ts';
+import { freePort } from '../support/network/free-port.ts';
+import { unpack } from '../support/processes/old-release.ts';
+import { TEST_DEADLINE_FACTOR } from '../support/processes/real-cluster.ts';
 import { until, untilTruthy } from '../support/until.ts';
 
 interface Answers {

@@ -8,9 +8,9 @@ import type { Role } from '../../src/access/roles.ts';
 import { silentLogger } from '../../src/adapters/logger.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { HIGHEST_LEVEL } from '../../src/level/levels.ts';
-import { testLimits } from '../support/core-harness.ts';
-import { InProcessCluster } from '../support/in-process-cluster.ts';
-import { valuesOf } from '../support/tenants.ts';
+import { testLimits } from '../support/engine/core-harness.ts';
+import { InProcessCluster } from '../support/processes/in-process-cluster.ts';
+import { valuesOf } from '../support/engine/tenants.ts';
 import { until } from '../support/until.ts';
 
 const MAX_CONNECTIONS = 4;

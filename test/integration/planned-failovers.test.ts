@@ -10,7 +10,7 @@ import { VolumeLocator } from '../../compute-node/volumes/routing/locator.ts';
 import { PlannedFailovers } from '../../compute-node/volumes/routing/planned-failovers.ts';
 import { silentLogger } from '../../src/adapters/logger.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
-import { InProcessCluster, runOn } from '../support/in-process-cluster.ts';
+import { InProcessCluster, runOn } from '../support/processes/in-process-cluster.ts';
 import { until } from '../support/until.ts';
 
 const WRITABLE = { kind: 'writable', manager: null, features: {} } as const;

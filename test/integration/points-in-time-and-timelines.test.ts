@@ -5,7 +5,7 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { ComputeNode } from '../../compute-node/node.ts';
 import { parsePointInTime } from '../../src/timeline/point-in-time.ts';
-import { InProcessCluster, runOn, sql } from '../support/in-process-cluster.ts';
+import { InProcessCluster, runOn, sql } from '../support/processes/in-process-cluster.ts';
 
 let cluster: InProcessCluster;
 let node: ComputeNode;

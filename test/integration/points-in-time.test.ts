@@ -4,8 +4,8 @@
  */
 import { type Client, createClient } from '@libsql/client';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { RealCluster } from '../support/real-cluster.ts';
-import { hasStockSqlite, stockQuery } from '../support/stock-sqlite.ts';
+import { RealCluster } from '../support/processes/real-cluster.ts';
+import { hasStockSqlite, stockQuery } from '../support/sqlite/stock-sqlite.ts';
 
 let cluster: RealCluster;
 let main: Client;

@@ -16,8 +16,8 @@ import { FileJournalDisk } from '../../storage-node/adapters/journal-disk.ts';
 import { KIND } from '../../storage-node/core/api/keys.ts';
 import { openJournal } from '../../storage-node/driver/assemble.ts';
 import { StoreFiles } from '../../storage-node/store-files.ts';
-import { quickDirectory } from '../support/power/cuts.ts';
-import { collectFiles } from '../support/value-files.ts';
+import { quickDirectory } from '../support/storage/power/cuts.ts';
+import { collectFiles } from '../support/storage/value-files.ts';
 
 const RING_BYTES = 512 * KIB;
 const CUTS = Number(process.env.TIDEMARK_POWER_CUTS ?? 40);

@@ -24,9 +24,9 @@ import { KIND } from '../../storage-node/core/api/keys.ts';
 import { type OpenedJournal, openJournal } from '../../storage-node/driver/assemble.ts';
 import { homeOps } from '../../storage-node/driver/driver.ts';
 import { StoreFiles } from '../../storage-node/store-files.ts';
-import { cutPowerAtEach, pointsInTimeIn, quickDirectory, writeImage } from '../support/power/cuts.ts';
-import { DiskWitness } from '../support/power/disk-witness.ts';
-import { type DiskImage, type DiskStep, VolatileDisk } from '../support/power/volatile-disk.ts';
+import { cutPowerAtEach, pointsInTimeIn, quickDirectory, writeImage } from '../support/storage/power/cuts.ts';
+import { DiskWitness } from '../support/storage/power/disk-witness.ts';
+import { type DiskImage, type DiskStep, VolatileDisk } from '../support/storage/power/volatile-disk.ts';
 
 const NODE = 'az1-a' as NodeId;
 const OPTIONS = { stores: ['store', 'log-store'] };

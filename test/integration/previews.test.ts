@@ -22,8 +22,13 @@ import { TidemarkError } from '../../src/base/errors.ts';
 import { LEVELS } from '../../src/level/levels.ts';
 import { ProcessLevel } from '../../src/level/process-level.ts';
 import { parsePointInTime, splitPointInTime } from '../../src/timeline/point-in-time.ts';
-import { testLimits } from '../support/core-harness.ts';
-import { InProcessCluster, type MortalTimelines, runOn, sql } from '../support/in-process-cluster.ts';
+import { testLimits } from '../support/engine/core-harness.ts';
+import {
+  InProcessCluster,
+  type MortalTimelines,
+  runOn,
+  sql,
+} from '../support/processes/in-process-cluster.ts';
 import { until } from '../support/until.ts';
 
 const HOUR_MS = 3_600_000;

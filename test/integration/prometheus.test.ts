@@ -8,9 +8,9 @@ import { cp, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { freePort } from '../support/free-port.ts';
-import { postJson } from '../support/hrana-server.ts';
-import { RealCluster } from '../support/real-cluster.ts';
+import { freePort } from '../support/network/free-port.ts';
+import { postJson } from '../support/clients/hrana-server.ts';
+import { RealCluster } from '../support/processes/real-cluster.ts';
 
 const RULES = join(import.meta.dirname, '../../docs/prometheus');
 

@@ -6,7 +6,7 @@ import type { ComputeNode } from '../../compute-node/node.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import type { Lsn } from '../../src/log/lsn.ts';
 import { MAX_MERGE_RECORDS } from '../../src/register/merges.ts';
-import { InProcessCluster, sql } from '../support/in-process-cluster.ts';
+import { InProcessCluster, sql } from '../support/processes/in-process-cluster.ts';
 
 let cluster: InProcessCluster;
 let node: ComputeNode;

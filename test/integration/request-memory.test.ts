@@ -5,7 +5,7 @@ import { gzipSync } from 'node:zlib';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { WebSocket } from 'ws';
 import { KIB, MIB } from '../../src/base/limits.ts';
-import { startTestServer, type TestServer } from '../support/hrana-server.ts';
+import { startTestServer, type TestServer } from '../support/clients/hrana-server.ts';
 
 let server: TestServer;
 

@@ -12,9 +12,9 @@ import { StatementRun } from '../../cli/shell/many/statement-run.ts';
 import { parseTarget } from '../../client/remote/target.ts';
 import { peerHeaders } from '../../compute-node/peers/peer-key.ts';
 import type { Topology } from '../../compute-node/monitoring/topology.ts';
-import { builtPackage } from '../support/client-target.ts';
-import { postJson } from '../support/hrana-server.ts';
-import { RealCluster, STORAGE_NODES } from '../support/real-cluster.ts';
+import { builtPackage } from '../support/clients/client-target.ts';
+import { postJson } from '../support/clients/hrana-server.ts';
+import { RealCluster, STORAGE_NODES } from '../support/processes/real-cluster.ts';
 import {
   PRAGMA_SCHEMA,
   plainOpener,
@@ -22,7 +22,7 @@ import {
   STATES,
   STORED,
   WRITING,
-} from '../support/writing-pragmas.ts';
+} from '../support/engine/writing-pragmas.ts';
 
 const [FIRST, SECOND] = ['compute-1', 'compute-2'] as const;
 const SCHEMA = `CREATE TABLE t (id INTEGER PRIMARY KEY, n);

@@ -6,7 +6,7 @@ import { pathToFileURL } from 'node:url';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { sqlSettingsOf, type SqlSettings } from '../../src/register/settings.ts';
 import type { RetentionValue } from '../../src/register/values.ts';
-import { type RegionName, type RealRegions, startRealRegions } from '../support/real-regions.ts';
+import { type RegionName, type RealRegions, startRealRegions } from '../support/processes/real-regions.ts';
 import { until } from '../support/until.ts';
 
 const HOUR_MS = 3_600_000;

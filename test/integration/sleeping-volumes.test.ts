@@ -2,8 +2,8 @@
 import { createClient } from '@libsql/client';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import type { Topology } from '../../compute-node/monitoring/topology.ts';
-import { STORAGE_NODES } from '../support/real-cluster.ts';
-import { type RealRegions, startRealRegions } from '../support/real-regions.ts';
+import { STORAGE_NODES } from '../support/processes/real-cluster.ts';
+import { type RealRegions, startRealRegions } from '../support/processes/real-regions.ts';
 import { until } from '../support/until.ts';
 
 const PACKAGE = new URL('../../dist/client/open.js', import.meta.url).href;

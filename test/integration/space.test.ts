@@ -5,7 +5,7 @@ import { GrpcStorageNodeClient } from '../../src/adapters/grpc/client.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { MIB } from '../../src/base/limits.ts';
 import type { ClusterNode } from '../../src/register/values.ts';
-import { InProcessCluster, sql } from '../support/in-process-cluster.ts';
+import { InProcessCluster, sql } from '../support/processes/in-process-cluster.ts';
 
 const POLLING = { interval: 200 };
 const SLOW = { timeout: 240_000 };

@@ -23,13 +23,13 @@ import { raiseFormat } from '../../storage-node/adapters/data-directory.ts';
 import { LevelStore } from '../../storage-node/adapters/level-store.ts';
 import { surveyStore } from '../../storage-node/adapters/leveldb-files/store-survey.ts';
 import { type RunningStorageNode, startStorageNode } from '../../storage-node/start.ts';
-import { type BlankPeers, startBlankPeers, untilPeersResponded } from '../support/blank-peers.ts';
+import { type BlankPeers, startBlankPeers, untilPeersResponded } from '../support/storage/blank-peers.ts';
 import { StreamLog } from '../contract/transport/transport-suite.ts';
-import { TEST_CLUSTER, TEST_NODES } from '../support/storage-cluster.ts';
-import { TestVolume } from '../support/storage-volume.ts';
+import { TEST_CLUSTER, TEST_NODES } from '../support/storage/storage-cluster.ts';
+import { TestVolume } from '../support/storage/storage-volume.ts';
 
 const DIST = resolve(import.meta.dirname, '../../dist');
-const CHILD = resolve(import.meta.dirname, '../support/storage-node-child.mjs');
+const CHILD = resolve(import.meta.dirname, '../support/processes/storage-node-child.mjs');
 const SELF = TEST_NODES[0]!;
 const JOURNAL_BYTES = 8 * 1024 * 1024;
 

@@ -5,8 +5,8 @@ import { promisify } from 'node:util';
 import { createClient } from '@libsql/client';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { GlobalStatus } from '../../compute-node/features/global/api.ts';
-import { MAIN } from '../support/real-cluster.ts';
-import { COMPUTE_NODES, type RealRegions, startRealRegions } from '../support/real-regions.ts';
+import { MAIN } from '../support/processes/real-cluster.ts';
+import { COMPUTE_NODES, type RealRegions, startRealRegions } from '../support/processes/real-regions.ts';
 import { eventually, until } from '../support/until.ts';
 
 const NAMES = ['us', 'eu', 'asia'] as const;

@@ -7,8 +7,8 @@ import type { ComputeNode } from '../../compute-node/node.ts';
 import { readRetention } from '../../compute-node/cluster/io/volume-registers.ts';
 import { isTidemarkError } from '../../src/base/errors.ts';
 import type { NodeId, VolumeId } from '../../src/log/lsn.ts';
-import { InProcessCluster, type MortalTimelines, sql } from '../support/in-process-cluster.ts';
-import { storageStatus } from '../support/storage-status.ts';
+import { InProcessCluster, type MortalTimelines, sql } from '../support/processes/in-process-cluster.ts';
+import { storageStatus } from '../support/processes/storage-status.ts';
 
 let cluster: InProcessCluster;
 let node: ComputeNode;

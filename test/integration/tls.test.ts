@@ -13,8 +13,8 @@ import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import { createClient } from '@libsql/client';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { freePort } from '../support/free-port.ts';
-import { MAIN, RealCluster, STORAGE_NODES } from '../support/real-cluster.ts';
+import { freePort } from '../support/network/free-port.ts';
+import { MAIN, RealCluster, STORAGE_NODES } from '../support/processes/real-cluster.ts';
 
 const POLLING = { interval: 200 };
 const FILES = {

@@ -11,8 +11,8 @@ import { promisify } from 'node:util';
 import { type Client, createClient } from '@libsql/client';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { HIGHEST_LEVEL, LEVELS } from '../../src/level/levels.ts';
-import { buildChanged, releaseAt } from '../support/changed-build.ts';
-import { MAIN, RealCluster, STORAGE_NODES, type StorageNodeName } from '../support/real-cluster.ts';
+import { buildChanged, releaseAt } from '../support/processes/changed-build.ts';
+import { MAIN, RealCluster, STORAGE_NODES, type StorageNodeName } from '../support/processes/real-cluster.ts';
 
 const OLD_LEVEL = LEVELS.tenants - 1;
 const run = promisify(execFile);

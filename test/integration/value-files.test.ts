@@ -12,7 +12,7 @@ import { silentLogger } from '../../src/adapters/logger.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { LEVELS } from '../../src/level/levels.ts';
 import type { NodeId } from '../../src/log/lsn.ts';
-import { InProcessCluster, sql } from '../support/in-process-cluster.ts';
+import { InProcessCluster, sql } from '../support/processes/in-process-cluster.ts';
 import { until } from '../support/until.ts';
 
 const [DAMAGED, SHORT, LOST, EMPTIED] = ['az1-a', 'az2-a', 'az3-a', 'az1-b'] as [

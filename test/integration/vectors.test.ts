@@ -6,8 +6,8 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { type Client, createClient } from '@libsql/client';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { writeDatabase } from '../support/database-files.ts';
-import { MAIN, RealCluster } from '../support/real-cluster.ts';
+import { writeDatabase } from '../support/sqlite/database-files.ts';
+import { MAIN, RealCluster } from '../support/processes/real-cluster.ts';
 
 const POLLING = { interval: 200 };
 /** Row n lies at an angle of n / 100, so the rows nearest to the query are those with the lowest ids. */

@@ -23,7 +23,7 @@ import { toPageNumber } from '../../src/log/lsn.ts';
 import { diffPage } from '../../src/log/page-diff.ts';
 import type { ClusterNode } from '../../src/register/values.ts';
 import { type RunningStorageNode, startStorageNode } from '../../storage-node/start.ts';
-import { freePort } from '../support/free-port.ts';
+import { freePort } from '../support/network/free-port.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 
 const logger = createLogger({ level: 'error' });

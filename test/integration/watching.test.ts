@@ -4,8 +4,8 @@
  */
 import { createClient } from '@libsql/client';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { postJson } from '../support/hrana-server.ts';
-import { RealCluster } from '../support/real-cluster.ts';
+import { postJson } from '../support/clients/hrana-server.ts';
+import { RealCluster } from '../support/processes/real-cluster.ts';
 import { eventually } from '../support/until.ts';
 
 const NODES = ['compute-1', 'compute-2'];

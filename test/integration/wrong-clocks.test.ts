@@ -5,7 +5,7 @@ import type { ComputeNode } from '../../compute-node/node.ts';
 import { nodeClock } from '../../src/adapters/clock.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { type PointInTime, parsePointInTime } from '../../src/timeline/point-in-time.ts';
-import { InProcessCluster, sql } from '../support/in-process-cluster.ts';
+import { InProcessCluster, sql } from '../support/processes/in-process-cluster.ts';
 
 const HOUR_MS = 3_600_000;
 const SKEW = { code: 'CLOCK_SKEW', message: expect.stringContaining('clock') };

@@ -19,8 +19,8 @@ import type { Lsn, NodeId, PgIndex, RunId } from '../../src/log/lsn.ts';
 import type { Refusal } from '../../src/messages/refusal.ts';
 import { encodeRetention } from '../../src/register/codec.ts';
 import type { CoreLimits } from '../../storage-node/core/api/limits.ts';
-import { StorageCluster, TEST_CLUSTER, TEST_NODES } from '../support/storage-cluster.ts';
-import { type TestRecord, TestVolume } from '../support/storage-volume.ts';
+import { StorageCluster, TEST_CLUSTER, TEST_NODES } from '../support/storage/storage-cluster.ts';
+import { type TestRecord, TestVolume } from '../support/storage/storage-volume.ts';
 import type { Commands } from './script-runner.ts';
 
 const LETTERS = 'abcdef';

@@ -5,8 +5,8 @@
 import { once } from 'node:events';
 import { WebSocket } from 'ws';
 import { MessageReader } from '../../compute-node/server/hrana/protobuf/reader.ts';
-import { clientMessageBytes, cursorBytes, pipelineBytes } from '../support/protobuf-requests.ts';
-import type { RealCluster } from '../support/real-cluster.ts';
+import { clientMessageBytes, cursorBytes, pipelineBytes } from '../support/clients/protobuf-requests.ts';
+import type { RealCluster } from '../support/processes/real-cluster.ts';
 import type { Exchange, Request, Route } from './script.ts';
 
 const FETCHED_ENTRIES = 100;

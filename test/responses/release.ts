@@ -4,8 +4,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { AdminDriver } from '../../bench/drivers/admin.ts';
 import { MAX_DEADLINE_FACTOR } from '../../src/base/deadlines.ts';
-import { RealCluster } from '../support/real-cluster.ts';
-import { ed25519 } from '../support/token-maker.ts';
+import { RealCluster } from '../support/processes/real-cluster.ts';
+import { ed25519 } from '../support/clients/token-maker.ts';
 import { Player } from './player.ts';
 import { type Exchange, NODES, ROLES, type Route } from './script.ts';
 

@@ -9,7 +9,7 @@ import { createHash } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { MAIN } from '../support/real-cluster.ts';
+import { MAIN } from '../support/processes/real-cluster.ts';
 import { exactJson } from './player.ts';
 import { type Release, startRelease } from './release.ts';
 import { scriptOf } from './script.ts';

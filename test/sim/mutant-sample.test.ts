@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeAll, expect, it, onTestFinished } from 'vitest';
-import { compileSim, SIM_TIMEOUT_MS, sim } from '../support/sim-process.ts';
+import { compileSim, SIM_TIMEOUT_MS, sim } from '../support/processes/sim-process.ts';
 import { fingerprintOf, readCatches } from './mutants/catches.ts';
 import { findBroken } from './mutants/check-names.ts';
 import { judgeMutants } from './mutants/judge.ts';

@@ -1,7 +1,7 @@
 /** Runs the simulator: seeds 1 and 2 in `npm test`, and 3 to 60 in the deep tier, some twice. */
 import { beforeAll, describe, it } from 'vitest';
 import { sampleSeed } from '../support/sample-seed.ts';
-import { compileSim, SIM_TIMEOUT_MS, sim } from '../support/sim-process.ts';
+import { compileSim, SIM_TIMEOUT_MS, sim } from '../support/processes/sim-process.ts';
 
 describe('the simulator', { timeout: SIM_TIMEOUT_MS }, () => {
   beforeAll(compileSim, SIM_TIMEOUT_MS);

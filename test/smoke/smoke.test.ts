@@ -5,10 +5,10 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { freePort } from '../support/free-port.ts';
-import { mainJobTests } from '../support/main-job.ts';
-import { MAIN } from '../support/real-cluster.ts';
-import { storagePid } from '../support/storage-process.ts';
+import { freePort } from '../support/network/free-port.ts';
+import { mainJobTests } from '../support/processes/main-job.ts';
+import { MAIN } from '../support/processes/real-cluster.ts';
+import { storagePid } from '../support/processes/storage-process.ts';
 import { eventually } from '../support/until.ts';
 
 describe(`the main job on Node.js ${process.versions.node}`, () => {

@@ -3,7 +3,7 @@ import { dirname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { Client } from '@libsql/client';
 import type * as Tidemark from '../../../client/open.ts';
-import { MAIN } from '../../support/real-cluster.ts';
+import { MAIN } from '../../support/processes/real-cluster.ts';
 import { nowMs, type Recorder } from '../history.ts';
 import { quickScenarios } from './client-scenarios.ts';
 import { type ApplicationConfig, Worker } from './worker.ts';

@@ -2,7 +2,12 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { GlobalStatus, Verified } from '../../../compute-node/features/global/api.ts';
 import type { SeededRandom } from '../../support/seeded-random.ts';
-import { COMPUTE_NODES, otherOf, type RegionName, type RealRegions } from '../../support/real-regions.ts';
+import {
+  COMPUTE_NODES,
+  otherOf,
+  type RegionName,
+  type RealRegions,
+} from '../../support/processes/real-regions.ts';
 import type { Admin } from '../admin.ts';
 import { allOf } from '../deployment.ts';
 import { eventsOf, nowMs, type Recorder, readHistory, type State } from '../history.ts';

@@ -2,14 +2,14 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { type Nginx, startNginx } from '../../support/nginx.ts';
+import { type Nginx, startNginx } from '../../support/network/nginx.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import {
   COMPUTE_NODES,
   type RegionName,
   type RealRegions,
   startRealRegions,
-} from '../../support/real-regions.ts';
+} from '../../support/processes/real-regions.ts';
 import { Admin } from '../admin.ts';
 import { ApplicationProcesses } from '../application-processes.ts';
 import { messageOf } from '../errors.ts';

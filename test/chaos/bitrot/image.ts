@@ -25,9 +25,9 @@ import type { CoreEffect, DurableOp } from '../../../storage-node/core/api/effec
 import type { CoreLimits } from '../../../storage-node/core/api/limits.ts';
 import { readMarker, writeMarker } from '../../../storage-node/driver/journal-marker.ts';
 import { StoreWriter } from '../../../storage-node/driver/store-writer.ts';
-import { StorageCluster, TEST_CLUSTER, TEST_NODES } from '../../support/storage-cluster.ts';
-import type { TestDisk } from '../../support/storage-disk.ts';
-import { TestVolume } from '../../support/storage-volume.ts';
+import { StorageCluster, TEST_CLUSTER, TEST_NODES } from '../../support/storage/storage-cluster.ts';
+import type { TestDisk } from '../../support/storage/storage-disk.ts';
+import { TestVolume } from '../../support/storage/storage-volume.ts';
 
 export const NODE = 'az1-a' as NodeId;
 export const PAGES_PER_PG = 6;

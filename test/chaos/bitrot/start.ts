@@ -13,7 +13,7 @@ import { EVERYTHING } from '../../../storage-node/adapters/leveldb-files/store-s
 import { SuspectRanges } from '../../../storage-node/adapters/leveldb-files/suspect-ranges.ts';
 import { recordLostValues } from '../../../storage-node/adapters/value-files/file-checks.ts';
 import { readMarker } from '../../../storage-node/driver/journal-marker.ts';
-import type { FoundDisk } from '../../support/storage-cluster.ts';
+import type { FoundDisk } from '../../support/storage/storage-cluster.ts';
 import { NODE, withValues } from './image.ts';
 
 export interface Started {

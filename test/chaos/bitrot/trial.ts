@@ -6,7 +6,7 @@ import { NO_EPOCH, compareEpochs, formatEpoch } from '../../../src/log/epoch.ts'
 import { NO_LSN, type PgIndex } from '../../../src/log/lsn.ts';
 import type { ReadPagesRequest } from '../../../src/messages/pages.ts';
 import { headRun, runById } from '../../../src/timeline/visibility.ts';
-import { type FoundDisk, StorageCluster, TEST_CLUSTER } from '../../support/storage-cluster.ts';
+import { type FoundDisk, StorageCluster, TEST_CLUSTER } from '../../support/storage/storage-cluster.ts';
 import { LIMITS, NODE, type NodeImage, PAGES_PER_PG, PG_COUNT } from './image.ts';
 
 /** The virtual time allowed for querying peers, filling gaps and copying pages. */

@@ -3,7 +3,7 @@
  * more node is lost, so reads continue and writes wait. That node returns, and writes resume. Every step is
  * timed for the client that waited longest.
  */
-import { STORAGE_NODES, type StorageNodeName } from '../../support/real-cluster.ts';
+import { STORAGE_NODES, type StorageNodeName } from '../../support/processes/real-cluster.ts';
 import { Networks } from '../places/networks.ts';
 import {
   type CommandContext,

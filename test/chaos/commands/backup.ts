@@ -10,7 +10,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
-import { MAIN, RealCluster, STORAGE_NODES } from '../../support/real-cluster.ts';
+import { MAIN, RealCluster, STORAGE_NODES } from '../../support/processes/real-cluster.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import type { CommandContext, Report } from '../report.ts';
 

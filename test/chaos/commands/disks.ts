@@ -5,7 +5,7 @@
  * process without a retry or an acknowledgement.
  */
 import { readdir, readlink } from 'node:fs/promises';
-import { STORAGE_NODES, type StorageNodeName } from '../../support/real-cluster.ts';
+import { STORAGE_NODES, type StorageNodeName } from '../../support/processes/real-cluster.ts';
 import { SmallDisks } from '../places/small-disks.ts';
 import { FailingCalls } from '../places/system-calls.ts';
 import {

@@ -5,7 +5,7 @@
  */
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { MAIN, STORAGE_NODES } from '../../support/real-cluster.ts';
+import { MAIN, STORAGE_NODES } from '../../support/processes/real-cluster.ts';
 import { tidemark } from '../operator.ts';
 import { type CommandContext, outcomeText, type Report, totals, trialMetrics } from '../report.ts';
 import { runSeries, violationsOf } from '../series.ts';

@@ -4,8 +4,8 @@
  * is killed or stopped, or the operator reverts the move. A failed move is retried until it finishes. Nothing
  * may be lost, and the node that left must end up empty.
  */
-import type { StorageNodeName } from '../../support/real-cluster.ts';
-import { STORAGE_NODES } from '../../support/real-cluster.ts';
+import type { StorageNodeName } from '../../support/processes/real-cluster.ts';
+import { STORAGE_NODES } from '../../support/processes/real-cluster.ts';
 import { tidemark, writerOf } from '../operator.ts';
 import {
   type CommandContext,

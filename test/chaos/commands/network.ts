@@ -3,7 +3,7 @@
  * The cuts affect a node, a zone, the writer, the writer and some nodes, all storage nodes, or random pairs.
  * Then the network is restored, and clients must soon be served.
  */
-import { STORAGE_NODES } from '../../support/real-cluster.ts';
+import { STORAGE_NODES } from '../../support/processes/real-cluster.ts';
 import type { SeededRandom } from '../../support/seeded-random.ts';
 import { Networks } from '../places/networks.ts';
 import {

@@ -3,7 +3,7 @@
  * the checkers verify every read. In the second half of each trial processes are killed, most often the
  * primary.
  */
-import { STORAGE_NODES } from '../../support/real-cluster.ts';
+import { STORAGE_NODES } from '../../support/processes/real-cluster.ts';
 import { writerOf } from '../operator.ts';
 import {
   type CommandContext,

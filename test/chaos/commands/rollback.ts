@@ -8,7 +8,7 @@ import { execFile } from 'node:child_process';
 import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { STORAGE_NODES, type StorageNodeName } from '../../support/real-cluster.ts';
+import { STORAGE_NODES, type StorageNodeName } from '../../support/processes/real-cluster.ts';
 import {
   type CommandContext,
   outcomeText,

@@ -4,7 +4,7 @@
  * memory across the phases of one run.
  */
 import { readFile } from 'node:fs/promises';
-import { STORAGE_NODES, type StorageNodeName } from '../../support/real-cluster.ts';
+import { STORAGE_NODES, type StorageNodeName } from '../../support/processes/real-cluster.ts';
 import { Hammer, type PhaseMetrics } from '../hammer.ts';
 import { type CommandContext, type Report, reportTrial, trialMetrics } from '../report.ts';
 import type { Stage } from '../stage.ts';

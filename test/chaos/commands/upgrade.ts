@@ -9,8 +9,8 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { HIGHEST_LEVEL } from '../../../src/level/levels.ts';
-import { buildChanged, NEXT_LEVEL, NEXT_RELEASE } from '../../support/changed-build.ts';
-import { MAIN } from '../../support/real-cluster.ts';
+import { buildChanged, NEXT_LEVEL, NEXT_RELEASE } from '../../support/processes/changed-build.ts';
+import { MAIN } from '../../support/processes/real-cluster.ts';
 import { tidemarkOf, writerOf } from '../operator.ts';
 import {
   type CommandContext,

@@ -9,7 +9,7 @@
  * - deaf (in network namespaces): the writer's messages arrive, but the responses do not.
  */
 
-import { STORAGE_NODES } from '../../support/real-cluster.ts';
+import { STORAGE_NODES } from '../../support/processes/real-cluster.ts';
 import { failOver, writerOf } from '../operator.ts';
 import { Networks } from '../places/networks.ts';
 import { Probe, type ProbeMetrics } from '../probe.ts';

@@ -7,7 +7,7 @@
  */
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
-import type { Place } from '../../support/real-cluster.ts';
+import type { Place } from '../../support/processes/real-cluster.ts';
 
 const run = promisify(execFile);
 

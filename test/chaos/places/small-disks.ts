@@ -7,7 +7,7 @@ import { mkdir, mkdtemp, rm, statfs } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { STORAGE_NODES, type StorageNodeName } from '../../support/real-cluster.ts';
+import { STORAGE_NODES, type StorageNodeName } from '../../support/processes/real-cluster.ts';
 
 const run = promisify(execFile);
 

@@ -8,7 +8,7 @@ import {
   type JournalDisk,
   SECTOR_BYTES,
 } from '../../../storage-node/adapters/journal-disk.ts';
-import { emptyImage, MemoryJournalDisk } from '../../support/memory-journal-disk.ts';
+import { emptyImage, MemoryJournalDisk } from '../../support/storage/memory-journal-disk.ts';
 
 const RING_BYTES = 8 * SECTOR_BYTES;
 const root = await mkdtemp(join(tmpdir(), 'tidemark-journal-'));

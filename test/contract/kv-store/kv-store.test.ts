@@ -3,8 +3,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
 import { LevelStore } from '../../../storage-node/adapters/level-store.ts';
-import { LEVELDB_CASES, runLevelDbCase } from '../../support/leveldb-cases.ts';
-import { MemoryKv } from '../../support/memory-kv.ts';
+import { LEVELDB_CASES, runLevelDbCase } from '../../support/storage/leveldb-cases.ts';
+import { MemoryKv } from '../../support/storage/memory-kv.ts';
 import { kvStoreSuite } from './kv-store-suite.ts';
 
 const root = await mkdtemp(join(tmpdir(), 'tidemark-kv-'));

@@ -12,7 +12,7 @@ import { SuspectRanges } from '../../../storage-node/adapters/leveldb-files/susp
 import { allOfKind, compareKeys, restOf } from '../../../storage-node/core/api/keys.ts';
 import { StoreFiles } from '../../../storage-node/store-files.ts';
 import type { SeededRandom } from '../../support/seeded-random.ts';
-import { collectFiles } from '../../support/value-files.ts';
+import { collectFiles } from '../../support/storage/value-files.ts';
 
 /** What a layer adds to the opening of a store. */
 export interface Layer {

@@ -9,8 +9,13 @@ import { DirectoryStore } from '../../../src/adapters/object-store/directory-sto
 import { openObjectStore } from '../../../src/adapters/object-store/open.ts';
 import { GIB, MIB } from '../../../src/base/limits.ts';
 import type { ObjectStore } from '../../../src/env/object-store.ts';
-import { MemoryObjectStore } from '../../support/memory-object-store.ts';
-import { hasS3Server, S3_ENVIRONMENT, type S3Server, startS3Server } from '../../support/s3-server.ts';
+import { MemoryObjectStore } from '../../support/features/memory-object-store.ts';
+import {
+  hasS3Server,
+  S3_ENVIRONMENT,
+  type S3Server,
+  startS3Server,
+} from '../../support/network/s3-server.ts';
 
 const BYTE = Uint8Array.of(1);
 const OTHER_DISK = '/dev/shm';

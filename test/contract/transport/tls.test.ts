@@ -23,7 +23,7 @@ import { PeerAgents, pinnedAgent } from '../../../src/adapters/tls/agents.ts';
 import { plainWarning, type TlsOptions } from '../../../src/adapters/tls/options.ts';
 import { Tls } from '../../../src/adapters/tls/tls.ts';
 import type { NodeId } from '../../../src/log/lsn.ts';
-import { newCa, signedBy, writeTlsFiles } from '../../support/certificates.ts';
+import { newCa, signedBy, writeTlsFiles } from '../../support/network/certificates.ts';
 
 const root = mkdtempSync(join(tmpdir(), 'tidemark-tls-'));
 const folder = (): string => mkdtempSync(join(root, 'files-'));

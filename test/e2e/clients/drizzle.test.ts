@@ -4,7 +4,7 @@ import { count, eq, gt, sql } from 'drizzle-orm';
 import { drizzle } from 'drizzle-orm/libsql';
 import { blob, integer, real, sqliteTable, text } from 'drizzle-orm/sqlite-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { type ClientTarget, startClientTarget } from '../../support/client-target.ts';
+import { type ClientTarget, startClientTarget } from '../../support/clients/client-target.ts';
 
 const users = sqliteTable('users', {
   id: integer('id').primaryKey({ autoIncrement: true }),

@@ -2,7 +2,7 @@
 import { LibsqlDialect } from '@libsql/kysely-libsql';
 import { type Generated, Kysely, sql } from 'kysely';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { type ClientTarget, startClientTarget } from '../../support/client-target.ts';
+import { type ClientTarget, startClientTarget } from '../../support/clients/client-target.ts';
 
 interface Database {
   person: { id: Generated<number>; name: string; age: number | null; photo: Uint8Array | null };

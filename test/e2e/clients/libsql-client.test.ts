@@ -2,7 +2,7 @@
 import { type Client, createClient, type IntMode, type LibsqlError } from '@libsql/client';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { Client as InProcessClient } from '../../../client/types.ts';
-import { type ClientTarget, startClientTarget } from '../../support/client-target.ts';
+import { type ClientTarget, startClientTarget } from '../../support/clients/client-target.ts';
 
 let target: ClientTarget;
 let inProcess: InProcessClient;

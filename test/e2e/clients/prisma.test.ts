@@ -5,7 +5,7 @@
 import { PrismaLibSql } from '@prisma/adapter-libsql';
 import { ColumnTypeEnum } from '@prisma/driver-adapter-utils';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { type ClientTarget, startClientTarget } from '../../support/client-target.ts';
+import { type ClientTarget, startClientTarget } from '../../support/clients/client-target.ts';
 
 let target: ClientTarget;
 

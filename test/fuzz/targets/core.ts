@@ -5,8 +5,8 @@
 import type { NodeId } from '../../../src/log/lsn.ts';
 import type { CoreLimits } from '../../../storage-node/core/api/limits.ts';
 import type { SeededRandom } from '../../support/seeded-random.ts';
-import { StorageCluster } from '../../support/storage-cluster.ts';
-import { TestVolume } from '../../support/storage-volume.ts';
+import { StorageCluster } from '../../support/storage/storage-cluster.ts';
+import { TestVolume } from '../../support/storage/storage-volume.ts';
 import { received, wireRequest } from '../requests.ts';
 import type { Target } from '../target.ts';
 

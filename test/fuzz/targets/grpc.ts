@@ -12,11 +12,11 @@ import type { Logger } from '../../../src/adapters/logger.ts';
 import { ProcessLevel } from '../../../src/level/process-level.ts';
 import type { KvStore } from '../../../src/env/env.ts';
 import { assembleNode, type NodeStore } from '../../../storage-node/driver/assemble.ts';
-import { emptyImage, MemoryJournalDisk } from '../../support/memory-journal-disk.ts';
-import { MemoryKv } from '../../support/memory-kv.ts';
+import { emptyImage, MemoryJournalDisk } from '../../support/storage/memory-journal-disk.ts';
+import { MemoryKv } from '../../support/storage/memory-kv.ts';
 import type { SeededRandom } from '../../support/seeded-random.ts';
-import { TEST_NODES } from '../../support/storage-cluster.ts';
-import { TestVolume } from '../../support/storage-volume.ts';
+import { TEST_NODES } from '../../support/storage/storage-cluster.ts';
+import { TestVolume } from '../../support/storage/storage-volume.ts';
 import { type WireRequest, wireRequest } from '../requests.ts';
 import type { Target } from '../target.ts';
 

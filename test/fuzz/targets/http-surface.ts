@@ -6,9 +6,9 @@
 import { deepStrictEqual, ok } from 'node:assert';
 import { connect } from 'node:net';
 import type { Grant } from '../../../src/access/roles.ts';
-import { RealCluster } from '../../support/real-cluster.ts';
+import { RealCluster } from '../../support/processes/real-cluster.ts';
 import type { SeededRandom } from '../../support/seeded-random.ts';
-import { TokenMaker } from '../../support/token-maker.ts';
+import { TokenMaker } from '../../support/clients/token-maker.ts';
 import { type FuzzedRequest, fuzzedRequest } from '../http-requests.ts';
 import type { OpenTarget, Target } from '../target.ts';
 

@@ -13,7 +13,7 @@ import {
 import { encodeHardState } from '../../../storage-node/adapters/hard-state.ts';
 import { type HardStateCopy, SECTOR_BYTES } from '../../../storage-node/adapters/journal-disk.ts';
 import { recoverJournal } from '../../../storage-node/adapters/journal-recovery.ts';
-import { emptyImage, MemoryJournalDisk } from '../../support/memory-journal-disk.ts';
+import { emptyImage, MemoryJournalDisk } from '../../support/storage/memory-journal-disk.ts';
 import type { SeededRandom } from '../../support/seeded-random.ts';
 import { mutateBytes } from '../mutate.ts';
 import { durableOps } from '../samples.ts';

@@ -11,7 +11,7 @@ import { readRetention } from '../../../compute-node/cluster/io/volume-registers
 import { silentLogger } from '../../../src/adapters/logger.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { type Side, STANDBY_SUFFIXES } from '../../../src/register/deployment.ts';
-import { InProcessCluster, type MortalTimelines, runOn } from '../../support/in-process-cluster.ts';
+import { InProcessCluster, type MortalTimelines, runOn } from '../../support/processes/in-process-cluster.ts';
 import { eventually } from '../../support/until.ts';
 import { DEFAULT_DEADLINES, scaledDeadlines } from '../../../src/base/deadlines.ts';
 

@@ -16,8 +16,8 @@ import { PointInTimeResolver } from '../../../compute-node/timelines/point-in-ti
 import { OpenVolumes } from '../../../compute-node/volumes/open.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import type { Side } from '../../../src/register/deployment.ts';
-import { ChangeMirror } from '../../support/change-mirror.ts';
-import { runOn } from '../../support/in-process-cluster.ts';
+import { ChangeMirror } from '../../support/features/change-mirror.ts';
+import { runOn } from '../../support/processes/in-process-cluster.ts';
 import { eventually, until } from '../../support/until.ts';
 import {
   beforeNext,

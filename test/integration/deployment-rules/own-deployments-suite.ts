@@ -8,7 +8,7 @@ import { TimelinesOnNode } from '../../../compute-node/timelines/timelines.ts';
 import { VolumeModes } from '../../../compute-node/volumes/modes.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { parsePointInTime } from '../../../src/timeline/point-in-time.ts';
-import { runOn } from '../../support/in-process-cluster.ts';
+import { runOn } from '../../support/processes/in-process-cluster.ts';
 import { until } from '../../support/until.ts';
 import {
   beforeNext,

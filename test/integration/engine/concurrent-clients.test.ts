@@ -6,13 +6,13 @@ import { LibsqlDialect } from '@libsql/kysely-libsql';
 import { type Generated, Kysely, sql } from 'kysely';
 import { afterAll, expect, it, onTestFinished } from 'vitest';
 import { isConflict, retryOnConflict } from '../../../client/retry.ts';
-import { openEngine } from '../../support/open-engine.ts';
+import { openEngine } from '../../support/engine/open-engine.ts';
 import { AuditLog } from '../../../compute-node/server/audit/audit-log.ts';
 import { silentLogger } from '../../../src/adapters/logger.ts';
-import { testLimits } from '../../support/core-harness.ts';
-import { engineWorkerUrl } from '../../support/engine-worker.ts';
-import { RawWs, startTestServer } from '../../support/hrana-server.ts';
-import { MemoryVolume } from '../../support/memory-volume.ts';
+import { testLimits } from '../../support/engine/core-harness.ts';
+import { engineWorkerUrl } from '../../support/engine/engine-worker.ts';
+import { RawWs, startTestServer } from '../../support/clients/hrana-server.ts';
+import { MemoryVolume } from '../../support/engine/memory-volume.ts';
 
 interface Database {
   guest: { id: Generated<number>; name: string; seat: number };

@@ -3,7 +3,7 @@ import { Worker } from 'node:worker_threads';
 import { expect, it, onTestFinished } from 'vitest';
 import { EngineWorkers } from '../../../compute-node/engine/pool/engine-workers.ts';
 import { ThreadPool } from '../../../compute-node/engine/pool/thread-pool.ts';
-import { engineWorkerUrl } from '../../support/engine-worker.ts';
+import { engineWorkerUrl } from '../../support/engine/engine-worker.ts';
 
 const IDLE_WORKER = new URL('data:text/javascript,setInterval(() => {}, 1e6)');
 

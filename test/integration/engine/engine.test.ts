@@ -6,10 +6,10 @@ import type {
   BatchEvent,
   SqlValue,
 } from '../../../compute-node/engine/api.ts';
-import { openEngine } from '../../support/open-engine.ts';
-import { stepOf, testLimits } from '../../support/core-harness.ts';
-import { engineWorkerUrl } from '../../support/engine-worker.ts';
-import { MemoryVolume, type MemoryVolumeOptions } from '../../support/memory-volume.ts';
+import { openEngine } from '../../support/engine/open-engine.ts';
+import { stepOf, testLimits } from '../../support/engine/core-harness.ts';
+import { engineWorkerUrl } from '../../support/engine/engine-worker.ts';
+import { MemoryVolume, type MemoryVolumeOptions } from '../../support/engine/memory-volume.ts';
 
 const opened: Engine[] = [];
 afterEach(async () => {

@@ -11,16 +11,16 @@ import type {
   RunOptions,
 } from '../../../compute-node/engine/api.ts';
 import { SqlFailure } from '../../../compute-node/engine/api.ts';
-import { openEngine } from '../../support/open-engine.ts';
+import { openEngine } from '../../support/engine/open-engine.ts';
 import { STRONG } from '../../../compute-node/session/consistency.ts';
 import { DEFAULT_SESSION_LIMITS } from '../../../compute-node/session/limits.ts';
 import { idleTimers } from '../../../compute-node/session/idle-timers.ts';
 import { Sessions } from '../../../compute-node/session/sessions.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { toLsn } from '../../../src/log/lsn.ts';
-import { stepOf, testLimits } from '../../support/core-harness.ts';
-import { engineWorkerUrl } from '../../support/engine-worker.ts';
-import { MemoryVolume } from '../../support/memory-volume.ts';
+import { stepOf, testLimits } from '../../support/engine/core-harness.ts';
+import { engineWorkerUrl } from '../../support/engine/engine-worker.ts';
+import { MemoryVolume } from '../../support/engine/memory-volume.ts';
 import { until } from '../../support/until.ts';
 
 const ENDLESS =

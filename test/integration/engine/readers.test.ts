@@ -1,10 +1,10 @@
 /** Long reads continue in threads of their own, with the same results. */
 import { afterEach, describe, expect, it } from 'vitest';
 import type { Engine, EngineConnection, BatchEvent, SqlValue } from '../../../compute-node/engine/api.ts';
-import { openEngine } from '../../support/open-engine.ts';
-import { stepOf, testLimits } from '../../support/core-harness.ts';
-import { engineWorkerUrl } from '../../support/engine-worker.ts';
-import { MemoryVolume } from '../../support/memory-volume.ts';
+import { openEngine } from '../../support/engine/open-engine.ts';
+import { stepOf, testLimits } from '../../support/engine/core-harness.ts';
+import { engineWorkerUrl } from '../../support/engine/engine-worker.ts';
+import { MemoryVolume } from '../../support/engine/memory-volume.ts';
 
 const ENDLESS = 'WITH RECURSIVE n(i) AS (VALUES (1) UNION ALL SELECT i + 1 FROM n) SELECT count(*) FROM n';
 /** This query takes at least a tenth of a second. */

@@ -4,11 +4,11 @@ import { RowWriter } from '../../../compute-node/features/deploy/apply/row-write
 import type { FollowedTable } from '../../../compute-node/features/deploy/plan/table-plan.ts';
 import { runAll } from '../../../compute-node/features/deploy/plan/sql.ts';
 import { SpillPool } from '../../../compute-node/features/deploy/spill/spill-pool.ts';
-import { openEngine } from '../../support/open-engine.ts';
-import { testLimits } from '../../support/core-harness.ts';
-import { engineWorkerUrl } from '../../support/engine-worker.ts';
-import { MemoryVolume } from '../../support/memory-volume.ts';
-import { testSpill } from '../../support/plain-deployment.ts';
+import { openEngine } from '../../support/engine/open-engine.ts';
+import { testLimits } from '../../support/engine/core-harness.ts';
+import { engineWorkerUrl } from '../../support/engine/engine-worker.ts';
+import { MemoryVolume } from '../../support/engine/memory-volume.ts';
+import { testSpill } from '../../support/features/plain-deployment.ts';
 
 const ROWS = 6_000;
 const CHANGED = 100;

@@ -4,9 +4,9 @@ import { Worker } from 'node:worker_threads';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { SharedPages } from '../../../compute-node/engine/cache/shared-pages.ts';
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
-import { tempCacheFile } from '../../support/temp-cache-file.ts';
+import { tempCacheFile } from '../../support/engine/temp-cache-file.ts';
 
-const threadUrl = new URL('../../support/shared-pages-thread.mjs', import.meta.url);
+const threadUrl = new URL('../../support/engine/shared-pages-thread.mjs', import.meta.url);
 const dist = fileURLToPath(new URL('../../../dist', import.meta.url));
 const RUN_MS = Number(process.env.TIDEMARK_STRESS_MS ?? 1_500);
 

@@ -7,12 +7,12 @@ import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { Engine, EngineConnection, TransferProgress } from '../../../compute-node/engine/api.ts';
-import { openEngine } from '../../support/open-engine.ts';
+import { openEngine } from '../../support/engine/open-engine.ts';
 import { openImport } from '../../../compute-node/engine/import-database.ts';
-import { stepOf, testLimits } from '../../support/core-harness.ts';
-import { engineWorkerUrl } from '../../support/engine-worker.ts';
-import { MemoryVolume } from '../../support/memory-volume.ts';
-import { hasStockSqlite, stockQuery } from '../../support/stock-sqlite.ts';
+import { stepOf, testLimits } from '../../support/engine/core-harness.ts';
+import { engineWorkerUrl } from '../../support/engine/engine-worker.ts';
+import { MemoryVolume } from '../../support/engine/memory-volume.ts';
+import { hasStockSqlite, stockQuery } from '../../support/sqlite/stock-sqlite.ts';
 import { untilTruthy } from '../../support/until.ts';
 
 const opened: Engine[] = [];

@@ -3,12 +3,12 @@ import { afterEach, expect, it } from 'vitest';
 import { writeDump } from '../../../compute-node/features/dump/dump.ts';
 import { type DumpSource, query } from '../../../compute-node/features/dump/sql-client.ts';
 import type { Engine } from '../../../compute-node/engine/api.ts';
-import { type TestEngineOptions, openEngine } from '../../support/open-engine.ts';
+import { type TestEngineOptions, openEngine } from '../../support/engine/open-engine.ts';
 import { LEVELS } from '../../../src/level/levels.ts';
 import { ProcessLevel } from '../../../src/level/process-level.ts';
-import { stepOf, testLimits } from '../../support/core-harness.ts';
-import { engineWorkerUrl } from '../../support/engine-worker.ts';
-import { MemoryVolume } from '../../support/memory-volume.ts';
+import { stepOf, testLimits } from '../../support/engine/core-harness.ts';
+import { engineWorkerUrl } from '../../support/engine/engine-worker.ts';
+import { MemoryVolume } from '../../support/engine/memory-volume.ts';
 
 /** A value that takes long enough to move its statement to a reader thread. */
 const SLOW_TWO =

@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { filesWith, marked } from '../../support/markers.ts';
-import { RealCluster } from '../../support/real-cluster.ts';
+import { RealCluster } from '../../support/processes/real-cluster.ts';
 
 let cluster: RealCluster;
 

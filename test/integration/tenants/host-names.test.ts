@@ -5,16 +5,16 @@ import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createClient } from '@libsql/client';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { postJson } from '../../support/hrana-server.ts';
+import { postJson } from '../../support/clients/hrana-server.ts';
 import {
   canResolveNatively,
   LOCALHOST_NAMES,
   nativeLocalhostNames,
   resolveLocalhostNames,
-} from '../../support/localhost-names.ts';
-import { isNginxInstalled, startNginx } from '../../support/nginx.ts';
-import { MAIN, RealCluster } from '../../support/real-cluster.ts';
-import { startReplicaProcess } from '../../support/replica-process.ts';
+} from '../../support/network/localhost-names.ts';
+import { isNginxInstalled, startNginx } from '../../support/network/nginx.ts';
+import { MAIN, RealCluster } from '../../support/processes/real-cluster.ts';
+import { startReplicaProcess } from '../../support/clients/replica-process.ts';
 
 const WHO = 'SELECT name FROM who';
 let cluster: RealCluster;

@@ -9,8 +9,8 @@ import { adminHandler } from '../../../compute-node/server/admin/handler.ts';
 import { readAnyCall } from '../../../compute-node/server/turso/call.ts';
 import { silentLogger } from '../../../src/adapters/logger.ts';
 import { HIGHEST_LEVEL } from '../../../src/level/levels.ts';
-import { testLimits } from '../../support/core-harness.ts';
-import { InProcessCluster, runOn, sql } from '../../support/in-process-cluster.ts';
+import { testLimits } from '../../support/engine/core-harness.ts';
+import { InProcessCluster, runOn, sql } from '../../support/processes/in-process-cluster.ts';
 import { until } from '../../support/until.ts';
 
 const DATABASES = '/-/turso/v1/organizations/any/databases';

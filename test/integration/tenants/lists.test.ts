@@ -8,7 +8,7 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { Topology } from '../../../compute-node/monitoring/topology.ts';
 import type { ClusterReport, VolumePage } from '../../../compute-node/server/admin/api.ts';
 import type { TreePage } from '../../../compute-node/timelines/volume-tree.ts';
-import { MAIN, RealCluster } from '../../support/real-cluster.ts';
+import { MAIN, RealCluster } from '../../support/processes/real-cluster.ts';
 import { eventually, until } from '../../support/until.ts';
 
 const ADMIN = 'a-token-for-tests';

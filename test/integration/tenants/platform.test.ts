@@ -12,8 +12,8 @@ import { createClient as createPlatform } from '@tursodatabase/api';
 import { decodeJwt, SignJWT } from 'jose';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { inParallel } from '../../../bench/many-volumes.ts';
-import { resolveLocalhostNames } from '../../support/localhost-names.ts';
-import { RealCluster } from '../../support/real-cluster.ts';
+import { resolveLocalhostNames } from '../../support/network/localhost-names.ts';
+import { RealCluster } from '../../support/processes/real-cluster.ts';
 
 const CUSTOMERS = Number(process.env.TIDEMARK_TEST_CUSTOMERS ?? 60);
 const ADMINISTRATOR = 'the-administrator';

@@ -8,8 +8,8 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { VolumeOutcome } from '../../../cli/recovery/report.ts';
 import { openArchive } from '../../../compute-node/features/backup/archive/archive.ts';
 import { readIndexedVolumes } from '../../../compute-node/features/backup/restore/indexed-volumes.ts';
-import { unpack } from '../../support/old-release.ts';
-import { MAIN, RealCluster } from '../../support/real-cluster.ts';
+import { unpack } from '../../support/processes/old-release.ts';
+import { MAIN, RealCluster } from '../../support/processes/real-cluster.ts';
 import { until } from '../../support/until.ts';
 
 const ADMIN = 'the-administrator-of-this-test';

@@ -6,8 +6,8 @@ import type { ComputeNode } from '../../../compute-node/node.ts';
 import { silentLogger } from '../../../src/adapters/logger.ts';
 import { KIB, MIB } from '../../../src/base/limits.ts';
 import type { Lsn } from '../../../src/log/lsn.ts';
-import { testLimits } from '../../support/core-harness.ts';
-import { InProcessCluster, runOn, sql } from '../../support/in-process-cluster.ts';
+import { testLimits } from '../../support/engine/core-harness.ts';
+import { InProcessCluster, runOn, sql } from '../../support/processes/in-process-cluster.ts';
 import { until } from '../../support/until.ts';
 
 const ENDLESS = 'WITH RECURSIVE r(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM r) SELECT max(n) FROM r';

@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { type Client, createClient } from '@libsql/client';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
-import { MAIN, RealCluster } from '../../support/real-cluster.ts';
+import { MAIN, RealCluster } from '../../support/processes/real-cluster.ts';
 import {
   BATCH,
   callGrpc,
@@ -11,7 +11,7 @@ import {
   EXECUTE,
   HELLO,
   positionBody,
-} from '../../support/replica-requests.ts';
+} from '../../support/clients/replica-requests.ts';
 
 const NODES = ['compute-1', 'compute-2'] as const;
 const REASON = 'unpaid: 12 € <b>';

@@ -8,9 +8,9 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { RawWs } from '../../support/hrana-server.ts';
-import { MAIN, RealCluster } from '../../support/real-cluster.ts';
-import { ed25519 } from '../../support/token-maker.ts';
+import { RawWs } from '../../support/clients/hrana-server.ts';
+import { MAIN, RealCluster } from '../../support/processes/real-cluster.ts';
+import { ed25519 } from '../../support/clients/token-maker.ts';
 import { eventually } from '../../support/until.ts';
 
 const ADMIN = 'administrators-own';

@@ -6,8 +6,8 @@ import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { WebSocket } from 'ws';
 import type { UsagePage, UsageReport } from '../../../compute-node/features/tenants/usage/usage.ts';
-import { MAIN, RealCluster, STORAGE_NODES } from '../../support/real-cluster.ts';
-import { callGrpc, EXECUTE, executeBody } from '../../support/replica-requests.ts';
+import { MAIN, RealCluster, STORAGE_NODES } from '../../support/processes/real-cluster.ts';
+import { callGrpc, EXECUTE, executeBody } from '../../support/clients/replica-requests.ts';
 import { eventually, until } from '../../support/until.ts';
 
 const [ONE, TWO] = ['compute-1', 'compute-2'] as const;

@@ -24,7 +24,7 @@ import { compareManifests } from '../../../storage-node/core/segment/manifests.t
 import { readPointAt } from '../../../compute-node/log/read-point.ts';
 import { WRITE_QUORUM } from '../../../src/quorum/quorum.ts';
 import type { World } from '../world/world.ts';
-import { everyRun } from '../../support/every-run.ts';
+import { everyRun } from '../../support/storage/every-run.ts';
 import type { Durability } from './durability.ts';
 import { type BulkLoadedPages, BulkLoadedVolumes } from './bulk-loaded-volumes.ts';
 

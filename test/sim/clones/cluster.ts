@@ -16,12 +16,12 @@ import type { NodeId, PageNumber } from '../../../src/log/lsn.ts';
 import type { StorageNodeMethod, StorageNodeMethods } from '../../../src/messages/methods.ts';
 import type { StorageNodeClient } from '../../../src/messages/transport.ts';
 import type { ClusterNode } from '../../../src/register/values.ts';
-import { StorageCluster, TEST_NODES } from '../../support/storage-cluster.ts';
+import { StorageCluster, TEST_NODES } from '../../support/storage/storage-cluster.ts';
 import { inMacrotask } from '../cli/macrotask.ts';
 import { SIM_SCRATCH } from '../cluster/large-commits.ts';
 import { SimProcess } from '../world/process.ts';
 import { World } from '../world/world.ts';
-import { closeVolume } from '../../support/close-volume.ts';
+import { closeVolume } from '../../support/compute/close-volume.ts';
 
 const TICK_MS = 50;
 const ROUND_TRIP_MS = 0.5;

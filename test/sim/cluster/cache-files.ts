@@ -1,7 +1,7 @@
 /** Gives the model engine's smallest page caches a cache file, which is so small that storage still serves many pages. */
 import { SharedPages } from '../../../compute-node/engine/cache/shared-pages.ts';
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
-import { tempCacheFile } from '../../support/temp-cache-file.ts';
+import { tempCacheFile } from '../../support/engine/temp-cache-file.ts';
 
 const MAX_CACHE_PAGES = 8;
 const FILE_PAGES = 12;

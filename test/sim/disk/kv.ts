@@ -8,7 +8,7 @@ import type { KvEntries, KvEntry, KvOp, KvRange } from '../../../src/env/env.ts'
 import { TidemarkError } from '../../../src/base/errors.ts';
 import type { KeyRange } from '../../../storage-node/core/api/effects.ts';
 import type { FlushableStore } from '../../../storage-node/driver/assemble.ts';
-import { takeRange } from '../../support/memory-kv.ts';
+import { takeRange } from '../../support/storage/memory-kv.ts';
 import type { Chance } from '../world/random.ts';
 import type { SimProcess } from '../world/process.ts';
 import type { DiskState } from './disk-state.ts';

@@ -54,8 +54,8 @@ export type SeedBias = Pick<SeedOptions, 'weights' | 'faultCount' | 'scenario'>;
  * - deployment-cases: fixed cases of deployments between plain databases (arenas/deployment-cases.ts).
  * - clone-cases: fixed cases of clones that share pins (arenas/clone-cases.ts).
  * - region-cases: fixed cases of three or more regions in memory (arenas/region-cases.ts).
- * - token-cases: fixed cases of bound tokens (test/support/token-cases).
- * - history-cases: fixed cases of sealed runs, open points in time and switches (test/support/history-cases.ts).
+ * - token-cases: fixed cases of bound tokens (test/support/features/token-cases).
+ * - history-cases: fixed cases of sealed runs, open points in time and switches (test/support/compute/history-cases.ts).
  * - regions: two to four whole clusters with a global database (test/sim/regions).
  * - deployments: a whole cluster with a deployment that switches and rolls back (test/sim/deployments).
  * - tests: ordinary tests, chosen by file and title (arenas/tests.ts).

@@ -12,7 +12,7 @@ import type {
 import type { FromPrimary, PeerChannel, ToPrimary } from '../../../compute-node/peers/messages.ts';
 import { KEPT_CODES } from '../../../compute-node/server/regions/http-regions.ts';
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
-import { pairReply, pairRequest } from '../../support/pair-messages.ts';
+import { pairReply, pairRequest } from '../../support/features/pair-messages.ts';
 import type { SimComputeNode } from '../cluster/compute-node.ts';
 import { dialPeer } from '../cluster/dial.ts';
 import { exchangeBetween } from '../cluster/exchange.ts';

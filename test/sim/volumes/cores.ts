@@ -14,7 +14,7 @@ import type {
   PeerReply,
 } from '../../../storage-node/core/api/effects.ts';
 import { StorageNodeCore } from '../../../storage-node/core/node.ts';
-import { TEST_NODES } from '../../support/storage-cluster.ts';
+import { TEST_NODES } from '../../support/storage/storage-cluster.ts';
 import { CompactStore } from './store.ts';
 
 export const TICK_MS = 100;

@@ -11,8 +11,8 @@ import { WRITE_QUORUM } from '../../../src/quorum/quorum.ts';
 import { encodeCluster } from '../../../src/register/codec.ts';
 import { type ClusterNode, REGISTER_FORMAT } from '../../../src/register/values.ts';
 import { hostsOf } from '../../../storage-node/core/segment/manifests.ts';
-import { TEST_CLUSTER, TEST_NODES } from '../../support/storage-cluster.ts';
-import { TestVolume } from '../../support/storage-volume.ts';
+import { TEST_CLUSTER, TEST_NODES } from '../../support/storage/storage-cluster.ts';
+import { TestVolume } from '../../support/storage/storage-volume.ts';
 import { Cores, TICK_MS } from './cores.ts';
 
 const PG = 0 as PgIndex;

@@ -10,8 +10,8 @@ import type { CoreLimits } from '../../../storage-node/core/api/limits.ts';
 import type { StorageNodeCore } from '../../../storage-node/core/node.ts';
 import { InstalledManifest } from '../../../storage-node/core/segment/installed-manifest.ts';
 import type { Segment } from '../../../storage-node/core/segment/segment.ts';
-import { StorageCluster, TEST_CLUSTER, TEST_NODES } from '../../support/storage-cluster.ts';
-import { TestVolume } from '../../support/storage-volume.ts';
+import { StorageCluster, TEST_CLUSTER, TEST_NODES } from '../../support/storage/storage-cluster.ts';
+import { TestVolume } from '../../support/storage/storage-volume.ts';
 
 const PG = 0 as PgIndex;
 const PAGE = 1 as PageNumber;

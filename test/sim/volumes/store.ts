@@ -1,7 +1,7 @@
 /** An in-memory store for very many small segments. It cannot crash, and a query must stay within one volume. */
 import assert from 'node:assert/strict';
 import type { KvEntries, KvRange } from '../../../src/env/env.ts';
-import { takeRange } from '../../support/memory-kv.ts';
+import { takeRange } from '../../support/storage/memory-kv.ts';
 
 /** Strings take much less memory than byte arrays, and sort like their bytes. */
 interface Entry {

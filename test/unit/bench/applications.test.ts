@@ -11,7 +11,7 @@ import { SITE } from '../../../bench/applications/site.ts';
 import { OURS, THEIRS } from '../../../bench/applications/tidemark.ts';
 import { requireEqualRows, type Series, takeTurns, warmUp } from '../../../bench/applications/turns.ts';
 import type { WsTarget } from '../../../bench/drivers/ws.ts';
-import { startTestServer, type TestServer } from '../../support/hrana-server.ts';
+import { startTestServer, type TestServer } from '../../support/clients/hrana-server.ts';
 
 const CASES = [...FORUM.cases, ...SITE.cases].filter(({ volumes }) => volumes === 1);
 const POINT = CASES[0]!;

@@ -5,7 +5,7 @@ import { distantWay, Tally } from '../../../bench/ways/distant.ts';
 import type { SqlClient, SqlRunner } from '../../../bench/ways/way.ts';
 import { sysbench } from '../../../bench/workloads/sysbench.ts';
 import { transfers } from '../../../bench/workloads/transfers.ts';
-import { openPlainClient } from '../../support/plain-client.ts';
+import { openPlainClient } from '../../support/sqlite/plain-client.ts';
 
 /** Connects to a server that fails the given statement once with each error code, in order. */
 async function connect(failing: string, codes: string[]) {

@@ -3,8 +3,8 @@ import { createRequire } from 'node:module';
 import { type Client, createClient } from '@libsql/client';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type SqlClient, VolumeLevel } from '../../../client/level/volume-level.ts';
-import { startTestServer, type TestServer } from '../../support/hrana-server.ts';
-import { tape } from '../../support/tape-adapter.ts';
+import { startTestServer, type TestServer } from '../../support/clients/hrana-server.ts';
+import { tape } from '../../support/vitest/tape-adapter.ts';
 
 let server: TestServer;
 let client: Client;

@@ -15,7 +15,7 @@ import {
 } from '../../../console/screens/data/paging.ts';
 import { type Shape, shapeOf } from '../../../console/screens/data/shape.ts';
 import type { Table } from '../../../console/state/schema.ts';
-import { openPlainDatabase, type PlainResponses } from '../../support/plain-sqlite.ts';
+import { openPlainDatabase, type PlainResponses } from '../../support/sqlite/plain-sqlite.ts';
 
 const column = (name: string, type: string, keyPlace = 0) => ({
   name,

@@ -9,7 +9,7 @@ import {
 } from '../../migrations/contents.ts';
 import { generateScenario, openDatabase, type Scenario, scenarioSql } from '../../migrations/scenario.ts';
 import { Tally } from '../../migrations/verdict.ts';
-import type { PlainDatabase } from '../../support/diff-database.ts';
+import type { PlainDatabase } from '../../support/features/diff-database.ts';
 import { scaledRuns } from '../../support/property-runs.ts';
 
 const APPLICATION = `

@@ -77,11 +77,11 @@ export async function arenaOf(name: ArenaName, hint: Readonly<Record<string, unk
     case 'region-cases':
       return (await import('./region-cases.ts')).regionCases(hint);
     case 'token-cases': {
-      const { TOKEN_CASES } = await import('../../../support/token-cases/cases.ts');
+      const { TOKEN_CASES } = await import('../../../support/features/token-cases/cases.ts');
       return (await import('./region-cases.ts')).regionCases(hint, TOKEN_CASES);
     }
     case 'history-cases': {
-      const { HISTORY_CASES } = await import('../../../support/history-cases.ts');
+      const { HISTORY_CASES } = await import('../../../support/compute/history-cases.ts');
       return (await import('./region-cases.ts')).regionCases(hint, HISTORY_CASES);
     }
     case 'regions':

@@ -1,5 +1,5 @@
-/** Tests the page cache with its file. See test/support/cache-file-scenario.ts. */
-import { CacheFileScenario } from '../../../support/cache-file-scenario.ts';
+/** Tests the page cache with its file. See test/support/engine/cache-file-scenario.ts. */
+import { CacheFileScenario } from '../../../support/engine/cache-file-scenario.ts';
 import type { Arena } from './arena.ts';
 
 export const cacheFile: Arena = {

@@ -1,11 +1,11 @@
 /**
- * Copies pages from any cursor, in parts of any size, from varying nodes. See test/support/copied-segment.ts.
+ * Copies pages from any cursor, in parts of any size, from varying nodes. See test/support/storage/copied-segment.ts.
  */
 import { strict as assert } from 'node:assert';
 import type { NodeId } from '../../../../src/log/lsn.ts';
 import type { PageCursor, PageEntry } from '../../../../src/messages/pages.ts';
 import { chanceFrom } from '../../../support/chance.ts';
-import { copiedSegment } from '../../../support/copied-segment.ts';
+import { copiedSegment } from '../../../support/storage/copied-segment.ts';
 import type { Arena } from './arena.ts';
 
 const COPIES = 20;

@@ -1,5 +1,5 @@
-/** Runs the fixed cases of deployments (test/support/deployment-cases). Seed N is the Nth case. */
-import { DEPLOYMENT_CASES } from '../../../support/deployment-cases/cases.ts';
+/** Runs the fixed cases of deployments (test/support/features/deployment-cases). Seed N is the Nth case. */
+import { DEPLOYMENT_CASES } from '../../../support/features/deployment-cases/cases.ts';
 import type { Arena } from './arena.ts';
 
 const CASES = Object.values(DEPLOYMENT_CASES).flatMap((cases) => Object.entries(cases));

@@ -1,12 +1,12 @@
 /**
  * Tests the SQL engine on a volume whose commits become durable at random times. Random SQL must give the
- * same results as plain SQLite (test/support/random-sql.ts). A transaction that read a counter before another
+ * same results as plain SQLite (test/support/engine/random-sql.ts). A transaction that read a counter before another
  * changed it must fail to write. Early responses must stay true whatever is lost
- * (test/support/early-responses.ts).
+ * (test/support/engine/early-responses.ts).
  */
-import { CoreHarness } from '../../../support/core-harness.ts';
-import { checkEarlyResponses } from '../../../support/early-responses.ts';
-import { compareWithPlainSqlite } from '../../../support/random-sql.ts';
+import { CoreHarness } from '../../../support/engine/core-harness.ts';
+import { checkEarlyResponses } from '../../../support/engine/early-responses.ts';
+import { compareWithPlainSqlite } from '../../../support/engine/random-sql.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
 import type { Arena } from './arena.ts';
 

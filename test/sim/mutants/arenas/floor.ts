@@ -1,8 +1,8 @@
 /**
  * Raises the GC horizon while others change the register and read the past. See
- * test/support/floor-scenario.ts.
+ * test/support/log/floor-scenario.ts.
  */
-import { FloorScenario } from '../../../support/floor-scenario.ts';
+import { FloorScenario } from '../../../support/log/floor-scenario.ts';
 import type { Arena } from './arena.ts';
 
 const STEPS = 400;

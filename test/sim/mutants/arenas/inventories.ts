@@ -10,7 +10,7 @@ import type { FenceReply, InventoryReply } from '../../../../src/messages/take-o
 import { encodeManifest } from '../../../../src/register/codec.ts';
 import type { ManifestValue } from '../../../../src/register/values.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
-import { entry, epoch, manifestOf, NODE_IDS, run } from '../../../support/takeover-fixtures.ts';
+import { entry, epoch, manifestOf, NODE_IDS, run } from '../../../support/log/takeover-fixtures.ts';
 import type { Arena } from './arena.ts';
 
 const TRIES = 500;

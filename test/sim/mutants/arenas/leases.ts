@@ -1,8 +1,8 @@
 /**
  * Tests read leases while writers depose each other and storage nodes restart. See
- * test/support/lease-scenario.ts.
+ * test/support/log/lease-scenario.ts.
  */
-import { LeaseScenario } from '../../../support/lease-scenario.ts';
+import { LeaseScenario } from '../../../support/log/lease-scenario.ts';
 import type { Arena } from './arena.ts';
 
 const STEPS = 1_000;

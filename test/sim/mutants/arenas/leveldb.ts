@@ -1,5 +1,5 @@
-/** Runs the case on the real LevelDB (test/support/leveldb-cases.ts) whose title contains the hint's `title`. */
-import { LEVELDB_CASES, runLevelDbCase } from '../../../support/leveldb-cases.ts';
+/** Runs the case on the real LevelDB (test/support/storage/leveldb-cases.ts) whose title contains the hint's `title`. */
+import { LEVELDB_CASES, runLevelDbCase } from '../../../support/storage/leveldb-cases.ts';
 import { type Arena, fixedCase } from './arena.ts';
 
 export function levelDb({ title }: Readonly<Record<string, unknown>>): Arena {

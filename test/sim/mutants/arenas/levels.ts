@@ -1,5 +1,5 @@
-/** Upgrades a cluster from release to release. See test/support/level-scenario.ts. */
-import { LevelScenario } from '../../../support/level-scenario.ts';
+/** Upgrades a cluster from release to release. See test/support/storage/level-scenario.ts. */
+import { LevelScenario } from '../../../support/storage/level-scenario.ts';
 import type { Arena } from './arena.ts';
 
 const STEPS = 2_000;

@@ -1,8 +1,8 @@
 /**
  * Tests storage cores during membership changes: newcomers, nodes that leave, and lost disks. See
- * test/support/member-scenario.ts.
+ * test/support/storage/member-scenario.ts.
  */
-import { MemberScenario } from '../../../support/member-scenario.ts';
+import { MemberScenario } from '../../../support/storage/member-scenario.ts';
 import type { Arena } from './arena.ts';
 
 const STEPS = 60;

@@ -1,8 +1,8 @@
 /**
  * Rolls back the disks of one or two storage nodes at a time, between crashes and takeovers. See
- * test/support/forgetful-scenario.ts.
+ * test/support/storage/forgetful-scenario.ts.
  */
-import { ForgetfulScenario } from '../../../support/forgetful-scenario.ts';
+import { ForgetfulScenario } from '../../../support/storage/forgetful-scenario.ts';
 import type { Arena } from './arena.ts';
 
 const STEPS = 40;

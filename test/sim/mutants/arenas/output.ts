@@ -8,7 +8,7 @@ import type { BatchEvent } from '../../../../compute-node/engine/api.ts';
 import { BatchRun } from '../../../../compute-node/engine/batch-run.ts';
 import { Output } from '../../../../compute-node/engine/worker/output.ts';
 import { type Lsn, NO_LSN, toLsn } from '../../../../src/log/lsn.ts';
-import { MemoryVolume } from '../../../support/memory-volume.ts';
+import { MemoryVolume } from '../../../support/engine/memory-volume.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
 import type { Arena } from './arena.ts';
 

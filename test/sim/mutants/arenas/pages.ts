@@ -1,8 +1,8 @@
 /**
  * Tests storage cores on random timelines: writes that some nodes miss, backtracks, pins, garbage collection
- * and crashes. See test/support/page-scenario.ts.
+ * and crashes. See test/support/storage/page-scenario.ts.
  */
-import { PageScenario } from '../../../support/page-scenario.ts';
+import { PageScenario } from '../../../support/storage/page-scenario.ts';
 import type { Arena } from './arena.ts';
 
 const STEPS = 60;

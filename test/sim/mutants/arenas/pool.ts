@@ -1,9 +1,9 @@
 /** The arenas of the pool of SQL threads. */
 // The compiler must emit the worker, because a mutant cannot change the bundled one.
 import type {} from '../../../../compute-node/engine/worker/main.ts';
-import { MOVE_CASES } from '../../../support/move-cases.ts';
-import { exploreSeat } from '../../../support/seat-interleavings.ts';
-import { Tenants } from '../../../support/tenants.ts';
+import { MOVE_CASES } from '../../../support/engine/move-cases.ts';
+import { exploreSeat } from '../../../support/engine/seat-interleavings.ts';
+import { Tenants } from '../../../support/engine/tenants.ts';
 import { type Arena, caseTitled, fixedCase } from './arena.ts';
 
 const WORKER_URL = new URL('../../../../compute-node/engine/worker/main.js', import.meta.url);

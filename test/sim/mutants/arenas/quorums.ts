@@ -1,6 +1,6 @@
-/** Tests a writer's quorums during membership changes. See test/support/quorum-scenario.ts. */
+/** Tests a writer's quorums during membership changes. See test/support/log/quorum-scenario.ts. */
 import fc from 'fast-check';
-import { SCENARIOS, QuorumScenario } from '../../../support/quorum-scenario.ts';
+import { SCENARIOS, QuorumScenario } from '../../../support/log/quorum-scenario.ts';
 import type { Arena } from './arena.ts';
 
 const SCENARIOS_PER_SEED = 10;

@@ -1,5 +1,5 @@
-/** Tests reads on a reader thread while other connections commit. See test/support/reader-scenario.ts. */
-import { ReaderScenario } from '../../../support/reader-scenario.ts';
+/** Tests reads on a reader thread while other connections commit. See test/support/engine/reader-scenario.ts. */
+import { ReaderScenario } from '../../../support/engine/reader-scenario.ts';
 import type { Arena } from './arena.ts';
 
 const STEPS = 60;

@@ -1,5 +1,5 @@
-/** Moves a volume's registers while messages are lost. See test/support/register-scenario.ts. */
-import { RegisterScenario } from '../../../support/register-scenario.ts';
+/** Moves a volume's registers while messages are lost. See test/support/storage/register-scenario.ts. */
+import { RegisterScenario } from '../../../support/storage/register-scenario.ts';
 import type { Arena } from './arena.ts';
 
 const STEPS = 150;

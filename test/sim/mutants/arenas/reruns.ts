@@ -1,6 +1,6 @@
 /** Tests statements that run again after a miss: the fixed cases with the first seed, and random clients with each. */
-import { RERUN_CASES } from '../../../support/rerun-cases.ts';
-import { compareReruns } from '../../../support/rerun-scenario.ts';
+import { RERUN_CASES } from '../../../support/engine/rerun-cases.ts';
+import { compareReruns } from '../../../support/engine/rerun-scenario.ts';
 import type { Arena } from './arena.ts';
 
 export const reruns: Arena = {

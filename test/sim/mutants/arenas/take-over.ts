@@ -1,9 +1,9 @@
 /**
- * Tests takeovers over a lossy network while old writers keep running. See test/support/takeover-scenario.ts.
+ * Tests takeovers over a lossy network while old writers keep running. See test/support/log/takeover-scenario.ts.
  * `installs` checks one more rule, which some `take-over` mutants must break to reach the rule behind it.
  * `losses` has more nodes that lose acknowledged data.
  */
-import { TakeOverScenario } from '../../../support/takeover-scenario.ts';
+import { TakeOverScenario } from '../../../support/log/takeover-scenario.ts';
 import type { Arena } from './arena.ts';
 
 const STEPS = 60;

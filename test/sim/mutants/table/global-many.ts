@@ -4,7 +4,7 @@ import { CALM, edit, mutant } from './global.ts';
 
 const THREE = { ...CALM, regions: 3 };
 
-/** `title` is a part of the title of a case in test/support/region-cases. */
+/** `title` is a part of the title of a case in test/support/features/region-cases. */
 function byCase(name: string, rule: string, title: string, ...edits: Edit[]): Mutant {
   return { name: `global-${name}`, rule, arena: 'region-cases', hint: { title }, edits };
 }

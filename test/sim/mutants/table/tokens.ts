@@ -1,7 +1,7 @@
 /** Mutants of the rules of bound tokens. */
 import type { Mutant } from '../mutant.ts';
 
-/** `title` is a part of the title of a case in test/support/token-cases. */
+/** `title` is a part of the title of a case in test/support/features/token-cases. */
 function mutant(
   name: string,
   rule: string,

@@ -11,7 +11,7 @@ import {
 } from '../../../../bench/wire/page-shipping.ts';
 import { anyId } from '../../../../bench/workloads/rows.ts';
 import { toPageNumber } from '../../../../src/log/lsn.ts';
-import { openPlainClient } from '../../../support/plain-client.ts';
+import { openPlainClient } from '../../../support/sqlite/plain-client.ts';
 
 const PAGE_TWICE = 2 * 4_096;
 

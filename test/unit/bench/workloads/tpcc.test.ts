@@ -7,7 +7,7 @@ import type { SqlClient } from '../../../../bench/ways/way.ts';
 import { findBreaches } from '../../../../bench/workloads/tpcc/consistency.ts';
 import { enterOrder, UnusedItem } from '../../../../bench/workloads/tpcc/new-order.ts';
 import { KINDS, perform, terminalOf, tpcc } from '../../../../bench/workloads/tpcc/workload.ts';
-import { openPlainClient } from '../../../support/plain-client.ts';
+import { openPlainClient } from '../../../support/sqlite/plain-client.ts';
 
 const SCALE = { warehouses: 2, items: 100, customersPerDistrict: 30 };
 const DISTRICTS = 20;

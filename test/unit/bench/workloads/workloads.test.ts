@@ -6,7 +6,7 @@ import { scramble, zipf } from '../../../../bench/workloads/skew.ts';
 import { lastName } from '../../../../bench/workloads/tpcc/draws.ts';
 import { drawOrder } from '../../../../bench/workloads/tpcc/new-order.ts';
 import { countRows } from '../../../../bench/ways/ws.ts';
-import { openPlainClient } from '../../../support/plain-client.ts';
+import { openPlainClient } from '../../../support/sqlite/plain-client.ts';
 
 describe('the Zipf distribution', () => {
   it.each([1, 2, 3, 100, 10_000])('stays within %d', (count) => {

@@ -12,8 +12,8 @@ import { PLAIN } from '../../../../cli/terminal/style.ts';
 import type { ComputeNode } from '../../../../compute-node/node.ts';
 import { adminHandler } from '../../../../compute-node/server/admin/handler.ts';
 import { replyError } from '../../../../compute-node/server/transport/http-reply.ts';
-import { MemoryTimelines } from '../../../support/memory-timelines.ts';
-import { memoryBlocks } from '../../../support/memory-blocks.ts';
+import { MemoryTimelines } from '../../../support/compute/memory-timelines.ts';
+import { memoryBlocks } from '../../../support/features/memory-blocks.ts';
 
 let timelines: MemoryTimelines;
 let server: Server;

@@ -9,7 +9,7 @@ import { VOLUME_TOOLS } from '../../../../cli/mcp/volume-tools.ts';
 import type { CliContext } from '../../../../cli/terminal/context.ts';
 import type { DumpSource } from '../../../../compute-node/features/dump/sql-client.ts';
 import { patternOf } from '../../../../compute-node/features/insights/pattern.ts';
-import { CoreHarness } from '../../../support/core-harness.ts';
+import { CoreHarness } from '../../../support/engine/core-harness.ts';
 
 const [stdin, stdout] = [new PassThrough(), new PassThrough()];
 const responses = createInterface(stdout)[Symbol.asyncIterator]();

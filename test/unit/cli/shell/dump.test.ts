@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import type { SqlClient } from '../../../../compute-node/features/dump/sql-client.ts';
 import { dump } from '../../../../compute-node/features/dump/dump.ts';
 import { SqlSplitter } from '../../../../cli/shell/splitter.ts';
-import { CoreHarness, stepOf } from '../../../support/core-harness.ts';
+import { CoreHarness, stepOf } from '../../../support/engine/core-harness.ts';
 
 async function dumpOf(h: CoreHarness, c: ReturnType<CoreHarness['connect']>): Promise<string> {
   const text: string[] = [];

@@ -3,9 +3,9 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeEach, describe, expect, it } from 'vitest';
-import { CoreHarness } from '../../../support/core-harness.ts';
-import { startTestServer } from '../../../support/hrana-server.ts';
-import { ShellHarness } from '../../../support/shell-harness.ts';
+import { CoreHarness } from '../../../support/engine/core-harness.ts';
+import { startTestServer } from '../../../support/clients/hrana-server.ts';
+import { ShellHarness } from '../../../support/clients/shell-harness.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'tidemark-loading-'));
 const server = await startTestServer();

@@ -7,7 +7,7 @@ import { PAGE_SIZE_BYTES } from '../../../../src/base/limits.ts';
 import type { PageNumber } from '../../../../src/log/lsn.ts';
 import { digestWith } from '../../../../src/log/page-digest.ts';
 import type { StorageNodeClient } from '../../../../src/messages/transport.ts';
-import { TEST_NODES } from '../../../support/storage-cluster.ts';
+import { TEST_NODES } from '../../../support/storage/storage-cluster.ts';
 
 const OF = {} as RequestOf<'beginFilling'>;
 const BATCH_PAGES = 1_000;

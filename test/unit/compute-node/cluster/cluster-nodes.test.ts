@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { addNode } from '../../../../compute-node/cluster/io/cluster-nodes.ts';
 import type { NodeId } from '../../../../src/log/lsn.ts';
-import { TEST_NODES } from '../../../support/storage-cluster.ts';
+import { TEST_NODES } from '../../../support/storage/storage-cluster.ts';
 
 it("adds no node that would change which six store the cluster's registers", async () => {
   const nodeIn = (az: string, id: string) => ({ nodeId: id as NodeId, az, address: `${id}:1` });

@@ -24,8 +24,8 @@ import type { StorageNodeClient } from '../../../../src/messages/transport.ts';
 import { decodeRetention, encodeRetention } from '../../../../src/register/codec.ts';
 import { placeOf } from '../../../../src/register/place.ts';
 import { peekAt, Registers } from '../../../../storage-node/core/registers/acceptor.ts';
-import { TEST_NODES } from '../../../support/storage-cluster.ts';
-import { MemoryTransport } from '../../../support/writer-memory-transport.ts';
+import { TEST_NODES } from '../../../support/storage/storage-cluster.ts';
+import { MemoryTransport } from '../../../support/log/writer-memory-transport.ts';
 
 const KEY = 'retention/peeked';
 const BALLOT = { number: 5, writerId: 'w' };

@@ -11,8 +11,8 @@ import { nodeTimers } from '../../../../src/adapters/timers.ts';
 import type { StorageNodeClient } from '../../../../src/messages/transport.ts';
 import { decodeRetention, encodeRetention } from '../../../../src/register/codec.ts';
 import { placeOf } from '../../../../src/register/place.ts';
-import { TEST_NODES } from '../../../support/storage-cluster.ts';
-import { MemoryTransport } from '../../../support/writer-memory-transport.ts';
+import { TEST_NODES } from '../../../support/storage/storage-cluster.ts';
+import { MemoryTransport } from '../../../support/log/writer-memory-transport.ts';
 
 const toClose: { close(): void }[] = [];
 afterEach(() => {

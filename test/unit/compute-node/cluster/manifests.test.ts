@@ -9,7 +9,7 @@ import {
 } from '../../../../compute-node/cluster/manifests.ts';
 import { toLsn, toRunId } from '../../../../src/log/lsn.ts';
 import { decodeManifest, encodeManifest } from '../../../../src/register/codec.ts';
-import { NODE_IDS, VOLUME, epoch, manifestOf, run } from '../../../support/takeover-fixtures.ts';
+import { NODE_IDS, VOLUME, epoch, manifestOf, run } from '../../../support/log/takeover-fixtures.ts';
 
 const LAL = 1_000;
 const origin = originManifest({ volume: VOLUME, epoch: epoch(1), pgPages: 4, members: NODE_IDS });

@@ -6,8 +6,8 @@ import { nodeClock } from '../../../../src/adapters/clock.ts';
 import { silentLogger } from '../../../../src/adapters/logger.ts';
 import { nodeRandom } from '../../../../src/adapters/random.ts';
 import { nodeTimers } from '../../../../src/adapters/timers.ts';
-import { TEST_NODES } from '../../../support/storage-cluster.ts';
-import { MemoryTransport } from '../../../support/writer-memory-transport.ts';
+import { TEST_NODES } from '../../../support/storage/storage-cluster.ts';
+import { MemoryTransport } from '../../../support/log/writer-memory-transport.ts';
 
 /**
  * The register keys that the first release's storage nodes accept. Such a node never finishes comparing its

@@ -4,7 +4,7 @@ import { alterColumn } from '../../../../compute-node/engine/worker/handle/alter
 import { parseColumnChange } from '../../../../compute-node/engine/worker/handle/column-change.ts';
 import { PlainDatabase } from '../../../../compute-node/engine/worker/sqlite/plain-database.ts';
 import { SqliteLibrary } from '../../../../compute-node/engine/worker/sqlite/sqlite-library.ts';
-import { CoreHarness } from '../../../support/core-harness.ts';
+import { CoreHarness } from '../../../support/engine/core-harness.ts';
 
 const SQL_OF_T = "SELECT sql FROM sqlite_schema WHERE name = 't'";
 

@@ -1,7 +1,7 @@
 /** Tests batches: conditions, scripts, descriptions, arguments, values, errors and interrupts. */
 import { describe, expect, it } from 'vitest';
 import type { Condition, Step } from '../../../../compute-node/engine/api.ts';
-import { CoreHarness, resultsOf, stepOf } from '../../../support/core-harness.ts';
+import { CoreHarness, resultsOf, stepOf } from '../../../support/engine/core-harness.ts';
 
 const ENDLESS = 'WITH RECURSIVE g(i) AS (SELECT 1 UNION ALL SELECT i+1 FROM g) SELECT max(i) FROM g';
 

@@ -1,6 +1,6 @@
 /** No virtual table, function or PRAGMA can tell a cold cache from a warm one. SQLite itself lists them. */
 import { describe, expect, it } from 'vitest';
-import { ColdAndWarm, SETTINGS } from '../../../support/cold-and-warm.ts';
+import { ColdAndWarm, SETTINGS } from '../../../support/engine/cold-and-warm.ts';
 
 const walk = (name: string) => [
   `SELECT id2, j.atom FROM (SELECT id AS id2, k FROM t), ${name}(json_array(k)) j WHERE id2 IN (1, 190)`,

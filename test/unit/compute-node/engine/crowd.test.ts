@@ -1,6 +1,6 @@
 /** Tests what other clients can do during a long statement. */
 import { describe, expect, it } from 'vitest';
-import { CrowdScenario } from '../../../support/crowd-scenario.ts';
+import { CrowdScenario } from '../../../support/engine/crowd-scenario.ts';
 
 describe('in the middle of a long statement', () => {
   for (const seed of [1, 2, 3, 4, 5, 6]) {

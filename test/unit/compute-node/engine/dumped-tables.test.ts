@@ -3,7 +3,7 @@
  * tables unchanged.
  */
 import { describe, expect, it } from 'vitest';
-import { CoreHarness } from '../../../support/core-harness.ts';
+import { CoreHarness } from '../../../support/engine/core-harness.ts';
 
 const entry = (name: string, definition: string): string =>
   `INSERT INTO sqlite_schema(type,name,tbl_name,rootpage,sql)VALUES('table','${name}','${name}',0,'${definition.replaceAll("'", "''")}');`;

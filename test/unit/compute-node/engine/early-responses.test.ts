@@ -1,7 +1,7 @@
 /** A response waits only for the commits that it saw, so interactive writers are not slowed down. */
 import { describe, expect, it } from 'vitest';
-import { CoreHarness } from '../../../support/core-harness.ts';
-import { checkEarlyResponses } from '../../../support/early-responses.ts';
+import { CoreHarness } from '../../../support/engine/core-harness.ts';
+import { checkEarlyResponses } from '../../../support/engine/early-responses.ts';
 
 describe('a response inside a transaction', () => {
   it.each([1, 2, 3, 4])(

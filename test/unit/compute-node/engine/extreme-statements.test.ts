@@ -1,10 +1,10 @@
 /** Statements of an unusual shape get a result or an error, and the engine goes on. */
 import { expect, it } from 'vitest';
-import { openEngine } from '../../../support/open-engine.ts';
+import { openEngine } from '../../../support/engine/open-engine.ts';
 import { runQueries } from '../../../../compute-node/features/diff/engine-side.ts';
-import { CoreHarness, testLimits } from '../../../support/core-harness.ts';
-import { engineWorkerUrl } from '../../../support/engine-worker.ts';
-import { MemoryVolume } from '../../../support/memory-volume.ts';
+import { CoreHarness, testLimits } from '../../../support/engine/core-harness.ts';
+import { engineWorkerUrl } from '../../../support/engine/engine-worker.ts';
+import { MemoryVolume } from '../../../support/engine/memory-volume.ts';
 
 it('reports the error of a statement that begins with much white space', async () => {
   const h = await CoreHarness.create();

@@ -1,6 +1,6 @@
 /** Ordinary tables whose names SQLite takes for those of a full-text index's shadow tables. */
 import { expect, it } from 'vitest';
-import { CoreHarness } from '../../../support/core-harness.ts';
+import { CoreHarness } from '../../../support/engine/core-harness.ts';
 
 const INDEX = 'CREATE VIRTUAL TABLE pages USING fts5(body, content=pages_content, content_rowid=id)';
 const TABLE = 'CREATE TABLE pages_content (id INTEGER PRIMARY KEY, body TEXT)';

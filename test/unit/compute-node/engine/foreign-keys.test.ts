@@ -1,6 +1,6 @@
 /** Foreign keys follow the volume's setting until a client overrides it for its own connection. */
 import { describe, expect, it } from 'vitest';
-import { CoreHarness } from '../../../support/core-harness.ts';
+import { CoreHarness } from '../../../support/engine/core-harness.ts';
 
 const BROKEN = { code: 'SQLITE_CONSTRAINT', extendedCode: 'SQLITE_CONSTRAINT_FOREIGNKEY' };
 

@@ -8,9 +8,9 @@ import { BufferBudget } from '../../../../compute-node/server/hrana/buffer-budge
 import { ResultCollector } from '../../../../compute-node/server/hrana/collect-result.ts';
 import { JSON_ENCODING } from '../../../../compute-node/server/hrana/json-encoding.ts';
 import { joined, type Text } from '../../../../compute-node/server/hrana/long-text.ts';
-import { CoreHarness, stepOf } from '../../../support/core-harness.ts';
-import { AllReadsAreLong, ReaderBeside } from '../../../support/inline-reader.ts';
-import { stringOf } from '../../../support/long-text.ts';
+import { CoreHarness, stepOf } from '../../../support/engine/core-harness.ts';
+import { AllReadsAreLong, ReaderBeside } from '../../../support/engine/inline-reader.ts';
+import { stringOf } from '../../../support/clients/long-text.ts';
 import { scaledRuns } from '../../../support/property-runs.ts';
 
 type Statement = Parameters<typeof stepOf>[0];

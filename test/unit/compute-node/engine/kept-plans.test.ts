@@ -3,8 +3,8 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import type { SqlValue } from '../../../../compute-node/engine/api.ts';
 import { PlainDatabase } from '../../../../compute-node/engine/worker/sqlite/plain-database.ts';
 import { SqliteLibrary } from '../../../../compute-node/engine/worker/sqlite/sqlite-library.ts';
-import { compiledSqlite } from '../../../support/compiled-sqlite.ts';
-import { CoreHarness } from '../../../support/core-harness.ts';
+import { compiledSqlite } from '../../../support/sqlite/compiled-sqlite.ts';
+import { CoreHarness } from '../../../support/engine/core-harness.ts';
 
 const SETUP = [
   'CREATE TABLE t (id INTEGER PRIMARY KEY, a, b, c, name TEXT COLLATE NOCASE, code TEXT)',

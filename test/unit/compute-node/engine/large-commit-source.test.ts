@@ -4,8 +4,8 @@ import { LargeCommitSource } from '../../../../compute-node/engine/large-commit-
 import { packChanges } from '../../../../compute-node/engine/mtr-packing.ts';
 import { TidemarkError } from '../../../../src/base/errors.ts';
 import { toLsn } from '../../../../src/log/lsn.ts';
-import { MemoryVolume } from '../../../support/memory-volume.ts';
-import { mtrOf } from '../../../support/writer-net.ts';
+import { MemoryVolume } from '../../../support/engine/memory-volume.ts';
+import { mtrOf } from '../../../support/log/writer-net.ts';
 
 const KILLED = new TidemarkError('KILLED', 'by an operator');
 const INTERRUPTED = new TidemarkError('INTERRUPTED', 'by its client');

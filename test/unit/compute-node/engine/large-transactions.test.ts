@@ -2,8 +2,8 @@
 import { describe, expect, it } from 'vitest';
 import type { EngineLimits } from '../../../../compute-node/engine/api.ts';
 import { KIB, MIB } from '../../../../src/base/limits.ts';
-import { CoreHarness, resultsOf } from '../../../support/core-harness.ts';
-import { openPlainDatabase } from '../../../support/plain-sqlite.ts';
+import { CoreHarness, resultsOf } from '../../../support/engine/core-harness.ts';
+import { openPlainDatabase } from '../../../support/sqlite/plain-sqlite.ts';
 
 const SPILLING = { transactionMemoryBytes: 64 * KIB, maxTransactionBytes: null, pageCacheBytes: 512 * KIB };
 const fill = (count: number): string =>

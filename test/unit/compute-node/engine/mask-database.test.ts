@@ -1,6 +1,6 @@
 /** Masks databases that libSQL's SQLite has written, and compares the result with the same mask run by that SQLite. */
 import { expect, it } from 'vitest';
-import { mask, numbers } from '../../../support/masked-file.ts';
+import { mask, numbers } from '../../../support/engine/masked-file.ts';
 
 it('keeps every row and rowid, in tables of every kind, and no byte of a masked value', async () => {
   const tables = {

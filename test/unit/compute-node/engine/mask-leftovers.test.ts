@@ -1,6 +1,6 @@
 /** Checks that a mask warns of each table that keeps a removed value, and of no other. */
 import { expect, it } from 'vitest';
-import { mask, numbers } from '../../../support/masked-file.ts';
+import { mask, numbers } from '../../../support/engine/masked-file.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
 
 const placesIn = (warnings: readonly string[]) =>

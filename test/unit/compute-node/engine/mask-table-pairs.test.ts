@@ -5,7 +5,7 @@ import { Renames, UNMASKED } from '../../../../compute-node/engine/worker/mask/t
 import { TriggerFlows } from '../../../../compute-node/engine/worker/mask/trigger-flows.ts';
 import { PlainDatabase } from '../../../../compute-node/engine/worker/sqlite/plain-database.ts';
 import { SqliteLibrary } from '../../../../compute-node/engine/worker/sqlite/sqlite-library.ts';
-import { mask, numbers } from '../../../support/masked-file.ts';
+import { mask, numbers } from '../../../support/engine/masked-file.ts';
 
 it.each([
   ['outdated statistics', "CREATE TABLE t(k TEXT PRIMARY KEY, v); INSERT INTO t VALUES ('a', 1); ANALYZE"],

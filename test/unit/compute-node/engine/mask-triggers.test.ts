@@ -1,6 +1,6 @@
 /** Checks the warnings about what triggers compute from masked columns, which no search for the values can find. */
 import { expect, it } from 'vitest';
-import { mask } from '../../../support/masked-file.ts';
+import { mask } from '../../../support/engine/masked-file.ts';
 
 const SCHEMA = `CREATE TABLE users(id INTEGER PRIMARY KEY, email, card, pin, extra);
   CREATE TABLE log(id INTEGER PRIMARY KEY, v, kind DEFAULT 'change', at DEFAULT CURRENT_TIMESTAMP);`;

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { MaxSize } from '../../../../compute-node/engine/worker/handle/size-limit.ts';
 import { KIB } from '../../../../src/base/limits.ts';
-import { CoreHarness } from '../../../support/core-harness.ts';
+import { CoreHarness } from '../../../support/engine/core-harness.ts';
 
 const MAX_PAGES = 100;
 const FULL = { code: 'SQLITE_FULL', message: expect.stringContaining('maximum size of 400.0 KiB') };

@@ -1,7 +1,7 @@
 /** A statement that misses gives up the thread and runs again, and its client cannot tell. */
 import { describe, expect, it } from 'vitest';
-import { RERUN_CASES } from '../../../support/rerun-cases.ts';
-import { compareReruns } from '../../../support/rerun-scenario.ts';
+import { RERUN_CASES } from '../../../support/engine/rerun-cases.ts';
+import { compareReruns } from '../../../support/engine/rerun-scenario.ts';
 
 const SEEDS = Number(process.env.TIDEMARK_RERUN_SEEDS ?? 4);
 

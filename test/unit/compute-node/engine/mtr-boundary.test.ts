@@ -1,7 +1,7 @@
 /** Tests which changes become an MTR and which never do. */
 import { describe, expect, it } from 'vitest';
-import { CoreHarness } from '../../../support/core-harness.ts';
-import { hasStockSqlite, stockQuery } from '../../../support/stock-sqlite.ts';
+import { CoreHarness } from '../../../support/engine/core-harness.ts';
+import { hasStockSqlite, stockQuery } from '../../../support/sqlite/stock-sqlite.ts';
 
 async function withTable(limits = {}) {
   const h = await CoreHarness.create({ limits });

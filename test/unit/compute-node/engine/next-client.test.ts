@@ -1,7 +1,7 @@
 /** Clients reuse SQLite connections. Whatever one client does with a connection, it looks new to the next. */
 import { beforeAll, describe, expect, it } from 'vitest';
 import type { SqlValue } from '../../../../compute-node/engine/api.ts';
-import { CoreHarness } from '../../../support/core-harness.ts';
+import { CoreHarness } from '../../../support/engine/core-harness.ts';
 
 /** PRAGMAs that describe the database or the build, or that perform an action. */
 const NOT_OF_THE_CONNECTION: ReadonlySet<string> = new Set([

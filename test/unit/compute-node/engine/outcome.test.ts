@@ -9,8 +9,8 @@ import { RunningBatches } from '../../../../compute-node/engine/running-batches.
 import type { FromWorker, ToWorker } from '../../../../compute-node/engine/worker-messages.ts';
 import { TidemarkError } from '../../../../src/base/errors.ts';
 import { type Lsn, toLsn } from '../../../../src/log/lsn.ts';
-import { stepOf } from '../../../support/core-harness.ts';
-import { MemoryVolume } from '../../../support/memory-volume.ts';
+import { stepOf } from '../../../support/engine/core-harness.ts';
+import { MemoryVolume } from '../../../support/engine/memory-volume.ts';
 
 type Output = Extract<FromWorker, { kind: 'output' }>;
 

@@ -1,8 +1,8 @@
 /** Applications read PRAGMA results by SQLite's column names: `row.journal_mode`, `row.timeout`. */
 import { expect, it } from 'vitest';
 import type { SqlValue } from '../../../../compute-node/engine/api.ts';
-import { CoreHarness } from '../../../support/core-harness.ts';
-import { openPlainDatabase } from '../../../support/plain-sqlite.ts';
+import { CoreHarness } from '../../../support/engine/core-harness.ts';
+import { openPlainDatabase } from '../../../support/sqlite/plain-sqlite.ts';
 import {
   everyStatement,
   PRAGMA_SCHEMA,
@@ -11,7 +11,7 @@ import {
   STATES,
   STORED,
   WRITING,
-} from '../../../support/writing-pragmas.ts';
+} from '../../../support/engine/writing-pragmas.ts';
 
 const typesOf = (rows: readonly (readonly SqlValue[])[]): string[] => (rows[0] ?? []).map((v) => typeof v);
 

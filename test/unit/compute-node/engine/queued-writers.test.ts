@@ -4,8 +4,8 @@
 import { describe, expect, it } from 'vitest';
 import { BatchRun } from '../../../../compute-node/engine/batch-run.ts';
 import { toLsn } from '../../../../src/log/lsn.ts';
-import { CoreHarness } from '../../../support/core-harness.ts';
-import { MemoryVolume } from '../../../support/memory-volume.ts';
+import { CoreHarness } from '../../../support/engine/core-harness.ts';
+import { MemoryVolume } from '../../../support/engine/memory-volume.ts';
 
 describe('queued writers', () => {
   it('are counted with each commit', async () => {

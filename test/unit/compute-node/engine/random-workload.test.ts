@@ -4,7 +4,7 @@
  * storage, and VDL is held back at random so that states above it are kept.
  */
 import { describe, it } from 'vitest';
-import { compareWithPlainSqlite } from '../../../support/random-sql.ts';
+import { compareWithPlainSqlite } from '../../../support/engine/random-sql.ts';
 
 describe('random work', () => {
   for (const seed of [1, 2, 3, 4, 5, 6]) {

@@ -9,7 +9,7 @@ import type {
   ToWorker,
 } from '../../../../compute-node/engine/worker-messages.ts';
 import { NO_LSN, toLsn } from '../../../../src/log/lsn.ts';
-import { MemoryVolume } from '../../../support/memory-volume.ts';
+import { MemoryVolume } from '../../../support/engine/memory-volume.ts';
 
 interface FakeThread {
   readonly sent: ToWorker[];

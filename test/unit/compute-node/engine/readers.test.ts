@@ -1,6 +1,6 @@
 /** Reads in another thread see what they would have seen in the writer's, whatever happens meanwhile. */
 import { describe, it } from 'vitest';
-import { ReaderScenario } from '../../../support/reader-scenario.ts';
+import { ReaderScenario } from '../../../support/engine/reader-scenario.ts';
 
 describe('reads in another thread', () => {
   for (const seed of [1, 2, 3, 4, 5, 6, 7, 8]) {

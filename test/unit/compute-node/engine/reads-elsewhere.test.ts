@@ -1,8 +1,8 @@
 /** A statement gives the same events, outcome and LSN in whichever thread it runs. */
 import { beforeAll, describe, expect, it } from 'vitest';
 import type { BatchEvent, SqlValue } from '../../../../compute-node/engine/api.ts';
-import { CoreHarness } from '../../../support/core-harness.ts';
-import { AllReadsAreLong, ReaderBeside } from '../../../support/inline-reader.ts';
+import { CoreHarness } from '../../../support/engine/core-harness.ts';
+import { AllReadsAreLong, ReaderBeside } from '../../../support/engine/inline-reader.ts';
 
 type Statement = string | readonly [string, ...SqlValue[]];
 

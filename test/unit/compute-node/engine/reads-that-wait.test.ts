@@ -4,7 +4,7 @@
  */
 import { beforeEach, describe, expect, it } from 'vitest';
 import { LongReads } from '../../../../compute-node/engine/worker/long-reads.ts';
-import { CoreHarness } from '../../../support/core-harness.ts';
+import { CoreHarness } from '../../../support/engine/core-harness.ts';
 
 const SLOW_PAGE_MS = 15;
 

@@ -1,7 +1,7 @@
 /** What runs after SQLite has rolled back a whole transaction. */
 import { describe, expect, it } from 'vitest';
 import type { Condition, Step } from '../../../../compute-node/engine/api.ts';
-import { CoreHarness, resultsOf, stepOf } from '../../../support/core-harness.ts';
+import { CoreHarness, resultsOf, stepOf } from '../../../support/engine/core-harness.ts';
 
 const ifOk = (step: number, sql: string): Step => ({ ...stepOf(sql), condition: { kind: 'ok', step } });
 const IN_TRANSACTION: Condition = { kind: 'not', cond: { kind: 'is-autocommit' } };

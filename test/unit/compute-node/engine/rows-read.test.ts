@@ -1,6 +1,6 @@
 import { beforeAll, expect, it } from 'vitest';
 import { StepCounts } from '../../../../compute-node/engine/api.ts';
-import { CoreHarness } from '../../../support/core-harness.ts';
+import { CoreHarness } from '../../../support/engine/core-harness.ts';
 
 let h: CoreHarness;
 let c: number;

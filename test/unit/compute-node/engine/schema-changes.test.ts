@@ -3,8 +3,8 @@
  * first. No stream sees it before it is durable. A freshly opened plain SQLite gives the expected results.
  */
 import { describe, expect, it } from 'vitest';
-import { CoreHarness } from '../../../support/core-harness.ts';
-import { openPlainDatabase } from '../../../support/plain-sqlite.ts';
+import { CoreHarness } from '../../../support/engine/core-harness.ts';
+import { openPlainDatabase } from '../../../support/sqlite/plain-sqlite.ts';
 
 interface Change {
   readonly what: string;

@@ -8,8 +8,8 @@ import {
   setMemoryAllowance,
 } from '../../../../src/adapters/process-memory.ts';
 import { MIB } from '../../../../src/base/limits.ts';
-import { compiledSqlite } from '../../../support/compiled-sqlite.ts';
-import { CoreHarness } from '../../../support/core-harness.ts';
+import { compiledSqlite } from '../../../support/sqlite/compiled-sqlite.ts';
+import { CoreHarness } from '../../../support/engine/core-harness.ts';
 
 async function withTable(): Promise<CoreHarness> {
   const h = await CoreHarness.create();

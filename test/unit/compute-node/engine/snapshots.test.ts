@@ -1,6 +1,6 @@
 /** Tests read points, the writer lock, and what waits for what. */
 import { describe, expect, it } from 'vitest';
-import { CoreHarness, resultsOf } from '../../../support/core-harness.ts';
+import { CoreHarness, resultsOf } from '../../../support/engine/core-harness.ts';
 
 async function withRows(limits = {}) {
   const h = await CoreHarness.create({ limits });

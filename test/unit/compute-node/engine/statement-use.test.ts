@@ -1,7 +1,7 @@
 import { beforeEach, expect, it } from 'vitest';
 import { NO_USE, NOTHING_DONE } from '../../../../compute-node/engine/api.ts';
 import { BatchUse, type StatementUse } from '../../../../compute-node/engine/statement-use.ts';
-import { stepOf } from '../../../support/core-harness.ts';
+import { stepOf } from '../../../support/engine/core-harness.ts';
 
 let nowMs = 0;
 beforeEach(() => {

@@ -1,6 +1,6 @@
 /** Definitions that call a model, on a node that declares none. */
 import { beforeEach, expect, it } from 'vitest';
-import { CoreHarness } from '../../../support/core-harness.ts';
+import { CoreHarness } from '../../../support/engine/core-harness.ts';
 
 let h: CoreHarness;
 let c: number;

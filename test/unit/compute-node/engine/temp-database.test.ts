@@ -1,8 +1,8 @@
 /** A connection that stays open returns the scratch space of the temporary data that it has deleted. */
 import { expect, it } from 'vitest';
 import { KIB, MIB } from '../../../../src/base/limits.ts';
-import { CoreHarness } from '../../../support/core-harness.ts';
-import { openPlainDatabase } from '../../../support/plain-sqlite.ts';
+import { CoreHarness } from '../../../support/engine/core-harness.ts';
+import { openPlainDatabase } from '../../../support/sqlite/plain-sqlite.ts';
 
 const rows = (kib: number) =>
   `WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT ${kib / 4}) SELECT i, zeroblob(4000) AS v FROM n`;

@@ -1,6 +1,6 @@
 /** SQLite stores any bytes as text. Clients get the stored text, or an error if it is not valid text. */
 import { describe, expect, it } from 'vitest';
-import { CoreHarness } from '../../../support/core-harness.ts';
+import { CoreHarness } from '../../../support/engine/core-harness.ts';
 
 describe('text that is not UTF-8', () => {
   it('fails the statement that would return it, and names the column', async () => {

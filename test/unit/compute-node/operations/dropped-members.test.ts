@@ -6,10 +6,10 @@ import { DroppedMembers, droppedParents } from '../../../../compute-node/operati
 import { TimelinesOnNode } from '../../../../compute-node/timelines/timelines.ts';
 import { PAGE_SIZE_BYTES } from '../../../../src/base/limits.ts';
 import { type NodeId, toPageNumber, toPgIndex } from '../../../../src/log/lsn.ts';
-import { common, computeNode, POLLING } from '../../../support/memory-regions.ts';
-import { TEST_NODES } from '../../../support/storage-cluster.ts';
+import { common, computeNode, POLLING } from '../../../support/features/memory-regions.ts';
+import { TEST_NODES } from '../../../support/storage/storage-cluster.ts';
 import { untilTruthy } from '../../../support/until.ts';
-import { MemoryTransport } from '../../../support/writer-memory-transport.ts';
+import { MemoryTransport } from '../../../support/log/writer-memory-transport.ts';
 
 const PG = toPgIndex(0);
 const NODES = [...TEST_NODES, { nodeId: 'az1-c' as NodeId, az: 'az1', address: 'az1-c:1' }];

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { NodeOperations, type OperationsOptions } from '../../../../compute-node/operations/nodes.ts';
 import { nodeTimers } from '../../../../src/adapters/timers.ts';
 import type { NodeId } from '../../../../src/log/lsn.ts';
-import { TEST_NODES } from '../../../support/storage-cluster.ts';
+import { TEST_NODES } from '../../../support/storage/storage-cluster.ts';
 
 const SPARE = 'az1-c' as NodeId;
 

@@ -10,7 +10,7 @@ import {
   RawWs,
   startTestServer,
   type TestServerOptions,
-} from '../../../support/hrana-server.ts';
+} from '../../../support/clients/hrana-server.ts';
 
 async function start(options: TestServerOptions = { sessionLimits: { ...NO_IDLE_TIMEOUT, maxStreams: 4 } }) {
   const server = await startTestServer({ volumes: ['greedy', 'quiet'], ...options });

@@ -6,7 +6,7 @@ import type { SessionStream } from '../../../../compute-node/session/session-str
 import { Sessions } from '../../../../compute-node/session/sessions.ts';
 import { TidemarkError } from '../../../../src/base/errors.ts';
 import { ManualTimers } from '../../../support/manual-timers.ts';
-import { MemoryEngine } from '../../../support/memory-engine.ts';
+import { MemoryEngine } from '../../../support/engine/memory-engine.ts';
 
 const IDLE_MS = DEFAULT_SESSION_LIMITS.writeTransactionIdleMs;
 

@@ -8,7 +8,7 @@ import { STRONG } from '../../../../compute-node/session/consistency.ts';
 import { DEFAULT_SESSION_LIMITS } from '../../../../compute-node/session/limits.ts';
 import { Sessions } from '../../../../compute-node/session/sessions.ts';
 import { TidemarkError } from '../../../../src/base/errors.ts';
-import { stepOf } from '../../../support/core-harness.ts';
+import { stepOf } from '../../../support/engine/core-harness.ts';
 import { ManualTimers } from '../../../support/manual-timers.ts';
 
 function connectionThat(run: EngineConnection['run'], isAutocommit = true): EngineConnection {

@@ -15,7 +15,7 @@ import type { RetentionValue } from '../../../../src/register/values.ts';
 import type { PointInTime } from '../../../../src/timeline/point-in-time.ts';
 import type { Run } from '../../../../src/log/run.ts';
 import { silentLogger } from '../../../../src/adapters/logger.ts';
-import { manifestOf } from '../../../support/takeover-fixtures.ts';
+import { manifestOf } from '../../../support/log/takeover-fixtures.ts';
 
 const VOLUME = 'vol00000' as VolumeId;
 const POINT = { volume: VOLUME, run: 0 as RunId, lsn: 500 as Lsn };

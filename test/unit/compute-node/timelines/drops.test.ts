@@ -17,7 +17,7 @@ import { decodeRetention, encodeRetention } from '../../../../src/register/codec
 import { DEFAULT_MODE } from '../../../../src/register/mode.ts';
 import { placeOf } from '../../../../src/register/place.ts';
 import type { RetentionValue } from '../../../../src/register/values.ts';
-import { TEST_NODES } from '../../../support/storage-cluster.ts';
+import { TEST_NODES } from '../../../support/storage/storage-cluster.ts';
 
 const VOLUME = 'vol00000' as VolumeId;
 const NAMED: NamedVolume = {

@@ -6,8 +6,8 @@ import { TaskScheduler } from '../../../../compute-node/timelines/scheduling/sch
 import { silentLogger } from '../../../../src/adapters/logger.ts';
 import type { FindCommitRequest } from '../../../../src/messages/history.ts';
 import { decodeRetention, encodeManifest, encodeRetention } from '../../../../src/register/codec.ts';
-import { TEST_NODES } from '../../../support/storage-cluster.ts';
-import { TestVolume } from '../../../support/storage-volume.ts';
+import { TEST_NODES } from '../../../support/storage/storage-cluster.ts';
+import { TestVolume } from '../../../support/storage/storage-volume.ts';
 
 const HOUR_MS = 3_600_000;
 const STARTED_MICROS = 1_700_000_000_000_000;

@@ -2,7 +2,7 @@
 import { expect, it, vi } from 'vitest';
 import { PageEraser } from '../../../../compute-node/timelines/page-eraser.ts';
 import type { NodeId } from '../../../../src/log/lsn.ts';
-import { HOUR_MS, SkippingCluster } from '../../../support/skipping-cluster.ts';
+import { HOUR_MS, SkippingCluster } from '../../../support/compute/skipping-cluster.ts';
 
 const DOWN = 'az2-a' as NodeId;
 

@@ -1,7 +1,7 @@
 /** The sweep drops Tidemark's own copies of a dropped volume. The storage nodes are real cores. */
 import { beforeEach, expect, it } from 'vitest';
 import type { StoredPurpose } from '../../../../src/register/purpose.ts';
-import { HOUR_MS, SkippingCluster, type SkippingNode } from '../../../support/skipping-cluster.ts';
+import { HOUR_MS, SkippingCluster, type SkippingNode } from '../../../support/compute/skipping-cluster.ts';
 
 let cluster: SkippingCluster;
 let node: SkippingNode;

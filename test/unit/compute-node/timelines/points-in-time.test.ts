@@ -22,10 +22,10 @@ import { decodeRetention, encodeRetention } from '../../../../src/register/codec
 import { placeOf } from '../../../../src/register/place.ts';
 import type { RetentionValue } from '../../../../src/register/values.ts';
 import { parsePointInTime } from '../../../../src/timeline/point-in-time.ts';
-import { TEST_NODES } from '../../../support/storage-cluster.ts';
-import { MemoryTransport } from '../../../support/writer-memory-transport.ts';
+import { TEST_NODES } from '../../../support/storage/storage-cluster.ts';
+import { MemoryTransport } from '../../../support/log/writer-memory-transport.ts';
 import { PeerAgents } from '../../../../src/adapters/tls/agents.ts';
-import { closeVolume } from '../../../support/close-volume.ts';
+import { closeVolume } from '../../../support/compute/close-volume.ts';
 
 const NODES = TEST_NODES.map(({ nodeId }) => nodeId) as [NodeId, NodeId, NodeId, NodeId, NodeId, NodeId];
 const PAGES = [1, 2, 3, 4, 5, 6] as const;

@@ -2,10 +2,10 @@
 import { expect, it, onTestFinished } from 'vitest';
 import { openDirectory } from '../../../../compute-node/cluster/io/directory.ts';
 import { NO_REGIONS } from '../../../../compute-node/features/global/link/context.ts';
-import { common, computeNode, POLLING } from '../../../support/memory-regions.ts';
-import { TEST_NODES } from '../../../support/storage-cluster.ts';
+import { common, computeNode, POLLING } from '../../../support/features/memory-regions.ts';
+import { TEST_NODES } from '../../../support/storage/storage-cluster.ts';
 import { untilTruthy } from '../../../support/until.ts';
-import { MemoryTransport } from '../../../support/writer-memory-transport.ts';
+import { MemoryTransport } from '../../../support/log/writer-memory-transport.ts';
 
 async function twoNodes() {
   const transport = new MemoryTransport(TEST_NODES);

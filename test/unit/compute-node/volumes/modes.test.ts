@@ -21,9 +21,9 @@ import { TidemarkError } from '../../../../src/base/errors.ts';
 import { type PageNumber, toLsn, toRunId, type VolumeId } from '../../../../src/log/lsn.ts';
 import { DEFAULT_MODE, type ModeKind } from '../../../../src/register/mode.ts';
 import { continuesFrom } from '../../../../src/timeline/ancestry.ts';
-import { MemoryEngine } from '../../../support/memory-engine.ts';
-import { TEST_NODES } from '../../../support/storage-cluster.ts';
-import { MemoryTransport } from '../../../support/writer-memory-transport.ts';
+import { MemoryEngine } from '../../../support/engine/memory-engine.ts';
+import { TEST_NODES } from '../../../support/storage/storage-cluster.ts';
+import { MemoryTransport } from '../../../support/log/writer-memory-transport.ts';
 
 const common = { clock: nodeClock, timers: nodeTimers, random: nodeRandom, logger: silentLogger };
 const manager = { role: 'is part of a test', nextStep: 'End the test.' };

@@ -19,8 +19,8 @@ import { TidemarkError } from '../../../../src/base/errors.ts';
 import type { PageNumber } from '../../../../src/log/lsn.ts';
 import { headRun } from '../../../../src/timeline/visibility.ts';
 import { Openings } from '../../../../storage-node/core/api/openings.ts';
-import { TEST_NODES } from '../../../support/storage-cluster.ts';
-import { MemoryTransport } from '../../../support/writer-memory-transport.ts';
+import { TEST_NODES } from '../../../support/storage/storage-cluster.ts';
+import { MemoryTransport } from '../../../support/log/writer-memory-transport.ts';
 
 const common = { clock: nodeClock, timers: nodeTimers, random: nodeRandom, logger: silentLogger };
 const engine = {

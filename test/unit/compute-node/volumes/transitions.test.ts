@@ -27,9 +27,9 @@ import { Deposed } from '../../../../src/base/deposed.ts';
 import { isTidemarkError } from '../../../../src/base/errors.ts';
 import type { PageNumber } from '../../../../src/log/lsn.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
-import { TEST_NODES } from '../../../support/storage-cluster.ts';
-import { MemoryTransport } from '../../../support/writer-memory-transport.ts';
-import { closeVolume } from '../../../support/close-volume.ts';
+import { TEST_NODES } from '../../../support/storage/storage-cluster.ts';
+import { MemoryTransport } from '../../../support/log/writer-memory-transport.ts';
+import { closeVolume } from '../../../support/compute/close-volume.ts';
 
 /** A drain, the close of an engine and the commit of a mode each take this long. */
 const STEP_MS = 20;

@@ -9,7 +9,7 @@ import {
   TIMELINE_STATEMENTS,
   type TimelineEntry,
 } from '../../../../src/access/needs.ts';
-import { ALL_ROUTES } from '../../../support/routes.ts';
+import { ALL_ROUTES } from '../../../support/clients/routes.ts';
 
 const path = join(resolve(import.meta.dirname, '../../../..'), 'docs/reference/roles.md');
 

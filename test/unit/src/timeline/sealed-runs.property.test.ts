@@ -15,7 +15,7 @@ import type { ManifestValue, RetentionValue } from '../../../../src/register/val
 import { isRetained, leadsToPin } from '../../../../src/timeline/retained.ts';
 import { sealedTail, sealRuns } from '../../../../src/timeline/sealed-runs.ts';
 import { headRun, isVisible, runById, visiblePath } from '../../../../src/timeline/visibility.ts';
-import { epoch, manifestOf, run, VOLUME } from '../../../support/takeover-fixtures.ts';
+import { epoch, manifestOf, run, VOLUME } from '../../../support/log/takeover-fixtures.ts';
 import { scaledRuns } from '../../../support/property-runs.ts';
 
 const LAL = 20;

@@ -10,7 +10,7 @@ import {
   emptyImage,
   type JournalImage,
   MemoryJournalDisk,
-} from '../../../support/memory-journal-disk.ts';
+} from '../../../support/storage/memory-journal-disk.ts';
 
 type Changes = Readonly<Record<string, string | null>>;
 const EMPTY = emptyImage(32 * SECTOR_BYTES);

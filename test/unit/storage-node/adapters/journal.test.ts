@@ -15,7 +15,7 @@ import {
   type JournalImage,
   MemoryJournalDisk,
   type PowerCut,
-} from '../../../support/memory-journal-disk.ts';
+} from '../../../support/storage/memory-journal-disk.ts';
 import { scaledRuns } from '../../../support/property-runs.ts';
 
 const RING_BYTES = 16 * SECTOR_BYTES;

@@ -13,7 +13,11 @@ import { Journal } from '../../../../storage-node/adapters/journal.ts';
 import { LevelStore } from '../../../../storage-node/adapters/level-store.ts';
 import { EncryptedStore } from '../../../../storage-node/adapters/encrypted-store.ts';
 import type { DurableOp, JournalRecovery } from '../../../../storage-node/core/api/effects.ts';
-import { emptyImage, type JournalImage, MemoryJournalDisk } from '../../../support/memory-journal-disk.ts';
+import {
+  emptyImage,
+  type JournalImage,
+  MemoryJournalDisk,
+} from '../../../support/storage/memory-journal-disk.ts';
 
 const folder = await mkdtemp(join(tmpdir(), 'tidemark-sealed-'));
 afterAll(() => rm(folder, { recursive: true, force: true }));

@@ -4,8 +4,8 @@
  */
 import { expect, test } from 'vitest';
 import type { Lsn, NodeId, PageNumber } from '../../../../src/log/lsn.ts';
-import { StorageCluster } from '../../../support/storage-cluster.ts';
-import { TestVolume } from '../../../support/storage-volume.ts';
+import { StorageCluster } from '../../../support/storage/storage-cluster.ts';
+import { TestVolume } from '../../../support/storage/storage-volume.ts';
 
 const NODE = 'az1-a' as NodeId;
 

@@ -8,8 +8,8 @@ import { describe, expect, test } from 'vitest';
 import { type Epoch, NO_EPOCH, compareEpochs } from '../../../../src/log/epoch.ts';
 import { type Lsn, NO_LSN, type NodeId } from '../../../../src/log/lsn.ts';
 import { clampToRuns } from '../../../../storage-node/core/segment/manifests.ts';
-import { StorageCluster, TEST_CLUSTER, TEST_NODES } from '../../../support/storage-cluster.ts';
-import { type TestRecord, TestVolume } from '../../../support/storage-volume.ts';
+import { StorageCluster, TEST_CLUSTER, TEST_NODES } from '../../../support/storage/storage-cluster.ts';
+import { type TestRecord, TestVolume } from '../../../support/storage/storage-volume.ts';
 import { chanceFrom } from '../../../support/chance.ts';
 import { scaledRuns } from '../../../support/property-runs.ts';
 

@@ -1,5 +1,5 @@
 import { test } from 'vitest';
-import { QUIET_CASES } from '../../../support/lease-cases/quiet-cases.ts';
-import { LeaseRig } from '../../../support/lease-cases/rig.ts';
+import { QUIET_CASES } from '../../../support/log/lease-cases/quiet-cases.ts';
+import { LeaseRig } from '../../../support/log/lease-cases/rig.ts';
 
 test.each(Object.entries(QUIET_CASES))('%s', async (_, run) => run(await LeaseRig.start()));

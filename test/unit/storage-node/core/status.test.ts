@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
 import { addUp } from '../../../../src/messages/segment-totals.ts';
 import type { StatusRequest } from '../../../../src/messages/status.ts';
-import { StorageCluster, TEST_CLUSTER } from '../../../support/storage-cluster.ts';
-import { TestVolume } from '../../../support/storage-volume.ts';
+import { StorageCluster, TEST_CLUSTER } from '../../../support/storage/storage-cluster.ts';
+import { TestVolume } from '../../../support/storage/storage-volume.ts';
 
 function writtenCluster() {
   const cluster = new StorageCluster();

@@ -7,8 +7,8 @@ import { KIB } from '../../../../src/base/limits.ts';
 import { LEVELS } from '../../../../src/level/levels.ts';
 import type { NodeId } from '../../../../src/log/lsn.ts';
 import { assembleNode } from '../../../../storage-node/driver/assemble.ts';
-import { emptyImage, MemoryJournalDisk } from '../../../support/memory-journal-disk.ts';
-import { MemoryKv } from '../../../support/memory-kv.ts';
+import { emptyImage, MemoryJournalDisk } from '../../../support/storage/memory-journal-disk.ts';
+import { MemoryKv } from '../../../support/storage/memory-kv.ts';
 
 it('writes parts of the hard state only once the node has reached their level', async () => {
   const journalDisk = new MemoryJournalDisk(emptyImage(64 * KIB), true);

@@ -3,7 +3,7 @@ import type { KvOp } from '../../../../src/env/env.ts';
 import type { PgIndex, VolumeId } from '../../../../src/log/lsn.ts';
 import { SegmentKeys, allOfKind } from '../../../../storage-node/core/api/keys.ts';
 import { DividedStore, isDivided } from '../../../../storage-node/driver/divided-store.ts';
-import { MemoryKv } from '../../../support/memory-kv.ts';
+import { MemoryKv } from '../../../support/storage/memory-kv.ts';
 
 class Part extends MemoryKv {
   flushes = 0;

@@ -25,8 +25,12 @@ import type {
 import { type Core, StorageNodeDriver } from '../../../../storage-node/driver/driver.ts';
 import { StoreWriter } from '../../../../storage-node/driver/store-writer.ts';
 import { appendRequest } from '../../../contract/transport/transport-suite.ts';
-import { emptyImage, type JournalImage, MemoryJournalDisk } from '../../../support/memory-journal-disk.ts';
-import { MemoryKv } from '../../../support/memory-kv.ts';
+import {
+  emptyImage,
+  type JournalImage,
+  MemoryJournalDisk,
+} from '../../../support/storage/memory-journal-disk.ts';
+import { MemoryKv } from '../../../support/storage/memory-kv.ts';
 import { eventually } from '../../../support/until.ts';
 
 const key = (value: number): Uint8Array => Uint8Array.of(1, value);

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { nodeTimers } from '../../../../src/adapters/timers.ts';
 import { Reclaimer } from '../../../../storage-node/driver/reclaimer.ts';
 import { StoreWriter } from '../../../../storage-node/driver/store-writer.ts';
-import { MemoryKv } from '../../../support/memory-kv.ts';
+import { MemoryKv } from '../../../support/storage/memory-kv.ts';
 
 const range = (first: number) => ({ gte: Uint8Array.of(first), lt: Uint8Array.of(first + 1) });
 const alone = () => 'none' as const;

@@ -3,7 +3,7 @@ import { Agenda } from '../../../../../compute-node/cluster/io/listing/agenda.ts
 import { CachedRegisters } from '../../../../../compute-node/cluster/io/listing/cached-registers.ts';
 import { decodeRetention, encodeRetention } from '../../../../../src/register/codec.ts';
 import { placeOf } from '../../../../../src/register/place.ts';
-import { AcceptorCluster, NINE, SIX } from '../../../../support/acceptor-cluster.ts';
+import { AcceptorCluster, NINE, SIX } from '../../../../support/storage/acceptor-cluster.ts';
 import { SeededRandom } from '../../../../support/seeded-random.ts';
 
 function start() {

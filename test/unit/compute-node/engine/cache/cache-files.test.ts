@@ -22,8 +22,12 @@ import { nodeCrc32 } from '../../../../../src/adapters/crc32.ts';
 import { masterKey } from '../../../../../src/adapters/encryption/master-keys.ts';
 import { GIB, MIB, PAGE_SIZE_BYTES } from '../../../../../src/base/limits.ts';
 import { type RunId, toLsn, type VolumeId } from '../../../../../src/log/lsn.ts';
-import { CacheFileScenario, testCacheOptions, versionOf } from '../../../../support/cache-file-scenario.ts';
-import { tempCacheFile } from '../../../../support/temp-cache-file.ts';
+import {
+  CacheFileScenario,
+  testCacheOptions,
+  versionOf,
+} from '../../../../support/engine/cache-file-scenario.ts';
+import { tempCacheFile } from '../../../../support/engine/temp-cache-file.ts';
 
 const SEEDS = Number(process.env.TIDEMARK_CACHE_SEEDS ?? 6);
 const LSN = 0x0a0b_0c0d;

@@ -12,8 +12,8 @@ import { PageCache } from '../../../../../compute-node/engine/worker/vfs/page-ca
 import { TempFiles } from '../../../../../compute-node/engine/worker/vfs/temp-files.ts';
 import { KIB, MIB, PAGE_SIZE_BYTES } from '../../../../../src/base/limits.ts';
 import { toPageNumber } from '../../../../../src/log/lsn.ts';
-import { testLimits } from '../../../../support/core-harness.ts';
-import { MemoryVolume } from '../../../../support/memory-volume.ts';
+import { testLimits } from '../../../../support/engine/core-harness.ts';
+import { MemoryVolume } from '../../../../support/engine/memory-volume.ts';
 
 /** Only the last byte tells pages apart. */
 const pageOf = (mark: number) => new Uint8Array(PAGE_SIZE_BYTES).fill(0xaa).fill(mark, -1);

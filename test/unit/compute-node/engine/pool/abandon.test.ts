@@ -3,8 +3,8 @@ import { expect, it } from 'vitest';
 import { SqliteLibrary } from '../../../../../compute-node/engine/worker/sqlite/sqlite-library.ts';
 import { TidemarkError } from '../../../../../src/base/errors.ts';
 import { KIB } from '../../../../../src/base/limits.ts';
-import { compiledSqlite } from '../../../../support/compiled-sqlite.ts';
-import { CoreHarness } from '../../../../support/core-harness.ts';
+import { compiledSqlite } from '../../../../support/sqlite/compiled-sqlite.ts';
+import { CoreHarness } from '../../../../support/engine/core-harness.ts';
 
 it('abandons a read with a slow client after any of its time slices', async () => {
   const lib = await SqliteLibrary.load(await compiledSqlite());

@@ -2,8 +2,8 @@
 import { beforeAll, expect, it, onTestFinished, vi } from 'vitest';
 import { CARRIED_PRAGMAS } from '../../../../../compute-node/engine/worker/handle/carried-pragmas.ts';
 import { LongReads } from '../../../../../compute-node/engine/worker/long-reads.ts';
-import { CoreHarness } from '../../../../support/core-harness.ts';
-import { openPlainDatabase } from '../../../../support/plain-sqlite.ts';
+import { CoreHarness } from '../../../../support/engine/core-harness.ts';
+import { openPlainDatabase } from '../../../../support/sqlite/plain-sqlite.ts';
 
 const SCHEMA = [
   'CREATE TABLE t (a CHECK (a < 9))',

@@ -8,9 +8,9 @@ import { ACTIVITY, type ThreadSetup } from '../../../../../compute-node/engine/t
 import { DEFAULT_POOL_LIMITS } from '../../../../../compute-node/engine/pool/limits.ts';
 import { ThreadPool } from '../../../../../compute-node/engine/pool/thread-pool.ts';
 import { toPageNumber } from '../../../../../src/log/lsn.ts';
-import { testLimits } from '../../../../support/core-harness.ts';
-import { MemoryVolume } from '../../../../support/memory-volume.ts';
-import { valuesOf } from '../../../../support/tenants.ts';
+import { testLimits } from '../../../../support/engine/core-harness.ts';
+import { MemoryVolume } from '../../../../support/engine/memory-volume.ts';
+import { valuesOf } from '../../../../support/engine/tenants.ts';
 
 let volume: MemoryVolume;
 beforeEach(() => {

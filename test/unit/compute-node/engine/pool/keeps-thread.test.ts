@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { keepsThread } from '../../../../../compute-node/engine/pool/keeps-thread.ts';
-import { stepOf } from '../../../../support/core-harness.ts';
+import { stepOf } from '../../../../support/engine/core-harness.ts';
 
 it.each([
   ['BEGIN', true],

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { exploreSeat } from '../../../../support/seat-interleavings.ts';
+import { exploreSeat } from '../../../../support/engine/seat-interleavings.ts';
 
 it('runs each message once, in every order of claim, rest, tidying, revoke, end and release', () => {
   const { states, outcomes } = exploreSeat();

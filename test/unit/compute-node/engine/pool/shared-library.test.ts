@@ -4,8 +4,8 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { SqliteLibrary } from '../../../../../compute-node/engine/worker/sqlite/sqlite-library.ts';
 import { layoutOf } from '../../../../../compute-node/engine/worker/sqlite/table-layout.ts';
 import { collectGarbage } from '../../../../../src/adapters/garbage.ts';
-import { compiledSqlite } from '../../../../support/compiled-sqlite.ts';
-import { CoreHarness } from '../../../../support/core-harness.ts';
+import { compiledSqlite } from '../../../../support/sqlite/compiled-sqlite.ts';
+import { CoreHarness } from '../../../../support/engine/core-harness.ts';
 
 declare const WebAssembly: { readonly RuntimeError: ErrorConstructor };
 

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { SqliteLibrary } from '../../../../../compute-node/engine/worker/sqlite/sqlite-library.ts';
 import { warmUp } from '../../../../../compute-node/engine/worker/warm-up.ts';
-import { compiledSqlite } from '../../../../support/compiled-sqlite.ts';
+import { compiledSqlite } from '../../../../support/sqlite/compiled-sqlite.ts';
 
 it('runs its statements, and leaves no connection or extension in the instance', async () => {
   const lib = await SqliteLibrary.load(await compiledSqlite());

@@ -1,7 +1,12 @@
 /** The threads, moves and waits of whole workloads, in simulated time. */
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { OWN_THREADS } from '../../../../../compute-node/engine/pool/shared-turns.ts';
-import { type Batch, type ModelVolume, pause, SimulatedPool } from '../../../../support/simulated-pool.ts';
+import {
+  type Batch,
+  type ModelVolume,
+  pause,
+  SimulatedPool,
+} from '../../../../support/engine/simulated-pool.ts';
 
 const SHORT: Batch = { ms: 1 };
 const BEGIN: Batch = { ms: 1, keeps: 'openly' };

@@ -18,7 +18,7 @@ import {
 import { isBlank, verbOf } from '../../../../../compute-node/engine/sql/words.ts';
 import { PlainDatabase } from '../../../../../compute-node/engine/worker/sqlite/plain-database.ts';
 import { SqliteLibrary } from '../../../../../compute-node/engine/worker/sqlite/sqlite-library.ts';
-import { type OddName, oddGap, oddName } from '../../../../support/odd-names.ts';
+import { type OddName, oddGap, oddName } from '../../../../support/sqlite/odd-names.ts';
 import { scaledRuns } from '../../../../support/property-runs.ts';
 import { SeededRandom } from '../../../../support/seeded-random.ts';
 

@@ -1,13 +1,13 @@
 /** The memory budget of the process, over real SQL threads and volumes in memory. */
 import { afterEach, expect, it } from 'vitest';
 import { type Engine, type EngineConnection, SqlFailure } from '../../../../../compute-node/engine/api.ts';
-import { openEngine } from '../../../../support/open-engine.ts';
+import { openEngine } from '../../../../support/engine/open-engine.ts';
 import { processMemoryBudget } from '../../../../../compute-node/engine/wasm/memory-budget.ts';
 import { runQueries } from '../../../../../compute-node/features/diff/engine-side.ts';
 import { MIB } from '../../../../../src/base/limits.ts';
-import { CoreHarness, testLimits } from '../../../../support/core-harness.ts';
-import { engineWorkerUrl } from '../../../../support/engine-worker.ts';
-import { MemoryVolume } from '../../../../support/memory-volume.ts';
+import { CoreHarness, testLimits } from '../../../../support/engine/core-harness.ts';
+import { engineWorkerUrl } from '../../../../support/engine/engine-worker.ts';
+import { MemoryVolume } from '../../../../support/engine/memory-volume.ts';
 
 const BUDGET = { sqlMemoryBytes: 96 * MIB };
 const REFUSAL = {

@@ -3,10 +3,10 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { SqlValue, Statement } from '../../../../../compute-node/engine/api.ts';
 import { CONCURRENT_IDLE_MS } from '../../../../../compute-node/engine/worker/concurrent/concurrency.ts';
 import { MIB } from '../../../../../src/base/limits.ts';
-import { compareWithPlainSqlite } from '../../../../support/concurrent-order.ts';
-import { compareWithSerialRun } from '../../../../support/concurrent-scenario.ts';
-import { runSchedule, SCHEDULES } from '../../../../support/concurrent-schedules.ts';
-import { CoreHarness, resultsOf } from '../../../../support/core-harness.ts';
+import { compareWithPlainSqlite } from '../../../../support/engine/concurrent-order.ts';
+import { compareWithSerialRun } from '../../../../support/engine/concurrent-scenario.ts';
+import { runSchedule, SCHEDULES } from '../../../../support/engine/concurrent-schedules.ts';
+import { CoreHarness, resultsOf } from '../../../../support/engine/core-harness.ts';
 import { scaledRuns } from '../../../../support/property-runs.ts';
 import { SeededRandom } from '../../../../support/seeded-random.ts';
 

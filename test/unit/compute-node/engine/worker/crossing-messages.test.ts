@@ -1,7 +1,7 @@
 /** Tests messages that cross between the two threads, and what a batch's output depends on. */
 import { describe, expect, it } from 'vitest';
 import { PageCache } from '../../../../../compute-node/engine/worker/vfs/page-cache.ts';
-import { CoreHarness, stepOf } from '../../../../support/core-harness.ts';
+import { CoreHarness, stepOf } from '../../../../support/engine/core-harness.ts';
 
 describe('a connection that is gone', () => {
   it('may still be named in messages from a main thread that does not know yet', async () => {

@@ -1,7 +1,7 @@
 /** Tests the worker's part of an import: how it gets the writer lock, and what remains if it is refused. */
 import { describe, expect, it } from 'vitest';
 import { toPageNumber } from '../../../../../src/log/lsn.ts';
-import { CoreHarness } from '../../../../support/core-harness.ts';
+import { CoreHarness } from '../../../../support/engine/core-harness.ts';
 
 function importOutcomes(h: CoreHarness): (string | null)[] {
   return h.messages.flatMap((m) => (m.kind === 'import-ready' ? [m.error?.code ?? null] : []));

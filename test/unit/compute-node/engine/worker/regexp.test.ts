@@ -5,7 +5,7 @@ import { isMatch } from '../../../../../compute-node/engine/worker/regexp/match.
 import { compilePattern } from '../../../../../compute-node/engine/worker/regexp/pattern.ts';
 import { PlainDatabase } from '../../../../../compute-node/engine/worker/sqlite/plain-database.ts';
 import { SqliteLibrary } from '../../../../../compute-node/engine/worker/sqlite/sqlite-library.ts';
-import { CoreHarness } from '../../../../support/core-harness.ts';
+import { CoreHarness } from '../../../../support/engine/core-harness.ts';
 import { scaledRuns } from '../../../../support/property-runs.ts';
 import { SeededRandom } from '../../../../support/seeded-random.ts';
 

@@ -1,6 +1,6 @@
 /** An integrity check never reports a page as damaged because the read of that page was interrupted or failed. */
 import { expect, it } from 'vitest';
-import { CoreHarness } from '../../../../support/core-harness.ts';
+import { CoreHarness } from '../../../../support/engine/core-harness.ts';
 
 /** Returns an engine with an empty cache, and a connection that has read only the schema. */
 async function coldEngine(): Promise<{ h: CoreHarness; c: number }> {

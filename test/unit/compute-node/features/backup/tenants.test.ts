@@ -16,7 +16,7 @@ import { TidemarkError } from '../../../../../src/base/errors.ts';
 import type { VolumeId } from '../../../../../src/log/lsn.ts';
 import type { Tenant } from '../../../../../src/register/tenant.ts';
 import type { PointInTime } from '../../../../../src/timeline/point-in-time.ts';
-import { backedUp, WEEK_MS } from '../../../../support/backed-up-cluster.ts';
+import { backedUp, WEEK_MS } from '../../../../support/features/backed-up-cluster.ts';
 
 const tokens = (generation: number) => ({ tokens: { identity: 'identity', generation } });
 const SOURCE = { name: 'open', pointInTime: null };

@@ -23,9 +23,9 @@ import { LEVELS } from '../../../../../src/level/levels.ts';
 import type { Lsn } from '../../../../../src/log/lsn.ts';
 import { encodeRetention } from '../../../../../src/register/codec.ts';
 import type { PointInTime } from '../../../../../src/timeline/point-in-time.ts';
-import { StorageCluster, TEST_CLUSTER } from '../../../../support/storage-cluster.ts';
-import { TEST_LAL, TestVolume } from '../../../../support/storage-volume.ts';
-import { memoryBlocks } from '../../../../support/memory-blocks.ts';
+import { StorageCluster, TEST_CLUSTER } from '../../../../support/storage/storage-cluster.ts';
+import { TEST_LAL, TestVolume } from '../../../../support/storage/storage-volume.ts';
+import { memoryBlocks } from '../../../../support/features/memory-blocks.ts';
 
 let streams: ChangeStreams;
 let floor: number;

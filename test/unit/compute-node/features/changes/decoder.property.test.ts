@@ -10,13 +10,17 @@ import {
   TidemarkEncoder,
 } from '../../../../../compute-node/features/changes/format/tidemark.ts';
 import { diff } from '../../../../../compute-node/features/diff/diff.ts';
-import { ChangeMirror } from '../../../../support/change-mirror.ts';
-import { differingPages, type PlainDatabase, type Snapshot } from '../../../../support/diff-database.ts';
-import { MemoryChanges } from '../../../../support/memory-changes.ts';
+import { ChangeMirror } from '../../../../support/features/change-mirror.ts';
+import {
+  differingPages,
+  type PlainDatabase,
+  type Snapshot,
+} from '../../../../support/features/diff-database.ts';
+import { MemoryChanges } from '../../../../support/features/memory-changes.ts';
 import { scaledRuns } from '../../../../support/property-runs.ts';
-import { PLANS, randomWrites } from '../../../../support/random-writes.ts';
+import { PLANS, randomWrites } from '../../../../support/sqlite/random-writes.ts';
 import { SeededRandom } from '../../../../support/seeded-random.ts';
-import { testScratch } from '../../../../support/test-scratch.ts';
+import { testScratch } from '../../../../support/engine/test-scratch.ts';
 
 const SEEDS = Array.from(
   { length: Number(process.env.TIDEMARK_CHANGES_SEEDS ?? scaledRuns(10)) },

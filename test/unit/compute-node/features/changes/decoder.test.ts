@@ -11,8 +11,8 @@ import { BtreePage } from '../../../../../compute-node/engine/database-file/btre
 import { enableVectors } from '../../../../../compute-node/engine/worker/vectors/extension.ts';
 import { KIB } from '../../../../../src/base/limits.ts';
 import { LEVELS } from '../../../../../src/level/levels.ts';
-import { MemoryChanges } from '../../../../support/memory-changes.ts';
-import { testScratch } from '../../../../support/test-scratch.ts';
+import { MemoryChanges } from '../../../../support/features/memory-changes.ts';
+import { testScratch } from '../../../../support/engine/test-scratch.ts';
 
 let volume: MemoryChanges;
 beforeEach(async () => {

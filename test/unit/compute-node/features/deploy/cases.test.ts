@@ -1,6 +1,6 @@
 /** Runs the cases that also catch the mutants of deployments. */
 import { describe, it } from 'vitest';
-import { DEPLOYMENT_CASES } from '../../../../support/deployment-cases/cases.ts';
+import { DEPLOYMENT_CASES } from '../../../../support/features/deployment-cases/cases.ts';
 
 for (const [subject, cases] of Object.entries(DEPLOYMENT_CASES))
   describe(subject, () => {

@@ -7,7 +7,7 @@ import { diffEventToJson } from '../../../../../compute-node/features/diff/json.
 import type { DiffSide, Row } from '../../../../../compute-node/features/diff/side.ts';
 import { ChangesetApplier } from '../../../../../compute-node/engine/worker/handle/apply-changeset.ts';
 import { MemoryFile } from '../../../../../compute-node/engine/worker/vfs/memory-file.ts';
-import { PlainDatabase, differingPages } from '../../../../support/diff-database.ts';
+import { PlainDatabase, differingPages } from '../../../../support/features/diff-database.ts';
 
 async function eventsOf(
   before: string,

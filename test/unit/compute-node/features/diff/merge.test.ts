@@ -14,11 +14,11 @@ import type { MergeOutcome } from '../../../../../compute-node/features/diff/mer
 import { restoreRows } from '../../../../../compute-node/features/diff/restore-rows.ts';
 import type { Row } from '../../../../../compute-node/features/diff/side.ts';
 import type { ConflictPolicy, Engine } from '../../../../../compute-node/engine/api.ts';
-import { openEngine } from '../../../../support/open-engine.ts';
+import { openEngine } from '../../../../support/engine/open-engine.ts';
 import { decodeExactText, encodeExactText } from '../../../../../compute-node/engine/exact-text.ts';
-import { testLimits } from '../../../../support/core-harness.ts';
-import { engineWorkerUrl } from '../../../../support/engine-worker.ts';
-import { MemoryVolume } from '../../../../support/memory-volume.ts';
+import { testLimits } from '../../../../support/engine/core-harness.ts';
+import { engineWorkerUrl } from '../../../../support/engine/engine-worker.ts';
+import { MemoryVolume } from '../../../../support/engine/memory-volume.ts';
 
 const NAMES = ['base', 'ours', 'theirs'] as const;
 const ALL_PAGES = new Set(Array.from({ length: 60 }, (_, i) => i + 1));

@@ -1,7 +1,7 @@
 import { expect, it, onTestFinished } from 'vitest';
 import { enableVectors } from '../../../../../compute-node/engine/worker/vectors/extension.ts';
 import { LEVELS } from '../../../../../src/level/levels.ts';
-import { Branches } from '../../../../support/plain-merge.ts';
+import { Branches } from '../../../../support/features/plain-merge.ts';
 
 it('merges a new vector index together with the rows that the source has corrected for it', async () => {
   const branches = await Branches.of({

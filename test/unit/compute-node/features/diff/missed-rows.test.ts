@@ -1,6 +1,6 @@
 /** A merge refuses a migration that has missed the other side's rows, and nothing else. */
 import { describe, expect, it } from 'vitest';
-import { contentsOf, databaseFrom } from '../../../../support/plain-merge.ts';
+import { contentsOf, databaseFrom } from '../../../../support/features/plain-merge.ts';
 import { branchesOf, lines, rebuild } from './merge-cases.ts';
 
 const COLUMNS = 'id INTEGER PRIMARY KEY, name TEXT, price INTEGER';

@@ -9,7 +9,7 @@ import {
 import type { DiffSide, Row } from '../../../../../compute-node/features/diff/side.ts';
 import { type EngineConnection, SqlFailure } from '../../../../../compute-node/engine/api.ts';
 import { NO_LSN } from '../../../../../src/log/lsn.ts';
-import { PlainDatabase, type Snapshot } from '../../../../support/diff-database.ts';
+import { PlainDatabase, type Snapshot } from '../../../../support/features/diff-database.ts';
 
 function failing<T>(work: () => T): T {
   try {

@@ -12,7 +12,7 @@ import type { RegionLink } from '../../../../../compute-node/features/global/lin
 import { ForwardingEngine } from '../../../../../compute-node/features/global/sql/forwarding-engine.ts';
 import type { SqlLinks } from '../../../../../compute-node/features/global/sql/sql-links.ts';
 import { toLsn } from '../../../../../src/log/lsn.ts';
-import { MemoryEngine } from '../../../../support/memory-engine.ts';
+import { MemoryEngine } from '../../../../support/engine/memory-engine.ts';
 
 /** The secondary region's LSNs are this much above the primary region's. */
 const OFFSET = 1_000;

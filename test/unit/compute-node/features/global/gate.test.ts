@@ -11,7 +11,7 @@ import { firstIdOf, firstRoster } from '../../../../../compute-node/features/glo
 import { GatedEngine } from '../../../../../compute-node/features/global/sql/gated-engine.ts';
 import { TidemarkError } from '../../../../../src/base/errors.ts';
 import { toLsn } from '../../../../../src/log/lsn.ts';
-import { MemoryEngine } from '../../../../support/memory-engine.ts';
+import { MemoryEngine } from '../../../../support/engine/memory-engine.ts';
 
 const FOLLOWING = { number: 1, position: { own: 1, other: 1, micros: 1 } } as View;
 

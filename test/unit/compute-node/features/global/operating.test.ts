@@ -19,9 +19,9 @@ import {
   UNOBSERVED,
   unusedRegions,
   write,
-} from '../../../../support/memory-regions.ts';
+} from '../../../../support/features/memory-regions.ts';
 import { eventually, untilTruthy } from '../../../../support/until.ts';
-import { closeVolume } from '../../../../support/close-volume.ts';
+import { closeVolume } from '../../../../support/compute/close-volume.ts';
 
 const PROMOTION = { allowDataLoss: true, force: false, keyGap: 0 };
 const PLAIN = new Proxy({}, { get: () => (text: string) => text }) as Style;

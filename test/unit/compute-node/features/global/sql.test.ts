@@ -8,7 +8,7 @@ import { advanceKeys } from '../../../../../compute-node/features/global/sql/adv
 import { serveSql } from '../../../../../compute-node/features/global/sql/served-sql.ts';
 import type { ToPrimary } from '../../../../../compute-node/peers/messages.ts';
 import { silentLogger } from '../../../../../src/adapters/logger.ts';
-import { MemoryEngine } from '../../../../support/memory-engine.ts';
+import { MemoryEngine } from '../../../../support/engine/memory-engine.ts';
 
 const PAIR = { copy: firstIdOf('us'), roster: firstRoster(['us', 'eu'], null) };
 const PROMOTED = { ...PAIR, keyGap: 1_000, tails: [] };

@@ -29,10 +29,10 @@ import {
   twoRegions,
   UNOBSERVED,
   write,
-} from '../../../../support/memory-regions.ts';
-import { setWallClock } from '../../../../support/region-cases/steps.ts';
+} from '../../../../support/features/memory-regions.ts';
+import { setWallClock } from '../../../../support/features/region-cases/steps.ts';
 import { untilTruthy } from '../../../../support/until.ts';
-import { closeVolume } from '../../../../support/close-volume.ts';
+import { closeVolume } from '../../../../support/compute/close-volume.ts';
 
 const [US, EU] = [firstIdOf('us'), firstIdOf('eu')];
 

@@ -12,8 +12,8 @@ import type { PullHistoryReply, PullHistoryRequest } from '../../../../../src/me
 import type { StorageNodeClient } from '../../../../../src/messages/transport.ts';
 import { sealRuns } from '../../../../../src/timeline/sealed-runs.ts';
 import { KIND } from '../../../../../storage-node/core/api/keys.ts';
-import { StorageCluster, TEST_CLUSTER } from '../../../../support/storage-cluster.ts';
-import { TEST_LAL, type TestRecord, TestVolume } from '../../../../support/storage-volume.ts';
+import { StorageCluster, TEST_CLUSTER } from '../../../../support/storage/storage-cluster.ts';
+import { TEST_LAL, type TestRecord, TestVolume } from '../../../../support/storage/storage-volume.ts';
 
 const LIMITS = {
   roundAgeMs: 50,

@@ -13,7 +13,7 @@ import type { ErrorCode } from '../../../../../src/base/errors.ts';
 import { TidemarkError } from '../../../../../src/base/errors.ts';
 import type { Lsn, NodeId, PageNumber, PgIndex, RunId, VolumeId } from '../../../../../src/log/lsn.ts';
 import type { ReadPagesReply } from '../../../../../src/messages/pages.ts';
-import { manifestValue, NODES, refusalOf, VOLUME } from '../../../../support/writer-net.ts';
+import { manifestValue, NODES, refusalOf, VOLUME } from '../../../../support/log/writer-net.ts';
 import { scaledRuns } from '../../../../support/property-runs.ts';
 
 const [a, b, c] = NODES as [NodeId, NodeId, NodeId];

@@ -6,7 +6,14 @@ import {
   computeDurable,
 } from '../../../../../compute-node/log/take-over/compute.ts';
 import { type NodeId, toLsn } from '../../../../../src/log/lsn.ts';
-import { epoch, entry, manifestOf, report, reportsOf, run } from '../../../../support/takeover-fixtures.ts';
+import {
+  epoch,
+  entry,
+  manifestOf,
+  report,
+  reportsOf,
+  run,
+} from '../../../../support/log/takeover-fixtures.ts';
 
 const oneRun = manifestOf([run(0, 1, null)]);
 const chain = (through: number) => Array.from({ length: through }, (_, i) => entry(i + 1, i));

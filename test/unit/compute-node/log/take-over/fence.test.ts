@@ -6,7 +6,7 @@ import { type NodeId, toLsn } from '../../../../../src/log/lsn.ts';
 import type { FenceReply } from '../../../../../src/messages/take-over.ts';
 import { encodeManifest } from '../../../../../src/register/codec.ts';
 import type { ManifestValue } from '../../../../../src/register/values.ts';
-import { epoch, manifestOf, NODE_IDS, run } from '../../../../support/takeover-fixtures.ts';
+import { epoch, manifestOf, NODE_IDS, run } from '../../../../support/log/takeover-fixtures.ts';
 
 const NEWCOMER = 'az3-c' as NodeId;
 const base = manifestOf([run(0, 1, null)]);

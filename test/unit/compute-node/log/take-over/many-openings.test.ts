@@ -39,7 +39,7 @@ import {
   type ManifestValue,
   REGISTER_FORMAT,
 } from '../../../../../src/register/values.ts';
-import { StorageCluster, TEST_CLUSTER, TEST_NODES } from '../../../../support/storage-cluster.ts';
+import { StorageCluster, TEST_CLUSTER, TEST_NODES } from '../../../../support/storage/storage-cluster.ts';
 
 const VOLUME = 'vol0000000000001' as VolumeId;
 const NODE_IDS = TEST_NODES.map(({ nodeId }) => nodeId);

@@ -1,6 +1,6 @@
 /** Tests two compute nodes that open one volume at nearly the same time, in virtual time. */
 import { expect, it } from 'vitest';
-import { LeaseRig } from '../../../../support/lease-cases/rig.ts';
+import { LeaseRig } from '../../../../support/log/lease-cases/rig.ts';
 import { SeededRandom } from '../../../../support/seeded-random.ts';
 
 /** The creator of a clone skips the survey. Its writer id here would win a tie. */

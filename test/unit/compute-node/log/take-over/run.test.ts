@@ -29,8 +29,8 @@ import type { Clock } from '../../../../../src/env/env.ts';
 import type { NodeId } from '../../../../../src/log/lsn.ts';
 import { encodeCluster } from '../../../../../src/register/codec.ts';
 import { REGISTER_FORMAT, type ClusterNode } from '../../../../../src/register/values.ts';
-import { TEST_NODES } from '../../../../support/storage-cluster.ts';
-import { MemoryTransport } from '../../../../support/writer-memory-transport.ts';
+import { TEST_NODES } from '../../../../support/storage/storage-cluster.ts';
+import { MemoryTransport } from '../../../../support/log/writer-memory-transport.ts';
 
 const NODE_IDS = TEST_NODES.map(({ nodeId }) => nodeId) as [NodeId, NodeId, NodeId, NodeId, NodeId, NodeId];
 const toClose: { close(): void }[] = [];

@@ -4,7 +4,7 @@ import { ReadLease } from '../../../../../compute-node/log/write/lease.ts';
 import type { NodeId, PgIndex } from '../../../../../src/log/lsn.ts';
 import type { HeartbeatGrant } from '../../../../../src/messages/heartbeats.ts';
 import { QuorumSet } from '../../../../../src/quorum/quorum-set.ts';
-import { EPOCH, NODES, OLD_EPOCH, refusalOf, VOLUME } from '../../../../support/writer-net.ts';
+import { EPOCH, NODES, OLD_EPOCH, refusalOf, VOLUME } from '../../../../support/log/writer-net.ts';
 
 const SIX = QuorumSet.of({ members: NODES, proposed: null });
 const TERM_MS = 500;

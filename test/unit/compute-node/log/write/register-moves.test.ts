@@ -18,8 +18,8 @@ import type { StorageNodeClient } from '../../../../../src/messages/transport.ts
 import type { NodeId } from '../../../../../src/log/lsn.ts';
 import { decodeRetention, encodeRetention } from '../../../../../src/register/codec.ts';
 import { decodeMoved, encodeMoved, placeOf, registerKey } from '../../../../../src/register/place.ts';
-import { TEST_NODES } from '../../../../support/storage-cluster.ts';
-import { MemoryTransport } from '../../../../support/writer-memory-transport.ts';
+import { TEST_NODES } from '../../../../support/storage/storage-cluster.ts';
+import { MemoryTransport } from '../../../../support/log/writer-memory-transport.ts';
 
 const SIX: readonly NodeId[] = TEST_NODES.map(({ nodeId }) => nodeId);
 const NEW_PLACE = { members: SIX, generation: 1 };

@@ -3,8 +3,8 @@ import { describe, expect, it } from 'vitest';
 import { MAX_WOKEN } from '../../../../../compute-node/cluster/wake-schedule.ts';
 import { type NodeId, type PageNumber, toPgIndex, type VolumeId } from '../../../../../src/log/lsn.ts';
 import { Leases, type Session } from '../../../../../storage-node/core/api/leases.ts';
-import { LEASE_CASES } from '../../../../support/lease-cases/cases.ts';
-import { LeaseRig, NODES } from '../../../../support/lease-cases/rig.ts';
+import { LEASE_CASES } from '../../../../support/log/lease-cases/cases.ts';
+import { LeaseRig, NODES } from '../../../../support/log/lease-cases/rig.ts';
 
 const FIRST = NODES[0] as NodeId;
 

@@ -9,7 +9,7 @@ import type {
   HeartbeatRequest,
   HeartbeatVolume,
 } from '../../../../../src/messages/heartbeats.ts';
-import { EPOCH, NODES, VOLUME } from '../../../../support/writer-net.ts';
+import { EPOCH, NODES, VOLUME } from '../../../../support/log/writer-net.ts';
 
 class PretendedStream {
   readonly sent: HeartbeatRequest[] = [];

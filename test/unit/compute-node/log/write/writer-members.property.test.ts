@@ -1,8 +1,8 @@
-/** Tests a writer's quorums while a PG's members change. See test/support/quorum-scenario.ts. */
+/** Tests a writer's quorums while a PG's members change. See test/support/log/quorum-scenario.ts. */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { SCENARIOS, QuorumScenario } from '../../../../support/quorum-scenario.ts';
-import { HEAD_FIRST } from '../../../../support/writer-net.ts';
+import { SCENARIOS, QuorumScenario } from '../../../../support/log/quorum-scenario.ts';
+import { HEAD_FIRST } from '../../../../support/log/writer-net.ts';
 import { fullRuns } from '../../../../support/property-runs.ts';
 
 it('never covers a record that four of every member set do not hold, and every change ends', () => {

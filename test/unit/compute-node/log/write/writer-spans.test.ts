@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { NodeId, PgIndex } from '../../../../../src/log/lsn.ts';
-import { HEAD_FIRST, mtrOf, NODES, recordsOf, WriterNet } from '../../../../support/writer-net.ts';
+import { HEAD_FIRST, mtrOf, NODES, recordsOf, WriterNet } from '../../../../support/log/writer-net.ts';
 
 const BEFORE = HEAD_FIRST - 1;
 

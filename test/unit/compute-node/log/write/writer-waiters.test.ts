@@ -6,7 +6,7 @@ import { TidemarkError } from '../../../../../src/base/errors.ts';
 import type { StorageNodeClient } from '../../../../../src/messages/transport.ts';
 import type { Lsn, NodeId } from '../../../../../src/log/lsn.ts';
 import type { RegisterAcceptReply } from '../../../../../src/messages/registers.ts';
-import { EPOCH, manifestValue, NEWER_EPOCH, NODES, OLD_EPOCH } from '../../../../support/writer-net.ts';
+import { EPOCH, manifestValue, NEWER_EPOCH, NODES, OLD_EPOCH } from '../../../../support/log/writer-net.ts';
 
 const lsn = (n: number) => n as Lsn;
 

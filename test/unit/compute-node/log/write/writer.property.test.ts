@@ -8,7 +8,7 @@ import { describe, expect, it } from 'vitest';
 import type { Lsn, NodeId, PgIndex } from '../../../../../src/log/lsn.ts';
 import { decodeBoxcar } from '../../../../../src/log/codec.ts';
 import { nodeCrc32 } from '../../../../../src/adapters/crc32.ts';
-import { CLOSED_AT, HEAD_FIRST, NODES, WriterNet } from '../../../../support/writer-net.ts';
+import { CLOSED_AT, HEAD_FIRST, NODES, WriterNet } from '../../../../support/log/writer-net.ts';
 import { scaledRuns } from '../../../../support/property-runs.ts';
 
 interface Report {

@@ -10,7 +10,7 @@ import {
   refusalOf,
   type VOLUME,
   WriterNet,
-} from '../../../../support/writer-net.ts';
+} from '../../../../support/log/writer-net.ts';
 
 const [a, b, c, d, e, f] = NODES as [NodeId, NodeId, NodeId, NodeId, NodeId, NodeId];
 const pg = (n: number) => n as PgIndex;

@@ -19,8 +19,8 @@ import { nodeRandom } from '../../../../../src/adapters/random.ts';
 import type { Clock } from '../../../../../src/env/env.ts';
 import type { Lsn, NodeId, PageNumber } from '../../../../../src/log/lsn.ts';
 import type { Mtr } from '../../../../../src/log/record.ts';
-import { TEST_NODES } from '../../../../support/storage-cluster.ts';
-import { MemoryTransport } from '../../../../support/writer-memory-transport.ts';
+import { TEST_NODES } from '../../../../support/storage/storage-cluster.ts';
+import { MemoryTransport } from '../../../../support/log/writer-memory-transport.ts';
 import { until } from '../../../../support/until.ts';
 
 const NODES = TEST_NODES.map(({ nodeId }) => nodeId) as [NodeId, NodeId, NodeId, NodeId, NodeId, NodeId];

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, it } from 'vitest';
 import { readSigningKey } from '../../../../../compute-node/server/access/signing-key.ts';
-import { ed25519, pemOf } from '../../../../support/token-maker.ts';
+import { ed25519, pemOf } from '../../../../support/clients/token-maker.ts';
 
 const PEM = { type: 'pkcs8', format: 'pem' } as const;
 const folder = await mkdtemp(join(tmpdir(), 'tidemark-key-'));

@@ -11,7 +11,7 @@ import { parseTokenKeys } from '../../../../../compute-node/server/access/token-
 import { Tokens } from '../../../../../compute-node/server/access/tokens.ts';
 import { silentLogger } from '../../../../../src/adapters/logger.ts';
 import { type Grant, ROLES } from '../../../../../src/access/roles.ts';
-import { ed25519, inSeconds, pemOf, sign, TokenMaker } from '../../../../support/token-maker.ts';
+import { ed25519, inSeconds, pemOf, sign, TokenMaker } from '../../../../support/clients/token-maker.ts';
 
 let maker: TokenMaker;
 

@@ -1,7 +1,7 @@
 import type { IncomingMessage } from 'node:http';
 import { expect, it } from 'vitest';
 import { readCall } from '../../../../../compute-node/server/admin/call.ts';
-import { ADMIN_DECLARATIONS } from '../../../../support/routes.ts';
+import { ADMIN_DECLARATIONS } from '../../../../support/clients/routes.ts';
 
 const callOf = (method: string, url: string) => readCall({ method, url } as IncomingMessage);
 

@@ -11,9 +11,9 @@ import { TidemarkError } from '../../../../../src/base/errors.ts';
 import { parsePointInTime } from '../../../../../src/timeline/point-in-time.ts';
 import { RunningOperations } from '../../../../../compute-node/operations/running-operations.ts';
 import { nodeClock } from '../../../../../src/adapters/clock.ts';
-import { startTestServer } from '../../../../support/hrana-server.ts';
+import { startTestServer } from '../../../../support/clients/hrana-server.ts';
 import { PeerAgents } from '../../../../../src/adapters/tls/agents.ts';
-import { memoryBlocks } from '../../../../support/memory-blocks.ts';
+import { memoryBlocks } from '../../../../support/features/memory-blocks.ts';
 
 const requestOf = (): PassThrough & IncomingMessage =>
   Object.assign(new PassThrough(), { headers: {} }) as unknown as PassThrough & IncomingMessage;

@@ -4,8 +4,8 @@ import { RunningOperations } from '../../../../../compute-node/operations/runnin
 import { adminHandler } from '../../../../../compute-node/server/admin/handler.ts';
 import { nodeClock } from '../../../../../src/adapters/clock.ts';
 import { TidemarkError } from '../../../../../src/base/errors.ts';
-import { startTestServer } from '../../../../support/hrana-server.ts';
-import { memoryBlocks } from '../../../../support/memory-blocks.ts';
+import { startTestServer } from '../../../../support/clients/hrana-server.ts';
+import { memoryBlocks } from '../../../../support/features/memory-blocks.ts';
 
 interface Watch {
   onProgress(progress: object): void;

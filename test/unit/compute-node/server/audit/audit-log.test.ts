@@ -10,8 +10,13 @@ import {
   type AuditLogOptions,
 } from '../../../../../compute-node/server/audit/audit-log.ts';
 import { silentLogger } from '../../../../../src/adapters/logger.ts';
-import { postJson, RawWs, startTestServer, type TestServer } from '../../../../support/hrana-server.ts';
-import { TokenMaker } from '../../../../support/token-maker.ts';
+import {
+  postJson,
+  RawWs,
+  startTestServer,
+  type TestServer,
+} from '../../../../support/clients/hrana-server.ts';
+import { TokenMaker } from '../../../../support/clients/token-maker.ts';
 import { sendJson, sendLines } from '../../../../../compute-node/server/admin/http.ts';
 import { CLIENT_ADDRESS, peerHeaders } from '../../../../../compute-node/peers/peer-key.ts';
 import { TidemarkError } from '../../../../../src/base/errors.ts';

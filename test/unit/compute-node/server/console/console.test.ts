@@ -2,7 +2,7 @@
 import { gunzipSync } from 'node:zlib';
 import { request } from 'node:http';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { startTestServer, type TestServer } from '../../../../support/hrana-server.ts';
+import { startTestServer, type TestServer } from '../../../../support/clients/hrana-server.ts';
 
 const PAGES = 'text/html,application/xhtml+xml,*/*;q=0.8';
 

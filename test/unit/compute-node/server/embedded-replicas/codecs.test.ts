@@ -5,7 +5,7 @@ import { readExecute } from '../../../../../compute-node/server/embedded-replica
 import { PROXY_ENCODING } from '../../../../../compute-node/server/embedded-replicas/results.ts';
 import { decodeValue, encodeValue } from '../../../../../compute-node/server/embedded-replicas/values.ts';
 import { join, MessageWriter } from '../../../../../compute-node/server/hrana/protobuf/writer.ts';
-import { executeBody, fieldsOf, framed, messagesOf } from '../../../../support/replica-requests.ts';
+import { executeBody, fieldsOf, framed, messagesOf } from '../../../../support/clients/replica-requests.ts';
 
 const BAD_REQUEST = expect.objectContaining({ code: 'BAD_REQUEST' });
 const decode = (body: Buffer) => readExecute(readMessage(body), 4);

@@ -2,11 +2,11 @@
 import { Agent, request } from 'node:http';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { DEFAULT_HRANA_LIMITS } from '../../../../../compute-node/server/transport/limits.ts';
-import { postJson, startTestServer, type TestServer } from '../../../../support/hrana-server.ts';
+import { postJson, startTestServer, type TestServer } from '../../../../support/clients/hrana-server.ts';
 import { ManualTimers } from '../../../../support/manual-timers.ts';
-import { MemoryEngine } from '../../../../support/memory-engine.ts';
-import { MemoryRegisters, memoryReplicaSource } from '../../../../support/memory-replica-source.ts';
-import { EXECUTE, executeBody } from '../../../../support/replica-requests.ts';
+import { MemoryEngine } from '../../../../support/engine/memory-engine.ts';
+import { MemoryRegisters, memoryReplicaSource } from '../../../../support/features/memory-replica-source.ts';
+import { EXECUTE, executeBody } from '../../../../support/clients/replica-requests.ts';
 
 let engine: MemoryEngine;
 let registers: MemoryRegisters;

@@ -9,10 +9,10 @@ import {
 import { SYNC_WITHIN_MS } from '../../../../../compute-node/server/embedded-replicas/begin-receipts.ts';
 import { DEFAULT_SESSION_LIMITS } from '../../../../../compute-node/session/limits.ts';
 import { TidemarkError } from '../../../../../src/base/errors.ts';
-import { postJson, startTestServer, type TestServer } from '../../../../support/hrana-server.ts';
+import { postJson, startTestServer, type TestServer } from '../../../../support/clients/hrana-server.ts';
 import { ManualTimers } from '../../../../support/manual-timers.ts';
-import { MemoryEngine } from '../../../../support/memory-engine.ts';
-import { MemoryRegisters, memoryReplicaSource } from '../../../../support/memory-replica-source.ts';
+import { MemoryEngine } from '../../../../support/engine/memory-engine.ts';
+import { MemoryRegisters, memoryReplicaSource } from '../../../../support/features/memory-replica-source.ts';
 import {
   callGrpc,
   EXECUTE,
@@ -21,7 +21,7 @@ import {
   HELLO,
   positionBody,
   messagesOf,
-} from '../../../../support/replica-requests.ts';
+} from '../../../../support/clients/replica-requests.ts';
 import { eventually } from '../../../../support/until.ts';
 
 let engine: MemoryEngine;

@@ -5,8 +5,8 @@ import { logIdOf } from '../../../../../compute-node/server/embedded-replicas/fr
 import { TidemarkError } from '../../../../../src/base/errors.ts';
 import { toPageNumber } from '../../../../../src/log/lsn.ts';
 import type { ReadPoint } from '../../../../../src/log/run.ts';
-import { settled, startTestServer, type TestServer } from '../../../../support/hrana-server.ts';
-import { MemoryRegisters, memoryReplicaSource } from '../../../../support/memory-replica-source.ts';
+import { settled, startTestServer, type TestServer } from '../../../../support/clients/hrana-server.ts';
+import { MemoryRegisters, memoryReplicaSource } from '../../../../support/features/memory-replica-source.ts';
 import {
   BATCH,
   callGrpc,
@@ -15,7 +15,7 @@ import {
   messagesOf,
   positionBody,
   SNAPSHOT,
-} from '../../../../support/replica-requests.ts';
+} from '../../../../support/clients/replica-requests.ts';
 import { eventually } from '../../../../support/until.ts';
 
 const POINT = { volume: 'volume-1', run: 0, lsn: 41 } as ReadPoint;

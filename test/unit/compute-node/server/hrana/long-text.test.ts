@@ -8,7 +8,7 @@ import {
 } from '../../../../../compute-node/server/hrana/long-text.ts';
 
 import { PackedEntries } from '../../../../../compute-node/server/hrana/waiting-entries.ts';
-import { stringOf } from '../../../../support/long-text.ts';
+import { stringOf } from '../../../../support/clients/long-text.ts';
 
 const LINE = 'é€😀 and more, ';
 

@@ -11,7 +11,11 @@ import { delimited, join, MessageWriter } from '../../../../../compute-node/serv
 import { decodeStreamRequest } from '../../../../../compute-node/server/hrana/stream-request.ts';
 import { DEFAULT_SESSION_LIMITS } from '../../../../../compute-node/session/limits.ts';
 import { StoredSql } from '../../../../../compute-node/session/stored-sql.ts';
-import { clientMessageBytes, cursorBytes, pipelineBytes } from '../../../../support/protobuf-requests.ts';
+import {
+  clientMessageBytes,
+  cursorBytes,
+  pipelineBytes,
+} from '../../../../support/clients/protobuf-requests.ts';
 import { scaledRuns } from '../../../../support/property-runs.ts';
 
 const sqls = new StoredSql(DEFAULT_SESSION_LIMITS);

@@ -2,7 +2,7 @@ import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { parseVolumeDomain, servedAt, urlInDomain } from '../../../../../src/access/volume-domain.ts';
-import { startTestServer, type TestServer } from '../../../../support/hrana-server.ts';
+import { startTestServer, type TestServer } from '../../../../support/clients/hrana-server.ts';
 
 const volumes = ['main', 'acme', 'other', 'dump', 'info', 'node'];
 const ACME = 'acme.db.example.com';

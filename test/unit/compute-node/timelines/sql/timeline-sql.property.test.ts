@@ -10,8 +10,8 @@ import { SqlFailure } from '../../../../../compute-node/engine/api.ts';
 import { TimelineConnection } from '../../../../../compute-node/timelines/sql/connection.ts';
 import { splitScript, timelineStatementKind } from '../../../../../compute-node/timelines/sql/find.ts';
 import { parseTimelineStatement } from '../../../../../compute-node/timelines/sql/parse.ts';
-import { MemoryEngine } from '../../../../support/memory-engine.ts';
-import { MemoryTimelines } from '../../../../support/memory-timelines.ts';
+import { MemoryEngine } from '../../../../support/engine/memory-engine.ts';
+import { MemoryTimelines } from '../../../../support/compute/memory-timelines.ts';
 import { scaledRuns } from '../../../../support/property-runs.ts';
 
 const piece = fc.constantFrom(

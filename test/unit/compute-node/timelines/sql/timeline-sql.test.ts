@@ -10,9 +10,9 @@ import {
 } from '../../../../../compute-node/timelines/sql/parse.ts';
 import { tokensOf } from '../../../../../compute-node/engine/sql/tokens.ts';
 import { parsePointInTime } from '../../../../../src/timeline/point-in-time.ts';
-import { stepOf } from '../../../../support/core-harness.ts';
-import { MemoryEngine } from '../../../../support/memory-engine.ts';
-import { MemoryTimelines } from '../../../../support/memory-timelines.ts';
+import { stepOf } from '../../../../support/engine/core-harness.ts';
+import { MemoryEngine } from '../../../../support/engine/memory-engine.ts';
+import { MemoryTimelines } from '../../../../support/compute/memory-timelines.ts';
 
 const parse = (sql: string, args: SqlValue[] = [], namedArgs: { name: string; value: SqlValue }[] = []) =>
   parseTimelineStatement({ sql, args, namedArgs });

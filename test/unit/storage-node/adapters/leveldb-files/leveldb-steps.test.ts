@@ -8,8 +8,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, it } from 'vitest';
-import { type StoreFiles, levelDbSteps } from '../../../../support/power/leveldb-steps.ts';
-import type { DiskStep } from '../../../../support/power/volatile-disk.ts';
+import { type StoreFiles, levelDbSteps } from '../../../../support/storage/power/leveldb-steps.ts';
+import type { DiskStep } from '../../../../support/storage/power/volatile-disk.ts';
 
 const hasStrace = spawnSync('strace', ['-o', '/dev/null', 'true']).status === 0;
 

@@ -10,9 +10,9 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { KvOp } from '../../../../../src/env/env.ts';
 import { repairStore } from '../../../../../storage-node/adapters/leveldb-files/store-repair.ts';
 import { LevelStore } from '../../../../../storage-node/adapters/level-store.ts';
-import { cutPowerAtEach, quickDirectory, writeImage } from '../../../../support/power/cuts.ts';
-import { DiskWitness } from '../../../../support/power/disk-witness.ts';
-import type { DiskImage } from '../../../../support/power/volatile-disk.ts';
+import { cutPowerAtEach, quickDirectory, writeImage } from '../../../../support/storage/power/cuts.ts';
+import { DiskWitness } from '../../../../support/storage/power/disk-witness.ts';
+import type { DiskImage } from '../../../../support/storage/power/volatile-disk.ts';
 
 const STORE = 'store';
 const ALL = { gte: Buffer.from('a'), lt: Buffer.from('z') };

@@ -7,8 +7,8 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { repairStore } from '../../../../../storage-node/adapters/leveldb-files/store-repair.ts';
 import { LevelStore } from '../../../../../storage-node/adapters/level-store.ts';
-import { cutPowerAtEach, quickDirectory, writeImage } from '../../../../support/power/cuts.ts';
-import { DiskWitness } from '../../../../support/power/disk-witness.ts';
+import { cutPowerAtEach, quickDirectory, writeImage } from '../../../../support/storage/power/cuts.ts';
+import { DiskWitness } from '../../../../support/storage/power/disk-witness.ts';
 
 const STORE = 'store';
 const STORES = [STORE, 'store.new', 'store.damaged'];

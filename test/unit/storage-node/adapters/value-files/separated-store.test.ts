@@ -16,10 +16,10 @@ import { SUMMARIES } from '../../../../../storage-node/adapters/value-files/form
 import { OpenFiles } from '../../../../../storage-node/adapters/value-files/open-files.ts';
 import { after, allOfKind, KIND } from '../../../../../storage-node/core/api/keys.ts';
 import { StoreFiles } from '../../../../../storage-node/store-files.ts';
-import { cutPowerAtEach, quickDirectory, writeImage } from '../../../../support/power/cuts.ts';
-import { DiskWitness } from '../../../../support/power/disk-witness.ts';
+import { cutPowerAtEach, quickDirectory, writeImage } from '../../../../support/storage/power/cuts.ts';
+import { DiskWitness } from '../../../../support/storage/power/disk-witness.ts';
 import { SeededRandom } from '../../../../support/seeded-random.ts';
-import { collectFiles } from '../../../../support/value-files.ts';
+import { collectFiles } from '../../../../support/storage/value-files.ts';
 
 const LIMITS = { pageBytes: 1_000, chunkBytes: 1_000, blockBytes: 2_000, fileBytes: 16_000, openFiles: 3 };
 const VALUE_BYTES = 3_000;

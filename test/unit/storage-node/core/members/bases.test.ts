@@ -4,8 +4,8 @@
 import { describe, expect, test } from 'vitest';
 import type { Lsn, NodeId, PgIndex, RunId } from '../../../../../src/log/lsn.ts';
 import type { CoreLimits } from '../../../../../storage-node/core/api/limits.ts';
-import { StorageCluster, TEST_NODES } from '../../../../support/storage-cluster.ts';
-import { TestVolume } from '../../../../support/storage-volume.ts';
+import { StorageCluster, TEST_NODES } from '../../../../support/storage/storage-cluster.ts';
+import { TestVolume } from '../../../../support/storage/storage-volume.ts';
 
 const PG = 0 as PgIndex;
 const OLD = 'az3-b' as NodeId;

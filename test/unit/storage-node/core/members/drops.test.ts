@@ -8,8 +8,8 @@ import { encodeRetention } from '../../../../../src/register/codec.ts';
 import type { HeartbeatVolume } from '../../../../../src/messages/heartbeats.ts';
 import type { RetentionValue } from '../../../../../src/register/values.ts';
 import { KIND, parseKey, parsePageKey } from '../../../../../storage-node/core/api/keys.ts';
-import { StorageCluster, TEST_CLUSTER, TEST_NODES } from '../../../../support/storage-cluster.ts';
-import { TestVolume } from '../../../../support/storage-volume.ts';
+import { StorageCluster, TEST_CLUSTER, TEST_NODES } from '../../../../support/storage/storage-cluster.ts';
+import { TestVolume } from '../../../../support/storage/storage-volume.ts';
 
 const A = 'az1-a' as NodeId;
 const PG = 0 as PgIndex;

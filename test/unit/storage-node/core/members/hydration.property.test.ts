@@ -1,7 +1,7 @@
-/** Runs random histories of a PG whose members change. See test/support/member-scenario.ts. */
+/** Runs random histories of a PG whose members change. See test/support/storage/member-scenario.ts. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { MemberScenario } from '../../../../support/member-scenario.ts';
+import { MemberScenario } from '../../../../support/storage/member-scenario.ts';
 import { fullRuns } from '../../../../support/property-runs.ts';
 
 describe('members that change', () => {

@@ -11,8 +11,8 @@ import type { CoreLimits } from '../../../../../storage-node/core/api/limits.ts'
 import type { StorageNodeCore } from '../../../../../storage-node/core/node.ts';
 import type { Segment } from '../../../../../storage-node/core/segment/segment.ts';
 import { ValueCodec } from '../../../../../storage-node/core/api/values.ts';
-import { StorageCluster, TEST_CLUSTER, TEST_NODES } from '../../../../support/storage-cluster.ts';
-import { TestVolume } from '../../../../support/storage-volume.ts';
+import { StorageCluster, TEST_CLUSTER, TEST_NODES } from '../../../../support/storage/storage-cluster.ts';
+import { TestVolume } from '../../../../support/storage/storage-volume.ts';
 
 const PG = 0 as PgIndex;
 const OLD = 'az3-b' as NodeId;

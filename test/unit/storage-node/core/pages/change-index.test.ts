@@ -6,8 +6,8 @@
 import { describe, expect, test } from 'vitest';
 import type { Lsn, NodeId, PageNumber, RunId } from '../../../../../src/log/lsn.ts';
 import { KIND, trailingLsn } from '../../../../../storage-node/core/api/keys.ts';
-import { StorageCluster, TEST_CLUSTER } from '../../../../support/storage-cluster.ts';
-import { TestVolume } from '../../../../support/storage-volume.ts';
+import { StorageCluster, TEST_CLUSTER } from '../../../../support/storage/storage-cluster.ts';
+import { TestVolume } from '../../../../support/storage/storage-volume.ts';
 
 const NODE = 'az1-a' as NodeId;
 const PAGES = 12;

@@ -5,7 +5,7 @@
  */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { CloneScenario } from '../../../../support/clone-scenario.ts';
+import { CloneScenario } from '../../../../support/storage/clone-scenario.ts';
 import { fullRuns } from '../../../../support/property-runs.ts';
 
 const RUNS = fullRuns(4);

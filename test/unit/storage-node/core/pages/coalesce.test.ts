@@ -3,8 +3,8 @@ import type { Lsn, NodeId, PageNumber, RunId } from '../../../../../src/log/lsn.
 import type { CoreEffect } from '../../../../../storage-node/core/api/effects.ts';
 import { IMAGE, parseKey, parsePageKey } from '../../../../../storage-node/core/api/keys.ts';
 import type { CoreLimits } from '../../../../../storage-node/core/api/limits.ts';
-import { StorageCluster, TEST_CLUSTER, TEST_NODES } from '../../../../support/storage-cluster.ts';
-import { TestVolume } from '../../../../support/storage-volume.ts';
+import { StorageCluster, TEST_CLUSTER, TEST_NODES } from '../../../../support/storage/storage-cluster.ts';
+import { TestVolume } from '../../../../support/storage/storage-volume.ts';
 
 const NODE = TEST_NODES[0]?.nodeId as NodeId;
 const PAGES = [1, 2, 3, 4, 5, 6] as PageNumber[];

@@ -6,8 +6,8 @@ import { describe, expect, test } from 'vitest';
 import { withOldRunsSealed } from '../../../../../compute-node/log/take-over/seal.ts';
 import { type Lsn, NO_LSN, type NodeId, type PgIndex } from '../../../../../src/log/lsn.ts';
 import { isSealed } from '../../../../../src/log/run.ts';
-import { StorageCluster } from '../../../../support/storage-cluster.ts';
-import { TestVolume } from '../../../../support/storage-volume.ts';
+import { StorageCluster } from '../../../../support/storage/storage-cluster.ts';
+import { TestVolume } from '../../../../support/storage/storage-volume.ts';
 
 const PG = 0 as PgIndex;
 

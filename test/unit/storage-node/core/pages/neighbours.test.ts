@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import type { Lsn, PageNumber, PgIndex, VolumeId } from '../../../../../src/log/lsn.ts';
 import { compareKeys, parsePageKey, SegmentKeys } from '../../../../../storage-node/core/api/keys.ts';
 import { readNeighbours } from '../../../../../storage-node/core/pages/neighbours.ts';
-import { takeRange } from '../../../../support/memory-kv.ts';
+import { takeRange } from '../../../../support/storage/memory-kv.ts';
 
 const keys = new SegmentKeys('vol00000' as VolumeId, 0 as PgIndex);
 const upTo = (count: number): number[] => Array.from({ length: count }, (_, i) => i + 1);

@@ -4,7 +4,7 @@ import type { NodeId, PageNumber } from '../../../../../src/log/lsn.ts';
 import type { PageCursor, PageEntry } from '../../../../../src/messages/pages.ts';
 import { COMMIT_INDEX, KIND } from '../../../../../storage-node/core/api/keys.ts';
 import { chanceFrom } from '../../../../support/chance.ts';
-import { copiedSegment, NODE, OTHER, PG } from '../../../../support/copied-segment.ts';
+import { copiedSegment, NODE, OTHER, PG } from '../../../../support/storage/copied-segment.ts';
 
 describe('a copy of pages', () => {
   test('has every record up to the requested LSN, none above, and every commit', () => {

@@ -5,7 +5,7 @@
  */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { PageScenario } from '../../../../support/page-scenario.ts';
+import { PageScenario } from '../../../../support/storage/page-scenario.ts';
 import { fullRuns } from '../../../../support/property-runs.ts';
 
 describe('page reads', () => {

@@ -2,8 +2,8 @@ import { describe, expect, test } from 'vitest';
 import { PAGE_SIZE_BYTES } from '../../../../../src/base/limits.ts';
 import type { Lsn, NodeId, RunId } from '../../../../../src/log/lsn.ts';
 import { IMAGE, KIND, parseKey, parsePageKey } from '../../../../../storage-node/core/api/keys.ts';
-import { StorageCluster, TEST_CLUSTER, TEST_NODES } from '../../../../support/storage-cluster.ts';
-import { TestVolume } from '../../../../support/storage-volume.ts';
+import { StorageCluster, TEST_CLUSTER, TEST_NODES } from '../../../../support/storage/storage-cluster.ts';
+import { TestVolume } from '../../../../support/storage/storage-volume.ts';
 
 const NODE = 'az1-a' as NodeId;
 

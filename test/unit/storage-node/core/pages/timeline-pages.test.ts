@@ -7,8 +7,8 @@ import type { KvEntry } from '../../../../../src/env/env.ts';
 import type { Lsn, NodeId, PageNumber, RunId } from '../../../../../src/log/lsn.ts';
 import { after, parseKey, parsePageKey, SegmentKeys } from '../../../../../storage-node/core/api/keys.ts';
 import type { CoreLimits } from '../../../../../storage-node/core/api/limits.ts';
-import { StorageCluster, TEST_NODES } from '../../../../support/storage-cluster.ts';
-import { TestVolume } from '../../../../support/storage-volume.ts';
+import { StorageCluster, TEST_NODES } from '../../../../support/storage/storage-cluster.ts';
+import { TestVolume } from '../../../../support/storage/storage-volume.ts';
 
 const NODE = 'az1-a' as NodeId;
 const RUN = 0 as RunId;

@@ -9,8 +9,8 @@ import type { NodeId, VolumeId } from '../../../../../src/log/lsn.ts';
 import { encodeName } from '../../../../../src/register/codec.ts';
 import { REGISTER_FORMAT } from '../../../../../src/register/values.ts';
 import { planStorageMemory } from '../../../../../storage-node/memory.ts';
-import { StorageCluster, TEST_CLUSTER, TEST_NODES } from '../../../../support/storage-cluster.ts';
-import { MemoryTransport } from '../../../../support/writer-memory-transport.ts';
+import { StorageCluster, TEST_CLUSTER, TEST_NODES } from '../../../../support/storage/storage-cluster.ts';
+import { MemoryTransport } from '../../../../support/log/writer-memory-transport.ts';
 
 it('warns before the limit, and then refuses only a record that no node has', () => {
   const cluster = new StorageCluster({ limits: { maxItems: 5 } });

@@ -5,9 +5,9 @@ import type { NodeId, PgIndex } from '../../../../../src/log/lsn.ts';
 import { encodeAcceptor } from '../../../../../src/register/acceptor.ts';
 import type { CoreEffect, CoreEvent } from '../../../../../storage-node/core/api/effects.ts';
 import { HARD_STATE } from '../../../../../storage-node/core/api/keys.ts';
-import { StorageCluster, TEST_CLUSTER, TEST_NODES } from '../../../../support/storage-cluster.ts';
-import { TestDisk } from '../../../../support/storage-disk.ts';
-import { TestVolume } from '../../../../support/storage-volume.ts';
+import { StorageCluster, TEST_CLUSTER, TEST_NODES } from '../../../../support/storage/storage-cluster.ts';
+import { TestDisk } from '../../../../support/storage/storage-disk.ts';
+import { TestVolume } from '../../../../support/storage/storage-volume.ts';
 
 const [A, B, C, D, E, F] = TEST_NODES.map(({ nodeId }) => nodeId) as [
   NodeId,

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { ForgetfulScenario } from '../../../../support/forgetful-scenario.ts';
+import { ForgetfulScenario } from '../../../../support/storage/forgetful-scenario.ts';
 import { fullRuns } from '../../../../support/property-runs.ts';
 
 test('nodes keep their promises, whatever old images their disks are restored from', () => {

@@ -4,9 +4,9 @@ import { NO_EPOCH } from '../../../../../src/log/epoch.ts';
 import type { Lsn, NodeId, PgIndex } from '../../../../../src/log/lsn.ts';
 import { encodeCluster } from '../../../../../src/register/codec.ts';
 import type { ClusterNode } from '../../../../../src/register/values.ts';
-import { StorageCluster, TEST_CLUSTER, TEST_NODES } from '../../../../support/storage-cluster.ts';
-import type { TestDisk } from '../../../../support/storage-disk.ts';
-import { TestVolume } from '../../../../support/storage-volume.ts';
+import { StorageCluster, TEST_CLUSTER, TEST_NODES } from '../../../../support/storage/storage-cluster.ts';
+import type { TestDisk } from '../../../../support/storage/storage-disk.ts';
+import { TestVolume } from '../../../../support/storage/storage-volume.ts';
 
 const [A, B, C, D, E, F] = TEST_NODES.map(({ nodeId }) => nodeId) as [
   NodeId,

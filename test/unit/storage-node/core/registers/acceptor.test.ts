@@ -2,8 +2,8 @@ import { describe, expect, test } from 'vitest';
 import { NO_EPOCH } from '../../../../../src/log/epoch.ts';
 import type { NodeId } from '../../../../../src/log/lsn.ts';
 import { encodeCluster } from '../../../../../src/register/codec.ts';
-import { StorageCluster, TEST_CLUSTER, TEST_NODES } from '../../../../support/storage-cluster.ts';
-import { TestVolume } from '../../../../support/storage-volume.ts';
+import { StorageCluster, TEST_CLUSTER, TEST_NODES } from '../../../../support/storage/storage-cluster.ts';
+import { TestVolume } from '../../../../support/storage/storage-volume.ts';
 
 const NODE = 'az1-a' as NodeId;
 const ballot = (number: number) => ({ number, writerId: 'p' });

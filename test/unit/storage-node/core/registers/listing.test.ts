@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { SortedKeys } from '../../../../../storage-node/core/api/sorted-keys.ts';
 import { SeededRandom } from '../../../../support/seeded-random.ts';
-import { StorageCluster, TEST_CLUSTER } from '../../../../support/storage-cluster.ts';
+import { StorageCluster, TEST_CLUSTER } from '../../../../support/storage/storage-cluster.ts';
 
 it('lists keys in pages, and all at once for a caller that sets no limit', () => {
   const cluster = new StorageCluster();

@@ -1,8 +1,8 @@
 /** A scrub keeps its schedule and its position across restarts. */
 import { expect, test } from 'vitest';
 import type { NodeId } from '../../../../../src/log/lsn.ts';
-import { StorageCluster, TEST_CLUSTER } from '../../../../support/storage-cluster.ts';
-import { TestVolume } from '../../../../support/storage-volume.ts';
+import { StorageCluster, TEST_CLUSTER } from '../../../../support/storage/storage-cluster.ts';
+import { TestVolume } from '../../../../support/storage/storage-volume.ts';
 
 const NODE = 'az1-a' as NodeId;
 const PAGES = 640;

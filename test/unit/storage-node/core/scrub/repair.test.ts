@@ -9,8 +9,8 @@ import {
   SegmentKeys,
 } from '../../../../../storage-node/core/api/keys.ts';
 import type { CoreLimits } from '../../../../../storage-node/core/api/limits.ts';
-import { StorageCluster } from '../../../../support/storage-cluster.ts';
-import { TestVolume } from '../../../../support/storage-volume.ts';
+import { StorageCluster } from '../../../../support/storage/storage-cluster.ts';
+import { TestVolume } from '../../../../support/storage/storage-volume.ts';
 
 const NODE = 'az1-a' as NodeId;
 const PAGES = 12;

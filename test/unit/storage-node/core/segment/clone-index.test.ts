@@ -7,7 +7,7 @@ import { DEFAULT_CORE_LIMITS } from '../../../../../storage-node/core/api/limits
 import { InstalledManifest } from '../../../../../storage-node/core/segment/installed-manifest.ts';
 import { SegmentTable } from '../../../../../storage-node/core/segment/segment-table.ts';
 import { Segment } from '../../../../../storage-node/core/segment/segment.ts';
-import { TestVolume } from '../../../../support/storage-volume.ts';
+import { TestVolume } from '../../../../support/storage/storage-volume.ts';
 
 const PG = 0 as PgIndex;
 const STEP = fc.record({ clone: fc.nat(3), run: fc.nat(2), lsn: fc.nat(4), isRemoved: fc.boolean() });

@@ -6,7 +6,7 @@ import { unpackBoxcar } from '../../../../../src/log/codec.ts';
 import type { Lsn, PageNumber } from '../../../../../src/log/lsn.ts';
 import { PackedRecords } from '../../../../../src/log/packed-records.ts';
 import { HeldLog, type Piece } from '../../../../../storage-node/core/segment/held-log.ts';
-import { TestVolume } from '../../../../support/storage-volume.ts';
+import { TestVolume } from '../../../../support/storage/storage-volume.ts';
 import { scaledRuns } from '../../../../support/property-runs.ts';
 
 const volume = new TestVolume('vol00000', { pgPages: 8 });

@@ -8,7 +8,7 @@ import {
   provenBy,
   whyNotExtends,
 } from '../../../../../storage-node/core/segment/manifests.ts';
-import { TestVolume } from '../../../../support/storage-volume.ts';
+import { TestVolume } from '../../../../support/storage/storage-volume.ts';
 
 const at = (vdl: number, coalesced = vdl) => ({
   pg: 0 as PgIndex,

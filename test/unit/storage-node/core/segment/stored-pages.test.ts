@@ -4,8 +4,8 @@
  */
 import { describe, expect, test } from 'vitest';
 import type { Lsn, NodeId, PageNumber, PgIndex, RunId } from '../../../../../src/log/lsn.ts';
-import { StorageCluster } from '../../../../support/storage-cluster.ts';
-import { TestVolume } from '../../../../support/storage-volume.ts';
+import { StorageCluster } from '../../../../support/storage/storage-cluster.ts';
+import { TestVolume } from '../../../../support/storage/storage-volume.ts';
 import { StoredPages } from '../../../../../storage-node/core/segment/stored-pages.ts';
 
 const NODE = 'az1-a' as NodeId;

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import type { Lsn, NodeId } from '../../../../../src/log/lsn.ts';
-import { StorageCluster } from '../../../../support/storage-cluster.ts';
-import { TestVolume } from '../../../../support/storage-volume.ts';
+import { StorageCluster } from '../../../../support/storage/storage-cluster.ts';
+import { TestVolume } from '../../../../support/storage/storage-volume.ts';
 
 const NODE = 'az1-a' as NodeId;
 

@@ -13,7 +13,7 @@ import {
   bulkLoadedManifest,
   bulkLoadedRetention,
 } from '../../../../../compute-node/bulk-load/first-values.ts';
-import { StorageCluster, TEST_CLUSTER, TEST_NODES } from '../../../../support/storage-cluster.ts';
+import { StorageCluster, TEST_CLUSTER, TEST_NODES } from '../../../../support/storage/storage-cluster.ts';
 
 const VOLUME = 'filled000000001' as VolumeId;
 const PG = 0 as PgIndex;

@@ -3,8 +3,8 @@ import { type Epoch, compareEpochs } from '../../../../../src/log/epoch.ts';
 import type { Lsn, NodeId, RunId } from '../../../../../src/log/lsn.ts';
 import { encodeManifest } from '../../../../../src/register/codec.ts';
 import { KIND } from '../../../../../storage-node/core/api/keys.ts';
-import { StorageCluster, TEST_CLUSTER, TEST_NODES } from '../../../../support/storage-cluster.ts';
-import { TestVolume } from '../../../../support/storage-volume.ts';
+import { StorageCluster, TEST_CLUSTER, TEST_NODES } from '../../../../support/storage/storage-cluster.ts';
+import { TestVolume } from '../../../../support/storage/storage-volume.ts';
 
 const NODE = 'az1-a' as NodeId;
 const PEER = 'az1-b' as NodeId;

@@ -10,7 +10,7 @@ import { avoidWasmInliningBug } from '../../../../../../compute-node/engine/wasm
 import { checkDatabase } from '../../../../../../compute-node/engine/worker/import/check-database.ts';
 import type { CheckResult } from '../../../../../../compute-node/engine/worker-messages.ts';
 import { decryptSectors, newScratchKey } from '../../../../../../src/adapters/encryption/scratch-file.ts';
-import { copyInUse, readDatabase, writeDatabase } from '../../../../../support/database-files.ts';
+import { copyInUse, readDatabase, writeDatabase } from '../../../../../support/sqlite/database-files.ts';
 
 let folder = '';
 beforeEach(() => {

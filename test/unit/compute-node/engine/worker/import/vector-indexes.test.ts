@@ -10,9 +10,9 @@ import { decryptSectors, newScratchKey } from '../../../../../../src/adapters/en
 import { PAGE_SIZE_BYTES } from '../../../../../../src/base/limits.ts';
 import { LEVELS } from '../../../../../../src/level/levels.ts';
 import { toPageNumber } from '../../../../../../src/log/lsn.ts';
-import { CoreHarness } from '../../../../../support/core-harness.ts';
-import { readDatabase, writeDatabase } from '../../../../../support/database-files.ts';
-import { MemoryVolume } from '../../../../../support/memory-volume.ts';
+import { CoreHarness } from '../../../../../support/engine/core-harness.ts';
+import { readDatabase, writeDatabase } from '../../../../../support/sqlite/database-files.ts';
+import { MemoryVolume } from '../../../../../support/engine/memory-volume.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'tidemark-vectors-'));
 afterAll(() => rmSync(folder, { recursive: true }));

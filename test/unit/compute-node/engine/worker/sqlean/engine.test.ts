@@ -12,9 +12,9 @@ import { newScratchKey } from '../../../../../../src/adapters/encryption/scratch
 import { MIB, PAGE_SIZE_BYTES } from '../../../../../../src/base/limits.ts';
 import { LEVELS } from '../../../../../../src/level/levels.ts';
 import { toPageNumber } from '../../../../../../src/log/lsn.ts';
-import { CoreHarness } from '../../../../../support/core-harness.ts';
-import { writeDatabase } from '../../../../../support/database-files.ts';
-import { MemoryVolume } from '../../../../../support/memory-volume.ts';
+import { CoreHarness } from '../../../../../support/engine/core-harness.ts';
+import { writeDatabase } from '../../../../../support/sqlite/database-files.ts';
+import { MemoryVolume } from '../../../../../support/engine/memory-volume.ts';
 
 const uuidOf = (version: number) =>
   expect.stringMatching(`^[0-9a-f]{8}-[0-9a-f]{4}-${version}[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$`);

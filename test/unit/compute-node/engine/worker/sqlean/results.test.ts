@@ -7,7 +7,7 @@ import { SqliteLibrary } from '../../../../../../compute-node/engine/worker/sqli
 import { LEVELS } from '../../../../../../src/level/levels.ts';
 import { scaledRuns } from '../../../../../support/property-runs.ts';
 import { SeededRandom } from '../../../../../support/seeded-random.ts';
-import { openSqlean, type SqleanDatabase } from '../../../../../support/sqlean.ts';
+import { openSqlean, type SqleanDatabase } from '../../../../../support/sqlite/sqlean.ts';
 
 let ours: PlainDatabase;
 let theirs: SqleanDatabase;

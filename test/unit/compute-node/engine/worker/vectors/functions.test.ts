@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import Database from 'libsql';
 import { describe, expect, it } from 'vitest';
-import { CoreHarness } from '../../../../../support/core-harness.ts';
+import { CoreHarness } from '../../../../../support/engine/core-harness.ts';
 import { scaledRuns } from '../../../../../support/property-runs.ts';
 
 const harness = await CoreHarness.create();

@@ -3,7 +3,7 @@ import Database from 'libsql';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { SqliteLibrary } from '../../../../../../compute-node/engine/worker/sqlite/sqlite-library.ts';
 import { LEVELS } from '../../../../../../src/level/levels.ts';
-import { CoreHarness } from '../../../../../support/core-harness.ts';
+import { CoreHarness } from '../../../../../support/engine/core-harness.ts';
 
 const SCHEMA = `
   CREATE TABLE t (id INTEGER PRIMARY KEY, v F32_BLOB(2), wide F64_BLOB(2), plain BLOB, empty F32_BLOB(0));

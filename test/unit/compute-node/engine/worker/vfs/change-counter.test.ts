@@ -1,6 +1,6 @@
 /** The change counter is not stored as data, but every connection still detects a stale cache by it. */
 import { describe, expect, it } from 'vitest';
-import { CoreHarness } from '../../../../../support/core-harness.ts';
+import { CoreHarness } from '../../../../../support/engine/core-harness.ts';
 
 const FILL =
   "WITH RECURSIVE g(i) AS (SELECT 1 UNION ALL SELECT i+1 FROM g WHERE i<3000) INSERT INTO t(v) SELECT printf('%0400d', i) FROM g";

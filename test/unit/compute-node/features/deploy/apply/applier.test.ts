@@ -3,12 +3,12 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import type { FollowRequest } from '../../../../../../compute-node/features/deploy/api.ts';
 import { Session, withWideningReach } from '../../../../../../compute-node/features/deploy/session.ts';
 import { runQueries } from '../../../../../../compute-node/features/diff/engine-side.ts';
-import { openEngine } from '../../../../../support/open-engine.ts';
+import { openEngine } from '../../../../../support/engine/open-engine.ts';
 import type { FollowRules } from '../../../../../../src/register/deployment.ts';
-import { testLimits } from '../../../../../support/core-harness.ts';
-import { engineWorkerUrl } from '../../../../../support/engine-worker.ts';
-import { MemoryVolume } from '../../../../../support/memory-volume.ts';
-import { PlainDeployment } from '../../../../../support/plain-deployment.ts';
+import { testLimits } from '../../../../../support/engine/core-harness.ts';
+import { engineWorkerUrl } from '../../../../../support/engine/engine-worker.ts';
+import { MemoryVolume } from '../../../../../support/engine/memory-volume.ts';
+import { PlainDeployment } from '../../../../../support/features/plain-deployment.ts';
 
 const USERS = 'CREATE TABLE users (id INTEGER PRIMARY KEY, email TEXT)';
 

@@ -4,9 +4,9 @@
  */
 import { expect, it } from 'vitest';
 import { PAGE_SIZE_BYTES } from '../../../../../../src/base/limits.ts';
-import { CoreHarness } from '../../../../../support/core-harness.ts';
-import { PlainDeployment } from '../../../../../support/plain-deployment.ts';
-import { databaseFrom } from '../../../../../support/plain-merge.ts';
+import { CoreHarness } from '../../../../../support/engine/core-harness.ts';
+import { PlainDeployment } from '../../../../../support/features/plain-deployment.ts';
+import { databaseFrom } from '../../../../../support/features/plain-merge.ts';
 import { SeededRandom } from '../../../../../support/seeded-random.ts';
 
 const SEEDS = Number(process.env.TIDEMARK_FATE_SEEDS ?? 2);

@@ -7,9 +7,9 @@ import { DEFAULT_SESSION_LIMITS } from '../../../../../../compute-node/session/l
 import type { SessionStream } from '../../../../../../compute-node/session/session-stream.ts';
 import { Sessions } from '../../../../../../compute-node/session/sessions.ts';
 import { TidemarkError } from '../../../../../../src/base/errors.ts';
-import { stepOf } from '../../../../../support/core-harness.ts';
-import { MemoryTenants, memoryBlocks } from '../../../../../support/memory-blocks.ts';
-import { MemoryEngine } from '../../../../../support/memory-engine.ts';
+import { stepOf } from '../../../../../support/engine/core-harness.ts';
+import { MemoryTenants, memoryBlocks } from '../../../../../support/features/memory-blocks.ts';
+import { MemoryEngine } from '../../../../../support/engine/memory-engine.ts';
 
 const BLOCKED = { code: 'VOLUME_BLOCKED', message: expect.stringContaining('unpaid') };
 let tenants: MemoryTenants;

@@ -13,7 +13,7 @@ import { NO_LSN, type VolumeId } from '../../../../../../src/log/lsn.ts';
 import { encodeRetention, encodeSettings } from '../../../../../../src/register/codec.ts';
 import { DEFAULT_MODE } from '../../../../../../src/register/mode.ts';
 import type { SettingsValue } from '../../../../../../src/register/values.ts';
-import { AcceptorCluster, NINE } from '../../../../../support/acceptor-cluster.ts';
+import { AcceptorCluster, NINE } from '../../../../../support/storage/acceptor-cluster.ts';
 
 function setUp(inForce = 8) {
   const cluster = new AcceptorCluster();

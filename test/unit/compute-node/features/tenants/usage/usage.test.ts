@@ -15,8 +15,12 @@ import type { NodeUsage } from '../../../../../../compute-node/features/tenants/
 import { TidemarkError } from '../../../../../../src/base/errors.ts';
 import { PAGE_SIZE_BYTES } from '../../../../../../src/base/limits.ts';
 import { type Lsn, toPageNumber } from '../../../../../../src/log/lsn.ts';
-import { HOUR_MS, SkippingCluster, type SkippingNode } from '../../../../../support/skipping-cluster.ts';
-import { TEST_NODES } from '../../../../../support/storage-cluster.ts';
+import {
+  HOUR_MS,
+  SkippingCluster,
+  type SkippingNode,
+} from '../../../../../support/compute/skipping-cluster.ts';
+import { TEST_NODES } from '../../../../../support/storage/storage-cluster.ts';
 
 describe('on a cluster', () => {
   const ALWAYS = { fromHour: 0, toHour: 1_000_000 };

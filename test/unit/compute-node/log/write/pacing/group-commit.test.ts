@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { NodeId } from '../../../../../../src/log/lsn.ts';
-import { HEAD_FIRST, NODES, recordsOf, WriterNet } from '../../../../../support/writer-net.ts';
+import { HEAD_FIRST, NODES, recordsOf, WriterNet } from '../../../../../support/log/writer-net.ts';
 
 const [a, b, c, d] = NODES as [NodeId, NodeId, NodeId, NodeId];
 const QUORUM = [a, b, c, d];

@@ -1,0 +1,225 @@
+/** A Hrana server over in-memory engines for tests, with raw HTTP and WebSocket clients. */
+import { WebSocket } from 'ws';
+import type { Engine, EngineConnection } from '../../../compute-node/engine/api.ts';
+import { type HttpServer, startHttpServer } from '../../../compute-node/server/http-server.ts';
+import type { HttpServerOptions } from '../../../compute-node/server/server-options.ts';
+import type { AuditLog } from '../../../compute-node/server/audit/audit-log.ts';
+import type { Tokens } from '../../../compute-node/server/access/tokens.ts';
+import { DEFAULT_HRANA_LIMITS, type HranaLimits } from '../../../compute-node/server/transport/limits.ts';
+import type { ClusterMember } from '../../../compute-node/server/peers/member.ts';
+import { DEFAULT_SESSION_LIMITS, type SessionLimits } from '../../../compute-node/session/limits.ts';
+import { idleTimers, type IdleTimers } from '../../../compute-node/session/idle-timers.ts';
+import { Sessions } from '../../../compute-node/session/sessions.ts';
+import type { Timelines } from '../../../compute-node/timelines/api.ts';
+import { TimelineConnection } from '../../../compute-node/timelines/sql/connection.ts';
+import { roleAt } from '../../../src/access/roles.ts';
+import type { Logger } from '../../../src/adapters/logger.ts';
+import { TidemarkError } from '../../../src/base/errors.ts';
+import { MemoryEngine } from '../engine/memory-engine.ts';
+import { parseVolumeDomain } from '../../../src/access/volume-domain.ts';
+
+export interface TestServer {
+  readonly server: HttpServer;
+  readonly url: string;
+  readonly wsUrl: string;
+  readonly sessions: Sessions;
+  readonly engines: Map<string, MemoryEngine>;
+  readonly logged: string[];
+  close(): Promise<void>;
+}
+
+export interface TestServerOptions {
+  readonly volumes?: readonly string[];
+  /** Serves every volume, instead of the in-memory engines. */
+  readonly engine?: Engine;
+  /** Replaces the whole lookup of volumes. */
+  readonly resolveVolume?: HttpServerOptions['resolveVolume'];
+  readonly hasVolume?: HttpServerOptions['hasVolume'];
+  readonly replicaSource?: HttpServerOptions['replicaSource'];
+  readonly unsafeReplicaTransactions?: boolean;
+  readonly sessionLimits?: Partial<SessionLimits>;
+  readonly hranaLimits?: Partial<HranaLimits>;
+  readonly timers?: IdleTimers;
+  /** If set, the server accepts timeline statements. */
+  readonly timelines?: Timelines;
+  readonly volumeDomain?: string;
+  readonly advertiseUrl?: string;
+  readonly token?: string;
+  readonly tokens?: Tokens;
+  readonly audit?: AuditLog;
+  readonly admin?: HttpServerOptions['admin'];
+  readonly ready?: HttpServerOptions['ready'];
+  readonly findLabelled?: HttpServerOptions['findLabelled'];
+  readonly acceptPeer?: NonNullable<HttpServerOptions['acceptPeer']>;
+  readonly watchMember?: HttpServerOptions['watchMember'];
+  /** Defaults to any free port. */
+  readonly port?: number;
+  /** Makes the server one of several in a cluster, which share a secret. */
+  readonly member?: Omit<ClusterMember, 'url'>;
+}
+
+/** With these limits, no idle timeout ends a transaction and so brings about what a poll waits for. */
+export const NO_IDLE_TIMEOUT = { writeTransactionIdleMs: 3_600_000 };
+
+export async function startTestServer(options: TestServerOptions = {}): Promise<TestServer> {
+  const engines = new Map((options.volumes ?? ['main']).map((name) => [name, new MemoryEngine()]));
+  const limits = { ...DEFAULT_SESSION_LIMITS, ...options.sessionLimits };
+  const sessions = new Sessions(limits, options.timers ?? idleTimers);
+  const logged: string[] = [];
+  const logger: Logger = { log: (_level, message) => logged.push(message), with: () => logger };
+  const { member } = options;
+  const server = await startHttpServer({
+    host: '127.0.0.1',
+    port: options.port ?? 0,
+    sessions,
+    resolveVolume: async (name, how) => {
+      if (options.resolveVolume !== undefined) return options.resolveVolume(name, how);
+      const { grants } = how;
+      const engine = options.engine ?? engines.get(name);
+      if (engine === undefined) {
+        throw new TidemarkError('VOLUME_NOT_FOUND', `there is no volume ${name}`, { nextStep: 'create it' });
+      }
+      const connect = (): Promise<EngineConnection> =>
+        engine.connect({ readonly: false, role: roleAt(grants, name) ?? 'read' });
+      const { timelines } = options;
+      if (timelines === undefined) return { name, connect };
+      const context = { timelines, volume: name, pointInTime: null, grants };
+      return { name, connect: () => TimelineConnection.open(connect, context) };
+    },
+    hasVolume: options.hasVolume ?? (async (name) => engines.has(name)),
+    ...(options.replicaSource === undefined ? {} : { replicaSource: options.replicaSource }),
+    unsafeReplicaTransactions: options.unsafeReplicaTransactions ?? false,
+    admin: options.admin ?? null,
+    ...(options.watchMember === undefined ? {} : { watchMember: options.watchMember }),
+    ...(options.acceptPeer === undefined ? {} : { acceptPeer: options.acceptPeer }),
+    ...(options.findLabelled === undefined ? {} : { findLabelled: options.findLabelled }),
+    ...(member === undefined ? {} : { member: () => Promise.resolve({ url: server.url, ...member }) }),
+    metrics: () => 'tidemark_up 1\n',
+    ready: options.ready ?? (() => ({ ready: true, reason: null })),
+    version: 'tidemark 0.0.0-test',
+    auth:
+      options.token === undefined && options.tokens === undefined
+        ? null
+        : { token: options.token ?? null, tokens: options.tokens ?? null },
+    audit: options.audit ?? null,
+    advertiseUrl: options.advertiseUrl ?? null,
+    volumeDomain: options.volumeDomain === undefined ? null : parseVolumeDomain(options.volumeDomain),
+    allowedOrigins: [],
+    limits: { ...DEFAULT_HRANA_LIMITS, ...options.hranaLimits },
+    logger,
+  });
+  return {
+    server,
+    url: server.url,
+    wsUrl: server.url.replace('http', 'ws'),
+    sessions,
+    engines,
+    logged,
+    close: async () => {
+      await server.close();
+      for (const engine of engines.values()) await engine.close();
+    },
+  };
+}
+
+export interface JsonResponse {
+  readonly status: number;
+  readonly headers: Headers;
+  // biome-ignore lint/suspicious/noExplicitAny: tests look into answers of every shape
+  readonly body: any;
+}
+
+export async function postJson(
+  url: string,
+  body: unknown,
+  headers: Record<string, string> = {},
+): Promise<JsonResponse> {
+  const response = await fetch(url, {
+    method: 'POST',
+    headers: { 'content-type': 'application/json', ...headers },
+    body: typeof body === 'string' ? body : JSON.stringify(body),
+  });
+  const text = await response.text();
+  return { status: response.status, headers: response.headers, body: text === '' ? null : JSON.parse(text) };
+}
+
+/** A raw Hrana client over WebSocket. It sends and returns messages unchanged. */
+export class RawWs {
+  readonly webSocket: WebSocket;
+  readonly closed: Promise<{ code: number; reason: string }>;
+  readonly #messages: unknown[] = [];
+  readonly #waiting: ((message: unknown) => void)[] = [];
+  #nextId = 1;
+
+  private constructor(webSocket: WebSocket) {
+    this.webSocket = webSocket;
+    this.closed = new Promise((resolve) => {
+      webSocket.on('close', (code, reason) => resolve({ code, reason: reason.toString() }));
+    });
+    webSocket.on('message', (data) => {
+      const message: unknown = JSON.parse(data.toString());
+      const waiting = this.#waiting.shift();
+      if (waiting === undefined) this.#messages.push(message);
+      else waiting(message);
+    });
+  }
+
+  static async open(
+    url: string,
+    protocols: string[] = ['hrana3'],
+    hello: object | null = {},
+  ): Promise<RawWs> {
+    const webSocket = new WebSocket(url, protocols);
+    const raw = new RawWs(webSocket);
+    await new Promise((resolve, reject) => {
+      webSocket.on('open', resolve);
+      webSocket.on('error', reject);
+    });
+    if (hello !== null) {
+      raw.send({ type: 'hello', jwt: null, ...hello });
+      await raw.next();
+    }
+    return raw;
+  }
+
+  send(message: unknown): void {
+    this.webSocket.send(typeof message === 'string' ? message : JSON.stringify(message));
+  }
+
+  // biome-ignore lint/suspicious/noExplicitAny: as above
+  next(): Promise<any> {
+    if (this.#messages.length > 0) return Promise.resolve(this.#messages.shift());
+    return new Promise((resolve) => this.#waiting.push(resolve));
+  }
+
+  /** Sends one request. `next` returns its response. */
+  post(request: object): number {
+    const id = this.#nextId++;
+    this.send({ type: 'request', request_id: id, request });
+    return id;
+  }
+
+  /** Sends one request and returns the response. No other request may be in flight. */
+  // biome-ignore lint/suspicious/noExplicitAny: as above
+  async ask(request: object): Promise<any> {
+    this.post(request);
+    return this.next();
+  }
+
+  execute(streamId: number, sql: string, args: unknown[] = []) {
+    return this.ask({ type: 'execute', stream_id: streamId, stmt: { sql, args } });
+  }
+
+  close(): void {
+    this.webSocket.close();
+  }
+}
+
+/** Waits until `read` returns the same number twice, `pauseMs` apart, and returns that number. */
+export async function settled(read: () => number, pauseMs = 150): Promise<number> {
+  for (;;) {
+    const before = read();
+    await new Promise((resolve) => setTimeout(resolve, pauseMs));
+    if (read() === before) return before;
+  }
+}

@@ -1,0 +1,51 @@
+/** Masks a database that libSQL's SQLite has written, and runs the same mask in that SQLite. */
+import { createReadStream, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import Database from 'libsql';
+import { expect, onTestFinished } from 'vitest';
+import { openPages } from '../../../compute-node/engine/import-database.ts';
+import { maskDatabase } from '../../../compute-node/engine/worker/mask/mask-database.ts';
+import { newScratchKey, receiveScratch } from '../../../src/adapters/encryption/scratch-file.ts';
+import { HIGHEST_LEVEL } from '../../../src/level/levels.ts';
+
+export const numbers = (count: number) =>
+  `WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < ${count})`;
+
+/** Returns the masked copy, and the source after the same mask in the other SQLite. */
+export async function mask(schema: string, sql: string, removedValuesBytes?: number) {
+  const folder = mkdtempSync(join(tmpdir(), 'tidemark-masks-'));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const path = join(folder, 'source.db');
+  const plain = new Database(path);
+  plain.exec(`PRAGMA secure_delete=OFF; PRAGMA synchronous=OFF; ${schema}`);
+  const original = { path: `${path}.in`, ...(await receiveScratch(createReadStream(path), `${path}.in`)) };
+  const masked = { path: `${path}.out`, key: newScratchKey() };
+  const scratchLimits = { tempDirectory: folder, tempBytes: null };
+  const setup = {
+    kind: 'mask',
+    original,
+    masked,
+    sql,
+    foreignKeys: true,
+    level: HIGHEST_LEVEL,
+    scratchLimits,
+  } as const;
+  const result = await maskDatabase(setup, null, removedValuesBytes);
+  if (result.kind === 'refused') throw new Error(`${result.code}: ${result.message}`);
+  const pages = await openPages(masked.path, masked.key);
+  const bytes = Buffer.from(await pages.read(1, result.pages));
+  await pages.close();
+  writeFileSync(`${path}.copy`, bytes);
+  plain.exec(`PRAGMA foreign_keys=ON; ${sql.replace('VACUUM;', '')}`);
+  const copy = new Database(`${path}.copy`);
+  const rows = (db: typeof copy, query: string) => db.prepare(query).raw().all();
+  expect(rows(copy, 'PRAGMA integrity_check')).toEqual([['ok']]);
+  return {
+    bytes,
+    plainBytes: readFileSync(path),
+    warnings: result.warnings,
+    rows: (query: string) => rows(copy, query),
+    expectSame: (query: string) => expect(rows(copy, query), query).toEqual(rows(plain, query)),
+  };
+}

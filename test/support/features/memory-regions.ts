@@ -1,0 +1,220 @@
+import { NodeBulkLoader } from '../../../compute-node/bulk-load/bulk-loader.ts';
+import {
+  type NamedVolume,
+  openDirectory,
+  type VolumeDirectory,
+} from '../../../compute-node/cluster/io/directory.ts';
+import { StorageLinks } from '../../../compute-node/cluster/io/storage-links.ts';
+import { GlobalDatabases } from '../../../compute-node/features/global/global-databases.ts';
+import { type GlobalContext, NO_REGIONS } from '../../../compute-node/features/global/link/context.ts';
+import type { Question, Regions, View } from '../../../compute-node/features/global/link/messages.ts';
+import { globalStateOf } from '../../../compute-node/features/global/link/mode.ts';
+import type { GlobalState } from '../../../compute-node/features/global/link/state.ts';
+import { Drops } from '../../../compute-node/timelines/drops.ts';
+import { VolumeModes } from '../../../compute-node/volumes/modes.ts';
+import { OpenVolumes } from '../../../compute-node/volumes/open.ts';
+import { nodeClock } from '../../../src/adapters/clock.ts';
+import { nodeCrc32 } from '../../../src/adapters/crc32.ts';
+import { silentLogger } from '../../../src/adapters/logger.ts';
+import { nodeRandom } from '../../../src/adapters/random.ts';
+import { nodeTimers } from '../../../src/adapters/timers.ts';
+import { TidemarkError } from '../../../src/base/errors.ts';
+import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
+import { toLsn, toPageNumber, type VolumeId } from '../../../src/log/lsn.ts';
+import { MemoryEngine } from '../engine/memory-engine.ts';
+import { TEST_NODES } from '../storage/storage-cluster.ts';
+import { MemoryTransport } from '../log/writer-memory-transport.ts';
+
+export const common = {
+  clock: nodeClock,
+  timers: nodeTimers,
+  random: nodeRandom,
+  logger: silentLogger,
+  crc32: nodeCrc32,
+};
+export const UNOBSERVED = { onProgress: () => {}, signal: new AbortController().signal };
+export const POLLING = { interval: 10 };
+const closing: (() => Promise<void>)[] = [];
+
+/** Call it after each test. */
+export async function closeRegions(): Promise<void> {
+  await Promise.all(closing.splice(0).map((close) => close()));
+}
+
+/** Adds to what `closeRegions` closes. */
+export function closeLater(close: () => Promise<void>): void {
+  closing.push(close);
+}
+
+export function computeNode(
+  { clients }: MemoryTransport,
+  directory: VolumeDirectory,
+  computeId: string,
+  regions: Regions,
+) {
+  const { clusterId } = directory.cluster;
+  const parts = { ...common, clients, directory, computeId, commitTimeoutMs: 60_000 };
+  const links = new StorageLinks({ ...parts, clusterId, computeUrl: 'http://here' });
+  const unused = (): Promise<never> => Promise.reject(new Error('not used'));
+  const volumes = new OpenVolumes({
+    ...parts,
+    links,
+    maxOpenVolumes: 10,
+    engines: {
+      whenReady: async () => {},
+      open: async (opening, _onEnded, onMode) => {
+        const { mode } = await directory.settings.read((await opening).volume);
+        if (mode !== undefined) onMode?.(mode);
+        return new MemoryEngine();
+      },
+      openPast: unused,
+      openReplica: unused,
+    },
+  });
+  const nothing = async (): Promise<void> => {};
+  const context: GlobalContext = {
+    ...{
+      ...parts,
+      links,
+      volumes,
+      regions,
+      followSettings: nothing,
+      clearAway: (named: NamedVolume) => new Drops(context).clearAway(named),
+      spillsTo: () => null,
+    },
+    modes: new VolumeModes({ ...parts, volumes }),
+    bulkLoader: new NodeBulkLoader({ ...parts, giveUp: nothing }),
+    readMode: (volume: VolumeId) => directory.settings.readMode(volume),
+  } as unknown as GlobalContext;
+  const global = new GlobalDatabases(context);
+  const close = async (): Promise<void> => {
+    global.close();
+    await volumes.close();
+    links.close();
+  };
+  return { context, volumes, global, close };
+}
+
+interface Network {
+  /** Fails the requests that this region sends. */
+  isCut: boolean;
+  /** Fails the requests to and from these regions. */
+  readonly separated: string[];
+}
+
+type Reachable = Record<string, { readonly global: GlobalDatabases; readonly network: Network }>;
+
+async function region(own: string, peers: readonly string[], all: Reachable, lal: number) {
+  const transport = new MemoryTransport();
+  const settings = { defaultPgPages: 100, lal };
+  const directory = await openDirectory({
+    ...common,
+    clients: transport.clients,
+    nodes: TEST_NODES,
+    settings,
+  });
+  const network: Network = { isCut: false, separated: [] };
+  const cross = async <T>(to: string, message: T): Promise<T> =>
+    network.isCut || network.separated.includes(to) || all[to]!.network.separated.includes(own)
+      ? Promise.reject(new TidemarkError('UNAVAILABLE', 'cut'))
+      : message;
+  const regions: Regions = {
+    ...NO_REGIONS,
+    own,
+    peers,
+    call: async (name, request) =>
+      cross(request.to, await all[request.to]!.global.respond(name, await cross(request.to, request))),
+    upload: (to, name, frames) => all[to]!.global.receiveCopy(name, frames),
+  };
+  const nodes: ReturnType<typeof computeNode>[] = [];
+  /** Starts a compute node of this cluster, which knows the given regions. */
+  const startNode = (known: Regions) => {
+    const node = computeNode(transport, directory, `${own}-${nodes.length}`, known);
+    nodes.push(node);
+    return node;
+  };
+  const { context, volumes, global } = startNode(regions);
+  closing.push(async () => {
+    await Promise.all(nodes.map(({ close }) => close()));
+    directory.close();
+    transport.close();
+  });
+  await directory.createVolume('main', { foreignKeys: own === 'eu' });
+  const open = () => volumes.get('main');
+  const state = async () => globalStateOf((await open()).mode) as GlobalState;
+  return { name: own, context, directory, volumes, global, regions, network, open, state, startNode };
+}
+
+export type Region = Awaited<ReturnType<typeof region>>;
+
+/** Each region has a volume `main`, which was never written to. */
+export async function startRegions<Name extends string>(names: readonly Name[], secondLal = 1_000) {
+  const all = {} as Record<Name, Region>;
+  for (const name of names)
+    all[name] = await region(
+      name,
+      names.filter((other) => other !== name),
+      all,
+      name === names[1] ? secondLal : 1_000,
+    );
+  return all;
+}
+
+export const unusedRegions = (secondLal?: number) => startRegions(['us', 'eu'], secondLal);
+
+/** Returns a view with the region's stored state. */
+export async function viewOf({ state, directory }: Region): Promise<View> {
+  const settings = { foreignKeys: false, concurrentTransactions: false, maxBytes: null };
+  const live = {
+    lsn: toLsn(1),
+    position: null,
+    end: null,
+    tail: null,
+    isArmed: false,
+    isCurrent: false,
+    lagMs: 0,
+  };
+  return { ...(await state()), ...live, settings, level: directory.level.inForce };
+}
+
+export async function twoRegions(secondLal = 1_000) {
+  const { us, eu } = await unusedRegions(secondLal);
+  await write(us, 1, 0);
+  const add = (maxLagMs: number | null = null) => us.global.add('main', { to: 'eu', maxLagMs }, UNOBSERVED);
+  /** Sends a request to `us` as if `eu` had this view. */
+  const ask = async (question: Question, fields: Partial<View> = {}) => {
+    const view = { ...(await viewOf(eu)), ...fields };
+    return us.global.respond('main', { to: 'us', view, question });
+  };
+  return { us, eu, add, ask };
+}
+
+/** Fills a page with `byte`. Zeros in page 1 mean that the database has no pages. */
+export async function write({ open }: Region, page: number, byte: number): Promise<void> {
+  const { log } = await open();
+  const body = new Uint8Array(PAGE_SIZE_BYTES).fill(byte);
+  await log.whenDurable(log.submit({ changes: [{ page: toPageNumber(page), kind: 'image', body }] }).cpl);
+}
+
+export async function read({ open }: Region, page: number): Promise<number | undefined> {
+  const { log } = await open();
+  return (await log.readPages(log.vdl, [toPageNumber(page)]))[0]?.data[0];
+}
+
+/** Fails the requests between the regions, also those in flight. Returns the function that undoes this. */
+export function cut(...sides: Region[]): () => void {
+  for (const { network } of sides) network.isCut = true;
+  return () => {
+    for (const { network } of sides) network.isCut = false;
+  };
+}
+
+/** Fails the requests between a region and some others, in both directions. Returns the function that undoes this. */
+export function separate({ network: { separated } }: Region, ...others: Pick<Region, 'name'>[]): () => void {
+  separated.push(...others.map(({ name }) => name));
+  return () => {
+    for (const { name } of others) separated.splice(separated.indexOf(name), 1);
+  };
+}
+
+export const isolate = (one: Region) => separate(one, ...one.regions.peers.map((name) => ({ name })));
