@@ -67,7 +67,7 @@ export class Cleanup {
     if (await isKeptByDeployment(this.#context, named)) return null;
     const holdsName = await directory.names.release(named.name, named.volume, { despiteProtection: true });
     if (holdsName) await volumes.endDropped(named);
-    this.#context.forgetCached?.((volume) => volume === named.volume);
+    for (const listener of this.#context.listeners) listener.onGone?.((volume) => volume === named.volume);
     const retention = await this.#markDropped(named);
     const replies = new Map<NodeId, TellRetentionReply>();
     const nodes = await this.#notify(retention, this.#allNodes(), round, replies);

@@ -122,10 +122,10 @@ export class ClockWatch {
 
   async #follow(episode: Episode): Promise<void> {
     const { log, at, stampMicros } = episode;
-    const { backups, clock, directory } = this.#context;
+    const { listeners, clock, directory } = this.#context;
     const record = async (afterMicros: number, beforeMicros: number): Promise<void> => {
       await directory.skewedPeriods.add(log.volume, { afterMicros, beforeMicros });
-      backups?.onChanged(log.name);
+      for (const listener of listeners) listener.onChanged?.(log.name);
     };
     // If the lookup fails, all times before the clock's time are assumed to be correct.
     episode.lastRightMicros ??= await log.past.stateAt(at.wallMicros).then(

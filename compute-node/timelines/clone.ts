@@ -157,7 +157,7 @@ export async function cloneAt(options: CloneOptions, from: ResolvedPoint, name: 
   const point = await pinned;
   if (!isUnnamed) context.volumes.noteCreation({ named: child, epoch, parent: point });
   if ((purposeByMode(name, mode) ?? purpose ?? 'user') !== 'user')
-    context.markUsage?.(child, PURPOSE_MARKS.auxiliary);
+    for (const listener of context.listeners) listener.onMarked?.(child, PURPOSE_MARKS.auxiliary);
   context.logger.log('info', 'cloned a volume', { from: from.name, lsn: point.lsn, name });
   return { name, volume: child.volume, from: { ...from, point }, ...expiry };
 }

@@ -10,12 +10,24 @@ import type { OpenVolumes } from '../volumes/open.ts';
 import type { PrimaryAccess } from './primary-access.ts';
 import type { BlockChecks } from '../session/block-checks.ts';
 
-/** The notifications that the backup service needs. None of them rejects or takes long. */
+/** How the core notifies the features, which it may not import. */
+export interface VolumeListener {
+  /** A volume was created, or its snapshots or settings have changed. */
+  onChanged?(name: string): void;
+  /** A volume has been given one of the PURPOSE_MARKS. */
+  onMarked?(named: NamedVolume, purposeMark: number): void;
+  /** A drop is about to be refused if the volume has connections, so the listener closes its idle ones. */
+  onDropWanted?(name: string): Promise<void>;
+  /** A volume has lost its name, and its data is about to go. Never rejects. */
+  onUnnamed?(named: NamedVolume): Promise<void>;
+  /** What this node has cached for these volumes can be deleted. */
+  onGone?(isDropped: (volume: VolumeId) => boolean): void;
+}
+
+/** The steps of a drop that wait for the backup service. None of them rejects or takes long. */
 export interface BackupHooks {
   /** Returns true once the volume's backup has all its commits, or false if it does not get there. */
   catchUpAnywhere(name: string): Promise<boolean>;
-  /** Called when a volume is created, or its snapshots or settings change. */
-  onChanged(name: string): void;
   beforeDrop(name: string): Promise<void>;
   /** `backupName` is given for the standby of a deployment. */
   afterDrop(name: string, backupName?: string): Promise<void>;
@@ -26,14 +38,7 @@ export interface BackupHooks {
 export interface ComputeContext {
   /** Absent if backups are disabled. */
   readonly backups?: BackupHooks;
-  /** Closes the idle connections of embedded replicas, which never close theirs and would prevent a drop. */
-  readonly closeIdleConnections?: (name: string) => Promise<void>;
-  /** Deletes the cache files that this node has kept for dropped volumes. */
-  readonly forgetCached?: ((isDropped: (volume: VolumeId) => boolean) => void) | undefined;
-  /** Records the last size of a volume that has lost its name, before its data goes. Never rejects. */
-  readonly endUsage?: ((named: NamedVolume) => Promise<void>) | undefined;
-  /** Records one of the PURPOSE_MARKS with the tenant's usage. */
-  readonly markUsage?: ((named: NamedVolume, purposeMark: number) => void) | undefined;
+  readonly listeners: readonly VolumeListener[];
   /** Reads a volume's stored mode. Absent where no volume can have one. */
   readonly readMode?: (volume: VolumeId) => Promise<VolumeMode>;
   /** Absent where no volume can be blocked. */

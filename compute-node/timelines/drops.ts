@@ -70,7 +70,7 @@ export class Drops {
     logger.log('info', 'dropped a volume', { name, volume: named.volume });
     try {
       await volumes.endDropped(named);
-      await this.#context.endUsage?.(named);
+      for (const listener of this.#context.listeners) await listener.onUnnamed?.(named);
       if (force) await this.#closeAtPrimary(named);
       await this.clearAway(named);
     } catch (error) {
@@ -181,7 +181,7 @@ export class Drops {
   }
 
   async #refuseIfConnected({ name, engine }: OpenedVolume): Promise<void> {
-    await this.#context.closeIdleConnections?.(name);
+    for (const listener of this.#context.listeners) await listener.onDropWanted?.(name);
     for (let waitedMs = 0; ; waitedMs += CLOSING_POLL_MS) {
       const { connections } = engine.status();
       if (connections === 0) return;

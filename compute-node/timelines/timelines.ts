@@ -237,7 +237,8 @@ export class TimelinesOnNode implements Timelines {
     const { listing } = this.#context.directory;
     await this.#drops.sweep();
     if (this.#sweeps.isStopped) return;
-    this.#context.forgetCached?.((volume) => listing.named(volume) === null);
+    for (const listener of this.#context.listeners)
+      listener.onGone?.((volume) => listing.named(volume) === null);
     await this.#sweeps.attempt(listing.refresh);
     this.pinSpace.update();
     for (const volume of this.#changed) {
@@ -258,7 +259,7 @@ export class TimelinesOnNode implements Timelines {
 
   async #backedUp<T>(name: string, changing: Promise<T>): Promise<T> {
     const changed = await changing;
-    this.#context.backups?.onChanged(name);
+    for (const listener of this.#context.listeners) listener.onChanged?.(name);
     return changed;
   }
 

@@ -4,10 +4,10 @@
  */
 import type { FromWorker } from '../worker-messages.ts';
 import type { Connection } from './connection.ts';
-import type { Work } from './scheduler.ts';
+import type { Work } from './scheduling/scheduler.ts';
 import { asSqlFailure } from './sqlite/sql-errors.ts';
 import { SCHEMA_COOKIE_AT, u32 } from '../database-file/sqlite-header.ts';
-import type { WriterLock } from './writer-lock.ts';
+import type { WriterLock } from './scheduling/writer-lock.ts';
 
 type ImportReady = Extract<FromWorker, { readonly kind: 'import-ready' }>;
 

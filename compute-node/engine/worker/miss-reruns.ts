@@ -26,7 +26,7 @@ import type { Connection } from './connection.ts';
 import { isLoadingSchema, mayHaveWritten } from './handle/nested-statements.ts';
 import type { SqlHandle } from './handle/sql-handle.ts';
 import type { Output, OutputPlace } from './output.ts';
-import type { Wait, Wake } from './scheduler.ts';
+import type { Wait, Wake } from './scheduling/scheduler.ts';
 import { asSqlFailure, failure, PAGE_WANTED, TIME_SLICE_EXCEEDED } from './sqlite/sql-errors.ts';
 import type { PreparedStatement } from './sqlite/statement.ts';
 import type { TimeSlice } from './time-slice.ts';

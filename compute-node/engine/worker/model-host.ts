@@ -8,7 +8,7 @@ import type { SqlHandle } from './handle/sql-handle.ts';
 import { endsLater } from './library-transactions.ts';
 import { ModelPasses } from './models/passes.ts';
 import type { Output } from './output.ts';
-import type { Wait, Wake, Work } from './scheduler.ts';
+import type { Wait, Wake, Work } from './scheduling/scheduler.ts';
 import type { TimeSlice } from './time-slice.ts';
 
 interface ModelEnvironment {

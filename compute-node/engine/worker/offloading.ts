@@ -5,9 +5,9 @@
  */
 import type { FromWorker, OffloadedRead, ReadOutcome } from '../worker-messages.ts';
 import type { Connection, Offload } from './connection.ts';
-import type { LongReads } from './long-reads.ts';
+import type { LongReads } from './scheduling/long-reads.ts';
 import type { ModelPass } from './models/pass.ts';
-import type { Wait, Wake } from './scheduler.ts';
+import type { Wait, Wake } from './scheduling/scheduler.ts';
 import type { SqlHandle } from './handle/sql-handle.ts';
 import type { TimeSlice } from './time-slice.ts';
 

@@ -4,7 +4,7 @@ import type { SeatSetup } from '../thread-messages.ts';
 import { SharedState } from '../shared-state.ts';
 import type { ThreadRole, ToWorker } from '../worker-messages.ts';
 import { EngineCore } from './core.ts';
-import { LongReads } from './long-reads.ts';
+import { LongReads } from './scheduling/long-reads.ts';
 import type { SqliteLibrary } from './sqlite/sqlite-library.ts';
 import { type CacheView, openCacheView } from './thread/cache-view.ts';
 import { SeatHost, type ThreadServices } from './thread/seat-host.ts';

@@ -4,8 +4,8 @@
  */
 import type { EngineLimits } from '../api.ts';
 import type { Connection } from './connection.ts';
-import { ReadClock, type ReadClockEnvironment } from './read-clock.ts';
-import { FREE, TURN, type Wait, type Wake, type Work } from './scheduler.ts';
+import { ReadClock, type ReadClockEnvironment } from './scheduling/read-clock.ts';
+import { FREE, TURN, type Wait, type Wake, type Work } from './scheduling/scheduler.ts';
 
 /** How long a batch may keep the thread before it yields to others. */
 const SLICE_MS = 4;

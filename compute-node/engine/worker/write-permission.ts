@@ -8,13 +8,13 @@ import type { EngineLimits } from '../api.ts';
 import type { Concurrency } from './concurrent/concurrency.ts';
 import { canReplayDeferred, replayDeferred } from './concurrent/replay.ts';
 import type { Connection } from './connection.ts';
-import type { Work } from './scheduler.ts';
+import type { Work } from './scheduling/scheduler.ts';
 import { asSqlFailure, failure } from './sqlite/sql-errors.ts';
 import type { SqlHandle } from './handle/sql-handle.ts';
 import type { TimeSlice } from './time-slice.ts';
 import type { UseMeter } from './vfs/use-meter.ts';
 import { LOCK } from './vfs/volume-file.ts';
-import type { WriterLock } from './writer-lock.ts';
+import type { WriterLock } from './scheduling/writer-lock.ts';
 import { stopIfBlocked } from './write-block.ts';
 
 export interface WriteEnvironment {

@@ -146,5 +146,5 @@ export async function demotePredecessor(context: DeployContext, live: OpenedVolu
     await modes.swap(record, mode, withMember(mode, 'following', demoted, naming));
   }
   await directory.names.bind(record, null, generation);
-  context.markUsage?.(record, PURPOSE_MARKS.auxiliary);
+  for (const listener of context.listeners) listener.onMarked?.(record, PURPOSE_MARKS.auxiliary);
 }

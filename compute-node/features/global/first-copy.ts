@@ -125,7 +125,7 @@ export async function receiveCopy(
         // Other copies may have arrived since the sender's `prepare` request.
         await requireRoom(context, name);
         await load.finish(Math.max(1, lastPage));
-        context.backups?.onChanged(name);
+        for (const listener of context.listeners) listener.onChanged?.(name);
         context.logger.log('info', 'received the first copy of a global volume', {
           name,
           region: header?.from,

@@ -135,7 +135,7 @@ async function keepTail(link: RegionLink, forkLsn: Lsn): Promise<boolean> {
     if (isTidemarkError(error, 'GONE')) return false;
     throw error;
   }
-  context.backups?.onChanged(name);
+  for (const listener of context.listeners) listener.onChanged?.(name);
   context.logger.log('warn', 'kept commits that the promoted region lacks', {
     name,
     snapshot: link.tail?.snapshot,

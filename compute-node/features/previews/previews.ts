@@ -120,7 +120,7 @@ export class Previews {
     }
     const { origin, expiresAtMicros, isNewlyMasked } = plan;
     if (old !== null) await dropReplaced(context, old.named);
-    context.backups?.onChanged(name);
+    for (const listener of context.listeners) listener.onChanged?.(name);
     const event = old === null ? 'made a preview' : 'reset a volume';
     context.logger.log('info', event, { name, volume, from: source.name, isMasked: origin.isMasked });
     return {

@@ -1,19 +1,24 @@
 /**
- * Flow control for a WebSocket. It limits the pending requests and the unsent responses. Above the limits the
+ * Sends a WebSocket's messages, and limits the pending requests and the unsent responses. Above the limits the
  * socket is not read, and while too much is unsent no batch starts. A client that is gone, or reads nothing
  * for too long, is disconnected.
  */
 import type { Socket } from 'node:net';
-import type { WebSocket } from 'ws';
+import { WebSocket } from 'ws';
 import type { IdleTimers } from '../../session/idle-timers.ts';
+import type { BufferAccount } from '../hrana/buffer-budget.ts';
+import type { Body } from '../hrana/encoding.ts';
 import type { HranaLimits } from '../transport/limits.ts';
 
 /** How many ping intervals may pass while the socket is paused with unsent output. */
 const MAX_STALLED_PINGS = 6;
 /** The memory that a pending request uses in addition to its text. */
 const REQUEST_OVERHEAD_BYTES = 1024;
+/** A larger message is sent as several frames instead of being concatenated. */
+const MAX_FRAME_BYTES = 1024 * 1024;
 
 interface WsFlowOptions {
+  readonly isBinary: boolean;
   readonly webSocket: WebSocket;
   /** The socket under the WebSocket. */
   readonly socket: Socket;
@@ -27,6 +32,7 @@ export class WsFlow {
   #outstanding = 0;
   #outstandingBytes = 0;
   #isDraining = false;
+  #isGathering = false;
   #isLeaving = false;
   #untilDrained: (() => void)[] = [];
   #onQuiet: (() => void) | null = null;
@@ -52,8 +58,46 @@ export class WsFlow {
     this.#readOn();
   }
 
-  /** Call it after every send. It pauses the socket if too much output is buffered. */
-  sent(): void {
+  send(message: Body, account?: BufferAccount): void {
+    if (this.#webSocket.readyState !== WebSocket.OPEN) {
+      account?.release();
+      return;
+    }
+    this.#gather();
+    const onTaken = account?.isCharged === true ? () => account.release() : undefined;
+    if (typeof message === 'string' || message instanceof Uint8Array) this.#webSocket.send(message, onTaken);
+    else this.#sendPieces(message.pieces, onTaken);
+    this.#pauseIfFull();
+  }
+
+  /** Sends a large message as several consecutive frames. */
+  #sendPieces(parts: readonly (string | Uint8Array)[], onTaken: (() => void) | undefined): void {
+    const pieces = parts.map((part) => (typeof part === 'string' ? Buffer.from(part, 'latin1') : part));
+    const binary = this.#options.isBinary;
+    const bytes = pieces.reduce((sum, { length }) => sum + length, 0);
+    if (pieces.length > 1 && bytes <= MAX_FRAME_BYTES) {
+      this.#webSocket.send(Buffer.concat(pieces, bytes), { binary }, onTaken);
+      return;
+    }
+    const last = pieces.length - 1;
+    for (const [i, piece] of pieces.entries()) {
+      this.#webSocket.send(piece, { binary, fin: i === last }, i === last ? onTaken : undefined);
+    }
+  }
+
+  /** Coalesces the responses of one tick, because the socket write is the main cost of a small response. */
+  #gather(): void {
+    if (this.#isGathering) return;
+    this.#isGathering = true;
+    const { socket } = this.#options;
+    socket.cork();
+    process.nextTick(() => {
+      this.#isGathering = false;
+      socket.uncork();
+    });
+  }
+
+  #pauseIfFull(): void {
     if (this.#isDraining || this.#webSocket.bufferedAmount <= this.#options.limits.maxSocketBufferBytes)
       return;
     this.#isDraining = true;

@@ -16,7 +16,7 @@ import { Output } from '../../../compute-node/engine/worker/output.ts';
 import type { LargeCommit } from '../../../compute-node/engine/worker/vfs/large-commit.ts';
 import { PageCache } from '../../../compute-node/engine/worker/vfs/page-cache.ts';
 import { LOCK, VolumeFile, type VolumeView } from '../../../compute-node/engine/worker/vfs/volume-file.ts';
-import { WriterLock } from '../../../compute-node/engine/worker/writer-lock.ts';
+import { WriterLock } from '../../../compute-node/engine/worker/scheduling/writer-lock.ts';
 import type {
   AdministeredLog,
   RemoteChanges,

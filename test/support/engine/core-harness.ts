@@ -20,7 +20,7 @@ import { avoidWasmInliningBug } from '../../../compute-node/engine/wasm/v8-flags
 import { CarriedState } from '../../../compute-node/engine/pool/carried-state.ts';
 import { EngineCore } from '../../../compute-node/engine/worker/core.ts';
 import type { Host } from '../../../compute-node/engine/worker/vfs/host.ts';
-import type { LongReads } from '../../../compute-node/engine/worker/long-reads.ts';
+import type { LongReads } from '../../../compute-node/engine/worker/scheduling/long-reads.ts';
 import { SqliteLibrary } from '../../../compute-node/engine/worker/sqlite/sqlite-library.ts';
 import type {
   FromWorker,

@@ -5,7 +5,7 @@
  */
 import { strict as assert } from 'node:assert';
 import type { BatchSource } from '../../../compute-node/engine/worker-messages.ts';
-import { LongReads } from '../../../compute-node/engine/worker/long-reads.ts';
+import { LongReads } from '../../../compute-node/engine/worker/scheduling/long-reads.ts';
 import { CoreHarness, resultsOf, type StepResult, stepOf } from './core-harness.ts';
 import { ReaderBeside } from './inline-reader.ts';
 import { SeededRandom } from '../seeded-random.ts';

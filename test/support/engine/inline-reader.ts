@@ -5,7 +5,7 @@
 import { SharedPages } from '../../../compute-node/engine/cache/shared-pages.ts';
 import { EngineCore } from '../../../compute-node/engine/worker/core.ts';
 import type { Host } from '../../../compute-node/engine/worker/vfs/host.ts';
-import { LongReads } from '../../../compute-node/engine/worker/long-reads.ts';
+import { LongReads } from '../../../compute-node/engine/worker/scheduling/long-reads.ts';
 import { SqliteLibrary } from '../../../compute-node/engine/worker/sqlite/sqlite-library.ts';
 import type {
   FromWorker,

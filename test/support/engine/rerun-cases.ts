@@ -1,7 +1,7 @@
 /** One case for each rule of reruns (compute-node/engine/worker/miss-reruns.ts). Each throws if its rule is broken. */
 import { strict as assert } from 'node:assert';
 import { type EngineLimits, NO_USE, type StepEnd } from '../../../compute-node/engine/api.ts';
-import { LongReads } from '../../../compute-node/engine/worker/long-reads.ts';
+import { LongReads } from '../../../compute-node/engine/worker/scheduling/long-reads.ts';
 import { ColdAndWarm, SETTINGS } from './cold-and-warm.ts';
 import { CoreHarness, resultsOf, type StepResult } from './core-harness.ts';
 import { ReaderBeside } from './inline-reader.ts';

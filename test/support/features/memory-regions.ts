@@ -85,6 +85,7 @@ export function computeNode(
     modes: new VolumeModes({ ...parts, volumes }),
     bulkLoader: new NodeBulkLoader({ ...parts, giveUp: nothing }),
     readMode: (volume: VolumeId) => directory.settings.readMode(volume),
+    listeners: [],
   } as unknown as GlobalContext;
   const global = new GlobalDatabases(context);
   const close = async (): Promise<void> => {

@@ -53,7 +53,7 @@ export class StagedDeployment {
 
   private constructor(plain: PlainDeployment) {
     this.plain = plain;
-    this.#deployments = new Deployments(this.#context() as unknown as DeployContext);
+    this.#deployments = new Deployments({ ...this.#context(), listeners: [] } as unknown as DeployContext);
   }
 
   async problems(): Promise<string[]> {

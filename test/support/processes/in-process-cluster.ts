@@ -158,6 +158,7 @@ export class InProcessCluster {
       clients: mortal.clients,
       volumes,
       readMode: (volume: VolumeId) => directory.settings.readMode(volume),
+      listeners: [],
     } as unknown as ComputeContext;
     const resolver = new PointInTimeResolver(context);
     const pins = new ClonePins(context);

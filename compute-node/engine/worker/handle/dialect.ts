@@ -17,7 +17,7 @@ import {
 import { alterColumn } from './alter-column.ts';
 import type { Authorizer } from './authorizer.ts';
 import { replaceConcurrentKeyword } from './begin-concurrent.ts';
-import type { ChangeCounts } from './change-counts.ts';
+import type { ChangeCounts } from '../sqlite/private-structs.ts';
 import { type ColumnChange, parseColumnChange } from './column-change.ts';
 import { createVectorIndex } from './create-vector-index.ts';
 import { DumpedTables, type DumpReader } from './dumped-tables.ts';

@@ -2,12 +2,11 @@
  * What the cores of one thread register with their instance of SQLite. A callback is never freed, so each exists once,
  * and leads to the core that is running.
  */
-import { PlanMasks } from '../sqlite/plan-masks.ts';
+import { ChangeCounts, PlanMasks } from '../sqlite/private-structs.ts';
 import type { Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
 import type { TempFile } from '../vfs/plain-file.ts';
 import { installVfs, type Vfs } from '../vfs/vfs.ts';
 import { ChangesetApplier } from './apply-changeset.ts';
-import { ChangeCounts } from './change-counts.ts';
 import { StatementBudget } from './statement-budget.ts';
 
 export interface CoreCallbacks {

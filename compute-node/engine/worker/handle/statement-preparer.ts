@@ -8,7 +8,7 @@ import type { SqlFailure, SqlRole, SqlValue } from '../../api.ts';
 import { isPragmaQuery, kindOf, mayAnalyze, type StatementKind } from '../../sql/text.ts';
 import { isBlank } from '../../sql/words.ts';
 import type { ConnectionFunctions } from '../sqlite/connection-functions.ts';
-import type { PlanMasks } from '../sqlite/plan-masks.ts';
+import type { PlanMasks } from '../sqlite/private-structs.ts';
 import {
   evaluatePragma,
   type PragmaResult,

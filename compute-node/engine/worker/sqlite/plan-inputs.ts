@@ -12,7 +12,7 @@
 import type { SqlValue } from '../../api.ts';
 import { hasEscapedBytes } from '../../exact-text.ts';
 import { type ParameterUse, parameterUses } from '../../sql/parameter-uses.ts';
-import { bitOf, type PlanMasks } from './plan-masks.ts';
+import { bitOf, type PlanMasks } from './private-structs.ts';
 import type { Pointer } from './sqlite-library.ts';
 
 /** A longer argument is not remembered, and so always needs a new plan. */

@@ -38,7 +38,7 @@ export class ReplicatedSettings {
     if (this.areEqualTo(value)) return;
     await context.directory.settings.change(this.#volume, value);
     await context.followSettings(this.#name);
-    context.backups?.onChanged(this.#name);
+    for (const listener of context.listeners) listener.onChanged?.(this.#name);
     this.#cached = { value, atMs: context.clock.now().monotonicMs };
   }
 

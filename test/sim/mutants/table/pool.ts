@@ -75,7 +75,7 @@ export const POOL_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'compute-node/engine/worker/core.ts',
-        find: 'for (const connection of this.#connections.values()) this.#disconnect(connection);',
+        find: 'this.#connections.disconnectAll();',
         replace: 'this.#hasFailed = true;',
       },
     ],

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { LongReads } from '../../../../compute-node/engine/worker/long-reads.ts';
+import { LongReads } from '../../../../compute-node/engine/worker/scheduling/long-reads.ts';
 
 const search = (index: string, element: number): string =>
   `SELECT id FROM vector_top_k('${index}', '[${Array(3_072).fill(element / 7)}]', 10)`;

@@ -3,7 +3,7 @@
  * write at the primary.
  */
 import { beforeEach, describe, expect, it } from 'vitest';
-import { LongReads } from '../../../../compute-node/engine/worker/long-reads.ts';
+import { LongReads } from '../../../../compute-node/engine/worker/scheduling/long-reads.ts';
 import { CoreHarness } from '../../../support/engine/core-harness.ts';
 
 const SLOW_PAGE_MS = 15;

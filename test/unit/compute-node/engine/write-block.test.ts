@@ -1,6 +1,6 @@
 /** A block of writes, as the SQL thread enforces it. */
 import { beforeEach, expect, it } from 'vitest';
-import { LongReads } from '../../../../compute-node/engine/worker/long-reads.ts';
+import { LongReads } from '../../../../compute-node/engine/worker/scheduling/long-reads.ts';
 import { CoreHarness, resultsOf } from '../../../support/engine/core-harness.ts';
 
 const error = { code: 'VOLUME_BLOCKED', message: 'unpaid', extendedCode: null, offset: null };

@@ -97,6 +97,7 @@ function setUp({
     clients: new Map(),
     clock: { now: () => ({ monotonicMs: time.nowMs, wallMicros: 0 }) },
     logger: silentLogger,
+    listeners: [],
   } as unknown as ComputeContext;
   const drops = new Drops(context, orphanAgeMs);
   return { drops, context, registers, taken, gone, time, retention: () => retention };

@@ -107,7 +107,15 @@ class TestNode extends OpenVolumes {
     });
     this.#links = links;
     const primaries = httpPrimaryAccess({ headersFor: async () => ({}), agents: new PeerAgents(null) });
-    this.timelines = new TimelinesOnNode({ ...common, directory, volumes: this, primaries, clients, links });
+    this.timelines = new TimelinesOnNode({
+      listeners: [],
+      ...common,
+      directory,
+      volumes: this,
+      primaries,
+      clients,
+      links,
+    });
   }
 
   override peek(name: string): Promise<OpenedVolume> | null {

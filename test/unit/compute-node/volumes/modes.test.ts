@@ -80,7 +80,15 @@ function computeNode(computeId: string, beforeRead = async (_log: VolumeLog): Pr
     links.close();
   });
   const readMode = (volume: VolumeId) => directory.settings.readMode(volume);
-  const context = { ...common, directory, clients, links, volumes, readMode } as unknown as ComputeContext;
+  const context = {
+    ...common,
+    directory,
+    clients,
+    links,
+    volumes,
+    readMode,
+    listeners: [],
+  } as unknown as ComputeContext;
   return { volumes, context, modes: new VolumeModes(context) };
 }
 

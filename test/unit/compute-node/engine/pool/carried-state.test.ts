@@ -1,7 +1,7 @@
 /** What follows a volume to its next core. Plain SQLite is the oracle for PRAGMAs. */
 import { beforeAll, expect, it, onTestFinished, vi } from 'vitest';
 import { CARRIED_PRAGMAS } from '../../../../../compute-node/engine/worker/handle/carried-pragmas.ts';
-import { LongReads } from '../../../../../compute-node/engine/worker/long-reads.ts';
+import { LongReads } from '../../../../../compute-node/engine/worker/scheduling/long-reads.ts';
 import { CoreHarness } from '../../../../support/engine/core-harness.ts';
 import { openPlainDatabase } from '../../../../support/sqlite/plain-sqlite.ts';
 

@@ -11,10 +11,10 @@ import {
   TURN,
   type Wait,
   type Wake,
-} from '../../../../../compute-node/engine/worker/scheduler.ts';
+} from '../../../../../compute-node/engine/worker/scheduling/scheduler.ts';
 import { isBlank } from '../../../../../compute-node/engine/sql/words.ts';
 import { kindOf } from '../../../../../compute-node/engine/sql/text.ts';
-import { WriterLock } from '../../../../../compute-node/engine/worker/writer-lock.ts';
+import { WriterLock } from '../../../../../compute-node/engine/worker/scheduling/writer-lock.ts';
 import { toPageNumber } from '../../../../../src/log/lsn.ts';
 
 describe('packed changes', () => {

@@ -9,6 +9,7 @@ it('considers a client gone if neither a pong nor part of a message arrived sinc
   const socket = { bytesRead: 200 };
   const webSocket = { isPaused: false, bufferedAmount: 0, pings: 0, isTerminated: false };
   const flow = new WsFlow({
+    isBinary: false,
     webSocket: {
       ...webSocket,
       ping: () => {

@@ -3,7 +3,7 @@
  * the next time. Exceeding the limit in the writer thread is weak evidence: the statement may have waited for
  * a CPU, or been the first of its kind.
  */
-import { MAX_CARRIED_TEXTS, type TimedTexts } from '../client-memory.ts';
+import { MAX_CARRIED_TEXTS, type TimedTexts } from '../../client-memory.ts';
 
 /** Twice the time after which a read is offloaded (TIMEOUT_MS in connection.ts). */
 const LONG_MS = 20;

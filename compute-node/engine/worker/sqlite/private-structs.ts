@@ -1,0 +1,217 @@
+/**
+ * All code that touches SQLite's private structs. Check this file when SQLite is upgraded. Where it can, it locates a
+ * field by searching for distinctive values, so that another layout fails an assertion instead of giving wrong values.
+ */
+import { assert } from '../../../../src/base/assert.ts';
+import type { Changes } from '../../client-memory.ts';
+import type { Pointer, SqliteLibrary } from './sqlite-library.ts';
+
+const OPEN_READWRITE_CREATE = 0x6;
+/** Upper bounds on the sizes of the structs. */
+const CONNECTION_BYTES = 2_048;
+const STATEMENT_BYTES = 320;
+
+export const NO_CHANGES: Changes = { last: 0n, total: 0n };
+const INTEGER_BYTES = 8;
+/** The row counts of the two probe statements. */
+const FIRST_ROWS = 3;
+const SECOND_ROWS = 41;
+
+/**
+ * Reads and sets changes() and total_changes(), two adjacent fields of a connection. Like last_insert_rowid(), they
+ * belong to the client that is using the connection, but SQLite has no setters for them.
+ */
+export class ChangeCounts {
+  readonly #lib: SqliteLibrary;
+  /** The offset of the last statement's change count in the struct. The total follows it. */
+  readonly #offset: number;
+
+  constructor(lib: SqliteLibrary) {
+    this.#lib = lib;
+    const { c } = lib;
+    lib.withString(':memory:', (name) => c.sqlite3_open_v2(name, lib.out, OPEN_READWRITE_CREATE, 0));
+    const db = lib.pointer(lib.out);
+    const run = (sql: string): number => lib.withString(sql, (at) => c.sqlite3_exec(db, at, 0, 0, 0));
+    const insert = (rows: number): number =>
+      run(
+        `INSERT INTO t WITH r(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM r WHERE n < ${rows}) SELECT n FROM r`,
+      );
+    try {
+      run('CREATE TABLE t (n)');
+      insert(FIRST_ROWS);
+      const candidates = this.#offsetsOf(db, { last: BigInt(FIRST_ROWS), total: BigInt(FIRST_ROWS) });
+      insert(SECOND_ROWS);
+      const left = this.#offsetsOf(db, {
+        last: BigInt(SECOND_ROWS),
+        total: BigInt(FIRST_ROWS + SECOND_ROWS),
+      });
+      const found = left.filter((offset) => candidates.includes(offset));
+      assert(found.length === 1, 'could not locate the change counters in this build of SQLite');
+      this.#offset = found[0] as number;
+    } finally {
+      c.sqlite3_close_v2(db);
+    }
+  }
+
+  get(db: Pointer): Changes {
+    return this.#at(db + this.#offset);
+  }
+
+  set(db: Pointer, { last, total }: Changes): void {
+    const { view } = this.#lib;
+    view.setBigInt64(db + this.#offset, last, true);
+    view.setBigInt64(db + this.#offset + INTEGER_BYTES, total, true);
+  }
+
+  #at(pointer: Pointer): Changes {
+    const { view } = this.#lib;
+    return {
+      last: view.getBigInt64(pointer, true),
+      total: view.getBigInt64(pointer + INTEGER_BYTES, true),
+    };
+  }
+
+  #offsetsOf(db: Pointer, { last, total }: Changes): number[] {
+    const offsets: number[] = [];
+    for (let offset = 0; offset < CONNECTION_BYTES; offset += INTEGER_BYTES) {
+      const there = this.#at(db + offset);
+      if (there.last === last && there.total === total) offsets.push(offset);
+    }
+    return offsets;
+  }
+}
+
+const MASK_BYTES = 4;
+const PROBE = 'SELECT 1 FROM sqlite_schema WHERE rootpage = ?23 ORDER BY name LIMIT ?29';
+
+export interface Masks {
+  /** The parameters that the planner has looked at. */
+  readonly seen: number;
+  /** Those of which it has only asked whether they are the integer 0 or 1. */
+  readonly seenAsFlags: number;
+}
+
+/** Returns the bit of the parameter at `position` (from 0). All from the 32nd on share one. */
+export function bitOf(position: number): number {
+  return 1 << Math.min(position, 31);
+}
+
+/**
+ * Finds out which parameters SQLite has looked at while it compiled a statement. It records them in two adjacent
+ * fields of the statement, `expmask` and `smimask`, for which it has no getters.
+ */
+export class PlanMasks {
+  readonly #lib: SqliteLibrary;
+  readonly #offset: number;
+
+  constructor(lib: SqliteLibrary) {
+    this.#lib = lib;
+    const { c } = lib;
+    lib.withString(':memory:', (name) => c.sqlite3_open_v2(name, lib.out, OPEN_READWRITE_CREATE, 0));
+    const database = lib.pointer(lib.out);
+    lib.withString(PROBE, (sql) => c.sqlite3_prepare_v3(database, sql, -1, 0, lib.out, 0));
+    const statement = lib.pointer(lib.out);
+    const found: number[] = [];
+    for (let offset = 0; offset < STATEMENT_BYTES; offset += MASK_BYTES) {
+      const { seen, seenAsFlags } = this.#at(statement + offset);
+      if (seen === (bitOf(22) | bitOf(28)) && seenAsFlags === bitOf(22)) found.push(offset);
+    }
+    c.sqlite3_finalize(statement);
+    c.sqlite3_close_v2(database);
+    assert(found.length === 1, "could not locate the planner's masks in this build of SQLite");
+    this.#offset = found[0] as number;
+  }
+
+  /** Returns the masks and clears them. From then on, no binding makes SQLite compile the statement again. */
+  take(statement: Pointer): Masks {
+    const at = statement + this.#offset;
+    const masks = this.#at(at);
+    this.#lib.view.setBigInt64(at, 0n, true);
+    return masks;
+  }
+
+  /** Makes SQLite compile the statement again at its next step. It also clears the bindings. */
+  expire(statement: Pointer): void {
+    this.#lib.view.setInt32(statement + this.#offset, 1, true);
+    this.#lib.c.sqlite3_clear_bindings(statement);
+    this.take(statement);
+  }
+
+  #at(pointer: Pointer): Masks {
+    const { view } = this.#lib;
+    return { seen: view.getInt32(pointer, true), seenAsFlags: view.getInt32(pointer + MASK_BYTES, true) };
+  }
+}
+
+/** Offsets in SQLite's structs `Vdbe`, `VdbeOp` and `Mem`. */
+const STATEMENT = { registers: 88, program: 104, programLength: 108 };
+const INSTRUCTION = { p2: 8, sizeBytes: 20 };
+const REGISTER = { flags: 16, sizeBytes: 40 };
+const FLAGS = { undefined: 0, integer: 4 };
+const OPCODE = { yield: 12, makeRecord: 98, count: 99, close: 123, newRowid: 128 };
+
+/**
+ * Reads the two row counts that SQLite keeps only in a statement's registers: the rows that a plain `count(*)` has
+ * counted, and those that CREATE TABLE AS has stored. SQLite has no getters for a program or its registers, so the
+ * layout and the opcodes here are those of the pinned build. rows-read.test.ts fails for a build with others.
+ * An instance is valid until SQLite compiles the statement again.
+ */
+export class RegisterCounts {
+  readonly #lib: SqliteLibrary;
+  readonly #counted: Pointer[] = [];
+  /** The register with the last rowid of the new table, whose rowids begin at 1. */
+  readonly #stored: Pointer | null = null;
+  /** SQLite does not initialize the number in a register, and keeps it when it marks the register as undefined. */
+  #isInitialized = false;
+
+  constructor(lib: SqliteLibrary, statement: Pointer, changesSchema: boolean) {
+    this.#lib = lib;
+    const { view } = lib;
+    const registers = lib.pointer(statement + STATEMENT.registers);
+    const program = lib.pointer(statement + STATEMENT.program);
+    const length = view.getInt32(statement + STATEMENT.programLength, true);
+    const opcodeAt = (i: number): number => view.getUint8(program + i * INSTRUCTION.sizeBytes);
+    const outputOf = (i: number): Pointer =>
+      registers +
+      view.getInt32(program + i * INSTRUCTION.sizeBytes + INSTRUCTION.p2, true) * REGISTER.sizeBytes;
+    for (let i = 0; i + 2 < length; i += 1) {
+      const opcode = opcodeAt(i);
+      if (opcode === OPCODE.count && opcodeAt(i + 1) === OPCODE.close) this.#counted.push(outputOf(i));
+      if (!changesSchema || opcode !== OPCODE.yield) continue;
+      // The loop that fills the table follows those of its query.
+      if (opcodeAt(i + 1) === OPCODE.makeRecord && opcodeAt(i + 2) === OPCODE.newRowid)
+        this.#stored = outputOf(i + 2);
+    }
+  }
+
+  get rowsCounted(): number {
+    let rows = 0;
+    for (const register of this.#counted) rows += this.#numberIn(register);
+    return rows;
+  }
+
+  get rowsStored(): number {
+    return this.#stored === null ? 0 : this.#numberIn(this.#stored);
+  }
+
+  /** False for most statements, which need no `clear`. */
+  get hasAny(): boolean {
+    return this.#counted.length > 0 || this.#stored !== null;
+  }
+
+  /** Call it between runs, because a run may skip a count. */
+  clear(): void {
+    for (const register of this.#counted.concat(this.#stored ?? []))
+      this.#lib.view.setBigInt64(register, 0n, true);
+    this.#isInitialized = true;
+  }
+
+  #numberIn(register: Pointer): number {
+    const { view } = this.#lib;
+    const flags = view.getUint16(register + REGISTER.flags, true);
+    const hasNumber = (flags & FLAGS.integer) !== 0 || (flags === FLAGS.undefined && this.#isInitialized);
+    const rows = hasNumber ? Number(view.getBigInt64(register, true)) : 0;
+    // The bits of a real number are no count.
+    return Number.isSafeInteger(rows) && rows > 0 ? rows : 0;
+  }
+}

@@ -1,0 +1,262 @@
+/** Performs the requests of one WebSocket. It owns the streams, cursors and stored SQL that the client opened. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { type Lsn, NO_LSN } from '../../../src/log/lsn.ts';
+import type { EngineConnection } from '../../engine/api.ts';
+import type { Consistency } from '../../session/consistency.ts';
+import { SessionError } from '../../session/errors.ts';
+import { loneCallOf, loneCallRefusal } from '../../session/lone-pragma.ts';
+import type { SessionStream } from '../../session/session-stream.ts';
+import { StoredSql } from '../../session/stored-sql.ts';
+import type { AccessClient } from '../access/caller.ts';
+import type { BufferAccount } from '../hrana/buffer-budget.ts';
+import { type DecodeContext, decodeBatch } from '../hrana/decode-stmt.ts';
+import type { Part, PlainResponse, WsEncoding } from '../hrana/encoding.ts';
+import { asInt32, asObject, asText, asUint32 } from '../hrana/json-read.ts';
+import { ProtocolError } from '../hrana/protocol-error.ts';
+import {
+  decodeStreamRequest,
+  type Performed,
+  performStreamRequest,
+  scriptsOf,
+} from '../hrana/stream-request.ts';
+import { type HranaVersion, requireVersion } from '../hrana/version.ts';
+import { settingsFor } from '../http/client-settings.ts';
+import { noteIfBug, type ServerContext } from '../http/server-context.ts';
+import { WsCursor } from './cursor.ts';
+import type { WsFlow } from './flow.ts';
+
+/** How long a lone PRAGMA waits for a close_stream that the client has sent with it, in another packet. */
+const CLOSE_DELAY_MS = 100;
+
+export interface WsRequestsOptions<T extends Part> {
+  readonly context: ServerContext;
+  readonly version: HranaVersion;
+  readonly encoding: WsEncoding<T>;
+  readonly volume: string;
+  /** The level from the URL, which a hello may override. */
+  readonly consistency: Consistency;
+}
+
+interface StreamEntry {
+  readonly stream: SessionStream;
+  cursorId: number | null;
+  /** The number of requests so far, without those of cursors. */
+  requests: number;
+}
+
+/** `cursor` is null if its open_cursor request failed. */
+type CursorEntry<T extends Part> = { readonly cursor: WsCursor<T> | null; readonly streamId: number };
+
+export class WsRequests<T extends Part> {
+  /** The authenticated client, or null before its hello. */
+  client: AccessClient | null = null;
+  /** All streams share this, so the first one pins the point in time and the client sees a single state. */
+  connect: () => Promise<EngineConnection> = () =>
+    Promise.reject(new ProtocolError('no hello message was received'));
+  consistency: Consistency;
+  #seenLsn: Lsn = NO_LSN;
+  readonly #context: ServerContext;
+  readonly #options: WsRequestsOptions<T>;
+  readonly #flow: WsFlow;
+  readonly #decode: DecodeContext;
+  readonly #sqls: StoredSql;
+  readonly #streams = new Map<number, StreamEntry | null>();
+  readonly #cursors = new Map<number, CursorEntry<T>>();
+
+  constructor(options: WsRequestsOptions<T>, flow: WsFlow) {
+    const { context, version } = options;
+    this.#options = options;
+    this.#context = context;
+    this.#flow = flow;
+    this.consistency = options.consistency;
+    this.#sqls = new StoredSql(context.sessions.limits);
+    this.#decode = { version, sqls: this.#sqls, maxConditionDepth: context.limits.maxConditionDepth };
+  }
+
+  /** Notes the LSN of a response that is being sent. */
+  noteSeen(lsn: Lsn): void {
+    if (lsn > this.#seenLsn) this.#seenLsn = lsn;
+  }
+
+  /** Decodes the request and queues it on its stream before the first await, which preserves the order. */
+  async perform(body: unknown, account: BufferAccount): Promise<Performed<T>> {
+    const request = asObject(body, 'request');
+    const { type } = request;
+    switch (type) {
+      case 'open_stream':
+        return this.#openStream(asInt32(request.stream_id, 'stream_id'), request.whole_session === true);
+      case 'close_stream':
+        return this.#closeStream(asInt32(request.stream_id, 'stream_id'));
+      case 'store_sql':
+        requireVersion(this.#decode.version, 2, 'the store_sql request');
+        return this.#storeSql(asInt32(request.sql_id, 'sql_id'), asText(request.sql, 'sql'));
+      case 'close_sql':
+        requireVersion(this.#decode.version, 2, 'the close_sql request');
+        this.#sqls.close(asInt32(request.sql_id, 'sql_id'));
+        return done('close_sql');
+      case 'open_cursor':
+        requireVersion(this.#decode.version, 3, 'the open_cursor request');
+        return this.#openCursor(
+          asInt32(request.stream_id, 'stream_id'),
+          asInt32(request.cursor_id, 'cursor_id'),
+          request.batch,
+        );
+      case 'fetch_cursor':
+        requireVersion(this.#decode.version, 3, 'the fetch_cursor request');
+        return this.#fetchCursor(
+          asInt32(request.cursor_id, 'cursor_id'),
+          asUint32(request.max_count, 'max_count'),
+        );
+      case 'close_cursor':
+        requireVersion(this.#decode.version, 3, 'the close_cursor request');
+        return this.#closeCursor(asInt32(request.cursor_id, 'cursor_id'));
+    }
+    const decoded = decodeStreamRequest(type, request, this.#decode);
+    if (decoded === null) {
+      throw new ProtocolError(`${JSON.stringify(type)?.slice(0, 40)} is not a valid request type`, 1007);
+    }
+    const id = asInt32(request.stream_id, 'stream_id');
+    const entry = this.#openedStream(id);
+    const { stream } = entry;
+    entry.requests += 1;
+    const lone = entry.requests === 1 && stream.settings !== null ? loneCallOf(scriptsOf(decoded)) : null;
+    const checking = lone === null ? null : loneCallRefusal(stream, lone);
+    const performing = performStreamRequest(stream, decoded, {
+      encoding: this.#options.encoding,
+      consistency: this.#currentConsistency(),
+      account,
+      maxResponseBytes: this.#context.limits.maxResponseBytes,
+      // A batch starts only while the client keeps up with the responses.
+      beforeStart: () => this.#flow.untilTaken(stream.stallLimitMs),
+    });
+    if (checking === null) return performing;
+    // A client that uses a stream for only one call closes it without waiting for the response.
+    const [refusal, performed] = await Promise.all([checking, performing]);
+    if (refusal === null) return performed;
+    const mayCloseAtOnce = decoded.kind !== 'batch' && entry.requests === 1 && !stream.hasLiveTransaction;
+    if (mayCloseAtOnce && this.#streams.get(id) === entry) await sleep(CLOSE_DELAY_MS);
+    // `batch()` closes its stream only after the response, but its last two steps identify it.
+    const isWholeCall = scriptsOf(decoded).slice(-2).join() === 'COMMIT,ROLLBACK';
+    if (entry.requests > 1 || (this.#streams.get(id) === entry && !isWholeCall)) return performed;
+    stream.settings?.dismiss();
+    throw refusal;
+  }
+
+  /** The `session` level spans the whole connection: it includes what any of its streams has seen. */
+  #currentConsistency(): Consistency {
+    const consistency = this.consistency;
+    if (consistency.level !== 'session' || this.#seenLsn <= consistency.minLsn) return consistency;
+    this.consistency = { ...consistency, minLsn: this.#seenLsn };
+    return this.consistency;
+  }
+
+  // Streams.
+
+  /** A client that uses the stream for its whole session loses no setting, and counts on none of another stream. */
+  async #openStream(id: number, isWholeSession: boolean): Promise<Performed<T>> {
+    if (this.#streams.has(id)) throw new ProtocolError(`stream_id ${id} is already in use`);
+    // The id stays reserved until close_stream, even if opening fails.
+    this.#streams.set(id, null);
+    const settings = this.client && settingsFor(this.#context, this.#options.volume, this.client);
+    const stream = this.#context.sessions.open(
+      this.connect,
+      isWholeSession ? null : settings,
+      this.#options.volume,
+    );
+    this.#streams.set(id, { stream, cursorId: null, requests: 0 });
+    await stream.open();
+    return done('open_stream');
+  }
+
+  async #closeStream(id: number): Promise<Performed<T>> {
+    const entry = this.#streams.get(id);
+    if (entry === undefined) throw new ProtocolError(`there is no stream ${id}`);
+    this.#streams.delete(id);
+    if (entry !== null) {
+      if (entry.cursorId !== null) this.#dropCursor(entry.cursorId);
+      await entry.stream.closeInOrder();
+    }
+    return done('close_stream');
+  }
+
+  #openedStream(id: number): StreamEntry {
+    const entry = this.#streams.get(id);
+    if (entry === undefined) throw new ProtocolError(`there is no stream ${id}`);
+    if (entry === null) {
+      throw new SessionError('STREAM_CLOSED', `stream ${id} failed to open`, 'close it and open another one');
+    }
+    return entry;
+  }
+
+  // Stored SQL.
+
+  #storeSql(id: number, sql: string): Performed<never> {
+    if (this.#sqls.has(id)) throw new ProtocolError(`sql_id ${id} is already in use`);
+    this.#sqls.store(id, sql);
+    return done('store_sql');
+  }
+
+  // Cursors.
+
+  async #openCursor(streamId: number, cursorId: number, batch: unknown): Promise<Performed<T>> {
+    if (this.#cursors.has(cursorId)) throw new ProtocolError(`cursor_id ${cursorId} is already in use`);
+    // The id stays reserved until close_cursor, even if opening fails, because fetches may be in flight.
+    this.#cursors.set(cursorId, { cursor: null, streamId });
+    const entry = this.#openedStream(streamId);
+    if (entry.cursorId !== null) throw new ProtocolError(`stream ${streamId} already has an open cursor`);
+    const steps = decodeBatch(batch, this.#decode);
+    const cursor = new WsCursor({
+      encoding: this.#options.encoding,
+      stream: entry.stream,
+      timers: this.#context.sessions.timers,
+      bufferBytes: this.#context.limits.cursorBufferBytes,
+      onBug: (error) => noteIfBug(this.#context, error, 'a cursor'),
+    });
+    this.#cursors.set(cursorId, { cursor, streamId });
+    entry.cursorId = cursorId;
+    await cursor.open(steps, this.#currentConsistency());
+    return done('open_cursor');
+  }
+
+  async #fetchCursor(cursorId: number, maxCount: number): Promise<Performed<T>> {
+    const entry = this.#cursors.get(cursorId);
+    if (entry === undefined) throw new ProtocolError(`there is no cursor ${cursorId}`);
+    if (entry.cursor === null) {
+      throw new SessionError(
+        'STREAM_CLOSED',
+        `cursor ${cursorId} failed to open`,
+        'close it and open another one',
+      );
+    }
+    const { lsn, ...fetched } = await entry.cursor.fetch(maxCount);
+    return { answer: { type: 'fetch_cursor', ...fetched }, lsn };
+  }
+
+  #closeCursor(cursorId: number): Performed<never> {
+    if (!this.#cursors.has(cursorId)) throw new ProtocolError(`there is no cursor ${cursorId}`);
+    this.#dropCursor(cursorId);
+    return done('close_cursor');
+  }
+
+  #dropCursor(cursorId: number): void {
+    const entry = this.#cursors.get(cursorId);
+    if (entry === undefined) return;
+    this.#cursors.delete(cursorId);
+    entry.cursor?.close();
+    const owner = this.#streams.get(entry.streamId);
+    if (owner != null && owner.cursorId === cursorId) owner.cursorId = null;
+  }
+
+  endStreams(): void {
+    for (const { cursor } of this.#cursors.values()) cursor?.close();
+    this.#cursors.clear();
+    for (const entry of this.#streams.values()) {
+      entry?.stream.close().catch((error: unknown) => noteIfBug(this.#context, error, 'closing a stream'));
+    }
+    this.#streams.clear();
+  }
+}
+
+function done(type: PlainResponse): Performed<never> {
+  return { answer: { type }, lsn: NO_LSN };
+}
