@@ -23,12 +23,21 @@ import { createRequire } from 'node:module';
 import { dirname, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { buildConsole, CONSOLE_SOURCES, missingConsolePackage } from './console.mjs';
+import { writeDeclarations } from './declarations.mjs';
 
 const ROOT = fileURLToPath(new URL('..', import.meta.url));
 const DIST = join(ROOT, 'dist');
 const CONFIG = 'tsconfig.build.json';
 /** The other inputs of the build. The lockfile is one because it pins the compiler's version. */
-const SETTINGS = [CONFIG, 'tsconfig.json', 'package-lock.json', 'scripts/bundle.mjs', 'scripts/kernel.mjs'];
+const SETTINGS = [
+  CONFIG,
+  'tsconfig.json',
+  'package.json',
+  'package-lock.json',
+  'scripts/bundle.mjs',
+  'scripts/declarations.mjs',
+  'scripts/kernel.mjs',
+];
 /** The file in `dist/` that holds the source digests: one line for the commands, one for the console. */
 const STAMP = '.sources';
 const PAGE = 'console';
@@ -62,10 +71,11 @@ export async function build({ ifChanged }) {
   // The folder is at the same depth as `dist/`, because source maps use relative paths.
   const made = mkdtempSync(join(ROOT, 'dist-'));
   try {
-    const args = [compiler, '-p', join(ROOT, CONFIG), '--outDir', made];
-    const { status } = spawnSync(process.execPath, args, { stdio: 'inherit' });
-    if (status !== 0) {
-      process.exitCode = status ?? 1;
+    /** @param {readonly string[]} args */
+    const compile = (args) =>
+      spawnSync(process.execPath, [compiler, ...args], { stdio: 'inherit' }).status === 0;
+    if (!compile(['-p', join(ROOT, CONFIG), '--outDir', made]) || !writeDeclarations(ROOT, made, compile)) {
+      process.exitCode = 1;
       return;
     }
     // The imports are lazy because the bundler and the assembler are development dependencies too.

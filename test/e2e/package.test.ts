@@ -2,19 +2,25 @@
  * Tests the package as users get it: what npm packs, and that it can be imported and required by its name.
  */
 import { execFileSync, spawnSync } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdtempSync, readFileSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join, relative, resolve } from 'node:path';
-import { expect, it } from 'vitest';
+import { beforeAll, expect, it } from 'vitest';
 import { installPackage } from '../support/processes/installed-package.ts';
 
 const ROOT = resolve(import.meta.dirname, '../..');
 
-it('packs the command, the module, its types, the console and the protocol definitions', () => {
+/** The files that npm packs. */
+let paths: readonly string[];
+
+beforeAll(() => {
   const packed = execFileSync('npm', ['pack', '--dry-run', '--json', '--ignore-scripts'], { cwd: ROOT });
   const [{ files }] = JSON.parse(packed.toString()) as [{ files: readonly { path: string }[] }];
-  const paths = files.map(({ path }) => path);
+  paths = files.map(({ path }) => path);
+});
+
+it('packs the command, the module, its types, the console and the protocol definitions', () => {
   const { bin, exports } = JSON.parse(readFileSync(resolve(ROOT, 'package.json'), 'utf8'));
   const named = [bin.tidemark, exports['.'].types, exports['.'].default].map((path) =>
     path.replace('./', ''),
@@ -97,12 +103,18 @@ it('has types that a strict compiler accepts, without those of Node.js or of the
   ]);
 });
 
-it('exports tidemark/level, with types that accept both clients', async ({ onTestFinished }) => {
+it('exports tidemark/level, with types that accept both clients, and packs no unused declaration', async ({
+  onTestFinished,
+}) => {
   const name = 'tidemark/level';
   expect(Object.keys((await import(name)) as object)).toEqual(['VolumeLevel']);
-  // The folder is inside the package, so that the program can import the package by its name.
-  const folder = mkdtempSync(join(ROOT, 'dist/.types-'));
+  const folder = realpathSync(mkdtempSync(join(tmpdir(), 'tidemark-types-')));
   onTestFinished(() => rmSync(folder, { recursive: true }));
+  const installed = join(folder, 'node_modules/tidemark');
+  const declarations = paths.filter((path) => path.endsWith('.d.ts'));
+  for (const path of ['package.json', ...declarations]) cpSync(join(ROOT, path), join(installed, path));
+  for (const other of ['@libsql', '@types', 'abstract-level'])
+    symlinkSync(join(ROOT, 'node_modules', other), join(folder, 'node_modules', other));
   const program = `import { createClient } from '@libsql/client';
     import { open } from 'tidemark';
     import { VolumeLevel } from 'tidemark/level';
@@ -110,10 +122,17 @@ it('exports tidemark/level, with types that accept both clients', async ({ onTes
     export const count: number | undefined = await counts.get('a');
     export const keys: string[] = await new VolumeLevel(createClient({ url: '' })).sublevel('b').keys().all();`;
   writeFileSync(join(folder, 'app.mts'), program);
-  const options = '--ignoreConfig --strict --noEmit --module nodenext --target es2022 --types node'.split(
-    ' ',
-  );
+  const options =
+    '--listFiles --skipLibCheck false --strict --noEmit --module nodenext --target es2022 --types node'.split(
+      ' ',
+    );
   const compiler = join(ROOT, 'node_modules/typescript/bin/tsc');
   const { stdout, status } = spawnSync(process.execPath, [compiler, ...options, 'app.mts'], { cwd: folder });
-  expect({ errors: String(stdout), status }).toEqual({ errors: '', status: 0 });
+  const lines = String(stdout).trim().split('\n');
+  expect({ errors: lines.filter((line) => !/\.[cm]?ts$/.test(line)), status }).toEqual({
+    errors: [],
+    status: 0,
+  });
+  const used = lines.map((path) => relative(installed, resolve(folder, path)));
+  expect(used.filter((path) => !path.startsWith('..')).sort()).toEqual(declarations.sort());
 });

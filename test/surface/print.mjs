@@ -1,7 +1,6 @@
 // @ts-check
 /**
- * Prints the public surface of a build: node test/surface/print.mjs ROOT, where ROOT contains `dist` and
- * `.env.example`.
+ * Prints the public surface of a build: node test/surface/print.mjs ROOT, where ROOT is a built checkout.
  *
  * Each line has a subject and its words; a line that begins with a space continues the previous one. Each
  * word is a separate promise, and a later release may add more.
@@ -49,7 +48,9 @@ function declarations() {
   const client = ['types', 'errors', 'config', 'retry', 'migrate/api', 'open'].map((name) =>
     read(`client/${name}.d.ts`),
   );
-  return [logger, read('compute-node/features/changes/format/events.d.ts'), ...formats, ...client]
+  // This file's folder differs between releases.
+  const [events] = all(read('client/open.d.ts'), /'\.\.\/(.*\/events)\.ts'/g);
+  return [logger, read(`${events}.d.ts`), ...formats, ...client]
     .join('\n')
     .replace(/^(?:import|export(?: type)?) \{[^}]*\}.*\n/gm, '')
     .replace(/^import .*\n/gm, '')
@@ -408,10 +409,8 @@ function table() {
 if (process.argv.includes('--types')) process.stdout.write(declarations());
 else {
   await packageExports();
-  promise(
-    'errors',
-    all(readFileSync(join(dist, 'src/base/errors.d.ts'), 'utf8').split(';')[0] ?? '', /'([A-Z_]+)'/g),
-  );
+  const errors = readFileSync(join(root, 'src/base/errors.ts'), 'utf8').replace(/\/\/.*/g, '');
+  promise('errors', all(/type ErrorCode =[^;]*/.exec(errors)?.[0] ?? '', /'([A-Z_]+)'/g));
   const program = await commandTree();
   reportCommand(program, 'tidemark');
   variables();
