@@ -7,13 +7,13 @@ import { compileSim, SIM_TIMEOUT_MS, sim } from '../support/processes/sim-proces
 import { fingerprintOf, readCatches } from './mutants/catches.ts';
 import { findBroken } from './mutants/check-names.ts';
 import { judgeMutants } from './mutants/judge.ts';
-import type { Mutant } from './mutants/mutant.ts';
+import { inCase, type Mutant } from './mutants/mutant.ts';
 import { MUTANTS } from './mutants/table.ts';
 
 /** Two processes share this time. */
 const SAMPLE_S = 80;
 const root = join(import.meta.dirname, '../..');
-const compiled = join(root, 'build/sim');
+const compiled = join(root, 'build/test');
 
 beforeAll(compileSim);
 
@@ -77,7 +77,7 @@ it('fails if a mutant cannot run, even if its exception is swallowed or wrapped'
       'is not a function',
     ],
     [
-      { ...FATAL, name: 'no-case', arena: 'sleep', hint: { title: 'renamed' }, edits: [] },
+      { ...FATAL, name: 'no-case', ...inCase('test/sim/volumes/sleep-cases.ts', 'renamed'), edits: [] },
       'there is no case',
     ],
   ];

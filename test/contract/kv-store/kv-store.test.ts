@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
 import { LevelStore } from '../../../storage-node/adapters/level-store.ts';
-import { LEVELDB_CASES, runLevelDbCase } from '../../support/storage/leveldb-cases.ts';
+import { LEVELDB_CASES, runCase } from '../../support/storage/leveldb-cases.ts';
 import { MemoryKv } from '../../support/storage/memory-kv.ts';
 import { kvStoreSuite } from './kv-store-suite.ts';
 
@@ -16,7 +16,7 @@ kvStoreSuite('memory', async () => new MemoryKv());
 kvStoreSuite('LevelDB', () => LevelStore.open(directory()));
 
 describe('LevelDB store', () => {
-  it.each(LEVELDB_CASES)('%s', (title) => runLevelDbCase(title));
+  it.each(Object.entries(LEVELDB_CASES))('%s', (_title, run) => runCase(run));
 
   it('says that its directory is in use, and what to do', async () => {
     const path = directory();

@@ -12,6 +12,8 @@ import { isTidemarkError } from '../../../src/base/errors.ts';
 import type { VolumeId } from '../../../src/log/lsn.ts';
 import { close, type LeanCluster, type LeanNode, read, write } from './cluster.ts';
 
+export { withCluster as runCase } from './cluster.ts';
+
 export const ALWAYS_SHARED: TimelinesTuning = {
   orphanAgeMs: 0,
   groupLimits: { minPins: 0, minSamePins: 0, clonesPerGroup: 3 },

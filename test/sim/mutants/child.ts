@@ -3,8 +3,7 @@
  * violation. The arguments are the arena, the seeds and the hint. It prints JSON lines to stdout for the
  * parent (trial.ts).
  */
-import { arenaOf } from './arenas/arenas.ts';
-import type { ArenaName } from './mutant.ts';
+import { type ArenaName, arenaOf } from './arenas/arenas.ts';
 
 export type ChildLine =
   | { readonly kind: 'started'; readonly seed: number }

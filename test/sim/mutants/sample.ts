@@ -1,11 +1,12 @@
 /** Chooses the mutants that CI runs. The choice depends only on the files and `SEED`, never on a clock. */
 import { createHash } from 'node:crypto';
 import { sampleSeed } from '../../support/sample-seed.ts';
+import type { ArenaName } from './arenas/arenas.ts';
 import type { Catch } from './catches.ts';
-import { type ArenaName, type Mutant, runsSources } from './mutant.ts';
+import { type Mutant, runsSources } from './mutant.ts';
 
-/** These arenas race real threads or timers, so a busy machine could change a verdict. */
-const IN_REAL_TIME: ReadonlySet<ArenaName> = new Set(['moves', 'leveldb', 'region-cases']);
+/** These cases race real threads or timers, so a busy machine could change a verdict. */
+const IN_REAL_TIME = /\/(?:move|leveldb|region)-cases\b/;
 /** A search of these arenas can take many minutes, so their mutants are sampled only with a stored cost. */
 const WHOLE_CLUSTERS: ReadonlySet<ArenaName> = new Set(['cluster', 'regions', 'deployments', 'names']);
 /** Every sample checks that the simulator notices a write that is not durable. */
@@ -44,8 +45,8 @@ export function sampleOf(
 }
 
 function isRepeatable(mutant: Mutant): boolean {
-  if (!runsSources(mutant)) return !IN_REAL_TIME.has(mutant.arena);
   const { hint = {} } = mutant;
-  const isUnitTest = 'file' in hint && hint.file?.startsWith('test/unit/') === true;
-  return isUnitTest && Boolean(Reflect.get(process.features, 'typescript'));
+  const file = 'file' in hint ? hint.file : '';
+  if (!runsSources(mutant)) return !IN_REAL_TIME.test(file);
+  return file.startsWith('test/unit/') && Boolean(Reflect.get(process.features, 'typescript'));
 }

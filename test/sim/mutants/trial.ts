@@ -8,10 +8,11 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { pathToFileURL } from 'node:url';
+import type { ArenaName } from './arenas/arenas.ts';
 import type { ChildLine } from './child.ts';
 import { compileMutant } from './compile.ts';
 import type { HookData } from './hook.ts';
-import { type ArenaName, type Mutant, runsSources } from './mutant.ts';
+import { type Mutant, runsSources } from './mutant.ts';
 import { type Spent, watchTime } from './stopwatch.ts';
 
 export interface Trial {
@@ -32,7 +33,7 @@ export type Verdict =
 export interface Places {
   /** The project's root, with the sources that mutants edit. */
   readonly root: string;
-  /** The compiled tree, build/sim. */
+  /** The compiled tree, build/test. */
   readonly compiled: string;
 }
 

@@ -9,6 +9,8 @@ import { TENANT_TERM_MS } from '../../../src/register/tenant.ts';
 import { drop } from '../clones/cases.ts';
 import { close, type LeanCluster, type LeanNode, read, write } from '../clones/cluster.ts';
 
+export { withCluster as runCase } from '../clones/cluster.ts';
+
 const NAME = 'acme';
 const unreachable = (): Promise<never> => Promise.reject(new TidemarkError('UNAVAILABLE', 'no response'));
 

@@ -5,7 +5,7 @@ import { ScratchSpace } from '../../../compute-node/engine/scratch/scratch-space
 import { mainThreadSlot } from '../../../compute-node/engine/wasm/memory-budget.ts';
 import { KIB } from '../../../src/base/limits.ts';
 import { testLimits } from './core-harness.ts';
-import { SLOW_ONE, type Tenant, type Tenants, until, valuesOf } from './tenants.ts';
+import { SLOW_ONE, type Tenant, Tenants, until, valuesOf } from './tenants.ts';
 
 const ENDLESS_READ = 'WITH RECURSIVE r(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM r) SELECT max(n) FROM r';
 const SETTINGS = { foreignKeys: true, concurrentTransactions: false, maxBytes: null };
@@ -193,3 +193,10 @@ export const MOVE_CASES: Readonly<Record<string, (tenants: Tenants) => Promise<v
     ok(!Buffer.from(b.volume.replay()).includes('secret'));
   },
 };
+
+/** Runs a case for a mutant, which can change the compiled worker but not the bundled one. */
+export function runCase(run: (tenants: Tenants) => Promise<void>): Promise<void> {
+  const workerUrl = new URL('../../../compute-node/engine/worker/main.js', import.meta.url);
+  const tenants = new Tenants(workerUrl, { maxSqlThreads: 1 });
+  return run(tenants).finally(() => tenants.close());
+}

@@ -10,11 +10,11 @@ export const SIM_TIMEOUT_MS = 3_600_000;
 
 /** The build is incremental, so it does not rewrite the files of a simulator that is already running. */
 export function compileSim(): Promise<void> {
-  return run(join(ROOT, 'node_modules/typescript/bin/tsc'), '-p', 'test/sim/tsconfig.json');
+  return run(join(ROOT, 'node_modules/typescript/bin/tsc'), '-p', 'test/tsconfig.build.json');
 }
 
 export function sim(...args: readonly string[]): Promise<void> {
-  return run(join(ROOT, 'build/sim/test/sim/main.js'), ...args);
+  return run(join(ROOT, 'build/test/test/sim/main.js'), ...args);
 }
 
 /** Runs a script, logs its output, and fails unless it exits with 0. */

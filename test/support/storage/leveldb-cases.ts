@@ -1,6 +1,6 @@
 /**
  * What a storage node assumes of its store, as cases on the real LevelDB. They run in the stores' contract test, and
- * as the arena `leveldb` of the mutants.
+ * as the arena of their mutants.
  */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
@@ -111,7 +111,7 @@ const failsWithoutItsTable = (query: Partial<KvRange>) => async (rig: Rig) => {
   assert.match(await rig.keys(query), /m/);
 };
 
-const CASES: Record<string, (rig: Rig) => Promise<void>> = {
+export const LEVELDB_CASES: Record<string, (rig: Rig) => Promise<void>> = {
   'a flush covers a batch that waits for room in LevelDB': async (rig) => {
     const unblock = await blockCompactions(`${rig.path}-other`);
     await rig.write(put('a', BUFFER_BYTES));
@@ -239,13 +239,11 @@ const CASES: Record<string, (rig: Rig) => Promise<void>> = {
   },
 };
 
-export const LEVELDB_CASES = Object.keys(CASES);
-
-export async function runLevelDbCase(title: string): Promise<void> {
+export async function runCase(run: (rig: Rig) => Promise<void>): Promise<void> {
   const folder = await mkdtemp(join(tmpdir(), 'tidemark-leveldb-'));
   const rig = await new Rig(join(folder, 'store')).open();
   try {
-    await CASES[title]!(rig);
+    await run(rig);
   } finally {
     await rig.store.close();
     await rm(folder, { recursive: true, force: true });

@@ -16,10 +16,3 @@ export function fixedCase(run: () => unknown): Arena {
     },
   };
 }
-
-/** Returns the first case whose title contains `title`. */
-export function caseTitled<Case>(cases: Readonly<Record<string, Case>>, title: unknown): Case {
-  const found = Object.entries(cases).find(([whole]) => whole.includes(String(title)));
-  if (found === undefined) throw new Error(`there is no case '${title}'`);
-  return found[1];
-}

@@ -1,96 +1,75 @@
-/** The arenas by name, each loaded on demand. The `cluster` arena is the simulator. */
-import type { ArenaName } from '../mutant.ts';
-import type { Arena } from './arena.ts';
+/** The arenas by name, each loaded on demand. */
+import { type Arena, fixedCase } from './arena.ts';
 
-export async function arenaOf(name: ArenaName, hint: Readonly<Record<string, unknown>> = {}): Promise<Arena> {
-  switch (name) {
-    case 'pages':
-      return (await import('./pages.ts')).pages;
-    case 'members':
-      return (await import('./members.ts')).members;
-    case 'forgetting':
-      return (await import('./forgetting.ts')).forgetting(hint);
-    case 'take-over':
-      return (await import('./take-over.ts')).takeOver;
-    case 'installs':
-      return (await import('./take-over.ts')).installs;
-    case 'losses':
-      return (await import('./take-over.ts')).losses;
-    case 'sleep':
-      return (await import('../../volumes/sleep-arena.ts')).sleep(hint);
-    case 'copies':
-      return (await import('./copies.ts')).copies;
-    case 'engine':
-      return (await import('./engine.ts')).engine;
-    case 'concurrent':
-      return (await import('./concurrent.ts')).concurrent;
-    case 'readers':
-      return (await import('./readers.ts')).readers;
-    case 'seats':
-      return (await import('./pool.ts')).seats;
-    case 'moves':
-      return (await import('./pool.ts')).moves(hint);
-    case 'reruns':
-      return (await import('./reruns.ts')).reruns;
-    case 'cache-file':
-      return (await import('./cache-file.ts')).cacheFile;
-    case 'output':
-      return (await import('./output.ts')).output;
-    case 'codec':
-      return (await import('./codec.ts')).codec;
-    case 'memory':
-      return (await import('./memory.ts')).memory;
-    case 'journal':
-      return (await import('./journal.ts')).journal;
-    case 'leveldb':
-      return (await import('./leveldb.ts')).levelDb(hint);
-    case 'floor':
-      return (await import('./floor.ts')).floor;
-    case 'quorums':
-      return (await import('./quorums.ts')).quorums;
-    case 'inventories':
-      return (await import('./inventories.ts')).inventories;
-    case 'leases':
-      return (await import('./leases.ts')).leases;
-    case 'lease-cases':
-      return (await import('./lease-cases.ts')).leaseCases(hint);
-    case 'registers':
-      return (await import('./registers.ts')).registers;
-    case 'staleness':
-      return (await import('./staleness.ts')).staleness;
-    case 'levels':
-      return (await import('./levels.ts')).levels;
-    case 'deployment-cases':
-      return (await import('./deployment-cases.ts')).deploymentCases;
-    case 'clone-cases':
-      return (await import('./clone-cases.ts')).cloneCases(hint);
-    case 'name-cases':
-      return (await import('./clone-cases.ts')).cloneCases(
-        hint,
-        (await import('../../names/cases.ts')).NAME_CASES,
-      );
-    case 'names':
-      return (await import('./deployments.ts')).deployments(
-        hint,
-        (await import('../../names/run-seed.ts')).runNameSeed,
-      );
-    case 'region-cases':
-      return (await import('./region-cases.ts')).regionCases(hint);
-    case 'token-cases': {
-      const { TOKEN_CASES } = await import('../../../support/features/token-cases/cases.ts');
-      return (await import('./region-cases.ts')).regionCases(hint, TOKEN_CASES);
-    }
-    case 'history-cases': {
-      const { HISTORY_CASES } = await import('../../../support/compute/history-cases.ts');
-      return (await import('./region-cases.ts')).regionCases(hint, HISTORY_CASES);
-    }
-    case 'regions':
-      return (await import('./regions.ts')).regions(hint);
-    case 'deployments':
-      return (await import('./deployments.ts')).deployments(hint);
-    case 'tests':
-      return (await import('./tests.ts')).tests(hint);
-    case 'cluster':
-      return (await import('./cluster.ts')).cluster(hint);
-  }
+type Hint = Readonly<Record<string, unknown>>;
+
+const ARENAS = {
+  /** Ordinary tests, chosen by file and title. */
+  tests: async (hint: Hint) => (await import('./tests.ts')).tests(hint),
+  /** A fixed case, chosen by file and title. It runs without Vitest, and so starts faster than a test. */
+  cases: async (hint: Hint) => (await import('./cases.ts')).cases(hint),
+  /** Whole clusters in the simulator. */
+  cluster: async (hint: Hint) => (await import('./cluster.ts')).cluster(hint),
+  /** Two to four whole clusters with a global database. */
+  regions: async (hint: Hint) => (await import('./regions.ts')).regions(hint),
+  /** A whole cluster with a deployment that switches and rolls back. */
+  deployments: async (hint: Hint) => (await import('./deployments.ts')).deployments(hint),
+  /** A whole cluster in which one name passes from volume to volume. */
+  names: async (hint: Hint) =>
+    (await import('./deployments.ts')).deployments(
+      hint,
+      (await import('../../names/run-seed.ts')).runNameSeed,
+    ),
+  /** Storage cores on random timelines, with backtracks, pins and GC. */
+  pages: async () => (await import('./pages.ts')).pages,
+  /** Storage cores during membership changes. */
+  members: async () => (await import('./members.ts')).members,
+  /** Storage cores and takeovers over a lossy network. */
+  'take-over': async () => (await import('./take-over.ts')).takeOver,
+  /** Like `take-over`, and nothing may be installed before it is committed. */
+  installs: async () => (await import('./take-over.ts')).installs,
+  /** Like `take-over`, and nodes lose acknowledged data just before a takeover. */
+  losses: async () => (await import('./take-over.ts')).losses,
+  /** A segment's pages, copied in parts. */
+  copies: async () => (await import('./copies.ts')).copies,
+  /** The SQL engine against plain SQLite, with delayed durability. */
+  engine: async () => (await import('./engine.ts')).engine,
+  /** Concurrent transactions against a serial run in commit order. */
+  concurrent: async () => (await import('./concurrent.ts')).concurrent,
+  /** Reads on a reader thread while other connections commit. */
+  readers: async () => (await import('./readers.ts')).readers,
+  /** Both sides of a seat in a SQL thread, in every order. */
+  seats: async () => fixedCase((await import('../../../support/engine/seat-interleavings.ts')).exploreSeat),
+  /** Statements that run again after a miss, against plain SQLite. */
+  reruns: async () => (await import('./reruns.ts')).reruns,
+  /** A page cache with its file, whose threads preempt each other. */
+  'cache-file': async () => (await import('./cache-file.ts')).cacheFile,
+  /** What output a batch releases, and when. */
+  output: async () => (await import('./output.ts')).output,
+  /** Encoded records and values, moved and corrupted. */
+  codec: async () => (await import('./codec.ts')).codec,
+  /** Storage nodes whose disks are rolled back. */
+  memory: async () => (await import('./memory.ts')).memory,
+  /** The journal and its store, with torn writes and damage. */
+  journal: async () => (await import('./journal.ts')).journal,
+  /** The GC horizon, raised while others pin and read. */
+  floor: async () => (await import('./floor.ts')).floor,
+  /** A writer's quorums during membership changes. */
+  quorums: async () => (await import('./quorums.ts')).quorums,
+  /** How a takeover evaluates the inventories of segments. */
+  inventories: async () => (await import('./inventories.ts')).inventories,
+  /** Read leases while writers depose each other. */
+  leases: async () => (await import('./leases.ts')).leases,
+  /** A volume's registers, which move while messages are lost. */
+  registers: async () => (await import('./registers.ts')).registers,
+  /** The age of a read replica's reads while its primary is slow. */
+  staleness: async () => (await import('./staleness.ts')).staleness,
+  /** Processes of several releases while the cluster's level rises. */
+  levels: async () => (await import('./levels.ts')).levels,
+};
+
+export type ArenaName = keyof typeof ARENAS;
+
+export function arenaOf(name: ArenaName, hint: Hint = {}): Promise<Arena> {
+  return ARENAS[name](hint);
 }

@@ -1,7 +1,8 @@
 /** Mutants of the pins that clones share. */
 import type { CloneCaseTitle } from '../../clones/cases.ts';
-import type { Mutant } from '../mutant.ts';
+import { inCase, type Mutant } from '../mutant.ts';
 
+const CLONE_CASES = 'test/sim/clones/cases.ts';
 const GROUPS = 'compute-node/cluster/io/clones/clone-groups.ts';
 const BATCHES = 'compute-node/cluster/io/clones/batched-changes.ts';
 const CLONE = 'compute-node/timelines/clone.ts';
@@ -16,7 +17,7 @@ function mutant(
   title: CloneCaseTitle,
   [file, find, replace]: readonly [string, string, string],
 ): Mutant {
-  return { name, rule, arena: 'clone-cases', hint: { title }, edits: [{ file, find, replace }] };
+  return { name, rule, ...inCase(CLONE_CASES, title), edits: [{ file, find, replace }] };
 }
 
 export const CLONE_GROUP_MUTANTS: readonly Mutant[] = [

@@ -1,12 +1,13 @@
 /** Mutants of forgetting dropped volumes. Each names the case in test/sim/forget that catches it. */
-import type { Mutant } from '../mutant.ts';
+import { inCase, type Mutant } from '../mutant.ts';
+
+const FORGETTING_CASES = 'test/sim/forget/cases.ts';
 
 export const FORGETTING_MUTANTS: readonly Mutant[] = [
   {
     name: 'no-ballot-floor',
     rule: 'An empty name or record rejects ballots below the floor.',
-    arena: 'forgetting',
-    hint: { title: 'stalled proposer' },
+    ...inCase(FORGETTING_CASES, 'stalled proposer'),
     edits: [
       {
         file: 'storage-node/core/registers/acceptor.ts',
@@ -18,8 +19,7 @@ export const FORGETTING_MUTANTS: readonly Mutant[] = [
   {
     name: 'forgotten-volume-installed',
     rule: 'A volume gets its first segment on a node only while its record is live.',
-    arena: 'forgetting',
-    hint: { title: 'paused primary' },
+    ...inCase(FORGETTING_CASES, 'paused primary'),
     edits: [
       {
         file: 'storage-node/core/forget/forgetting.ts',
@@ -31,8 +31,7 @@ export const FORGETTING_MUTANTS: readonly Mutant[] = [
   {
     name: 'creator-ignores-missing-record',
     rule: 'A creation fails if its record is gone when the name is written.',
-    arena: 'forgetting',
-    hint: { title: 'stalled creator' },
+    ...inCase(FORGETTING_CASES, 'stalled creator'),
     edits: [
       {
         file: 'compute-node/cluster/io/directory.ts',
@@ -44,15 +43,13 @@ export const FORGETTING_MUTANTS: readonly Mutant[] = [
   {
     name: 'record-written-late',
     rule: 'A creator does not retry its record after a long pause.',
-    arena: 'forgetting',
-    hint: { title: 'long after' },
+    ...inCase(FORGETTING_CASES, 'long after'),
     edits: [{ file: 'compute-node/cluster/io/registers.ts', find: ' && !isLate()', replace: '' }],
   },
   {
     name: 'reused-name-forgotten',
     rule: 'A round spares a value that is newer than the listed tombstone.',
-    arena: 'forgetting',
-    hint: { title: 'used again' },
+    ...inCase(FORGETTING_CASES, 'used again'),
     edits: [
       {
         file: 'storage-node/core/registers/reached-round.ts',
@@ -64,8 +61,7 @@ export const FORGETTING_MUTANTS: readonly Mutant[] = [
   {
     name: 'promise-above-floor-forgotten',
     rule: 'A name stays on a node that has promised more than the floor.',
-    arena: 'forgetting',
-    hint: { title: 'used again' },
+    ...inCase(FORGETTING_CASES, 'used again'),
     edits: [
       {
         file: 'storage-node/core/forget/erase.ts',
@@ -77,8 +73,7 @@ export const FORGETTING_MUTANTS: readonly Mutant[] = [
   {
     name: 'tombstone-on-four-suffices',
     rule: 'A tombstone is forgotten only if all six acceptors hold it.',
-    arena: 'forgetting',
-    hint: { title: 'all six' },
+    ...inCase(FORGETTING_CASES, 'all six'),
     edits: [
       {
         file: 'compute-node/timelines/forget/tombstones.ts',
@@ -90,8 +85,7 @@ export const FORGETTING_MUTANTS: readonly Mutant[] = [
   {
     name: 'round-without-all-nodes',
     rule: 'A round begins only when every node has acknowledged the previous one.',
-    arena: 'forgetting',
-    hint: { title: 'node is down' },
+    ...inCase(FORGETTING_CASES, 'node is down'),
     edits: [
       {
         file: 'compute-node/timelines/forget/rounds.ts',
@@ -103,8 +97,7 @@ export const FORGETTING_MUTANTS: readonly Mutant[] = [
   {
     name: 'list-without-empty-round',
     rule: 'An empty round precedes each list.',
-    arena: 'forgetting',
-    hint: { title: 'node is down' },
+    ...inCase(FORGETTING_CASES, 'node is down'),
     edits: [
       {
         file: 'compute-node/timelines/forget/rounds.ts',
@@ -116,8 +109,7 @@ export const FORGETTING_MUTANTS: readonly Mutant[] = [
   {
     name: 'round-overwrites-rival',
     rule: 'A batch is void if a round was committed since it was chosen.',
-    arena: 'forgetting',
-    hint: { title: 'after a rival' },
+    ...inCase(FORGETTING_CASES, 'after a rival'),
     edits: [
       {
         file: 'compute-node/timelines/forget/rounds.ts',
@@ -129,8 +121,7 @@ export const FORGETTING_MUTANTS: readonly Mutant[] = [
   {
     name: 'forgotten-taken-for-lost',
     rule: 'A node disregards what peers recall of the items that its round lists.',
-    arena: 'forgetting',
-    hint: { title: 'middle of a round' },
+    ...inCase(FORGETTING_CASES, 'middle of a round'),
     edits: [
       {
         file: 'storage-node/core/recovery/rollback-detection.ts',
@@ -142,8 +133,7 @@ export const FORGETTING_MUTANTS: readonly Mutant[] = [
   {
     name: 'listed-items-remembered',
     rule: 'A node does not remember an item that its round lists.',
-    arena: 'forgetting',
-    hint: { title: 'middle of a round' },
+    ...inCase(FORGETTING_CASES, 'middle of a round'),
     edits: [
       {
         file: 'storage-node/core/recovery/round-watch.ts',
@@ -155,8 +145,7 @@ export const FORGETTING_MUTANTS: readonly Mutant[] = [
   {
     name: 'outdated-peer-believed',
     rule: 'A node ignores the items of a peer that is two rounds behind.',
-    arena: 'forgetting',
-    hint: { title: 'old disk images' },
+    ...inCase(FORGETTING_CASES, 'old disk images'),
     edits: [
       { file: 'storage-node/core/recovery/round-watch.ts', find: 'round + 1 < this.own', replace: 'false' },
     ],
@@ -164,8 +153,7 @@ export const FORGETTING_MUTANTS: readonly Mutant[] = [
   {
     name: 'missed-rounds-unnoticed',
     rule: 'A node that is two rounds behind catches up.',
-    arena: 'forgetting',
-    hint: { title: 'old disk images' },
+    ...inCase(FORGETTING_CASES, 'old disk images'),
     edits: [
       {
         file: 'storage-node/core/recovery/round-watch.ts',
@@ -177,8 +165,7 @@ export const FORGETTING_MUTANTS: readonly Mutant[] = [
   {
     name: 'one-witness-suffices',
     rule: 'A register that one bootstrap node lacks may still exist.',
-    arena: 'forgetting',
-    hint: { title: 'too few nodes' },
+    ...inCase(FORGETTING_CASES, 'too few nodes'),
     edits: [
       {
         file: 'storage-node/core/forget/witnesses.ts',
@@ -190,8 +177,7 @@ export const FORGETTING_MUTANTS: readonly Mutant[] = [
   {
     name: 'two-witnesses-suffice',
     rule: 'Only three bootstrap nodes can say that a register is gone.',
-    arena: 'forgetting',
-    hint: { title: 'too few nodes' },
+    ...inCase(FORGETTING_CASES, 'too few nodes'),
     edits: [
       {
         file: 'storage-node/core/forget/witnesses.ts',
@@ -203,22 +189,19 @@ export const FORGETTING_MUTANTS: readonly Mutant[] = [
   {
     name: 'votes-while-behind',
     rule: 'A node that has missed a round does not vote.',
-    arena: 'forgetting',
-    hint: { title: 'too few nodes' },
+    ...inCase(FORGETTING_CASES, 'too few nodes'),
     edits: [{ file: 'storage-node/core/node.ts', find: 'this.#forgetting.whyBehind() ?? ', replace: '' }],
   },
   {
     name: 'outdated-claims-kept',
     rule: 'A starting node asks its peers again after it has caught up.',
-    arena: 'forgetting',
-    hint: { title: 'old disk images' },
+    ...inCase(FORGETTING_CASES, 'old disk images'),
     edits: [{ file: 'storage-node/core/forget/forgetting.ts', find: 'this.#onCaughtUp();', replace: '' }],
   },
   {
     name: 'old-name-survives-catch-up',
     rule: 'A node that catches up adopts the newer value of a name.',
-    arena: 'forgetting',
-    hint: { title: 'one node has kept' },
+    ...inCase(FORGETTING_CASES, 'one node has kept'),
     edits: [
       {
         file: 'storage-node/core/forget/catch-up.ts',
@@ -230,8 +213,7 @@ export const FORGETTING_MUTANTS: readonly Mutant[] = [
   {
     name: 'name-repaired-from-outsider',
     rule: 'A repair takes names and records only from the bootstrap nodes.',
-    arena: 'forgetting',
-    hint: { title: 'outside the bootstrap' },
+    ...inCase(FORGETTING_CASES, 'outside the bootstrap'),
     edits: [
       {
         file: 'storage-node/core/registers/reached-round.ts',
@@ -243,8 +225,7 @@ export const FORGETTING_MUTANTS: readonly Mutant[] = [
   {
     name: 'journal-revives-forgotten',
     rule: 'Startup replays no journal entry of a forgotten segment.',
-    arena: 'forgetting',
-    hint: { title: 'power cut' },
+    ...inCase(FORGETTING_CASES, 'power cut'),
     edits: [
       { file: 'storage-node/core/recovery/recovery.ts', find: 'bySegment.delete(name);', replace: ';' },
     ],
@@ -252,8 +233,7 @@ export const FORGETTING_MUTANTS: readonly Mutant[] = [
   {
     name: 'forgotten-before-flush',
     rule: 'A tombstone goes only once the deletion of its data is durable.',
-    arena: 'forgetting',
-    hint: { title: 'power cut' },
+    ...inCase(FORGETTING_CASES, 'power cut'),
     edits: [
       { file: 'storage-node/core/forget/erase.ts', find: 'yield* writeStoreDurably([]);', replace: '' },
     ],
@@ -261,8 +241,7 @@ export const FORGETTING_MUTANTS: readonly Mutant[] = [
   {
     name: 'damage-revives-forgotten',
     rule: 'A node with a damaged store looks for segments that were forgotten.',
-    arena: 'forgetting',
-    hint: { title: 'damaged store' },
+    ...inCase(FORGETTING_CASES, 'damaged store'),
     edits: [
       {
         file: 'storage-node/core/forget/forgetting.ts',
@@ -274,15 +253,13 @@ export const FORGETTING_MUTANTS: readonly Mutant[] = [
   {
     name: 'damaged-journal-believed',
     rule: 'A node with a damaged journal catches up before its peers believe it.',
-    arena: 'forgetting',
-    hint: { title: 'two nodes down' },
+    ...inCase(FORGETTING_CASES, 'two nodes down'),
     edits: [{ file: 'storage-node/core/forget/forgetting.ts', find: 'this.#fallBehind();', replace: ';' }],
   },
   {
     name: 'catch-up-ends-at-restart',
     rule: 'A node that is still suspect catches up again after a restart.',
-    arena: 'forgetting',
-    hint: { title: 'repair is interrupted' },
+    ...inCase(FORGETTING_CASES, 'repair is interrupted'),
     edits: [
       {
         file: 'storage-node/core/forget/forgetting.ts',
@@ -294,8 +271,7 @@ export const FORGETTING_MUTANTS: readonly Mutant[] = [
   {
     name: 'referenced-volume-forgotten',
     rule: "A dropped volume stays while another volume's mode names it.",
-    arena: 'forgetting',
-    hint: { title: 'others still read' },
+    ...inCase(FORGETTING_CASES, 'others still read'),
     edits: [
       {
         file: 'compute-node/timelines/forget/forgetter.ts',
@@ -307,8 +283,7 @@ export const FORGETTING_MUTANTS: readonly Mutant[] = [
   {
     name: 'reserved-name-forgotten',
     rule: 'A reserved name stays.',
-    arena: 'forgetting',
-    hint: { title: 'others still read' },
+    ...inCase(FORGETTING_CASES, 'others still read'),
     edits: [
       {
         file: 'compute-node/timelines/forget/forgetter.ts',
@@ -320,8 +295,7 @@ export const FORGETTING_MUTANTS: readonly Mutant[] = [
   {
     name: 'replica-transaction-forgotten',
     rule: 'The listing of an embedded replica outlives its volume by a day.',
-    arena: 'forgetting',
-    hint: { title: 'others still read' },
+    ...inCase(FORGETTING_CASES, 'others still read'),
     edits: [
       { file: 'compute-node/timelines/forget/forgetter.ts', find: 'if (isAbandoned && ', replace: 'if (' },
     ],
@@ -329,8 +303,7 @@ export const FORGETTING_MUTANTS: readonly Mutant[] = [
   {
     name: 'forgets-below-level',
     rule: 'Nothing is forgotten below level 8.',
-    arena: 'forgetting',
-    hint: { title: 'level 8' },
+    ...inCase(FORGETTING_CASES, 'level 8'),
     edits: [
       {
         file: 'compute-node/timelines/forget/forgetter.ts',
@@ -342,8 +315,7 @@ export const FORGETTING_MUTANTS: readonly Mutant[] = [
   {
     name: 'unadded-node-keeps-memory',
     rule: 'A node without a cluster id catches up like any other.',
-    arena: 'forgetting',
-    hint: { title: 'not added' },
+    ...inCase(FORGETTING_CASES, 'not added'),
     edits: [
       {
         file: 'storage-node/core/forget/catch-up.ts',
@@ -355,8 +327,7 @@ export const FORGETTING_MUTANTS: readonly Mutant[] = [
   {
     name: 'listed-item-recalled',
     rule: 'A node does not recall an item that its round lists.',
-    arena: 'forgetting',
-    hint: { title: 'round unfinished' },
+    ...inCase(FORGETTING_CASES, 'round unfinished'),
     edits: [
       {
         file: 'storage-node/core/recovery/memory-exchange.ts',
@@ -368,8 +339,7 @@ export const FORGETTING_MUTANTS: readonly Mutant[] = [
   {
     name: 'memory-kept-under-tombstone',
     rule: 'A node that catches up remembers nothing under a tombstone.',
-    arena: 'forgetting',
-    hint: { title: 'late cleanup' },
+    ...inCase(FORGETTING_CASES, 'late cleanup'),
     edits: [
       {
         file: 'storage-node/core/forget/catch-up.ts',
@@ -381,15 +351,13 @@ export const FORGETTING_MUTANTS: readonly Mutant[] = [
   {
     name: 'ignored-report-not-repeated',
     rule: 'A node repeats the reports that its peers ignored.',
-    arena: 'forgetting',
-    hint: { title: 'repeats a report' },
+    ...inCase(FORGETTING_CASES, 'repeats a report'),
     edits: [{ file: 'storage-node/core/recovery/memory-exchange.ts', find: ' && !isIgnored', replace: '' }],
   },
   {
     name: 'drop-awaits-draining-node',
     rule: 'From level 8 on, a drop does not wait for a draining node.',
-    arena: 'forgetting',
-    hint: { title: 'ends a drop' },
+    ...inCase(FORGETTING_CASES, 'ends a drop'),
     edits: [
       {
         file: 'compute-node/timelines/cleanup.ts',

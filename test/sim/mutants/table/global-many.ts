@@ -1,12 +1,12 @@
 /** Mutants of the rules that a global database needs for three or more regions. */
-import type { Edit, Mutant } from '../mutant.ts';
+import { inCase, type Edit, type Mutant } from '../mutant.ts';
 import { CALM, edit, mutant } from './global.ts';
 
+const REGION_CASES = 'test/support/features/region-cases/cases.ts';
 const THREE = { ...CALM, regions: 3 };
 
-/** `title` is a part of the title of a case in test/support/features/region-cases. */
 function byCase(name: string, rule: string, title: string, ...edits: Edit[]): Mutant {
-  return { name: `global-${name}`, rule, arena: 'region-cases', hint: { title }, edits };
+  return { name: `global-${name}`, rule, ...inCase(REGION_CASES, title), edits };
 }
 
 export const MANY_REGION_MUTANTS: readonly Mutant[] = [

@@ -1,5 +1,6 @@
 /** Mutants of the rules of reruns and of the cache file. */
-import type { ArenaName, Mutant } from '../mutant.ts';
+import type { ArenaName } from '../arenas/arenas.ts';
+import type { Mutant } from '../mutant.ts';
 
 const RERUNS = 'worker/miss-reruns';
 const PAGES = 'cache/shared-pages';

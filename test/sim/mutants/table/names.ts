@@ -1,6 +1,8 @@
 /** Mutants of the rule that a name leads only to the volume that has it now. */
-import type { Mutant } from '../mutant.ts';
+import { inCase, type Mutant } from '../mutant.ts';
 
+const NAME_CASES = 'test/sim/names/cases.ts';
+const TOKEN_CASES = 'test/support/features/token-cases/cases.ts';
 const CLEANUP = 'compute-node/timelines/cleanup.ts';
 const DROPS = 'compute-node/timelines/drops.ts';
 const NAMES = 'compute-node/cluster/io/name-moves.ts';
@@ -16,7 +18,7 @@ function mutant(
 ): Mutant {
   const edits = [{ file, find, replace }];
   return typeof where === 'string'
-    ? { name, rule, arena: 'name-cases', hint: { title: where }, edits }
+    ? { name, rule, ...inCase(NAME_CASES, where), edits }
     : { name, rule, arena: 'names', hint: where, edits };
 }
 
@@ -87,8 +89,7 @@ export const NAME_MUTANTS: readonly Mutant[] = [
   {
     name: 'forwarded-by-name',
     rule: 'The primary checks the id that a forwarded connection carries.',
-    arena: 'token-cases',
-    hint: { title: 'meant for the next' },
+    ...inCase(TOKEN_CASES, 'meant for the next'),
     edits: [{ file: OPEN, find: 'volumeId === volume && ', replace: '' }],
   },
 ];

@@ -1,5 +1,7 @@
 /** Mutants of the rules by which volumes share SQL threads. */
-import type { Mutant } from '../mutant.ts';
+import { inCase, type Mutant } from '../mutant.ts';
+
+const MOVE_CASES = 'test/support/engine/move-cases.ts';
 
 export const POOL_MUTANTS: readonly Mutant[] = [
   {
@@ -57,8 +59,7 @@ export const POOL_MUTANTS: readonly Mutant[] = [
   {
     name: 'uninvited-seat-claimed',
     rule: 'A thread claims a seat beside another only by invitation.',
-    arena: 'moves',
-    hint: { title: 'by invitation' },
+    ...inCase(MOVE_CASES, 'by invitation'),
     edits: [
       {
         file: 'compute-node/engine/worker/thread-loop.ts',
@@ -70,8 +71,7 @@ export const POOL_MUTANTS: readonly Mutant[] = [
   {
     name: 'ended-volume-stops-thread',
     rule: 'The end of a volume does not fail the others in its thread.',
-    arena: 'moves',
-    hint: { title: 'leaves a shared thread' },
+    ...inCase(MOVE_CASES, 'leaves a shared thread'),
     edits: [
       {
         file: 'compute-node/engine/worker/core.ts',
@@ -83,8 +83,7 @@ export const POOL_MUTANTS: readonly Mutant[] = [
   {
     name: 'renewed-state-unreported',
     rule: "A new client's state is reported even if it equals that of the last.",
-    arena: 'moves',
-    hint: { title: 'renewal' },
+    ...inCase(MOVE_CASES, 'renewal'),
     edits: [
       {
         file: 'compute-node/engine/worker/connection.ts',
@@ -96,8 +95,7 @@ export const POOL_MUTANTS: readonly Mutant[] = [
   {
     name: 'repeated-state-not-carried',
     rule: 'A state that is reported by its id alone follows the connection.',
-    arena: 'moves',
-    hint: { title: 'renewal' },
+    ...inCase(MOVE_CASES, 'renewal'),
     edits: [
       {
         file: 'compute-node/engine/pool/carried-state.ts',
@@ -109,8 +107,7 @@ export const POOL_MUTANTS: readonly Mutant[] = [
   {
     name: 'seat-starts-above-vdl',
     rule: 'A new seat starts only when all commits are durable.',
-    arena: 'moves',
-    hint: { title: 'commits are durable' },
+    ...inCase(MOVE_CASES, 'commits are durable'),
     edits: [
       {
         file: 'compute-node/engine/pool/pooled-writer.ts',
@@ -122,8 +119,7 @@ export const POOL_MUTANTS: readonly Mutant[] = [
   {
     name: 'schema-number-reused',
     rule: 'A new seat continues the schema numbers that reader threads know.',
-    arena: 'moves',
-    hint: { title: 'schema change' },
+    ...inCase(MOVE_CASES, 'schema change'),
     edits: [
       {
         file: 'compute-node/engine/worker/core.ts',
@@ -135,8 +131,7 @@ export const POOL_MUTANTS: readonly Mutant[] = [
   {
     name: 'session-state-rests',
     rule: 'A connection with temporary tables keeps its thread.',
-    arena: 'moves',
-    hint: { title: 'session state' },
+    ...inCase(MOVE_CASES, 'session state'),
     edits: [
       {
         file: 'compute-node/engine/worker/connection.ts',
@@ -148,8 +143,7 @@ export const POOL_MUTANTS: readonly Mutant[] = [
   {
     name: 'pragmas-forgotten',
     rule: "A client's PRAGMA settings follow it.",
-    arena: 'moves',
-    hint: { title: 'PRAGMA settings' },
+    ...inCase(MOVE_CASES, 'PRAGMA settings'),
     edits: [
       {
         file: 'compute-node/engine/worker/handle/carried-pragmas.ts',
@@ -161,8 +155,7 @@ export const POOL_MUTANTS: readonly Mutant[] = [
   {
     name: 'pragmas-inherited',
     rule: "A handle with a client's PRAGMA settings serves no other.",
-    arena: 'moves',
-    hint: { title: 'PRAGMA settings' },
+    ...inCase(MOVE_CASES, 'PRAGMA settings'),
     edits: [
       {
         file: 'compute-node/engine/worker/handle/sql-handle.ts',
@@ -174,8 +167,7 @@ export const POOL_MUTANTS: readonly Mutant[] = [
   {
     name: 'journals-of-all-volumes',
     rule: 'Each volume of a shared thread has its own statement journals.',
-    arena: 'moves',
-    hint: { title: 'statement journals' },
+    ...inCase(MOVE_CASES, 'statement journals'),
     edits: [
       {
         file: 'compute-node/engine/worker/vfs/vfs.ts',
@@ -187,8 +179,7 @@ export const POOL_MUTANTS: readonly Mutant[] = [
   {
     name: 'lost-transaction-forgotten',
     rule: 'Statements of a lost transaction are still refused after a move.',
-    arena: 'moves',
-    hint: { title: 'lost transaction' },
+    ...inCase(MOVE_CASES, 'lost transaction'),
     edits: [
       {
         file: 'compute-node/engine/worker/connection.ts',
@@ -200,8 +191,7 @@ export const POOL_MUTANTS: readonly Mutant[] = [
   {
     name: 'renewed-state-carried',
     rule: 'A renewed connection has nothing of its last client after a move.',
-    arena: 'moves',
-    hint: { title: 'renewal' },
+    ...inCase(MOVE_CASES, 'renewal'),
     edits: [
       {
         file: 'compute-node/engine/pool/carried-state.ts',
@@ -213,8 +203,7 @@ export const POOL_MUTANTS: readonly Mutant[] = [
   {
     name: 'smallest-size-forgotten',
     rule: 'A move does not change how far deletions may grow a full volume.',
-    arena: 'moves',
-    hint: { title: 'full volume' },
+    ...inCase(MOVE_CASES, 'full volume'),
     edits: [
       {
         file: 'compute-node/engine/worker/core.ts',
@@ -226,8 +215,7 @@ export const POOL_MUTANTS: readonly Mutant[] = [
   {
     name: 'authorizer-of-another-volume',
     rule: "SQLite's callbacks lead to the volume that is running.",
-    arena: 'moves',
-    hint: { title: 'roles apart' },
+    ...inCase(MOVE_CASES, 'roles apart'),
     edits: [
       {
         file: 'compute-node/engine/worker/handle/library-bindings.ts',

@@ -1,6 +1,8 @@
 /** Mutants of quiet segments, progress numbers, VDL notices and trains. */
-import type { Mutant } from '../mutant.ts';
+import { inCase, type Mutant } from '../mutant.ts';
 
+const QUIET_CASES = 'test/support/log/lease-cases/quiet-cases.ts';
+const LEASE_CASES = 'test/support/log/lease-cases/cases.ts';
 const CORE = 'storage-node/core';
 const QUIET = `${CORE}/segment/quiet-segments.ts`;
 const EXCHANGE = `${CORE}/recovery/memory-exchange.ts`;
@@ -9,18 +11,18 @@ const IDLENESS = 'compute-node/log/write/writer-idleness.ts';
 const TRAINS = 'compute-node/cluster/io/trains.ts';
 const TRAIN_TESTS = 'test/unit/compute-node/cluster/io/trains.test.ts';
 
-/** `edit` has the file, the text to find and its replacement. */
+/** `edit` has the file, the text to find and its replacement. `where` has the case or the test. */
 function mutant(
   name: string,
   rule: string,
   title: string,
   edit: [string, string, string],
-  tests?: string,
+  where = QUIET_CASES,
 ): Mutant {
   const [file, find, replace] = edit;
   const edits = [{ file, find, replace }];
-  if (tests === undefined) return { name, rule, arena: 'lease-cases', hint: { title }, edits };
-  return { name, rule, arena: 'tests', hint: { file: tests, title }, edits };
+  if (!where.endsWith('.test.ts')) return { name, rule, ...inCase(where, title), edits };
+  return { name, rule, arena: 'tests', hint: { file: where, title }, edits };
 }
 
 export const QUIET_SEGMENTS: readonly Mutant[] = [
@@ -136,11 +138,17 @@ export const QUIET_SEGMENTS: readonly Mutant[] = [
     'a notice counts only',
     [HEARTBEATS, '!segment.isInEpoch || ', ''],
   ),
-  mutant('notice-without-standing-lease', 'A new session begins with a full entry.', 'in a lost heartbeat', [
-    'compute-node/log/write/io/log-activity.ts',
-    'if (this.#leases.get(node)?.isStanding !== true) return true;',
-    '',
-  ]),
+  mutant(
+    'notice-without-standing-lease',
+    'A new session begins with a full entry.',
+    'in a lost heartbeat',
+    [
+      'compute-node/log/write/io/log-activity.ts',
+      'if (this.#leases.get(node)?.isStanding !== true) return true;',
+      '',
+    ],
+    LEASE_CASES,
+  ),
   mutant('notice-to-an-older-node', 'Only a node that takes notices gets them.', 'level rises under load', [
     'compute-node/cluster/heartbeat-session.ts',
     'reply.takesNotices === true',

@@ -1,7 +1,8 @@
 /** Mutants of replicated registers, read leases and confirmation. */
-import type { Mutant } from '../mutant.ts';
+import { inCase, type Mutant } from '../mutant.ts';
 import { FAILOVERS, RESTARTS } from './biases.ts';
 
+const LEASE_CASES = 'test/support/log/lease-cases/cases.ts';
 const ACCEPTOR = 'src/register/acceptor.ts';
 const PROPOSER = 'src/register/proposer.ts';
 const NODE_REGISTERS = 'storage-node/core/registers/acceptor.ts';
@@ -86,8 +87,7 @@ export const REGISTERS_AND_LEASES: readonly Mutant[] = [
   {
     name: 'lease-counted-from-receipt',
     rule: 'A lease counts from the time when its heartbeat was sent.',
-    arena: 'lease-cases',
-    hint: { title: 'a delayed reply' },
+    ...inCase(LEASE_CASES, 'a delayed reply'),
     edits: [
       {
         file: HEARTBEATS,
@@ -111,8 +111,7 @@ export const REGISTERS_AND_LEASES: readonly Mutant[] = [
   {
     name: 'install-acknowledged-under-a-lease',
     rule: 'Acknowledgements of a new epoch’s install and appends wait until the last lease promise has run out.',
-    arena: 'lease-cases',
-    hint: { title: 'a takeover waits' },
+    ...inCase(LEASE_CASES, 'a takeover waits'),
     edits: [
       {
         file: NODE,
@@ -124,8 +123,7 @@ export const REGISTERS_AND_LEASES: readonly Mutant[] = [
   {
     name: 'lease-delays-fence',
     rule: 'Leases never delay fencing: a cut-off writer that still sends heartbeats is deposed anyway.',
-    arena: 'lease-cases',
-    hint: { title: 'a takeover waits' },
+    ...inCase(LEASE_CASES, 'a takeover waits'),
     edits: [
       {
         file: NODE_TAKE_OVER,
@@ -138,8 +136,7 @@ export const REGISTERS_AND_LEASES: readonly Mutant[] = [
   {
     name: 'lease-of-one',
     rule: 'A lease needs three promises, because 3 + 4 > 6.',
-    arena: 'lease-cases',
-    hint: { title: 'two nodes that' },
+    ...inCase(LEASE_CASES, 'two nodes that'),
     edits: [
       {
         file: LEASE,
@@ -151,8 +148,7 @@ export const REGISTERS_AND_LEASES: readonly Mutant[] = [
   {
     name: 'lease-outlives-its-term',
     rule: 'A lease expires after its term minus the allowed clock error.',
-    arena: 'lease-cases',
-    hint: { title: 'two nodes that' },
+    ...inCase(LEASE_CASES, 'two nodes that'),
     edits: [
       {
         file: LEASE,
@@ -164,8 +160,7 @@ export const REGISTERS_AND_LEASES: readonly Mutant[] = [
   {
     name: 'diverging-clocks-trusted',
     rule: 'A lease is void when the process’s clocks diverge.',
-    arena: 'lease-cases',
-    hint: { title: 'a suspended machine' },
+    ...inCase(LEASE_CASES, 'a suspended machine'),
     edits: [
       {
         file: LEASE,
@@ -177,15 +172,13 @@ export const REGISTERS_AND_LEASES: readonly Mutant[] = [
   {
     name: 'strong-read-unconfirmed',
     rule: 'A strong read needs a lease, or its epoch confirmed by three segments.',
-    arena: 'lease-cases',
-    hint: { title: 'three new answers' },
+    ...inCase(LEASE_CASES, 'three new answers'),
     edits: [{ file: CONFIRMATION, find: 'if (this.#lease.isHeld(now)) return;', replace: 'return;' }],
   },
   {
     name: 'confirmed-by-an-earlier-heartbeat',
     rule: 'A read is confirmed by a request that starts after it arrived.',
-    arena: 'lease-cases',
-    hint: { title: 'three new answers' },
+    ...inCase(LEASE_CASES, 'three new answers'),
     edits: [
       {
         file: CONFIRMATION,

@@ -1,16 +1,16 @@
 /**
  * Mutants of sealing: when old runs may be sealed, which ones merge, and how segments that missed it recover.
  */
-import type { Mutant } from '../mutant.ts';
+import { inCase, type Mutant } from '../mutant.ts';
 
+const HISTORY_CASES = 'test/support/compute/history-cases.ts';
 const SEALED_RUNS = 'src/timeline/sealed-runs.ts';
 
 export const SEALED_RUN_MUTANTS: readonly Mutant[] = [
   {
     name: 'sealed-by-one',
     rule: 'A run is sealed only when a write quorum of every PG has it in page form, so that the other segments can copy it.',
-    arena: 'history-cases',
-    hint: { title: 'a run is sealed only when four nodes have it in page form' },
+    ...inCase(HISTORY_CASES, 'a run is sealed only when four nodes have it in page form'),
     edits: [
       {
         file: 'compute-node/log/take-over/seal.ts',

@@ -1,6 +1,7 @@
 /** Mutants of summaries, and of what wakes a sleeping segment. */
-import type { Edit, Mutant } from '../mutant.ts';
+import { inCase, type Edit, type Mutant } from '../mutant.ts';
 
+const SLEEP_CASES = 'test/sim/volumes/sleep-cases.ts';
 const CORE = 'storage-node/core';
 const SUMMARIES = `${CORE}/members/summaries.ts`;
 
@@ -26,7 +27,7 @@ const BEFORE_ON_CHANGE: Readonly<Record<string, string>> = {
 };
 
 function mutant(name: string, rule: string, title: string, edit: Edit): Mutant {
-  return { name, rule, arena: 'sleep', hint: { title }, edits: [edit] };
+  return { name, rule, ...inCase(SLEEP_CASES, title), edits: [edit] };
 }
 
 export const SLEEP_MUTANTS: readonly Mutant[] = [

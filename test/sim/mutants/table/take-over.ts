@@ -1,7 +1,9 @@
 /** Mutants of the takeover: fence, compute, re-replicate, commit, install. */
-import type { Mutant } from '../mutant.ts';
+import { inCase, type Mutant } from '../mutant.ts';
 import { FAILOVERS, GROWTH, ZOMBIES } from './biases.ts';
 
+const LEASE_CASES = 'test/support/log/lease-cases/cases.ts';
+const SLEEP_CASES = 'test/sim/volumes/sleep-cases.ts';
 const COMPUTE = 'compute-node/log/take-over/compute.ts';
 const FENCE = 'compute-node/log/take-over/fence.ts';
 const MANIFEST = 'compute-node/cluster/manifests.ts';
@@ -137,8 +139,7 @@ export const TAKE_OVER_MUTANTS: readonly Mutant[] = [
   {
     name: 'old-epoch-served',
     rule: 'A node that has promised a newer epoch gives an older one neither a lease nor an SCL.',
-    arena: 'lease-cases',
-    hint: { title: 'of its successor' },
+    ...inCase(LEASE_CASES, 'of its successor'),
     edits: [
       ...OLD_EPOCH_REPORTED_IN_HEARTBEATS,
       {
@@ -176,8 +177,7 @@ export const TAKE_OVER_MUTANTS: readonly Mutant[] = [
   {
     name: 'gossip-admitted-before-install',
     rule: 'Between promise and install, a segment admits nothing by gossip and reports nothing to the deposed writer.',
-    arena: 'sleep',
-    hint: { title: 'a fenced segment' },
+    ...inCase(SLEEP_CASES, 'a fenced segment'),
     edits: [
       ...OLD_EPOCH_REPORTED_IN_HEARTBEATS,
       { file: GOSSIP, find: 'if (segment.isInEpoch) {', replace: 'if (true) {' },
@@ -210,8 +210,7 @@ export const TAKE_OVER_MUTANTS: readonly Mutant[] = [
   {
     name: 'cut-admitted-in-gossip',
     rule: 'Gossip admits by runs: a ghost that a straggler still holds does not come back.',
-    arena: 'sleep',
-    hint: { title: 'no cut records' },
+    ...inCase(SLEEP_CASES, 'no cut records'),
     edits: [
       ...LAX_ADMISSION,
       {

@@ -1,7 +1,8 @@
 /** Mutants of the rules of bound tokens. */
-import type { Mutant } from '../mutant.ts';
+import { inCase, type Mutant } from '../mutant.ts';
 
-/** `title` is a part of the title of a case in test/support/features/token-cases. */
+const TOKEN_CASES = 'test/support/features/token-cases/cases.ts';
+
 function mutant(
   name: string,
   rule: string,
@@ -9,7 +10,7 @@ function mutant(
   [file, find, replace]: [string, string, string],
 ): Mutant {
   const edits = [{ file: `compute-node/${file}`, find, replace }];
-  return { name: `token-${name}`, rule, arena: 'token-cases', hint: { title }, edits };
+  return { name: `token-${name}`, rule, ...inCase(TOKEN_CASES, title), edits };
 }
 
 export const TOKEN_MUTANTS: readonly Mutant[] = [

@@ -6,7 +6,7 @@ import { ANN, type Cases, following, UNIQUE_EMAIL, USERS } from './common.ts';
 
 const TWO = `${ANN}; INSERT INTO users VALUES (2, 'b')`;
 
-export const APPLYING: Cases = {
+export const APPLYING_CASES: Cases = {
   async 'halts at a row that breaks a new constraint, names it, and loses nothing of that step'() {
     const deployment = await following(ANN, UNIQUE_EMAIL);
     await deployment.write("INSERT INTO users VALUES (2, 'b'), (3, 'a')");

@@ -48,7 +48,7 @@ async function marksBlue(features: object, namePeriods: [] | undefined): Promise
   return isMarked;
 }
 
-export const CONTINUING: Cases = {
+export const CONTINUING_CASES: Cases = {
   async 'keeps the backup of the side without the name until the deployment finishes'() {
     // A label that was written before the deployment has no periods.
     for (const namePeriods of [undefined, [] as []]) {

@@ -7,7 +7,7 @@ function logsTo(table: string): string {
   return `CREATE TRIGGER logs AFTER INSERT ON users BEGIN INSERT INTO ${table} VALUES (new.id); END`;
 }
 
-export const PLANNING: Cases = {
+export const PLANNING_CASES: Cases = {
   async 'refuses a map that is no function of one row'() {
     const deployment = await PlainDeployment.create(
       `${USERS}; CREATE TABLE bare (v)`,

@@ -10,7 +10,7 @@ async function verified(schema: string, migration = 'SELECT 1'): Promise<StagedD
   return staged;
 }
 
-export const SWITCHING: Cases = {
+export const SWITCHING_CASES: Cases = {
   async 'needs a verification, which a backfill without a map, an extra row and a new foreign key fail'() {
     const staged = await StagedDeployment.create(
       `${USERS}; INSERT INTO users VALUES (1, 'A'); CREATE TABLE tags (v); INSERT INTO tags VALUES ('a');

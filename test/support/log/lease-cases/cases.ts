@@ -8,6 +8,8 @@ import { Registers } from '../../../../storage-node/core/registers/acceptor.ts';
 import type { Segment } from '../../../../storage-node/core/segment/segment.ts';
 import { type LeaseRig, NODES, PG_PAGES } from './rig.ts';
 
+export { runCase } from './rig.ts';
+
 const RIVAL = { number: 99, writerId: 'rival' };
 const FIRST = NODES[0] as NodeId;
 

@@ -9,6 +9,8 @@ import type { Segment } from '../../../../storage-node/core/segment/segment.ts';
 import { TestVolume } from '../../storage/storage-volume.ts';
 import { type LeaseRig, NODES } from './rig.ts';
 
+export { runCase } from './rig.ts';
+
 const PG = 0 as PgIndex;
 const [FIRST, SECOND, ...FOUR] = NODES as [NodeId, NodeId, ...NodeId[]];
 

@@ -196,3 +196,5 @@ export class LeaseRig {
     };
   }
 }
+
+export const runCase = (run: (rig: LeaseRig) => Promise<void>): Promise<void> => LeaseRig.start().then(run);

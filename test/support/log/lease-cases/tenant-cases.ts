@@ -6,6 +6,8 @@ import { encodeName } from '../../../../src/register/codec.ts';
 import { TENANT_TERM_MS, type Tenant, tenantOf } from '../../../../src/register/tenant.ts';
 import { type LeaseRig, NODES } from './rig.ts';
 
+export { runCase } from './rig.ts';
+
 /** `here` gets the rig's heartbeats, and `there` belongs to another compute node. */
 async function twoNodes(rig: LeaseRig): Promise<Record<'here' | 'there', VolumeDirectory>> {
   const here = await rig.join();

@@ -1,8 +1,11 @@
 /** Runs the cases that also catch the mutants of deployments. */
 import { describe, it } from 'vitest';
-import { DEPLOYMENT_CASES } from '../../../../support/features/deployment-cases/cases.ts';
+import { APPLYING_CASES as applying } from '../../../../support/features/deployment-cases/applying.ts';
+import { CONTINUING_CASES as continuing } from '../../../../support/features/deployment-cases/continuing.ts';
+import { PLANNING_CASES as planning } from '../../../../support/features/deployment-cases/planning.ts';
+import { SWITCHING_CASES as switching } from '../../../../support/features/deployment-cases/switching.ts';
 
-for (const [subject, cases] of Object.entries(DEPLOYMENT_CASES))
+for (const [subject, cases] of Object.entries({ planning, applying, switching, continuing }))
   describe(subject, () => {
     for (const [title, run] of Object.entries(cases)) it(title, run);
   });
