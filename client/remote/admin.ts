@@ -18,8 +18,9 @@ import {
 import { TidemarkError } from '../../src/base/errors.ts';
 import { refusalFromHttp } from './hrana-socket.ts';
 import { agentOf, originFor, type Target } from './target.ts';
-import { unreachable } from './unreachable.ts';
+import { CONNECT_TIMEOUT_MS, unreachable } from './unreachable.ts';
 import { volumeInAdminPath } from '../../src/access/volume-domain.ts';
+import { watchRequest } from '../../src/adapters/network/lost-machines.ts';
 
 /** A database to upload to a compute node. */
 export interface SentDatabase {
@@ -325,12 +326,13 @@ export class AdminClient {
   #open(method: string, path: string, headers: Readonly<Record<string, string>>) {
     const { httpOrigin, authToken } = this.#target;
     const send = httpOrigin.startsWith('https:') ? httpsRequest : httpRequest;
-    return send(`${originFor(this.#target, volumeInAdminPath(path))}${path}`, {
+    const request = send(`${originFor(this.#target, volumeInAdminPath(path))}${path}`, {
       agent: agentOf(this.#target),
       signal: this.#signal,
       method,
       headers: { ...headers, ...(authToken === null ? {} : { authorization: `Bearer ${authToken}` }) },
     });
+    return watchRequest(request, CONNECT_TIMEOUT_MS);
   }
 
   async #refuseUnlessOk(response: IncomingMessage): Promise<void> {

@@ -6,9 +6,9 @@ import { type RawData, WebSocket } from 'ws';
 import type { Role } from '../../src/access/roles.ts';
 import { type ErrorCode, messageAlone, TidemarkError } from '../../src/base/errors.ts';
 import { agentOf, originFor, type Target } from './target.ts';
-import { unreachable } from './unreachable.ts';
+import { CONNECT_TIMEOUT_MS, unreachable } from './unreachable.ts';
+import { watchSocket } from '../../src/adapters/network/lost-machines.ts';
 
-const CONNECT_TIMEOUT_MS = 10_000;
 /** This is only a sanity limit: a response holds one fetch of rows, whose size the server bounds. */
 const MAX_RESPONSE_BYTES = 256 * 1024 * 1024;
 
@@ -129,6 +129,7 @@ export class HranaSocket {
     try {
       return await new Promise((resolve, reject) => {
         this.#ready = { resolve, reject };
+        socket.on('upgrade', (response) => watchSocket(response.socket, CONNECT_TIMEOUT_MS));
         socket.on('open', () =>
           socket.send(JSON.stringify({ type: 'hello', jwt: authToken, max_role: maxRole })),
         );

@@ -2,6 +2,9 @@
 import { isPlaintextResponse } from '../../src/adapters/tls/connect.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 
+/** A compute node's machine counts as unreachable if it accepts no connection for this long. */
+export const CONNECT_TIMEOUT_MS = 10_000;
+
 export function unreachable(origin: string, why: string, cause?: unknown): TidemarkError {
   const error = (message: string, nextStep: string): TidemarkError =>
     new TidemarkError('UNAVAILABLE', message, { cause, nextStep });

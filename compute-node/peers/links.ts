@@ -6,12 +6,17 @@ import type { RunningBatches } from '../engine/running-batches.ts';
 import { PeerLink } from './link.ts';
 import type { FromPrimary, Peer, PeerChannel, ToPrimary } from './messages.ts';
 
+/** Together, this many timeouts outlast the time that an open link gives a stalled node. */
+const SILENT_HANDSHAKES = 4;
+
 /** The error for a compute node that could not be reached. */
 export class PeerUnreachable extends TidemarkError {
   /** True if nothing, or a different process, listens at its address. False if its fate is unknown. */
   readonly hasEnded: boolean;
+  /** True if the handshake timed out. */
+  readonly isSilent: boolean;
 
-  constructor({ url }: Peer, hasEnded: boolean, cause: unknown) {
+  constructor({ url }: Peer, hasEnded: boolean, cause: unknown, isSilent = false) {
     const why = cause instanceof Error ? `: ${cause.message}` : '';
     super('UNAVAILABLE', `the volume's primary does not respond at ${url}${why}`, {
       cause,
@@ -19,6 +24,7 @@ export class PeerUnreachable extends TidemarkError {
         'Check that the compute node is running, and that its --advertise-url is a URL at which the others can reach it.',
     });
     this.hasEnded = hasEnded;
+    this.isSilent = isSilent;
   }
 }
 
@@ -56,16 +62,22 @@ export class PeerLinks {
     return opening;
   }
 
-  /** Works like `PeerLink.watch`, but never calls `onLost` if no link can be opened. */
+  /** Works like `PeerLink.watch`. If no link can be opened, only a node that stays silent counts as lost. */
   watch(peer: Peer, onLost: () => void): () => void {
     let stop: (() => void) | null = null;
     let isWanted = true;
-    this.to(peer).then(
-      (link) => {
-        if (isWanted) stop = link.watch(onLost);
-      },
-      () => undefined,
-    );
+    const attempt = (left: number): Promise<void> =>
+      this.to(peer).then(
+        (link) => {
+          if (isWanted) stop = link.watch(onLost);
+        },
+        (error: unknown) => {
+          if (!isWanted || !(error instanceof PeerUnreachable && error.isSilent)) return;
+          if (left > 1) void attempt(left - 1);
+          else onLost();
+        },
+      );
+    void attempt(SILENT_HANDSHAKES);
     return () => {
       isWanted = false;
       stop?.();

@@ -7,8 +7,8 @@
  * sockets by their remote address as they connect, and unreferences them.
  */
 import { subscribe } from 'node:diagnostics_channel';
-import { lookup } from 'node:dns/promises';
-import { isIP, type Socket } from 'node:net';
+import type { Socket } from 'node:net';
+import { addressesOf } from './network/host-names.ts';
 
 /** The keep-alive timer never needs to fire. It only has to exist. */
 const FOR_EVER_MS = 0x7fff_ffff;
@@ -61,8 +61,7 @@ async function restIfOurs(socket: Socket): Promise<void> {
   const hosts = remotePort === undefined ? undefined : ours.get(remotePort);
   if (hosts === undefined || remoteAddress === undefined) return;
   for (const host of hosts) {
-    const addresses =
-      isIP(host) === 0 ? await lookup(host, { all: true }).catch(() => []) : [{ address: host }];
+    const addresses = await addressesOf(host).catch(() => []);
     if (!addresses.some(({ address }) => address === remoteAddress.replace(/^::ffff:/, ''))) continue;
     rest(socket);
     return;

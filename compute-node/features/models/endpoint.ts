@@ -11,6 +11,7 @@ import { request as httpsRequest } from 'node:https';
 import * as v from 'valibot';
 import { KIB, MIB, sizeText } from '../../../src/base/limits.ts';
 import type { ModelDeclaration } from './declarations.ts';
+import { watchRequest } from '../../../src/adapters/network/lost-machines.ts';
 
 const MAX_COMPLETION_BYTES = 4 * MIB;
 const MAX_ERROR_BYTES = 64 * KIB;
@@ -52,6 +53,9 @@ export class EndpointFailure extends Error {
     this.summary = summary;
   }
 }
+
+/** A statement's own limit may be an hour, which is too long to wait for a machine that is gone. */
+const CONNECT_TIMEOUT_MS = 10_000;
 
 export interface EndpointCall {
   readonly declaration: ModelDeclaration;
@@ -132,7 +136,7 @@ async function post(call: EndpointCall, path: string, fields: object, limitBytes
   }
 }
 
-/** Only the call's signal limits the wait. `fetch` would give up after five minutes, whatever `timeoutMs` is. */
+/** Only the call's signal limits the wait for a live endpoint. `fetch` would give up after five minutes, whatever `timeoutMs` is. */
 function send({ key, signal }: EndpointCall, url: URL, body: string): Promise<IncomingMessage> {
   const headers = {
     'content-type': 'application/json',
@@ -143,7 +147,9 @@ function send({ key, signal }: EndpointCall, url: URL, body: string): Promise<In
   };
   const request = url.protocol === 'https:' ? httpsRequest : httpRequest;
   return new Promise((resolve, reject) => {
-    request(url, { method: 'POST', headers, signal }, resolve).on('error', reject).end(body);
+    watchRequest(request(url, { method: 'POST', headers, signal }, resolve), CONNECT_TIMEOUT_MS)
+      .on('error', reject)
+      .end(body);
   });
 }
 

@@ -14,6 +14,8 @@ import { PeerAgents } from '../../../src/adapters/tls/agents.ts';
 import { DEFAULT_DEADLINES, type Deadlines } from '../../../src/base/deadlines.ts';
 
 const HANDSHAKE_TIMEOUT_MS = 1_000;
+/** `ws` gives this error no code. */
+const HANDSHAKE_TIMED_OUT = 'Opening handshake has timed out';
 /** These errors mean that no process listens at the address any more. */
 const NO_LISTENER_CODES = new Set(['ECONNREFUSED', 'ECONNRESET']);
 
@@ -57,7 +59,8 @@ function connect(
     });
     socket.once('open', () => resolve(channel));
     socket.once('error', (error: NodeJS.ErrnoException) => {
-      reject(new PeerUnreachable(peer, NO_LISTENER_CODES.has(error.code ?? ''), error));
+      const isSilent = error.code === 'ETIMEDOUT' || error.message === HANDSHAKE_TIMED_OUT;
+      reject(new PeerUnreachable(peer, NO_LISTENER_CODES.has(error.code ?? ''), error, isSilent));
     });
     // Any status but 503 means that another incarnation, or an unrelated server, has the address now.
     socket.once('unexpected-response', async (request, response) => {

@@ -6,6 +6,7 @@ import { connect } from 'node:net';
 import { urlToHttpOptions } from 'node:url';
 import type { Deadlines } from '../../../src/base/deadlines.ts';
 import type { Probe } from '../../cluster/io/primary-survey.ts';
+import { lookup } from '../../../src/adapters/network/host-names.ts';
 
 /** A kernel in the same region answers within this time. A takeover from a lost machine waits this long for it. */
 const ACCEPT_TIMEOUT_MS = 150;
@@ -14,7 +15,11 @@ export function probeBy({ factor, stalledMs }: Deadlines): Probe {
   return ({ url }) => {
     if (!URL.canParse(url) || !/^https?:/.test(url)) return Promise.resolve(null);
     const { hostname, port, protocol } = urlToHttpOptions(new URL(url));
-    const socket = connect(Number(port ?? (protocol === 'https:' ? 443 : 80)), hostname ?? undefined);
+    const socket = connect({
+      port: Number(port ?? (protocol === 'https:' ? 443 : 80)),
+      host: hostname ?? undefined,
+      lookup,
+    });
     socket.unref().resume();
     socket.setTimeout(stalledMs, () => socket.destroy());
     socket.on('error', () => undefined);

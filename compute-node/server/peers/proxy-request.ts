@@ -18,7 +18,6 @@ import { canSendTrailers } from '../transport/http-response.ts';
 import { normalizeTarget } from '../transport/request-target.ts';
 import { watchOutcome } from './response-outcome.ts';
 
-export const CONNECT_TIMEOUT_MS = 2_000;
 /** The inactivity timeout for a client's upload, which may take any time as long as bytes keep arriving. */
 const MAX_SILENCE_MS = 60_000;
 /** These errors mean that the other side closed the connection. */
@@ -140,13 +139,8 @@ export class RequestProxy {
         if (body === null) sendOn(request, requested);
       };
       requested.on('socket', (socket) => {
-        if (!socket.connecting) return onConnected();
-        const late = setTimeout(
-          () => requested.destroy(new Error('it does not accept connections')),
-          CONNECT_TIMEOUT_MS,
-        );
-        socket.once('connect', onConnected);
-        for (const event of ['connect', 'close']) socket.once(event, () => clearTimeout(late));
+        if (socket.connecting) socket.once('connect', onConnected);
+        else onConnected();
       });
       const stop = this.#watch(to, () => requested.destroy(new Error('it stopped responding')));
       requested.once('close', stop);

@@ -2,11 +2,12 @@
 import type { IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
 import type { ClusterMember } from './member.ts';
-import { CONNECT_TIMEOUT_MS, NodeGone } from './proxy-request.ts';
+import { NodeGone } from './proxy-request.ts';
 import { normalizeTarget } from '../transport/request-target.ts';
 import { CLIENT_ADDRESS, peerHeaders } from '../../peers/peer-key.ts';
 import type { Tls } from '../../../src/adapters/tls/tls.ts';
-import { PeerAgents } from '../../../src/adapters/tls/agents.ts';
+import { CONNECT_TIMEOUT_MS, PeerAgents } from '../../../src/adapters/tls/agents.ts';
+import { watchSocket } from '../../../src/adapters/network/lost-machines.ts';
 
 /** Resolves once the two sockets are joined. Rejects with NodeGone, leaving `socket` untouched. */
 export function proxySocket(
@@ -38,6 +39,7 @@ export function proxySocket(
     requested.on('response', ({ statusCode }) => fail(new Error(`status ${statusCode}`)));
     requested.on('upgrade', ({ rawHeaders }, behind, first) => {
       behind.setTimeout(0);
+      watchSocket(behind, CONNECT_TIMEOUT_MS);
       const lines = rawHeaders.map((text, i) => (i % 2 === 0 ? `${text}: ` : `${text}\r\n`));
       socket.write(`HTTP/1.1 101 Switching Protocols\r\n${lines.join('')}\r\n`);
       socket.write(first);

@@ -22,6 +22,8 @@ import { MAX_PEER_MESSAGE_BYTES, SocketChannel } from '../peers/socket-channel.t
 import type { RegionsConfig } from './config.ts';
 import { RegionTokens } from './tokens.ts';
 import { encodeFrame, FRAMES_TYPE, readFrames } from './wire.ts';
+import { lookup } from '../../../src/adapters/network/host-names.ts';
+import { watchRequest } from '../../../src/adapters/network/lost-machines.ts';
 
 /** It is far shorter than the time after which a server closes an idle connection. */
 const IDLE_CONNECTION_MS = 4_000;
@@ -55,7 +57,7 @@ export class HttpRegions implements Regions {
       this.#urls.set(name, [...(this.#urls.get(name) ?? []), url]);
     this.own = config.region ?? null;
     this.peers = [...this.#urls.keys()];
-    const options = { keepAlive: true, timeout: IDLE_CONNECTION_MS, noDelay: true };
+    const options = { keepAlive: true, timeout: IDLE_CONNECTION_MS, noDelay: true, lookup };
     const files = [config.peerRegionCa, process.env.NODE_EXTRA_CA_CERTS].flatMap((path) =>
       path ? [readPem(path)] : [],
     );
@@ -187,9 +189,11 @@ export class HttpRegions implements Regions {
 
   #request(region: string, url: URL, method: string, type: string): ClientRequest {
     const headers = { ...this.#authorization(region), 'content-type': type };
-    return url.protocol === 'https:'
-      ? httpsRequest(url, { method, headers, agent: this.#https })
-      : httpRequest(url, { method, headers, agent: this.#http });
+    const request =
+      url.protocol === 'https:'
+        ? httpsRequest(url, { method, headers, agent: this.#https })
+        : httpRequest(url, { method, headers, agent: this.#http });
+    return watchRequest(request, HANDSHAKE_TIMEOUT_MS);
   }
 
   #authorization(region: string): Readonly<Record<string, string>> {

@@ -19,8 +19,8 @@ const MAX_WIRE_MESSAGE_BYTES = 4 * MAX_MESSAGE_BYTES;
 export const MAX_BODY_BYTES = MAX_WIRE_MESSAGE_BYTES - 1_024;
 
 /**
- * The timeout for opening a stream. It allows several round trips on a slow network, and is well below the
- * commit timeout.
+ * The timeout for opening a connection or a stream. It allows several round trips on a slow network, and is
+ * well below the commit timeout.
  */
 export const CONNECT_TIMEOUT_MS = 3_000;
 
@@ -62,9 +62,6 @@ export const CLIENT_OPTIONS: ChannelOptions = {
   // Reconnect quickly at first, then once per second.
   'grpc.initial_reconnect_backoff_ms': 50,
   'grpc.max_reconnect_backoff_ms': 1_000,
-  // A restarted container has a new address under the same name.
-  'grpc.dns_min_time_between_resolutions_ms': 1_000,
-  'grpc.service_config_disable_resolution': 1,
   // Traffic inside the cluster must bypass any HTTP proxy set in the environment.
   'grpc.enable_http_proxy': 0,
   // Two connections to one address must not share a socket: pages must not hold up acknowledgements.

@@ -1,8 +1,13 @@
 /**
  * One gRPC channel to a storage node. Containers and pods that restart can exchange IP addresses, so a
  * channel may reconnect to another node. Using it would count that node twice in a quorum.
+ *
+ * grpc-js has no deadline for the TCP handshake or for the server's first frame, and its keepalives begin only after
+ * both. A channel that has no connection for the connect timeout is therefore discarded, with its sockets. The deadline
+ * cannot be left to the calls: after one refused attempt they fail at once, even while the next attempt hangs.
  */
-import { Client } from '@grpc/grpc-js';
+import { setMaxListeners } from 'node:events';
+import { Client, connectivityState } from '@grpc/grpc-js';
 import { type StreamPeer, storageNodeOf } from '../../level/process-level.ts';
 import type { NodeId } from '../../log/lsn.ts';
 import { WrongNodeError } from '../../messages/transport.ts';
@@ -10,6 +15,7 @@ import type { Tls } from '../tls/tls.ts';
 import { CLIENT_OPTIONS, CONNECT_TIMEOUT_MS, keepaliveOptions } from './channel-options.ts';
 import { credentialsOf } from './mutual-tls.ts';
 import type { Deadlines } from '../../base/deadlines.ts';
+import { SIGNAL_OPTION, targetOf } from './resolver.ts';
 
 export interface ChannelTarget {
   readonly address: string;
@@ -22,6 +28,10 @@ export class NodeChannel {
   readonly #tls: Tls | null;
   readonly #deadlines: Deadlines;
   #client: Client | null = null;
+  /** Destroys the sockets of the current client. */
+  #sockets = new AbortController();
+  /** Runs while the client tries to connect. */
+  #watchdog: NodeJS.Timeout | undefined;
 
   constructor(target: ChannelTarget, tls: Tls | null, deadlines: Deadlines) {
     this.#target = target;
@@ -34,10 +44,20 @@ export class NodeChannel {
   }
 
   get client(): Client {
-    this.#client ??= new Client(this.#target.address, credentialsOf(this.#tls, this.connectTimeoutMs), {
-      ...CLIENT_OPTIONS,
-      ...keepaliveOptions(this.#deadlines),
-    });
+    if (this.#client !== null) return this.#client;
+    this.#sockets = new AbortController();
+    // A name may have many addresses, and each gets a socket.
+    setMaxListeners(0, this.#sockets.signal);
+    this.#client = new Client(
+      targetOf(this.#target.address),
+      credentialsOf(this.#tls, this.connectTimeoutMs),
+      {
+        ...CLIENT_OPTIONS,
+        ...keepaliveOptions(this.#deadlines),
+        [SIGNAL_OPTION]: this.#sockets.signal,
+      },
+    );
+    this.#watch(this.#client);
     return this.#client;
   }
 
@@ -53,8 +73,28 @@ export class NodeChannel {
     return new WrongNodeError(nodeId, address, found);
   }
 
+  /** An established connection still delivers what was sent. */
   close(): void {
-    this.#client?.close();
+    const client = this.#client;
+    if (client === null) return;
+    const isConnected = client.getChannel().getConnectivityState(false) === connectivityState.READY;
     this.#client = null;
+    this.#stopWatchdog();
+    client.close();
+    if (!isConnected) this.#sockets.abort();
+  }
+
+  #watch(client: Client): void {
+    if (client !== this.#client) return;
+    const channel = client.getChannel();
+    const state = channel.getConnectivityState(false);
+    if (state === connectivityState.READY || state === connectivityState.IDLE) this.#stopWatchdog();
+    else this.#watchdog ??= setTimeout(() => this.close(), this.connectTimeoutMs).unref();
+    channel.watchConnectivityState(state, Number.POSITIVE_INFINITY, () => this.#watch(client));
+  }
+
+  #stopWatchdog(): void {
+    clearTimeout(this.#watchdog);
+    this.#watchdog = undefined;
   }
 }

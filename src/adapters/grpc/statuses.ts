@@ -29,13 +29,18 @@ const NEXT_STEP: Readonly<Partial<Record<ErrorCode, string>>> = {
 
 /** Matches the boilerplate that gRPC puts around the cause of a connection failure. */
 const NO_CONNECTION = /^No connection established\. Last error: (.*?)\.? Resolution note: .*$/s;
+/** gRPC's words for the calls of a channel that was discarded because it did not connect (channel.ts). */
+const DISCARDED = 'Channel closed before call started';
 
 /** Returns the error for an exchange with `peer` that failed at the transport level. */
 export function errorOfStatus(peer: string, error: Partial<ServiceError>): TidemarkError {
   const code = CODE_OF_STATUS[error.code ?? status.UNKNOWN] ?? 'INTERNAL';
   const nextStep = NEXT_STEP[code];
   const output = error.details || error.message || 'no reason given';
-  const what = output.replace(NO_CONNECTION, 'no connection: $1').replace(/: null$/, '');
+  const what = output
+    .replace(NO_CONNECTION, 'no connection: $1')
+    .replace(/: null$/, '')
+    .replace(DISCARDED, 'it does not respond');
   return new TidemarkError(code, `storage node ${peer}: ${what}`, {
     cause: error,
     ...(nextStep === undefined ? {} : { nextStep }),

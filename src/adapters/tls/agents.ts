@@ -6,9 +6,11 @@ import { X509Certificate } from 'node:crypto';
 import { connect, type ConnectionOptions } from 'node:tls';
 import { connectPlain, secure } from './connect.ts';
 import type { Tls } from './tls.ts';
+import { lookup } from '../network/host-names.ts';
+import { watchRequest } from '../network/lost-machines.ts';
 
 /** The timeout for the TCP and TLS handshakes together. It allows several round trips on a slow network. */
-const CONNECT_TIMEOUT_MS = 2_000;
+export const CONNECT_TIMEOUT_MS = 2_000;
 
 /** Returns an agent for a compute node started with the same TLS files. It trusts only that certificate. */
 export function pinnedAgent(tls: Tls): Agent {
@@ -24,10 +26,12 @@ export function pinnedAgent(tls: Tls): Agent {
 export class PeerAgents {
   readonly #http: Agent;
   readonly #https: Agent;
+  readonly #connectTimeoutMs: number;
 
   constructor(tls: Tls | null, options: AgentOptions = {}, connectTimeoutMs = CONNECT_TIMEOUT_MS) {
-    this.#http = new Agent(options);
-    this.#https = new HttpsAgent(options);
+    this.#http = new Agent({ lookup, ...options });
+    this.#https = new HttpsAgent({ lookup, ...options });
+    this.#connectTimeoutMs = connectTimeoutMs;
     if (tls?.isMutual !== true) return;
     const createConnection = (
       { host, port }: { readonly host: string; readonly port: number | string },
@@ -46,7 +50,8 @@ export class PeerAgents {
   }
 
   request(url: URL, options: RequestOptions): ClientRequest {
-    return (url.protocol === 'https:' ? httpsRequest : request)(url, { ...options, agent: this.for(url) });
+    const send = url.protocol === 'https:' ? httpsRequest : request;
+    return watchRequest(send(url, { ...options, agent: this.for(url) }), this.#connectTimeoutMs);
   }
 
   close(): void {

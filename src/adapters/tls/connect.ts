@@ -7,6 +7,8 @@ import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import type { Tls } from './tls.ts';
+import { lookup } from '../network/host-names.ts';
+import { timedOut } from '../network/lost-machines.ts';
 
 /** The server name (SNI) that selects the cluster certificate instead of the one for clients. */
 export const MEMBER_NAME = 'member.tidemark.internal';
@@ -57,7 +59,7 @@ export async function secure(raw: Socket, tls: Tls, protocol: Protocol, late: Ab
 }
 
 export function connectPlain(host: string, port: number, late: AbortSignal): Promise<Socket> {
-  return when(connect({ host, port, noDelay: true }), 'connect', late);
+  return when(connect({ host, port, lookup, noDelay: true }), 'connect', late);
 }
 
 async function when(socket: Socket, event: string, late: AbortSignal): Promise<Socket> {
@@ -68,6 +70,6 @@ async function when(socket: Socket, event: string, late: AbortSignal): Promise<S
     return socket;
   } catch (cause) {
     socket.destroy();
-    throw late.aborted ? new Error('it did not respond in time', { cause }) : cause;
+    throw late.aborted ? timedOut('it did not respond in time') : cause;
   }
 }
