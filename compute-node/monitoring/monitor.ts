@@ -10,6 +10,7 @@ import type { StorageLinks } from '../cluster/io/storage-links.ts';
 import { bootstrapSix } from '../cluster/placement.ts';
 import type { GlobalStatus } from '../features/global/api.ts';
 import type { OpenVolumes } from '../volumes/open.ts';
+import type { PartitionWatch } from '../volumes/partitions/partition-watch.ts';
 import type { VolumeLocator } from '../volumes/routing/locator.ts';
 import type { ReadReplicas } from '../volumes/routing/read-replicas.ts';
 import { concernsOfLogs } from './concerns.ts';
@@ -29,6 +30,7 @@ interface MonitorOptions {
   readonly links: Pick<StorageLinks, 'isConnected'>;
   readonly volumes: Pick<OpenVolumes, 'opened' | 'stateOf' | 'watchUse'>;
   readonly replicas: Pick<ReadReplicas, 'logs'>;
+  readonly partitions: PartitionWatch;
   readonly locator: VolumeLocator;
   readonly computeNodes: ComputeNodes;
   readonly credentials: Credentials;
@@ -108,8 +110,7 @@ export class Monitor {
 
   /** Starts probing the storage nodes. The caller closes the probe before it closes the compute node. */
   probeStorage(): StorageProbe {
-    const { directory, clients } = this.#options;
-    const { clusterId, nodes } = directory.cluster;
-    return new StorageProbe(clients, clusterId, bootstrapSix(nodes), nodeTimers);
+    const { directory, partitions } = this.#options;
+    return new StorageProbe(partitions, bootstrapSix(directory.cluster.nodes), nodeTimers);
   }
 }

@@ -6,26 +6,25 @@
 import type { Timer, Timers } from '../../src/env/env.ts';
 import type { NodeId } from '../../src/log/lsn.ts';
 import { READ_QUORUM, WRITE_QUORUM } from '../../src/quorum/quorum.ts';
-import { NO_VOLUME } from '../../src/messages/status.ts';
-import type { StorageNodeClients } from '../cluster/io/registers.ts';
+import type { PartitionWatch } from '../volumes/partitions/partition-watch.ts';
 
 const PROBE_INTERVAL_MS = 2_000;
 /** One slow response on a busy machine is not an outage. */
 const MAX_FAILURES = 2;
 
 export class StorageProbe {
+  /** It runs as long as the probe, whose requests carry its reports. */
+  readonly partitions: PartitionWatch;
   /** Consecutive failures, by node. */
   readonly #failures: Map<NodeId, number>;
   readonly #timer: Timer;
 
-  constructor(clients: StorageNodeClients, clusterId: string, members: readonly NodeId[], timers: Timers) {
+  constructor(partitions: PartitionWatch, members: readonly NodeId[], timers: Timers) {
     this.#failures = new Map(members.map((node) => [node, 0]));
-    const request = async (node: NodeId) =>
-      clients
-        .get(node)
-        ?.call('status', { clusterId, onlyVolume: NO_VOLUME }, { timeoutMs: PROBE_INTERVAL_MS });
+    this.partitions = partitions;
+    partitions.start();
     const probe = async (node: NodeId): Promise<void> => {
-      const reply = await request(node).catch(() => undefined);
+      const reply = await partitions.exchange(node);
       this.#failures.set(node, reply?.refusal === null ? 0 : (this.#failures.get(node) ?? 0) + 1);
     };
     this.#timer = timers.every(PROBE_INTERVAL_MS, () => {
@@ -41,15 +40,16 @@ export class StorageProbe {
     return this.reachable >= WRITE_QUORUM;
   }
 
-  /** Why a load balancer should avoid this compute node; null while open volumes can at least be read. */
+  /** Why a load balancer should avoid this compute node, or null. With a read quorum, it stays unless another can do more. */
   get outage(): string | null {
     const { reachable } = this;
     return reachable >= READ_QUORUM
-      ? null
+      ? this.partitions.withdrawal
       : `only ${reachable} of ${this.#failures.size} storage nodes respond`;
   }
 
   close(): void {
     this.#timer.cancel();
+    this.partitions.stop();
   }
 }

@@ -49,6 +49,7 @@ export interface VolumeOpenerOptions {
   readonly hasEnded?: (primary: VolumePrimary) => Promise<boolean>;
   readonly probe?: TakeOverVolumeOptions['probe'];
   readonly responds?: TakeOverVolumeOptions['responds'];
+  readonly givingWay?: TakeOverVolumeOptions['givingWay'];
   /** Replaces the default takeover. The simulator uses it to force takeovers and inspect their results. */
   readonly takeOver?: (options: TakeOverVolumeOptions) => Promise<TakenOver>;
 }
@@ -156,7 +157,7 @@ export class VolumeOpener {
 
   takeOver(name: NamedVolume, how: TakeOverHow): Promise<TakenOver> {
     const { computeId, directory, clients, random, clock, timers, crc32, logger } = this.#options;
-    const { takeOver = takeOverVolume, hasEnded, probe, responds } = this.#options;
+    const { takeOver = takeOverVolume, hasEnded, probe, responds, givingWay } = this.#options;
     return takeOver({
       ...how,
       name,
@@ -166,6 +167,7 @@ export class VolumeOpener {
       ...(hasEnded === undefined ? {} : { hasEnded }),
       probe,
       responds,
+      givingWay,
       level: directory.level.inForce,
       force: how.force ?? false,
       rivalWaitMs: this.#takeoverBackoff.rivalWaitMs(name.volume),

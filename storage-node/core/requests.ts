@@ -25,6 +25,7 @@ import {
 } from './registers/acceptor.ts';
 import { onRegisterList, onRegisterScan } from './registers/listing.ts';
 import { onPeek } from './peek.ts';
+import type { PeerReports } from './peer-reports.ts';
 import { type Scrub, onScrub } from './scrub/scrub.ts';
 import type { NodeRequest, ReplyTo } from './api/effects.ts';
 import { refusal, refuse } from './api/refusals.ts';
@@ -41,6 +42,7 @@ export interface RequestHandlers {
   readonly exchange: MemoryExchange;
   readonly forgetting: Forgetting;
   readonly scrub: Scrub;
+  readonly reports: PeerReports;
   readonly itemLimit: ItemLimit;
   /** The segments that have changed since the standing leases were last checked. */
   readonly unchecked: Set<Segment>;
@@ -49,7 +51,7 @@ export interface RequestHandlers {
 
 export function serve(
   ctx: NodeContext,
-  { registers, exchange, forgetting, scrub, itemLimit, counter, unchecked }: RequestHandlers,
+  { registers, exchange, forgetting, scrub, itemLimit, counter, unchecked, reports }: RequestHandlers,
   to: ReplyTo,
   request: NodeRequest,
 ): void {
@@ -140,7 +142,7 @@ export function serve(
     case 'status':
       ctx.reply(to, {
         method: 'status',
-        body: statusOf(ctx, { itemLimit, scrub, counter, registers }, request.body),
+        body: statusOf(ctx, { itemLimit, scrub, counter, registers, reports }, request.body),
       });
       return;
     default:

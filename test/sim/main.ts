@@ -7,6 +7,7 @@
  *     -- determinism --seeds N [--from S]                     each seed twice; events must match
  *     -- … --more KIND=TIMES,…                                draws those faults TIMES as often
  *     -- coverage [--seeds N] [--from S]                      how often each kind of fault occurred
+ *     -- liveness [--seeds N] [--from S] [--trace]            faults that last for ever (cli/story.ts)
  *     -- regions [--seeds N] [--from S] [--trace]             several regions (cli/story.ts)
  *     -- deployments [--seeds N] [--from S] [--trace]         a deployment (cli/story.ts)
  *     -- names [--seeds N] [--from S] [--trace]               a name that is used again (cli/story.ts)
@@ -24,6 +25,7 @@ import { runStory } from './cli/story.ts';
 import { runClones } from './clones/many-clones.ts';
 import { runDeploymentSeed } from './deployments/run-seed.ts';
 import { FAULT_KINDS, type FaultWeights } from './faults/plan.ts';
+import { runLivenessSeed } from './liveness/run-seed.ts';
 import { runMutants } from './mutants/run.ts';
 import { runNameSeed } from './names/run-seed.ts';
 import { runRegionSeed } from './regions/run-seed.ts';
@@ -49,6 +51,7 @@ async function main(args: readonly string[]): Promise<boolean> {
   if (args[0] === 'mutants') return runMutants(args.slice(1));
   if (args[0] === 'clones') return runClones(args.slice(1));
   if (args[0] === 'volumes') return runVolumes(args.slice(1));
+  if (args[0] === 'liveness') return runStory('liveness', runLivenessSeed, args.slice(1));
   if (args[0] === 'names') return runStory('names', runNameSeed, args.slice(1));
   if (args[0] === 'regions') return runStory('regions', runRegionSeed, args.slice(1));
   if (args[0] === 'deployments') return runStory('deployments', runDeploymentSeed, args.slice(1));
@@ -83,7 +86,7 @@ async function main(args: readonly string[]): Promise<boolean> {
       return twice(options);
     default:
       throw new Error(
-        `unknown mode '${mode}'. Use one of: determinism, coverage, regions, deployments, names, clones, volumes, mutants, --seeds N, --seed S`,
+        `unknown mode '${mode}'. Use one of: determinism, coverage, liveness, regions, deployments, names, clones, volumes, mutants, --seeds N, --seed S`,
       );
   }
 }

@@ -72,7 +72,7 @@ export function runSeed(seed: number, options: SeedOptions = {}): SeedResult {
 }
 
 /** Checks the clients' histories. Dropped volumes and backtracked eras have no final read. */
-function judgeAll(world: World, { everyWorkload, oracle }: SimCluster): void {
+export function judgeAll(world: World, { everyWorkload, oracle }: SimCluster): void {
   const known = everyWorkload.flatMap((workload) => {
     const { volume, isDropped } = workload;
     if (volume === null) return [];
@@ -196,7 +196,7 @@ const NETWORKS = [
 /** Most seeds have just enough load to have work in flight when a fault occurs. One in eight is dense. */
 const PAUSES_MS = [20, 60, 120, 120, 200, 200, 300, 300] as const;
 
-function drawScenario(world: World): Scenario {
+export function drawScenario(world: World): Scenario {
   const chance = world.chance('scenario');
   const bulkLoads = world.chance('scenario of fillings');
   return {

@@ -16,6 +16,8 @@ describe('the simulator', { timeout: SIM_TIMEOUT_MS }, () => {
   it('finds nothing wrong in 10 seeds of several regions', () =>
     sim('regions', '--seeds', '10', '--from', String(sampleSeed())));
 
+  it('keeps committing in 6 seeds whose faults last for ever', () => sim('liveness', '--seeds', '6'));
+
   it('finds nothing wrong in 2 seeds of a deployment', () => sim('deployments', '--seeds', '2'));
 
   it('finds nothing wrong in 10 seeds of a name that is used again', () => sim('names', '--seeds', '10'));

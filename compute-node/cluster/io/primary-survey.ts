@@ -11,7 +11,7 @@ import { QuorumSet } from '../../../src/quorum/quorum-set.ts';
 import { READ_QUORUM, WRITE_QUORUM } from '../../../src/quorum/quorum.ts';
 import { decodeManifest } from '../../../src/register/codec.ts';
 import { movedFrom, placeOf, registerKey } from '../../../src/register/place.ts';
-import type { ClusterValue, NameValue } from '../../../src/register/values.ts';
+import type { ClusterValue, NameValue, PgConfig } from '../../../src/register/values.ts';
 import { nameOfIncarnation } from '../incarnation.ts';
 import { pause } from './pause.ts';
 import type { StorageNodeClients } from './registers.ts';
@@ -73,6 +73,8 @@ export interface SurveyOptions {
   readonly clock: Clock;
   readonly timers: Timers;
   readonly deadlineMs: number;
+  /** Returns the compute nodes whose heartbeats for the named volume do not count, because they give way. */
+  readonly givingWay?: ((name: string) => readonly string[]) | undefined;
 }
 
 /**
@@ -82,7 +84,8 @@ export interface SurveyOptions {
 export async function surveyVolume(options: SurveyOptions): Promise<VolumeSurvey> {
   // A volume starts with its registers and its first PG on the same six nodes, and usually stays so.
   const likely = options.name.registerMembers;
-  const [nodes, early] = await Promise.all([nodesOfFirstPg(options), requestStatus(options, likely)]);
+  const [pgs, early] = await Promise.all([peekPgs(options), requestStatus(options, likely)]);
+  const nodes = nodesOfFirstPg(options, pgs);
   const { silentMs } = deadlinesOf(options.timers);
   let responses: Responses | null = sameNodes(nodes, likely) ? early : null;
   for (;;) {
@@ -126,11 +129,17 @@ interface Responses {
   readonly problems: readonly string[];
 }
 
-/**
- * Returns the nodes of the first PG by peeking at the manifest, which does not depose the primary. If the
- * acceptors currently disagree, the register's own members serve as a guess.
- */
-async function nodesOfFirstPg({ name, cluster, clients }: SurveyOptions): Promise<readonly NodeId[]> {
+/** If the PGs are unknown, the register's own members serve as a guess. */
+function nodesOfFirstPg({ name }: SurveyOptions, [first]: readonly PgConfig[]): readonly NodeId[] {
+  return first === undefined ? name.registerMembers : QuorumSet.of(first).nodes;
+}
+
+/** Peeks at the manifest, which does not depose the primary. Returns no PGs if the acceptors currently disagree. */
+export async function peekPgs({
+  name,
+  cluster,
+  clients,
+}: Pick<SurveyOptions, 'name' | 'cluster' | 'clients'>): Promise<readonly PgConfig[]> {
   const { clusterId } = cluster;
   let place = placeOf(name);
   let value: Uint8Array | null = null;
@@ -143,12 +152,11 @@ async function nodesOfFirstPg({ name, cluster, clients }: SurveyOptions): Promis
     if (moved === null) break;
     place = moved.place;
   }
-  const first = value === null ? undefined : decodeManifest(value).pgs[0];
-  return first === undefined ? name.registerMembers : QuorumSet.of(first).nodes;
+  return value === null ? [] : decodeManifest(value).pgs;
 }
 
 function requestStatus(
-  { name, cluster, clients, timers }: SurveyOptions,
+  { name, cluster, clients, timers, givingWay }: SurveyOptions,
   nodes: readonly NodeId[],
 ): Promise<Responses> {
   const { volume } = name;
@@ -175,7 +183,7 @@ function requestStatus(
         Promise.reject(new TidemarkError('UNAVAILABLE', 'it is not configured'));
       requested
         .then((reply) => {
-          if (reply.refusal === null) replies.push(reply);
+          if (reply.refusal === null) replies.push(withoutHeartbeatsOf(givingWay?.(name.name) ?? [], reply));
           else problems.push(`${node}: ${reply.refusal.message}`);
         })
         .catch((error: unknown) =>
@@ -184,6 +192,13 @@ function requestStatus(
         .finally(settle);
     }
   });
+}
+
+function withoutHeartbeatsOf(computeIds: readonly string[], reply: StatusReply): StatusReply {
+  const segments = reply.segments.map((segment) =>
+    computeIds.includes(segment.holderId) ? { ...segment, holderId: '' } : segment,
+  );
+  return { ...reply, segments };
 }
 
 /**

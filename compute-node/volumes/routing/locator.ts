@@ -38,6 +38,8 @@ interface VolumeLocatorOptions {
   readonly replicas: Pick<ReadReplicas, 'peek' | 'whenOpen' | 'forget'>;
   /** Lists the other compute nodes, which are asked to open a volume that this one must not. */
   readonly others?: () => Promise<readonly Peer[]>;
+  /** Lists the nodes that open volumes for this one, because it has no write quorum. */
+  readonly standIns?: () => readonly Peer[];
   readonly clock: Clock;
   readonly timers: Timers;
 }
@@ -156,6 +158,8 @@ export class VolumeLocator {
     }
     if (!isHere && this.#successors.length > 0)
       return over(await this.#openAtAnother(name, inTurn(this.#successors, this.#successorTurn++)));
+    const standIns = isHere ? [] : (this.#options.standIns?.() ?? []);
+    if (standIns.length > 0) return over(await this.#openAtAnother(name, standIns));
     try {
       const { engine, log } = await volumes.getFor(name, tenant);
       this.#primaries.delete(log.volume);

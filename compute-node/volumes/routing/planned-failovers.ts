@@ -12,9 +12,11 @@ import { deadlinesOf } from '../../../src/base/deadlines.ts';
 import { Deposed } from '../../../src/base/deposed.ts';
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import type { Timers } from '../../../src/env/env.ts';
+import type { ComputeNodeEntry } from '../../../src/register/values.ts';
 import { nameOfIncarnation } from '../../cluster/incarnation.ts';
 import type { ComputeNodes } from '../../cluster/io/compute-nodes.ts';
 import { inSlices } from '../../cluster/io/listing/refreshing.ts';
+import { pause } from '../../cluster/io/pause.ts';
 import type { PeerLinks } from '../../peers/links.ts';
 import type { FailoverCause, Peer } from '../../peers/messages.ts';
 import type { SlotGuard } from '../guard.ts';
@@ -33,6 +35,8 @@ export interface PlannedFailoversOptions {
   readonly incarnation: string;
   readonly volumes: Pick<OpenVolumes, 'transition' | 'names' | 'mayMove' | 'stateOf' | 'beginStop'>;
   readonly computeNodes: Pick<ComputeNodes, 'others' | 'leave'>;
+  /** Lists the other compute nodes without a quorum. */
+  readonly running?: () => readonly Peer[];
   readonly peers: Pick<PeerLinks, 'to'>;
   readonly locator: Pick<VolumeLocator, 'leaveTo'>;
   readonly timers: Timers;
@@ -94,8 +98,7 @@ export class PlannedFailovers {
     cause: FailoverCause,
     turn = 0,
   ): Promise<MovedVolume> {
-    // The cached list may lack a node that has just started. `leave` refreshes it once for all volumes.
-    const others = inTurn(await this.#options.computeNodes.others(cause === 'stop' ? undefined : 0), turn);
+    const others = inTurn(await this.#candidates(cause), turn);
     const called = (id: string | null) =>
       others.filter(
         ({ incarnation }) => id === null || incarnation === id || nameOfIncarnation(incarnation) === id,
@@ -123,6 +126,17 @@ export class PlannedFailovers {
       to === null ? 'there is no other compute node' : `there is no other compute node '${to}'`,
       { nextStep: 'List them with `tidemark status`.' },
     );
+  }
+
+  /** A primary without a quorum cannot read the register of compute nodes, but needs a successor most. */
+  #candidates(cause: FailoverCause): Promise<readonly Pick<ComputeNodeEntry, 'incarnation' | 'url'>[]> {
+    const { computeNodes, running, timers } = this.#options;
+    // The cached list may lack a node that has just started. `leave` refreshes it once for all volumes.
+    if (cause === 'stop') return computeNodes.others();
+    const listing = computeNodes.others(0);
+    const known = (running?.() ?? []).map(({ computeId, url }) => ({ incarnation: computeId, url }));
+    if (known.length === 0) return listing;
+    return Promise.race([listing, pause(timers, deadlinesOf(timers).silentMs).then(() => known)]);
   }
 
   /** Rejects if `next` is unreachable or fails to take over. The next request then triggers a takeover. */

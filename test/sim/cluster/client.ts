@@ -31,6 +31,7 @@ import {
 /** The clients' name on the simulated network. */
 export const CLIENTS = 'clients';
 const RESPONSE_TIMEOUT_MS = 5_000;
+const IMPATIENT_MS = 1_500;
 const ACTIVE_LISTS = 6;
 /** The fraction of transactions before which a client moves to another compute node at random. */
 const HOPS = 0.05;
@@ -144,11 +145,28 @@ export class Workload {
   async until(kind: 'write' | 'look'): Promise<void> {
     const client = new Client(`${this.name}-${kind}`, this.#computes, 0);
     for (;;) {
-      const operations = kind === 'write' ? [this.#writeOnce()] : this.everything();
-      const plan: Plan = { isolation: 'strong', operations, isDeferred: false, thinkMs: 0, hasToken: true };
-      if ((await this.#perform(client, plan)) === 'ok') return;
+      if ((await this.#perform(client, this.#planOf(kind))) === 'ok') return;
       await this.#pause(50);
     }
+  }
+
+  /** Works like `until`, with a new and impatient client for each attempt, at one of the given compute nodes. */
+  async untilThrough(kind: 'write' | 'look', through: () => readonly SimComputeNode[]): Promise<void> {
+    for (let attempt = 0; ; attempt += 1) {
+      const client = new Client(
+        `${this.name}-${kind}-${this.#nextElement()}`,
+        through(),
+        attempt,
+        IMPATIENT_MS,
+      );
+      if ((await this.#perform(client, this.#planOf(kind))) === 'ok') return;
+      await this.#pause(50);
+    }
+  }
+
+  #planOf(kind: 'write' | 'look'): Plan {
+    const operations = kind === 'write' ? [this.#writeOnce()] : this.everything();
+    return { isolation: 'strong', operations, isDeferred: false, thinkMs: 0, hasToken: true };
   }
 
   #writeOnce(): PlannedOperation {

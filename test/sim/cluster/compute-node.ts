@@ -143,6 +143,8 @@ export class SimComputeNode implements LinkAcceptor {
   deploySql: DeploySql | undefined;
   /** Set if the run reuses names. LSNs start again with each tenant. */
   tenantOf: (volume: VolumeId) => number | undefined = () => undefined;
+  /** Set if primaries can withdraw in this run. */
+  mayDepose: (primary: SimComputeNode) => boolean = () => false;
   /** Called whenever an incarnation has joined the cluster. */
   onJoined: (parts: NodeParts) => void = () => {};
   readonly #options: ComputeNodeOptions;
@@ -559,6 +561,7 @@ export class SimComputeNode implements LinkAcceptor {
       links.isCleanSince(this.computeId, nodeId, sinceMs);
     return () =>
       (!engine.isEnded || engine.isDeposed) &&
+      !this.mayDepose(primary) &&
       isSteady(primary.process, sinceMs) &&
       nodes.every(({ nodeId }) => isHeardBy(nodeId));
   }

@@ -27,6 +27,7 @@ import {
   type VolumePrimary,
   type VolumeSurvey,
   type Probe,
+  type SurveyOptions,
   surveyVolume,
 } from '../../../cluster/io/primary-survey.ts';
 import { deadlinesOf } from '../../../../src/base/deadlines.ts';
@@ -70,6 +71,7 @@ export interface TakeOverVolumeOptions {
   readonly probe?: Probe | undefined;
   /** Resolves with true if that very process accepts a link. */
   readonly responds?: ((primary: VolumePrimary) => Promise<boolean>) | undefined;
+  readonly givingWay?: SurveyOptions['givingWay'];
   /** How long to wait for a rival that may not send heartbeats yet. Ignored with `force` or `awaits`. */
   readonly rivalWaitMs?: number;
   /** Takes the volume even from a live primary, for a requested failover. */

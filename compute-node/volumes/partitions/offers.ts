@@ -1,0 +1,133 @@
+/**
+ * A primary offers the volumes for which it has no write quorum, and a compute node that has one takes them over. The
+ * primary keeps serving reads until it is deposed, because no other node may be better off.
+ *
+ * Invariant: both sides judge storage nodes by their answers to heartbeats, and the taker is the stricter. A node
+ * therefore never takes a volume that it would offer, and two nodes do not depose each other in turn.
+ */
+import type { Logger } from '../../../src/adapters/logger.ts';
+import { deadlinesOf } from '../../../src/base/deadlines.ts';
+import { isTidemarkError } from '../../../src/base/errors.ts';
+import type { Timers } from '../../../src/env/env.ts';
+import type { NodeId } from '../../../src/log/lsn.ts';
+import { MAX_REPORTED, type PeerReport } from '../../../src/messages/peer-reports.ts';
+import { QuorumSet } from '../../../src/quorum/quorum-set.ts';
+import { WRITE_BLOCKING, WRITE_QUORUM } from '../../../src/quorum/quorum.ts';
+import type { PgConfig } from '../../../src/register/values.ts';
+import { nameOfIncarnation } from '../../cluster/incarnation.ts';
+import type { VolumeDirectory } from '../../cluster/io/directory.ts';
+import { pause } from '../../cluster/io/pause.ts';
+import { peekPgs } from '../../cluster/io/primary-survey.ts';
+import type { StorageLinks } from '../../cluster/io/storage-links.ts';
+import type { OpenVolumes } from '../open.ts';
+import type { OpenedVolume } from '../registry.ts';
+
+/** The pause before a node considers the same volume again. */
+const RETRY_MS = 2_000;
+
+export type Offer = Pick<PeerReport, 'offeredVolumes' | 'refusingNodes'>;
+export const NO_OFFER: Offer = { offeredVolumes: [], refusingNodes: [] };
+
+/** Lists the volumes that lack a write quorum without the `silent` nodes. Those with waiting writes come first. */
+export function offerOf(
+  opened: readonly OpenedVolume[],
+  silent: ReadonlySet<NodeId>,
+  full: Iterable<NodeId>,
+): Offer {
+  const offeredVolumes: string[] = [];
+  const refusing = new Set(full);
+  const stalled = opened.filter(({ log }) => !log.writable).slice(0, MAX_REPORTED);
+  for (const { log } of stalled)
+    for (const { nodeId, refusal } of log.status().nodes)
+      if (refusal !== null && refusal.code !== 'OVERLOADED') refusing.add(nodeId as NodeId);
+  for (const node of silent) refusing.delete(node);
+  if (silent.size + refusing.size < WRITE_BLOCKING) return NO_OFFER;
+  const offerUnless = (volumes: readonly OpenedVolume[], isUsable: (node: NodeId) => boolean): void => {
+    for (const { name, log } of volumes) {
+      if (offeredVolumes.length === MAX_REPORTED) return;
+      if (!isWriteQuorum(log.members.pgs, isUsable) && !offeredVolumes.includes(name))
+        offeredVolumes.push(name);
+    }
+  };
+  offerUnless(stalled, (node) => !silent.has(node) && !refusing.has(node));
+  offerUnless(opened, (node) => !silent.has(node));
+  return { offeredVolumes, refusingNodes: [...refusing] };
+}
+
+function isWriteQuorum(pgs: readonly PgConfig[], has: (node: NodeId) => boolean): boolean {
+  return pgs.every((pg) => QuorumSet.of(pg).isWriteQuorum(has));
+}
+
+export interface OfferTakerOptions {
+  readonly directory: Pick<VolumeDirectory, 'cluster'>;
+  readonly links: Pick<StorageLinks, 'clients' | 'heartbeats'>;
+  readonly volumes: Pick<OpenVolumes, 'get' | 'lookup'>;
+  readonly timers: Timers;
+  readonly logger: Logger;
+}
+
+export class OfferTaker {
+  readonly #options: OfferTakerOptions;
+  /** How long each storage node has answered promptly while volumes were on offer. */
+  readonly #steadyMs = new Map<NodeId, number>();
+  readonly #considered = new Set<string>();
+  readonly #accepted = new Set<string>();
+
+  constructor(options: OfferTakerOptions) {
+    this.#options = options;
+  }
+
+  hasAccepted(name: string): boolean {
+    return this.#accepted.has(name);
+  }
+
+  /** The caller sends a heartbeat to every storage node at each tick that has offers. */
+  onTick(intervalMs: number, offering: readonly PeerReport[]): void {
+    if (offering.length === 0) {
+      this.#steadyMs.clear();
+      return;
+    }
+    const { links, timers } = this.#options;
+    const late = links.heartbeats.silentFor(deadlinesOf(timers).silentMs);
+    const nodes = [...links.clients.keys()];
+    for (const node of nodes)
+      this.#steadyMs.set(node, late.has(node) ? 0 : (this.#steadyMs.get(node) ?? 0) + intervalMs);
+    for (const report of offering) {
+      if (nodes.filter((node) => this.#isUsable(node, report)).length < WRITE_QUORUM) continue;
+      for (const name of report.offeredVolumes)
+        if (!this.#considered.has(name)) void this.#consider(name, report);
+    }
+  }
+
+  /** After an outage of the whole cluster, the wait lets the primary reconnect too, and end its offer. */
+  #isUsable(node: NodeId, { refusingNodes }: Offer): boolean {
+    const { links, timers } = this.#options;
+    const isSteady = (this.#steadyMs.get(node) ?? 0) >= deadlinesOf(timers).stalledMs;
+    return isSteady && !refusingNodes.includes(node) && !links.heartbeats.shortages.has(node);
+  }
+
+  async #consider(name: string, report: PeerReport): Promise<void> {
+    const { directory, links, volumes, timers, logger } = this.#options;
+    const fields = { volume: name, from: nameOfIncarnation(report.computeId) };
+    this.#considered.add(name);
+    try {
+      const named = await volumes.lookup(name);
+      const pgs = await peekPgs({ name: named, cluster: directory.cluster, clients: links.clients });
+      const isUsable = (node: NodeId): boolean => this.#isUsable(node, report);
+      if (named.registerMembers.filter(isUsable).length >= WRITE_QUORUM && isWriteQuorum(pgs, isUsable)) {
+        this.#accepted.add(name);
+        await volumes.get(name);
+        logger.log('warn', 'took over a volume whose primary had no write quorum', fields);
+      }
+    } catch (error) {
+      const level = isTidemarkError(error) ? 'debug' : 'error';
+      logger.log(level, 'could not take over a volume whose primary has no write quorum', {
+        ...fields,
+        error,
+      });
+    }
+    this.#accepted.delete(name);
+    await pause(timers, RETRY_MS);
+    this.#considered.delete(name);
+  }
+}

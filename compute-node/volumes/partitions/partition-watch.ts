@@ -1,0 +1,186 @@
+/**
+ * Keeps clients served while compute nodes reach only parts of the cluster. It exchanges reports with the other compute
+ * nodes, moves volumes to a node with a write quorum (offers.ts), and withdraws this node from the load balancer if
+ * another can serve more (readiness.ts). A node that is embedded in an application never starts it.
+ */
+import { deadlinesOf } from '../../../src/base/deadlines.ts';
+import type { Clock, Timer } from '../../../src/env/env.ts';
+import type { NodeId } from '../../../src/log/lsn.ts';
+import type { PeerReport } from '../../../src/messages/peer-reports.ts';
+import { NO_VOLUME, type StatusReply } from '../../../src/messages/status.ts';
+import { READ_QUORUM, WRITE_QUORUM } from '../../../src/quorum/quorum.ts';
+import { nameOfIncarnation } from '../../cluster/incarnation.ts';
+import { bootstrapSix } from '../../cluster/placement.ts';
+import type { PeerLinks } from '../../peers/links.ts';
+import type { Peer } from '../../peers/messages.ts';
+import type { OpenVolumes } from '../open.ts';
+import { NO_OFFER, offerOf, OfferTaker, type OfferTakerOptions } from './offers.ts';
+import { PeerTable } from './peer-table.ts';
+import { preferredPeer } from './readiness.ts';
+
+const TICK_MS = 500;
+const EXCHANGE_TIMEOUT_MS = 2_000;
+/** Two reports travel within this time: this node's, which makes an idle peer check its own quorum, and the answer. */
+const ROUND_TRIP_MS = 4_000;
+
+interface PartitionWatchOptions extends OfferTakerOptions {
+  readonly self: Peer;
+  readonly volumes: Pick<OpenVolumes, 'get' | 'lookup' | 'opened' | 'counts'>;
+  readonly peers: Pick<PeerLinks, 'to'>;
+  readonly clock: Clock;
+}
+
+export class PartitionWatch {
+  readonly #options: PartitionWatchOptions;
+  readonly #table: PeerTable;
+  readonly #taker: OfferTaker;
+  #own: PeerReport;
+  #timer: Timer | null = null;
+  #withdrawal: string | null = null;
+  /** How long a ready peer has had the write quorum that this node lacks. */
+  #outdoneMs = 0;
+
+  constructor(options: PartitionWatchOptions) {
+    this.#options = options;
+    this.#table = new PeerTable(options);
+    this.#taker = new OfferTaker(options);
+    const standing = { isReady: true, isPrimary: false, hasWriteQuorum: true, unreachedPeers: [] };
+    this.#own = { ...options.self, sequence: 1, ageMs: 0, ...standing, ...NO_OFFER };
+  }
+
+  /** The caller also calls `exchange` every two seconds, for each storage node with the cluster's registers. */
+  start(): void {
+    this.#timer = this.#options.timers.every(TICK_MS, () => this.#onTick());
+    this.#exchangeWithAll();
+  }
+
+  /** Tells the nodes that have withdrawn in favour of this one to return. */
+  stop(): void {
+    if (this.#timer === null) return;
+    this.#timer.cancel();
+    this.#timer = null;
+    this.#own = { ...this.#own, sequence: this.#own.sequence + 1, isReady: false };
+    this.#exchangeWithAll();
+  }
+
+  /** Why a load balancer should prefer the other compute nodes, or null. */
+  get withdrawal(): string | null {
+    return this.#withdrawal;
+  }
+
+  get hasWriteQuorum(): boolean {
+    return this.#own.hasWriteQuorum;
+  }
+
+  /** The other compute nodes that are running. This list needs no quorum. */
+  get running(): readonly Peer[] {
+    return this.#table.reports.map(peerOf);
+  }
+
+  get unreached(): readonly Peer[] {
+    return this.#table.unreached.map(peerOf);
+  }
+
+  /** The nodes that can open volumes for this one while it has no write quorum. */
+  get standIns(): readonly Peer[] {
+    const { hasWriteQuorum, unreachedPeers } = this.#own;
+    if (hasWriteQuorum) return [];
+    return this.#table.reports
+      .filter((peer) => canServe(peer) && !unreachedPeers.includes(peer.computeId))
+      .map(peerOf);
+  }
+
+  /** Returns the nodes that this one may depose as the volume's primary, although they send heartbeats. */
+  givingWay(name: string): readonly string[] {
+    const offering = this.#taker.hasAccepted(name)
+      ? this.#table.reports.filter(({ offeredVolumes }) => offeredVolumes.includes(name))
+      : [];
+    const withdrawn = canServe(this.#own) ? this.#table.unreached.filter(({ isReady }) => !isReady) : [];
+    return [...offering, ...withdrawn].map(({ computeId }) => computeId);
+  }
+
+  /** Leaves this node's report at a storage node, and collects the others. Returns undefined without a response. */
+  async exchange(node: NodeId): Promise<StatusReply | undefined> {
+    const { links, directory } = this.#options;
+    const request = { clusterId: directory.cluster.clusterId, onlyVolume: NO_VOLUME, report: this.#own };
+    const reply = await links.clients
+      .get(node)
+      ?.call('status', request, { timeoutMs: EXCHANGE_TIMEOUT_MS })
+      .catch(() => undefined);
+    if (this.#timer !== null) for (const report of reply?.peerReports ?? []) this.#table.take(report);
+    return reply;
+  }
+
+  #exchangeWithAll(): void {
+    for (const node of bootstrapSix(this.#options.directory.cluster.nodes)) void this.exchange(node);
+  }
+
+  #onTick(): void {
+    const before = this.#own;
+    const { reports } = this.#table;
+    this.#own = this.#assess(reports);
+    this.#taker.onTick(TICK_MS, reports.filter(isOffering));
+    const isTroubled = [this.#own, ...reports].some((report) => !report.hasWriteQuorum || isOffering(report));
+    this.#options.links.heartbeats.ping(isTroubled ? 'all' : 'silent');
+    const isUrgent = isTroubled || newsOf(before) !== newsOf(this.#own);
+    if (isUrgent && reports.length > 0) this.#exchangeWithAll();
+  }
+
+  #assess(reports: readonly PeerReport[]): PeerReport {
+    const { directory, links, volumes, timers } = this.#options;
+    const { heartbeats } = links;
+    const silent = heartbeats.silentFor(deadlinesOf(timers).stalledMs);
+    const answering = bootstrapSix(directory.cluster.nodes).filter((node) => !silent.has(node)).length;
+    const mayOffer = silent.size > 0 && reports.length > 0;
+    const own: PeerReport = {
+      ...this.#own,
+      ...(mayOffer ? offerOf(volumes.opened(), silent, heartbeats.shortages.keys()) : NO_OFFER),
+      sequence: this.#own.sequence + 1,
+      isPrimary: volumes.counts.volumes > 0,
+      hasWriteQuorum: answering >= WRITE_QUORUM,
+      unreachedPeers: this.#table.unreached.map(({ computeId }) => computeId),
+    };
+    this.#setWithdrawal(this.#whyWithdraw(own, reports));
+    return { ...own, isReady: this.#withdrawal === null && answering >= READ_QUORUM };
+  }
+
+  #whyWithdraw(own: PeerReport, reports: readonly PeerReport[]): string | null {
+    const abler = own.hasWriteQuorum ? undefined : reports.find(canServe);
+    this.#outdoneMs = abler === undefined ? 0 : this.#outdoneMs + TICK_MS;
+    if (abler !== undefined && this.#outdoneMs > deadlinesOf(this.#options.timers).stalledMs + ROUND_TRIP_MS)
+      return `fewer than four storage nodes answer this node, while ${peerText(abler)} has a write quorum`;
+    const preferred = preferredPeer(own, reports);
+    if (preferred === undefined) return null;
+    return own.unreachedPeers.includes(preferred.computeId)
+      ? `this node cannot reach ${peerText(preferred)}, which stays in service`
+      : `${peerText(preferred)} cannot reach this node at ${own.url}, and stays in service`;
+  }
+
+  #setWithdrawal(reason: string | null): void {
+    const { logger } = this.#options;
+    if (reason === this.#withdrawal) return;
+    this.#withdrawal = reason;
+    if (reason === null) logger.log('info', 'this compute node no longer leaves its clients to another');
+    else logger.log('warn', 'this compute node is not ready, and leaves its clients to another', { reason });
+  }
+}
+
+export function peerText({ computeId, url }: Peer): string {
+  return `compute node ${nameOfIncarnation(computeId)} at ${url}`;
+}
+
+function peerOf({ computeId, url }: PeerReport): Peer {
+  return { computeId, url };
+}
+
+function canServe({ isReady, hasWriteQuorum }: PeerReport): boolean {
+  return isReady && hasWriteQuorum;
+}
+
+function isOffering({ offeredVolumes }: PeerReport): boolean {
+  return offeredVolumes.length > 0;
+}
+
+function newsOf(report: PeerReport): string {
+  return JSON.stringify({ ...report, sequence: 0 });
+}
