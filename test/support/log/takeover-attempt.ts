@@ -13,7 +13,7 @@ import {
 } from '../../../compute-node/log/take-over/take-over.ts';
 import { type NewEpoch, originManifest } from '../../../compute-node/cluster/manifests.ts';
 import { NODES, NODE_IDS, VOLUME } from './takeover-fixtures.ts';
-import { LEASE_TERM_MS, type SimCluster } from './takeover-cluster.ts';
+import { LEASE_TERM_MS, type TakeOverCluster } from './takeover-cluster.ts';
 
 export const LAL = 120;
 const PG_PAGES = 4;
@@ -59,7 +59,7 @@ export interface AttemptOptions {
 
 /** Starts an attempt. `onOutcome` receives its result, unless the process dies first. */
 export function startAttempt(
-  sim: SimCluster,
+  sim: TakeOverCluster,
   options: AttemptOptions,
   onOutcome: (outcome: TakeOverOutcome) => void,
 ): void {
@@ -102,7 +102,7 @@ export function startAttempt(
 }
 
 /** Runs one attempt to its end. */
-export function takeOverNow(sim: SimCluster, options: AttemptOptions): TakeOverOutcome {
+export function takeOverNow(sim: TakeOverCluster, options: AttemptOptions): TakeOverOutcome {
   const ended: TakeOverOutcome[] = [];
   startAttempt(sim, options, (outcome) => ended.push(outcome));
   sim.runUntil(() => ended.length > 0, 5_000);

@@ -1,27 +1,23 @@
 /**
- * A small deterministic cluster for takeover tests: six real storage node cores over in-memory stores, a
- * network with delays and losses, and virtual time, all from one seed. Persists become durable in order,
- * after a short delay. A crash loses the pending ones, and may also lose the newest acknowledged chunks
- * (damage that the watermark reveals).
+ * A `StorageCluster` for takeover tests, with virtual time and a network that delays and loses messages, all from one
+ * seed. Writes become durable in order, after a short delay. A crash loses the pending ones, and may also lose the
+ * newest acknowledged chunks (damage that the watermark reveals).
  */
-import { StorageNodeCore } from '../../../storage-node/core/node.ts';
-import type {
-  CoreEffect,
-  CoreEvent,
-  DurableOp,
-  NodeReply,
-  NodeRequest,
-  PeerReply,
-} from '../../../storage-node/core/api/effects.ts';
+import type { StorageNodeCore } from '../../../storage-node/core/node.ts';
+import type { CoreEffect, NodeReply, NodeRequest } from '../../../storage-node/core/api/effects.ts';
 import { nodeCrc32 } from '../../../src/adapters/crc32.ts';
-import type { KvOp, Now } from '../../../src/env/env.ts';
+import type { Now } from '../../../src/env/env.ts';
 import { decodeBoxcar } from '../../../src/log/codec.ts';
 import { type Epoch, NO_EPOCH } from '../../../src/log/epoch.ts';
 import { type Lsn, NO_LSN, type NodeId, type PgIndex, type VolumeId } from '../../../src/log/lsn.ts';
 import { type AcceptorState, decodeAcceptor } from '../../../src/register/acceptor.ts';
 import { HARD_STATE, SegmentKeys } from '../../../storage-node/core/api/keys.ts';
+import { EventQueue } from '../../sim/world/event-queue.ts';
+import { SeededRandom } from '../seeded-random.ts';
 import { MemoryKv } from '../storage/memory-kv.ts';
-import { NODES } from './takeover-fixtures.ts';
+import { StorageCluster } from '../storage/storage-cluster.ts';
+import { kvOf, setOrDelete } from '../storage/storage-disk.ts';
+import { NODE_IDS, NODES } from './takeover-fixtures.ts';
 
 export const LEASE_TERM_MS = 40;
 const TICK_MS = 10;
@@ -39,51 +35,21 @@ const LIMITS = {
 const CHUNK_KIND = 0x4c;
 const PEER_TIMEOUT_MS = 60;
 
-export class SeededRandom {
-  #state: number;
-  constructor(seed: number) {
-    this.#state = seed >>> 0;
-  }
-  /** mulberry32 */
-  next(): number {
-    this.#state = (this.#state + 0x6d2b79f5) >>> 0;
-    let t = this.#state;
-    t = Math.imul(t ^ (t >>> 15), t | 1);
-    t ^= t + Math.imul(t ^ (t >>> 7), t | 61);
-    return ((t ^ (t >>> 14)) >>> 0) / 2 ** 32;
-  }
-  int(below: number): number {
-    return Math.floor(this.next() * below);
-  }
-  chance(probability: number): boolean {
-    return this.next() < probability;
-  }
-  id(length: number): string {
-    return Array.from({ length }, () => '0123456789abcdefghijklmnopqrstuv'[this.int(32)]).join('');
-  }
-}
+/** The durable part of a node's disk. Checks read it, and the node restarts from it. */
+class DurableState {
+  readonly store = new MemoryKv();
+  readonly hardState = new Map<string, Uint8Array>();
+  /** The writes in flight, oldest first. */
+  pending: Extract<CoreEffect, { kind: 'persist' | 'write' }>[] = [];
+  busyUntilMs = 0;
 
-interface Timer {
-  readonly atMs: number;
-  readonly order: number;
-  readonly run: () => void;
-}
-
-interface Incarnation {
-  readonly core: StorageNodeCore;
-  readonly pendingReplies: Map<number, (reply: NodeReply) => void>;
-  /** The persists and background writes in flight to the disk, oldest first. */
-  readonly disk: { readonly ops: readonly DurableOp[]; readonly then: () => void }[];
-  isWriting: boolean;
-  view: MemoryKv;
-}
-
-interface SimNode {
-  readonly nodeId: NodeId;
-  durable: MemoryKv;
-  hardState: Map<string, Uint8Array>;
-  incarnation: Incarnation | null;
-  starts: number;
+  finishWrite(): void {
+    for (const op of this.pending.shift()?.ops ?? []) {
+      if ('type' in op) this.store.batchNow([op]);
+      else if (op.kind === 'home') this.store.batchNow([kvOf(op)]);
+      else if (op.kind === 'guard') setOrDelete(this.hardState, op.key, op.value);
+    }
+  }
 }
 
 export interface Faults {
@@ -102,59 +68,73 @@ export type Intercept = (
   request: NodeRequest,
 ) => null | 'lose' | { readonly alter: (reply: NodeReply) => NodeReply };
 
-export class SimCluster {
+export class TakeOverCluster {
   readonly random: SeededRandom;
   faults: Faults = { loss: 0, maxDelayMs: 4 };
   /** Applies to the requests of compute nodes. */
   intercept: Intercept = () => null;
-  readonly logs: string[] = [];
-  readonly #nodes = new Map<NodeId, SimNode>();
-  readonly #timers = new TimerHeap();
+  readonly #disks = new Map(NODE_IDS.map((nodeId) => [nodeId, new DurableState()]));
+  readonly #timers = new EventQueue();
   #order = 0;
-  #nextReplyTo = 1;
-  #nowMs = 1_000;
+  readonly #storage = new StorageCluster({
+    nodes: NODES,
+    absent: NODE_IDS,
+    leaseTermMs: LEASE_TERM_MS,
+    limits: LIMITS,
+    onDisk: (nodeId, effect) => this.#disk(nodeId).pending.push(effect),
+    schedule: {
+      task: (nodeId, kind, run) => {
+        if (kind === 'deliver') run();
+        else if (kind === 'durable' || kind === 'write') this.#afterWrite(nodeId, run);
+        else this.later(kind === 'query' ? 0.2 : 0, run);
+      },
+      callPeer: (peer, request, onReply) => {
+        if (this.faults.isGossipCut === true && request.method !== 'exchangeMemory')
+          this.later(PEER_TIMEOUT_MS, () => onReply(null));
+        else this.#exchange(peer, request, PEER_TIMEOUT_MS, onReply);
+      },
+    },
+  });
 
   constructor(seed: number) {
     this.random = new SeededRandom(seed);
-    for (const { nodeId } of NODES) {
-      this.#nodes.set(nodeId, {
-        nodeId,
-        durable: new MemoryKv(),
-        hardState: new Map(),
-        incarnation: null,
-        starts: 0,
-      });
+    for (const nodeId of NODE_IDS) {
       this.start(nodeId);
+      const tick = (): void => {
+        this.#storage.inject(nodeId, { kind: 'tick' });
+        this.later(TICK_MS, tick);
+      };
+      this.later(TICK_MS * this.random.next(), tick);
     }
   }
 
   get now(): Now {
-    return { monotonicMs: this.#nowMs, wallMicros: Math.round(this.#nowMs * 1_000) };
+    return this.#storage.now;
   }
   get nowMs(): number {
-    return this.#nowMs;
+    return this.#storage.nowMs;
   }
 
   coreOf(nodeId: NodeId): StorageNodeCore | null {
-    return this.#node(nodeId).incarnation?.core ?? null;
+    return this.#storage.core(nodeId);
   }
 
   later(delayMs: number, run: () => void): void {
-    this.#order += 1;
-    this.#timers.push({ atMs: this.#nowMs + delayMs, order: this.#order, run });
+    const atMs = this.nowMs + delayMs;
+    this.#timers.push({ atMs, order: this.#order++, run, incarnation: null, what: '', isCancelled: false });
   }
 
   /** Runs due timers until `done`, or for `maxMs` of virtual time. */
   runUntil(done: () => boolean, maxMs: number): boolean {
-    const endMs = this.#nowMs + maxMs;
+    const endMs = this.nowMs + maxMs;
     while (!done()) {
       const next = this.#timers.peek();
-      if (next === null || next.atMs > endMs) {
-        this.#nowMs = endMs;
+      if (next === undefined || next.atMs > endMs) {
+        this.#storage.nowMs = endMs;
         return done();
       }
       this.#timers.pop();
-      this.#nowMs = Math.max(this.#nowMs, next.atMs);
+      this.#storage.nowMs = Math.max(this.nowMs, next.atMs);
       next.run();
     }
     return true;
@@ -193,20 +173,16 @@ export class SimCluster {
     };
     this.later(timeoutMs, () => end(null));
     this.#travel(() => {
-      const { incarnation } = this.#node(node);
-      if (incarnation === null) {
-        this.#travel(() => end(null));
-        return;
-      }
-      const replyTo = this.#nextReplyTo++;
-      incarnation.pendingReplies.set(replyTo, (reply) => this.#travel(() => end(reply)));
-      this.#step(this.#node(node), incarnation, { kind: 'request', replyTo, request });
+      const { method } = request;
+      const respond = (reply: NodeReply | null): void => this.#travel(() => end(reply));
+      if (this.coreOf(node) === null) respond(null);
+      else this.#storage.send(node, method, request.body, (body) => respond({ method, body } as NodeReply));
     });
   }
 
   /** Returns the LSNs of the PG's records on the node's disk. Nothing is garbage-collected here. */
   onDisk(nodeId: NodeId, volume: VolumeId, pg: PgIndex): ReadonlySet<Lsn> {
-    const chunks = this.#node(nodeId).durable.rangeNow(new SegmentKeys(volume, pg).chunksAfter(NO_LSN));
+    const chunks = this.#disk(nodeId).store.rangeNow(new SegmentKeys(volume, pg).chunksAfter(NO_LSN));
     return new Set(
       chunks.flatMap(({ value }) => decodeBoxcar(value, nodeCrc32).records.map(({ lsn }) => lsn)),
     );
@@ -223,156 +199,46 @@ export class SimCluster {
   }
 
   #acceptor(nodeId: NodeId, key: string): AcceptorState | null {
-    const state = this.#node(nodeId).hardState.get(`${HARD_STATE.registerPrefix}${key}`);
+    const state = this.#disk(nodeId).hardState.get(`${HARD_STATE.registerPrefix}${key}`);
     return state === undefined ? null : decodeAcceptor(state);
   }
 
   /** Makes the node's acceptor lose a register, as in a rollback. Takes effect at its next start. */
   forgetRegister(nodeId: NodeId, key: string): void {
-    this.#node(nodeId).hardState.delete(`${HARD_STATE.registerPrefix}${key}`);
+    this.#disk(nodeId).hardState.delete(`${HARD_STATE.registerPrefix}${key}`);
   }
 
   crash(nodeId: NodeId, options: { readonly loseChunks?: number } = {}): void {
-    const node = this.#node(nodeId);
-    node.incarnation = null;
+    this.#storage.crash(nodeId);
+    const disk = this.#disk(nodeId);
+    disk.pending = [];
     if (options.loseChunks === undefined) return;
-    const chunks = node.durable.rangeNow({
+    const chunks = disk.store.rangeNow({
       gte: Uint8Array.of(CHUNK_KIND),
       lt: Uint8Array.of(CHUNK_KIND + 1),
       reverse: true,
     });
     const lost = chunks.slice(0, options.loseChunks);
-    node.durable.batchNow(lost.map(({ key }) => ({ type: 'del', key })));
+    disk.store.batchNow(lost.map(({ key }) => ({ type: 'del', key })));
   }
 
   start(nodeId: NodeId): void {
-    const node = this.#node(nodeId);
-    if (node.incarnation !== null) return;
-    node.starts += 1;
-    const { az } = NODES.find((candidate) => candidate.nodeId === nodeId) ?? { az: '' };
-    const core = new StorageNodeCore({
-      nodeId,
-      az,
-      peers: NODES,
-      leaseTermMs: LEASE_TERM_MS,
-      crc32: nodeCrc32,
-      buildVersion: 'test',
-      limits: LIMITS,
-    });
-    const incarnation: Incarnation = {
-      core,
-      pendingReplies: new Map(),
-      disk: [],
-      isWriting: false,
-      view: node.durable.copy(),
-    };
-    node.incarnation = incarnation;
-    const recovery = {
-      hardState: new Map(node.hardState),
-      entries: [],
-      damaged: false,
-      findings: [],
+    if (this.coreOf(nodeId) !== null) return;
+    const { store, hardState } = this.#disk(nodeId);
+    this.#storage.startFrom(nodeId, {
+      entries: store.rangeNow({ gte: new Uint8Array(), lt: Uint8Array.of(0xff) }),
+      recovery: { hardState: new Map(hardState), entries: [], damaged: false, findings: [] },
       suspectRanges: [],
-    };
-    this.#step(node, incarnation, { kind: 'start', recovery, incarnationSeed: this.random.id(8) });
-    const tick = () => {
-      if (node.incarnation !== incarnation) return;
-      this.#step(node, incarnation, { kind: 'tick' });
-      this.later(TICK_MS, tick);
-    };
-    this.later(TICK_MS * this.random.next(), tick);
+    });
   }
 
-  #step(node: SimNode, incarnation: Incarnation, event: CoreEvent): void {
-    if (node.incarnation !== incarnation) return;
-    for (const effect of incarnation.core.step(event, this.now)) this.#execute(node, incarnation, effect);
-  }
-
-  #execute(node: SimNode, incarnation: Incarnation, effect: CoreEffect): void {
-    switch (effect.kind) {
-      case 'persist':
-        applyHome(incarnation.view, effect.ops);
-        this.#toDisk(node, incarnation, effect.ops, () => {
-          for (const next of effect.whenDurable) this.#execute(node, incarnation, next);
-        });
-        return;
-      case 'write': {
-        const ops: DurableOp[] = effect.ops.map((op) => ({
-          kind: 'home',
-          key: op.key,
-          value: op.type === 'put' ? op.value : null,
-        }));
-        applyHome(incarnation.view, ops);
-        this.#toDisk(node, incarnation, ops, () =>
-          this.#step(node, incarnation, { kind: 'written', token: effect.token }),
-        );
-        return;
-      }
-      case 'query': {
-        const results = effect.queries.map((query) => incarnation.view.rangeNow(query));
-        this.later(0.2, () =>
-          this.#step(node, incarnation, { kind: 'query-result', token: effect.token, results }),
-        );
-        return;
-      }
-      case 'pause':
-        this.later(0, () => this.#step(node, incarnation, { kind: 'resumed', token: effect.token }));
-        return;
-      case 'reply': {
-        const onReply = incarnation.pendingReplies.get(effect.to);
-        incarnation.pendingReplies.delete(effect.to);
-        onReply?.(effect.reply);
-        return;
-      }
-      case 'call': {
-        const { token, peer, request } = effect;
-        const onReply = (reply: NodeReply | null) =>
-          this.#step(
-            node,
-            incarnation,
-            reply === null
-              ? { kind: 'peer-failed', token, message: 'no answer' }
-              : { kind: 'peer-reply', token, reply: reply as PeerReply },
-          );
-        if (this.faults.isGossipCut === true && request.method !== 'exchangeMemory')
-          this.later(PEER_TIMEOUT_MS, () => onReply(null));
-        else this.#exchange(peer, request, PEER_TIMEOUT_MS, onReply);
-        return;
-      }
-      case 'log':
-        this.logs.push(
-          `${this.#nowMs.toFixed(1)} ${node.nodeId} ${effect.level} ${effect.message} ${JSON.stringify(effect.fields)}`,
-        );
-        return;
-      case 'reclaim':
-      case 'nodes':
-        return;
-      case 'fatal':
-        throw new Error(`${node.nodeId}: ${effect.message}`);
-    }
-  }
-
-  #toDisk(node: SimNode, incarnation: Incarnation, ops: readonly DurableOp[], then: () => void): void {
-    incarnation.disk.push({ ops, then });
-    this.#writeNext(node, incarnation);
-  }
-
-  #writeNext(node: SimNode, incarnation: Incarnation): void {
-    const next = incarnation.disk[0];
-    if (next === undefined || incarnation.isWriting) return;
-    incarnation.isWriting = true;
-    this.later(this.random.next(), () => {
-      if (node.incarnation !== incarnation) return;
-      incarnation.isWriting = false;
-      incarnation.disk.shift();
-      applyHome(node.durable, next.ops);
-      for (const op of next.ops) {
-        if (op.kind !== 'guard') continue;
-        if (op.value === null) node.hardState.delete(op.key);
-        else node.hardState.set(op.key, op.value.slice());
-      }
-      next.then();
-      this.#writeNext(node, incarnation);
+  #afterWrite(nodeId: NodeId, run: () => void): void {
+    const [disk, core] = [this.#disk(nodeId), this.coreOf(nodeId)];
+    disk.busyUntilMs = Math.max(disk.busyUntilMs, this.nowMs) + this.random.next();
+    this.later(disk.busyUntilMs - this.nowMs, () => {
+      if (this.coreOf(nodeId) !== core) return;
+      disk.finishWrite();
+      run();
     });
   }
 
@@ -381,67 +247,7 @@ export class SimCluster {
     this.later(0.1 + this.random.next() * this.faults.maxDelayMs, arrive);
   }
 
-  #node(nodeId: NodeId): SimNode {
-    const node = this.#nodes.get(nodeId);
-    if (node === undefined) throw new Error(`no node ${nodeId}`);
-    return node;
-  }
-}
-
-function applyHome(store: MemoryKv, ops: readonly DurableOp[]): void {
-  store.batchNow(
-    ops.flatMap((op): KvOp[] => {
-      if (op.kind !== 'home') return [];
-      return op.value === null
-        ? [{ type: 'del', key: op.key }]
-        : [{ type: 'put', key: op.key, value: op.value }];
-    }),
-  );
-}
-
-/** A binary heap of timers, ordered by time and then by creation. */
-class TimerHeap {
-  readonly #heap: Timer[] = [];
-
-  peek(): Timer | null {
-    return this.#heap[0] ?? null;
-  }
-
-  push(timer: Timer): void {
-    const heap = this.#heap;
-    heap.push(timer);
-    for (let at = heap.length - 1; at > 0; ) {
-      const parent = (at - 1) >> 1;
-      if (!this.#isBefore(at, parent)) break;
-      this.#swap(at, parent);
-      at = parent;
-    }
-  }
-
-  pop(): void {
-    const heap = this.#heap;
-    const last = heap.pop();
-    if (last === undefined || heap.length === 0) return;
-    heap[0] = last;
-    for (let at = 0; ; ) {
-      let least = at;
-      for (const child of [2 * at + 1, 2 * at + 2]) {
-        if (child < heap.length && this.#isBefore(child, least)) least = child;
-      }
-      if (least === at) return;
-      this.#swap(at, least);
-      at = least;
-    }
-  }
-
-  #isBefore(a: number, b: number): boolean {
-    const left = this.#heap[a] as Timer;
-    const right = this.#heap[b] as Timer;
-    return left.atMs < right.atMs || (left.atMs === right.atMs && left.order < right.order);
-  }
-
-  #swap(a: number, b: number): void {
-    const heap = this.#heap;
-    [heap[a], heap[b]] = [heap[b] as Timer, heap[a] as Timer];
+  #disk(nodeId: NodeId): DurableState {
+    return this.#disks.get(nodeId)!;
   }
 }

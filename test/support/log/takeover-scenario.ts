@@ -22,7 +22,7 @@ import { placeOf, registerKey } from '../../../src/register/place.ts';
 import type { NodeRequest } from '../../../storage-node/core/api/effects.ts';
 import { headRun } from '../../../src/timeline/visibility.ts';
 import { LAL, PG_COUNT, SIM_NAME, startAttempt } from './takeover-attempt.ts';
-import { SimCluster } from './takeover-cluster.ts';
+import { TakeOverCluster } from './takeover-cluster.ts';
 import { epoch, NODE_IDS, VOLUME } from './takeover-fixtures.ts';
 import { Ledger, PAGES, SimWriter } from './takeover-writer.ts';
 
@@ -43,7 +43,7 @@ export class TakeOverScenario {
   /** The violations that were found. */
   readonly faults: string[] = [];
   takeOvers = 0;
-  readonly #sim: SimCluster;
+  readonly #sim: TakeOverCluster;
   readonly #ledger = new Ledger();
   /** The writers, newest first. The others do not know yet that they are deposed. */
   #writers: SimWriter[] = [];
@@ -71,7 +71,7 @@ export class TakeOverScenario {
    */
   constructor(seed: number, { judgesInstalls = false, losesAcknowledgedData = false } = {}) {
     this.#losesWhatWasReported = losesAcknowledgedData;
-    this.#sim = new SimCluster(seed);
+    this.#sim = new TakeOverCluster(seed);
     this.#sim.intercept = (node, request) => {
       if (request.method === 'install') this.#onInstall(request.body, judgesInstalls);
       if (request.method === 'registerAccept') this.#onProposal(request.body);
@@ -89,7 +89,7 @@ export class TakeOverScenario {
     else if (drawn < 0.6) this.#crash();
     else if (drawn < 0.7) this.#start();
     else if (drawn < 0.9) this.#takeOver();
-    this.#wait(2 + random.int(25));
+    this.#wait(2 + random.below(25));
   }
 
   /**
@@ -145,23 +145,23 @@ export class TakeOverScenario {
 
   #write(): void {
     const { random } = this.#sim;
-    const writer = random.chance(0.8) ? this.#writers[0] : this.#writers[random.int(this.#writers.length)];
-    for (let mtrs = 1 + random.int(5); mtrs > 0; mtrs -= 1) writer?.write(LAL);
+    const writer = random.chance(0.8) ? this.#writers[0] : this.#writers[random.below(this.#writers.length)];
+    for (let mtrs = 1 + random.below(5); mtrs > 0; mtrs -= 1) writer?.write(LAL);
   }
 
   #changeNetwork(): void {
     const { random } = this.#sim;
     const some = (max: number): Set<NodeId> =>
-      new Set(Array.from({ length: random.int(max + 1) }, () => NODE_IDS[random.int(6)] as NodeId));
-    this.#deafToWriters = this.#share([0, 0.2, 0.35, 0.7][random.int(4)] ?? 0);
+      new Set(Array.from({ length: random.below(max + 1) }, () => NODE_IDS[random.below(6)] as NodeId));
+    this.#deafToWriters = this.#share([0, 0.2, 0.35, 0.7][random.below(4)] ?? 0);
     this.#areHeartbeatsLost = random.chance(0.5);
     this.#deafToFences = random.chance(0.25)
       ? // Invert the cut: the next candidate cannot reach the segments that the writer reached.
         new Set(SEGMENTS.filter((segment) => !this.#deafToWriters.has(segment)))
-      : this.#share([0, 0, 0.5, 0.6][random.int(4)] ?? 0);
+      : this.#share([0, 0, 0.5, 0.6][random.below(4)] ?? 0);
     this.#sim.faults = {
       loss: random.chance(0.5) ? 0 : random.next() * 0.15,
-      maxDelayMs: [1, 4, 20][random.int(3)] ?? 4,
+      maxDelayMs: [1, 4, 20][random.below(3)] ?? 4,
       isolated: random.chance(0.7) ? new Set() : some(2),
       isGossipCut: random.chance(0.5),
     };
@@ -193,14 +193,14 @@ export class TakeOverScenario {
   }
 
   #crash(): void {
-    const node = NODE_IDS[this.#sim.random.int(6)] as NodeId;
+    const node = NODE_IDS[this.#sim.random.below(6)] as NodeId;
     if (this.#down.size >= MAX_DOWN) return;
     this.#down.add(node);
     const { random } = this.#sim;
     const hurt = this.#hurt();
     const mayLose = random.chance(0.5) && (hurt.includes(node) || hurt.length < MAX_HURT);
     if (mayLose) this.#hurtAtMs.set(node, this.#sim.nowMs);
-    this.#sim.crash(node, mayLose ? { loseChunks: 1 + random.int(4) } : {});
+    this.#sim.crash(node, mayLose ? { loseChunks: 1 + random.below(4) } : {});
   }
 
   /** Returns the nodes that have lost acknowledged data and not recovered it. */
@@ -221,7 +221,7 @@ export class TakeOverScenario {
     const [writer] = this.#writers;
     if (writer === undefined || this.#down.size > 0 || this.#hurt().length > 0) return;
     const { random } = this.#sim;
-    const first = random.int(NODE_IDS.length);
+    const first = random.below(NODE_IDS.length);
     const pair = (at: number): readonly NodeId[] =>
       [0, 1].map((next) => NODE_IDS[(first + at + next) % NODE_IDS.length] as NodeId);
     const segmentsOf = (nodes: readonly NodeId[]): Set<string> =>
@@ -233,7 +233,7 @@ export class TakeOverScenario {
     this.#wait(60);
     for (const node of pair(2)) {
       this.#hurtAtMs.set(node, this.#sim.nowMs);
-      this.#sim.crash(node, { loseChunks: 1 + random.int(4) });
+      this.#sim.crash(node, { loseChunks: 1 + random.below(4) });
       this.#sim.start(node);
     }
     this.#wait(60);
@@ -254,7 +254,7 @@ export class TakeOverScenario {
     if (!keepsRunning) this.#writers[0]?.stop();
     // It may also keep writing during the takeover.
     for (let writes = random.chance(0.5) ? 6 : 0; writes > 0; writes -= 1)
-      this.#sim.later(random.int(80), () => this.#write());
+      this.#sim.later(random.below(80), () => this.#write());
     const outcomes: TakeOverOutcome[] = [];
     const candidates = random.chance(0.25) ? 2 : 1;
     for (let i = 0; i < candidates; i += 1) {
@@ -265,7 +265,7 @@ export class TakeOverScenario {
           epoch: epoch(this.#epochs),
           timeoutMs: ATTEMPT_TIMEOUT_MS,
           keptRuns: 1,
-          ...(random.chance(0.2) ? { diesAfterMs: random.int(80) } : {}),
+          ...(random.chance(0.2) ? { diesAfterMs: random.below(80) } : {}),
         },
         (outcome) => {
           outcomes.push(outcome);

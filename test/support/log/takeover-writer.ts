@@ -25,7 +25,7 @@ import { VolumeTracker } from '../../../src/quorum/volume-tracker.ts';
 import { admits, visiblePath, isVisible, headRun } from '../../../src/timeline/visibility.ts';
 import type { TakenOver } from '../../../compute-node/log/take-over/taken-over.ts';
 import { everyRun } from '../storage/every-run.ts';
-import type { SimCluster } from './takeover-cluster.ts';
+import type { TakeOverCluster } from './takeover-cluster.ts';
 import { VOLUME } from './takeover-fixtures.ts';
 
 const APPEND_TIMEOUT_MS = 30;
@@ -93,7 +93,7 @@ export class Ledger {
 
 export class SimWriter {
   readonly takenOver: TakenOver;
-  readonly #cluster: SimCluster;
+  readonly #cluster: TakeOverCluster;
   readonly #ledger: Ledger;
   readonly #tracker: VolumeTracker;
   readonly #tails: Lsn[];
@@ -105,7 +105,7 @@ export class SimWriter {
   isRunning = true;
   deposedBy: Epoch | null = null;
 
-  constructor(cluster: SimCluster, ledger: Ledger, takenOver: TakenOver) {
+  constructor(cluster: TakeOverCluster, ledger: Ledger, takenOver: TakenOver) {
     this.#cluster = cluster;
     this.#ledger = ledger;
     this.takenOver = takenOver;
@@ -147,13 +147,13 @@ export class SimWriter {
   /** Writes one MTR of one to four pages, and sends it to all members immediately. */
   write(lal: number): void {
     const { random } = this.#cluster;
-    const count = 1 + random.int(4);
+    const count = 1 + random.below(4);
     if (!this.isRunning || this.#head + count > this.vdl + lal) return;
     this.#lastMicros = Math.max(this.#lastMicros + 1, this.#cluster.now.wallMicros);
     const byPg = new Map<PgIndex, RedoRecord[]>();
     const lsns: Lsn[] = [];
     for (let i = 0; i < count; i += 1) {
-      const record = this.#change(toPageNumber(1 + random.int(PAGES)), i === count - 1);
+      const record = this.#change(toPageNumber(1 + random.below(PAGES)), i === count - 1);
       const pg = pgOfPage(record.page, this.manifest.pgPages);
       byPg.set(pg, [...(byPg.get(pg) ?? []), record]);
       lsns.push(record.lsn);
@@ -169,7 +169,7 @@ export class SimWriter {
     const base = this.#pages.get(page) ?? null;
     const next = base?.slice() ?? new Uint8Array(PAGE_SIZE_BYTES);
     // Write the LSN itself into the page, so that the page always changes.
-    new DataView(next.buffer).setFloat64(8 * random.int(16), this.#head + 1);
+    new DataView(next.buffer).setFloat64(8 * random.below(16), this.#head + 1);
     const change = diffPage(page, base, next);
     if (change === null) throw new Error('no change');
     this.#pages.set(page, next);

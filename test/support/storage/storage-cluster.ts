@@ -43,12 +43,21 @@ export interface ClusterOptions {
   readonly absent?: readonly NodeId[];
   /** Receives everything that a node writes to its disk, in order. */
   readonly onDisk?: (nodeId: NodeId, effect: Extract<CoreEffect, { kind: 'persist' | 'write' }>) => void;
+  readonly schedule?: Schedule;
 }
+
+/** Replaces the list of tasks and the links between nodes, for a test that has its own timers and network. */
+export interface Schedule {
+  task(nodeId: NodeId, kind: TaskKind, run: () => void): void;
+  /** `onReply` gets null if the call fails. */
+  callPeer(peer: NodeId, request: NodeRequest, onReply: (reply: NodeReply | null) => void): void;
+}
+
+export type TaskKind = 'durable' | 'query' | 'pause' | 'write' | 'deliver';
 
 interface Task {
   readonly node: TestStorageNode;
-  readonly incarnation: number;
-  readonly kind: 'durable' | 'query' | 'pause' | 'write' | 'deliver';
+  readonly kind: TaskKind;
   readonly run: () => void;
 }
 
@@ -175,7 +184,7 @@ export class StorageCluster {
   }
 
   /** Delivers an event that the driver itself would generate. */
-  inject(nodeId: NodeId, event: Extract<CoreEvent, { kind: 'disk' | 'shortage' }>): void {
+  inject(nodeId: NodeId, event: Extract<CoreEvent, { kind: 'disk' | 'shortage' | 'tick' }>): void {
     this.step(this.node(nodeId), event);
   }
 
@@ -195,7 +204,7 @@ export class StorageCluster {
     const { chance } = this.options;
     const task = runnable[chance === undefined ? 0 : Math.floor(chance() * runnable.length)] as Task;
     this.tasks.splice(this.tasks.indexOf(task), 1);
-    if (task.incarnation === task.node.incarnation) task.run();
+    task.run();
     return true;
   }
 
@@ -294,13 +303,13 @@ export class StorageCluster {
     this.step(node, { kind: 'start', recovery: { ...recovery, suspectRanges }, incarnationSeed });
   }
 
-  private now(): Now {
-    return { monotonicMs: this.nowMs, wallMicros: this.nowMs * 1_000 };
+  get now(): Now {
+    return { monotonicMs: this.nowMs, wallMicros: Math.round(this.nowMs * 1_000) };
   }
 
   private step(node: TestStorageNode, event: CoreEvent): void {
     if (node.core === null) return;
-    for (const effect of node.core.step(event, this.now())) this.carry(node, effect);
+    for (const effect of node.core.step(event, this.now)) this.carry(node, effect);
   }
 
   private carry(node: TestStorageNode, effect: CoreEffect): void {
@@ -366,6 +375,15 @@ export class StorageCluster {
         this.step(node, { kind: 'peer-failed', token, message: 'not reached' }),
       );
     };
+    if (this.options.schedule !== undefined) {
+      const { incarnation } = node;
+      this.options.schedule.callPeer(peer, request, (reply) => {
+        if (node.incarnation !== incarnation) return;
+        if (reply === null) fail();
+        else this.step(node, { kind: 'peer-reply', token, reply: reply as never });
+      });
+      return;
+    }
     const target = this.nodes.get(peer);
     if (target === undefined && request.method === 'exchangeMemory') {
       const body = REMEMBERS_NOTHING;
@@ -393,8 +411,13 @@ export class StorageCluster {
     this.task(target, 'deliver', () => this.step(target, { kind: 'request', replyTo: to, request }));
   }
 
-  private task(node: TestStorageNode, kind: Task['kind'], run: () => void): void {
-    this.tasks.push({ node, incarnation: node.incarnation, kind, run });
+  private task(node: TestStorageNode, kind: TaskKind, run: () => void): void {
+    const { incarnation } = node;
+    const runIfAlive = (): void => {
+      if (node.incarnation === incarnation) run();
+    };
+    if (this.options.schedule === undefined) this.tasks.push({ node, kind, run: runIfAlive });
+    else this.options.schedule.task(node.nodeId, kind, runIfAlive);
   }
 }
 

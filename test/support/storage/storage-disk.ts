@@ -218,7 +218,7 @@ export class TestDisk {
   }
 }
 
-function kvOf(op: HomeOp): KvOp {
+export function kvOf(op: HomeOp): KvOp {
   return op.value === null ? { type: 'del', key: op.key } : { type: 'put', key: op.key, value: op.value };
 }
 
@@ -226,7 +226,7 @@ function applyTo(map: Map<string, Uint8Array>, ops: readonly KvOp[]): void {
   for (const op of ops) setOrDelete(map, text(op.key), op.type === 'put' ? op.value : null);
 }
 
-function setOrDelete(map: Map<string, Uint8Array>, key: string, value: Uint8Array | null): void {
+export function setOrDelete(map: Map<string, Uint8Array>, key: string, value: Uint8Array | null): void {
   if (value === null) map.delete(key);
   else map.set(key, value);
 }

@@ -13,7 +13,7 @@ import { REGISTER_FORMAT, type RetentionValue } from '../../../../../src/registe
 import type { NodeReply, NodeRequest } from '../../../../../storage-node/core/api/effects.ts';
 import { NODE_IDS, VOLUME, epoch } from '../../../../support/log/takeover-fixtures.ts';
 import { LAL, takeOverNow } from '../../../../support/log/takeover-attempt.ts';
-import { type Intercept, SimCluster } from '../../../../support/log/takeover-cluster.ts';
+import { type Intercept, TakeOverCluster } from '../../../../support/log/takeover-cluster.ts';
 import { Ledger, SimWriter } from '../../../../support/log/takeover-writer.ts';
 
 const [A, B, C, D, E, F] = NODE_IDS as [NodeId, NodeId, NodeId, NodeId, NodeId, NodeId];
@@ -45,7 +45,7 @@ function changeRetention(world: World, change: Partial<RetentionValue>): void {
 }
 
 class World {
-  readonly sim = new SimCluster(7);
+  readonly sim = new TakeOverCluster(7);
   readonly ledger = new Ledger();
   #epochs = 0;
 
