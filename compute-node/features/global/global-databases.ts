@@ -36,17 +36,17 @@ import { verify } from './verify.ts';
 const FIRST_CONTACT_MS = 500;
 
 export class GlobalDatabases {
-  readonly #context: GlobalContext;
+  readonly context: GlobalContext;
   readonly #supervisor: GlobalSupervisor;
   readonly #served = new Set<ServedLink>();
 
   constructor(context: GlobalContext) {
-    this.#context = context;
+    this.context = context;
     this.#supervisor = new GlobalSupervisor(context);
   }
 
   get region(): string | null {
-    return this.#context.regions.own;
+    return this.context.regions.own;
   }
 
   /** The global volumes whose primary is this node. */
@@ -56,7 +56,7 @@ export class GlobalDatabases {
 
   /** Returns the names of all global volumes of the cluster. */
   names(): Promise<readonly string[]> {
-    return globalNames(this.#context);
+    return globalNames(this.context);
   }
 
   /** Opens the global volumes that have no primary. After an outage of all regions, no request would open them. */
@@ -77,7 +77,7 @@ export class GlobalDatabases {
 
   /** Resolves when the copy serves clients. */
   async add(name: string, request: AddRequest, observer: PageObserver): Promise<GlobalStatus> {
-    await addRegion(this.#context, this.#supervisor, name, request, observer);
+    await addRegion(this.context, this.#supervisor, name, request, observer);
     return this.status(name, request.to);
   }
 
@@ -123,11 +123,11 @@ export class GlobalDatabases {
   }
 
   respond(name: string, request: RegionRequest): Promise<RegionReply> {
-    return respond(this.#context, this.#supervisor, name, request);
+    return respond(this.context, this.#supervisor, name, request);
   }
 
   async receiveCopy(name: string, frames: AsyncIterable<CopyFrame>, signal?: AbortSignal): Promise<void> {
-    await receiveCopy(this.#context, name, frames, signal);
+    await receiveCopy(this.context, name, frames, signal);
     // The other regions learn of the copy from its own views, even if the sender crashes now.
     await this.#tryOpen(name);
   }
@@ -148,7 +148,7 @@ export class GlobalDatabases {
   }
 
   serveSql(name: string, linkId: string, channel: PeerChannel<FromPrimary, ToPrimary>): void {
-    const link: ServedLink = serveSql(this.#context, name, linkId, channel, () => this.#served.delete(link));
+    const link: ServedLink = serveSql(this.context, name, linkId, channel, () => this.#served.delete(link));
     this.#served.add(link);
   }
 
@@ -161,7 +161,7 @@ export class GlobalDatabases {
   close(): void {
     this.#supervisor.close();
     for (const link of [...this.#served]) link.close();
-    this.#context.regions.close();
+    this.context.regions.close();
   }
 
   async #tryOpen(name: string): Promise<void> {
@@ -170,7 +170,7 @@ export class GlobalDatabases {
 
   #logUnopened(error: unknown): void {
     if (isTidemarkError(error, 'VOLUME_HELD')) return;
-    this.#context.logger.log(isTidemarkError(error) ? 'info' : 'error', 'could not open a global volume', {
+    this.context.logger.log(isTidemarkError(error) ? 'info' : 'error', 'could not open a global volume', {
       error,
     });
   }

@@ -10,7 +10,8 @@ import { changeRetention, groupOf, type Pin, unpin } from '../../../compute-node
 import type { TimelinesTuning } from '../../../compute-node/timelines/timelines.ts';
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import type { VolumeId } from '../../../src/log/lsn.ts';
-import { close, type LeanCluster, type LeanNode, read, write } from './cluster.ts';
+import { read, write } from '../../support/compute/lean-node.ts';
+import { close, type LeanCluster, type LeanNode } from './cluster.ts';
 
 export { withCluster as runCase } from './cluster.ts';
 

@@ -7,7 +7,8 @@ import { spawnSync } from 'node:child_process';
 import { parseArgs } from 'node:util';
 import { readRetention } from '../../../compute-node/cluster/io/volume-registers.ts';
 import { MIB } from '../../../src/base/limits.ts';
-import { close, type LeanCluster, type LeanNode, read, withCluster, write } from './cluster.ts';
+import { read, write } from '../../support/compute/lean-node.ts';
+import { close, type LeanCluster, type LeanNode, withCluster } from './cluster.ts';
 
 const TEMPLATE = 'template';
 const [CLONED_BYTE, LATER_BYTE] = [1, 2];

@@ -7,7 +7,8 @@ import { LEVELS } from '../../../src/level/levels.ts';
 import type { StorageNodeMethod } from '../../../src/messages/methods.ts';
 import { TENANT_TERM_MS } from '../../../src/register/tenant.ts';
 import { drop } from '../clones/cases.ts';
-import { close, type LeanCluster, type LeanNode, read, write } from '../clones/cluster.ts';
+import { read, write } from '../../support/compute/lean-node.ts';
+import { close, type LeanCluster, type LeanNode } from '../clones/cluster.ts';
 
 export { withCluster as runCase } from '../clones/cluster.ts';
 

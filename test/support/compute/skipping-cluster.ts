@@ -3,22 +3,17 @@
  * a skip runs once, so weeks take seconds.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { type AssemblyOptions, assembleNode, type NodeParts } from '../../../compute-node/assembly.ts';
-import { openDirectory } from '../../../compute-node/cluster/io/directory.ts';
+import type { AssemblyOptions, NodeParts } from '../../../compute-node/assembly.ts';
 import { Agenda } from '../../../compute-node/cluster/io/listing/agenda.ts';
-import { NodeClients } from '../../../compute-node/cluster/io/node-clients.ts';
-import type { AdministeredLog } from '../../../compute-node/log/volume-log.ts';
 import { nodeCrc32 } from '../../../src/adapters/crc32.ts';
 import { silentLogger } from '../../../src/adapters/logger.ts';
-import { TidemarkError } from '../../../src/base/errors.ts';
-import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import type { Clock, Timers } from '../../../src/env/env.ts';
-import { type Lsn, type NodeId, toPageNumber } from '../../../src/log/lsn.ts';
-import type { StorageNodeClient } from '../../../src/messages/transport.ts';
-import type { ClusterNode } from '../../../src/register/values.ts';
+import type { Lsn, NodeId } from '../../../src/log/lsn.ts';
 import { SeededRandom } from '../seeded-random.ts';
-import { StorageCluster, TEST_NODES } from '../storage/storage-cluster.ts';
+import { type ClientNetwork, clientOf } from '../storage/storage-client.ts';
+import { StorageCluster } from '../storage/storage-cluster.ts';
 import { closeVolume } from './close-volume.ts';
+import { startLeanNode, write } from './lean-node.ts';
 
 export const HOUR_MS = 3_600_000;
 const STEP_MS = 50;
@@ -38,6 +33,15 @@ export class SkippingCluster {
   readonly calls: string[] = [];
   readonly #timers = new Agenda<() => void>();
   readonly #random = new SeededRandom(1);
+  readonly #network: ClientNetwork = {
+    unreachable: this.unreachable,
+    onOpen: queueMicrotask,
+    onCall: (send, method, request: { key?: string; volume?: string; onlyVolume?: string }) => {
+      this.calls.push(`${method} ${request.key ?? request.volume ?? request.onlyVolume ?? ''}`);
+      send();
+    },
+    onReply: queueMicrotask,
+  };
 
   /** Lets time pass until `work` is done. */
   async finish<T>(work: Promise<T>): Promise<T> {
@@ -70,43 +74,20 @@ export class SkippingCluster {
     };
     const timers = this.#timersWhile(() => isAlive);
     const environment = { clock, timers, random: this.#random, crc32: nodeCrc32, logger: silentLogger };
-    const connect = ({ nodeId }: ClusterNode): StorageNodeClient => this.#clientOf(nodeId);
-    const nodes = new NodeClients(connect, TEST_NODES);
-    const parts = assembleNode({
-      incarnation: this.#random.id(16),
-      settings: {
-        advertiseUrl: url,
-        commitTimeoutMs: 4_000,
-        maxOpenVolumes: 64,
-        pgPages: 16,
-        windowMs: 24 * HOUR_MS,
-      },
-      environment,
-      directory: await this.finish(
-        openDirectory({ ...environment, clients: nodes.clients, nodes: TEST_NODES }),
-      ),
-      transports: { nodes, connect, dial: {} } as unknown as AssemblyOptions['transports'],
-      sql: {
-        engines: NO_SQL,
-        scratch: {},
-        workerUrl: new URL('file:///none'),
-      } as unknown as AssemblyOptions['sql'],
-      startBackups,
-    });
-    const write = async (name: string, byte: number): Promise<Lsn> => {
-      await parts.catalog.ensure(name);
-      const { log } = await parts.volumes.get(name);
-      const body = new Uint8Array(PAGE_SIZE_BYTES).fill(byte);
-      const { cpl } = log.submit({ changes: [{ kind: 'image', page: toPageNumber(2), body }] });
-      await log.whenDurable(cpl);
-      return cpl;
-    };
+    const parts = await this.finish(
+      startLeanNode({
+        settings: { advertiseUrl: url, maxOpenVolumes: 64, pgPages: 16, windowMs: 24 * HOUR_MS },
+        environment,
+        connect: ({ nodeId }) => clientOf(this.storage, nodeId, this.#network),
+        startBackups,
+      }),
+    );
     return {
       ...parts,
       kill: () => {
         isAlive = false;
       },
-      write: (name, byte) => this.finish(write(name, byte)),
+      write: (name, byte) => this.finish(parts.catalog.ensure(name).then(() => write(parts, name, byte))),
       close: (name) => this.finish(closeVolume(parts.volumes, name)),
     };
   }
@@ -133,46 +114,4 @@ export class SkippingCluster {
     };
     return { after: start, every: (ms, run) => start(ms, run, true), soon: (run) => start(0, run) };
   }
-
-  #clientOf(nodeId: NodeId): StorageNodeClient {
-    return {
-      nodeId,
-      call: (method, request) =>
-        new Promise((resolve, reject) => {
-          const { key, volume, onlyVolume } = request as Partial<
-            Record<'key' | 'volume' | 'onlyVolume', string>
-          >;
-          this.calls.push(`${method} ${key ?? volume ?? onlyVolume ?? ''}`);
-          if (this.unreachable.has(nodeId)) return reject(new TidemarkError('UNAVAILABLE', 'unreachable'));
-          this.storage.send(nodeId, method, request, resolve);
-          this.storage.pump();
-        }),
-      openStream: (method, handlers) => {
-        queueMicrotask(() => handlers.onUp());
-        return {
-          isUp: true,
-          send: (request) => {
-            this.storage.send(nodeId, method, request, (reply) =>
-              queueMicrotask(() => handlers.onReply(reply)),
-            );
-            this.storage.pump();
-            return true;
-          },
-          close: () => {},
-        };
-      },
-      close: () => {},
-    };
-  }
 }
-
-const NO_SQL = {
-  whenReady: async () => {},
-  open: async (opening: Promise<AdministeredLog>) => {
-    const log = await opening;
-    log.onVdl((vdl) => log.reportReadPoint(vdl));
-    log.reportReadPoint(log.vdl);
-    const status = () => ({ connections: 0, transfers: 0, statements: 0 });
-    return { isAtRest: true, status, applyBlock: () => {}, drain: async () => {}, close: async () => {} };
-  },
-};

@@ -1,26 +1,18 @@
-import { NodeBulkLoader } from '../../../compute-node/bulk-load/bulk-loader.ts';
-import {
-  type NamedVolume,
-  openDirectory,
-  type VolumeDirectory,
-} from '../../../compute-node/cluster/io/directory.ts';
-import { StorageLinks } from '../../../compute-node/cluster/io/storage-links.ts';
-import { GlobalDatabases } from '../../../compute-node/features/global/global-databases.ts';
-import { type GlobalContext, NO_REGIONS } from '../../../compute-node/features/global/link/context.ts';
+import { openDirectory, type VolumeDirectory } from '../../../compute-node/cluster/io/directory.ts';
+import type { GlobalDatabases } from '../../../compute-node/features/global/global-databases.ts';
+import { NO_REGIONS } from '../../../compute-node/features/global/link/context.ts';
 import type { Question, Regions, View } from '../../../compute-node/features/global/link/messages.ts';
 import { globalStateOf } from '../../../compute-node/features/global/link/mode.ts';
 import type { GlobalState } from '../../../compute-node/features/global/link/state.ts';
-import { Drops } from '../../../compute-node/timelines/drops.ts';
-import { VolumeModes } from '../../../compute-node/volumes/modes.ts';
-import { OpenVolumes } from '../../../compute-node/volumes/open.ts';
 import { nodeClock } from '../../../src/adapters/clock.ts';
 import { nodeCrc32 } from '../../../src/adapters/crc32.ts';
 import { silentLogger } from '../../../src/adapters/logger.ts';
 import { nodeRandom } from '../../../src/adapters/random.ts';
 import { nodeTimers } from '../../../src/adapters/timers.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
-import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
-import { toLsn, toPageNumber, type VolumeId } from '../../../src/log/lsn.ts';
+import { DEFAULT_WINDOW_MS } from '../../../src/base/limits.ts';
+import { toLsn } from '../../../src/log/lsn.ts';
+import { leanNode, read as readPage, write as writePage } from '../compute/lean-node.ts';
 import { MemoryEngine } from '../engine/memory-engine.ts';
 import { TEST_NODES } from '../storage/storage-cluster.ts';
 import { MemoryTransport } from '../log/writer-memory-transport.ts';
@@ -52,48 +44,34 @@ export function computeNode(
   computeId: string,
   regions: Regions,
 ) {
-  const { clusterId } = directory.cluster;
-  const parts = { ...common, clients, directory, computeId, commitTimeoutMs: 60_000 };
-  const links = new StorageLinks({ ...parts, clusterId, computeUrl: 'http://here' });
-  const unused = (): Promise<never> => Promise.reject(new Error('not used'));
-  const volumes = new OpenVolumes({
-    ...parts,
-    links,
-    maxOpenVolumes: 10,
-    engines: {
-      whenReady: async () => {},
-      open: async (opening, _onEnded, onMode) => {
-        const { mode } = await directory.settings.read((await opening).volume);
-        if (mode !== undefined) onMode?.(mode);
-        return new MemoryEngine();
-      },
-      openPast: unused,
-      openReplica: unused,
+  const { volumes, global, links, timelines, usage, computeNodes } = leanNode({
+    incarnation: computeId,
+    settings: {
+      advertiseUrl: 'http://here',
+      commitTimeoutMs: 60_000,
+      maxOpenVolumes: 10,
+      pgPages: 100,
+      windowMs: DEFAULT_WINDOW_MS,
+    },
+    environment: common,
+    directory,
+    regions,
+    connect: ({ nodeId }) => clients.get(nodeId)!,
+    openEngine: async (opening, _onEnded, onMode) => {
+      const { mode } = await directory.settings.read((await opening).volume);
+      if (mode !== undefined) onMode?.(mode);
+      return new MemoryEngine();
     },
   });
-  const nothing = async (): Promise<void> => {};
-  const context: GlobalContext = {
-    ...{
-      ...parts,
-      links,
-      volumes,
-      regions,
-      followSettings: nothing,
-      clearAway: (named: NamedVolume) => new Drops(context).clearAway(named),
-      spillsTo: () => null,
-    },
-    modes: new VolumeModes({ ...parts, volumes }),
-    bulkLoader: new NodeBulkLoader({ ...parts, giveUp: nothing }),
-    readMode: (volume: VolumeId) => directory.settings.readMode(volume),
-    listeners: [],
-  } as unknown as GlobalContext;
-  const global = new GlobalDatabases(context);
+  // Tests decide when the cache of tenants is refreshed.
+  links.heartbeats.observer = null;
   const close = async (): Promise<void> => {
     global.close();
+    await Promise.all([usage.stop(), timelines.close(), computeNodes.leave()]);
     await volumes.close();
     links.close();
   };
-  return { context, volumes, global, close };
+  return { context: global.context, volumes, global, timelines, close };
 }
 
 interface Network {
@@ -191,16 +169,11 @@ export async function twoRegions(secondLal = 1_000) {
 }
 
 /** Fills a page with `byte`. Zeros in page 1 mean that the database has no pages. */
-export async function write({ open }: Region, page: number, byte: number): Promise<void> {
-  const { log } = await open();
-  const body = new Uint8Array(PAGE_SIZE_BYTES).fill(byte);
-  await log.whenDurable(log.submit({ changes: [{ page: toPageNumber(page), kind: 'image', body }] }).cpl);
+export async function write(to: Region, page: number, byte: number): Promise<void> {
+  await writePage(to, 'main', byte, page);
 }
 
-export async function read({ open }: Region, page: number): Promise<number | undefined> {
-  const { log } = await open();
-  return (await log.readPages(log.vdl, [toPageNumber(page)]))[0]?.data[0];
-}
+export const read = (from: Region, page: number): Promise<number | undefined> => readPage(from, 'main', page);
 
 /** Fails the requests between the regions, also those in flight. Returns the function that undoes this. */
 export function cut(...sides: Region[]): () => void {

@@ -3,7 +3,6 @@ import { expect, it, onTestFinished } from 'vitest';
 import { openDirectory } from '../../../../compute-node/cluster/io/directory.ts';
 import { NO_REGIONS } from '../../../../compute-node/features/global/link/context.ts';
 import { DroppedMembers, droppedParents } from '../../../../compute-node/operations/dropped-members.ts';
-import { TimelinesOnNode } from '../../../../compute-node/timelines/timelines.ts';
 import { PAGE_SIZE_BYTES } from '../../../../src/base/limits.ts';
 import { type NodeId, toPageNumber, toPgIndex } from '../../../../src/log/lsn.ts';
 import { common, computeNode, POLLING } from '../../../support/features/memory-regions.ts';
@@ -24,9 +23,8 @@ async function droppedParent() {
     settings: { defaultPgPages: 100 },
   });
   const node = computeNode(transport, directory, 'compute', NO_REGIONS);
-  const timelines = new TimelinesOnNode(node.context);
+  const { timelines } = node;
   onTestFinished(async () => {
-    await timelines.close();
     await node.close();
     directory.close();
     transport.close();
