@@ -30,7 +30,7 @@ export const ISOLATION_MUTANTS: readonly Mutant[] = [
     'revoked-restore-commits',
     'A row restore checks its token before it commits.',
     [ISOLATION, 'watch is late'],
-    ['diff/restore-rows.ts', 'await beforeCommit?.();', ''],
+    ['features/diff/restore-rows.ts', 'await beforeCommit?.();', ''],
   ),
   mutant(
     'block-spares-admin-request',
