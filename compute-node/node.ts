@@ -36,7 +36,7 @@ import { cachedClusterSecret } from './cluster/io/cluster-secret.ts';
 import type { Credentials, NodeRequest } from './cluster/io/compute-node-request.ts';
 import { isOfTenant, type Tenant, tenantOf } from '../src/register/tenant.ts';
 import { openDirectory, type VolumeDirectory } from './cluster/io/directory.ts';
-import { NodeClients } from './cluster/io/node-clients.ts';
+import { NodeClients } from '../src/adapters/node-clients.ts';
 import { bootstrapSix } from './cluster/placement.ts';
 import type { Deployments } from './features/deploy/deployments.ts';
 import { Differences } from './features/diff/differences.ts';

@@ -37,7 +37,12 @@ export interface StorageNodeConfig {
   readonly memoryBytes?: number;
   /** How many nodes share this process (default 1). Each gets and reports an equal share of its memory. */
   readonly processNodes?: number;
-  /** Whether journal writes may block the event loop while the disk is fast (default true). */
+  /**
+   * Whether small reads and writes may block the event loop while the disk is fast (default true). If not, the node can
+   * report a hung disk, and the other nodes of the process keep running.
+   */
+  readonly mayBlock?: boolean;
+  /** False sends the journal's writes to a thread even with `mayBlock`. */
   readonly mayJournalBlock?: boolean;
   readonly leaseTermMs?: number;
   readonly deadlines?: Deadlines;
@@ -114,6 +119,7 @@ export function checkConfig(config: StorageNodeConfig): CheckedConfig {
     deferChecksAboveBytes: config.deferChecksAboveBytes ?? DEFER_CHECKS_ABOVE_BYTES,
     memoryBytes: config.memoryBytes ?? containerMemoryBytes(),
     processNodes: config.processNodes ?? 1,
+    mayBlock: config.mayBlock ?? true,
     mayJournalBlock: config.mayJournalBlock ?? true,
     leaseTermMs,
     deadlines: config.deadlines ?? DEFAULT_DEADLINES,

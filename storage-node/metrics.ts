@@ -158,6 +158,11 @@ function storageMetricsText(readings: readonly NodeReading[], tls: Tls | null = 
       perNode(({ disk }) => disk?.neededBytes ?? null),
     ),
     gauge(
+      'storage_disk_hung_seconds',
+      'How long a write to the journal has been pending, from 5 seconds on; otherwise 0.',
+      perNode(({ diskHungMs = 0 }) => diskHungMs / 1_000),
+    ),
+    gauge(
       'storage_items',
       'Segments and registers that the node holds or remembers for its peers; about six per volume.',
       perNode(({ items }) => items ?? null),

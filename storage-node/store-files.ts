@@ -25,6 +25,7 @@ import { SeparatedStore, type SeparationLimits } from './adapters/value-files/se
 import { DividedStore, isDivided } from './driver/divided-store.ts';
 import type { StoreFaults } from './driver/driver.ts';
 import type { ErasurePass } from './driver/eraser.ts';
+import type { DiskThreads } from './adapters/disk-isolation.ts';
 
 /**
  * The log is deleted soon after it is written, so compressing it is wasted work. LevelDB merges every four flushed
@@ -53,6 +54,7 @@ interface StoreFilesOptions {
   /** If false, new values stay in LevelDB even then. */
   readonly addsValueFiles?: boolean;
   readonly valueFileLimits?: Partial<SeparationLimits> | undefined;
+  readonly threads?: DiskThreads;
   readonly logger: Logger;
   readonly clock: Clock;
   /** Reads the disk's free space. */
@@ -200,13 +202,26 @@ async function openPart(
   options: StoreFilesOptions,
   tuning: LevelStoreOptions = {},
 ): Promise<Part> {
-  const { encryptor, hasValueFiles = () => false, addsValueFiles, valueFileLimits, logger } = options;
+  const {
+    encryptor,
+    hasValueFiles = () => false,
+    addsValueFiles,
+    valueFileLimits,
+    threads,
+    logger,
+  } = options;
   const isCompressed = encryptor === null;
   const checked = await checkedStore(path, options);
-  const tables = await LevelStore.open(path, { isCompressed, ...tuning });
+  const tables = await LevelStore.open(path, { isCompressed, threads, ...tuning });
   const index = checked.unchecked === null ? tables : new ConfirmedStore(tables, checked.unchecked);
   try {
-    const separation = { isEnabled: hasValueFiles, addsValueFiles, isCompressed, limits: valueFileLimits };
+    const separation = {
+      isEnabled: hasValueFiles,
+      addsValueFiles,
+      isCompressed,
+      threads,
+      limits: valueFileLimits,
+    };
     const separated = await SeparatedStore.open(index, `${path}.values`, separation);
     const lost = await recordLostValues(separated, SuspectRanges.beside(path));
     for (const finding of lost.findings) logger.log('warn', 'the store has lost values', { finding });

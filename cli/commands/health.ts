@@ -2,7 +2,7 @@
 import type { Command } from 'commander';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { parseHostPort } from '../../src/register/node-list.ts';
-import { whyNotVoting } from '../../src/messages/voting.ts';
+import { hungDiskText, whyNotVoting } from '../../src/messages/voting.ts';
 import type { StatusReply } from '../../src/messages/status.ts';
 import { AdminClient } from '../../client/remote/admin.ts';
 import type { CliContext } from '../terminal/context.ts';
@@ -71,6 +71,7 @@ async function storageHealth(
       { clusterId: '', onlyTotals: true },
       { timeoutMs: TIMEOUT_MS },
     );
+    requireSoundDisk(status);
     if (mustVote) requireVoting(status);
     const { nodeId, version } = status;
     return { text: `${nodeId} is up, version ${version}, ${totalsOf(status).segments} segments` };
@@ -83,6 +84,15 @@ async function storageHealth(
   } finally {
     client.close();
   }
+}
+
+function requireSoundDisk(status: StatusReply): void {
+  const hung = hungDiskText(status);
+  if (hung === null) return;
+  throw new TidemarkError('UNAVAILABLE', `storage node ${status.nodeId} is up, but ${hung}`, {
+    nextStep:
+      "Check the disk and the machine's system log, and do not stop another storage node in the meantime.",
+  });
 }
 
 function requireVoting(status: StatusReply): void {

@@ -8,6 +8,7 @@ import { formatBytes } from '../../src/base/format-bytes.ts';
 import type { Style } from '../terminal/style.ts';
 import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
 import { printableFields } from '../terminal/width.ts';
+import { hungDiskText } from '../../src/messages/voting.ts';
 
 interface NodeFlags extends TargetFlags {
   readonly json?: boolean;
@@ -130,8 +131,10 @@ function nodesText(nodes: readonly NodeSummary[], style: Style): string {
   return tableText(head, rows, new Set([5, 6]), style);
 }
 
-function stateText({ reachable, draining, segments }: NodeSummary, style: Style): string {
+function stateText({ reachable, draining, segments, diskHungMs }: NodeSummary, style: Style): string {
   if (!reachable) return style.red(draining ? 'unreachable, draining' : 'unreachable');
+  const hung = hungDiskText({ diskHungMs });
+  if (hung !== null) return style.red(hung);
   if (!draining) return style.green('up');
   return segments === 0 ? style.yellow('drained') : style.yellow('draining');
 }

@@ -90,6 +90,12 @@ const SETTINGS = {
     help: 'keep new page images in files beside LevelDB, which makes large writes faster; default no',
     parse: yesOrNo(),
   },
+  blockingIo: {
+    key: 'blockingIo',
+    placeholder: 'yes|no',
+    help: 'use a fast disk without a thread, which is faster, but lets a hung disk freeze the process; default yes for one node, no for several',
+    parse: yesOrNo(),
+  },
   metricsListen: {
     key: 'metricsListen',
     placeholder: 'HOST:PORT',
@@ -249,6 +255,7 @@ function configOf(
     keySource: keySourceOf(settings),
     tls: settings.tls,
     addsValueFiles: settings.valueFiles === true,
+    mayBlock: settings.blockingIo ?? settings.nodeId?.length === 1,
     deadlines: scaledDeadlines(settings.deadlineFactor),
     logger,
     onProgress: reportProgress(nodeId),

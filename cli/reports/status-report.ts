@@ -11,6 +11,7 @@ import { formatDuration } from '../terminal/progress.ts';
 import type { Style } from '../terminal/style.ts';
 import { displayWidth, padEnd, padStart, printableFields } from '../terminal/width.ts';
 import { unusedKeyWarning } from './encryption-report.ts';
+import { hungDiskText } from '../../src/messages/voting.ts';
 
 const MAX_LISTED = 5;
 const MAX_MOVES = 20;
@@ -21,9 +22,12 @@ const MAX_DETAILED_VOLUMES = 64;
 export function renderStatus(received: ClusterReport, style: Style): string {
   const report = printableFields(received);
   const reachable = report.nodes.filter((node) => node.reachable).length;
-  const health = reachable === report.nodes.length ? style.green : reachable >= 4 ? style.yellow : style.red;
+  const hung = report.nodes.filter(({ status }) => status?.diskHungMs).length;
+  const sound = reachable - hung;
+  const hungText = hung === 0 ? '' : `, ${hung} with a hung disk`;
+  const health = sound === report.nodes.length ? style.green : sound >= 4 ? style.yellow : style.red;
   const parts = [
-    `${style.bold('cluster')} ${report.clusterId}   ${health(`${reachable} of ${report.nodes.length} storage nodes reachable`)}${levelText(report, style)}${encryptionText(report, style)}`,
+    `${style.bold('cluster')} ${report.clusterId}   ${health(`${reachable} of ${report.nodes.length} storage nodes reachable${hungText}`)}${levelText(report, style)}${encryptionText(report, style)}`,
     `${style.bold('compute node')} ${report.computeId}   ${report.url}   version ${report.version}   up ${formatDuration(report.uptimeMs)}`,
     ...(report.authWarnings ?? []).map((warning) => style.yellow(`Warning: ${warning}`)),
     '',
@@ -177,6 +181,8 @@ function stateText(node: NodeReport, style: Style): string {
     return style.yellow(`starting${totalBytes === 0 ? '' : `, ${percentOf(doneBytes, totalBytes)}`}`);
   }
   if (!node.reachable) return style.red(`unreachable${node.error ? `: ${node.error}` : ''}`);
+  const hung = hungDiskText(node.status ?? {});
+  if (hung !== null) return style.red(hung);
   const segments = node.status?.segments ?? [];
   const hydrating = segments.filter((segment) => !segment.hydrated);
   // A page has totals, and lists only some segments.

@@ -45,6 +45,8 @@ const DEFAULT_VARIABLES = {
   MALLOC_ARENA_MAX: '2',
   UV_THREADPOOL_SIZE: '12',
   TIDEMARK_JOURNAL_BYTES: '16MiB',
+  // All nodes share one disk, so none could keep serving while it hangs.
+  TIDEMARK_BLOCKING_IO: 'yes',
 };
 const LOG_TAIL_CHARS = 2_000;
 

@@ -35,6 +35,8 @@ export interface LiveStatus {
     readonly nodeId: string;
     readonly az: string;
     readonly connected: boolean;
+    /** Present while the disk of one of the bootstrap six is hung. */
+    readonly isDiskHung?: boolean;
     readonly lagRecords: number;
     readonly ackLatencyMs: number | null;
   }[];
@@ -81,6 +83,13 @@ export function ownLiveStatus(volume: string, sources: LiveStatusSources): LiveS
     nodes: nodes.map(({ nodeId, az, connected, lagRecords, ackLatencyMs }) => {
       return { nodeId, az, connected, lagRecords, ackLatencyMs };
     }),
+  };
+}
+
+export function withHungDisks(status: LiveStatus, hung: ReadonlySet<string>): LiveStatus {
+  return {
+    ...status,
+    nodes: status.nodes.map((node) => (hung.has(node.nodeId) ? { ...node, isDiskHung: true } : node)),
   };
 }
 

@@ -14,7 +14,7 @@ import type { PartitionWatch } from '../volumes/partitions/partition-watch.ts';
 import type { VolumeLocator } from '../volumes/routing/locator.ts';
 import type { ReadReplicas } from '../volumes/routing/read-replicas.ts';
 import { concernsOfLogs } from './concerns.ts';
-import { ownLiveStatus, type LiveStatus, liveStatusOfPrimary } from './live-status.ts';
+import { ownLiveStatus, type LiveStatus, liveStatusOfPrimary, withHungDisks } from './live-status.ts';
 import { StaleCache } from './stale-cache.ts';
 import { type ComputeNodeStatus, readStatus } from './status.ts';
 import { readStatusPage, type StatusPage, type StatusPageOptions } from './status-page.ts';
@@ -45,6 +45,7 @@ export class Monitor {
   readonly cache = new StaleCache(nodeClock, nodeTimers);
   readonly series: VolumeSeries;
   readonly #options: MonitorOptions;
+  #hungDisks: ReadonlySet<string> = new Set();
 
   constructor(options: MonitorOptions) {
     this.#options = options;
@@ -73,9 +74,9 @@ export class Monitor {
       held: volumes.stateOf(name).volume?.log ?? null,
       replicaLog: replicas.logs().find((log) => log.name === name) ?? null,
     });
-    if (own || local.role === 'holder') return local;
+    if (own || local.role === 'holder') return withHungDisks(local, this.#hungDisks);
     const search = { primary: locator.primaryOf(name), others: computeNodes, credentials };
-    return (await liveStatusOfPrimary(name, search)) ?? local;
+    return withHungDisks((await liveStatusOfPrimary(name, search)) ?? local, this.#hungDisks);
   }
 
   ownTopology({ page, hasConcerns }: TopologyRequest): OwnTopology {
@@ -111,6 +112,8 @@ export class Monitor {
   /** Starts probing the storage nodes. The caller closes the probe before it closes the compute node. */
   probeStorage(): StorageProbe {
     const { directory, partitions } = this.#options;
-    return new StorageProbe(partitions, bootstrapSix(directory.cluster.nodes), nodeTimers);
+    const probe = new StorageProbe(partitions, bootstrapSix(directory.cluster.nodes), nodeTimers);
+    this.#hungDisks = probe.hungDisks;
+    return probe;
   }
 }

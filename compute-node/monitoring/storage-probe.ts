@@ -15,6 +15,8 @@ const MAX_FAILURES = 2;
 export class StorageProbe {
   /** It runs as long as the probe, whose requests carry its reports. */
   readonly partitions: PartitionWatch;
+  /** The nodes whose last response reported a hung disk. */
+  readonly hungDisks = new Set<NodeId>();
   /** Consecutive failures, by node. */
   readonly #failures: Map<NodeId, number>;
   readonly #timer: Timer;
@@ -25,6 +27,8 @@ export class StorageProbe {
     partitions.start();
     const probe = async (node: NodeId): Promise<void> => {
       const reply = await partitions.exchange(node);
+      if (reply?.diskHungMs) this.hungDisks.add(node);
+      else this.hungDisks.delete(node);
       this.#failures.set(node, reply?.refusal === null ? 0 : (this.#failures.get(node) ?? 0) + 1);
     };
     this.#timer = timers.every(PROBE_INTERVAL_MS, () => {
@@ -37,7 +41,7 @@ export class StorageProbe {
   }
 
   get hasWriteQuorum(): boolean {
-    return this.reachable >= WRITE_QUORUM;
+    return this.reachable - this.hungDisks.size >= WRITE_QUORUM;
   }
 
   /** Why a load balancer should avoid this compute node, or null. With a read quorum, it stays unless another can do more. */

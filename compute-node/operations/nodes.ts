@@ -40,6 +40,8 @@ export interface NodeSummary {
   readonly segments: number | null;
   readonly diskBytes: number | null;
   readonly version: string | null;
+  /** Present while the node's disk is hung. */
+  readonly diskHungMs?: number;
 }
 
 export type OperationProgress =
@@ -105,6 +107,7 @@ export class NodeOperations {
           segments: status && totalsOf(status).segments,
           diskBytes: status?.diskBytes ?? null,
           version: status?.version ?? null,
+          ...(status?.diskHungMs ? { diskHungMs: status.diskHungMs } : {}),
         };
       }),
     );

@@ -81,8 +81,13 @@ export function metricsText(
       probe === null ? [] : [[{}, probe.reachable]],
     ),
     gauge(
+      'cluster_disks_hung',
+      'Number of storage nodes that report a hung disk, among the six that store the cluster registers.',
+      probe === null ? [] : [[{}, probe.hungDisks.size]],
+    ),
+    gauge(
       'cluster_write_quorum',
-      '0 while fewer than four of the six storage nodes with the cluster registers respond, so no volume can be opened.',
+      '0 while fewer than four of the six storage nodes with the cluster registers respond and have a working disk, so no volume can be opened.',
       probe === null ? [] : [[{}, probe.hasWriteQuorum ? 1 : 0]],
     ),
     gauge('load', 'Time that SQL threads work per second, smoothed over a few seconds.', [

@@ -12,7 +12,7 @@ const WRITE_QUORUM = 4;
 const READ_QUORUM = 3;
 
 export function healthOf({ nodes, obstacle }: Pick<LiveStatus, 'nodes' | 'obstacle'>): Health {
-  const health = healthOfNodes(nodes);
+  const health = healthOfDisks(nodes) ?? healthOfNodes(nodes);
   if (obstacle === null || !health.hasQuorum) return health;
   // A reachable node may still reject records, for example because its disk is full.
   return {
@@ -20,6 +20,18 @@ export function healthOf({ nodes, obstacle }: Pick<LiveStatus, 'nodes' | 'obstac
     text: 'Reads continue, but writes are blocked',
     hasQuorum: obstacle.code !== 'NO_QUORUM',
   };
+}
+
+/** Returns null unless a disk is hung. */
+function healthOfDisks(nodes: readonly LiveStatusNode[]): Health | null {
+  const hung = nodes.filter(({ isDiskHung }) => isDiskHung).map(({ nodeId }) => nodeId);
+  if (hung.length === 0) return null;
+  const sound = nodes.filter(({ connected, isDiskHung }) => connected && !isDiskHung).length;
+  const cause =
+    hung.length === 1 ? `The disk of ${hung[0]} is hung` : `The disks of ${hung.join(', ')} are hung`;
+  return sound >= WRITE_QUORUM
+    ? { kind: 'worn', text: `${cause}: ${sound} of ${nodes.length} nodes accept writes`, hasQuorum: true }
+    : { kind: 'stopped', text: `${cause}: writes wait`, hasQuorum: false };
 }
 
 function healthOfNodes(nodes: readonly LiveStatusNode[]): Health {

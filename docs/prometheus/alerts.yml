@@ -99,6 +99,14 @@ groups:
           summary: 'The disk of storage node {{ $labels.node }} will be full within a day'
           description: 'Enlarge it, or retain less history with a shorter window or fewer snapshots. Writes stop if three disks are full.'
 
+      - alert: TidemarkDiskHung
+        expr: tidemark_storage_disk_hung_seconds > 0 or on () max(tidemark_cluster_disks_hung) > 0
+        for: 30s
+        labels: { severity: page }
+        annotations:
+          summary: 'The disk of {{ or $labels.node "a storage node" }} is hung'
+          description: 'The node acknowledges nothing. See `tidemark status`, and docs/operation/troubleshooting.md under "Hung disks".'
+
       - alert: TidemarkQuarantined
         expr: tidemark_storage_segments_quarantined > 0
         for: 15m

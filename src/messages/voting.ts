@@ -3,8 +3,15 @@ import { incarnationCounter } from '../log/incarnation.ts';
 import { totalsOf } from './segment-totals.ts';
 import type { StatusReply } from './status.ts';
 
+/** Describes a node's hung disk, or returns null if its disk responds. */
+export function hungDiskText({ diskHungMs = 0 }: Pick<StatusReply, 'diskHungMs'>): string | null {
+  return diskHungMs > 0 ? `its disk has been hung for ${Math.round(diskHungMs / 1_000)} s` : null;
+}
+
 /** Returns the reason why the node does not vote yet, or null if it does. */
 export function whyNotVoting(status: StatusReply): string | null {
+  const hung = hungDiskText(status);
+  if (hung !== null) return hung;
   if (incarnationCounter(status.incarnation) === 0) return 'too few of its peers have responded';
   const { segments, notVoting } = totalsOf(status);
   if (notVoting > 0) return `it is copying ${notVoting} of its ${segments} segments`;

@@ -7,6 +7,7 @@
 import type { Iterator, Level } from 'level';
 import { KIB } from '../../src/base/limits.ts';
 import { type KvEntries, type KvEntry, type KvRange, kvEntries } from '../../src/env/env.ts';
+import { SHARED_THREADS } from './disk-isolation.ts';
 
 /** How much a range query fetches from LevelDB at a time. */
 const RANGE_CHUNK_BYTES = 256 * KIB;
@@ -29,10 +30,12 @@ type NativeIterator = Iterator<Db, Uint8Array, Uint8Array> & {
   _nextv(count: number): Promise<readonly Pair[]>;
 };
 
+/** Only the fetches wait for `limitRead`, so the result shows the store as it was at the call. */
 export async function readRange(
   db: Db,
   query: KvRange,
   snapshot?: ReturnType<Db['snapshot']>,
+  limitRead = SHARED_THREADS.limitRead,
 ): Promise<KvEntries> {
   const { gte, lt, reverse = false, isKeysOnly = false, enoughBytes = Number.POSITIVE_INFINITY } = query;
   const limit = Math.min(query.limit ?? MAX_NATIVE_LIMIT, MAX_NATIVE_LIMIT);
@@ -57,7 +60,9 @@ export async function readRange(
         return kvEntries(entries, false);
       }
       // Asking for one entry beyond the limit ends the iterator within the same fetch.
-      const some = await iterator._nextv(Math.min(ENTRIES_PER_FETCH, limit - entries.length + 1));
+      const some = await limitRead(() =>
+        iterator._nextv(Math.min(ENTRIES_PER_FETCH, limit - entries.length + 1)),
+      );
       if (some.length === 0) break;
       lastFetch = some;
       for (const [key, value] of some) {

@@ -45,6 +45,9 @@ interface GaugesOptions {
   readonly readSpace: ReadFreeSpace;
   readonly usedBytes: () => Promise<number>;
   readonly journal: { readonly writes: JournalWrites };
+  readonly diskWatch?: { readonly hungMs: number };
+  /** The node's address according to its own configuration. */
+  readonly address?: string;
   /** The number of storage nodes that share the process. */
   readonly processNodes: number;
   readonly timers: Timers;
@@ -73,7 +76,14 @@ export class Gauges {
 
   async start(): Promise<void> {
     await this.refresh();
-    this.#timer = this.#options.timers.every(INTERVAL_MS, () => void this.refresh());
+    let isSampling = false;
+    this.#timer = this.#options.timers.every(INTERVAL_MS, async () => {
+      // On a hung disk, each further sample would occupy another thread of the pool.
+      if (isSampling) return;
+      isSampling = true;
+      await this.refresh();
+      isSampling = false;
+    });
   }
 
   stop(): void {
@@ -91,6 +101,14 @@ export class Gauges {
 
   get journalWrites(): JournalWrites {
     return this.#options.journal.writes;
+  }
+
+  get diskHungMs(): number {
+    return this.#options.diskWatch?.hungMs ?? 0;
+  }
+
+  get address(): string {
+    return this.#options.address ?? '';
   }
 
   get isKeyUnused(): boolean {

@@ -10,7 +10,7 @@ import type { NodeId } from '../../../src/log/lsn.ts';
 import { decodeCluster, encodeCluster } from '../../../src/register/codec.ts';
 import type { RegisterContent } from '../../../src/register/proposer.ts';
 import { type ClusterNode, type ClusterValue, REGISTER_FORMAT } from '../../../src/register/values.ts';
-import { NO_VOLUME } from '../../../src/messages/status.ts';
+import { NO_VOLUME, type StatusReply } from '../../../src/messages/status.ts';
 import { bootstrapSix } from '../placement.ts';
 import { Registers, type StorageNodeClients } from './registers.ts';
 
@@ -69,18 +69,49 @@ export async function joinCluster(options: JoinOptions, members: readonly NodeId
   }
   const known = read(content);
   refuseIfOther(known, options.nodes);
-  if (sameAddresses(known.nodes, options.nodes)) return { cluster: known, content, isNew };
+  const movedNodes = await findMoved(known, options);
+  if (movedNodes.length === 0) return { cluster: known, content, isNew };
 
   const moved = await registers.change(CLUSTER_KEY, members, (current) => {
     if (current === null) return null;
     const cluster = decodeCluster(current);
     refuseIfOther(cluster, options.nodes);
-    return sameAddresses(cluster.nodes, options.nodes)
+    return sameAddresses(cluster.nodes, movedNodes)
       ? null
-      : encodeCluster(withAddresses(cluster, options.nodes));
+      : encodeCluster(withAddresses(cluster, movedNodes));
   });
   options.logger.log('info', 'updated storage node addresses in the cluster register');
   return { cluster: read(moved.content), content: moved.content, isNew };
+}
+
+/**
+ * Returns the configured nodes whose new addresses belong in the register. If a node still calls its registered address
+ * its own, this process only reaches it by another route, such as a forwarded port. Its other addresses then count only
+ * where their nodes confirm them.
+ */
+async function findMoved(known: ClusterValue, options: JoinOptions): Promise<readonly ClusterNode[]> {
+  const differing = options.nodes.filter((node) => !sameAddresses(known.nodes, [node]));
+  if (differing.length === 0) return [];
+  const own = (await requestStatuses(options.clients, differing)).map((response) =>
+    response.status === 'fulfilled' ? response.value?.address : undefined,
+  );
+  const hasOwnRoutes = differing.some((node, i) =>
+    sameAddresses(known.nodes, [{ ...node, address: own[i] ?? '' }]),
+  );
+  return hasOwnRoutes ? differing.filter(({ address }, i) => address === own[i]) : differing;
+}
+
+function requestStatuses(
+  clients: StorageNodeClients,
+  nodes: readonly ClusterNode[],
+): Promise<PromiseSettledResult<StatusReply | undefined>[]> {
+  return Promise.allSettled(
+    nodes.map(({ nodeId }) =>
+      clients
+        .get(nodeId)
+        ?.call('status', { clusterId: '', onlyVolume: NO_VOLUME }, { timeoutMs: STATUS_TIMEOUT_MS }),
+    ),
+  );
 }
 
 function read(content: RegisterContent): ClusterValue {
@@ -108,13 +139,7 @@ function newCluster({ nodes, random, settings }: JoinOptions): ClusterValue {
  * that the wrong bootstrap nodes are configured. Returns the nodes that did not respond.
  */
 async function refuseIfAlreadyMember({ clients, nodes }: JoinOptions): Promise<readonly NodeId[]> {
-  const responses = await Promise.allSettled(
-    nodes.map(({ nodeId }) =>
-      clients
-        .get(nodeId)
-        ?.call('status', { clusterId: '', onlyVolume: NO_VOLUME }, { timeoutMs: STATUS_TIMEOUT_MS }),
-    ),
-  );
+  const responses = await requestStatuses(clients, nodes);
   for (const response of responses) {
     if (response.status === 'rejected' || response.value === undefined || response.value.clusterId === '')
       continue;

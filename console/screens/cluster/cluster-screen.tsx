@@ -169,10 +169,15 @@ function responds({ liveStatus, summary }: Pick<ShownNode, 'liveStatus' | 'summa
   return liveStatus?.connected ?? summary?.reachable ?? false;
 }
 
+function isDiskHung({ liveStatus, summary }: Pick<ShownNode, 'liveStatus' | 'summary'>): boolean {
+  return liveStatus?.isDiskHung ?? summary?.diskHungMs !== undefined;
+}
+
 function stateText(
   { liveStatus, summary }: Pick<ShownNode, 'liveStatus' | 'summary'>,
   isLagKnown: boolean,
 ): string {
+  if (isDiskHung({ liveStatus, summary })) return 'its disk is hung';
   if (summary?.draining) return summary.segments === 0 ? 'drained' : 'draining';
   if (!isLagKnown) return 'reachable';
   if (liveStatus === null) return 'no segments of this volume';
@@ -192,7 +197,7 @@ interface NodeLineProps {
 function NodeLine({ node: { nodeId, liveStatus, summary }, isLagKnown, error, onQuestion }: NodeLineProps) {
   const isUp = responds({ liveStatus, summary });
   const lag = liveStatus?.lagRecords ?? 0;
-  const state = !isUp ? 'gone' : lag > 0 ? 'worn' : 'good';
+  const state = !isUp || isDiskHung({ liveStatus, summary }) ? 'gone' : lag > 0 ? 'worn' : 'good';
   const word = isUp ? stateText({ liveStatus, summary }, isLagKnown) : 'unreachable';
   return (
     <li class={`node ${isUp ? '' : 'gone'}`}>

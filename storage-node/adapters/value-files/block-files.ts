@@ -20,6 +20,7 @@ import { SECTOR_BYTES } from '../journal-disk.ts';
 import { IS_SYNCED_BY_WRITE } from '../system-syncs.ts';
 import { decodeList, encodeList, LIST_HEAD_BYTES, type Listed, listBytesOf, type Place } from './format.ts';
 import { OpenFiles } from './open-files.ts';
+import { type DiskThreads, SHARED_THREADS } from '../disk-isolation.ts';
 
 /** One read may skip this much between two values, because a second read costs more than the copy. */
 const MAX_GAP_BYTES = 32 * KIB;
@@ -68,19 +69,21 @@ export class BlockFiles {
   readonly #sizes = new Map<number, number>();
   readonly #growing = new Map<Stream, GrowingFile>();
   readonly #open: OpenFiles;
+  readonly #threads: DiskThreads;
   #blockingMs = 0;
   #smallReads = 0;
   #isClosed = false;
 
-  private constructor(directory: string, { fileBytes, openFiles }: FileLimits) {
+  private constructor(directory: string, { fileBytes, openFiles }: FileLimits, threads: DiskThreads) {
+    this.#threads = threads;
     this.#directory = directory;
     this.#fileBytes = fileBytes;
     this.#open = new OpenFiles(openFiles);
   }
 
   /** The directory is created with its first file. */
-  static async open(directory: string, limits: FileLimits): Promise<BlockFiles> {
-    const files = new BlockFiles(directory, limits);
+  static async open(directory: string, limits: FileLimits, threads = SHARED_THREADS): Promise<BlockFiles> {
+    const files = new BlockFiles(directory, limits, threads);
     try {
       const names = existsSync(directory) ? await readdir(directory) : [];
       const numbers = names.flatMap((name) => NAME.exec(name)?.[1] ?? []).map(Number);
@@ -220,7 +223,7 @@ export class BlockFiles {
       const bytesRead = await this.#open.use(this.pathOf(file), async (handle) =>
         this.#mayBlock(length)
           ? this.#readBlocking(handle, bytes, offset)
-          : (await handle.read(bytes, 0, length, offset)).bytesRead,
+          : (await this.#threads.limitRead(() => handle.read(bytes, 0, length, offset))).bytesRead,
       );
       // A read that had to wait may have opened the file during its removal, and would keep its space in use.
       if (!this.#sizes.has(file)) await this.#open.close(this.pathOf(file));
@@ -234,7 +237,7 @@ export class BlockFiles {
   }
 
   #mayBlock(length: number): boolean {
-    if (length > BLOCKING.bytes) return false;
+    if (!this.#threads.mayBlock || length > BLOCKING.bytes) return false;
     return this.#blockingMs <= BLOCKING.meanMs || ++this.#smallReads % BLOCKING.probeEvery === 0;
   }
 

@@ -14,6 +14,7 @@ import { Collector } from './collector.ts';
 import { Compression } from './compression.ts';
 import { MAX_VALUE_BYTES, type Pointer } from './format.ts';
 import { maySeparate, type Put, pointerOf, ValueIndex } from './value-index.ts';
+import type { DiskThreads } from '../disk-isolation.ts';
 
 export interface SeparationLimits extends FileLimits {
   /** The smallest page entry that goes to a file. */
@@ -31,6 +32,7 @@ export interface SeparationOptions {
   readonly addsValueFiles?: boolean | undefined;
   /** False if the values are encrypted, and so do not compress. */
   readonly isCompressed: boolean;
+  readonly threads?: DiskThreads;
   readonly limits?: Partial<SeparationLimits> | undefined;
 }
 
@@ -69,7 +71,7 @@ export class SeparatedStore implements FileStore {
     directory: string,
     options: SeparationOptions,
   ): Promise<SeparatedStore> {
-    const files = await BlockFiles.open(directory, { ...DEFAULT_LIMITS, ...options.limits });
+    const files = await BlockFiles.open(directory, { ...DEFAULT_LIMITS, ...options.limits }, options.threads);
     const store = new SeparatedStore(index, files, options);
     if (options.isEnabled() || files.sizes.size > 0) await store.values.load();
     return store;

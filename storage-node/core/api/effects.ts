@@ -84,7 +84,7 @@ export type CoreEffect =
       readonly fields?: Record<string, unknown>;
     }
   /** Reports the cluster's nodes and addresses, which may include peers that no configuration names. */
-  | { readonly kind: 'nodes'; readonly nodes: readonly ClusterNode[] }
+  | { readonly kind: 'nodes'; readonly clusterId: string; readonly nodes: readonly ClusterNode[] }
   /** Asks the store to reclaim the space of these ranges, in which much was deleted. */
   | { readonly kind: 'reclaim'; readonly ranges: readonly KvRange[] }
   /** Asks for an early check of the store's files: a read returned data that cannot have been written. */

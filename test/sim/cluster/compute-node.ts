@@ -18,7 +18,7 @@ import {
   type VolumeDirectory,
 } from '../../../compute-node/cluster/io/directory.ts';
 import type { VolumePrimary } from '../../../compute-node/cluster/io/primary-survey.ts';
-import { NodeClients } from '../../../compute-node/cluster/io/node-clients.ts';
+import { NodeClients } from '../../../src/adapters/node-clients.ts';
 import type { DeploySql } from '../../../compute-node/features/deploy/context.ts';
 import type { ConnectOptions, Engine } from '../../../compute-node/engine/api.ts';
 import type { GlobalDatabases } from '../../../compute-node/features/global/global-databases.ts';

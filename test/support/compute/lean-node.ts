@@ -10,7 +10,7 @@ import {
   type NodeTransports,
 } from '../../../compute-node/assembly.ts';
 import { openDirectory } from '../../../compute-node/cluster/io/directory.ts';
-import { NodeClients } from '../../../compute-node/cluster/io/node-clients.ts';
+import { NodeClients } from '../../../src/adapters/node-clients.ts';
 import type { Engine } from '../../../compute-node/engine/api.ts';
 import { ScratchSpace } from '../../../compute-node/engine/scratch/scratch-space.ts';
 import type { Engines } from '../../../compute-node/volumes/engines.ts';

@@ -232,7 +232,7 @@ export class RealCluster {
     if (names.length === 0) return;
     if (names.length === 1) throw new Error(`${names[0]} has no other node to share a process with`);
     const environment = { TIDEMARK_NODE_ID: names.join(), TIDEMARK_DATA_DIR: this.directory };
-    await this.#spawn(SHARED_PROCESS, 'storage-node', environment);
+    await this.#spawn(SHARED_PROCESS, 'storage-node', { TIDEMARK_BLOCKING_IO: 'yes', ...environment });
   }
 
   #running(name: string): ChildProcess {

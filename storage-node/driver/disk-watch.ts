@@ -1,0 +1,58 @@
+/**
+ * Notices a journal write that does not return. It counts its own ticks instead of reading a clock, so that a process
+ * that was paused does not blame its disk.
+ */
+import type { Logger } from '../../src/adapters/logger.ts';
+import type { Timer, Timers } from '../../src/env/env.ts';
+
+const TICK_MS = 1_000;
+/** A busy disk can take a second or two for a sync. */
+const HUNG_AFTER_MS = 5_000;
+
+interface DiskWatchOptions {
+  readonly journal: { readonly oldestWrite: object | null };
+  readonly directory: string;
+  readonly timers: Timers;
+  readonly logger: Logger;
+}
+
+export class DiskWatch {
+  readonly #options: DiskWatchOptions;
+  readonly #timer: Timer;
+  #write: object | null = null;
+  #waitedMs = 0;
+
+  constructor(options: DiskWatchOptions) {
+    this.#options = options;
+    this.#timer = options.timers.every(TICK_MS, () => this.#tick());
+  }
+
+  /** How long the disk has been hung, or 0 if it is not. */
+  get hungMs(): number {
+    return this.#waitedMs >= HUNG_AFTER_MS ? this.#waitedMs : 0;
+  }
+
+  stop(): void {
+    this.#timer.cancel();
+  }
+
+  #tick(): void {
+    const { journal, directory, logger } = this.#options;
+    const { hungMs } = this;
+    const write = journal.oldestWrite;
+    this.#waitedMs = write !== null && write === this.#write ? this.#waitedMs + TICK_MS : 0;
+    this.#write = write;
+    if (hungMs > 0 && this.hungMs === 0) logger.log('info', 'the disk responds again', { directory, hungMs });
+    if (hungMs === 0 && this.hungMs > 0) {
+      logger.log(
+        'error',
+        `the disk is hung: a journal write has not returned for ${HUNG_AFTER_MS / 1_000} s`,
+        {
+          directory,
+          nextStep:
+            'Check the disk and the system log. This node acknowledges nothing until the write returns.',
+        },
+      );
+    }
+  }
+}

@@ -1,0 +1,17 @@
+import { expect, it } from 'vitest';
+import { healthOf } from '../../../console/state/health.ts';
+
+it.each([
+  [1, 'worn', 'The disk of a is hung: 5 of 6 nodes accept writes'],
+  [3, 'stopped', 'The disks of a, b, c are hung: writes wait'],
+])('names %i hung disks', (hung, kind, text) => {
+  const nodes = [...'abcdef'].map((nodeId, i) => ({
+    nodeId,
+    az: `az${i % 3}`,
+    connected: true,
+    isDiskHung: i < hung,
+    lagRecords: 0,
+    ackLatencyMs: null,
+  }));
+  expect(healthOf({ nodes, obstacle: null })).toMatchObject({ kind, text });
+});
