@@ -81,6 +81,7 @@ import type { VolumeConnectOptions, VolumeSessions } from './session/volume-sess
 import type { Blocks } from './features/tenants/blocks/blocks.ts';
 import type { TenantRestrictions } from './features/tenants/blocks/restrictions.ts';
 import type { BoundTokens } from './features/tenants/tokens/bound-tokens.ts';
+import { ClusterClock } from './cluster/io/time/cluster-clock.ts';
 
 /** The idle timeout of HTTP connections to other compute nodes. It is far shorter than the server's. */
 const IDLE_CONNECTION_MS = 4_000;
@@ -95,6 +96,7 @@ export class ComputeNode {
   readonly #parts: NodeParts;
   readonly #eraser: PageEraser;
   readonly incarnation: string;
+  readonly clock: ClusterClock;
   /** The second tier of the page caches, or null if the node has none. */
   readonly cacheFiles: CacheFiles | null;
   /** The entry point for links from other compute nodes. */
@@ -148,14 +150,23 @@ export class ComputeNode {
     const connect = (node: ClusterNode) =>
       options.connect?.(node, level) ??
       new GrpcStorageNodeClient(node, level, options.tls, options.deadlines);
-    const environment: NodeEnvironment = {
-      clock: nodeClock,
-      timers: { ...nodeTimers, deadlines: options.deadlines ?? DEFAULT_DEADLINES },
+    const voters = bootstrapSix(options.nodes);
+    const nodes = new NodeClients(connect, options.nodes);
+    const timers = { ...nodeTimers, deadlines: options.deadlines ?? DEFAULT_DEADLINES };
+    const clock = new ClusterClock({
+      ...options,
+      machine: nodeClock,
+      clients: nodes.clients,
+      voters,
+      timers,
+    });
+    const environment = {
+      clock,
+      timers,
       random: nodeRandom,
       crc32: nodeCrc32,
       logger: options.logger,
     };
-    const nodes = new NodeClients(connect, options.nodes);
     try {
       const directory = await openDirectory({
         ...environment,
@@ -165,6 +176,10 @@ export class ComputeNode {
         level,
         isLevelRaised: options.isLevelRaised === true,
       });
+      await clock.confirm().catch((error: unknown) => {
+        directory.close();
+        throw error;
+      });
       const self = { ...options, memoryBytes: options.engineLimits.cacheMemoryBytes };
       const diskCache =
         options.cacheFiles === undefined
@@ -172,6 +187,7 @@ export class ComputeNode {
           : await openDiskCache(options.cacheFiles, self, { clients: nodes.clients, directory });
       return new ComputeNode(options, nodes, directory, connect, destination, diskCache, environment);
     } catch (error) {
+      clock.close();
       nodes.close();
       destination?.close();
       throw error;
@@ -185,8 +201,9 @@ export class ComputeNode {
     connect: (node: ClusterNode) => StorageNodeClient,
     destination: BackupDestination | null,
     diskCache: DiskCache | null,
-    environment: NodeEnvironment,
+    environment: NodeEnvironment & { readonly clock: ClusterClock },
   ) {
+    this.clock = environment.clock;
     this.#options = options;
     this.#nodes = nodes;
     this.cacheFiles = diskCache?.files ?? null;
@@ -194,10 +211,10 @@ export class ComputeNode {
     const { logger } = options;
     const computeId = newIncarnation(options.computeId, nodeRandom);
     this.incarnation = computeId;
-    this.runningOperations = new RunningOperations(nodeClock, computeId);
+    this.runningOperations = new RunningOperations(this.clock, computeId);
     const { slowStatementMs } = options;
     this.insights = new Insights({
-      nowMs: () => Date.now(),
+      nowMs: () => this.clock.nowMs(),
       ...(slowStatementMs === undefined ? {} : { slow: slowLog(slowStatementMs, logger) }),
     });
     directory.listing.names.onChange((name, named, before) => {
@@ -288,6 +305,7 @@ export class ComputeNode {
       credentials: this.#credentials,
       deadlines: this.deadlines,
       balancer: this.balancer,
+      clock: this.clock,
       metricsVolumes: options.metricsVolumes,
       globalVolumes: () => this.global.held,
     });
@@ -514,6 +532,7 @@ export class ComputeNode {
     await Promise.all([this.#engines.close(), this.cacheFiles?.close()]);
     this.#parts.links.close();
     this.#directory.close();
+    this.clock.close();
     this.#nodes.close();
   }
 }

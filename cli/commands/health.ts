@@ -11,6 +11,8 @@ import { silentLogger } from '../../src/adapters/logger.ts';
 import { totalsOf } from '../../src/messages/segment-totals.ts';
 import { addSharedFlags, resolveSharedSettings } from '../process/settings.ts';
 import { openMutualTls, TLS_SETTINGS, type TlsSettings } from '../process/tls-settings.ts';
+import { clockOffsetText } from '../../src/timeline/clock-skew.ts';
+import { printable } from '../terminal/width.ts';
 
 interface HealthFlags extends TargetFlags {
   readonly storageNode?: string;
@@ -52,7 +54,26 @@ async function computeHealth(flags: HealthFlags, context: CliContext): Promise<{
   const { ok, status, body } = await new AdminClient(targetOf(flags, context)).answers('/readyz');
   if (!ok)
     throw new TidemarkError('UNAVAILABLE', `the compute node is not ready (HTTP ${status}): ${body.trim()}`);
-  return { text: 'ready' };
+  const warning = warningIn(body);
+  return { text: warning === null ? 'ready' : `ready, but ${printable(warning)}` };
+}
+
+/** A proxy may answer in the node's place, with any body. */
+function warningIn(body: string): string | null {
+  try {
+    const { warning } = JSON.parse(body);
+    return typeof warning === 'string' ? warning : null;
+  } catch {
+    return null;
+  }
+}
+
+/** The node read its clock between `sentMs` and now. An old release tells no time. */
+function clockNote({ nowMicros }: StatusReply, sentMs: number): string {
+  const toldMs = nowMicros / 1_000;
+  const text =
+    nowMicros > 0 ? clockOffsetText(toldMs - Math.min(Math.max(toldMs, sentMs), Date.now())) : null;
+  return text === null ? '' : `, but its clock is ${text} this machine's`;
 }
 
 async function storageHealth(
@@ -66,6 +87,7 @@ async function storageHealth(
   const tls = await openMutualTls(settings, silentLogger);
   const client = new GrpcStorageNodeClient({ address }, undefined, tls);
   try {
+    const sentMs = Date.now();
     const status = await client.call(
       'status',
       { clusterId: '', onlyTotals: true },
@@ -74,7 +96,9 @@ async function storageHealth(
     requireSoundDisk(status);
     if (mustVote) requireVoting(status);
     const { nodeId, version } = status;
-    return { text: `${nodeId} is up, version ${version}, ${totalsOf(status).segments} segments` };
+    return {
+      text: `${nodeId} is up, version ${version}, ${totalsOf(status).segments} segments${clockNote(status, sentMs)}`,
+    };
   } catch (error) {
     if (startProgressOf(error) === null) throw error;
     throw new TidemarkError('UNAVAILABLE', (error as Error).message, {

@@ -30,6 +30,7 @@ export function renderStatus(received: ClusterReport, style: Style): string {
     `${style.bold('cluster')} ${report.clusterId}   ${health(`${reachable} of ${report.nodes.length} storage nodes reachable${hungText}`)}${levelText(report, style)}${encryptionText(report, style)}`,
     `${style.bold('compute node')} ${report.computeId}   ${report.url}   version ${report.version}   up ${formatDuration(report.uptimeMs)}`,
     ...(report.authWarnings ?? []).map((warning) => style.yellow(`Warning: ${warning}`)),
+    ...clockWarnings(report, style),
     '',
     ...computeNodes(report, style),
     ...balancingMoves(report, style),
@@ -71,6 +72,13 @@ function concerns({ attention }: ClusterReport, style: Style): readonly string[]
   ]);
   if (rows.length === 0) return [];
   return [style.bold('Needs attention'), tableText(['volume', 'state', 'reason'], rows, new Set(), style)];
+}
+
+/** Every compute node measures the storage nodes. The first one's figures are the newest. */
+function clockWarnings({ computeNodes = [] }: ClusterReport, style: Style): readonly string[] {
+  return computeNodes
+    .flatMap(({ clocks = [] }, i) => clocks.filter(({ kind }) => i === 0 || kind === 'compute'))
+    .flatMap(({ warning }) => (warning === null ? [] : style.yellow(`Warning: ${warning}. Synchronize it.`)));
 }
 
 function levelText({ level: levels }: ClusterReport, style: Style): string {
@@ -305,7 +313,7 @@ function volumeText(volume: VolumeReport, facts: VolumeFacts, style: Style): str
   }
   if (status.obstacle != null) lines.push(`  ${style.red(`writes are blocked: ${status.obstacle.why}`)}`);
   if (status.stampsAheadMs !== undefined) {
-    const warning = `Warning: commit timestamps are ${formatDuration(status.stampsAheadMs)} ahead of this compute node's clock. Check the clocks. Until they agree, specify recent points in time by LSN or snapshot.`;
+    const warning = `Warning: commit timestamps are ${formatDuration(status.stampsAheadMs)} ahead of this compute node's clock. Check the clocks. Until they agree, specify recent points in time by LSN or snapshot. If the clocks are right, see docs/operation/clocks.md.`;
     lines.push(`  ${style.yellow(warning)}`);
   }
   if (facts.isBrief) return `${lines.join('\n')}\n`;

@@ -22,6 +22,7 @@ import { StorageProbe } from './storage-probe.ts';
 import { type OwnTopology, ownPage, readTopology, type Topology, type TopologyRequest } from './topology.ts';
 import { VolumeSeries } from './volume-series.ts';
 import type { Deadlines } from '../../src/base/deadlines.ts';
+import type { ClusterClock } from '../cluster/io/time/cluster-clock.ts';
 
 interface MonitorOptions {
   readonly self: Omit<OwnTopology, 'volumes'>;
@@ -35,6 +36,7 @@ interface MonitorOptions {
   readonly computeNodes: ComputeNodes;
   readonly credentials: Credentials;
   readonly deadlines: Deadlines;
+  readonly clock: ClusterClock;
   readonly balancer: Pick<Balancer, 'status'>;
   readonly metricsVolumes: number | undefined;
   readonly globalVolumes: () => readonly GlobalStatus[];
@@ -57,11 +59,18 @@ export class Monitor {
     return readStatus(directory, clients, volumes.opened(), this.cache);
   }
 
-  statusPage(options: StatusPageOptions): Promise<StatusPage> {
-    return readStatusPage(
+  async statusPage(options: StatusPageOptions): Promise<StatusPage> {
+    const { clock } = this.#options;
+    // The page waits for the same storage nodes, so their times arrive meanwhile.
+    void clock.measure();
+    const page = await readStatusPage(
       { ...this.#options, topology: (request) => this.topology(request), timers: nodeTimers },
       options,
     );
+    const computeNodes = page.computeNodes.map((node, i) =>
+      i === 0 ? { ...node, clocks: clock.offsets } : node,
+    );
+    return { ...page, computeNodes };
   }
 
   /** Returns the volume's live status from memory. With `own`, it does not query the primary. */
@@ -80,7 +89,7 @@ export class Monitor {
   }
 
   ownTopology({ page, hasConcerns }: TopologyRequest): OwnTopology {
-    const { self, volumes, replicas, balancer } = this.#options;
+    const { self, volumes, replicas, balancer, clock } = this.#options;
     const opened = volumes.opened();
     const asPrimary = opened.map(({ name, log }) => ({ name, role: 'holder' as const, vdl: log.vdl }));
     const asReplica = replicas.logs().map(({ name, vdl }) => ({
@@ -93,8 +102,9 @@ export class Monitor {
       ...self,
       volumes: [...asPrimary, ...asReplica],
       balance: balancer.status,
+      clocks: clock.offsets,
       ...(global.length === 0 ? {} : { global }),
-      ...(hasConcerns && { concerns: concernsOfLogs(opened, nodeClock.now().wallMicros) }),
+      ...(hasConcerns && { concerns: concernsOfLogs(opened, clock.now().wallMicros) }),
     };
     return page == null ? own : ownPage(own, page);
   }

@@ -12,6 +12,7 @@ import { pause } from '../cluster/io/pause.ts';
 import type { GlobalStatus } from '../features/global/api.ts';
 import type { Deadlines } from '../../src/base/deadlines.ts';
 import type { Concern } from './concerns.ts';
+import type { ClockOffset } from '../cluster/io/time/cluster-clock.ts';
 
 const REQUEST_TIMEOUT_MS = 1_000;
 
@@ -30,6 +31,8 @@ export interface OwnTopology {
   readonly volumes: readonly VolumeAtNode[];
   /** Absent for an older release, and for a node that does not respond. */
   readonly balance?: BalanceStatus;
+  /** The node's own clock and those of the storage nodes. Absent in the same cases. */
+  readonly clocks?: readonly ClockOffset[];
   /** The global volumes whose primary is this node. Absent if there are none. */
   readonly global?: readonly GlobalStatus[];
   /** In a page: the number of the node's volumes that match the pattern, by role. */

@@ -90,6 +90,11 @@ export function metricsText(
       '0 while fewer than four of the six storage nodes with the cluster registers respond and have a working disk, so no volume can be opened.',
       probe === null ? [] : [[{}, probe.hasWriteQuorum ? 1 : 0]],
     ),
+    gauge(
+      'clock_offset_seconds',
+      'How far the clock of this compute node, or of a storage node, is ahead of the time of the cluster; negative if it is behind.',
+      node.clock.offsets.map((clock) => [{ kind: clock.kind, node: clock.node }, clock.offsetMs / 1_000]),
+    ),
     gauge('load', 'Time that SQL threads work per second, smoothed over a few seconds.', [
       [{}, node.balancer.status.load],
     ]),

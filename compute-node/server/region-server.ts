@@ -79,7 +79,7 @@ async function authorize(
   if (socket.destroyed) return;
   const stopWatching = auth.watchKey(client, () => socket.destroy());
   const expiry = setInterval(() => {
-    if (Date.now() >= (client.expiresAtMs ?? Number.POSITIVE_INFINITY)) socket.destroy();
+    if (auth.nowMs() >= (client.expiresAtMs ?? Number.POSITIVE_INFINITY)) socket.destroy();
   }, EXPIRY_CHECK_MS).unref();
   socket.once('close', () => {
     stopWatching?.();

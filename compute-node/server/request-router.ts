@@ -197,7 +197,11 @@ export class RequestRouter {
         const { ready, reason } = this.#server.isClosing
           ? { ready: false, reason: 'closing' }
           : this.#options.ready();
-        replyJson(response, ready ? 200 : 503, JSON.stringify({ ready, reason }));
+        replyJson(
+          response,
+          ready ? 200 : 503,
+          JSON.stringify({ ready, reason, warning: this.#options.warning?.() }),
+        );
         break;
       }
       case 'metrics': {

@@ -58,6 +58,8 @@ export interface HttpServerOptions {
   /** Returns the metrics in Prometheus's text format. */
   readonly metrics: () => string;
   readonly ready: () => { readonly ready: boolean; readonly reason: string | null };
+  /** Returns a fault that the operator should correct, although the node can serve. */
+  readonly warning?: () => string | undefined;
   readonly version: string;
   /** How clients authenticate, or null if they need not. `token` is the administrator's token. */
   readonly auth: { readonly token: string | null; readonly tokens?: Tokens | null } | null;

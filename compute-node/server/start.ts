@@ -162,12 +162,13 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
   const signingKey = isSet(config.tokenSigningKey)
     ? await readSigningKey(config.tokenSigningKey, '--token-signing-key')
     : null;
-  const tokenIssuer = signingKey && new TokenIssuer(signingKey, config);
+  const nowMs = (): number => node?.clock.nowMs() ?? Date.now();
+  const tokenIssuer = signingKey && new TokenIssuer(signingKey, config, nowMs);
   const keySource = isSet(config.authKeys) ? await KeySource.open(config.authKeys, logger) : null;
   const tokens =
     keySource === null && signingKey === null
       ? null
-      : await Tokens.open(keySource, config, signingKey?.publicKey);
+      : await Tokens.open(keySource, config, signingKey?.publicKey, nowMs);
   for (const warning of tokens?.warnings ?? []) logger.log('warn', warning);
   const sessions = new Sessions(sessionLimits(plan), idleTimers);
   const audit = isSet(config.auditLog)
@@ -220,6 +221,7 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
       const reason = isReady ? (probe?.outage ?? null) : waitsFor;
       return { ready: reason === null, reason };
     },
+    warning: () => node?.clock.offsets[0]?.warning ?? undefined,
     version: `tidemark ${BUILD_VERSION}`,
     auth:
       isSet(config.authToken) || tokens !== null

@@ -10,7 +10,7 @@
  * 3. The name is written last, and is removed again if the clone was cleaned up as an orphan meanwhile.
  */
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
-import type { Now, Random } from '../../src/env/env.ts';
+import type { Random } from '../../src/env/env.ts';
 import { LEVELS } from '../../src/level/levels.ts';
 import type { Epoch } from '../../src/log/epoch.ts';
 import { type NodeId, toRunId, type VolumeId } from '../../src/log/lsn.ts';
@@ -33,6 +33,8 @@ import { type ClonePins, SharedPointGone } from './pins/clone-pins.ts';
 import type { ComputeContext } from './context.ts';
 import { modeWithOrigin, purposeByMode } from './origin.ts';
 import type { PointInTimeResolver, ResolvedPoint } from './point-in-time-resolver.ts';
+import { longestElapsedMs } from '../cluster/clock-readings.ts';
+import { stampLeadMicros } from '../../src/timeline/clock-skew.ts';
 
 const ID_CHARS = 16;
 /** A clone this young cannot have been cleaned up as an orphan, because that takes minutes (sweep.ts). */
@@ -144,7 +146,7 @@ export async function cloneAt(options: CloneOptions, from: ResolvedPoint, name: 
   const pinned = options.pins.pin({ child, from, isExact, enter });
   try {
     await (isUnnamed ? pinned : directory.giveName(child, pinned));
-    const isQuick = elapsedMs(startedAt, context.clock.now()) < ORPHANS_ARE_OLDER_MS;
+    const isQuick = longestElapsedMs(startedAt, context.clock.now()) < ORPHANS_ARE_OLDER_MS;
     if (!isQuick && (await isCleanedUp(context, child))) throw creationTimedOut(name);
   } catch (error) {
     await options.giveUp(child).catch((cause: unknown) => {
@@ -189,7 +191,7 @@ async function registerMembers(context: ComputeContext, parent: NamedVolume): Pr
 }
 
 function firstValues(
-  { directory }: ComputeContext,
+  { directory, clock }: ComputeContext,
   child: NamedVolume,
   epoch: Epoch,
   { point, manifest, retention, committedAtMicros }: ResolvedPoint,
@@ -208,12 +210,14 @@ function firstValues(
     pins: snapshot === undefined ? [] : [{ name: SNAPSHOT_PIN_PREFIX + snapshot, point: start }],
     ...optional,
   };
+  // A volume's timestamps never decrease, so a clone is the way back from those that a wrong clock put in the future.
+  const stamp = committedAtMicros ?? 0;
   const origin = cloneManifest({
     volume,
     epoch,
     parent: manifest,
     at: point,
-    lastCommitTimeMicros: committedAtMicros ?? 0,
+    lastCommitTimeMicros: stampLeadMicros(stamp, clock.now().wallMicros) > 0 ? 0 : stamp,
   });
   return [
     registers
@@ -225,11 +229,6 @@ function firstValues(
       }),
     registers.createVolume('manifest', volume, placeOf(child), encodeManifest(origin)),
   ];
-}
-
-/** Returns the larger elapsed time of the two clocks, because one of them stops while the machine sleeps. */
-function elapsedMs(from: Now, to: Now): number {
-  return Math.max(to.monotonicMs - from.monotonicMs, (to.wallMicros - from.wallMicros) / 1_000);
 }
 
 /** Waits for all of `work` before it throws the first failure, so that no write can race with the cleanup. */

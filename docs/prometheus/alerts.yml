@@ -66,6 +66,14 @@ groups:
           summary: 'Requests failed with an internal error on {{ $labels.instance }}'
           description: 'Search its log for "failed unexpectedly", and please report what you find.'
 
+      - alert: TidemarkClockOffset
+        expr: max by (kind, node) (abs(tidemark_clock_offset_seconds)) > 1
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: 'The clock of {{ $labels.kind }} node {{ $labels.node }} is off by {{ $value | humanizeDuration }}'
+          description: 'Synchronize it, for example with NTP. See docs/operation/clocks.md.'
+
       - alert: TidemarkCertificateExpires
         expr: (tidemark_certificate_expiry_seconds or tidemark_storage_certificate_expiry_seconds) - time() < 14 * 86400
         for: 15m

@@ -12,6 +12,8 @@ export interface Now {
   readonly monotonicMs: number;
   /** The wall clock in whole microseconds since the Unix epoch. No timeout or lease depends on it. */
   readonly wallMicros: number;
+  /** The machine's own wall clock. It is present only if it is wrong, and `wallMicros` is the cluster's time instead. */
+  readonly machineMicros?: number;
 }
 
 export interface Clock {

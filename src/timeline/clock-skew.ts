@@ -10,6 +10,23 @@ import { formatTime } from './point-in-time.ts';
 /** Healthy clocks differ by less than this. A lookup by time can be off by this much. */
 export const CLOCK_TOLERANCE_MICROS = 2_000_000;
 
+/** Two clocks that are this near to the cluster's time are within the tolerance of each other. */
+export const MAX_CLOCK_OFFSET_MS = CLOCK_TOLERANCE_MICROS / 2 / 1_000;
+
+const OFFSET_UNITS = [
+  ['days', 86_400_000],
+  ['hours', 3_600_000],
+  ['minutes', 60_000],
+] as const;
+
+/** Returns a phrase such as "10.0 minutes ahead of", or null if the offset is harmless. */
+export function clockOffsetText(offsetMs: number): string | null {
+  const sizeMs = Math.abs(offsetMs);
+  if (sizeMs <= MAX_CLOCK_OFFSET_MS) return null;
+  const [unit, unitMs] = OFFSET_UNITS.find(([, ms]) => sizeMs >= ms) ?? ['seconds', 1_000];
+  return `${(sizeMs / unitMs).toFixed(1)} ${unit} ${offsetMs > 0 ? 'ahead of' : 'behind'}`;
+}
+
 /** Returns how far the newest timestamp is ahead of the clock, or 0 if it is within the tolerance. */
 export function stampLeadMicros(newestMicros: number, wallMicros: number): number {
   return newestMicros - wallMicros > CLOCK_TOLERANCE_MICROS ? newestMicros - wallMicros : 0;
@@ -20,7 +37,7 @@ export function clockBehindError(what: string, newestMicros: number, wallMicros:
   return new TidemarkError(
     'CLOCK_SKEW',
     `${what} has a commit with timestamp ${formatTime(newestMicros)}, but the clock reads ${formatTime(wallMicros)}, so this time may resolve to the wrong state`,
-    { nextStep: 'Specify an LSN or a snapshot instead, and check the clocks of the compute nodes.' },
+    { nextStep: 'Specify an LSN or a snapshot instead. To use times again, see docs/operation/clocks.md.' },
   );
 }
 

@@ -1,4 +1,4 @@
-/** A time names the state that clients saw then, or is refused, whatever the compute node's clock has done. */
+/** A time names the state that clients saw then, or is refused, even if all clocks of the cluster were wrong together. */
 import { afterAll, afterEach, beforeAll, expect, it, vi } from 'vitest';
 import { readFacts } from '../../compute-node/features/backup/upload/volume-facts.ts';
 import type { ComputeNode } from '../../compute-node/node.ts';
@@ -17,15 +17,19 @@ beforeAll(async () => {
   cluster = await InProcessCluster.start();
   node = await cluster.openCompute('c1');
 });
-afterEach(() => vi.restoreAllMocks());
+afterEach(() => {
+  vi.restoreAllMocks();
+  return node.clock.measure();
+});
 afterAll(() => cluster?.destroy());
 
 /** `passedMs` is the time that has really passed, which the monotonic clock also shows. */
-function setClock(aheadMs: number, passedMs = 0): void {
+function setClock(aheadMs: number, passedMs = 0): Promise<void> {
   vi.spyOn(nodeClock, 'now').mockImplementation(() => {
     const { monotonicMs, wallMicros } = realNow();
     return { monotonicMs: monotonicMs + passedMs, wallMicros: wallMicros + (aheadMs + passedMs) * 1_000 };
   });
+  return node.clock.measure();
 }
 
 /** Returns the commit's LSN and stamp. */
@@ -49,9 +53,9 @@ const aheadMs = async (name: string) => (await node.volume(name)).log.status().s
 it('refuses recent times after one commit with the clock ahead, also when the clock has caught up', async () => {
   const name = 'ahead';
   const before = await created(name);
-  setClock(2 * HOUR_MS);
+  await setClock(2 * HOUR_MS);
   await commit(name);
-  setClock(0);
+  await setClock(0);
   const after = await commit(name);
   const hidden = time(nodeClock.now().wallMicros);
   const { timelines } = node;
@@ -67,7 +71,7 @@ it('refuses recent times after one commit with the clock ahead, also when the cl
   await node.closeHere(name, new TidemarkError('DEPOSED', 'closed by the test'));
   await expect(lsnAt(name, hidden)).rejects.toMatchObject(SKEW);
 
-  setClock(3 * HOUR_MS);
+  await setClock(3 * HOUR_MS);
   const other = await cluster.openCompute('c2');
   await expect(other.timelines.resolve(name, hidden)).rejects.toMatchObject(SKEW);
   await cluster.closeCompute(other);
@@ -82,14 +86,14 @@ it('refuses recent times after one commit with the clock ahead, also when the cl
 it('refuses only the times of commits made with the clock behind, once it is set again', async () => {
   const name = 'behind';
   const before = await created(name);
-  setClock(-2 * HOUR_MS);
+  await setClock(-2 * HOUR_MS);
   await commit(name);
   await expect(lsnAt(name, parsePointInTime('-1s'))).rejects.toMatchObject(SKEW);
   expect(await aheadMs(name)).toBeGreaterThan(HOUR_MS);
-  setClock(60_000);
+  await setClock(60_000);
   await expect(lsnAt(name, time(before.micros + 1_000))).rejects.toMatchObject(SKEW);
   expect(await lsnAt(name, time(before.micros))).toBe(before.lsn);
-  setClock(120_000);
+  await setClock(120_000);
   const later = await commit(name);
   expect(await lsnAt(name, time(later.micros))).toBe(later.lsn);
 });
@@ -98,12 +102,12 @@ it('records the period when a clock that was ahead from the opening is corrected
   const name = 'opened-ahead';
   const before = await created(name);
   await node.closeHere(name, new TidemarkError('DEPOSED', 'closed by the test'));
-  setClock(600_000);
+  await setClock(600_000);
   await node.volume(name);
-  setClock(0);
+  await setClock(0);
   await commit(name);
   await expect(lsnAt(name, parsePointInTime('-1s'))).rejects.toMatchObject(SKEW);
-  setClock(0, 700_000);
+  await setClock(0, 700_000);
   await expect(lsnAt(name, time(before.micros + 300_000_000))).rejects.toMatchObject(SKEW);
   expect(await lsnAt(name, time(before.micros))).toBe(before.lsn);
 });

@@ -9,6 +9,8 @@ import { checkConvergence } from './checks/convergence.ts';
 import { SPELLS } from './world/object-store.ts';
 import type { Chance } from './world/random.ts';
 import { type TraceLine, type Violation, World } from './world/world.ts';
+import { checkClocks } from './checks/clocks.ts';
+import { drawWrongClockScenario, planWrongClock } from './faults/wrong-clock.ts';
 
 export interface SeedOptions {
   readonly trace?: (line: TraceLine) => void;
@@ -48,7 +50,8 @@ export function runSeed(seed: number, options: SeedOptions = {}): SeedResult {
   const world = new World(seed, options.trace ?? null);
   const idle =
     options.scenario === undefined ? drawIdleScenario(seed, world.chance('scenario of idleness')) : {};
-  const scenario = { ...drawScenario(world), ...idle, ...options.scenario };
+  const clocks = options.scenario === undefined ? drawWrongClockScenario(seed) : {};
+  const scenario = { ...drawScenario(world), ...idle, ...clocks, ...options.scenario };
   const cluster = new SimCluster(world, scenario);
   const onRejection = (error: unknown): void => world.fail('an unhandled rejection', error);
   process.on('unhandledRejection', onRejection);
@@ -56,6 +59,7 @@ export function runSeed(seed: number, options: SeedOptions = {}): SeedResult {
   process.off('unhandledRejection', onRejection);
   if (world.violation === null) {
     judgeAll(world, cluster);
+    checkClocks(cluster);
   }
   return {
     seed,
@@ -101,6 +105,7 @@ function play(world: World, cluster: SimCluster, { weights, without, faultCount 
   const idle = planIdlePeriod(cluster, weights);
   const fromMs = idle.untilMs;
   const plan = [
+    ...planWrongClock(cluster),
     ...idle.plan,
     ...drawPlan(world.seed, fromMs, fromMs + CHAOS_MS * STRIKING, { weights, faultCount }),
   ];

@@ -135,9 +135,10 @@ export class ComputeNodes {
   }
 }
 
+/** An entry from the future counts as renewed now. The next change stores that, so the entry expires like any other. */
 function recent(value: Uint8Array | null, nowMicros: number): readonly ComputeNodeEntry[] {
   if (value === null) return [];
-  return decodeComputeNodes(value).filter(
-    ({ seenAtMicros }) => nowMicros - seenAtMicros < FORGOTTEN_AFTER_MICROS,
-  );
+  return decodeComputeNodes(value)
+    .filter(({ seenAtMicros }) => nowMicros - seenAtMicros < FORGOTTEN_AFTER_MICROS)
+    .map((entry) => ({ ...entry, seenAtMicros: Math.min(entry.seenAtMicros, nowMicros) }));
 }

@@ -12,10 +12,10 @@ import { digestOf, type Tokens } from './tokens.ts';
 export class Auth {
   readonly #digest: Uint8Array | null;
   readonly #administrator: AccessClient;
-  readonly #tokens: Pick<Tokens, 'check' | 'watchKey'> | null;
+  readonly #tokens: Pick<Tokens, 'check' | 'watchKey' | 'nowMs'> | null;
 
   /** `token` is the administrator's, if any. Throws BAD_REQUEST if it is not valid in an HTTP header. */
-  constructor(token: string | null, tokens: Pick<Tokens, 'check' | 'watchKey'> | null = null) {
+  constructor(token: string | null, tokens: Pick<Tokens, 'check' | 'watchKey' | 'nowMs'> | null = null) {
     if (token !== null && !/^[!-~]+$/.test(token)) {
       throw new TidemarkError(
         'BAD_REQUEST',
@@ -39,6 +39,11 @@ export class Auth {
 
   get isRequired(): boolean {
     return this.#digest !== null || this.#tokens !== null;
+  }
+
+  /** See Tokens.nowMs. */
+  nowMs(): number {
+    return this.#tokens?.nowMs() ?? Date.now();
   }
 
   /** See Tokens.watchKey. */

@@ -20,8 +20,10 @@ export interface IssuedToken {
 export class TokenIssuer {
   readonly #key: SigningKey;
   readonly #expected: ExpectedClaims;
+  readonly #nowMs: () => number;
 
-  constructor(key: SigningKey, expected: ExpectedClaims) {
+  constructor(key: SigningKey, expected: ExpectedClaims, nowMs = (): number => Date.now()) {
+    this.#nowMs = nowMs;
     this.#key = key;
     this.#expected = expected;
   }
@@ -33,7 +35,7 @@ export class TokenIssuer {
     { expiresInMs, subject }: TokenRequest,
   ): Promise<IssuedToken> {
     const { authAudience: aud, authIssuer: iss } = this.#expected;
-    const nowMs = Date.now();
+    const nowMs = this.#nowMs();
     // Every check adds the tolerance, so a chain of tokens would otherwise never end.
     const latest = Math.floor((client.expiresAtMs ?? Number.POSITIVE_INFINITY) / 1_000) - CLOCK_TOLERANCE_S;
     const exp =

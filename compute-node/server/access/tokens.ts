@@ -34,6 +34,8 @@ interface KeyWatch {
 }
 
 export class Tokens {
+  /** Returns the time by which tokens expire. */
+  readonly nowMs: () => number;
   readonly #source: Keys;
   /** The public half of this node's signing key, if it has one. */
   readonly #ownKeys: readonly TokenKey[];
@@ -49,11 +51,19 @@ export class Tokens {
     source: KeySource | null,
     expected: ExpectedClaims = {},
     ownKey?: TokenKey,
+    nowMs = (): number => Date.now(),
   ): Promise<Tokens> {
-    return new Tokens(source ?? NO_KEYS, await import('jose'), expected, ownKey ? [ownKey] : []);
+    return new Tokens(source ?? NO_KEYS, await import('jose'), expected, ownKey ? [ownKey] : [], nowMs);
   }
 
-  private constructor(source: Keys, jose: Jose, expected: ExpectedClaims, ownKeys: readonly TokenKey[]) {
+  private constructor(
+    source: Keys,
+    jose: Jose,
+    expected: ExpectedClaims,
+    ownKeys: readonly TokenKey[],
+    nowMs: () => number,
+  ) {
+    this.nowMs = nowMs;
     this.#ownKeys = ownKeys;
     this.#source = source;
     this.#jose = jose;
@@ -101,7 +111,7 @@ export class Tokens {
     }
     const known = this.#known.get(digest);
     if (known === undefined) return this.#checkNew(token, digest);
-    if (known.expiresAtMs !== null && known.expiresAtMs <= Date.now()) {
+    if (known.expiresAtMs !== null && known.expiresAtMs <= this.nowMs()) {
       throw expired(known.expiresAtMs / 1_000 - CLOCK_TOLERANCE_S);
     }
     return known;
@@ -139,6 +149,7 @@ export class Tokens {
       try {
         const { payload } = await jwtVerify(token, key.key, {
           algorithms: [...key.algorithms],
+          currentDate: new Date(this.nowMs()),
           clockTolerance: CLOCK_TOLERANCE_S,
           ...(audience ? { audience } : {}),
           ...(issuer ? { issuer } : {}),

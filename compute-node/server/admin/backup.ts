@@ -234,7 +234,13 @@ async function restoreBackup(
   await reportProgress(node.runningOperations.begin('restore', name), response, async (notify) => {
     const onProgress = (progress: RestoreProgress): void => notify(progress, progress.done, progress.total);
     const restored: RebuiltState = await withRebuilt(
-      { ...destination.rebuildOf(options, signal), isChecked: check, isOwnName: name === volume, onProgress },
+      {
+        ...destination.rebuildOf(options, signal),
+        nowMicros: node.clock.now().wallMicros,
+        isChecked: check,
+        isOwnName: name === volume,
+        onProgress,
+      },
       async ({ profile, isPastEnd: _, ...rebuilt }, source) => {
         const notes = await installRestored(
           node,

@@ -9,6 +9,7 @@ import type { ChangeEvent } from '../../features/changes/format/events.ts';
 import { SessionError } from '../../session/errors.ts';
 import { bad, drained, errorBody, flagParameter } from './http.ts';
 import { route, Streamed } from './route.ts';
+import type { ClusterClock } from '../../cluster/io/time/cluster-clock.ts';
 
 /** The longest delay that a timer supports. */
 const MAX_TIMER_MS = 0x7fff_ffff;
@@ -26,7 +27,7 @@ export const CHANGE_ROUTES = {
     handle: ({ node, name, search, request, client }) => {
       const options = { ...optionsOf(search, request.url ?? ''), subject: client.subject };
       return new Streamed<ChangeEvent>(async (response) =>
-        sendChanges(await node.changes.open(name, options), response, client.expiresAtMs),
+        sendChanges(await node.changes.open(name, options), response, client.expiresAtMs, node.clock),
       );
     },
   }),
@@ -61,10 +62,11 @@ async function sendChanges(
   stream: ContinuedStream,
   response: ServerResponse,
   expiresAtMs: number | null,
+  clock: ClusterClock,
 ): Promise<void> {
   let expiry: Timer | undefined;
   const watchExpiry = (atMs: number): void => {
-    const leftMs = atMs - Date.now();
+    const leftMs = atMs - clock.nowMs();
     if (leftMs > 0) {
       expiry = nodeTimers.after(Math.min(leftMs, MAX_TIMER_MS), () => watchExpiry(atMs));
       return;

@@ -32,10 +32,10 @@ export const INSIGHT_ROUTES = {
 };
 
 async function readInsights(
-  node: Pick<ComputeNode, 'deadlines' | 'insights' | 'requestFromOthers'>,
+  node: Pick<ComputeNode, 'clock' | 'deadlines' | 'insights' | 'requestFromOthers'>,
   search: URLSearchParams,
 ): Promise<InsightsReport | InsightsJson> {
-  const nowMs = Date.now();
+  const nowMs = node.clock.nowMs();
   const toMs = timeIn(search, 'to') ?? nowMs;
   const fromMs = timeIn(search, 'from') ?? toMs - DEFAULT_MS;
   const volume = search.get('volume') || null;

@@ -1,5 +1,4 @@
 /** The route of a volume's commit log (docs/guides/history.md). Every compute node serves it itself. */
-import { nodeClock } from '../../../src/adapters/clock.ts';
 import { type PointInTime, parsePointInTime } from '../../../src/timeline/point-in-time.ts';
 import { commitLog, type LogRequest } from '../../features/changes/log/commit-log.ts';
 import { CHANGE_KINDS, type ChangeKind } from '../../features/changes/log/entries.ts';
@@ -11,11 +10,11 @@ export const LOG_ROUTES = {
   'GET /-/volumes/NAME/log': route({
     what: 'lists commits with what each one changed',
     need: { volume: 'read' },
-    handle: ({ node: { timelines, changes, modes }, name, request }) => {
+    handle: ({ node: { timelines, changes, modes, clock }, name, request }) => {
       // The route's own `search` keeps only the first value of a parameter.
       const query = logRequestOf(new URLSearchParams((request.url ?? '').replace(/^[^?]*/, '')));
       return jsonLines(async function* (isAbandoned) {
-        for await (const line of commitLog({ timelines, changes, modes, clock: nodeClock }, name, query)) {
+        for await (const line of commitLog({ timelines, changes, modes, clock }, name, query)) {
           if (isAbandoned()) return;
           yield line;
         }

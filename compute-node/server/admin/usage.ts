@@ -22,7 +22,7 @@ export const USAGE_ROUTES = {
         if (client.binding === undefined) requireVolume(client, 'admin', name);
         else requireCluster(client, 'admin');
       }
-      return node.usage.report(name, rangeIn(search, ['tenant']), tenantId);
+      return node.usage.report(name, rangeIn(search, ['tenant'], node.clock.nowMs()), tenantId);
     },
   }),
   'GET /-/usage': route({
@@ -31,7 +31,7 @@ export const USAGE_ROUTES = {
     handle: async ({ node, client: { grants, binding }, search }) => {
       const { pattern = EVERY_VOLUME, after, limit = DEFAULT_PAGE_ENTRIES } = readPageRequest(search) ?? {};
       const page = await node.usage.page({
-        range: rangeIn(search, ['pattern', 'limit', 'after', 'all']),
+        range: rangeIn(search, ['pattern', 'limit', 'after', 'all'], node.clock.nowMs()),
         isWanted: (name) => matchesVolume(pattern, name) && roleAt(grants, name) !== null,
         includesDropped: binding === undefined,
         hidesDropped: (name) => !covers(roleAt(grants, name), 'admin'),
@@ -53,10 +53,10 @@ export const USAGE_ROUTES = {
 };
 
 /** Refuses unknown parameters, because ignoring a misspelled one would bill another period or tenant. */
-function rangeIn(search: URLSearchParams, others: readonly string[]): UsageRange {
+function rangeIn(search: URLSearchParams, others: readonly string[], nowMs: number): UsageRange {
   const known = ['from', 'to', ...others];
   for (const name of search.keys())
     if (!known.includes(name))
       throw bad(`the parameter "${name.slice(0, 80)}" is not one of ${known.join(', ')}`);
-  return parseRange(search.get('from'), search.get('to'), Date.now());
+  return parseRange(search.get('from'), search.get('to'), nowMs);
 }

@@ -242,7 +242,7 @@ export const ERRORS: Readonly<Record<ErrorCode | SessionErrorCode | EngineSqlCod
     status: 409,
     meaning:
       'Commits near that time have timestamps from an incorrect clock, so the time may resolve to the wrong state.',
-    advice: 'Use an LSN or a snapshot, and check the clocks of the compute nodes.',
+    advice: 'Use an LSN or a snapshot, and see docs/operation/clocks.md.',
   },
   BEFORE_CREATION: {
     status: 400,

@@ -46,7 +46,10 @@ export async function seedFromBackup(
   if (socket.destroyed) abort();
   const restore = (): Promise<unknown> =>
     withRebuilt(
-      backup.destination.rebuildOf({ ...from, id: null, owner }, signal),
+      {
+        ...backup.destination.rebuildOf({ ...from, id: null, owner }, signal),
+        nowMicros: node.clock.now().wallMicros,
+      },
       async (rebuilt, pages) => {
         if (rebuilt.isPastEnd && !isCurrent)
           throw refused('The backup has not reached that time: see `tidemark backup status`.');

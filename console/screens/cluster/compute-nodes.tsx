@@ -9,6 +9,7 @@ import { revision } from '../../state/revision.ts';
 import { useRights } from '../../state/rights.ts';
 import { useStore } from '../../state/store.ts';
 import { Regions } from './regions.tsx';
+import { sentence } from '../../state/notices.ts';
 
 const AGAIN_MS = 2_000;
 const LISTED = 3;
@@ -28,6 +29,7 @@ export function ComputeNodes({ volume }: { readonly volume: string }) {
   const statuses = nodes.flatMap(({ global = [] }) => global).sort((a, b) => a.name.localeCompare(b.name));
   return (
     <>
+      <WrongClocks nodes={nodes} />
       <Regions statuses={statuses} />
       <section aria-label="Compute nodes">
         <h2>Compute nodes</h2>
@@ -69,6 +71,26 @@ async function topologyWith(volume: string): Promise<readonly TopologyNode[]> {
       current.nodes.find(({ url, computeId }) => url === node.url && computeId === node.computeId) ?? {};
     return { ...node, volumes: [...node.volumes, ...volumes], global: [...(node.global ?? []), ...global] };
   });
+}
+
+function WrongClocks({ nodes }: { readonly nodes: readonly TopologyNode[] }) {
+  // Every compute node reports the storage nodes' clocks.
+  const warnings = new Map<string, string>();
+  for (const { kind, node, warning } of nodes.flatMap(({ clocks = [] }) => clocks))
+    if (warning !== null) warnings.set(`${kind} ${node}`, warning);
+  if (warnings.size === 0) return null;
+  return (
+    <section aria-label="Clocks to synchronize">
+      <h2>Clocks to synchronize</h2>
+      <ul class="lines">
+        {[...warnings].map(([key, warning]) => (
+          <li key={key}>
+            <span class="state worn">{sentence(warning)}</span>
+          </li>
+        ))}
+      </ul>
+    </section>
+  );
 }
 
 /** Lists the latest moves that balanced the load. */

@@ -79,9 +79,10 @@ export class BackupChecks {
   contextOf(
     process: SimProcess,
     clients: BackupContext['clients'],
+    clock: BackupContext['clock'],
   ): Pick<BackupContext, 'clients' | 'archive' | 'limits' | 'tryRestore' | 'clock'> {
     const now = () => {
-      const reading = process.now();
+      const reading = clock.now();
       this.#latestMicros = Math.max(this.#latestMicros, reading.wallMicros);
       return reading;
     };

@@ -78,6 +78,10 @@ export class Oracle {
     return this.#of(volume).vdl;
   }
 
+  commitTimeOf(volume: VolumeId): number {
+    return this.#of(volume).commitTimeMicros;
+  }
+
   manifestOf(volume: VolumeId): ManifestValue | null {
     return this.#of(volume).manifest;
   }

@@ -29,6 +29,8 @@ export interface Scenario extends ClusterShape {
   readonly volumes: number;
   /** The length of the idle period before the fault phase (idle-period.ts), if the run has one. */
   readonly idleMs?: number;
+  /** See faults/wrong-clock.ts. */
+  readonly hasWrongClock?: boolean;
   readonly workload: WorkloadShape;
   readonly network: NetworkShape;
   /** The largest factor by which a healthy disk may be slower than others. */

@@ -52,6 +52,9 @@ import { LargeCommits, SIM_SCRATCH, watchLargeMtrs } from './large-commits.ts';
 import { simLogger } from './logger.ts';
 import { InternalConnection, ModelConnection, type Batches, Reported } from './model-connection.ts';
 import { LEASE_TERM_MS } from './storage-node.ts';
+import { ClusterClock } from '../../../compute-node/cluster/io/time/cluster-clock.ts';
+import { bootstrapSix } from '../../../compute-node/cluster/placement.ts';
+import type { Logger } from '../../../src/adapters/logger.ts';
 
 export interface ClusterShape {
   readonly lal: number;
@@ -370,7 +373,9 @@ export class SimComputeNode implements LinkAcceptor {
     const { world, nodes, hostOf, links, tap, shape, backups } = this.#options;
     const { process: self, computeId } = this;
     const logger = simLogger(world, computeId);
-    const environment = { clock: self, timers: self, random: this.#chance, crc32: nodeCrc32, logger };
+    const clock = this.#clusterClock(logger);
+    const confirming = this.#confirm(clock);
+    const environment = { clock, timers: self, random: this.#chance, crc32: nodeCrc32, logger };
     const connect = ({ nodeId }: ClusterNode): SimClient =>
       new SimClient({ nodeId, caller: self, host: hostOf(nodeId), links, tap });
     const known = new NodeClients(connect, nodes);
@@ -386,6 +391,7 @@ export class SimComputeNode implements LinkAcceptor {
         await new Promise<void>((resolve) => self.after(RETRY_JOIN_MS, resolve));
       }
     }
+    await confirming;
     const parts = assembleNode({
       incarnation: this.#incarnation,
       settings: { ...shape, advertiseUrl: URL_PREFIX + computeId, commitTimeoutMs: COMMIT_TIMEOUT_MS },
@@ -410,7 +416,8 @@ export class SimComputeNode implements LinkAcceptor {
       startBackups:
         backups === null
           ? undefined
-          : (node) => new Backups({ ...node, ...backups.contextOf(self, clients), isIncluded: () => true }),
+          : (node) =>
+              new Backups({ ...node, ...backups.contextOf(self, clients, clock), isIncluded: () => true }),
       tuning: {
         volumes: { takeOver: (options) => this.#takeOver(options) },
         timelines: {
@@ -433,6 +440,32 @@ export class SimComputeNode implements LinkAcceptor {
     void parts.global.resume();
     world.note(computeId, () => 'has joined the cluster');
     return parts;
+  }
+
+  /** Its calls meet the same faults as all others, but have their own random stream. */
+  #clusterClock(logger: Logger): ClusterClock {
+    const { nodes, hostOf, computeId } = this.#options;
+    const { process: caller } = this;
+    const links = this.#options.links.withStream(`clock of ${computeId} ${caller.lives}`);
+    const voters = bootstrapSix(nodes);
+    const clients = new Map(
+      voters.map((nodeId) => [
+        nodeId,
+        new SimClient({ nodeId, caller, host: hostOf(nodeId), links, tap: () => {} }),
+      ]),
+    );
+    return new ClusterClock({ machine: caller, timers: caller, computeId, clients, voters, logger });
+  }
+
+  async #confirm(clock: ClusterClock): Promise<void> {
+    for (let pauseMs = 1; ; pauseMs = Math.min(1.2 * pauseMs, RETRY_JOIN_MS)) {
+      try {
+        return await clock.confirm();
+      } catch (error) {
+        if (!isTidemarkError(error)) throw error;
+        await new Promise<void>((resolve) => this.process.after(pauseMs, resolve));
+      }
+    }
   }
 
   #computeAt(url: string): SimComputeNode {

@@ -7,12 +7,14 @@ import { Fault, type FaultKind, type PlannedFault } from './fault.ts';
 import { NETWORK_FAULTS } from './network.ts';
 import { OPERATIONS } from './operations.ts';
 import { PROCESS_FAULTS } from './processes.ts';
+import { WRONG_CLOCK } from './wrong-clock.ts';
 
 export const FAULT_KINDS: readonly FaultKind[] = [
   ...NETWORK_FAULTS,
   ...PROCESS_FAULTS,
   ...DISK_FAULTS,
   ...OPERATIONS,
+  WRONG_CLOCK,
 ];
 
 /** Multipliers for how often each kind is drawn. Kinds that are not listed keep their weight. */
@@ -30,7 +32,7 @@ export function drawPlan(
 ): PlannedFault[] {
   const { weights = {}, faultCount } = bias;
   const chance = derive(seed, 'faults');
-  const kinds = FAULT_KINDS.map((kind) => ({
+  const kinds = FAULT_KINDS.filter(({ weight }) => weight > 0).map((kind) => ({
     name: kind.name,
     weight: kind.weight * (weights[kind.name] ?? 1),
   }));

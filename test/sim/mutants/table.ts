@@ -4,6 +4,7 @@ import { BACKUP_MUTANTS } from './table/backups.ts';
 import { BULK_LOAD_MUTANTS } from './table/bulk-load.ts';
 import { ISOLATION_MUTANTS } from './table/isolation.ts';
 import { REPLICA_MUTANTS } from './table/read-replicas.ts';
+import { CLOCK_MUTANTS } from './table/clocks.ts';
 import { CLONE_GROUP_MUTANTS } from './table/clone-groups.ts';
 import { CONCURRENT_MUTANTS } from './table/concurrent.ts';
 import { DEPLOYMENT_APPLY_MUTANTS } from './table/deployment-apply.ts';
@@ -67,6 +68,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...MISS_MUTANTS,
   ...CONCURRENT_MUTANTS,
   ...TIMELINE_MUTANTS,
+  ...CLOCK_MUTANTS,
   ...CLONE_GROUP_MUTANTS,
   ...QUORUM_SETS_AND_DAMAGE,
   ...LEVELS,

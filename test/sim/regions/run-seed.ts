@@ -190,7 +190,8 @@ function makeRegions(world: World, shape: RegionScenario): Region[] {
     return new Region(name, cluster);
   };
   const regions: Region[] = NAMES.slice(0, shape.regions).map(make);
-  for (const { process } of regions[1]?.cluster.computes ?? []) process.wallSkewMs = skewMs;
+  const { computes = [], nodes = [] } = regions[1]?.cluster ?? {};
+  for (const { process } of [...computes, ...nodes]) process.wallSkewMs = skewMs;
   for (const from of regions)
     for (const to of regions)
       for (const link of from === to ? [] : linksBetween(from, to)) link.slownessMs = distanceMs;

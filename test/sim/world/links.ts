@@ -52,13 +52,20 @@ export class Links {
   readonly #world: World;
   readonly #chance: Chance;
   readonly #shape: NetworkShape;
-  readonly #links = new Map<string, Link>();
+  #links = new Map<string, Link>();
   readonly watchers = new Set<Watcher>();
 
-  constructor(world: World, shape: NetworkShape) {
+  constructor(world: World, shape: NetworkShape, stream = 'network') {
     this.#world = world;
     this.#shape = shape;
-    this.#chance = world.chance('network');
+    this.#chance = world.chance(stream);
+  }
+
+  /** Returns the same network for unary calls that draw their delays and losses from another random stream. */
+  withStream(stream: string): Links {
+    const view = new Links(this.#world, this.#shape, stream);
+    view.#links = this.#links;
+    return view;
   }
 
   between(from: string, to: string): Link {

@@ -10,7 +10,7 @@ import type { Clock, Now, Timer, Timers } from '../../../src/env/env.ts';
 import type { Incarnation } from './event-queue.ts';
 import type { World } from './world.ts';
 
-const EPOCH_MICROS = 1_750_000_000_000_000;
+export const EPOCH_MICROS = 1_750_000_000_000_000;
 /** The resolution of `os.uptime` on Linux. */
 const UPTIME_STEP_MS = 10;
 

@@ -49,6 +49,7 @@ export interface TestServerOptions {
   readonly audit?: AuditLog;
   readonly admin?: HttpServerOptions['admin'];
   readonly ready?: HttpServerOptions['ready'];
+  readonly warning?: () => string;
   readonly findLabelled?: HttpServerOptions['findLabelled'];
   readonly acceptPeer?: NonNullable<HttpServerOptions['acceptPeer']>;
   readonly watchMember?: HttpServerOptions['watchMember'];
@@ -96,6 +97,7 @@ export async function startTestServer(options: TestServerOptions = {}): Promise<
     ...(member === undefined ? {} : { member: () => Promise.resolve({ url: server.url, ...member }) }),
     metrics: () => 'tidemark_up 1\n',
     ready: options.ready ?? (() => ({ ready: true, reason: null })),
+    warning: () => options.warning?.(),
     version: 'tidemark 0.0.0-test',
     auth:
       options.token === undefined && options.tokens === undefined

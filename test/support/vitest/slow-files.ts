@@ -15,6 +15,7 @@ export const SLOW_FILES: readonly string[] = [
   'test/unit/client/level.test.ts',
   'test/unit/client/migrate/accounting.test.ts',
   'test/unit/client/migrate/online.test.ts',
+  'test/unit/compute-node/wrong-clock.test.ts',
   'test/unit/compute-node/features/backup/reopening.test.ts',
   'test/unit/compute-node/features/backup/resting.test.ts',
   'test/unit/compute-node/features/balance/balancer.test.ts',

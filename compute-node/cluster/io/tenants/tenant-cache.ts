@@ -12,7 +12,7 @@ import type { NodeId } from '../../../../src/log/lsn.ts';
 import type { HeartbeatReply } from '../../../../src/messages/heartbeats.ts';
 import { WRITE_QUORUM } from '../../../../src/quorum/quorum.ts';
 import { TENANT_TERM_MS, type Tenant } from '../../../../src/register/tenant.ts';
-import { type ClockReading, readClocks } from '../../clock-readings.ts';
+import { type ClockReading, machineMsOf, readClocks } from '../../clock-readings.ts';
 import type { NameTable } from '../listing/name-table.ts';
 
 /** A confirmation of this age is renewed, by a heartbeat or else by a refresh. */
@@ -94,10 +94,10 @@ export class TenantCache {
     const { clock, level } = this.#options;
     if (level.inForce < LEVELS.tenants) return 0;
     if (this.#confirmedAt === null) return Number.POSITIVE_INFINITY;
-    const { monotonicMs, wallMicros } = clock.now();
+    const now = clock.now();
     return Math.max(
-      monotonicMs - this.#confirmedAt.monotonicMs,
-      wallMicros / 1_000 - this.#confirmedAt.wallMs,
+      now.monotonicMs - this.#confirmedAt.monotonicMs,
+      machineMsOf(now) - this.#confirmedAt.wallMs,
     );
   }
 

@@ -12,6 +12,7 @@ import type { VolumeId } from '../../../../src/log/lsn.ts';
 import { TENANT_TERM_MS, type Tenant, tokenRevoked } from '../../../../src/register/tenant.ts';
 import type { GlobalContext } from '../../global/link/context.ts';
 import { readTokensInForce, type TokensInForce } from '../../global/tenant/tokens-in-force.ts';
+import { longestElapsedMs } from '../../../cluster/clock-readings.ts';
 
 /** A token lease is renewed this often, which leaves half a second for the round trip to the primary region. */
 const RENEW_MS = 250;
@@ -60,10 +61,8 @@ export class TokenChecks {
       return directory.tenants.isFresh() && admitsLocally(tenant, binding) ? tenant.id : null;
     }
     lease.idleRenewals = 0;
-    const { monotonicMs, wallMicros } = clock.now();
     const { askedAt, inForce } = lease;
-    // The wall clock also counts the time for which the machine was suspended.
-    const ageMs = Math.max(monotonicMs - askedAt.monotonicMs, (wallMicros - askedAt.wallMicros) / 1_000);
+    const ageMs = longestElapsedMs(askedAt, clock.now());
     return ageMs < TENANT_TERM_MS && matches(inForce.tokens, binding) ? inForce.id : null;
   }
 

@@ -2,16 +2,15 @@
 import type { VolumeId } from '../../../../src/log/lsn.ts';
 import type { Mtr } from '../../../../src/log/record.ts';
 import { isOfTenant, tenantOf } from '../../../../src/register/tenant.ts';
-import { NO_VOLUME } from '../../../../src/messages/status.ts';
 import type { NamedVolume } from '../../../cluster/io/directory.ts';
 import { bootstrapSix } from '../../../cluster/placement.ts';
 import type { AdministeredLog, SubmittedSpan } from '../../../log/volume-log.ts';
-import { clusterTime } from '../../../timelines/clone-expiry.ts';
 import type { ComputeContext } from '../../../timelines/context.ts';
 import type { FoldFacts } from './ledgers.ts';
 import type { UsageMeter } from './meter.ts';
 import type { DatabaseSizes } from './sizes.ts';
 import type { TenantKey } from './steps.ts';
+import { readMedianTime } from '../../../cluster/io/time/storage-times.ts';
 
 export function tenantKeyOf(named: NamedVolume): TenantKey {
   return { name: named.name, tenantId: tenantOf(named).id };
@@ -68,8 +67,8 @@ export function watchSizes(
 /** Usage ages by the storage nodes' clocks, so one compute node with a wrong clock expires nothing. */
 export async function readFoldFacts(context: ComputeContext): Promise<FoldFacts> {
   const { listing, cluster } = context.directory;
-  const near = { volume: NO_VOLUME as VolumeId, registerMembers: bootstrapSix(cluster.nodes) };
-  const [nowMicros] = await Promise.all([clusterTime(context, near), listing.names.refresh()]);
+  const reading = readMedianTime(context, bootstrapSix(cluster.nodes));
+  const [{ earliest: nowMicros }] = await Promise.all([reading, listing.names.refresh()]);
   return { nowMs: Math.floor(nowMicros / 1_000), exists: (tenant) => isListed(context, tenant) };
 }
 

@@ -1,6 +1,6 @@
 /**
- * The clock that expires history when no monotonic clock has covered the whole window. A single wall clock
- * reading must not decide this, because a clock that is far ahead would irreversibly expire everything.
+ * The clock that expires history when no monotonic clock has covered the whole window. The cluster's time
+ * alone must not decide this. All nodes may share one clock, and one that is far ahead would irreversibly expire everything.
  *
  * Invariant: the time is no later than a timestamp that the volume got before this process started, plus the
  * monotonic time since the process saw that timestamp. So time without commits and without a watching process

@@ -28,6 +28,7 @@ async function seriesWith(count: number): Promise<readonly string[]> {
   const parts: Record<string | symbol, object> = {
     monitor: { series },
     insights: new Insights({ nowMs: () => 0 } as ConstructorParameters<typeof Insights>[0]),
+    clock: { offsets: [] },
     balancer: { status: {} },
     timelines: { pinSpace: { uses: names.map((name, i) => ({ name, ratio: i / count })) } },
     backup: { volumes: { lagging, of: (name: string) => lagging[names.indexOf(name)] } },

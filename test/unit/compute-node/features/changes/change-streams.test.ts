@@ -161,7 +161,10 @@ test('a cluster that has not been upgraded refuses streams', async () => {
 
 test('the route ends a stream with an error line when its token expires', async () => {
   const identity = { computeId: 'c1', version: '0', url: '', uptimeMs: 0 };
-  const admin = adminHandler({ changes: streams, blocks: memoryBlocks() } as ComputeNode, identity);
+  const admin = adminHandler(
+    { changes: streams, clock: { nowMs: () => Date.now() }, blocks: memoryBlocks() } as ComputeNode,
+    identity,
+  );
   const server = createServer((request, response) => {
     admin(request, response, null, { ...ANONYMOUS_CLIENT, expiresAtMs: Date.now() + 20 }).catch(() =>
       response.end(),

@@ -12,6 +12,8 @@ import { Tokens } from '../../../../../compute-node/server/access/tokens.ts';
 import { silentLogger } from '../../../../../src/adapters/logger.ts';
 import { type Grant, ROLES } from '../../../../../src/access/roles.ts';
 import { ed25519, inSeconds, pemOf, sign, TokenMaker } from '../../../../support/clients/token-maker.ts';
+import { TokenIssuer } from '../../../../../compute-node/server/access/token-issuer.ts';
+import { readSigningKey } from '../../../../../compute-node/server/access/signing-key.ts';
 
 let maker: TokenMaker;
 
@@ -99,6 +101,22 @@ describe('a signed token', () => {
     vi.setSystemTime(Date.now() + 1_000);
     expect(await refusal(token)).toMatch(/expired at/);
   });
+
+  it.each([-1, 1])(
+    "is issued and expires by the cluster's time, %d days from the machine's",
+    async (days) => {
+      let nowMs = Date.now() + days * 86_400_000;
+      const path = `${maker.path}.private`;
+      await writeFile(path, maker.keys.privateKey.export({ type: 'pkcs8', format: 'pem' }), { mode: 0o600 });
+      const key = await readSigningKey(path, '--token-signing-key');
+      const tokens = await Tokens.open(null, {}, key.publicKey, () => nowMs);
+      const issuer = new TokenIssuer(key, {}, () => nowMs);
+      const { token } = await issuer.issue({ expiresAtMs: null }, {}, { expiresInMs: 60_000 });
+      await tokens.check(token);
+      nowMs += 70_000;
+      expect(() => tokens.check(token)).toThrow('expired at');
+    },
+  );
 
   it('can only be continued by a token with the same subject and rights', async () => {
     const subjectOf = async (payload: JWTPayload, role: Grant['role'] = 'read') =>

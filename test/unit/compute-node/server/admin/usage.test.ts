@@ -5,6 +5,7 @@ import type { RouteContext } from '../../../../../compute-node/server/admin/rout
 import { USAGE_ROUTES } from '../../../../../compute-node/server/admin/usage.ts';
 import type { UsagePageRequest } from '../../../../../compute-node/features/tenants/usage/usage.ts';
 
+const clock = { nowMs: Date.now };
 const usage = {
   report: () => 'report',
   page: ({ isWanted, includesDropped, hidesDropped }: UsagePageRequest) => ({
@@ -23,7 +24,7 @@ it.each([
   async (volumes, role, names, dropped, binding) => {
     const client = { ...ANONYMOUS_CLIENT, grants: [{ volumes, role }], binding };
     const search = new URLSearchParams();
-    const context = { node: { usage }, client, name: 'acme', search } as unknown as RouteContext;
+    const context = { node: { usage, clock }, client, name: 'acme', search } as unknown as RouteContext;
     expect(await USAGE_ROUTES['GET /-/usage'].handle(context)).toEqual({
       names,
       dropped,
@@ -40,7 +41,7 @@ it.each(['GET /-/usage', 'GET /-/volumes/NAME/usage'] as const)(
   '%s refuses a misspelled parameter',
   async (route) => {
     const search = new URLSearchParams('form=2027-01-01');
-    const context = { node: { usage }, client: ANONYMOUS_CLIENT, search } as unknown as RouteContext;
+    const context = { node: { usage, clock }, client: ANONYMOUS_CLIENT, search } as unknown as RouteContext;
     await expect(async () => USAGE_ROUTES[route].handle(context)).rejects.toThrow(
       '"form" is not one of from, to',
     );
