@@ -20,10 +20,12 @@ import {
   LEVEL_4_CASES,
   LEVEL_5_CASES,
   LEVEL_6_CASES,
+  LEVEL_9_CASES,
   TENANT_CASES,
 } from './register-cases.ts';
 import { level5Cases } from './store-cases.ts';
 import { LEVEL_7_CASES } from './value-file-cases.ts';
+import { TRAIN_CASES } from './train-cases.ts';
 import { USAGE_CASES } from './usage-cases.ts';
 import { FORGETTING_CASES } from './forgetting-cases.ts';
 
@@ -76,6 +78,11 @@ const LEVELS: readonly Level[] = [
       ...HARD_STATE_PART_CASES,
     ],
     frozen: '4cc01c5fedcd0b3378bcdb72b06ec89d333f635498d5c172ae71d34aecc601c6',
+  },
+  {
+    folder: 'v9',
+    cases: [...LEVEL_9_CASES, ...TRAIN_CASES],
+    frozen: '39d9d7960421465b8d5c3f4c96caee0a55d66f382f854d2f4e0f8240653a59ae',
   },
 ];
 const BYTES_PER_LINE = 32;

@@ -24,6 +24,7 @@ import {
   encodeSecret,
   encodeSettings,
 } from '../../src/register/codec.ts';
+import type { LiveMember } from '../../src/register/deployment.ts';
 import { decodeMoved, encodeMoved } from '../../src/register/place.ts';
 import {
   type ManifestValue,
@@ -377,3 +378,32 @@ export const PURPOSE_CASES: readonly GoldenCase[] = Object.entries({
   decode: decodeSettings,
   value,
 }));
+
+const DEPLOYMENT = {
+  name: 'shop',
+  spareNames: { green: 'shop-k3v0h8m2-green', blue: 'shop-p5n1c6d2-old' },
+} satisfies Partial<LiveMember>;
+const WITH_SPARE_NAMES: SettingsValue = {
+  ...WITH_MODE,
+  mode: { ...WITH_MODE.mode!, features: { deployment: DEPLOYMENT } },
+};
+const DROPPING_NAME: NameValue = {
+  ...RESERVED_NAME,
+  move: { generation: 2 ** 31 - 1, reservedFor: VOLUME },
+  tenant: TENANT,
+};
+
+export const LEVEL_9_CASES: readonly GoldenCase[] = [
+  {
+    name: 'register-settings-spare-names',
+    encode: () => encodeSettings(WITH_SPARE_NAMES),
+    decode: decodeSettings,
+    value: WITH_SPARE_NAMES,
+  },
+  {
+    name: 'register-name-dropping',
+    encode: () => encodeName(DROPPING_NAME),
+    decode: decodeName,
+    value: DROPPING_NAME,
+  },
+];

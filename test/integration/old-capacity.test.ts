@@ -3,19 +3,16 @@
  * test/fixtures/make-capacity.mjs describes them. The clock is set to an hour after they were made, so the clone has
  * not expired, whatever today's date is.
  */
-import { type ChildProcess, execFile, spawn } from 'node:child_process';
-import { once } from 'node:events';
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { execFile } from 'node:child_process';
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { brotliDecompressSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { buildChanged, clockAhead } from '../support/processes/changed-build.ts';
 import { freePort } from '../support/network/free-port.ts';
 import { unpack } from '../support/processes/old-release.ts';
-import { TEST_DEADLINE_FACTOR } from '../support/processes/real-cluster.ts';
-import { until } from '../support/until.ts';
+import { HOUR_MS, ShiftedBuild } from '../support/releases/build.ts';
 
 interface Answers {
   readonly encryptionKey: string;
@@ -26,45 +23,29 @@ interface Answers {
   readonly reports: readonly { sql: string; csv: string }[];
 }
 
-const HOUR_MS = 3_600_000;
 const RELEASES = join(import.meta.dirname, '../fixtures/capacity');
 
 describe.each(readdirSync(RELEASES))('limits and a local copy of %s', (release) => {
   const folder = mkdtempSync(join(tmpdir(), 'tidemark-old-'));
   const answers = JSON.parse(readFileSync(join(RELEASES, release, 'answers.json'), 'utf8')) as Answers;
-  let command = '';
+  const build = new ShiftedBuild(answers.madeAtMs + HOUR_MS);
   let url = '';
-  let up: ChildProcess;
-  let ended: Promise<unknown>;
 
   const tidemark = (...args: string[]) =>
-    promisify(execFile)(process.execPath, [command, ...args], { env: { ...process.env, TIDEMARK_URL: url } });
+    promisify(execFile)(process.execPath, [build.command, ...args], {
+      env: { ...process.env, TIDEMARK_URL: url },
+    });
   const sql = async (volume: string, text: string): Promise<string> =>
     (await tidemark('sql', `${url}/${volume}/`, '--csv', '-e', text)).stdout;
 
   beforeAll(async () => {
     unpack(join(RELEASES, release, 'data.tar.br'), folder);
-    mkdirSync(join(folder, 'build'));
-    const clock = clockAhead((answers.madeAtMs + HOUR_MS - Date.now()) / (24 * HOUR_MS));
-    command = join(await buildChanged(join(folder, 'build'), clock), 'cli/main.js');
-    const port = String(await freePort());
-    url = `http://127.0.0.1:${port}`;
-    const place = ['--data', join(folder, 'data'), '--port', port, '--storage-processes', '1'];
-    up = spawn(process.execPath, [command, 'up', ...place], {
-      env: {
-        ...process.env,
-        TIDEMARK_ENCRYPTION_KEY: answers.encryptionKey,
-        TIDEMARK_DEADLINE_FACTOR: String(TEST_DEADLINE_FACTOR),
-      },
-      stdio: ['ignore', 'ignore', 'inherit'],
-    });
-    ended = once(up, 'exit');
-    await until(async () => (await fetch(`${url}/readyz`)).ok, 'the cluster', { interval: 200 });
+    const env = { TIDEMARK_ENCRYPTION_KEY: answers.encryptionKey };
+    url = await build.up(folder, await freePort(), ['--data', 'data'], env);
   }, 600_000);
 
   afterAll(async () => {
-    up.kill('SIGTERM');
-    await ended;
+    await build.stopClusters();
     rmSync(folder, { recursive: true, force: true });
   });
 

@@ -227,6 +227,7 @@ const REQUESTS = [
   ['GET', '/-/backup'],
   ['GET', '/-/backups'],
   ['POST', '/-/restores', { volume: 'main', name: 'restored' }],
+  ['GET', '/-/restores/restored'],
   ['GET', '/-/volumes/main/timeline'],
   ['GET', '/-/volumes/main/commits'],
   ['DELETE', '/-/volumes/main/snapshots/before'],
@@ -413,6 +414,7 @@ else {
   promise('errors', all(/type ErrorCode =[^;]*/.exec(errors)?.[0] ?? '', /'([A-Z_]+)'/g));
   const program = await commandTree();
   reportCommand(program, 'tidemark');
+  promise('benchmarks', (await import(pathToFileURL(join(dist, 'bench/registry.js')).href)).SUITE_NAMES);
   variables();
   await withCluster();
   process.stdout.write(table());

@@ -1,14 +1,15 @@
 /**
  * Checks that everything that applications of a released build rely on still exists: commands and their
  * options, settings, routes and their response fields, exit codes, error codes and exports. Each release has
- * a list that print.mjs made from its build. Later releases may add to it but remove nothing. types.ts checks
- * the package's types.
+ * a list that print.mjs made from its build. Later releases may add to it but remove nothing.
+ * test/unit/client/released-types.test.ts checks the package's types.
  */
 import { execFile } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { beforeAll, expect, it } from 'vitest';
+import { RELEASES } from '../support/releases/list.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
 
@@ -35,14 +36,7 @@ beforeAll(async () => {
   today = parse((await print).stdout);
 }, 600_000);
 
-it.each([
-  'first-release',
-  'second-release',
-  'third-release',
-  'fourth-release',
-  'fifth-release',
-  'sixth-release',
-])('keeps everything that the %s had', (release) => {
+it.each(RELEASES)('keeps everything that the %s had', (release) => {
   const promised = parse(readFileSync(join(import.meta.dirname, `${release}.txt`), 'utf8'));
   expect(promised.size).toBeGreaterThan(80);
   const gone = [...promised].flatMap(([subject, words]) =>

@@ -1,0 +1,27 @@
+/** Lists the releases whose data and interfaces must keep working. */
+import { readdirSync } from 'node:fs';
+import { join } from 'node:path';
+
+/** The oldest comes first. Each has files of its name in test/surface, and folders in test/fixtures. */
+export const RELEASES: readonly string[] = [
+  'first-release', // 0.1.0
+  'second-release', // 0.2.0
+  'third-release', // 0.3.0
+  'fourth-release', // 0.4.0
+  'fifth-release', // 0.5.0
+  'sixth-release', // 0.6.0
+  'seventh-release', // 0.7.0
+];
+
+export type Age = 'newest' | 'earlier';
+
+/** Returns the name and the path of each folder in test/fixtures/KIND. Every folder has one of the two ages. */
+export function fixturesOf(kind: string, age: Age): [name: string, path: string][] {
+  const folder = join(import.meta.dirname, '../../fixtures', kind);
+  const names = readdirSync(folder).filter(
+    (name) => name.startsWith(RELEASES.at(-1)!) === (age === 'newest'),
+  );
+  if (names.length === 0)
+    throw new Error(`${folder} has no ${age} release. Run test/fixtures/make-${kind}.mjs.`);
+  return names.map((name) => [name, join(folder, name)]);
+}
