@@ -5,6 +5,7 @@ import { SimCluster, type Scenario } from './cluster/cluster.ts';
 import { drawIdleScenario, planIdlePeriod } from './cluster/idle-period.ts';
 import { drawPlan, Faults, type FaultWeights } from './faults/plan.ts';
 import type { PlannedFault } from './faults/fault.ts';
+import { drawReplacement, playReplacement } from './faults/replacement.ts';
 import { checkConvergence } from './checks/convergence.ts';
 import { SPELLS } from './world/object-store.ts';
 import type { Chance } from './world/random.ts';
@@ -51,7 +52,9 @@ export function runSeed(seed: number, options: SeedOptions = {}): SeedResult {
   const idle =
     options.scenario === undefined ? drawIdleScenario(seed, world.chance('scenario of idleness')) : {};
   const clocks = options.scenario === undefined ? drawWrongClockScenario(seed) : {};
-  const scenario = { ...drawScenario(world), ...idle, ...clocks, ...options.scenario };
+  const replacement =
+    options.scenario === undefined ? drawReplacement(seed, world.chance('scenario of replacement')) : {};
+  const scenario = { ...drawScenario(world), ...idle, ...clocks, ...replacement, ...options.scenario };
   const cluster = new SimCluster(world, scenario);
   const onRejection = (error: unknown): void => world.fail('an unhandled rejection', error);
   process.on('unhandledRejection', onRejection);
@@ -102,6 +105,7 @@ function play(world: World, cluster: SimCluster, { weights, without, faultCount 
   if (!makeVolumes(world, cluster)) return { plan: [], faults: null };
   for (const workload of cluster.workloads) workload.start();
   cluster.historyReaders.start();
+  if (cluster.scenario.replacement !== undefined) playReplacement(cluster, cluster.scenario.replacement);
   const idle = planIdlePeriod(cluster, weights);
   const fromMs = idle.untilMs;
   const plan = [

@@ -9,6 +9,9 @@ import { Heads } from '../checks/heads.ts';
 import { Oracle } from '../checks/oracle.ts';
 import { ChosenValues } from '../checks/registers.ts';
 import { checkSegments } from '../checks/segments.ts';
+import { Addresses } from '../world/addresses.ts';
+import type { Host } from '../world/client.ts';
+import type { SimProcess } from '../world/process.ts';
 import { Links, type NetworkShape } from '../world/links.ts';
 import type { World } from '../world/world.ts';
 import { Workload, type WorkloadShape } from './client.ts';
@@ -31,6 +34,8 @@ export interface Scenario extends ClusterShape {
   readonly idleMs?: number;
   /** See faults/wrong-clock.ts. */
   readonly hasWrongClock?: boolean;
+  /** Replaces living storage nodes before the fault phase (faults/replacement.ts). */
+  readonly replacement?: 'before' | 'after';
   readonly workload: WorkloadShape;
   readonly network: NetworkShape;
   /** The largest factor by which a healthy disk may be slower than others. */
@@ -89,6 +94,7 @@ export class SimCluster {
   readonly backups: BackupChecks | null;
   readonly historyReaders: HistoryReaders;
   readonly messageListeners = new Set<MessageListener>();
+  readonly #addresses = new Addresses();
 
   constructor(world: World, scenario: Scenario, region?: RegionPlace) {
     const prefix = region?.prefix ?? '';
@@ -105,8 +111,7 @@ export class SimCluster {
     const all = nodeConfigs(prefix, scenario.storageNodes + scenario.spareNodes);
     const configs = all.slice(0, scenario.storageNodes);
     const listed = scenario.listsSpares === true ? all : configs;
-    const hosts = new Map<NodeId, SimStorageNode>();
-    const hostOf = (node: NodeId): SimStorageNode => hosts.get(node) as SimStorageNode;
+    const hostOf = (node: NodeId, caller: SimProcess): Host => this.#addresses.of(node, caller);
     const tap = (from: string, to: string, method: string, phase: 'request' | 'reply'): void => {
       for (const hear of this.messageListeners) hear(from, to, method as IncomingRequest['method'], phase);
     };
@@ -134,7 +139,7 @@ export class SimCluster {
           onStep: (node) => checkSegments(world, node, chosen),
         }),
     );
-    for (const node of made) hosts.set(node.nodeId, node);
+    for (const node of made) this.#addresses.set(node.nodeId, node);
     this.nodes = made.slice(0, configs.length);
     this.spares = made.slice(configs.length);
     const batches = region?.batches ?? new Batches();
@@ -200,6 +205,16 @@ export class SimCluster {
     return workload;
   }
 
+  /** Makes the node's address lead to this machine, except for the `stale` callers. */
+  moveAddress(node: SimStorageNode, stale: readonly { readonly process: { readonly name: string } }[]): void {
+    this.#addresses.set(
+      node.nodeId,
+      node,
+      stale.map(({ process }) => process.name),
+    );
+    this.nodes[this.nodes.indexOf(this.node(node.nodeId))] = node;
+  }
+
   node(name: string): SimStorageNode {
     return this.nodes.find((node) => node.nodeId === name) as SimStorageNode;
   }
@@ -210,7 +225,10 @@ export class SimCluster {
 
   /** The names of all processes. */
   get names(): string[] {
-    return [...this.nodes.map(({ nodeId }) => nodeId), ...this.computes.map(({ computeId }) => computeId)];
+    return [
+      ...this.nodes.map(({ process }) => process.name),
+      ...this.computes.map(({ computeId }) => computeId),
+    ];
   }
 
   start(): void {

@@ -77,7 +77,7 @@ export interface ComputeNodeOptions {
   readonly links: Links;
   readonly computeId: string;
   readonly nodes: readonly ClusterNode[];
-  readonly hostOf: (node: NodeId) => Host;
+  readonly hostOf: (node: NodeId, caller: SimProcess) => Host;
   readonly tap: Tap;
   readonly oracle: Oracle;
   readonly shape: ClusterShape;
@@ -377,7 +377,7 @@ export class SimComputeNode implements LinkAcceptor {
     const confirming = this.#confirm(clock);
     const environment = { clock, timers: self, random: this.#chance, crc32: nodeCrc32, logger };
     const connect = ({ nodeId }: ClusterNode): SimClient =>
-      new SimClient({ nodeId, caller: self, host: hostOf(nodeId), links, tap });
+      new SimClient({ nodeId, caller: self, host: () => hostOf(nodeId, self), links, tap });
     const known = new NodeClients(connect, nodes);
     const { clients } = known;
     const settings = { lal: shape.lal, leaseTermMs: LEASE_TERM_MS, defaultPgPages: shape.pgPages };
@@ -589,7 +589,7 @@ export class SimComputeNode implements LinkAcceptor {
     if (primary === null || engine?.volume.volume !== volume) return () => false;
     if (engine.openedAtMs > world.nowMs - PRIMARY_SETTLES_MS) return () => false;
     const isHeardBy = (nodeId: NodeId): boolean =>
-      isSteady(hostOf(nodeId).process, sinceMs) &&
+      isSteady(hostOf(nodeId, this.process).process, sinceMs) &&
       links.isCleanSince(primary.computeId, nodeId, sinceMs) &&
       links.isCleanSince(this.computeId, nodeId, sinceMs);
     return () =>

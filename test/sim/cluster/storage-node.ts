@@ -53,7 +53,9 @@ export interface StorageNodeOptions {
   readonly links: Links;
   readonly config: ClusterNode;
   readonly nodes: readonly ClusterNode[];
-  readonly hostOf: (node: NodeId) => Host;
+  /** The machine's name, if it is not the node's id. */
+  readonly machine?: string;
+  readonly hostOf: (node: NodeId, caller: SimProcess) => Host;
   readonly tap: Tap;
   readonly durability: Durability;
   readonly slowestDisk: number;
@@ -81,6 +83,8 @@ export class SimStorageNode implements Host {
   files: DiskImage;
   server: SimServer | null = null;
   core: StorageNodeCore | null = null;
+  /** True once another machine votes under this id. The checks then count no vote of this one. */
+  isReplaced = false;
   readonly #options: StorageNodeOptions;
   readonly #chance: Chance;
   readonly #usualSlowness: number;
@@ -95,13 +99,18 @@ export class SimStorageNode implements Host {
     this.#options = options;
     this.nodeId = config.nodeId;
     this.az = config.az;
-    this.process = new SimProcess(world, config.nodeId);
+    this.process = new SimProcess(world, options.machine ?? config.nodeId);
     this.disk = new DiskState(world);
-    this.#chance = world.chance(`node ${config.nodeId}`);
+    this.#chance = world.chance(`node ${this.process.name}`);
     this.disk.slowness = this.#chance.between(1, options.slowestDisk);
     this.#usualSlowness = this.disk.slowness;
     this.files = this.#blankDisks();
     options.links.watch(this.process);
+  }
+
+  /** Returns an empty machine with the same id. */
+  twin(): SimStorageNode {
+    return new SimStorageNode({ ...this.#options, machine: `${this.nodeId} (new)` });
   }
 
   /** Half of all stores are divided from their first start, and the others at a random later time. */
@@ -200,7 +209,13 @@ export class SimStorageNode implements Host {
     const clientOf = (peer: NodeId): SimClient => {
       let client = peers.get(peer);
       if (client === undefined) {
-        client = new SimClient({ nodeId: peer, caller: process, host: hostOf(peer), links, tap });
+        client = new SimClient({
+          nodeId: peer,
+          caller: process,
+          host: () => hostOf(peer, process),
+          links,
+          tap,
+        });
         peers.set(peer, client);
       }
       return client;
@@ -239,7 +254,7 @@ export class SimStorageNode implements Host {
       crc32: nodeCrc32,
       clock: process,
       timers: process,
-      logger: simLogger(world, nodeId),
+      logger: simLogger(world, process.name),
       onFatal: (error) => this.#onFatal(error),
       onStoreFault: (error) => this.#onFatal(error),
       storeFaults: {
@@ -266,9 +281,9 @@ export class SimStorageNode implements Host {
       driver.stop();
       return journal.close();
     };
-    const server = new SimServer(driver, (request, reply) =>
-      this.#options.onExchange(nodeId, request, reply),
-    );
+    const server = new SimServer(driver, (request, reply) => {
+      if (!this.isReplaced) this.#options.onExchange(nodeId, request, reply);
+    });
     this.server = server;
     driver.serve(server);
     driver.start(recovery, chance.id(12));

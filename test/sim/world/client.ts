@@ -8,7 +8,7 @@ import type { ClientStream, StorageNodeClient, StreamHandlers } from '../../../s
 import type { NodeId } from '../../../src/log/lsn.ts';
 import type { StorageNodeMethods, StreamMethod, UnaryMethod } from '../../../src/messages/methods.ts';
 import type { Incarnation } from './event-queue.ts';
-import type { Link, Links } from './links.ts';
+import type { Links } from './links.ts';
 import type { SimProcess } from './process.ts';
 import type { SimServer } from './server.ts';
 import { SimStream } from './stream.ts';
@@ -31,18 +31,17 @@ export class SimClient implements StorageNodeClient {
   readonly #caller: SimProcess;
   /** The caller's incarnation when it created this client. */
   readonly #incarnation: Incarnation | null;
-  readonly #host: Host;
+  readonly #host: () => Host;
   readonly #links: Links;
   readonly #tap: Tap;
-  readonly #outward: Link;
-  readonly #inward: Link;
   readonly #streams = new Set<{ close(): void }>();
   #isClosed = false;
 
   constructor(options: {
     readonly nodeId: NodeId;
     readonly caller: SimProcess;
-    readonly host: Host;
+    /** Resolves the address, for each call and each connection. */
+    readonly host: () => Host;
     readonly links: Links;
     readonly tap: Tap;
   }) {
@@ -52,8 +51,6 @@ export class SimClient implements StorageNodeClient {
     this.#host = options.host;
     this.#links = options.links;
     this.#tap = options.tap;
-    this.#outward = options.links.between(options.caller.name, options.host.process.name);
-    this.#inward = options.links.between(options.host.process.name, options.caller.name);
   }
 
   call<M extends UnaryMethod>(
@@ -84,7 +81,8 @@ export class SimClient implements StorageNodeClient {
       };
       const message = { method, body: request } as IncomingRequest;
       cancel = this.#deliver(message, respond);
-      if (this.#links.duplicates(this.#outward)) this.#deliver(message, () => {});
+      if (this.#links.duplicates(this.#links.between(this.#caller.name, this.#host().process.name)))
+        this.#deliver(message, () => {});
     });
   }
 
@@ -109,22 +107,23 @@ export class SimClient implements StorageNodeClient {
 
   /** Returns a function to call when the caller times out. */
   #deliver(message: IncomingRequest, response: (reply: OutgoingReply | null) => void): () => void {
+    const host = this.#host();
     const { world } = this.#links;
     const caller = this.#caller.incarnation;
     const backToCaller = (reply: OutgoingReply | null): void => {
-      const link = this.#inward;
+      const link = this.#links.between(host.process.name, this.#caller.name);
       if (this.#links.loses(link)) return;
       const delayMs = reply === null ? REFUSED_AFTER_MS : this.#links.delayMs(link, 200);
       world.after(delayMs, caller, message.method, () => {
-        this.#tap(this.#host.process.name, this.#caller.name, message.method, 'reply');
+        this.#tap(host.process.name, this.#caller.name, message.method, 'reply');
         if (caller?.isOver !== true) response(reply);
       });
     };
     let delivered: { readonly server: SimServer; readonly id: number } | null = null;
-    const link = this.#outward;
+    const link = this.#links.between(this.#caller.name, host.process.name);
     if (!this.#links.loses(link)) {
       world.after(this.#links.delayMs(link, 200), null, message.method, () => {
-        const { process, server } = this.#host;
+        const { process, server } = host;
         if (server === null) {
           backToCaller(null);
           return;
@@ -133,7 +132,7 @@ export class SimClient implements StorageNodeClient {
         const forget = server.onClosed(() => backToCaller(null));
         process.later(0, message.method, () => {
           this.#tap(this.#caller.name, process.name, message.method, 'request');
-          if (this.#host.server !== server) return;
+          if (host.server !== server) return;
           const respond = (reply: OutgoingReply): void => {
             forget();
             backToCaller(reply);
@@ -145,10 +144,10 @@ export class SimClient implements StorageNodeClient {
       });
     }
     return () => {
-      if (delivered === null || this.#links.loses(this.#outward)) return;
+      if (delivered === null || this.#links.loses(link)) return;
       const { server, id } = delivered;
-      this.#host.process.later(this.#links.delayMs(this.#outward, 0), 'abandoned', () => {
-        if (this.#host.server === server) server.abandon(id);
+      host.process.later(this.#links.delayMs(link, 0), 'abandoned', () => {
+        if (host.server === server) server.abandon(id);
       });
     };
   }

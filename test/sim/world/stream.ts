@@ -32,7 +32,7 @@ interface StreamOptions<M extends StreamMethod> {
   readonly handlers: StreamHandlers<M>;
   readonly nodeId: NodeId;
   readonly caller: SimProcess;
-  readonly host: Host;
+  readonly host: () => Host;
   readonly links: Links;
   readonly tap: Tap;
 }
@@ -70,7 +70,8 @@ export class SimStream<M extends StreamMethod> implements ClientStream<M> {
   }
 
   #connect(): void {
-    const { caller, host, links } = this.#options;
+    const { caller, links } = this.#options;
+    const host = this.#options.host();
     const attempt = ++this.#attempt;
     this.#state = 'connecting';
     const outward = links.between(caller.name, host.process.name);
@@ -89,14 +90,14 @@ export class SimStream<M extends StreamMethod> implements ClientStream<M> {
       process.later(0, 'accept', () => {
         if (inward.cuts > 0 || host.server !== server) return;
         caller.later(links.delayMs(inward, 0), 'connected', () => {
-          if (isMine()) this.#up(server, outward, inward);
+          if (isMine()) this.#up(host, server, outward, inward);
         });
       });
     });
   }
 
-  #up(server: SimServer, outward: Link, inward: Link): void {
-    const { caller, host, handlers, links, tap, method } = this.#options;
+  #up(host: Host, server: SimServer, outward: Link, inward: Link): void {
+    const { caller, handlers, links, tap, method } = this.#options;
     if (host.server !== server) {
       this.#pause();
       return;
