@@ -37,6 +37,7 @@ import type { Credentials, NodeRequest } from './cluster/io/compute-node-request
 import { isOfTenant, type Tenant, tenantOf } from '../src/register/tenant.ts';
 import { openDirectory, type VolumeDirectory } from './cluster/io/directory.ts';
 import { NodeClients } from '../src/adapters/node-clients.ts';
+import { withCurrentVotes } from './cluster/io/votes/current-votes.ts';
 import { bootstrapSix } from './cluster/placement.ts';
 import type { Deployments } from './features/deploy/deployments.ts';
 import { Differences } from './features/diff/differences.ts';
@@ -151,8 +152,8 @@ export class ComputeNode {
       options.connect?.(node, level) ??
       new GrpcStorageNodeClient(node, level, options.tls, options.deadlines);
     const voters = bootstrapSix(options.nodes);
-    const nodes = new NodeClients(connect, options.nodes);
     const timers = { ...nodeTimers, deadlines: options.deadlines ?? DEFAULT_DEADLINES };
+    const nodes = new NodeClients(withCurrentVotes(connect, { ...options, timers }), options.nodes);
     const clock = new ClusterClock({
       ...options,
       machine: nodeClock,

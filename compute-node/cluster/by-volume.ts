@@ -9,6 +9,10 @@ export class ByVolume<Member extends { readonly volume: VolumeId }> {
     return this.#members.get(volume) ?? [];
   }
 
+  all(): readonly Member[] {
+    return [...this.#members.values()].flat();
+  }
+
   add(member: Member): void {
     this.#members.set(member.volume, [...this.of(member.volume), member]);
   }

@@ -18,3 +18,10 @@ export function incarnationCounter(incarnation: string): number {
 export function incarnationSeed(incarnation: string): string {
   return incarnation.slice(incarnation.indexOf('.') + 1);
 }
+
+/** Orders the incarnations of one node. The seed decides between two processes that have taken the same counter. */
+export function isLaterIncarnation(one: string, other: string): boolean {
+  const counter = incarnationCounter(one);
+  const order = counter - incarnationCounter(other);
+  return order === 0 ? counter > 0 && one > other : order > 0;
+}

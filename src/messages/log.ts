@@ -1,6 +1,7 @@
 /** These messages carry redo records from a writer to its segments, and between segments to fill gaps. */
 import type { Epoch } from '../log/epoch.ts';
 import type { Lsn, PgIndex, VolumeId } from '../log/lsn.ts';
+import type { Vote } from './crash-vector.ts';
 import type { Refusal } from './refusal.ts';
 
 export interface AppendRequest {
@@ -15,7 +16,7 @@ export interface AppendRequest {
   readonly recovery: boolean;
 }
 
-export interface AppendReply {
+export interface AppendReply extends Vote {
   readonly volume: VolumeId;
   readonly pg: PgIndex;
   readonly epoch: Epoch;

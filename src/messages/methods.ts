@@ -90,3 +90,19 @@ export type StorageNodeMethod = keyof StorageNodeMethods;
 /** The methods carried on long-lived streams. */
 export type StreamMethod = 'append' | 'readPages' | 'heartbeat';
 export type UnaryMethod = Exclude<StorageNodeMethod, StreamMethod>;
+
+/** The methods whose replies count toward quorums, and so carry a crash vector (crash-vector.ts). */
+export const VOTING_METHODS: ReadonlySet<StorageNodeMethod> = new Set([
+  'append',
+  'heartbeat',
+  'registerPrepare',
+  'registerAccept',
+  'registerScan',
+  'peek',
+  'fence',
+  'inventory',
+  'install',
+  'tellRetention',
+  'forget',
+  'status',
+]);

@@ -17,6 +17,12 @@ export interface StorageNodeClient {
   ): Promise<StorageNodeMethods[M]['reply']>;
   /** Opens a stream that connects automatically, and reconnects with backoff until it is closed. */
   openStream<M extends StreamMethod>(method: M, handlers: StreamHandlers<M>): ClientStream<M>;
+  /**
+   * Calls `listener` when an incarnation that has voted through this client turns out to have a successor, before the
+   * reply that shows it is delivered. A caller that keeps votes must then discard the node's. Returns a function
+   * that removes the listener. Only a compute node's clients have this (votes/current-votes.ts).
+   */
+  onOutdated?(listener: () => void): () => void;
   close(): void;
 }
 

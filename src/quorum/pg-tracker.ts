@@ -81,6 +81,12 @@ export class PgTracker {
     return this.#advance();
   }
 
+  /** Discards the member's reports so far, because other members know of a later incarnation. */
+  withdraw(node: NodeId): void {
+    const member = this.#byNode.get(node);
+    if (member !== undefined) member.scl = NO_LSN;
+  }
+
   /** Returns the SCL that the member's current incarnation has reported, or NO_LSN if there is none. */
   sclOf(node: NodeId): Lsn {
     return this.#byNode.get(node)?.scl ?? NO_LSN;

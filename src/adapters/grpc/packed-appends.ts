@@ -32,11 +32,22 @@ export function packAppends(first: AppendRequest, others: readonly AppendRequest
   return packed;
 }
 
-/** Returns null unless the other replies are acknowledgements of the first one's incarnation. */
+/** Returns null unless the other replies are acknowledgements with the first one's incarnation and crash vector. */
 export function packReplies(first: AppendReply, others: readonly AppendReply[]): Uint8Array | null {
   const fields: unknown[] = [others.length];
-  for (const { incarnation, refusal, volume, pg, epoch, scl, hydrated, configVersion } of others) {
-    if (refusal !== null || incarnation !== first.incarnation) return null;
+  for (const {
+    incarnation,
+    crashVector,
+    refusal,
+    volume,
+    pg,
+    epoch,
+    scl,
+    hydrated,
+    configVersion,
+  } of others) {
+    if (refusal !== null || incarnation !== first.incarnation || crashVector !== first.crashVector)
+      return null;
     fields.push(volume, pg, epoch.number, epoch.writerId, scl, hydrated, configVersion);
   }
   return packStrict(fields);
@@ -72,13 +83,14 @@ function readRequest(fields: FieldReader, { clusterId, recovery }: AppendRequest
   };
 }
 
-function readReply(fields: FieldReader, { incarnation }: AppendReply): AppendReply {
+function readReply(fields: FieldReader, { incarnation, crashVector }: AppendReply): AppendReply {
   return {
     volume: readVolume(fields),
     pg: fields.int('PG', 0, MAX_UINT32) as PgIndex,
     epoch: readEpoch(fields),
     scl: fields.int('SCL', 0) as Lsn,
     incarnation,
+    crashVector,
     refusal: null,
     hydrated: fields.bool('hydrated'),
     configVersion: fields.int('configuration', 0, MAX_UINT32),

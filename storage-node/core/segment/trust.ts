@@ -8,7 +8,7 @@
  *    never ends by itself.
  */
 import { assert } from '../../../src/base/assert.ts';
-import type { Epoch } from '../../../src/log/epoch.ts';
+import { compareEpochs, type Epoch, NO_EPOCH } from '../../../src/log/epoch.ts';
 import type { Lsn, NodeId } from '../../../src/log/lsn.ts';
 import { Hydration } from './hydration-state.ts';
 
@@ -52,6 +52,8 @@ interface Findings {
 }
 
 export class Trust {
+  /** The highest promise of the peers that the segment has had to catch up with. */
+  peersPromise: Epoch = NO_EPOCH;
   #quarantine: Quarantine | null = null;
   #hydration: Hydration | null = null;
 
@@ -90,7 +92,9 @@ export class Trust {
   receive(peer: NodeId, scl: Lsn, promised: Epoch | null): void {
     if (this.#quarantine?.kind !== 'damaged' || this.#quarantine.targets.has(peer)) return;
     this.#quarantine.targets.set(peer, scl);
-    if (promised !== null) this.#hydration?.notePromise(promised);
+    if (promised === null) return;
+    this.#hydration?.notePromise(promised);
+    if (compareEpochs(promised, this.peersPromise) > 0) this.peersPromise = promised;
   }
 
   /** Lowers the catch-up targets after a manifest has cut records. */

@@ -15,7 +15,7 @@ import type { InventoryEntry } from '../../../src/messages/take-over.ts';
 import { decodeManifest, decodeRetention } from '../../../src/register/codec.ts';
 import type { ManifestValue } from '../../../src/register/values.ts';
 import { whyWrongConfig } from './append.ts';
-import type { NodeContext, Request } from '../segment/context.ts';
+import { countsForCommits, type NodeContext, type Request } from '../segment/context.ts';
 import { movesDropped, whyDropped } from '../members/drops.ts';
 import type { DurableOp } from '../api/effects.ts';
 import { endBulkLoad } from './bulk-load.ts';
@@ -167,7 +167,8 @@ export function onInstall(ctx: NodeContext, { to, body }: Request<'install'>): v
   ops.push(...installManifest(ctx, segment, manifest, body.manifest));
   if (retention !== null) ops.push(...segment.learnRetention(retention, body.retention));
   ops.push(...endBulkLoad(ctx, segment, body.epoch));
-  const { scl, isHydrated: hydrated } = segment;
+  const { scl } = segment;
+  const hydrated = countsForCommits(ctx, segment);
   const { incarnation } = ctx;
   const reply = {
     to,

@@ -19,6 +19,7 @@ import {
 } from '../../../compute-node/cluster/io/directory.ts';
 import type { VolumePrimary } from '../../../compute-node/cluster/io/primary-survey.ts';
 import { NodeClients } from '../../../src/adapters/node-clients.ts';
+import { withCurrentVotes } from '../../../compute-node/cluster/io/votes/current-votes.ts';
 import type { DeploySql } from '../../../compute-node/features/deploy/context.ts';
 import type { ConnectOptions, Engine } from '../../../compute-node/engine/api.ts';
 import type { GlobalDatabases } from '../../../compute-node/features/global/global-databases.ts';
@@ -378,7 +379,7 @@ export class SimComputeNode implements LinkAcceptor {
     const environment = { clock, timers: self, random: this.#chance, crc32: nodeCrc32, logger };
     const connect = ({ nodeId }: ClusterNode): SimClient =>
       new SimClient({ nodeId, caller: self, host: () => hostOf(nodeId, self), links, tap });
-    const known = new NodeClients(connect, nodes);
+    const known = new NodeClients(withCurrentVotes(connect, environment), nodes);
     const { clients } = known;
     const settings = { lal: shape.lal, leaseTermMs: LEASE_TERM_MS, defaultPgPages: shape.pgPages };
     let directory: VolumeDirectory | null = null;
@@ -590,8 +591,8 @@ export class SimComputeNode implements LinkAcceptor {
     if (engine.openedAtMs > world.nowMs - PRIMARY_SETTLES_MS) return () => false;
     const isHeardBy = (nodeId: NodeId): boolean =>
       isSteady(hostOf(nodeId, this.process).process, sinceMs) &&
-      links.isCleanSince(primary.computeId, nodeId, sinceMs) &&
-      links.isCleanSince(this.computeId, nodeId, sinceMs);
+      links.isCleanSince(primary.computeId, hostOf(nodeId, this.process).process.name, sinceMs) &&
+      links.isCleanSince(this.computeId, hostOf(nodeId, this.process).process.name, sinceMs);
     return () =>
       (!engine.isEnded || engine.isDeposed) &&
       !this.mayDepose(primary) &&

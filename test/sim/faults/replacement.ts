@@ -27,7 +27,7 @@ export function replacementScenario(split: Split): Partial<Scenario> {
 
 /** Every twentieth seed begins with a replacement. */
 export function drawReplacement(seed: number, chance: Chance): Partial<Scenario> {
-  return seed % 20 === 19 ? replacementScenario(chance.pick(['before', 'after'])) : {};
+  return seed % 20 === 13 ? replacementScenario(chance.pick(['before', 'after'])) : {};
 }
 
 export function playReplacement(cluster: SimCluster, split: Split): void {
@@ -51,7 +51,7 @@ export function playReplacement(cluster: SimCluster, split: Split): void {
   const olds = nodes.splice(0, chance.pick([1, 2, 2, 2]));
   const news = olds.map((old) => old.twin());
   pass(chance.between(2_000, 3_000));
-  const volume = cluster.workloads[0]?.volume;
+  const volume = cluster.workloads[0]?.name;
   const primary = (volume && primaryAmong(computes, volume)) || computes[0];
   const other = computes.find((compute) => compute !== primary);
   const [atOld, atNew] = (split === 'after' ? [primary, other] : [other, primary]) as [

@@ -285,7 +285,15 @@ function runAttempt(options: Options, epoch: Epoch, deadlineMs: number): Promise
     ...(options.keptRuns === undefined ? {} : { keptRuns: options.keptRuns }),
   });
   return new Promise((resolve, reject) => {
-    const calls = new TakeOverCalls(clients, timers, (event) => step(event));
+    const calls = new TakeOverCalls(
+      clients,
+      timers,
+      (event) => step(event),
+      (error) => {
+        stop();
+        resolve({ kind: 'failed', error, promised: null });
+      },
+    );
     const ticking = timers.every(TICK_MS, () => step({ kind: 'tick' }));
     const stop = () => {
       ticking.cancel();

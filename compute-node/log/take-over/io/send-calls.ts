@@ -36,9 +36,19 @@ export class TakeOverCalls {
   readonly #timers: Timers;
   readonly #onEvent: (event: CallEvent) => void;
   readonly #lanes = new Map<NodeId, AppendLane>();
+  readonly #onWithdrawn: (error: TidemarkError) => void;
+  /** The nodes that have voted in this attempt, with the functions that stop watching them. */
+  readonly #voters = new Map<NodeId, (() => void) | undefined>();
   #isClosed = false;
 
-  constructor(clients: StorageNodeClients, timers: Timers, onEvent: (event: CallEvent) => void) {
+  /** `onWithdrawn` must end the attempt, because the core cannot take back a vote that it has counted. */
+  constructor(
+    clients: StorageNodeClients,
+    timers: Timers,
+    onEvent: (event: CallEvent) => void,
+    onWithdrawn: (error: TidemarkError) => void,
+  ) {
+    this.#onWithdrawn = onWithdrawn;
     this.#clients = clients;
     this.#timers = timers;
     this.#onEvent = onEvent;
@@ -46,8 +56,10 @@ export class TakeOverCalls {
 
   send(call: OutgoingCall): void {
     const client = this.#clients.get(call.node);
-    const onBody = (body: StorageNodeMethods[TakeOverMethod]['reply']) =>
+    const onBody = (body: StorageNodeMethods[TakeOverMethod]['reply']) => {
+      if ('crashVector' in body) this.#watch(call.node);
       this.#respond({ kind: 'answered', token: call.token, body });
+    };
     const onProblem = (problem: unknown) => {
       const message = problem instanceof Error ? problem.message : String(problem);
       this.#respond({ kind: 'unanswered', token: call.token, message });
@@ -65,6 +77,15 @@ export class TakeOverCalls {
     this.#isClosed = true;
     for (const lane of this.#lanes.values()) lane.close();
     this.#lanes.clear();
+    for (const unwatch of this.#voters.values()) unwatch?.();
+  }
+
+  #watch(node: NodeId): void {
+    if (this.#isClosed || this.#voters.has(node)) return;
+    const why = `storage node ${node} was restarted or replaced during the takeover`;
+    const onOutdated = (): void =>
+      this.#onWithdrawn(new TidemarkError('NO_QUORUM', why, { nextStep: 'Retry the request.' }));
+    this.#voters.set(node, this.#clients.get(node)?.onOutdated?.(onOutdated));
   }
 
   #respond(event: CallEvent): void {

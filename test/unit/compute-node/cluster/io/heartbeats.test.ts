@@ -30,6 +30,7 @@ it('counts a response that takes a second, although waiting reads have requested
     heartbeatFor: () => ({ pgs: [], retention: new Uint8Array() }) as unknown as HeartbeatVolume,
     onGrant: (_node, { sentAt }) => sentAtMs.push(sentAt.monotonicMs),
     onRecalled: () => {},
+    onOutdated: () => {},
     wake: () => {},
   });
   for (nowMs = 2; nowMs < 1_000; nowMs += 2) heartbeats.requestRound();

@@ -89,6 +89,7 @@ function memberOf(volume = VOLUME): HeartbeatMember & { readonly heard: [NodeId,
     heartbeatFor: () => heartbeatOf(volume),
     onGrant: (node, { sequence, sentAt }) => heard.push([node, sequence, sentAt.monotonicMs]),
     onRecalled: () => {},
+    onOutdated: () => {},
     wake: () => {},
   };
 }

@@ -1,0 +1,93 @@
+/**
+ * Keeps one vote for each id while a replaced machine still runs (docs/adr/0016-one-vote-for-each-id.md). A *witness* is a
+ * peer that has stored this node's incarnation, so that each of its later votes excludes this node's predecessors.
+ *
+ * Invariants
+ * 1. A node that has lost state recovers only from witnesses, and only from their latest incarnations.
+ * 2. It takes over their crash vectors, because its predecessor may have been the witness of another node.
+ * 3. A running node stops when it learns of a successor.
+ * 4. A disk that has had a successor takes the id again only if the id's address leads to it.
+ */
+import { incarnationCounter, isLaterIncarnation } from '../../../src/log/incarnation.ts';
+import type { NodeId } from '../../../src/log/lsn.ts';
+import { decodeCrashVector } from '../../../src/messages/crash-vector.ts';
+import type { ExchangeMemoryReply } from '../../../src/messages/memory.ts';
+import { READ_QUORUM } from '../../../src/quorum/quorum.ts';
+import type { NodeContext } from '../segment/context.ts';
+import type { PeerMemory } from './peer-memory.ts';
+import type { SuspectNode } from './suspect-node.ts';
+
+/** Peers call a node that has started within this time, if its address leads to it. */
+const CALLED_WITHIN_MS = 10_000;
+const NEXT_STEP =
+  'Switch this machine off. To use it instead of the other one, stop that, and let the address lead here.';
+
+export class Succession {
+  readonly #memory: PeerMemory;
+  readonly #suspicion: SuspectNode;
+  /** For each peer that has a reason to call this node, whether it has done so. */
+  readonly #hasCalled = new Map<NodeId, boolean>();
+  /** The incarnation that the witnesses have stored. */
+  #witnessed = '';
+  #hasWarned = false;
+
+  constructor(memory: PeerMemory, suspicion: SuspectNode) {
+    this.#memory = memory;
+    this.#suspicion = suspicion;
+  }
+
+  onCalled(ctx: NodeContext, peer: NodeId): void {
+    this.#hasCalled.set(peer, true);
+    this.#dropOutdated(ctx);
+  }
+
+  /** Takes the reply to a call that this node made as incarnation `sentAs`. */
+  onReply(ctx: NodeContext, peer: NodeId, sentAs: string, reply: ExchangeMemoryReply): void {
+    const isSettled = incarnationCounter(reply.incarnation) > 0;
+    if (isSettled && reply.sharesNothing !== true && !this.#hasCalled.has(peer))
+      this.#hasCalled.set(peer, false);
+    const isWitness = isSettled && incarnationCounter(sentAs) > 0 && sentAs === ctx.incarnation;
+    if (isWitness && ctx.isRecovering && reply.crashVector !== undefined) {
+      for (const [node, incarnation] of decodeCrashVector(reply.crashVector))
+        if (node !== ctx.options.nodeId) this.#memory.takeIncarnation(node, incarnation);
+      ctx.persist(this.#memory.takeIncarnationOps(), []);
+    }
+    this.#dropOutdated(ctx);
+    if (isWitness && !this.#memory.isOutdated(peer, reply.incarnation))
+      ctx.peerNodes.get(peer).witness = reply.incarnation;
+  }
+
+  /**
+   * Stops the node if `recalled` is later than its own incarnation, and returns whether it did. The peer must have
+   * answered this node's question before, so that `recalled` has started since.
+   */
+  stopIfReplaced(ctx: NodeContext, peer: NodeId, recalled: string): boolean {
+    if (!isLaterIncarnation(recalled, ctx.incarnation)) return false;
+    const message = `storage node ${ctx.options.nodeId} runs twice: ${peer} knows a later process with this id, so this one stops. ${NEXT_STEP}`;
+    ctx.emit({ kind: 'fatal', code: 'DEPOSED', message });
+    return true;
+  }
+
+  /** Returns whether the peers' calls arrive here. If they do not, the successor may still be running. */
+  isAddressed(ctx: NodeContext): boolean {
+    const callers = [...this.#hasCalled.values()].filter(Boolean).length;
+    if (callers >= Math.min(READ_QUORUM, this.#hasCalled.size / 2)) return true;
+    if (!this.#hasWarned && ctx.now.monotonicMs - ctx.startedAtMs > CALLED_WITHIN_MS) {
+      this.#hasWarned = true;
+      const message = `storage node ${ctx.options.nodeId} has been replaced and does not vote: its peers know a later process with this id, and their calls do not arrive here`;
+      ctx.log('error', message, { nextStep: NEXT_STEP });
+    }
+    return false;
+  }
+
+  #dropOutdated(ctx: NodeContext): void {
+    for (const node of ctx.peerNodes.all()) {
+      if (node.witness === null) continue;
+      if (this.#witnessed === ctx.incarnation && !this.#memory.isOutdated(node.nodeId, node.witness))
+        continue;
+      node.witness = null;
+      this.#suspicion.forgetReportsOf(ctx, node.nodeId);
+    }
+    this.#witnessed = ctx.incarnation;
+  }
+}
