@@ -170,6 +170,7 @@ export class ServedConnection {
     this.#send({ kind: 'events', connection: this.#id, run: id, events: [event] });
     run.unconsumed += 1;
     if (run.unconsumed <= MAX_UNCONSUMED_EVENTS || run.stopper.signal.aborted) return;
+    if (this.#looking === null) this.#look();
     return new Promise((resolve) => {
       run.goOn = () => {
         run.goOn = null;
@@ -191,7 +192,8 @@ export class ServedConnection {
     this.#looking?.cancel();
     this.#looking = this.#options.timers.after(LOOK_MS, () => {
       this.#looking = null;
-      if (this.#isClosed || this.#runs.size > 0) return;
+      const waitsForClient = [...this.#runs.values()].some(({ goOn }) => goOn !== null);
+      if (this.#isClosed || (this.#runs.size > 0 && !waitsForClient)) return;
       const state = this.#state();
       if (
         state.holdsWriterLock !== this.#reported.holdsWriterLock ||
@@ -200,7 +202,7 @@ export class ServedConnection {
         this.#reported = state;
         this.#send({ kind: 'state', connection: this.#id, state });
       }
-      if (state.holdsWriterLock) this.#look();
+      if (state.holdsWriterLock || waitsForClient) this.#look();
     });
   }
 }

@@ -1,7 +1,7 @@
 /**
  * `POST v3/cursor` and `v3-protobuf/cursor` run a batch and stream its entries as the engine produces them. A
- * slow client slows the batch down. A client that stops reading is disconnected, and sooner if it holds the
- * writer lock.
+ * slow client slows the batch down. A client that stops reading is disconnected, and sooner if other
+ * writers wait for it.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { BatchEvent, Step } from '../../engine/api.ts';
@@ -17,6 +17,7 @@ import { consistencyOf } from './consistency.ts';
 import { nativeClientOf } from './native-client.ts';
 import { writeBody } from '../transport/http-reply.ts';
 import { canSendTrailers } from '../transport/http-response.ts';
+import { sendQueueOf } from '../transport/send-queue.ts';
 import { endQuietly, takeStream } from './take-stream.ts';
 import { noteIfBug, type ServerContext } from './server-context.ts';
 import type { VolumeCall } from './volume-call.ts';
@@ -79,7 +80,7 @@ async function streamBatch<T extends Part>(
     const entries: T[] = [];
     encoding.entries(event, (entry) => entries.push(entry));
     if (entries.length > 0 && !writeBody(response, encoding.cursorEntries(entries)))
-      return drained(context, stream, response);
+      return drained(stream, response);
   };
   try {
     const jsonForm = encoding.takesJson ? 'lines' : undefined;
@@ -93,13 +94,12 @@ async function streamBatch<T extends Part>(
 }
 
 /** Resolves when the response's buffer has drained or the client has disconnected. */
-export function drained(
-  context: ServerContext,
-  stream: SessionStream,
-  response: ServerResponse,
-): Promise<void> {
+export function drained(stream: SessionStream, response: ServerResponse): Promise<void> {
   return new Promise((resolve) => {
-    const stall = context.sessions.timers.after(stream.stallLimitMs, () => response.destroy());
+    const stall = stream.watchStall({
+      onStalled: () => response.destroy(),
+      progress: () => sendQueueOf(response.socket),
+    });
     const go = () => {
       stall.cancel();
       response.off('drain', go);

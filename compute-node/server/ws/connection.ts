@@ -87,7 +87,6 @@ export class WsConnection<T extends Part> {
       socket: options.socket,
       isBinary: options.encoding.isBinary,
       limits: context.limits,
-      timers: context.sessions.timers,
     });
     this.#requests = new WsRequests(options, this.#flow);
     this.#helloTimer = context.sessions.timers.after(HELLO_TIMEOUT_MS, () => {

@@ -7,7 +7,6 @@ import type { BatchEvent, Step } from '../../engine/api.ts';
 import type { Consistency } from '../../session/consistency.ts';
 import { reportError, SessionError } from '../../session/errors.ts';
 import type { Timer } from '../../../src/env/env.ts';
-import type { IdleTimers } from '../../session/idle-timers.ts';
 import type { SessionStream } from '../../session/session-stream.ts';
 import { failureOf } from '../hrana/collect-result.ts';
 import type { Part, ResultEncoding } from '../hrana/encoding.ts';
@@ -16,7 +15,6 @@ import type { WaitingEntries } from '../hrana/waiting-entries.ts';
 interface WsCursorOptions<T extends Part> {
   readonly encoding: ResultEncoding<T>;
   readonly stream: SessionStream;
-  readonly timers: IdleTimers;
   readonly bufferBytes: number;
   readonly onBug: (error: unknown) => void;
 }
@@ -124,9 +122,8 @@ export class WsCursor<T extends Part> {
   }
 
   #watchStall(): void {
-    const limitMs = this.#options.stream.stallLimitMs;
     this.#stallTimer?.cancel();
-    this.#stallTimer = this.#options.timers.after(limitMs, () => {
+    const onStalled = (limitMs: number): void => {
       this.#stall = new SessionError(
         'TIMEOUT',
         `the cursor expired: nothing was fetched from it for ${limitMs} ms`,
@@ -134,7 +131,8 @@ export class WsCursor<T extends Part> {
       );
       this.#stopper.abort();
       this.#wakeBatch?.();
-    });
+    };
+    this.#stallTimer = this.#options.stream.watchStall({ onStalled });
   }
 
   async #fetch(maxCount: number): Promise<Fetched<T>> {

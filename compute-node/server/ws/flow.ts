@@ -5,10 +5,11 @@
  */
 import type { Socket } from 'node:net';
 import { WebSocket } from 'ws';
-import type { IdleTimers } from '../../session/idle-timers.ts';
+import type { SessionStream } from '../../session/session-stream.ts';
 import type { BufferAccount } from '../hrana/buffer-budget.ts';
 import type { Body } from '../hrana/encoding.ts';
 import type { HranaLimits } from '../transport/limits.ts';
+import { sendQueueOf } from '../transport/send-queue.ts';
 
 /** How many ping intervals may pass while the socket is paused with unsent output. */
 const MAX_STALLED_PINGS = 6;
@@ -23,7 +24,6 @@ interface WsFlowOptions {
   /** The socket under the WebSocket. */
   readonly socket: Socket;
   readonly limits: HranaLimits;
-  readonly timers: IdleTimers;
 }
 
 export class WsFlow {
@@ -105,11 +105,14 @@ export class WsFlow {
     this.#options.socket.once('drain', () => this.#endDraining());
   }
 
-  /** Waits for the output to drain, or returns null if there is no need. Disconnects after `limitMs`. */
-  untilTaken(limitMs: number): Promise<void> | null {
+  /** Waits for the output to drain, or returns null if there is no need. Disconnects a stalled client. */
+  untilTaken(stream: SessionStream): Promise<void> | null {
     if (!this.#isDraining) return null;
     return new Promise((resolve) => {
-      const stall = this.#options.timers.after(limitMs, () => this.#webSocket.terminate());
+      const stall = stream.watchStall({
+        onStalled: () => this.#webSocket.terminate(),
+        progress: () => sendQueueOf(this.#options.socket),
+      });
       this.#untilDrained.push(() => {
         stall.cancel();
         resolve();

@@ -127,7 +127,7 @@ export class WsRequests<T extends Part> {
       account,
       maxResponseBytes: this.#context.limits.maxResponseBytes,
       // A batch starts only while the client keeps up with the responses.
-      beforeStart: () => this.#flow.untilTaken(stream.stallLimitMs),
+      beforeStart: () => this.#flow.untilTaken(stream),
     });
     if (checking === null) return performing;
     // A client that uses a stream for only one call closes it without waiting for the response.
@@ -208,7 +208,6 @@ export class WsRequests<T extends Part> {
     const cursor = new WsCursor({
       encoding: this.#options.encoding,
       stream: entry.stream,
-      timers: this.#context.sessions.timers,
       bufferBytes: this.#context.limits.cursorBufferBytes,
       onBug: (error) => noteIfBug(this.#context, error, 'a cursor'),
     });

@@ -3,7 +3,6 @@ import { expect, it } from 'vitest';
 import type { WebSocket } from 'ws';
 import { DEFAULT_HRANA_LIMITS } from '../../../../../compute-node/server/transport/limits.ts';
 import { WsFlow } from '../../../../../compute-node/server/ws/flow.ts';
-import { ManualTimers } from '../../../../support/manual-timers.ts';
 
 it('considers a client gone if neither a pong nor part of a message arrived since the last ping', () => {
   const socket = { bytesRead: 200 };
@@ -21,7 +20,6 @@ it('considers a client gone if neither a pong nor part of a message arrived sinc
     } as unknown as WebSocket,
     socket: socket as Socket,
     limits: DEFAULT_HRANA_LIMITS,
-    timers: new ManualTimers(),
   });
   for (let at = 0; at < 5; at++) {
     flow.ping();
