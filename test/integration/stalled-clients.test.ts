@@ -4,6 +4,8 @@ import { type IncomingMessage, request } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { createClient } from '@libsql/client';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { postJson } from '../support/clients/hrana-server.ts';
+import { until } from '../support/until.ts';
 import { RealCluster } from '../support/processes/real-cluster.ts';
 
 const ROWS =
@@ -18,7 +20,7 @@ afterAll(() => cluster?.destroy());
 
 /** Returns when the cursor's transaction has the writer lock. */
 async function openCursor(node: string, volume: string) {
-  await cluster.tidemark(['volumes', 'create', volume]);
+  await postJson(`${cluster.url()}/-/volumes`, { name: volume });
   const client = createClient({ url: `${cluster.url('compute-1')}/${volume}/` });
   await client.execute('CREATE TABLE t (x)');
   const steps = ['BEGIN IMMEDIATE', "INSERT INTO t VALUES ('cursor')", ROWS, 'COMMIT'].map((sql) => ({
@@ -30,7 +32,7 @@ async function openCursor(node: string, volume: string) {
     'response',
   )) as [IncomingMessage];
   response.on('error', () => {});
-  while (response.readableLength < 10_000) await new Promise((resolve) => setTimeout(resolve, 10));
+  await until(() => response.readableLength > 10_000);
   return {
     response,
     write: () =>

@@ -15,7 +15,7 @@ import type { InventoryEntry } from '../../../src/messages/take-over.ts';
 import { decodeManifest, decodeRetention } from '../../../src/register/codec.ts';
 import type { ManifestValue } from '../../../src/register/values.ts';
 import { whyWrongConfig } from './append.ts';
-import { countsForCommits, type NodeContext, type Request } from '../segment/context.ts';
+import type { NodeContext, Request } from '../segment/context.ts';
 import { movesDropped, whyDropped } from '../members/drops.ts';
 import type { DurableOp } from '../api/effects.ts';
 import { endBulkLoad } from './bulk-load.ts';
@@ -168,7 +168,8 @@ export function onInstall(ctx: NodeContext, { to, body }: Request<'install'>): v
   if (retention !== null) ops.push(...segment.learnRetention(retention, body.retention));
   ops.push(...endBulkLoad(ctx, segment, body.epoch));
   const { scl } = segment;
-  const hydrated = countsForCommits(ctx, segment);
+  // A writer counts this SCL. Until a replacement has caught up, its predecessor may still be counted elsewhere.
+  const hydrated = ctx.isRecovering ? segment.hasCaughtUp : segment.isHydrated;
   const { incarnation } = ctx;
   const reply = {
     to,

@@ -37,6 +37,7 @@ import { SLEEP_MUTANTS } from './table/sleep.ts';
 import { SPAN_MUTANTS } from './table/spans.ts';
 import { STANDING_LEASES } from './table/standing-leases.ts';
 import { STORAGE } from './table/storage.ts';
+import { REPLACEMENT_MUTANTS } from './table/replacements.ts';
 import { PEEK_MUTANTS } from './table/peeks.ts';
 import { TAKE_OVER_MUTANTS } from './table/take-over.ts';
 import { TENANT_MUTANTS } from './table/tenants.ts';
@@ -47,6 +48,7 @@ import { TOKEN_MUTANTS } from './table/tokens.ts';
 export const MUTANTS: readonly Mutant[] = [
   ...WRITE_PATH,
   ...TAKE_OVER_MUTANTS,
+  ...REPLACEMENT_MUTANTS,
   ...PEEK_MUTANTS,
   ...REGISTERS_AND_LEASES,
   ...STANDING_LEASES,

@@ -1,6 +1,7 @@
 /** Real written logs and storage cores in virtual time, with a network whose heartbeats a test can watch and lose. */
 import { openDirectory, type VolumeDirectory } from '../../../../compute-node/cluster/io/directory.ts';
 import { StorageLinks } from '../../../../compute-node/cluster/io/storage-links.ts';
+import { withCurrentVotes } from '../../../../compute-node/cluster/io/votes/current-votes.ts';
 import { type TakeOverVolumeOptions, takeOverVolume } from '../../../../compute-node/log/take-over/io/run.ts';
 import type { TakenOver } from '../../../../compute-node/log/take-over/taken-over.ts';
 import type { AdministeredLog } from '../../../../compute-node/log/volume-log.ts';
@@ -8,6 +9,7 @@ import { openWrittenLog } from '../../../../compute-node/log/write/io/written-lo
 import { nodeCrc32 } from '../../../../src/adapters/crc32.ts';
 import { silentLogger } from '../../../../src/adapters/logger.ts';
 import type { NodeId, PageNumber } from '../../../../src/log/lsn.ts';
+import { TidemarkError } from '../../../../src/base/errors.ts';
 import type { HeartbeatReply, HeartbeatRequest } from '../../../../src/messages/heartbeats.ts';
 import type { StreamMethod } from '../../../../src/messages/methods.ts';
 import type { ClientStream, StorageNodeClient, StreamHandlers } from '../../../../src/messages/transport.ts';
@@ -35,14 +37,21 @@ export class LeaseRig {
   answer = (node: NodeId, request: HeartbeatRequest): HeartbeatReply | null => this.deliver(node, request);
   /** The nodes whose appends are lost. */
   readonly deaf = new Set<NodeId>();
+  /** Returns true if a call fails. */
+  fails = (_node: NodeId, _method: string): boolean => false;
+  vectorOf = (node: NodeId): Uint8Array | undefined => this.storage.core(node)?.crashVector;
   /** The first volume, which rests when `start` returns. */
   log!: AdministeredLog;
   takenOver!: TakenOver;
   links!: StorageLinks;
   #cluster!: ClusterValue;
   readonly #switches: { readonly node: NodeId; readonly set: (isUp: boolean) => void }[] = [];
+  readonly #connect = withCurrentVotes(({ nodeId }) => this.#clientOf(nodeId), {
+    timers: this.compute,
+    logger: silentLogger,
+  });
   readonly #common = {
-    clients: new Map(NODES.map((node) => [node, this.#clientOf(node)])),
+    clients: new Map(TEST_NODES.map((node) => [node.nodeId, this.#connect(node)])),
     random: new SeededRandom(1),
     clock: this.compute,
     timers: this.compute,
@@ -162,7 +171,15 @@ export class LeaseRig {
     return {
       nodeId,
       call: (method, request) =>
-        new Promise((resolve) => this.#send(() => this.storage.send(nodeId, method, request, resolve))),
+        new Promise((resolve, reject) =>
+          this.#send(() => {
+            if (this.fails(nodeId, method)) reject(new TidemarkError('UNAVAILABLE', 'the call was lost'));
+            else
+              this.storage.send(nodeId, method, request, (reply) =>
+                resolve({ ...reply, crashVector: this.vectorOf(nodeId) }),
+              );
+          }),
+        ),
       openStream: (method, handlers) => this.#openStream(nodeId, method, handlers),
       close: () => {},
     };
@@ -182,9 +199,10 @@ export class LeaseRig {
       },
       send: (request) => {
         const sentOn = connection;
-        const onReply = (reply: unknown): void =>
+        const onReply = (reply: object | null): void =>
           this.compute.later(LATENCY_MS, 'reply', () => {
-            if (reply !== null && connection === sentOn) handlers.onReply(reply as never);
+            if (reply !== null && connection === sentOn)
+              handlers.onReply({ ...reply, crashVector: this.vectorOf(node) } as never);
           });
         if (method === 'heartbeat') {
           this.heartbeats.push({ node, request: request as HeartbeatRequest });

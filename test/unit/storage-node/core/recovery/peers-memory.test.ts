@@ -138,6 +138,9 @@ describe('a node restored from an old disk image', () => {
     cluster.advance(REPORTED_MS);
     cluster.putBack(A, image);
     cluster.pump();
+    // The node waits for its peers' next calls, which show that no successor has its address.
+    expect(incarnationCounter(cluster.core(A)?.incarnation ?? '')).toBe(0);
+    cluster.advance(50);
     // Nothing else had changed, so only the incarnations reveal the rollback.
     expect(cluster.core(A)?.isIntact).toBe(false);
     expect(incarnationCounter(cluster.core(A)?.incarnation ?? '')).toBeGreaterThan(before);

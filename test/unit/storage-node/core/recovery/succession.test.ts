@@ -1,0 +1,117 @@
+/** The rules for a storage node that replaces another. The simulator runs both machines (faults/replacement.ts). */
+import { expect, it } from 'vitest';
+import type { NodeId, PgIndex } from '../../../../../src/log/lsn.ts';
+import { decodeCrashVector } from '../../../../../src/messages/crash-vector.ts';
+import { StorageCluster, TEST_CLUSTER, TEST_NODES } from '../../../../support/storage/storage-cluster.ts';
+import { TestVolume } from '../../../../support/storage/storage-volume.ts';
+
+const [A, B, C, D, E, F] = TEST_NODES.map(({ nodeId }) => nodeId) as [
+  NodeId,
+  NodeId,
+  NodeId,
+  NodeId,
+  NodeId,
+  NodeId,
+];
+
+function opened() {
+  const cluster = new StorageCluster();
+  const volume = new TestVolume();
+  for (const node of cluster.nodeIds) cluster.ask(node, 'install', volume.install());
+  cluster.advance(1_200);
+  const core = (node: NodeId) => cluster.core(node)!;
+  const segment = (node: NodeId) => core(node).segments.get(volume.volume, 0 as PgIndex)!;
+  /** Calls `to` as another process with the id `nodeId`. */
+  const callAs = (nodeId: NodeId, incarnation: string, to: NodeId, progress = 0) =>
+    cluster.call(to, 'exchangeMemory', {
+      clusterId: TEST_CLUSTER,
+      nodeId,
+      incarnation,
+      progress,
+      segments: [],
+      registers: [],
+      asks: null,
+      recalls: null,
+    });
+  return { cluster, volume, core, segment, callAs };
+}
+
+it('a witness responds only once it has stored the incarnation', () => {
+  const { cluster, core, callAs } = opened();
+  cluster.crash(A);
+  cluster.stalledDisks.add(C);
+  expect(callAs(A, '9.new', C)).toBeNull();
+  callAs(A, '9.new', B);
+  cluster.restart(B);
+  cluster.advance(2_500);
+  expect(decodeCrashVector(core(B).crashVector!).get(A)).toBe('9.new');
+});
+
+it('a running node stops when a peer knows its successor', () => {
+  const { cluster, callAs } = opened();
+  callAs(A, '9.new', B);
+  expect(() => cluster.advance(16_000)).toThrow(`storage node ${A} runs twice: ${B} knows a later process`);
+});
+
+it("a predecessor's reports do not make its successor suspect", () => {
+  const { cluster, core, callAs } = opened();
+  const old = core(A).incarnation;
+  cluster.restart(A);
+  cluster.pump();
+  callAs(A, old, B, 1_000);
+  expect(cluster.logs.at(-1)).toMatchObject({
+    node: B,
+    message: expect.stringContaining('replaced'),
+    fields: { peer: A },
+  });
+  cluster.restart(A);
+  cluster.pump();
+  expect(core(A).isIntact).toBe(true);
+});
+
+it('a replacement does not recover from a process that has been replaced too', () => {
+  const { cluster, core, segment, callAs } = opened();
+  for (const node of [E, F]) cluster.crash(node);
+  // D has a successor, which only B knows. D's own calls hang, so it does not find out.
+  const step = core(D).step.bind(core(D));
+  core(D).step = (event, now) => (event.kind === 'peer-reply' ? [] : step(event, now));
+  callAs(D, '9.new', B);
+  cluster.wipe(A);
+  cluster.advance(10_000);
+  expect([core(A).isSuspect, segment(A).isQuarantined]).toEqual([true, true]);
+  cluster.restart(E);
+  cluster.advance(10_000);
+  expect(core(A).isIntact).toBe(true);
+});
+
+it('a replacement discards what a process reported before it turned out to be replaced', () => {
+  const { cluster, core, segment, callAs } = opened();
+  for (const node of [E, F]) cluster.crash(node);
+  for (const node of [A, B]) cluster.wipe(node);
+  cluster.advance(8_000);
+  cluster.crash(D);
+  cluster.restart(E);
+  callAs(D, '9.new', E);
+  cluster.advance(10_000);
+  expect([core(A).isSuspect, segment(A).isQuarantined]).toEqual([true, true]);
+});
+
+it('a replacement counts for commits only once it has caught up with three witnesses', () => {
+  const { cluster, volume } = opened();
+  for (const node of [E, F]) cluster.crash(node);
+  for (const node of [A, B]) cluster.wipe(node);
+  cluster.advance(8_000);
+  expect(cluster.ask(A, 'install', volume.install())).toMatchObject({ refusal: null, hydrated: false });
+  cluster.restart(E);
+  cluster.advance(10_000);
+  expect(cluster.ask(A, 'install', volume.install())).toMatchObject({ refusal: null, hydrated: true });
+});
+
+it('a replacement adopts a promise that its predecessor could report to no peer', () => {
+  const { cluster, volume, segment } = opened();
+  const epoch = { number: 7, writerId: 'z' };
+  for (const node of [A, B, C, D]) cluster.ask(node, 'fence', volume.fence(0, epoch));
+  cluster.wipe(A);
+  cluster.advance(8_000);
+  expect([segment(A).isQuarantined, segment(A).promised]).toEqual([false, epoch]);
+});
