@@ -2,7 +2,7 @@
  * Decides from the crash vectors of all storage nodes which of their incarnations may vote.
  *
  * Invariants
- * 1. An incarnation is outdated while another node's vector has a later one.
+ * 1. An incarnation is outdated while the vector of another node of its cluster has a later one.
  * 2. A vector only grows, so replies may arrive in any order. It is replaced when its node has a new incarnation, so
  *    that the numbers of a cluster that was restored from older disks become valid again.
  * 3. One incarnation of a node has admitted votes. `onOutdated` withdraws them before a vote is admitted that shows a
@@ -10,11 +10,11 @@
  */
 import { isLaterIncarnation } from '../../src/log/incarnation.ts';
 import type { NodeId } from '../../src/log/lsn.ts';
-import { decodeCrashVector } from '../../src/messages/crash-vector.ts';
+import { type CrashVector, decodeCrashVector } from '../../src/messages/crash-vector.ts';
 import { sameBytes } from '../../src/register/bytes.ts';
 
 export class KnownIncarnations {
-  readonly #vectors = new Map<NodeId, Map<NodeId, string>>();
+  readonly #vectors = new Map<NodeId, CrashVector>();
   /** The last admitted vote of each node. Nearly every vote has the same vector, and needs no decoding. */
   readonly #admitted = new Map<NodeId, { readonly bytes: Uint8Array; readonly incarnation: string }>();
   readonly #onOutdated: (node: NodeId) => void;
@@ -27,12 +27,12 @@ export class KnownIncarnations {
   admit(voter: NodeId, bytes: Uint8Array): boolean {
     const last = this.#admitted.get(voter);
     if (last !== undefined && sameBytes(last.bytes, bytes)) return true;
-    const vector = new Map(decodeCrashVector(bytes));
+    const { clusterId, incarnations: vector } = decodeCrashVector(bytes);
     const incarnation = vector.get(voter) ?? '';
-    const before = this.#vectors.get(voter);
+    const before = this.#vectors.get(voter)?.incarnations;
     for (const [node, known] of before?.get(voter) === incarnation ? before : [])
       if (isLaterIncarnation(known, vector.get(node) ?? '')) vector.set(node, known);
-    this.#vectors.set(voter, vector);
+    this.#vectors.set(voter, { clusterId, incarnations: vector });
     for (const [node, { incarnation: earlier }] of this.#admitted) {
       if (node === voter ? earlier === incarnation : !this.#isOutdated(node, earlier)) continue;
       this.#admitted.delete(node);
@@ -45,8 +45,10 @@ export class KnownIncarnations {
   }
 
   #isOutdated(node: NodeId, incarnation: string): boolean {
-    for (const [witness, vector] of this.#vectors)
-      if (witness !== node && isLaterIncarnation(vector.get(node) ?? '', incarnation)) return true;
+    const own = this.#vectors.get(node);
+    for (const { clusterId, incarnations } of this.#vectors.values())
+      if (clusterId === own?.clusterId && isLaterIncarnation(incarnations.get(node) ?? '', incarnation))
+        return true;
     return false;
   }
 }

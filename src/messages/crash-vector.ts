@@ -4,22 +4,31 @@
  */
 import type { NodeId } from '../log/lsn.ts';
 
-export type CrashVector = ReadonlyMap<NodeId, string>;
+export interface CrashVector {
+  /** A wrong address may lead to another cluster that has the same ids. */
+  readonly clusterId: string;
+  readonly incarnations: Map<NodeId, string>;
+}
 
 /** A reply has no vector while its node is starting, or if the node runs a release before 0.8.0. */
 export interface Vote {
   readonly crashVector?: Uint8Array;
 }
 
-export function encodeCrashVector(vector: Iterable<readonly [NodeId, string]>): Uint8Array {
-  return new TextEncoder().encode([...vector].map((entry) => entry.join('=')).join(' '));
+const ENTRY = /^[\w.-]{1,64}=\d{1,15}\.[^=]{1,64}$/;
+
+export function encodeCrashVector(
+  clusterId: string,
+  incarnations: readonly (readonly [string, string])[],
+): Uint8Array {
+  return new TextEncoder().encode([clusterId, ...incarnations.map((entry) => entry.join('='))].join(' '));
 }
 
 /** Skips malformed entries. */
 export function decodeCrashVector(bytes: Uint8Array): CrashVector {
-  const entries = new TextDecoder()
-    .decode(bytes)
-    .split(' ')
-    .filter((entry) => /^[\w.-]{1,64}=\d{1,15}\.[^=]{1,64}$/.test(entry));
-  return new Map(entries.map((entry) => entry.split('=') as [NodeId, string]));
+  const [clusterId = '', ...entries] = new TextDecoder().decode(bytes).split(' ');
+  const pairs = entries
+    .filter((entry) => ENTRY.test(entry))
+    .map((entry) => entry.split('=') as [NodeId, string]);
+  return { clusterId, incarnations: new Map(pairs) };
 }

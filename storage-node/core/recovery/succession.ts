@@ -48,7 +48,7 @@ export class Succession {
       this.#hasCalled.set(peer, false);
     const isWitness = isSettled && incarnationCounter(sentAs) > 0 && sentAs === ctx.incarnation;
     if (isWitness && ctx.isRecovering && reply.crashVector !== undefined) {
-      for (const [node, incarnation] of decodeCrashVector(reply.crashVector))
+      for (const [node, incarnation] of decodeCrashVector(reply.crashVector).incarnations)
         if (node !== ctx.options.nodeId) this.#memory.takeIncarnation(node, incarnation);
       ctx.persist(this.#memory.takeIncarnationOps(), []);
     }

@@ -6,11 +6,11 @@ import { encodeCrashVector } from '../../../../../src/messages/crash-vector.ts';
 import { LeaseRig, NODES } from '../../../../support/log/lease-cases/rig.ts';
 
 const [OLD, A, B, WITNESS, C, D] = NODES as [NodeId, NodeId, NodeId, NodeId, NodeId, NodeId];
-const vector = (entries: Record<string, string>) =>
-  encodeCrashVector(Object.entries(entries) as [NodeId, string][]);
+const vector = (entries: Record<string, string>, clusterId = 'ours') =>
+  encodeCrashVector(clusterId, Object.entries(entries));
 
 function replaceOld(rig: LeaseRig): void {
-  const knowing = vector({ [WITNESS]: rig.core(WITNESS).incarnation, [OLD]: '9.new' });
+  const knowing = vector({ [WITNESS]: rig.core(WITNESS).incarnation, [OLD]: '9.new' }, rig.links.clusterId);
   rig.vectorOf = (node) => (node === WITNESS ? knowing : rig.core(node).crashVector);
 }
 
@@ -90,4 +90,10 @@ it('keeps what an overtaken vote does not know, and orders equal counters', () =
     true,
     true,
   ]);
+});
+
+it('ignores what a node of another cluster knows of the same ids', () => {
+  const known = new KnownIncarnations(() => {});
+  known.admit(WITNESS, vector({ [WITNESS]: '1.w', [OLD]: '9.b' }, 'theirs'));
+  expect(known.admit(OLD, vector({ [OLD]: '1.a' }))).toBe(true);
 });

@@ -44,7 +44,7 @@ it('a witness responds only once it has stored the incarnation', () => {
   callAs(A, '9.new', B);
   cluster.restart(B);
   cluster.advance(2_500);
-  expect(decodeCrashVector(core(B).crashVector!).get(A)).toBe('9.new');
+  expect(decodeCrashVector(core(B).crashVector!).incarnations.get(A)).toBe('9.new');
 });
 
 it('a running node stops when a peer knows its successor', () => {
@@ -57,7 +57,7 @@ it("a predecessor's reports do not make its successor suspect", () => {
   const { cluster, core, callAs } = opened();
   const old = core(A).incarnation;
   cluster.restart(A);
-  cluster.pump();
+  cluster.advance(600);
   callAs(A, old, B, 1_000);
   expect(cluster.logs.at(-1)).toMatchObject({
     node: B,
