@@ -452,7 +452,7 @@ export class SimComputeNode implements LinkAcceptor {
     const clients = new Map(
       voters.map((nodeId) => [
         nodeId,
-        new SimClient({ nodeId, caller, host: hostOf(nodeId), links, tap: () => {} }),
+        new SimClient({ nodeId, caller, host: () => hostOf(nodeId, this.process), links, tap: () => {} }),
       ]),
     );
     return new ClusterClock({ machine: caller, timers: caller, computeId, clients, voters, logger });
