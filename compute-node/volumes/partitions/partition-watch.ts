@@ -39,6 +39,8 @@ export class PartitionWatch {
   #withdrawal: string | null = null;
   /** How long a ready peer has had the write quorum that this node lacks. */
   #outdoneMs = 0;
+  /** The last peer in favour of which this node withdrew because they were separated. */
+  #favoured = { computeId: '', untilMs: 0 };
 
   constructor(options: PartitionWatchOptions) {
     this.#options = options;
@@ -77,8 +79,12 @@ export class PartitionWatch {
     return this.#table.reports.map(peerOf);
   }
 
+  /** The running nodes that this one cannot reach, under the names that operators know. */
   get unreached(): readonly Peer[] {
-    return this.#table.unreached.map(peerOf);
+    return this.#table.unreached.map(({ computeId, url }) => ({
+      computeId: nameOfIncarnation(computeId),
+      url,
+    }));
   }
 
   /** The nodes that can open volumes for this one while it has no write quorum. */
@@ -107,7 +113,9 @@ export class PartitionWatch {
       .get(node)
       ?.call('status', request, { timeoutMs: EXCHANGE_TIMEOUT_MS })
       .catch(() => undefined);
-    if (this.#timer !== null) for (const report of reply?.peerReports ?? []) this.#table.take(report);
+    if (this.#timer === null) return reply;
+    if (reply === undefined) links.heartbeats.ping([node]);
+    for (const report of reply?.peerReports ?? []) this.#table.take(report);
     return reply;
   }
 
@@ -121,7 +129,8 @@ export class PartitionWatch {
     this.#own = this.#assess(reports);
     this.#taker.onTick(TICK_MS, reports.filter(isOffering));
     const isTroubled = [this.#own, ...reports].some((report) => !report.hasWriteQuorum || isOffering(report));
-    this.#options.links.heartbeats.ping(isTroubled ? 'all' : 'silent');
+    const { heartbeats, clients } = this.#options.links;
+    heartbeats.ping(isTroubled ? clients.keys() : heartbeats.silentFor(1));
     const isUrgent = isTroubled || newsOf(before) !== newsOf(this.#own);
     if (isUrgent && reports.length > 0) this.#exchangeWithAll();
   }
@@ -150,7 +159,14 @@ export class PartitionWatch {
     if (abler !== undefined && this.#outdoneMs > deadlinesOf(this.#options.timers).stalledMs + ROUND_TRIP_MS)
       return `fewer than four storage nodes answer this node, while ${peerText(abler)} has a write quorum`;
     const preferred = preferredPeer(own, reports);
-    if (preferred === undefined) return null;
+    const nowMs = this.#options.clock.now().monotonicMs;
+    if (preferred === undefined) {
+      // While the peer takes this node's last volume over, neither reports that it is a primary.
+      const { computeId, untilMs } = this.#favoured;
+      const lingers = nowMs < untilMs && reports.some((peer) => peer.computeId === computeId && peer.isReady);
+      return lingers ? this.#withdrawal : null;
+    }
+    this.#favoured = { computeId: preferred.computeId, untilMs: nowMs + ROUND_TRIP_MS };
     return own.unreachedPeers.includes(preferred.computeId)
       ? `this node cannot reach ${peerText(preferred)}, which stays in service`
       : `${peerText(preferred)} cannot reach this node at ${own.url}, and stays in service`;
@@ -165,7 +181,7 @@ export class PartitionWatch {
   }
 }
 
-export function peerText({ computeId, url }: Peer): string {
+function peerText({ computeId, url }: Peer): string {
   return `compute node ${nameOfIncarnation(computeId)} at ${url}`;
 }
 

@@ -68,7 +68,8 @@ export class PeerTable {
       if (entry.failures === MAX_FAILURES)
         logger.log('warn', 'another compute node is running, but this one cannot reach it', {
           ...fields,
-          error,
+          error: (error as Error).cause ?? error,
+          nextStep: 'Check the network between the two, and its --advertise-url.',
         });
     }
     entry.nextDialMs = startedMs + DIAL_PAUSE_MS;

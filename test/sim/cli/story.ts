@@ -1,6 +1,6 @@
 /**
- * A story is a simulated run with its own clients, operator, faults and checks: regions, a deployment or names.
- * `npm run sim -- regions|deployments|names [--seeds N] [--from S] [--bias JSON] [--trace]` runs seeds of one, and
+ * A story is a simulated run with its own clients, operator, faults and checks: liveness, regions, a deployment or names.
+ * `npm run sim -- liveness|regions|deployments|names [--seeds N] [--from S] [--bias JSON] [--trace]` runs seeds of one, and
  * reports how often a fault hit each step. `--bias` overrides fields of the scenario.
  */
 import { parseArgs } from 'node:util';

@@ -3,6 +3,7 @@
  * themselves, and all other faults stay. A cluster that recovers only when everything is repaired fails here.
  */
 import { StorageProbe } from '../../../compute-node/monitoring/storage-probe.ts';
+import { isTidemarkError } from '../../../src/base/errors.ts';
 import { playSeed, type Story, type StoryResult } from '../cli/story.ts';
 import { SimCluster } from '../cluster/cluster.ts';
 import type { SimComputeNode } from '../cluster/compute-node.ts';
@@ -14,8 +15,9 @@ export interface LivenessBias {
   /**
    * The fault that is added to the random ones: a primary keeps three storage nodes, or two compute nodes are
    * separated. An `outage` leaves three storage nodes to every compute node, and has no core and no random faults.
+   * `failover` is like `primary` without random faults, but an operator moves the volume at once.
    */
-  readonly aim?: 'none' | 'primary' | 'peers' | 'outage';
+  readonly aim?: 'none' | 'primary' | 'failover' | 'peers' | 'outage';
   readonly randomFaults?: number;
 }
 
@@ -68,7 +70,7 @@ class LivenessStory implements Story {
     const { world, computes, workloads } = cluster;
     const chance = world.chance('liveness');
     const { aim, randomFaults } = {
-      aim: chance.pick(['none', 'primary', 'primary', 'primary', 'peers', 'peers', 'outage']),
+      aim: chance.pick(['none', 'primary', 'primary', 'failover', 'peers', 'peers', 'outage']),
       randomFaults: chance.pick([0, 2, 5, 12]),
       ...this.#bias,
     };
@@ -80,20 +82,21 @@ class LivenessStory implements Story {
       await workload.untilThrough('write', () => [i === 0 ? primary : healthy]);
       if (chance.chance(0.8)) workload.start();
     }
-    await this.#pause(chance.between(500, 3_000));
+    await this.#pause(chance.between(2_500, 4_500));
 
     const nodes = cluster.nodes.map(({ nodeId }) => nodeId);
     const core = aim === 'outage' ? [] : [healthy.computeId, ...chance.some(nodes, 4)];
     world.note('fault', () => `aims at ${aim}; the core is ${core.join(' ')}`);
-    const faultsMs = chance.pick([10, 2_000, 8_000]);
+    const faultsMs = aim === 'failover' ? 10 : chance.pick([10, 2_000, 8_000]);
     const faults = new HalfFailures(cluster, core, world.nowMs + faultsMs);
-    const deprived = aim === 'outage' ? computes : aim === 'primary' ? [primary] : [];
+    const deprived = aim === 'outage' ? computes : aim === 'primary' || aim === 'failover' ? [primary] : [];
     for (const node of chance.some(nodes, 3))
       for (const { computeId } of deprived) faults.deprive(computeId, node);
     if (aim === 'peers') faults.partition(primary.computeId, healthy.computeId);
-    if (aim !== 'outage') faults.planRandom(randomFaults);
+    if (aim !== 'outage' && aim !== 'failover') faults.planRandom(randomFaults);
     await this.#pause(faultsMs);
-    await (aim === 'outage' ? this.#checkOutage(primary) : this.#checkCore(healthy));
+    if (aim === 'failover') await this.#checkFailover(primary, healthy);
+    else await (aim === 'outage' ? this.#checkOutage(primary) : this.#checkCore(healthy));
     this.counts.set(`done runs that aim at ${aim}`, 1);
   }
 
@@ -110,8 +113,26 @@ class LivenessStory implements Story {
     await this.#pause(WATCH_MS);
     const ready = computes.filter((compute) => this.#isReady(compute));
     if (ready.length === 0) world.violate('readiness', 'no compute node is ready');
-    for (const compute of ready) await this.#commit(compute, () => false);
+    for (const compute of ready) await this.#commit(compute, () => !this.#isReady(compute));
+    if (!isSeparated && !this.#isReady(healthy)) world.violate('readiness', 'the healthy node has withdrawn');
     await this.#requireNoTakeover();
+  }
+
+  /** The operator can move the volume to the healthy node, but an attempt to move it back must leave it open there. */
+  async #checkFailover(primary: SimComputeNode, healthy: SimComputeNode): Promise<void> {
+    const { world, workloads, computes } = this.#cluster;
+    const name = workloads[0]?.name ?? '';
+    // A third node could take the volume first.
+    for (const other of computes) if (other !== primary && other !== healthy) other.kill();
+    await this.#require('a failover', primary.failOver(name, healthy));
+    await this.#commit(healthy, () => false);
+    for (const workload of workloads) workload.stop();
+    await this.#pause(WATCH_MS);
+    await this.#commit(healthy, () => false);
+    const engine = healthy.engines.get(name);
+    const refusal: unknown = await healthy.failOver(name, primary).catch((error: unknown) => error);
+    if (!isTidemarkError(refusal, 'NO_QUORUM') || engine?.isEnded !== false)
+      world.violate('failover', `${name} was closed for a node without a quorum: ${refusal}`);
   }
 
   /** No node can do better than the primary, so it must keep the volume and stay ready for reads. */

@@ -5,6 +5,7 @@
  * If two redundant lines enforce one rule, the mutant removes both and says so in its `rule`.
  */
 import type { DeploymentScenario } from '../deployments/run-seed.ts';
+import type { LivenessBias } from '../liveness/run-seed.ts';
 import type { RegionScenario } from '../regions/run-seed.ts';
 import type { SeedOptions } from '../run-seed.ts';
 import type { ArenaName } from './arenas/arenas.ts';
@@ -30,6 +31,7 @@ export interface Mutant {
   /** Biases the simulator's scenario so that it exercises the rule often, or selects a test or a case. */
   readonly hint?:
     | SeedBias
+    | LivenessBias
     | Partial<RegionScenario>
     | Partial<DeploymentScenario>
     | { readonly title: string; readonly file: string };

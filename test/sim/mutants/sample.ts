@@ -8,7 +8,13 @@ import { type Mutant, runsSources } from './mutant.ts';
 /** These cases race real threads or timers, so a busy machine could change a verdict. */
 const IN_REAL_TIME = /\/(?:move|leveldb|region)-cases\b/;
 /** A search of these arenas can take many minutes, so their mutants are sampled only with a stored cost. */
-const WHOLE_CLUSTERS: ReadonlySet<ArenaName> = new Set(['cluster', 'regions', 'deployments', 'names']);
+const WHOLE_CLUSTERS: ReadonlySet<ArenaName> = new Set([
+  'cluster',
+  'liveness',
+  'regions',
+  'deployments',
+  'names',
+]);
 /** Every sample checks that the simulator notices a write that is not durable. */
 const ALWAYS = 'ack-before-sync';
 /** The assumed cost of any other mutant that has no stored catch. */

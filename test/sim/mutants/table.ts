@@ -24,6 +24,7 @@ import { USAGE_MUTANTS } from './table/usage.ts';
 import { PREVIEW_MUTANTS } from './table/previews.ts';
 import { ONLINE_MIGRATION_MUTANTS } from './table/online-migrations.ts';
 import { NAME_MUTANTS } from './table/names.ts';
+import { PARTITION_MUTANTS } from './table/partitions.ts';
 import { PEERS_MEMORY } from './table/peers-memory.ts';
 import { PARKING_MUTANTS } from './table/parking.ts';
 import { POOL_MUTANTS } from './table/pool.ts';
@@ -54,6 +55,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...STANDING_LEASES,
   ...TENANT_MUTANTS,
   ...NAME_MUTANTS,
+  ...PARTITION_MUTANTS,
   ...STORAGE,
   ...LEVELDB_MUTANTS,
   ...PEERS_MEMORY,

@@ -20,6 +20,12 @@ const ARENAS = {
       hint,
       (await import('../../names/run-seed.ts')).runNameSeed,
     ),
+  /** A whole cluster with faults that last for ever. */
+  liveness: async (hint: Hint) =>
+    (await import('./deployments.ts')).deployments(
+      hint,
+      (await import('../../liveness/run-seed.ts')).runLivenessSeed,
+    ),
   /** Storage cores on random timelines, with backtracks, pins and GC. */
   pages: async () => (await import('./pages.ts')).pages,
   /** Storage cores during membership changes. */
