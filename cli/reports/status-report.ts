@@ -1,4 +1,5 @@
 /** Formats the cluster status for display. */
+import type { TopologyNode } from '../../compute-node/monitoring/topology.ts';
 import type { HistoryWindow } from '../../compute-node/timelines/api.ts';
 import type { ClusterReport, NodeReport, VolumeReport } from '../../compute-node/server/admin/api.ts';
 import { formatWindow, pointInTimeText } from '../terminal/points-in-time.ts';
@@ -42,7 +43,7 @@ export function renderStatus(received: ClusterReport, style: Style): string {
     style.bold('Volumes'),
     isSummary(report) ? summaryText(report) : volumesText(report, style),
     ...(report.isComplete === false
-      ? [style.yellow('The volumes cannot be listed now, so this covers only those that are open here.\n')]
+      ? [style.yellow('The volumes cannot be listed now, so those that are not open here may be missing.\n')]
       : []),
     ...concerns(report, style),
   ];
@@ -54,14 +55,15 @@ export function isSummary({ attention, total }: ClusterReport): boolean {
   return attention !== undefined && total !== undefined;
 }
 
-function summaryText({ attention, total, computeNodes = [] }: ClusterReport): string {
+function summaryText({ attention, total, computeNodes = [], isComplete }: ClusterReport): string {
+  const isKnown = isComplete !== false && computeNodes.every(({ reachable }) => reachable);
   const open = computeNodes.reduce((sum, { counts }) => sum + (counts?.holder ?? 0), 0);
   const kinds = Object.entries(attention?.counts ?? {}).map(([kind, count]) => `${count} ${kind}`);
   const needs =
     total === 0
-      ? 'None needs attention'
+      ? `None ${isKnown ? 'needs' : 'is known to need'} attention`
       : `${total} ${total === 1 ? 'needs' : 'need'} attention: ${kinds.join(', ')}`;
-  return `  ${attention?.volumes} in all, ${open} open. ${needs}.\n  For details, run \`tidemark status\` with a name, a pattern or --all.\n`;
+  return `  ${attention?.volumes} ${isComplete === false ? 'known' : 'in all'}, ${open} open. ${needs}.\n  For details, run \`tidemark status\` with a name, a pattern or --all.\n`;
 }
 
 function concerns({ attention }: ClusterReport, style: Style): readonly string[] {
@@ -107,17 +109,17 @@ function computeNodes({ computeNodes: nodes = [] }: ClusterReport, style: Style)
       volumes.filter(({ role }) => role === 'holder').map(({ name, vdl }) => [name, vdl] as const),
     ),
   );
-  const rows = nodes.map(({ computeId, url, label, volumes, reachable, balance, counts }) => {
+  const rows = nodes.map((node) => {
+    const { computeId, url, label, volumes, balance, counts } = node;
     const held = volumes.filter(({ role }) => role === 'holder').map(({ name }) => name);
     const followed = volumes
       .filter(({ role }) => role === 'follower')
       .map(({ name, vdl }) => `${name}${lagText((newest.get(name) ?? vdl) - vdl)}`);
-    const state = reachable ? style.green('up') : style.red('unreachable');
     return [
       computeId,
       url,
       label ?? '',
-      state,
+      computeStateText(node, style),
       balance?.load.toFixed(2) ?? '',
       listText(held, counts?.holder),
       listText(followed, counts?.follower),
@@ -125,6 +127,15 @@ function computeNodes({ computeNodes: nodes = [] }: ClusterReport, style: Style)
   });
   const head = ['compute node', 'address', 'label', 'state', 'load', 'primary of', 'replica of'];
   return [style.bold('Compute nodes'), tableText(head, rows, new Set([4]), style)];
+}
+
+function computeStateText({ reachable, unreachedPeers, withdrawal }: TopologyNode, style: Style): string {
+  if (!reachable) return style.red('unreachable');
+  const problems = [
+    ...(withdrawal === undefined ? [] : ['not ready']),
+    ...(unreachedPeers === undefined ? [] : [`cannot reach ${listText(unreachedPeers)}`]),
+  ];
+  return problems.length > 0 ? style.yellow(problems.join(', ')) : style.green('up');
 }
 
 /** Returns the table of the latest moves that balanced the load, or nothing if there were none. */
@@ -250,6 +261,8 @@ function shareText(hydrating: readonly { hydratedPages: number; hydrationPages: 
 /** What the report says about one volume outside its own entry. */
 interface VolumeFacts {
   readonly primary: string | undefined;
+  /** What to say if no primary is known. */
+  readonly closedText: string;
   readonly window: HistoryWindow | undefined;
   /** The volume's segments on each storage node that has some. */
   readonly keepers: readonly (readonly SegmentStatus[])[];
@@ -257,10 +270,12 @@ interface VolumeFacts {
 }
 
 function volumesText(
-  { volumes, nodes, windows, computeNodes = [], total }: ClusterReport,
+  { volumes, nodes, windows, computeNodes = [], total, isComplete }: ClusterReport,
   style: Style,
 ): string {
+  if (volumes.length === 0 && isComplete === false) return '  unknown\n';
   if (volumes.length === 0) return total === undefined ? '  none yet\n' : '  none matches\n';
+  const closedText = closedTextOf(computeNodes, isComplete);
   const primaries = new Map<string, string>();
   for (const node of computeNodes.toReversed())
     for (const { name, role } of node.volumes) if (role === 'holder') primaries.set(name, node.computeId);
@@ -278,18 +293,27 @@ function volumesText(
       .filter(({ length }) => length > 0);
     // Only the most recently used volumes have a window in the report.
     const isBrief = hasMany && window === undefined;
-    return volumeText(volume, { primary: primaries.get(volume.name), window, keepers, isBrief }, style);
+    return volumeText(
+      volume,
+      { primary: primaries.get(volume.name), closedText, window, keepers, isBrief },
+      style,
+    );
   });
   return texts.join('\n');
+}
+
+function closedTextOf(computeNodes: readonly TopologyNode[], isComplete = true): string {
+  const silent = computeNodes.filter(({ reachable }) => !reachable).map(({ computeId }) => computeId);
+  if (silent.length > 0)
+    return `unknown: not open here, but ${listText(silent)} ${silent.length === 1 ? 'does' : 'do'} not respond`;
+  return isComplete ? 'not open: opens on first use' : 'unknown: not open here';
 }
 
 function volumeText(volume: VolumeReport, facts: VolumeFacts, style: Style): string {
   const { status, engine } = volume;
   if (status === null) {
     const where =
-      facts.primary === undefined
-        ? 'not open: opens on first use'
-        : `its primary is compute node ${facts.primary}`;
+      facts.primary === undefined ? facts.closedText : `its primary is compute node ${facts.primary}`;
     return `  ${style.bold(volume.name)}   ${style.dim(volume.open ? 'opening' : where)}\n`;
   }
   const lines = [

@@ -16,5 +16,6 @@ export async function statusOverview(admin: AdminClient): Promise<ClusterReport>
   if (attention === undefined || attention.volumes > MAX_SHOWN_VOLUMES) return report;
   if (!isComplete && nodes.some(({ status }) => (status?.totals?.segments ?? 0) > MAX_SHOWN_SEGMENTS))
     return report;
-  return { ...(await admin.status()), attention };
+  // The whole status may list the volumes from a cache, and up to release 0.7.0 it does not say whether it is complete.
+  return { ...(await admin.status()), attention, ...(isComplete === false && { isComplete }) };
 }

@@ -23,6 +23,8 @@ export interface LiveStatus {
   readonly computeId: string;
   /** That node's role for the volume, or null if it knows of no node that has the volume open. */
   readonly role: 'holder' | 'follower' | null;
+  /** If no primary was found: the running compute nodes that could not be asked. Absent if there are none. */
+  readonly unreachedPeers?: readonly string[];
   /** NO_LSN if the VDL is unknown. */
   readonly vdl: Lsn;
   /** The newest LSN. It equals `vdl` except on the primary, which alone knows of records not yet durable. */

@@ -85,11 +85,17 @@ export class Monitor {
     });
     if (own || local.role === 'holder') return withHungDisks(local, this.#hungDisks);
     const search = { primary: locator.primaryOf(name), others: computeNodes, credentials };
-    return withHungDisks((await liveStatusOfPrimary(name, search)) ?? local, this.#hungDisks);
+    const found = (await liveStatusOfPrimary(name, search)) ?? { ...local, ...this.#unreached() };
+    return withHungDisks(found, this.#hungDisks);
+  }
+
+  #unreached(): Pick<OwnTopology, 'unreachedPeers'> {
+    const { unreachedNames } = this.#options.partitions;
+    return unreachedNames.length === 0 ? {} : { unreachedPeers: unreachedNames };
   }
 
   ownTopology({ page, hasConcerns }: TopologyRequest): OwnTopology {
-    const { self, volumes, replicas, balancer, clock } = this.#options;
+    const { self, volumes, replicas, balancer, clock, partitions } = this.#options;
     const opened = volumes.opened();
     const asPrimary = opened.map(({ name, log }) => ({ name, role: 'holder' as const, vdl: log.vdl }));
     const asReplica = replicas.logs().map(({ name, vdl }) => ({
@@ -102,6 +108,8 @@ export class Monitor {
       ...self,
       volumes: [...asPrimary, ...asReplica],
       balance: balancer.status,
+      ...this.#unreached(),
+      ...(partitions.withdrawal !== null && { withdrawal: partitions.withdrawal }),
       clocks: clock.offsets,
       ...(global.length === 0 ? {} : { global }),
       ...(hasConcerns && { concerns: concernsOfLogs(opened, clock.now().wallMicros) }),
@@ -113,6 +121,7 @@ export class Monitor {
     return readTopology(
       this.ownTopology(request),
       this.#options.computeNodes,
+      this.#options.partitions.running,
       this.#options.credentials,
       this.#options.deadlines,
       request,

@@ -49,8 +49,6 @@ export interface Attention {
 }
 
 export interface StatusPage extends ComputeNodeStatus, PageEnd {
-  /** False if the volumes could not be listed, so that only those that are open on this node are known. */
-  readonly isComplete: boolean;
   readonly computeNodes: readonly TopologyNode[];
   readonly backup: BackupStatus | null;
   readonly attention?: Attention;

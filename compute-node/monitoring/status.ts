@@ -17,6 +17,8 @@ import type { OpenedVolume } from '../volumes/registry.ts';
 export interface ComputeNodeStatus {
   readonly clusterId: string;
   readonly level: LevelReport;
+  /** False if the volumes could not be listed, so that only those that are open on this node are known. */
+  readonly isComplete: boolean;
   readonly nodes: readonly StorageNodeStatus[];
   readonly volumes: readonly {
     readonly name: string;
@@ -63,6 +65,7 @@ export async function readStatus(
     clusterId,
     level: directory.level.reportBy(new Map(nodes.map(({ nodeId, status }) => [nodeId, status]))),
     nodes,
+    isComplete: listed !== null,
     volumes: names.map((name) => volumeStatus(name, opened.get(name))),
   };
 }

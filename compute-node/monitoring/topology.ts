@@ -11,6 +11,7 @@ import type { ComputeNodes } from '../cluster/io/compute-nodes.ts';
 import { pause } from '../cluster/io/pause.ts';
 import type { GlobalStatus } from '../features/global/api.ts';
 import type { Deadlines } from '../../src/base/deadlines.ts';
+import type { Peer } from '../peers/messages.ts';
 import type { Concern } from './concerns.ts';
 import type { ClockOffset } from '../cluster/io/time/cluster-clock.ts';
 
@@ -33,6 +34,10 @@ export interface OwnTopology {
   readonly balance?: BalanceStatus;
   /** The node's own clock and those of the storage nodes. Absent in the same cases. */
   readonly clocks?: readonly ClockOffset[];
+  /** The running compute nodes that this one cannot reach. Absent if there are none. */
+  readonly unreachedPeers?: readonly string[];
+  /** Why the node has left its clients to another, if it has. */
+  readonly withdrawal?: string;
   /** The global volumes whose primary is this node. Absent if there are none. */
   readonly global?: readonly GlobalStatus[];
   /** In a page: the number of the node's volumes that match the pattern, by role. */
@@ -62,6 +67,7 @@ export interface Topology extends Partial<PageEnd> {
 export async function readTopology(
   own: OwnTopology,
   others: ComputeNodes,
+  running: readonly Peer[],
   credentials: Credentials,
   { factor }: Deadlines,
   { page, hasConcerns }: TopologyRequest,
@@ -72,11 +78,12 @@ export async function readTopology(
     ...(hasConcerns && { concerns: 'true' }),
   });
   const timeoutMs = REQUEST_TIMEOUT_MS * factor;
-  // Without a quorum this node can still report on itself, and the caller needs a quick response.
-  const late = pause(nodeTimers, timeoutMs).then(() => []);
+  // Without a quorum this node still knows the running nodes, and the caller needs a quick response.
+  const known = running.map(({ computeId, url }) => ({ incarnation: computeId, url, label: null }));
+  const late = pause(nodeTimers, timeoutMs).then(() => known);
   const listed = await Promise.race([others.others(), late]).catch((error: unknown) => {
     if (!isTidemarkError(error)) throw error;
-    return [];
+    return known;
   });
   const requested = listed.map(async ({ incarnation, url, label }): Promise<TopologyNode> => {
     const nodeRequest = {

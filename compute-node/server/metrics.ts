@@ -2,6 +2,7 @@
 import { requestBugCount } from '../../src/adapters/request-bugs.ts';
 import { counter, gauge, histogram, prometheusText, type Sample } from '../../src/base/prometheus.ts';
 import type { VolumeBackup } from '../features/backup/upload/volume-backup.ts';
+import { nameOfIncarnation } from '../cluster/incarnation.ts';
 import type { CacheFilesStatus } from '../engine/cache/cache-files.ts';
 import { type GlobalStatus, secondariesOf } from '../features/global/api.ts';
 import type { ComputeNode } from '../node.ts';
@@ -94,6 +95,16 @@ export function metricsText(
       'clock_offset_seconds',
       'How far the clock of this compute node, or of a storage node, is ahead of the time of the cluster; negative if it is behind.',
       node.clock.offsets.map((clock) => [{ kind: clock.kind, node: clock.node }, clock.offsetMs / 1_000]),
+    ),
+    gauge(
+      'peer_reachable',
+      '0 while another compute node is running, but this one cannot connect to it.',
+      probe === null ? [] : peerSamples(probe),
+    ),
+    gauge(
+      'withdrawn',
+      '1 while this compute node is not ready because another can serve more.',
+      probe === null ? [] : [[{}, probe.partitions.withdrawal === null ? 0 : 1]],
     ),
     gauge('load', 'Time that SQL threads work per second, smoothed over a few seconds.', [
       [{}, node.balancer.status.load],
@@ -313,4 +324,10 @@ function seconds(milliseconds: number | null): number | null {
 function cpuSeconds(): number {
   const { user, system } = process.cpuUsage();
   return (user + system) / 1_000_000;
+}
+
+function peerSamples({ partitions: { running, unreachedNames } }: StorageProbe): readonly Sample[] {
+  // A node that has just restarted is listed with two incarnations.
+  const names = new Set(running.map(({ computeId }) => nameOfIncarnation(computeId)));
+  return [...names].map((peer) => [{ peer }, unreachedNames.includes(peer) ? 0 : 1]);
 }

@@ -42,6 +42,7 @@ import { idleTimers } from '../session/idle-timers.ts';
 import { openModels } from '../features/models/models.ts';
 import { Sessions } from '../session/sessions.ts';
 import { PeerServer } from './peer-server.ts';
+import { ADVERTISE_ADVICE, AdvertisedUrlCheck, localUrlWarning } from './peers/advertised-url.ts';
 import { dialBy } from './peers/dial.ts';
 import { checkRegions, type RegionsConfig } from './regions/config.ts';
 import { HttpRegions } from './regions/http-regions.ts';
@@ -49,7 +50,7 @@ import { refuseSocket } from './ws/server.ts';
 import type { Tls } from '../../src/adapters/tls/tls.ts';
 import { isLoopback, plainWarning } from '../../src/adapters/tls/options.ts';
 import { parseHostPort } from '../../src/register/node-list.ts';
-import { scaledDeadlines } from '../../src/base/deadlines.ts';
+import { MAX_DEADLINE_FACTOR, scaledDeadlines } from '../../src/base/deadlines.ts';
 import { hasCodeIn, MOVED } from '../../src/base/retry-codes.ts';
 import { parseVolumeDomain } from '../../src/access/volume-domain.ts';
 import { readSigningKey } from './access/signing-key.ts';
@@ -159,6 +160,7 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
     return node;
   };
   const peerServer = new PeerServer();
+  const urlCheck = new AdvertisedUrlCheck();
   const signingKey = isSet(config.tokenSigningKey)
     ? await readSigningKey(config.tokenSigningKey, '--token-signing-key')
     : null;
@@ -210,7 +212,7 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
     defaultConsistency: config.defaultConsistency ?? [],
     findLabelled: (label) => opened().findLabelled(label),
     acceptPeer: (request, socket, head) =>
-      node === null
+      urlCheck.recognizes(request.headers) || node === null
         ? refuseSocket(socket, starting())
         : peerServer.accept(node.linkAcceptor, request, socket, head),
     boundTokens: () => opened().tokens,
@@ -221,7 +223,9 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
       const reason = isReady ? (probe?.outage ?? null) : waitsFor;
       return { ready: reason === null, reason };
     },
-    warning: () => node?.clock.offsets[0]?.warning ?? undefined,
+    warning: () =>
+      [node?.clock.offsets[0]?.warning, probe?.partitions.warning].filter(Boolean).join(', and ') ||
+      undefined,
     version: `tidemark ${BUILD_VERSION}`,
     auth:
       isSet(config.authToken) || tokens !== null
@@ -305,6 +309,7 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
     probe = ready.monitor.probeStorage();
     isReady = true;
     void ready.global.resume();
+    void warnOfUrl(config, advertiseUrl, urlCheck);
   } catch (error) {
     await server.close();
     keySource?.close();
@@ -331,6 +336,16 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
       await audit?.close();
     },
   };
+}
+
+async function warnOfUrl(config: ComputeNodeConfig, url: string, check: AdvertisedUrlCheck): Promise<void> {
+  const { nodes, tls = null, logger } = config;
+  // Nothing waits for the result, and a machine is busy while its processes start.
+  const deadlines = scaledDeadlines(MAX_DEADLINE_FACTOR);
+  const warning =
+    localUrlWarning(url, nodes) ??
+    (isSet(config.advertiseUrl) ? await check.run(url, (key) => dialBy(key, tls, logger, deadlines)) : null);
+  if (warning !== null) logger.log('warn', warning, { nextStep: ADVERTISE_ADVICE });
 }
 
 function warnIfPlain({ host, nodes, tls = null, logger }: ComputeNodeConfig): void {

@@ -39,8 +39,6 @@ export interface OpenVolumesOptions extends VolumeOpenerOptions {
   readonly maxOpenVolumes: number;
   /** A volume is closed after this long without statements. If absent, idle volumes stay open. */
   readonly idleCloseMs?: number;
-  /** Returns true if too few storage nodes have answered this node lately. */
-  readonly lacksQuorum?: () => boolean;
 }
 
 const IDLE_POINTS_IN_TIME_INTERVAL_MS = 30_000;
@@ -155,8 +153,6 @@ export class OpenVolumes {
   async takeFrom(name: string, primary: string): Promise<{ readonly opening: Promise<OpenedVolume> }> {
     // The current primary keeps serving until this node is known to be eligible, and a thread is ready here.
     if (this.eligibility.rule !== null) await this.eligibility.requireStored(await this.lookup(name));
-    // A lookup needs the same quorum as a takeover.
-    if (this.#options.lacksQuorum?.() === true) await this.lookup(name);
     await this.#options.engines.whenReady();
     const takeOver = async () => this.#opener.takeOver(await this.lookup(name), { awaits: primary });
     return this.#registry.enter(name, (onEnded) => this.#opener.open(takeOver, onEnded));

@@ -11,8 +11,16 @@ const COPIES = 6;
 const WRITE_QUORUM = 4;
 const READ_QUORUM = 3;
 
-export function healthOf({ nodes, obstacle }: Pick<LiveStatus, 'nodes' | 'obstacle'>): Health {
+export function healthOf({
+  nodes,
+  obstacle,
+  unreachedPeers,
+}: Pick<LiveStatus, 'nodes' | 'obstacle' | 'unreachedPeers'>): Health {
   const health = healthOfDisks(nodes) ?? healthOfNodes(nodes);
+  if (unreachedPeers !== undefined && health.hasQuorum) {
+    const text = `The volume's state is unknown: this compute node cannot reach ${unreachedPeers.join(', ')}`;
+    return { kind: 'worn', text, hasQuorum: true };
+  }
   if (obstacle === null || !health.hasQuorum) return health;
   // A reachable node may still reject records, for example because its disk is full.
   return {

@@ -51,6 +51,14 @@ groups:
           summary: 'Storage node {{ $labels.node }} in {{ $labels.az }} has been unreachable for 10 minutes'
           description: 'Restart it, or replace it with `tidemark node replace`.'
 
+      - alert: TidemarkPeerUnreachable
+        expr: tidemark_peer_reachable == 0
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: '{{ $labels.instance }} cannot reach compute node {{ $labels.peer }}, which is running'
+          description: 'One of the two may have left the load balancer. Repair the network between them, or correct --advertise-url.'
+
       - alert: TidemarkProcessDown
         expr: up{job=~"tidemark-.*"} == 0
         for: 2m

@@ -18,7 +18,7 @@ export class AdvertisedUrlCheck {
   readonly #key = randomUUID();
   #hasArrived = false;
 
-  /** Returns true if the request for a link is this check's own. The caller then closes its socket. */
+  /** Returns true if the request for a link is this check's own. The caller then refuses it. */
   recognizes(headers: IncomingHttpHeaders): boolean {
     const isOwn = Object.entries(peerHeaders(this.#key, '')).every(
       ([name, value]) => headers[name] === value,

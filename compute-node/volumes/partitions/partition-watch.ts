@@ -70,8 +70,10 @@ export class PartitionWatch {
     return this.#withdrawal;
   }
 
-  get hasWriteQuorum(): boolean {
-    return this.#own.hasWriteQuorum;
+  /** Names the peers that this node cannot reach, or is null. */
+  get warning(): string | null {
+    const { unreached } = this.#table;
+    return unreached.length === 0 ? null : `it cannot reach ${unreached.map(peerText).join(' or ')}`;
   }
 
   /** The other compute nodes that are running. This list needs no quorum. */
@@ -79,12 +81,9 @@ export class PartitionWatch {
     return this.#table.reports.map(peerOf);
   }
 
-  /** The running nodes that this one cannot reach, under the names that operators know. */
-  get unreached(): readonly Peer[] {
-    return this.#table.unreached.map(({ computeId, url }) => ({
-      computeId: nameOfIncarnation(computeId),
-      url,
-    }));
+  /** The names of the running nodes that this one cannot reach. */
+  get unreachedNames(): readonly string[] {
+    return this.#table.unreached.map(({ computeId }) => nameOfIncarnation(computeId));
   }
 
   /** The nodes that can open volumes for this one while it has no write quorum. */
@@ -169,7 +168,7 @@ export class PartitionWatch {
     this.#favoured = { computeId: preferred.computeId, untilMs: nowMs + ROUND_TRIP_MS };
     return own.unreachedPeers.includes(preferred.computeId)
       ? `this node cannot reach ${peerText(preferred)}, which stays in service`
-      : `${peerText(preferred)} cannot reach this node at ${own.url}, and stays in service`;
+      : `${peerText(preferred)} cannot reach this node, and stays in service`;
   }
 
   #setWithdrawal(reason: string | null): void {
@@ -181,8 +180,9 @@ export class PartitionWatch {
   }
 }
 
-function peerText({ computeId, url }: Peer): string {
-  return `compute node ${nameOfIncarnation(computeId)} at ${url}`;
+/** It omits the address, because /readyz needs no token. */
+function peerText({ computeId }: Peer): string {
+  return `compute node ${nameOfIncarnation(computeId)}`;
 }
 
 function peerOf({ computeId, url }: PeerReport): Peer {

@@ -36,11 +36,13 @@ export function ComputeNodes({ volume }: { readonly volume: string }) {
         <ul class="lines">
           {nodes.map((node) => (
             <li key={`${node.computeId} ${node.url}`}>
-              <b class={`state ${node.reachable ? 'good' : 'gone'}`}>{node.computeId}</b>
+              <b class={`state ${stateOf(node)}`}>{node.computeId}</b>
               {node.label !== null && <span class="badge">{node.label}</span>}
               <span class="number">{roleText(node, volume, held?.vdl ?? null)}</span>
               <span class="soft fills">
-                {[node.url, ...loadText(node), ...otherVolumes(node, volume)].join(' · ')}
+                {[node.url, ...problemsOf(node), ...loadText(node), ...otherVolumes(node, volume)].join(
+                  ' · ',
+                )}
               </span>
               {mayMove && node.reachable && held !== undefined && !node.volumes.includes(held) && (
                 <button
@@ -113,6 +115,17 @@ function Moves({ nodes }: { readonly nodes: readonly TopologyNode[] }) {
       </ul>
     </section>
   );
+}
+
+function stateOf(node: TopologyNode): string {
+  if (!node.reachable) return 'gone';
+  return problemsOf(node).length > 0 ? 'worn' : 'good';
+}
+
+function problemsOf({ withdrawal, unreachedPeers = [] }: TopologyNode): readonly string[] {
+  return withdrawal === undefined
+    ? unreachedPeers.map((peer) => `cannot reach ${peer}`)
+    : [`not ready: ${withdrawal}`];
 }
 
 function loadText({ balance }: TopologyNode): readonly string[] {

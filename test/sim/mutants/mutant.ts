@@ -31,7 +31,7 @@ export interface Mutant {
   /** Biases the simulator's scenario so that it exercises the rule often, or selects a test or a case. */
   readonly hint?:
     | SeedBias
-    | LivenessBias
+    | Partial<LivenessBias>
     | Partial<RegionScenario>
     | Partial<DeploymentScenario>
     | { readonly title: string; readonly file: string };

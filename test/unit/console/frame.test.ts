@@ -31,6 +31,11 @@ describe('the sentence about a volume', () => {
   ])('with %j gone', (down, text) => {
     expect(healthOf({ nodes: nodes(down), obstacle: null }).text).toBe(text);
   });
+
+  it('is unknown while the primary may be an unreachable peer', () => {
+    const health = healthOf({ nodes: nodes([]), obstacle: null, unreachedPeers: ['compute-2'] });
+    expect(health).toMatchObject({ kind: 'worn', text: expect.stringMatching(/unknown.*compute-2/) });
+  });
 });
 
 describe('an address', () => {

@@ -44,7 +44,7 @@ export const PARTITION_MUTANTS: readonly Mutant[] = [
     'failover',
     [
       'compute-node/volumes/open.ts',
-      'if (this.#options.lacksQuorum?.() === true) await this.lookup(name);',
+      'if (this.eligibility.rule !== null) await this.eligibility.requireStored(await this.lookup(name));',
       '',
     ],
   ),
