@@ -279,7 +279,7 @@ export class WsConnection<T extends Part> {
   #watchExpiry({ expiresAtMs }: Pick<AccessClient, 'expiresAtMs'>): void {
     this.#expiry?.cancel();
     if (expiresAtMs === null) return;
-    const leftMs = expiresAtMs - Date.now();
+    const leftMs = expiresAtMs - this.#context.auth.nowMs();
     this.#expiry = this.#context.sessions.timers.after(Math.max(0, Math.min(leftMs, MAX_TIMER_MS)), () => {
       if (leftMs > MAX_TIMER_MS) this.#watchExpiry({ expiresAtMs });
       else
