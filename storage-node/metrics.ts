@@ -163,6 +163,11 @@ function storageMetricsText(readings: readonly NodeReading[], tls: Tls | null = 
       perNode(({ diskHungMs = 0 }) => diskHungMs / 1_000),
     ),
     gauge(
+      'storage_id_runs_twice',
+      '1 while a machine that was replaced still runs under the id of the node.',
+      perNode(({ runsTwice }) => (runsTwice ? 1 : 0)),
+    ),
+    gauge(
       'storage_items',
       'Segments and registers that the node holds or remembers for its peers; about six per volume.',
       perNode(({ items }) => items ?? null),

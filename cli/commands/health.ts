@@ -2,7 +2,7 @@
 import type { Command } from 'commander';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { parseHostPort } from '../../src/register/node-list.ts';
-import { hungDiskText, whyNotVoting } from '../../src/messages/voting.ts';
+import { hungDiskText, runsTwiceText, whyNotVoting } from '../../src/messages/voting.ts';
 import type { StatusReply } from '../../src/messages/status.ts';
 import { AdminClient } from '../../client/remote/admin.ts';
 import type { CliContext } from '../terminal/context.ts';
@@ -95,9 +95,10 @@ async function storageHealth(
     );
     requireSoundDisk(status);
     if (mustVote) requireVoting(status);
+    const twice = runsTwiceText(status);
     const { nodeId, version } = status;
     return {
-      text: `${nodeId} is up, version ${version}, ${totalsOf(status).segments} segments${clockNote(status, sentMs)}`,
+      text: `${nodeId} is up, version ${version}, ${totalsOf(status).segments} segments${twice === null ? '' : `, but ${twice}`}${clockNote(status, sentMs)}`,
     };
   } catch (error) {
     if (startProgressOf(error) === null) throw error;

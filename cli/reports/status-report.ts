@@ -12,7 +12,7 @@ import { formatDuration } from '../terminal/progress.ts';
 import type { Style } from '../terminal/style.ts';
 import { displayWidth, padEnd, padStart, printableFields } from '../terminal/width.ts';
 import { unusedKeyWarning } from './encryption-report.ts';
-import { hungDiskText } from '../../src/messages/voting.ts';
+import { hungDiskText, runsTwiceText } from '../../src/messages/voting.ts';
 
 const MAX_LISTED = 5;
 const MAX_MOVES = 20;
@@ -202,6 +202,8 @@ function stateText(node: NodeReport, style: Style): string {
   if (!node.reachable) return style.red(`unreachable${node.error ? `: ${node.error}` : ''}`);
   const hung = hungDiskText(node.status ?? {});
   if (hung !== null) return style.red(hung);
+  const twice = node.status && runsTwiceText(node.status);
+  if (twice) return style.yellow(twice);
   const segments = node.status?.segments ?? [];
   const hydrating = segments.filter((segment) => !segment.hydrated);
   // A page has totals, and lists only some segments.

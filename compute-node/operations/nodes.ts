@@ -42,6 +42,8 @@ export interface NodeSummary {
   readonly version: string | null;
   /** Present while the node's disk is hung. */
   readonly diskHungMs?: number;
+  /** Present while another process has the node's id. */
+  readonly runsTwice?: true;
 }
 
 export type OperationProgress =
@@ -107,6 +109,7 @@ export class NodeOperations {
           segments: status && totalsOf(status).segments,
           diskBytes: status?.diskBytes ?? null,
           version: status?.version ?? null,
+          ...(status?.runsTwice && { runsTwice: status.runsTwice }),
           ...(status?.diskHungMs ? { diskHungMs: status.diskHungMs } : {}),
         };
       }),

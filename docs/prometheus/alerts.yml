@@ -123,6 +123,14 @@ groups:
           summary: 'The disk of {{ or $labels.node "a storage node" }} is hung'
           description: 'The node acknowledges nothing. See `tidemark status`, and docs/operation/troubleshooting.md under "Hung disks".'
 
+      - alert: TidemarkIdRunsTwice
+        expr: tidemark_storage_id_runs_twice > 0
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: 'Two processes have the id of storage node {{ $labels.node }}'
+          description: 'The one that was replaced does not vote. Switch its machine off.'
+
       - alert: TidemarkQuarantined
         expr: tidemark_storage_segments_quarantined > 0
         for: 15m

@@ -8,11 +8,18 @@ export function hungDiskText({ diskHungMs = 0 }: Pick<StatusReply, 'diskHungMs'>
   return diskHungMs > 0 ? `its disk has been hung for ${Math.round(diskHungMs / 1_000)} s` : null;
 }
 
+/** Describes an id that two processes have, or returns null. */
+export function runsTwiceText({ runsTwice, incarnation }: StatusReply): string | null {
+  if (runsTwice !== true) return null;
+  return `its id runs twice: ${incarnationCounter(incarnation) === 0 ? 'this process has been replaced' : 'the machine that it replaced is still on'}`;
+}
+
 /** Returns the reason why the node does not vote yet, or null if it does. */
 export function whyNotVoting(status: StatusReply): string | null {
   const hung = hungDiskText(status);
   if (hung !== null) return hung;
-  if (incarnationCounter(status.incarnation) === 0) return 'too few of its peers have responded';
+  if (incarnationCounter(status.incarnation) === 0)
+    return runsTwiceText(status) ?? 'too few of its peers have responded';
   const { segments, notVoting } = totalsOf(status);
   if (notVoting > 0) return `it is copying ${notVoting} of its ${segments} segments`;
   return status.isRepairing === true ? 'it is copying its registers' : null;

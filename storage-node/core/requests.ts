@@ -142,7 +142,11 @@ export function serve(
     case 'status':
       ctx.reply(to, {
         method: 'status',
-        body: statusOf(ctx, { itemLimit, scrub, counter, registers, reports }, request.body),
+        body: statusOf(
+          ctx,
+          { runsTwice: exchange.succession.runsTwice(ctx), itemLimit, scrub, counter, registers, reports },
+          request.body,
+        ),
       });
       return;
     default:

@@ -178,6 +178,7 @@ function stateText(
   isLagKnown: boolean,
 ): string {
   if (isDiskHung({ liveStatus, summary })) return 'its disk is hung';
+  if (summary?.runsTwice) return 'its id runs twice';
   if (summary?.draining) return summary.segments === 0 ? 'drained' : 'draining';
   if (!isLagKnown) return 'reachable';
   if (liveStatus === null) return 'no segments of this volume';
@@ -197,7 +198,8 @@ interface NodeLineProps {
 function NodeLine({ node: { nodeId, liveStatus, summary }, isLagKnown, error, onQuestion }: NodeLineProps) {
   const isUp = responds({ liveStatus, summary });
   const lag = liveStatus?.lagRecords ?? 0;
-  const state = !isUp || isDiskHung({ liveStatus, summary }) ? 'gone' : lag > 0 ? 'worn' : 'good';
+  const state =
+    !isUp || isDiskHung({ liveStatus, summary }) ? 'gone' : lag > 0 || summary?.runsTwice ? 'worn' : 'good';
   const word = isUp ? stateText({ liveStatus, summary }, isLagKnown) : 'unreachable';
   return (
     <li class={`node ${isUp ? '' : 'gone'}`}>

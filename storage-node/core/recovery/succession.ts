@@ -8,17 +8,20 @@
  * 3. A running node stops when it learns of a successor.
  * 4. A disk that has had a successor takes the id again only if the id's address leads to it.
  */
-import { incarnationCounter, isLaterIncarnation } from '../../../src/log/incarnation.ts';
+import { incarnationCounter, incarnationSeed, isLaterIncarnation } from '../../../src/log/incarnation.ts';
 import type { NodeId } from '../../../src/log/lsn.ts';
 import { decodeCrashVector } from '../../../src/messages/crash-vector.ts';
-import type { ExchangeMemoryReply } from '../../../src/messages/memory.ts';
+import type { ExchangeMemoryReply, ExchangeMemoryRequest } from '../../../src/messages/memory.ts';
 import { READ_QUORUM } from '../../../src/quorum/quorum.ts';
+import { ALIVE_INTERVAL_MS } from '../api/peer-nodes.ts';
 import type { NodeContext } from '../segment/context.ts';
 import type { PeerMemory } from './peer-memory.ts';
 import type { SuspectNode } from './suspect-node.ts';
 
 /** Peers call a node that has started within this time, if its address leads to it. */
 const CALLED_WITHIN_MS = 10_000;
+/** A replaced process counts as running for this long after the last sign of it. */
+const RUNNING_FOR_MS = 2 * ALIVE_INTERVAL_MS;
 const NEXT_STEP =
   'Switch this machine off. To use it instead of the other one, stop that, and let the address lead here.';
 
@@ -30,10 +33,42 @@ export class Succession {
   /** The incarnation that the witnesses have stored. */
   #witnessed = '';
   #hasWarned = false;
+  /** The last call of each peer's replaced process. */
+  readonly #replaced = new Map<NodeId, { readonly seed: string; readonly untilMs: number }>();
+  #runsTwiceUntilMs = 0;
 
   constructor(memory: PeerMemory, suspicion: SuspectNode) {
     this.#memory = memory;
     this.#suspicion = suspicion;
+  }
+
+  /** True while this node takes no incarnation, because a successor seems to have its address. */
+  isReplaced(ctx: NodeContext): boolean {
+    return this.#hasWarned && incarnationCounter(ctx.incarnation) === 0;
+  }
+
+  runsTwice(ctx: NodeContext): boolean {
+    return this.isReplaced(ctx) || ctx.now.monotonicMs < this.#runsTwiceUntilMs;
+  }
+
+  /** Returns whether the caller has been replaced, and notes that for its successor. */
+  noteIfReplaced(ctx: NodeContext, { nodeId, incarnation, isReplaced }: ExchangeMemoryRequest): boolean {
+    const isStarting = incarnationCounter(incarnation) === 0 && isReplaced !== true;
+    if (isStarting || !this.#memory.isOutdated(nodeId, incarnation)) return false;
+    if (!this.hasRunningPredecessor(ctx, nodeId, ''))
+      ctx.log('warn', 'the id of a storage node runs twice: switch off the machine that was replaced', {
+        peer: nodeId,
+      });
+    this.#replaced.set(nodeId, {
+      seed: incarnationSeed(incarnation),
+      untilMs: ctx.now.monotonicMs + RUNNING_FOR_MS,
+    });
+    return true;
+  }
+
+  hasRunningPredecessor(ctx: NodeContext, peer: NodeId, incarnation: string): boolean {
+    const { seed, untilMs = 0 } = this.#replaced.get(peer) ?? {};
+    return ctx.now.monotonicMs < untilMs && seed !== incarnationSeed(incarnation);
   }
 
   onCalled(ctx: NodeContext, peer: NodeId): void {
@@ -43,6 +78,7 @@ export class Succession {
 
   /** Takes the reply to a call that this node made as incarnation `sentAs`. */
   onReply(ctx: NodeContext, peer: NodeId, sentAs: string, reply: ExchangeMemoryReply): void {
+    if (reply.runsTwice === true) this.#runsTwiceUntilMs = ctx.now.monotonicMs + RUNNING_FOR_MS;
     const isSettled = incarnationCounter(reply.incarnation) > 0;
     if (isSettled && reply.sharesNothing !== true && !this.#hasCalled.has(peer))
       this.#hasCalled.set(peer, false);

@@ -2,6 +2,7 @@
 import { expect, it } from 'vitest';
 import type { NodeId, PgIndex } from '../../../../../src/log/lsn.ts';
 import { decodeCrashVector } from '../../../../../src/messages/crash-vector.ts';
+import { runsTwiceText, whyNotVoting } from '../../../../../src/messages/voting.ts';
 import { StorageCluster, TEST_CLUSTER, TEST_NODES } from '../../../../support/storage/storage-cluster.ts';
 import { TestVolume } from '../../../../support/storage/storage-volume.ts';
 
@@ -114,4 +115,38 @@ it('a replacement adopts a promise that its predecessor could report to no peer'
   cluster.wipe(A);
   cluster.advance(8_000);
   expect([segment(A).isQuarantined, segment(A).promised]).toEqual([false, epoch]);
+});
+
+it('a successor reports that its id runs twice, until its predecessor is off', () => {
+  const { cluster, core, callAs } = opened();
+  const old = core(A).incarnation;
+  const textAfter = (ms: number) => {
+    cluster.advance(ms);
+    return runsTwiceText(cluster.ask(A, 'status', { clusterId: '' }));
+  };
+  cluster.wipe(A);
+  expect(textAfter(5_000)).toBeNull();
+  callAs(A, old, B);
+  expect(textAfter(16_000)).toContain('the machine that it replaced is still on');
+  expect(textAfter(60_000)).toBeNull();
+});
+
+it('a replaced disk says why it does not vote, until its address leads to it again', () => {
+  const { cluster, core } = opened();
+  const image = cluster.disk(A).copy();
+  cluster.wipe(A);
+  cluster.advance(5_000);
+  cluster.putBack(A, image);
+  const step = core(A).step.bind(core(A));
+  core(A).step = (event, now) =>
+    event.kind === 'request' && event.request.method !== 'status' ? [] : step(event, now);
+  cluster.advance(20_000);
+  expect(whyNotVoting(cluster.ask(A, 'status', { clusterId: '' }))).toContain(
+    'this process has been replaced',
+  );
+  const loggers = cluster.logs.filter(({ message }) => message.includes('replaced')).map(({ node }) => node);
+  expect(loggers).toEqual([A, B, C, D, E, F]);
+  cluster.restart(A);
+  cluster.advance(5_000);
+  expect(core(A).isIntact).toBe(true);
 });
