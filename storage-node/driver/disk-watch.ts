@@ -4,10 +4,13 @@
  */
 import type { Logger } from '../../src/adapters/logger.ts';
 import type { Timer, Timers } from '../../src/env/env.ts';
+import { TidemarkError } from '../../src/base/errors.ts';
 
 const TICK_MS = 1_000;
 /** A busy disk can take a second or two for a sync. */
 const HUNG_AFTER_MS = 5_000;
+/** Requests pile up behind the write, in memory that other nodes may share. By now their senders have given up. */
+const OUTAGE_AFTER_MS = 15_000;
 
 interface DiskWatchOptions {
   readonly journal: { readonly oldestWrite: object | null };
@@ -17,6 +20,8 @@ interface DiskWatchOptions {
 }
 
 export class DiskWatch {
+  /** Called when the node should refuse requests, and with null when it can serve them again. */
+  onOutage: (outage: TidemarkError | null) => void = () => undefined;
   readonly #options: DiskWatchOptions;
   readonly #timer: Timer;
   #write: object | null = null;
@@ -42,6 +47,8 @@ export class DiskWatch {
     const write = journal.oldestWrite;
     this.#waitedMs = write !== null && write === this.#write ? this.#waitedMs + TICK_MS : 0;
     this.#write = write;
+    if (this.hungMs === OUTAGE_AFTER_MS) this.onOutage(new TidemarkError('UNAVAILABLE', 'its disk is hung'));
+    if (hungMs >= OUTAGE_AFTER_MS && this.hungMs === 0) this.onOutage(null);
     if (hungMs > 0 && this.hungMs === 0) logger.log('info', 'the disk responds again', { directory, hungMs });
     if (hungMs === 0 && this.hungMs > 0) {
       logger.log(

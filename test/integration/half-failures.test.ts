@@ -107,10 +107,24 @@ it.runIf(canHang)('commits with two hung disks, and names them everywhere', asyn
   await expect(tidemark('health', '--storage-node', cluster.addressOf('az1-a'), '--voting')).rejects.toThrow(
     'its disk has been hung',
   );
+  await expect.poll(() => cluster.log('compute-1')).toMatch(/lost the connection.*az1-a: its disk is hung/);
+  const hung = new GrpcStorageNodeClient(
+    { address: cluster.addressOf('az1-a') },
+    undefined,
+    null,
+    scaledDeadlines(4),
+  );
+  onTestFinished(() => hung.close());
+  const limit = { timeoutMs: 30_000 };
+  await expect(hung.call('registerList', { clusterId: '', prefix: '' }, limit)).rejects.toThrow(
+    'its disk is hung',
+  );
+  expect((await hung.call('status', { clusterId: '' }, limit)).diskHungMs).toBeGreaterThan(0);
   await db.execute('INSERT INTO t VALUES (2)');
 
   for (const marker of markers) rmSync(marker);
   await expect.poll(metrics).toContain('tidemark_cluster_disks_hung 0');
+  await expect.poll(() => cluster.log('compute-1')).toMatch(/connected again.*az1-a/);
   await expect
     .poll(() => cluster.log(SHARED_PROCESS))
     .toMatch(/the disk is hung[\s\S]*the disk responds again/);

@@ -198,9 +198,9 @@ interface NodeLineProps {
 function NodeLine({ node: { nodeId, liveStatus, summary }, isLagKnown, error, onQuestion }: NodeLineProps) {
   const isUp = responds({ liveStatus, summary });
   const lag = liveStatus?.lagRecords ?? 0;
-  const state =
-    !isUp || isDiskHung({ liveStatus, summary }) ? 'gone' : lag > 0 || summary?.runsTwice ? 'worn' : 'good';
-  const word = isUp ? stateText({ liveStatus, summary }, isLagKnown) : 'unreachable';
+  const isHung = isDiskHung({ liveStatus, summary });
+  const state = !isUp || isHung ? 'gone' : lag > 0 || summary?.runsTwice ? 'worn' : 'good';
+  const word = isUp || isHung ? stateText({ liveStatus, summary }, isLagKnown) : 'unreachable';
   return (
     <li class={`node ${isUp ? '' : 'gone'}`}>
       <div class="node-name">
