@@ -266,6 +266,8 @@ export class ForgetfulScenario {
 
   /** Checks everything that the node must not have forgotten. */
   private look(node: NodeId): void {
+    // A disk that has had a successor takes its incarnation with its peers' next calls.
+    if (incarnationCounter(this.cluster.core(node)?.incarnation ?? '') === 0) this.cluster.advance(50);
     const reported = this.reportedBy(node);
     const incarnation = incarnationCounter(this.cluster.core(node)?.incarnation ?? '');
     if (incarnation < reported.incarnation)
