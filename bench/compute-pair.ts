@@ -1,8 +1,10 @@
 /** Helps suites that kill one of two compute nodes. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { AdminDriver } from './drivers/admin.ts';
-import { WsConnection, type WsTarget } from './drivers/ws.ts';
+import type { WsTarget } from './drivers/ws.ts';
+import { request } from './many-volumes.ts';
 import type { OwnCluster } from './suite.ts';
+import { timed } from './timeline/setting.ts';
 
 /** The names of the processes, in the order of `computeUrls`. */
 export const COMPUTE_NAMES = ['compute', 'compute-2'] as const;
@@ -16,11 +18,16 @@ export async function primaryOf(own: OwnCluster, target: WsTarget): Promise<numb
         .catch(() => ({ volumes: [] }));
       if (volumes.some(({ name, role }) => name === target.volume && role === 'holder')) return i;
     }
-    const connection = await WsConnection.open(target);
-    await connection.execute('SELECT 1');
-    connection.close();
+    await request(target, 'SELECT 1');
     await sleep(50);
   }
+}
+
+/** Kills the compute node with this index, and returns the time until `write` has succeeded at the other one. */
+export function timeKill(own: OwnCluster, primary: number, write: () => Promise<unknown>): Promise<number> {
+  process.kill(own.pid(COMPUTE_NAMES[primary]!), 'SIGKILL');
+  // The first write may still be forwarded, and then has an unknown outcome.
+  return timed(() => write().catch(write));
 }
 
 /** Restarts a killed compute node, and waits until both are ready. */

@@ -103,3 +103,18 @@ export async function atRate<Client>(
     }),
   );
 }
+
+/** Repeats each operation until `work` has ended. */
+export async function whileRepeating<T>(
+  operations: readonly Operation[],
+  work: () => Promise<T>,
+): Promise<T> {
+  let isOver = false;
+  const repeat = async (operate: Operation): Promise<void> => {
+    while (!isOver) await operate();
+  };
+  const working = work().finally(() => {
+    isOver = true;
+  });
+  return (await Promise.all([working, ...operations.map(repeat)]))[0];
+}

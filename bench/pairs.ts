@@ -46,12 +46,15 @@ export async function measurePairs<T>(
   const rates: Pair<number>[] = [];
   for (let i = -warmUpPairs; i < pairs; i += 1) {
     const pair = { off: 0, on: 0 };
-    // The order alternates, because both sides keep getting faster, and the second one runs during the
-    // first one's background work.
-    for (const side of i % 2 === 0 ? SIDES : SIDES.toReversed()) pair[side] = await rateOf(sides[side]);
+    for (const side of inTurn(SIDES, i)) pair[side] = await rateOf(sides[side]);
     if (i >= 0) rates.push(pair);
   }
   return rates;
+}
+
+/** The order alternates, because both sides keep getting faster, and the second runs during the first one's background work. */
+export function inTurn<T>(sides: readonly T[], turn: number): readonly T[] {
+  return turn % 2 === 0 ? sides : sides.toReversed();
 }
 
 export function mediansOfPairs(rates: readonly Pair<number>[]): Compared {

@@ -1,14 +1,15 @@
 /**
- * Lists and describes all suites, in the order in which they run. Each is loaded on demand, so that the help
+ * Lists and describes all suites and their parts, in the order in which they run. Each is loaded on demand, so that the help
  * loads none, and a dependency that one suite lacks does not affect the others.
  */
 import { TidemarkError } from '../src/base/errors.ts';
 import type { DescribedSuite, Suite } from './suite.ts';
 
-interface Entry {
-  readonly about: string;
-  readonly load: () => Promise<Suite>;
-}
+/** A part uses the harness of its suite. Its name runs it alone, with a report of its own. */
+type Entry = { readonly about: string } & (
+  | { readonly partOf?: never; readonly load: () => Promise<Suite> }
+  | { readonly partOf: string; readonly load: () => Promise<Suite['run']> }
+);
 
 export const SUITES: Readonly<Record<string, Entry>> = {
   micro: {
@@ -120,16 +121,19 @@ export const SUITES: Readonly<Record<string, Entry>> = {
     load: async () => (await import('./suites/large.ts')).large,
   },
   storage: {
+    partOf: 'large',
     about: 'what an import, a rewrite and a VACUUM of 1 GB cost the storage nodes, and of 5 GB with --full',
-    load: async () => (await import('./suites/storage.ts')).storage,
+    load: async () => (await import('./large/storage.ts')).measureStorage,
   },
   largest: {
+    partOf: 'large',
     about: 'a volume of 11 GB in two protection groups: import, queries, update, clone, backtrack, restart',
-    load: async () => (await import('./suites/largest.ts')).largest,
+    load: async () => (await import('./large/largest.ts')).measureLargest,
   },
   drills: {
+    partOf: 'large',
     about: 'a volume of 1 GB through a rebuild in a deployment, 20 kills during large commits, and a restore',
-    load: async () => (await import('./suites/drills.ts')).drills,
+    load: async () => (await import('./large/drills.ts')).measureDrills,
   },
   backup: {
     about: 'commit throughput with continuous backup and with encryption at rest; backup lag; restore speed',
@@ -188,28 +192,32 @@ export const SUITES: Readonly<Record<string, Entry>> = {
     load: async () => (await import('./suites/migrate.ts')).migrate,
   },
   idle: {
+    partOf: 'tenants',
     about: 'a thousand volumes, ten of them busy: memory, and the first response of idle ones',
-    load: async () => (await import('./suites/idle.ts')).idle,
+    load: async () => (await import('./tenants/idle.ts')).measureIdle,
   },
   tenants: {
     about: '10,000 volumes: load, wakes, idling, migrations and failures, compared with PostgreSQL',
     load: async () => (await import('./suites/tenants.ts')).tenants,
   },
   shares: {
-    about: "a customer's failures and waits while another exhausts each shared resource; part of tenants",
-    load: async () => (await import('./suites/shares.ts')).shares,
+    partOf: 'tenants',
+    about: "a customer's failures and waits while another exhausts each shared resource",
+    load: async () => (await import('./tenants/shares.ts')).measureShares,
   },
   release: {
+    partOf: 'commits',
     about: "one volume's throughput and failover time, compared with the release that --beside names",
-    load: async () => (await import('./suites/release.ts')).release,
+    load: async () => (await import('./commits/release.ts')).measureRelease,
   },
   commits: {
     about: 'commits on one volume and on 1,000, with faults, compared with the release that --beside names',
     load: async () => (await import('./suites/commits.ts')).commits,
   },
   capacity: {
+    partOf: 'tenants',
     about: 'many volumes: commits, cache memory, and their balance as compute nodes join and leave',
-    load: async () => (await import('./suites/capacity.ts')).capacity,
+    load: async () => (await import('./tenants/capacity.ts')).measureCapacity,
   },
   memory: {
     about: 'memory over time, 64 clients over WebSocket at full load',
@@ -254,6 +262,10 @@ export function loadSuites(names: readonly string[], isQuick: boolean): Promise<
   }
   const chosen = names.length > 0 ? names : isQuick ? QUICK : SUITE_NAMES;
   const wanted = SUITE_NAMES.filter((name) => chosen.includes(name));
-  const entries = wanted.map((name) => SUITES[name]!);
-  return Promise.all(entries.map(async ({ about, load }) => ({ ...(await load()), about })));
+  return Promise.all(wanted.map(loadSuite));
+}
+
+async function loadSuite(name: string): Promise<DescribedSuite> {
+  const { about, partOf, load } = SUITES[name]!;
+  return partOf === undefined ? { ...(await load()), about } : { name, about, run: await load() };
 }

@@ -12,8 +12,9 @@ import type { StorageNodeClient } from '../../src/messages/transport.ts';
 import type { ClusterNode } from '../../src/register/values.ts';
 import { times } from '../applications/application.ts';
 import type { Figures } from '../commits/part.ts';
-import { P50, P99, whileRepeating } from '../commits/updates.ts';
+import { P50, P99 } from '../commits/updates.ts';
 import { Histogram } from '../histogram.ts';
+import { whileRepeating } from '../load.ts';
 import { inParallel } from '../many-volumes.ts';
 
 export type ProbeRequest =

@@ -1,5 +1,6 @@
 /** Runs one part of the suite `commits` on both releases in turns, and presents the ratios. */
 import { median, spreadText } from '../contest.ts';
+import { inTurn } from '../pairs.ts';
 import { metric } from '../report.ts';
 import type { LoadSettings, SuiteOutcome } from '../suite.ts';
 import type { Target } from '../target.ts';
@@ -43,7 +44,7 @@ export async function runPart(
   const pairs: PairOfTurns[] = [];
   for (let i = 0; i < part.turnsPerRound * load.rounds; i += 1) {
     const found: Figures[] = [];
-    for (const at of i % 2 === 0 ? [0, 1] : [1, 0]) found[at] = await turns[at]!();
+    for (const at of inTurn([0, 1], i)) found[at] = await turns[at]!();
     pairs.push({ ours: found[0]!, theirs: found[1]! });
   }
   await Promise.all(sides.map((side) => side.endPart()));

@@ -5,10 +5,10 @@ import { isDeepStrictEqual } from 'node:util';
 import type { SegmentStatus } from '../../src/messages/status.ts';
 import { startChild } from '../children/child.ts';
 import type { LastCommit, ProbeRequest } from '../children/probe.ts';
+import { whileRepeating } from '../load.ts';
 import { SECONDS } from './kills.ts';
 import type { Figures, Part } from './part.ts';
 import type { Side } from './side.ts';
-import { whileRepeating } from './updates.ts';
 
 /** A storage node stops refreshing hot pages 2 s after a read, so the first reads after that are the slowest. */
 const UNREAD_SHARE = 0.5;

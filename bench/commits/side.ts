@@ -10,11 +10,10 @@ import type { Crew } from '../contest.ts';
 import type { WsTarget } from '../drivers/ws.ts';
 import { Ending } from '../ending.ts';
 import { inParallel } from '../many-volumes.ts';
-import { notOurs } from '../own-cluster.ts';
 import { startCpuWatch } from '../process-io.ts';
 import type { SuiteContext } from '../suite.ts';
 import { ROWS, STATEMENTS } from '../tenants/template.ts';
-import { CLIENTS, TenantCluster, tenantName } from '../tenants/tenant-cluster.ts';
+import { CLIENTS, type TenantCluster, tenantName, withTenantCluster } from '../tenants/tenant-cluster.ts';
 import { contenderOf } from '../ways/crew.ts';
 import { wsWay } from '../ways/ws.ts';
 import { anyId, PAYLOAD_CHARS, payload } from '../workloads/rows.ts';
@@ -48,9 +47,8 @@ export function withSide<T>(
     storageProcesses: 3,
     ...(isDistant ? { routeTo } : { computeNodes: 2 }),
   };
-  return context.withCluster(shape, async ({ own, target }) => {
-    if (own === null || target === null) throw notOurs('this suite stops and kills servers');
-    const side = new Side(release, new TenantCluster(own, target, context.say));
+  return withTenantCluster(context, shape, async (cluster) => {
+    const side = new Side(release, cluster);
     try {
       await side.create(SINGLE.volume, [
         'CREATE TABLE counts (id INTEGER PRIMARY KEY, n INTEGER, v TEXT)',
@@ -170,7 +168,7 @@ export class Side {
 
   async close(): Promise<void> {
     for (const client of this.#storage) client.close();
-    await this.ending.run().finally(() => this.cluster.close());
+    await this.ending.run();
   }
 
   async #requireUpdates(): Promise<void> {

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { MIB } from '../../src/base/limits.ts';
 import { fill } from '../applications/application.ts';
 import { Histogram } from '../histogram.ts';
-import { atRate, type Operation } from '../load.ts';
+import { atRate, type Operation, whileRepeating } from '../load.ts';
 import { cpuTimeMs, processHeapBytes } from '../process-io.ts';
 import type { Figures, Part } from './part.ts';
 import type { Side } from './side.ts';
@@ -97,21 +97,6 @@ async function withCosts(side: Side, load: () => Promise<Figures>): Promise<Figu
     'seconds to settle': (performance.now() - endMs) / 1_000,
     [MEMORY]: bytes / storagePids.length / MIB,
   };
-}
-
-/** Repeats each operation until `work` has ended. */
-export async function whileRepeating<T>(
-  operations: readonly Operation[],
-  work: () => Promise<T>,
-): Promise<T> {
-  let isOver = false;
-  const repeat = async (operate: Operation): Promise<void> => {
-    while (!isOver) await operate();
-  };
-  const working = work().finally(() => {
-    isOver = true;
-  });
-  return (await Promise.all([working, ...operations.map(repeat)]))[0];
 }
 
 export const frozenZone: Disturbance = async (side) => (load) => {

@@ -1,20 +1,17 @@
 /** Kills compute and storage nodes during large commits, and checks that each commit is whole or absent. */
-import { setTimeout as sleep } from 'node:timers/promises';
 import type { ClusterNode } from '../../src/register/values.ts';
 import { COMPUTE_NAMES, primaryOf, untilBothRespond } from '../compute-pair.ts';
 import { type MigratedVolume, TABLE } from '../deploy/volume.ts';
-import { AdminDriver } from '../drivers/admin.ts';
 import { ConnectionLost, type WsTarget } from '../drivers/ws.ts';
 import type { OwnCluster, SuiteContext, SuiteOutcome } from '../suite.ts';
 import { atMost } from '../target.ts';
 import { untilVoting } from './restart.ts';
-import { commitOf } from './watch.ts';
+import { untilSent } from './watch.ts';
 
 /** A commit changes this much of the table, which is well above what a transaction keeps in memory. */
 const COMMIT_MB = 48;
 /** Its rows lie in this many ranges that are spread over the table, so that it spans protection groups. */
 const RANGES = 3;
-const POLL_MS = 5;
 /** The share of the commit that is sent before the kill. */
 const MOMENTS = [0.1, 1, 0.5, 0.9] as const;
 const VICTIMS = [
@@ -117,24 +114,4 @@ function rangesOf({ rows, megabytes }: MigratedVolume, round: number): { where: 
   const starts = Array.from({ length: RANGES }, (_, i) => i * stride + offset);
   const where = starts.map((start) => `id BETWEEN ${start} AND ${start + length - 1}`).join(' OR ');
   return { where, rows: RANGES * length };
-}
-
-/** Waits until this share of the commit's pages is sent. The last part may end the commit between two polls. */
-async function untilSent(primary: WsTarget, share: number, response: Promise<unknown>): Promise<void> {
-  const admin = new AdminDriver(primary);
-  let isOver = false;
-  let hasBegun = false;
-  void response.then(() => {
-    isOver = true;
-  });
-  try {
-    for (; !isOver; await sleep(POLL_MS)) {
-      const commit = await commitOf(admin);
-      hasBegun ||= commit !== undefined;
-      if (commit !== undefined && commit.sentPages >= share * commit.totalPages) return;
-    }
-  } finally {
-    admin.close();
-  }
-  if (!hasBegun) throw new Error(`the statement ended without a large commit (${await response})`);
 }

@@ -6,6 +6,7 @@ import { whyNotVoting } from '../../src/messages/voting.ts';
 import type { ClusterNode } from '../../src/register/values.ts';
 import { untilAtRest } from '../process-io.ts';
 import type { OwnCluster } from '../suite.ts';
+import { atMost, ratio, type Target } from '../target.ts';
 
 const POLL_MS = 20;
 /** Each question opens a connection, which takes CPU time from the node that is starting. */
@@ -20,6 +21,15 @@ export async function timeRestart(own: OwnCluster, node: ClusterNode): Promise<n
   const startMs = performance.now();
   await untilVoting(node);
   return performance.now() - startMs;
+}
+
+export function startTarget(
+  size: string,
+  wanted: number,
+  starts: Record<'emptyMs' | 'fullMs', number>,
+): Target {
+  const name = `a storage node's start to its first vote at ${size}, relative to an empty store`;
+  return atMost(name, wanted, '×', ratio(starts.fullMs, starts.emptyMs));
 }
 
 /** Stops all storage processes at once, and resolves when their successors vote. */

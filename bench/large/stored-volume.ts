@@ -1,17 +1,37 @@
-/** A large volume on a cluster of its own, and the steps that the suites `storage` and `largest` time on it. */
+/** A large volume on a cluster of its own, and the steps that the suite `large` and its parts time on it. */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { freeSpaceOf, requireFreeSpace } from '../../src/adapters/free-space.ts';
+import { PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
 import { DEFAULT_JOURNAL_BYTES } from '../../storage-node/adapters/journal.ts';
 import { AdminDriver } from '../drivers/admin.ts';
 import type { WsTarget } from '../drivers/ws.ts';
+import { request } from '../many-volumes.ts';
 import { notOurs } from '../own-cluster.ts';
 import { cpuTimeMs, processIo } from '../process-io.ts';
 import type { ClusterOptions, OwnCluster, SuiteContext } from '../suite.ts';
+import { timed } from '../timeline/setting.ts';
 import { storageUse } from '../timeline/storage-use.ts';
-import type { SqlClient } from '../ways/way.ts';
-import { wsWay } from '../ways/ws.ts';
 import { DIGEST } from './statements.ts';
 
 export const VOLUME = 'stored';
+export const MB = 1e6;
+/** A cache file would keep reads from the storage nodes. */
+export const VALUE_FILES = { TIDEMARK_VALUE_FILES: 'yes', TIDEMARK_CACHE_DISK_BYTES: '0' };
+
+/** Returns the volume's size in bytes, and with --full a second, larger one. */
+export function sizesOf({ isQuick, shortLoad }: SuiteContext): readonly [number] | readonly [number, number] {
+  return isQuick ? [200 * MB] : shortLoad === null ? [1_000 * MB, 5_000 * MB] : [1_000 * MB];
+}
+
+export async function requireScratch({ scratch }: SuiteContext, bytes: number): Promise<void> {
+  requireFreeSpace(await freeSpaceOf(scratch)(), bytes, scratch);
+}
+
+/** Describes a cluster with two compute nodes, in which a volume of `bytes` has three protection groups. */
+export function forFailovers(bytes: number, env: Readonly<Record<string, string>>): ClusterOptions {
+  const pgPages = Math.floor(bytes / PAGE_SIZE_BYTES / 3);
+  return { computeNodes: 2, computeArgs: [`--pg-pages=${pgPages}`, '--page-cache-bytes=256MiB'], env };
+}
 
 export class StoredVolume {
   readonly own: OwnCluster;
@@ -27,19 +47,14 @@ export class StoredVolume {
   /** Runs `work` on a new cluster, which has a process per storage node and no volume yet. */
   static with<T>(
     context: SuiteContext,
-    { release = null, computeArgs = [], env = {} }: ClusterOptions,
+    { computeArgs = [], env, ...others }: ClusterOptions,
     work: (volume: StoredVolume) => Promise<T>,
   ): Promise<T> {
     const options = {
-      release,
+      ...others,
       computeArgs: [`--temp-dir=${context.scratch}`, ...computeArgs],
-      env: {
-        TIDEMARK_JOURNAL_BYTES: String(DEFAULT_JOURNAL_BYTES),
-        TIDEMARK_VALUE_FILES: 'yes',
-        // A cache file would keep reads from the storage nodes.
-        TIDEMARK_CACHE_DISK_BYTES: '0',
-        ...env,
-      },
+      // A local cluster's small journals would be flushed before the log store's write buffer is full.
+      env: { TIDEMARK_JOURNAL_BYTES: String(DEFAULT_JOURNAL_BYTES), ...env },
     };
     return context.withCluster(options, async ({ own, target }) => {
       if (own === null || target === null) throw notOurs('this suite reads the counters of local processes');
@@ -61,18 +76,14 @@ export class StoredVolume {
     return storageUse(this.own).reduce((sum, { storeBytes }) => sum + storeBytes, 0) / this.own.nodes.length;
   }
 
-  connect(volume = VOLUME): Promise<SqlClient> {
-    return wsWay({ ...this.target, volume }).connect();
+  /** Returns the first value of the result. */
+  run(sql: string, volume = VOLUME): Promise<unknown> {
+    return request({ ...this.target, volume }, sql);
   }
 
-  /** Returns the first value of the result. */
-  async run(sql: string, volume = VOLUME): Promise<unknown> {
-    const client = await this.connect(volume);
-    try {
-      return (await client.query(sql, []))[0]?.[0];
-    } finally {
-      await client.close();
-    }
+  /** Returns the time that the import took. */
+  import(path: string): Promise<number> {
+    return timed(() => this.admin.importFile(VOLUME, path));
   }
 
   /** Throws unless `sql` gives what it gave in plain SQLite. */

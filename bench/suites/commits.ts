@@ -7,7 +7,7 @@
  * After each part, the volumes must hold as many updates as were acknowledged.
  *
  * --cases chooses parts (commits/parts.ts). --seconds scales the turns, --rounds their number, and --warm-up the
- * commits before them. --quick also uses a tenth of the volumes.
+ * commits before them. --quick also uses a tenth of the volumes. The part `release` runs only by its own name.
  */
 import { chooseByName } from '../cases.ts';
 import { outcomeOf, type Part, runPart } from '../commits/part.ts';

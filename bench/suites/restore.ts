@@ -10,10 +10,9 @@ import { promisify } from 'node:util';
 import { openObjectStore } from '../../src/adapters/object-store/open.ts';
 import { MIB } from '../../src/base/limits.ts';
 import { inParallel } from '../many-volumes.ts';
-import { notOurs } from '../own-cluster.ts';
 import { metric } from '../report.ts';
 import type { Suite, SuiteContext, SuiteOutcome } from '../suite.ts';
-import { TenantCluster, tenantName } from '../tenants/tenant-cluster.ts';
+import { type TenantCluster, tenantName, withTenantCluster } from '../tenants/tenant-cluster.ts';
 
 const SINGLES = 2;
 const CHECKED_EVERY = 10;
@@ -34,16 +33,20 @@ export const restore: Suite = {
     const count = context.isQuick ? 100 : 1_000;
     const directory = join(context.scratch, 'store');
     context.say(`Backing up ${count} customers…`);
-    await withCluster(context, { TIDEMARK_BACKUP: directory }, async (cluster) => {
-      await cluster.growTo(count);
-      await inParallel(AT_ONCE, 0, count, (index) => cluster.admin.backUp(tenantName(index)));
-    });
+    await withTenantCluster(
+      context,
+      { storageProcesses: 1, env: { TIDEMARK_BACKUP: directory } },
+      async (cluster) => {
+        await cluster.growTo(count);
+        await inParallel(AT_ONCE, 0, count, (index) => cluster.admin.backUp(tenantName(index)));
+      },
+    );
     const measure = async (store: string, url: string): Promise<SuiteOutcome> => {
       context.say(`Restoring from ${store}…`);
       return outcomeOf(
         store,
         count,
-        await withCluster(context, {}, (cluster) => compare(cluster, url, count)),
+        await withTenantCluster(context, { storageProcesses: 1 }, (cluster) => compare(cluster, url, count)),
       );
     };
     const local = await measure('a directory', directory);
@@ -84,18 +87,6 @@ function outcomeOf(
     ],
     results: { [store]: { count, all, single } },
   };
-}
-
-function withCluster<T>(
-  context: SuiteContext,
-  env: Readonly<Record<string, string>>,
-  work: (cluster: TenantCluster) => Promise<T>,
-): Promise<T> {
-  return context.withCluster({ storageProcesses: 1, env }, ({ own, target }) => {
-    if (own === null || target === null) throw notOurs('this suite replaces its cluster');
-    const cluster = new TenantCluster(own, target, (text) => context.say(text));
-    return work(cluster).finally(() => cluster.close());
-  });
 }
 
 /** Returns the location of the copy, which is deleted when the suite ends. */

@@ -2,11 +2,11 @@
  * Measures whether a cluster's costs follow its work rather than its number of volumes. A first cluster gets the chores
  * and disturbances of 1,000 customers. A second grows from one volume to 10,000, and is compared with itself and with
  * PostgreSQL. --quick has 200 and 1,000. Only --quick and --full include the repairs, which take longest.
+ * The parts `idle` and `capacity` (in tenants/) run only by their own names.
  */
 import { MIB } from '../../src/base/limits.ts';
 import { timeRestart } from '../large/restart.ts';
 import { request } from '../many-volumes.ts';
-import { ownCluster } from '../own-cluster.ts';
 import type { Suite, SuiteContext, SuiteOutcome } from '../suite.ts';
 import { atMost, ratio } from '../target.ts';
 import { AT_ONCE, choresOutcome, measureChores, selectFrom, timeMigration } from '../tenants/chores.ts';
@@ -22,7 +22,7 @@ import { measureFirstLists, measureLists } from '../tenants/lists.ts';
 import { repairs } from '../tenants/repairs.ts';
 import { measureShares } from '../tenants/shares.ts';
 import { BUSY, measureSpread, useAll } from '../tenants/spread.ts';
-import { TenantCluster, withTenantCluster } from '../tenants/tenant-cluster.ts';
+import { startTenantCluster, type TenantCluster, withTenantCluster } from '../tenants/tenant-cluster.ts';
 import { measureWakes } from '../tenants/wakes.ts';
 
 /** A full measurement of idling is as long as the longest interval between sweeps. */
@@ -35,12 +35,7 @@ export const tenants: Suite = {
   run: async (context) => {
     await measureCustomers(context);
     context.found(await measureShares(context));
-    const { own, target } = await ownCluster(context, 'this suite wipes and replaces storage nodes', {
-      isApart: true,
-      computeNodes: 2,
-    });
-    const cluster = new TenantCluster(own, target, (text) => context.say(text));
-    context.closeLater(() => cluster.close());
+    const cluster = await startTenantCluster(context, { computeNodes: 2 });
     await measureGrowth(context, cluster);
     const spread = await measureSpread(context, cluster);
     if (context.shortLoad !== null) return spread;
@@ -54,10 +49,10 @@ async function measureCustomers(context: SuiteContext): Promise<void> {
   const theirs =
     context.beside === null
       ? null
-      : await withTenantCluster(context, context.beside, (old) =>
+      : await withTenantCluster(context, { computeNodes: 2, release: context.beside }, (old) =>
           measureChores(old, customers, AT_ONCE.theirs),
         );
-  await withTenantCluster(context, null, async (cluster) => {
+  await withTenantCluster(context, { computeNodes: 2 }, async (cluster) => {
     const ours = await measureChores(cluster, customers, AT_ONCE.ours);
     // The command has closed the volumes that it opened.
     await selectFrom(cluster, customers);

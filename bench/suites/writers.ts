@@ -19,7 +19,7 @@ import { ownCluster } from '../own-cluster.ts';
 import { openSqlPeers } from '../peers/open.ts';
 import type { Suite } from '../suite.ts';
 import { wsWay } from '../ways/ws.ts';
-import { measureManyVolumes } from '../capacity/many-volumes.ts';
+import { measureManyVolumes } from '../writers/many-volumes.ts';
 import { measureOpenTransactions } from '../writers/open-transactions.ts';
 import { COMPARISONS, compareTransactions } from '../writers/transactions.ts';
 

@@ -1,13 +1,13 @@
-/** A cluster with two compute nodes, whose volumes are clones of one template. Clients reach them over HTTP. */
+/** The cluster of `tenants`, `commits` and their parts. It grows by clones of one template, which clients reach over HTTP. */
 import type { Agent } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { AdminDriver } from '../drivers/admin.ts';
 import { agentOf } from '../drivers/request.ts';
 import type { WsTarget } from '../drivers/ws.ts';
 import { inParallel } from '../many-volumes.ts';
-import { notOurs } from '../own-cluster.ts';
+import { notOurs, ownCluster } from '../own-cluster.ts';
 import { cpuTimeMs, processMemoryBytes } from '../process-io.ts';
-import type { OwnCluster, SuiteContext } from '../suite.ts';
+import type { ClusterOptions, OwnCluster, SuiteContext } from '../suite.ts';
 import { HttpClient } from '../ways/http.ts';
 import type { SqlClient } from '../ways/way.ts';
 import { TEMPLATE, TEMPLATE_VOLUME } from './template.ts';
@@ -17,18 +17,29 @@ const MAKERS = 32;
 const PROGRESS_STEP = 500;
 const POLL_MS = 1_000;
 const WAIT_LIMIT_MS = 600_000;
+const WHY_OWN = 'this suite stops and kills servers, or reads their counters';
 
 export const tenantName = (index: number): string => `tenant-${String(index).padStart(6, '0')}`;
 
-/** `release` is a built checkout that runs in place of this one. */
+/** Starts a cluster that lasts until the suite ends. */
+export async function startTenantCluster(
+  context: SuiteContext,
+  options: ClusterOptions,
+): Promise<TenantCluster> {
+  const { own, target } = await ownCluster(context, WHY_OWN, { ...options, isApart: true });
+  const cluster = new TenantCluster(own, target, context.say);
+  context.closeLater(() => cluster.close());
+  return cluster;
+}
+
 export function withTenantCluster<T>(
   context: SuiteContext,
-  release: string | null,
+  options: ClusterOptions,
   work: (cluster: TenantCluster) => Promise<T>,
 ): Promise<T> {
-  return context.withCluster({ computeNodes: 2, release }, ({ own, target }) => {
-    if (own === null || target === null) throw notOurs('this suite kills compute nodes');
-    const cluster = new TenantCluster(own, target, (text) => context.say(text));
+  return context.withCluster(options, ({ own, target }) => {
+    if (own === null || target === null) throw notOurs(WHY_OWN);
+    const cluster = new TenantCluster(own, target, context.say);
     return work(cluster).finally(() => cluster.close());
   });
 }

@@ -90,8 +90,14 @@ export function addBenchCommand(program: Command, context: CliContext): void {
 function suitesHelp(command: Command): string {
   const help = command.createHelp();
   const width = Math.max(...SUITE_NAMES.map((name) => name.length));
-  const items = Object.entries(SUITES).map(([name, { about }]) => help.formatItem(name, width, about, help));
-  return `\nSuites:\n${items.join('\n')}`;
+  const itemsOf = (suite: string | undefined, indent: string): string[] =>
+    Object.entries(SUITES)
+      .filter(([, { partOf }]) => partOf === suite)
+      .flatMap(([name, { about }]) => [
+        help.formatItem(indent + name, width, about, help),
+        ...itemsOf(name, '  '),
+      ]);
+  return `\nSuites, with the parts that you can run by their own names:\n${itemsOf(undefined, '').join('\n')}`;
 }
 
 async function runBench(names: readonly string[], flags: BenchFlags, context: CliContext): Promise<void> {

@@ -4,15 +4,13 @@
  */
 import { rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { freeSpaceOf, requireFreeSpace } from '../../src/adapters/free-space.ts';
 import { MIB } from '../../src/base/limits.ts';
-import { openPlain, valueIn } from '../large/plain-sqlite.ts';
-import { restartStorage } from '../large/restart.ts';
-import { DIGEST, LONG_ROW_BYTES, writePlain } from '../large/statements.ts';
-import { StoredVolume, VOLUME } from '../large/stored-volume.ts';
-import { processHeapBytes } from '../process-io.ts';
-import type { Suite, SuiteContext } from '../suite.ts';
-import { timed } from '../timeline/setting.ts';
+import type { SuiteContext, SuiteOutcome } from '../suite.ts';
+import { openPlain, valueIn } from './plain-sqlite.ts';
+import { restartStorage } from './restart.ts';
+import { DIGEST, LONG_ROW_BYTES, writePlain } from './statements.ts';
+import { requireScratch, StoredVolume, VALUE_FILES, VOLUME } from './stored-volume.ts';
+import { watchMemory } from './watch.ts';
 
 const GB = 1e9;
 /** The file is 3% larger than `bytes`, and a protection group has 10.74 GB by default. With --quick, it has a hundredth of that. */
@@ -20,7 +18,6 @@ const FULL = { bytes: 10.7 * GB, computeArgs: [] };
 const QUICK = { bytes: 0.107 * GB, computeArgs: ['--pg-pages=26214'] };
 /** The file, and six copies that are partly compressed. */
 const DISK_FACTOR = 6;
-const SAMPLE_MS = 500;
 /** The update changes one row in this many, all over the volume. */
 const STEP = 1_000;
 
@@ -35,29 +32,26 @@ interface Source {
   readonly after: string;
 }
 
-export const largest: Suite = {
-  name: 'largest',
-  run: async (context) => {
-    const { bytes, computeArgs } = context.isQuick ? QUICK : FULL;
-    requireFreeSpace(await freeSpaceOf(context.scratch)(), bytes * DISK_FACTOR, context.scratch);
-    context.say(`Writing a file of ${bytes / GB} GB…`);
-    const source = await writeSource(join(context.scratch, 'source.sqlite'), bytes);
-    const options = { computeArgs: [...computeArgs, '--page-cache-bytes=256MiB'] };
-    const rows = await StoredVolume.with(context, options, (volume) => measure(context, volume, source));
-    return {
-      tables: [
-        {
-          title: `A volume of ${(source.sizeBytes / GB).toFixed(2)} GB`,
-          head: ['', 'seconds', 'compute, MiB', 'storage, MiB', 'disk per node, GB'],
-          rows,
-          note: "Every result equals plain SQLite's. Memory is the peak without mapped files, and disk space is taken after the step.",
-        },
-      ],
-      targets: [],
-      results: { sizeBytes: source.sizeBytes, rows },
-    };
-  },
-};
+export async function measureLargest(context: SuiteContext): Promise<SuiteOutcome> {
+  const { bytes, computeArgs } = context.isQuick ? QUICK : FULL;
+  await requireScratch(context, bytes * DISK_FACTOR);
+  context.say(`Writing a file of ${bytes / GB} GB…`);
+  const source = await writeSource(join(context.scratch, 'source.sqlite'), bytes);
+  const options = { computeArgs: [...computeArgs, '--page-cache-bytes=256MiB'], env: VALUE_FILES };
+  const rows = await StoredVolume.with(context, options, (volume) => measure(context, volume, source));
+  return {
+    tables: [
+      {
+        title: `A volume of ${(source.sizeBytes / GB).toFixed(2)} GB`,
+        head: ['', 'seconds', 'compute, MiB', 'storage, MiB', 'disk per node, GB'],
+        rows,
+        note: "Every result equals plain SQLite's. Memory is the peak without mapped files, and disk space is taken after the step.",
+      },
+    ],
+    targets: [],
+    results: { sizeBytes: source.sizeBytes, rows },
+  };
+}
 
 async function writeSource(path: string, bytes: number): Promise<Source> {
   const rows = await writePlain(path, bytes, LONG_ROW_BYTES);
@@ -83,22 +77,14 @@ async function measure(context: SuiteContext, volume: StoredVolume, source: Sour
   const rows: string[][] = [];
   const step = async (name: string, work: () => Promise<unknown>): Promise<void> => {
     context.say(`${name}…`);
-    const peaks = { compute: 0, storage: 0 };
-    const note = (): void => {
-      const bytesOf = (pid: number): number => processHeapBytes(pid) ?? 0;
-      peaks.compute = Math.max(peaks.compute, ...own.computePids.map(bytesOf));
-      peaks.storage = Math.max(peaks.storage, ...own.storagePids.map(bytesOf));
-    };
-    const timer = setInterval(note, SAMPLE_MS);
-    const tookMs = await timed(work).finally(() => clearInterval(timer));
-    note();
-    const memory = [peaks.compute, peaks.storage].map((peak) => (peak / MIB).toFixed(0));
+    const { tookMs, computeBytes, storageBytes } = await watchMemory(own, work);
+    const memory = [computeBytes, storageBytes].map((peak) => (peak / MIB).toFixed(0));
     const [seconds, diskGb] = [(tookMs / 1_000).toFixed(2), (volume.diskBytes / GB).toFixed(2)];
     rows.push([name, seconds, ...memory, diskGb]);
     context.say(`It took ${seconds} s, and ${memory.join(' and ')} MiB. A node has ${diskGb} GB on disk.`);
   };
 
-  await step('Import', () => admin.importFile(VOLUME, source.path));
+  await step('Import', () => volume.import(source.path));
   rmSync(source.path);
   await step('Select of scattered rows', () => volume.expect(before, sample));
   const { vdl } = await admin.volume(VOLUME);

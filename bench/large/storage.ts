@@ -5,23 +5,20 @@
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { freeSpaceOf, requireFreeSpace } from '../../src/adapters/free-space.ts';
 import type { ClusterNode } from '../../src/register/values.ts';
 import { median } from '../contest.ts';
-import { timeRestart } from '../large/restart.ts';
-import { DIGEST, type Rewritten, writeRewritten } from '../large/statements.ts';
-import { StoredVolume, VOLUME } from '../large/stored-volume.ts';
 import { runLoad } from '../load.ts';
+import { inTurn } from '../pairs.ts';
 import { metric } from '../report.ts';
-import type { Suite, SuiteContext, SuiteOutcome } from '../suite.ts';
+import type { SuiteContext, SuiteOutcome } from '../suite.ts';
 import { atLeast, atMost, ratio, type Target } from '../target.ts';
 import { timed } from '../timeline/setting.ts';
+import { wsWay } from '../ways/ws.ts';
 import { anyId } from '../workloads/rows.ts';
+import { startTarget, timeRestart } from './restart.ts';
+import { DIGEST, type Rewritten, writeRewritten } from './statements.ts';
+import { MB, requireScratch, StoredVolume, sizesOf, VALUE_FILES } from './stored-volume.ts';
 
-const MB = 1e6;
-const QUICK_BYTES = 200 * MB;
-const USUAL_BYTES = 1_000 * MB;
-const FULL_BYTES = 5_000 * MB;
 /** Six nodes share one disk, and each briefly has the log and two versions of every page. */
 const DISK_FACTOR = 14;
 /** This changes nearly every byte, so the commit sends whole pages. */
@@ -54,26 +51,22 @@ interface Side {
   readonly found: Figures;
 }
 
-export const storage: Suite = {
-  name: 'storage',
-  run: async (context) => {
-    const { beside, isQuick, shortLoad, load, scratch } = context;
-    const isFull = !isQuick && shortLoad === null;
-    const bytes = isQuick ? QUICK_BYTES : USUAL_BYTES;
-    requireFreeSpace(await freeSpaceOf(scratch)(), (isFull ? FULL_BYTES : 2 * bytes) * DISK_FACTOR, scratch);
-    const source = await sourceOf(context, bytes);
-    const rounds: (readonly Figures[])[] = [];
-    for (let round = 0; round < load.rounds; round += 1) {
-      const releases = beside === null ? [null] : [null, beside];
-      rounds.push(await withSides(context, releases, (sides) => takeTurns(context, sides, source, round)));
-    }
-    rmSync(source.path);
-    const outcome = outcomeOf(source, rounds, beside);
-    if (!isFull) return outcome;
-    context.found(outcome);
-    return measureGrowth(context, medianOf(rounds, 0, 'rewriteRate'));
-  },
-};
+export async function measureStorage(context: SuiteContext): Promise<SuiteOutcome> {
+  const { beside, load } = context;
+  const [bytes, fullBytes] = sizesOf(context);
+  await requireScratch(context, (fullBytes ?? 2 * bytes) * DISK_FACTOR);
+  const source = await sourceOf(context, bytes);
+  const rounds: (readonly Figures[])[] = [];
+  for (let round = 0; round < load.rounds; round += 1) {
+    const releases = beside === null ? [null] : [null, beside];
+    rounds.push(await withSides(context, releases, (sides) => takeTurns(context, sides, source, round)));
+  }
+  rmSync(source.path);
+  const outcome = outcomeOf(source, rounds, beside);
+  if (fullBytes === undefined) return outcome;
+  context.found(outcome);
+  return measureGrowth(context, fullBytes, medianOf(rounds, 0, 'rewriteRate'));
+}
 
 function sourceOf(context: SuiteContext, bytes: number): Promise<Rewritten> {
   context.say(`Writing a file of ${bytes / MB} MB…`);
@@ -94,7 +87,7 @@ async function withSides(
   const options = {
     release,
     computeArgs: ['--page-cache-bytes=32MiB'],
-    env: { TIDEMARK_WINDOW_MS: String(WINDOW_MS) },
+    env: { ...VALUE_FILES, TIDEMARK_WINDOW_MS: String(WINDOW_MS) },
   };
   return StoredVolume.with(context, options, (volume) =>
     withSides(context, others, work, [...sides, { name: release ?? 'this release', volume, found: {} }]),
@@ -128,7 +121,7 @@ async function takeTurns(
 }
 
 async function importSource(volume: StoredVolume, source: Rewritten): Promise<Figures> {
-  const tookMs = await timed(() => volume.admin.importFile(VOLUME, source.path));
+  const tookMs = await volume.import(source.path);
   await volume.untilQuiet(QUIET_MS);
   return { importRate: rateOf(source, tookMs) };
 }
@@ -154,7 +147,7 @@ async function measureCommits(sides: readonly Side[], figure: Figure, rows: numb
   const connected = await Promise.all(
     sides.map(async ({ volume, found }) => ({
       found,
-      client: await volume.connect(),
+      client: await wsWay(volume.target).connect(),
       rates: [] as number[],
     })),
   );
@@ -173,8 +166,12 @@ async function measureCommits(sides: readonly Side[], figure: Figure, rows: numb
   }
 }
 
-async function measureGrowth(context: SuiteContext, usualRate: number | null): Promise<SuiteOutcome> {
-  const source = await sourceOf(context, FULL_BYTES);
+async function measureGrowth(
+  context: SuiteContext,
+  bytes: number,
+  usualRate: number | null,
+): Promise<SuiteOutcome> {
+  const source = await sourceOf(context, bytes);
   const starts = { emptyMs: Number.NaN, fullMs: Number.NaN };
   const [large = {}] = await withSides(context, [null], async (sides) => {
     const [{ volume, found }] = sides as [Side];
@@ -204,12 +201,7 @@ async function measureGrowth(context: SuiteContext, usualRate: number | null): P
         '×',
         ratio(usualRate, large.rewriteRate),
       ),
-      atMost(
-        "a storage node's start to its first vote at 5 GB, relative to an empty store",
-        3,
-        '×',
-        ratio(starts.fullMs, starts.emptyMs),
-      ),
+      startTarget('5 GB', 3, starts),
     ],
     results: { large, starts },
   };
@@ -264,10 +256,6 @@ function tableOf(
 function medianOf(rounds: readonly (readonly Figures[])[], side: number, figure: Figure): number | null {
   const values = rounds.flatMap((round) => round[side]?.[figure] ?? []);
   return values.length === 0 ? null : median(values);
-}
-
-function inTurn<T>(sides: readonly T[], turn: number): readonly T[] {
-  return turn % 2 === 0 ? sides : sides.toReversed();
 }
 
 function rateOf({ sizeBytes }: Rewritten, tookMs: number): number {

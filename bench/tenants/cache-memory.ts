@@ -4,13 +4,12 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { DEFAULT_STORAGE_PROCESSES } from '../../client/local-cluster/storage-processes.ts';
 import { MIB, PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
-import { AdminDriver } from '../drivers/admin.ts';
-import { WsConnection } from '../drivers/ws.ts';
-import { ownCluster } from '../own-cluster.ts';
-import { processMemoryBytes } from '../process-io.ts';
+import { whileRepeating } from '../load.ts';
+import { inParallel, request } from '../many-volumes.ts';
 import type { SuiteContext, SuiteOutcome } from '../suite.ts';
 import { atMost, ratio } from '../target.ts';
 import { writeDatabaseFile } from '../workloads/database-file.ts';
+import { startTenantCluster } from './tenant-cluster.ts';
 
 const FULL = { volumes: 64, budgetMiB: 192 };
 const QUICK = { volumes: 16, budgetMiB: 64 };
@@ -24,8 +23,7 @@ const AFTER_CLOSING_MS = 60_000;
 
 export async function measureCacheMemory(context: SuiteContext): Promise<SuiteOutcome> {
   const { volumes, budgetMiB } = context.isQuick ? QUICK : FULL;
-  const { own, target } = await ownCluster(context, 'this suite reads the memory use of local processes', {
-    isApart: true,
+  const cluster = await startTenantCluster(context, {
     storageProcesses: DEFAULT_STORAGE_PROCESSES,
     computeArgs: [
       `--cache-memory-bytes=${budgetMiB}MiB`,
@@ -33,8 +31,7 @@ export async function measureCacheMemory(context: SuiteContext): Promise<SuiteOu
       `--max-open-volumes=${volumes + 1}`,
     ],
   });
-  const admin = new AdminDriver(target);
-  context.closeLater(() => admin.close());
+  const { own, target, admin } = cluster;
   context.say(`Importing a volume that exceeds the budget, and making ${volumes} clones…`);
   const path = join(context.scratch, 'scanned.sqlite');
   await writeDatabaseFile(path, 't', Math.ceil((1.1 * budgetMiB * MIB) / PAGE_SIZE_BYTES));
@@ -43,32 +40,25 @@ export async function measureCacheMemory(context: SuiteContext): Promise<SuiteOu
   for (const name of names) await admin.json('POST', '/-/clones', { source: 'scanned', name });
   await own.restartCompute();
   await sleep(KEEP_OPEN_MS);
-  const memoryMiB = (): number => (processMemoryBytes(own.pid('compute')) ?? Number.NaN) / MIB;
+  const memoryMiB = (): number => cluster.memoryBytes / MIB;
   const newMiB = memoryMiB();
 
-  const query = async (volume: string, sql: string): Promise<void> => {
-    const connection = await WsConnection.open({ ...target, volume });
-    await connection.execute(sql).finally(() => connection.close());
-  };
   const scanned: string[] = [];
-  const waiting = [...names];
   let peakMiB = 0;
-  const watch = setInterval(() => {
+  const look = async (): Promise<void> => {
     peakMiB = Math.max(peakMiB, memoryMiB());
-  }, LOOK_MS);
-  context.closeLater(() => clearInterval(watch));
-  const scan = async (): Promise<void> => {
-    for (let name = waiting.shift(); name !== undefined; name = waiting.shift()) {
-      await query(name, 'SELECT count(*) FROM t');
-      if (scanned.push(name) % 8 === 0) context.say(`Scanned ${scanned.length} of ${volumes} volumes…`);
-    }
+    await sleep(LOOK_MS);
   };
   const keepOpen = async (): Promise<void> => {
-    for (; waiting.length > 0; await sleep(KEEP_OPEN_MS))
-      for (const name of scanned) await query(name, 'SELECT 1');
+    for (const volume of scanned) await request({ ...target, volume }, 'SELECT 1');
+    await sleep(KEEP_OPEN_MS);
   };
-  await Promise.all([keepOpen(), ...Array.from({ length: SCANS_AT_ONCE }, scan)]);
-  clearInterval(watch);
+  await whileRepeating([look, keepOpen], () =>
+    inParallel(SCANS_AT_ONCE, 0, volumes, async (i) => {
+      await request({ ...target, volume: names[i]! }, 'SELECT count(*) FROM t');
+      if (scanned.push(names[i]!) % 8 === 0) context.say(`Scanned ${scanned.length} of ${volumes} volumes…`);
+    }),
+  );
   const engines = async () => (await admin.status()).volumes.flatMap(({ engine }) => engine ?? []);
   const open = await engines();
   if (open.length < volumes) throw new Error(`only ${open.length} of ${volumes} volumes stayed open`);

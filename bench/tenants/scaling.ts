@@ -5,12 +5,12 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { DEFAULT_STORAGE_PROCESSES } from '../../client/local-cluster/storage-processes.ts';
 import type { Topology } from '../../compute-node/monitoring/topology.ts';
-import { AdminDriver } from '../drivers/admin.ts';
+import type { AdminDriver } from '../drivers/admin.ts';
 import { WsConnection, type WsTarget } from '../drivers/ws.ts';
-import { ownCluster } from '../own-cluster.ts';
+import { joinComputeNode } from '../joining-node.ts';
 import type { SuiteContext, SuiteOutcome } from '../suite.ts';
 import { atMost } from '../target.ts';
-import { joinComputeNode } from '../joining-node.ts';
+import { startTenantCluster } from './tenant-cluster.ts';
 
 const VOLUMES = 32;
 const BALANCE = '--balance=yes';
@@ -32,13 +32,10 @@ interface Spread {
 }
 
 export async function measureScaling(context: SuiteContext): Promise<SuiteOutcome> {
-  const { own, target } = await ownCluster(context, 'this suite cannot add nodes to a cluster at --url', {
-    isApart: true,
+  const { own, target, admin } = await startTenantCluster(context, {
     storageProcesses: DEFAULT_STORAGE_PROCESSES,
     computeArgs: [BALANCE],
   });
-  const admin = new AdminDriver(target);
-  context.closeLater(() => admin.close());
   context.say(`Starting clients on ${VOLUMES} volumes…`);
   const clients: CountingClient[] = [];
   for (let i = 0; i < VOLUMES; i += 1) {

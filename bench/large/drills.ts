@@ -5,36 +5,28 @@
 import { join } from 'node:path';
 import { measureRebuild } from '../deploy/rebuild.ts';
 import { MigratedVolume } from '../deploy/volume.ts';
-import { AdminDriver } from '../drivers/admin.ts';
-import type { WsTarget } from '../drivers/ws.ts';
-import { largeCluster } from '../large/cluster.ts';
-import { measureKills } from '../large/kills.ts';
-import type { Suite, SuiteContext, SuiteOutcome } from '../suite.ts';
+import type { AdminDriver } from '../drivers/admin.ts';
+import type { SuiteContext, SuiteOutcome } from '../suite.ts';
 import { atMost } from '../target.ts';
+import { measureKills } from './kills.ts';
+import { forFailovers, MB, StoredVolume, VOLUME } from './stored-volume.ts';
 
 const FULL = { megabytes: 1_000, kills: 20 };
 const QUICK = { megabytes: 100, kills: 5 };
-const VOLUME = 'drilled';
 const RESTORED = 'restored';
 
-export const drills: Suite = {
-  name: 'drills',
-  run: async (context) => {
-    const { megabytes, kills } = context.isQuick ? QUICK : FULL;
-    const { own, target } = await largeCluster(context, megabytes * 1e6, {
-      TIDEMARK_BACKUP: join(context.scratch, 'store'),
-      TIDEMARK_BACKUP_VOLUMES: VOLUME,
-    });
-    const volume = await MigratedVolume.import(context, { ...target, volume: VOLUME }, megabytes);
+export async function measureDrills(context: SuiteContext): Promise<SuiteOutcome> {
+  const { megabytes, kills } = context.isQuick ? QUICK : FULL;
+  const env = { TIDEMARK_BACKUP: join(context.scratch, 'store'), TIDEMARK_BACKUP_VOLUMES: VOLUME };
+  return StoredVolume.with(context, forFailovers(megabytes * MB, env), async ({ own, target, admin }) => {
+    const volume = await MigratedVolume.import(context, target, megabytes);
     context.found(await measureRebuild(context, own.computeUrls, { deployed: volume }));
     context.found(await measureKills(context, own, volume, kills));
-    return compareWithRestore(context, target);
-  },
-};
+    return compareWithRestore(context, admin);
+  });
+}
 
-async function compareWithRestore(context: SuiteContext, target: WsTarget): Promise<SuiteOutcome> {
-  const admin = new AdminDriver(target);
-  context.closeLater(() => admin.close());
+async function compareWithRestore(context: SuiteContext, admin: AdminDriver): Promise<SuiteOutcome> {
   context.say('Restoring the backup…');
   await admin.backUp(VOLUME);
   const startedMs = performance.now();
@@ -48,11 +40,7 @@ async function compareWithRestore(context: SuiteContext, target: WsTarget): Prom
         title: 'Restoring the backup as a new volume',
         head: ['MB', 'seconds', 'its exported file'],
         rows: [
-          [
-            (sizeBytes / 1e6).toFixed(0),
-            (restoreMs / 1_000).toFixed(0),
-            isEqual ? 'is identical' : 'differs',
-          ],
+          [(sizeBytes / MB).toFixed(0), (restoreMs / 1_000).toFixed(0), isEqual ? 'is identical' : 'differs'],
         ],
       },
     ],
