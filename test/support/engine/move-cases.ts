@@ -66,6 +66,8 @@ export const MOVE_CASES: Readonly<Record<string, (tenants: Tenants) => Promise<v
   async 'session state keeps its seat'(tenants) {
     const { run } = await tenants.open();
     await run('CREATE TEMP TABLE own AS SELECT 5');
+    // The reply can arrive before the thread decides whether the seat rests. Another volume's turn comes after that.
+    await tenants.open();
     for (const thread of tenants.pool.writers) thread.evictAll();
     same(await run('SELECT * FROM own'), [5n]);
   },
