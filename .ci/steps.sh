@@ -2,19 +2,41 @@
 export TIDEMARK_TEST_REPORT="$PWD/build/ci"
 rm -rf "$TIDEMARK_TEST_REPORT"
 mkdir -p "$TIDEMARK_TEST_REPORT"
-touch "$TIDEMARK_TEST_REPORT"/{steps.tsv,files.tsv,failed-tests.txt}
+touch "$TIDEMARK_TEST_REPORT"/{steps.tsv,files.tsv,failed-tests.txt,plan.txt}
 failures=()
 declare -A background
 
 duration() { echo "$(($1 / 60)) min $(($1 % 60)) s"; }
 
-# timed NAME COMMAND…: runs a command, records its duration, and returns its status.
+# timed NAME COMMAND…: runs a command, records its duration and, if it passes, its CPU seconds. Returns its status.
 timed() {
-  local name=$1 started=$SECONDS status=0
+  local name=$1 started=$SECONDS status=0 cpu=- times="$TIDEMARK_TEST_REPORT/$1.times"
   shift
-  "$@" || status=$?
-  printf '%14s\t%s\n' "$(duration $((SECONDS - started)))" "$name" >>"$TIDEMARK_TEST_REPORT/steps.tsv"
+  ("$@" && LC_ALL=C times >"$times") || status=$?
+  ((status != 0)) || cpu=$(LC_ALL=C awk -F '[ms ]+' 'NR == 2 { print 60 * ($1 + $3) + $2 + $4 }' "$times")
+  printf '%s\t%14s\t%s\n' "$cpu" "$(duration $((SECONDS - started)))" "$name" >>"$TIDEMARK_TEST_REPORT/steps.tsv"
   return "$status"
+}
+
+# planned PROJECT: prints the files of a Vitest project that this run has, or with `step` its other steps.
+planned() { awk -F '\t' -v project="$1" '$1 == project { print $2 }' "$TIDEMARK_TEST_REPORT/plan.tsv"; }
+
+# planned_tests PROJECT…: runs those files.
+planned_tests() {
+  local project files=()
+  for project; do mapfile -t -O "${#files[@]}" files < <(planned "$project"); done
+  ((${#files[@]} == 0)) || npx vitest run "${@/#/--project=}" "${files[@]}"
+}
+
+# if_planned FUNCTION NAME…: calls `step` or one of its relatives, if this run has the step.
+if_planned() { if grep -qxF "$2" <(planned step); then TIDEMARK_TEST_STEP=$2 "$@"; fi; }
+
+# Fails if a job of the plan is in neither report, so that no project or step can be forgotten.
+nothing_omitted() {
+  cd "$TIDEMARK_TEST_REPORT" && awk -F '\t' '
+    FILENAME != "plan.tsv" { ran[$3]; next }
+    !(($1 == "step" ? $2 : $2 " (" $1 ")") in ran) { print "planned, but not run: " $2; omitted = 1 }
+    END { exit omitted }' steps.tsv files.tsv plan.tsv
 }
 
 # step NAME COMMAND…: runs a command. If it fails, the run goes on, and fails at its end.
@@ -70,10 +92,11 @@ report() {
     failures+=("$name (stopped)")
   done
   ((status == 0 || ${#failures[@]} > 0)) || failures+=("the script itself (exit code $status)")
-  echo '=== steps'
+  echo '=== steps: CPU seconds, and duration'
   cat "$TIDEMARK_TEST_REPORT/steps.tsv"
   echo '=== the ten slowest files: seconds, and CPU seconds with child processes'
   LC_ALL=C sort -rn "$TIDEMARK_TEST_REPORT/files.tsv" | sed -n 1,10p
+  cat "$TIDEMARK_TEST_REPORT/plan.txt"
   if ((${#failures[@]} == 0)); then
     echo "=== passed in $(duration $SECONDS)"
     exit 0

@@ -1,5 +1,5 @@
 /** A Vitest reporter that appends each file's times and failures to the lists with which .ci/run ends. */
-import { appendFileSync } from 'node:fs';
+import { appendFileSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Reporter, SerializedError, TestModule } from 'vitest/node';
 
@@ -11,13 +11,15 @@ export class FileReport implements Reporter {
 
   constructor(directory: string) {
     this.#directory = directory;
+    mkdirSync(directory, { recursive: true });
   }
 
   onTestModuleEnd(module: TestModule): void {
-    const file = `${module.relativeModuleId} (${module.project.name})`;
+    // Some steps repeat a file in another setting, which has another cost.
+    const file = `${module.relativeModuleId} (${process.env.TIDEMARK_TEST_STEP ?? module.project.name})`;
     const { duration, collectDuration } = module.diagnostic();
     const { cpuMs } = module.meta() as { cpuMs?: number };
-    const cpu = cpuMs === undefined ? '-' : seconds(cpuMs);
+    const cpu = cpuMs === undefined || !module.ok() ? '-' : seconds(cpuMs);
     this.#append('files.tsv', `${seconds(duration + collectDuration)}\t${cpu}\t${file}`);
     for (const suite of [module, ...module.children.allSuites()])
       for (const error of suite.errors()) this.#fail(file, error);

@@ -53,6 +53,23 @@ describe.runIf(process.platform === 'linux')('a CI run', () => {
     expect(stdout).not.toContain('reached');
   });
 
+  it('runs only what the plan has, and fails if it omits any of that', () => {
+    const { status, stdout } = run(`
+      printf 'step\\ta b\\ne2e\\tone\\nmodels\\ttwo\\n' > "$TIDEMARK_TEST_REPORT/plan.tsv"
+      npx() { echo "$*"; printf '1\\t1\\tone (e2e)\\n' >> "$TIDEMARK_TEST_REPORT/files.tsv"; }
+      if_planned step 'a b' printenv TIDEMARK_TEST_STEP
+      if_planned step a echo reached
+      step some planned_tests e2e faults
+      step none planned_tests faults
+      step check nothing_omitted`);
+    expect(status).toBe(1);
+    expect(stdout.match(/^(?:a b|reached|vitest.*|planned.*)$/gm)).toEqual([
+      'a b',
+      'vitest run --project=e2e --project=faults one',
+      'planned, but not run: two',
+    ]);
+  });
+
   it('lists the ten slowest files', () => {
     const { stdout } = run(`printf '%s.5\\t1\\tfile\\n' {1..12} >> "$TIDEMARK_TEST_REPORT/files.tsv"`);
     expect(stdout.match(/^\d+(?=\.5\t)/gm)?.map(Number)).toEqual([12, 11, 10, 9, 8, 7, 6, 5, 4, 3]);

@@ -1,0 +1,97 @@
+/** Lists all that CI can run: each test file in each of its Vitest projects, and the other steps of .ci/run. */
+import { readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { type Cost, type Costs, fingerprintOf, ROOT } from './costs.ts';
+
+export type Project =
+  | 'quick'
+  | 'integration'
+  | 'integration-mocking'
+  | 'e2e'
+  | 'properties'
+  | 'faults'
+  | 'models'
+  | 'simulator';
+
+export interface Job {
+  readonly project: Project | 'step';
+  readonly name: string;
+  readonly costS: number;
+  readonly fingerprint: string;
+  /** True if the file is new, or has changed since its cost was recorded. */
+  readonly isChanged: boolean;
+  readonly isInEveryRun: boolean;
+}
+
+const STEPS_IN_EVERY_RUN = ['install', 'frameworks', 'format', 'lint', 'types', 'blackbox'];
+const OTHER_STEPS = [
+  'forced moves',
+  'blackbox-regions',
+  ...['20.19', '22', '26'].map((version) => `smoke on Node.js ${version}`),
+];
+const PROJECTS_IN_EVERY_RUN: readonly Project[] = ['quick', 'simulator', 'faults'];
+const FILES_IN_EVERY_RUN = /^test\/(?:e2e\/readme\.|integration\/newest-release)/;
+
+/** `npm test` leaves a unit test that costs more to the deep tier. */
+const MAX_QUICK_S = 3;
+/** `npm test` runs these files whatever they cost. */
+const ALWAYS_QUICK = /^test\/(?:smoke|golden|unit\/(?:house|ci))\/|^test\/sim\/mutants\/mutants\./;
+/** The assumed cost of a job outside `npm test` that has not been measured. */
+const UNMEASURED_S = 30;
+
+const UNITS = /^test\/(?:unit|golden|interaction|contract|smoke|sim\/mutants)\//;
+/** These files test pure cores and models. They read no real clock, so they pass however slowly they run. */
+const MODELS =
+  /^test\/unit\/(?:storage-node\/core|checkers|src\/(?:log|quorum|register|timeline)|compute-node\/features\/balance)\//;
+/** The first match applies. Every other file is an integration test, so a new folder cannot be forgotten. */
+const PLACES: readonly (readonly [RegExp, ...Project[]])[] = [
+  [/^test\/sim\/sim\./, 'quick', 'simulator'],
+  [/^test\/(?:fuzz\/|integration\/(?:chaos-|faults\.)|sim\/mutant-sample\.)/, 'faults'],
+  [/^test\/(?:e2e|console)\//, 'e2e'],
+  [/^test\/integration\/bitrot-sample\./, 'properties'],
+  // This file replaces a module, which needs Vite's module runner.
+  [/^test\/integration\/deployment-rules\./, 'integration-mocking'],
+];
+
+function projectsOf(file: string, source: string, cost: Cost | undefined): readonly Project[] {
+  if (ALWAYS_QUICK.test(file)) return ['quick'];
+  if (!UNITS.test(file))
+    return (PLACES.find(([place]) => place.test(file))?.slice(1) as Project[]) ?? ['integration'];
+  const deep = MODELS.test(file) ? 'models' : 'properties';
+  // A file with `fullRuns` would run the same cases in both tiers.
+  if ((cost?.quickS ?? cost?.fullS ?? 0) > MAX_QUICK_S || source.includes('fullRuns(')) return [deep];
+  // `npm test` runs a tenth of the random cases.
+  return /fast-check|scaledRuns|kv-store-suite\.ts/.test(source) ? ['quick', deep] : ['quick'];
+}
+
+/** Returns the path and the source of every test file. */
+export function readTestFiles(folder = 'test'): (readonly [string, string])[] {
+  return readdirSync(join(ROOT, folder), { withFileTypes: true }).flatMap((entry) => {
+    const path = `${folder}/${entry.name}`;
+    if (entry.isDirectory()) return entry.name === 'node_modules' ? [] : readTestFiles(path);
+    return path.endsWith('.test.ts') ? [[path, readFileSync(join(ROOT, path), 'utf8')] as const] : [];
+  });
+}
+
+/** Returns the jobs, the most expensive first. */
+export function listJobs(costs: Costs, files = readTestFiles()): Job[] {
+  const jobOf = (project: Job['project'], name: string, fingerprint: string, isInEveryRun: boolean): Job => {
+    const { quickS, fullS, fingerprint: recorded } = costs.get(name) ?? {};
+    const costS = project === 'quick' ? (quickS ?? fullS ?? MAX_QUICK_S) : (fullS ?? quickS ?? UNMEASURED_S);
+    return { project, name, costS, fingerprint, isChanged: fingerprint !== recorded, isInEveryRun };
+  };
+  const steps = [...STEPS_IN_EVERY_RUN, ...OTHER_STEPS].map((name) =>
+    jobOf('step', name, '-', STEPS_IN_EVERY_RUN.includes(name)),
+  );
+  const tests = files.flatMap(([file, source]) =>
+    projectsOf(file, source, costs.get(file)).map((project) =>
+      jobOf(
+        project,
+        file,
+        fingerprintOf(source),
+        PROJECTS_IN_EVERY_RUN.includes(project) || FILES_IN_EVERY_RUN.test(file),
+      ),
+    ),
+  );
+  return [...steps, ...tests].sort((a, b) => b.costS - a.costS || (a.name < b.name ? -1 : 1));
+}
