@@ -22,7 +22,7 @@ export class PeerNode {
   /** True if no summaries arrive, because the peer runs an older release or cannot call this node. */
   isPolled = false;
   /** The peer's incarnation that has stored this node's incarnation, or null (recovery/succession.ts). */
-  witness: string | null = null;
+  sponsor: string | null = null;
   #seed = '';
   #isStarting = false;
   #sequence = 0;

@@ -1,10 +1,10 @@
 /**
- * Keeps one vote for each id while a replaced machine still runs (docs/adr/0016-one-vote-for-each-id.md). A *witness* is a
+ * Keeps one vote for each id while a replaced machine still runs (docs/adr/0016-one-vote-for-each-id.md). A *sponsor* is a
  * peer that has stored this node's incarnation, so that each of its later votes excludes this node's predecessors.
  *
  * Invariants
- * 1. A node that has lost state recovers only from witnesses, and only from their latest incarnations.
- * 2. It takes over their crash vectors, because its predecessor may have been the witness of another node.
+ * 1. A node that has lost state recovers only from sponsors, and only from their latest incarnations.
+ * 2. It takes over their crash vectors, because its predecessor may have been the sponsor of another node.
  * 3. A running node stops when it learns of a successor.
  * 4. A disk that has had a successor takes the id again only if the id's address leads to it.
  */
@@ -30,8 +30,8 @@ export class Succession {
   readonly #suspicion: SuspectNode;
   /** For each peer that has a reason to call this node, whether it has done so. */
   readonly #hasCalled = new Map<NodeId, boolean>();
-  /** The incarnation that the witnesses have stored. */
-  #witnessed = '';
+  /** The incarnation that the sponsors have stored. */
+  #sponsored = '';
   #hasWarned = false;
   /** The last call of each peer's replaced process. */
   readonly #replaced = new Map<NodeId, { readonly seed: string; readonly untilMs: number }>();
@@ -82,15 +82,15 @@ export class Succession {
     const isSettled = incarnationCounter(reply.incarnation) > 0;
     if (isSettled && reply.sharesNothing !== true && !this.#hasCalled.has(peer))
       this.#hasCalled.set(peer, false);
-    const isWitness = isSettled && incarnationCounter(sentAs) > 0 && sentAs === ctx.incarnation;
-    if (isWitness && ctx.isRecovering && reply.crashVector !== undefined) {
+    const isSponsor = isSettled && incarnationCounter(sentAs) > 0 && sentAs === ctx.incarnation;
+    if (isSponsor && ctx.isRecovering && reply.crashVector !== undefined) {
       for (const [node, incarnation] of decodeCrashVector(reply.crashVector).incarnations)
         if (node !== ctx.options.nodeId) this.#memory.takeIncarnation(node, incarnation);
       ctx.persist(this.#memory.takeIncarnationOps(), []);
     }
     this.#dropOutdated(ctx);
-    if (isWitness && !this.#memory.isOutdated(peer, reply.incarnation))
-      ctx.peerNodes.get(peer).witness = reply.incarnation;
+    if (isSponsor && !this.#memory.isOutdated(peer, reply.incarnation))
+      ctx.peerNodes.get(peer).sponsor = reply.incarnation;
   }
 
   /**
@@ -118,12 +118,12 @@ export class Succession {
 
   #dropOutdated(ctx: NodeContext): void {
     for (const node of ctx.peerNodes.all()) {
-      if (node.witness === null) continue;
-      if (this.#witnessed === ctx.incarnation && !this.#memory.isOutdated(node.nodeId, node.witness))
+      if (node.sponsor === null) continue;
+      if (this.#sponsored === ctx.incarnation && !this.#memory.isOutdated(node.nodeId, node.sponsor))
         continue;
-      node.witness = null;
+      node.sponsor = null;
       this.#suspicion.forgetReportsOf(ctx, node.nodeId);
     }
-    this.#witnessed = ctx.incarnation;
+    this.#sponsored = ctx.incarnation;
   }
 }

@@ -95,8 +95,8 @@ export const REPLACEMENT_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'witness-responds-before-sync',
-    rule: 'A witness stores an incarnation before it responds.',
+    name: 'sponsor-responds-before-sync',
+    rule: 'A sponsor stores an incarnation before it responds.',
     arena: 'tests',
     hint: { file: SUCCESSION, title: 'only once it has stored' },
     edits: [
@@ -122,7 +122,7 @@ export const REPLACEMENT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'segment-recovers-from-any-peer',
-    rule: "A replacement's segments recover only from witnesses.",
+    rule: "A replacement's segments recover only from sponsors.",
     arena: 'tests',
     hint: { file: SUCCESSION, title: 'replaced too' },
     edits: [
@@ -131,20 +131,20 @@ export const REPLACEMENT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'registers-recover-from-any-peer',
-    rule: "A replacement's registers recover only from witnesses.",
+    rule: "A replacement's registers recover only from sponsors.",
     arena: 'tests',
     hint: { file: SUCCESSION, title: 'replaced too' },
     edits: [
       {
         file: 'storage-node/core/registers/repair.ts',
-        find: ' || ctx.peerNodes.get(peer).witness === null',
+        find: ' || ctx.peerNodes.get(peer).sponsor === null',
         replace: '',
       },
     ],
   },
   {
     name: 'crash-vector-not-inherited',
-    rule: 'A replacement takes over the crash vectors of its witnesses.',
+    rule: 'A replacement takes over the crash vectors of its sponsors.',
     arena: 'tests',
     hint: { file: SUCCESSION, title: 'replaced too' },
     edits: [
@@ -156,8 +156,8 @@ export const REPLACEMENT_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'replaced-witness-stays',
-    rule: 'A recovery discards the reports of a witness that has been replaced.',
+    name: 'replaced-sponsor-stays',
+    rule: 'A recovery discards the reports of a sponsor that has been replaced.',
     arena: 'tests',
     hint: { file: SUCCESSION, title: 'turned out to be' },
     edits: [
@@ -179,7 +179,7 @@ export const REPLACEMENT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'replacement-forgets-promise',
-    rule: "A replacement adopts its witnesses' highest promise.",
+    rule: "A replacement adopts its sponsors' highest promise.",
     arena: 'tests',
     hint: { file: SUCCESSION, title: 'adopts a promise' },
     edits: [

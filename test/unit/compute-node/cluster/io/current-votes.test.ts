@@ -1,28 +1,28 @@
-/** A node votes, and then a witness's vote shows that it has been replaced. Nothing else tells the compute node. */
+/** A node votes, and then a sponsor's vote shows that it has been replaced. Nothing else tells the compute node. */
 import { expect, it } from 'vitest';
 import { KnownIncarnations } from '../../../../../compute-node/cluster/known-incarnations.ts';
 import type { NodeId, PageNumber } from '../../../../../src/log/lsn.ts';
 import { encodeCrashVector } from '../../../../../src/messages/crash-vector.ts';
 import { LeaseRig, NODES } from '../../../../support/log/lease-cases/rig.ts';
 
-const [OLD, A, B, WITNESS, C, D] = NODES as [NodeId, NodeId, NodeId, NodeId, NodeId, NodeId];
+const [OLD, A, B, SPONSOR, C, D] = NODES as [NodeId, NodeId, NodeId, NodeId, NodeId, NodeId];
 const vector = (entries: Record<string, string>, clusterId = 'ours') =>
   encodeCrashVector(clusterId, Object.entries(entries));
 
 function replaceOld(rig: LeaseRig): void {
-  const knowing = vector({ [WITNESS]: rig.core(WITNESS).incarnation, [OLD]: '9.new' }, rig.links.clusterId);
-  rig.vectorOf = (node) => (node === WITNESS ? knowing : rig.core(node).crashVector);
+  const knowing = vector({ [SPONSOR]: rig.core(SPONSOR).incarnation, [OLD]: '9.new' }, rig.links.clusterId);
+  rig.vectorOf = (node) => (node === SPONSOR ? knowing : rig.core(node).crashVector);
 }
 
 it('a commit does not count the acknowledgement of a replaced node', async () => {
   const rig = await LeaseRig.start();
-  rig.setStreams(false, [WITNESS, C, D]);
+  rig.setStreams(false, [SPONSOR, C, D]);
   const { cpl } = rig.log.submit({
     changes: [{ page: 1 as PageNumber, kind: 'image', body: new Uint8Array(4_096) }],
   });
   await rig.pass(50);
   replaceOld(rig);
-  rig.setStreams(true, [WITNESS]);
+  rig.setStreams(true, [SPONSOR]);
   await rig.pass(500);
   expect(rig.log.vdl).toBeLessThan(cpl);
   rig.setStreams(true, [C]);
@@ -31,10 +31,10 @@ it('a commit does not count the acknowledgement of a replaced node', async () =>
 
 it('a lease does not count the promise of a replaced node', async () => {
   const rig = await LeaseRig.start();
-  rig.setStreams(false, [B, WITNESS, C, D]);
+  rig.setStreams(false, [B, SPONSOR, C, D]);
   await rig.pass(2_000);
   replaceOld(rig);
-  rig.setStreams(true, [WITNESS]);
+  rig.setStreams(true, [SPONSOR]);
   const hasLease = () => rig.log.status().hasReadLease;
   await rig.pass(900, hasLease);
   expect(hasLease()).toBe(false);
@@ -45,7 +45,7 @@ it('a lease does not count the promise of a replaced node', async () => {
 
 it('a takeover does not count the install of a replaced node', async () => {
   const rig = await LeaseRig.start();
-  let cutOff = [WITNESS, C, D];
+  let cutOff = [SPONSOR, C, D];
   rig.fails = (node, method) => method === 'install' && cutOff.includes(node);
   const taking = rig.takeOver({
     computeId: 'rival',
@@ -61,8 +61,8 @@ it('a takeover does not count the install of a replaced node', async () => {
 
 it('a register does not count the acceptance of a replaced node, in either order', async () => {
   for (const nodes of [
-    [OLD, A, B, WITNESS],
-    [WITNESS, A, B, OLD],
+    [OLD, A, B, SPONSOR],
+    [SPONSOR, A, B, OLD],
   ]) {
     const rig = await LeaseRig.start();
     replaceOld(rig);
@@ -82,8 +82,8 @@ it('a register does not count the acceptance of a replaced node, in either order
 
 it('keeps what an overtaken vote does not know, and orders equal counters', () => {
   const known = new KnownIncarnations(() => {});
-  known.admit(WITNESS, vector({ [WITNESS]: '1.w', [OLD]: '2.b' }));
-  known.admit(WITNESS, vector({ [WITNESS]: '1.w', [OLD]: '1.z' }));
+  known.admit(SPONSOR, vector({ [SPONSOR]: '1.w', [OLD]: '2.b' }));
+  known.admit(SPONSOR, vector({ [SPONSOR]: '1.w', [OLD]: '1.z' }));
   expect(['1.z', '2.a', '2.b', '10.a'].map((own) => known.admit(OLD, vector({ [OLD]: own })))).toEqual([
     false,
     false,
@@ -94,6 +94,6 @@ it('keeps what an overtaken vote does not know, and orders equal counters', () =
 
 it('ignores what a node of another cluster knows of the same ids', () => {
   const known = new KnownIncarnations(() => {});
-  known.admit(WITNESS, vector({ [WITNESS]: '1.w', [OLD]: '9.b' }, 'theirs'));
+  known.admit(SPONSOR, vector({ [SPONSOR]: '1.w', [OLD]: '9.b' }, 'theirs'));
   expect(known.admit(OLD, vector({ [OLD]: '1.a' }))).toBe(true);
 });

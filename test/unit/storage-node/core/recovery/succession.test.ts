@@ -37,7 +37,7 @@ function opened() {
   return { cluster, volume, core, segment, callAs };
 }
 
-it('a witness responds only once it has stored the incarnation', () => {
+it('a sponsor responds only once it has stored the incarnation', () => {
   const { cluster, core, callAs } = opened();
   cluster.crash(A);
   cluster.stalledDisks.add(C);
@@ -97,7 +97,7 @@ it('a replacement discards what a process reported before it turned out to be re
   expect([core(A).isSuspect, segment(A).isQuarantined]).toEqual([true, true]);
 });
 
-it('a replacement counts for commits only once it has caught up with three witnesses', () => {
+it('a replacement counts for commits only once it has caught up with three sponsors', () => {
   const { cluster, volume } = opened();
   for (const node of [E, F]) cluster.crash(node);
   for (const node of [A, B]) cluster.wipe(node);
