@@ -22,17 +22,39 @@ export function watchStall(
   connection: Pick<EngineConnection, 'holdsWriterLock' | 'holdsUpWriters'> | null,
   { onStalled, progress }: StallWatch,
 ): Timer {
-  const stepMs = Math.ceil(Math.min(limits.writeTransactionIdleMs, limits.streamIdleMs) / LOOKS_PER_TIMEOUT);
-  let idleMs = 0;
+  const { writeTransactionIdleMs, streamIdleMs } = limits;
+  const lookMs = writeTransactionIdleMs / LOOKS_PER_TIMEOUT;
+  let deadlines: Timer[] = [];
+  let isIdle = false;
   let last: string | undefined;
-  const look = (): void => {
-    const now = connection?.holdsWriterLock === true ? progress?.() : undefined;
-    idleMs = last === undefined || now === last ? idleMs + stepMs : 0;
-    last = now;
-    const limitMs = connection?.holdsUpWriters === true ? limits.writeTransactionIdleMs : limits.streamIdleMs;
-    if (idleMs >= limitMs) onStalled(limitMs);
-    else timer = timers.after(stepMs, look);
+  const cancel = (): void => {
+    for (const timer of [looking, ...deadlines]) timer.cancel();
   };
-  let timer = timers.after(stepMs, look);
-  return { cancel: () => timer.cancel() };
+  const giveUp = (afterMs: number): void => {
+    cancel();
+    onStalled(afterMs);
+  };
+  const restart = (): void => {
+    isIdle = false;
+    for (const timer of deadlines) timer.cancel();
+    const onIdle = (): void => {
+      isIdle = true;
+      look();
+    };
+    deadlines = [
+      timers.after(writeTransactionIdleMs, onIdle),
+      timers.after(streamIdleMs, () => giveUp(streamIdleMs)),
+    ];
+  };
+  const look = (): void => {
+    looking.cancel();
+    looking = timers.after(lookMs, look);
+    const now = connection?.holdsWriterLock === true ? progress?.() : undefined;
+    if (last !== undefined && now !== last) restart();
+    last = now;
+    if (isIdle && connection?.holdsUpWriters === true) giveUp(writeTransactionIdleMs);
+  };
+  let looking = timers.after(lookMs, look);
+  restart();
+  return { cancel };
 }

@@ -1,5 +1,6 @@
 /** Opens links to other compute nodes, at the same address that their clients use. */
 import type { IncomingMessage } from 'node:http';
+import { SOCKET_TIMED_OUT } from '../../../src/adapters/network/lost-machines.ts';
 import { json } from 'node:stream/consumers';
 import { WebSocket } from 'ws';
 import { rest } from '../../../src/adapters/guest.ts';
@@ -59,7 +60,7 @@ function connect(
     });
     socket.once('open', () => resolve(channel));
     socket.once('error', (error: NodeJS.ErrnoException) => {
-      const isSilent = error.code === 'ETIMEDOUT' || error.message === HANDSHAKE_TIMED_OUT;
+      const isSilent = error.code === SOCKET_TIMED_OUT || error.message === HANDSHAKE_TIMED_OUT;
       reject(new PeerUnreachable(peer, NO_LISTENER_CODES.has(error.code ?? ''), error, isSilent));
     });
     // Any status but 503 means that another incarnation, or an unrelated server, has the address now.

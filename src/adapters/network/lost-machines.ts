@@ -8,6 +8,8 @@
 import type { ClientRequest } from 'node:http';
 import { connect, type Socket } from 'node:net';
 
+/** The system's code for a socket that has timed out. Callers translate it like any other error of a socket. */
+export const SOCKET_TIMED_OUT = 'ETIMEDOUT';
 /** Any other failure of a test connection is a response of the other machine, or a problem of this one. */
 const NO_ROUTE_CODES = new Set(['EHOSTUNREACH', 'EHOSTDOWN', 'ENETUNREACH']);
 
@@ -80,5 +82,5 @@ function afterPolling(delayMs: number, run: () => void): () => void {
 }
 
 export function timedOut(message: string): Error {
-  return Object.assign(new Error(message), { code: 'ETIMEDOUT' });
+  return Object.assign(new Error(message), { code: SOCKET_TIMED_OUT });
 }
