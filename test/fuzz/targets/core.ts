@@ -44,7 +44,8 @@ export const core: Target = {
 
 class NodeRun {
   inputs = 0;
-  private readonly cluster = new StorageCluster({ limits: LIMITS });
+  /** A valid report of a later incarnation looks like a replacement, and rightly stops the node that it names. */
+  private readonly cluster = new StorageCluster({ limits: LIMITS, restartsReplaced: true });
   private readonly volume = new TestVolume('vol00000', { pgPages: PAGES });
 
   constructor() {

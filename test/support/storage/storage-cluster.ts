@@ -44,6 +44,8 @@ export interface ClusterOptions {
   /** Receives everything that a node writes to its disk, in order. */
   readonly onDisk?: (nodeId: NodeId, effect: Extract<CoreEffect, { kind: 'persist' | 'write' }>) => void;
   readonly schedule?: Schedule;
+  /** Restarts a node that stops because another process has taken its id, as a process manager would. */
+  readonly restartsReplaced?: boolean;
 }
 
 /** Replaces the list of tasks and the links between nodes, for a test that has its own timers and network. */
@@ -363,7 +365,9 @@ export class StorageCluster {
       case 'nodes':
         return;
       case 'fatal':
-        throw new Error(`${node.nodeId}: ${effect.code} ${effect.message}`);
+        if (effect.code !== 'DEPOSED' || this.options.restartsReplaced !== true)
+          throw new Error(`${node.nodeId}: ${effect.code} ${effect.message}`);
+        this.task(node, 'pause', () => this.restart(node.nodeId));
     }
   }
 
