@@ -107,10 +107,13 @@ it.each([
   let isRescued = false;
   vi.spyOn(Drops.prototype, 'expire').mockImplementation(function (this: Drops, named, nowMicros) {
     if (named.name !== name) return Promise.resolve();
-    vi.spyOn(Registers.prototype, 'changeVolume').mockImplementationOnce(async function (
+    const spy = vi.spyOn(Registers.prototype, 'changeVolume').mockImplementation(async function (
       this: Registers,
       ...args
     ) {
+      // Other volumes raise their GC horizons meanwhile.
+      if (args[1] !== named.volume) return changeVolume.apply(this, args);
+      spy.mockRestore();
       await rescue(name);
       isRescued = true;
       return changeVolume.apply(this, args);
