@@ -9,6 +9,7 @@ import { runBackups } from './commands/backup.ts';
 import { runBitrot } from './commands/bitrot.ts';
 import { runCutOff } from './commands/cut-off.ts';
 import { runDisks } from './commands/disks.ts';
+import { runHosts } from './commands/hosts.ts';
 import { runIdle } from './commands/idle.ts';
 import { runMayhem } from './commands/mayhem.ts';
 import { runMembers } from './commands/members.ts';
@@ -44,6 +45,14 @@ const COMMANDS: Readonly<Record<string, Command>> = {
     does: 'random SIGKILLs, SIGSTOPs and power cuts under load, until there were that many',
     run: (context, { kills, powercuts }) =>
       runMayhem(context, { kills: kills ?? (powercuts === null ? 50 : 0), powerCuts: powercuts ?? 0 }),
+  },
+  hosts: {
+    usage: '--hosts --rounds N | --minutes M',
+    does: 'lost packets, hung disks, wrong clocks and replaced machines, with and without TLS',
+    run: (context, { rounds, minutes }) =>
+      minutes === null
+        ? runHosts(context, rounds ?? 12)
+        : runHosts(context, rounds ?? Number.POSITIVE_INFINITY, minutes),
   },
   zombie: {
     usage: 'zombie --rounds N',
@@ -119,7 +128,7 @@ const COMMANDS: Readonly<Record<string, Command>> = {
 };
 
 function usage(): string {
-  const lines = Object.values(COMMANDS).map(({ usage, does }) => `  ${usage.padEnd(31)} ${does}`);
+  const lines = Object.values(COMMANDS).map(({ usage, does }) => `  ${usage.padEnd(32)} ${does}`);
   return [
     'npm run chaos -- …',
     ...lines,
@@ -132,6 +141,7 @@ async function main(): Promise<number> {
   const { values, positionals } = parseArgs({
     allowPositionals: true,
     options: {
+      hosts: { type: 'boolean', default: false },
       kills: { type: 'string' },
       powercuts: { type: 'string' },
       rounds: { type: 'string' },
@@ -148,6 +158,7 @@ async function main(): Promise<number> {
       help: { type: 'boolean', default: false },
     },
   });
+  if (values.hosts) positionals.push('hosts');
   const isEmpty = positionals.length === 0 && values.kills === undefined && values.powercuts === undefined;
   const command = COMMANDS[positionals[0] ?? 'mayhem'];
   if (values.help || isEmpty || command === undefined || positionals.length > 1) {

@@ -1,5 +1,5 @@
 /** A cluster whose storage nodes share a process meets a visitor with its own addresses, and hung disks. */
-import { execFile, execFileSync, spawnSync } from 'node:child_process';
+import { execFile } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -17,38 +17,20 @@ import { nodeRandom } from '../../src/adapters/random.ts';
 import { nodeTimers } from '../../src/adapters/timers.ts';
 import { scaledDeadlines } from '../../src/base/deadlines.ts';
 import { freePort } from '../support/network/free-port.ts';
+import { canHang, hangingWrites } from '../support/processes/hanging-writes.ts';
 import { RealCluster, SHARED_PROCESS } from '../support/processes/real-cluster.ts';
 
 const MAIN = join(import.meta.dirname, '../../dist/cli/main.js');
-/** Holds each write to a file for as long as a file of the same name with `.hung` appended exists. */
-const HANGING_WRITES = `
-#include <stdio.h>
-#include <string.h>
-#include <sys/syscall.h>
-#include <unistd.h>
-ssize_t pwrite64(int fd, const void *bytes, size_t count, off_t offset) {
-  char descriptor[32], marker[4200] = {0};
-  snprintf(descriptor, sizeof descriptor, "/proc/self/fd/%d", fd);
-  if (readlink(descriptor, marker, 4096) > 0)
-    for (strcat(marker, ".hung"); access(marker, F_OK) == 0;) usleep(50000);
-  return syscall(SYS_pwrite64, fd, bytes, count, offset);
-}
-ssize_t pwrite(int, const void *, size_t, off_t) __attribute__((alias("pwrite64")));`;
-const canHang = process.platform === 'linux' && spawnSync('cc', ['--version']).status === 0;
 
 const folder = mkdtempSync(join(tmpdir(), 'tidemark-hang-'));
 let cluster: RealCluster;
 let admin: AdminClient;
 
 beforeAll(async () => {
-  const library = join(folder, 'hang.so');
-  if (canHang)
-    execFileSync('cc', ['-shared', '-fPIC', '-o', library, '-x', 'c', '-'], { input: HANGING_WRITES });
   const environment = {
     TIDEMARK_BLOCKING_IO: 'no',
     UV_THREADPOOL_SIZE: '24',
-    UV_USE_IO_URING: '0',
-    ...(canHang && { LD_PRELOAD: library }),
+    ...(canHang && hangingWrites(folder)),
   };
   cluster = await RealCluster.start({ separate: [], environment });
   admin = new AdminClient(parseTarget(cluster.url(), null));
@@ -79,7 +61,7 @@ it("keeps a visitor's addresses out of the cluster register", async () => {
   expect(joined.cluster.nodes).toEqual(registered);
 });
 
-it.runIf(canHang)('commits with two hung disks, and names them everywhere', async () => {
+it.runIf(canHang || process.env.CI)('commits with two hung disks, and names them everywhere', async () => {
   const db = createClient({ url: cluster.url() });
   const tidemark = (...args: string[]) =>
     promisify(execFile)(process.execPath, [MAIN, ...args], {

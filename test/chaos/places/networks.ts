@@ -10,12 +10,14 @@ import { promisify } from 'node:util';
 import type { Place } from '../../support/processes/real-cluster.ts';
 
 const run = promisify(execFile);
+const UNUSED_MAC = '02:00:00:00:00:00';
 
 export class Networks {
   readonly #prefix: string;
   readonly #net: string;
   readonly #names: readonly string[];
   readonly #cuts = new Set<string>();
+  readonly #losses = new Set<string>();
   readonly #unplugged = new Set<string>();
 
   /** Tries to create namespaces. Returns the reason why that fails, or null if it works. */
@@ -69,6 +71,14 @@ export class Networks {
     await run('ip', ['-n', this.#namespaceOf(from), 'route', 'add', 'blackhole', `${this.#hostOf(to)}/32`]);
   }
 
+  /** Loses all packets from `from` to `to` on the wire, so that the sender notices nothing either. */
+  async lose(from: string, to: string): Promise<void> {
+    this.#losses.add(from);
+    await ip(
+      `-n ${this.#namespaceOf(from)} neighbour replace ${this.#hostOf(to)} lladdr ${UNUSED_MAC} dev eth0`,
+    );
+  }
+
   async unplug(name: string): Promise<void> {
     this.#unplugged.add(name);
     await run('ip', ['-n', this.#hub, 'link', 'set', this.#cableOf(name), 'down']);
@@ -81,6 +91,9 @@ export class Networks {
       await run('ip', ['-n', this.#namespaceOf(from), 'route', 'del', 'blackhole', `${this.#hostOf(to)}/32`]);
       this.#cuts.delete(key);
     }
+    for (const name of this.#losses)
+      await ip(`-n ${this.#namespaceOf(name)} neighbour flush dev eth0 nud permanent`);
+    this.#losses.clear();
     for (const name of [...this.#unplugged]) {
       await run('ip', ['-n', this.#hub, 'link', 'set', this.#cableOf(name), 'up']);
       this.#unplugged.delete(name);
