@@ -30,7 +30,7 @@ import {
 } from '../process/settings.ts';
 import { HTTPS_SETTINGS, openTls, TLS_SETTINGS } from '../process/tls-settings.ts';
 import { DEADLINE_SETTINGS } from '../process/deadline-settings.ts';
-import { DOMAIN_SETTINGS } from '../process/domain-settings.ts';
+import { ADDRESS_SETTINGS } from '../process/address-settings.ts';
 
 const DEFAULT_HOST = '127.0.0.1';
 const DEFAULT_PORT = 8080;
@@ -69,7 +69,7 @@ const SETTINGS = {
     help: 'URL at which other compute nodes and clients reach this node',
     parse: text(),
   },
-  ...DOMAIN_SETTINGS,
+  ...ADDRESS_SETTINGS,
   nodes: {
     key: 'nodes',
     placeholder: 'LIST',

@@ -31,7 +31,7 @@ import { HTTPS_SETTINGS, openTls, TLS_SETTINGS, tlsVariables } from '../process/
 import { printable } from '../terminal/width.ts';
 import { DEADLINE_SETTINGS } from '../process/deadline-settings.ts';
 import { ERASURE_SETTINGS } from '../process/erasure-settings.ts';
-import { DOMAIN_SETTINGS } from '../process/domain-settings.ts';
+import { ADDRESS_SETTINGS } from '../process/address-settings.ts';
 import {
   formatVolumeDomain,
   parseVolumeDomain,
@@ -89,7 +89,7 @@ export function addUpCommand(program: Command, context: CliContext): void {
     )
     .option('--backup <URL>', `${BACKUP_SETTINGS.backup.help} (TIDEMARK_BACKUP)`)
     .option('--sql', 'open the SQL shell');
-  addSharedFlags(command, DOMAIN_SETTINGS);
+  addSharedFlags(command, ADDRESS_SETTINGS);
   addSharedFlags(command, MEMORY_SETTINGS);
   addSharedFlags(command, DEADLINE_SETTINGS);
   addSharedFlags(command, ERASURE_SETTINGS);
@@ -122,7 +122,7 @@ async function up(flags: UpFlags, context: CliContext): Promise<void> {
       nextStep: 'Omit one of them.',
     });
   }
-  const { volumeDomain = '' } = resolveSharedSettings(DOMAIN_SETTINGS, flags, context.env);
+  const { publicUrl = '', volumeDomain = '' } = resolveSharedSettings(ADDRESS_SETTINGS, flags, context.env);
   const { memoryBytes } = resolveSharedSettings(MEMORY_SETTINGS, flags, context.env);
   const { deadlineFactor } = resolveSharedSettings(DEADLINE_SETTINGS, flags, context.env);
   const { eraseWithin } = resolveSharedSettings(ERASURE_SETTINGS, flags, context.env);
@@ -176,6 +176,7 @@ async function up(flags: UpFlags, context: CliContext): Promise<void> {
             ...authVariables(auth),
             ...regionVariables(regions),
             TIDEMARK_BACKUP: backup,
+            TIDEMARK_PUBLIC_URL: publicUrl,
             TIDEMARK_VOLUME_DOMAIN: volumeDomain,
             TIDEMARK_MODELS: models,
             ...(cacheDir === undefined ? {} : { TIDEMARK_CACHE_DIR: cacheDir }),
@@ -200,7 +201,7 @@ async function up(flags: UpFlags, context: CliContext): Promise<void> {
       reporter.warnUnlessEncrypted();
     reporter.ready(
       started.urls,
-      volumeDomain === '' ? null : servedAt(parseVolumeDomain(volumeDomain), started.url),
+      volumeDomain === '' ? null : servedAt(parseVolumeDomain(volumeDomain), publicUrl || started.url),
       flags.sql === true,
       tlsSettings.httpsCert === undefined ? tlsSettings.clusterCa : undefined,
     );

@@ -69,6 +69,8 @@ export interface HttpServerOptions {
   readonly audit?: AuditLog | null;
   /** The URL at which others reach this server, if it differs from the listening address. */
   readonly advertiseUrl: string | null;
+  /** The URL of the proxy or load balancer through which clients connect, without a last slash. */
+  readonly publicUrl?: string | null;
   /** Without it, a request's host name does not choose the volume. */
   readonly volumeDomain?: VolumeDomain | null;
   /** The origins whose web pages may use the volumes of a server that requires no token. */

@@ -52,6 +52,7 @@ import { isLoopback, plainWarning } from '../../src/adapters/tls/options.ts';
 import { parseHostPort } from '../../src/register/node-list.ts';
 import { MAX_DEADLINE_FACTOR, scaledDeadlines } from '../../src/base/deadlines.ts';
 import { hasCodeIn, MOVED } from '../../src/base/retry-codes.ts';
+import { parsePublicUrl } from '../../src/access/public-url.ts';
 import { parseVolumeDomain } from '../../src/access/volume-domain.ts';
 import { readSigningKey } from './access/signing-key.ts';
 import { TokenIssuer } from './access/token-issuer.ts';
@@ -66,6 +67,8 @@ export interface ComputeNodeConfig extends EngineSettings, ExpectedClaims, Regio
    * cannot reach the latter.
    */
   readonly advertiseUrl?: string;
+  /** The URL of the proxy or load balancer through which clients connect. */
+  readonly publicUrl?: string;
   /** Gives each volume a host name: `db.example.com`, or `https://{volume}-myorg.example.com`. */
   readonly volumeDomain?: string;
   readonly nodes: readonly ClusterNode[];
@@ -140,6 +143,7 @@ const CLIENTS_FINISH_MS = 0.7 * CLOSE_PROCESS_TIMEOUT_MS;
 export async function startComputeNode(config: ComputeNodeConfig): Promise<RunningComputeNode> {
   const { logger, tls = null } = config;
   const volumeDomain = isSet(config.volumeDomain) ? parseVolumeDomain(config.volumeDomain) : null;
+  const publicUrl = isSet(config.publicUrl) ? parsePublicUrl(config.publicUrl, volumeDomain) : null;
   warnIfPlain(config);
   requireKeysForClaims(config);
   const plan = planMemory(config.memoryBytes ?? containerMemoryBytes(), config);
@@ -203,6 +207,7 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
         },
         server.volumeDomain,
         readAnyCall,
+        publicUrl,
       )(request, response, proxy, client),
     member: async () => {
       const { incarnation, secret } = opened().linkAcceptor;
@@ -233,6 +238,7 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
         : null,
     audit,
     advertiseUrl: config.advertiseUrl ?? null,
+    publicUrl,
     volumeDomain,
     allowedOrigins: config.allowOrigin ?? [],
     unsafeReplicaTransactions: config.unsafeReplicaTransactions ?? false,

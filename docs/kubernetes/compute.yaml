@@ -27,6 +27,8 @@ spec:
             - { name: TIDEMARK_HOST, value: "0.0.0.0" }
             # This must be the pod's own address, because other compute nodes forward requests to it.
             - { name: TIDEMARK_ADVERTISE_URL, value: "https://$(POD_IP):8080" }
+            # Set this to the URL that clients use: the service's, or that of your ingress.
+            # - { name: TIDEMARK_PUBLIC_URL, value: "https://db.example.com" }
             - { name: TIDEMARK_BALANCE, value: "yes" }
             - { name: TIDEMARK_TEMP_DIR, value: /scratch }
             - { name: TIDEMARK_TEMP_BYTES, value: 16GiB }

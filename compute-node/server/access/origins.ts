@@ -20,8 +20,10 @@ export interface OriginRules {
   readonly hasToken: boolean;
   /** The address or name that the server listens on. */
   readonly host: string;
-  /** The server's external URL if it differs from the listening address, for example behind a proxy. */
+  /** The server's external URL if it differs from the listening address. */
   readonly advertiseUrl: string | null;
+  /** The URL of a proxy in front of the server. */
+  readonly publicUrl?: string | null;
   /** The origins whose pages may use the volumes (see `parseOrigins`). `*` allows all. */
   readonly allowed: readonly string[];
   readonly volumeDomain?: VolumeDomain | null;
@@ -35,18 +37,18 @@ const PRIVATE_NAME = /^\[.*\]$|^[^.]*$|\.(?:localhost|local|internal|lan|home\.a
 
 export class Origins {
   readonly #hasToken: boolean;
-  readonly #own: string | null;
+  readonly #own: readonly string[];
   readonly #allowed: ReadonlySet<string>;
   readonly #names: ReadonlySet<string>;
   readonly #volumeDomain: VolumeDomain | null;
 
   /** Throws BAD_REQUEST if `advertiseUrl` has no origin. */
-  constructor({ hasToken, host, advertiseUrl, allowed, volumeDomain = null }: OriginRules) {
+  constructor({ hasToken, host, advertiseUrl, publicUrl = null, allowed, volumeDomain = null }: OriginRules) {
     this.#volumeDomain = volumeDomain;
     this.#hasToken = hasToken;
-    this.#own = advertiseUrl === null ? null : originOf(advertiseUrl);
+    this.#own = [advertiseUrl, publicUrl].filter((url) => url !== null).map(originOf);
     this.#allowed = new Set(allowed);
-    const origins = this.#own === null ? allowed : [this.#own, ...allowed];
+    const origins = [...this.#own, ...allowed];
     const names = [host, hostname(), ...origins.map((origin) => nameIn(hostIn(origin)))];
     this.#names = new Set(names.map((name) => name.toLowerCase()));
   }
@@ -78,12 +80,12 @@ export class Origins {
     throw new SessionError(
       'FORBIDDEN',
       `web pages from ${pages} may not administer this compute node`,
-      'use the tidemark command; if that origin is this compute node behind a proxy, configure the proxy to forward the Host header',
+      'use the tidemark command; if that origin is this compute node behind a proxy, set --public-url or configure the proxy to forward the Host header',
     );
   }
 
   #isOwn(origin: string, host: string | undefined): boolean {
-    return origin === this.#own || hostIn(origin) === host?.toLowerCase();
+    return this.#own.includes(origin) || hostIn(origin) === host?.toLowerCase();
   }
 
   #checkHost({ headers: { host }, socket }: IncomingMessage): void {

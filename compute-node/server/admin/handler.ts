@@ -33,9 +33,10 @@ export function adminHandler(
   identity: Identity,
   volumeDomain: VolumeDomain | null = null,
   callOf: typeof readCall = readCall,
+  publicUrl: string | null = null,
 ): AdminHandler {
   const volumeUrl = (name: string): string =>
-    urlInDomain(volumeDomain, name) ?? `${identity.url.replace(/\/$/, '')}/${encodeURI(name)}/`;
+    urlInDomain(volumeDomain, name) ?? `${publicUrl ?? identity.url.replace(/\/$/, '')}/${encodeURI(name)}/`;
   return async (request, response, proxy = null, client = ANONYMOUS_CLIENT) => {
     requireRecipient(request, node.incarnation);
     const { route, declaration, name, part, search } = callOf(request);

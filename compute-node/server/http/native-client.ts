@@ -6,8 +6,8 @@
  *
  * Invariants
  * 1. The state travels with the client, so it reaches no other client, and outlives any compute node.
- * 2. A `base_url` is the address that the client already uses. Behind a proxy, that address is unknown, and a guess
- *    could send the token elsewhere or unencrypted. A request that would need one is refused there.
+ * 2. A `base_url` is the address that the client already uses, or one that it or the operator has named. Behind a proxy,
+ *    a guess could send the token elsewhere or unencrypted, so a request that would need one is refused.
  */
 import type { IncomingMessage } from 'node:http';
 import { TLSSocket } from 'node:tls';
@@ -25,6 +25,9 @@ const OLD_VERSION = /^libsql-remote-0\.[0-8]\./;
 const ORIGIN = 'tidemark-origin';
 const FOREIGN_KEYS = 'tidemark-foreign-keys';
 const BATON = 'tidemark-baton';
+
+/** The remedy for a client whose origin is unknown. */
+export const ORIGIN_ADVICE = `behind a proxy, start the compute nodes with --public-url, or add ?${ORIGIN}=PROXY-URL to the client's URL`;
 
 export interface NativeClient {
   /** The scheme, host and port that the client uses, or null if they are unknown (invariant 2). */
@@ -72,11 +75,17 @@ export function closesTransaction(): SessionError {
   return new SessionError(
     'BAD_REQUEST',
     'the client would close its connection after this statement, which would roll back the open transaction',
-    'start the transaction with BEGIN, and prepare its statements after that',
+    `start the transaction with BEGIN, and prepare its statements after that; ${ORIGIN_ADVICE}`,
   );
 }
 
-function originOf(
+function originOf(context: ServerContext, request: IncomingMessage): string | null {
+  const { publicUrl } = context;
+  if (publicUrl !== null && request.headers.host === new URL(publicUrl).host) return publicUrl;
+  return directOriginOf(context, request) ?? publicUrl;
+}
+
+function directOriginOf(
   { auth, advertiseUrl }: ServerContext,
   { rawHeaders, headers, socket }: IncomingMessage,
 ): string | null {

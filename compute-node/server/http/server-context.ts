@@ -35,6 +35,8 @@ export interface ServerContext {
   readonly volumeHosts: VolumeHosts | null;
   /** The value of `--advertise-url`, or null if it is not set. */
   readonly advertiseUrl: string | null;
+  /** The value of `--public-url`, or null if it is not set. */
+  readonly publicUrl: string | null;
   readonly requestProxy: RequestProxy;
   readonly resolveVolume: ResolveVolume;
   /** Null if TLS is disabled. */

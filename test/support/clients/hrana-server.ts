@@ -44,6 +44,7 @@ export interface TestServerOptions {
   readonly timelines?: Timelines;
   readonly volumeDomain?: string;
   readonly advertiseUrl?: string;
+  readonly publicUrl?: string;
   readonly token?: string;
   readonly tokens?: Tokens;
   readonly audit?: AuditLog;
@@ -105,6 +106,7 @@ export async function startTestServer(options: TestServerOptions = {}): Promise<
         : { token: options.token ?? null, tokens: options.tokens ?? null },
     audit: options.audit ?? null,
     advertiseUrl: options.advertiseUrl ?? null,
+    publicUrl: options.publicUrl ?? null,
     volumeDomain: options.volumeDomain === undefined ? null : parseVolumeDomain(options.volumeDomain),
     allowedOrigins: [],
     limits: { ...DEFAULT_HRANA_LIMITS, ...options.hranaLimits },

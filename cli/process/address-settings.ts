@@ -1,7 +1,14 @@
-/** The setting that gives volumes host names, for `compute-node` and `up`. */
+/** The settings for the addresses that clients use, for `compute-node` and `up`. */
+import { parsePublicUrl } from '../../src/access/public-url.ts';
 import { formatVolumeDomain, parseVolumeDomain } from '../../src/access/volume-domain.ts';
 
-export const DOMAIN_SETTINGS = {
+export const ADDRESS_SETTINGS = {
+  publicUrl: {
+    key: 'publicUrl',
+    placeholder: 'URL',
+    help: 'URL of the proxy or load balancer through which clients connect: https://db.example.com',
+    parse: (text: string): string => parsePublicUrl(text),
+  },
   volumeDomain: {
     key: 'volumeDomain',
     placeholder: 'DOMAIN',
