@@ -20,8 +20,8 @@ import type { ServerContext } from './server-context.ts';
 const VERSION_HEADER = 'x-libsql-client-version';
 /** The client sends exactly these headers, in this order and case. A proxy adds to them or rewrites them. */
 const OWN_HEADERS = /^authorization x-libsql-client-version (?:x-namespace )?host content-length$/;
-/** Not all versions before 0.9 accept a query in `base_url`. */
-const OLD_VERSION = /^libsql-remote-0\.[0-8]\./;
+/** Not all versions before 0.9, or of Go's client, accept a query in `base_url`. */
+const OLD_VERSION = /^libsql-remote-(?:0\.[0-8]\.|go-)/;
 const ORIGIN = 'tidemark-origin';
 const FOREIGN_KEYS = 'tidemark-foreign-keys';
 const BATON = 'tidemark-baton';
