@@ -10,6 +10,7 @@ import type { ReplicaEndpoints } from './embedded-replicas/endpoints.ts';
 import { setErrorStatus } from './embedded-replicas/grpc-web.ts';
 import { Console } from './console/console.ts';
 import type { ProxyToPrimary } from './admin/at-primary.ts';
+import { encodeError, encodeRefusal } from './hrana/encode-result.ts';
 import { handleVolumeRequest, noSuchEndpoint } from './http/endpoints.ts';
 import { allowAnyOrigin, replyError, replyJson, replyPreflight, replyText } from './transport/http-reply.ts';
 import { authenticatePeer } from './peers/authenticate.ts';
@@ -67,7 +68,7 @@ export class RequestRouter {
       requested.outcome = reportError(error).code;
       if (!isHangUp(response, error)) noteIfBug(this.#context, error, `${request.method} ${request.url}`);
       setErrorStatus(request, response, error);
-      replyError(response, error, isTursoRequest(request) ? encodeTursoError : undefined);
+      replyError(response, error, errorEncoderFor(request));
     }
     const { audit } = this.#context;
     if (audit !== null) await recordRequest(audit, request, requested);
@@ -212,6 +213,12 @@ export class RequestRouter {
       }
     }
   }
+}
+
+function errorEncoderFor(request: IncomingMessage): typeof encodeError {
+  if (isTursoRequest(request)) return encodeTursoError;
+  // In the admin API, `error` is the object that ends a stream of lines.
+  return request.url?.startsWith('/-/') ? encodeError : encodeRefusal;
 }
 
 function parseRouteOf(request: IncomingMessage, response: ServerResponse): Route {

@@ -38,6 +38,9 @@ export const ROUTES = {
   'GET /metrics': { cluster: 'read', what: 'returns Prometheus metrics' },
 
   'GET /VOLUME/': { isPublic: true, what: 'returns a greeting' },
+  'GET /VOLUME/health': { isPublic: true, what: 'checks liveness' },
+  'GET /VOLUME/version': { isPublic: true, what: 'returns the release version' },
+  'GET /VOLUME/jdbc/version': { isPublic: true, what: 'returns the release version' },
   'GET /VOLUME/v1': { isPublic: true, what: 'confirms support for this protocol version' },
   'GET /VOLUME/v2': { isPublic: true, what: 'confirms support for this protocol version' },
   'GET /VOLUME/v3': { isPublic: true, what: 'confirms support for this protocol version' },
@@ -45,6 +48,7 @@ export const ROUTES = {
   'GET /VOLUME/dump': { volume: 'read', what: 'dumps the volume as SQL text' },
   'WebSocket /VOLUME/': { volume: 'read', what: 'runs SQL; each statement requires [its own role](#sql)' },
   'POST /VOLUME/': { volume: 'read', what: 'runs SQL; each statement requires [its own role](#sql)' },
+  'POST /VOLUME/jdbc': { volume: 'read', what: 'runs SQL, as above' },
   'POST /VOLUME/v1/execute': { volume: 'read', what: 'runs SQL, as above' },
   'POST /VOLUME/v1/batch': { volume: 'read', what: 'runs SQL, as above' },
   'POST /VOLUME/v2/pipeline': { volume: 'read', what: 'runs SQL, as above' },

@@ -44,6 +44,15 @@ export function encodeError(error: ErrorReport): string {
   return JSON.stringify(errorBody(error));
 }
 
+/**
+ * The body of a request that has failed as a whole. libSQL's server puts the text into `error`. Go's client shows
+ * nothing else, and DBeaver's driver takes a response without that field for a success, whatever its status.
+ */
+export function encodeRefusal(error: ErrorReport): string {
+  const body = errorBody(error);
+  return JSON.stringify({ ...body, error: body.message });
+}
+
 export function encodeDescription(description: StatementDescription): string {
   const params = description.parameters.map(({ name }) => `{"name":${JSON.stringify(name)}}`).join(',');
   return (

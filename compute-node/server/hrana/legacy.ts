@@ -6,7 +6,7 @@
 import type { BatchEvent, SqlValue, Statement, Step, StepEnd } from '../../engine/api.ts';
 import { reportSqlError, SessionError } from '../../session/errors.ts';
 import { floatOutOfRange, decodeBlob, int64 } from './decode-value.ts';
-import { encodeError } from './encode-result.ts';
+import { encodeError, encodeRefusal } from './encode-result.ts';
 import { encodeBase64, encodeFloat } from '../../engine/json-values.ts';
 import { JsonNumber } from './exact-json.ts';
 import { asArray, asObject, asText } from './json-read.ts';
@@ -96,12 +96,15 @@ export function legacySteps(statements: readonly Statement[]): readonly Step[] {
 
 export class LegacyCollector {
   readonly #limit: ResultLimit;
+  readonly #hasTextErrors: boolean;
   readonly #texts: Text[] = [];
   #columns = '';
   #rows = new TextWriter();
   #bytes = 0;
 
-  constructor(options: CollectOptions) {
+  /** With `hasTextErrors`, a statement's `error` is its message, as in libSQL's server, instead of an object. */
+  constructor(options: CollectOptions, hasTextErrors = false) {
+    this.#hasTextErrors = hasTextErrors;
     this.#limit = new ResultLimit(options, tooLarge);
   }
 
@@ -123,9 +126,13 @@ export class LegacyCollector {
         this.#texts[event.step] =
           text`{"results":{"columns":[${this.#columns}],"rows":[${this.#rows.take()}],${statisticsOf(event)}}}`;
         break;
-      case 'step-error':
-        this.#texts[event.step] = `{"error":${encodeError(reportSqlError(event.error))}}`;
+      case 'step-error': {
+        const report = reportSqlError(event.error);
+        this.#texts[event.step] = this.#hasTextErrors
+          ? encodeRefusal(report)
+          : `{"error":${encodeError(report)}}`;
         break;
+      }
       case 'step-skipped':
         break;
     }

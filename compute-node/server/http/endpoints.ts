@@ -10,6 +10,7 @@ import { PROTOBUF_ENCODING } from '../hrana/protobuf/encoding.ts';
 import { HttpError } from '../hrana/protocol-error.ts';
 import { handleCursor } from './cursor.ts';
 import { handleDump } from './dump.ts';
+import { jsonEncodingFor } from './known-clients.ts';
 import { handlePipeline } from './pipeline.ts';
 import { replyText } from '../transport/http-reply.ts';
 import { handleLegacy, handleV1 } from './stateless.ts';
@@ -24,15 +25,16 @@ type Endpoint = (
   response: ServerResponse,
 ) => Promise<void> | void;
 
-const IN_JSON_2 = { version: 2, encoding: JSON_ENCODING } as const;
 const IN_JSON_3 = { version: 3, encoding: JSON_ENCODING } as const;
 const IN_PROTOBUF = { version: 3, encoding: PROTOBUF_ENCODING } as const;
 
 const POST: Readonly<Record<Exclude<VolumePath<'POST'>, ReplicaPath>, Endpoint>> = {
   '': handleLegacy,
+  jdbc: (...call) => handleLegacy(...call, true),
   'v1/execute': (context, ...rest) => handleV1(context, 'execute', ...rest),
   'v1/batch': (context, ...rest) => handleV1(context, 'batch', ...rest),
-  'v2/pipeline': (context, ...rest) => handlePipeline(context, IN_JSON_2, ...rest),
+  'v2/pipeline': (context, call, request, response) =>
+    handlePipeline(context, { version: 2, encoding: jsonEncodingFor(request) }, call, request, response),
   'v3/pipeline': (context, ...rest) => handlePipeline(context, IN_JSON_3, ...rest),
   'v3/cursor': (context, ...rest) => handleCursor(context, JSON_ENCODING, ...rest),
   'v3-protobuf/pipeline': (context, ...rest) => handlePipeline(context, IN_PROTOBUF, ...rest),
@@ -42,6 +44,9 @@ const POST: Readonly<Record<Exclude<VolumePath<'POST'>, ReplicaPath>, Endpoint>>
 const GET: Readonly<Record<VolumePath<'GET'>, Endpoint>> = {
   '': greet,
   dump: handleDump,
+  health: (_context, _call, _request, response) => replyText(response, 200, 'ok\n'),
+  version: releasePage,
+  'jdbc/version': releasePage,
   v1: versionPage,
   v2: versionPage,
   v3: versionPage,
@@ -66,6 +71,16 @@ async function greet(
     );
   }
   replyText(response, 200, `This is the Tidemark volume ${volume}. Use a libSQL client with this address.\n`);
+}
+
+/** Clients take a volume's URL for a server's, and ask for the release there. */
+function releasePage(
+  { version }: ServerContext,
+  _call: VolumeCall,
+  _request: IncomingMessage,
+  response: ServerResponse,
+): void {
+  replyText(response, 200, `${version}\n`);
 }
 
 /** Clients request this page to find out which protocol versions are supported. */

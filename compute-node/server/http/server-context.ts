@@ -25,6 +25,8 @@ export type FindLabelled = (
 ) => Promise<readonly Pick<ClusterMember, 'incarnation' | 'url'>[] | null>;
 
 export interface ServerContext {
+  /** The product's name and release. */
+  readonly version: string;
   readonly sessions: Sessions;
   readonly httpStreams: HttpStreams;
   readonly sockets: ClientSockets;

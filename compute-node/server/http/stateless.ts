@@ -21,6 +21,7 @@ import { replyJson } from '../transport/http-reply.ts';
 import { releaseWhenTaken } from './account.ts';
 import { settingsFor } from './client-settings.ts';
 import { consistencyOf } from './consistency.ts';
+import { isJdbcDriver } from './known-clients.ts';
 import { noteIfBug, type ServerContext } from './server-context.ts';
 import type { VolumeCall } from './volume-call.ts';
 
@@ -67,6 +68,7 @@ export async function handleLegacy(
   call: VolumeCall,
   request: IncomingMessage,
   response: ServerResponse,
+  hasTextErrors = isJdbcDriver(request),
 ): Promise<void> {
   const body = await readJsonBody(request, context.limits.maxRequestBytes, parseExactJson);
   const consistency = consistencyOf(request, call, context.defaultConsistency);
@@ -74,11 +76,14 @@ export async function handleLegacy(
   if (statements.length === 0) return replyJson(response, 200, '[]');
   const account = context.budget.account(call.volume, response);
   const stopper = new AbortController();
-  const collector = new LegacyCollector({
-    account,
-    maxBytes: context.limits.maxResponseBytes,
-    stop: () => stopper.abort(),
-  });
+  const collector = new LegacyCollector(
+    {
+      account,
+      maxBytes: context.limits.maxResponseBytes,
+      stop: () => stopper.abort(),
+    },
+    hasTextErrors,
+  );
   try {
     const lsn = await onFreshStream(context, call, response, async (stream) => {
       await refuseLoneCall(

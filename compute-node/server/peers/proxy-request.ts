@@ -25,6 +25,7 @@ const ENDED = new Set(['ECONNRESET', 'EPIPE']);
 /** The request headers that are proxied. Those about the connection, route or client identity are not. */
 const PASSED_HEADERS = [
   'content-type',
+  'user-agent',
   'x-session-token',
   'x-libsql-client-version',
   ...CONSISTENCY_WORDS,

@@ -8,7 +8,7 @@ import { sizeText } from '../../../src/base/limits.ts';
 import type { Consistency } from '../../session/consistency.ts';
 import { reportError, SessionError } from '../../session/errors.ts';
 import { passSocketToLabel } from '../http/at-label.ts';
-import { encodeError } from '../hrana/encode-result.ts';
+import { encodeRefusal } from '../hrana/encode-result.ts';
 import { statusOf } from '../transport/error-codes.ts';
 import type { Part } from '../hrana/encoding.ts';
 import { JSON_ENCODING } from '../hrana/json-encoding.ts';
@@ -142,7 +142,7 @@ export class WsServer {
 /** Writes an error response directly to a socket that has no ServerResponse. */
 export function refuseSocket(socket: Duplex, error: unknown): void {
   const report = reportError(error);
-  const body = encodeError(report);
+  const body = encodeRefusal(report);
   // The socket may already be closed, which leaves no client to notify.
   socket.on('error', () => undefined);
   socket.end(
