@@ -381,8 +381,8 @@ export class ComputeNode {
     return this.#parts.catalog.ensure(name);
   }
 
-  hasVolume(name: string, options?: { readonly isFresh: boolean }): Promise<boolean> {
-    return this.#parts.catalog.has(name, options);
+  hasVolume(name: string): Promise<boolean> {
+    return this.#parts.catalog.has(name);
   }
 
   volumes(): Promise<readonly CatalogEntry[]> {

@@ -155,11 +155,11 @@ async function toVolume(
   const admin = new AdminClient(target);
   const client = new BackupClient(admin);
   // This request also checks that the cluster is up and accepts the token before the long work starts.
-  const refusal = await client.nameState(volume).then(
-    () => null,
-    (error: unknown) => {
+  const { tenantId, refusal } = await client.nameState(volume).then(
+    (state) => ({ ...state, refusal: null }),
+    async (error: unknown) => {
       if (!isTidemarkError(error) || !ONLY_IMPORTS.includes(error.code)) throw error;
-      return error.message;
+      return { tenantId: await listedTenantId(admin, volume), refusal: error.message };
     },
   );
   const own = await client.status().catch(() => null);
@@ -172,13 +172,16 @@ async function toVolume(
       // The compute node abandons the load when the request breaks off.
       const sender = new AdminClient(target, signal);
       if (refusal === null) {
-        const more = await new BackupClient(sender).install(volume, rebuilt, source, { onProgress });
+        const more = await new BackupClient(sender).install(volume, rebuilt, source, {
+          tenantId,
+          onProgress,
+        });
         return { ...rebuilt, notes: [...notes, ...more] };
       }
       await sender.importDatabase(
         volume,
         sentBackup(selection.name, source),
-        { isPartial: false, foreignKeys },
+        { isPartial: false, foreignKeys, tenantId },
         (done) => onProgress({ phase: 'writing', done, total: sizeBytes }),
         (done) => onProgress({ phase: 'sending', done, total: sizeBytes }),
       );
@@ -188,6 +191,14 @@ async function toVolume(
       );
     }),
   );
+}
+
+/** Needs only a role on the volume. Returns null if the name is free, and undefined if an older release lists no tenants. */
+async function listedTenantId(admin: AdminClient, name: string): Promise<string | null | undefined> {
+  const { volumes } = await admin.call('GET /-/volumes', { query: { pattern: name, limit: 1 } });
+  const listed = volumes.find((volume) => volume.name === name);
+  if (listed === undefined) return null;
+  return 'tenantId' in listed ? String(listed.tenantId) : undefined;
 }
 
 async function recoverAll(

@@ -130,7 +130,10 @@ async function recoverOne(run: Run, name: string, indexed: IndexedVolume | undef
   if (run.isDryRun) return { state: 'planned', id, notes: profileOfRecovery(chosen.survey, holders).losses };
   const options = { ...run, selection: { ...run.selection, name } };
   return run.rebuilder.with(chosen, options, async (rebuilt, source) => {
-    const notes = [...rebuilt.notes, ...(await client.install(name, rebuilt, source, { isNew }))];
+    const notes = [
+      ...rebuilt.notes,
+      ...(await client.install(name, rebuilt, source, { tenantId: target.tenantId })),
+    ];
     return { state: 'restored', id, ...rebuilt.state, bytes: rebuilt.sizeBytes, notes };
   });
 }

@@ -193,13 +193,26 @@ export class AdminClient {
   importDatabase(
     volume: string,
     file: SentDatabase,
-    { isPartial, foreignKeys }: { readonly isPartial: boolean; readonly foreignKeys?: boolean },
+    {
+      isPartial,
+      foreignKeys,
+      tenantId,
+    }: {
+      readonly isPartial: boolean;
+      readonly foreignKeys?: boolean;
+      readonly tenantId?: string | null | undefined;
+    },
     onProgress: (doneBytes: number, totalBytes: number | null) => void,
     onSent: (doneBytes: number) => void = () => undefined,
   ): Promise<ImportOutcome> {
     const target = encodeRequest('PUT /-/volumes/NAME/database', {
       names: [volume],
-      query: { file: file.path, partial: isPartial || undefined, 'foreign-keys': foreignKeys },
+      query: {
+        file: file.path,
+        partial: isPartial || undefined,
+        'foreign-keys': foreignKeys,
+        ...seenAs(tenantId),
+      },
     });
     return this.upload(target, volume, file, onProgress, onSent);
   }
@@ -376,4 +389,12 @@ async function* counted(
     bytes += chunk.length;
     onPassed(bytes);
   }
+}
+
+/** Returns the parameters with which an upload requires a name to have this tenant, or to be free for null. */
+export function seenAs(tenantId: string | null | undefined): {
+  readonly new?: true;
+  readonly 'if-tenant'?: string | undefined;
+} {
+  return tenantId === null ? { new: true } : { 'if-tenant': tenantId };
 }

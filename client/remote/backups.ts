@@ -11,7 +11,7 @@ import type { BackupStatus } from '../../compute-node/features/backup/status.ts'
 import type { PageEnd, PageQuery } from '../../src/access/paging.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { formatPointInTime } from '../../src/timeline/point-in-time.ts';
-import type { AdminClient, SentDatabase } from './admin.ts';
+import { type AdminClient, type SentDatabase, seenAs } from './admin.ts';
 import type { ImportSource } from '../../compute-node/engine/api.ts';
 import { encodeRequest, type ResponseOf } from '../../compute-node/server/admin/api.ts';
 import { PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
@@ -54,18 +54,21 @@ export class BackupClient {
     return this.#admin.call('GET /-/restores/NAME', { names: [name] });
   }
 
-  /** Stores a database that this process has rebuilt, and returns the compute node's notes. `isNew` refuses an empty target. */
+  /**
+   * Stores a database that this process has rebuilt, and returns the compute node's notes. `tenantId` is what `nameState`
+   * said before the rebuild, and the compute node refuses if that has changed.
+   */
   async install(
     name: string,
     rebuilt: Rebuilt,
     source: ImportSource,
     {
-      isNew,
+      tenantId,
       onProgress,
-    }: { readonly isNew?: boolean; readonly onProgress?: (progress: RestoreProgress) => void },
+    }: { readonly tenantId?: string | null; readonly onProgress?: (progress: RestoreProgress) => void },
   ): Promise<readonly string[]> {
     const { profile, sizeBytes: total } = rebuilt;
-    const query = { volume: JSON.stringify({ ...sqlSettingsOf(rebuilt), profile }), new: isNew };
+    const query = { volume: JSON.stringify({ ...sqlSettingsOf(rebuilt), profile }), ...seenAs(tenantId) };
     const { notes } = await this.#admin.upload(
       encodeRequest('PUT /-/restores/NAME', { names: [name], query }),
       name,

@@ -22,12 +22,13 @@ import type { Lsn } from '../../src/log/lsn.ts';
 import { formatPointInTime, type PointInTime } from '../../src/timeline/point-in-time.ts';
 import type { NamedVolume } from '../cluster/io/directory.ts';
 import { atPrimary } from '../cluster/io/at-primary.ts';
-import { VolumeHeld } from '../cluster/io/primary-survey.ts';
+import { VolumeHeld, type VolumePrimary } from '../cluster/io/primary-survey.ts';
 import type { Backtracked, BacktrackOptions } from './api.ts';
 import type { ComputeContext } from './context.ts';
 import type { PointInTimeResolver } from './point-in-time-resolver.ts';
 import { backtrackPin, replaceBacktrackPin, unpin } from './pins/pins.ts';
 import { rewind } from './rewind.ts';
+import { lookUpAgain, requireSameTenant } from './same-tenant.ts';
 
 const ATTEMPT_CHARS = 16;
 /** This size allows a few thousand backtracks within the window. */
@@ -48,13 +49,14 @@ export class Backtracks {
     this.#resolver = resolver;
   }
 
-  backtrack(name: string, to: PointInTime, options: BacktrackOptions = {}): Promise<Backtracked> {
-    const { volumes, primaries } = this.#context;
+  async backtrack(name: string, to: PointInTime, options: BacktrackOptions = {}): Promise<Backtracked> {
+    const { volumes } = this.#context;
+    const first = await volumes.lookup(name);
     const here = async (): Promise<Backtracked> => {
       await volumes.get(name);
-      return this.#mutex.take(name, () => this.#backtrack(name, to, options));
+      return this.#mutex.take(name, () => this.#backtrack(first, to, options));
     };
-    return atPrimary(this.#context, here, (primary) => primaries.backtrack(primary, name, to, options));
+    return atPrimary(this.#context, here, (primary) => this.#forward(primary, first, to, options));
   }
 
   /** Resolves when all backtracks and unpins on this node have finished. */
@@ -63,12 +65,24 @@ export class Backtracks {
     await Promise.all(this.#unpinning.values());
   }
 
-  async #backtrack(name: string, to: PointInTime, options: BacktrackOptions): Promise<Backtracked> {
+  async #forward(
+    primary: VolumePrimary,
+    first: NamedVolume,
+    to: PointInTime,
+    options: BacktrackOptions,
+  ): Promise<Backtracked> {
+    await lookUpAgain(this.#context.directory, first);
+    return this.#context.primaries.backtrack(primary, first.name, to, options);
+  }
+
+  async #backtrack(first: NamedVolume, to: PointInTime, options: BacktrackOptions): Promise<Backtracked> {
+    const { name } = first;
     await this.#unpinning.get(name);
-    const { directory, logger, primaries, random } = this.#context;
+    const { directory, logger, random } = this.#context;
     const { registers } = directory;
     const resolved = await this.#resolver.resolve(name, to);
     const { named, manifest, point, committedAtMicros } = resolved;
+    requireSameTenant(directory, first, named);
     checkManifestSize(name, manifest);
     const mode = await this.#context.readMode?.(named.volume);
     if (mode !== undefined) requireWritable(name, mode, 'be backtracked');
@@ -83,7 +97,7 @@ export class Backtracks {
     } catch (error) {
       // Another node took the volume while it was closed here. That node backtracks to the same LSN.
       if (!(error instanceof VolumeHeld)) throw error;
-      return await primaries.backtrack(error.primary, name, { kind: 'lsn', lsn: point.lsn }, options);
+      return await this.#forward(error.primary, first, { kind: 'lsn', lsn: point.lsn }, options);
     } finally {
       const unpinning = this.#unpin(named, pin.name).finally(() => this.#unpinning.delete(name));
       this.#unpinning.set(name, unpinning);

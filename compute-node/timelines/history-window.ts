@@ -50,18 +50,19 @@ export class HistoryWindows {
     return { windowMs: retention.windowMs, floorLsn: retention.floor, oldestMicros, newestLsn, newestMicros };
   }
 
-  async set(name: string, windowMs: number): Promise<HistoryWindow> {
+  async set(target: string | NamedVolume, windowMs: number): Promise<HistoryWindow> {
     if (!Number.isSafeInteger(windowMs) || windowMs < 0 || windowMs > MAX_WINDOW_MS) {
       throw new TidemarkError('BAD_REQUEST', `a history window of ${windowMs} ms is out of range`, {
         nextStep: `Specify between 0 and ${MAX_WINDOW_MS / MS_PER_HOUR} hours.`,
       });
     }
-    const [named, committed] = await despiteSwitch(this.#context, name, async (found) => {
+    const [named, committed] = await despiteSwitch(this.#context, target, async (found) => {
       const changed = await changeRetention(this.#context.directory.registers, found, (current) =>
         current.windowMs === windowMs ? null : { ...current, windowMs },
       );
       return [found, changed] as const;
     });
+    const { name } = named;
     (await this.#context.volumes.current(name, named.volume))?.log.past.noteRetention(committed);
     this.#onReleased(named);
     return this.read(name);

@@ -7,6 +7,7 @@ import { deploymentOf } from '../../src/register/deployment.ts';
 import { modeRefusal, type VolumeMode } from '../../src/register/mode.ts';
 import { type SettingsChange, sqlSettingsOf } from '../../src/register/settings.ts';
 import type { VolumeId } from '../../src/log/lsn.ts';
+import type { NamedVolume } from '../cluster/io/directory.ts';
 import type { VolumeSettings } from './api.ts';
 import { isOfTenant, tokenRevoked } from '../../src/register/tenant.ts';
 import type { ComputeContext } from './context.ts';
@@ -36,14 +37,19 @@ export class SettingsOfVolumes {
    * A node that opens the volume reads the settings after it has won the epoch. So it either reads the new
    * values, or is found here as the primary and notified.
    */
-  async change(name: string, change: SettingsChange, tenant?: VolumeId): Promise<VolumeSettings> {
+  async change(
+    target: string | NamedVolume,
+    change: SettingsChange,
+    tenant?: VolumeId,
+  ): Promise<VolumeSettings> {
     const { directory, primaries, logger, volumes } = this.#context;
-    const [named, changed] = await despiteSwitch(this.#context, name, async (found) => {
-      if (!isOfTenant(found, tenant)) throw tokenRevoked(name);
+    const [named, changed] = await despiteSwitch(this.#context, target, async (found) => {
+      if (!isOfTenant(found, tenant)) throw tokenRevoked(found.name);
       const mode = await this.#context.readMode?.(found.volume);
-      if (followsOtherRegion(mode)) throw modeRefusal(name, mode, 'change its settings');
+      if (followsOtherRegion(mode)) throw modeRefusal(found.name, mode, 'change its settings');
       return [found, await directory.settings.change(found.volume, change)] as const;
     });
+    const { name } = named;
     if (!(await this.followHere(name))) {
       const primary = await volumes.primaryElsewhere(named);
       if (primary !== null) {

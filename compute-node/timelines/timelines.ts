@@ -188,8 +188,13 @@ export class TimelinesOnNode implements Timelines {
     return this.#settings.read(name);
   }
 
-  changeSettings(name: string, change: SettingsChange, tenant?: VolumeId): Promise<VolumeSettings> {
-    return this.#backedUp(name, this.#settings.change(name, change, tenant));
+  /** A `target` that was looked up earlier must still have its tenant (same-tenant.ts). */
+  changeSettings(
+    target: string | NamedVolume,
+    change: SettingsChange,
+    tenant?: VolumeId,
+  ): Promise<VolumeSettings> {
+    return this.#backedUp(target, this.#settings.change(target, change, tenant));
   }
 
   /** Reloads the settings after another compute node has changed them. */
@@ -210,8 +215,8 @@ export class TimelinesOnNode implements Timelines {
     return this.#histories.commits(name, options);
   }
 
-  setWindow(name: string, windowMs: number): Promise<HistoryWindow> {
-    return this.#backedUp(name, this.#windows.set(name, windowMs));
+  setWindow(target: string | NamedVolume, windowMs: number): Promise<HistoryWindow> {
+    return this.#backedUp(target, this.#windows.set(target, windowMs));
   }
 
   volumes(): Promise<readonly VolumeNode[]> {
@@ -257,8 +262,9 @@ export class TimelinesOnNode implements Timelines {
     );
   }
 
-  async #backedUp<T>(name: string, changing: Promise<T>): Promise<T> {
+  async #backedUp<T>(target: string | NamedVolume, changing: Promise<T>): Promise<T> {
     const changed = await changing;
+    const name = typeof target === 'string' ? target : target.name;
     for (const listener of this.#context.listeners) listener.onChanged?.(name);
     return changed;
   }

@@ -65,7 +65,7 @@ afterAll(async () => {
 
 it('keeps a bulk load in files, and compresses them once the nodes are idle', async () => {
   const source = await node.openImport({ path, name: 'plain.sqlite' });
-  const into = { name: 'big', exists: false, foreignKeys: undefined, signal: new AbortController().signal };
+  const into = { name: 'big', existing: null, foreignKeys: undefined, signal: new AbortController().signal };
   await loadDatabase(node, into, source, () => undefined).finally(() => source.close());
   expect(mostBytes()).toBeGreaterThan(0);
   await expect.poll(mostBytes).toBeLessThan(statSync(path).size / 2);

@@ -42,7 +42,7 @@ export async function beginReplay(
   );
   const earlier = member.verification?.replay;
   if (earlier !== undefined && (await directory.lookup(earlier.clone))?.volume === earlier.volume) {
-    await timelines.drop(earlier.clone).catch((error: unknown) => {
+    await timelines.drop(earlier.clone, { volume: earlier.volume }).catch((error: unknown) => {
       if (!isTidemarkError(error)) throw error;
     });
   }

@@ -15,9 +15,10 @@ import { creationTimedOut } from '../../cluster/io/volume-records.ts';
 import type { Clone } from '../../timelines/api.ts';
 import { type CloneSource, namesLsn, refuseCycle } from '../../timelines/clone.ts';
 import { despiteReset } from '../../timelines/despite-reset.ts';
-import { type KeptSnapshot, modeWithOrigin } from '../../timelines/origin.ts';
+import { type KeptSnapshot, modeWithOrigin, originOf } from '../../timelines/origin.ts';
 import { changeRetention } from '../../timelines/pins/pins.ts';
 import type { ResolvedPoint } from '../../timelines/point-in-time-resolver.ts';
+import { lookUpAgain, requireSameTenant } from '../../timelines/same-tenant.ts';
 import { interrupted, MaskedCopies, type MaskingOptions, type MaskObserver } from './masked-copies.ts';
 import {
   changedDuringReset,
@@ -41,6 +42,12 @@ export interface Preview extends Clone {
   readonly wasReset: boolean;
   /** Sentences about original values that a masked volume may still have. */
   readonly warnings: readonly string[];
+}
+
+interface PreviewTarget {
+  readonly name: string;
+  /** The volume that had the name when the request arrived. */
+  readonly first: NamedVolume | null;
 }
 
 export class Previews {
@@ -68,8 +75,12 @@ export class Previews {
     checkVolumeName(name);
     refuseCycle(source, name);
     directory.settings.requireLevel(LEVELS.previews, 'a reset or a mask');
-    const attempt = (): Promise<Preview> =>
-      volumes.keepOpen(name, () => this.#make(source, name, choices, watch));
+    // A masked copy may take hours, and so may the wait for another one.
+    const [firstSource, first] = await Promise.all([directory.lookup(source.name), directory.lookup(name)]);
+    const attempt = async (): Promise<Preview> => {
+      if (firstSource !== null) await lookUpAgain(directory, firstSource);
+      return volumes.keepOpen(name, () => this.#make(source, { name, first }, choices, watch));
+    };
     return this.#mutex.take(name, () => despiteReset(this.#context, source.name, attempt));
   }
 
@@ -81,13 +92,14 @@ export class Previews {
 
   async #make(
     source: CloneSource,
-    name: string,
+    target: PreviewTarget,
     choices: PreviewChoices,
     watch?: MaskObserver,
   ): Promise<Preview> {
     const context = this.#context;
+    const { name } = target;
     const { mask } = choices;
-    let old = await this.#replaced(name, choices);
+    let old = await this.#replaced(target, choices);
     const from = await context.timelines.resolveKept(source.name, source.pointInTime);
     let plan = await planPreview(context, from, old, choices);
     const {
@@ -106,7 +118,7 @@ export class Previews {
     try {
       if (mask !== undefined) {
         // The copy may have taken hours.
-        old = await this.#replaced(name, choices);
+        old = await this.#replaced(target, choices);
         plan = await planPreview(context, from, old, choices);
       }
       await this.#prepare(named, from, plan, keepers, choices);
@@ -135,18 +147,22 @@ export class Previews {
   }
 
   /** Opens the volume that has the name, or returns null if there is none. */
-  async #replaced(name: string, { reset }: PreviewChoices): Promise<ReplacedVolume | null> {
+  async #replaced({ name, first }: PreviewTarget, { reset }: PreviewChoices): Promise<ReplacedVolume | null> {
     const { directory, volumes } = this.#context;
     const found = await directory.lookup(name);
     if (found === null) return null;
     if (!reset) throw volumeExists(name);
+    if (first !== null) requireSameTenant(directory, first, found);
+    // Only a rival reset may have taken a name that was free.
+    else if (originOf(await this.#context.readMode?.(found.volume)).isResettable !== true)
+      throw volumeExists(name);
     requireUnprotected(found);
     await this.#context.blocks?.require(name, 'write');
     try {
       const opened = await volumes.get(name);
       // The opening may have claimed the name, so this lookup comes after it.
       const named = await volumes.lookup(name);
-      if (named.volume === opened.log.volume) return { named, opened };
+      if (named.volume === found.volume && named.volume === opened.log.volume) return { named, opened };
     } catch (error) {
       if (!isTidemarkError(error, 'VOLUME_DROPPED') && !isTidemarkError(error, 'VOLUME_NOT_FOUND'))
         throw error;

@@ -14,7 +14,7 @@ import { TidemarkError } from '../../../src/base/errors.ts';
 import { MAX_WINDOW_MS } from '../../../src/base/limits.ts';
 import { LEVELS } from '../../../src/level/levels.ts';
 import { MAX_BLOCK_REASON_CHARS } from '../../../src/register/tenant.ts';
-import { checkVolumeName, volumeExists } from '../../cluster/io/directory.ts';
+import { checkVolumeName } from '../../cluster/io/directory.ts';
 import { parsePointInTime } from '../../../src/timeline/point-in-time.ts';
 import { readAhead } from '../../features/backup/archive/read-ahead.ts';
 import { type BackupSummary, summaryOf } from '../../features/backup/archive/summary.ts';
@@ -226,7 +226,7 @@ async function restoreBackup(
     pointInTime: at === null ? null : parsePointInTime(at),
     id,
   };
-  const exists = await refuseUnlessEmpty(node, name);
+  const existing = await refuseUnlessEmpty(node, name);
   checkVolumeName(options.name);
   const isCurrent = await volumes.catchUpAnywhere(options.name);
   const behind = isCurrent ? [] : [`the backup of ${options.name} is behind: see \`tidemark backup status\``];
@@ -244,7 +244,7 @@ async function restoreBackup(
       async ({ profile, isPastEnd: _, ...rebuilt }, source) => {
         const notes = await installRestored(
           node,
-          { name, exists, signal },
+          { name, existing, signal },
           { ...rebuilt, profile },
           source,
           ({ doneBytes: done }) => onProgress({ phase: 'writing', done, total: rebuilt.sizeBytes }),
@@ -262,10 +262,9 @@ async function receiveRestored(
 ): Promise<void> {
   node.directory.settings.requireLevel(LEVELS.tenants, 'a recovery of tenants');
   const restored = parseBody(RESTORED, jsonOf(search.get('volume'))) as RestoredVolume;
-  const exists = await refuseUnlessEmpty(node, name);
-  if (exists && search.get('new') === 'true') throw volumeExists(name);
+  const existing = await refuseUnlessEmpty(node, name, search);
   await withUpload(request, node.tempDirectory, async (source) => {
-    const target = { name, exists, signal: closingOf(response) };
+    const target = { name, existing, signal: closingOf(response) };
     await reportProgress(node.runningOperations.begin('restore', name), response, async (notify) => ({
       notes: await installRestored(node, target, restored, source, (progress) =>
         notify(progress, progress.doneBytes, progress.totalBytes),

@@ -130,7 +130,7 @@ async function importDatabase(
   response: ServerResponse,
 ): Promise<void> {
   const foreignKeys = flagParameter(options, 'foreign-keys');
-  const exists = await refuseUnlessEmpty(node, name);
+  const existing = await refuseUnlessEmpty(node, name, options);
   const folder = await makeTempFolder('tidemark-import-', node.tempDirectory);
   let source: ImportSource | null = null;
   try {
@@ -145,7 +145,7 @@ async function importDatabase(
       isPartial: options.get('partial') === 'true',
     });
     const opened = source;
-    const into = { name, exists, foreignKeys, signal: closingOf(response) };
+    const into = { name, existing, foreignKeys, signal: closingOf(response) };
     await reportProgress(node.runningOperations.begin('import', name), response, async (notify) => {
       const { pages, lsn } = await loadDatabase(node, into, opened, (progress) =>
         notify(progress, progress.doneBytes, progress.totalBytes),

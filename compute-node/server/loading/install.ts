@@ -5,17 +5,17 @@
  * its blocks, and a name that has the backup's tenant proves a complete restore.
  */
 import { nodeRandom } from '../../../src/adapters/random.ts';
-import { isTidemarkError } from '../../../src/base/errors.ts';
 import { LEVELS } from '../../../src/level/levels.ts';
 import type { VolumeId } from '../../../src/log/lsn.ts';
 import { type StoredSettings, sqlSettingsOf } from '../../../src/register/settings.ts';
 import { tenantOf } from '../../../src/register/tenant.ts';
+import type { NamedVolume } from '../../cluster/io/directory.ts';
 import { type VolumeProfile, withRevocationsOf } from '../../features/backup/restore/profile.ts';
 import { restoreSettings } from '../../features/backup/restore/settings.ts';
 import type { ImportSource, TransferProgress } from '../../engine/api.ts';
 import type { ComputeNode } from '../../node.ts';
 import { modeWithOrigin } from '../../timelines/origin.ts';
-import { loadDatabase, refuseUnlessEmpty } from './load-volume.ts';
+import { isEmpty, loadDatabase, requireNamed } from './load-volume.ts';
 
 export interface RestoredVolume extends StoredSettings {
   readonly profile: VolumeProfile;
@@ -23,8 +23,8 @@ export interface RestoredVolume extends StoredSettings {
 
 export interface RestoreTarget {
   readonly name: string;
-  /** True if an empty volume has the name. */
-  readonly exists: boolean;
+  /** The empty volume that had the name when the request began, or null. */
+  readonly existing: NamedVolume | null;
   readonly signal: AbortSignal;
 }
 
@@ -52,13 +52,6 @@ export async function readNameState(node: ComputeNode, name: string): Promise<Na
   };
 }
 
-function isEmpty(node: ComputeNode, name: string): Promise<boolean> {
-  return refuseUnlessEmpty(node, name).catch((error: unknown) => {
-    if (!isTidemarkError(error, 'NOT_EMPTY')) throw error;
-    return false;
-  });
-}
-
 /** Returns notes about what the volume did not get. */
 export async function installRestored(
   node: ComputeNode,
@@ -67,15 +60,16 @@ export async function installRestored(
   source: ImportSource,
   onProgress: (progress: TransferProgress) => void,
 ): Promise<readonly string[]> {
-  const { name, exists } = target;
+  const { name, existing } = target;
   const { foreignKeys, profile } = restored;
   const { tenant, windowMs, origin } = profile;
-  if (exists || node.level.inForce < LEVELS.tenants) {
-    await loadDatabase(node, { ...target, foreignKeys }, source, onProgress);
+  if (existing !== null || node.level.inForce < LEVELS.tenants) {
+    const { volume } = await loadDatabase(node, { ...target, foreignKeys }, source, onProgress);
+    const loaded = await requireNamed(node, name, volume);
     const { notes } = await restoreSettings({ ...restored, notes: [] as readonly string[] }, (settings) =>
-      node.timelines.changeSettings(name, settings),
+      node.timelines.changeSettings(loaded, settings),
     );
-    return [...notes, ...(await adoptTenant(node, name, profile))];
+    return [...notes, ...(await adoptTenant(node, loaded, profile))];
   }
   const first = {
     ...sqlSettingsOf(restored),
@@ -91,15 +85,15 @@ export async function installRestored(
 /** Gives the tenant to a volume that existed before the restore, unless that has a tenant of its own. */
 async function adoptTenant(
   node: ComputeNode,
-  name: string,
+  loaded: NamedVolume,
   profile: VolumeProfile,
 ): Promise<readonly string[]> {
   const { tenant, windowMs, origin } = profile;
   if (tenant === null) return [];
   const loss = 'the id, bound tokens, blocks and protection are not restored, because';
   if (node.level.inForce < LEVELS.tenants) return [`${loss} the cluster is below level ${LEVELS.tenants}`];
-  const { volume } = (await node.volume(name)).log;
-  if (windowMs !== undefined) await node.timelines.setWindow(name, windowMs);
+  const { name, volume } = loaded;
+  if (windowMs !== undefined) await node.timelines.setWindow(loaded, windowMs);
   const named = await node.directory.names.change(name, (current) =>
     current.volume === volume && current.tenant === undefined ? { ...current, tenant } : null,
   );

@@ -6,6 +6,7 @@
 import type { GenericSchema, InferOutput } from 'valibot';
 import type { VolumeId } from '../../../src/log/lsn.ts';
 import { NO_RESTRICTIONS, type Restrictions } from '../../../src/register/tenant.ts';
+import { lookUpAgain } from '../../timelines/same-tenant.ts';
 import { mayRead } from '../access/require.ts';
 import { parseBody } from '../admin/body.ts';
 import { readJson } from '../admin/http.ts';
@@ -142,7 +143,8 @@ export const TURSO_ROUTES: Readonly<Record<string, RouteDeclaration>> = {
     body: CONFIGURATION,
     handle: async (context) => {
       parseQuery(NO_QUERY, context);
-      const { body } = context;
+      const { body, node, name } = context;
+      const named = await node.directory.lookup(name);
       const restrictions = {
         blockReads: body.block_reads,
         blockWrites: body.block_writes,
@@ -151,6 +153,8 @@ export const TURSO_ROUTES: Readonly<Record<string, RouteDeclaration>> = {
       };
       // The restrictions come first, because they need a higher level than the size limit.
       await callAdmin(context, 'PUT /-/volumes/NAME/restrictions', { body: restrictions });
+      // A block waits for all compute nodes.
+      if (named !== null) await lookUpAgain(node.directory, named);
       if (body.size_limit !== undefined)
         await callAdmin(context, 'PUT /-/volumes/NAME/settings', { body: { maxBytes: body.size_limit } });
       return configurationOf(context);

@@ -4,6 +4,7 @@ import { tenantOf } from '../../../src/register/tenant.ts';
 import { splitPointInTime } from '../../../src/timeline/point-in-time.ts';
 import { withRebuilt } from '../../features/backup/restore/rebuild.ts';
 import { readAncestry } from '../../timelines/origin.ts';
+import { lookUpAgain } from '../../timelines/same-tenant.ts';
 import type { RouteContext } from '../admin/route.ts';
 import { installRestored } from '../loading/install.ts';
 
@@ -53,11 +54,12 @@ export async function seedFromBackup(
       async (rebuilt, pages) => {
         if (rebuilt.isPastEnd && !isCurrent)
           throw refused('The backup has not reached that time: see `tidemark backup status`.');
+        await lookUpAgain(directory, named);
         await node.blocks.require(from.name, 'read');
         const limit =
           maxBytes === undefined ? (await directory.settings.read(named.volume)).maxBytes : maxBytes;
         const restored = { ...rebuilt, maxBytes: limit ?? null };
-        return installRestored(node, { name, exists: false, signal }, restored, pages, () => {});
+        return installRestored(node, { name, existing: null, signal }, restored, pages, () => {});
       },
     );
   try {

@@ -2,6 +2,7 @@
 import type { Mutant } from '../mutant.ts';
 
 const ISOLATION = 'test/integration/tenants/isolation.test.ts';
+const NEXT_CUSTOMER = 'test/integration/tenants/next-customer.test.ts';
 const SHARES = 'test/unit/compute-node/server/fair-shares.test.ts';
 
 function mutant(
@@ -25,6 +26,30 @@ export const ISOLATION_MUTANTS: readonly Mutant[] = [
     "The platform API issues no token for Tidemark's own volumes.",
     [ISOLATION, 'hands out none'],
     ['server/turso/routes.ts', 'await hideOwnVolume(context);', ''],
+  ),
+  mutant(
+    'import-follows-name',
+    'An import stays with the tenant for which it began.',
+    [NEXT_CUSTOMER, 'passed to another'],
+    ['timelines/same-tenant.ts', 'now.volume === earlier.volume', 'true'],
+  ),
+  mutant(
+    'import-opens-next-volume',
+    'An import writes only to the volume that it has looked up.',
+    [NEXT_CUSTOMER, 'changes hands'],
+    ['server/loading/load-volume.ts', 'log.volume !== named.volume', 'false'],
+  ),
+  mutant(
+    'mask-replaces-next-customer',
+    'A masked copy replaces only the tenant for which it began.',
+    [NEXT_CUSTOMER, 'took a used name'],
+    ['features/previews/previews.ts', 'requireSameTenant(directory, first, found)', 'void 0'],
+  ),
+  mutant(
+    'backtrack-follows-name',
+    'A backtrack stays with the tenant for which it began.',
+    [NEXT_CUSTOMER, 'not backtrack'],
+    ['timelines/backtrack.ts', 'requireSameTenant(directory, first, named);', ''],
   ),
   mutant(
     'revoked-restore-commits',

@@ -56,7 +56,7 @@ function setUp(fields: Partial<RetentionValue> = {}) {
   const asked: string[] = [];
   let rewind = async (): Promise<{ leftAtLsn: Lsn }> => ({ leftAtLsn: 900 as Lsn });
   const context = {
-    directory: { registers },
+    directory: { registers, lookup: async () => named },
     random: nodeRandom,
     logger: silentLogger,
     primaries: {
@@ -65,7 +65,7 @@ function setUp(fields: Partial<RetentionValue> = {}) {
         return { name, undo: 'lsn:1000' };
       },
     },
-    volumes: { get: async () => ({}) },
+    volumes: { get: async () => ({}), lookup: async () => named },
   } as unknown as ComputeContext;
   const named = { name: 'main', volume: VOLUME, registerMembers: [], registerGeneration: 0 };
   const resolver = {

@@ -14,7 +14,5 @@ it('an import creates a new volume, although the one of an interrupted drop is s
     await volumes.get('acme');
     await dropper.context.directory.names.drop(await dropper.volumes.lookup('acme'));
     expect(await catalog.has('acme')).toBe(true);
-    expect(await refuseUnlessEmpty({ hasVolume: catalog.has.bind(catalog) } as ComputeNode, 'acme')).toBe(
-      false,
-    );
+    expect(await refuseUnlessEmpty({ directory: context.directory } as ComputeNode, 'acme')).toBe(null);
   }));
