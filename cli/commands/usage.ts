@@ -70,7 +70,6 @@ async function showUsage(context: CliContext, pattern: string | undefined, flags
   if (isBrief) context.stdout.write(`Usage from ${from} to ${to}\n`);
   await print(context, flags, tenants, isBrief ? TABLE_COLUMNS : COLUMNS.length);
   if (omitted > 0) {
-    context.setExitCode(1);
     context.stderr.write(
       `warning: dropped volumes are left out (${omitted}); use a token with the role admin on their names\n`,
     );

@@ -1,0 +1,23 @@
+import { PassThrough } from 'node:stream';
+import { Command } from 'commander';
+import { afterEach, expect, it, vi } from 'vitest';
+import { addUsageCommand } from '../../../../cli/commands/usage.ts';
+import type { CliContext } from '../../../../cli/terminal/context.ts';
+import { AdminClient } from '../../../../client/remote/admin.ts';
+
+afterEach(() => void vi.restoreAllMocks());
+
+it('warns of dropped volumes that the token may not see, and still succeeds', async () => {
+  vi.spyOn(AdminClient.prototype, 'call').mockResolvedValue({
+    volumes: [],
+    missingNodes: [],
+    omittedTenants: 1,
+    next: null,
+  });
+  const context = { env: {}, stdout: new PassThrough(), stderr: new PassThrough(), setExitCode: vi.fn() };
+  const program = new Command().exitOverride();
+  addUsageCommand(program, context as unknown as CliContext);
+  await program.parseAsync(['usage', '--json'], { from: 'user' });
+  expect(String(context.stderr.read())).toContain('dropped volumes are left out (1)');
+  expect(context.setExitCode).not.toHaveBeenCalled();
+});
