@@ -13,6 +13,7 @@ import { isJournalTable, JOURNAL_MARK_PREFIX } from '../../src/base/journal-tabl
 import { MIGRATION_RETRIES } from '../../src/base/retry-codes.ts';
 import type { ApplyOptions, JournalOptions } from './api.ts';
 import { FailedStatement, forSmallResults, queryAll, runAll, type SqlConnection } from './connection.ts';
+import { watchDanglingKeys } from './dangling-keys.ts';
 import { FileError } from './formats/errors.ts';
 import type { MigrationFolder } from './folder.ts';
 import { ForeignKeyCheck, type Violations } from './foreign-keys.ts';
@@ -80,6 +81,7 @@ export async function applyMigration(
   const isChecked = !isEnforced && volumeEnforces === 1n && options.foreignKeys !== 'off';
   const check = new ForeignKeyCheck(connection, isChecked ? script.statements : []);
   await check.begin();
+  const newDanglingKeys = await watchDanglingKeys(connection, script.statements);
   await runAll(connection, creation(folder, state));
   for (const part of partsOf(script)) {
     await check.watch(part, (statements) => runStatements(connection, migration, statements, hooks.onNotice));
@@ -90,6 +92,7 @@ export async function applyMigration(
         `${file}: a foreign key of table ${table} refers to no unique index, so writes to it will fail.`,
       );
   }
+  for (const text of await newDanglingKeys()) hooks.onNotice(`${file}: ${text}`);
   if (repeat && (await hasChangedRows())) throw repeat.error;
   if (repeat) hooks.onNotice(`${file} repeats ${repeat.other.name}, and changes no existing row.`);
 

@@ -66,6 +66,29 @@ describe('foreign keys', () => {
     expect(list('SELECT * FROM member')).toBe('1 2 9');
   });
 
+  it.each(['check', 'off'] as const)(
+    'get one note when they lose their parent table (%s)',
+    async (foreignKeys) => {
+      const { volume } = await volumeWith(`${TEAMS} DELETE FROM member`);
+      const renameFirst =
+        'ALTER TABLE team RENAME TO old; CREATE TABLE team(id INTEGER PRIMARY KEY, title); DROP TABLE old';
+      const folder = await readFolder(
+        folderWith({ '1.sql': REBUILD, '2.sql': renameFirst, '3.sql': REBUILD }),
+        {},
+      );
+      const notices: string[] = [];
+      await applyPending(
+        volume.connect,
+        folder,
+        { foreignKeys },
+        { onNotice: (text) => void notices.push(text) },
+      );
+      expect(notices).toEqual([
+        expect.stringMatching(/2\.sql: .* table member refers to table old, which does not exist/),
+      ]);
+    },
+  );
+
   it('let an old violation stay in a renamed table', async () => {
     const { migrate } = await volumeWith(TEAMS + ORPHAN);
     expect(await migrate({ '1.sql': 'ALTER TABLE member RENAME TO person' })).toEqual(['1']);
