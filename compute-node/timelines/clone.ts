@@ -16,7 +16,7 @@ import type { Epoch } from '../../src/log/epoch.ts';
 import { type NodeId, toRunId, type VolumeId } from '../../src/log/lsn.ts';
 import type { ReadPoint } from '../../src/log/run.ts';
 import { decodeRetention, encodeManifest, encodeRetention } from '../../src/register/codec.ts';
-import type { VolumeMode } from '../../src/register/mode.ts';
+import { STORED_DEFAULT_MODE, type VolumeMode } from '../../src/register/mode.ts';
 import { placeOf } from '../../src/register/place.ts';
 import { PURPOSE_MARKS, type StoredPurpose } from '../../src/register/purpose.ts';
 import { REGISTER_FORMAT, type RetentionValue } from '../../src/register/values.ts';
@@ -31,7 +31,7 @@ import type { Clone } from './api.ts';
 import { expiryAfter } from './clone-expiry.ts';
 import { type ClonePins, SharedPointGone } from './pins/clone-pins.ts';
 import type { ComputeContext } from './context.ts';
-import { modeWithOrigin, purposeByMode } from './origin.ts';
+import { modeWithOrigin, purposeByMode, type VolumeLimits } from './origin.ts';
 import type { PointInTimeResolver, ResolvedPoint } from './point-in-time-resolver.ts';
 import { longestElapsedMs } from '../cluster/clock-readings.ts';
 import { stampLeadMicros } from '../../src/timeline/clock-skew.ts';
@@ -107,13 +107,13 @@ export async function cloneVolume(options: CloneOptions, source: CloneSource, na
 export async function cloneAt(options: CloneOptions, from: ResolvedPoint, name: string): Promise<Clone> {
   const { context, expiresInMs, purpose, snapshot, isUnnamed = false } = options;
   const { directory, random } = context;
-  const hasLifetime = expiresInMs !== undefined && directory.level.inForce >= LEVELS.previews;
-  const mode =
-    options.mode ?? (hasLifetime ? modeWithOrigin(context, { lifetimeMs: expiresInMs }) : undefined);
   const limit = options.maxBytes === undefined ? {} : { maxBytes: options.maxBytes };
   directory.settings.refuseUnsupported(limit);
   const settings = directory.settings.read(from.named.volume);
-  settings.catch(() => undefined);
+  const firstMode = settings.then(({ maxBytes = null }) =>
+    firstModeOf(options, { maxBytes, windowMs: from.retention.windowMs }),
+  );
+  firstMode.catch(() => undefined);
   const expiry =
     expiresInMs === undefined ? {} : { expiresAtMicros: await expiryAfter(context, from.named, expiresInMs) };
   await announce(context, from);
@@ -137,7 +137,7 @@ export async function cloneAt(options: CloneOptions, from: ResolvedPoint, name: 
         { ...expiry, ...(cloneGroup && { cloneGroup }) },
         snapshot,
       ),
-      settings.then(({ mode: _, ...ofParent }) =>
+      Promise.all([settings, firstMode]).then(([{ mode: _, ...ofParent }, mode]) =>
         directory.settings.create(child.volume, { ...ofParent, ...limit, purpose, ...(mode && { mode }) }),
       ),
     ]);
@@ -158,10 +158,19 @@ export async function cloneAt(options: CloneOptions, from: ResolvedPoint, name: 
   }
   const point = await pinned;
   if (!isUnnamed) context.volumes.noteCreation({ named: child, epoch, parent: point });
-  if ((purposeByMode(name, mode) ?? purpose ?? 'user') !== 'user')
+  if ((purposeByMode(name, options.mode) ?? purpose ?? 'user') !== 'user')
     for (const listener of context.listeners) listener.onMarked?.(child, PURPOSE_MARKS.auxiliary);
   context.logger.log('info', 'cloned a volume', { from: from.name, lsn: point.lsn, name });
   return { name, volume: child.volume, from: { ...from, point }, ...expiry };
+}
+
+function firstModeOf(options: CloneOptions, ofParent: VolumeLimits): VolumeMode | undefined {
+  const { context, mode, maxBytes, expiresInMs: lifetimeMs, isUnnamed } = options;
+  if (mode !== undefined || isUnnamed === true || context.directory.level.inForce < LEVELS.previews)
+    return mode;
+  const inherited = maxBytes === undefined ? ofParent : { windowMs: ofParent.windowMs };
+  if (lifetimeMs !== undefined) return modeWithOrigin(context, { lifetimeMs, inherited });
+  return { ...STORED_DEFAULT_MODE, features: { origin: { inherited } } };
 }
 
 /** The mark of the drop may have been forgotten, together with the record. */

@@ -41,6 +41,8 @@ export interface ComputeContext {
   readonly listeners: readonly VolumeListener[];
   /** Reads a volume's stored mode. Absent where no volume can have one. */
   readonly readMode?: (volume: VolumeId) => Promise<VolumeMode>;
+  /** Reads a database's size in bytes, without opening the volume. */
+  readonly readSize?: (named: NamedVolume) => Promise<number>;
   /** Absent where no volume can be blocked. */
   readonly blocks?: BlockChecks | undefined;
   readonly directory: VolumeDirectory;

@@ -13,6 +13,7 @@ import type { NamedVolume } from '../cluster/io/directory.ts';
 import type { HistoryWindow } from './api.ts';
 import type { ComputeContext } from './context.ts';
 import { despiteSwitch } from './despite-switch.ts';
+import { noteOwnLimit } from './limit-notes.ts';
 import type { PointInTimeResolver } from './point-in-time-resolver.ts';
 import { changeRetention } from './pins/pins.ts';
 
@@ -57,6 +58,7 @@ export class HistoryWindows {
       });
     }
     const [named, committed] = await despiteSwitch(this.#context, target, async (found) => {
+      await noteOwnLimit(this.#context, found, 'windowMs', windowMs);
       const changed = await changeRetention(this.#context.directory.registers, found, (current) =>
         current.windowMs === windowMs ? null : { ...current, windowMs },
       );

@@ -20,6 +20,12 @@ export interface KeptSnapshot {
   readonly committedAtMicros: number | null;
 }
 
+/** The limits that only the role `admin` may change. */
+export interface VolumeLimits {
+  readonly maxBytes: number | null;
+  readonly windowMs: number;
+}
+
 export interface VolumeOrigin {
   /** The volume that this one was made from. If absent, that is the parent in its manifest. */
   readonly source?: VolumeId;
@@ -32,6 +38,8 @@ export interface VolumeOrigin {
   readonly isResettable?: boolean;
   /** The duration by which a reset renews the expiry. */
   readonly lifetimeMs?: number;
+  /** The limits that nobody chose for this volume. Each follows the source in a reset, while it has this value. */
+  readonly inherited?: Partial<VolumeLimits> | undefined;
   readonly snapshots?: readonly KeptSnapshot[];
   /** Present in a keeper: the snapshot that it holds, and the volume that its reset gave the name to. */
   readonly keeps?: { readonly name: string; readonly snapshot: string; readonly successor: VolumeId };

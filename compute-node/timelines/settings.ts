@@ -12,6 +12,7 @@ import type { VolumeSettings } from './api.ts';
 import { isOfTenant, tokenRevoked } from '../../src/register/tenant.ts';
 import type { ComputeContext } from './context.ts';
 import { despiteSwitch } from './despite-switch.ts';
+import { noteOwnLimit, noteSizeAtLimit } from './limit-notes.ts';
 
 export class SettingsOfVolumes {
   readonly #context: ComputeContext;
@@ -47,6 +48,10 @@ export class SettingsOfVolumes {
       if (!isOfTenant(found, tenant)) throw tokenRevoked(found.name);
       const mode = await this.#context.readMode?.(found.volume);
       if (followsOtherRegion(mode)) throw modeRefusal(found.name, mode, 'change its settings');
+      if (change.maxBytes !== undefined) {
+        await noteOwnLimit(this.#context, found, 'maxBytes', change.maxBytes);
+        await noteSizeAtLimit(this.#context, found, change.maxBytes);
+      }
       return [found, await directory.settings.change(found.volume, change)] as const;
     });
     const { name } = named;

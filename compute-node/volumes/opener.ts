@@ -7,7 +7,7 @@ import type { Logger } from '../../src/adapters/logger.ts';
 import type { Crc32 } from '../../src/base/crc32.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import type { Clock, Random, Timers } from '../../src/env/env.ts';
-import type { VolumeMode } from '../../src/register/mode.ts';
+import { isDefaultMode, type VolumeMode } from '../../src/register/mode.ts';
 import type { RegisterContent } from '../../src/register/proposer.ts';
 import {
   checkVolumeName,
@@ -180,6 +180,7 @@ export class VolumeOpener {
   }
 
   async #applyMode({ name, log, engine }: OpenedVolume, mode: VolumeMode): Promise<OpenedVolume> {
+    if (isDefaultMode(mode)) return { name, log, engine, mode };
     try {
       this.#eligibility.require(log, mode);
       // A primary that was deposed before it read the mode does not know where the volume ends.

@@ -3,6 +3,7 @@
  * waits for which. This file is pure; slot.ts applies the rules, and docs/internals/compute-nodes.md has the
  * reasons for them.
  */
+import { isDefaultMode, type VolumeMode } from '../../src/register/mode.ts';
 import type { Peer } from '../peers/messages.ts';
 
 export type Transition =
@@ -69,7 +70,7 @@ export function successorIn(state: SlotState<unknown>): Peer | null {
  * nodes must not take it over then. A cached primary is never passed on, because two nodes with outdated
  * entries would send requests to each other forever.
  */
-export function nextPrimaryIn(state: SlotState<{ readonly mode?: unknown }>, self: Peer): Peer | null {
+export function nextPrimaryIn(state: SlotState<{ readonly mode?: VolumeMode }>, self: Peer): Peer | null {
   const returnsHere = state.kind === 'changing' && (state.by === 'mode' || state.by === 'adopt');
-  return successorIn(state) ?? (returnsHere || state.volume?.mode !== undefined ? self : null);
+  return successorIn(state) ?? (returnsHere || !isDefaultMode(state.volume?.mode) ? self : null);
 }

@@ -33,6 +33,18 @@ export interface ModeManager {
 /** The mode of a volume whose mode was never changed. */
 export const DEFAULT_MODE: VolumeMode = { id: '', kind: 'writable', manager: null, features: {} };
 
+/** The default mode in a form that can be stored, to carry notes in `features`. A stored id cannot be empty. */
+export const STORED_DEFAULT_MODE: VolumeMode = { ...DEFAULT_MODE, id: 'default' };
+
+/** Returns the id that a change compares, which is the same for every form of the default mode. */
+export function modeIdOf(mode: Pick<VolumeMode, 'id'> = DEFAULT_MODE): string {
+  return mode.id === STORED_DEFAULT_MODE.id ? DEFAULT_MODE.id : mode.id;
+}
+
+export function isDefaultMode(mode: Pick<VolumeMode, 'id'> | undefined): boolean {
+  return modeIdOf(mode) === DEFAULT_MODE.id;
+}
+
 /** Returns the error for an operation that the mode forbids. `what` completes "volume 'x' cannot …". */
 export function modeRefusal(name: string, { kind, manager }: VolumeMode, what: string): TidemarkError {
   const role = manager?.role ?? `is ${kind}`;

@@ -12,6 +12,16 @@ export interface SqlSettings {
   readonly maxBytes: number | null;
 }
 
+/** The size that a database had when it got a maximum size below it. */
+export interface SizeAtLimit {
+  readonly maxBytes: number;
+  readonly sizeBytes: number;
+}
+
+export interface EngineSettings extends SqlSettings {
+  readonly sizeAtLimit?: SizeAtLimit | undefined;
+}
+
 type SettingName = keyof SqlSettings;
 
 /** The settings that a user changes or chooses. The others keep their value. */

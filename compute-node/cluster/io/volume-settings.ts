@@ -11,7 +11,7 @@ import { KIB } from '../../../src/base/limits.ts';
 import { LEVELS } from '../../../src/level/levels.ts';
 import type { VolumeId } from '../../../src/log/lsn.ts';
 import { decodeSettings, encodeSettings } from '../../../src/register/codec.ts';
-import { DEFAULT_MODE, type VolumeMode } from '../../../src/register/mode.ts';
+import { DEFAULT_MODE, modeIdOf, STORED_DEFAULT_MODE, type VolumeMode } from '../../../src/register/mode.ts';
 import type { SettingsChange } from '../../../src/register/settings.ts';
 import { REGISTER_FORMAT, type SettingsValue } from '../../../src/register/values.ts';
 import type { CombinedPeeks } from './combined-peeks.ts';
@@ -81,10 +81,26 @@ export class VolumeSettingsRegisters {
     const { registers, members } = this.#options;
     const { content } = await registers.change(PREFIX + volume, members, (bytes) => {
       const current = bytes === null ? ofFirstRelease(volume) : decodeSettings(bytes);
-      if ((current.mode ?? DEFAULT_MODE).id !== expected.id) return null;
+      if (modeIdOf(current.mode) !== modeIdOf(expected)) return null;
       return encodeSettings({ ...current, ...change, mode: next });
     });
     return content.value !== null && decodeSettings(content.value).mode?.id === next.id;
+  }
+
+  /**
+   * Adds fields to the mode's features. The mode keeps its id, so that the primary is not disturbed. A primary that has not
+   * read the fields drops them when it changes the mode, so nothing that protects data may rely on them.
+   */
+  async annotate(volume: VolumeId, notesFor: (features: VolumeMode['features']) => object): Promise<void> {
+    const { registers, members } = this.#options;
+    await registers.change(PREFIX + volume, members, (bytes) => {
+      const current = bytes === null ? ofFirstRelease(volume) : decodeSettings(bytes);
+      const mode = current.mode ?? STORED_DEFAULT_MODE;
+      return encodeSettings({
+        ...current,
+        mode: { ...mode, features: { ...mode.features, ...notesFor(mode.features) } },
+      });
+    });
   }
 
   /** Throws UNSUPPORTED while a compute node of an older release, which cannot read a mode, may be running. */

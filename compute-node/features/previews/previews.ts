@@ -12,6 +12,7 @@ import { SNAPSHOT_PIN_PREFIX } from '../../../src/timeline/resolve-point-in-time
 import { checkVolumeName, type NamedVolume, volumeExists } from '../../cluster/io/directory.ts';
 import { KeyedMutex } from '../../cluster/io/keyed-mutex.ts';
 import { creationTimedOut } from '../../cluster/io/volume-records.ts';
+import { readRetention } from '../../cluster/io/volume-registers.ts';
 import type { Clone } from '../../timelines/api.ts';
 import { type CloneSource, namesLsn, refuseCycle } from '../../timelines/clone.ts';
 import { despiteReset } from '../../timelines/despite-reset.ts';
@@ -19,6 +20,7 @@ import { type KeptSnapshot, modeWithOrigin, originOf } from '../../timelines/ori
 import { changeRetention } from '../../timelines/pins/pins.ts';
 import type { ResolvedPoint } from '../../timelines/point-in-time-resolver.ts';
 import { lookUpAgain, requireSameTenant } from '../../timelines/same-tenant.ts';
+import { limitsOfPreview } from './limits.ts';
 import { interrupted, MaskedCopies, type MaskingOptions, type MaskObserver } from './masked-copies.ts';
 import {
   changedDuringReset,
@@ -40,7 +42,7 @@ export interface Preview extends Clone {
   readonly startLsn: Lsn;
   /** True if the volume has replaced another. */
   readonly wasReset: boolean;
-  /** Sentences about original values that a masked volume may still have. */
+  /** Sentences about original values that a masked volume may still have, and about a maximum size that stays. */
   readonly warnings: readonly string[];
 }
 
@@ -104,7 +106,7 @@ export class Previews {
     let plan = await planPreview(context, from, old, choices);
     const {
       volume,
-      warnings,
+      warnings: ofMask,
       from: branch,
     } = mask === undefined
       ? {
@@ -115,13 +117,14 @@ export class Previews {
     const named = await context.directory.records.read(volume);
     if (named === null) throw creationTimedOut(name);
     const keepers: KeptSnapshot[] = [];
+    const warnings = [...ofMask];
     try {
       if (mask !== undefined) {
         // The copy may have taken hours.
         old = await this.#replaced(target, choices);
         plan = await planPreview(context, from, old, choices);
       }
-      await this.#prepare(named, from, plan, keepers, choices);
+      warnings.push(...(await this.#prepare(named, from, plan, keepers, choices)));
       if (watch?.signal.aborted === true) throw interrupted();
       if (old === null) await this.#giveName(named, choices);
       else await moveName(context, old, named, requireAsPlanned.bind(null, context, old, plan));
@@ -170,37 +173,42 @@ export class Previews {
     throw changedDuringReset(name);
   }
 
-  /** Gives the new volume its settings, limits, origin and expiry. It adds each keeper that it creates to `keepers`. */
+  /** Gives the new volume its settings, limits, origin and expiry, and returns warnings. It adds each new keeper to `keepers`. */
   async #prepare(
     named: NamedVolume,
     from: ResolvedPoint,
     plan: PreviewPlan,
     keepers: KeptSnapshot[],
     choices: PreviewChoices,
-  ): Promise<void> {
+  ): Promise<readonly string[]> {
     const context = this.#context;
     const { registers, settings } = context.directory;
-    const { origin, expiresAtMicros, limits } = plan;
+    const { origin, expiresAtMicros } = plan;
     const listed = plan.snapshots.length === 0 ? [] : await context.timelines.snapshots(named.name);
     for (const pin of plan.snapshots) {
       const snapshot = listed.find(({ name }) => SNAPSHOT_PIN_PREFIX + name === pin.name);
       if (snapshot === undefined) throw changedDuringReset(named.name);
       keepers.push(await keepSnapshot(context, named, pin, snapshot.committedAtMicros));
     }
-    const mode = modeWithOrigin(context, { ...origin, snapshots: [...(origin.snapshots ?? []), ...keepers] });
-    const inherited = sqlSettingsOf(await settings.read(from.point.volume));
-    // A preview that expires must have room for a source whose limit was raised.
-    const followed = plan.expiryBefore === undefined ? null : inherited.maxBytes;
-    const { maxBytes = followed ?? limits?.maxBytes ?? inherited.maxBytes } = choices;
-    const isSet = await settings.swapMode(named.volume, DEFAULT_MODE, mode, { ...inherited, maxBytes });
+    const [stored, retention] = await Promise.all([
+      settings.read(from.point.volume),
+      readRetention(registers, named),
+    ]);
+    const ofSource = sqlSettingsOf(stored);
+    const offered = { maxBytes: ofSource.maxBytes, windowMs: retention.windowMs };
+    const { maxBytes, windowMs, inherited, warnings } = limitsOfPreview(plan, offered, choices.maxBytes);
+    const snapshots = [...(origin.snapshots ?? []), ...keepers];
+    const mode = modeWithOrigin(context, { ...origin, snapshots, inherited });
+    const isSet = await settings.swapMode(named.volume, DEFAULT_MODE, mode, { ...ofSource, maxBytes });
     const changes = {
       ...(expiresAtMicros !== undefined && { expiresAtMicros }),
-      ...(limits && { windowMs: limits.windowMs }),
+      ...(windowMs !== offered.windowMs && { windowMs }),
     };
     const { dropped } = await changeRetention(registers, named, (current) =>
       current.dropped || Object.keys(changes).length === 0 ? null : { ...current, ...changes },
     );
     if (!isSet || dropped) throw creationTimedOut(named.name);
+    return warnings;
   }
 
   async #giveName(named: NamedVolume, { reset }: PreviewChoices): Promise<void> {

@@ -13,6 +13,7 @@ import {
   originOf,
   readNameLineage,
   readSource,
+  type VolumeLimits,
   type VolumeOrigin,
 } from '../../timelines/origin.ts';
 import { isSnapshotPin, type Pin } from '../../timelines/pins/pins.ts';
@@ -26,7 +27,7 @@ export interface PreviewChoices {
   readonly mask?: string | undefined;
   /** Null means no expiry. If absent, a reset renews the expiry that the volume has. */
   readonly expiresInMs?: number | null | undefined;
-  /** Null means no maximum size. If absent, a reset keeps the one that the volume has. */
+  /** Null means no maximum size. If absent, a reset keeps one that was set for the volume. */
   readonly maxBytes?: number | null | undefined;
   /** Throws unless the client has the role `admin` on the name. */
   readonly requireAdmin: () => void;
@@ -39,8 +40,10 @@ export interface PreviewPlan {
   readonly snapshots: readonly Pin[];
   /** The expiry that the replaced volume had. */
   readonly expiryBefore?: number | undefined;
-  /** The limits of the replaced volume. Only the role `admin` may change them, so the name keeps them. */
-  readonly limits?: { readonly maxBytes: number | null; readonly windowMs: number };
+  /** The limits of the replaced volume. `origin` says which of them it had inherited. */
+  readonly limits?: VolumeLimits;
+  /** True if the volume goes back to a restored copy of itself. */
+  readonly isOwnBackup?: boolean;
   /** True if a masked copy replaces a volume that had the original values. */
   readonly isNewlyMasked: boolean;
 }
@@ -99,12 +102,20 @@ export async function planPreview(
     isResettable: origin.isResettable === true,
   };
   return {
-    origin: { ...own, ...unchanged, first: origin.first ?? lineage.original, lifetimeMs, snapshots: kept },
+    origin: {
+      ...own,
+      ...unchanged,
+      first: origin.first ?? lineage.original,
+      lifetimeMs,
+      snapshots: kept,
+      inherited: origin.inherited,
+    },
     // An expiry that was extended since is not shortened unless the request says so.
     expiresAtMicros: renewed && expiresInMs === undefined ? Math.max(renewed, before ?? 0) : renewed,
     snapshots,
     expiryBefore: before,
     limits: { maxBytes, windowMs: retention.windowMs },
+    isOwnBackup,
     isNewlyMasked,
   };
 }

@@ -55,7 +55,15 @@ const RESTORED = v.object({
   profile: v.object({
     windowMs: v.optional(v.pipe(count, v.maxValue(MAX_WINDOW_MS))),
     origin: v.partial(
-      v.object({ first: ID, source: ID, copyOf: ID, isMasked: flag, isResettable: flag, lifetimeMs: count }),
+      v.object({
+        first: ID,
+        source: ID,
+        copyOf: ID,
+        isMasked: flag,
+        isResettable: flag,
+        lifetimeMs: count,
+        inherited: v.object({ maxBytes: maxSize, windowMs: v.optional(count) }),
+      }),
     ),
     tenant: v.nullable(
       v.object({

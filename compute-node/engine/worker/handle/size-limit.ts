@@ -5,12 +5,13 @@
  * A deletion can need new pages too: a full-text index records it, and so may a trigger. A transaction that only
  * deletes may therefore grow the database to twice the limit, or to twice its size when a lower limit was set.
  *
- * A close forgets that size, and any client can cause one. The bound after an opening is therefore the limit, doubled
- * until it covers the database. Growth up to that bound never raises it.
+ * Any client can cause a close, so an opening takes that size from its record (timelines/limit-notes.ts), and never from
+ * the database. Without a record, the bound is the limit, doubled until it covers the database. Growth never raises it.
  */
 import { TidemarkError } from '../../../../src/base/errors.ts';
 import { formatBytes } from '../../../../src/base/format-bytes.ts';
 import { PAGE_SIZE_BYTES } from '../../../../src/base/limits.ts';
+import type { SizeAtLimit } from '../../../../src/register/settings.ts';
 import { isSameName } from '../../sql/names.ts';
 import { keywordOf, listAt } from '../../sql/syntax.ts';
 import { tokensOf } from '../../sql/tokens.ts';
@@ -18,7 +19,7 @@ import { verbOf } from '../../sql/words.ts';
 import type { PreparedStatement } from '../sqlite/statement.ts';
 
 const DELETION_FACTOR = 2;
-/** Stand in for the smallest size before the volume's settings arrive, and while they are those of its opening. */
+/** Stand in for the smallest size before the volume's settings arrive, and if those of its opening have no record of it. */
 const UNSET = -1;
 const UNKNOWN = 0;
 /** The commands of FTS5 that remove entries from an index, or release the space of removed ones. */
@@ -49,8 +50,9 @@ export class MaxSize {
     this.#smallestBytes = smallestBytes;
   }
 
-  set(bytes: number | null): void {
-    if (this.#smallestBytes === UNSET) this.#smallestBytes = UNKNOWN;
+  set(bytes: number | null, recorded?: SizeAtLimit): void {
+    if (this.#smallestBytes === UNSET)
+      this.#smallestBytes = recorded?.maxBytes === bytes ? recorded.sizeBytes : UNKNOWN;
     else if (bytes !== this.#bytes) this.#smallestBytes = Number.POSITIVE_INFINITY;
     this.#bytes = bytes;
   }

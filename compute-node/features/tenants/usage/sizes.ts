@@ -1,5 +1,6 @@
 /** Reads the sizes of databases from their first pages, straight from storage. That opens and wakes no volume. */
 import { isTidemarkError } from '../../../../src/base/errors.ts';
+import { PAGE_SIZE_BYTES } from '../../../../src/base/limits.ts';
 import { type Lsn, toPageNumber, type VolumeId } from '../../../../src/log/lsn.ts';
 import type { ReadPoint } from '../../../../src/log/run.ts';
 import type { ManifestValue } from '../../../../src/register/values.ts';
@@ -59,6 +60,13 @@ export class DatabaseSizes {
     if (isOrigin(manifest)) return this.ofNew(head.parent);
     const lsn = head.lastLsn ?? (Math.max(head.firstLsn - 1, volumes.get(volume)?.settled ?? 0) as Lsn);
     return this.#read(manifest, { volume, run: head.id, lsn });
+  }
+
+  /** Returns the size in bytes, wherever the volume is open, or 0 if its data is gone. */
+  async bytesOf(named: NamedVolume): Promise<number> {
+    const opened = this.#context.volumes.withId(named.volume);
+    const size = await (opened === null ? this.ofNamed(named) : this.ofLog(opened.log));
+    return (size?.pages ?? 0) * PAGE_SIZE_BYTES;
   }
 
   async #ofPoint(point: ReadPoint): Promise<MeasuredSize | null> {

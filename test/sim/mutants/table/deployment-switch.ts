@@ -64,7 +64,7 @@ export const DEPLOYMENT_SWITCH_MUTANTS: readonly Mutant[] = [
     { ...FAILOVERS, aim: 0.2, faults: ['takeover'], stalls: 0.15, stalled: 'change retention/settings' },
     edit(
       'compute-node/cluster/io/volume-settings.ts',
-      '(current.mode ?? DEFAULT_MODE).id !== expected.id',
+      'modeIdOf(current.mode) !== modeIdOf(expected)',
       'false',
     ),
   ),
