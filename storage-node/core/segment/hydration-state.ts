@@ -2,7 +2,6 @@
  * The in-memory state of a segment's hydration, which members/hydration.ts controls. The store and the hard
  * state keep the parts that must survive a restart.
  */
-import { type Epoch, NO_EPOCH, compareEpochs } from '../../../src/log/epoch.ts';
 import { type Lsn, NO_LSN } from '../../../src/log/lsn.ts';
 import type { PageCursor } from '../../../src/messages/pages.ts';
 import type { HydrationProgress } from '../api/values.ts';
@@ -24,7 +23,6 @@ export class Hydration {
   #pagesAtSource = 0;
   #isCopied = false;
   #isComplete = false;
-  #promised: Epoch = NO_EPOCH;
   #startedAtMs: number | null = null;
   /** The time at which the bytes copied so far are within the rate limit. */
   #throttledUntilMs = 0;
@@ -64,10 +62,6 @@ export class Hydration {
   /** True once the node also has the segment's bases and its peers' memory (recovery/peer-memory.ts). */
   get isComplete(): boolean {
     return this.#isComplete;
-  }
-  /** The highest promise reported by the peers that the segment catches up with. */
-  get promised(): Epoch {
-    return this.#promised;
   }
   /** When this process first worked on the hydration. */
   get startedAtMs(): number | null {
@@ -118,9 +112,5 @@ export class Hydration {
 
   noteComplete(isComplete: boolean): void {
     this.#isComplete = isComplete;
-  }
-
-  notePromise(epoch: Epoch): void {
-    if (compareEpochs(epoch, this.#promised) > 0) this.#promised = epoch;
   }
 }

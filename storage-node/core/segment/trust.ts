@@ -93,7 +93,6 @@ export class Trust {
     if (this.#quarantine?.kind !== 'damaged' || this.#quarantine.targets.has(peer)) return;
     this.#quarantine.targets.set(peer, scl);
     if (promised === null) return;
-    this.#hydration?.notePromise(promised);
     if (compareEpochs(promised, this.peersPromise) > 0) this.peersPromise = promised;
   }
 
