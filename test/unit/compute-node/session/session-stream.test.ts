@@ -189,6 +189,18 @@ describe('an idle write transaction', () => {
     expect(await run(open(), 'select a from t')).toEqual([2n]);
   });
 
+  it('gets no second period after its client has taken no results for the first', async () => {
+    const stream = await begun();
+    const stalled = stream.exclusively(() => new Promise((onStalled) => stream.watchStall({ onStalled })));
+    const next = run(open(), 'insert into t values (2)');
+    await timers.pass(0);
+    await timers.pass(IDLE_MS);
+    await stalled;
+    await timers.pass(IDLE_MS / 10);
+    expect(engine.waitingWriters).toBe(0);
+    await next;
+  });
+
   it('is left alone while something happens in it', async () => {
     const stream = await begun();
     for (let i = 0; i < 3; i++) {
