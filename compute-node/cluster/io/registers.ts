@@ -367,8 +367,10 @@ export function noQuorum(
   const why = [...problems].map(([node, { message }]) =>
     message.includes(node) ? message : `${node}: ${message}`,
   );
+  const hasLostData = [...problems.values()].some(({ code }) => code === 'QUARANTINED');
   return new TidemarkError('NO_QUORUM', `register ${key}: ${[failure.message, ...why].join('; ')}`, {
-    nextStep:
-      'Start the storage nodes that did not respond, or check the network connection to them, then retry.',
+    nextStep: hasLostData
+      ? 'Start all storage nodes with their newest disks, and let those that lost data recover. If four of six have lost data, restore from a backup.'
+      : 'Start the storage nodes that did not respond, or check the network connection to them, then retry.',
   });
 }
