@@ -4,6 +4,7 @@
  */
 import { readFile } from 'node:fs/promises';
 import { createRequire } from 'node:module';
+import { withPlannerFix } from './planner-fix.ts';
 
 declare const isModule: unique symbol;
 /** A compiled module, which can be passed to other threads. */
@@ -17,7 +18,7 @@ declare const WebAssembly: {
 
 export async function compileSqlite(): Promise<SqliteModule> {
   const path = createRequire(import.meta.url).resolve('@sqlite.org/sqlite-wasm/sqlite3.wasm');
-  return WebAssembly.compile(await readFile(path));
+  return WebAssembly.compile(withPlannerFix(await readFile(path)));
 }
 
 const WASM_PAGE_BYTES = 65_536;
