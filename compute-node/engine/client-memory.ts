@@ -74,7 +74,9 @@ export function isSameVolume(a: VolumeMemory, b: VolumeMemory | null): boolean {
     a.maxBytes === b.maxBytes &&
     a.smallestBytes === b.smallestBytes &&
     a.longReads === b.longReads &&
-    a.contended === b.contended
+    a.contended === b.contended &&
+    a.autoVacuum === b.autoVacuum &&
+    a.notes === b.notes
   );
 }
 
@@ -92,4 +94,7 @@ export interface VolumeMemory {
   readonly smallestBytes: number;
   readonly longReads: TimedTexts | null;
   readonly contended: TimedTexts;
+  /** See VolumeNotes. */
+  readonly autoVacuum: string | null;
+  readonly notes: readonly (readonly [key: string, text: string])[] | null;
 }

@@ -67,7 +67,7 @@ it.each([
   ['PRAGMA foreign_keys = OFF', ['PRAGMA foreign_keys']],
   ['PRAGMA busy_timeout = 7', ['PRAGMA busy_timeout']],
   ['EXPLAIN PRAGMA case_sensitive_like = ON', ["SELECT 'a' LIKE 'A'"]],
-  ['PRAGMA auto_vacuum = FULL', ['VACUUM', 'PRAGMA auto_vacuum']],
+  ['EXPLAIN PRAGMA auto_vacuum = FULL', ['VACUUM', 'PRAGMA auto_vacuum']],
 ])('passes on nothing of %s', async (sql, probe) => {
   const before = await stream(...probe);
   await stream(sql);

@@ -1,6 +1,8 @@
 /**
  * Tracks whether a SQLite connection enforces foreign keys. It follows the volume's setting until the client
  * sets `PRAGMA foreign_keys`. As in SQLite, neither takes effect inside a transaction.
+ *
+ * Invariant: only SQLite knows the connection's flag, because it applies a PRAGMA while it parses it.
  */
 import type { Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
 
@@ -10,8 +12,6 @@ const QUERY = -1;
 export class ForeignKeys {
   readonly #lib: SqliteLibrary;
   readonly #ofVolume: () => boolean;
-  /** The setting that is currently active in SQLite. */
-  #isOn = false;
   /** The client's own setting, or null if it has none. */
   #own: boolean | null = null;
 
@@ -31,17 +31,14 @@ export class ForeignKeys {
 
   /** Applies the client's setting, or else the volume's. Call it outside a transaction. */
   follow(database: Pointer): void {
-    const wanted = this.#own ?? this.#ofVolume();
-    if (wanted === this.#isOn) return;
-    this.#isOn = wanted;
-    this.#config(database, wanted ? 1 : 0);
+    // SQLite expires the connection's statements if this changes the flag.
+    this.#config(database, (this.#own ?? this.#ofVolume()) ? 1 : 0);
   }
 
   /** Records the value that the client has just set. Call it outside a transaction. */
   noteSet(database: Pointer): void {
     this.#config(database, QUERY);
-    this.#isOn = this.#lib.view.getInt32(this.#lib.out, true) !== 0;
-    this.#own = this.#isOn;
+    this.#own = this.#lib.view.getInt32(this.#lib.out, true) !== 0;
   }
 
   #config(database: Pointer, value: number): void {

@@ -29,6 +29,7 @@ import type { ConnectionSetup } from './open-connection.ts';
 import type { PreparedStatements } from './prepared-statements.ts';
 import type { SchemaEditor } from './schema-editor.ts';
 import type { CachedSchema } from './schema-versions.ts';
+import type { VolumeNotes } from './volume-notes.ts';
 
 const PREPARE_PERSISTENT = 1;
 const CODE_CORRUPT = 11;
@@ -45,6 +46,7 @@ export type ScriptStep<Wait, Wake> = (
 
 export interface PreparerEnvironment extends ConnectionSetup {
   readonly planMasks: PlanMasks;
+  readonly notes: VolumeNotes;
 }
 
 /** The part of the handle (sql-handle.ts) that the preparer uses. */
@@ -57,6 +59,7 @@ interface OwningHandle extends SchemaEditor {
   nextReadPoint(): Lsn;
   dataVersion(): number;
   queryNumber(sql: string, args?: readonly SqlValue[]): number;
+  expireStatements(): void;
   lastError(): SqlFailure;
 }
 
@@ -91,7 +94,6 @@ export class StatementPreparer {
   readonly #dialect: Dialect;
   /** The engine's result for the PRAGMA that was prepared most recently. */
   #pragmaResult: PragmaResult | null = null;
-  #isForeignKeysSet = false;
   #hasExtension = false;
 
   constructor(env: PreparerEnvironment, handle: OwningHandle, parts: SharedParts) {
@@ -194,16 +196,31 @@ export class StatementPreparer {
     // Applications send this on close. It may run ANALYZE, which requires the schema role.
     if (name === 'optimize' && this.#handle.role !== 'schema')
       return { kind: 'value', column: '', value: null };
-    this.#isForeignKeysSet ||= name === 'foreign_keys' && argument !== null;
-    this.#pragmaResult =
-      name === 'writable_schema'
-        ? this.#dialect.dumpedTables.pragma(argument)
-        : evaluatePragma(name, argument, this.#handle.settings);
+    if (name === 'writable_schema') this.#pragmaResult = this.#dialect.dumpedTables.pragma(argument);
+    else if (name === 'tidemark_note' && this.#handle.role !== 'read')
+      this.#pragmaResult = this.#env.notes.pragma(argument);
+    else this.#pragmaResult = evaluatePragma(name, argument, this.#handle.settings);
     return this.#pragmaResult;
   }
 
   /** Prepares the first statement at `at`, a NUL-terminated string of `length` bytes. */
   #prepareAt(at: Pointer, length: number, sql: string | null): Prepared {
+    try {
+      return this.#compile(at, length, sql);
+    } finally {
+      if (this.#authorizer.setsForeignKeys) this.#noteForeignKeys();
+    }
+  }
+
+  /** SQLite sets the flag even if the PRAGMA then fails or never runs, but only running it expires statements. */
+  #noteForeignKeys(): void {
+    this.#authorizer.setsForeignKeys = false;
+    if (!this.#handle.isAutocommit) return;
+    this.#foreignKeys.noteSet(this.#handle.database);
+    this.#handle.expireStatements();
+  }
+
+  #compile(at: Pointer, length: number, sql: string | null): Prepared {
     this.#reasons.clear();
     this.#pragmaResult = null;
     this.#authorizer.showsStatements = false;
@@ -255,10 +272,6 @@ export class StatementPreparer {
     const statement = new PreparedStatement(lib, pointer, kindOf(text), mayAnalyze(text));
     if (statement.kind === 'schema') this.#dialect.noteSchemaChange(statement, text);
     if (this.#authorizer.showsStatements) this.#statements.forgetOthers();
-    if (this.#isForeignKeysSet) {
-      this.#isForeignKeysSet = false;
-      if (this.#handle.isAutocommit) this.#foreignKeys.noteSet(this.#handle.database);
-    }
     return { statement, tail };
   }
 

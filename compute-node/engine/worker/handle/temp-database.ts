@@ -6,6 +6,7 @@ import { foldName, quoted } from '../../sql/names.ts';
 import { tokensOf } from '../../sql/tokens.ts';
 import type { PreparedStatement } from '../sqlite/statement.ts';
 import type { Authorizer } from './authorizer.ts';
+import type { VolumeNotes } from './volume-notes.ts';
 
 interface Connection {
   execute(sql: string): void;
@@ -15,9 +16,11 @@ interface Connection {
 export class TempDatabase {
   readonly #connection: Connection;
   readonly #authorizer: Authorizer;
+  readonly #notes: VolumeNotes;
   #hasSetAutoVacuum = false;
 
-  constructor(connection: Connection, authorizer: Authorizer) {
+  constructor(connection: Connection, authorizer: Authorizer, notes: VolumeNotes) {
+    this.#notes = notes;
     this.#connection = connection;
     this.#authorizer = authorizer;
   }
@@ -36,23 +39,35 @@ export class TempDatabase {
 
   /**
    * SQLite applies a connection's latest `auto_vacuum` at its next VACUUM, whichever database the PRAGMA named. This
-   * puts back the client's own choice, or else the volume's present mode.
+   * puts back the client's own choice, or else the mode that the volume waits for, or else its present one.
    */
   beforeVacuum(): void {
-    if (!this.#hasSetAutoVacuum && this.#authorizer.requestedAutoVacuum === null) return;
     const mode =
-      this.#authorizer.requestedAutoVacuum ?? String(this.#connection.queryNumber('PRAGMA main.auto_vacuum'));
+      this.#authorizer.requestedAutoVacuum ??
+      this.#notes.autoVacuum ??
+      String(this.#connection.queryNumber('PRAGMA main.auto_vacuum'));
     this.#authorizer.bypass(() =>
       this.#connection.execute(`EXPLAIN PRAGMA main.auto_vacuum = ${quoted(mode)}`),
     );
+  }
+
+  /** Call it when a PRAGMA has run. The mode belongs to the database, so any client's VACUUM applies it. */
+  afterPragma(pragma: PreparedStatement): void {
+    const mode = this.#authorizer.requestedAutoVacuum;
+    if (mode !== null && /^pragma (?:main \. )?auto_vacuum [=(]/.test(wordsOf(pragma).join(' ')))
+      this.#notes.autoVacuum = mode;
   }
 }
 
 /** Returns true if the PRAGMA stores a value in the temporary database, which no other connection has. */
 export function writesTempHeader(pragma: PreparedStatement): boolean {
   if (pragma.isReadonly) return false;
-  const [, schema, , name] = tokensOf(pragma.sql)
+  const [, schema, , name] = wordsOf(pragma);
+  return schema === 'temp' && (name === 'user_version' || name === 'application_id');
+}
+
+function wordsOf({ sql }: PreparedStatement): readonly string[] {
+  return tokensOf(sql)
     .filter(({ kind }) => kind !== 'semicolon')
     .map(({ text }) => foldName(text));
-  return schema === 'temp' && (name === 'user_version' || name === 'application_id');
 }

@@ -27,6 +27,8 @@ const volume: Required<VolumeMemory> = {
   smallestBytes: 0,
   longReads: null,
   contended: [],
+  autoVacuum: null,
+  notes: null,
 };
 
 const variantsOf = <T extends object>(state: T): T[] =>

@@ -120,7 +120,9 @@ it.each(['PRAGMA ', 'PRAGMA "Temp".'])(
     const names = (await openPlainDatabase())
       .rows('PRAGMA pragma_list')
       .map(String)
-      .filter((name) => !/_(?:version|id|list)$/.test(name));
+      .filter((name) => !/_(?:version|id|list)$/.test(name))
+      // This mode belongs to the database.
+      .filter((name) => head + name !== 'PRAGMA auto_vacuum');
     asNewClient('CREATE TABLE t (a)');
     for (const name of names) {
       const seen = () =>
