@@ -7,6 +7,7 @@ import type { ChangeStreams } from '../compute-node/features/changes/change-stre
 import type { ChangeEvent } from '../compute-node/features/changes/format/events.ts';
 import type { Statement } from '../compute-node/engine/api.ts';
 import { type Consistency, STRONG } from '../compute-node/session/consistency.ts';
+import { splitSettings } from '../compute-node/session/pragma-settings.ts';
 import type { Sessions } from '../compute-node/session/sessions.ts';
 import { connector, type ResolveVolume } from '../compute-node/session/volume-sessions.ts';
 import { assert } from '../src/base/assert.ts';
@@ -110,7 +111,6 @@ export class InProcessClient implements Client {
       );
       let isAutocommit = false;
       const outcome = await streams.use(
-        [statement.sql],
         async (stream) => {
           const ran = await runBatch(stream, [{ statement, condition: null }], this.#consistency());
           ({ isAutocommit } = ran);
@@ -169,7 +169,6 @@ export class InProcessClient implements Client {
       const streams = this.#ready ?? (await this.#awaitStreams());
       const script = wellFormed(sql);
       const { lsn } = await streams.use(
-        [script],
         (stream) => stream.runScript(script, this.#consistency()),
         () => false,
       );
@@ -228,7 +227,7 @@ export class InProcessClient implements Client {
   }: ChangesOptions = {}): AsyncIterableIterator<ChangeEvent> {
     const open = async () => {
       if (this.#isClosed) throw clientClosed();
-      return (await this.#node).changes.open(this.#settings.volume, {
+      return (await this.#node).changes.open(splitSettings(this.#settings.volume)[0], {
         from,
         snapshot,
         tables: [table].flat(),
@@ -257,7 +256,6 @@ export class InProcessClient implements Client {
       if (withoutForeignKeys) steps.push(FOREIGN_KEYS_ON);
       let isAutocommit = false;
       const outcome = await streams.use(
-        steps.map(({ statement }) => statement.sql),
         async (stream) => {
           const ran = await runBatch(stream, steps, this.#consistency());
           ({ isAutocommit } = ran);
@@ -276,9 +274,16 @@ export class InProcessClient implements Client {
   }
 
   #openStreams(): Promise<Streams> {
-    const { volume, concurrency } = this.#settings;
+    const { volume: address, concurrency } = this.#settings;
     const opening = this.#node.then(({ sessions, resolveVolume }) => {
-      const streams = new Streams({ sessions, connect: connector(resolveVolume, volume), concurrency });
+      const [volume, ofUrl] = splitSettings(address);
+      const streams = new Streams({
+        sessions,
+        volume,
+        ofUrl,
+        connect: connector(resolveVolume, volume),
+        concurrency,
+      });
       if (this.#streams === opening && !this.#isClosed) this.#ready = streams;
       return streams;
     });

@@ -17,7 +17,10 @@ export interface OpenConfig {
   readonly storageProcesses?: number;
   /** The certificates for a cluster that uses mutual TLS. */
   readonly tls?: OpenTls;
-  /** The volume to open, `main` by default. A point in time, such as `main@-15m`, is read-only. */
+  /**
+   * The volume to open, `main` by default. A point in time, such as `main@-15m`, is read-only. Settings may follow the
+   * name, as in `main~recursive_triggers=on`.
+   */
   readonly volume?: string;
   /** Whether to create the volume if it does not exist. `main` is always created. */
   readonly create?: boolean;

@@ -16,6 +16,7 @@ import type { CacheFileOptions } from '../compute-node/cache-setup.ts';
 import { ComputeNode } from '../compute-node/node.ts';
 import { DEFAULT_SESSION_LIMITS } from '../compute-node/session/limits.ts';
 import { idleTimers } from '../compute-node/session/idle-timers.ts';
+import { splitSettings } from '../compute-node/session/pragma-settings.ts';
 import { Sessions } from '../compute-node/session/sessions.ts';
 import { type MemoryPlan, planMemory } from '../compute-node/memory-plan.ts';
 import { engineLimits, poolLimits } from '../compute-node/server/node-limits.ts';
@@ -69,7 +70,7 @@ async function openClient(config: OpenConfig): Promise<Client> {
       config.concurrency === 0 ? Number.POSITIVE_INFINITY : (config.concurrency ?? DEFAULT_CONCURRENCY),
     level: config.consistency ?? 'strong',
   };
-  const reopen = (): Promise<ClientNode> => startNode(config, settings.volume);
+  const reopen = async (): Promise<ClientNode> => startNode(config, splitSettings(settings.volume)[0]);
   const client = new InProcessClient({ settings, node: reopen(), reopen });
   try {
     return awaitedClient(await client.opened());
@@ -190,7 +191,7 @@ async function joinCluster(
   }
   const lastUploads = node.backup === null ? null : uploadBeforeExit(node.backup.volumes);
   const cancelLastFlush = flushBeforeExit(node.usage);
-  const sessions = new Sessions(DEFAULT_SESSION_LIMITS, idleTimers);
+  const sessions = new Sessions(DEFAULT_SESSION_LIMITS, idleTimers, config.logger);
   return {
     sessions,
     resolveVolume: (name) => node.sessions(name),

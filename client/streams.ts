@@ -6,8 +6,8 @@
  * As on a file, a call that only makes PRAGMA settings makes them for the client's later calls.
  */
 import type { EngineConnection } from '../compute-node/engine/api.ts';
-import { loneCallOf, loneCallRefusal } from '../compute-node/session/lone-pragma.ts';
-import { NO_SETTINGS, type Settings, settingsAfter } from '../compute-node/session/pragma-settings.ts';
+import { NO_SETTINGS, type Settings } from '../compute-node/session/pragma-settings.ts';
+import { RebuildGuard } from '../compute-node/session/rebuild-guard.ts';
 import { type SettingsClient, StreamSettings } from '../compute-node/session/stream-settings.ts';
 import type { SessionStream } from '../compute-node/session/session-stream.ts';
 import type { Sessions } from '../compute-node/session/sessions.ts';
@@ -18,10 +18,12 @@ import { LibsqlError } from './errors.ts';
 const MAX_IDLE = 256;
 /** EXPLAIN is not among them: SQLite applies many PRAGMAs while it prepares them, even behind EXPLAIN. */
 const LEAVES_NOTHING = new Set(['SELECT', 'INSERT', 'UPDATE', 'DELETE', 'REPLACE', 'WITH', 'VALUES']);
-const MAY_SET_UP = /\b(?:pragma|temp|temporary)\b/i;
 
 export interface StreamsOptions {
   readonly sessions: Sessions;
+  readonly volume: string;
+  /** The settings that followed the volume's name. */
+  readonly ofUrl: Settings;
   readonly connect: () => Promise<EngineConnection>;
   /** The maximum number of concurrent calls. Further calls wait. */
   readonly concurrency: number;
@@ -32,7 +34,7 @@ export class Streams {
   readonly #idle: SessionStream[] = [];
   readonly #taken = new Set<SessionStream>();
   readonly #waiting: { readonly go: () => void; readonly refuse: (error: Error) => void }[] = [];
-  readonly #client: SettingsClient = { lost: new Map(), key: '', mayWrite: true, lifetime: 'stream' };
+  readonly #client: SettingsClient;
   /** The settings in which the client differs from a new connection. */
   #kept: Settings = NO_SETTINGS;
   #running = 0;
@@ -40,17 +42,13 @@ export class Streams {
 
   constructor(options: StreamsOptions) {
     this.#options = options;
+    const { volume, ofUrl, sessions } = options;
+    const guard = new RebuildGuard(new Map(), volume);
+    this.#client = { kind: 'in-process', volume, ofUrl, guard, logger: sessions.warnings };
   }
 
-  /**
-   * Runs `call` on its own stream, which is reused if `isClean` then reports that no session state remains.
-   * `scripts` are the SQL texts that it runs.
-   */
-  async use<T>(
-    scripts: readonly string[],
-    call: (stream: SessionStream) => Promise<T>,
-    isClean: () => boolean,
-  ): Promise<T> {
+  /** Runs `call` on its own stream, which is reused if `isClean` then reports that no session state remains. */
+  async use<T>(call: (stream: SessionStream) => Promise<T>, isClean: () => boolean): Promise<T> {
     if (this.#running >= this.#options.concurrency) {
       await new Promise<void>((go, refuse) => {
         this.#waiting.push({ go, refuse });
@@ -62,9 +60,8 @@ export class Streams {
       const stream = this.take();
       let clean = false;
       try {
-        const result = await (scripts.some((sql) => MAY_SET_UP.test(sql))
-          ? this.#keepingSettings(stream, scripts, call)
-          : call(stream));
+        const result = await call(stream);
+        this.#keepSettings(stream);
         clean = isClean();
         return result;
       } finally {
@@ -78,30 +75,15 @@ export class Streams {
     }
   }
 
-  async #keepingSettings<T>(
-    stream: SessionStream,
-    scripts: readonly string[],
-    call: (stream: SessionStream) => Promise<T>,
-  ): Promise<T> {
-    const lone = loneCallOf(scripts);
-    const refusal = lone && (await loneCallRefusal(stream, { ...lone, settings: NO_SETTINGS }));
-    if (refusal !== null) throw refusal;
-    const settings = settingsAfter(scripts);
-    const wasEnforcing = lone?.settings.has('foreign_keys') === true && (await stream.enforcesForeignKeys());
-    const result = await call(stream);
-    if (settings.size === 0) return result;
+  #keepSettings({ verdict, settings }: SessionStream): void {
+    if (verdict.kind !== 'keep') return;
     const kept = new Map(this.#kept);
-    for (const [name, isOn] of settings) {
-      const wasOn = name === 'foreign_keys' && wasEnforcing;
-      const isRestoring = name === 'foreign_keys' && isOn && lone?.disablesForeignKeys === true;
-      // Any call can undo a kept setting. A call that also does other work adds none.
+    for (const [name, isOn] of verdict.made) {
+      // Any call can undo a kept setting.
       if (kept.get(name) === !isOn) kept.delete(name);
-      else if (lone !== null && !isRestoring && isOn !== wasOn && stream.settings?.kept.has(name) === false)
-        kept.set(name, isOn);
+      else if (verdict.lasting.has(name) && settings?.kept.has(name) === false) kept.set(name, isOn);
     }
     this.#kept = kept;
-    if (lone !== null) stream.settings?.dismiss();
-    return result;
   }
 
   /** Takes a stream that the caller must return with `giveBack`. Throws CLIENT_CLOSED or OVERLOADED. */
@@ -124,7 +106,7 @@ export class Streams {
   /** Returns a stream to the pool. If it is not clean, it is closed, which rolls back any transaction. */
   giveBack(stream: SessionStream, isClean: boolean): void {
     if (!this.#taken.delete(stream)) return;
-    const isReusable = isClean && stream.settings?.kept.size === 0;
+    const isReusable = isClean && stream.settings?.initial.size === 0;
     if (isReusable && !this.#isClosed && stream.isOpen && this.#idle.length < MAX_IDLE)
       this.#idle.push(stream);
     else closeQuietly(stream);

@@ -9,7 +9,7 @@ import { listTables } from '../../compute-node/features/dump/tables.ts';
 import type { BatchEvent, Column, SqlError, SqlValue } from '../../compute-node/engine/api.ts';
 import { statementsIn } from '../../compute-node/engine/sql/script.ts';
 import { affinityOf } from '../../compute-node/engine/worker/sqlite/table-layout.ts';
-import { onlyDisablesForeignKeys } from '../../compute-node/session/lone-pragma.ts';
+import { onlyDisablesForeignKeys } from '../../compute-node/session/pragma-settings.ts';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { FILL_IN, hasShortenedList, missingValues, planQuery } from './plan-query.ts';
 import { PLACE, type Place, type ToolCall, textParameter, tool } from './tool.ts';

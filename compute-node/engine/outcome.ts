@@ -27,3 +27,6 @@ export function brokenError(cause: unknown): TidemarkError {
     nextStep: 'Reconnect to reopen the volume. Please report this error, and include the log.',
   });
 }
+
+/** The batch has not begun, so it can run elsewhere. */
+export class NotStarted extends TidemarkError {}

@@ -13,7 +13,7 @@ import type {
   StatementDescription,
   Step,
 } from '../engine/api.ts';
-import { interrupted, outcomeUnknown } from '../engine/outcome.ts';
+import { NotStarted, interrupted, outcomeUnknown } from '../engine/outcome.ts';
 import { RunningBatches } from '../engine/running-batches.ts';
 import {
   type ForwardedBatch,
@@ -23,7 +23,7 @@ import {
   type BatchEnd,
   type ToPrimary,
 } from './messages.ts';
-import { mayCommit } from './classify-batch.ts';
+import { mayCommit } from '../engine/classify-batch.ts';
 import { deserializeError } from './serialized-errors.ts';
 
 export interface RemoteEnd {
@@ -33,7 +33,7 @@ export interface RemoteEnd {
 }
 
 /** The error for a batch that did not start, so that it can be retried at the current primary. */
-export class BatchNotStarted extends TidemarkError {
+export class BatchNotStarted extends NotStarted {
   /** The next primary, or null if it is unknown. */
   readonly next: Peer | null;
 

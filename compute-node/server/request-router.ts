@@ -135,7 +135,7 @@ export class RequestRouter {
       await admitBound(this.#context, caller, response, isReplicaPath(route.path) ? 'replica' : 'sql');
     const holder = holderOf(route.volume);
     if (mayRead(caller, holder)) this.#countFor(holder, request);
-    const call = { volume: route.volume, caller, place: route.place ?? null };
+    const call = { volume: route.volume, caller, place: route.place ?? null, settings: route.settings };
     if (request.method === 'POST' && isReplicaPath(route.path))
       return this.#replicas.handle(call, route.path, request, response);
     return handleVolumeRequest(this.#context, call, route.path, request, response);

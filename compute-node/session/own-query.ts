@@ -6,11 +6,10 @@ export type Rows = readonly (readonly SqlValue[])[];
 export async function ownQuery(
   connection: EngineConnection,
   sql: string,
-  args: readonly SqlValue[],
   onReconnect: () => void,
 ): Promise<Rows> {
   const events: BatchEvent[] = [];
-  const statement = { sql, args, namedArgs: [], wantRows: true, isUncounted: true };
+  const statement = { sql, args: [], namedArgs: [], wantRows: true, isUncounted: true };
   await connection.run([{ statement, condition: null }], {
     consistency: 'strong',
     onEvent: (event) => void events.push(event),
@@ -20,4 +19,8 @@ export async function ownQuery(
   return events.flatMap((event) => (event.kind === 'rows' ? event.rows : []));
 }
 
-export type OwnQuery = (sql: string, args?: readonly SqlValue[]) => Promise<Rows>;
+export type OwnQuery = (sql: string) => Promise<Rows>;
+
+export async function enforcesForeignKeys(query: OwnQuery): Promise<boolean> {
+  return (await query('PRAGMA foreign_keys'))[0]?.[0] === 1n;
+}

@@ -1,9 +1,10 @@
-/** Reads, from SQL text, the PRAGMA settings that change which rows later statements read or write. */
+/** Reads, from SQL text and from addresses, the PRAGMA settings that change which rows later statements read or write. */
 import { statementsIn } from '../engine/sql/script.ts';
 import { keywordOf } from '../engine/sql/syntax.ts';
 import { tokensOf } from '../engine/sql/tokens.ts';
-import { isOpenAfter, transactionEffect } from '../engine/sql/transaction-statement.ts';
+import { DATA_VERB, isOpenAfter, transactionEffect } from '../engine/sql/transaction-statement.ts';
 import { firstWords } from '../engine/sql/words.ts';
+import { SessionError } from './errors.ts';
 
 /** On a new connection, `foreign_keys` has the volume's value, and the others are off. */
 const SETTINGS = [
@@ -55,6 +56,32 @@ export function settingsAfter(scripts: readonly string[], isAutocommit = true): 
   return new Map(
     [...withSettings(scripts, isAutocommit)].flatMap(({ sets }) => (sets === null ? [] : [sets])),
   );
+}
+
+/** Returns true if the scripts have only PRAGMAs, and leave foreign keys off. */
+export function onlyDisablesForeignKeys(scripts: readonly string[]): boolean {
+  const isPragma = (sql: string): boolean => !DATA_VERB.test(sql) && firstWords(sql, 1)[0] === 'PRAGMA';
+  if (!scripts.every(isPragma) || settingsAfter(scripts).get('foreign_keys') !== false) return false;
+  return [...withSettings(scripts)].every(({ sql }) => isPragma(sql));
+}
+
+/** Takes the settings out of an address such as `main~read~foreign_keys=off@-15m`. Throws BAD_NAME. */
+export function splitSettings(address: string): readonly [rest: string, settings: Settings] {
+  const settings = new Map<Setting, boolean>();
+  const rest = address.replace(/~([^~@=]*)=([^~@]*)/g, (part, word: string, value: string) => {
+    const name = SETTINGS.find((setting) => setting === word.toLowerCase());
+    if (name === undefined || settings.has(name) || !/^(?:on|off|true|false|1|0)$/i.test(value)) {
+      const nextStep = `use ~SETTING=on or ~SETTING=off, at most once for each of ${SETTINGS.join(', ')}`;
+      throw new SessionError(
+        'BAD_NAME',
+        `${JSON.stringify(part.slice(0, 80))} is not a valid setting`,
+        nextStep,
+      );
+    }
+    settings.set(name, TRUE.test(value));
+    return '';
+  });
+  return [rest, settings];
 }
 
 export function pragmaText(name: Setting, isOn: boolean): string {

@@ -1,21 +1,28 @@
 /**
  * Tracks all streams of the process, across protocols and volumes, to share them fairly and close them.
  */
+import { type Logger, limitedLogger, silentLogger } from '../../src/adapters/logger.ts';
 import { holderOf, Shares } from '../../src/base/fair-shares.ts';
 import type { EngineConnection } from '../engine/api.ts';
 import { SessionError } from './errors.ts';
 import type { SessionLimits } from './limits.ts';
 import type { IdleTimers } from './idle-timers.ts';
 import { SessionStream } from './session-stream.ts';
-import type { LostSettings, StreamSettings } from './stream-settings.ts';
+import type { LostSettings } from './rebuild-guard.ts';
+import type { StreamSettings } from './stream-settings.ts';
 
 /** The interval between checks for open transactions. */
 const DRAIN_POLL_MS = 5;
+/** A program repeats its mistake with every start or request, and one line is enough to find it. */
+const WARNING_PERIOD_MS = 10 * 60_000;
+const MAX_WARNINGS = 20;
 
 export class Sessions {
   readonly limits: SessionLimits;
   readonly timers: IdleTimers;
   readonly lostSettings: LostSettings = new Map();
+  /** The log for the mistakes of clients. */
+  readonly warnings: Pick<Logger, 'log'>;
   readonly #streams = new Shares<SessionStream>();
   /**
    * Expires a chosen stream that is idle outside a transaction, or returns false if there is none. HttpStreams sets
@@ -23,7 +30,8 @@ export class Sessions {
    */
   makeRoom: (isChosen?: (stream: SessionStream, isReplaceable: boolean) => boolean) => boolean = () => false;
 
-  constructor(limits: SessionLimits, timers: IdleTimers) {
+  constructor(limits: SessionLimits, timers: IdleTimers, logger: Logger = silentLogger) {
+    this.warnings = limitedLogger(logger, WARNING_PERIOD_MS, MAX_WARNINGS);
     this.limits = limits;
     this.timers = timers;
   }

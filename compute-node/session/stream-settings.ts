@@ -1,242 +1,193 @@
 /**
- * Follows the PRAGMA settings of a client that uses many streams, but takes them for one connection.
+ * Decides what becomes of the PRAGMA settings of a client that uses many streams, but takes them for one connection.
  *
- * Where the client can be recognized, its settings are *kept*: each of its streams starts with them. Elsewhere, a call
- * that makes a setting and also uses it is correct by itself, so it cannot be refused (lone-pragma.ts). The node
- * remembers that the setting was *lost*, and refuses the step of a table's rebuild that would do harm without it.
- *
- * Invariants
- * 1. A lost setting is never applied to a stream, because the stream may be another client's.
- * 2. A stream that has made the setting itself, with either value, is never refused.
+ * 1. A setting lasts for its stream. The log warns of one that no statement has used.
+ * 2. Each stream starts with the settings of its URL, and with those that a recognizable client has kept.
+ * 3. Two requests are refused, if child rows are at stake: a call that only turns foreign keys off, and the DROP TABLE
+ *    of a rebuild without that setting (rebuild-guard.ts).
  */
-import { foldName, quoted } from '../engine/sql/names.ts';
-import { hasKeyword, keywordOf } from '../engine/sql/syntax.ts';
-import { tokensOf } from '../engine/sql/tokens.ts';
-import { transactionEffect } from '../engine/sql/transaction-statement.ts';
-import { firstWords, verbOf } from '../engine/sql/words.ts';
+import type { Logger } from '../../src/adapters/logger.ts';
+import { DATA_VERB, transactionEffect } from '../engine/sql/transaction-statement.ts';
+import { firstWords } from '../engine/sql/words.ts';
 import { SessionError } from './errors.ts';
-import type { OwnQuery } from './own-query.ts';
+import { enforcesForeignKeys, type OwnQuery } from './own-query.ts';
 import {
-  MAY_SET,
   NO_SETTINGS,
   pragmaText,
-  type Setting,
   type Settings,
+  type SettingStatement,
   withSettings,
 } from './pragma-settings.ts';
+import { keysWithActions, type RebuildGuard, type RebuildStep, rebuildSteps } from './rebuild-guard.ts';
 import type { RequestText } from './transaction-effect.ts';
 
-/** The values under which tables are rebuilt. */
-const FOR_REBUILDS: Settings = new Map([
-  ['foreign_keys', false],
-  ['legacy_alter_table', true],
-]);
-/** Long enough to copy a large table between the PRAGMA and the DROP TABLE. */
-const REMEMBER_MS = 10 * 60_000;
-/** Beyond this many lost settings, the oldest is forgotten. */
-const MAX_REMEMBERED = 10_000;
-const MAY_MATTER = /\b(?:pragma|drop|rename)\b/i;
-
-const CHILD_KEYS = `
-  SELECT t.name, k."from" FROM pragma_foreign_keys AS setting, sqlite_schema AS t, pragma_foreign_key_list(t.name) AS k
-   WHERE setting.foreign_keys AND t.type = 'table' AND k.seq = 0 AND k."table" = ? COLLATE NOCASE
-     AND k.on_delete NOT IN ('NO ACTION', 'RESTRICT')`;
-const OTHER_DEFINITIONS = `
-  SELECT name, sql FROM sqlite_schema WHERE tbl_name <> ?1 COLLATE NOCASE AND instr(lower(sql), ?1)`;
-
-/** The times at which settings were lost, by client and setting, oldest first. */
-export type LostSettings = Map<string, number>;
+const MAY_MATTER = /\b(?:pragma|table|temp|temporary)\b/i;
+const MAY_LEAVE_STATE = /\b(?:pragma|temp|temporary)\b/i;
+const MAY_SET_KEYS = /\bforeign_keys\W?\s*[-=(/]/i;
+const OFF = pragmaText('foreign_keys', false);
+const REMEDY = `add ~foreign_keys=off to the volume's name in the URL, send the PRAGMA in one executeMultiple() or exec() with the statements that need it, or use migrate() or \`tidemark migrate\``;
 
 export interface SettingsClient {
-  readonly lost: LostSettings;
-  /** All that is known of the client. Other clients may have the same key. */
-  readonly key: string;
-  readonly mayWrite: boolean;
   /**
-   * What the client's settings outlast. With 'stream', the client opens and closes streams on purpose, unless it uses
-   * one for a single call. With 'unknown', its library closes them unseen. With 'client', they are kept, but a
-   * framework may replace the whole client at any time, as MikroORM does every 10 seconds.
+   * - 'streams': it opens and closes streams on purpose, or uses one for each call.
+   * - 'in-process': the same, but it keeps the settings of a call that does nothing else.
+   * - 'native': it keeps `foreign_keys`, but a framework may replace it, as MikroORM does every 10 seconds.
+   * - 'proxied': its library closes streams unseen, and the next may be at another compute node.
    */
-  readonly lifetime: 'stream' | 'unknown' | 'client';
+  readonly kind: 'streams' | 'in-process' | 'native' | 'proxied';
+  readonly volume: string;
+  readonly ofUrl: Settings;
+  /** Null if the client cannot lose rows for lack of a setting. */
+  readonly guard: RebuildGuard | null;
+  readonly logger: Pick<Logger, 'log'> | null;
 }
 
+export type SettingsVerdict =
+  | { readonly kind: 'run' }
+  /** The request runs. Of the settings that it makes, the client's later streams get those that are `lasting`. */
+  | { readonly kind: 'keep'; readonly made: Settings; readonly lasting: Settings }
+  | { readonly kind: 'refuse'; readonly error: SessionError };
+
+export const RUN: SettingsVerdict = { kind: 'run' };
+
 export class StreamSettings {
+  /** Set while a stream's first call only turns foreign keys off. It finds out whether the stream ends with that call. */
+  endsWithCall: (() => Promise<boolean>) | null = null;
+  /** True if the connection may have state that a new one would not get. */
+  isChanged = false;
+  kept: Settings;
   readonly #client: SettingsClient;
-  #kept: Settings;
-  #isChanged = false;
-  /** The settings that the stream's own statements have made. */
-  #own: Settings = NO_SETTINGS;
-  #requests = 0;
+  #ownKeys: boolean | null = null;
+  #unused: Settings = NO_SETTINGS;
+  /** What the guard learns if the stream ends before its next request. */
+  #stepsAtEnd: readonly RebuildStep[] | null = null;
 
   constructor(client: SettingsClient, kept: Settings = NO_SETTINGS) {
     this.#client = client;
-    this.#kept = kept;
+    this.kept = kept;
   }
 
   /** The settings that each new connection of the stream gets. */
-  get kept(): Settings {
-    return this.#kept;
-  }
-
-  /** True if `foreign_keys` may have changed since the last `keep`. */
-  get isChanged(): boolean {
-    return this.#isChanged;
-  }
-
-  /** Records that the connection now has exactly these settings. */
-  keep(settings: Settings): void {
-    for (const [name, isOn] of this.#kept) if (!settings.has(name)) this.#noteSet(name, !isOn);
-    this.#kept = settings;
-    this.#isChanged = false;
-  }
-
-  get mayWrite(): boolean {
-    return this.#client.mayWrite;
+  get initial(): Settings {
+    return this.kept.size === 0 ? this.#client.ofUrl : new Map([...this.#client.ofUrl, ...this.kept]);
   }
 
   /** True if the connection has settings, all of which a new one would get again. */
   get areAllKept(): boolean {
-    return this.kept.size > 0 && !this.isChanged;
+    return this.initial.size > 0 && !this.isChanged;
   }
 
-  isLost(name: Setting): boolean {
-    const atMs = this.#client.lost.get(this.#keyOf(name));
-    return atMs !== undefined && performance.now() - atMs < REMEMBER_MS;
+  /** Records that the connection now has exactly these settings, beyond those of the URL. */
+  keep(settings: Settings): void {
+    if (this.kept.get('foreign_keys') === false && settings.size === 0) this.#client.guard?.note(['on']);
+    this.kept = settings;
+    this.isChanged = false;
   }
 
-  /** SQLite applies these PRAGMAs when it prepares them. */
-  noteDescribed(sql: string): void {
-    this.#isChanged ||= maySet(sql);
+  /** SQLite applies many PRAGMAs when it prepares them, even if that fails. */
+  notePrepared(sql: string): void {
+    const isNative = this.#client.kind === 'native' || this.#client.kind === 'proxied';
+    this.isChanged ||= !DATA_VERB.test(sql) && (isNative ? MAY_SET_KEYS : MAY_LEAVE_STATE).test(sql);
   }
 
-  /** Call it before each request. Returns false for nearly all of them, which then need no `check`. */
+  /** Call it before each request. Returns false for nearly all of them, which run without `decide`. */
   concerns(request: RequestText): boolean {
-    this.#requests += 1;
+    this.#stepsAtEnd = null;
+    if (this.#unused.size > 0 || (this.#client.guard?.stage ?? 'none') !== 'none') return true;
     if (typeof request === 'string') return MAY_MATTER.test(request);
-    return request.some(({ statement }) => MAY_MATTER.test(statement.sql));
+    return request.some(({ statement: { sql } }) => !DATA_VERB.test(sql) && MAY_MATTER.test(sql));
   }
 
-  /** Records the request's settings. Rejects if it would do harm for lack of a lost one. */
-  async check(request: RequestText, isAutocommit: boolean, query: OwnQuery): Promise<void> {
+  async decide(request: RequestText, isAutocommit: boolean, query: OwnQuery): Promise<SettingsVerdict> {
+    const { kind, guard } = this.#client;
     const scripts = typeof request === 'string' ? [request] : request.map(({ statement }) => statement.sql);
-    if (
-      !scripts.some((sql) => MAY_SET.test(sql)) &&
-      ![...FOR_REBUILDS.keys()].some((name) => this.isLost(name))
-    )
-      return;
     const statements = [...withSettings(scripts, isAutocommit)];
-    const set = new Set([...this.kept.keys(), ...this.#own.keys()]);
-    const lacks = (name: Setting): boolean => !set.has(name) && this.isLost(name);
-    const formerNames = new Map<string, string>();
-    let discarded: ReadonlySet<string> | null = null;
-    for (const { sql, sets } of statements) {
-      if (sets !== null) set.add(sets[0]);
-      const change = tableChangeOf(sql);
-      if (change === null) continue;
-      const table = formerNames.get(change.table) ?? change.table;
-      if (change.newName !== null) {
-        formerNames.set(change.newName, table);
-        if (lacks('legacy_alter_table')) await refuseRewrites(table, query);
-      } else if (lacks('foreign_keys')) {
-        discarded ??= discardedTables(statements.map((statement) => statement.sql));
-        await refuseActions(table, discarded, query);
-      }
+    const steps = statements.flatMap(rebuildSteps);
+    const made = new Map(statements.flatMap(({ sets }) => (sets === null ? [] : [sets])));
+    const isLone = statements.every(({ sql }) => isSetUp(sql, /^(?:PRAGMA|CREATE TEMP)/));
+    if (guard?.isConcernedBy(steps)) {
+      const check = (): Promise<SettingsVerdict> => this.#protectRows(guard, statements, steps, query);
+      const verdict = await (kind === 'proxied' ? guard.shared(query, check) : check());
+      if (verdict.kind === 'refuse') return verdict;
     }
-    this.#isChanged ||= scripts.some(maySet);
-    // A script that ends with its own COMMIT, as a dump does, leaves no rebuild for a replacing client to finish.
-    const isFinished =
-      this.#client.lifetime === 'client' && transactionEffect(statements.at(-1)?.sql ?? '') === 'commit';
-    for (const { sets } of statements) if (sets !== null) this.#noteSet(...sets, isFinished);
-  }
-
-  /** The stream starts over, for another call. */
-  renew(): void {
-    this.#requests = 0;
+    for (const { sql } of statements) this.notePrepared(sql);
+    const changes = new Map([...this.#unused, ...made]);
+    for (const [name, isOn] of made) {
+      const isChange =
+        name === 'foreign_keys'
+          ? isLone && (await this.#changesKeys(isOn, steps, query))
+          : isOn !== (this.initial.get(name) ?? false);
+      if (!isChange) changes.delete(name);
+    }
+    this.#ownKeys = made.get('foreign_keys') ?? this.#ownKeys;
+    const isKept = kind === 'in-process' && isLone && isAutocommit;
+    const isUsed = !statements.every(({ sql }) => isSetUp(sql, /^(?:PRAGMA|CREATE)/));
+    this.#unused = isKept || isUsed ? NO_SETTINGS : changes;
+    if (isKept) this.#stepsAtEnd = null;
+    return kind === 'in-process' ? { kind: 'keep', made, lasting: isKept ? changes : NO_SETTINGS } : RUN;
   }
 
   /** The stream has closed. */
   end(): void {
-    if (this.#requests !== 1 || this.#client.lifetime !== 'stream') return;
-    for (const [name, isOn] of this.#own) if (isOn === FOR_REBUILDS.get(name)) this.#remember(name);
-  }
-
-  /** The stream's settings are not lost after all, because they are kept or the client has got an error. */
-  dismiss(): void {
-    for (const name of this.#own.keys()) this.#client.lost.delete(this.#keyOf(name));
-    this.#own = NO_SETTINGS;
-  }
-
-  #noteSet(name: Setting, isOn: boolean, isFinished = false): void {
-    const { lost, lifetime } = this.#client;
-    const before = this.#own.get(name) ?? this.#kept.get(name);
-    this.#own = new Map(this.#own).set(name, isOn);
-    if (isOn === FOR_REBUILDS.get(name)) {
-      if (lifetime !== 'stream' && !isFinished) this.#remember(name);
-    } else if (lifetime !== 'client' || before === !isOn) {
-      // The client that replaces another turns foreign keys on too, but that ends no rebuild.
-      lost.delete(this.#keyOf(name));
+    const { guard, logger, volume } = this.#client;
+    if (this.#stepsAtEnd !== null) guard?.note(this.#stepsAtEnd);
+    for (const [name, isOn] of this.#unused) {
+      const remedy = `to make it last, address the volume as ${volume.replace(/@|$/, `~${name}=${isOn ? 'on' : 'off'}$&`)}`;
+      logger?.log('warn', `${pragmaText(name, isOn)} had no effect, because its connection ended; ${remedy}`);
     }
   }
 
-  #remember(name: Setting): void {
-    const { lost, mayWrite } = this.#client;
-    if (!mayWrite) return;
-    lost.delete(this.#keyOf(name));
-    lost.set(this.#keyOf(name), performance.now());
-    if (lost.size > MAX_REMEMBERED) lost.delete(lost.keys().next().value as string);
+  /** Returns true if the client's next stream would lack this value of `foreign_keys`. */
+  async #changesKeys(isOn: boolean, steps: readonly RebuildStep[], query: OwnQuery): Promise<boolean> {
+    const { kind, guard } = this.#client;
+    // Tools end a migration by turning foreign keys on, whatever the value was before it.
+    if (kind === 'native' || (isOn && (steps.includes('off') || this.#ownKeys === false))) return false;
+    // This client has described the PRAGMA, so SQLite no longer knows the earlier value.
+    if (kind === 'proxied') return !isOn && guard !== null;
+    return isOn !== (await enforcesForeignKeys(query));
   }
 
-  #keyOf(name: Setting): string {
-    return `${name} ${this.#client.key}`;
-  }
-}
-
-/** Returns false only if the text cannot set `foreign_keys`, which even a PRAGMA behind EXPLAIN does. */
-function maySet(sql: string): boolean {
-  return MAY_SET.test(sql) && /\bforeign_keys\W?\s*[-=(/]/i.test(sql);
-}
-
-/** Reads `DROP TABLE`, for which `newName` is null, and `ALTER TABLE … RENAME TO`. The names are folded. */
-function tableChangeOf(sql: string): { readonly table: string; readonly newName: string | null } | null {
-  const head = firstWords(sql, 2).join(' ');
-  if (head !== 'DROP TABLE' && head !== 'ALTER TABLE') return null;
-  const tokens = tokensOf(sql);
-  const nameAt = (index: number): string => foldName(tokens.at(index)?.text ?? '');
-  if (head === 'DROP TABLE') return { table: nameAt(-1), newName: null };
-  const isRename = keywordOf(tokens.at(-3)) === 'RENAME' && keywordOf(tokens.at(-2)) === 'TO';
-  return isRename ? { table: nameAt(-4), newName: nameAt(-1) } : null;
-}
-
-/** Returns the tables whose rows the statements give up anyway: those that they drop, if they copy no rows. */
-function discardedTables(statements: readonly string[]): ReadonlySet<string> {
-  if (statements.some((sql) => verbOf(sql) !== 'SELECT' && hasKeyword(sql, 'SELECT'))) return new Set();
-  return new Set(
-    statements.map(tableChangeOf).flatMap((change) => (change?.newName === null ? [change.table] : [])),
-  );
-}
-
-async function refuseActions(table: string, discarded: ReadonlySet<string>, query: OwnQuery): Promise<void> {
-  for (const [child = '', column = ''] of (await query(CHILD_KEYS, [table])).map((row) => row.map(String))) {
-    if (discarded.has(foldName(child))) continue;
-    const rows = await query(
-      `SELECT 1 FROM main.${quoted(child)} WHERE ${quoted(column)} IS NOT NULL LIMIT 1`,
-    );
-    if (rows.length > 0)
-      throw refusal('foreign_keys', `dropping '${table}' would delete or change rows of '${child}'`);
+  async #protectRows(
+    guard: RebuildGuard,
+    statements: readonly SettingStatement[],
+    steps: readonly RebuildStep[],
+    query: OwnQuery,
+  ): Promise<SettingsVerdict> {
+    const { kind } = this.#client;
+    const offAt = steps.lastIndexOf('off');
+    const [key] = offAt >= 0 && this.endsWithCall !== null ? await keysWithActions(query) : [];
+    if (key !== undefined && (await this.endsWithCall?.())) {
+      guard.note(['off']);
+      const harm = `later statements could delete or change rows of '${key.child}' through its foreign key`;
+      return refuse(`${OFF} would end with this call, so ${harm}`, REMEDY);
+    }
+    const keys = this.#ownKeys ?? this.kept.get('foreign_keys');
+    const harm = keys === true ? null : await guard.harmOf(statements, query);
+    if (harm !== null) {
+      const nextStep = `${REMEDY}; if you intend this, begin the same call with PRAGMA foreign_keys = ON`;
+      return refuse(
+        `${harm}, because the ${OFF} of an earlier call does not apply to this connection`,
+        nextStep,
+      );
+    }
+    // A script that ends with its own COMMIT, as a dump does, leaves no rebuild to finish.
+    const last = statements.findLast(({ sql }) => transactionEffect(sql) !== 'rollback');
+    const leavesOff = offAt > steps.lastIndexOf('on') && transactionEffect(last?.sql ?? '') !== 'commit';
+    // The client that replaces another turns foreign keys on too, but that ends no rebuild.
+    const mayReplace = kind === 'native' || (kind === 'proxied' && guard.stage === 'unused');
+    const ignoresOn = mayReplace && keys !== false && offAt < 0;
+    guard.note(steps.filter((step) => step !== 'off' && !(step === 'on' && ignoresOn)));
+    if (leavesOff && (kind === 'native' || kind === 'proxied')) guard.note(steps.slice(offAt));
+    else if (leavesOff) this.#stepsAtEnd = steps.slice(offAt);
+    return RUN;
   }
 }
 
-async function refuseRewrites(table: string, query: OwnQuery): Promise<void> {
-  for (const [name, sql] of await query(OTHER_DEFINITIONS, [table]))
-    if (tokensOf(String(sql)).some(({ text }) => foldName(text) === table))
-      throw refusal('legacy_alter_table', `renaming '${table}' could change the definition of '${name}'`);
+/** `batch()` wraps its statements in a transaction. */
+function isSetUp(sql: string, head: RegExp): boolean {
+  return head.test(firstWords(sql, 2).join(' ')) || transactionEffect(sql) !== 'other';
 }
 
-function refusal(name: Setting, harm: string): SessionError {
-  const isOn = FOR_REBUILDS.get(name) === true;
-  return new SessionError(
-    'BAD_REQUEST',
-    `${harm}, because the ${pragmaText(name, isOn)} of an earlier call does not apply to this connection`,
-    `begin the same call with that PRAGMA, as in executeMultiple() or exec(); if you intend this, first send ${pragmaText(name, !isOn)} outside a batch or transaction (with the libsql package, in the same exec())`,
-  );
+function refuse(message: string, nextStep: string): SettingsVerdict {
+  return { kind: 'refuse', error: new SessionError('BAD_REQUEST', message, nextStep) };
 }

@@ -23,7 +23,7 @@ import {
 } from '../engine/api.ts';
 import { interrupted } from '../engine/outcome.ts';
 import type { VolumeLog } from '../log/volume-log.ts';
-import { isReadRequest } from '../peers/classify-batch.ts';
+import { isReadRequest } from '../engine/classify-batch.ts';
 import { WrappedConnection, WrappedEngine } from './wrapped-engine.ts';
 
 /** How long a batch waits for a frozen volume. A switch that stalls is given up well before. */

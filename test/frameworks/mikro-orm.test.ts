@@ -28,15 +28,16 @@ it.runIf(canRun)("gives MikroORM's schema update a file's rows, or behind a prox
   const program = join(import.meta.dirname, 'mikro-orm-program.mjs');
   const { stdout } = await promisify(execFile)(
     process.execPath,
-    [program, 'file.db', server.url, proxy.url],
+    [program, 'file.db', server.url, `${proxy.url}/main~foreign_keys=off`, proxy.url],
     { cwd },
   );
-  const [file, direct, proxied] = JSON.parse(stdout);
+  const [file, direct, withSetting, proxied] = JSON.parse(stdout);
   expect(file).toMatchObject({ error: null, books: { length: 3 }, afterDelete: { length: 2 } });
   expect(file.columns).toContainEqual({ name: 'name', notnull: 0 });
   expect(direct).toEqual(file);
+  expect(withSetting).toEqual({ ...file, afterDelete: file.books });
   expect(proxied).toMatchObject({
-    error: expect.stringContaining('would end with this call'),
+    error: expect.stringContaining("would delete or change rows of 'book'"),
     books: file.books,
   });
 });

@@ -1,4 +1,4 @@
-/** A program that changes a setting of its connection gets the result that it gets on a file, or an error before any harm. */
+/** A setting lasts for its connection, or for the client if its URL has it. A rebuild that has lost its setting fails before any harm. */
 import { request } from 'node:http';
 import { json } from 'node:stream/consumers';
 import { type Client, createClient } from '@libsql/client';
@@ -77,9 +77,13 @@ describe('the native client', () => {
 
   it.each(Object.entries(PROGRAMS))(
     "gets an error behind a proxy, and otherwise a file's rows: %s",
-    async (_, program) => {
-      await expect(program(await open(proxy.url))).rejects.toThrow('BAD_REQUEST');
+    async (title, program) => {
+      const proxied = await open(proxy.url);
+      // A DELETE after a lost PRAGMA looks like another client's. Only a setting in the URL helps there.
+      if (!title.startsWith('deletions')) await expect(program(proxied)).rejects.toThrow('BAD_REQUEST');
       expect(await rowsOf()).toBe(UNTOUCHED);
+      if (title === 'a rebuild in a transaction') await run(proxied, 'ROLLBACK');
+      await run(proxied, ON);
       await observer.executeMultiple(EMPTY + SCHEMA);
       const file = await open(':memory:');
       await exec(file, SCHEMA);
@@ -88,6 +92,40 @@ describe('the native client', () => {
       expect([await rowsOf()]).toEqual(Object.values(row));
     },
   );
+
+  it('adds a column behind a proxy, and can drop a parent afterwards', async () => {
+    await run(await open(proxy.url), OFF, 'ALTER TABLE author ADD born', ON, COPY, 'DROP TABLE author');
+    expect((await observer.execute('SELECT * FROM book')).rows).toEqual([]);
+  });
+
+  it('cannot rebuild behind a proxy after a replacement of the client', async () => {
+    await run(await open(proxy.url), ON, OFF);
+    await expect(run(await open(proxy.url), ON, COPY, ...SWAP)).rejects.toThrow("rows of 'book'");
+  });
+
+  it('cannot rebuild behind a proxy at another compute node', async () => {
+    const other = await startTestServer({ engine: server.engine });
+    const otherProxy = await startBalancer([other.url]);
+    onTestFinished(() => otherProxy.close().then(() => other.close()));
+    await run(await open(proxy.url), ON, OFF);
+    await expect(run(await open(otherProxy.url), COPY, ...SWAP)).rejects.toThrow("rows of 'book'");
+    await run(await open(proxy.url), ON);
+    await run(await open(otherProxy.url), 'DROP TABLE author');
+  });
+
+  it.each(['direct', 'proxied'])('has the settings of its URL: %s', async (way) => {
+    const db = await open(`${way === 'direct' ? server.url : proxy.url}/main~foreign_keys=off`);
+    await db.call('pragma', 'foreign_keys = OFF');
+    await run(db, COPY, ...SWAP, "REPLACE INTO author VALUES (2, 'c')", DELETE);
+    expect(await rowsOf()).toBe('2.0 3.0');
+    await run(db, ON, 'DELETE FROM author');
+    expect(await rowsOf()).toBe(way === 'direct' ? '0.0 1.0' : '0.0 3.0');
+  });
+
+  it('gives an embedded replica an error for settings in its URL', async () => {
+    const reply = await fetch(`${server.url}/main~query_only=on/proxy.Proxy/Execute`, { method: 'POST' });
+    expect(await reply.text()).toContain('remove them from syncUrl');
+  });
 
   it('rebuilds behind a proxy with pragma() and one transaction', async () => {
     const db = await open(proxy.url);
@@ -158,7 +196,7 @@ describe('the native client', () => {
 });
 
 describe.each(['http', 'ws', 'in-process'])('a client with a connection for each call: %s', (kind) => {
-  const open = (): Client => {
+  const open = (volume = 'main'): Client => {
     const unused = () => Promise.reject(new Error('unused'));
     const node = Promise.resolve({
       sessions: server.sessions,
@@ -170,21 +208,21 @@ describe.each(['http', 'ws', 'in-process'])('a client with a connection for each
       createVolume: unused,
       close: unused,
     });
-    const settings = { volume: 'main', intMode: 'number', concurrency: 4, level: 'strong' } as const;
+    const settings = { volume, intMode: 'number', concurrency: 4, level: 'strong' } as const;
     const client =
       kind === 'in-process'
         ? new InProcessClient({ settings, node, reopen: null })
-        : createClient({ url: server.url.replace('http', kind) });
+        : createClient({ url: `${server.url.replace('http', kind)}/${volume}/` });
     onTestFinished(() => client.close());
     return client;
   };
   const run = async (client: Client, calls: readonly string[]): Promise<void> => {
     for (const sql of calls) await client.executeMultiple(sql);
   };
-  const expectFileRows = async (calls: readonly string[]): Promise<void> => {
+  const expectFileRows = async (calls: readonly string[], volume?: string): Promise<void> => {
     const file = createClient({ url: ':memory:' });
     const error = await run(file, [SCHEMA, ...calls]).catch(({ code }) => code);
-    expect(await run(open(), calls).catch(({ code }) => code)).toBe(error);
+    expect(await run(open(volume), calls).catch(({ code }) => code)).toBe(error);
     expect(await rowsOf()).toBe(await rowsOf(file));
     file.close();
   };
@@ -198,30 +236,120 @@ describe.each(['http', 'ws', 'in-process'])('a client with a connection for each
   it.each([
     [OFF, DELETE, ON, 'DELETE FROM author'],
     [EMPTY, OFF, SCHEMA, COPY, ...SWAP],
-    ['PRAGMA query_only = ON', DELETE],
-    ['PRAGMA case_sensitive_like = ON', "DELETE FROM author WHERE name LIKE 'A'"],
-    [`CREATE ${TRIGGER}`, 'PRAGMA recursive_triggers = ON', "REPLACE INTO author VALUES (1, 'c')"],
-    [
-      'PRAGMA legacy_alter_table = ON',
-      'ALTER TABLE author RENAME TO copy',
-      'ALTER TABLE copy RENAME TO author',
-    ],
-  ])('keeps a lone setting, or refuses: %s; %s', (...calls) => expectKeptOrRefused(calls));
+  ])('keeps a lone OFF, or refuses it: %s; %s', (...calls) => expectKeptOrRefused(calls));
 
-  it('does so for foreign keys on a volume that does not enforce them, except after a migration', async () => {
+  const USES = [
+    ['query_only', DELETE],
+    ['case_sensitive_like', "DELETE FROM author WHERE name LIKE 'A'"],
+    ['recursive_triggers', `CREATE ${TRIGGER}`, "REPLACE INTO author VALUES (1, 'c')"],
+    ['ignore_check_constraints', 'CREATE TABLE copy (a CHECK (a))', 'INSERT INTO copy VALUES (0)'],
+    [
+      'legacy_alter_table',
+      `CREATE ${TRIGGER}`,
+      'ALTER TABLE book RENAME TO copy',
+      'CREATE TABLE book (author)',
+      DELETE,
+    ],
+    ['foreign_keys', DELETE],
+  ];
+
+  it.each(USES)("gets a file's rows with %s in its URL", async (name, ...calls) => {
+    enforce(name !== 'foreign_keys');
+    const file = createClient({ url: ':memory:' });
+    onTestFinished(() => file.close());
+    const error = await run(file, [SCHEMA, `PRAGMA ${name} = ON`, ...calls]).catch(({ code }) => code);
+    const client = open(`main~${name}=on`);
+    await client.execute(ROWS);
+    expect(await run(client, calls).catch(({ code }) => code)).toBe(error);
+    expect(await rowsOf()).toBe(await rowsOf(file));
+  });
+
+  it.each(USES)('keeps a lone %s, or accepts it with one warning', async (name, ...calls) => {
+    enforce(name !== 'foreign_keys');
+    const pragma = `PRAGMA ${name} = ON`;
+    const volume = `lone-${kind}`;
+    if (kind === 'in-process') await expectFileRows([pragma, ...calls], volume);
+    else await run(open(volume), [`CREATE ${TRIGGER}`, pragma, pragma, ROWS]);
+    const warnings = server.logged.filter((line) => line.includes(`${volume}~${name}=on`));
+    expect(warnings).toHaveLength(kind === 'in-process' ? 0 : 1);
+  });
+
+  it('gets a warning only for a setting that no statement has used', async () => {
+    const client = open(`used-${kind}~query_only=off`);
+    await client.migrate([]);
+    await run(client, [
+      ON,
+      `PRAGMA query_only = ON; ${ROWS}`,
+      `PRAGMA recursive_triggers = ON; ${COPY}`,
+      ROWS,
+    ]);
+    expect(server.logged.filter((line) => line.includes(`used-${kind}`))).toEqual([
+      expect.stringContaining('PRAGMA recursive_triggers = ON had no effect'),
+    ]);
+  });
+
+  it('leaves foreign keys off after a migration on a volume that does not enforce them', async () => {
     enforce(false);
-    await open().migrate([]);
-    await run(open(), [OFF, COPY, ...SWAP, ON]);
-    await expectKeptOrRefused([ON, DELETE]);
+    const client = open();
+    await client.migrate([]);
+    await run(client, [DELETE, OFF, COPY, ...SWAP, ON]);
+    expect(await rowsOf()).toBe('2.0 3.0');
+  });
+
+  it('rebuilds with the setting in its URL, whatever other clients send', async () => {
+    const client = open('main~foreign_keys=off');
+    await client.migrate([]);
+    for (const sql of [OFF, COPY, ...SWAP]) {
+      await client.execute(sql);
+      await open().execute(ON);
+    }
+    const transaction = await client.transaction('write');
+    await transaction.execute(DELETE);
+    await transaction.commit();
+    await open().execute('DELETE FROM author');
+    expect(await rowsOf()).toBe('0.0 1.0');
+  });
+
+  it('loses no rows if it ignores the refusal, and can still drop all tables', async () => {
+    const client = open();
+    const turnOff = () => client.execute(OFF).catch(() => undefined);
+    for (let round = 0; round < 2; round += 1) {
+      await turnOff();
+      await run(client, ['DROP TABLE author', 'DROP TABLE book', SCHEMA]);
+    }
+    const rebuild = async (): Promise<void> => {
+      for (const sql of [COPY, ...SWAP]) await turnOff().then(() => client.execute(sql));
+    };
+    await (kind === 'in-process' ? rebuild() : expect(rebuild()).rejects.toThrow('~foreign_keys=off'));
+    expect(await rowsOf()).toBe(UNTOUCHED);
   });
 
   it.each([
     [`${OFF}; ${COPY}`, ...SWAP],
-    [`${OFF}; SELECT 1`, 'ALTER TABLE author RENAME TO copy; DROP TABLE IF EXISTS main."Copy"'],
-    [DUMP, 'DROP TABLE author'],
-    [`CREATE TEMP ${TRIGGER}`, DELETE],
-    ['CREATE TEMP TABLE IF NOT EXISTS Author (id)', DELETE],
-  ])('refuses what would do harm without an earlier call: %s', (...calls) => expectRefusal(calls));
+    [`${OFF}; SELECT 1`, [COPY, ...SWAP].join(';')],
+    [
+      `${OFF}; SELECT 1`,
+      'ALTER TABLE author RENAME TO copy; CREATE TABLE author (id); DROP TABLE IF EXISTS main."Copy"',
+    ],
+  ])('refuses what would do harm without an earlier call: %s; %s', (...calls) => expectRefusal(calls));
+
+  it.each([
+    [DUMP, COPY, 'DROP TABLE author'],
+    [`${OFF}; SELECT 1`, 'DROP TABLE author'],
+    ['PRAGMA legacy_alter_table = ON; SELECT 1', 'ALTER TABLE author RENAME TO copy'],
+    [`CREATE TEMP ${TRIGGER}`, 'CREATE TEMP TABLE IF NOT EXISTS Author (id)'],
+    [
+      `${OFF}; CREATE TABLE copy (id PRIMARY KEY, up REFERENCES copy ON DELETE CASCADE); INSERT INTO copy VALUES (1, 1)`,
+      'DROP TABLE copy',
+    ],
+  ])('runs what is no rebuild: %s; %s', (...calls) => expect(run(open(), calls)).resolves.toBeUndefined());
+
+  it('changes auto_vacuum with a VACUUM in the next call', async () => {
+    for (const mode of [1, 0]) {
+      await run(open(), [`PRAGMA auto_vacuum = ${mode}`, 'VACUUM']);
+      expect((await observer.execute('PRAGMA auto_vacuum')).rows[0]?.[0]).toBe(mode);
+    }
+  });
 
   it.each([
     [ON, 'PRAGMA journal_mode = WAL', 'PRAGMA recursive_triggers = ON', 'PRAGMA query_only = OFF', DELETE],
@@ -236,21 +364,21 @@ describe.each(['http', 'ws', 'in-process'])('a client with a connection for each
     ['CREATE TEMP TABLE scratch (a)', DELETE],
   ])("gets a file's rows: %s; %s", (...calls) => expectFileRows(calls));
 
-  it('keeps or refuses a lone setting in a batch', async () => {
+  it('keeps or accepts a lone setting in a batch', async () => {
     const client = open();
     await client.batch([ON, 'PRAGMA query_only = OFF']);
     const deleting = client.batch(['PRAGMA query_only = ON']).then(() => client.execute(DELETE));
-    await expect(deleting).rejects.toThrow(kind === 'in-process' ? 'SQLITE_READONLY' : 'BAD_REQUEST');
+    await (kind === 'in-process' ? expect(deleting).rejects.toThrow('SQLITE_READONLY') : deleting);
   });
 
   it("keeps a client's settings from another", async () => {
     const client = open();
     await Promise.allSettled([OFF, 'PRAGMA query_only = ON'].map((sql) => client.execute(sql)));
-    await expectFileRows([COPY, ...SWAP]);
+    await expectFileRows([DELETE]);
   });
 });
 
-it.each(['loads', 'drops'])('allows a DROP TABLE after a dump, if a command %s', async (part) => {
+it.each(['loads', 'drops'])('allows a DROP TABLE after a lost setting, if a command %s', async (part) => {
   const command = async (script: string): Promise<void> => {
     const streams = server.sessions.count;
     const client = await HranaSqlClient.open(parseTarget(server.url, null));
@@ -259,9 +387,34 @@ it.each(['loads', 'drops'])('allows a DROP TABLE after a dump, if a command %s',
     await expect.poll(() => server.sessions.count).toBeLessThanOrEqual(streams);
   };
   const application = (script: string) => observer.executeMultiple(script);
-  await (part === 'loads' ? command : application)(DUMP);
+  await (part === 'loads' ? command : application)(`${OFF}; SELECT 1`);
   await (part === 'drops' ? command : application)([COPY, ...SWAP].join(';'));
   expect(await rowsOf()).toBe('3.0 0.0');
+});
+
+it.each([
+  ['', { statements: [DELETE] }],
+  ['v1/execute', { stmt: { sql: DELETE } }],
+  ['v3/cursor', { batch: { steps: [{ stmt: { sql: DELETE } }] } }],
+])("applies the URL's settings to POST /%s", async (path, body) => {
+  const url = `${server.url}/main%7Eforeign_keys%3D0~read/${path}`;
+  await (await fetch(url, { method: 'POST', body: JSON.stringify(body) })).text();
+  expect(await rowsOf()).toBe('2.0 3.0');
+});
+
+it.each(['foreign_keys', 'foreign_keys=of', 'foreign_key=off', 'query_only=on~query_only=off', '=on'])(
+  'refuses ~%s in a URL',
+  async (part) => {
+    const reply = await fetch(`${server.url}/main~${part}/`, { method: 'POST', body: '{"statements":[]}' });
+    expect(await reply.json()).toMatchObject({ code: 'BAD_NAME' });
+  },
+);
+
+it('gives the shell the settings of its URL', async () => {
+  const client = await HranaSqlClient.open(parseTarget(`${server.url}/main~foreign_keys=off`, null));
+  await client.run([{ sql: DELETE }], () => undefined);
+  client.close();
+  expect(await rowsOf()).toBe('2.0 3.0');
 });
 
 it("gives the shell's next connection the settings of the one that it has lost", async () => {

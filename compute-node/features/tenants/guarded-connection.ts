@@ -23,7 +23,7 @@ import {
   type Step,
 } from '../../engine/api.ts';
 import { transactionEffect } from '../../engine/sql/transaction-statement.ts';
-import { isReadRequest } from '../../peers/classify-batch.ts';
+import { isReadRequest } from '../../engine/classify-batch.ts';
 import { type RequestText, statementsOf } from '../../session/transaction-effect.ts';
 import { WrappedConnection } from '../../volumes/wrapped-engine.ts';
 import type { BoundTokens } from './tokens/bound-tokens.ts';

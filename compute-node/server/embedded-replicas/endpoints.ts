@@ -32,12 +32,19 @@ export class ReplicaEndpoints {
   }
 
   async handle(
-    { volume, caller }: VolumeCall,
+    { volume, caller, settings }: VolumeCall,
     path: ReplicaPath,
     request: IncomingMessage,
     response: ServerResponse,
   ): Promise<void> {
     requireVolume(caller, ROUTES[`POST /VOLUME/${path}`].volume, volume);
+    if (settings !== undefined) {
+      throw new SessionError(
+        'BAD_REQUEST',
+        'settings in the URL cannot apply to an embedded replica, which reads its own file',
+        'remove them from syncUrl',
+      );
+    }
     const context = this.#context;
     const source = this.#source();
     const maxBytes = path.startsWith('proxy.') ? context.limits.maxRequestBytes : MAX_SYNC_REQUEST_BYTES;

@@ -39,7 +39,7 @@ export async function handleDump(
   const keepsRowids = queryOf(request.url ?? '').get('preserve_row_ids') === 'true';
   const options: DumpOptions = { pattern: null, keepsRowids };
   const attempt = (isMeasured: boolean): Promise<void> =>
-    onFreshStream(context, call, response, async (stream) => {
+    onFreshStream(context, { ...call, settings: undefined }, response, async (stream) => {
       const source = snapshotOf(stream, consistency);
       await query(source, 'BEGIN TRANSACTION READONLY');
       const length = isMeasured ? await measure(snapshotOf(stream, consistency, true), options) : null;

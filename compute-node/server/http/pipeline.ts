@@ -23,10 +23,10 @@ import type { HranaVersion } from '../hrana/version.ts';
 import { reply } from '../transport/http-reply.ts';
 import { releaseWhenTaken } from './account.ts';
 import { consistencyOf } from './consistency.ts';
-import { baseUrlOf, nativeClientOf } from './native-client.ts';
+import { baseUrlOf, closesTransaction, nativeClientOf, staysInTransaction } from './native-client.ts';
 import { noteIfBug, type ServerContext } from './server-context.ts';
 import { onFreshStream } from './stateless.ts';
-import { type PipelineCall, PLAIN_END, planEnd, settingsToKeep } from './stream-end.ts';
+import { noteWholeCall, settingsToKeep } from './stream-end.ts';
 import type { HttpStream } from './streams.ts';
 import { endQuietly, takeStream } from './take-stream.ts';
 import type { VolumeCall } from './volume-call.ts';
@@ -76,14 +76,11 @@ export async function handlePipeline<T extends Part>(
     const decode = { version, sqls: taken.sqls, maxConditionDepth };
     const { requests, closes } = decodePipeline(body.requests, decode);
     const scripts = requests.flatMap((entry) => (entry.kind === 'perform' ? scriptsOf(entry.request) : []));
-    const pipeline: PipelineCall = {
-      stream: taken.stream,
-      native,
-      hasBaton: body.baton != null,
-      scripts,
-      onFreshStream: (work) => onFreshStream(context, call, response, work),
-    };
-    const { refusal, isPostponed } = closes ? await planEnd(pipeline) : PLAIN_END;
+    if (closes && body.baton == null && native?.origin == null) noteWholeCall(taken.stream, scripts);
+    // The native client's stream stays open for as long as it has a transaction.
+    const isPostponed =
+      closes && native !== null && staysInTransaction(scripts, await taken.stream.isAutocommit());
+    const refusal = isPostponed && native.origin === null ? closesTransaction() : null;
     const results: T[] = [];
     let resultBytes = 0;
     let lsn: Lsn = NO_LSN;
@@ -109,7 +106,12 @@ export async function handlePipeline<T extends Part>(
       resultBytes += result.length;
       account.keep(result.length);
     }
-    const next = native?.origin == null ? null : { ...native, kept: await settingsToKeep(pipeline) };
+    const enforcesByDefault = (): Promise<boolean> =>
+      onFreshStream(context, call, response, (fresh) => fresh.enforcesForeignKeys());
+    const next =
+      native?.origin == null
+        ? null
+        : { ...native, kept: await settingsToKeep(taken.stream, scripts, enforcesByDefault) };
     let baton: string | null = null;
     if (closes && (!isPostponed || (await taken.stream.isAutocommit()))) {
       endQuietly(context, taken);

@@ -1,12 +1,14 @@
 /**
  * Maps a path to a volume and an endpoint. `/` and the protocol's own first segments mean the volume `main`.
  * `/NAME/…` means the volume NAME, and `/NAME@WHEN/…` a point in time of it. `/NAME~read/…` reads on the
- * compute node that receives the request, and `/NAME~LABEL/…` on one with that label.
+ * compute node that receives the request, and `/NAME~LABEL/…` on one with that label. `/NAME~SETTING=on/…`
+ * gives every connection a PRAGMA setting.
  */
 import { roleForPath, type VolumePath } from '../../../src/access/needs.ts';
 import { RESERVED_VOLUME_NAMES, VOLUME_NAME_PATTERN } from '../../../src/base/limits.ts';
 import { splitPointInTime } from '../../../src/timeline/point-in-time.ts';
 import { SessionError } from '../../session/errors.ts';
+import { type Settings, splitSettings } from '../../session/pragma-settings.ts';
 import { normalizeTarget } from '../transport/request-target.ts';
 
 export const DEFAULT_VOLUME = 'main';
@@ -29,6 +31,7 @@ export type Route =
       readonly isImplied: boolean;
       /** Where to read: NEARBY, or the label of a compute node. If it is absent, any node will do. */
       readonly place?: string;
+      readonly settings?: Settings;
     };
 
 export const NEARBY = 'read';
@@ -63,11 +66,17 @@ export function parseRoute(url: string): Route {
     if (PAGES.has(first) && rest.length === 0) return { kind: 'page', page: first as ServerPage };
     return { kind: 'volume', volume: DEFAULT_VOLUME, path: segments.join('/'), isImplied: true };
   }
-  return { kind: 'volume', ...volumeAndPlace(first), path: rest.join('/'), isImplied: false };
+  const [address, settings] = splitSettings(decoded(first));
+  return {
+    kind: 'volume',
+    ...volumeAndPlace(address),
+    ...(settings.size > 0 ? { settings } : null),
+    path: rest.join('/'),
+    isImplied: false,
+  };
 }
 
-function volumeAndPlace(segment: string): { readonly volume: string; readonly place?: string } {
-  const text = decoded(segment);
+function volumeAndPlace(text: string): { readonly volume: string; readonly place?: string } {
   const parts = /^([^~@]*)~([^@]*)(.*)$/s.exec(text);
   if (parts === null) return { volume: checkedName(text) };
   const [, name = '', place = '', pointInTime = ''] = parts;
@@ -75,7 +84,7 @@ function volumeAndPlace(segment: string): { readonly volume: string; readonly pl
     throw new SessionError(
       'BAD_NAME',
       `${JSON.stringify(place.slice(0, 80))} is not a valid read target`,
-      'use /VOLUME~read/, or /VOLUME~LABEL/ with the label of a compute node',
+      'use /VOLUME~read/, or /VOLUME~LABEL/ with the label of a compute node; a setting has a value, as in /VOLUME~foreign_keys=off/',
     );
   }
   return { volume: checkedName(name + pointInTime), place };

@@ -5,7 +5,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { NO_LSN } from '../../../src/log/lsn.ts';
 import { SessionError } from '../../session/errors.ts';
-import { refuseLoneCall } from '../../session/lone-pragma.ts';
 import type { SessionStream } from '../../session/session-stream.ts';
 import { StoredSql } from '../../session/stored-sql.ts';
 import { connector } from '../../session/volume-sessions.ts';
@@ -23,6 +22,7 @@ import { settingsFor } from './client-settings.ts';
 import { consistencyOf } from './consistency.ts';
 import { isJdbcDriver } from './known-clients.ts';
 import { noteIfBug, type ServerContext } from './server-context.ts';
+import { noteWholeCall } from './stream-end.ts';
 import type { VolumeCall } from './volume-call.ts';
 
 export async function handleV1(
@@ -46,7 +46,7 @@ export async function handleV1(
   const account = context.budget.account(call.volume, response);
   try {
     const { answer, lsn } = await onFreshStream(context, call, response, async (stream) => {
-      await refuseLoneCall(stream, scriptsOf(requested));
+      noteWholeCall(stream, scriptsOf(requested));
       return performStreamRequest(stream, requested, {
         encoding: JSON_ENCODING,
         consistency,
@@ -86,7 +86,7 @@ export async function handleLegacy(
   );
   try {
     const lsn = await onFreshStream(context, call, response, async (stream) => {
-      await refuseLoneCall(
+      noteWholeCall(
         stream,
         statements.map(({ sql }) => sql),
       );
@@ -117,7 +117,7 @@ export async function handleLegacy(
 
 export async function onFreshStream<T>(
   context: ServerContext,
-  { volume, place, caller }: VolumeCall,
+  { volume, place, caller, settings }: VolumeCall,
   response: ServerResponse,
   work: (stream: SessionStream) => Promise<T>,
 ): Promise<T> {
@@ -127,7 +127,7 @@ export async function onFreshStream<T>(
       grants: caller.grants,
       client: caller,
     }),
-    settingsFor(context, volume, caller),
+    settingsFor(context, { volume, settings }, caller),
     volume,
   );
   const close = () => {

@@ -71,8 +71,8 @@ export async function takeStream(
     grants: caller.grants,
     client: caller,
   });
-  const lifetime = native === null ? 'stream' : native.origin === null ? 'unknown' : 'client';
-  const settings = settingsFor(context, volume, caller, lifetime, native?.kept);
+  const kind = native === null ? 'streams' : native.origin === null ? 'proxied' : 'native';
+  const settings = settingsFor(context, call, caller, kind, native?.kept);
   const taken = httpStreams.open(volume, caller.subject, connect, settings);
   if (replacement !== null) taken.stream.replaceAnother(replacement);
   try {

@@ -1,4 +1,5 @@
 /** The target and caller of a request to a volume, as known before its body is read. */
+import type { Settings } from '../../session/pragma-settings.ts';
 import type { Caller } from '../access/caller.ts';
 
 export interface VolumeCall {
@@ -7,4 +8,5 @@ export interface VolumeCall {
   readonly caller: Caller;
   /** See routes.ts. */
   readonly place: string | null;
+  readonly settings?: Settings | undefined;
 }

@@ -4,7 +4,7 @@ import { type Lsn, NO_LSN } from '../../../src/log/lsn.ts';
 import type { EngineConnection } from '../../engine/api.ts';
 import type { Consistency } from '../../session/consistency.ts';
 import { SessionError } from '../../session/errors.ts';
-import { loneCallOf, loneCallRefusal } from '../../session/lone-pragma.ts';
+import { onlyDisablesForeignKeys, type Settings } from '../../session/pragma-settings.ts';
 import type { SessionStream } from '../../session/session-stream.ts';
 import { StoredSql } from '../../session/stored-sql.ts';
 import type { AccessClient } from '../access/caller.ts';
@@ -33,6 +33,7 @@ export interface WsRequestsOptions<T extends Part> {
   readonly version: HranaVersion;
   readonly encoding: WsEncoding<T>;
   readonly volume: string;
+  readonly settings?: Settings | undefined;
   /** The level from the URL, which a hello may override. */
   readonly consistency: Consistency;
 }
@@ -119,9 +120,11 @@ export class WsRequests<T extends Part> {
     const entry = this.#openedStream(id);
     const { stream } = entry;
     entry.requests += 1;
-    const lone = entry.requests === 1 && stream.settings !== null ? loneCallOf(scriptsOf(decoded)) : null;
-    const checking = lone === null ? null : loneCallRefusal(stream, lone);
-    const performing = performStreamRequest(stream, decoded, {
+    if (stream.settings !== null) {
+      const isLone = entry.requests === 1 && onlyDisablesForeignKeys(scriptsOf(decoded));
+      stream.settings.endsWithCall = isLone ? () => this.#endsWithCall(id, entry) : null;
+    }
+    return performStreamRequest(stream, decoded, {
       encoding: this.#options.encoding,
       consistency: this.#currentConsistency(),
       account,
@@ -129,17 +132,12 @@ export class WsRequests<T extends Part> {
       // A batch starts only while the client keeps up with the responses.
       beforeStart: () => this.#flow.untilTaken(stream),
     });
-    if (checking === null) return performing;
-    // A client that uses a stream for only one call closes it without waiting for the response.
-    const [refusal, performed] = await Promise.all([checking, performing]);
-    if (refusal === null) return performed;
-    const mayCloseAtOnce = decoded.kind !== 'batch' && entry.requests === 1 && !stream.hasLiveTransaction;
-    if (mayCloseAtOnce && this.#streams.get(id) === entry) await sleep(CLOSE_DELAY_MS);
-    // `batch()` closes its stream only after the response, but its last two steps identify it.
-    const isWholeCall = scriptsOf(decoded).slice(-2).join() === 'COMMIT,ROLLBACK';
-    if (entry.requests > 1 || (this.#streams.get(id) === entry && !isWholeCall)) return performed;
-    stream.settings?.dismiss();
-    throw refusal;
+  }
+
+  /** A client that uses a stream for only one call closes it without waiting for the response. */
+  async #endsWithCall(id: number, entry: StreamEntry): Promise<boolean> {
+    if (this.#streams.get(id) === entry) await sleep(CLOSE_DELAY_MS);
+    return entry.requests === 1 && this.#streams.get(id) !== entry;
   }
 
   /** The `session` level spans the whole connection: it includes what any of its streams has seen. */
@@ -152,17 +150,13 @@ export class WsRequests<T extends Part> {
 
   // Streams.
 
-  /** A client that uses the stream for its whole session loses no setting, and counts on none of another stream. */
   async #openStream(id: number, isWholeSession: boolean): Promise<Performed<T>> {
     if (this.#streams.has(id)) throw new ProtocolError(`stream_id ${id} is already in use`);
     // The id stays reserved until close_stream, even if opening fails.
     this.#streams.set(id, null);
-    const settings = this.client && settingsFor(this.#context, this.#options.volume, this.client);
-    const stream = this.#context.sessions.open(
-      this.connect,
-      isWholeSession ? null : settings,
-      this.#options.volume,
-    );
+    const kind = isWholeSession ? 'session' : 'streams';
+    const settings = this.client && settingsFor(this.#context, this.#options, this.client, kind);
+    const stream = this.#context.sessions.open(this.connect, settings, this.#options.volume);
     this.#streams.set(id, { stream, cursorId: null, requests: 0 });
     await stream.open();
     return done('open_stream');

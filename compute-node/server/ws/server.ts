@@ -7,6 +7,7 @@ import { holderOf } from '../../../src/base/fair-shares.ts';
 import { sizeText } from '../../../src/base/limits.ts';
 import type { Consistency } from '../../session/consistency.ts';
 import { reportError, SessionError } from '../../session/errors.ts';
+import type { Settings } from '../../session/pragma-settings.ts';
 import { passSocketToLabel } from '../http/at-label.ts';
 import { encodeRefusal } from '../hrana/encode-result.ts';
 import { statusOf } from '../transport/error-codes.ts';
@@ -155,6 +156,7 @@ interface Target {
   readonly volume: string;
   /** See routes.ts. */
   readonly place: string | null;
+  readonly settings: Settings | undefined;
   readonly consistency: Consistency;
   readonly version: HranaVersion;
   readonly isProtobuf: boolean;
@@ -171,11 +173,11 @@ function upgradeTarget(request: IncomingMessage, defaults: DefaultConsistencies)
     );
   }
   const query = queryOf(url);
-  const { volume, place = null } = route;
+  const { volume, place = null, settings } = route;
   const consistency = chooseConsistency((name) => query.get(name), { volume, place }, defaults);
   const header = request.headers['sec-websocket-protocol'];
   // As libSQL's server does: a client that names no subprotocol speaks the first version.
-  if (header === undefined) return { volume, place, consistency, version: 1, isProtobuf: false };
+  if (header === undefined) return { volume, place, settings, consistency, version: 1, isProtobuf: false };
   const chosen = choose(new Set(header.split(',').map((protocol) => protocol.trim())));
   if (chosen === null) {
     throw new SessionError(
@@ -184,7 +186,7 @@ function upgradeTarget(request: IncomingMessage, defaults: DefaultConsistencies)
       `offer one of ${WEB_SOCKET_PROTOCOLS.join(', ')}`,
     );
   }
-  return { volume, place, consistency, ...parseSubprotocol(chosen.toLowerCase()) };
+  return { volume, place, settings, consistency, ...parseSubprotocol(chosen.toLowerCase()) };
 }
 
 /** Returns the subprotocol in the client's own spelling, because the client looks for it in its offer. */

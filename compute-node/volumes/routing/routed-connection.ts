@@ -20,7 +20,7 @@ import type {
   StatementDescription,
   Step,
 } from '../../engine/api.ts';
-import { isReadBatch, isReadRequest } from '../../peers/classify-batch.ts';
+import { isReadBatch, isReadRequest } from '../../engine/classify-batch.ts';
 import type { Peer } from '../../peers/messages.ts';
 import { BatchNotStarted } from '../../peers/remote-connection.ts';
 import type { ReadReplica } from './read-replicas.ts';

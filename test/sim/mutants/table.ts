@@ -35,6 +35,7 @@ import { REGISTERS_AND_LEASES } from './table/registers-and-leases.ts';
 import { SEALED_RUN_MUTANTS } from './table/sealed-runs.ts';
 import { QUIET_SEGMENTS } from './table/quiet-segments.ts';
 import { SLEEP_MUTANTS } from './table/sleep.ts';
+import { SETTING_MUTANTS } from './table/settings.ts';
 import { SPAN_MUTANTS } from './table/spans.ts';
 import { STANDING_LEASES } from './table/standing-leases.ts';
 import { STORAGE } from './table/storage.ts';
@@ -69,6 +70,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...POOL_MUTANTS,
   ...ERASURE_MUTANTS,
   ...HANDLE_MUTANTS,
+  ...SETTING_MUTANTS,
   ...MISS_MUTANTS,
   ...CONCURRENT_MUTANTS,
   ...TIMELINE_MUTANTS,

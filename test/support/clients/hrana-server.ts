@@ -66,9 +66,9 @@ export const NO_IDLE_TIMEOUT = { writeTransactionIdleMs: 3_600_000 };
 export async function startTestServer(options: TestServerOptions = {}): Promise<TestServer> {
   const engines = new Map((options.volumes ?? ['main']).map((name) => [name, new MemoryEngine()]));
   const limits = { ...DEFAULT_SESSION_LIMITS, ...options.sessionLimits };
-  const sessions = new Sessions(limits, options.timers ?? idleTimers);
   const logged: string[] = [];
   const logger: Logger = { log: (_level, message) => logged.push(message), with: () => logger };
+  const sessions = new Sessions(limits, options.timers ?? idleTimers, logger);
   const { member } = options;
   const server = await startHttpServer({
     host: '127.0.0.1',

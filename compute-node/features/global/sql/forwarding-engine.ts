@@ -26,7 +26,7 @@ import {
   type Step,
 } from '../../../engine/api.ts';
 import { outcomeUnknown } from '../../../engine/outcome.ts';
-import { isReadRequest, mayCommit } from '../../../peers/classify-batch.ts';
+import { isReadRequest, mayCommit } from '../../../engine/classify-batch.ts';
 import type { ForwardedBatch } from '../../../peers/messages.ts';
 import { BatchNotStarted } from '../../../peers/remote-connection.ts';
 import { FROZEN_TIMEOUT_MS } from '../../../volumes/restricted-engine.ts';

@@ -21,7 +21,7 @@ import {
 } from '../../../engine/api.ts';
 import { outcomeUnknown } from '../../../engine/outcome.ts';
 import { kindOf } from '../../../engine/sql/text.ts';
-import { isPlainRead, isReadRequest } from '../../../peers/classify-batch.ts';
+import { isPlainRead, isReadRequest } from '../../../engine/classify-batch.ts';
 import type { Gate } from '../../../volumes/registry.ts';
 import { WrappedConnection, WrappedEngine } from '../../../volumes/wrapped-engine.ts';
 

@@ -3,7 +3,7 @@
  * is unavailable.
  */
 import { describe, expect, it } from 'vitest';
-import { isReadBatch, mayCommit } from '../../../../compute-node/peers/classify-batch.ts';
+import { isReadBatch, mayCommit } from '../../../../compute-node/engine/classify-batch.ts';
 
 function ofSteps(...texts: readonly string[]) {
   const statement = (sql: string) => ({ sql, args: [], namedArgs: [], wantRows: true });

@@ -2,13 +2,9 @@
  * Classifies a batch by its text, before SQLite has seen it: whether any compute node can run it, and whether
  * it may commit something. In case of doubt, it may commit.
  */
-import type { Condition, Step } from '../engine/api.ts';
-import { isQuery, kindOf, mayReadWriteCounts } from '../engine/sql/text.ts';
-import {
-  mayEndTransaction,
-  transactionEffect,
-  transactionStatementOf,
-} from '../engine/sql/transaction-statement.ts';
+import type { Condition, Step } from './api.ts';
+import { isQuery, kindOf, mayReadWriteCounts } from './sql/text.ts';
+import { mayEndTransaction, transactionEffect, transactionStatementOf } from './sql/transaction-statement.ts';
 
 /** The results of these tables depend on the connection's history or settings. */
 const OWN_STATE = /\bpragma_|\bsqlite_(?:temp|stmt)/i;
