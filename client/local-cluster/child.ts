@@ -4,6 +4,7 @@
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { closeSync, openSync, readFileSync } from 'node:fs';
+import { withoutNodeFlags } from '../../src/adapters/node-flags.ts';
 import { type ErrorBody, TidemarkError } from '../../src/base/errors.ts';
 import { AWAIT_PARENT, type NodeNotice, notifyChild } from './notices.ts';
 import { parseReadyLine, type ReadyLine } from './ready-line.ts';
@@ -33,7 +34,6 @@ const HIDDEN_VARIABLES = [
   'TIDEMARK_JOIN',
   'TIDEMARK_ADVERTISE',
   'TIDEMARK_ADVERTISE_URL',
-  'NODE_OPTIONS',
 ];
 /**
  * glibc keeps freed memory in one arena per thread: a storage node under load uses 113 MB, or 100 MB with two
@@ -60,7 +60,7 @@ export class Child {
   constructor(spec: ChildSpec) {
     this.spec = spec;
     const log = openSync(spec.logPath, 'a');
-    const env: Record<string, string | undefined> = { ...DEFAULT_VARIABLES, ...spec.env };
+    const env = withoutNodeFlags({ ...DEFAULT_VARIABLES, ...spec.env });
     for (const name of HIDDEN_VARIABLES) delete env[name];
     if (spec.startsAfter !== undefined) env[AWAIT_PARENT] = 'yes';
     this.#process = spawn(process.execPath, [...spec.nodeArgs, spec.commandPath, ...spec.args], {

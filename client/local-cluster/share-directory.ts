@@ -7,6 +7,7 @@ import { spawn } from 'node:child_process';
 import type { Socket } from 'node:net';
 import { resolve as resolvePath } from 'node:path';
 import { createInterface } from 'node:readline';
+import { withoutNodeFlags } from '../../src/adapters/node-flags.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import type { NodeId } from '../../src/log/lsn.ts';
 import type { ClusterNode } from '../../src/register/values.ts';
@@ -150,7 +151,11 @@ async function startKeeper({
     `--data=${directory}`,
     ...(storageProcesses === undefined ? [] : [`--storage-processes=${storageProcesses}`]),
   ];
-  const child = spawn(process.execPath, args, { detached: true, stdio: ['ignore', 'pipe', 'ignore'], env });
+  const child = spawn(process.execPath, args, {
+    detached: true,
+    stdio: ['ignore', 'pipe', 'ignore'],
+    env: withoutNodeFlags(env),
+  });
   // See pause().
   child.unref();
   (child.stdout as Socket).unref();

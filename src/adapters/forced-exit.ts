@@ -5,6 +5,7 @@
  */
 import { spawn } from 'node:child_process';
 import { accessSync, constants } from 'node:fs';
+import { withoutNodeFlags } from './node-flags.ts';
 
 const SHELL = '/bin/sh';
 /** An exit that is not stuck takes a fraction of this. */
@@ -39,7 +40,7 @@ function becomeShell(code: number): void {
 function startWatchdog(): void {
   const script = `process.stdin.resume();
     setTimeout(() => process.ppid === ${process.pid} && process.kill(process.ppid, 'SIGKILL'), ${EXIT_TIMEOUT_MS}).unref();`;
-  const env = { ...process.env, NODE_OPTIONS: '' };
+  const env = withoutNodeFlags(process.env);
   try {
     spawn(process.execPath, ['-e', script], { stdio: ['pipe', 'ignore', 'ignore'], env });
   } catch {

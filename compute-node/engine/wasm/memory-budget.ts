@@ -10,7 +10,8 @@
  * 3. A thread's first `UNCOUNTED_BYTES` are always granted: ordinary statements run while the budget is spent.
  * 4. Beyond `FIRST_HEAP_BYTES`, nothing is granted for which the process has no memory left.
  */
-import { Worker, type WorkerOptions } from 'node:worker_threads';
+import type { Worker, WorkerOptions } from 'node:worker_threads';
+import { startThread } from '../../../src/adapters/node-flags.ts';
 import { hasMemoryFor, memoryAllowance } from '../../../src/adapters/process-memory.ts';
 import { KIB, MIB } from '../../../src/base/limits.ts';
 import { newShareCells, ScratchShares } from './scratch-shares.ts';
@@ -69,7 +70,7 @@ export class MemoryBudget {
   /** Starts a thread with a slot as `workerData.memory`, and frees the slot when the thread ends. */
   startWorker(url: URL, workerData: object, options: WorkerOptions = {}): Worker {
     const memory = this.takeSlot();
-    const worker = new Worker(url, { ...options, workerData: { ...workerData, memory } });
+    const worker = startThread(url, { ...options, workerData: { ...workerData, memory } });
     this.#threads += 1;
     worker.once('exit', () => {
       this.#threads -= 1;

@@ -36,6 +36,14 @@ it('only the command has a top-level await', async () => {
   expect(await filesWithTopLevelAwait({ entryPoints: sources })).toEqual(['cli/program.ts']);
 });
 
+it("every thread and every child that runs Node.js is protected from the program's flags", () => {
+  const unprotected = sources.filter((path) => {
+    const text = readFileSync(join(root, path), 'utf8');
+    return text.includes('new Worker(') || (text.includes('execPath') && !text.includes('withoutNodeFlags('));
+  });
+  expect(unprotected).toEqual(['src/adapters/node-flags.ts']);
+});
+
 it('nothing that a worker thread loads has a top-level await, packages included', async () => {
   const entryPoints = sources.filter((path) => /\bparentPort\b/.test(readFileSync(join(root, path), 'utf8')));
   expect(entryPoints).toEqual(

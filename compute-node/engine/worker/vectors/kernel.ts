@@ -3,6 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
+import { withoutNodeFlags } from '../../../../src/adapters/node-flags.ts';
 import type { Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
 
 /** The signature of a SQL function in SQLite's C API. */
@@ -43,5 +44,7 @@ function kernelBytes(): Uint8Array {
   const built = new URL('kernel.wasm', import.meta.url);
   if (existsSync(built)) return readFileSync(built);
   const root = dirname(createRequire(import.meta.url).resolve('tidemark/package.json'));
-  return execFileSync(process.execPath, [join(root, 'scripts', 'kernel.mjs')]);
+  return execFileSync(process.execPath, [join(root, 'scripts', 'kernel.mjs')], {
+    env: withoutNodeFlags(process.env),
+  });
 }

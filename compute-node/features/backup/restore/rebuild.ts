@@ -1,7 +1,7 @@
 /** Restores a point in time to a checked database file. It needs the store and the key, but no cluster. */
 import { access } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
-import { Worker } from 'node:worker_threads';
+import { startThread } from '../../../../src/adapters/node-flags.ts';
 import { nodeClock } from '../../../../src/adapters/clock.ts';
 import { installDatabaseFile } from '../../../../src/adapters/durable-files.ts';
 import type { MasterKeys } from '../../../../src/adapters/encryption/master-keys.ts';
@@ -130,7 +130,7 @@ async function run(options: RebuildOptions, path: string, scratchKey: Uint8Array
     isOwnName,
   };
   avoidWasmInliningBug();
-  const worker = new Worker(WORKER_URL, { workerData: setup });
+  const worker = startThread(WORKER_URL, { workerData: setup });
   let interrupt = (): void => {};
   try {
     return await new Promise<Rebuilt>((resolve, reject) => {
