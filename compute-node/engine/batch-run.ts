@@ -17,7 +17,7 @@ import { type Lsn, toLsn } from '../../src/log/lsn.ts';
 import type { VolumeLog } from '../log/volume-log.ts';
 import { type BatchEvent, type RowCounts, type Step, StepCounts } from './api.ts';
 import type { LargeCommitProgress, LargeCommitSource } from './large-commit-source.ts';
-import { outcomeUnknown } from './outcome.ts';
+import { nothingWritten, outcomeUnknown } from './outcome.ts';
 import type { BatchUse } from './statement-use.ts';
 import type { FromWorker, BatchDone } from './worker-messages.ts';
 
@@ -26,6 +26,7 @@ export type OutputMessage = Extract<FromWorker, { readonly kind: 'output' }>;
 export interface FinishedRun {
   readonly lsn: Lsn;
   readonly done: BatchDone;
+  readonly isUncommitted: boolean;
 }
 
 interface Piece {
@@ -101,6 +102,10 @@ export class BatchRun {
     this.#cancelLargeIfKilled();
   }
 
+  get isUncommitted(): boolean {
+    return !this.#hasCommitted && this.#large === null;
+  }
+
   get changedPages(): number {
     return this.#options.changedPages?.() ?? 0;
   }
@@ -174,7 +179,10 @@ export class BatchRun {
   #rejectWith(error: unknown): void {
     const mayCommit = this.#hasCommitted || this.#large?.isAbandoned === false;
     const reason = this.#large?.refusal ?? error;
-    this.#reject(mayCommit ? outcomeUnknown(reason) : reason);
+    // Rows that the batch has written in an open transaction stay there, so a retry would write them again.
+    const hasWritten = ((this.counts.steps ?? this.counts.script)?.rowsWritten ?? 0) > 0;
+    if (mayCommit) this.#reject(outcomeUnknown(reason));
+    else this.#reject(hasWritten ? reason : nothingWritten(reason));
   }
 
   async #give(): Promise<void> {
@@ -235,7 +243,8 @@ export class BatchRun {
     this.#isOver = true;
     this.#modelCall?.abort();
     this.#options.onDone(done);
+    const { isUncommitted } = this;
     if (this.#failure !== null) this.#rejectWith(this.#failure.error);
-    else this.#resolve({ lsn: toLsn(Math.min(seenLsn, this.#options.volume.vdl)), done });
+    else this.#resolve({ lsn: toLsn(Math.min(seenLsn, this.#options.volume.vdl)), done, isUncommitted });
   }
 }

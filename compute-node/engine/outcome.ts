@@ -15,6 +15,15 @@ export function outcomeUnknown(cause: unknown): unknown {
   });
 }
 
+/** Returns the error for a request that is known to have written nothing. It may have waited for another's commit. */
+export function nothingWritten(error: unknown): unknown {
+  if (!isTidemarkError(error, 'OUTCOME_UNKNOWN')) return error;
+  if (error.cause instanceof Error) return error.cause;
+  return new TidemarkError('NO_QUORUM', 'the result depends on a commit that no write quorum has confirmed', {
+    nextStep: 'Retry the request. Run `tidemark status` to find storage nodes that are down.',
+  });
+}
+
 /** Returns the error for a batch that its caller has aborted. */
 export function interrupted(): TidemarkError {
   return new TidemarkError('INTERRUPTED', 'the batch was interrupted');

@@ -2,16 +2,18 @@
  * A client's connection to a volume whose primary is another compute node. Its batches run there.
  *
  * If the link breaks during a batch, the outcome is unknown, unless the batch only reads or belongs to a
- * transaction that it does not commit.
+ * transaction that it does not commit. For a batch that was stopped, the primary's receipt tells the outcome.
  */
 import { TidemarkError } from '../../src/base/errors.ts';
-import type {
-  EngineConnection,
-  BatchEvent,
-  BatchResult,
-  RunOptions,
-  StatementDescription,
-  Step,
+import {
+  type EngineConnection,
+  type BatchEvent,
+  type BatchReceipt,
+  type BatchResult,
+  type RunOptions,
+  SqlFailure,
+  type StatementDescription,
+  type Step,
 } from '../engine/api.ts';
 import { NotStarted, interrupted, outcomeUnknown } from '../engine/outcome.ts';
 import { RunningBatches } from '../engine/running-batches.ts';
@@ -59,6 +61,8 @@ interface RemoteRun {
   readonly reject: (error: unknown) => void;
   readonly events: BatchEvent[];
   isGiving: boolean;
+  /** The primary has confirmed that the batch ended without a commit. */
+  isUncommitted: boolean;
   end: BatchEnd | null;
   /** A failure on the client's side, after which the primary is requested to stop the batch. */
   failure: { readonly error: unknown } | null;
@@ -149,7 +153,7 @@ export class RemoteConnection implements EngineConnection {
         this.#state = message.state;
         const run = this.#runs.get(message.run);
         if (run === undefined) return;
-        if (message.receipt !== undefined) run.onReceipt?.(message.receipt);
+        if (message.receipt !== undefined) this.#onReceipt(message.run, message.receipt);
         run.end = message.end;
         void this.#give(message.run, run);
         return;
@@ -158,7 +162,7 @@ export class RemoteConnection implements EngineConnection {
         this.#state = message.state;
         return;
       case 'disconnected':
-        for (const { run, receipt } of message.receipts ?? []) this.#runs.get(run)?.onReceipt?.(receipt);
+        for (const { run, receipt } of message.receipts ?? []) this.#onReceipt(run, receipt);
         this.onLinkLost(new TidemarkError('INTERRUPTED', 'the connection was closed'));
         return;
       default:
@@ -175,9 +179,16 @@ export class RemoteConnection implements EngineConnection {
       this.#runs.delete(id);
       const isUnknown = mayCommit(run.program, run.wasAutocommit);
       const cause = run.failure?.error ?? reason;
-      run.reject(isUnknown ? outcomeUnknown(cause) : cause);
+      run.reject(isUnknown && !run.isUncommitted ? outcomeUnknown(cause) : cause);
     }
     this.#leave();
+  }
+
+  #onReceipt(id: number, receipt: BatchReceipt): void {
+    const run = this.#runs.get(id);
+    if (run === undefined) return;
+    run.isUncommitted = receipt.isUncommitted === true;
+    run.onReceipt?.(receipt);
   }
 
   #leave(): void {
@@ -214,6 +225,7 @@ export class RemoteConnection implements EngineConnection {
         },
         events: [],
         isGiving: false,
+        isUncommitted: false,
         end: null,
         failure: null,
       });
@@ -269,12 +281,15 @@ export class RemoteConnection implements EngineConnection {
   }
 }
 
-function settle({ program: batch, wasAutocommit, failure, resolve, reject }: RemoteRun, end: BatchEnd): void {
+function settle(run: RemoteRun, end: BatchEnd): void {
+  const { program: batch, wasAutocommit, isUncommitted, failure, resolve, reject } = run;
   if (end.kind === 'refused') reject(new BatchNotStarted(deserializeError(end.error), end.next));
-  else if (end.kind === 'failed')
-    reject(failure === null || isUnknown(end) ? deserializeError(end.error) : failure.error);
-  else if (failure === null) resolve(end);
-  else reject(mayCommit(batch, wasAutocommit) ? outcomeUnknown(failure.error) : failure.error);
+  else if (end.kind === 'failed') {
+    const error = failure === null || isUnknown(end) ? deserializeError(end.error) : failure.error;
+    reject(error instanceof SqlFailure ? new SqlFailure(error.error, isUncommitted) : error);
+  } else if (failure === null) resolve(end);
+  else
+    reject(!isUncommitted && mayCommit(batch, wasAutocommit) ? outcomeUnknown(failure.error) : failure.error);
 }
 
 /** An unknown outcome takes precedence over the reason why the client cancelled the batch. */

@@ -57,6 +57,12 @@ export function isExpected(error: unknown): error is SessionError | TidemarkErro
   return error instanceof SessionError || error instanceof TidemarkError || error instanceof SqlFailure;
 }
 
+/** Returns false if the error of a batch or a script proves that none of it was committed (engine/outcome.ts). */
+export function mayHaveCommitted(error: unknown): boolean {
+  if (error instanceof SqlFailure) return !error.isUncommitted;
+  return !isExpected(error) || /^(?:OUTCOME_UNKNOWN|INTERNAL)$/.test(reportError(error).code);
+}
+
 export function reportSqlError(error: SqlError): ErrorReport {
   return {
     code: error.code,

@@ -24,6 +24,7 @@ import {
 } from '../../engine/api.ts';
 import { transactionEffect } from '../../engine/sql/transaction-statement.ts';
 import { isReadRequest } from '../../engine/classify-batch.ts';
+import { mayHaveCommitted } from '../../session/errors.ts';
 import { type RequestText, statementsOf } from '../../session/transaction-effect.ts';
 import { WrappedConnection } from '../../volumes/wrapped-engine.ts';
 import type { BoundTokens } from './tokens/bound-tokens.ts';
@@ -60,7 +61,7 @@ export class GuardedConnection extends WrappedConnection implements ReadWatcher 
   readonly #blocks: ReadBlocks;
   readonly #token: CheckedToken | undefined;
   readonly #stopWatchingToken: (() => void) | undefined;
-  /** The block that has interrupted the running request. */
+  /** The block, or the token's end, that has interrupted the running request. */
   #stoppedBy: TidemarkError | null = null;
   /** The session must learn what it has lost with its token, so its transaction and its state outlast the connection. */
   #ended: { readonly error: Error; isAutocommit: boolean; readonly hasState: boolean } | null = null;
@@ -130,7 +131,9 @@ export class GuardedConnection extends WrappedConnection implements ReadWatcher 
     try {
       return await call();
     } catch (error) {
-      throw error instanceof SqlFailure ? new SqlFailure(this.#explain(error.error)) : error;
+      throw error instanceof SqlFailure
+        ? new SqlFailure(this.#explain(error.error), error.isUncommitted)
+        : error;
     } finally {
       this.#blocks.watchers.delete(this);
     }
@@ -146,6 +149,7 @@ export class GuardedConnection extends WrappedConnection implements ReadWatcher 
       (error: unknown) => {
         if (this.#ended === null || isTidemarkError(error, 'UNAUTHORIZED')) throw error;
         const cause = this.#ended.error;
+        if (!mayHaveCommitted(error)) throw cause;
         throw new TidemarkError('OUTCOME_UNKNOWN', `the request was stopped, because ${cause.message}`, {
           cause,
           nextStep: 'Check whether its writes were applied before you retry.',
@@ -156,6 +160,7 @@ export class GuardedConnection extends WrappedConnection implements ReadWatcher 
 
   #end(error: Error): void {
     this.#ended = { error, isAutocommit: this.isAutocommit, hasState: this.hasState };
+    if (isTidemarkError(error)) this.#stoppedBy = error;
     this.interrupt();
     // The session gets any failure when it closes the connection too.
     this.close().catch(() => undefined);

@@ -23,3 +23,8 @@ export function requireCluster({ grants }: Grants, needed: Role): void {
 export function mayRead({ grants }: Grants, volume: string): boolean {
   return roleAt(grants, volume) !== null;
 }
+
+/** Returns true if no request of the client can change anything. A statement may name a volume other than its own. */
+export function isReadOnly({ grants }: Grants): boolean {
+  return grants.every(({ role }) => role === 'read');
+}

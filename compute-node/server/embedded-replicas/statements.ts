@@ -19,6 +19,7 @@ import { outcomeUnknown } from '../../engine/outcome.ts';
 import { reportError, SessionError } from '../../session/errors.ts';
 import { LostTransaction } from '../../session/lost-transaction.ts';
 import { endsTransaction, transactionEffect } from '../../engine/sql/transaction-statement.ts';
+import { isReadOnly } from '../access/require.ts';
 import type { BufferAccount } from '../hrana/buffer-budget.ts';
 import { releaseWhenTaken } from '../http/account.ts';
 import { noteIfBug } from '../http/server-context.ts';
@@ -80,7 +81,7 @@ export async function handleExecute(call: ReplicaCall, connections: ClientConnec
   call.source.requireLevel();
   checkTransaction(call, steps);
   const lastUse = connections.lateStatements.checkSocket(call, clientId, steps);
-  await routeRequest(call, connections, { clientId, mayWrite: true }, async (client) => {
+  await routeRequest(call, connections, { clientId, mayWrite: !isReadOnly(call.caller) }, async (client) => {
     const { connection } = client;
     const { listing, isDoubted } = await screenStatement(call, connections, client, steps, lastUse);
     if (isDoubted) {

@@ -2,6 +2,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { TidemarkError } from '../../../src/base/errors.ts';
+import { isReadOnly } from '../access/require.ts';
 import { readBody } from '../hrana/http-body.ts';
 import type { ClusterMember } from '../peers/member.ts';
 import { NodeGone } from '../peers/proxy-request.ts';
@@ -27,7 +28,8 @@ export async function passToLabel(
   if (nodes === null) return false;
   // Buffer the whole body, because the first node may not respond.
   const whole = body ?? (await readBody(request, limits.maxRequestBytes));
-  return atOneOf(place, nodes, (to) =>
+  const mayWrite = request.method !== 'GET' && !isReadOnly(caller);
+  return atOneOf(place, nodes, mayWrite, (to) =>
     requestProxy.pass({ to, client: caller, body: whole, request, response }),
   );
 }
@@ -41,7 +43,7 @@ export async function passSocketToLabel(
   head: Buffer,
 ): Promise<boolean> {
   const { secret } = await member();
-  return atOneOf(label, await findLabelled(label), (to) =>
+  return atOneOf(label, await findLabelled(label), false, (to) =>
     proxySocket(to, secret, tls, request, socket, head),
   );
 }
@@ -49,6 +51,7 @@ export async function passSocketToLabel(
 async function atOneOf(
   label: string,
   nodes: Awaited<ReturnType<FindLabelled>>,
+  mayWrite: boolean,
   pass: (to: Pick<ClusterMember, 'incarnation' | 'url'>) => Promise<void>,
 ): Promise<boolean> {
   if (nodes === null) return false;
@@ -59,7 +62,7 @@ async function atOneOf(
       return true;
     } catch (error) {
       if (!(error instanceof NodeGone)) throw error;
-      if (error.mayHaveBegun) throw error.asUnknown();
+      if (error.mayHaveBegun && mayWrite) throw error.asUnknown();
     }
   }
   throw new TidemarkError('UNAVAILABLE', `no compute node with the label '${label}' responds`, {

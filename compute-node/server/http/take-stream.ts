@@ -8,6 +8,7 @@ import { isTidemarkError } from '../../../src/base/errors.ts';
 import { SessionError } from '../../session/errors.ts';
 import { StoredSql } from '../../session/stored-sql.ts';
 import { connector } from '../../session/volume-sessions.ts';
+import { isReadOnly } from '../access/require.ts';
 import { passToLabel } from './at-label.ts';
 import type { BatonClaim } from './baton.ts';
 import type { Replacement, StreamLoss } from './baton-recovery.ts';
@@ -107,7 +108,7 @@ export function endQuietly(context: ServerContext, taken: HttpStream): void {
   context.httpStreams.end(taken).catch((error: unknown) => noteIfBug(context, error, 'closing a stream'));
 }
 
-/** Proxies the request. Returns false if the node is gone and has not received it. */
+/** Proxies the request. Returns false if the node is gone and cannot have written for it. */
 async function proxy(
   { requestProxy, logger }: ServerContext,
   { caller }: VolumeCall,
@@ -122,7 +123,7 @@ async function proxy(
   } catch (error) {
     if (!(error instanceof NodeGone)) throw error;
     logger.log('info', 'the compute node that owns a stream does not respond', { error });
-    if (error.mayHaveBegun) throw error.asUnknown();
+    if (error.mayHaveBegun && !isReadOnly(caller)) throw error.asUnknown();
     return false;
   }
 }

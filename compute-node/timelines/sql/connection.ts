@@ -238,8 +238,10 @@ export class TimelineConnection implements EngineConnection {
       await this.#perform({ sql: part.text, args: [], namedArgs: [], wantRows: false });
       return NO_LSN;
     } catch (error) {
-      if (!(error instanceof SqlFailure) || error.error.offset === null) throw error;
-      throw new SqlFailure({ ...error.error, offset: error.error.offset + part.offset });
+      if (!(error instanceof SqlFailure)) throw error;
+      // The new failure does not claim that nothing was committed, because the engine saw only this part.
+      const { offset } = error.error;
+      throw new SqlFailure({ ...error.error, offset: offset === null ? null : offset + part.offset });
     }
   }
 

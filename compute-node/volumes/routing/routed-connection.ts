@@ -21,6 +21,7 @@ import type {
   Step,
 } from '../../engine/api.ts';
 import { isReadBatch, isReadRequest } from '../../engine/classify-batch.ts';
+import { nothingWritten } from '../../engine/outcome.ts';
 import type { Peer } from '../../peers/messages.ts';
 import { BatchNotStarted } from '../../peers/remote-connection.ts';
 import type { ReadReplica } from './read-replicas.ts';
@@ -272,7 +273,7 @@ export class RoutedConnection implements EngineConnection {
           // Forget the cached primary, so that the next request looks it up.
           if (connection.hasEnded && this.#primary?.isHere === false)
             this.#locator.hasMoved(this.#name, null);
-          throw error;
+          throw this.#role === 'read' ? nothingWritten(error) : error;
         }
         batch.output?.discard();
         if (attempt > 1) await this.#locator.rest();

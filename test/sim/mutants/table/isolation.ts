@@ -71,9 +71,15 @@ export const ISOLATION_MUTANTS: readonly Mutant[] = [
   ),
   mutant(
     'evicted-commit-looks-undone',
-    'The running batch of an evicted stream has an unknown outcome.',
+    'The running batch of an evicted stream has an unknown outcome if it may have committed.',
     [SHARES, 'unknown outcome'],
     ['session/session-stream.ts', 'this.#isEvicted && request.length > 0', 'false'],
+  ),
+  mutant(
+    'stopped-script-looks-uncommitted',
+    'The engine calls a stopped batch uncommitted only if it has submitted no commit.',
+    ['test/integration/read-outcomes.test.ts', 'an evicted stream'],
+    ['engine/batch-run.ts', '!this.#hasCommitted && this.#large === null', 'true'],
   ),
   mutant(
     'evicted-stream-is-replaced',

@@ -113,6 +113,9 @@ describe('without a token', () => {
     expect(verdicts({ allowed }, { host: HERE, origin: 'https://other.example.com' })).toBe('no no');
     const advertiseUrl = 'https://db.example.com/';
     expect(verdicts({ advertiseUrl }, { host: 'db.example.com' })).toBe('yes yes');
+    expect(verdicts({ publicUrl: advertiseUrl }, { host: HERE, origin: 'https://db.example.com' })).toBe(
+      'yes yes',
+    );
     expect(verdicts({ advertiseUrl }, { host: HERE, origin: 'https://db.example.com' })).toBe('yes yes');
     expect(verdicts({ host: 'db.example.com' }, { host: 'DB.example.com:8080' })).toBe('yes yes');
     expect(verdicts({ allowed: ['*'] }, { host: 'any.example', origin: 'https://evil.example' })).toBe(
