@@ -1,4 +1,4 @@
-/** Runs a statement of the server's own on a client's connection. It does not count as usage. */
+/** Runs a statement of the server's own on a client's connection. It commits nothing, and does not count as usage. */
 import { type BatchEvent, type EngineConnection, SqlFailure, type SqlValue } from '../engine/api.ts';
 
 export type Rows = readonly (readonly SqlValue[])[];
@@ -15,7 +15,7 @@ export async function ownQuery(
     onEvent: (event) => void events.push(event),
     onReconnect,
   });
-  for (const event of events) if (event.kind === 'step-error') throw new SqlFailure(event.error);
+  for (const event of events) if (event.kind === 'step-error') throw new SqlFailure(event.error, true);
   return events.flatMap((event) => (event.kind === 'rows' ? event.rows : []));
 }
 

@@ -127,7 +127,9 @@ class RestrictedConnection extends WrappedConnection {
     try {
       return await super.runScript(sql, options);
     } catch (error) {
-      throw error instanceof SqlFailure ? new SqlFailure(this.#explain(error.error)) : error;
+      throw error instanceof SqlFailure
+        ? new SqlFailure(this.#explain(error.error), error.isUncommitted)
+        : error;
     }
   }
 

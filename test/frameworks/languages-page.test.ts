@@ -73,6 +73,11 @@ it.runIf(hasPackages).each([
   expect(await query('SELECT * FROM tag')).toEqual([1]);
 });
 
+it.runIf(hasPackages)('Knex with a setting in the URL', async () => {
+  const code = example('Knex').replace('/main', '/main~query_only=on');
+  await expect(run(NODE, code)).rejects.toThrow('SQLITE_READONLY');
+});
+
 it.runIf(hasPackages)('TypeORM', () => run(NODE, example('TypeORM')));
 
 it.runIf(hasPackages)('TypeORM without --public-url is told of the parameter, which works', async () => {

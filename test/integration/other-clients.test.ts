@@ -59,6 +59,20 @@ describe.each([
     expect((await postJson(url, { statements: ['SELECT x'] })).body[0].error.code).toBe('SQLITE_ERROR');
   });
 
+  it('every client keeps the child rows with a setting in its URL', async () => {
+    await go(url, 'CREATE TABLE street (city REFERENCES city ON DELETE CASCADE)');
+    await go(url, 'REPLACE INTO city VALUES (7, 0)');
+    await go(url, 'INSERT INTO street VALUES (7)');
+    await expect(jdbc(url, 'PRAGMA foreign_keys = OFF')).rejects.toThrow('~foreign_keys=off');
+    const lasting = url.replace(/\/$/, '~foreign_keys=off/');
+    for (const client of [jdbc, go, python]) await client(lasting, 'REPLACE INTO city VALUES (7, 1)');
+    await jdbc(`${lasting}jdbc`, 'REPLACE INTO city VALUES (7, 2)');
+    expect(await jdbc(url, 'SELECT * FROM street')).toEqual([[7]]);
+    await go(url, 'REPLACE INTO city VALUES (7, 3)');
+    expect(await jdbc(url, 'SELECT * FROM street')).toEqual([]);
+    await go(url, 'DROP TABLE street');
+  });
+
   it('the JDBC driver cannot begin a transaction', async () => {
     await expect(jdbc(url, 'BEGIN')).rejects.toThrow('left a transaction open');
   });

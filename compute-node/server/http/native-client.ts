@@ -27,7 +27,7 @@ const FOREIGN_KEYS = 'tidemark-foreign-keys';
 const BATON = 'tidemark-baton';
 
 /** The remedy for a client whose origin is unknown. */
-export const ORIGIN_ADVICE = `behind a proxy, start the compute nodes with --public-url, or add ?${ORIGIN}=PROXY-URL to the client's URL`;
+const ORIGIN_ADVICE = `behind a proxy, start the compute nodes with --public-url, or add ?${ORIGIN}=PROXY-URL to the client's URL`;
 
 export interface NativeClient {
   /** The scheme, host and port that the client uses, or null if they are unknown (invariant 2). */
