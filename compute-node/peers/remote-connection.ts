@@ -284,12 +284,15 @@ export class RemoteConnection implements EngineConnection {
 function settle(run: RemoteRun, end: BatchEnd): void {
   const { program: batch, wasAutocommit, isUncommitted, failure, resolve, reject } = run;
   if (end.kind === 'refused') reject(new BatchNotStarted(deserializeError(end.error), end.next));
-  else if (end.kind === 'failed') {
-    const error = failure === null || isUnknown(end) ? deserializeError(end.error) : failure.error;
+  else if (end.kind === 'failed' && (failure === null || isUnknown(end))) {
+    const error = deserializeError(end.error);
     reject(error instanceof SqlFailure ? new SqlFailure(error.error, isUncommitted) : error);
-  } else if (failure === null) resolve(end);
-  else
-    reject(!isUncommitted && mayCommit(batch, wasAutocommit) ? outcomeUnknown(failure.error) : failure.error);
+  } else if (failure !== null) {
+    // A script that SQLite has failed has run its earlier statements.
+    const hasRun = end.kind !== 'failed' || end.error.kind === 'sql';
+    const isInDoubt = hasRun && !isUncommitted && mayCommit(batch, wasAutocommit);
+    reject(isInDoubt ? outcomeUnknown(failure.error) : failure.error);
+  } else if (end.kind !== 'failed') resolve(end);
 }
 
 /** An unknown outcome takes precedence over the reason why the client cancelled the batch. */

@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
 import { stepOf } from '../../../../compute-node/features/diff/engine-side.ts';
+import { NOTHING_OPEN } from '../../../../compute-node/peers/messages.ts';
 import { RemoteConnection } from '../../../../compute-node/peers/remote-connection.ts';
 import { TidemarkError } from '../../../../src/base/errors.ts';
 
@@ -13,5 +14,24 @@ it.each([
   const running = connection.run([stepOf({ sql, args: [] }, 0)], options);
   stopper.abort();
   connection.onLinkLost(new TidemarkError('UNAVAILABLE', 'the link broke'));
+  await expect(running).rejects.toMatchObject({ code });
+});
+
+it.each([
+  [{ isUncommitted: true }, 'INTERRUPTED'],
+  [{ isUncommitted: false }, 'OUTCOME_UNKNOWN'],
+  [{}, 'OUTCOME_UNKNOWN'],
+])('ends a cancelled script that fails midway, with the receipt %j, with %s', async (proof, code) => {
+  const connection = new RemoteConnection({ send: () => {}, onClosed: () => {} }, 1, 'main');
+  const stopper = new AbortController();
+  const running = connection.runScript('DELETE FROM t; SELECT x', {
+    consistency: 'strong',
+    signal: stopper.signal,
+  });
+  stopper.abort();
+  const error = { code: 'SQLITE_ERROR', message: 'no such column', extendedCode: null, offset: null };
+  const end = { kind: 'failed', error: { kind: 'sql', error } } as const;
+  const receipt = { volume: 'id' as never, ...proof };
+  connection.onMessage({ kind: 'ended', connection: 1, run: 1, end, receipt, state: NOTHING_OPEN });
   await expect(running).rejects.toMatchObject({ code });
 });
