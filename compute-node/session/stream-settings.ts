@@ -12,6 +12,7 @@ import { firstWords } from '../engine/sql/words.ts';
 import { SessionError } from './errors.ts';
 import { enforcesForeignKeys, type OwnQuery } from './own-query.ts';
 import {
+  MAY_SET,
   NO_SETTINGS,
   pragmaText,
   type Settings,
@@ -21,7 +22,8 @@ import {
 import { keysWithActions, type RebuildGuard, type RebuildStep, rebuildSteps } from './rebuild-guard.ts';
 import type { RequestText } from './transaction-effect.ts';
 
-const MAY_MATTER = /\b(?:pragma|table|temp|temporary)\b/i;
+/** Another compute node may know of a lost setting, for which a change of a table matters. */
+const MAY_REBUILD = /\b(?:pragma|table|temp|temporary)\b/i;
 const MAY_LEAVE_STATE = /\b(?:pragma|temp|temporary)\b/i;
 const MAY_SET_KEYS = /\bforeign_keys\W?\s*[-=(/]/i;
 const OFF = pragmaText('foreign_keys', false);
@@ -86,7 +88,8 @@ export class StreamSettings {
 
   /** SQLite applies many PRAGMAs when it prepares them, even if that fails. */
   notePrepared(sql: string): void {
-    const isNative = this.#client.kind === 'native' || this.#client.kind === 'proxied';
+    // The native client refuses every other statement that leaves state.
+    const isNative = this.#client.kind === 'native';
     this.isChanged ||= !DATA_VERB.test(sql) && (isNative ? MAY_SET_KEYS : MAY_LEAVE_STATE).test(sql);
   }
 
@@ -94,10 +97,13 @@ export class StreamSettings {
   concerns(request: RequestText): boolean {
     this.#stepsAtEnd = null;
     if (this.#unused.size > 0 || (this.#client.guard?.stage ?? 'none') !== 'none') return true;
-    if (typeof request === 'string') return MAY_MATTER.test(request);
-    return request.some(({ statement: { sql } }) => !DATA_VERB.test(sql) && MAY_MATTER.test(sql));
+    const usual = this.initial.size > 0 ? MAY_LEAVE_STATE : MAY_SET;
+    const words = this.#client.kind === 'proxied' ? MAY_REBUILD : usual;
+    if (typeof request === 'string') return words.test(request);
+    return request.some(({ statement: { sql } }) => !DATA_VERB.test(sql) && words.test(sql));
   }
 
+  /** Decides on a batch or script before it runs, and records its settings. */
   async decide(request: RequestText, isAutocommit: boolean, query: OwnQuery): Promise<SettingsVerdict> {
     const { kind, guard } = this.#client;
     const scripts = typeof request === 'string' ? [request] : request.map(({ statement }) => statement.sql);
