@@ -67,7 +67,7 @@ import type { Previews } from './features/previews/previews.ts';
 import { VolumeList } from './features/tenants/list/volume-list.ts';
 import { readPurpose } from './features/tenants/purpose.ts';
 import type { NodeUsage } from './features/tenants/usage/usage.ts';
-import { PageEraser } from './timelines/page-eraser.ts';
+import { PageEraser } from './timelines/forget/page-eraser.ts';
 import { httpPrimaryAccess } from './timelines/primary-access.ts';
 import type { TimelinesOnNode } from './timelines/timelines.ts';
 import type { CatalogEntry, NewVolumeSettings } from './volumes/catalog.ts';

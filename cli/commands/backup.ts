@@ -1,7 +1,7 @@
 /** `tidemark backup` shows how current the backups are, lists them, and verifies that they restore. */
 import type { Command } from 'commander';
 import { openArchive } from '../../compute-node/features/backup/archive/archive.ts';
-import { summaryOf } from '../../compute-node/features/backup/archive/summary.ts';
+import { listEntryOf, summaryOf } from '../../compute-node/features/backup/archive/summary.ts';
 import { tryRebuild } from '../../compute-node/features/backup/restore/rebuild.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { AdminClient } from '../../client/remote/admin.ts';
@@ -22,6 +22,7 @@ import {
 import { addPageOptions, nextPageText, type PageFlags } from './page-options.ts';
 import { addTargetOptions, targetOf } from './target-options.ts';
 import { locate } from '../../client/remote/locate.ts';
+import { WITHOUT_LIVES } from '../../compute-node/features/backup/restore/read-holders.ts';
 
 interface VerifyFlags extends BackupFlags {
   readonly volume?: string;
@@ -68,7 +69,7 @@ export function addBackupCommand(program: Command, context: CliContext): void {
     .action(async (url: string | undefined, flags: BackupFlags) => {
       const opened = url === undefined ? null : await openArchive(url, await mastersOf(flags, context));
       const backups =
-        (await opened?.archive.survey(null))?.map(summaryOf) ??
+        (await opened?.archive.survey(null))?.map(listEntryOf) ??
         (await (await clientOf(flags, context)).list());
       stdout.write(flags.json === true ? json({ backups }) : backupListText(backups, style));
     });
@@ -152,7 +153,7 @@ async function trialsHere(url: string, flags: VerifyFlags, context: CliContext):
           tryRebuild({
             url,
             masters,
-            selection: { name, id, pointInTime: null },
+            selection: { ...WITHOUT_LIVES, name, id, pointInTime: null },
             readsAll: true,
             signal,
             onProgress,

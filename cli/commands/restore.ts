@@ -46,6 +46,7 @@ import { EXIT_FAILURE } from '../terminal/exit.ts';
 interface RestoreFlags extends BackupFlags {
   readonly file?: string;
   readonly id?: string;
+  readonly fromCluster?: string;
   readonly force?: boolean;
   readonly check: boolean;
   readonly dryRun?: boolean;
@@ -83,10 +84,13 @@ export function addRestoreCommand(program: Command, context: CliContext): void {
     .option('--force', 'overwrite the file if it exists')
     .option('--no-check', "skip SQLite's integrity check")
     .option('--id <ID>', 'id of the backup, if several volumes have had this name')
+    .option('--from-cluster <ID>', 'cluster whose backups to take, if several have used the store')
     .option('--dry-run', 'without a target: show what would be restored, and change nothing')
     .option('--jobs <N>', `without a target: how many volumes to restore at once (default: ${DEFAULT_JOBS})`)
     .action(async (address: string, source: string, volume: string | undefined, flags: RestoreFlags) => {
-      const { file } = flags;
+      const { file, fromCluster } = flags;
+      if (fromCluster === '')
+        throw new TidemarkError('BAD_REQUEST', '--from-cluster needs the id of a cluster');
       const into = volume ?? file;
       if (into === undefined) return recoverAll(parseLocation(address).url, source, flags, context);
       if (flags.dryRun === true || flags.jobs !== undefined || source.includes('*')) {
@@ -100,7 +104,7 @@ export function addRestoreCommand(program: Command, context: CliContext): void {
         });
       }
       const { url } = parseLocation(address);
-      const selection = { ...splitPointInTime(source), id: flags.id ?? null };
+      const selection = { ...splitPointInTime(source), id: flags.id ?? null, fromCluster };
       checkVolume(selection.name);
       const startedMs = performance.now();
       const { id, state, sizeBytes, notes } = await withProgress(context, source, (onProgress) =>
@@ -155,19 +159,22 @@ async function toVolume(
   const admin = new AdminClient(target);
   const client = new BackupClient(admin);
   // This request also checks that the cluster is up and accepts the token before the long work starts.
-  const { tenantId, refusal } = await client.nameState(volume).then(
+  const { clusterId, tenantId, refusal } = await client.nameState(volume).then(
     (state) => ({ ...state, refusal: null }),
     async (error: unknown) => {
       if (!isTidemarkError(error) || !ONLY_IMPORTS.includes(error.code)) throw error;
-      return { tenantId: await listedTenantId(admin, volume), refusal: error.message };
+      return { clusterId: undefined, tenantId: await listedTenantId(admin, volume), refusal: error.message };
     },
   );
   const own = await client.status().catch(() => null);
-  if (own?.url === url) return client.restore(selection, volume, restore.isChecked, onProgress);
+  // A compute node that does not report its cluster would ignore the choice of one.
+  if (own?.url === url && (selection.fromCluster === undefined || own.clusterId !== undefined))
+    return client.restore(selection, volume, restore.isChecked, onProgress);
   const masters = await mastersOf(flags, context);
+  const viewed = { ...selection, ownCluster: clusterId ?? own?.clusterId };
   const isOwnName = volume === selection.name;
   return interruptible((signal) =>
-    withRebuilt({ ...restore, masters, signal, isOwnName }, async (rebuilt, source) => {
+    withRebuilt({ ...restore, selection: viewed, masters, signal, isOwnName }, async (rebuilt, source) => {
       const { sizeBytes, foreignKeys, notes } = rebuilt;
       // The compute node abandons the load when the request breaks off.
       const sender = new AdminClient(target, signal);
@@ -208,14 +215,15 @@ async function recoverAll(
   context: CliContext,
 ): Promise<void> {
   const { stdout, stderr } = context;
-  const selection = { ...splitPointInTime(source), id: null };
+  const selection = { ...splitPointInTime(source), id: null, fromCluster: flags.fromCluster };
   if (!isVolumePattern(selection.name)) checkVolume(selection.name);
   const jobs = Number(flags.jobs ?? DEFAULT_JOBS);
   if (!Number.isInteger(jobs) || jobs < 1 || jobs > MAX_JOBS)
     throw new TidemarkError('BAD_REQUEST', `--jobs must be a whole number from 1 to ${MAX_JOBS}`);
   if (flags.id !== undefined || flags.force === true) {
     throw new TidemarkError('BAD_REQUEST', '--id and --force need a target', {
-      nextStep: 'Specify one volume, and then either the new volume or --file FILE.',
+      nextStep:
+        'Specify one volume, and then either the new volume or --file FILE. To choose among clusters, use --from-cluster.',
     });
   }
   const { json = false, dryRun: isDryRun = false, check: isChecked } = flags;
@@ -225,7 +233,7 @@ async function recoverAll(
   const { recoverVolumes } = await import('../recovery/recover-volumes.ts');
   const bar = new ProgressBar(stderr, 'Volumes', 'rows');
   const onOutcome = (outcome: VolumeOutcome, done: number, total: number): void => {
-    if (!json && outcome.state !== 'present' && outcome.state !== 'dropped') {
+    if (!json && (outcome.notes.length > 0 || !['present', 'dropped'].includes(outcome.state))) {
       bar.clear();
       (outcome.state === 'failed' ? stderr : stdout).write(outcomeLines(outcome));
     }

@@ -4,16 +4,8 @@
  */
 import type { BackupClient } from '../../client/remote/backups.ts';
 import { type Archive, openArchive } from '../../compute-node/features/backup/archive/archive.ts';
-import {
-  type ChosenState,
-  chooseAmong,
-  severalVolumes,
-} from '../../compute-node/features/backup/restore/choose.ts';
-import {
-  type Holder,
-  livingHolders,
-  readHolders,
-} from '../../compute-node/features/backup/restore/holders.ts';
+import { type ChosenState, chooseAmong } from '../../compute-node/features/backup/restore/choose.ts';
+import { type Holder, historiesOf } from '../../compute-node/features/backup/restore/holders.ts';
 import {
   type IndexedVolume,
   isMissing,
@@ -28,6 +20,16 @@ import { nodeClock } from '../../src/adapters/clock.ts';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { purposeByName } from '../../src/register/purpose.ts';
 import type { VolumeOutcome } from './report.ts';
+import {
+  notesOnOtherClusters,
+  presentHolders,
+  severalVolumes,
+  tenantHolders,
+} from '../../compute-node/features/backup/restore/candidates.ts';
+import { readHolders, readLives } from '../../compute-node/features/backup/restore/read-holders.ts';
+import { withoutKeeperSuffix } from '../../compute-node/timelines/keepers.ts';
+import { chooseHistory, isNamed } from '../../src/backup/succession.ts';
+import { formatPointInTime } from '../../src/timeline/point-in-time.ts';
 
 /** The name in `selection` is the pattern. */
 export interface Recovery extends Omit<RebuildOptions, 'onProgress'> {
@@ -45,23 +47,25 @@ interface Run extends Recovery {
 
 type Outcome = Omit<VolumeOutcome, 'name'>;
 
-/** How releases that backed up keepers named them. */
-const OLDER_KEEPER = /-kept-\w{6}$/;
-
 /** Returns an outcome for each matching name in the store or its index, by name. One volume's failure does not stop the others. */
 export async function recoverVolumes(recovery: Recovery): Promise<readonly VolumeOutcome[]> {
   const { url, masters, selection, client, signal } = recovery;
   const { archive } = await openArchive(url, masters);
-  const run = {
-    ...recovery,
-    archive,
-    rebuilder: new SharedRebuilder(),
-    nowMicros: nodeClock.now().wallMicros,
-  };
+  const rebuilder = new SharedRebuilder();
+  const nowMicros = nodeClock.now().wallMicros;
   try {
     // A wrong address or token thus fails once, and not for each volume.
     const { clusterId } = await client.nameState(selection.name.replaceAll('*', 'x'));
-    const indexed = await readIndexedVolumes(archive, clusterId);
+    const { fromCluster } = selection;
+    const lives = await readLives(archive);
+    if (fromCluster !== undefined && ![...lives.keys()].some((id) => id?.startsWith(fromCluster))) {
+      throw new TidemarkError('NO_BACKUP', `${url} has no backup from cluster ${fromCluster}`, {
+        nextStep: `The clusters that have used it are: ${[...lives.keys()].join(', ') || 'none'}.`,
+      });
+    }
+    const view = { ownCluster: clusterId, isRecovery: true, lives };
+    const run = { ...recovery, archive, rebuilder, nowMicros, selection: { ...selection, ...view } };
+    const indexed = await readIndexedVolumes(archive, clusterId, fromCluster);
     const known = new Set([...(await archive.names()), ...indexed.keys()]);
     const names = [...known].filter((name) => matchesVolume(selection.name, name));
     if (names.length === 0) {
@@ -85,31 +89,40 @@ export async function recoverVolumes(recovery: Recovery): Promise<readonly Volum
     await Promise.all(Array.from({ length: recovery.jobs }, work));
     return outcomes.sort((a, b) => (a.name < b.name ? -1 : 1));
   } finally {
-    await run.rebuilder.close();
+    await rebuilder.close();
     archive.store.close();
   }
 }
 
 async function recoverOne(run: Run, name: string, indexed: IndexedVolume | undefined): Promise<Outcome> {
-  const { archive, client } = run;
-  const [holders, target] = await Promise.all([readHolders(archive, name), client.nameState(name)]);
+  const { archive, client, selection } = run;
+  const [holders, target] = await Promise.all([
+    readHolders(archive, name, selection),
+    client.nameState(name),
+  ]);
   if (indexed !== undefined && isMissing(indexed, holders)) return outcomeOfMissing(indexed, target);
-  const living = livingHolders(holders);
-  // The new cluster may already back up its own volume of that name to the same store.
-  const lost = living.filter(({ clusterId }) => clusterId !== target.clusterId);
-  const [holder, ...others] = lost.length > 0 ? lost : living;
+  if (
+    holders.some(({ clusterId, tenantId }) => tenantId === target.tenantId && clusterId !== target.clusterId)
+  )
+    return outcomeOfPresent(run);
+  if (selection.fromCluster !== undefined && !holders.some((one) => isNamed(one, selection)))
+    return { state: 'skipped', notes: ['only other clusters have a backup of it'] };
+  const present = (selection.pointInTime === null ? presentHolders : tenantHolders)(name, holders, selection);
+  const [holder, ...others] = present.filter(({ droppedAtMicros }) => droppedAtMicros === null);
   if (holder === undefined) {
     if (holders.some(({ droppedAtMicros }) => droppedAtMicros !== null))
-      return { state: 'dropped', notes: [] };
+      return {
+        state: 'dropped',
+        notes: present.slice(0, 1).flatMap((one) => notesOnOtherClusters(one, holders)),
+      };
     throw new TidemarkError(
       'NO_BACKUP',
       `the backup has nothing of the volume that was named '${name}' last`,
     );
   }
-  if ([holder, ...others].some(({ tenantId }) => tenantId === target.tenantId))
-    return { state: 'present', notes: [] };
+  if ([holder, ...others].some(({ tenantId }) => tenantId === target.tenantId)) return outcomeOfPresent(run);
   if (others.length > 0) throw severalVolumes(name, holders);
-  const reason = reasonToSkip(holder, target.droppedTenantId);
+  const reason = reasonToSkip(holder, holders, target.droppedTenantId);
   if (reason !== null)
     return { state: 'skipped', notes: [`${reason}; to restore it, give its name as the target too`] };
   if (holder.hasDamagedRecord) {
@@ -127,15 +140,24 @@ async function recoverOne(run: Run, name: string, indexed: IndexedVolume | undef
   }
   const chosen = await choose(run, holder, holders);
   const { id } = chosen.survey.archive;
-  if (run.isDryRun) return { state: 'planned', id, notes: profileOfRecovery(chosen.survey, holders).losses };
+  if (run.isDryRun)
+    return {
+      state: 'planned',
+      id,
+      notes: [...chosen.notes, ...profileOfRecovery(chosen.survey, holders).losses],
+    };
   const options = { ...run, selection: { ...run.selection, name } };
   return run.rebuilder.with(chosen, options, async (rebuilt, source) => {
-    const notes = [
-      ...rebuilt.notes,
-      ...(await client.install(name, rebuilt, source, { tenantId: target.tenantId })),
-    ];
+    const more = await client.install(name, rebuilt, source, { tenantId: target.tenantId });
+    const notes = [...new Set([...chosen.notes, ...rebuilt.notes, ...more])];
     return { state: 'restored', id, ...rebuilt.state, bytes: rebuilt.sizeBytes, notes };
   });
+}
+
+function outcomeOfPresent({ selection: { pointInTime } }: Run): Outcome {
+  if (pointInTime === null) return { state: 'present', notes: [] };
+  const note = `${formatPointInTime(pointInTime)} was not restored, because the volume exists; give a target to get that state as a new volume`;
+  return { state: 'present', notes: [note] };
 }
 
 function outcomeOfMissing({ name, tenantId }: IndexedVolume, target: NameState): Outcome {
@@ -151,25 +173,30 @@ function choose(
   holder: Holder,
   all: readonly Holder[],
 ): Promise<ChosenState> {
-  const { pointInTime } = selection;
   const { name, volume } = holder.archive.place;
-  const id = pointInTime === null ? holder.archive.id : null;
-  return chooseAmong(
-    archive,
-    all,
-    { name, pointInTime, id, owner: { volume, tenantId: holder.tenantId } },
-    nowMicros,
-  );
+  const owner = { volume, tenantId: holder.tenantId };
+  return chooseAmong(archive, all, { ...selection, name, owner }, nowMicros);
 }
 
 function reasonToSkip(
   { archive, label, tenant, tenantId }: Holder,
+  all: readonly Holder[],
   droppedTenantId: string | null,
 ): string | null {
   if (tenantId === droppedTenantId) return 'the volume has been dropped in this cluster';
   const { name } = archive.place;
-  const isCopy = purposeByName(name) !== 'user' || (OLDER_KEEPER.test(name) && label?.snapshots.length === 1);
-  return tenant === null && isCopy
+  // Naming a cluster settles a doubt, but does not undo an erasure that is beyond doubt.
+  const current = chooseHistory(name, historiesOf(all), {}).current.filter(
+    (one) => one.tenantId === tenantId,
+  );
+  if (current.every(({ isDropped }) => isDropped))
+    return `the volume has been dropped in cluster ${current[0]?.clusterId}`;
+  const kept = withoutKeeperSuffix(name);
+  const [snapshot, ...others] = label?.snapshots ?? [];
+  const isTemporary = tenant === null || (label?.hasExpiry === true && !tenant.state.deleteProtection);
+  if (kept !== name && snapshot !== undefined && others.length === 0 && isTemporary)
+    return `it holds the snapshot ${kept}@${snapshot.name}, which stays in the backup`;
+  return tenant === null && purposeByName(name) !== 'user'
     ? 'the name is that of a copy which an earlier release made for itself'
     : null;
 }

@@ -44,14 +44,17 @@ export function backupStatusText(status: BackupStatus, style: Style): string {
 
 export function backupListText(backups: readonly BackupSummary[], style: Style): string {
   if (backups.length === 0) return 'No backups were found.\n';
+  const isShared = new Set(backups.flatMap(({ clusterId }) => clusterId ?? [])).size > 1;
   const rows = backups.map((backup) => [
     backup.name,
     backup.id,
     ...cells(backup, style),
     backup.droppedAtMicros === null ? '' : second(backup.droppedAtMicros),
     printable(backup.snapshots.join(' ')),
+    ...(isShared ? [printable(backup.clusterId ?? '')] : []),
   ]);
-  const table = tableText(['volume', 'id', ...COLUMNS, 'dropped', 'snapshots'], rows, new Set([4]), style);
+  const headings = ['volume', 'id', ...COLUMNS, 'dropped', 'snapshots', ...(isShared ? ['cluster'] : [])];
+  const table = tableText(headings, rows, new Set([4]), style);
   return table + backups.flatMap((backup) => problems(backup, style)).join('');
 }
 

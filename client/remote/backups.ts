@@ -80,7 +80,7 @@ export class BackupClient {
   }
 
   async restore(
-    { name: volume, pointInTime, id }: RestoreSelection,
+    { name: volume, pointInTime, id, fromCluster }: RestoreSelection,
     name: string,
     check: boolean,
     onProgress: (progress: RestoreProgress) => void,
@@ -89,7 +89,7 @@ export class BackupClient {
     let cause: unknown;
     try {
       for await (const line of this.#admin.lines('POST /-/restores', {
-        body: { volume, at, id, name, check },
+        body: { volume, at, id, fromCluster, name, check },
       })) {
         if (line.done === true) return line.restored;
         onProgress(line);

@@ -19,7 +19,8 @@ import { Cleanup, END_OF_HISTORY, isNamed } from './cleanup.ts';
 import { Sweep } from './sweep.ts';
 import type { ComputeContext } from './context.ts';
 import { keptSnapshots } from './keepers.ts';
-import { changeRetention, isClonePin, isSnapshotPin } from './pins/pins.ts';
+import { lifetimeOf } from './lifetime.ts';
+import { changeRetention } from './pins/pins.ts';
 import { requireUnprotected } from '../../src/register/tenant.ts';
 
 /** A connection closes shortly after its client got the last response. A drop waits this long for that. */
@@ -88,14 +89,16 @@ export class Drops {
   async expire(named: NamedVolume, nowMicros: number): Promise<void> {
     const { backups, directory, logger } = this.#context;
     const { name, volume } = named;
-    const isDue = ({ dropped, expiresAtMicros = Number.POSITIVE_INFINITY, pins }: RetentionValue): boolean =>
-      !dropped && expiresAtMicros <= nowMicros && !pins.some((pin) => isClonePin(pin) || isSnapshotPin(pin));
+    const isDue = (retention: RetentionValue): boolean =>
+      !retention.dropped &&
+      lifetimeOf({ retention }).expires &&
+      (retention.expiresAtMicros ?? 0) <= nowMicros;
     let retention = await readRetention(directory.registers, named);
     if (isDue(retention)) {
       const judgedMicros = retention.expiresAtMicros;
-      if ((await directory.lookup(name))?.tenant?.deleteProtection === true) return;
-      const { kind, manager } = await directory.settings.readMode(volume);
-      if (kind !== 'writable' || manager !== null) return;
+      const isProtected = (await directory.lookup(name))?.tenant?.deleteProtection;
+      const settings = { mode: await directory.settings.readMode(volume) };
+      if (!lifetimeOf({ settings, retention, isProtected }).expires) return;
       if ((await keptSnapshots(this.#context, named)).length > 0) return;
       const isBackedUp = (await backups?.catchUpAnywhere(name)) ?? true;
       // Several nodes may get here at once. Only the one that makes the mark reports the drop.

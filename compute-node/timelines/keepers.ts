@@ -35,6 +35,15 @@ export function keeperName(name: string, keeper: VolumeId): string {
   return `${name.slice(0, STEM_CHARS)}-kept-${keeper.slice(0, 6)}`;
 }
 
+/** Returns the name that a keeper's name was made from, which may be shortened. Other names stay as they are. */
+export function withoutKeeperSuffix(name: string): string {
+  return name.replace(KEEPER_NAME, '');
+}
+
+export function isKeeperNameOf(name: string, other: string): boolean {
+  return KEEPER_NAME.test(other) && withoutKeeperSuffix(other) === name.slice(0, STEM_CHARS);
+}
+
 /** Returns the snapshots from before the name's resets that have not been dropped. */
 export async function keptSnapshots(
   context: Pick<ComputeContext, 'directory' | 'readMode'>,

@@ -14,6 +14,7 @@ import type { ComputeContext } from './context.ts';
 import type { Drops } from './drops.ts';
 import { releaseIfAbandoned } from './keepers.ts';
 import { originOf, readNameLineage } from './origin.ts';
+import { type Lifetime, lifetimeOf } from './lifetime.ts';
 
 const END_OF_TIME_MICROS = Number.MAX_SAFE_INTEGER;
 
@@ -35,7 +36,7 @@ export class LeftoverCopies {
   async refresh(): Promise<void> {
     const { listing, settings } = this.#context.directory;
     await settings.cached.refresh();
-    if (this.#copies.size > 0 || [...this.#changed].some((volume) => this.#isCopy(volume)))
+    if (this.#copies.size > 0 || [...this.#changed].some((volume) => this.#lifetimeOf(volume).beganAsCopy))
       await listing.refresh();
   }
 
@@ -44,7 +45,7 @@ export class LeftoverCopies {
     if (this.#isSettled && this.#changed.size === 0) return;
     const { listing } = this.#context.directory;
     for (const volume of this.#changed) {
-      if (listing.named(volume) !== null && this.#isCopy(volume)) this.#copies.add(volume);
+      if (listing.named(volume) !== null && this.#lifetimeOf(volume).beganAsCopy) this.#copies.add(volume);
       else this.#copies.delete(volume);
     }
     this.#changed.clear();
@@ -65,12 +66,13 @@ export class LeftoverCopies {
     let succeeded: ReadonlySet<VolumeId> | undefined;
     for (const volume of this.#copies) {
       const named = listing.named(volume);
-      if (named === null || !this.#isTemporary(volume)) continue;
+      if (named === null || !this.#lifetimeOf(volume).isCopy) continue;
       const { keeps } = originOf(settings.listed(volume).mode);
       if (keeps !== undefined && listing.named(keeps.successor) !== null) continue;
       let source = this.#parentOf(volume);
       let depth = 0;
-      for (; source !== null && this.#isTemporary(source); depth += 1) source = this.#parentOf(source);
+      for (; source !== null && this.#copies.has(source) && this.#lifetimeOf(source).isCopy; depth += 1)
+        source = this.#parentOf(source);
       if (source === null || listing.retention(source)?.dropped !== true) continue;
       succeeded ??= await this.#succeededVolumes();
       if (!(await this.#lineageOf(source)).some((one) => succeeded?.has(one))) found.push({ named, depth });
@@ -93,14 +95,9 @@ export class LeftoverCopies {
     return [...(await readNameLineage({ ...this.#context, readMode }, volume)).volumes];
   }
 
-  #isCopy(volume: VolumeId): boolean {
-    const { purpose = 'user', mode } = this.#context.directory.settings.listed(volume);
-    return purpose !== 'user' || originOf(mode).keeps !== undefined;
-  }
-
-  #isTemporary(volume: VolumeId): boolean {
-    const { listing } = this.#context.directory;
-    return this.#copies.has(volume) && listing.retention(volume)?.expiresAtMicros !== undefined;
+  #lifetimeOf(volume: VolumeId): Lifetime {
+    const { listing, settings } = this.#context.directory;
+    return lifetimeOf({ settings: settings.listed(volume), retention: listing.retention(volume) });
   }
 
   /** All versions of a manifest name the same parent, so an uncommitted one will do. */

@@ -33,6 +33,8 @@ export interface VolumeOrigin {
   readonly first?: VolumeId;
   /** Present in a volume that was restored under another name: the first volume of the original's name. */
   readonly copyOf?: VolumeId;
+  /** Present in a volume that existed before it received a restore: when that restore ended. */
+  readonly adoptedAtMicros?: number;
   readonly isMasked?: boolean;
   /** True if the volume was made with `--reset`, which declares it disposable. */
   readonly isResettable?: boolean;

@@ -30,6 +30,8 @@ export interface BackupLimits {
   readonly restMs: number;
   /** The interval between scans for volumes that have no primary and whose backup is behind. */
   readonly sweepMs: number;
+  /** The interval between signs of life in a store that another cluster has used. It may be infinite. */
+  readonly lifeMs: number;
   /** The delay before a retry. */
   readonly retryMs: number;
   /** How long a drop, a restore or the end of an epoch waits for the store. */
@@ -50,6 +52,7 @@ export const DEFAULT_BACKUP_LIMITS: BackupLimits = {
   surveyMs: 3_600_000,
   restMs: 7 * DAY_MS,
   sweepMs: 30_000,
+  lifeMs: 10_000,
   retryMs: 1_000,
   timeoutMs: 5_000,
 };

@@ -49,6 +49,16 @@ export function isOfTenant(named: Parameters<typeof tenantOf>[0] | null, tenant?
   return tenant === undefined || (named !== null && tenantOf(named).id === tenant);
 }
 
+/** Adds the revocations that another state of the same tenant has. */
+export function withRevocationsOf(other: Tenant | undefined, tenant: Tenant): Tenant {
+  const { tokens } = tenant;
+  if (tokens === null || other?.tokens?.identity !== tokens.identity) return tenant;
+  return {
+    ...tenant,
+    tokens: { ...tokens, generation: Math.max(tokens.generation, other.tokens.generation) },
+  };
+}
+
 export function volumeProtected(name: string): TidemarkError {
   return new TidemarkError('VOLUME_PROTECTED', `volume '${name}' is protected against dropping`, {
     nextStep: `Run \`tidemark unprotect ${name}\` first.`,

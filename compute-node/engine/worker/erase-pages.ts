@@ -1,5 +1,5 @@
 /**
- * Overwrites pages beyond the database's end with zeros, in one MTR (timelines/page-eraser.ts says
+ * Overwrites pages beyond the database's end with zeros, in one MTR (timelines/forget/page-eraser.ts says
  * why).
  *
  * Invariants

@@ -25,7 +25,6 @@ import { BackgroundTask } from './upload/background-task.ts';
 import type { BackupContext } from './upload/context.ts';
 import { VolumeBackup } from './upload/volume-backup.ts';
 import { backupNameOf } from './upload/volume-facts.ts';
-import { isListedTemporary, isTemporary } from './upload/temporary.ts';
 import { TenantRecords } from './upload/tenant-records.ts';
 
 export interface BackupsOptions extends Omit<SweepOptions, 'retention'> {
@@ -40,15 +39,27 @@ export class Backups implements VolumeWatcher, BackupHooks {
   readonly #sweep: BackupSweep;
   readonly #records: TenantRecords;
   readonly #sweeping: BackgroundTask;
+  readonly #clock: RetentionClock;
+  readonly #showingLife: BackgroundTask;
 
   constructor(options: BackupsOptions) {
-    this.#options = { ...options, retention: new RetentionClock(options) };
+    this.#clock = new RetentionClock(options);
+    this.#options = { ...options, retention: this.#clock };
     this.#sweep = new BackupSweep(this.#options, this.#held);
     this.#records = new TenantRecords(this.#options, options.isIncluded);
     this.#sweeping = new BackgroundTask(options, 'checking the backups of closed volumes', async () =>
       this.#sweeping.within((await this.#sweep.run()) ? options.limits.sweepMs : 0),
     );
     this.#sweeping.within(options.limits.retryMs);
+    this.#showingLife = new BackgroundTask(
+      options,
+      'noting in the backup that the cluster runs',
+      async () => {
+        await this.#clock.showLife();
+        this.#showingLife.within(options.limits.lifeMs);
+      },
+    );
+    this.#showingLife.within(options.limits.lifeMs);
     options.volumes.watch(this);
   }
 
@@ -77,10 +88,10 @@ export class Backups implements VolumeWatcher, BackupHooks {
     this.#sweep.onReportedClosed(volume as VolumeId);
     const state = this.#sweep.stateOf(volume as VolumeId);
     if (state === null) {
-      const { directory, isIncluded } = this.#options;
+      const { isIncluded } = this.#options;
       const isCopy =
         this.#held.get(name)?.isTemporary ??
-        isListedTemporary(directory, { name, volume: volume as VolumeId });
+        this.#sweep.exclusions.hasListed({ name, volume: volume as VolumeId });
       return statusOfClosed(name, isIncluded(name) && !isCopy ? 'waiting' : 'excluded');
     }
     const { seen, isComplete, error } = state;
@@ -163,7 +174,7 @@ export class Backups implements VolumeWatcher, BackupHooks {
         return true;
       if (!this.#held.has(name)) {
         const named = await volumes.lookup(name);
-        if (await isTemporary(this.#options.directory, named)) return true;
+        if (await this.#sweep.exclusions.has(named)) return true;
         const seen = await this.#see(named);
         const hasOpenings = (seen.run?.opening.lsn ?? 0) <= (newestOf(seen)?.lsn ?? 0);
         if (hasOpenings && (await hasAll(this.#options.directory, named, seen))) return true;
@@ -189,8 +200,7 @@ export class Backups implements VolumeWatcher, BackupHooks {
 
   /** Runs a trial restore. Rejects with VOLUME_HELD, NO_BACKUP or the error that prevented the trial. */
   async verify(name: string): Promise<Verification> {
-    const { directory, volumes } = this.#options;
-    if (await isTemporary(directory, await volumes.lookup(name))) {
+    if (await this.#sweep.exclusions.has(await this.#options.volumes.lookup(name))) {
       throw new TidemarkError('NO_BACKUP', `volume '${name}' is a temporary copy, which is not backed up`, {
         nextStep: 'Remove its expiry to keep it and back it up.',
       });
@@ -202,6 +212,7 @@ export class Backups implements VolumeWatcher, BackupHooks {
   async stop(timeoutMs: number): Promise<void> {
     this.#sweep.stop();
     this.#sweeping.stop();
+    this.#showingLife.stop();
     await Promise.all(
       this.lagging.filter(({ error }) => error === null).map((held) => held.flush(timeoutMs)),
     );
@@ -212,7 +223,11 @@ export class Backups implements VolumeWatcher, BackupHooks {
     await this.#within(timeoutMs, Promise.all([...this.#unfinished].map(({ finished }) => finished)), []);
     await this.#within<unknown>(
       timeoutMs,
-      Promise.all([this.#sweep.index.close(), this.#records.close()]),
+      Promise.all([
+        this.#sweep.index.close(),
+        this.#records.close(),
+        Promise.allSettled([this.#clock.showLife()]),
+      ]),
       null,
     );
   }

@@ -14,6 +14,9 @@ import type { RestoreSelection } from './restore/choose.ts';
 import { type RebuildOptions, tryRebuild } from './restore/rebuild.ts';
 import type { BackupStatus } from './status.ts';
 import type { TrialOutcome } from './upload/context.ts';
+import { withoutKeeperSuffix } from '../../timelines/keepers.ts';
+import { WITHOUT_LIVES } from './restore/read-holders.ts';
+import { refuseKeysOfOthers } from './shared-keys.ts';
 
 export class BackupDestination {
   readonly archive: Archive;
@@ -23,6 +26,7 @@ export class BackupDestination {
   readonly #tempDirectory: string;
   readonly #watch: FileWatch | null = null;
   readonly #closed = new AbortController();
+  #clusterId = '';
   /** Trial restores run one at a time, because each needs disk space for a whole database. */
   #trials: Promise<unknown> = Promise.resolve();
   #seeds: Promise<unknown> = Promise.resolve();
@@ -66,17 +70,26 @@ export class BackupDestination {
 
   get settings(): Omit<BackupStatus, 'volumes'> {
     const masterKey = this.#keys.masters?.newest.id ?? null;
-    return { url: this.archive.store.url, keepMs: this.#limits.keepMs, masterKey };
+    return {
+      url: this.archive.store.url,
+      keepMs: this.#limits.keepMs,
+      masterKey,
+      clusterId: this.#clusterId,
+    };
   }
 
   start(node: Omit<BackupsOptions, 'archive' | 'limits' | 'tryRestore' | 'isIncluded'>): Backups {
     const { volumes: patterns = ['*'] } = this.#config;
+    this.#clusterId = node.links.clusterId;
     return new Backups({
       ...node,
       archive: this.#keys.masters === null ? unlessStorageEncrypts(this.archive, node.clients) : this.archive,
       limits: this.#limits,
       tryRestore: (place, readsAll) => this.#tryRestore(place, readsAll),
-      isIncluded: (name) => patterns.some((pattern) => matchesVolume(pattern, name)),
+      isIncluded: (name) =>
+        patterns.some(
+          (pattern) => matchesVolume(pattern, name) || matchesVolume(pattern, withoutKeeperSuffix(name)),
+        ),
     });
   }
 
@@ -84,7 +97,7 @@ export class BackupDestination {
     return {
       url: this.archive.store.url,
       masters: this.#keys.masters,
-      selection,
+      selection: { ...selection, ownCluster: this.#clusterId },
       signal,
       tempDirectory: this.#tempDirectory,
     };
@@ -98,8 +111,10 @@ export class BackupDestination {
   }
 
   /** Rejects with IN_USE while the backup needs one of the `old` master keys. */
-  async retireKeys(newest: string, old: readonly string[]): Promise<void> {
+  async retireKeys(newest: string, old: readonly string[], nowMicros: number): Promise<void> {
     await this.#readKeys();
+    const retired = old.filter((id) => id !== newest);
+    await refuseKeysOfOthers(this.archive, this.#clusterId, retired, nowMicros);
     await this.#keys.retire(newest, old);
   }
 
@@ -116,7 +131,13 @@ export class BackupDestination {
   }
 
   #tryRestore(place: ArchivePlace, readsAll: boolean): Promise<TrialOutcome> {
-    const selection = { name: place.name, id: this.archive.at(place).id, pointInTime: null };
+    const selection = {
+      ...WITHOUT_LIVES,
+      fromCluster: this.#clusterId,
+      name: place.name,
+      id: this.archive.at(place).id,
+      pointInTime: null,
+    };
     const trial = this.#trials.then(() => tryRebuild({ ...this.rebuildOf(selection), readsAll }));
     this.#trials = trial.catch(() => undefined);
     return trial;

@@ -7,12 +7,11 @@ import { allowanceOf, type ClockReading, expiryHorizon, withReading } from '../.
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import { putChecked } from './archive/put-checked.ts';
 import type { BackupContext } from './upload/context.ts';
+import { CLOCKS_FOLDER, clockNames, clustersWithClocks, readClock } from './archive/clock-objects.ts';
 
 type Context = Pick<BackupContext, 'archive' | 'clock' | 'limits' | 'logger'> & {
   readonly links: Pick<BackupContext['links'], 'clusterId'>;
 };
-
-const NAME = /^\d{16}_[0-9a-f]+$/;
 
 export class RetentionClock {
   /** The time between the last stored reading and this node's first. */
@@ -29,8 +28,8 @@ export class RetentionClock {
 
   /** Takes a reading and returns the timestamp up to which data has expired. Rejects on a store error. */
   async horizon(): Promise<number> {
-    const { clock, limits, logger } = this.#context;
-    const loaded = this.#readings ?? (await this.#load());
+    const { archive, clock, limits, links, logger } = this.#context;
+    const loaded = this.#readings ?? (await readClock(archive, links.clusterId)).readings;
     // Another call may have taken a reading while this one was loading.
     const before = this.#readings ?? loaded;
     const keepMicros = limits.keepMs * 1_000;
@@ -58,31 +57,17 @@ export class RetentionClock {
     return expiryHorizon(readings, keepMicros);
   }
 
+  /** Stores a reading if another cluster has used the store, so that a restore can tell a drill from a successor. */
+  async showLife(): Promise<void> {
+    const { archive, limits, links } = this.#context;
+    if (!Number.isFinite(limits.lifeMs)) return;
+    if ((await clustersWithClocks(archive)).every((clusterId) => clusterId === links.clusterId)) return;
+    this.#savedAtMs = Number.NEGATIVE_INFINITY;
+    await this.horizon();
+  }
+
   get #folder(): string {
-    return `v1/clocks/${this.#context.links.clusterId}`;
-  }
-
-  /** Returns the names of the stored readings, newest first. */
-  async #names(): Promise<readonly string[]> {
-    const { objects } = await this.#context.archive.store.list(this.#folder);
-    return objects
-      .filter((name) => NAME.test(name))
-      .sort()
-      .reverse();
-  }
-
-  async #load(): Promise<readonly ClockReading[]> {
-    const { store, codec } = this.#context.archive;
-    for (const name of await this.#names()) {
-      const stored = await store.get(`${this.#folder}/${name}`);
-      if (stored === null || !name.endsWith(`_${await codec.hash(stored)}`)) continue;
-      try {
-        return JSON.parse(new TextDecoder().decode(await codec.decode(stored, this.#folder)));
-      } catch (error) {
-        if (!isTidemarkError(error, 'WRONG_KEY') && !isTidemarkError(error, 'CORRUPT')) throw error;
-      }
-    }
-    return [];
+    return `${CLOCKS_FOLDER}/${this.#context.links.clusterId}`;
   }
 
   async #save(readings: readonly ClockReading[]): Promise<void> {
@@ -92,7 +77,9 @@ export class RetentionClock {
     const name = `${sortable(readings.at(-1)?.elapsedMicros ?? 0)}_${await codec.hash(stored)}`;
     await putChecked(store, `${this.#folder}/${name}`, stored);
     // Keep one other object, for a node that has just listed it.
-    const others = (await this.#names()).filter((other) => other !== name);
+    const others = (await clockNames(this.#context.archive, this.#context.links.clusterId)).filter(
+      (other) => other !== name,
+    );
     for (const old of others.slice(1)) await store.delete(`${this.#folder}/${old}`);
   }
 }

@@ -24,6 +24,8 @@ export interface VolumeBackupStatus {
 
 export interface BackupStatus {
   readonly url: string;
+  /** Releases up to 0.7.0 leave it out. */
+  readonly clusterId?: string;
   readonly keepMs: number;
   /** The id of the master key for new uploads, or null if they are not encrypted. */
   readonly masterKey: string | null;

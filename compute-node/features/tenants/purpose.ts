@@ -1,9 +1,8 @@
 /** Finds a volume's purpose (src/register/purpose.ts) in the cached listing, or in its registers. */
-import { type Purpose, purposeByName } from '../../../src/register/purpose.ts';
-import type { SettingsValue } from '../../../src/register/values.ts';
+import type { Purpose } from '../../../src/register/purpose.ts';
 import type { NamedVolume, VolumeDirectory } from '../../cluster/io/directory.ts';
 import { readRetention } from '../../cluster/io/volume-registers.ts';
-import { purposeByMode } from '../../timelines/origin.ts';
+import { lifetimeOf } from '../../timelines/lifetime.ts';
 
 type Listings = Pick<VolumeDirectory, 'listing' | 'settings'>;
 
@@ -25,7 +24,9 @@ export function purposeOf(
   { listing, settings }: Listings,
   { name, volume }: Pick<NamedVolume, 'name' | 'volume'>,
 ): Purpose {
-  return purposeFrom(name, settings.listed(volume), () => listing.retention(volume));
+  const stored = settings.listed(volume);
+  const retention = (stored.purpose ?? 'user') === 'user' ? null : listing.retention(volume);
+  return lifetimeOf({ name, settings: stored, retention }).purpose;
 }
 
 /** Returns the committed purpose of the name's volume, or null if the name is free. Rejects with NO_QUORUM. */
@@ -35,17 +36,5 @@ export async function readPurpose(directory: VolumeDirectory, name: string): Pro
   const settings = await directory.settings.read(named.volume);
   const retention =
     (settings.purpose ?? 'user') === 'user' ? null : await readRetention(directory.registers, named);
-  return purposeFrom(name, settings, () => retention);
-}
-
-function purposeFrom(
-  name: string,
-  { mode, purpose }: SettingsValue,
-  retention: () => { readonly expiresAtMicros?: number | undefined } | null | undefined,
-): Purpose {
-  const byMode = purposeByMode(name, mode);
-  if (byMode !== null) return byMode;
-  if (purpose === undefined) return purposeByName(name);
-  // A user who removes the expiry of a temporary clone takes it over.
-  return purpose === 'user' || retention()?.expiresAtMicros === undefined ? 'user' : purpose;
+  return lifetimeOf({ name, settings, retention }).purpose;
 }

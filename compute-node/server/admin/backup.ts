@@ -17,7 +17,7 @@ import { MAX_BLOCK_REASON_CHARS } from '../../../src/register/tenant.ts';
 import { checkVolumeName } from '../../cluster/io/directory.ts';
 import { parsePointInTime } from '../../../src/timeline/point-in-time.ts';
 import { readAhead } from '../../features/backup/archive/read-ahead.ts';
-import { type BackupSummary, summaryOf } from '../../features/backup/archive/summary.ts';
+import { type BackupSummary, listEntryOf } from '../../features/backup/archive/summary.ts';
 import type { RestoreSelection } from '../../features/backup/restore/choose.ts';
 import type { RebuiltState, RestoreProgress } from '../../features/backup/restore/messages.ts';
 import { withRebuilt } from '../../features/backup/restore/rebuild.ts';
@@ -39,15 +39,16 @@ const REQUEST_TIMEOUT_MS = 1_500;
 /** A survey is a series of small requests. The S3 client has 50 sockets, and uploads need some of them. */
 const SURVEYS_IN_FLIGHT = 32;
 
+const ID = v.pipe(text, v.regex(/^\w{1,64}$/, 'must be an id'));
 const RESTORE = v.object({
   volume: text,
   at: v.nullish(text, null),
   id: v.nullish(text, null),
+  fromCluster: v.nullish(ID),
   name: text,
   check: v.optional(flag),
 });
 
-const ID = v.pipe(text, v.regex(/^\w{1,64}$/, 'must be an id'));
 const RESTORED = v.object({
   foreignKeys: flag,
   concurrentTransactions: v.optional(flag),
@@ -138,7 +139,11 @@ export const BACKUP_ROUTES = {
     need: { cluster: 'admin' },
     body: v.object({ newest: text, retire: v.array(v.unknown(), 'must be a list of master key ids') }),
     handle: async ({ node, body }) => {
-      await backupOf(node).destination.retireKeys(body.newest, body.retire.map(String));
+      await backupOf(node).destination.retireKeys(
+        body.newest,
+        body.retire.map(String),
+        node.clock.now().wallMicros,
+      );
       return {};
     },
   }),
@@ -154,7 +159,7 @@ async function listBackups(
   const { names, ...end } = request === null ? { names: all } : pageOfNames(all, request);
   const backups: BackupSummary[] = [];
   for await (const surveys of readAhead(names, (name) => archive.survey(name), SURVEYS_IN_FLIGHT))
-    backups.push(...surveys.map(summaryOf));
+    backups.push(...surveys.map(listEntryOf));
   return { backups, ...end };
 }
 
@@ -225,7 +230,7 @@ export async function backedUpTimes(node: ComputeNode, name: string): Promise<Ti
 /** Restores from this node's store. Rejects with VOLUME_HELD if the target's primary is another node. */
 async function restoreBackup(
   node: ComputeNode,
-  { volume, at, id, name, check }: v.InferOutput<typeof RESTORE>,
+  { volume, at, id, fromCluster, name, check }: v.InferOutput<typeof RESTORE>,
   response: ServerResponse,
 ): Promise<void> {
   const { destination, volumes } = backupOf(node);
@@ -233,6 +238,7 @@ async function restoreBackup(
     name: volume,
     pointInTime: at === null ? null : parsePointInTime(at),
     id,
+    fromCluster: fromCluster ?? undefined,
   };
   const existing = await refuseUnlessEmpty(node, name);
   checkVolumeName(options.name);

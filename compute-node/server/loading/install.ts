@@ -8,14 +8,16 @@ import { nodeRandom } from '../../../src/adapters/random.ts';
 import { LEVELS } from '../../../src/level/levels.ts';
 import type { VolumeId } from '../../../src/log/lsn.ts';
 import { type StoredSettings, sqlSettingsOf } from '../../../src/register/settings.ts';
-import { tenantOf } from '../../../src/register/tenant.ts';
+import { tenantOf, withRevocationsOf } from '../../../src/register/tenant.ts';
 import type { NamedVolume } from '../../cluster/io/directory.ts';
-import { type VolumeProfile, withRevocationsOf } from '../../features/backup/restore/profile.ts';
+import type { VolumeProfile } from '../../features/backup/restore/profile.ts';
 import { restoreSettings } from '../../features/backup/restore/settings.ts';
 import type { ImportSource, TransferProgress } from '../../engine/api.ts';
 import type { ComputeNode } from '../../node.ts';
 import { modeWithOrigin } from '../../timelines/origin.ts';
 import { isEmpty, loadDatabase, requireNamed } from './load-volume.ts';
+import { PURPOSE_MARKS } from '../../../src/register/purpose.ts';
+import { modeOf } from '../../volumes/modes.ts';
 
 export interface RestoredVolume extends StoredSettings {
   readonly profile: VolumeProfile;
@@ -69,7 +71,11 @@ export async function installRestored(
     const { notes } = await restoreSettings({ ...restored, notes: [] as readonly string[] }, (settings) =>
       node.timelines.changeSettings(loaded, settings),
     );
-    return [...notes, ...(await adoptTenant(node, loaded, profile))];
+    return [
+      ...notes,
+      ...(await adoptOrigin(node, loaded, profile)),
+      ...(await adoptTenant(node, loaded, profile)),
+    ];
   }
   const first = {
     ...sqlSettingsOf(restored),
@@ -82,13 +88,30 @@ export async function installRestored(
   return [];
 }
 
+/** Links a volume that existed before the restore to its former source and clones, unless it has links of its own. */
+async function adoptOrigin(
+  node: ComputeNode,
+  { name, volume }: NamedVolume,
+  { origin }: VolumeProfile,
+): Promise<readonly string[]> {
+  if (origin.first === undefined || node.level.inForce < LEVELS.tenants) return [];
+  const opened = await node.volume(name);
+  const { features } = modeOf(opened);
+  if (opened.log.volume !== volume || Object.keys(features).length > 0)
+    return ['the target has a history of its own, so no reset links it to a former source or clone'];
+  const adoptedAtMicros = node.clock.now().wallMicros;
+  await node.modes.update(opened, { features: { origin: { ...origin, adoptedAtMicros } } });
+  node.backup?.volumes.onChanged(name);
+  return [];
+}
+
 /** Gives the tenant to a volume that existed before the restore, unless that has a tenant of its own. */
 async function adoptTenant(
   node: ComputeNode,
   loaded: NamedVolume,
   profile: VolumeProfile,
 ): Promise<readonly string[]> {
-  const { tenant, windowMs, origin } = profile;
+  const { tenant, windowMs } = profile;
   if (tenant === null) return [];
   const loss = 'the id, bound tokens, blocks and protection are not restored, because';
   if (node.level.inForce < LEVELS.tenants) return [`${loss} the cluster is below level ${LEVELS.tenants}`];
@@ -97,10 +120,8 @@ async function adoptTenant(
   const named = await node.directory.names.change(name, (current) =>
     current.volume === volume && current.tenant === undefined ? { ...current, tenant } : null,
   );
-  return [
-    ...(named.tenant?.id === tenant.id ? [] : [`${loss} the target has its own`]),
-    ...(origin.first === undefined
-      ? []
-      : ['the target existed, so no reset links it to a former source or clone']),
-  ];
+  if (named.tenant?.id !== tenant.id) return [`${loss} the target has its own`];
+  // The tenant of the empty volume was no customer, and so is not listed as a dropped one.
+  if (tenantOf(loaded).id !== tenant.id) node.usage.mark(loaded, PURPOSE_MARKS.auxiliary);
+  return [];
 }

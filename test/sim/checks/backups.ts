@@ -45,6 +45,8 @@ const LIMITS: Omit<BackupLimits, keyof BackupShape | 'restMs'> = {
     minLogBytes: 1_000,
   },
   ...{ roundMs: 400, surveyMs: 1_000, sweepMs: 1_500, retryMs: 100, timeoutMs: 1_500 },
+  // No other cluster shares the simulated store.
+  lifeMs: Number.POSITIVE_INFINITY,
 };
 const LOOK_EVERY_MS = 150;
 

@@ -36,12 +36,13 @@ const inflate = promisify(inflateRaw);
 export function objectCodec(keys: DataKeys): ObjectCodec {
   const decrypted = async (stored: Uint8Array, place: string): Promise<Uint8Array> => {
     if (stored[0] === PLAIN) return stored.subarray(1 + NONCE_BYTES);
-    if (stored[0] !== ENCRYPTED) {
+    const dataKey = dataKeyOf(stored);
+    if (dataKey === null) {
       throw new TidemarkError('WRONG_FORMAT', `${place} has unsupported format ${stored[0]}`, {
         nextStep: 'Use the release that wrote the backup, or a newer one.',
       });
     }
-    const vault = await keys.toRead(Buffer.from(stored.subarray(1, 1 + DATA_KEY_ID_BYTES)).toString('hex'));
+    const vault = await keys.toRead(dataKey);
     const opened = vault.decrypt(stored.subarray(1 + DATA_KEY_ID_BYTES), Buffer.from(place));
     if (opened === null)
       throw new TidemarkError('CORRUPT', `${place} was modified, or moved from another location`);
@@ -65,6 +66,13 @@ export function objectCodec(keys: DataKeys): ObjectCodec {
     hash: async (stored) =>
       Buffer.from(await webcrypto.subtle.digest('SHA-256', stored), 0, HASH_BYTES).toString('hex'),
   };
+}
+
+/** Returns the id of the data key that encrypts a stored object, or null if there is none. */
+export function dataKeyOf(stored: Uint8Array): string | null {
+  return stored[0] === ENCRYPTED
+    ? Buffer.from(stored.subarray(1, 1 + DATA_KEY_ID_BYTES)).toString('hex')
+    : null;
 }
 
 /** Scales the output chunk size with the input, because each chunk wakes the main thread. */

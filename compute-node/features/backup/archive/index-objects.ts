@@ -62,6 +62,11 @@ export class IndexObjects {
   }
 }
 
+/** Returns when the last of an index's objects was stored, or 0. */
+export function lastStampOf(names: readonly string[]): number {
+  return Number.parseInt(names.at(-1) ?? '0', 10);
+}
+
 /** Returns true if the index proves that only openings led from the backup's newest state to `lsn`. */
 export async function isIndexedOpening(
   archive: Archive,

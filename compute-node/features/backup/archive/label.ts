@@ -23,7 +23,7 @@ export interface VolumeFacts extends StoredSettings {
   readonly hasExpiry?: boolean;
   /** True if a deployment or a global database manages the volume. */
   readonly isManaged?: boolean;
-  /** It never changes, so it is read only for the first label. */
+  /** It is read for the first label, and changes only if the volume receives a restore. */
   readonly ancestry?: Ancestry;
 }
 
@@ -53,7 +53,7 @@ export interface BackupLabel extends VolumeFacts {
 /** The delay after a failed trial restore. By then the damage is repaired, and a new trial can confirm it. */
 const AFTER_FAILURE_MS = 6 * 3_600_000;
 /** Timestamps rise strictly, so states within one tick of the clock are stamped slightly ahead of it. */
-const STAMP_LEAD_MICROS = 1_000;
+export const STAMP_LEAD_MICROS = 1_000;
 
 /**
  * Returns the time of the next trial restore, which may be infinite. A backup without a state since it passed one gets

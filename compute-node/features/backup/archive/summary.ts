@@ -7,6 +7,8 @@ import type { ArchiveSurvey } from './volume-archive.ts';
 export interface BackupSummary {
   readonly name: string;
   readonly id: string;
+  /** The cluster that made the backup. Only lists of a whole store have it. */
+  readonly clusterId?: string | null;
   /** The restorable ranges, oldest first. */
   readonly restorable: readonly StateRange[];
   readonly gaps: readonly StateRange[];
@@ -29,4 +31,8 @@ export function summaryOf({ archive, catalogue, label }: ArchiveSurvey): BackupS
     droppedAtMicros: label?.droppedAtMicros ?? null,
     verified: label?.verified ?? null,
   };
+}
+
+export function listEntryOf(survey: ArchiveSurvey): BackupSummary {
+  return { ...summaryOf(survey), clusterId: survey.label?.clusterId ?? null };
 }

@@ -15,6 +15,10 @@ export interface TenantRecord extends VersionedTenant {
   readonly clusterId: string;
   readonly atMicros: number;
   readonly isDropped: boolean;
+  /** Present for a masked volume, whose predecessor must not stand in for it before its first upload. */
+  readonly isMasked?: true;
+  /** When the volume got the tenant. It is present once the rest of the backup has expired. */
+  readonly begunAtMicros?: number;
 }
 
 export const RECORD_NAME = /^[01]_\d{16}_[0-9a-f]+$/;

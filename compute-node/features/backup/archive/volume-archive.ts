@@ -189,7 +189,8 @@ export class VolumeArchive {
     const stem = recordStem(record);
     if (listed[0]?.startsWith(record.isDropped ? '1_' : stem)) {
       const stored = await this.#getJson<TenantRecord>('tenant', listed[0]).catch(() => null);
-      if (isDeepStrictEqual(stored?.state, record.state)) return;
+      if (isDeepStrictEqual(stored?.state, record.state) && stored?.begunAtMicros === record.begunAtMicros)
+        return;
     }
     const name = await this.#put('tenant', stem, Buffer.from(JSON.stringify(record)));
     await this.#delete(

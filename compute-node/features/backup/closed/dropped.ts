@@ -7,7 +7,8 @@ import type { BackupContext } from '../upload/context.ts';
 import type { VolumeId } from '../../../../src/log/lsn.ts';
 import { keptSnapshots } from '../../../timelines/keepers.ts';
 import type { BackupLabel } from '../archive/label.ts';
-import { readHolders } from '../restore/holders.ts';
+import { lastInCluster } from '../restore/holders.ts';
+import { arrivalMicros, readBackups } from '../restore/read-holders.ts';
 import type { BackupIndex } from './backup-index.ts';
 
 export interface DropContext extends BackupContext {
@@ -80,7 +81,7 @@ async function maintainOne(
   const lastMicros = Math.max(label.droppedAtMicros, catalogue.newest?.micros ?? 0);
   if (lastMicros > horizonMicros) return { expiresAtMicros: lastMicros, isSettled: true };
   if (await hasKeptSnapshot(context, backup.place.name, label)) return UNSETTLED;
-  await backup.deleteAll({ keepsRecord: await endsRecoveredTenant(context, backup) });
+  await deleteExpired(context, backup);
   logger.log('info', 'the backup of a dropped volume has expired', {
     name: backup.place.name,
     id: backup.id,
@@ -97,7 +98,7 @@ async function clearUnbegun(context: BackupContext, backup: VolumeArchive): Prom
   const mayGetNameBack = await isDeployed(context, backup);
   if (mayGetNameBack) return UNSETTLED;
   if (record.isDropped && record.atMicros <= (await context.retention.horizon())) {
-    await backup.deleteAll({ keepsRecord: await endsRecoveredTenant(context, backup) });
+    await deleteExpired(context, backup);
     return NOTHING;
   }
   if (record.isDropped) return { expiresAtMicros: record.atMicros, isSettled: true };
@@ -106,24 +107,33 @@ async function clearUnbegun(context: BackupContext, backup: VolumeArchive): Prom
   return UNSETTLED;
 }
 
-/** A lost cluster's backup never expires, so without the record of the drop the next recovery would revive its tenant. */
-async function endsRecoveredTenant(
-  { archive, links }: BackupContext,
-  backup: VolumeArchive,
-): Promise<boolean> {
-  try {
-    const record = await backup.record();
-    if (record?.isDropped !== true) return false;
-    return (await readHolders(archive, backup.place.name)).some(
-      ({ clusterId, tenantId }) => clusterId !== links.clusterId && tenantId === record.state.id,
-    );
-  } catch (error) {
-    if (!isTidemarkError(error, 'WRONG_KEY') && !isTidemarkError(error, 'CORRUPT')) throw error;
-    return false;
-  }
+/**
+ * Another cluster's backup of the same tenant may never expire. The records of the tenant's first and last volume then
+ * stay, to show which cluster had the tenant first, and to keep the next recovery from reviving it.
+ */
+async function deleteExpired({ archive, links }: BackupContext, backup: VolumeArchive): Promise<void> {
+  const { clusterId } = links;
+  const all = await readBackups(archive, backup.place.name).catch((error: unknown) => {
+    if (!isTidemarkError(error, 'WRONG_KEY')) throw error;
+    return null;
+  });
+  if (all === null) return backup.deleteAll({ keepsRecord: true });
+  const own = all.find((one) => one.archive.id === backup.id);
+  const same = all.filter(({ tenantId }) => tenantId === own?.tenantId);
+  if (own?.tenant == null || same.every((one) => one.clusterId === clusterId)) return backup.deleteAll();
+  const isFirst = same.every((one) => one.clusterId !== clusterId || one.begunAtMicros >= own.begunAtMicros);
+  if (!isFirst && !lastInCluster(same).includes(own)) return backup.deleteAll();
+  const { version, state } = own.tenant;
+  const times = { begunAtMicros: arrivalMicros(own), atMicros: own.droppedAtMicros ?? own.recordedAtMicros };
+  await archive.codec.prepare();
+  await backup.putRecord(
+    { clusterId, version, state, isDropped: true, ...times },
+    await backup.recordNames(),
+  );
+  await backup.deleteAll({ keepsRecord: true });
 }
 
-/** Keepers are not backed up, so a snapshot from before a reset needs the backup of the replaced volume. */
+/** A keeper is not backed up while the backup of the replaced volume has its snapshot. */
 async function hasKeptSnapshot(
   { directory }: BackupContext,
   name: string,

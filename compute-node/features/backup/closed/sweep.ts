@@ -20,7 +20,7 @@ import { BackupIndex } from './backup-index.ts';
 import { type Need, type Outlook, RestingBackup } from './resting-backup.ts';
 import { DroppedBackups } from './dropped-backups.ts';
 import { OtherPrimaries } from './other-primaries.ts';
-import { isListedTemporary } from '../upload/temporary.ts';
+import { Exclusions } from '../upload/exclusions.ts';
 
 /** The pause between listings of the store's names is one sweep for each this many, and at most `surveyMs`. */
 const NAMES_PER_SWEEP = 100;
@@ -36,6 +36,7 @@ export interface SweepOptions extends BackupContext {
 export class BackupSweep implements BackupSupervisor {
   readonly permits = backupPermits();
   readonly index: BackupIndex;
+  readonly exclusions: Exclusions;
   /** The backups of open volumes, except those that rest without a failed trial restore. */
   readonly active = new Set<VolumeBackup>();
   readonly #options: SweepOptions;
@@ -62,6 +63,7 @@ export class BackupSweep implements BackupSupervisor {
   constructor(options: SweepOptions, held: ReadonlyMap<string, VolumeBackup>) {
     this.#options = options;
     this.#held = held;
+    this.exclusions = new Exclusions(options);
     this.#changed = options.directory.listing.watch();
     this.index = new BackupIndex(options, (volume) => this.#agenda.advance(volume, this.#nowMs()));
     this.#dropped = new DroppedBackups({ ...options, index: this.index });
@@ -103,6 +105,7 @@ export class BackupSweep implements BackupSupervisor {
     // After the store was emptied, only other nodes may remember the backup of an earlier run.
     const hasEarlierRun = log.past.manifest.runs.slice(0, -1).some((run) => run.openedAtMicros > 0);
     const hasLoss = (newest?.lsn ?? -1) < knownLsn || (newest === null && hasEarlierRun);
+    if (hasLoss) this.exclusions.doubt(log.name);
     if (hasLoss && hasIndex(this.#options)) await this.index.withdraw(log.volume, nextLabel);
   }
 
@@ -181,6 +184,7 @@ export class BackupSweep implements BackupSupervisor {
       this.#agenda.set(volume, 0);
     const nowMs = this.#nowMs();
     const isOver = (): boolean => this.#isStopped || this.#nowMs() >= nowMs + limits.sweepMs;
+    for await (const keeper of this.exclusions.check(isOver)) this.#follow(keeper, 0);
     await this.#lookAfterDue(nowMs, isOver);
     if (!isOver()) for (const name of changedHere) this.#changedHere.delete(name);
     if (!this.#isStopped) await this.#dropped.run(this.#outlook.horizonMicros, isOver);
@@ -224,8 +228,9 @@ export class BackupSweep implements BackupSupervisor {
 
   #follow(volume: VolumeId, dueMs: number): void {
     const { directory, isIncluded } = this.#options;
+    this.exclusions.follow(volume);
     const listed = directory.listing.named(volume);
-    const named = listed === null || isListedTemporary(directory, listed) ? null : listed;
+    const named = listed === null || this.exclusions.hasListed(listed) ? null : listed;
     const name =
       named &&
       (mayBeStandby(named.name)

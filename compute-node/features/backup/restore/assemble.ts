@@ -4,7 +4,8 @@ import { freeSpaceOf, requireFreeSpace } from '../../../../src/adapters/free-spa
 import { isTidemarkError, TidemarkError } from '../../../../src/base/errors.ts';
 import { sqlSettingsOf } from '../../../../src/register/settings.ts';
 import type { CheckResult, CheckSetup } from '../../../engine/worker-messages.ts';
-import { type ChosenState, severalVolumes, stateText } from './choose.ts';
+import { severalVolumes } from './candidates.ts';
+import { type ChosenState, stateText } from './choose.ts';
 import { labelDamage, olderDamage } from './inspect.ts';
 import type { Assembly, FromRebuild, Rebuilt } from './messages.ts';
 import { PageFile } from './page-file.ts';

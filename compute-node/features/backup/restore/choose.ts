@@ -8,19 +8,23 @@ import type { Archive } from '../archive/archive.ts';
 import { isIndexedOpening } from '../archive/index-objects.ts';
 import { type ArchiveSurvey, isCutOff } from '../archive/volume-archive.ts';
 import type { VolumeId } from '../../../../src/log/lsn.ts';
+import { isNamed, preferring } from '../../../../src/backup/succession.ts';
 import {
-  type Holder,
-  hasContent,
-  isSameTenant,
-  isSucceeded,
-  lastHolders,
-  livingHolders,
-  mayHaveBeenReset,
-  readHolders,
-  recovers,
-} from './holders.ts';
+  described,
+  describedWithCluster,
+  holdersAt,
+  newestHolders,
+  notesOnOtherClusters,
+  ofNamedTenants,
+  severalVolumes,
+} from './candidates.ts';
+import { type Holder, hasContent, isSameTenant, livingHolders, mayHaveBeenReset } from './holders.ts';
+import { keepersOf } from './kept-snapshots.ts';
+import { presentOf } from './profile.ts';
+import { readHolders, type StoreView } from './read-holders.ts';
+import { summaryOf } from '../archive/summary.ts';
 
-export interface RestoreSelection {
+export interface RestoreSelection extends StoreView {
   readonly name: string;
   /** The point in time to restore, or null for the newest state. */
   readonly pointInTime: PointInTime | null;
@@ -28,6 +32,8 @@ export interface RestoreSelection {
   readonly id: string | null;
   /** Limits the choice to this volume and the other volumes of this tenant. */
   readonly owner?: { readonly volume: VolumeId; readonly tenantId: VolumeId | null };
+  /** True if the result takes the name in `ownCluster`, which it can only if that volume is empty. */
+  readonly isOwnName?: boolean;
 }
 
 interface FoundState {
@@ -55,7 +61,7 @@ export async function chooseState(
   selection: RestoreSelection,
   nowMicros: number,
 ): Promise<ChosenState> {
-  return chooseAmong(archive, await readHolders(archive, selection.name), selection, nowMicros);
+  return chooseAmong(archive, await readHolders(archive, selection.name, selection), selection, nowMicros);
 }
 
 /** Works like `chooseState` with the name's backups already read. */
@@ -66,34 +72,54 @@ export async function chooseAmong(
   nowMicros: number,
 ): Promise<ChosenState> {
   const { name, id, owner, pointInTime } = selection;
-  const allowed = holders.filter(
+  const needsKeeper =
+    pointInTime?.kind === 'snapshot' &&
+    !holders.some((holder) => summaryOf(holder).snapshots.includes(pointInTime.name));
+  const keepers = needsKeeper ? await keepersOf(archive, name, pointInTime.name, holders) : [];
+  const allowed = [...holders, ...keepers].filter(
     ({ archive: backup, tenantId }) =>
       backup.id.startsWith(id ?? '') &&
       (owner === undefined || owner.volume === backup.place.volume || owner.tenantId === tenantId),
   );
-  const found = await findState(
-    archive,
-    pointInTime === null ? allowed : allowed.filter(hasContent),
-    selection,
-    nowMicros,
-  );
+  const found = await findState(archive, allowed, selection, nowMicros);
   const { survey } = found;
-  const living = livingHolders(holders);
-  if (living.some((holder) => isSameTenant(survey, holder))) {
+  const { hasPassedOver, notes } = judgeTenant(survey, holders, selection);
+  const present = presentOf(survey, holders);
+  const isFallback = id === null && pointInTime === null && present !== null && present !== survey;
+  const isAsAsked = id !== null || selection.fromCluster !== undefined;
+  const more = isFallback
+    ? [
+        `the later backup ${describedWithCluster(present)}, has no copy of the rows yet, so this is the one before it; any reset or commit since then is missing`,
+      ]
+    : isAsAsked
+      ? []
+      : notesOnOtherClusters(survey, holders);
+  return { ...found, holders, hasPassedOver, notes: [...notes, ...more] };
+}
+
+/** Throws BAD_REQUEST if the backup may be of another customer than the one that has the name now. */
+function judgeTenant(
+  survey: Holder,
+  holders: readonly Holder[],
+  selection: RestoreSelection,
+): Pick<ChosenState, 'hasPassedOver' | 'notes'> {
+  const { name, id, pointInTime } = selection;
+  if (presentOf(survey, holders) !== null) {
     const former =
-      id === null && pointInTime === null
+      id === null && pointInTime === null && selection.isRecovery !== true
         ? holders.filter((other) => other.droppedAtMicros !== null && !isSameTenant(other, survey))
         : [];
     const notes = former.map(
       (other) => `an earlier volume also had this name, and --id selects it: ${described(other)}`,
     );
-    return { ...found, holders, hasPassedOver: former.length > 0, notes };
+    return { hasPassedOver: former.length > 0, notes };
   }
   if (mayHaveBeenReset(survey, holders)) {
     const note = `this is the data of an earlier volume named '${name}', which was reset or dropped; if it was dropped, it may be another customer's`;
-    return { ...found, holders, hasPassedOver: false, notes: [note] };
+    return { hasPassedOver: false, notes: [note] };
   }
-  if (living.length > 0 && id === null) {
+  const strangers = livingHolders(holders).filter((living) => mayBeStranger(living, survey, selection));
+  if (strangers.length > 0 && id === null) {
     throw new TidemarkError(
       'BAD_REQUEST',
       `that point in time is of a dropped volume, and another one has the name '${name}' now`,
@@ -107,7 +133,21 @@ export async function chooseAmong(
     droppedAtMicros === null
       ? []
       : [`this is the data of a volume that was dropped at ${formatTime(droppedAtMicros)}`];
-  return { ...found, holders, hasPassedOver: false, notes };
+  return { hasPassedOver: false, notes };
+}
+
+/** Returns false if the living volume was restored from the dropped one, or has neither rows nor tokens. */
+function mayBeStranger(
+  living: Holder,
+  dropped: Holder,
+  { ownCluster, isOwnName }: RestoreSelection,
+): boolean {
+  const { label, tenant, history, clusterId } = living;
+  if (living.tenantId === dropped.tenantId) return false;
+  if (label?.ancestry?.first === (dropped.label?.ancestry?.first ?? dropped.archive.place.volume))
+    return false;
+  if (tenant === null || tenant.state.tokens !== null || living.hasDamagedRecord) return true;
+  return !history.isUnused && !(isOwnName === true && clusterId === ownCluster);
 }
 
 async function findState(
@@ -120,14 +160,21 @@ async function findState(
     selection.pointInTime?.kind === 'ago'
       ? { kind: 'time' as const, micros: nowMicros - selection.pointInTime.micros }
       : selection.pointInTime;
-  const then = holdersAt(all, pointInTime);
+  const then = candidatesOf(all, pointInTime, selection);
   const isRelative = selection.pointInTime?.kind === 'ago';
   const outcomeOf = async (survey: Holder): Promise<FoundState | TidemarkError> =>
     pointInTime?.kind === 'lsn' && (await isIndexedOpening(archive, survey, pointInTime.lsn))
       ? { survey, bound: { by: 'lsn', value: survey.catalogue.newest?.lsn ?? 0 }, isPastEnd: false }
-      : (clockError(survey, pointInTime, isRelative, nowMicros) ?? stateIn(survey, pointInTime, nowMicros));
-  const outcomes = await Promise.all((then.length > 0 ? then : all).map(outcomeOf));
-  const [first, ...others] = outcomes.filter((outcome): outcome is FoundState => 'bound' in outcome);
+      : (clockError(survey, pointInTime, isRelative, nowMicros) ??
+        stateIn(survey, all, pointInTime, nowMicros));
+  const outcomes = await Promise.all(then.map(outcomeOf));
+  const [first, ...others] = preferring(
+    outcomes.filter((outcome): outcome is FoundState => 'bound' in outcome),
+    ({ survey }) =>
+      selection.fromCluster === undefined
+        ? survey.clusterId === selection.ownCluster && !survey.history.isUnused
+        : isNamed(survey, selection),
+  );
   if (first === undefined) throw outcomes[0] ?? (await noBackup(archive, selection));
   // A snapshot or an LSN that exists in only one of the backups identifies that backup.
   const isReported = pointInTime?.kind === 'snapshot' || pointInTime?.kind === 'lsn';
@@ -135,36 +182,20 @@ async function findState(
   throw severalVolumes(selection.name, all);
 }
 
-function holdersAt(all: readonly Holder[], pointInTime: FixedPointInTime | null): readonly Holder[] {
-  if (pointInTime === null) {
-    const living = livingHolders(all);
-    return living.length > 0 ? living : lastHolders(all);
-  }
-  if (pointInTime.kind !== 'time') return all;
-  const { micros } = pointInTime;
-  const then = all.filter((holder) => existedAt(holder, micros) && !isSucceeded(holder, all, micros));
-  return then.filter((holder) => !then.some((other) => recovers(other, holder)));
-}
-
-export function severalVolumes(name: string, all: readonly Holder[]): TidemarkError {
-  return new TidemarkError(
-    'BAD_REQUEST',
-    `the backup contains several volumes named '${name}': ${all.map(described).join('; ')}`,
-    {
-      nextStep: 'Select one with --id.',
-    },
-  );
-}
-
-function existedAt({ catalogue, label, droppedAtMicros }: Holder, micros: number): boolean {
-  const hadName = label?.namePeriods?.some(
-    ({ fromMicros, toMicros }) => fromMicros <= micros && micros < (toMicros ?? micros + 1),
-  );
-  if (hadName === false) return false;
-  // The label records when the backup began, even after its first pieces are gone.
-  const starts = [catalogue.ranges[0]?.from.micros, label?.begunAtMicros].flatMap((start) => start ?? []);
-  const sinceMicros = starts.length === 0 ? 0 : Math.min(...starts);
-  return sinceMicros <= micros && micros <= (droppedAtMicros ?? micros);
+function candidatesOf(
+  all: readonly Holder[],
+  pointInTime: FixedPointInTime | null,
+  selection: RestoreSelection,
+): readonly Holder[] {
+  const { name, id } = selection;
+  if (id !== null && all.length === 1) return all;
+  if (pointInTime?.kind === 'time') return holdersAt(name, all, pointInTime.micros, selection);
+  const possible = ofNamedTenants(all, selection);
+  // All clusters count LSNs from the same start, so an LSN never selects a drill.
+  if (pointInTime !== null)
+    return possible.filter((holder) => hasContent(holder) && !(holder.isDrill && pointInTime.kind === 'lsn'));
+  const newest = newestHolders(name, all, selection);
+  return newest.length > 0 ? newest : possible;
 }
 
 /** Returns an error if clock skew could map the time to a state that clients did not see then, else null. */
@@ -189,6 +220,7 @@ function clockError(
 
 function stateIn(
   survey: Holder,
+  all: readonly Holder[],
   pointInTime: FixedPointInTime | null,
   nowMicros: number,
 ): FoundState | TidemarkError {
@@ -196,9 +228,15 @@ function stateIn(
   const what = `the backup of '${survey.archive.place.name}'`;
   const { newest } = catalogue;
   if (newest === null) {
+    const others = all.filter(
+      (other) => other.tenantId === survey.tenantId && other.catalogue.newest !== null,
+    );
+    const choice =
+      others.length === 0
+        ? ''
+        : ` To restore another of its backups, give a target and --id: ${others.map(described).join('; ')}.`;
     return new TidemarkError('NO_BACKUP', `${what} has no complete base copy`, {
-      nextStep:
-        'If its cluster is running, `tidemark backup status` shows the progress of the first base copy.',
+      nextStep: `If its cluster is running, \`tidemark backup status\` shows the progress of the first base copy.${choice}`,
     });
   }
   const end: Bound = { by: 'lsn', value: newest.lsn };
@@ -264,8 +302,11 @@ function boundOf({ label }: ArchiveSurvey, pointInTime: FixedPointInTime): Bound
   return value === undefined ? null : { by: 'lsn', value };
 }
 
-async function noBackup(archive: Archive, { name, id }: RestoreSelection): Promise<TidemarkError> {
-  const which = id === null ? `'${name}'` : `'${name}' with id ${id}`;
+async function noBackup(
+  archive: Archive,
+  { name, id, fromCluster }: RestoreSelection,
+): Promise<TidemarkError> {
+  const which = `'${name}'${id === null ? '' : ` with id ${id}`}${fromCluster === undefined ? '' : ` from cluster ${fromCluster}`}`;
   const isEmpty = (await archive.names()).length === 0;
   return new TidemarkError(
     'NO_BACKUP',
@@ -274,15 +315,6 @@ async function noBackup(archive: Archive, { name, id }: RestoreSelection): Promi
       nextStep: isEmpty ? 'Use the same location as --backup on the compute nodes.' : SEE_LIST,
     },
   );
-}
-
-function described({ archive, catalogue, droppedAtMicros }: Holder): string {
-  const [from, to] = [catalogue.ranges[0]?.from, catalogue.newest];
-  const range =
-    from === undefined || to === null
-      ? 'incomplete'
-      : `${formatTime(from.micros)} to ${formatTime(to.micros)}`;
-  return `${archive.id} (${range}${droppedAtMicros === null ? '' : ', dropped'})`;
 }
 
 export function stateText({ lsn, micros }: State): string {

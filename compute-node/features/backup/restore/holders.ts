@@ -1,48 +1,45 @@
 /** Finds out whose a name's backups are, and which of them belong to the volume that had the name last. */
-import { isTidemarkError } from '../../../../src/base/errors.ts';
+import type { TenantHistory } from '../../../../src/backup/succession.ts';
 import type { VolumeId } from '../../../../src/log/lsn.ts';
-import type { Archive } from '../archive/archive.ts';
 import type { VersionedTenant } from '../archive/tenant-record.ts';
-import type { ArchiveSurvey, VolumeArchive } from '../archive/volume-archive.ts';
+import type { ArchiveSurvey } from '../archive/volume-archive.ts';
 
 /** A backup, with the later of what its label and its tenant record say. */
-export interface Holder extends ArchiveSurvey {
+export interface StoredBackup extends ArchiveSurvey {
   readonly clusterId: string | null;
   /** Null for a backup from below level 9, and for a standby that never had the name. */
   readonly tenant: VersionedTenant | null;
   /** Without `tenant`, this is the volume's id, which is right unless the name has moved. */
   readonly tenantId: VolumeId;
   readonly begunAtMicros: number;
+  /** The time of the newest tenant record, or 0. */
+  readonly recordedAtMicros: number;
+  readonly isMasked: boolean;
   readonly droppedAtMicros: number | null;
   /** True if `tenant` may lack a revocation, a block or the drop. */
   readonly hasDamagedRecord: boolean;
 }
 
-export async function readHolders(archive: Archive, name: string): Promise<readonly Holder[]> {
-  const holders: Holder[] = [];
-  for (const backup of await archive.named(name)) holders.push(await readHolder(backup));
-  return holders.filter((holder) => hasContent(holder) || holder.tenant !== null || holder.hasDamagedRecord);
+/** A backup, with its place among those of other clusters: see `Succession`. */
+export interface Holder extends StoredBackup {
+  /** All backups of one tenant in one cluster share this object. */
+  readonly history: TenantHistory;
+  readonly isCurrent: boolean;
+  readonly isDrill: boolean;
 }
 
-async function readHolder(backup: VolumeArchive): Promise<Holder> {
-  const survey = await backup.survey();
-  const { label } = survey;
-  let hasDamagedRecord = false;
-  const record = await backup.record(label?.tenant?.version).catch((error: unknown) => {
-    if (!isTidemarkError(error, 'CORRUPT')) throw error;
-    hasDamagedRecord = true;
-    return null;
-  });
-  const tenant = record ?? label?.tenant ?? null;
-  return {
-    ...survey,
-    clusterId: label?.clusterId ?? record?.clusterId ?? null,
-    tenant,
-    tenantId: tenant?.state.id ?? backup.place.volume,
-    begunAtMicros: label?.begunAtMicros ?? record?.atMicros ?? 0,
-    droppedAtMicros: record?.isDropped === true ? record.atMicros : (label?.droppedAtMicros ?? null),
-    hasDamagedRecord,
-  };
+export function historiesOf(all: readonly Pick<Holder, 'history'>[]): readonly TenantHistory[] {
+  return [...new Set(all.map(({ history }) => history))];
+}
+
+/** Returns true if a copy has pages. */
+export function hasPages({ catalogue }: ArchiveSurvey): boolean {
+  return catalogue.pieces.some(({ kind, sizeBytes }) => kind !== 'log' && sizeBytes > 0);
+}
+
+/** Returns false for a backup that had a copy and has lost it. */
+export function awaitsFirstCopy({ catalogue, label }: ArchiveSurvey): boolean {
+  return catalogue.newest === null && label?.checkedLsn == null;
 }
 
 export function hasContent({ catalogue, label }: ArchiveSurvey): boolean {
@@ -51,8 +48,13 @@ export function hasContent({ catalogue, label }: ArchiveSurvey): boolean {
 
 /** Returns the backups of the volumes that had the name until they were dropped, or still have it. */
 export function lastHolders(all: readonly Holder[]): readonly Holder[] {
+  return lastInCluster(all).filter(({ isCurrent }) => isCurrent);
+}
+
+/** Works like `lastHolders` for each cluster by itself. */
+export function lastInCluster<T extends StoredBackup>(all: readonly T[]): readonly T[] {
   return all.filter((holder) => {
-    if (all.some((other) => replaces(other, holder) || recovers(other, holder))) return false;
+    if (all.some((other) => replaces(other, holder))) return false;
     return holder.tenant !== null || (hasName(holder) && !isSucceeded(holder, all, Number.POSITIVE_INFINITY));
   });
 }
@@ -63,18 +65,12 @@ export function livingHolders(all: readonly Holder[]): readonly Holder[] {
 }
 
 /** Returns true if a reset or a switch has passed the name on. */
-function replaces(later: Holder, earlier: Holder): boolean {
+function replaces(later: StoredBackup, earlier: StoredBackup): boolean {
   if (later.tenantId !== earlier.tenantId || later.clusterId !== earlier.clusterId) return false;
   if (later.archive.place.volume === earlier.archive.place.volume) return false;
   // The versions start again if a dropped tenant is recovered once more.
   if (later.droppedAtMicros !== null && later.droppedAtMicros < earlier.begunAtMicros) return false;
   return (later.tenant?.version ?? 0) > (earlier.tenant?.version ?? 0);
-}
-
-/** Returns true if the tenant went on in another cluster, and the earlier one has committed nothing since. */
-export function recovers(later: Holder, earlier: Holder): boolean {
-  if (later.tenant?.state.id !== earlier.tenantId || later.clusterId === earlier.clusterId) return false;
-  return later.begunAtMicros > Math.max(earlier.begunAtMicros, earlier.catalogue.newest?.micros ?? 0);
 }
 
 /** Without a recorded tenant, only a deployment shows that two volumes had the same one. */

@@ -1,7 +1,8 @@
 /** Decides what a restored volume gets besides its pages and settings, and names what it does not get. */
-import { type Tenant, tenantOf } from '../../../../src/register/tenant.ts';
+import { type Tenant, tenantOf, withRevocationsOf } from '../../../../src/register/tenant.ts';
 import type { Ancestry } from '../../../timelines/origin.ts';
 import { type Holder, isSameTenant, livingHolders } from './holders.ts';
+import { precedes } from '../../../../src/backup/succession.ts';
 
 export interface VolumeProfile {
   /** Null gives the volume a tenant of its own. */
@@ -27,16 +28,18 @@ export function profileOfCopy({ label, archive }: Holder): Profiled {
 
 /** Returns the backup with the newest state of the chosen one's tenant, or null if that tenant was dropped. */
 export function presentOf(chosen: Holder, all: readonly Holder[]): Holder | null {
-  const living = livingHolders(all).filter((holder) => isSameTenant(chosen, holder));
+  const living = livingHolders(all).filter(
+    (holder) => isSameTenant(chosen, holder) && (!chosen.isCurrent || holder.clusterId === chosen.clusterId),
+  );
   return living.includes(chosen) ? chosen : (living[0] ?? null);
 }
 
 /** The tenant is always the newest one, whichever point in time is restored. */
 export function profileOfRecovery(chosen: Holder, all: readonly Holder[]): Profiled {
   const present = presentOf(chosen, all);
-  const { label } = present ?? chosen;
+  const label = present?.label ?? chosen.label;
   // The snapshots from before a reset are in the backup of the replaced volume.
-  const own = all.filter((holder) => isSameTenant(holder, present ?? chosen));
+  const own = all.filter((holder) => !holder.isDrill && isSameTenant(holder, present ?? chosen));
   const snapshots = [
     ...new Set(own.flatMap((holder) => holder.label?.snapshots ?? []).map(({ name }) => name)),
   ];
@@ -46,8 +49,11 @@ export function profileOfRecovery(chosen: Holder, all: readonly Holder[]): Profi
     label?.hasExpiry === true && 'the expiry is not restored',
     label?.isManaged === true && 'the deployment or the link to another region is not restored',
   ].filter((loss) => loss !== false);
+  const { adoptedAtMicros: _, ...origin }: Ancestry = chosen.label?.ancestry ?? {
+    first: chosen.archive.place.volume,
+  };
   const withTenant = (tenant: Tenant | null, ...more: string[]): Profiled => ({
-    profile: { tenant, windowMs: label?.windowMs, origin: chosen.label?.ancestry ?? {} },
+    profile: { tenant, windowMs: label?.windowMs, origin },
     losses: [...more, ...losses],
   });
   if (present === null) return withTenant(null, 'the id, bound tokens and blocks ended with the drop');
@@ -58,15 +64,13 @@ export function profileOfRecovery(chosen: Holder, all: readonly Holder[]): Profi
     return withoutTokens('the newest tenant record is damaged; check the blocks too');
   if (present.tenant === null) return withTenant(state, NO_TENANT);
   if (state.tokens?.isGlobal === true) return withoutTokens('another region may have revoked them');
-  return withTenant(all.reduce((tenant, other) => withRevocationsOf(other.tenant?.state, tenant), state));
-}
-
-/** Adds the revocations that another state of the same tenant has. */
-export function withRevocationsOf(other: Tenant | undefined, tenant: Tenant): Tenant {
-  const { tokens } = tenant;
-  if (tokens === null || other?.tokens?.identity !== tokens.identity) return tenant;
-  return {
-    ...tenant,
-    tokens: { ...tokens, generation: Math.max(tokens.generation, other.tokens.generation) },
-  };
+  // Release 0.7.0 stored a drop without the revocations before it.
+  const hasLostRevocations = ({ history, tenant }: Holder): boolean =>
+    history.isDropped &&
+    tenant?.state.tokens === null &&
+    history.writtenAtMicros > present.history.begunAtMicros &&
+    precedes(history, present.history);
+  if (state.tokens !== null && own.some(hasLostRevocations))
+    return withoutTokens('another cluster has dropped the volume, and may have revoked them');
+  return withTenant(own.reduce((tenant, other) => withRevocationsOf(other.tenant?.state, tenant), state));
 }

@@ -20,7 +20,8 @@ async function rebuild(setup: RebuildSetup): Promise<Rebuilt> {
     setup.url,
     newest === undefined ? null : new MasterKeys([newest, ...older]),
   );
-  return assemble(await chooseState(archive, setup.selection, setup.nowMicros), setup, {
+  const selection = { ...setup.selection, isOwnName: setup.isOwnName };
+  return assemble(await chooseState(archive, selection, setup.nowMicros), setup, {
     report,
     checkDatabase,
   });

@@ -5,14 +5,15 @@
  * Invariant: a record replaces only those that were listed before the name's register was read.
  */
 import type { VolumeId } from '../../../../src/log/lsn.ts';
-import { tenantOf } from '../../../../src/register/tenant.ts';
+import { tenantOf, withRevocationsOf } from '../../../../src/register/tenant.ts';
 import type { NamedVolume } from '../../../cluster/io/directory.ts';
 import { coalesced, drain } from '../../../cluster/io/listing/refreshing.ts';
 import type { VolumeArchive } from '../archive/volume-archive.ts';
-import { isTemporary } from './temporary.ts';
+import { readIsTemporary } from './exclusions.ts';
 import { BackgroundTask } from './background-task.ts';
 import type { BackupContext } from './context.ts';
 import { backupNameOf, recordsTenants } from './volume-facts.ts';
+import { originOf } from '../../../timelines/origin.ts';
 
 class RecordQueue {
   readonly flush: () => Promise<void> = coalesced(() => this.#flush());
@@ -95,15 +96,23 @@ export class TenantRecords {
     const backup = found ?? (await this.#firstBackup(name, volume));
     if (backup === null) return;
     const listed = (await found?.recordNames()) ?? [];
+    const settings =
+      changed.move && (directory.settings.cached.get(volume) ?? (await directory.settings.read(volume)));
+    const mask = originOf(settings?.mode).isMasked === true && { isMasked: true as const };
     await directory.lookup(name);
     const named = directory.listing.names.get(name);
     const isDropped = named?.volume !== volume;
     // After a reset or a switch, the successor's record has the higher version.
     if (isDropped && named !== null && tenantOf(named).id === tenantOf(changed).id) return;
-    const state = isDropped ? tenantOf({ volume: tenantOf(changed).id }) : tenantOf(named);
+    // A drop keeps the revocations, because another cluster's backup may have the same tokens.
+    const { id, tokens } = withRevocationsOf(directory.names.droppedTenant(name), tenantOf(changed));
+    const state = isDropped ? { ...tenantOf({ volume: id }), tokens } : tenantOf(named);
     const version = directory.listing.names.versionOf(name);
     const atMicros = clock.now().wallMicros;
-    await backup.putRecord({ clusterId: links.clusterId, version, state, atMicros, isDropped }, listed);
+    await backup.putRecord(
+      { clusterId: links.clusterId, version, state, atMicros, isDropped, ...mask },
+      listed,
+    );
     // A drop that came before the first record has found no backup to mark.
     if (found === undefined && directory.listing.names.get(name)?.volume !== volume)
       this.#changed.add(changed);
@@ -113,7 +122,7 @@ export class TenantRecords {
   async #firstBackup(name: string, volume: VolumeId): Promise<VolumeArchive | null> {
     const { archive, directory } = this.#context;
     const named = directory.listing.names.get(name);
-    if (named?.volume !== volume || (await isTemporary(directory, named))) return null;
+    if (named?.volume !== volume || (await readIsTemporary(directory, named))) return null;
     const isStandby = backupNameOf(name, await directory.settings.readMode(volume)) !== name;
     return isStandby ? null : archive.at({ name, volume, generation: 1 });
   }

@@ -35,7 +35,7 @@ import {
 } from './maintenance.ts';
 import { namedOf } from '../../../cluster/io/volume-registers.ts';
 import { readAncestry } from '../../../timelines/origin.ts';
-import { isTemporary } from './temporary.ts';
+import type { Exclusions } from './exclusions.ts';
 import { readFacts, recordsTenants } from './volume-facts.ts';
 
 const LOOK_MS = 20;
@@ -43,6 +43,7 @@ const LOOK_MS = 20;
 /** Looks after the backups of a compute node while they rest. */
 export interface BackupSupervisor {
   readonly permits: BackupPermits;
+  readonly exclusions: Exclusions;
   /** Why the store could not be reached at the last attempt. */
   readonly storeError: TidemarkError | null;
   /** Returns what is known of the backup, if that proves that the volume's opening leaves nothing to do. */
@@ -294,7 +295,7 @@ export class VolumeBackup {
   }
 
   async #checkTemporary(): Promise<boolean> {
-    const found = await isTemporary(this.#context.directory, namedOf(this.log));
+    const found = await this.#supervisor.exclusions.has(namedOf(this.log));
     // A later read may have seen the adoption first.
     this.#isTemporary = found && this.#isTemporary !== false;
     return this.#isTemporary;

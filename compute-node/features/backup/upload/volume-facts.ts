@@ -13,6 +13,7 @@ import { isSnapshotPin } from '../../../timelines/pins/pins.ts';
 import type { BackupLabel, VolumeFacts } from '../archive/label.ts';
 import { LEVELS } from '../../../../src/level/levels.ts';
 import { tenantOf } from '../../../../src/register/tenant.ts';
+import { originOf } from '../../../timelines/origin.ts';
 
 /** Rejects with VOLUME_DROPPED after a drop, which removes snapshots that the backup must keep. */
 export async function readFacts(directory: VolumeDirectory, named: NamedVolume): Promise<VolumeFacts> {
@@ -55,7 +56,9 @@ function tenantFacts(
   if (!recordsTenants(directory)) return {};
   const { names } = directory.listing;
   const named = names.get(backupNameOf(name, mode));
+  const origin = originOf(mode);
   return {
+    ...(origin.adoptedAtMicros !== undefined && { ancestry: { first: volume, ...origin } }),
     windowMs,
     hasExpiry: expiresAtMicros !== undefined,
     isManaged: mode?.manager != null,

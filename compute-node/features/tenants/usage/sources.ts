@@ -52,7 +52,10 @@ export function watchSizes(
     onReady: ({ log }) => {
       const tenantId = directory.tenants.known(log.name)?.id ?? log.volume;
       const onCommit = (commit: Mtr | SubmittedSpan): void => {
-        if (!('changes' in commit) || commit.changes.some(({ page }) => page === 1)) noteLog(log, tenantId);
+        if ('changes' in commit && !commit.changes.some(({ page }) => page === 1)) return;
+        // A restore can give the open volume another tenant.
+        const named = directory.listing.names.get(log.name);
+        noteLog(log, named?.volume === log.volume ? tenantOf(named).id : tenantId);
       };
       log.onSubmitted(onCommit);
       log.onSpanSubmitted(onCommit);

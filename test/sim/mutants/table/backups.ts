@@ -1,6 +1,7 @@
 /** Mutants of backups: what is uploaded, what counts as restorable, and what may be deleted. */
 import type { BackupShape } from '../../checks/backups.ts';
 import type { Mutant, SeedBias } from '../mutant.ts';
+import { SHARED_STORE_MUTANTS } from './shared-stores.ts';
 
 const RETAINED_STATE = 'compute-node/timelines/retained-state.ts';
 const UPLOAD = 'compute-node/features/backup/upload';
@@ -61,6 +62,7 @@ function ofTenants(
 }
 
 export const BACKUP_MUTANTS: readonly Mutant[] = [
+  ...SHARED_STORE_MUTANTS,
   ofTenants(
     'revocation-waits-for-a-label',
     'A revocation, a block or a drop reaches the backup without the primary.',
@@ -83,25 +85,25 @@ export const BACKUP_MUTANTS: readonly Mutant[] = [
     'restore-skips-a-damaged-record',
     'Tokens do not come back if a damaged record may have revoked them.',
     'record is damaged',
-    ['restore/holders.ts', 'hasDamagedRecord = true;', ''],
+    ['restore/read-holders.ts', 'hasDamagedRecord = true;', ''],
   ),
   ofTenants(
     'restore-gives-a-former-tenant',
     "A dropped tenant's backup needs its id while another tenant has the name.",
     'needs the id',
-    ['restore/choose.ts', 'living.length > 0 && id === null', 'false'],
+    ['restore/choose.ts', 'strangers.length > 0 && id === null', 'false'],
   ),
   ofTenants(
     'temporary-copy-is-backed-up',
     'The copies that Tidemark makes for itself get no backup.',
     'a rehearsal copy',
-    ['upload/temporary.ts', 'return retention.dropped || isExpiring;', 'return false;'],
+    ['upload/exclusions.ts', 'if (!lifetimeOf({ name, settings }).beganAsCopy)', 'if (true)'],
   ),
   ofTenants(
     'adopted-copy-is-not-backed-up',
     'A copy is backed up once its expiry is removed.',
     'a scratch copy',
-    ['upload/temporary.ts', 'return retention.dropped || isExpiring;', 'return true;'],
+    ['upload/exclusions.ts', 'return retention.dropped ||', 'return true ||'],
   ),
   ofTenants(
     'kept-snapshot-expires',

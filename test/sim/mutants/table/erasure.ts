@@ -3,7 +3,7 @@ import type { Mutant } from '../mutant.ts';
 
 const JOURNAL = 'storage-node/adapters/journal.ts';
 const STORE = 'storage-node/adapters/level-store.ts';
-const COPIES = 'compute-node/timelines/leftover-copies.ts';
+const LIFETIME = 'compute-node/timelines/lifetime.ts';
 const JOURNAL_TESTS = 'test/unit/storage-node/adapters/journal.test.ts';
 const STORE_TESTS = 'test/unit/storage-node/store-erasure.test.ts';
 const COPY_TESTS = 'test/unit/compute-node/timelines/leftover-copies.test.ts';
@@ -50,6 +50,6 @@ export const ERASURE_MUTANTS: readonly Mutant[] = [
     rule: "Only Tidemark's own copies are dropped with their source.",
     arena: 'tests',
     hint: { file: COPY_TESTS, title: 'has taken over' },
-    edits: [{ file: COPIES, find: "purpose !== 'user'", replace: 'true' }],
+    edits: [{ file: LIFETIME, find: "purpose !== 'user'", replace: 'true' }],
   },
 ];

@@ -1,6 +1,6 @@
 /** Idle volumes cause no calls, and their history and expired clones still go. */
 import { expect, it, vi } from 'vitest';
-import { PageEraser } from '../../../../compute-node/timelines/page-eraser.ts';
+import { PageEraser } from '../../../../compute-node/timelines/forget/page-eraser.ts';
 import type { NodeId } from '../../../../src/log/lsn.ts';
 import { HOUR_MS, SkippingCluster } from '../../../support/compute/skipping-cluster.ts';
 

@@ -2,7 +2,7 @@
 import { expect, it, vi } from 'vitest';
 import { MAX_VISITS } from '../../../../../compute-node/features/backup/closed/sweep.ts';
 import { chooseState } from '../../../../../compute-node/features/backup/restore/choose.ts';
-import { livingHolders, readHolders } from '../../../../../compute-node/features/backup/restore/holders.ts';
+import { livingHolders } from '../../../../../compute-node/features/backup/restore/holders.ts';
 import {
   isMissing,
   readIndexedVolumes,
@@ -17,6 +17,7 @@ import type { VolumeId } from '../../../../../src/log/lsn.ts';
 import type { Tenant } from '../../../../../src/register/tenant.ts';
 import type { PointInTime } from '../../../../../src/timeline/point-in-time.ts';
 import { backedUp, WEEK_MS } from '../../../../support/features/backed-up-cluster.ts';
+import { readHolders } from '../../../../../compute-node/features/backup/restore/read-holders.ts';
 
 const tokens = (generation: number) => ({ tokens: { identity: 'identity', generation } });
 const SOURCE = { name: 'open', pointInTime: null };

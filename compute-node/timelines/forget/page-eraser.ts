@@ -7,15 +7,15 @@
  * The SQL thread decides which pages are beyond the end (engine/worker/erase-pages.ts); this file only
  * proposes them.
  */
-import { isTidemarkError } from '../../src/base/errors.ts';
-import { type PageNumber, toPageNumber } from '../../src/log/lsn.ts';
-import { isAllZeros } from '../../src/log/page-diff.ts';
-import type { PageVersion } from '../../src/messages/pages.ts';
-import { databasePages } from '../engine/database-file/sqlite-header.ts';
-import type { AdministeredLog } from '../log/volume-log.ts';
-import type { OpenedVolume } from '../volumes/registry.ts';
-import type { ComputeContext } from './context.ts';
-import type { PeriodicTask, TaskScheduler } from './scheduling/scheduler.ts';
+import { isTidemarkError } from '../../../src/base/errors.ts';
+import { type PageNumber, toPageNumber } from '../../../src/log/lsn.ts';
+import { isAllZeros } from '../../../src/log/page-diff.ts';
+import type { PageVersion } from '../../../src/messages/pages.ts';
+import { databasePages } from '../../engine/database-file/sqlite-header.ts';
+import type { AdministeredLog } from '../../log/volume-log.ts';
+import type { OpenedVolume } from '../../volumes/registry.ts';
+import type { ComputeContext } from '../context.ts';
+import type { PeriodicTask, TaskScheduler } from '../scheduling/scheduler.ts';
 
 const INTERVAL_MS = 5_000;
 /** Fewer pages are not worth a commit. */

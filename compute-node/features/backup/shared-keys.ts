@@ -1,0 +1,30 @@
+/** The wrapped data keys are the only objects that clusters share, so a drill must not delete those of production. */
+import { TidemarkError } from '../../../src/base/errors.ts';
+import type { Archive } from './archive/archive.ts';
+import { clustersWithClocks, readClock } from './archive/clock-objects.ts';
+
+/** A running cluster of any release stores a clock reading every hour. */
+const SILENCE_MICROS = 2 * 3_600_000_000;
+
+/** Rejects with IN_USE if an older cluster runs beside this one, and encrypts under one of the `retired` master keys. */
+export async function refuseKeysOfOthers(
+  archive: Archive,
+  ownCluster: string,
+  retired: readonly string[],
+  nowMicros: number,
+): Promise<void> {
+  const begunAtMicros = (await readClock(archive, ownCluster)).readings[0]?.wallMicros ?? nowMicros;
+  for (const clusterId of await clustersWithClocks(archive)) {
+    const { readings, dataKey } = await readClock(archive, clusterId);
+    const master = retired.find((id) => dataKey?.startsWith(id));
+    const isOlder = (readings[0]?.wallMicros ?? begunAtMicros) < begunAtMicros;
+    const isRunning =
+      (readings.at(-1)?.wallMicros ?? 0) > Math.max(begunAtMicros, nowMicros - SILENCE_MICROS);
+    if (master === undefined || !isOlder || !isRunning) continue;
+    throw new TidemarkError(
+      'IN_USE',
+      `cluster ${clusterId} also backs up to ${archive.store.url}, and still uses master key ${master}`,
+      { nextStep: 'Give that cluster the new key too. If it has stopped for good, retry in two hours.' },
+    );
+  }
+}

@@ -1,0 +1,98 @@
+/** What a cluster writes to a store that is shared or new. */
+import { randomBytes } from 'node:crypto';
+import { expect, it } from 'vitest';
+import { Archive } from '../../../../../compute-node/features/backup/archive/archive.ts';
+import { objectCodec } from '../../../../../compute-node/features/backup/archive/codec.ts';
+import { DataKeys } from '../../../../../compute-node/features/backup/archive/data-keys.ts';
+import { readHolders, readLives } from '../../../../../compute-node/features/backup/restore/read-holders.ts';
+import { RetentionClock } from '../../../../../compute-node/features/backup/retention-clock.ts';
+import { refuseKeysOfOthers } from '../../../../../compute-node/features/backup/shared-keys.ts';
+import { MasterKeys, masterKey } from '../../../../../src/adapters/encryption/master-keys.ts';
+import { silentLogger } from '../../../../../src/adapters/logger.ts';
+import { DAY_MS, DEFAULT_BACKUP_LIMITS } from '../../../../../src/backup/limits.ts';
+import { backedUp, WEEK_MS } from '../../../../support/features/backed-up-cluster.ts';
+import { MemoryObjectStore } from '../../../../support/features/memory-object-store.ts';
+import { SharedStore } from '../../../../support/features/shared-store.ts';
+
+const SOURCE = { name: 'open', pointInTime: null };
+
+it("shows that it runs, leaves another cluster's objects alone, and remembers an erasure", async () => {
+  const { cluster, node, store, archive, pass } = await backedUp(1);
+  const { directory } = node.context;
+  const { clusterId } = directory.cluster;
+  const tokens = { identity: 'identity', generation: 1 };
+  const tenant = await cluster.finish(directory.tenants.change('closed', (old) => ({ ...old, tokens })));
+  const other = new SharedStore();
+  await other.drop(await other.begin('drill', 'open'));
+  await other.begin('drill', 'unbegun', { upload: 'nothing' });
+  other.nowMicros = Math.ceil(cluster.storage.nowMs / 60_000) * 60_000_000;
+  await other.begin('drill', 'closed', { tenant });
+  await other.showLife('drill');
+  for (const [key, bytes] of other.store.objects) store.objects.set(key, bytes);
+  await pass(240_000);
+  expect((await readLives(archive)).get(clusterId)?.aliveAtMicros).toBeGreaterThan(other.nowMicros);
+
+  const own = async () => (await readHolders(archive, 'closed')).find((one) => one.clusterId === clusterId)!;
+  const { begunAtMicros } = await own();
+  await cluster.finish(node.timelines.drop('closed', { force: true }));
+  await pass(6 * WEEK_MS);
+  expect(await own()).toMatchObject({
+    label: null,
+    isCurrent: true,
+    begunAtMicros,
+    tenant: { state: { tokens } },
+  });
+  expect([...store.objects.keys()].filter((key) => key.includes('drill'))).toEqual([
+    ...other.store.objects.keys(),
+  ]);
+});
+
+it.each([false, true])('backs up a keeper whose snapshot the store lacks (restart: %s)', async (restarts) => {
+  const { cluster, node, store, archive, pass, start, stop, restoredAt } = await backedUp(1);
+  await cluster.finish(node.timelines.clone(SOURCE, 'open-acme'));
+  await node.write('open-acme', 8);
+  await cluster.finish(node.timelines.createSnapshot('open-acme', 'audit', null));
+  await cluster.finish(node.previews.make(SOURCE, 'open-acme', { reset: true, requireAdmin: () => {} }));
+  await pass(60_000);
+  expect(await archive.names()).toEqual(['closed', 'open', 'open-acme']);
+  if (restarts) await stop(0);
+  store.objects.clear();
+  if (restarts) await start(0);
+  await pass(300_000);
+  expect(await restoredAt('open-acme', { kind: 'snapshot', name: 'audit' })).toBe(8);
+});
+
+it('backs up a copy that a clone keeps', async () => {
+  const { cluster, node, pass, restored } = await backedUp(1);
+  await cluster.finish(
+    node.timelines.clone(SOURCE, 'open-copy', { purpose: 'scratch', expiresInMs: DAY_MS }),
+  );
+  await node.write('open-copy', 8);
+  await cluster.finish(node.timelines.clone({ ...SOURCE, name: 'open-copy' }, 'mine'));
+  await pass(120_000);
+  expect(await restored('open-copy')).toBe(8);
+});
+
+it('retires no master key that an older, running cluster uses', async () => {
+  const store = new MemoryObjectStore();
+  const key = masterKey(randomBytes(32));
+  const archive = new Archive(store, objectCodec(new DataKeys(store, new MasterKeys([key]))));
+  const runAt = (clusterId: string, wallMicros: number) => {
+    const clock = { uptimeMs: () => 0, now: () => ({ monotonicMs: 0, wallMicros }) };
+    return new RetentionClock({
+      archive,
+      clock,
+      links: { clusterId },
+      limits: DEFAULT_BACKUP_LIMITS,
+      logger: silentLogger,
+    }).horizon();
+  };
+  await runAt('old', 10);
+  await runAt('new', 20);
+  await refuseKeysOfOthers(archive, 'new', [key.id], 30);
+  await runAt('old', 30);
+  await expect(refuseKeysOfOthers(archive, 'new', [key.id], 40)).rejects.toMatchObject({ code: 'IN_USE' });
+  await refuseKeysOfOthers(archive, 'old', [key.id], 40);
+  await refuseKeysOfOthers(archive, 'new', ['another'], 40);
+  await refuseKeysOfOthers(archive, 'new', [key.id], DAY_MS * 1_000);
+});

@@ -1,0 +1,51 @@
+import { expect, it } from 'vitest';
+import { type LifetimeFacts, lifetimeOf } from '../../../../compute-node/timelines/lifetime.ts';
+import type { Pin } from '../../../../compute-node/timelines/pins/pins.ts';
+import { DEFAULT_MODE } from '../../../../src/register/mode.ts';
+
+const pinned = (...names: string[]) => ({
+  retention: { expiresAtMicros: 1, pins: names.map((name) => ({ name }) as Pin) },
+});
+const SCRATCH = { settings: { purpose: 'scratch' }, ...pinned() } as const;
+const KEEPER = {
+  settings: { mode: { ...DEFAULT_MODE, features: { origin: { keeps: { snapshot: 'audit' } } } } },
+};
+const FROZEN = { purpose: 'scratch', mode: { ...DEFAULT_MODE, kind: 'frozen' } } as const;
+const OLD_NAME = 'shop-rehearsal-0123abcd';
+const KEPT = 'beganAsCopy isCopy';
+
+it.each<[string, LifetimeFacts, string, string]>([
+  ['a volume', {}, 'user', ''],
+  ['a preview', pinned(), 'user', 'expires'],
+  [
+    'a preview with the name of a copy',
+    { name: OLD_NAME, settings: { purpose: 'user' }, ...pinned() },
+    'user',
+    'expires',
+  ],
+  ['a copy', SCRATCH, 'scratch', `${KEPT} expires isTemporary`],
+  [
+    'a copy that is being read',
+    { ...SCRATCH, ...pinned('reader:one') },
+    'scratch',
+    `${KEPT} expires isTemporary`,
+  ],
+  ['an adopted copy', { ...SCRATCH, retention: { pins: [] } }, 'user', 'beganAsCopy'],
+  ['a protected copy', { ...SCRATCH, isProtected: true }, 'scratch', KEPT],
+  ['a copy with a snapshot', { ...SCRATCH, ...pinned('snapshot:one') }, 'scratch', KEPT],
+  ['a copy with a clone', { ...SCRATCH, ...pinned('clone:one') }, 'scratch', KEPT],
+  ['a frozen copy', { ...SCRATCH, settings: FROZEN }, 'scratch', KEPT],
+  ['a copy from before level 8', { name: OLD_NAME, ...pinned() }, 'rehearsal', `${KEPT} expires isTemporary`],
+  ['a keeper', { ...KEEPER, ...pinned('snapshot:audit', 'clone:one') }, 'keeper', `${KEPT} isTemporary`],
+  [
+    'a keeper with a further snapshot',
+    { ...KEEPER, ...pinned('snapshot:audit', 'snapshot:one') },
+    'keeper',
+    KEPT,
+  ],
+  ['a keeper without its snapshot', { ...KEEPER, ...pinned() }, 'keeper', `${KEPT} expires isTemporary`],
+])('judges %s', (_, facts, purpose, flags) => {
+  const lifetime = lifetimeOf(facts);
+  const set = Object.entries(lifetime).flatMap(([flag, value]) => (value === true ? flag : []));
+  expect([lifetime.purpose, set.join(' ')]).toEqual([purpose, flags]);
+});
