@@ -43,6 +43,9 @@ const CORRECTED_COUNTS = [
   },
 ];
 
+/** A refused request now repeats its message in the field `error`. */
+const REPEATED_MESSAGE = /^([45]\d\d [^{]*{"message":("(?:[^"\\]|\\.)*").*),"error":\2}/s;
+
 let releases: Release[] = [];
 
 beforeAll(async () => {
@@ -66,6 +69,7 @@ it.each(seeds)('responds to the script of seed %i as the other release does', as
   expect(ours).toHaveLength(expected.length);
   const differences = ours.flatMap((response, i) => {
     if (digestOf(response) === expected[i]) return [];
+    if (digestOf(response.replace(REPEATED_MESSAGE, '$1}')) === expected[i]) return [];
     if (digestOf(withOldCounts(exactJson(script[i]!), response)) === expected[i]) return [];
     return `exchange ${i}: ${exactJson(script[i]!).slice(0, 2 * SHOWN.characters)}\n${contrast(response, theirs?.[i])}`;
   });
