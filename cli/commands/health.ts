@@ -52,17 +52,21 @@ export function addHealthCommand(program: Command, context: CliContext): void {
 
 async function computeHealth(flags: HealthFlags, context: CliContext): Promise<{ readonly text: string }> {
   const { ok, status, body } = await new AdminClient(targetOf(flags, context)).answers('/readyz');
-  if (!ok)
-    throw new TidemarkError('UNAVAILABLE', `the compute node is not ready (HTTP ${status}): ${body.trim()}`);
-  const warning = warningIn(body);
+  const warning = textIn(body, 'warning');
+  if (!ok) {
+    const reason = textIn(body, 'reason');
+    const why =
+      reason === null ? body.trim() : printable(warning === null ? reason : `${reason}; ${warning}`);
+    throw new TidemarkError('UNAVAILABLE', `the compute node is not ready (HTTP ${status}): ${why}`);
+  }
   return { text: warning === null ? 'ready' : `ready, but ${printable(warning)}` };
 }
 
 /** A proxy may answer in the node's place, with any body. */
-function warningIn(body: string): string | null {
+function textIn(body: string, field: 'reason' | 'warning'): string | null {
   try {
-    const { warning } = JSON.parse(body);
-    return typeof warning === 'string' ? warning : null;
+    const text: unknown = JSON.parse(body)[field];
+    return typeof text === 'string' ? text : null;
   } catch {
     return null;
   }
