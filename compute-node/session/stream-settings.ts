@@ -7,6 +7,7 @@
  *    of a rebuild without that setting (rebuild-guard.ts).
  */
 import type { Logger } from '../../src/adapters/logger.ts';
+import { isTracelessPragma } from '../engine/sql/traceless-pragmas.ts';
 import { DATA_VERB, transactionEffect } from '../engine/sql/transaction-statement.ts';
 import { firstWords } from '../engine/sql/words.ts';
 import { SessionError } from './errors.ts';
@@ -90,7 +91,10 @@ export class StreamSettings {
   notePrepared(sql: string): void {
     // The native client refuses every other statement that leaves state.
     const isNative = this.#client.kind === 'native';
-    this.isChanged ||= !DATA_VERB.test(sql) && (isNative ? MAY_SET_KEYS : MAY_LEAVE_STATE).test(sql);
+    this.isChanged ||=
+      !DATA_VERB.test(sql) &&
+      (isNative ? MAY_SET_KEYS : MAY_LEAVE_STATE).test(sql) &&
+      !isTracelessPragma(sql);
   }
 
   /** Call it before each request. Returns false for nearly all of them, which run without `decide`. */

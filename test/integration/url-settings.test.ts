@@ -80,9 +80,25 @@ it('keeps them across a failover, and still reports the loss of other state', as
   onTestFinished(() => socket.close());
   const [plain, withState] = [socket.openStream(), socket.openStream()];
   const { lastInsertRowid: before = 0n } = await plain.run(ORPHAN);
+  for (const sql of ['PRAGMA table_info(child)', 'PRAGMA foreign_keys']) await plain.query(sql);
   await withState.run('PRAGMA query_only = ON');
   await admin('volumes/shop/failover', {});
   expect((await plain.run(ORPHAN)).lastInsertRowid).toBe(before + 1n);
   await expect(withState.run(ORPHAN)).rejects.toThrow('were lost');
   await withState.run(ORPHAN);
+  // The new connection has only the URL's setting, so it has nothing to lose.
+  await admin('volumes/shop/failover', {});
+  await withState.run(ORPHAN);
+});
+
+it('keeps them across a failover with a bound token', async () => {
+  const socket = openWs(`${cluster.url(SECOND).replace('http', 'ws')}/shop~foreign_keys=off`, authToken);
+  onTestFinished(() => socket.close());
+  const stream = socket.openStream();
+  await stream.run(ORPHAN);
+  await admin('volumes/shop/failover', {});
+  // A node rightly closes the socket if a busy machine keeps it from confirming the token. Nothing else may fail.
+  const outcome = await stream.run(ORPHAN).then(() => 'inserted', String);
+  expect(outcome).toMatch(/^inserted$|code 1013: this compute node cannot confirm/);
+  expect((await clientOf('shop~foreign_keys=off').execute(ORPHAN)).rowsAffected).toBe(1);
 });

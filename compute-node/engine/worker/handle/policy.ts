@@ -6,6 +6,7 @@
 import { STATEMENTS, type StatementEntry } from '../../../../src/access/needs.ts';
 import { covers, type Role } from '../../../../src/access/roles.ts';
 import type { SqlFailure, SqlRole } from '../../api.ts';
+import { TRACELESS_PRAGMAS } from '../../sql/traceless-pragmas.ts';
 import { failure } from '../sqlite/sql-errors.ts';
 
 export const PRAGMA = 19;
@@ -54,26 +55,6 @@ const ENGINE_PRAGMAS: ReadonlySet<string> = new Set([
   'mmap_size',
   'page_size',
   'synchronous',
-]);
-
-/** The PRAGMAs that leave no state in the connection, even with an argument. */
-const TRACELESS_PRAGMAS: ReadonlySet<string> = new Set([
-  'application_id',
-  'foreign_key_check',
-  'foreign_key_list',
-  'incremental_vacuum',
-  'index_info',
-  'index_list',
-  'index_xinfo',
-  'integrity_check',
-  'optimize',
-  'quick_check',
-  'table_info',
-  'table_list',
-  'table_xinfo',
-  'tidemark_note',
-  'user_version',
-  'wal_checkpoint',
 ]);
 
 const ENTRIES: readonly StatementEntry[] = Object.values(STATEMENTS);
