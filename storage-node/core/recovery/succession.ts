@@ -20,6 +20,8 @@ import type { SuspectNode } from './suspect-node.ts';
 
 /** Peers call a node that has started within this time, if its address leads to it. */
 const CALLED_WITHIN_MS = 10_000;
+/** A peer's call can overtake its response to this node's question. */
+const CALL_LEAD_MS = 1_000;
 /** A replaced process counts as running for this long after the last sign of it. */
 const RUNNING_FOR_MS = 2 * ALIVE_INTERVAL_MS;
 const NEXT_STEP =
@@ -28,8 +30,8 @@ const NEXT_STEP =
 export class Succession {
   readonly #memory: PeerMemory;
   readonly #suspicion: SuspectNode;
-  /** For each peer that has a reason to call this node, whether it has done so. */
-  readonly #hasCalled = new Map<NodeId, boolean>();
+  /** For each peer that has a reason to call this node, the time of its last call. */
+  readonly #calledAtMs = new Map<NodeId, number>();
   /** The incarnation that the sponsors have stored. */
   #sponsored = '';
   #hasWarned = false;
@@ -72,7 +74,7 @@ export class Succession {
   }
 
   onCalled(ctx: NodeContext, peer: NodeId): void {
-    this.#hasCalled.set(peer, true);
+    this.#calledAtMs.set(peer, ctx.now.monotonicMs);
     this.#dropOutdated(ctx);
   }
 
@@ -80,8 +82,8 @@ export class Succession {
   onReply(ctx: NodeContext, peer: NodeId, sentAs: string, reply: ExchangeMemoryReply): void {
     if (reply.runsTwice === true) this.#runsTwiceUntilMs = ctx.now.monotonicMs + RUNNING_FOR_MS;
     const isSettled = incarnationCounter(reply.incarnation) > 0;
-    if (isSettled && reply.sharesNothing !== true && !this.#hasCalled.has(peer))
-      this.#hasCalled.set(peer, false);
+    if (isSettled && reply.sharesNothing !== true && !this.#calledAtMs.has(peer))
+      this.#calledAtMs.set(peer, Number.NEGATIVE_INFINITY);
     const isSponsor = isSettled && incarnationCounter(sentAs) > 0 && sentAs === ctx.incarnation;
     if (isSponsor && ctx.isRecovering && reply.crashVector !== undefined) {
       for (const [node, incarnation] of decodeCrashVector(reply.crashVector).incarnations)
@@ -104,10 +106,15 @@ export class Succession {
     return true;
   }
 
-  /** Returns whether the peers' calls arrive here. If they do not, the successor may still be running. */
-  isAddressed(ctx: NodeContext): boolean {
-    const callers = [...this.#hasCalled.values()].filter(Boolean).length;
-    if (callers >= Math.min(READ_QUORUM, this.#hasCalled.size / 2)) return true;
+  /**
+   * Returns whether the peers' calls arrive here. If they do not, the successor may still be running. The address may
+   * have moved while this node was starting, so calls from long before it learned of the successor prove nothing.
+   */
+  isAddressed(ctx: NodeContext, learnedAtMs: number): boolean {
+    const callers = [...this.#calledAtMs.values()].filter(
+      (atMs) => atMs >= learnedAtMs - CALL_LEAD_MS,
+    ).length;
+    if (callers >= Math.min(READ_QUORUM, this.#calledAtMs.size / 2)) return true;
     if (!this.#hasWarned && ctx.now.monotonicMs - ctx.startedAtMs > CALLED_WITHIN_MS) {
       this.#hasWarned = true;
       const message = `storage node ${ctx.options.nodeId} has been replaced and does not vote: its peers know a later process with this id, and their calls do not arrive here`;

@@ -156,7 +156,7 @@ export const PEERS_MEMORY: readonly Mutant[] = [
     edits: [
       {
         file: ROLLBACK_DETECTION,
-        find: 'const counter = Math.max(this.#lastCounter, incarnationCounter(this.#highest)) + 1;',
+        find: 'const counter = Math.max(this.#lastCounter, incarnationCounter(this.#highest)) + step;',
         replace: 'const counter = this.#lastCounter + 1;',
       },
     ],

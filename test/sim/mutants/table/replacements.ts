@@ -37,8 +37,30 @@ export const REPLACEMENT_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'storage-node/core/recovery/rollback-detection.ts',
-        find: '!succession.isAddressed(ctx)',
+        find: '!succession.isAddressed(ctx, this.#highestSinceMs)',
         replace: 'false',
+      },
+    ],
+  },
+  {
+    name: 'old-call-proves-the-address',
+    rule: 'Only recent calls show that an address leads to a replaced disk.',
+    arena: 'tests',
+    hint: { file: SUCCESSION, title: 'while it started' },
+    edits: [
+      { file: 'storage-node/core/recovery/succession.ts', find: 'learnedAtMs - CALL_LEAD_MS', replace: '0' },
+    ],
+  },
+  {
+    name: 'replacement-ties-with-a-restart',
+    rule: 'A replacement is later than an unannounced restart of its predecessor.',
+    arena: 'tests',
+    hint: { file: SUCCESSION, title: 'no peer has heard' },
+    edits: [
+      {
+        file: 'storage-node/core/recovery/rollback-detection.ts',
+        find: 'isOldImage ? REPLACEMENT_STEP : 1',
+        replace: '1',
       },
     ],
   },

@@ -1,5 +1,6 @@
 /** The rules for a storage node that replaces another. The simulator runs both machines (faults/replacement.ts). */
 import { expect, it } from 'vitest';
+import { incarnationCounter, isLaterIncarnation } from '../../../../../src/log/incarnation.ts';
 import type { NodeId, PgIndex } from '../../../../../src/log/lsn.ts';
 import { decodeCrashVector } from '../../../../../src/messages/crash-vector.ts';
 import { runsTwiceText, whyNotVoting } from '../../../../../src/messages/voting.ts';
@@ -149,4 +150,28 @@ it('a replaced disk says why it does not vote, until its address leads to it aga
   cluster.restart(A);
   cluster.advance(5_000);
   expect(core(A).isIntact).toBe(true);
+});
+
+it('a node that was replaced while it started does not take its id back', () => {
+  const { cluster, core, callAs } = opened();
+  const peers = [B, C, D, E, F];
+  for (const peer of peers) cluster.cut(A, peer);
+  cluster.restart(A);
+  cluster.pump();
+  for (const peer of peers) callAs(peer, core(peer).incarnation, A);
+  const step = core(A).step.bind(core(A));
+  core(A).step = (event, now) => (event.kind === 'request' ? [] : step(event, now));
+  cluster.advance(5_000);
+  for (const peer of peers) callAs(A, '9.new', peer);
+  cluster.heal();
+  cluster.advance(5_000);
+  expect(incarnationCounter(core(A).incarnation)).toBe(0);
+});
+
+it('a replacement is later than a restart of which no peer has heard', () => {
+  const { cluster, core } = opened();
+  const unheard = `${incarnationCounter(core(A).incarnation) + 1}.zzz`;
+  cluster.wipe(A);
+  cluster.advance(5_000);
+  expect(isLaterIncarnation(core(A).incarnation, unheard)).toBe(true);
 });
