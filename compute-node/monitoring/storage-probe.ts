@@ -15,8 +15,6 @@ const MAX_FAILURES = 2;
 export class StorageProbe {
   /** It runs as long as the probe, whose requests carry its reports. */
   readonly partitions: PartitionWatch;
-  /** The nodes whose last response reported a hung disk. */
-  readonly hungDisks = new Set<NodeId>();
   /** Consecutive failures, by node. */
   readonly #failures: Map<NodeId, number>;
   readonly #timer: Timer;
@@ -27,13 +25,15 @@ export class StorageProbe {
     partitions.start();
     const probe = async (node: NodeId): Promise<void> => {
       const reply = await partitions.exchange(node);
-      if (reply?.diskHungMs) this.hungDisks.add(node);
-      else this.hungDisks.delete(node);
       this.#failures.set(node, reply?.refusal === null ? 0 : (this.#failures.get(node) ?? 0) + 1);
     };
     this.#timer = timers.every(PROBE_INTERVAL_MS, () => {
       for (const node of members) void probe(node);
     });
+  }
+
+  get hungDisks(): ReadonlySet<NodeId> {
+    return this.partitions.hungDisks;
   }
 
   get reachable(): number {

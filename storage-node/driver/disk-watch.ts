@@ -8,7 +8,7 @@ import { TidemarkError } from '../../src/base/errors.ts';
 
 const TICK_MS = 1_000;
 /** A busy disk can take a second or two for a sync. */
-const HUNG_AFTER_MS = 5_000;
+export const HUNG_AFTER_MS = 5_000;
 /** Requests pile up behind the write, in memory that other nodes may share. By now their senders have given up. */
 const OUTAGE_AFTER_MS = 15_000;
 

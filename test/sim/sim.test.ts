@@ -18,6 +18,9 @@ describe('the simulator', { timeout: SIM_TIMEOUT_MS }, () => {
 
   it('keeps committing in 6 seeds whose faults last for ever', () => sim('liveness', '--seeds', '6'));
 
+  it('serves through a node without volumes whose fourth storage node has a hung disk', () =>
+    sim('liveness', '--seeds', '1', '--from', '910038'));
+
   it('finds nothing wrong in 2 seeds of a deployment', () => sim('deployments', '--seeds', '2'));
 
   it('finds nothing wrong in 10 seeds of a name that is used again', () => sim('names', '--seeds', '10'));

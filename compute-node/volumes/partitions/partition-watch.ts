@@ -31,6 +31,8 @@ interface PartitionWatchOptions extends OfferTakerOptions {
 }
 
 export class PartitionWatch {
+  /** The storage nodes whose last response reported a hung disk. They may still answer an empty heartbeat. */
+  readonly hungDisks = new Set<NodeId>();
   readonly #options: PartitionWatchOptions;
   readonly #table: PeerTable;
   readonly #taker: OfferTaker;
@@ -112,6 +114,8 @@ export class PartitionWatch {
       .get(node)
       ?.call('status', request, { timeoutMs: EXCHANGE_TIMEOUT_MS })
       .catch(() => undefined);
+    if (reply?.diskHungMs) this.hungDisks.add(node);
+    else this.hungDisks.delete(node);
     if (this.#timer === null) return reply;
     if (reply === undefined) links.heartbeats.ping([node]);
     for (const report of reply?.peerReports ?? []) this.#table.take(report);
@@ -138,18 +142,18 @@ export class PartitionWatch {
     const { directory, links, volumes, timers } = this.#options;
     const { heartbeats } = links;
     const silent = heartbeats.silentFor(deadlinesOf(timers).stalledMs);
-    const answering = bootstrapSix(directory.cluster.nodes).filter((node) => !silent.has(node)).length;
+    const answering = bootstrapSix(directory.cluster.nodes).filter((node) => !silent.has(node));
     const mayOffer = silent.size > 0 && reports.length > 0;
     const own: PeerReport = {
       ...this.#own,
       ...(mayOffer ? offerOf(volumes.opened(), silent, heartbeats.shortages.keys()) : NO_OFFER),
       sequence: this.#own.sequence + 1,
       isPrimary: volumes.counts.volumes > 0,
-      hasWriteQuorum: answering >= WRITE_QUORUM,
+      hasWriteQuorum: answering.filter((node) => !this.hungDisks.has(node)).length >= WRITE_QUORUM,
       unreachedPeers: this.#table.unreached.map(({ computeId }) => computeId),
     };
     this.#setWithdrawal(this.#whyWithdraw(own, reports));
-    return { ...own, isReady: this.#withdrawal === null && answering >= READ_QUORUM };
+    return { ...own, isReady: this.#withdrawal === null && answering.length >= READ_QUORUM };
   }
 
   #whyWithdraw(own: PeerReport, reports: readonly PeerReport[]): string | null {

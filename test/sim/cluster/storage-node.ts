@@ -242,6 +242,9 @@ export class SimStorageNode implements Host {
         diskBytes: 0,
         memoryBytes: 0,
         journalWrites: { count: 0, micros: 0 },
+        get diskHungMs() {
+          return state.hungMs;
+        },
         get disk() {
           return { path: '/data', totalBytes: 100, neededBytes: 10, freeBytes: state.isNearlyFull ? 5 : 50 };
         },

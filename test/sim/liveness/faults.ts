@@ -60,9 +60,9 @@ export class HalfFailures {
 
   hangDisk(node: string): void {
     this.#plan(`hangs the disk of ${node}`, () => {
-      this.#cluster.node(node).disk.stalledUntilMs = this.#core.includes(node)
-        ? this.#healsAtMs
-        : FOR_EVER_MS;
+      const { disk } = this.#cluster.node(node);
+      disk.hungSinceMs = Math.min(disk.hungSinceMs, this.#cluster.world.nowMs);
+      disk.stalledUntilMs = this.#core.includes(node) ? this.#healsAtMs : FOR_EVER_MS;
     });
   }
 
