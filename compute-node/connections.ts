@@ -3,6 +3,7 @@
  * refer to that point by its volume and LSN, so a stream keeps reading the same state however long it lives.
  */
 import { type Role, roleAt } from '../src/access/roles.ts';
+import { type CodeSet, hasCodeIn } from '../src/base/retry-codes.ts';
 import { type PointInTime, splitPointInTime } from '../src/timeline/point-in-time.ts';
 import type { NodeParts } from './assembly.ts';
 import type { EngineConnection } from './engine/api.ts';
@@ -18,6 +19,8 @@ import type { OpenedPointInTime } from './timelines/api.ts';
 import { TimelineConnection } from './timelines/sql/connection.ts';
 import type { TimelinesOnNode } from './timelines/timelines.ts';
 import { type Locator, localLocator, RoutedConnection } from './volumes/routing/routed-connection.ts';
+
+const NEVER_HAD_POINT: CodeSet = new Set(['IN_FUTURE', 'BEFORE_CREATION', 'CUT']);
 
 export async function sessionsOf(
   { context, locator, timelines, tokens, blocks, usage }: NodeParts,
@@ -59,8 +62,13 @@ function pastLocator(
   let held: OpenedPointInTime | null = first;
   // A snapshot from before a reset is in a volume of another name.
   const { point, name: holder } = first;
+  // Only the name's next volume can lack a point that has been read already.
+  const reopen = (): Promise<OpenedPointInTime> =>
+    timelines.open(holder, { kind: 'lsn', lsn: point.lsn }).catch((error: unknown) => {
+      throw hasCodeIn(error, NEVER_HAD_POINT) ? volumeDropped(name) : error;
+    });
   return localLocator(async () => {
-    const opened = held ?? (await timelines.open(holder, { kind: 'lsn', lsn: point.lsn }));
+    const opened = held ?? (await reopen());
     held = null;
     try {
       if (opened.point.volume !== point.volume) throw volumeDropped(name);

@@ -443,11 +443,18 @@ describe('a token for some volumes', () => {
       expect(status, text).toBeLessThan(500);
     }
     if (route !== 'log') return;
-    const { text } = await read(clone, 'since=lsn:1', token);
-    const summaries = text
-      .split('\n')
-      .flatMap((line) => (line === '' ? [] : (JSON.parse(line).summary ?? [])));
-    expect(summaries, text).toEqual(['table own created', 'Volume cloned']);
+    // A search that runs out of time says where to go on.
+    const lines = [];
+    for (let next = ''; next !== null; next = lines.at(-1).next) {
+      const { text } = await read(clone, `since=lsn:1${next && `&at=${next}`}`, token);
+      lines.push(
+        ...text
+          .trim()
+          .split('\n')
+          .map((line) => JSON.parse(line)),
+      );
+    }
+    expect(lines.flatMap(({ summary }) => summary ?? [])).toEqual(['table own created', 'Volume cloned']);
   });
 
   it('does not learn the names of clones or parents that it may not read', async () => {

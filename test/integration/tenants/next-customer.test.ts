@@ -164,3 +164,13 @@ it('does not backtrack the next customer', async () => {
   await expect(node.timelines.backtrack('rewound', { kind: 'lsn', lsn })).rejects.toMatchObject(DROPPED);
   expect(await sql(node, 'rewound', 'SELECT v FROM t')).toEqual([['next']]);
 });
+
+it('tells a reader of the past that its volume was dropped, although the next one is younger', async () => {
+  await signUp('past');
+  await node.timelines.createSnapshot('past', 'then', null);
+  const sessions = await node.sessions('past@then');
+  await (await sessions.connect()).close();
+  await drop('past');
+  await node.createVolume('past');
+  await expect(sessions.connect()).rejects.toMatchObject(DROPPED);
+});
