@@ -4,6 +4,9 @@
  * distinguishes two incarnations with the same counter, as after a rollback to an old disk image.
  */
 
+/** What a replacement adds to the counter. Its predecessor may have restarted without reaching a peer afterwards. */
+export const REPLACEMENT_STEP = 1_000;
+
 export function formatIncarnation(counter: number, seed: string): string {
   return `${counter}.${seed}`;
 }
@@ -24,4 +27,10 @@ export function isLaterIncarnation(one: string, other: string): boolean {
   const counter = incarnationCounter(one);
   const order = counter - incarnationCounter(other);
   return order === 0 ? counter > 0 && one > other : order > 0;
+}
+
+/** Returns true if `one` is further ahead of the settled `other` than restarts explain. */
+export function isReplacementOf(one: string, other: string): boolean {
+  const counter = incarnationCounter(other);
+  return counter > 0 && incarnationCounter(one) - counter > REPLACEMENT_STEP / 2;
 }

@@ -96,8 +96,8 @@ export class Succession {
   }
 
   /**
-   * Stops the node if `recalled` is later than its own incarnation, and returns whether it did. The peer must have
-   * answered this node's question before, so that `recalled` has started since.
+   * Stops the node if `recalled` is later than its own incarnation, and returns whether it did. `recalled` must be
+   * a process that may still run.
    */
   stopIfReplaced(ctx: NodeContext, peer: NodeId, recalled: string): boolean {
     if (!isLaterIncarnation(recalled, ctx.incarnation)) return false;

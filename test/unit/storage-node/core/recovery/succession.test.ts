@@ -175,3 +175,15 @@ it('a replacement is later than a restart of which no peer has heard', () => {
   cluster.advance(5_000);
   expect(isLaterIncarnation(core(A).incarnation, unheard)).toBe(true);
 });
+
+it("a node stops when a peer's first response, which comes late, names its replacement", () => {
+  const { cluster, core, callAs } = opened();
+  cluster.cut(A, F);
+  cluster.restart(A);
+  cluster.advance(3_000);
+  const step = core(A).step.bind(core(A));
+  core(A).step = (event, now) => (event.kind === 'request' ? [] : step(event, now));
+  callAs(A, '1001.new', F);
+  cluster.heal();
+  expect(() => cluster.advance(16_000)).toThrow(`storage node ${A} runs twice: ${F} knows`);
+});
