@@ -19,7 +19,7 @@ import { nodeRandom } from '../../../../src/adapters/random.ts';
 import { nodeTimers } from '../../../../src/adapters/timers.ts';
 import { TidemarkError } from '../../../../src/base/errors.ts';
 import { type PageNumber, toLsn, toRunId, type VolumeId } from '../../../../src/log/lsn.ts';
-import { DEFAULT_MODE, type ModeKind } from '../../../../src/register/mode.ts';
+import { DEFAULT_MODE, type ModeKind, STORED_DEFAULT_MODE } from '../../../../src/register/mode.ts';
 import { continuesFrom } from '../../../../src/timeline/ancestry.ts';
 import { MemoryEngine } from '../../../support/engine/memory-engine.ts';
 import { TEST_NODES } from '../../../support/storage/storage-cluster.ts';
@@ -137,7 +137,10 @@ describe('the mode of a volume', () => {
       giveUp: async () => {},
     };
     const clone = await cloneVolume(options, { name: 'main', pointInTime: null }, 'copy');
-    expect(await directory.settings.readMode(clone.volume)).toBe(DEFAULT_MODE);
+    expect(await directory.settings.readMode(clone.volume)).toEqual({
+      ...STORED_DEFAULT_MODE,
+      features: { origin: { inherited: { maxBytes: null, windowMs: expect.any(Number) } } },
+    });
   });
 
   it.each(['secondary', 'following', 'frozen'] as const)('%s refuses every kind of write', async (kind) => {

@@ -59,16 +59,21 @@ it('describes a malformed request in JSON', async () => {
 
 it('lets an upload take as long as its bytes keep coming, and no other request', async () => {
   const received: number[] = [];
+  const created = { name: 'new', volume: 'id' };
+  let named: object | null = null;
   const node = {
-    hasVolume: async () => false,
+    directory: { lookup: async () => named },
     bulkLoader: { isPossible: false },
     runningOperations: new RunningOperations(nodeClock, 'test'),
-    ensureVolume: async () => {},
+    createVolume: async () => {
+      named = created;
+      return created;
+    },
     openImport: async ({ scratch }: ImportFile) => {
       received.push(scratch?.sizeBytes ?? 0);
       return { pages: 1, notes: [], close: async () => {} };
     },
-    volume: async () => ({ engine: { importDatabase: async () => ({ pages: 1, lsn: 1 }) } }),
+    volume: async () => ({ log: created, engine: { importDatabase: async () => ({ pages: 1, lsn: 1 }) } }),
   };
   const admin = adminHandler(
     { timelines: {}, blocks: memoryBlocks(), ...node } as unknown as ComputeNode,
@@ -100,8 +105,8 @@ it("creates no volume for a refused file, and uses the sender's name for the fil
   const made: string[] = [];
   const node = {
     timelines: {},
-    hasVolume: async () => false,
-    ensureVolume: async (name: string) => void made.push(name),
+    directory: { lookup: async () => null },
+    createVolume: async (name: string) => void made.push(name),
     openImport: async ({ name }: ImportFile) => {
       throw new TidemarkError('UNSUPPORTED', `${name} cannot be used here`);
     },
