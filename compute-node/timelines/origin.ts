@@ -40,7 +40,7 @@ export interface VolumeOrigin {
   readonly isResettable?: boolean;
   /** The duration by which a reset renews the expiry. */
   readonly lifetimeMs?: number;
-  /** The limits that nobody chose for this volume. Each follows the source in a reset, while it has this value. */
+  /** The limits that the volume took from its source. A reset updates each limit that still has this value. */
   readonly inherited?: Partial<VolumeLimits> | undefined;
   readonly snapshots?: readonly KeptSnapshot[];
   /** Present in a keeper: the snapshot that it holds, and the volume that its reset gave the name to. */
