@@ -192,7 +192,7 @@ export class FloorScenario {
       directory: { registers: { changeVolume } },
       random: this.#random,
       logger: silentLogger,
-      volumes: { get: async () => ({}) },
+      volumes: { get: async () => ({}), lookup: async () => named },
     } as unknown as ComputeContext;
     const resolver = {
       resolve: async (_name: string, { lsn }: { readonly lsn: Lsn }) => ({
