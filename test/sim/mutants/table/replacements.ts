@@ -65,6 +65,19 @@ export const REPLACEMENT_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
+    name: 'late-response-outbids-a-replacement',
+    rule: "A node stops when a peer's late first response names its replacement.",
+    arena: 'tests',
+    hint: { file: SUCCESSION, title: 'which comes late' },
+    edits: [
+      {
+        file: 'storage-node/core/recovery/memory-exchange.ts',
+        find: ' || isReplacementOf(recalled, ctx.incarnation)',
+        replace: '',
+      },
+    ],
+  },
+  {
     name: 'replaced-acknowledgement-stays',
     rule: "A writer withdraws a replaced node's acknowledgements.",
     arena: 'tests',
