@@ -79,10 +79,8 @@ export class Previews {
     directory.settings.requireLevel(LEVELS.previews, 'a reset or a mask');
     // A masked copy may take hours, and so may the wait for another one.
     const [firstSource, first] = await Promise.all([directory.lookup(source.name), directory.lookup(name)]);
-    const attempt = async (): Promise<Preview> => {
-      if (firstSource !== null) await lookUpAgain(directory, firstSource);
-      return volumes.keepOpen(name, () => this.#make(source, { name, first }, choices, watch));
-    };
+    const attempt = (): Promise<Preview> =>
+      volumes.keepOpen(name, () => this.#make(source, firstSource, { name, first }, choices, watch));
     return this.#mutex.take(name, () => despiteReset(this.#context, source.name, attempt));
   }
 
@@ -94,6 +92,7 @@ export class Previews {
 
   async #make(
     source: CloneSource,
+    firstSource: NamedVolume | null,
     target: PreviewTarget,
     choices: PreviewChoices,
     watch?: MaskObserver,
@@ -102,7 +101,9 @@ export class Previews {
     const { name } = target;
     const { mask } = choices;
     let old = await this.#replaced(target, choices);
-    const from = await context.timelines.resolveKept(source.name, source.pointInTime);
+    const from = await context.timelines
+      .resolveKept(source.name, source.pointInTime)
+      .finally(() => firstSource && lookUpAgain(context.directory, firstSource));
     let plan = await planPreview(context, from, old, choices);
     const {
       volume,

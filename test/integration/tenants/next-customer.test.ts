@@ -148,6 +148,17 @@ it("does not repeat a masked copy with the source's next customer", async () => 
   await expect(reset('copied', 'copy', MASK)).rejects.toMatchObject(DROPPED);
 });
 
+it("does not reset a volume to the customer who takes the source's name while the volume opens", async () => {
+  await signUp('origin');
+  await reset('template', 'staging');
+  vi.spyOn(node.blocks, 'require').mockImplementationOnce(async () => {
+    await drop('origin');
+    await signUp('origin');
+  });
+  await expect(reset('origin', 'staging')).rejects.toMatchObject(DROPPED);
+  expect(await sql(node, 'staging', 'SELECT v FROM t')).toEqual([['original']]);
+});
+
 it('does not backtrack the next customer', async () => {
   await signUp('rewound');
   const { lsn } = (await node.timelines.resolve('template', null)).point;

@@ -34,6 +34,12 @@ export const ISOLATION_MUTANTS: readonly Mutant[] = [
     ['timelines/same-tenant.ts', 'now.volume === earlier.volume', 'true'],
   ),
   mutant(
+    'reset-follows-source-name',
+    'A reset copies only the tenant that had the name of its source when it began.',
+    [NEXT_CUSTOMER, 'while the volume opens'],
+    ['features/previews/previews.ts', 'firstSource && lookUpAgain(context.directory, firstSource)', 'null'],
+  ),
+  mutant(
     'import-opens-next-volume',
     'An import writes only to the volume that it has looked up.',
     [NEXT_CUSTOMER, 'changes hands'],
