@@ -5,7 +5,6 @@ const CLIENTS = 'test/integration/connection-settings.test.ts';
 const PRAGMAS = 'test/unit/compute-node/engine/unfinished-pragmas.test.ts';
 const SETTINGS = 'session/stream-settings.ts';
 const GUARD = 'session/rebuild-guard.ts';
-const STREAM = 'session/session-stream.ts';
 const PREPARER = 'engine/worker/handle/statement-preparer.ts';
 
 function mutant(
@@ -82,7 +81,7 @@ export const SETTING_MUTANTS: readonly Mutant[] = [
     'url-settings-ignored',
     'A connection gets the settings of its URL before it writes.',
     [CLIENTS, 'settings to POST'],
-    [STREAM, '!isReadRequest(request)', 'false'],
+    ['session/engine-link.ts', '!isReadRequest(request)', 'false'],
   ),
   mutant(
     'native-setting-not-kept',
