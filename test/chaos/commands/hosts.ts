@@ -75,7 +75,7 @@ class Round {
   /** The storage nodes in a random order. The first two and `#compute` are the victims. */
   readonly #nodes: StorageNodeName[] = [];
   readonly #compute: ComputeNodeName;
-  readonly #replaced = new Map<StorageNodeName, Ending>();
+  readonly #replaced = new Map<StorageNodeName, Ending & { readonly logFrom: number }>();
 
   constructor(trial: Trial, hosts: Hosts) {
     this.#trial = trial;
@@ -165,7 +165,7 @@ class Round {
     await Promise.all(
       nodes.map(async (node) => {
         const { length } = await stage.cluster.log(node);
-        this.#replaced.set(node, stage.cluster.letEnd(node));
+        this.#replaced.set(node, { ...stage.cluster.letEnd(node), logFrom: length });
         await stage.start(node);
         await this.#awaitLog(node, 'recovered lost state', length);
       }),
@@ -173,15 +173,18 @@ class Round {
     await this.#separate(this.#machinesOf(this.#victims), this.#machinesOf(healthy));
   }
 
+  /** A replaced process must stop. One that was still starting has no vote yet, and must say that it takes none. */
   async #awaitReplaced(): Promise<void> {
-    const { report } = this.#trial;
-    for (const [node, { ended }] of this.#replaced) {
+    const { stage, report } = this.#trial;
+    for (const [node, { ended, logFrom }] of this.#replaced) {
       const hasEnded = await Promise.race([
         ended.then(() => true),
         sleep(STOP_LIMIT_MS, false, { ref: false }),
       ]);
-      if (!hasEnded) report(`the replaced process of ${node} did not stop`);
-      else await this.#awaitLog(node, `${node} runs twice`, 0);
+      const abstains = `${node} has been replaced and does not vote`;
+      if (hasEnded) await this.#awaitLog(node, `${node} runs twice`, 0);
+      else if (!(await stage.cluster.log(node)).includes(abstains, logFrom))
+        report(`the replaced process of ${node} did not stop`);
     }
   }
 
