@@ -9,17 +9,14 @@ import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import type { ScratchSpace } from './scratch-space.ts';
 import { SectorFile } from './sector-file.ts';
 
-interface Sector {
-  readonly number: number;
-  readonly bytes: Uint8Array;
-}
+const ZEROS = new Uint8Array(PAGE_SIZE_BYTES);
 
 export class ByteFile {
   readonly #sectors: SectorFile;
   #sizeBytes = 0;
-  /** The sector that is newer here than on the disk. */
-  #unwritten: Sector | null = null;
-  #lastRead: Sector | null = null;
+  /** The number of the sector that is newer in the buffer than in `#sectors`. */
+  #buffered: number | null = null;
+  readonly #buffer = new Uint8Array(PAGE_SIZE_BYTES);
 
   constructor(space: ScratchSpace) {
     this.#sectors = new SectorFile(space);
@@ -33,7 +30,7 @@ export class ByteFile {
   read(into: Uint8Array, offset: number): boolean {
     const length = Math.max(0, Math.min(into.length, this.#sizeBytes - offset));
     eachPart(offset, length, (number, begin, done, count) => {
-      into.set(this.#sector(number).bytes.subarray(begin, begin + count), done);
+      into.set(this.#sector(number).subarray(begin, begin + count), done);
     });
     into.fill(0, length);
     return length === into.length;
@@ -52,8 +49,7 @@ export class ByteFile {
     const begin = sizeBytes % PAGE_SIZE_BYTES;
     // The cut part must not reappear when the file grows again.
     if (begin > 0) this.#change(kept - 1, false).fill(0, begin);
-    else if (this.#unwritten !== null && this.#unwritten.number >= kept) this.#unwritten = null;
-    this.#lastRead = null;
+    else if (this.#buffered !== null && this.#buffered >= kept) this.#buffered = null;
     this.#sectors.discardFrom(kept);
     this.#sizeBytes = sizeBytes;
   }
@@ -62,23 +58,17 @@ export class ByteFile {
     this.#sectors.close();
   }
 
-  #sector(number: number): Sector {
-    if (this.#unwritten?.number === number) return this.#unwritten;
-    if (this.#lastRead?.number !== number)
-      this.#lastRead = { number, bytes: this.#sectors.read(number) ?? new Uint8Array(PAGE_SIZE_BYTES) };
-    return this.#lastRead;
+  #sector(number: number): Uint8Array {
+    return number === this.#buffered ? this.#buffer : (this.#sectors.read(number) ?? ZEROS);
   }
 
   /** Makes the sector the buffered one, and returns its bytes. With `isReplaced`, they are undefined. */
   #change(number: number, isReplaced: boolean): Uint8Array {
-    const before = this.#unwritten;
-    if (before?.number === number) return before.bytes;
-    if (before !== null) this.#sectors.write(before.number, before.bytes);
-    this.#unwritten = isReplaced
-      ? { number, bytes: before?.bytes ?? new Uint8Array(PAGE_SIZE_BYTES) }
-      : this.#sector(number);
-    this.#lastRead = null;
-    return this.#unwritten.bytes;
+    if (number === this.#buffered) return this.#buffer;
+    if (this.#buffered !== null) this.#sectors.write(this.#buffered, this.#buffer);
+    if (!isReplaced) this.#buffer.set(this.#sector(number));
+    this.#buffered = number;
+    return this.#buffer;
   }
 }
 

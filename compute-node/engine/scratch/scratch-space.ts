@@ -9,7 +9,7 @@
  *    for another thread's files. If that lasts, the largest holder is evicted (volumes/evictions.ts).
  */
 import { randomUUID } from 'node:crypto';
-import { closeSync, mkdirSync, openSync, statfsSync, unlinkSync } from 'node:fs';
+import { closeSync, mkdirSync, openSync, readSync, statfsSync, unlinkSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { MIB, PAGE_SIZE_BYTES, sizeText } from '../../../src/base/limits.ts';
@@ -88,6 +88,25 @@ export class ScratchSpace {
 
   release(sectors: number): void {
     this.#count(-sectors);
+  }
+
+  /** Throws TOO_LARGE if the disk is full. A part of the bytes may then have been written. */
+  write(descriptor: number, bytes: Uint8Array, offset: number): void {
+    try {
+      for (let done = 0; done < bytes.length; )
+        done += writeSync(descriptor, bytes, done, bytes.length - done, offset + done);
+    } catch (error) {
+      throw this.writeError(error);
+    }
+  }
+
+  /** Throws CORRUPT if the disk fails. The caller's checksums reveal a short read. */
+  read(descriptor: number, into: Uint8Array, offset: number): void {
+    try {
+      readSync(descriptor, into, 0, into.length, offset);
+    } catch (error) {
+      throw this.readError(error);
+    }
   }
 
   /** Returns the error for a failed write, which SQLite reports as a full disk. */

@@ -8,10 +8,13 @@ import { diffPage } from '../../../../src/log/page-diff.ts';
 import type { PageChange } from '../../../../src/log/record.ts';
 import type { SectorFile } from '../../scratch/sector-file.ts';
 
-/** Fetching a page costs about a tenth of storing it six times, so a part must shrink by more than that. */
-const WORTH_FETCHING_SHARE = 0.75;
-/** While deltas save too little, the old versions are fetched for only one in this many parts. */
-const PROBE_INTERVAL_PARTS = 16;
+/** Compression halves an image, so old versions are worth fetching only if their deltas save more than that. */
+const WORTH_FETCHING_SHARE = 0.5;
+/** While deltas save too little, only a sample of the old versions is fetched: some pages of some parts. */
+const PROBE_INTERVAL_PARTS = 8;
+const PROBE_INTERVAL_PAGES = 16;
+/** A prime, so that the sample does not fall on the same column of every row. */
+const SAMPLE_STEP_BYTES = 37;
 
 /** The pages' versions before a commit, against which its deltas are computed. */
 export interface Bases {
@@ -55,8 +58,8 @@ export class LargeCommit {
   }
 
   /**
-   * Returns the next records. A page becomes a delta if its old version is cached or arrives in time, and an image
-   * otherwise. `onPage` receives each new version. Throws CORRUPT if the scratch file is damaged.
+   * Returns the next records. A page becomes a delta if its old version is cached or arrives in time, unless most
+   * of it has changed. `onPage` receives each new version. Throws CORRUPT if the scratch file is damaged.
    */
   nextPart(
     maxPages: number,
@@ -68,22 +71,43 @@ export class LargeCommit {
       upcoming.push(this.#unsent.next().value as number);
     const hasBase = (page: number): boolean => page <= this.#basePages;
     // The following part's pages arrive while this part is sent.
-    if (this.#poorParts % PROBE_INTERVAL_PARTS === 0) bases.fetch(upcoming.filter(hasBase), this.afterLsn);
+    bases.fetch(this.#worthFetching(upcoming.filter(hasBase)), this.afterLsn);
     const pages = upcoming.splice(0, maxPages).map(toPageNumber);
     const firstLsn = this.cpl - this.#unsentCount + 1;
     this.#unsentCount -= pages.length;
     bases.waitFor(pages);
+    let comparedBytes = 0;
+    let sentBytes = 0;
     const changes = pages.map((page, i): PageChange => {
       const bytes = this.pages.read(page) as Uint8Array;
       const base = hasBase(page) ? bases.get(page, this.afterLsn) : null;
+      const delta = base === null || isMostlyChanged(base, bytes) ? null : diffPage(page, base, bytes);
       // The span has an LSN for every page, so one that did not change needs a record too.
-      const change = diffPage(page, base, bytes) ?? { page, kind: 'image', body: bytes };
+      const change = delta ?? { page, kind: 'image', body: bytes };
+      if (base !== null) {
+        comparedBytes += PAGE_SIZE_BYTES;
+        sentBytes += change.body.length;
+      }
       onPage?.(page, firstLsn + i, bytes);
       return change;
     });
-    const sentBytes = changes.reduce((sum, { body }) => sum + body.length, 0);
-    const isPoor = sentBytes > WORTH_FETCHING_SHARE * pages.length * PAGE_SIZE_BYTES;
-    this.#poorParts = isPoor ? this.#poorParts + 1 : 0;
+    this.#poorParts = sentBytes < WORTH_FETCHING_SHARE * comparedBytes ? 0 : this.#poorParts + 1;
     return changes;
   }
+
+  #worthFetching(pages: readonly number[]): readonly number[] {
+    if (this.#poorParts === 0) return pages;
+    if (this.#poorParts % PROBE_INTERVAL_PARTS !== 0) return [];
+    return pages.filter((_, i) => i % PROBE_INTERVAL_PAGES === 0);
+  }
+}
+
+/**
+ * Compares a sample of the bytes. If over a third of them differ, a delta with its range headers is about as large as
+ * a compressed image, and costs more to make and to read.
+ */
+function isMostlyChanged(base: Uint8Array, next: Uint8Array): boolean {
+  let differing = 0;
+  for (let at = 0; at < PAGE_SIZE_BYTES; at += SAMPLE_STEP_BYTES) if (base[at] !== next[at]) differing += 1;
+  return 3 * differing * SAMPLE_STEP_BYTES > PAGE_SIZE_BYTES;
 }

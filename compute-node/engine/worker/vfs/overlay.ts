@@ -35,7 +35,7 @@ export class Overlay {
     return this.#file?.has(page) ?? this.#pages.has(page);
   }
 
-  /** Returns the page, or null if it is unchanged. Throws CORRUPT if the scratch file is damaged. */
+  /** Returns the page until the next `set`, or null if it is unchanged. Throws CORRUPT if the scratch file is damaged. */
   get(page: number): Uint8Array | null {
     return this.size === 0 ? null : (this.#pages.get(page) ?? this.#file?.read(page) ?? null);
   }

@@ -4,6 +4,8 @@ import type { Mutant, SeedBias } from '../mutant.ts';
 const WRITER = 'compute-node/log/write/writer.ts';
 const MANIFESTS = 'compute-node/cluster/manifests.ts';
 const PAGE_CACHE = 'compute-node/engine/worker/vfs/page-cache.ts';
+const SECTOR_FILE = 'compute-node/engine/scratch/sector-file.ts';
+const SCRATCH_TESTS = 'test/unit/compute-node/engine/scratch/files.test.ts';
 const OFTEN: SeedBias = { scenario: { largeCommits: 0.8 } };
 
 export const SPAN_MUTANTS: readonly Mutant[] = [
@@ -63,5 +65,38 @@ export const SPAN_MUTANTS: readonly Mutant[] = [
         replace: 'this.#isAbandoned = true;',
       },
     ],
+  },
+  {
+    name: 'scratch-counter-reused',
+    rule: 'The cipher of a scratch file never uses a counter twice, not even after a failed write.',
+    arena: 'tests',
+    hint: { file: SCRATCH_TESTS, title: 'never uses a counter' },
+    edits: [
+      {
+        file: 'src/adapters/encryption/sector-stream.ts',
+        find: 'this.#position += sectors.length / PAGE_SIZE_BYTES;',
+        replace: 'return this.decrypt(sectors, this.#position);',
+      },
+    ],
+  },
+  {
+    name: 'scratch-batch-lost',
+    rule: 'The sectors of a scratch file stay in memory until their whole batch is written.',
+    arena: 'tests',
+    hint: { file: SCRATCH_TESTS, title: 'loses nothing in a failed write' },
+    edits: [
+      {
+        file: SECTOR_FILE,
+        find: 'const encrypted = this.#stream.encrypt(plain);',
+        replace: 'const encrypted = this.#stream.encrypt(plain); this.#batch.clear();',
+      },
+    ],
+  },
+  {
+    name: 'scratch-damage-unnoticed',
+    rule: 'Every sector that is read from a scratch file is verified, also one that is read ahead.',
+    arena: 'tests',
+    hint: { file: SCRATCH_TESTS, title: 'neighbours of a damaged sector' },
+    edits: [{ file: SECTOR_FILE, find: 'count: intact, bytes', replace: 'count, bytes' }],
   },
 ];

@@ -15,9 +15,23 @@ afterAll(() => rmSync(tempDirectory, { recursive: true }));
 
 const pageOf = (fill: number): Uint8Array => new Uint8Array(PAGE).fill(fill);
 
-/** Remembers the descriptor of its latest file. */
+/** Remembers the descriptor of its latest file and every transfer, and can act like a full disk. */
 class WatchedSpace extends ScratchSpace {
   descriptor = -1;
+  isFull = false;
+  readonly writes: Buffer[] = [];
+  reads = 0;
+
+  override write(descriptor: number, bytes: Uint8Array, offset: number): void {
+    this.writes.push(Buffer.from(bytes));
+    super.write(descriptor, this.isFull ? bytes.subarray(0, bytes.length - 100) : bytes, offset);
+    if (this.isFull) throw this.writeError({ code: 'ENOSPC' });
+  }
+
+  override read(descriptor: number, into: Uint8Array, offset: number): void {
+    this.reads += 1;
+    super.read(descriptor, into, offset);
+  }
 
   override create(): number {
     this.descriptor = super.create();
@@ -29,7 +43,7 @@ describe('a sector file', () => {
   it('has no name, holds no plaintext, and reports a sector that the disk has changed', () => {
     const space = new WatchedSpace({ tempDirectory, tempBytes: null });
     const file = new SectorFile(space);
-    for (const number of [3_000, 2, 7]) file.write(number, pageOf(65));
+    for (const number of [7, 2, 3_000]) file.write(number, pageOf(65));
     expect(readdirSync(tempDirectory)).toEqual([]);
     expect([...file.numbers()]).toEqual([2, 7, 3_000]);
     expect(readFileSync(space.descriptor).includes('AAAAAAAA')).toBe(false);
@@ -38,6 +52,96 @@ describe('a sector file', () => {
     expect(file.read(2)?.every((byte) => byte === 65)).toBe(true);
     file.close();
     expect(space.usedBytes).toBe(0);
+  });
+
+  it('returns the intact neighbours of a damaged sector', () => {
+    const space = new WatchedSpace({ tempDirectory, tempBytes: null });
+    const file = new SectorFile(space);
+    for (let number = 0; number < 1_000; number += 1) file.write(number, pageOf(number));
+    writeSync(space.descriptor, 'damage', 700 * PAGE);
+    for (let number = 0; number < 1_000; number += 1) {
+      if (number === 700) expect(() => file.read(number)).toThrow(/did not return what was written/);
+      else expect(file.read(number)?.[0]).toBe(number % 256);
+    }
+    file.close();
+  });
+
+  it('never uses a counter of its cipher twice', () => {
+    const space = new WatchedSpace({ tempDirectory, tempBytes: null });
+    const file = new SectorFile(space);
+    // The ciphertext of zeros is the cipher's stream itself.
+    const fill = (): void => {
+      for (let number = 0; number < 40; number += 1) file.write(number, pageOf(0));
+    };
+    fill();
+    fill();
+    space.isFull = true;
+    expect(fill).toThrow(/its disk is full/);
+    space.isFull = false;
+    fill();
+    file.discardFrom(0);
+    fill();
+    file.close();
+    const blocks = Buffer.concat(space.writes).toString('hex').match(/.{32}/g) ?? [];
+    expect(blocks.length).toBeGreaterThan((150 * PAGE) / 16);
+    expect(new Set(blocks).size).toBe(blocks.length);
+  });
+
+  it('loses nothing in a failed write, and is read without writing', () => {
+    const action = fc.record({
+      kind: fc.constantFrom('write', 'write', 'write on a full disk', 'read', 'discard'),
+      first: fc.nat(150),
+      count: fc.integer({ min: 1, max: 60 }),
+    });
+    fc.assert(
+      fc.property(fc.array(action, { minLength: 5, maxLength: 20 }), (actions) => {
+        const space = new WatchedSpace({ tempDirectory, tempBytes: null });
+        const file = new SectorFile(space);
+        const model = new Map<number, Uint8Array>();
+        const expectSame = (first: number, count: number): void => {
+          const writes = space.writes.length;
+          const numbers = Array.from({ length: count }, (_, i) => first + i);
+          const none = new Uint8Array(0);
+          const differs = (n: number) => Buffer.compare(file.read(n) ?? none, model.get(n) ?? none) !== 0;
+          expect(numbers.filter(differs)).toEqual([]);
+          expect(space.writes.length).toBe(writes);
+        };
+        for (const [i, { kind, first, count }] of actions.entries()) {
+          space.isFull = kind !== 'write';
+          if (kind === 'read') expectSame(first, count);
+          else if (kind === 'discard') {
+            file.discardFrom(first);
+            for (const number of model.keys()) if (number >= first) model.delete(number);
+          } else {
+            try {
+              for (let number = first; number < first + count; number += 1) {
+                const bytes = pageOf(number).fill(i, PAGE / 2);
+                file.write(number, bytes);
+                model.set(number, bytes);
+              }
+            } catch (error) {
+              expect([kind, error]).toMatchObject(['write on a full disk', { code: 'TOO_LARGE' }]);
+            }
+          }
+          expect(space.usedBytes).toBe(model.size * PAGE);
+        }
+        expectSame(0, 210);
+        file.close();
+      }),
+      { numRuns: scaledRuns(60) },
+    );
+  });
+
+  it('transfers many sectors with one call, but keeps little of a small file in memory', () => {
+    const space = new WatchedSpace({ tempDirectory, tempBytes: null });
+    const file = new SectorFile(space);
+    for (let number = 0; number < 16; number += 1) file.write(number, pageOf(1));
+    expect(space.writes.length).toBe(15);
+    for (let number = 16; number < 2_000; number += 1) file.write(number, pageOf(1));
+    expect(space.writes.at(-1)?.length).toBe(64 * PAGE);
+    for (let i = 0; i < 500; i += 1) for (const list of [1_000, 1_500]) file.read(list + i);
+    expect(space.reads).toBeLessThan(80);
+    file.close();
   });
 
   it('shares its quota with the files of other threads', () => {
