@@ -11,6 +11,7 @@ import type { Clock } from '../src/env/env.ts';
 import type { VolumeId } from '../src/log/lsn.ts';
 import type { DataDirectory } from './adapters/data-directory.ts';
 import { EncryptedStore, type FileStore } from './adapters/encrypted-store.ts';
+import type { FileCollector, MoveConditions } from './adapters/file-collector.ts';
 import { LevelStore, type LevelStoreOptions } from './adapters/level-store.ts';
 import { type CheckedStore, checkedStore } from './adapters/leveldb-files/checked-store.ts';
 import { ConfirmedStore } from './adapters/leveldb-files/confirmed-store.ts';
@@ -19,7 +20,6 @@ import { SuspectRanges } from './adapters/leveldb-files/suspect-ranges.ts';
 import { TableErasure } from './adapters/leveldb-files/table-erasure.ts';
 import { TablePurge } from './adapters/leveldb-files/table-purge.ts';
 import type { UncheckedTables } from './adapters/leveldb-files/unchecked-tables.ts';
-import type { MoveConditions } from './adapters/value-files/collector.ts';
 import { recordLostValues, withValueFiles } from './adapters/value-files/file-checks.ts';
 import { SeparatedStore, type SeparationLimits } from './adapters/value-files/separated-store.ts';
 import { DividedStore, isDivided } from './driver/divided-store.ts';
@@ -148,6 +148,10 @@ export class StoreFiles {
   /** The layers that have the value files. A division adds one to this list. */
   get separated(): readonly SeparatedStore[] {
     return this.#separated;
+  }
+
+  get collectors(): readonly FileCollector[] {
+    return this.#separated.map(({ collector }) => collector);
   }
 
   /** A division adds one to this list too. */

@@ -11,26 +11,12 @@ import { nodeRandom } from '../../../src/adapters/random.ts';
 import { MIB } from '../../../src/base/limits.ts';
 import type { VolumeId } from '../../../src/log/lsn.ts';
 import { compareKeys, parseKey } from '../../core/api/keys.ts';
+import { type Conditions, DEAD_SHARE, type FileCollector, type MoveConditions } from '../file-collector.ts';
 import type { FileList } from './block-files.ts';
 import { type Compression, WORTHWHILE_SHARE } from './compression.ts';
 import type { Summary } from './format.ts';
 import type { LiveValue, ValueIndex } from './value-index.ts';
 
-/** The state of the node. `short` means that its disk is nearly full. */
-export type Load = 'busy' | 'idle' | 'short';
-
-export interface Conditions {
-  load(): Load;
-  /** The free disk space that rewrites may use right now. Other nodes on the same disk see it too. */
-  spareBytes(): number | Promise<number>;
-  /** Called between two steps. It may wait, so that other work comes first. */
-  pause(): Promise<void>;
-}
-
-export type MoveConditions = Omit<Conditions, 'load'>;
-
-/** A file is rewritten once this share of it is dead. Under load, each moved byte must free at least one. */
-const DEAD_SHARE: Readonly<Record<Load, number>> = { busy: 1 / 2, idle: 1 / 5, short: 1 / 8 };
 /** A file that still grows is left alone below this size, unless it is dead. Each rewrite costs a flush. */
 const SMALL_BYTES = 1 * MIB;
 /** The most dead files that share one flush of the index. */
@@ -40,7 +26,7 @@ const MAX_MARGIN_BYTES = 64 * MIB;
 /** This many values are compressed to find out whether their file is worth it. */
 const SAMPLES = 32;
 
-export class Collector {
+export class Collector implements FileCollector {
   readonly #values: ValueIndex;
   readonly #compression: Compression | null;
   /** Each file's live bytes at the previous pass. */

@@ -1,5 +1,5 @@
 /** Runs the garbage collection of value files without timers. */
-import type { Conditions, Load } from '../../../storage-node/adapters/value-files/collector.ts';
+import type { Conditions, Load } from '../../../storage-node/adapters/file-collector.ts';
 import type { StoreFiles } from '../../../storage-node/store-files.ts';
 
 /** Runs two passes, because a file is rewritten only once a pass has seen it. */

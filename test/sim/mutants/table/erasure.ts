@@ -43,7 +43,7 @@ export const ERASURE_MUTANTS: readonly Mutant[] = [
     rule: 'An erasure follows every restart.',
     arena: 'tests',
     hint: { file: 'test/unit/storage-node/driver/eraser.test.ts', title: 'after a restart' },
-    edits: [{ file: 'storage-node/driver/eraser.ts', find: '!options.isNewDirectory', replace: 'false' }],
+    edits: [{ file: 'storage-node/driver/eraser.ts', find: 'options.isNewDirectory ?', replace: 'true ?' }],
   },
   {
     name: 'erasure-drops-clone-of-user',

@@ -23,6 +23,7 @@ import type {
   DurableOp,
 } from '../../../../storage-node/core/api/effects.ts';
 import { type Core, StorageNodeDriver } from '../../../../storage-node/driver/driver.ts';
+import { Scheduler } from '../../../../storage-node/driver/jobs/scheduler.ts';
 import { StoreWriter } from '../../../../storage-node/driver/store-writer.ts';
 import { appendRequest } from '../../../contract/transport/transport-suite.ts';
 import {
@@ -93,6 +94,7 @@ interface Rig {
   readonly disk: MemoryJournalDisk;
   readonly journal: Journal;
   readonly driver: StorageNodeDriver;
+  readonly jobs: Scheduler;
   readonly replies: number[];
   readonly sent: OutgoingReply[];
   readonly paused: boolean[];
@@ -152,6 +154,13 @@ async function rig(
       return { keys: [], refusal: null };
     },
   } as unknown as StorageNodeClient;
+  const jobs = new Scheduler({
+    gauges,
+    clock: nodeClock,
+    timers: nodeTimers,
+    onFatal: failed,
+    onStoreFault: failed,
+  });
   const driver = new StorageNodeDriver({
     core,
     journal,
@@ -172,8 +181,8 @@ async function rig(
       isRunning: false,
       findings: [],
       checkSoon: () => undefined,
-      stop: () => undefined,
     },
+    jobs,
     onFatal: (error) => fatal.push(error),
     onStoreFault: (error) => storeFaults.push(error),
   });
@@ -183,6 +192,7 @@ async function rig(
     disk,
     journal,
     driver,
+    jobs,
     replies: [],
     sent: [],
     paused: [],
@@ -228,12 +238,12 @@ describe('storage node driver', () => {
   });
 
   it('makes garbage collection rest while the machine is saturated, unless the disk is nearly full', async () => {
-    const { core, driver, gauges } = await rig();
+    const { core, jobs, gauges } = await rig();
     Object.assign(gauges, { machine: { isSaturated: () => true } });
-    expect(driver.restMs()).toBeGreaterThan(0);
+    expect(jobs.restMs()).toBeGreaterThan(0);
     gauges.disk = { path: '', freeBytes: 1, totalBytes: 1e9, neededBytes: 1e6 };
     await expect.poll(() => core.kinds()).toContain('shortage');
-    expect(driver.restMs()).toBe(0);
+    expect(jobs.restMs()).toBe(0);
   });
 
   it('sends a reply that is attached to a persist only after the entry is synced', async () => {

@@ -1,16 +1,15 @@
 import { expect, it } from 'vitest';
-import type { DiskSpace } from '../../../../src/messages/status.ts';
-import { Eraser } from '../../../../storage-node/driver/eraser.ts';
-import { ManualTimers } from '../../../support/manual-timers.ts';
+import { addEraser } from '../../../../storage-node/driver/eraser.ts';
+import { manualJobs } from '../../../support/storage/manual-jobs.ts';
 
 const MINUTE_MS = 60_000;
 
 function setUp(isNewDirectory = true) {
-  const timers = new ManualTimers();
+  const { jobs, disk, start, pass } = manualJobs();
   const segments = { deletions: 0, goneVolumes: () => () => true };
-  const state = { nowMs: 0, passes: 0, isComplete: true, during: () => {}, disk: null as DiskSpace | null };
+  const state = { passes: 0, isComplete: true, during: () => {} };
   const levels: string[] = [];
-  new Eraser({
+  addEraser(jobs, {
     withinMs: 60 * MINUTE_MS,
     isNewDirectory,
     core: { isReady: true, segments },
@@ -20,20 +19,15 @@ function setUp(isNewDirectory = true) {
       state.passes += 1;
       return state.isComplete;
     },
-    gauges: state,
-    clock: { now: () => ({ monotonicMs: state.nowMs, wallMicros: 0 }) },
-    timers,
     logger: { log: (level) => void levels.push(level) },
-    onError: (error) => expect.unreachable(error.message),
   });
+  const started = start();
   const passesAfter = async (minutes: number): Promise<number> => {
-    for (let i = 0; i < minutes; i += 1) {
-      state.nowMs += MINUTE_MS;
-      await timers.pass(MINUTE_MS);
-    }
+    await started;
+    for (let i = 0; i < minutes; i += 1) await pass(MINUTE_MS);
     return state.passes;
   };
-  return { segments, state, levels, passesAfter };
+  return { segments, state, disk, levels, passesAfter };
 }
 
 it('serves several deletions with one pass, and is idle otherwise', async () => {
@@ -53,13 +47,14 @@ it('makes a pass soon after a restart, and another for a deletion during it', as
   expect([await passesAfter(7), await passesAfter(200)]).toEqual([1, 2]);
 });
 
-it.each([{ isComplete: false }, { disk: { freeBytes: 0, neededBytes: 1 } }])(
+it.each([{ isComplete: false }, { freeBytes: 0 }])(
   'warns once at the deadline, and finishes later, with %j',
   async (obstacle) => {
-    const { state, levels, passesAfter } = setUp(false);
-    Object.assign(state, obstacle);
+    const { state, disk, levels, passesAfter } = setUp(false);
+    Object.assign('freeBytes' in obstacle ? disk : state, obstacle);
     await passesAfter(100);
-    Object.assign(state, { isComplete: true, disk: null });
+    state.isComplete = true;
+    disk.freeBytes = disk.totalBytes;
     await passesAfter(10);
     expect(levels).toEqual(['warn', 'info']);
   },

@@ -1,30 +1,31 @@
-import { describe, expect, it } from 'vitest';
-import { nodeTimers } from '../../../../src/adapters/timers.ts';
-import { Reclaimer } from '../../../../storage-node/driver/reclaimer.ts';
-import { StoreWriter } from '../../../../storage-node/driver/store-writer.ts';
-import { MemoryKv } from '../../../support/storage/memory-kv.ts';
+import { describe, expect, it, vi } from 'vitest';
+import { nodeTimers } from '../../../../../src/adapters/timers.ts';
+import { addReclaimer } from '../../../../../storage-node/driver/jobs/reclaimer.ts';
+import { StoreWriter } from '../../../../../storage-node/driver/store-writer.ts';
+import { manualJobs } from '../../../../support/storage/manual-jobs.ts';
+import { MemoryKv } from '../../../../support/storage/memory-kv.ts';
 
 const range = (first: number) => ({ gte: Uint8Array.of(first), lt: Uint8Array.of(first + 1) });
-const alone = () => 'none' as const;
 const put = { type: 'put', key: Uint8Array.of(1), value: Uint8Array.of(1) } as const;
 
-function opened() {
+async function opened() {
   const store = new MemoryKv();
   const writer = new StoreWriter(store, nodeTimers, (error) => {
     throw error;
   });
   const ends: (() => void)[] = [];
   const reclaimed: number[] = [];
-  const now = { monotonicMs: 0, wallMicros: 0 };
-  const reclaimer = new Reclaimer(
+  const { jobs, node, now, start, pass } = manualJobs();
+  const add = addReclaimer(
+    jobs,
     ({ gte }) => {
       reclaimed.push(gte[0]!);
       return new Promise((resolve) => ends.push(resolve));
     },
     writer,
-    { now: () => now, uptimeMs: () => now.monotonicMs },
   );
-  return { store, writer, reclaimer, reclaimed, ends, now };
+  await start();
+  return { store, writer, jobs, node, add, reclaimed, ends, now, pass };
 }
 
 describe('space is reclaimed', () => {
@@ -32,23 +33,22 @@ describe('space is reclaimed', () => {
     ['none', 1_000],
     ['some', 12_000],
   ] as const)('range by range, and with rivals (%s) after a rest', async (rivals, resumedMs) => {
-    const { reclaimer, reclaimed, ends, now } = opened();
-    reclaimer.add([range(1), range(2)]);
-    const first = reclaimer.onIdleTick(() => rivals);
-    void reclaimer.onIdleTick(() => rivals);
+    const { jobs, add, reclaimed, ends, now, pass } = await opened();
+    vi.spyOn(jobs, 'rivals').mockReturnValue(rivals);
+    add([range(1), range(2)]);
+    await pass(0);
+    await pass(1_000);
     expect(reclaimed).toEqual([1]);
-    now.monotonicMs = 1_000;
     ends[0]!();
-    await first;
-    for (; reclaimed.length === 1; now.monotonicMs += 100)
-      await Promise.race([reclaimer.onIdleTick(() => rivals), null]);
-    expect(now.monotonicMs - 100).toBe(resumedMs);
+    await pass(0);
+    for (await pass(0); reclaimed.length === 1; ) await pass(100);
+    expect(now.monotonicMs).toBe(resumedMs);
   });
 
   it('while writes wait, and reads do not', async () => {
-    const { store, writer, reclaimer, ends } = opened();
-    reclaimer.add([range(1)]);
-    const running = reclaimer.onIdleTick(alone);
+    const { store, writer, add, ends, pass } = await opened();
+    add([range(1)]);
+    await pass(100);
     let isRead = false;
     writer.whenWritten(() => {
       isRead = true;
@@ -58,19 +58,26 @@ describe('space is reclaimed', () => {
     await new Promise((resolve) => setTimeout(resolve, 30));
     expect(await store.get(put.key)).toBeUndefined();
     ends[0]!();
-    await running;
     await written;
     expect(await store.get(put.key)).toEqual(put.value);
   });
 
   it('only when no write to the store is in flight, and later otherwise', async () => {
-    const { writer, reclaimer, reclaimed } = opened();
-    reclaimer.add([range(1)]);
+    const { writer, add, reclaimed, pass } = await opened();
+    add([range(1)]);
     const written = new Promise<void>((resolve) => writer.put([put], resolve));
-    await reclaimer.onIdleTick(alone);
+    await pass(100);
     expect(reclaimed).toEqual([]);
     await written;
-    void reclaimer.onIdleTick(alone);
+    await pass(100);
     expect(reclaimed).toEqual([1]);
+  });
+
+  it('only while the node is idle', async () => {
+    const { node, add, reclaimed, pass } = await opened();
+    node.isIdle = false;
+    add([range(1)]);
+    await pass(100);
+    expect(reclaimed).toEqual([]);
   });
 });

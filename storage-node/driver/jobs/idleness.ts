@@ -1,5 +1,5 @@
 /** Finds out whether the node writes so little that compaction and compression can begin. */
-import { KIB } from '../../src/base/limits.ts';
+import { KIB } from '../../../src/base/limits.ts';
 
 /** The node is idle if it wrote less than QUIET_BYTES within QUIET_MS, and has not done so since. */
 const QUIET_BYTES = 256 * KIB;

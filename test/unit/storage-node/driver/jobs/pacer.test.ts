@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { Pacer } from '../../../../storage-node/driver/pacer.ts';
+import { Pacer } from '../../../../../storage-node/driver/jobs/pacer.ts';
 
 it('rests eleven times as long as a step took while there are rivals, and lets two tasks rest together', () => {
   const pacer = new Pacer();

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { MIB } from '../../../../src/base/limits.ts';
-import { Idleness } from '../../../../storage-node/driver/idleness.ts';
+import { MIB } from '../../../../../src/base/limits.ts';
+import { Idleness } from '../../../../../storage-node/driver/jobs/idleness.ts';
 
 it('is idle after a quiet period, and busy as soon as writes begin', () => {
   const idleness = new Idleness();

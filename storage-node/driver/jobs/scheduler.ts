@@ -1,0 +1,179 @@
+/**
+ * Runs a node's background jobs, and tells them how busy the node is and how much disk space they may use.
+ *
+ * Invariants
+ * 1. No job waits for another job's step, so a long one delays neither the erasure nor the deletion of dead files.
+ * 2. No step begins before `start` or after `stop`. A job that fails is reported, and is not resumed.
+ * 3. Time comes only from the given clock and timers, because the simulator runs this code.
+ */
+import type { ReadFreeSpace } from '../../../src/adapters/free-space.ts';
+import { isTidemarkError } from '../../../src/base/errors.ts';
+import { MIB } from '../../../src/base/limits.ts';
+import type { Clock, Timer, Timers } from '../../../src/env/env.ts';
+import { isShort } from '../../../src/messages/shortages.ts';
+import type { DiskSpace } from '../../../src/messages/status.ts';
+import type { Conditions, Load } from '../../adapters/file-collector.ts';
+import type { MachineLoad } from '../../adapters/machine-load.ts';
+import { Idleness } from './idleness.ts';
+import { Pacer, type Rivals } from './pacer.ts';
+
+/** Yields after each step: a pause in milliseconds, or a condition for the next step, which each tick checks. */
+export type Steps = AsyncGenerator<number | (() => boolean), void>;
+
+interface JobOptions {
+  /** True if every error means that the store is unreadable. Otherwise only CORRUPT does, and the rest are fatal. */
+  readonly blamesStore?: boolean;
+  /** True if a step may wait for the journal or the store writer, which never answer after a failure. */
+  readonly mayHang?: boolean;
+  /** Ends a long step early. */
+  readonly interrupt?: () => Promise<unknown>;
+}
+
+interface Job extends JobOptions {
+  readonly steps: Steps;
+  timer?: Timer;
+  isDue?: (() => boolean) | undefined;
+  running?: Promise<unknown>;
+}
+
+interface SchedulerOptions {
+  readonly gauges: { readonly disk: DiskSpace | null; readonly machine?: Pick<MachineLoad, 'isSaturated'> };
+  /** Reads the free space between the gauges' samples, in which other nodes could fill a shared disk. */
+  readonly readSpace?: ReadFreeSpace | undefined;
+  readonly clock: Pick<Clock, 'now'>;
+  readonly timers: Pick<Timers, 'after'>;
+  readonly onFatal: (error: Error) => void;
+  readonly onStoreFault: (error: Error) => void;
+}
+
+/** A node counts as serving for this many ticks after a request, because a scan visits the nodes in turn. */
+const SERVING_TICKS = 10;
+/** Appends of this size in about a second are bulk writes. */
+const BULK_BYTES = 1 * MIB;
+/** A rewrite leaves this much disk space to LevelDB, whose failed write would be fatal. */
+const RESERVED_BYTES = 16 * MIB;
+/**
+ * A compaction writes before it deletes, and a failed write stops the node. It therefore needs this share of the
+ * space that transactions need: 32 MiB, or less on a small disk.
+ */
+const ROOM_SHARE = 1 / 12;
+
+export class Scheduler implements Conditions {
+  readonly idleness = new Idleness();
+  readonly #options: SchedulerOptions;
+  readonly #jobs: Job[] = [];
+  readonly #pacer = new Pacer();
+  #isStopped = false;
+  /** The ticks since a read or an append last arrived. */
+  #unservedTicks = SERVING_TICKS;
+  /** The size of recent appends. A tenth of it is forgotten in each tick. */
+  #appendedBytes = 0;
+
+  constructor(options: SchedulerOptions) {
+    this.#options = options;
+  }
+
+  /** Jobs are added before `start`. */
+  add(steps: Steps, options: JobOptions = {}): void {
+    this.#jobs.push({ ...options, steps });
+  }
+
+  start(): void {
+    for (const job of this.#jobs) this.#resume(job);
+  }
+
+  stop(): void {
+    if (this.#isStopped) return;
+    this.#isStopped = true;
+    for (const job of this.#jobs) {
+      job.timer?.cancel();
+      job.running = Promise.allSettled([job.running, job.interrupt?.()]);
+    }
+  }
+
+  /** Resolves, after `stop`, when the running steps have ended. After a failure, it skips those that may never end. */
+  async ended(hasFailed: boolean): Promise<void> {
+    for (const { running, mayHang } of this.#jobs) if (!(hasFailed && mayHang)) await running;
+  }
+
+  onTick(): void {
+    this.#unservedTicks += 1;
+    this.#appendedBytes *= 0.9;
+    this.idleness.onTick(this.nowMs);
+    for (const job of this.#jobs) if (job.isDue?.()) this.#resume(job);
+  }
+
+  /** Notes that a read or an append has arrived. */
+  noteServing(appendedBytes: number): void {
+    this.#unservedTicks = 0;
+    this.#appendedBytes += appendedBytes;
+  }
+
+  get isStopped(): boolean {
+    return this.#isStopped;
+  }
+
+  get nowMs(): number {
+    return this.#options.clock.now().monotonicMs;
+  }
+
+  get isShort(): boolean {
+    const { disk } = this.#options.gauges;
+    return disk !== null && isShort(disk);
+  }
+
+  get hasRoomToCompact(): boolean {
+    const { disk } = this.#options.gauges;
+    return disk === null || disk.freeBytes >= disk.neededBytes * ROOM_SHARE;
+  }
+
+  /**
+   * Garbage collection rests while the node serves reads or commits, and while the machine has no idle core, because
+   * another node on it may be serving. On a nearly full disk it never rests.
+   */
+  rivals(): Rivals {
+    const { machine } = this.#options.gauges;
+    const hasRivals = this.#unservedTicks < SERVING_TICKS || machine?.isSaturated(this.nowMs) === true;
+    if (!hasRivals || this.isShort) return 'none';
+    return this.#appendedBytes >= BULK_BYTES ? 'bulk' : 'some';
+  }
+
+  /** Returns how long garbage collection should rest after a short step. */
+  restMs(): number {
+    return this.#pacer.restMs(this.nowMs, this.rivals());
+  }
+
+  readonly load = (): Load => {
+    if (this.isShort) return 'short';
+    return this.idleness.isIdle ? 'idle' : 'busy';
+  };
+
+  readonly spareBytes = async (): Promise<number> => {
+    const { readSpace, gauges } = this.#options;
+    const space = (await readSpace?.().catch(() => null)) ?? gauges.disk;
+    return (space?.freeBytes ?? Number.POSITIVE_INFINITY) - RESERVED_BYTES;
+  };
+
+  readonly pause = async (): Promise<void> => {
+    const restMs = this.restMs();
+    if (restMs > 0) await new Promise<void>((resolve) => this.#options.timers.after(restMs, resolve));
+  };
+
+  #resume(job: Job): void {
+    if (this.#isStopped) return;
+    const { timers, onFatal, onStoreFault } = this.#options;
+    job.isDue = undefined;
+    job.running = job.steps.next().then(
+      ({ done, value }) => {
+        if (done || this.#isStopped) return;
+        if (typeof value === 'number') job.timer = timers.after(value, () => this.#resume(job));
+        else job.isDue = value;
+      },
+      (error: Error) => {
+        if (this.#isStopped) return;
+        if (job.blamesStore || isTidemarkError(error, 'CORRUPT')) onStoreFault(error);
+        else onFatal(error);
+      },
+    );
+  }
+}
