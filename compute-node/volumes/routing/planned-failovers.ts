@@ -11,12 +11,14 @@ import type { Logger } from '../../../src/adapters/logger.ts';
 import { deadlinesOf } from '../../../src/base/deadlines.ts';
 import { Deposed } from '../../../src/base/deposed.ts';
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
-import type { Timers } from '../../../src/env/env.ts';
+import type { Timer, Timers } from '../../../src/env/env.ts';
 import type { ComputeNodeEntry } from '../../../src/register/values.ts';
 import { nameOfIncarnation } from '../../cluster/incarnation.ts';
 import type { ComputeNodes } from '../../cluster/io/compute-nodes.ts';
 import { inSlices } from '../../cluster/io/listing/refreshing.ts';
 import { pause } from '../../cluster/io/pause.ts';
+import type { NameTable } from '../../cluster/io/listing/name-table.ts';
+import { VolumeHeld } from '../../cluster/io/primary-survey.ts';
 import type { PeerLinks } from '../../peers/links.ts';
 import type { FailoverCause, Peer } from '../../peers/messages.ts';
 import type { SlotGuard } from '../guard.ts';
@@ -28,15 +30,23 @@ import type { VolumeLocator } from './locator.ts';
 const UNNOTICED_DRAIN_SHARE = 1 / 8;
 /** A node that stops moves this many volumes at a time. */
 const MOVES_AT_ONCE = 64;
+/** How often a failover that waits for its volume to open checks whether this node has a write quorum. */
+const QUORUM_LOOK_MS = 250;
 const RETRY_ADVICE = 'Retry the request. If a transaction was open, retry it from the start.';
 
 export interface PlannedFailoversOptions {
   /** The id of this compute node's incarnation. */
   readonly incarnation: string;
-  readonly volumes: Pick<OpenVolumes, 'transition' | 'names' | 'mayMove' | 'stateOf' | 'beginStop'>;
+  readonly volumes: Pick<
+    OpenVolumes,
+    'transition' | 'names' | 'mayMove' | 'stateOf' | 'beginStop' | 'primaryElsewhere'
+  >;
+  readonly names: Pick<NameTable, 'get'>;
   readonly computeNodes: Pick<ComputeNodes, 'others' | 'leave'>;
   /** Lists the other compute nodes without a quorum. */
   readonly running?: () => readonly Peer[];
+  /** Lists the nodes that have the write quorum which this one lacks. */
+  readonly standIns?: () => readonly Peer[];
   readonly peers: Pick<PeerLinks, 'to'>;
   readonly locator: Pick<VolumeLocator, 'leaveTo'>;
   readonly timers: Timers;
@@ -58,12 +68,21 @@ export class PlannedFailovers {
 
   /**
    * Moves the volume to the node `to`, or to the first node that accepts it if `to` is null. Rejects with
-   * VOLUME_HELD if the volume is elsewhere, also if an earlier failover has just moved it.
+   * VOLUME_HELD if the volume is elsewhere, also if an earlier failover has just moved it. A volume without a primary
+   * is opened here first, unless this node has no write quorum.
    */
   move(name: string, to: string | null): Promise<MovedVolume> {
     return this.#options.volumes.transition(name, 'failover', async (guard) => {
-      await guard.open();
-      return this.#move(guard, name, to, 'operator');
+      if (await this.#tryOpen(guard, name))
+        return this.#move(name, to, 'operator', (next) => this.#moveTo(guard, name, next, 'operator'));
+      await this.#requireNoPrimary(name);
+      const { incarnation, peers } = this.#options;
+      return this.#move(
+        name,
+        to,
+        'operator',
+        async (next) => (await peers.to(next)).take(name, incarnation, 'operator').isOver,
+      );
     });
   }
 
@@ -90,12 +109,42 @@ export class PlannedFailovers {
     });
   }
 
-  /** `turn` selects the node that is tried first. */
+  /** Opens the volume, or returns false once it is clear that only other nodes have the write quorum for that. */
+  async #tryOpen(guard: SlotGuard, name: string): Promise<boolean> {
+    const { volumes, standIns, timers } = this.#options;
+    const isClosed = (): boolean => volumes.stateOf(name).volume === null;
+    const isCutOff = (): boolean => isClosed() && (standIns?.() ?? []).length > 0;
+    if (isCutOff()) return false;
+    let looking: Timer | undefined;
+    return new Promise<boolean>((resolve, reject) => {
+      if (isClosed()) looking = timers.every(QUORUM_LOOK_MS, () => isCutOff() && resolve(false));
+      guard.open().then(() => resolve(true), reject);
+    }).finally(() => looking?.cancel());
+  }
+
+  /** Needs only the cached name and three storage nodes. Rejects with VOLUME_HELD or NO_QUORUM. */
+  async #requireNoPrimary(name: string): Promise<void> {
+    const { volumes, names } = this.#options;
+    const named = names.get(name);
+    if (named === null) {
+      throw new TidemarkError(
+        'NO_QUORUM',
+        `too few storage nodes answer this compute node to look up volume '${name}'`,
+        {
+          nextStep: 'Send the request to another compute node.',
+        },
+      );
+    }
+    const primary = await volumes.primaryElsewhere(named);
+    if (primary !== null) throw new VolumeHeld(name, primary);
+  }
+
+  /** Calls `moveTo` for each wanted node until one succeeds. `turn` selects the node that is tried first. */
   async #move(
-    guard: SlotGuard,
     name: string,
     to: string | null,
     cause: FailoverCause,
+    moveTo: (next: Peer) => Promise<void>,
     turn = 0,
   ): Promise<MovedVolume> {
     const others = inTurn(await this.#candidates(cause), turn);
@@ -107,7 +156,7 @@ export class PlannedFailovers {
     let failure: unknown = null;
     for (const { incarnation, url } of wanted) {
       try {
-        await this.#moveTo(guard, name, { computeId: incarnation, url }, cause);
+        await moveTo({ computeId: incarnation, url });
         return { name, to: nameOfIncarnation(incarnation), url };
       } catch (error) {
         if (!isTidemarkError(error)) throw error;
@@ -182,7 +231,9 @@ export class PlannedFailovers {
     let turn = 0;
     const moveWaiting = async (): Promise<void> => {
       for (let name = waiting.shift(); name !== undefined; name = waiting.shift())
-        await this.#giveUp(name, (guard, moved) => this.#move(guard, moved, null, 'stop', turn++));
+        await this.#giveUp(name, (guard, moved) =>
+          this.#move(moved, null, 'stop', (peer) => this.#moveTo(guard, moved, peer, 'stop'), turn++),
+        );
     };
     const closeRest = (): Promise<void> => this.#closeAll([...waiting.splice(0), ...sleeping]);
     let closing: Promise<void> | undefined;

@@ -2,6 +2,7 @@
  * Checks liveness while faults last. Four storage nodes and one compute node, the core, become healthy among
  * themselves, and all other faults stay. A cluster that recovers only when everything is repaired fails here.
  */
+import { VolumeHeld } from '../../../compute-node/cluster/io/primary-survey.ts';
 import { StorageProbe } from '../../../compute-node/monitoring/storage-probe.ts';
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import { playSeed, type Story, type StoryResult } from '../cli/story.ts';
@@ -18,6 +19,8 @@ export interface LivenessBias {
    * `failover` is like `primary` without random faults, but an operator moves the volume at once.
    */
   readonly aim?: 'none' | 'primary' | 'failover' | 'peers' | 'outage';
+  /** Who has the volume when the faults of a `failover` begin: the node that is asked, the healthy one, or none. */
+  readonly holder?: 'asked' | 'healthy' | 'none';
   readonly randomFaults?: number;
 }
 
@@ -69,9 +72,10 @@ class LivenessStory implements Story {
     const cluster = this.#cluster;
     const { world, computes, workloads } = cluster;
     const chance = world.chance('liveness');
-    const { aim, randomFaults } = {
+    const { aim, randomFaults, holder } = {
       aim: chance.pick(['none', 'primary', 'primary', 'failover', 'peers', 'peers', 'outage']),
       randomFaults: chance.pick([0, 2, 5, 12]),
+      holder: world.chance('holder').pick(['asked', 'asked', 'healthy', 'none']),
       ...this.#bias,
     };
     const [primary, healthy] = chance.some(computes, 2) as [SimComputeNode, SimComputeNode];
@@ -83,6 +87,7 @@ class LivenessStory implements Story {
       if (chance.chance(0.8)) workload.start();
     }
     await this.#pause(chance.between(2_500, 4_500));
+    if (aim === 'failover' && holder !== 'asked') await this.#vacate(holder === 'healthy' ? healthy : null);
 
     const nodes = cluster.nodes.map(({ nodeId }) => nodeId);
     const core = aim === 'outage' ? [] : [healthy.computeId, ...chance.some(nodes, 4)];
@@ -118,13 +123,27 @@ class LivenessStory implements Story {
     await this.#requireNoTakeover();
   }
 
+  /** Closes the first volume, and opens it at `next`. */
+  async #vacate(next: SimComputeNode | null): Promise<void> {
+    const { workloads, computes } = this.#cluster;
+    const workload = workloads[0]!;
+    workload.stop();
+    await this.#pause(1_000);
+    for (const compute of computes) await compute.release(workload.name);
+    if (next !== null) await workload.untilThrough('write', () => [next]);
+  }
+
   /** The operator can move the volume to the healthy node, but an attempt to move it back must leave it open there. */
   async #checkFailover(primary: SimComputeNode, healthy: SimComputeNode): Promise<void> {
     const { world, workloads, computes } = this.#cluster;
     const name = workloads[0]?.name ?? '';
     // A third node could take the volume first.
     for (const other of computes) if (other !== primary && other !== healthy) other.kill();
-    await this.#require('a failover', primary.failOver(name, healthy));
+    // Clients may have moved the volume already. A server then passes the request on to the primary.
+    const moving = primary.failOver(name, healthy).catch((error: unknown) => {
+      if (!(error instanceof VolumeHeld) || error.primary.computeId !== healthy.incarnation) throw error;
+    });
+    await this.#require('a failover', moving);
     await this.#commit(healthy, () => false);
     for (const workload of workloads) workload.stop();
     await this.#pause(WATCH_MS);

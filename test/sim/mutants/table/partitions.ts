@@ -38,6 +38,19 @@ export const PARTITION_MUTANTS: readonly Mutant[] = [
       'if (known.length >= 0) return listing;',
     ],
   ),
+  {
+    ...mutant(
+      'failover-opens-without-quorum',
+      'A node without a quorum does not wait for its own takeover when it is asked for a failover.',
+      'failover',
+      [
+        'compute-node/volumes/routing/planned-failovers.ts',
+        'isClosed() && (standIns?.() ?? []).length > 0',
+        'false',
+      ],
+    ),
+    hint: { aim: 'failover', holder: 'none' },
+  },
   mutant(
     'failover-to-node-without-quorum',
     'A node without a quorum refuses a volume before its primary closes it.',
