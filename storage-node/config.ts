@@ -29,7 +29,7 @@ export interface StorageNodeConfig {
   /** The bootstrap nodes of the cluster, this one included. */
   readonly nodes: readonly ClusterNode[];
   readonly journalBytes?: number;
-  /** Whether new page images go to value files from level 7 on (default false). Existing files are read either way. */
+  /** It has no effect: a node reads the value files that it has, and writes no new ones. */
   readonly addsValueFiles?: boolean;
   /** The time after which no file has the rows of a deleted volume (default one day). */
   readonly eraseWithinMs?: number;

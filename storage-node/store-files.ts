@@ -21,7 +21,7 @@ import { TableErasure } from './adapters/leveldb-files/table-erasure.ts';
 import { TablePurge } from './adapters/leveldb-files/table-purge.ts';
 import type { UncheckedTables } from './adapters/leveldb-files/unchecked-tables.ts';
 import { recordLostValues, withValueFiles } from './adapters/value-files/file-checks.ts';
-import { SeparatedStore, type SeparationLimits } from './adapters/value-files/separated-store.ts';
+import { SeparatedStore } from './adapters/value-files/separated-store.ts';
 import { DividedStore, isDivided } from './driver/divided-store.ts';
 import type { StoreFaults } from './driver/driver.ts';
 import type { ErasurePass } from './driver/eraser.ts';
@@ -49,11 +49,8 @@ interface StoreFilesOptions {
   readonly journalBytes?: number;
   /** False if the node has too little memory for large write buffers. */
   readonly hasLargeBuffers?: boolean;
-  /** Returns whether large values may go to files, which older builds cannot read. By default, they may not. */
+  /** Returns whether the directory's format allows value files. By default, it does not. */
   readonly hasValueFiles?: () => boolean;
-  /** If false, new values stay in LevelDB even then. */
-  readonly addsValueFiles?: boolean;
-  readonly valueFileLimits?: Partial<SeparationLimits> | undefined;
   readonly threads?: DiskThreads;
   readonly logger: Logger;
   readonly clock: Clock;
@@ -206,27 +203,16 @@ async function openPart(
   options: StoreFilesOptions,
   tuning: LevelStoreOptions = {},
 ): Promise<Part> {
-  const {
-    encryptor,
-    hasValueFiles = () => false,
-    addsValueFiles,
-    valueFileLimits,
-    threads,
-    logger,
-  } = options;
+  const { encryptor, hasValueFiles = () => false, threads, logger } = options;
   const isCompressed = encryptor === null;
   const checked = await checkedStore(path, options);
   const tables = await LevelStore.open(path, { isCompressed, threads, ...tuning });
   const index = checked.unchecked === null ? tables : new ConfirmedStore(tables, checked.unchecked);
   try {
-    const separation = {
+    const separated = await SeparatedStore.open(index, `${path}.values`, {
       isEnabled: hasValueFiles,
-      addsValueFiles,
-      isCompressed,
       threads,
-      limits: valueFileLimits,
-    };
-    const separated = await SeparatedStore.open(index, `${path}.values`, separation);
+    });
     const lost = await recordLostValues(separated, SuspectRanges.beside(path));
     for (const finding of lost.findings) logger.log('warn', 'the store has lost values', { finding });
     return {

@@ -87,7 +87,7 @@ const SETTINGS = {
   valueFiles: {
     key: 'valueFiles',
     placeholder: 'yes|no',
-    help: 'keep new page images in files beside LevelDB, which makes large writes faster; default no',
+    help: 'has no effect since 0.8.0; value files of earlier releases are still read',
     parse: yesOrNo(),
   },
   blockingIo: {
@@ -254,7 +254,6 @@ function configOf(
     nodes,
     keySource: keySourceOf(settings),
     tls: settings.tls,
-    addsValueFiles: settings.valueFiles === true,
     mayBlock: settings.blockingIo ?? settings.nodeId?.length === 1,
     deadlines: scaledDeadlines(settings.deadlineFactor),
     logger,

@@ -164,7 +164,6 @@ function variety(random: SeededRandom, { cluster, power }: TrialOptions): RealCl
       TIDEMARK_PAGE_CACHE_BYTES: random.pick(['128KiB', '1MiB', '256MiB']),
       TIDEMARK_WINDOW_MS: random.pick(['500', '86400000']),
       TIDEMARK_JOURNAL_BYTES: random.pick(['8MiB', '64MiB']),
-      TIDEMARK_VALUE_FILES: random.pick(['yes', 'no']),
       ...cluster?.environment,
     },
     placeOf: (name) => {

@@ -6,13 +6,12 @@ import {
   decodeList,
   decodePointer,
   decodeSummary,
-  encodeList,
-  encodePointer,
   encodeSummary,
   fileOfSummary,
   summaryKey,
 } from '../../storage-node/adapters/value-files/format.ts';
 import { IMAGE_LABELS } from '../../storage-node/core/api/values.ts';
+import { encodeList, encodePointer, packed } from '../support/storage/value-files.ts';
 import { keys, LSN, PAGE } from './fixed.ts';
 import type { GoldenCase } from './golden-case.ts';
 
@@ -49,7 +48,7 @@ export const LEVEL_7_CASES: readonly GoldenCase[] = [
   },
   {
     name: 'value-compressed',
-    encode: () => new Compression().compress(text),
+    encode: () => packed(text),
     decode: (bytes) => new Compression().decompress(bytes, text.length),
     value: text,
   },

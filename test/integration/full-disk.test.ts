@@ -196,58 +196,49 @@ it('refuses appends before its disk is full, and serves everything else', async 
 const KEY = { kind: 'text', text: randomBytes(32).toString('hex') } as const;
 
 it.for([
-  { when: 'while the disk is short', isDroppedFirst: false, keySource: null, addsValueFiles: false },
-  { when: 'before a restart, with encryption', isDroppedFirst: true, keySource: KEY, addsValueFiles: false },
-  { when: 'before a restart, with value files', isDroppedFirst: true, keySource: KEY, addsValueFiles: true },
-])(
-  'frees the space of small volumes that are dropped $when',
-  async ({ isDroppedFirst, keySource, addsValueFiles }, test) => {
-    const missing = await mountSmallDisk();
-    test.skip(missing !== null, `NO SMALL DISKS ON THIS MACHINE: ${missing}`);
-    const disk = mounted as string;
-    const freeMib = (): Promise<number> => statfs(disk).then(({ bavail, bsize }) => (bavail * bsize) / MIB);
-    const keys = keySource && (await readMasterKeys(keySource));
-    await raiseFormat(await openDataDirectory(join(disk, 'data'), SELF.nodeId, { keys }), HIGHEST_LEVEL);
-    let isShort = false;
-    const config: Partial<StorageNodeConfig> = {
-      keySource,
-      addsValueFiles,
-      onShortage: (shortage) => {
-        isShort = shortage !== null;
-      },
-    };
-    const client = await startNode(config);
-    const call = { timeoutMs: 10_000 };
-    const emptyMib = await freeMib();
-    const loads = Array.from({ length: 24 }, (_, i) => new Load(`vol000${10 + i}`));
-    for (const load of loads) {
-      await client.call('install', load.volume.install(), call);
-      await expect.poll(() => load.append(client, 4)).toBe(null);
+  { when: 'while the disk is short', isDroppedFirst: false, keySource: null },
+  { when: 'before a restart, with encryption', isDroppedFirst: true, keySource: KEY },
+])('frees the space of small volumes that are dropped $when', async ({ isDroppedFirst, keySource }, test) => {
+  const missing = await mountSmallDisk();
+  test.skip(missing !== null, `NO SMALL DISKS ON THIS MACHINE: ${missing}`);
+  const disk = mounted as string;
+  const freeMib = (): Promise<number> => statfs(disk).then(({ bavail, bsize }) => (bavail * bsize) / MIB);
+  const keys = keySource && (await readMasterKeys(keySource));
+  await raiseFormat(await openDataDirectory(join(disk, 'data'), SELF.nodeId, { keys }), HIGHEST_LEVEL);
+  let isShort = false;
+  const config: Partial<StorageNodeConfig> = {
+    keySource,
+    onShortage: (shortage) => {
+      isShort = shortage !== null;
+    },
+  };
+  const client = await startNode(config);
+  const call = { timeoutMs: 10_000 };
+  const emptyMib = await freeMib();
+  const loads = Array.from({ length: 24 }, (_, i) => new Load(`vol000${10 + i}`));
+  for (const load of loads) {
+    await client.call('install', load.volume.install(), call);
+    await expect.poll(() => load.append(client, 4)).toBe(null);
+  }
+  await expect.poll(freeMib).toBeLessThan(emptyMib - 16);
+  const dropAll = async (): Promise<void> => {
+    for (const { volume, scl } of loads) {
+      const retention = encodeRetention({ ...volume.retention(scl), dropped: true });
+      await client.call('tellRetention', { clusterId: TEST_CLUSTER, volume: volume.volume, retention }, call);
     }
-    await expect.poll(freeMib).toBeLessThan(emptyMib - 16);
-    const dropAll = async (): Promise<void> => {
-      for (const { volume, scl } of loads) {
-        const retention = encodeRetention({ ...volume.retention(scl), dropped: true });
-        await client.call(
-          'tellRetention',
-          { clusterId: TEST_CLUSTER, volume: volume.volume, retention },
-          call,
-        );
-      }
-      client.close();
-    };
+    client.close();
+  };
 
-    if (isDroppedFirst) {
-      await dropAll();
-      await node?.close();
-    }
-    // Transactions need 60% of this disk, so all but 2 MiB must return.
-    const otherBytes = Math.round((emptyMib - 2) * MIB - 0.6 * DISK_BYTES);
-    await run('fallocate', ['-l', String(otherBytes), join(disk, 'other')]);
-    if (isDroppedFirst) (await startNode(config)).close();
-    await expect.poll(() => isShort).toBe(true);
-    if (!isDroppedFirst) await dropAll();
-    await expect.poll(() => isShort).toBe(false);
-    expect(failures).toEqual([]);
-  },
-);
+  if (isDroppedFirst) {
+    await dropAll();
+    await node?.close();
+  }
+  // Transactions need 60% of this disk, so all but 2 MiB must return.
+  const otherBytes = Math.round((emptyMib - 2) * MIB - 0.6 * DISK_BYTES);
+  await run('fallocate', ['-l', String(otherBytes), join(disk, 'other')]);
+  if (isDroppedFirst) (await startNode(config)).close();
+  await expect.poll(() => isShort).toBe(true);
+  if (!isDroppedFirst) await dropAll();
+  await expect.poll(() => isShort).toBe(false);
+  expect(failures).toEqual([]);
+});

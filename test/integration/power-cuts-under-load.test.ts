@@ -17,7 +17,7 @@ import { KIND } from '../../storage-node/core/api/keys.ts';
 import { openJournal } from '../../storage-node/driver/assemble.ts';
 import { StoreFiles } from '../../storage-node/store-files.ts';
 import { quickDirectory } from '../support/storage/power/cuts.ts';
-import { collectFiles } from '../support/storage/value-files.ts';
+import { collectFiles, writeValueFiles } from '../support/storage/value-files.ts';
 
 const RING_BYTES = 512 * KIB;
 const CUTS = Number(process.env.TIDEMARK_POWER_CUTS ?? 40);
@@ -40,13 +40,13 @@ async function openNode(home: string, hasValueFiles: boolean, isExpected: boolea
     encryptor: null,
     isExpected,
     hasValueFiles: () => hasValueFiles,
-    valueFileLimits: { chunkBytes: KIB, blockBytes: KIB, fileBytes: 256 * KIB },
     logger: silentLogger,
     clock: nodeClock,
     readSpace: async () => ({ freeBytes: 1e10, totalBytes: 1e10 }),
     onProgress: () => undefined,
   });
   await files.divide();
+  if (hasValueFiles) for (const store of files.separated) writeValueFiles(store);
   const journalDisk = await FileJournalDisk.open(join(home, 'journal'), RING_BYTES);
   const onFatal = (error: Error) => expect.fail(error.message);
   const opened = await openJournal({ store: files.store, journalDisk, crc32, timers: nodeTimers, onFatal });

@@ -64,7 +64,6 @@ class NodeFiles {
         encryptor: directory.vault,
         isExpected: !disk.isNew,
         hasValueFiles: () => directory.format >= LEVELS.valueFiles,
-        valueFileLimits: { chunkBytes: VALUE_BYTES, blockBytes: VALUE_BYTES },
         logger: silentLogger,
         clock: nodeClock,
         readSpace: freeSpaceOf(home),
@@ -130,7 +129,7 @@ class NodeFiles {
   }
 
   /**
-   * Divides the store and turns value files on, as when the cluster's level rises. Resolves when that is done,
+   * Divides the store, as when the cluster's level rises. Resolves when that is done,
    * and rejects if it never will be.
    */
   async divide(): Promise<void> {
@@ -269,7 +268,7 @@ async function emptyHome(): Promise<string> {
 
 it('keeps what it acknowledged, whenever the power is cut', async () => {
   const { steps, numberAt } = await lived();
-  expect(steps.some(({ path }) => path.startsWith('log-store.values/'))).toBe(true);
+  expect(steps.some(({ path }) => path.startsWith('log-store/'))).toBe(true);
   await cutPowerAtEach(steps, { phaseOf: numberAt }, (image, taken) => expectKept(image, numberAt(taken)));
 });
 

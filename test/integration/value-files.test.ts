@@ -1,4 +1,4 @@
-/** Follows the value files of six real storage nodes through a volume's life, and through the loss of files. */
+/** Gives six real storage nodes value files, and follows those through a volume's life, and through the loss of files. */
 import { createHash } from 'node:crypto';
 import { existsSync, readdirSync, statSync } from 'node:fs';
 import { mkdtemp, readFile, rm, truncate, writeFile } from 'node:fs/promises';
@@ -12,15 +12,14 @@ import { silentLogger } from '../../src/adapters/logger.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { LEVELS } from '../../src/level/levels.ts';
 import type { NodeId } from '../../src/log/lsn.ts';
+import { LevelStore } from '../../storage-node/adapters/level-store.ts';
+import { SeparatedStore } from '../../storage-node/adapters/value-files/separated-store.ts';
+import { allOfKind } from '../../storage-node/core/api/keys.ts';
+import { writeValueFiles } from '../support/storage/value-files.ts';
 import { InProcessCluster, sql } from '../support/processes/in-process-cluster.ts';
 import { until } from '../support/until.ts';
 
-const [DAMAGED, SHORT, LOST, EMPTIED] = ['az1-a', 'az2-a', 'az3-a', 'az1-b'] as [
-  NodeId,
-  NodeId,
-  NodeId,
-  NodeId,
-];
+const [DAMAGED, SHORT, LOST] = ['az1-a', 'az2-a', 'az3-a'] as [NodeId, NodeId, NodeId];
 const ROWS = 'SELECT id || code || note FROM event ORDER BY id';
 const folder = await mkdtemp(join(tmpdir(), 'tidemark-value-files-'));
 const path = join(folder, 'plain.sqlite');
@@ -48,6 +47,22 @@ async function scrub(nodeId: NodeId) {
   return reports.at(-1);
 }
 
+/** Moves the pages of a stopped node into one compressed value file, as an earlier release would have left them. */
+async function moveIntoValueFile(nodeId: NodeId): Promise<void> {
+  const storePath = join(cluster.dataDirectory(nodeId), 'store');
+  const store = await SeparatedStore.open(await LevelStore.open(storePath), `${storePath}.values`, {
+    isEnabled: () => true,
+  });
+  writeValueFiles(store, { isPacked: true, valuesPerBlock: 64 });
+  const pages = await store.range(allOfKind('page'));
+  await store.batch(
+    pages.map(({ key, value }) => ({ type: 'put', key, value })),
+    { sync: false },
+  );
+  await store.flush();
+  await store.close();
+}
+
 beforeAll(async () => {
   plain.exec(`CREATE TABLE event (id INTEGER PRIMARY KEY, code, note);
     WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 4000)
@@ -63,12 +78,17 @@ afterAll(async () => {
   await rm(folder, { recursive: true });
 });
 
-it('keeps a bulk load in files, and compresses them once the nodes are idle', async () => {
+it('writes no value file, but reads those that it finds', async () => {
   const source = await node.openImport({ path, name: 'plain.sqlite' });
   const into = { name: 'big', existing: null, foreignKeys: undefined, signal: new AbortController().signal };
   await loadDatabase(node, into, source, () => undefined).finally(() => source.close());
-  expect(mostBytes()).toBeGreaterThan(0);
-  await expect.poll(mostBytes).toBeLessThan(statSync(path).size / 2);
+  expect(mostBytes()).toBe(0);
+  for (const { nodeId } of cluster.nodes) {
+    await cluster.stopStorage(nodeId);
+    await moveIntoValueFile(nodeId);
+    await cluster.startStorage(nodeId);
+    expect(bytesOf(nodeId)).toBeGreaterThan(150_000);
+  }
   await expectRows('big');
 });
 
@@ -89,29 +109,17 @@ it('repairs a damaged, a short and a lost file with one scrub', async () => {
   await expectRows('big');
 });
 
-it('keeps reading its files after the setting is turned off, and puts new pages into LevelDB', async () => {
-  const restartAll = async (addsValueFiles: boolean) => {
-    for (const { nodeId } of cluster.nodes) {
-      await cluster.stopStorage(nodeId);
-      await cluster.startStorage(nodeId, { addsValueFiles });
-    }
-  };
-  await restartAll(false);
+it('adds nothing to its files when the pages are replaced', async () => {
   const before = mostBytes();
   await sql(node, 'big', 'VACUUM');
   await expectRows('big');
   expect(before).toBeGreaterThan(0);
   expect(mostBytes()).toBeLessThanOrEqual(before);
-  await restartAll(true);
-  await expectRows('big');
 });
 
-it("hydrates an empty node into files, keeps a dropped parent's pages for its clone, and then frees all", async () => {
+it("keeps a dropped parent's pages for its clone, and then frees all", async () => {
   await node.timelines.clone({ name: 'big', pointInTime: null }, 'child', {});
   await sql(node, 'big', 'UPDATE event SET code = upper(note), note = code');
-  await cluster.loseDisk(EMPTIED);
-  await cluster.startStorage(EMPTIED);
-  await expect.poll(() => bytesOf(EMPTIED)).toBeGreaterThan(0);
   await node.timelines.drop('big');
   await expectRows('child');
   await node.timelines.drop('child');

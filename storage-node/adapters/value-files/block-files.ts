@@ -1,24 +1,14 @@
 /**
- * The directory of a store's value files. It appends blocks (format.ts), and reads values and lists.
- *
- * Invariants
- * 1. A block and its file's name are on the disk when `append` resolves.
- * 2. No sector is written twice, and a file from before the start is never continued. A power cut can therefore
- *    tear only a block that nothing points to.
- * 3. File numbers are random, so a stale pointer finds no file instead of another one.
- * 4. Lost bytes are read as zeros, which every reader treats as damage.
+ * The directory of a store's value files (format.ts). It reads values and lists, and deletes files. Lost bytes are
+ * read as zeros, which every reader treats as damage.
  */
-import { randomInt } from 'node:crypto';
-import { constants, existsSync, readSync } from 'node:fs';
-import { type FileHandle, open, readdir, rm, stat } from 'node:fs/promises';
+import { existsSync, readSync } from 'node:fs';
+import { type FileHandle, readdir, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { makeDirectory, sync } from '../../../src/adapters/durable-files.ts';
 import { fileError } from '../../../src/adapters/file-errors.ts';
 import { KIB } from '../../../src/base/limits.ts';
-import type { KvEntry } from '../../../src/env/env.ts';
 import { SECTOR_BYTES } from '../journal-disk.ts';
-import { IS_SYNCED_BY_WRITE } from '../system-syncs.ts';
-import { decodeList, encodeList, LIST_HEAD_BYTES, type Listed, listBytesOf, type Place } from './format.ts';
+import { decodeList, LIST_HEAD_BYTES, type Listed, listBytesOf, type Place } from './format.ts';
 import { OpenFiles } from './open-files.ts';
 import { type DiskThreads, SHARED_THREADS } from '../disk-isolation.ts';
 
@@ -27,32 +17,13 @@ const MAX_GAP_BYTES = 32 * KIB;
 /** A small read blocks the event loop while such reads are this fast on average, because a thread costs more. */
 const BLOCKING = { bytes: 16 * KIB, meanMs: 0.2, outlierMs: 2, probeEvery: 64, meanOver: 16 };
 const NAME = /^(\d+)\.values$/;
-const NEW_FILE =
-  constants.O_WRONLY | constants.O_CREAT | constants.O_EXCL | (IS_SYNCED_BY_WRITE ? constants.O_DSYNC : 0);
-const ZEROS = new Uint8Array(SECTOR_BYTES);
-
-/**
- * Two streams never share a file. Values that garbage collection has `moved` live longer than `new` ones, and those
- * that were `packed` as they arrived need no rewrite.
- */
-export type Stream = 'new' | 'packed' | 'moved';
-
-export interface FileLimits {
-  /** A file gets no further block once it has this size. */
-  readonly fileBytes: number;
-  /** The most files that are open for reading. */
-  readonly openFiles: number;
-}
+/** The most files that are open for reading. */
+export const MAX_OPEN_FILES = 128;
 
 export interface FileList {
   readonly values: readonly (Listed & Place)[];
   /** The offset of the first block whose list is torn or damaged, or null if all are intact. */
   readonly brokenAt: number | null;
-}
-
-interface GrowingFile {
-  readonly file: number;
-  readonly handle: FileHandle;
 }
 
 /** Neighbouring values that one read fetches. */
@@ -65,25 +36,20 @@ interface Run {
 
 export class BlockFiles {
   readonly #directory: string;
-  readonly #fileBytes: number;
   readonly #sizes = new Map<number, number>();
-  readonly #growing = new Map<Stream, GrowingFile>();
-  readonly #open: OpenFiles;
+  readonly #open = new OpenFiles(MAX_OPEN_FILES);
   readonly #threads: DiskThreads;
   #blockingMs = 0;
   #smallReads = 0;
-  #isClosed = false;
 
-  private constructor(directory: string, { fileBytes, openFiles }: FileLimits, threads: DiskThreads) {
+  private constructor(directory: string, threads: DiskThreads) {
     this.#threads = threads;
     this.#directory = directory;
-    this.#fileBytes = fileBytes;
-    this.#open = new OpenFiles(openFiles);
   }
 
-  /** The directory is created with its first file. */
-  static async open(directory: string, limits: FileLimits, threads = SHARED_THREADS): Promise<BlockFiles> {
-    const files = new BlockFiles(directory, limits, threads);
+  /** Most stores have no such directory. */
+  static async open(directory: string, threads = SHARED_THREADS): Promise<BlockFiles> {
+    const files = new BlockFiles(directory, threads);
     try {
       const names = existsSync(directory) ? await readdir(directory) : [];
       const numbers = names.flatMap((name) => NAME.exec(name)?.[1] ?? []).map(Number);
@@ -110,42 +76,6 @@ export class BlockFiles {
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code === 'ENOENT') return 0;
       throw error;
-    }
-  }
-
-  isGrowing(file: number): boolean {
-    return [...this.#growing.values()].some((growing) => growing.file === file);
-  }
-
-  /** Writes one block durably. Calls of `append` and `seal` must not overlap. */
-  async append(stream: Stream, entries: readonly KvEntry[]): Promise<Place[]> {
-    try {
-      const { file, handle } = this.#growing.get(stream) ?? (await this.#create(stream));
-      const start = this.#sizes.get(file) as number;
-      const list = encodeList(entries);
-      let end = start + list.length;
-      const places = entries.map(({ value: { length } }) => {
-        end += length;
-        return { file, offset: end - length, storedBytes: length };
-      });
-      const parts = [list, ...entries.map(({ value }) => value), ZEROS.subarray(0, padded(end) - end)];
-      const { bytesWritten } = await handle.writev(parts, start);
-      if (start + bytesWritten !== padded(end)) throw new Error('a write was cut short');
-      if (!IS_SYNCED_BY_WRITE) await handle.sync();
-      this.#sizes.set(file, padded(end));
-      if (end >= this.#fileBytes) await this.seal(file);
-      return places;
-    } catch (cause) {
-      throw fileError('writing the store failed', this.#directory, cause);
-    }
-  }
-
-  /** No block is added to the file after this. */
-  async seal(file: number): Promise<void> {
-    for (const [stream, growing] of this.#growing) {
-      if (growing.file !== file) continue;
-      this.#growing.delete(stream);
-      await growing.handle.close();
     }
   }
 
@@ -189,30 +119,14 @@ export class BlockFiles {
     return { values, brokenAt: null };
   }
 
-  /** Deletes a sealed file. */
   async remove(file: number): Promise<void> {
     this.#sizes.delete(file);
     await this.#open.close(this.pathOf(file));
     await rm(this.pathOf(file), { force: true });
   }
 
-  async close(): Promise<void> {
-    this.#isClosed = true;
-    for (const { file } of [...this.#growing.values()]) await this.seal(file);
-    await this.#open.closeAll();
-  }
-
-  async #create(stream: Stream): Promise<GrowingFile> {
-    if (this.#isClosed) throw new Error('the store is closed');
-    let file: number;
-    do file = randomInt(2 ** 32);
-    while (this.#sizes.has(file));
-    await makeDirectory(this.#directory);
-    const growing = { file, handle: await open(this.pathOf(file), NEW_FILE) };
-    this.#sizes.set(file, 0);
-    this.#growing.set(stream, growing);
-    await sync(this.#directory);
-    return growing;
+  close(): Promise<void> {
+    return this.#open.closeAll();
   }
 
   /** Returns null after an I/O error, which may pass. */

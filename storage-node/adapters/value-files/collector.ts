@@ -1,6 +1,6 @@
 /**
- * Frees the space of deleted values, and compresses the others. A pass first deletes the files without live values.
- * It then rewrites files one at a time, the emptiest first, so it never needs room for more than one.
+ * Frees the space of deleted values. A pass first deletes the files without live values. It then *rewrites* sparse
+ * files one at a time, the emptiest first: it moves their live values into LevelDB, and deletes them.
  *
  * Invariants
  * 1. An estimate only chooses files. Every key that may point to a file is looked up before the file is deleted.
@@ -13,30 +13,25 @@ import type { VolumeId } from '../../../src/log/lsn.ts';
 import { compareKeys, parseKey } from '../../core/api/keys.ts';
 import { type Conditions, DEAD_SHARE, type FileCollector, type MoveConditions } from '../file-collector.ts';
 import type { FileList } from './block-files.ts';
-import { type Compression, WORTHWHILE_SHARE } from './compression.ts';
 import type { Summary } from './format.ts';
 import type { LiveValue, ValueIndex } from './value-index.ts';
 
-/** A file that still grows is left alone below this size, unless it is dead. Each rewrite costs a flush. */
-const SMALL_BYTES = 1 * MIB;
 /** The most dead files that share one flush of the index. */
 const FILES_PER_FLUSH = 32;
 /** The most spare space that a rewrite leaves to those of other nodes on its disk. */
 const MAX_MARGIN_BYTES = 64 * MIB;
-/** This many values are compressed to find out whether their file is worth it. */
-const SAMPLES = 32;
+/** LevelDB writes a moved value to its write-ahead log, and then to a table. */
+const COPIES_OF_MOVED = 2;
 
 export class Collector implements FileCollector {
   readonly #values: ValueIndex;
-  readonly #compression: Compression | null;
   /** Each file's live bytes at the previous pass. */
   #liveBefore = new Map<number, number>();
   #running: Promise<unknown> = Promise.resolve();
   #isStopped = false;
 
-  constructor(values: ValueIndex, compression: Compression | null) {
+  constructor(values: ValueIndex) {
     this.#values = values;
-    this.#compression = compression;
   }
 
   /** Deletes the files that have no live values. */
@@ -44,7 +39,7 @@ export class Collector implements FileCollector {
     return this.#alone(() => this.#deleteDead(conditions));
   }
 
-  /** Rewrites the files that are sparse or, unless the node is busy, uncompressed. */
+  /** Rewrites the files that are sparse. */
   rewrite(conditions: Conditions): Promise<void> {
     return this.#alone(() => this.#rewrite(conditions));
   }
@@ -74,7 +69,7 @@ export class Collector implements FileCollector {
     const live = await this.#findLive(file, await values.files.list(file), async () => undefined);
     if (live === null) return;
     const liveBytes = storedBytesOf(live);
-    // If the summary has changed meanwhile, the count may miss a new block or include a deleted value.
+    // If the summary has changed meanwhile, the count may include a deleted value.
     if (liveBytes !== before.liveBytes && !this.#isStopped)
       await values.amend(file, (summary) => (summary === before ? { liveBytes } : {}));
   }
@@ -93,10 +88,7 @@ export class Collector implements FileCollector {
 
   async #deleteDead(conditions: Conditions): Promise<void> {
     const { files, summaries } = this.#values;
-    // A file whose first block is being written has no summary yet.
-    const isDead = (file: number): boolean =>
-      summaries.has(file) ? summaries.get(file)?.liveBytes === 0 : !files.isGrowing(file);
-    const dead = [...files.sizes.keys()].filter(isDead);
+    const dead = [...files.sizes.keys()].filter((file) => (summaries.get(file)?.liveBytes ?? 0) === 0);
     for (let at = 0; at < dead.length; at += FILES_PER_FLUSH) {
       const empty: number[] = [];
       for (const file of dead.slice(at, at + FILES_PER_FLUSH))
@@ -109,7 +101,6 @@ export class Collector implements FileCollector {
   async #confirmDead(file: number, { pause }: Conditions): Promise<boolean> {
     const values = this.#values;
     if (this.#isStopped) return false;
-    await values.seal(file);
     const list = await values.files.list(file);
     const live = await this.#findLive(file, list, pause);
     if (live === null) return false;
@@ -148,45 +139,29 @@ export class Collector implements FileCollector {
       const summary = summaries.get(file);
       if (this.#isStopped) return;
       if (summary === undefined) continue;
-      if (this.#values.files.isGrowing(file) && summary.sizeBytes < SMALL_BYTES) continue;
       // Values that are being deleted are not worth moving, so a file waits while it loses many.
       const lostBytes = (before.get(file) ?? Number.POSITIVE_INFINITY) - summary.liveBytes;
       if (conditions.load() !== 'short' && lostBytes > summary.liveBytes * DEAD_SHARE.short) continue;
       const isSparse = (): boolean => deadShareOf(summary) >= DEAD_SHARE[conditions.load()];
-      const isWanted = (): boolean => isSparse() || conditions.load() !== 'busy';
-      if (!isWanted() || !(isSparse() || (await this.#isWorthCompressing(file, summary)))) continue;
-      if (!(await this.#moveOut(file, conditions, isWanted))) continue;
+      if (!isSparse() || !(await this.#moveOut(file, conditions, isSparse))) continue;
       await this.#values.remove([file]);
       // Dead files must not wait for the end of a long pass.
       await this.#deleteDead(conditions);
     }
   }
 
-  async #isWorthCompressing(file: number, { isPacked }: Summary): Promise<boolean> {
-    const compression = this.#compression;
-    if (compression === null || isPacked) return false;
-    const { files } = this.#values;
-    const samples = await files.read(samplesOf(await files.list(file)));
-    const packed = samples.map((value) => compression.compress(value));
-    if (bytesOf(packed) <= bytesOf(samples) * WORTHWHILE_SHARE) return true;
-    await this.#values.amend(file, () => ({ isPacked: true }));
-    return false;
-  }
-
   /** Moves the file's live values while `isWanted` holds and they fit. Returns whether the file has none left. */
   async #moveOut(file: number, conditions: MoveConditions, isWanted: () => boolean): Promise<boolean> {
     const values = this.#values;
     const leftOverBytes = async (): Promise<number> =>
-      (await conditions.spareBytes()) - (values.summaries.get(file)?.liveBytes ?? 0);
+      (await conditions.spareBytes()) - COPIES_OF_MOVED * (values.summaries.get(file)?.liveBytes ?? 0);
     const atStartBytes = await leftOverBytes();
     if (this.#isStopped || atStartBytes < 0) return false;
     // Nodes that share a disk give way at different margins, so that one of them has room to finish.
     const marginBytes = Math.min(atStartBytes / 2, MAX_MARGIN_BYTES) * nodeRandom.next();
-    await values.seal(file);
     for await (const keys of values.candidates(file, await values.files.list(file))) {
       if ((await leftOverBytes()) < marginBytes || this.#isStopped || !isWanted()) return false;
-      if (!(await values.move(file, keys, (value) => this.#compression?.compress(value) ?? value)))
-        return false;
+      if (!(await values.move(file, keys))) return false;
       await conditions.pause();
     }
     return true;
@@ -197,15 +172,6 @@ function deadShareOf({ liveBytes, valueBytes }: Summary): number {
   return 1 - liveBytes / valueBytes;
 }
 
-function samplesOf({ values }: FileList): FileList['values'] {
-  const step = Math.ceil(values.length / SAMPLES);
-  return values.filter((_, i) => i % step === 0);
-}
-
 function storedBytesOf(values: readonly LiveValue[]): number {
   return values.reduce((sum, { storedBytes }) => sum + storedBytes, 0);
-}
-
-function bytesOf(values: readonly Uint8Array[]): number {
-  return values.reduce((sum, { length }) => sum + length, 0);
 }

@@ -1,16 +1,11 @@
 /**
- * Compresses single values with Snappy, so that a point read decompresses only its own page. If the addon has no
- * binary for the platform, nothing is compressed, and what another machine compressed is read in JavaScript.
+ * Decompresses single values with Snappy. If the addon has no binary for the platform, they are read in JavaScript.
  */
 import { createRequire } from 'node:module';
 import { ByteReader } from '../leveldb-files/byte-reader.ts';
 import { uncompressSnappy } from '../leveldb-files/snappy.ts';
 
-/** Compression must leave at most this share of the bytes. LevelDB has the same rule. */
-export const WORTHWHILE_SHARE = 7 / 8;
-
 interface Snappy {
-  compressSync(bytes: Uint8Array): Uint8Array;
   uncompressSync(bytes: Uint8Array): Uint8Array | null;
 }
 
@@ -20,12 +15,6 @@ export class Compression {
 
   constructor(load: (name: string) => unknown = createRequire(import.meta.url)) {
     this.#load = load;
-  }
-
-  /** Returns `value` itself if compression does not pay. */
-  compress(value: Uint8Array): Uint8Array {
-    const compressed = this.#snappy.compressSync(value);
-    return compressed.length <= value.length * WORTHWHILE_SHARE ? compressed : value;
   }
 
   /** Returns zeros if the bytes are too damaged to be decompressed. */
@@ -44,7 +33,7 @@ export class Compression {
     try {
       this.#loaded ??= this.#load('snappy') as Snappy;
     } catch {
-      this.#loaded = { compressSync: (bytes) => bytes, uncompressSync: uncompressSnappy };
+      this.#loaded = { uncompressSync: uncompressSnappy };
     }
     return this.#loaded;
   }

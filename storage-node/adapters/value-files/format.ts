@@ -19,11 +19,11 @@
  */
 import { nodeCrc32 } from '../../../src/adapters/crc32.ts';
 import { MIB } from '../../../src/base/limits.ts';
-import type { KvEntry, KvRange } from '../../../src/env/env.ts';
+import type { KvRange } from '../../../src/env/env.ts';
 import { getUint32, setUint32 } from '../../core/api/key-bytes.ts';
 
-/** A larger value stays in LevelDB, so that a damaged pointer cannot ask for gigabytes. */
-export const MAX_VALUE_BYTES = 16 * MIB;
+/** No larger value was written to a file, so a damaged pointer cannot ask for gigabytes. */
+const MAX_VALUE_BYTES = 16 * MIB;
 export const LIST_HEAD_BYTES = 8;
 /** The summaries are under this prefix and the file's number, outside the core's keys. */
 export const SUMMARIES: KvRange = { gte: Uint8Array.of(0xff, 0x6c), lt: Uint8Array.of(0xff, 0x6d) };
@@ -48,7 +48,7 @@ export interface Summary {
   readonly valueBytes: number;
   /** This is an estimate. It only chooses the files to collect. */
   readonly liveBytes: number;
-  /** True if compressing the file would gain little. */
+  /** True if compressing the file would gain little. Only releases up to 0.7.0 look at it. */
   readonly isPacked: boolean;
   readonly lowestKey: Uint8Array;
   readonly highestKey: Uint8Array;
@@ -57,16 +57,6 @@ export interface Summary {
 export interface Listed {
   readonly key: Uint8Array;
   readonly storedBytes: number;
-}
-
-export function encodePointer({ label, file, offset, storedBytes, sizeBytes }: Pointer): Uint8Array {
-  const bytes = new Uint8Array(POINTER_BYTES);
-  bytes[1] = label;
-  setUint32(bytes, 2, file);
-  setUint32(bytes, 6, offset);
-  setUint32(bytes, 10, storedBytes);
-  setUint32(bytes, 14, sizeBytes);
-  return bytes;
 }
 
 /** Returns null for an ordinary value. A pointer with impossible lengths counts as one, which fails its checksum. */
@@ -111,18 +101,6 @@ export function decodeSummary(value: Uint8Array): Summary | null {
     lowestKey: new Uint8Array(bytes.subarray(SUMMARY_HEAD_BYTES, highestAt)),
     highestKey: new Uint8Array(bytes.subarray(highestAt)),
   };
-}
-
-export function encodeList(entries: readonly KvEntry[]): Buffer {
-  const list = Buffer.allocUnsafe(entries.reduce((sum, { key }) => sum + key.length + 6, LIST_HEAD_BYTES));
-  let at = list.writeUInt32BE(list.length, 4);
-  for (const { key, value } of entries) {
-    at = list.writeUInt16BE(key.length, at);
-    list.set(key, at);
-    at = list.writeUInt32BE(value.length, at + key.length);
-  }
-  list.writeUInt32BE(nodeCrc32(list.subarray(4)), 0);
-  return list;
 }
 
 export function listBytesOf(head: Buffer): number {

@@ -1,48 +1,27 @@
 /**
- * A store that keeps large page entries and log chunks in append-only files, and only a pointer to each in LevelDB.
- * Compactions then move a few bytes for a page instead of the page. Values that LevelDB already has stay there, so a
- * store of any release opens as it is.
+ * A store that reads the value files of releases 0.5.0 to 0.7.0. Those could keep large page entries and log chunks
+ * in append-only files, and only a pointer to each in LevelDB. Every new value stays in LevelDB.
  *
- * This file chooses the values and reads them. value-index.ts writes them, and collector.ts frees their space.
+ * This file reads the values. value-index.ts keeps account of them, and collector.ts frees their space.
  */
-import { KIB, MIB } from '../../../src/base/limits.ts';
+import { KIB } from '../../../src/base/limits.ts';
 import { type KvEntries, type KvEntry, type KvOp, type KvRange, kvEntries } from '../../../src/env/env.ts';
 import { areVersions, KIND, restOf } from '../../core/api/keys.ts';
 import type { FileStore } from '../encrypted-store.ts';
-import { BlockFiles, type FileLimits } from './block-files.ts';
+import { BlockFiles } from './block-files.ts';
 import { Collector } from './collector.ts';
-import { Compression } from './compression.ts';
-import { MAX_VALUE_BYTES, type Pointer } from './format.ts';
-import { maySeparate, type Put, pointerOf, ValueIndex } from './value-index.ts';
+import type { Pointer } from './format.ts';
+import { maySeparate, pointerOf, ValueIndex } from './value-index.ts';
 import type { DiskThreads } from '../disk-isolation.ts';
 
-export interface SeparationLimits extends FileLimits {
-  /** The smallest page entry that goes to a file. */
-  readonly pageBytes: number;
-  /** The smallest chunk that goes to a file. The chunks of ordinary commits are smaller. */
-  readonly chunkBytes: number;
-  /** A batch with fewer bytes in such values is not worth a sync, and stays in LevelDB. */
-  readonly blockBytes: number;
-}
-
-export interface SeparationOptions {
-  /** Returns whether pointers may be written. Once it is true, it must be true at every later start. */
+interface SeparationOptions {
+  /** Returns whether the directory's format allows value files. The store then notices even the loss of all. */
   readonly isEnabled: () => boolean;
-  /** If false, new values stay in LevelDB. The store still reads its files, and notices their loss. */
-  readonly addsValueFiles?: boolean | undefined;
-  /** False if the values are encrypted, and so do not compress. */
-  readonly isCompressed: boolean;
   readonly threads?: DiskThreads;
-  readonly limits?: Partial<SeparationLimits> | undefined;
 }
 
-const DEFAULT_LIMITS: SeparationLimits = {
-  pageBytes: 1 * KIB,
-  chunkBytes: 32 * KIB,
-  blockBytes: 64 * KIB,
-  fileBytes: 32 * MIB,
-  openFiles: 128,
-};
+/** No smaller chunk was written to a file. */
+const LARGE_CHUNK_BYTES = 32 * KIB;
 /** LevelDB counts only the pointers' bytes, so a range with a budget of bytes takes this many entries at a time. */
 const ENTRIES_PER_QUERY = 512;
 const NO_VALUE = new Uint8Array(0);
@@ -51,19 +30,11 @@ export class SeparatedStore implements FileStore {
   readonly values: ValueIndex;
   readonly collector: Collector;
   readonly #index: FileStore;
-  readonly #isEnabled: () => boolean;
-  readonly #limits: SeparationLimits;
-  readonly #compression = new Compression();
-  readonly #isCompressed: boolean;
-  #isPackedAtOnce = false;
 
-  private constructor(index: FileStore, files: BlockFiles, options: SeparationOptions) {
+  private constructor(index: FileStore, files: BlockFiles) {
     this.#index = index;
-    this.#isEnabled = options.addsValueFiles === false ? () => false : options.isEnabled;
-    this.#limits = { ...DEFAULT_LIMITS, ...options.limits };
-    this.#isCompressed = options.isCompressed;
     this.values = new ValueIndex(index, files);
-    this.collector = new Collector(this.values, options.isCompressed ? this.#compression : null);
+    this.collector = new Collector(this.values);
   }
 
   static async open(
@@ -71,8 +42,8 @@ export class SeparatedStore implements FileStore {
     directory: string,
     options: SeparationOptions,
   ): Promise<SeparatedStore> {
-    const files = await BlockFiles.open(directory, { ...DEFAULT_LIMITS, ...options.limits }, options.threads);
-    const store = new SeparatedStore(index, files, options);
+    const files = await BlockFiles.open(directory, options.threads);
+    const store = new SeparatedStore(index, files);
     if (options.isEnabled() || files.sizes.size > 0) await store.values.load();
     return store;
   }
@@ -109,27 +80,8 @@ export class SeparatedStore implements FileStore {
   }
 
   batch(ops: readonly KvOp[], options: { readonly sync: boolean }): Promise<void> {
-    const large: Put[] = [];
-    const replaced: Uint8Array[] = [];
-    let largeBytes = 0;
-    for (const op of ops) {
-      if (!maySeparate(op.key)) continue;
-      if (op.type === 'del') replaced.push(op.key);
-      else if (this.#isLarge(op)) {
-        large.push(op);
-        largeBytes += op.value.length;
-        // A replay of the journal overwrites chunks. Page entries are rarely overwritten, and too many to look up.
-        if (op.key[0] === KIND.chunk) replaced.push(op.key);
-      }
-    }
-    const isBlock = largeBytes >= this.#limits.blockBytes && this.#isEnabled();
-    const pack = this.#isPackedAtOnce ? (value: Uint8Array) => this.#compression.compress(value) : null;
-    return this.values.write(ops, { large: isBlock ? large : [], replaced, pack }, options);
-  }
-
-  /** Compression normally waits until the node is idle. If the disk has too little room for that, writes pay for it. */
-  noteSpareBytes(spareBytes: number): void {
-    this.#isPackedAtOnce = this.#isCompressed && this.values.unpackedBytes > spareBytes;
+    const replaced = this.values.files.sizes.size === 0 ? [] : ops.filter(mayFreeValue).map(({ key }) => key);
+    return this.values.write(ops, replaced, options);
   }
 
   flush(): Promise<void> {
@@ -149,11 +101,6 @@ export class SeparatedStore implements FileStore {
   async close(): Promise<void> {
     await this.collector.stop();
     await this.values.close();
-  }
-
-  #isLarge({ key, value: { length } }: Put): boolean {
-    const { pageBytes, chunkBytes } = this.#limits;
-    return length >= (key[0] === KIND.page ? pageBytes : chunkBytes) && length <= MAX_VALUE_BYTES;
   }
 
   /** Reads the range from LevelDB. `pointers` has, by position, the entries whose values must be fetched. */
@@ -188,13 +135,16 @@ export class SeparatedStore implements FileStore {
   /** Returns null if one of the files may have been deleted since the pointers were read. Its values have moved. */
   async #read(pointers: readonly Pointer[], removals: number): Promise<Uint8Array[] | null> {
     const { files } = this.values;
-    const stored = await files.read(pointers);
+    const values = await this.values.read(pointers);
     if (removals !== this.values.removals && pointers.some(({ file }) => !files.sizes.has(file))) return null;
-    return stored.map((bytes, i) => {
-      const { sizeBytes } = pointers[i] as Pointer;
-      return bytes.length === sizeBytes ? bytes : this.#compression.decompress(bytes, sizeBytes);
-    });
+    return values;
   }
+}
+
+/** A replay of the journal overwrites chunks. Page entries are rarely overwritten, and too many to look up. */
+function mayFreeValue(op: KvOp): boolean {
+  if (op.type === 'del') return maySeparate(op.key);
+  return op.key[0] === KIND.chunk && op.value.length >= LARGE_CHUNK_BYTES;
 }
 
 function omitted({ key }: KvEntry, { label, sizeBytes }: Pointer): KvEntry {

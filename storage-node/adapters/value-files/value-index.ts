@@ -1,23 +1,23 @@
 /**
- * Keeps value files and LevelDB, the *index*, consistent. Every write of either goes through here, in turns.
+ * Keeps value files and LevelDB, the *index*, consistent. Every write of the index goes through here, in turns.
  *
  * Invariants
- * 1. A value is on the disk before its pointer is given to the index.
+ * 1. Files only lose values. A value that leaves a file goes into the index, and reads as it did before.
  * 2. A file's summary changes in the same batch as the pointers to it.
  * 3. One key owns each value, and the value is dead if that key no longer points to it.
  * 4. Checking that a value is live and replacing its pointer are one turn, with no write in between.
- * 5. A file is deleted only after the index is flushed.
+ * 5. A file is deleted only after the index is flushed, which makes the moved values durable.
  */
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import { MIB } from '../../../src/base/limits.ts';
 import type { KvEntry, KvOp, KvRange } from '../../../src/env/env.ts';
 import { after, allOfKind, compareKeys, KIND, restOf } from '../../core/api/keys.ts';
 import type { FileStore } from '../encrypted-store.ts';
-import type { BlockFiles, FileList, Stream } from './block-files.ts';
+import type { BlockFiles, FileList } from './block-files.ts';
+import { Compression } from './compression.ts';
 import {
   decodePointer,
   decodeSummary,
-  encodePointer,
   encodeSummary,
   fileOfSummary,
   type Place,
@@ -32,24 +32,7 @@ const KEYS_PER_STEP = 256;
 /** A portion of keys ends once its values have this size, because other writes wait while they are moved. */
 const BYTES_PER_STEP = 1 * MIB;
 
-export type Put = Extract<KvOp, { type: 'put' }>;
-
-/** A value in the form in which a file stores it. */
-interface Stored extends KvEntry, Pick<Pointer, 'sizeBytes' | 'label'> {}
-
 export type LiveValue = Pick<KvEntry, 'key'> & Pick<Pointer, 'storedBytes'>;
-
-/** Returns the value compressed, or unchanged if that does not pay. */
-type Pack = (value: Uint8Array) => Uint8Array;
-
-/** How a batch concerns the files. */
-interface Separation {
-  /** The puts whose values go to a file, in the batch's order. */
-  readonly large: readonly Put[];
-  /** The keys that may lose a value in a file. */
-  readonly replaced: readonly Uint8Array[];
-  readonly pack: Pack | null;
-}
 
 /** Changed summaries that have yet to be written. */
 type Changes = Map<number, Summary>;
@@ -70,6 +53,7 @@ export class ValueIndex {
   readonly files: BlockFiles;
   readonly #index: FileStore;
   readonly #summaries = new Map<number, Summary>();
+  readonly #compression = new Compression();
   #turn: Promise<unknown> = Promise.resolve();
   #removals = 0;
 
@@ -95,37 +79,24 @@ export class ValueIndex {
     return this.#removals;
   }
 
-  /** The size of the files that compression may still shrink. */
-  get unpackedBytes(): number {
-    let bytes = 0;
-    for (const { isPacked, sizeBytes } of this.#summaries.values()) if (!isPacked) bytes += sizeBytes;
-    return bytes;
-  }
-
+  /** `replaced` has the keys that may lose a value in a file. */
   write(
     ops: readonly KvOp[],
-    { large, replaced, pack }: Separation,
+    replaced: readonly Uint8Array[],
     options: { readonly sync: boolean },
   ): Promise<void> {
     return this.#inTurn(async () => {
-      const changes: Changes = new Map();
-      this.#free(changes, await this.#pointersOf(replaced).catch(noneIfCorrupt));
-      const stored = large.map(({ key, value, label = 0 }) => ({
-        key,
-        value: pack?.(value) ?? value,
-        label,
-        sizeBytes: value.length,
-      }));
-      const pointers = await this.#append(changes, pack === null ? 'new' : 'packed', stored);
-      let next = 0;
-      const all = ops.map((op) => (op === large[next] ? (pointers[next++] as Put) : op));
-      await this.#commit(changes, all, options);
+      const freed = await this.#pointersOf(replaced).catch(noneIfCorrupt);
+      await this.#commit(this.#without(freed), ops, options);
     });
   }
 
-  /** Seals a file. All pointers to it are in the index when this resolves. */
-  seal(file: number): Promise<void> {
-    return this.#inTurn(() => this.files.seal(file));
+  /** Returns the values of the pointers, decompressed. Those that are lost or unreadable are zeros. */
+  async read(pointers: readonly Pointer[], onUnreadable?: () => void): Promise<Uint8Array[]> {
+    return (await this.files.read(pointers, onUnreadable)).map((bytes, i) => {
+      const { sizeBytes } = pointers[i] as Pointer;
+      return bytes.length === sizeBytes ? bytes : this.#compression.decompress(bytes, sizeBytes);
+    });
   }
 
   /** Yields, in portions, all keys that may point to the file. If its lists are damaged, it searches the index. */
@@ -153,28 +124,22 @@ export class ValueIndex {
   }
 
   /**
-   * Moves the values that these keys have in the file to another. `pack` may compress those that are not yet. If the
-   * disk fails to read one, it moves none and returns false, because the error may pass.
+   * Moves the values that these keys have in the file into the index. If the disk fails to read one, it moves
+   * none and returns false, because the error may pass.
    */
-  move(file: number, keys: readonly Uint8Array[], pack: Pack): Promise<boolean> {
+  move(file: number, keys: readonly Uint8Array[]): Promise<boolean> {
     return this.#inTurn(async () => {
       const pointers = await this.#pointersOf(keys);
       const liveKeys = keys.filter((_, i) => pointers[i]?.file === file);
       const live = pointers.filter((pointer): pointer is Pointer => pointer?.file === file);
       if (live.length === 0) return true;
       let isReadable = true;
-      const values = await this.files.read(live, () => {
+      const values = await this.read(live, () => {
         isReadable = false;
       });
       if (!isReadable) return false;
-      const stored = values.map((bytes, i): Stored => {
-        const { label, sizeBytes } = live[i] as Pointer;
-        const value = bytes.length === sizeBytes ? pack(bytes) : bytes;
-        return { key: liveKeys[i] as Uint8Array, value, label, sizeBytes };
-      });
-      const changes: Changes = new Map();
-      this.#free(changes, live);
-      await this.#commit(changes, await this.#append(changes, 'moved', stored), { sync: false });
+      const puts = values.map((value, i): KvOp => ({ type: 'put', key: liveKeys[i] as Uint8Array, value }));
+      await this.#commit(this.#without(live), puts, { sync: false });
       return true;
     });
   }
@@ -188,12 +153,12 @@ export class ValueIndex {
     });
   }
 
-  /** Gives a sealed file a summary that was counted from its values. */
+  /** Gives a file a summary that was counted from its values. */
   restore(file: number, summary: Summary): Promise<void> {
     return this.#inTurn(() => this.#commit(new Map([[file, summary]]), [], { sync: false }));
   }
 
-  /** Deletes sealed files that have no live values. */
+  /** Deletes files that have no live values. */
   async remove(files: readonly number[]): Promise<void> {
     if (files.length === 0) return;
     await this.#inTurn(async () => {
@@ -223,42 +188,16 @@ export class ValueIndex {
     return (await this.#index.getMany(keys)).map((value, i) => pointerOf(keys[i] as Uint8Array, value));
   }
 
-  #free(changes: Changes, places: readonly (Place | null)[]): void {
+  /** Returns the summaries as they are without these values. */
+  #without(places: readonly (Place | null)[]): Changes {
+    const changes: Changes = new Map();
     for (const place of places) {
       if (place === null) continue;
       const summary = changes.get(place.file) ?? this.#summaries.get(place.file);
       if (summary === undefined) continue;
       changes.set(place.file, { ...summary, liveBytes: Math.max(0, summary.liveBytes - place.storedBytes) });
     }
-  }
-
-  /** Writes a block, and returns the puts of its pointers. */
-  async #append(changes: Changes, stream: Stream, stored: readonly Stored[]): Promise<Put[]> {
-    const [first] = stored;
-    if (first === undefined) return [];
-    const places = await this.files.append(stream, stored);
-    const { file } = places[0] as Place;
-    const before = changes.get(file) ?? this.#summaries.get(file);
-    let lowestKey = before?.lowestKey ?? first.key;
-    let highestKey = before?.highestKey ?? first.key;
-    let addedBytes = 0;
-    for (const { key, value } of stored) {
-      if (compareKeys(key, lowestKey) < 0) lowestKey = key;
-      if (compareKeys(key, highestKey) > 0) highestKey = key;
-      addedBytes += value.length;
-    }
-    changes.set(file, {
-      sizeBytes: this.files.sizes.get(file) as number,
-      valueBytes: (before?.valueBytes ?? 0) + addedBytes,
-      liveBytes: (before?.liveBytes ?? 0) + addedBytes,
-      isPacked: stream !== 'new',
-      lowestKey: new Uint8Array(lowestKey),
-      highestKey: new Uint8Array(highestKey),
-    });
-    return stored.map(({ key, label, sizeBytes }, i) => {
-      const { offset, storedBytes } = places[i] as Place;
-      return { type: 'put', key, value: encodePointer({ file, offset, storedBytes, sizeBytes, label }) };
-    });
+    return changes;
   }
 
   async #commit(changes: Changes, ops: readonly KvOp[], options: { readonly sync: boolean }): Promise<void> {
@@ -276,7 +215,7 @@ function noneIfCorrupt(error: unknown): readonly Pointer[] {
   throw error;
 }
 
-/** Yields the keys in order, so that moved pages are neighbours again. An overwritten key is yielded once. */
+/** Yields the keys in order, which suits LevelDB. An overwritten key is yielded once. */
 function* portionsOf(values: FileList['values']): Generator<readonly Uint8Array[]> {
   let keys: Uint8Array[] = [];
   let bytes = 0;

@@ -1,6 +1,6 @@
 /**
  * An image of a small storage node that was stopped while busy: its real files (journal, hard state, and
- * LevelDB with tables, a write-ahead log and a value file), the disks of its five peers at that time, and a record of
+ * LevelDB with tables, a write-ahead log and value files), the disks of its five peers at that time, and a record of
  * everything that it had acknowledged.
  *
  * The node's core runs in an in-memory cluster, and its disk writes are also applied to the real journal and
@@ -20,6 +20,7 @@ import { openDataDirectory } from '../../../storage-node/adapters/data-directory
 import { Journal } from '../../../storage-node/adapters/journal.ts';
 import { FileJournalDisk } from '../../../storage-node/adapters/journal-disk.ts';
 import { LevelStore } from '../../../storage-node/adapters/level-store.ts';
+import { writeValueFiles } from '../../support/storage/value-files.ts';
 import { SeparatedStore } from '../../../storage-node/adapters/value-files/separated-store.ts';
 import type { CoreEffect, DurableOp } from '../../../storage-node/core/api/effects.ts';
 import type { CoreLimits } from '../../../storage-node/core/api/limits.ts';
@@ -70,10 +71,8 @@ export interface NodeImage {
 /** Once appends have stopped, a hard-state file is replaced at most twice. */
 const COPY_ATTEMPTS = 4;
 
-/** The images of a large batch go to a value file, and the others stay in LevelDB. */
 export function withValues(index: LevelStore, storePath: string): Promise<SeparatedStore> {
-  const options = { isEnabled: () => true, isCompressed: true, limits: { blockBytes: 16 * KIB } };
-  return SeparatedStore.open(index, `${storePath}.values`, options);
+  return SeparatedStore.open(index, `${storePath}.values`, { isEnabled: () => true });
 }
 
 export async function makeImage(root: string): Promise<NodeImage> {
@@ -169,6 +168,8 @@ function clusterValue(): Uint8Array {
 async function writeFiles(live: string, copy: string, effects: readonly DiskEffect[]): Promise<void> {
   const { journalPath, storePath } = await openDataDirectory(live, NODE);
   const store = await withValues(await LevelStore.open(storePath, { writeBufferBytes: 64 * KIB }), storePath);
+  // The images of a large batch go to a value file, and the others stay in LevelDB.
+  writeValueFiles(store, { valueBytes: KIB, batchBytes: 16 * KIB });
   const disk = await FileJournalDisk.open(journalPath, RING_BYTES);
   const failed = (error: Error): void => {
     throw error;

@@ -56,7 +56,6 @@ export async function runDisks(context: CommandContext, rounds: number): Promise
               environment: {
                 TIDEMARK_JOURNAL_BYTES: '8MiB',
                 TIDEMARK_WINDOW_MS: '500',
-                TIDEMARK_VALUE_FILES: 'yes',
               },
               placeOf: (name) => {
                 const node = STORAGE_NODES.find((known) => known === name);

@@ -18,6 +18,8 @@ import { collectFiles } from '../../support/storage/value-files.ts';
 export interface Layer {
   readonly options?: Partial<Parameters<typeof StoreFiles.open>[0]>;
   readonly afterOpening?: (files: StoreFiles) => Promise<void>;
+  /** Runs at every start, when all parts of the store are open. */
+  readonly beforeUse?: (files: StoreFiles) => void;
 }
 
 /** A divided store keeps one of these kinds of keys in each part. */
@@ -94,6 +96,7 @@ export class StackUnderTest {
       });
       this.#files = files;
       if (!this.#isNew) for (const { afterOpening } of this.#layers) await afterOpening?.(files);
+      for (const { beforeUse } of this.#layers) beforeUse?.(files);
     } catch (error) {
       return this.#recoverFrom(error);
     }

@@ -12,6 +12,7 @@ import { EVERYTHING } from '../../../storage-node/adapters/leveldb-files/store-s
 import { allOfKind } from '../../../storage-node/core/api/keys.ts';
 import { fullRuns } from '../../support/property-runs.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
+import { writeValueFiles } from '../../support/storage/value-files.ts';
 import { KINDS, type Kind, keyOf, type Layer, StackUnderTest } from './stack-under-test.ts';
 
 const LAYERS: Record<string, Layer> = {
@@ -19,9 +20,9 @@ const LAYERS: Record<string, Layer> = {
   divided: { afterOpening: (files) => files.divide() },
   deferred: { options: { deferAboveBytes: 0 } },
   separated: {
-    options: {
-      hasValueFiles: () => true,
-      valueFileLimits: { pageBytes: 250, chunkBytes: 250, blockBytes: 1, fileBytes: 16_000, openFiles: 2 },
+    options: { hasValueFiles: () => true },
+    beforeUse: (files) => {
+      for (const store of files.separated) writeValueFiles(store, { valueBytes: 250, valuesPerBlock: 3 });
     },
   },
 };

@@ -31,7 +31,6 @@ function insert(name: string, marker: Buffer, rows: number): Promise<string> {
 beforeAll(async () => {
   const environment = {
     TIDEMARK_ERASE_WITHIN: '8s',
-    TIDEMARK_VALUE_FILES: 'yes',
     TIDEMARK_JOURNAL_BYTES: '8MiB',
   };
   cluster = await RealCluster.start({ separate: ['az1-a'], environment });
@@ -60,7 +59,7 @@ it("erases a customer and Tidemark's copies of it, also on a node that crashes a
   await send('DELETE /-/volumes/other');
   expect(await names(), 'the two volumes, three copies and a keeper').toHaveLength(6);
   const before = (await filesWith(cluster.directory, gone)).join();
-  for (const place of [/ring/, /\d\.values/, /\d\.(log|ldb)/]) expect(before).toMatch(place);
+  for (const place of [/ring/, /\d\.(log|ldb)/]) expect(before).toMatch(place);
 
   await send('DELETE /-/volumes/acme?force=true');
   await cluster.signal('az1-a', 'SIGKILL');

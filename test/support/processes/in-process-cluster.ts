@@ -65,8 +65,7 @@ export class InProcessCluster {
     this.#pgPages = pgPages;
   }
 
-  /** Clusters of processes have no value files by default, so the tests cover both kinds of store. */
-  async startStorage(nodeId: NodeId, { addsValueFiles = true } = {}): Promise<void> {
+  async startStorage(nodeId: NodeId): Promise<void> {
     const node = this.nodes.find((known) => known.nodeId === nodeId) as ClusterNode;
     const running = await startStorageNode({
       nodeId,
@@ -75,7 +74,6 @@ export class InProcessCluster {
       dataDir: this.dataDirectory(nodeId),
       nodes: this.nodes,
       journalBytes: 8 * MIB,
-      addsValueFiles,
       deadlines,
       logger,
     });

@@ -90,7 +90,7 @@ function addTests(fixture: string, build: ShiftedBuild): void {
     await request('again', "UPDATE city SET name = 'changed' WHERE id <= 300");
     await request('ledger', "BACKTRACK ledger TO 'undone'");
 
-    // Value files stay readable without their setting.
+    // The setting of value files is accepted, and changes nothing.
     vi.stubEnv('TIDEMARK_VALUE_FILES', undefined);
     await open();
     const [ledger, others] = [

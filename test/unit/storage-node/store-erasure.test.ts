@@ -11,6 +11,7 @@ import type { Lsn, PageNumber, PgIndex, VolumeId } from '../../../src/log/lsn.ts
 import { SegmentKeys } from '../../../storage-node/core/api/keys.ts';
 import { StoreFiles } from '../../../storage-node/store-files.ts';
 import { filesWith, marked } from '../../support/markers.ts';
+import { writeValueFiles } from '../../support/storage/value-files.ts';
 
 const UNSYNCED = { sync: false };
 const [GONE, KEPT] = [randomBytes(16), randomBytes(16)];
@@ -32,24 +33,29 @@ async function open(hasValueFiles = false): Promise<void> {
     encryptor: null,
     isExpected: false,
     hasValueFiles: () => hasValueFiles,
-    valueFileLimits: { chunkBytes: 1_000, blockBytes: 1_000 },
     logger: silentLogger,
     clock: nodeClock,
     readSpace: freeSpaceOf(directory),
     onProgress: () => {},
   });
   await files.divide();
+  if (hasValueFiles) for (const store of files.separated) writeValueFiles(store, { valuesPerBlock: 8 });
 }
 
-async function write(volume: string, pages: number, sizeBytes = 4_000) {
+function putsOf(volume: string, pages: number, sizeBytes = 4_000) {
   const keys = new SegmentKeys(volume as VolumeId, 0 as PgIndex);
-  const puts = Array.from({ length: pages }, (_, page) => keys.image(page as PageNumber, 1 as Lsn))
+  return Array.from({ length: pages }, (_, page) => keys.image(page as PageNumber, 1 as Lsn))
     .concat([keys.chunk(1 as Lsn)])
     .map((key) => ({ type: 'put' as const, key, value: marked(isGone(volume) ? GONE : KEPT, sizeBytes) }));
-  await files.store.batch(puts, UNSYNCED);
+}
+type Puts = ReturnType<typeof putsOf>;
+
+/** The `neighbours` are in the same batch, and so in the same value file. */
+async function write(volume: string, pages: number, neighbours: Puts = []): Promise<Puts> {
+  const puts = putsOf(volume, pages);
+  await files.store.batch([...puts, ...neighbours], UNSYNCED);
   return puts;
 }
-type Puts = Awaited<ReturnType<typeof write>>;
 
 const remove = (puts: Puts) =>
   files.store.batch(
@@ -83,8 +89,9 @@ it.each([
   const [kept, gone]: [Puts, Puts] = [[], []];
   for (let i = 0; i < count; i += 1) {
     const stem = (i * 37) % 101;
-    kept.push(...(await write(`${stem}-stays`, 60)));
-    gone.push(...(await (i % 2 === 0 ? write(`${stem}-gone`, 1, 40) : write(`${stem}-gone`, 30))));
+    const doomed = i % 2 === 0 ? putsOf(`${stem}-gone`, 1, 40) : putsOf(`${stem}-gone`, 30);
+    kept.push(...(await write(`${stem}-stays`, 60, doomed)));
+    gone.push(...doomed);
   }
   await remove(gone);
   if (restarts) await files.close().then(() => open(extension === '.values'));
@@ -121,7 +128,6 @@ it.each([false, true])(
 
 it('reports a value file that it has no room to rewrite', async () => {
   await open(true);
-  await write('stays', 5);
-  await remove(await write('gone', 1));
+  await remove(await write('gone', 1, putsOf('stays', 5)));
   expect(await erase(undefined, 0)).toBe(false);
 });

@@ -39,6 +39,22 @@ export const ERASURE_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
+    name: 'value-file-deleted-before-flush',
+    rule: 'A value file is deleted only when the values that have moved out of it are durable.',
+    arena: 'tests',
+    hint: {
+      file: 'test/unit/storage-node/adapters/value-files/separated-store.test.ts',
+      title: 'keeps what was flushed',
+    },
+    edits: [
+      {
+        file: 'storage-node/adapters/value-files/value-index.ts',
+        find: 'await this.#index.flush();',
+        replace: '',
+      },
+    ],
+  },
+  {
     name: 'erasure-forgotten-in-restart',
     rule: 'An erasure follows every restart.',
     arena: 'tests',

@@ -10,18 +10,23 @@ import { silentLogger } from '../../../../../src/adapters/logger.ts';
 import { TidemarkError } from '../../../../../src/base/errors.ts';
 import type { KvOp } from '../../../../../src/env/env.ts';
 import { LevelStore } from '../../../../../storage-node/adapters/level-store.ts';
-import { BlockFiles } from '../../../../../storage-node/adapters/value-files/block-files.ts';
+import { BlockFiles, MAX_OPEN_FILES } from '../../../../../storage-node/adapters/value-files/block-files.ts';
 import { Compression } from '../../../../../storage-node/adapters/value-files/compression.ts';
 import { SUMMARIES } from '../../../../../storage-node/adapters/value-files/format.ts';
 import { OpenFiles } from '../../../../../storage-node/adapters/value-files/open-files.ts';
+import { ValueIndex } from '../../../../../storage-node/adapters/value-files/value-index.ts';
 import { after, allOfKind, KIND } from '../../../../../storage-node/core/api/keys.ts';
 import { StoreFiles } from '../../../../../storage-node/store-files.ts';
 import { cutPowerAtEach, quickDirectory, writeImage } from '../../../../support/storage/power/cuts.ts';
 import { DiskWitness } from '../../../../support/storage/power/disk-witness.ts';
 import { SeededRandom } from '../../../../support/seeded-random.ts';
-import { collectFiles } from '../../../../support/storage/value-files.ts';
+import {
+  collectFiles,
+  packed,
+  type WriterOptions,
+  writeValueFiles,
+} from '../../../../support/storage/value-files.ts';
 
-const LIMITS = { pageBytes: 1_000, chunkBytes: 1_000, blockBytes: 2_000, fileBytes: 16_000, openFiles: 3 };
 const VALUE_BYTES = 3_000;
 const PAGES = allOfKind('page');
 const [LOST, WRONG] = [0, -1];
@@ -56,20 +61,23 @@ const paths = () =>
   (existsSync(valuesPath) ? readdirSync(valuesPath) : []).map((name) => join(valuesPath, name));
 const diskBytes = () => paths().reduce((sum, path) => sum + statSync(path).size, 0);
 
-async function open(over: Partial<Parameters<typeof StoreFiles.open>[0]> = {}, directory = home) {
+type OpenOptions = Partial<Parameters<typeof StoreFiles.open>[0]> & { writer?: WriterOptions | null };
+
+/** Unless `writer` is null, the large values of each batch go to a value file. */
+async function open({ writer = {}, ...over }: OpenOptions = {}, directory = home) {
   await files?.close();
   files = await StoreFiles.open({
     directory: { storePath: join(directory, 'store'), logStorePath: join(directory, 'log-store') },
     encryptor: null,
     isExpected: false,
     hasValueFiles: () => true,
-    valueFileLimits: LIMITS,
     logger: silentLogger,
     clock: nodeClock,
     readSpace: async () => ({ freeBytes: 1e9, totalBytes: 1e9 }),
     onProgress: () => undefined,
     ...over,
   });
+  if (writer !== null) writeValueFiles(files.separated[0]!, writer);
 }
 
 function versionOf(value: Uint8Array): number {
@@ -106,7 +114,7 @@ it('behaves as a map while it collects garbage and restarts, and frees all space
     if (random.chance(0.1)) collecting = collectFiles(files, random.pick(['busy', 'idle', 'short'] as const));
     await write(ops);
     expect(await contents()).toEqual(twin);
-    if (step % 50 === 0) await open();
+    if (step % 50 === 0) await open({ writer: { isPacked: step === 50, valuesPerBlock: 2 } });
   }
   await collecting;
   await write(dels(...twin.keys()));
@@ -115,38 +123,47 @@ it('behaves as a map while it collects garbage and restarts, and frees all space
   expect(paths()).toEqual([]);
 });
 
-it('writes no pointer before its level, and then leaves the old values where they are', async () => {
-  let isRaised = false;
-  await open({ hasValueFiles: () => isRaised });
+it('puts new values into LevelDB, and leaves the live ones in files where they are', async () => {
+  await open();
   await write(puts(1, 2));
-  expect(existsSync(valuesPath)).toBe(false);
-  isRaised = true;
-  await write(puts(3, 4));
-  expect(diskBytes()).toBe(8_192);
-  expect(await contents()).toEqual(intact(1, 2, 3, 4));
+  const before = paths();
+  await open({ writer: null });
+  await write(puts(...upTo(60, 3)));
+  await collectFiles(files, 'idle');
+  expect([paths(), diskBytes()]).toEqual([before, 8_192]);
+  expect(await contents()).toEqual(intact(...upTo(60)));
 });
 
-it('notices that all its files are lost, although the setting has been turned off', async () => {
+it('frees a chunk that a replay of the journal overwrites', async () => {
+  const chunk: KvOp = { type: 'put', key: Uint8Array.of(KIND.chunk, 1), value: contentOf(1, 32_768) };
+  await open();
+  await write([chunk]);
+  await open({ writer: null });
+  await write([chunk]);
+  await collectFiles(files, 'busy');
+  expect(paths()).toEqual([]);
+});
+
+it('notices that all its files are lost', async () => {
   await open();
   await write(puts(1, 2));
   await files.close();
   await rm(valuesPath, { recursive: true });
-  await open({ addsValueFiles: false });
+  await open({ writer: null });
   expect(files.faults.findings).toEqual([expect.stringContaining('missing')]);
   await write(puts(3, 4));
   expect(paths()).toEqual([]);
 });
 
-it('keeps plaintext out of the files, and counts it in the sizes of omitted values', async () => {
+it('counts plaintext in the sizes of omitted values, and moves encrypted values', async () => {
   await open({ encryptor: Vault.create() });
   await write([{ type: 'put', key: keyOf(1), value: contentOf(1), label: 7 }, ...puts(2, 3, 4, 5, 6)]);
   await write(dels(3, 4, 5, 6));
-  expect((await readFile(paths()[0]!)).includes(contentOf(1).subarray(-32))).toBe(false);
-  await collectFiles(files, 'idle');
-  expect(await contents()).toEqual(intact(1, 2));
   const [first, second] = await files.store.range({ ...PAGES, isLabelEnough: true });
   expect([first?.omitted, first?.value.length]).toEqual([{ label: 7, sizeBytes: VALUE_BYTES }, 0]);
   expect([second?.omitted, versionOf(second!.value)]).toEqual([undefined, 2]);
+  await collectFiles(files, 'idle');
+  expect([paths(), await contents()]).toEqual([[], intact(1, 2)]);
 });
 
 it('omits a labelled version only if a later one is returned', async () => {
@@ -171,13 +188,13 @@ it('omits a labelled version only if a later one is returned', async () => {
   ]);
 });
 
-it('gives equal values of two keys a place each', async () => {
-  await open({ valueFileLimits: { ...LIMITS, fileBytes: 1 } });
-  const value = contentOf(9);
-  await write(upTo(6).map((n) => ({ type: 'put', key: keyOf(n), value })));
-  await write(dels(1, 2, 3, 4, 5));
+it('decompresses the values that it moves into LevelDB', async () => {
+  await open({ writer: { isPacked: true, valuesPerBlock: 2 } });
+  await write(puts(...upTo(6)));
+  expect(diskBytes()).toBeLessThan(6 * VALUE_BYTES);
+  await write(dels(1, 2, 3, 5));
   await collectFiles(files, 'busy');
-  expect(await contents()).toEqual(new Map([[6, 9]]));
+  expect([paths(), await contents()]).toEqual([[], intact(4, 6)]);
 });
 
 it.skipIf(process.platform !== 'linux')('keeps few files open, and none that is deleted', async () => {
@@ -185,22 +202,23 @@ it.skipIf(process.platform !== 'linux')('keeps few files open, and none that is 
     readdirSync('/proc/self/fd').filter(
       (fd) => existsSync(`/proc/self/fd/${fd}`) && readlinkSync(`/proc/self/fd/${fd}`).startsWith(valuesPath),
     );
-  await open({ valueFileLimits: { ...LIMITS, fileBytes: 1 } });
-  for (const n of upTo(12)) await write(puts(n));
-  expect(await Promise.all([contents(), contents()])).toEqual([intact(...upTo(12)), intact(...upTo(12))]);
-  expect(openFiles()).toHaveLength(LIMITS.openFiles);
-  await write(dels(...upTo(12)));
+  await open();
+  const pages = upTo(MAX_OPEN_FILES + 9);
+  for (const n of pages) await write(puts(n));
+  expect(await Promise.all([contents(), contents()])).toEqual([intact(...pages), intact(...pages)]);
+  expect(openFiles()).toHaveLength(MAX_OPEN_FILES);
+  await write(dels(...pages));
   await collectFiles(files, 'busy');
   expect(openFiles()).toEqual([]);
 });
 
-it('opens no file for a read or a write that comes after it is closed', async () => {
+it('refuses a read or a write that comes after it is closed', async () => {
   await open();
   await write(puts(1));
   const [{ values }] = files.separated as [(typeof files.separated)[number]];
   const [file] = values.files.sizes.keys();
   const closing = values.close();
-  await expect(write(puts(2))).rejects.toThrow(/closed/);
+  await expect(write(dels(1))).rejects.toThrow();
   await closing;
   await expect(values.files.list(file!)).rejects.toThrow(/closed/);
   expect(diskBytes()).toBe(4_096);
@@ -211,22 +229,16 @@ describe('a power cut', () => {
     let flushedFrom = 0;
     const steps = await DiskWitness.watch(home, { stores: ['store'] }, async (witness) => {
       await open();
-      for (const n of [1, 3, 5, 7]) await write(puts(n, n + 1));
+      for (const pages of [upTo(6), [7, 8]]) await write(puts(...pages));
       await files.store.flush();
       witness.look();
       flushedFrom = witness.steps.length;
       await write(dels(1, 2, 3, 4, 5, 7));
       await collectFiles(files, 'busy');
-      expect(diskBytes()).toBe(8_192 + 4_096);
-      await write(puts(9));
+      expect(paths()).toEqual([]);
       await files.close();
       return witness.steps;
     });
-    // Some file systems lose a new name although its file is synced, which the simulated disk does not.
-    const made = steps.flatMap(({ kind, path }, at) =>
-      kind === 'make' && path.endsWith('.values') ? [steps[at + 1]] : [],
-    );
-    expect(made).toEqual(upTo(3).map(() => ({ kind: 'sync', path: 'store.values' })));
     const left = join(root, 'left');
     await cutPowerAtEach(
       steps,
@@ -243,26 +255,11 @@ describe('a power cut', () => {
       },
     );
   });
-
-  it('cannot tear older values, because no sector is written twice and no file or number is used again', async () => {
-    await open();
-    await write(puts(1));
-    const [first] = paths();
-    expect(diskBytes()).toBe(4_096);
-    await open();
-    await write(puts(2));
-    expect(paths().map((path) => statSync(path).size)).toEqual([4_096, 4_096]);
-    await write(dels(1, 2));
-    await collectFiles(files, 'busy');
-    await open();
-    await write(puts(3));
-    expect(paths()).not.toContain(first);
-  });
 });
 
 describe('garbage collection', () => {
   beforeEach(async () => {
-    await open({ valueFileLimits: { ...LIMITS, fileBytes: 1 } });
+    await open();
     await write(puts(...upTo(14)));
   });
 
@@ -332,26 +329,25 @@ describe('garbage collection', () => {
   ] as const)(
     'under the load %s leaves a file with %i of 14 values dead, but not with %i',
     async (load, few, more) => {
-      await collectFiles(files, 'idle');
-      const packed = paths();
+      const before = paths();
       await write(dels(...upTo(few)));
       await collectFiles(files, load);
-      expect(paths()).toEqual(packed);
+      expect(paths()).toEqual(before);
       await write(dels(...upTo(more)));
       await collectFiles(files, load);
-      expect(paths()).not.toContain(packed[0]);
+      expect(paths()).toEqual([]);
     },
   );
 
-  it('on a full disk deletes dead files, and then needs room for one rewrite', async () => {
+  it('on a full disk deletes dead files, and then rewrites one file at a time', async () => {
     for (const from of [21, 41, 61]) await write(puts(...upTo(from + 13, from)));
     await write(dels(...upTo(14), 21, 22, 41, 42, 61, 62));
-    const append = vi.spyOn(BlockFiles.prototype, 'append');
+    const move = vi.spyOn(ValueIndex.prototype, 'move');
     await collectFiles(files, 'short', { spareBytes: () => 0 });
-    expect([paths().length, append.mock.calls.length]).toEqual([3, 0]);
+    expect([paths().length, move.mock.calls.length]).toEqual([3, 0]);
     const counts: number[] = [];
     await collectFiles(files, 'short', { pause: async () => void counts.push(paths().length) });
-    expect(counts).toEqual([4, 4, 4]);
+    expect(counts).toEqual([3, 2, 1]);
   });
 
   it('counts lost summaries again, and copies nothing for that', async () => {
@@ -377,12 +373,15 @@ describe('garbage collection', () => {
     await write(dels(21));
     await collectFiles(files, 'short', { spareBytes: () => 0 });
     const [path] = paths();
-    const append = vi.spyOn(BlockFiles.prototype, 'append');
+    const move = vi.spyOn(ValueIndex.prototype, 'move');
+    // The first step meets only the deleted value.
     await collectFiles(files, 'short', {
-      spareBytes: () => (append.mock.calls.length === 0 ? 3_300_000 : 0),
+      spareBytes: () => (move.mock.calls.length < 2 ? 6_600_000 : 0),
     });
-    expect([append.mock.calls.length, paths().includes(path!)]).toEqual([1, true]);
-    await collectFiles(files, 'short', { spareBytes: () => 2_200_000 });
+    expect([move.mock.calls.length, paths().includes(path!)]).toEqual([2, true]);
+    await collectFiles(files, 'short', { spareBytes: () => 4_399_999 });
+    expect(paths()).toContain(path);
+    await collectFiles(files, 'short', { spareBytes: () => 4_400_000 });
     expect(paths()).not.toContain(path);
     expect(await contents()).toEqual(intact(22, 23, 24));
   });
@@ -397,40 +396,6 @@ describe('garbage collection', () => {
     expect([...(await contents()).values()]).toEqual([LOST, LOST]);
     use.mockRestore();
     expect(await contents()).toEqual(intact(1, 2));
-  });
-
-  it('compresses a file only while the node is not busy, and only once', async () => {
-    const before = diskBytes();
-    await collectFiles(files, 'busy');
-    expect(diskBytes()).toBe(before);
-    await collectFiles(files, 'idle');
-    expect(diskBytes()).toBeLessThan(0.6 * before);
-    const packed = paths();
-    await open();
-    await collectFiles(files, 'idle');
-    expect(paths()).toEqual(packed);
-    expect(await contents()).toEqual(intact(...upTo(14)));
-  });
-
-  it('compresses values as they arrive while the disk has little room for uncompressed ones', async () => {
-    const grownBy = async (spareBytes: number, pages: number[]) => {
-      const before = diskBytes();
-      files.separated[0]!.noteSpareBytes(spareBytes);
-      await write(puts(...pages));
-      return (diskBytes() - before) / (pages.length * VALUE_BYTES);
-    };
-    expect(await grownBy(diskBytes() / 2, upTo(34, 21))).toBeLessThan(0.6);
-    expect(await grownBy(diskBytes(), upTo(54, 41))).toBeGreaterThan(1);
-    expect(await contents()).toEqual(intact(...upTo(14), ...upTo(34, 21), ...upTo(54, 41)));
-  });
-
-  it('does not rewrite a file that would not shrink', async () => {
-    await write(dels(...upTo(14)));
-    await collectFiles(files, 'busy');
-    await write(upTo(14).map((n) => ({ type: 'put', key: keyOf(n), value: noise(n, VALUE_BYTES) })));
-    const before = paths();
-    await collectFiles(files, 'idle');
-    expect(paths()).toEqual(before);
   });
 });
 
@@ -474,9 +439,8 @@ describe('damage', () => {
   it('to a compressed value changes neither its size nor the result without the addon', () => {
     const [native, portable] = [new Compression(), new Compression(() => expect.fail())];
     const value = contentOf(1, 200);
-    const stored = native.compress(value);
+    const stored = packed(value);
     expect(stored.length).toBeLessThan(value.length);
-    expect(portable.compress(value)).toBe(value);
     expect(versionOf(portable.decompress(stored, 200))).toBe(1);
     for (const at of stored.keys()) {
       const damaged = Uint8Array.from(stored, (byte, i) => (i === at ? byte ^ 0x84 : byte));
