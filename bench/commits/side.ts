@@ -6,6 +6,7 @@ import type { StatusReply, StatusRequest } from '../../src/messages/status.ts';
 import type { ClusterNode } from '../../src/register/values.ts';
 import { callOf, fill, times } from '../applications/application.ts';
 import { lightHttpCaller } from '../applications/light-client.ts';
+import { COMPUTE_NAMES, primaryOf } from '../compute-pair.ts';
 import type { Crew } from '../contest.ts';
 import type { WsTarget } from '../drivers/ws.ts';
 import { Ending } from '../ending.ts';
@@ -50,6 +51,7 @@ export function withSide<T>(
   return withTenantCluster(context, shape, async (cluster) => {
     const side = new Side(release, cluster);
     try {
+      await side.vacateStandby();
       await side.create(SINGLE.volume, [
         'CREATE TABLE counts (id INTEGER PRIMARY KEY, n INTEGER, v TEXT)',
         fill('counts', SINGLE.rows, `i, 0, hex(randomblob(${PAYLOAD_CHARS / 2}))`),
@@ -89,6 +91,16 @@ export class Side {
     const { nodes } = this.cluster.own;
     const { az } = nodes.at(-1)!;
     return { az, nodes: nodes.filter((node) => node.az === az) };
+  }
+
+  /**
+   * The compute nodes race for the default volume at their start. A second node that keeps it sends heartbeats, which
+   * would cost one release's cluster more CPU time than the other's for the whole run.
+   */
+  async vacateStandby(): Promise<void> {
+    const { own, target, admin } = this.cluster;
+    if ((await primaryOf(own, target)) === this.owner) return;
+    await admin.json('POST', `/-/volumes/${target.volume}/failover`, { to: COMPUTE_NAMES[this.owner] });
   }
 
   async create(name: string, schema: readonly string[]): Promise<void> {
