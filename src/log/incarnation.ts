@@ -24,6 +24,7 @@ export function incarnationSeed(incarnation: string): string {
 
 /** Orders the incarnations of one node. The seed decides between two processes that have taken the same counter. */
 export function isLaterIncarnation(one: string, other: string): boolean {
+  if (one === other) return false;
   const counter = incarnationCounter(one);
   const order = counter - incarnationCounter(other);
   return order === 0 ? counter > 0 && one > other : order > 0;
