@@ -49,19 +49,63 @@ export function cpuTimeMs(pids: readonly number[]): number | null {
   const parents = new Set(pids);
   let ticks = 0;
   for (const pid of all) {
-    const stat = readProc(pid, 'stat');
-    if (stat === null) continue;
-    // The process name, which precedes these fields, may contain any character.
-    const fields = stat
-      .slice(stat.lastIndexOf(')') + 2)
-      .split(' ')
-      .map(Number);
-    const [parent, user, system, endedUser, endedSystem] = [1, 11, 12, 13, 14].map((at) => fields[at]!);
-    if (!parents.has(pid) && !parents.has(parent!)) continue;
+    const stat = readStat(pid);
+    if (stat === null || !(parents.has(pid) || parents.has(stat.parent))) continue;
     parents.add(pid);
-    ticks += user! + system! + endedUser! + endedSystem!;
+    ticks += stat.ticks;
   }
   return ticks * TICK_MS;
+}
+
+/** What a server and its descendants have used. Memory is that of the largest of these processes. */
+export interface ServerUse {
+  readonly cpuMs: number;
+  /** The bytes written to block devices. */
+  readonly writtenBytes: number;
+  readonly residentBytes: number;
+  /** The resident memory without mapped files. */
+  readonly heapBytes: number;
+}
+
+export const NO_USE: ServerUse = { cpuMs: 0, writtenBytes: 0, residentBytes: 0, heapBytes: 0 };
+
+/** Returns null if the process has ended, or if the counters are unavailable. */
+export function serverUse(pid: number): ServerUse | null {
+  const [stat, io, residentBytes] = [readStat(pid), processIo(pid), processMemoryBytes(pid)];
+  if (stat === null || residentBytes === null) return null;
+  const own: ServerUse = {
+    cpuMs: stat.ticks * TICK_MS,
+    writtenBytes: io?.diskBytes ?? 0,
+    residentBytes,
+    heapBytes: processHeapBytes(pid) ?? 0,
+  };
+  return childrenOf(pid).reduce((sum, child) => addUse(sum, serverUse(child) ?? NO_USE), own);
+}
+
+export function addUse(a: ServerUse, b: ServerUse): ServerUse {
+  return {
+    cpuMs: a.cpuMs + b.cpuMs,
+    writtenBytes: a.writtenBytes + b.writtenBytes,
+    residentBytes: Math.max(a.residentBytes, b.residentBytes),
+    heapBytes: Math.max(a.heapBytes, b.heapBytes),
+  };
+}
+
+/** The ticks include those of the children that have ended. */
+function readStat(pid: number): { parent: number; ticks: number } | null {
+  const stat = readProc(pid, 'stat');
+  if (stat === null) return null;
+  // The process name, which precedes these fields, may contain any character.
+  const fields = stat
+    .slice(stat.lastIndexOf(')') + 2)
+    .split(' ')
+    .map(Number);
+  const [parent, user, system, endedUser, endedSystem] = [1, 11, 12, 13, 14].map((at) => fields[at]!);
+  return { parent: parent!, ticks: user! + system! + endedUser! + endedSystem! };
+}
+
+function childrenOf(pid: number): readonly number[] {
+  return (readProc(pid, `task/${pid}/children`)?.match(/\d+/g) ?? []).map(Number);
 }
 
 interface CpuUse {
@@ -91,8 +135,7 @@ function threadsOf(pid: number): { id: number; isMain: boolean; micros: number }
     const stat = readProc(pid, `task/${id}/schedstat`);
     return stat === null ? [] : { id, isMain: id === pid, micros: Number.parseInt(stat, 10) / 1_000 };
   });
-  const children = readProc(pid, `task/${pid}/children`)?.match(/\d+/g) ?? [];
-  return [...own, ...children.map(Number).flatMap(threadsOf)];
+  return [...own, ...childrenOf(pid).flatMap(threadsOf)];
 }
 
 /** Processes are idle when on average each uses at most this share of a core for this long. */

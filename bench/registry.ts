@@ -117,17 +117,18 @@ export const SUITES: Readonly<Record<string, Entry>> = {
     load: async () => (await import('./suites/fill.ts')).fill,
   },
   large: {
-    about: 'statements that rewrite a database of 1 GB, and of 5 GB with --full, compared with plain SQLite',
+    about:
+      'the cases of storage, and then statements that rewrite 1 GB, and 5 GB with --full, beside plain SQLite',
     load: async () => (await import('./suites/large.ts')).large,
   },
   storage: {
     partOf: 'large',
-    about: 'what an import, a rewrite and a VACUUM of 1 GB cost the storage nodes, and of 5 GB with --full',
+    about: 'the CPU time, memory and disk space of bulk operations on 100 MB, beside PostgreSQL and --beside',
     load: async () => (await import('./large/storage.ts')).measureStorage,
   },
   largest: {
     partOf: 'large',
-    about: 'a volume of 11 GB in two protection groups: import, queries, update, clone, backtrack, restart',
+    about: 'a volume of 11 GB in two protection groups: import, clone, backtrack, restart, scan, repair',
     load: async () => (await import('./large/largest.ts')).measureLargest,
   },
   drills: {

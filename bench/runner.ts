@@ -31,6 +31,7 @@ export interface RunOptions {
   readonly beside: SuiteContext['beside'];
   readonly zoneDelayMs?: number;
   readonly cases?: SuiteContext['cases'];
+  readonly megabytes?: SuiteContext['megabytes'];
   /** The command line as the user typed it. */
   readonly command: string;
   /** Writes the next part of the report. */
@@ -134,6 +135,7 @@ function contextFor(
     beside,
     zoneDelayMs,
     cases,
+    megabytes: options.megabytes ?? null,
     say,
     closeLater: (close) => ending.add(close),
     cluster: async (shape = {}) => {

@@ -81,8 +81,10 @@ export interface SuiteContext {
   readonly beside: string | null;
   /** The round trip between zones that the suite `quorum` adds, or 0. */
   readonly zoneDelayMs: number;
-  /** The cases that the suite `applications` or `commits` runs, or null for all. */
+  /** The cases to run in a suite that has cases, or null for all. */
   readonly cases: readonly string[] | null;
+  /** The size of the data in the suite `large` and its parts, or null for their defaults. */
+  readonly megabytes: number | null;
 }
 
 /** The context for resources that outlive a suite. */
@@ -146,6 +148,8 @@ export interface OwnCluster {
   readonly computePids: readonly number[];
   /** Restarts the compute node on the same storage nodes, which empties its caches. */
   restartCompute(): Promise<void>;
+  /** Stops every process, and starts it again without its cache files. The cluster must have one compute node. */
+  restart(): Promise<void>;
   /** Restarts killed compute nodes immediately. */
   reviveCompute(): void;
 }

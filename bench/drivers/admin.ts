@@ -3,9 +3,10 @@
  * database files.
  */
 import { createHash } from 'node:crypto';
-import { createReadStream } from 'node:fs';
+import { createReadStream, createWriteStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import type { Agent, IncomingMessage } from 'node:http';
+import { pipeline } from 'node:stream/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { RebuiltState } from '../../compute-node/features/backup/restore/messages.ts';
 import type { BackupStatus } from '../../compute-node/features/backup/status.ts';
@@ -64,8 +65,8 @@ export class AdminDriver {
     return parseLines<T>(await this.#text('POST', path, body));
   }
 
-  /** Imports a database file into an empty volume. */
-  async importFile(volume: string, filePath: string): Promise<void> {
+  /** Imports a database file into an empty volume. It calls `onRead` when it no longer needs the file. */
+  async importFile(volume: string, filePath: string, onRead: () => void = () => {}): Promise<void> {
     const { size } = await stat(filePath);
     const text = await new Promise<string>((resolve, reject) => {
       const request = this.#open('PUT', `/-/volumes/${encodeURIComponent(volume)}/database`, {
@@ -76,6 +77,7 @@ export class AdminDriver {
       request.on('error', reject);
       createReadStream(filePath, { highWaterMark: 1 << 20 })
         .on('error', reject)
+        .on('end', onRead)
         .pipe(request);
     });
     const last = parseLines<{ readonly done?: boolean }>(text).at(-1);
@@ -84,14 +86,13 @@ export class AdminDriver {
 
   /** Downloads a volume as a database file, and returns the file's SHA-256. */
   async fileDigest(volume: string): Promise<string> {
-    const response = await new Promise<IncomingMessage>((resolve, reject) => {
-      const path = `/-/volumes/${encodeURIComponent(volume)}/database`;
-      this.#open('GET', path, {}).on('response', resolve).on('error', reject).end();
-    });
-    if (response.statusCode !== 200) await responseText(response);
     const hash = createHash('sha256');
-    for await (const chunk of response) hash.update(chunk as Buffer);
+    for await (const chunk of await this.#download(volume)) hash.update(chunk as Buffer);
     return hash.digest('hex');
+  }
+
+  async exportFile(volume: string, filePath: string): Promise<void> {
+    await pipeline(await this.#download(volume), createWriteStream(filePath));
   }
 
   /** Resolves when the backup has the volume's newest commit. */
@@ -115,6 +116,15 @@ export class AdminDriver {
 
   close(): void {
     this.#agent.destroy();
+  }
+
+  async #download(volume: string): Promise<IncomingMessage> {
+    const response = await new Promise<IncomingMessage>((resolve, reject) => {
+      const path = `/-/volumes/${encodeURIComponent(volume)}/database`;
+      this.#open('GET', path, {}).on('response', resolve).on('error', reject).end();
+    });
+    if (response.statusCode !== 200) await responseText(response);
+    return response;
   }
 
   #text(method: string, path: string, body?: object): Promise<string> {

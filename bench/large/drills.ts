@@ -16,7 +16,8 @@ const QUICK = { megabytes: 100, kills: 5 };
 const RESTORED = 'restored';
 
 export async function measureDrills(context: SuiteContext): Promise<SuiteOutcome> {
-  const { megabytes, kills } = context.isQuick ? QUICK : FULL;
+  const usual = context.isQuick ? QUICK : FULL;
+  const [megabytes, kills] = [context.megabytes ?? usual.megabytes, usual.kills];
   const env = { TIDEMARK_BACKUP: join(context.scratch, 'store'), TIDEMARK_BACKUP_VOLUMES: VOLUME };
   return StoredVolume.with(context, forFailovers(megabytes * MB, env), async ({ own, target, admin }) => {
     const volume = await MigratedVolume.import(context, target, megabytes);

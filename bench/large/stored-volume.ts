@@ -1,5 +1,5 @@
 /** A large volume on a cluster of its own, and the steps that the suite `large` and its parts time on it. */
-import { setTimeout as sleep } from 'node:timers/promises';
+import { join } from 'node:path';
 import { freeSpaceOf, requireFreeSpace } from '../../src/adapters/free-space.ts';
 import { PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
 import { DEFAULT_JOURNAL_BYTES } from '../../storage-node/adapters/journal.ts';
@@ -7,20 +7,44 @@ import { AdminDriver } from '../drivers/admin.ts';
 import type { WsTarget } from '../drivers/ws.ts';
 import { request } from '../many-volumes.ts';
 import { notOurs } from '../own-cluster.ts';
-import { cpuTimeMs, processIo } from '../process-io.ts';
 import type { ClusterOptions, OwnCluster, SuiteContext } from '../suite.ts';
 import { timed } from '../timeline/setting.ts';
-import { storageUse } from '../timeline/storage-use.ts';
+import { blocksBytes } from '../timeline/storage-use.ts';
+import { CostMeter } from './cost-meter.ts';
 import { DIGEST } from './statements.ts';
 
 export const VOLUME = 'stored';
 export const MB = 1e6;
+const OPEN = 'SELECT count(*) FROM sqlite_schema';
 /** A cache file would keep reads from the storage nodes. */
-export const VALUE_FILES = { TIDEMARK_VALUE_FILES: 'yes', TIDEMARK_CACHE_DISK_BYTES: '0' };
+export const NO_CACHE_FILE = { TIDEMARK_CACHE_DISK_BYTES: '0' };
+/** As in `tidemark up`, a zone's two nodes share a process, and their journals are small. */
+export const LIKE_UP: ClusterOptions = { storageProcesses: 3, env: { TIDEMARK_JOURNAL_BYTES: '16MiB' } };
+/** What must not get worse may cost this many times as much as in the other release. */
+export const KEPT_RATIO = 1.1;
 
 /** Returns the volume's size in bytes, and with --full a second, larger one. */
-export function sizesOf({ isQuick, shortLoad }: SuiteContext): readonly [number] | readonly [number, number] {
+export function sizesOf({
+  isQuick,
+  shortLoad,
+  megabytes,
+}: SuiteContext): readonly [number] | readonly [number, number] {
+  if (megabytes !== null) return [megabytes * MB];
   return isQuick ? [200 * MB] : shortLoad === null ? [1_000 * MB, 5_000 * MB] : [1_000 * MB];
+}
+
+/** A round takes minutes, so there is only one unless a flag asks for more. */
+export function roundsOf({ load, shortLoad }: SuiteContext): number {
+  return shortLoad?.isTimeLimited === true ? 1 : load.rounds;
+}
+
+/** Returns null for this release, and then the directory of the other one if there is one. */
+export function releasesOf({ beside }: SuiteContext): readonly (string | null)[] {
+  return beside === null ? [null] : [null, beside];
+}
+
+export function nameOf(release: string | null): string {
+  return release ?? 'this release';
 }
 
 export async function requireScratch({ scratch }: SuiteContext, bytes: number): Promise<void> {
@@ -37,14 +61,27 @@ export class StoredVolume {
   readonly own: OwnCluster;
   readonly admin: AdminDriver;
   readonly target: WsTarget;
+  readonly release: string | null;
+  readonly name: string;
+  readonly meter: CostMeter;
 
-  private constructor(own: OwnCluster, target: WsTarget) {
+  private constructor({ say }: SuiteContext, own: OwnCluster, target: WsTarget, release: string | null) {
+    this.release = release;
+    this.name = nameOf(release);
+    this.meter = new CostMeter(
+      {
+        name: this.name,
+        pids: (role) => (role === 'compute' ? own.computePids : own.storagePids),
+        diskBytes: () => this.nodeBytes * own.nodes.length,
+      },
+      say,
+    );
     this.own = own;
     this.target = { ...target, volume: VOLUME };
     this.admin = new AdminDriver(this.target);
   }
 
-  /** Runs `work` on a new cluster, which has a process per storage node and no volume yet. */
+  /** Runs `work` on a new cluster, which has no volume yet. By default, each storage node has its own process. */
   static with<T>(
     context: SuiteContext,
     { computeArgs = [], env, ...others }: ClusterOptions,
@@ -58,22 +95,31 @@ export class StoredVolume {
     };
     return context.withCluster(options, async ({ own, target }) => {
       if (own === null || target === null) throw notOurs('this suite reads the counters of local processes');
-      const volume = new StoredVolume(own, target);
+      const volume = new StoredVolume(context, own, target, others.release ?? null);
       return work(volume).finally(() => volume.admin.close());
     });
   }
 
-  /** The mean over the storage nodes. */
-  get writtenBytes(): number {
-    const { storagePids, nodes } = this.own;
-    return (
-      storagePids.reduce((sum, pid) => sum + (processIo(pid)?.diskBytes ?? Number.NaN), 0) / nodes.length
+  /** Runs `work` on a new cluster for each release. */
+  static withEach<T>(
+    context: SuiteContext,
+    options: ClusterOptions,
+    work: (volumes: readonly StoredVolume[]) => Promise<T>,
+  ): Promise<T> {
+    return StoredVolume.with(context, options, (ours) =>
+      context.beside === null
+        ? work([ours])
+        : StoredVolume.with(context, { ...options, release: context.beside }, (theirs) =>
+            work([ours, theirs]),
+          ),
     );
   }
 
-  /** The mean over the storage nodes, without their journals. */
-  get diskBytes(): number {
-    return storageUse(this.own).reduce((sum, { storeBytes }) => sum + storeBytes, 0) / this.own.nodes.length;
+  /** The mean disk space of the storage nodes, without their journals. */
+  get nodeBytes(): number {
+    const { nodes, directory } = this.own;
+    const bytesOf = (nodeId: string): number => blocksBytes(join(directory, 'nodes', nodeId), 'journal');
+    return nodes.reduce((sum, { nodeId }) => sum + bytesOf(nodeId), 0) / nodes.length;
   }
 
   /** Returns the first value of the result. */
@@ -94,19 +140,12 @@ export class StoredVolume {
 
   async emptyCaches(): Promise<void> {
     await this.own.restartCompute();
-    await this.run('SELECT count(*) FROM sqlite_schema');
+    await this.run(OPEN);
   }
 
-  /** Waits until the storage nodes have used less than a twentieth of a core each for `quietMs`. */
-  async untilQuiet(quietMs: number): Promise<void> {
-    const { storagePids } = this.own;
-    const samples: number[] = [];
-    const seconds = Math.ceil(quietMs / 1_000);
-    for (;;) {
-      samples.push(cpuTimeMs(storagePids) ?? 0);
-      const usedMs = (samples.at(-1) as number) - (samples.at(-1 - seconds) ?? Number.NEGATIVE_INFINITY);
-      if (usedMs <= (storagePids.length * quietMs) / 20) return;
-      await sleep(1_000);
-    }
+  /** Restarts every process, and opens the volume. */
+  async restart(): Promise<void> {
+    await this.own.restart();
+    await this.run(OPEN);
   }
 }

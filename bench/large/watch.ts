@@ -58,7 +58,7 @@ export async function untilSent(
   return false;
 }
 
-export async function watchMemory(own: OwnCluster, work: () => Promise<unknown>): Promise<Peaks> {
+async function watchMemory(own: OwnCluster, work: () => Promise<unknown>): Promise<Peaks> {
   const peaks = { computeBytes: Number.NaN, storageBytes: Number.NaN };
   // A process that is restarting has no figure, and outside Linux none has.
   const raise = (field: keyof typeof peaks, pids: readonly number[]): void => {

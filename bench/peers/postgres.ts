@@ -3,9 +3,9 @@
  * machine. A commit is acknowledged when the primary and three standbys have it on disk (`ANY 3`), which
  * makes four durable copies of six. It uses PostgreSQL's own programs, on loopback, in a temporary directory.
  */
-import { execFile, spawn } from 'node:child_process';
+import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { appendFileSync, chownSync, existsSync, mkdirSync, mkdtempSync, readdirSync } from 'node:fs';
+import { appendFileSync, chownSync, existsSync, mkdtempSync, readdirSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
@@ -38,6 +38,7 @@ interface PostgresWay extends SqlWay {
   readonly port: number;
   /** The primary and then the standbys, each of which has child processes. */
   readonly pids: readonly number[];
+  readonly group: PostgresGroup;
   /** Connects to one of the standbys, for reads. */
   connectToStandby(): Promise<SqlClient>;
 }
@@ -66,9 +67,12 @@ export async function postgresWay(
   return {
     name: 'PostgreSQL',
     port: group.port,
-    pids: group.pids,
+    get pids() {
+      return group.pids;
+    },
+    group,
     connect: async () => new PostgresClient(await PostgresConnection.open(group.port)),
-    connectToStandby: async () => new PostgresClient(await PostgresConnection.open(group.standbyPort)),
+    connectToStandby: async () => new PostgresClient(await PostgresConnection.open(group.standbyPorts[0]!)),
     close: async () => {},
   };
 }
@@ -81,15 +85,24 @@ function programs(): string | null {
   return found.find((folder) => existsSync(join(folder, 'postgres'))) ?? null;
 }
 
-class PostgresGroup {
-  readonly port: number;
-  readonly standbyPort: number;
-  readonly pids: readonly number[];
+type Call = (name: string, args: readonly string[]) => Promise<void>;
 
-  private constructor(port: number, standbyPort: number, pids: readonly number[]) {
-    this.standbyPort = standbyPort;
-    this.port = port;
-    this.pids = pids;
+export class PostgresGroup {
+  /** The servers may read and write other files here too. */
+  readonly directory: string;
+  readonly dataDirectories: readonly string[];
+  readonly port: number;
+  readonly standbyPorts: readonly number[];
+  readonly #servers: readonly Server[];
+  readonly #call: Call;
+
+  private constructor(directory: string, servers: readonly Server[], callProgram: Call) {
+    this.directory = directory;
+    this.dataDirectories = servers.map(({ data }) => data);
+    this.port = servers[0]!.port;
+    this.standbyPorts = servers.slice(1).map(({ port }) => port);
+    this.#servers = servers;
+    this.#call = callProgram;
   }
 
   static async start(
@@ -126,7 +139,8 @@ class PostgresGroup {
         'synchronous_commit = local',
       ]),
     );
-    const pids = [await serve(folder, user, primary, port, context)];
+    const servers = [new Server(folder, user, primary, port, context)];
+    await servers[0]!.start();
     const [delayedPort = port] = (await route?.delays.before([port], context)) ?? [];
     for (const [index, name] of names.entries()) {
       const primaryPort = index < (route?.nearStandbys ?? 0) ? port : delayedPort;
@@ -143,14 +157,39 @@ class PostgresGroup {
         join(data, 'postgresql.conf'),
         settings(directory, standbyPort, [`cluster_name = '${name}'`]),
       );
-      pids.push(await serve(folder, user, data, standbyPort, context));
+      servers.push(new Server(folder, user, data, standbyPort, context));
+      await servers.at(-1)!.start();
     }
     const admin = await PostgresConnection.open(port);
     await admin.execute([{ sql: 'ALTER SYSTEM SET synchronous_commit = on', args: [] }]);
     await admin.execute([{ sql: 'SELECT pg_reload_conf()', args: [] }]);
     await untilStreaming(admin);
     admin.close();
-    return new PostgresGroup(port, ports[1]!, pids);
+    return new PostgresGroup(directory, servers, (name, args) => call(folder, user, name, args));
+  }
+
+  /** The primary comes first. */
+  get pids(): readonly number[] {
+    return this.#servers.map(({ pid }) => pid);
+  }
+
+  /** Runs one of PostgreSQL's client programs against the primary. */
+  callClient(name: string, args: readonly string[]): Promise<void> {
+    return this.#call(name, [
+      `--dbname=host=127.0.0.1 port=${this.port} user=bench dbname=postgres`,
+      ...args,
+    ]);
+  }
+
+  /** Restarts every server, and resolves when the standbys stream again. */
+  async restart(): Promise<void> {
+    for (const server of this.#servers) await server.stop();
+    // A standby that finds no primary would try again only after five seconds.
+    const [primary, ...standbys] = this.#servers;
+    await primary!.start();
+    await Promise.all(standbys.map((server) => server.start()));
+    const admin = await PostgresConnection.open(this.port);
+    await untilStreaming(admin).finally(() => admin.close());
   }
 }
 
@@ -175,35 +214,50 @@ async function untilStreaming(admin: PostgresConnection): Promise<void> {
   }
 }
 
-/** Starts a server, and resolves to its process id when it accepts connections. */
-async function serve(
-  folder: string,
-  user: User | null,
-  data: string,
-  port: number,
-  context: Lasting,
-): Promise<number> {
-  mkdirSync(data, { recursive: true });
-  const child = spawn(join(folder, 'postgres'), ['-D', data], { stdio: 'ignore', ...user });
-  endWithBenchmark(child);
-  context.closeLater(async () => {
-    if (child.exitCode !== null || child.signalCode !== null) return;
+/** One server, which stops when its context ends. */
+class Server {
+  readonly data: string;
+  readonly port: number;
+  readonly #spawn: () => ChildProcess;
+  #child: ChildProcess | null = null;
+
+  constructor(folder: string, user: User | null, data: string, port: number, context: Lasting) {
+    this.data = data;
+    this.port = port;
+    this.#spawn = () => spawn(join(folder, 'postgres'), ['-D', data], { stdio: 'ignore', ...user });
+    context.closeLater(() => this.stop());
+  }
+
+  get pid(): number {
+    return this.#child!.pid!;
+  }
+
+  /** Resolves when the server accepts connections. */
+  async start(): Promise<void> {
+    const child = this.#spawn();
+    this.#child = child;
+    endWithBenchmark(child);
+    const deadlineMs = performance.now() + READY_TIMEOUT_MS;
+    for (;;) {
+      if (child.exitCode !== null)
+        throw new Error(`PostgreSQL exited with code ${child.exitCode} during startup`);
+      try {
+        (await PostgresConnection.open(this.port)).close();
+        return;
+      } catch (error) {
+        if (performance.now() > deadlineMs) throw error;
+        await new Promise((resolve) => setTimeout(resolve, 100));
+      }
+    }
+  }
+
+  async stop(): Promise<void> {
+    const child = this.#child;
+    if (child === null || child.exitCode !== null || child.signalCode !== null) return;
     const gone = once(child, 'exit');
     // SIGINT requests a fast shutdown. The clients have already disconnected.
     child.kill('SIGINT');
     await gone;
-  });
-  const deadlineMs = performance.now() + READY_TIMEOUT_MS;
-  for (;;) {
-    if (child.exitCode !== null)
-      throw new Error(`PostgreSQL exited with code ${child.exitCode} during startup`);
-    try {
-      (await PostgresConnection.open(port)).close();
-      return child.pid!;
-    } catch (error) {
-      if (performance.now() > deadlineMs) throw error;
-      await new Promise((resolve) => setTimeout(resolve, 100));
-    }
   }
 }
 

@@ -1,16 +1,19 @@
 /**
- * Runs statements that rewrite a whole database, beside plain SQLite on a file, and compares their results.
+ * Runs the cases of the part `storage`, and then the case `statements`, which is in this file.
+ * That case runs statements that rewrite a whole database, beside plain SQLite on a file, and compares their results.
  * Another client reads meanwhile. At the end, a storage node restarts, and the primary is killed in the middle of such a commit.
- * The parts `storage`, `largest` and `drills` (in large/) run only by their own names.
+ * The parts `largest` and `drills` (in large/) run only by their own names.
  */
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { MIB, PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
 import type { ClusterNode } from '../../src/register/values.ts';
+import { chooseByName } from '../cases.ts';
 import { timeKill } from '../compute-pair.ts';
 import { WsConnection, type WsTarget } from '../drivers/ws.ts';
 import { startTarget, timeRestart } from '../large/restart.ts';
 import { DIGEST, runPlain, STATEMENTS, UPDATE } from '../large/statements.ts';
+import { measureCases, STORAGE_CASES } from '../large/storage.ts';
 import { forFailovers, MB, requireScratch, StoredVolume, sizesOf, VOLUME } from '../large/stored-volume.ts';
 import { untilSent, type Watched, watch } from '../large/watch.ts';
 import { request } from '../many-volumes.ts';
@@ -22,6 +25,7 @@ import { atMost, ratio, type Target } from '../target.ts';
 const DISK_FACTOR = 15;
 /** A short history window keeps the six copies of every version from filling the disk. */
 const SETTINGS = { TIDEMARK_WINDOW_MS: '10000' };
+const STATEMENTS_CASE = { name: 'statements' };
 
 interface Sized {
   readonly sizeBytes: number;
@@ -34,6 +38,10 @@ interface Sized {
 export const large: Suite = {
   name: 'large',
   run: async (context) => {
+    const cases = chooseByName([...STORAGE_CASES, STATEMENTS_CASE], context.cases);
+    const ofStorage = await measureCases(context, cases);
+    if (!cases.includes(STATEMENTS_CASE)) return ofStorage;
+    context.found(ofStorage);
     const sizes = sizesOf(context);
     await requireScratch(context, Math.max(...sizes) * DISK_FACTOR);
     return StoredVolume.with(context, forFailovers(sizes[0], SETTINGS), (volume) =>

@@ -1,7 +1,7 @@
 /**
- * Measures each storage node's resident memory, as the kernel counts it, and the size of its store's files.
+ * Measures each storage node's resident memory, as the kernel counts it, and the size of its stores and extents.
  */
-import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
+import { lstatSync, readdirSync, readFileSync, type Stats } from 'node:fs';
 import { join } from 'node:path';
 import type { OwnCluster } from '../suite.ts';
 
@@ -14,15 +14,16 @@ interface NodeUse {
 
 /** The stores for pages and for the log. A new cluster separates them soon after its first start. */
 export const STORES = ['store', 'log-store'] as const;
+const DATA_FOLDERS = [...STORES, ...STORES.map((store) => `${store}.values`), 'extents'];
+const STAT_BLOCK_BYTES = 512;
 
 export function storageUse(own: OwnCluster): readonly NodeUse[] {
   return own.nodes.map(({ nodeId }) => ({
     nodeId,
     residentBytes: residentBytes(own.pid(nodeId)),
-    storeBytes: STORES.reduce(
-      (sum, store) => sum + partBytes(join(own.directory, 'nodes', nodeId, store)),
-      0,
-    ),
+    storeBytes: DATA_FOLDERS.flatMap((folder) => [
+      ...fileSizes(join(own.directory, 'nodes', nodeId, folder)).values(),
+    ]).reduce((sum, bytes) => sum + bytes, 0),
   }));
 }
 
@@ -40,17 +41,30 @@ function residentBytes(pid: number): number {
   return Number(line?.[1]) * 1_024;
 }
 
-/** Returns the size of one of the STORES, with its value files. */
-function partBytes(path: string): number {
-  return folderBytes(path) + folderBytes(`${path}.values`);
+/** Returns the sizes of the files in a folder and below it, by their paths. */
+export function fileSizes(folder: string): ReadonlyMap<string, number> {
+  return new Map([...walk(folder)].flatMap(([path, stats]) => (stats.isFile() ? [[path, stats.size]] : [])));
 }
 
-function folderBytes(folder: string): number {
-  let bytes = 0;
-  if (!existsSync(folder)) return 0;
-  for (const name of readdirSync(folder)) {
-    // A file may be deleted while the folder is being read.
-    bytes += statSync(join(folder, name), { throwIfNoEntry: false })?.size ?? 0;
+/** Returns the disk space of a folder in whole blocks, without the entries named `except`. */
+export function blocksBytes(folder: string, except: string): number {
+  return [...walk(folder, except)].reduce((sum, [, { blocks }]) => sum + blocks * STAT_BLOCK_BYTES, 0);
+}
+
+/** Files and folders may be deleted during the walk. */
+function* walk(path: string, except?: string): Generator<readonly [string, Stats]> {
+  const stats = lstatSync(path, { throwIfNoEntry: false });
+  if (stats === undefined) return;
+  yield [path, stats];
+  if (!stats.isDirectory()) return;
+  for (const name of namesIn(path)) if (name !== except) yield* walk(join(path, name), except);
+}
+
+function namesIn(folder: string): readonly string[] {
+  try {
+    return readdirSync(folder);
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return [];
+    throw error;
   }
-  return bytes;
 }

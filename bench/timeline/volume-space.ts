@@ -4,6 +4,7 @@
  * 4 MiB of it is LevelDB's write-ahead log, and about 30 MiB is deleted data that awaits compaction.
  *
  * The entries are read from a copy of both parts of the store, made while the process is briefly stopped.
+ * Extents hold no dead space of that kind, so the volume's share of them is what they have grown by.
  */
 import { copyFileSync, existsSync, linkSync, mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -13,19 +14,29 @@ import { LevelStore } from '../../storage-node/adapters/level-store.ts';
 import { SeparatedStore } from '../../storage-node/adapters/value-files/separated-store.ts';
 import { after, parseKey, SegmentKeys } from '../../storage-node/core/api/keys.ts';
 import type { OwnCluster } from '../suite.ts';
-import { STORES } from './storage-use.ts';
+import { fileSizes, STORES } from './storage-use.ts';
 
 const ENTRIES_PER_STEP = 256;
 
 interface VolumeSpace {
-  /** The size of the page history and all indexes. */
+  /** The size of the page history and all indexes. Extents count here, because pages point into them. */
   readonly historyBytes: number;
   /** The size of the remaining log. */
   readonly logBytes: number;
 }
 
-/** The volume must have only one protection group. */
-export async function volumeSpace(own: OwnCluster, scratch: string, volume: VolumeId): Promise<VolumeSpace> {
+/** Returns the sizes of the extents' files on the node that `volumeSpace` measures. */
+export function extentSizes(own: OwnCluster): ReadonlyMap<string, number> {
+  return fileSizes(join(own.directory, 'nodes', own.nodes[0]!.nodeId, 'extents'));
+}
+
+/** The volume must have only one protection group, and be the only one written since `extentsBefore`. */
+export async function volumeSpace(
+  own: OwnCluster,
+  scratch: string,
+  volume: VolumeId,
+  extentsBefore: ReadonlyMap<string, number>,
+): Promise<VolumeSpace> {
   const { nodeId } = own.nodes[0]!;
   const directory = join(scratch, 'space');
   mkdirSync(directory, { recursive: true });
@@ -42,7 +53,11 @@ export async function volumeSpace(own: OwnCluster, scratch: string, volume: Volu
       await source.close();
     }
     await alone.flush();
-    return { historyBytes: await alone.sizeBytes(), logBytes };
+    const extentBytes = [...extentSizes(own)].reduce(
+      (sum, [path, bytes]) => sum + Math.max(0, bytes - (extentsBefore.get(path) ?? 0)),
+      0,
+    );
+    return { historyBytes: (await alone.sizeBytes()) + extentBytes, logBytes };
   } finally {
     await alone.close();
     rmSync(directory, { recursive: true });

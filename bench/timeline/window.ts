@@ -11,7 +11,7 @@ import { atMost } from '../target.ts';
 import type { Part } from './part.ts';
 import { cloneOf, commitUpdates, connect, sleep } from './setting.ts';
 import { mostGrown, storageUse } from './storage-use.ts';
-import { volumeSpace } from './volume-space.ts';
+import { extentSizes, volumeSpace } from './volume-space.ts';
 
 const CLIENTS = 16;
 const VOLUME = 'window';
@@ -29,14 +29,14 @@ export const window: Part = {
     await cloneOf(setting, volume, VOLUME);
     const clients = await Promise.all(Array.from({ length: CLIENTS }, () => connect(setting, VOLUME)));
     await sleep(SETTLE_MS);
-    const before = storageUse(own);
+    const [before, extentsBefore] = [storageUse(own), extentSizes(own)];
     context.say(`Writing ${commits} commits…`);
     await Promise.all(clients.map((client) => commitUpdates(client, rows, Math.ceil(commits / CLIENTS))));
     const { redoBytes, volume: id } = await setting.admin.volume(VOLUME);
     for (const client of clients) client.close();
     await sleep(SETTLE_MS);
     const after = storageUse(own);
-    const { historyBytes, logBytes } = await volumeSpace(own, context.scratch, id);
+    const { historyBytes, logBytes } = await volumeSpace(own, context.scratch, id, extentsBefore);
     const keptBytes = historyBytes + Math.max(0, logBytes - LOG_END_BYTES);
     return {
       tables: [

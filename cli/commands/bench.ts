@@ -2,6 +2,7 @@
  * `tidemark bench [SUITE…]` measures a cluster. Each suite gets a new cluster of real processes unless --url
  * names one. The measurements are in bench/; this file has the flags and starts the clusters.
  */
+import { rmSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { Command } from 'commander';
@@ -21,6 +22,7 @@ import { locate } from '../../client/remote/locate.ts';
 interface BenchFlags {
   readonly only?: string;
   readonly cases?: string;
+  readonly megabytes?: string;
   readonly quick?: boolean;
   readonly full?: boolean;
   readonly seconds?: string;
@@ -41,6 +43,7 @@ interface BenchFlags {
 const MIN_SECONDS = 0.05;
 /** A lease must survive several round trips. */
 const MAX_ZONE_DELAY_MS = 50;
+const SUITES_WITH_CASES: readonly string[] = ['applications', 'commits', 'large', 'storage'];
 const QUICK: Defaults = { durationMs: 1_000, warmUpMs: 300, rounds: 3 };
 const SHORT: Defaults = { durationMs: 600, warmUpMs: 100, rounds: 3 };
 const FULL: Defaults = { durationMs: 5_000, warmUpMs: 1_000, rounds: 3 };
@@ -56,8 +59,9 @@ export function addBenchCommand(program: Command, context: CliContext): void {
     .option('--only <LIST>', 'suites to run, separated by commas')
     .option(
       '--cases <LIST>',
-      'cases of the suite applications or commits, such as forum/join,site or many/200,one',
+      'cases of the suite applications, commits, large or storage, such as forum/join,site or rows/import,churn',
     )
+    .option('--megabytes <N>', 'size of the data in the suite large and its parts')
     .option('--quick', 'use short phases; with no suite named, check the main targets in about 15 minutes')
     .option('--full', 'run quorum with long phases, more clients and every contender, in about 15 minutes')
     .option('--clients <LIST>', 'numbers of concurrent clients, such as 1,8,64')
@@ -78,7 +82,7 @@ export function addBenchCommand(program: Command, context: CliContext): void {
     )
     .option(
       '--beside <DIR>',
-      'compare with a built checkout of another release (suites applications, commits, readers, release, scan, storage and tenants)',
+      'compare with a built checkout of another release (suites applications, commits, large, readers, release, scan, storage and tenants)',
     )
     .option('--json <FILE>', 'write all results to this file')
     .option('--report <DIR>', 'write an HTML report with charts to this directory')
@@ -107,11 +111,16 @@ async function runBench(names: readonly string[], flags: BenchFlags, context: Cl
   const only = (flags.only ?? '').split(',').filter((name) => name !== '');
   const suites = await loadSuites([...names, ...only], flags.quick === true);
   const zoneDelayMs = flags.zoneDelay === undefined ? 0 : zoneDelay(flags.zoneDelay, suites);
-  if (flags.cases !== undefined && suites.some(({ name }) => name !== 'applications' && name !== 'commits')) {
-    throw new TidemarkError('BAD_REQUEST', '--cases applies only to the suites applications and commits', {
-      nextStep: `Name one of them, as in \`tidemark bench applications --cases ${flags.cases}\`.`,
-    });
+  if (flags.cases !== undefined && suites.some(({ name }) => !SUITES_WITH_CASES.includes(name))) {
+    throw new TidemarkError(
+      'BAD_REQUEST',
+      '--cases applies only to the suites applications and commits, and to large and its part storage',
+      {
+        nextStep: `Name one of them, as in \`tidemark bench applications --cases ${flags.cases}\`.`,
+      },
+    );
   }
+  const megabytes = flags.megabytes === undefined ? null : dataSize(flags.megabytes, suites);
   const [{ runSuites }, { hasFailure, hasShortfall, saveReport }] = await Promise.all([
     import('../../bench/runner.ts'),
     import('../../bench/report.ts'),
@@ -134,6 +143,7 @@ async function runBench(names: readonly string[], flags: BenchFlags, context: Cl
       beside: flags.beside === undefined ? null : resolve(flags.beside),
       zoneDelayMs,
       cases: flags.cases?.split(',') ?? null,
+      megabytes,
       command: ['tidemark', ...process.argv.slice(2)].join(' '),
       write: (text) => void context.stdout.write(text),
       // Progress goes to stderr, because stdout carries the report.
@@ -174,34 +184,42 @@ class CommandHost implements BenchHost {
       });
     }
     const { Cluster, commandPath } = await releaseAt(options.release ?? null, context);
-    const cluster = await Cluster.start(
-      {
-        directory,
-        host: '127.0.0.1',
-        port: 0,
-        storageNodes: null,
-        storageProcesses:
-          flags.storageProcesses === undefined
-            ? (options.storageProcesses ?? MIN_STORAGE_NODES)
-            : number(flags.storageProcesses, '--storage-processes'),
-        commandPath,
-        // TLS is off unless the suite enables it, even if the environment configures certificates.
-        env: { ...context.env, ...tlsVariables({}), ...options.env },
-        withoutCompute: options.withoutCompute === true,
-        computeNodes: options.computeNodes,
-        computeArgs: options.computeArgs ?? [],
-        routeTo: options.routeTo,
-        onEvent: (event) => {
-          // A process that dies during a measurement distorts the results, so the user is warned.
-          if (event.kind === 'died') {
-            context.stderr.write(`${event.name} exited (${event.reason}); restarting it\n`);
-          }
+    let cluster!: LocalCluster;
+    const start = (port: number): Promise<LocalCluster> =>
+      Cluster.start(
+        {
+          directory,
+          host: '127.0.0.1',
+          port,
+          storageNodes: null,
+          storageProcesses:
+            flags.storageProcesses === undefined
+              ? (options.storageProcesses ?? MIN_STORAGE_NODES)
+              : number(flags.storageProcesses, '--storage-processes'),
+          commandPath,
+          // TLS is off unless the suite enables it, even if the environment configures certificates.
+          env: { ...context.env, ...tlsVariables({}), ...options.env },
+          withoutCompute: options.withoutCompute === true,
+          computeNodes: options.computeNodes,
+          computeArgs: options.computeArgs ?? [],
+          routeTo: options.routeTo,
+          onEvent: (event) => {
+            // A process that dies during a measurement distorts the results, so the user is warned.
+            if (event.kind === 'died') {
+              context.stderr.write(`${event.name} exited (${event.reason}); restarting it\n`);
+            }
+          },
         },
-      },
-      (begun) => {
-        this.#running.add(begun);
-      },
-    );
+        (begun) => {
+          cluster = begun;
+          this.#running.add(begun);
+        },
+      );
+    const stop = async (): Promise<void> => {
+      this.#running.delete(cluster);
+      await cluster.stop();
+    };
+    await start(0);
     return {
       target: options.withoutCompute === true ? null : parseTarget(cluster.url, token),
       own: {
@@ -217,12 +235,15 @@ class CommandHost implements BenchHost {
           return pidsOf(cluster, 'compute');
         },
         restartCompute: () => cluster.restartCompute(),
+        restart: async () => {
+          const port = Number(new URL(cluster.url).port);
+          await stop();
+          rmSync(join(directory, 'cache'), { recursive: true, force: true });
+          await start(port);
+        },
         reviveCompute: () => cluster.reviveCompute(),
       },
-      stop: async () => {
-        this.#running.delete(cluster);
-        await cluster.stop();
-      },
+      stop,
     };
   }
 
@@ -257,6 +278,14 @@ function zoneDelay(text: string, suites: readonly Suite[]): number {
   if (suites.every(({ name }) => name === 'quorum')) return value;
   throw new TidemarkError('BAD_REQUEST', '--zone-delay applies only to the suite quorum', {
     nextStep: `Run \`tidemark bench quorum --zone-delay ${text}\`.`,
+  });
+}
+
+function dataSize(text: string, suites: readonly Suite[]): number {
+  const megabytes = number(text, '--megabytes');
+  if (suites.every(({ name }) => name === 'large' || SUITES[name]?.partOf === 'large')) return megabytes;
+  throw new TidemarkError('BAD_REQUEST', '--megabytes applies only to the suite large and its parts', {
+    nextStep: `Name one of them, as in \`tidemark bench storage --megabytes ${text}\`.`,
   });
 }
 
