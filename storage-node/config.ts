@@ -11,6 +11,7 @@ import type { NodeId } from '../src/log/lsn.ts';
 import type { DiskSpace } from '../src/messages/status.ts';
 import { parseAz, parseHostPort, parseNodeId } from '../src/register/node-list.ts';
 import type { ClusterNode } from '../src/register/values.ts';
+import type { ExtentLimits } from './adapters/extents/parts.ts';
 import { DEFAULT_JOURNAL_BYTES } from './adapters/journal.ts';
 import type { CoreLimits } from './core/api/limits.ts';
 
@@ -48,6 +49,7 @@ export interface StorageNodeConfig {
   readonly deadlines?: Deadlines;
   /** Smaller limits for tests. */
   readonly coreLimits?: Partial<CoreLimits>;
+  readonly extentLimits?: Partial<ExtentLimits>;
   /** The tables of a larger store are checked after the node has started. */
   readonly deferChecksAboveBytes?: number;
   readonly logger: Logger;
@@ -124,6 +126,7 @@ export function checkConfig(config: StorageNodeConfig): CheckedConfig {
     leaseTermMs,
     deadlines: config.deadlines ?? DEFAULT_DEADLINES,
     coreLimits: config.coreLimits ?? {},
+    extentLimits: config.extentLimits ?? {},
     logger: config.logger,
     onProgress: config.onProgress ?? (() => undefined),
     onShortage: config.onShortage ?? (() => undefined),

@@ -25,6 +25,7 @@ export interface Stretch {
   readonly firstPage: PageNumber;
   readonly lastPage: PageNumber;
   readonly digest: number;
+  readonly isOfRows?: boolean;
 }
 
 export class CopyLoader {
@@ -81,7 +82,7 @@ export class CopyLoader {
 
   /** Makes the node flush all received pages and read them back, and compares the digests. */
   async check(stretches: readonly Stretch[], committedAtMicros: number): Promise<void> {
-    const nothing = { firstPage: 0, lastPage: 0, digest: 0 };
+    const nothing = { firstPage: 0, lastPage: 0, digest: 0 } as Stretch;
     for (const stretch of [nothing, ...stretches])
       await this.#check({ ...this.#of, committedAtMicros }, stretch);
   }
@@ -104,9 +105,10 @@ export class CopyLoader {
 
   #check(
     request: Omit<RequestOf<'checkFilling'>, 'firstPage' | 'lastPage'>,
-    { firstPage, lastPage, digest }: Record<keyof Stretch, number>,
+    { digest, ...range }: Stretch,
   ): Promise<void> {
-    return this.#attempt('checkFilling', { ...request, firstPage, lastPage }, CHECK_TIMEOUT_MS, (reply) => {
+    const { firstPage, lastPage } = range;
+    return this.#attempt('checkFilling', { ...request, ...range }, CHECK_TIMEOUT_MS, (reply) => {
       if (reply.digest === digest) return;
       throw new TidemarkError(
         'CORRUPT',

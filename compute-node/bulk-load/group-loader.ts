@@ -2,35 +2,21 @@
  * Bulk-loads the six copies of one protection group, of which four must succeed. All copies get the same
  * batches, and the next batch waits for the slowest copy that has not been abandoned.
  */
-import type { Crc32 } from '../../src/base/crc32.ts';
 import { type ErrorCode, TidemarkError } from '../../src/base/errors.ts';
-import { PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
 import type { NodeId, PageNumber, PgIndex } from '../../src/log/lsn.ts';
-import { digestWith } from '../../src/log/page-digest.ts';
 import { COPIES, WRITE_QUORUM } from '../../src/quorum/quorum.ts';
-import type { CopyLoader, RequestOf, Stretch } from './copy-loader.ts';
-
-/** A storage node reads back these 16 MiB in a fraction of a second. */
-const STRETCH_PAGES = 4_096;
+import type { CopyLoader, RequestOf } from './copy-loader.ts';
+import type { PageBatches } from './page-batches.ts';
 
 export class GroupLoader {
   readonly #of: RequestOf<'beginFilling'>;
   readonly #copies: ReadonlyMap<NodeId, CopyLoader>;
-  readonly #crc32: Crc32;
-  readonly #isCheckedEarly: boolean;
-  /** The stretches that have not been checked yet. Only the last one can still grow. */
-  readonly #stretches: { -readonly [Field in keyof Stretch]: Stretch[Field] }[] = [];
+  readonly #batches: PageBatches;
 
-  constructor(
-    of: RequestOf<'beginFilling'>,
-    copies: ReadonlyMap<NodeId, CopyLoader>,
-    crc32: Crc32,
-    isCheckedEarly: boolean,
-  ) {
+  constructor(of: RequestOf<'beginFilling'>, copies: ReadonlyMap<NodeId, CopyLoader>, batches: PageBatches) {
     this.#of = of;
     this.#copies = copies;
-    this.#crc32 = crc32;
-    this.#isCheckedEarly = isCheckedEarly;
+    this.#batches = batches;
   }
 
   get pg(): PgIndex {
@@ -46,22 +32,23 @@ export class GroupLoader {
     return this.#each((copy) => copy.begin());
   }
 
-  /** Sends pages of this group that follow all earlier ones. `data` is retained until they have arrived. */
+  /** Sends pages of this group that follow all earlier ones. The caller may reuse `data` afterwards. */
   async send(firstPage: PageNumber, data: Uint8Array): Promise<void> {
-    this.#note(firstPage, data);
-    const batch = { ...this.#of, firstPage, data };
-    const whole = this.#isCheckedEarly ? this.#stretches.splice(0, this.#stretches.length - 1) : [];
-    await this.#each((copy) => {
-      copy.send(batch);
-      for (const stretch of whole) copy.checkEarly(stretch);
-      return copy.whenReady();
-    });
+    for (const pages of this.#batches.of(firstPage, data)) {
+      const batch = { ...this.#of, ...pages };
+      const whole = this.#batches.takeWhole();
+      await this.#each((copy) => {
+        copy.send(batch);
+        for (const stretch of whole) copy.checkEarly(stretch);
+        return copy.whenReady();
+      });
+    }
   }
 
   /** Resolves when all pages that were sent are on disk and verified. */
   async check(committedAtMicros: number): Promise<void> {
     await this.#each((copy) => copy.whenIdle());
-    await this.#each((copy) => copy.check(this.#stretches, committedAtMicros));
+    await this.#each((copy) => copy.check(this.#batches.unchecked, committedAtMicros));
   }
 
   install(values: Parameters<CopyLoader['install']>[0]): Promise<void> {
@@ -71,21 +58,6 @@ export class GroupLoader {
   /** Resolves when no batch is in flight. */
   async settle(): Promise<void> {
     await Promise.all([...this.#copies.values()].map((copy) => copy.whenIdle()));
-  }
-
-  /** Updates the digests that the storage nodes must return when they read the pages back. */
-  #note(firstPage: PageNumber, data: Uint8Array): void {
-    let stretch = this.#stretches.at(-1);
-    for (let at = 0; at < data.length; at += PAGE_SIZE_BYTES) {
-      const page = (firstPage + at / PAGE_SIZE_BYTES) as PageNumber;
-      if (stretch === undefined || page - stretch.firstPage >= STRETCH_PAGES) {
-        stretch = { firstPage: page, lastPage: page, digest: 0 };
-        this.#stretches.push(stretch);
-      }
-      const bytes = data.subarray(at, at + PAGE_SIZE_BYTES);
-      stretch.digest = digestWith(this.#crc32, stretch.digest, page, bytes);
-      stretch.lastPage = page;
-    }
   }
 
   async #each(act: (copy: CopyLoader) => Promise<void>): Promise<void> {

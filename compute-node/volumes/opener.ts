@@ -213,6 +213,7 @@ export class VolumeOpener {
       },
       takenOver,
       cluster: () => directory.cluster,
+      level: directory.level,
       links,
       clock,
       timers,

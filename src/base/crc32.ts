@@ -16,8 +16,13 @@ const TABLE = new Uint32Array(256).map((_, index) => {
 });
 
 export function softCrc32(bytes: Uint8Array, seed = 0): number {
+  return softCrc32Between(bytes, 0, bytes.length, seed);
+}
+
+/** Like `softCrc32` for a part of `bytes`. For a few bytes, a view would cost more than the checksum. */
+export function softCrc32Between(bytes: Uint8Array, start: number, end: number, seed: number): number {
   let crc = ~seed;
-  for (let i = 0; i < bytes.length; i += 1) {
+  for (let i = start; i < end; i += 1) {
     crc = (TABLE[(crc ^ (bytes[i] as number)) & 0xff] as number) ^ (crc >>> 8);
   }
   return ~crc >>> 0;

@@ -91,7 +91,12 @@ export interface KvEntry {
   readonly key: Uint8Array;
   readonly value: Uint8Array;
   /** Describes the value if the store has left it empty because of `isLabelEnough` or `versionBytes`. */
-  readonly omitted?: { readonly label: number; readonly sizeBytes: number };
+  readonly omitted?: {
+    readonly label: number;
+    readonly sizeBytes: number;
+    /** True if the entry is a row of a page map, and so has one record and no key of its own in LevelDB. */
+    readonly isRow?: boolean;
+  };
 }
 
 /** The result of a range query. */

@@ -68,6 +68,10 @@ export const LEVELS = {
   trains: 9,
   /** Backups record tenants, which every node must keep current (compute-node/features/backup/archive/tenant-record.ts). */
   tenantRecords: 9,
+  /** Page images may be compressed (src/log/packed-images.ts). */
+  packedImages: 10,
+  /** Storage nodes keep bulk data in extents, and exchange it in blocks of rows (storage-node/adapters/extents). */
+  extents: 10,
 } as const satisfies Readonly<Record<string, number>>;
 
 export const FIRST_LEVEL: number = LEVELS.first;

@@ -168,6 +168,36 @@ export function unpackBoxcar(bytes: Uint8Array, crc32: Crc32): PackedBoxcar {
   return { volume, pg, birthEpoch, records };
 }
 
+/** Counts a boxcar's records and commits without verifying it. Returns null if it is malformed. */
+export function countRecords(
+  bytes: Uint8Array,
+): { readonly length: number; readonly commitCount: number } | null {
+  const reader = new MsgpackReader(bytes.subarray(ENVELOPE_BYTES));
+  try {
+    const length = (reader.arrayLength() - HEADER_FIELDS) / RECORD_FIELDS;
+    reader.skipText();
+    skipNumbers(reader, 2);
+    reader.skipText();
+    skipNumbers(reader, 1);
+    let commitCount = 0;
+    for (let index = 0; index < length; index += 1) {
+      skipNumbers(reader, 2);
+      if ((reader.number() & FLAG_CPL) !== 0) commitCount += 1;
+      skipNumbers(reader, 1);
+      reader.byteString();
+      skipNumbers(reader, 1);
+    }
+    return { length, commitCount };
+  } catch (error) {
+    if (error instanceof TidemarkError) return null;
+    throw error;
+  }
+}
+
+function skipNumbers(reader: MsgpackReader, count: number): void {
+  for (let i = 0; i < count; i += 1) reader.number();
+}
+
 function flagsOf(record: Pick<RedoRecord, 'kind' | 'isCpl'>): number {
   return (record.kind === 'image' ? FLAG_IMAGE : 0) | (record.isCpl ? FLAG_CPL : 0);
 }

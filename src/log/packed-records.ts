@@ -102,6 +102,21 @@ export class PackedRecords {
     return this.#bytes.subarray(this.#column(index, BODY_START), this.#column(index, BODY_END));
   }
 
+  /** The bytes that hold all bodies. `bodyStartAt` is a position in them. */
+  get bytes(): Uint8Array {
+    return this.#bytes;
+  }
+  bodyStartAt(index: number): number {
+    return this.#column(index, BODY_START);
+  }
+
+  /** The number of MTRs that end in these records. */
+  get commitCount(): number {
+    let count = 0;
+    for (let i = 0; i < this.length; i += 1) if (this.isCplAt(i)) count += 1;
+    return count;
+  }
+
   /** Returns the number that the owner attached to the record with `link`. It is initially 0. */
   linkAt(index: number): number {
     return this.#column(index, LINK);

@@ -30,6 +30,7 @@ import { assert } from '../base/assert.ts';
 import { TidemarkError } from '../base/errors.ts';
 import { PAGE_SIZE_BYTES } from '../base/limits.ts';
 import type { PageNumber } from './lsn.ts';
+import { isPackedAt } from './packed-images.ts';
 import type { PageChange, RecordKind } from './record.ts';
 
 /**
@@ -94,7 +95,10 @@ export function applyChange(
 ): Uint8Array {
   const { kind, body } = change;
   checkBody(kind, body);
-  if (kind === 'image') return copyOf(body);
+  if (kind === 'image') {
+    if (body.length < PAGE_SIZE_BYTES) throw new TidemarkError('CORRUPT', 'a page image is still packed');
+    return copyOf(body);
+  }
   if (base === null) throw new TidemarkError('CORRUPT', 'a delta record has no page to apply to');
   assert(base.length === PAGE_SIZE_BYTES, `base page has ${base.length} bytes`);
 
@@ -134,7 +138,7 @@ export function applyInPlace(page: Uint8Array, body: Uint8Array): void {
 export function checkBody(kind: RecordKind, bytes: Uint8Array, start = 0, end = bytes.length): void {
   const bodyBytes = end - start;
   if (kind === 'image') {
-    if (bodyBytes !== PAGE_SIZE_BYTES) {
+    if (bodyBytes !== PAGE_SIZE_BYTES && !isPackedAt(bytes, start, end)) {
       throw new TidemarkError('CORRUPT', `a page image has ${bodyBytes} bytes instead of ${PAGE_SIZE_BYTES}`);
     }
     return;

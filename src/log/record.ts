@@ -13,7 +13,7 @@ export type RecordKind = 'delta' | 'image';
 export interface PageChange {
   readonly page: PageNumber;
   readonly kind: RecordKind;
-  /** The encoded ranges of a delta, or the PAGE_SIZE_BYTES bytes of an image. */
+  /** The encoded ranges of a delta, or the bytes of an image. Only the log has packed images (packed-images.ts). */
   readonly body: Uint8Array;
 }
 

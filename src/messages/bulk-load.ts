@@ -26,6 +26,8 @@ export interface FillPagesRequest extends BulkLoadRequestBase {
   readonly firstPage: PageNumber;
   /** Whole pages, concatenated. */
   readonly data: Uint8Array;
+  /** From level `extents` on, the pages as a block of rows (src/log/page-rows.ts). `data` is then empty. */
+  readonly rows?: Uint8Array;
 }
 
 export interface FillPagesReply {
@@ -41,6 +43,8 @@ export interface CheckFillingRequest extends BulkLoadRequestBase {
   readonly lastPage: number;
   /** True if the node only reads the range back, and the load goes on. It needs the level `earlyChecks`. */
   readonly isEarly?: boolean;
+  /** True if the pages were sent as rows. The node verified them on arrival, and reads back only their checksums. */
+  readonly isOfRows?: boolean;
 }
 
 export interface CheckFillingReply {

@@ -13,7 +13,7 @@ export interface ReadPagesRequest {
   readonly pages: readonly PageNumber[];
 }
 
-/** If the page was never written as of the read point, `lsn` is NO_LSN and `data` is empty. */
+/** If the page was never written as of the read point, `lsn` is NO_LSN and `data` is empty. It may be a packed image. */
 export interface PageVersion {
   readonly page: PageNumber;
   readonly lsn: Lsn;
@@ -62,6 +62,8 @@ export interface PullPagesRequest {
 
 export interface PullPagesReply {
   readonly entries: readonly PageEntry[];
+  /** From level `extents` on, a block of the rows that lie among and around the entries (src/log/page-rows.ts). */
+  readonly rows?: Uint8Array;
   /** The position to continue from, or null if the copy is complete. */
   readonly cursor: PageCursor | null;
   readonly throughLsn: Lsn;

@@ -54,6 +54,7 @@ export interface DataDirectory {
   readonly journalPath: string;
   readonly storePath: string;
   readonly logStorePath: string;
+  readonly extentsPath: string;
   readonly lockPath: string;
 }
 
@@ -100,6 +101,7 @@ export async function openDataDirectory(
     journalPath: join(path, 'journal'),
     storePath: join(path, 'store'),
     logStorePath: join(path, 'log-store'),
+    extentsPath: join(path, 'extents'),
     lockPath: join(path, 'lock'),
   };
 }

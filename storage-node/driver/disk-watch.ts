@@ -1,5 +1,5 @@
 /**
- * Notices a journal write that does not return. It counts its own ticks instead of reading a clock, so that a process
+ * Notices a write of the journal or of an extent that does not return. It counts its own ticks instead of reading a clock, so that a process
  * that was paused does not blame its disk.
  */
 import type { Logger } from '../../src/adapters/logger.ts';
@@ -14,6 +14,7 @@ const OUTAGE_AFTER_MS = 15_000;
 
 interface DiskWatchOptions {
   readonly journal: { readonly oldestWrite: object | null };
+  readonly extents?: { readonly pendingWrite: object | null };
   readonly directory: string;
   readonly timers: Timers;
   readonly logger: Logger;
@@ -42,9 +43,10 @@ export class DiskWatch {
   }
 
   #tick(): void {
-    const { journal, directory, logger } = this.#options;
+    const { journal, extents, directory, logger } = this.#options;
     const { hungMs } = this;
-    const write = journal.oldestWrite;
+    const pending = [journal.oldestWrite, extents?.pendingWrite ?? null].filter((write) => write !== null);
+    const write = pending.find((one) => one === this.#write) ?? pending[0] ?? null;
     this.#waitedMs = write !== null && write === this.#write ? this.#waitedMs + TICK_MS : 0;
     this.#write = write;
     if (this.hungMs === OUTAGE_AFTER_MS) this.onOutage(new TidemarkError('UNAVAILABLE', 'its disk is hung'));

@@ -123,7 +123,7 @@ export class Gauges {
     if (this.#space === null) return 'enough';
     const { freeBytes, totalBytes } = this.#space;
     const shortBytes = Math.min(SHORT_BYTES, totalBytes * SHORT_SHARE);
-    const leftBytes = freeBytes - this.#writtenBytes * WRITTEN_PER_BYTE;
+    const leftBytes = freeBytes - this.#writtenBytes;
     if (leftBytes >= shortBytes) return 'enough';
     return leftBytes >= shortBytes * GONE_SHARE ? 'short' : 'gone';
   }
@@ -143,9 +143,9 @@ export class Gauges {
     this.#wasShort = shortage !== null;
   }
 
-  /** Accounts for bytes queued for the disk. */
-  noteWritten(sizeBytes: number): void {
-    this.#writtenBytes += sizeBytes;
+  /** Accounts for bytes queued for the disk. Those of an extent are written only once. */
+  noteWritten(sizeBytes: number, isExtent = false): void {
+    this.#writtenBytes += isExtent ? sizeBytes : sizeBytes * WRITTEN_PER_BYTE;
   }
 
   /** Takes a sample. On failure the last one is kept; writes will detect a disk that is really gone. */

@@ -13,8 +13,9 @@
  * 3. Nothing stays queued longer than PAUSE_MS plus one write and the work that `whileIdle` runs.
  * 4. After a failure, nothing more is written and no callback runs.
  */
-import type { KvOp, KvStore, Timer, Timers } from '../../src/env/env.ts';
+import type { Timer, Timers } from '../../src/env/env.ts';
 import { KIB, MIB } from '../../src/base/limits.ts';
+import type { StoreOp } from '../core/api/rows.ts';
 
 /** The size limit of one store batch. Larger ones would delay the writes behind them. */
 const MAX_BATCH_BYTES = 1 * MIB;
@@ -23,8 +24,12 @@ const PAUSE_MS = 100;
 /** A queue of this size is written without the delay. */
 const URGENT_BYTES = 256 * KIB;
 
+export interface WrittenStore {
+  batch(ops: readonly StoreOp[], options: { readonly sync: boolean }): Promise<void>;
+}
+
 interface Waiting {
-  readonly ops: readonly KvOp[];
+  readonly ops: readonly StoreOp[];
   readonly sizeBytes: number;
   readonly whenWritten: (() => void) | null;
   /** A task to run in place of `ops`. */
@@ -32,7 +37,7 @@ interface Waiting {
 }
 
 export class StoreWriter {
-  readonly #store: Pick<KvStore, 'batch'>;
+  readonly #store: WrittenStore;
   readonly #timers: Timers;
   readonly #onFatal: (error: Error) => void;
   #queue: Waiting[] = [];
@@ -45,7 +50,7 @@ export class StoreWriter {
   #timer: Timer | null = null;
   #hasFailed = false;
 
-  constructor(store: Pick<KvStore, 'batch'>, timers: Timers, onFatal: (error: Error) => void) {
+  constructor(store: WrittenStore, timers: Timers, onFatal: (error: Error) => void) {
     this.#store = store;
     this.#timers = timers;
     this.#onFatal = onFatal;
@@ -55,7 +60,7 @@ export class StoreWriter {
     return this.#queuedBytes;
   }
 
-  put(ops: readonly KvOp[], whenWritten: (() => void) | null = null): void {
+  put(ops: readonly StoreOp[], whenWritten: (() => void) | null = null): void {
     if (ops.length > 0 || whenWritten !== null)
       this.#add({ ops, sizeBytes: sizeOf(ops), whenWritten, work: null });
   }
@@ -148,8 +153,12 @@ export class StoreWriter {
   }
 }
 
-export function sizeOf(ops: readonly KvOp[]): number {
+/** Leaves out the bodies of rows, which go to files and not to LevelDB. */
+export function sizeOf(ops: readonly StoreOp[]): number {
   let sizeBytes = 0;
-  for (const op of ops) sizeBytes += op.key.length + (op.type === 'put' ? op.value.length : 0);
+  for (const op of ops) {
+    sizeBytes += op.key.length;
+    if (op.type !== 'del') sizeBytes += op.type === 'put' ? op.value.length : op.rows.table.length;
+  }
   return sizeBytes;
 }

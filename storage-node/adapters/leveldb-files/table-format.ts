@@ -13,7 +13,7 @@
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import { ByteReader, formatFault } from './byte-reader.ts';
 import { maskedCrc32c } from './crc32c.ts';
-import { uncompressSnappy } from './snappy.ts';
+import { uncompressSnappy } from '../../../src/base/snappy.ts';
 import { KEY_TRAILER_BYTES } from './version-edits.ts';
 import type { StoredEntry } from './write-batch.ts';
 

@@ -2,20 +2,18 @@
  * The directory of a store's value files (format.ts). It reads values and lists, and deletes files. Lost bytes are
  * read as zeros, which every reader treats as damage.
  */
-import { existsSync, readSync } from 'node:fs';
-import { type FileHandle, readdir, rm, stat } from 'node:fs/promises';
+import { existsSync } from 'node:fs';
+import { readdir, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fileError } from '../../../src/adapters/file-errors.ts';
 import { KIB } from '../../../src/base/limits.ts';
 import { SECTOR_BYTES } from '../journal-disk.ts';
 import { decodeList, LIST_HEAD_BYTES, type Listed, listBytesOf, type Place } from './format.ts';
-import { OpenFiles } from './open-files.ts';
+import { FileReader } from '../file-reader.ts';
 import { type DiskThreads, SHARED_THREADS } from '../disk-isolation.ts';
 
 /** One read may skip this much between two values, because a second read costs more than the copy. */
 const MAX_GAP_BYTES = 32 * KIB;
-/** A small read blocks the event loop while such reads are this fast on average, because a thread costs more. */
-const BLOCKING = { bytes: 16 * KIB, meanMs: 0.2, outlierMs: 2, probeEvery: 64, meanOver: 16 };
 const NAME = /^(\d+)\.values$/;
 /** The most files that are open for reading. */
 export const MAX_OPEN_FILES = 128;
@@ -37,13 +35,10 @@ interface Run {
 export class BlockFiles {
   readonly #directory: string;
   readonly #sizes = new Map<number, number>();
-  readonly #open = new OpenFiles(MAX_OPEN_FILES);
-  readonly #threads: DiskThreads;
-  #blockingMs = 0;
-  #smallReads = 0;
+  readonly #reader: FileReader;
 
   private constructor(directory: string, threads: DiskThreads) {
-    this.#threads = threads;
+    this.#reader = new FileReader(MAX_OPEN_FILES, threads);
     this.#directory = directory;
   }
 
@@ -121,46 +116,21 @@ export class BlockFiles {
 
   async remove(file: number): Promise<void> {
     this.#sizes.delete(file);
-    await this.#open.close(this.pathOf(file));
+    await this.#reader.open.close(this.pathOf(file));
     await rm(this.pathOf(file), { force: true });
   }
 
   close(): Promise<void> {
-    return this.#open.closeAll();
+    return this.#reader.open.closeAll();
   }
 
   /** Returns null after an I/O error, which may pass. */
   async #readAt(file: number, offset: number, length: number): Promise<Buffer | null> {
-    const bytes = Buffer.allocUnsafeSlow(length);
-    if (!this.#sizes.has(file)) return bytes.fill(0);
-    try {
-      const bytesRead = await this.#open.use(this.pathOf(file), async (handle) =>
-        this.#mayBlock(length)
-          ? this.#readBlocking(handle, bytes, offset)
-          : (await this.#threads.limitRead(() => handle.read(bytes, 0, length, offset))).bytesRead,
-      );
-      // A read that had to wait may have opened the file during its removal, and would keep its space in use.
-      if (!this.#sizes.has(file)) await this.#open.close(this.pathOf(file));
-      return bytes.fill(0, bytesRead);
-    } catch (cause) {
-      const { code } = cause as NodeJS.ErrnoException;
-      if (code === 'ENOENT') return bytes.fill(0);
-      if (code === 'EIO') return null;
-      throw fileError('reading the store failed', this.#directory, cause);
-    }
-  }
-
-  #mayBlock(length: number): boolean {
-    if (!this.#threads.mayBlock || length > BLOCKING.bytes) return false;
-    return this.#blockingMs <= BLOCKING.meanMs || ++this.#smallReads % BLOCKING.probeEvery === 0;
-  }
-
-  #readBlocking({ fd }: FileHandle, bytes: Buffer, offset: number): number {
-    const startMs = performance.now();
-    const bytesRead = readSync(fd, bytes, 0, bytes.length, offset);
-    const tookMs = Math.min(performance.now() - startMs, BLOCKING.outlierMs);
-    this.#blockingMs += (tookMs - this.#blockingMs) / BLOCKING.meanOver;
-    return bytesRead;
+    if (!this.#sizes.has(file)) return Buffer.alloc(length);
+    const bytes = await this.#reader.read(this.pathOf(file), offset, length);
+    // A read that had to wait may have opened the file during its removal, and would keep its space in use.
+    if (!this.#sizes.has(file)) await this.#reader.open.close(this.pathOf(file));
+    return bytes;
   }
 }
 

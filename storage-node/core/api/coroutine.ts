@@ -8,16 +8,17 @@
  */
 import { assert } from '../../../src/base/assert.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
-import type { KvEntries, KvEntry, KvOp, KvRange } from '../../../src/env/env.ts';
+import type { KvEntries, KvEntry, KvRange } from '../../../src/env/env.ts';
 import type { NodeId } from '../../../src/log/lsn.ts';
 import type { CoreEffect, PeerReply, PeerRequest, Token } from './effects.ts';
 import { restOf } from './keys.ts';
+import type { StoreOp, StoreRange } from './rows.ts';
 
 export type Wait =
-  | { readonly kind: 'query'; readonly queries: readonly KvRange[]; readonly isOfWritten: boolean }
+  | { readonly kind: 'query'; readonly queries: readonly StoreRange[]; readonly isOfWritten: boolean }
   /** With `isBehindDisk`, the pause lasts until all earlier persists are durable. */
   | { readonly kind: 'pause'; readonly isBehindDisk: boolean; readonly givesWay: boolean }
-  | { readonly kind: 'write'; readonly ops: readonly KvOp[]; readonly isDurable: boolean }
+  | { readonly kind: 'write'; readonly ops: readonly StoreOp[]; readonly isDurable: boolean }
   /** With `isBehindDisk`, the call waits for earlier persists. Calls that report local state need this. */
   | {
       readonly kind: 'call';
@@ -43,7 +44,7 @@ interface ReadOptions {
 
 /** Reads several ranges in one query and returns the results in the same order. */
 export function* readRanges(
-  ranges: readonly KvRange[],
+  ranges: readonly StoreRange[],
   { isOfWritten = false }: ReadOptions = {},
 ): Coroutine<readonly KvEntries[]> {
   if (ranges.length === 0) return [];
@@ -55,7 +56,7 @@ export function* readRanges(
   return reply.results;
 }
 
-export function* readRange(range: KvRange, options?: ReadOptions): Coroutine<KvEntries> {
+export function* readRange(range: StoreRange, options?: ReadOptions): Coroutine<KvEntries> {
   return (yield* readRanges([range], options))[0] as KvEntries;
 }
 
@@ -97,7 +98,7 @@ export interface Portion {
  * `enoughBytes`. Also returns the rest of the range.
  */
 export function* readPortion(
-  range: KvRange,
+  range: StoreRange,
   limit: number,
   enoughBytes = Number.POSITIVE_INFINITY,
 ): Coroutine<Portion> {
@@ -107,14 +108,14 @@ export function* readPortion(
 }
 
 /** Writes an atomic, unjournaled background batch. It is in the store when the coroutine resumes. */
-export function* writeStore(ops: readonly KvOp[]): Coroutine<void> {
+export function* writeStore(ops: readonly StoreOp[]): Coroutine<void> {
   if (ops.length === 0) return;
   const reply = yield { kind: 'write', ops, isDurable: false };
   assert(reply.kind === 'written', 'a write must resume with its completion');
 }
 
 /** Like `writeStore`, but also flushes: on return, this write and all earlier ones survive a crash. */
-export function* writeStoreDurably(ops: readonly KvOp[]): Coroutine<void> {
+export function* writeStoreDurably(ops: readonly StoreOp[]): Coroutine<void> {
   const reply = yield { kind: 'write', ops, isDurable: true };
   assert(reply.kind === 'written', 'a write must resume with its completion');
 }

@@ -6,10 +6,11 @@
  * All durability rests on one rule: a reply that promises something is listed in `whenDurable` of the
  * `persist` that makes it true, so it cannot overtake the write (as in etcd-io/raft's async storage writes).
  */
-import type { KvEntries, KvOp, KvRange } from '../../../src/env/env.ts';
+import type { KvEntries, KvRange } from '../../../src/env/env.ts';
 import type { NodeId } from '../../../src/log/lsn.ts';
 import type { StorageNodeMethod, StorageNodeMethods, UnaryMethod } from '../../../src/messages/methods.ts';
 import type { ClusterNode } from '../../../src/register/values.ts';
+import type { StoreOp, StoreRange } from './rows.ts';
 
 /** Identifies the request that a reply belongs to. The driver assigns it; it is opaque to the core. */
 export type ReplyTo = number;
@@ -56,7 +57,7 @@ export type CoreEffect =
    */
   | {
       readonly kind: 'write';
-      readonly ops: readonly KvOp[];
+      readonly ops: readonly StoreOp[];
       readonly token: Token;
       readonly isDurable: boolean;
     }
@@ -67,7 +68,7 @@ export type CoreEffect =
   | {
       readonly kind: 'query';
       readonly token: Token;
-      readonly queries: readonly KvRange[];
+      readonly queries: readonly StoreRange[];
       readonly isOfWritten: boolean;
     }
   /**

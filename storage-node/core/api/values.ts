@@ -17,9 +17,14 @@ import { TidemarkError } from '../../../src/base/errors.ts';
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import { MsgpackReader } from '../../../src/base/msgpack-reader.ts';
 import { packStrict, unpackStrict } from '../../../src/base/strict-msgpack.ts';
+import { type Snappy, softSnappy } from '../../../src/base/snappy.ts';
 import type { Epoch } from '../../../src/log/epoch.ts';
 import { type Lsn, NO_LSN, type PageNumber } from '../../../src/log/lsn.ts';
+import { ImageCodec, isPacked } from '../../../src/log/packed-images.ts';
 import type { PageCursor } from '../../../src/messages/pages.ts';
+import { getLsn } from './key-bytes.ts';
+import { PAGE_VERSION_BYTES } from './keys.ts';
+import { decodeRecordEntry, encodeRecordEntry, isRecordEntry } from './rows.ts';
 
 const BUNDLE_FORMAT: Format = { what: 'page bundle', tag: 0x41, version: 1 };
 const IMAGE_FORMAT: Format = { what: 'page image', tag: 0x42, version: 1 };
@@ -61,6 +66,7 @@ interface PageImage {
   readonly prevLsn: Lsn;
   /** Delta bytes since the last kept image or image record, up to this image. It is 0 if this is one. */
   readonly sinceKeptBytes: number;
+  /** An image record may be packed. */
   readonly data: Uint8Array;
 }
 
@@ -124,11 +130,13 @@ export interface HydrationProgress {
 }
 
 export class ValueCodec {
+  readonly images: ImageCodec;
   #shared = new ArrayBuffer(0);
   #usedBytes = 0;
   readonly #crc32: Crc32;
 
-  constructor(crc32: Crc32) {
+  constructor(crc32: Crc32, snappy: Snappy = softSnappy) {
+    this.images = new ImageCodec(snappy);
     this.#crc32 = crc32;
   }
 
@@ -143,6 +151,10 @@ export class ValueCodec {
   }
 
   decodeBundle(key: Uint8Array, value: Uint8Array): Bundle {
+    if (isRecordEntry(value)) {
+      const { prevLsn, body } = decodeRecordEntry(key, value, this.#crc32);
+      return { prevLsn, records: [{ lsn: getLsn(key, key.length - PAGE_VERSION_BYTES), body }] };
+    }
     const fields = arrayField(openEnvelope(BUNDLE_FORMAT, value, this.#boundTo(key)), BUNDLE_FORMAT);
     if (fields.length < 3 || fields.length % 2 !== 1) throw malformed(BUNDLE_FORMAT);
     const records: { lsn: Lsn; body: Uint8Array }[] = [];
@@ -157,6 +169,7 @@ export class ValueCodec {
   }
 
   encodeImage(key: Uint8Array, image: PageImage): Uint8Array {
+    if (isPacked(image.data)) return encodeRecordEntry(key, image.prevLsn, image.data, this.#crc32);
     const flags = (image.isRecord ? IS_RECORD : 0) | (image.isKept ? IS_KEPT : 0);
     // The page is left out of the packing, and copied once, behind a header for its length.
     const head = packStrict([flags, image.prevLsn, image.sinceKeptBytes, 0], ENVELOPE_BYTES);
@@ -211,6 +224,11 @@ export class ValueCodec {
   }
 
   decodeImage(key: Uint8Array, value: Uint8Array): PageImage {
+    if (isRecordEntry(value)) {
+      const { prevLsn, body } = decodeRecordEntry(key, value, this.#crc32);
+      if (body.length !== PAGE_SIZE_BYTES && !isPacked(body)) throw malformed(IMAGE_FORMAT);
+      return { isRecord: true, isKept: true, prevLsn, sinceKeptBytes: 0, data: body };
+    }
     if (value[0] === ZERO_IMAGE_FORMAT.version) {
       const [prev] = arrayField(openEnvelope(ZERO_IMAGE_FORMAT, value, this.#boundTo(key)), IMAGE_FORMAT);
       const prevLsn = numberField(prev, IMAGE_FORMAT) as Lsn;

@@ -20,7 +20,6 @@
  * 4. During the copy, the segment does not coalesce, collect or serve reads.
  */
 import { TidemarkError, isTidemarkError } from '../../../src/base/errors.ts';
-import type { KvOp } from '../../../src/env/env.ts';
 import { type Lsn, NO_LSN, type NodeId, type PageNumber } from '../../../src/log/lsn.ts';
 import type { PullPagesReply } from '../../../src/messages/pages.ts';
 import { decodeRetention } from '../../../src/register/codec.ts';
@@ -28,6 +27,7 @@ import { neededBaseOf } from './bases.ts';
 import type { NodeContext } from '../segment/context.ts';
 import type { Hydration } from '../segment/hydration-state.ts';
 import { COMMIT_INDEX } from '../api/keys.ts';
+import type { StoreOp } from '../api/rows.ts';
 import { adoptManifest, freshHydrationId, keepBases } from './membership.ts';
 import { gossipPeers } from './gossip-needs.ts';
 import { PageBatch } from '../pages/page-batch.ts';
@@ -131,9 +131,8 @@ function* copyNext(
 
   const first = (pg * manifest.pgPages + 1) as PageNumber;
   const scope = { first, last: COMMIT_INDEX, throughLsn: reply.throughLsn };
-  const batch = new PageBatch(ctx.values, segment, manifest, scope, hydration.cursor);
-  for (const entry of reply.entries) batch.take(entry);
-  batch.end(reply.cursor);
+  const batch = new PageBatch(ctx, segment, manifest, scope, hydration.cursor);
+  batch.take(reply);
   const ops = [...(yield* batch.replaced()), ...batch.ops];
   if (segment.hydration !== hydration) return 0;
   const highestPage = Math.max(hydration.highestPage, batch.highestPage);
@@ -195,7 +194,7 @@ function* finish(
   ctx: NodeContext,
   segment: Segment,
   hydration: Hydration,
-  ops: KvOp[],
+  ops: StoreOp[],
   highestPage: number,
 ): Coroutine<void> {
   const { keys } = segment;

@@ -49,8 +49,9 @@ export function changeOps(
   segment: Segment,
   round: { readonly fromLsn: Lsn; readonly endLsn: Lsn },
   pages: ReadonlyMap<PageNumber, PageStretch>,
+  ofRows: readonly PageSpan[] = [],
 ): KvOp[] {
-  const spans: PageSpan[] = [];
+  const spans = [...ofRows];
   for (const [page, { length, firstLsn, lastLsn }] of pages) {
     if (length > 0) spans.push({ page, firstLsn, lastLsn });
   }

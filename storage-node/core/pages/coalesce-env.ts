@@ -1,4 +1,5 @@
 /** The environment of background work on pages, and its handling of unreadable pages. */
+import type { Crc32 } from '../../../src/base/crc32.ts';
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import type { Lsn, PageNumber } from '../../../src/log/lsn.ts';
 import type { Run } from '../../../src/log/run.ts';
@@ -9,6 +10,7 @@ import { type Level, levelsOf, PageDamage, type PageReadEnv } from './page-read.
 export interface CoalesceEnv extends PageReadEnv {
   /** The level at which the node operates (src/level/levels.ts). */
   readonly level: number;
+  readonly crc32: Crc32;
   readonly segments: Pick<SegmentTable, 'kept'>;
   markPagesSuspect(segment: Segment, first: PageNumber, last: PageNumber, why: string): void;
 }

@@ -17,6 +17,7 @@ import {
   historyRecordBytes,
 } from '../../../src/log/history-records.ts';
 import { type Lsn, NO_LSN, type PageNumber } from '../../../src/log/lsn.ts';
+import type { ImageCodec } from '../../../src/log/packed-images.ts';
 import type { PullHistoryRequest } from '../../../src/messages/history.ts';
 import { runById } from '../../../src/timeline/visibility.ts';
 import {
@@ -47,14 +48,18 @@ class RecordRange {
   throughLsn: Lsn;
   sizeBytes = 0;
   readonly #records: HistoryRecord[] = [];
+  readonly #images: ImageCodec;
 
-  constructor(afterLsn: Lsn, throughLsn: Lsn) {
+  constructor(afterLsn: Lsn, throughLsn: Lsn, images: ImageCodec) {
+    this.#images = images;
     this.afterLsn = afterLsn;
     this.throughLsn = throughLsn;
   }
 
-  add(record: HistoryRecord): void {
-    if (record.lsn <= this.afterLsn || record.lsn > this.throughLsn) return;
+  /** Readers of the history get whole images. */
+  add(stored: HistoryRecord): void {
+    if (stored.lsn <= this.afterLsn || stored.lsn > this.throughLsn) return;
+    const record = this.#images.unpacked(stored);
     this.#records.push(record);
     this.sizeBytes += historyRecordBytes(record);
     if (this.sizeBytes > 2 * MAX_REPLY_BYTES) this.fit();
@@ -85,7 +90,7 @@ export function onPullHistory(ctx: NodeContext, { to, body }: Request<'pullHisto
 function* respond(ctx: NodeContext, segment: Segment, { to, body }: Request<'pullHistory'>): Coroutine<void> {
   try {
     checkComplete(segment, body);
-    const range = new RecordRange(body.afterLsn, body.throughLsn);
+    const range = new RecordRange(body.afterLsn, body.throughLsn, ctx.values.images);
     const records =
       body.afterLsn >= segment.coalesced
         ? fromMemory(segment, range)

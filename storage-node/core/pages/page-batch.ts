@@ -7,16 +7,21 @@
  *    or below the copy's LSN.
  * 2. Nothing is deleted before its replacement arrives: both are in one batch.
  */
+import type { Crc32 } from '../../../src/base/crc32.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import type { KvOp, KvRange } from '../../../src/env/env.ts';
 import { type Lsn, NO_LSN, type PageNumber, pgOfPage } from '../../../src/log/lsn.ts';
-import type { PageCursor, PageEntry } from '../../../src/messages/pages.ts';
+import { PageRows, rowSeed, verifyBlock } from '../../../src/log/page-rows.ts';
+import type { PageCursor, PageEntry, PullPagesReply } from '../../../src/messages/pages.ts';
 import type { ManifestValue } from '../../../src/register/values.ts';
 import { runOf } from '../../../src/timeline/visibility.ts';
 import { type Coroutine, type Portion, readPortion } from '../api/coroutine.ts';
 import { after, COMMIT_INDEX, compareKeys } from '../api/keys.ts';
+import { RECORD_HEAD_BYTES, type StoreOp } from '../api/rows.ts';
 import { labelOf, type ValueCodec } from '../api/values.ts';
+import type { NodeContext } from '../segment/context.ts';
 import type { Segment } from '../segment/segment.ts';
+import { wideMarks } from './wide-marks.ts';
 
 const NOTHING = new Uint8Array(0);
 /** The number of local entries read per step when looking for entries to replace. */
@@ -30,26 +35,29 @@ export interface CopyScope {
 }
 
 export class PageBatch {
-  readonly ops: KvOp[] = [];
+  readonly ops: StoreOp[] = [];
   bytes = 0;
   highestPage = 0;
   readonly #values: ValueCodec;
+  readonly #crc32: Crc32;
   readonly #segment: Segment;
   readonly #manifest: ManifestValue;
   readonly #scope: CopyScope;
   readonly #cursor: PageCursor | null;
   #before: PageCursor | null;
+  #rows = PageRows.NONE;
   #next: PageCursor | null = null;
 
   /** `cursor` is where the reply continues, or null at the start of the scope. */
   constructor(
-    values: ValueCodec,
+    { values, crc32 }: Pick<NodeContext, 'values' | 'crc32'>,
     segment: Segment,
     manifest: ManifestValue,
     scope: CopyScope,
     cursor: PageCursor | null,
   ) {
     this.#values = values;
+    this.#crc32 = crc32;
     this.#segment = segment;
     this.#manifest = manifest;
     this.#scope = scope;
@@ -57,8 +65,47 @@ export class PageBatch {
     this.#before = cursor;
   }
 
-  /** Verifies an entry and adds it to the batch. Throws if it is invalid. */
-  take(entry: PageEntry): void {
+  /** Verifies the reply and adds it to the batch. Throws if it is invalid. */
+  take({ rows, entries, cursor }: Pick<PullPagesReply, 'rows' | 'entries' | 'cursor'>): void {
+    if (rows !== undefined && rows.length > 0) this.#takeRows(rows, cursor);
+    for (const entry of entries) this.#takeEntry(entry);
+    this.#end(cursor);
+  }
+
+  #takeRows(block: Uint8Array, end: PageCursor | null): void {
+    const { keys, volume, pg, storedPages } = this.#segment;
+    const rows = verifyBlock(block, rowSeed(volume, pg), this.#crc32);
+    const cursorAt = (i: number): PageCursor => ({
+      page: rows.pageAt(i),
+      lsn: rows.lsnAt(i),
+      image: rows.isImageAt(i),
+    });
+    const [first, last] = [cursorAt(0), cursorAt(rows.length - 1)];
+    const areOurs = this.#isOurs(first.page) && this.#isOurs(last.page) && last.page !== COMMIT_INDEX;
+    if (!areOurs || !isBehind(this.#cursor, first) || (end !== null && isBehind(end, last)))
+      throw new TidemarkError(
+        'CORRUPT',
+        `pages ${first.page} to ${last.page} are out of order in a page copy`,
+      );
+    for (let i = 0; i < rows.length; i += 1) {
+      this.#admit(rows.lsnAt(i));
+      storedPages.add(rows.pageAt(i));
+    }
+    this.ops.push({ type: 'rows', key: keys.pagePrefix, rows, sources: [block] }, ...wideMarks(keys, rows));
+    this.bytes += rows.bodyBytes + rows.length * RECORD_HEAD_BYTES;
+    this.highestPage = last.page;
+    this.#rows = rows;
+  }
+
+  /** Returns whether the reply, or the one before it, has history of the page. */
+  #hasHistory(page: PageNumber): boolean {
+    if (this.#before?.page === page) return true;
+    const { keys } = this.#segment;
+    const at = this.#rows.indexFrom(keys.bundle(page, NO_LSN), keys.pagePrefix.length);
+    return at < this.#rows.length && this.#rows.pageAt(at) === page;
+  }
+
+  #takeEntry(entry: PageEntry): void {
     const { page, lsn, image, value } = entry;
     const { keys } = this.#segment;
     const key = this.#keyOf(entry);
@@ -76,7 +123,7 @@ export class PageBatch {
       label = labelOf({ isRecord, isKept });
       this.#admit(lsn);
       // The page's earlier history may be collectable once the GC horizon passes this image.
-      if ((isRecord || isKept) && this.#before?.page === page)
+      if ((isRecord || isKept) && this.#hasHistory(page))
         this.ops.push({ type: 'put', key: keys.garbage(lsn, page), value: NOTHING });
     } else {
       const { records } = this.#values.decodeBundle(key, value);
@@ -95,7 +142,7 @@ export class PageBatch {
   }
 
   /** Records the reply's end cursor, which must be at or after its last entry. */
-  end(cursor: PageCursor | null): void {
+  #end(cursor: PageCursor | null): void {
     const last = this.#before;
     const isOnward = cursor === null || isBehind(this.#cursor, cursor);
     const coversAll = cursor === null || last === null || last === this.#cursor || !isBehind(cursor, last);

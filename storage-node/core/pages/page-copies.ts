@@ -10,6 +10,8 @@
  * remove only what no pin and no read point at or above the GC horizon needs. Every reply carries that
  * horizon, and the requester adopts it before it serves anything.
  *
+ * Rows travel in one block beside the ordinary entries, and both end at the reply's cursor.
+ *
  * The commit index (commit-index.ts) follows the last page, under a page number that no real page has.
  *
  * Invariants
@@ -17,10 +19,13 @@
  *    a source until they are finished.
  * 2. Every entry sent has passed its checksum. Damage ends the reply and is never propagated.
  */
+import type { Crc32 } from '../../../src/base/crc32.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { type Lsn, NO_LSN, type PageNumber } from '../../../src/log/lsn.ts';
+import { blockOf, rowSeed, rowsOfBlock } from '../../../src/log/page-rows.ts';
 import type { PageCursor, PageEntry, PullPagesRequest } from '../../../src/messages/pages.ts';
 import type { NodeContext, Request } from '../segment/context.ts';
+import type { KeyRange } from '../api/effects.ts';
 import { BUNDLE, COMMIT_INDEX, IMAGE, type SegmentKeys, after, parsePageKey } from '../api/keys.ts';
 import { PageDamage, decodedFor } from './page-read.ts';
 import { type Entries, type Coroutine, readRange } from '../api/coroutine.ts';
@@ -33,6 +38,8 @@ const EMPTY = new Uint8Array(0);
 const MAX_REPLY_BYTES = 900 * 1024;
 /** A larger bundle is sent in parts, each of which is a valid bundle. */
 const MAX_PART_BYTES = 256 * 1024;
+/** Rows take at most this share of a reply, because its first entry is added whatever its size. */
+const ROWS_SHARE = 3 / 4;
 /** The number of entries read per query. Each is an image or a bundle of a whole round. */
 const ENTRIES_PER_QUERY = 32;
 /** The most queries per reply, so that pages with nothing to send cannot delay it for long. */
@@ -62,13 +69,18 @@ function* respond(ctx: NodeContext, segment: Segment, { to, body }: Request<'pul
     const range = rangeOf(segment, body);
     const throughLsn = checkSource(segment, body.throughLsn, range);
     checkSource(segment, body.atLeastLsn, range);
-    const copy = new Copy(ctx.values, segment, throughLsn, Math.min(body.maxBytes, MAX_REPLY_BYTES));
+    const copy = new Copy(ctx, segment, throughLsn, Math.min(body.maxBytes, MAX_REPLY_BYTES));
+    const { repairs } = segment.suspectPages;
     const cursor = yield* copy.read(range, body.cursor);
+    // A repair can turn entries into rows between the queries for the two.
+    if (segment.suspectPages.repairs !== repairs)
+      throw new TidemarkError('QUARANTINED', `pages of ${segment.name} were repaired during the copy`);
     checkSource(segment, throughLsn, range);
     ctx.reply(to, {
       method: 'pullPages',
       body: {
         entries: copy.entries,
+        ...(copy.block !== null && { rows: copy.block }),
         cursor,
         throughLsn,
         highestPage: segment.storedPages.highest,
@@ -128,7 +140,9 @@ function rangeOf(segment: Segment, { firstPage, lastPage, pg }: PullPagesRequest
 /** Builds one reply. */
 class Copy {
   readonly entries: PageEntry[] = [];
+  block: Uint8Array | null = null;
   readonly #values: ValueCodec;
+  readonly #crc32: Crc32;
   readonly #segment: Segment;
   readonly #keys: SegmentKeys;
   readonly #throughLsn: Lsn;
@@ -137,8 +151,9 @@ class Copy {
   /** The LSN of the last record in the last entry added. */
   #lastLsn: Lsn = NO_LSN;
 
-  constructor(values: ValueCodec, segment: Segment, throughLsn: Lsn, maxBytes: number) {
+  constructor({ values, crc32 }: NodeContext, segment: Segment, throughLsn: Lsn, maxBytes: number) {
     this.#values = values;
+    this.#crc32 = crc32;
     this.#segment = segment;
     this.#keys = segment.keys;
     this.#throughLsn = throughLsn;
@@ -155,7 +170,44 @@ class Copy {
   }
 
   *#readPages(range: PageRange, cursor: PageCursor | null): Coroutine<PageCursor | null> {
-    const { gte: from, lt } = this.#keys.pagesBetween(range.first, range.last);
+    const all = this.#keys.pagesBetween(range.first, range.last);
+    const gte = cursor === null ? all.gte : after(this.#keyOf(cursor));
+    const enoughBytes = this.#maxBytes * ROWS_SHARE;
+    const blocks = yield* readRange({ gte, lt: all.lt, rows: 'only', enoughBytes });
+    const [block] = blocks;
+    if (block === undefined) return yield* this.#readEntries(all, cursor);
+    this.#bytes += block.value.length;
+    const lt = blocks.hasEnded ? all.lt : after(block.key);
+    const next = yield* this.#readEntries({ gte: all.gte, lt }, cursor);
+    this.#takeRows(block.value, next);
+    if (next !== null || blocks.hasEnded) return next;
+    const { page, lsn, kind } = parsePageKey(block.key);
+    return lsn > this.#throughLsn
+      ? { page, lsn: MAX_LSN, image: true }
+      : { page, lsn, image: kind === IMAGE };
+  }
+
+  /** Keeps the block's rows up to `end`, or all of them if that is null, and verifies them. */
+  #takeRows(block: Uint8Array, end: PageCursor | null): void {
+    const all = rowsOfBlock(block);
+    const count =
+      end === null ? all.length : all.indexFrom(after(this.#keyOf(end)), this.#keys.pagePrefix.length);
+    const rows = all.filter((i) => i < count && all.lsnAt(i) <= this.#throughLsn);
+    const seed = rowSeed(this.#segment.volume, this.#segment.pg);
+    for (let i = 0; i < rows.length; i += 1) {
+      if (rows.isIntactAt(i, block, seed, this.#crc32)) continue;
+      const page = rows.pageAt(i);
+      throw new PageDamage(
+        [this.#segment],
+        page,
+        `page ${page} of ${this.#segment.name}: its row fails its checksum`,
+      );
+    }
+    if (rows.length === all.length) this.block = block;
+    else if (rows.length > 0) this.block = blockOf(rows, (i) => rows.bodyAt(i, block)).bytes;
+  }
+
+  *#readEntries({ gte: from, lt }: KeyRange, cursor: PageCursor | null): Coroutine<PageCursor | null> {
     let position = cursor;
     if (cursor !== null) {
       if (!(yield* this.#rest(cursor))) return this.#end();
@@ -163,7 +215,7 @@ class Copy {
     }
     for (let queries = 0; queries < MAX_QUERIES; queries += 1) {
       const gte = position === null ? from : after(this.#keyOf(position));
-      const some = yield* readRange({ gte, lt, limit: ENTRIES_PER_QUERY });
+      const some = yield* readRange({ gte, lt, rows: 'none', limit: ENTRIES_PER_QUERY });
       for (const entry of some) {
         const { page, lsn } = parsePageKey(entry.key);
         const count = this.entries.length;
@@ -205,6 +257,7 @@ class Copy {
     const [entry] = yield* readRange({
       gte: this.#keys.bundle(page, NO_LSN),
       lt: after(this.#keyOf(cursor)),
+      rows: 'none',
       reverse: true,
       limit: 1,
     });

@@ -8,6 +8,7 @@ import type { Run } from '../../../src/log/run.ts';
 import { isVisible, visiblePath } from '../../../src/timeline/visibility.ts';
 import { BUNDLE, parsePageKey } from '../api/keys.ts';
 import { type Entries, type Coroutine, readRanges } from '../api/coroutine.ts';
+import { RECORD_HEAD_BYTES } from '../api/rows.ts';
 import { IMAGE_LABELS } from '../api/values.ts';
 import type { PageHead } from '../segment/page-memory.ts';
 import type { Segment } from '../segment/segment.ts';
@@ -22,6 +23,16 @@ export const NO_HEAD: PageHead = {
   thinnableImageLsn: null,
 };
 
+/** Returns whether the page has no stored history, or one that a repair is going to replace. */
+export function isNewPage({ storedPages, suspectPages }: Segment, page: PageNumber, upToLsn: Lsn): boolean {
+  return (
+    upToLsn === NO_LSN ||
+    page > storedPages.highest ||
+    suspectPages.covers(page) ||
+    !storedPages.mayHold(page)
+  );
+}
+
 /** Returns the stored head of each page. */
 export function* findHeads(
   env: CoalesceEnv,
@@ -32,13 +43,8 @@ export function* findHeads(
 ): Coroutine<Map<PageNumber, PageHead>> {
   const heads = new Map<PageNumber, PageHead>();
   const unknown: PageNumber[] = [];
-  const isNew = (page: PageNumber): boolean =>
-    upToLsn === NO_LSN ||
-    page > segment.storedPages.highest ||
-    segment.suspectPages.covers(page) ||
-    !segment.storedPages.mayHold(page);
   for (const page of pages) {
-    const head = segment.chains.heads.get(page) ?? (isNew(page) ? NO_HEAD : null);
+    const head = segment.chains.heads.get(page) ?? (isNewPage(segment, page, upToLsn) ? NO_HEAD : null);
     if (head === null) unknown.push(page);
     else heads.set(page, head);
   }
@@ -94,6 +100,12 @@ function headFrom(
   let sinceKeptBytes = 0;
   for (const [index, { key, value, omitted }] of entries.entries()) {
     const { lsn, kind } = parsePageKey(key);
+    if (kind === BUNDLE && omitted?.isRow === true) {
+      newestLsn = Math.max(newestLsn, lsn) as Lsn;
+      sinceKeptBytes += omitted.sizeBytes - RECORD_HEAD_BYTES;
+      if (isVisible(path, segment.volume, lsn)) chainRecords += 1;
+      continue;
+    }
     if (kind === BUNDLE) {
       for (const record of env.values.decodeBundle(key, value).records.toReversed()) {
         if (record.lsn > upToLsn) continue;

@@ -83,9 +83,8 @@ function* copyFrom(
     learnFromSource(ctx, segment, peer, reply);
     const manifest = segment.manifest?.value;
     if (manifest === undefined) throw new TidemarkError('BEHIND', `${segment.name} no longer has a manifest`);
-    const batch = new PageBatch(ctx.values, segment, manifest, scope, cursor);
-    for (const entry of reply.entries) batch.take(entry);
-    batch.end(reply.cursor);
+    const batch = new PageBatch(ctx, segment, manifest, scope, cursor);
+    batch.take(reply);
     // Deletions come first, so that a put of the same key wins.
     yield* writeStore([...(yield* batch.replaced()), ...batch.ops]);
     if (reply.cursor === null) return { first, last };

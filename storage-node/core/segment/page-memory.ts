@@ -100,6 +100,12 @@ export class PageCache {
     if (slot !== undefined && this.#leaving.has(slot)) this.#forget(slot);
   }
 
+  /** Drops the page unless its version includes the record at `lsn`. */
+  dropOlder(segment: string, page: PageNumber, lsn: Lsn): void {
+    const slot = this.#segments.get(segment)?.get(page);
+    if (slot !== undefined && slot.cached.lsn < lsn) this.#forget(slot);
+  }
+
   /** Applies the page's next records, all from `run`. If that fails, drops the entry and returns false. */
   renew(segment: string, page: PageNumber, run: RunId, next: readonly PageRecord[]): boolean {
     const slot = this.#use(segment, page);
@@ -195,6 +201,10 @@ export class PageHeads {
     this.#heads.delete(page);
     this.#heads.set(page, head);
     if (this.#heads.size > this.#maxHeads) this.dropOldest(DROPPED_SHARE);
+  }
+
+  drop(page: PageNumber): void {
+    this.#heads.delete(page);
   }
 
   /** Drops this share of the heads, starting with the one that was stored longest ago. */

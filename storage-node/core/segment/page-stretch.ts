@@ -17,10 +17,13 @@ export class PageStretch {
   /** The empty stretch, for a page that none of the pieces changes. */
   static readonly NONE = new PageStretch([]);
 
-  static byPage(pieces: readonly Piece[]): Map<PageNumber, PageStretch> {
+  /** Leaves out the records at whose positions, counted through all pieces, `skipped` has a 1. */
+  static byPage(pieces: readonly Piece[], skipped: Uint8Array | null = null): Map<PageNumber, PageStretch> {
     const pages = new Map<PageNumber, PageStretch>();
+    let position = 0;
     for (const [piece, { records }] of pieces.entries()) {
       for (let i = 0; i < records.length; i += 1) {
+        if (skipped?.[position++] === 1) continue;
         const page = records.pageAt(i);
         let stretch = pages.get(page);
         if (stretch === undefined) {

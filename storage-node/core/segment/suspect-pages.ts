@@ -22,6 +22,8 @@ export interface PageInterval {
 }
 
 export class SuspectPages {
+  /** Counts the repairs since the start. */
+  repairs = 0;
   readonly #hardStates: Pick<SegmentHardStates, 'put'>;
   #list: PageInterval[] = [];
 
@@ -66,6 +68,7 @@ export class SuspectPages {
 
   /** Clears the suspicion on pages whose whole history has been copied and is durable. */
   settle(first: PageNumber, last: PageNumber): DurableOp {
+    this.repairs += 1;
     this.#remove(first, last);
     return this.#kept();
   }

@@ -6,8 +6,9 @@
  *
  * 1. *Begin.* The hard state marks the segment as incomplete.
  * 2. *Pages.* Each page is sent once, in page order.
- * 3. *Check.* The pages are read back range by range, and flushed. The loader compares them with what it sent,
- *    which also reveals missing pages. All but the last ranges may be read back while the load goes on.
+ * 3. *Check.* The pages are flushed, and read back range by range. The loader compares them with what it sent,
+ *    which also reveals missing pages. All but the last ranges may be read back while the load goes on. Pages
+ *    that come as rows are verified on arrival, so only their checksums are read back.
  * 4. *Install.* The volume's first manifest is committed and installed. The segment is now complete, like one
  *    that was created empty (take-over.ts).
  *
@@ -20,9 +21,11 @@
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import { MIB, PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import type { KvOp, KvRange } from '../../../src/env/env.ts';
+import { LEVELS } from '../../../src/level/levels.ts';
 import { type Epoch, sameEpoch } from '../../../src/log/epoch.ts';
 import { NO_LSN, type PageNumber } from '../../../src/log/lsn.ts';
 import { digestWith } from '../../../src/log/page-digest.ts';
+import { digestWithRow, rowSeed, rowsOfBlock, verifyBlock } from '../../../src/log/page-rows.ts';
 import type { CheckFillingRequest, FillPagesRequest } from '../../../src/messages/bulk-load.ts';
 import type { Refusal } from '../../../src/messages/refusal.ts';
 import { BULK_LOADED_CONFIG_VERSION, BULK_LOADED_LSN } from '../../../src/register/bulk-loaded.ts';
@@ -36,6 +39,13 @@ import {
 import type { DurableOp } from '../api/effects.ts';
 import { IMAGE, LAST_PAGE, parsePageKey } from '../api/keys.ts';
 import { refusal, refusalOf, refuse, stale } from '../api/refusals.ts';
+import {
+  decodeRecordEntry,
+  RECORD_HEAD_BYTES,
+  type RowsPut,
+  type StoreOp,
+  type StoreRange,
+} from '../api/rows.ts';
 import { labelOf } from '../api/values.ts';
 import { whyDropped } from '../members/drops.ts';
 import { openSegment } from '../members/membership.ts';
@@ -44,6 +54,7 @@ import type { Segment } from '../segment/segment.ts';
 
 /** The number of pages read back in one step. */
 const PAGES_PER_QUERY = 256;
+const ROWS_PER_QUERY = 8_192;
 
 export function onBeginFilling(ctx: NodeContext, { to, body }: Request<'beginFilling'>): void {
   const { volume, pg, epoch } = body;
@@ -69,19 +80,41 @@ export function onBeginFilling(ctx: NodeContext, { to, body }: Request<'beginFil
 
 export function onFillPages(ctx: NodeContext, { to, body }: Request<'fillPages'>): void {
   const segment = beingBulkLoaded(ctx, body);
-  const because = 'code' in segment ? segment : (whyNoSpace(ctx) ?? whyNotTaken(segment, body));
-  if (because !== null || 'code' in segment) {
-    ctx.reply(to, refuse({ method: 'fillPages', body }, because as Refusal, ctx));
-    return;
+  const ops = 'code' in segment ? segment : (whyNoSpace(ctx) ?? opsOf(ctx, segment, body));
+  if ('code' in ops) ctx.reply(to, refuse({ method: 'fillPages', body }, ops, ctx));
+  else ctx.run(write(ctx, segment as Segment, ops, { to, body }));
+}
+
+function opsOf(ctx: NodeContext, segment: Segment, body: FillPagesRequest): readonly StoreOp[] | Refusal {
+  if (segment.bulkLoad.isClosed) return refusal('BAD_REQUEST', `${segment.name} already has all its pages`);
+  if (body.rows === undefined || body.rows.length === 0)
+    return whyNotWhole(body) ?? imagesOf(ctx, segment, body);
+  try {
+    return [rowsOf(ctx, segment, body.rows)];
+  } catch (error) {
+    if (!isTidemarkError(error)) throw error;
+    return refusalOf(error);
   }
-  const ops = imagesOf(ctx, segment, body);
-  ctx.run(write(ctx, segment, ops, { to, body }));
+}
+
+function rowsOf(ctx: NodeContext, segment: Segment, block: Uint8Array): RowsPut {
+  const { volume, pg, keys, storedPages, bulkLoad } = segment;
+  if (ctx.level < LEVELS.extents) throw new TidemarkError('NOT_UPGRADED', 'this node cannot store rows yet');
+  const rows = verifyBlock(block, rowSeed(volume, pg), ctx.crc32);
+  for (let i = 0; i < rows.length; i += 1) {
+    const page = rows.pageAt(i);
+    if (page < 1 || page > LAST_PAGE || rows.lsnAt(i) !== BULK_LOADED_LSN || !rows.isImageAt(i))
+      throw new TidemarkError('BAD_REQUEST', `the row of page ${page} is not the first image of a page`);
+    storedPages.add(page);
+  }
+  bulkLoad.beginWriting(rows.pageAt(rows.length - 1), rows.bodyBytes + rows.length * RECORD_HEAD_BYTES);
+  return { type: 'rows', key: keys.pagePrefix, rows, sources: [block] };
 }
 
 function* write(
   ctx: NodeContext,
   { bulkLoad }: Segment,
-  ops: readonly KvOp[],
+  ops: readonly StoreOp[],
   { to }: Request<'fillPages'>,
 ): Coroutine<void> {
   yield* writeStore(ops);
@@ -147,8 +180,7 @@ function whyNoSpace(ctx: NodeContext): Refusal | null {
     : refusal('DISK_FULL', `the disk of storage node ${ctx.options.nodeId} is nearly full`);
 }
 
-function whyNotTaken({ name, bulkLoad }: Segment, { firstPage, data }: FillPagesRequest): Refusal | null {
-  if (bulkLoad.isClosed) return refusal('BAD_REQUEST', `${name} already has all its pages`);
+function whyNotWhole({ firstPage, data }: FillPagesRequest): Refusal | null {
   const count = data.length / PAGE_SIZE_BYTES;
   const areWhole = count >= 1 && Number.isInteger(count) && firstPage >= 1;
   if (areWhole && firstPage + count - 1 <= LAST_PAGE) return null;
@@ -207,18 +239,33 @@ function* flush(
 function* digestOfStored(
   ctx: NodeContext,
   { keys, name }: Segment,
-  { firstPage, lastPage }: CheckFillingRequest,
+  { firstPage, lastPage, isOfRows = false }: CheckFillingRequest,
 ): Coroutine<number> {
-  let digest = 0;
-  let rest: KvRange | null = keys.pagesBetween(firstPage as PageNumber, lastPage as PageNumber);
+  const range = keys.pagesBetween(firstPage as PageNumber, lastPage as PageNumber);
+  let digest = isOfRows ? yield* digestOfRows(range) : 0;
+  // The store keeps a few rows as ordinary entries.
+  let rest: StoreRange | null = { ...range, rows: 'none' };
   while (rest !== null) {
     const portion: Portion = yield* readPortion(rest, PAGES_PER_QUERY, 1 * MIB);
     for (const { key, value } of portion.entries) {
       const { page, lsn, kind } = parsePageKey(key);
       if (lsn !== BULK_LOADED_LSN || kind !== IMAGE)
         throw new TidemarkError('CORRUPT', `${name} has an unexpected record ${lsn} of page ${page}`);
-      digest = digestWith(ctx.crc32, digest, page, ctx.values.decodeImage(key, value).data);
+      digest = isOfRows
+        ? digestWithRow(digest, decodeRecordEntry(key, value, ctx.crc32).checksum)
+        : digestWith(ctx.crc32, digest, page, ctx.values.decodeImage(key, value).data);
     }
+    rest = portion.rest;
+  }
+  return digest;
+}
+
+function* digestOfRows(range: KvRange): Coroutine<number> {
+  let digest = 0;
+  for (let rest: StoreRange | null = { ...range, rows: 'only', isKeysOnly: true }; rest !== null; ) {
+    const portion: Portion = yield* readPortion(rest, ROWS_PER_QUERY);
+    for (const rows of portion.entries.map(({ value }) => rowsOfBlock(value)))
+      for (let i = 0; i < rows.length; i += 1) digest = digestWithRow(digest, rows.checksumAt(i));
     rest = portion.rest;
   }
   return digest;

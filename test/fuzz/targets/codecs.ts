@@ -4,6 +4,10 @@
  * checksum.
  */
 import { nodeCrc32 } from '../../../src/adapters/crc32.ts';
+import { nodeImages } from '../../../src/adapters/snappy.ts';
+import { softSnappy } from '../../../src/base/snappy.ts';
+import { ImageCodec } from '../../../src/log/packed-images.ts';
+import { blockOf, PageRows, verifyBlock } from '../../../src/log/page-rows.ts';
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import { ENVELOPE_BYTES } from '../../../src/base/envelope.ts';
 import { packStrict, unpackStrict } from '../../../src/base/strict-msgpack.ts';
@@ -64,7 +68,24 @@ const IMAGE_KEY = keys.image(1 as PageNumber, toLsn(7));
 const BUNDLE_KEY = keys.bundle(1 as PageNumber, toLsn(7));
 const ROUND_KEY = keys.round(toLsn(7));
 
+const anyChecksum = (): number => 0;
+
+/** Its checksums are all zero, so that a mutated block gets past them. */
+function rowBlock(random: SeededRandom): Uint8Array {
+  const changes = Array.from({ length: 1 + random.below(3) }, () => nodeImages.packed(pageChange(random)));
+  const rows = PageRows.allocate(changes.length);
+  for (const [i, { kind, body }] of changes.entries())
+    rows.put(i, (i + 1) as PageNumber, toLsn(7), kind === 'image', toLsn(1), body.length);
+  return blockOf(rows, (i) => changes[i]!.body).bytes;
+}
+
 const CODECS: readonly Codec[] = [
+  { sample: rowBlock, decode: (bytes) => verifyBlock(bytes, 0, anyChecksum) },
+  ...[nodeImages, new ImageCodec(softSnappy)].map((images) => ({
+    sample: (random: SeededRandom) =>
+      nodeImages.pack(new Uint8Array(PAGE_BYTES).fill(1, random.below(PAGE_BYTES))),
+    decode: (bytes: Uint8Array) => [images.unpack(bytes), images.unpackAll([bytes, bytes])],
+  })),
   { sample: boxcarBytes, decode: (bytes) => decodeBoxcar(bytes, nodeCrc32), seal: { tag: 0x01 } },
   { sample: (random) => encodeCluster(cluster(random)), decode: decodeCluster, seal: { tag: 0x10 } },
   {

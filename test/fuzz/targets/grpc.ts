@@ -19,6 +19,7 @@ import { TEST_NODES } from '../../support/storage/storage-cluster.ts';
 import { TestVolume } from '../../support/storage/storage-volume.ts';
 import { type WireRequest, wireRequest } from '../requests.ts';
 import type { Target } from '../target.ts';
+import { MemoryExtentDisk } from '../../support/storage/memory-extent-disk.ts';
 
 const RING_BYTES = 4 * 1024 * 1024;
 const CALL_TIMEOUT_MS = 5_000;
@@ -63,6 +64,8 @@ export const grpc: Target = {
 async function startNode() {
   let failure: Error | null = null;
   const parts = await assembleNode({
+    extentDisk: new MemoryExtentDisk(),
+    random: new SeededRandom(1),
     node: {
       nodeId: 'az1-a' as never,
       az: 'az1',

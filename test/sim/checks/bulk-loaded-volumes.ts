@@ -3,15 +3,19 @@
  * appear only when four of the six copies of every protection group have all their pages.
  */
 import type { IncomingRequest, OutgoingReply } from '../../../src/adapters/grpc/server.ts';
+import { nodeImages } from '../../../src/adapters/snappy.ts';
 import type { KvOp } from '../../../src/env/env.ts';
 import type { Epoch } from '../../../src/log/epoch.ts';
 import { type NodeId, type PageNumber, pgOfPage, type VolumeId } from '../../../src/log/lsn.ts';
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
+import { rowsOfBlock } from '../../../src/log/page-rows.ts';
 import { WRITE_QUORUM } from '../../../src/quorum/quorum.ts';
 import { BULK_LOADED_LSN } from '../../../src/register/bulk-loaded.ts';
 import type { ManifestValue } from '../../../src/register/values.ts';
 import { IMAGE, KIND, parseKey, parsePageKey } from '../../../storage-node/core/api/keys.ts';
+import type { ExtentDirectory } from '../../support/storage/memory-extent-disk.ts';
 import type { World } from '../world/world.ts';
+import { rowsOf } from './extents.ts';
 
 export interface BulkLoadedPages {
   readonly volume: VolumeId;
@@ -40,11 +44,14 @@ export class BulkLoadedVolumes {
 
   onExchange(request: IncomingRequest, reply: OutgoingReply): void {
     if (request.method === 'fillPages' && reply.method === 'fillPages' && reply.body.refusal === null) {
-      const { volume, firstPage, data } = request.body;
+      const { volume, firstPage, data, rows: block = data.subarray(0, 0) } = request.body;
       const pages = this.#sent.get(volume) ?? new Map<PageNumber, Uint8Array>();
       this.#sent.set(volume, pages);
       for (let at = 0; at < data.length; at += PAGE_SIZE_BYTES)
         pages.set((firstPage + at / PAGE_SIZE_BYTES) as PageNumber, data.slice(at, at + PAGE_SIZE_BYTES));
+      const rows = rowsOfBlock(block);
+      for (let i = 0; i < rows.length; i += 1)
+        pages.set(rows.pageAt(i), nodeImages.unpack(rows.bodyAt(i, block)));
     }
     if (request.method === 'checkFilling') {
       const { volume, pg, epoch, committedAtMicros } = request.body;
@@ -54,14 +61,20 @@ export class BulkLoadedVolumes {
     }
   }
 
-  onStoreSynced(node: NodeId, ops: readonly KvOp[]): void {
-    for (const { type, key } of ops) {
-      if (type !== 'put' || key[0] !== KIND.page) continue;
-      const { page, lsn, kind } = parsePageKey(key);
-      if (lsn !== BULK_LOADED_LSN || kind !== IMAGE) continue;
+  onStoreSynced(node: NodeId, ops: readonly KvOp[], extents: ExtentDirectory): void {
+    const note = (key: Uint8Array, page: PageNumber): void => {
       const name = `${node} ${parseKey(key)?.volume}`;
-      const pages = this.#kept.get(name) ?? new Set();
-      this.#kept.set(name, pages.add(page));
+      this.#kept.set(name, (this.#kept.get(name) ?? new Set()).add(page));
+    };
+    for (const op of ops) {
+      if (op.type === 'put' && op.key[0] === KIND.map) {
+        const { rows, areIntact } = rowsOf(extents, op);
+        for (let i = 0; i < rows.length; i += 1)
+          if (areIntact[i] && rows.lsnAt(i) === BULK_LOADED_LSN) note(op.key, rows.pageAt(i));
+      }
+      if (op.type !== 'put' || op.key[0] !== KIND.page) continue;
+      const { page, lsn, kind } = parsePageKey(op.key);
+      if (lsn === BULK_LOADED_LSN && kind === IMAGE) note(op.key, page);
     }
   }
 

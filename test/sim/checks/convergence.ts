@@ -3,6 +3,7 @@
  * quarantine, and the pages of all six copies equal a plain replay byte for byte.
  */
 import { Buffer } from 'node:buffer';
+import { nodeImages } from '../../../src/adapters/snappy.ts';
 import type { VolumeId } from '../../../src/log/lsn.ts';
 import { NO_LSN, pgOfPage } from '../../../src/log/lsn.ts';
 import type { ReadPagesReply } from '../../../src/messages/pages.ts';
@@ -33,6 +34,7 @@ export function checkConvergence(world: World, cluster: SimCluster, limitMs: num
     return;
   }
   comparePages(world, cluster, limitMs);
+  for (const node of cluster.nodes) node.checkExtents();
 }
 
 /** Only a primary completes a membership change, so this opens such a volume, as the operator's command does. */
@@ -132,7 +134,10 @@ function comparePages(world: World, cluster: SimCluster, limitMs: number): void 
                 return;
               }
               waiting -= 1;
-              if (page?.lsn !== expected.lsn || Buffer.compare(page.data, expected.data) !== 0)
+              if (
+                page?.lsn !== expected.lsn ||
+                Buffer.compare(nodeImages.unpack(page.data), expected.data) !== 0
+              )
                 world.violate(
                   'divergence',
                   `${member} differs from the replay in page ${expected.page} of ${volume}`,

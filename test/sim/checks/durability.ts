@@ -6,12 +6,14 @@
 import { nodeCrc32 } from '../../../src/adapters/crc32.ts';
 import { ENVELOPE_BYTES } from '../../../src/base/envelope.ts';
 import { isTidemarkError } from '../../../src/base/errors.ts';
-import type { KvOp } from '../../../src/env/env.ts';
+import type { KvEntry, KvOp } from '../../../src/env/env.ts';
 import { decodeBoxcar } from '../../../src/log/codec.ts';
 import type { Lsn, NodeId, PgIndex, VolumeId } from '../../../src/log/lsn.ts';
 import { decodeOps, ENTRY_HEADER_BYTES } from '../../../storage-node/adapters/journal-entry.ts';
 import { KIND } from '../../../storage-node/core/api/keys.ts';
+import type { ExtentDirectory } from '../../support/storage/memory-extent-disk.ts';
 import { textOf } from '../disk/kv.ts';
+import { chunkOf } from './extents.ts';
 
 const PAYLOAD_LENGTH_AT = 40;
 
@@ -27,27 +29,21 @@ export class Durability {
   /** Decoded chunks, cached by key and leading checksum: each chunk reaches six nodes, twice on each. */
   readonly #contents = new Map<string, Content>();
   /** Receives every synced store operation, for checks of data other than records. */
-  onPages: (node: NodeId, ops: readonly KvOp[]) => void = () => undefined;
+  onPages: (node: NodeId, ops: readonly KvOp[], extents: ExtentDirectory) => void = () => undefined;
 
-  onEntrySynced(node: NodeId, entry: Uint8Array): void {
+  onEntrySynced(node: NodeId, entry: Uint8Array, extents: ExtentDirectory): void {
     const view = new DataView(entry.buffer, entry.byteOffset, entry.length);
     const payloadBytes = view.getUint32(PAYLOAD_LENGTH_AT, true);
     const payload = entry.subarray(ENTRY_HEADER_BYTES, ENTRY_HEADER_BYTES + payloadBytes);
     for (const op of decodeOps(payload)) {
-      if (op.kind === 'home' && op.value !== null) this.#note(node, op.key, op.value);
+      if (op.kind === 'home' && op.value !== null)
+        this.#note(node, { key: op.key, value: op.value }, extents);
     }
   }
 
-  onStoreSynced(node: NodeId, ops: readonly KvOp[]): void {
-    this.onPages(node, ops);
-    for (const op of ops) {
-      try {
-        if (op.type === 'put') this.#note(node, op.key, op.value);
-      } catch (error) {
-        // Dividing a store also copies its damaged chunks (seed 415). They put no record on the disk.
-        if (!isTidemarkError(error)) throw error;
-      }
-    }
+  onStoreSynced(node: NodeId, ops: readonly KvOp[], extents: ExtentDirectory): void {
+    this.onPages(node, ops, extents);
+    for (const op of ops) if (op.type === 'put') this.#note(node, op, extents);
   }
 
   /** Counts the `members` that have had the record on disk. */
@@ -58,9 +54,11 @@ export class Durability {
     return count;
   }
 
-  #note(node: NodeId, key: Uint8Array, value: Uint8Array): void {
-    if (key[0] !== KIND.chunk) return;
-    const { segment, lsns } = this.#contentOf(key, value);
+  #note(node: NodeId, entry: KvEntry, extents: ExtentDirectory): void {
+    if (entry.key[0] !== KIND.chunk) return;
+    const content = this.#contentOf(entry.key, chunkOf(extents, entry));
+    if (content === null) return;
+    const { segment, lsns } = content;
     const name = `${node} ${segment}`;
     let held = this.#held.get(name);
     if (held === undefined) {
@@ -70,14 +68,17 @@ export class Durability {
     for (const lsn of lsns) held.add(lsn);
   }
 
-  #contentOf(key: Uint8Array, value: Uint8Array): Content {
+  /** Returns null for a chunk that is damaged or not in its file, and so puts no record on the disk. */
+  #contentOf(key: Uint8Array, value: Uint8Array): Content | null {
     const name = `${textOf(key)} ${value.length} ${textOf(value.subarray(0, ENVELOPE_BYTES))}`;
-    let content = this.#contents.get(name);
-    if (content === undefined) {
-      const { volume, pg, records } = decodeBoxcar(value, nodeCrc32);
-      content = { segment: `${volume}/${pg}`, lsns: records.map(({ lsn }) => lsn) };
-      this.#contents.set(name, content);
+    try {
+      if (!this.#contents.has(name)) {
+        const { volume, pg, records } = decodeBoxcar(value, nodeCrc32);
+        this.#contents.set(name, { segment: `${volume}/${pg}`, lsns: records.map(({ lsn }) => lsn) });
+      }
+    } catch (error) {
+      if (!isTidemarkError(error)) throw error;
     }
-    return content;
+    return this.#contents.get(name) ?? null;
   }
 }

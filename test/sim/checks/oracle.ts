@@ -7,6 +7,7 @@
  * equals the replay of the visible records.
  */
 import { Buffer } from 'node:buffer';
+import { nodeImages } from '../../../src/adapters/snappy.ts';
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import { type Epoch, compareEpochs, formatEpoch, sameEpoch } from '../../../src/log/epoch.ts';
 import { type Lsn, NO_LSN, type PageNumber, pgOfPage, type VolumeId } from '../../../src/log/lsn.ts';
@@ -71,7 +72,7 @@ export class Oracle {
     this.#world = world;
     this.#durability = durability;
     this.filled = new BulkLoadedVolumes(world, (pages) => this.#onBulkLoaded(pages));
-    durability.onPages = (node, ops) => this.filled.onStoreSynced(node, ops);
+    durability.onPages = (node, ops, extents) => this.filled.onStoreSynced(node, ops, extents);
   }
 
   vdlOf(volume: VolumeId): Lsn {
@@ -379,7 +380,8 @@ export class Oracle {
   onShown(point: ReadPoint, version: PageVersion, who: string): void {
     this.readsChecked += 1;
     const expected = this.expected(point, version.page);
-    if (expected.lsn === version.lsn && Buffer.compare(expected.data, version.data) === 0) return;
+    if (expected.lsn === version.lsn && Buffer.compare(expected.data, nodeImages.unpack(version.data)) === 0)
+      return;
     this.#violate(
       'wrong-read',
       `${who}: page ${version.page} of ${point.volume} at run ${point.run}, LSN ${point.lsn} is version ${version.lsn}` +

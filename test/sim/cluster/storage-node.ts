@@ -5,16 +5,21 @@
  */
 import { nodeCrc32 } from '../../../src/adapters/crc32.ts';
 import type { IncomingRequest, OutgoingReply } from '../../../src/adapters/grpc/server.ts';
+import { nodeSnappy } from '../../../src/adapters/snappy.ts';
+import { TidemarkError } from '../../../src/base/errors.ts';
 import type { KvOp } from '../../../src/env/env.ts';
 import type { NodeId } from '../../../src/log/lsn.ts';
 import type { ClusterNode } from '../../../src/register/values.ts';
+import type { ExtentLimits } from '../../../storage-node/adapters/extents/parts.ts';
 import type { StorageNodeCore } from '../../../storage-node/core/node.ts';
 import type { CoreLimits } from '../../../storage-node/core/api/limits.ts';
 import { assembleNode } from '../../../storage-node/driver/assemble.ts';
 import { DividedStore } from '../../../storage-node/driver/divided-store.ts';
+import { ExtentDirectory, MemoryExtentDisk } from '../../support/storage/memory-extent-disk.ts';
+import { isWhole } from '../checks/extents.ts';
 import { DiskState } from '../disk/disk-state.ts';
 import { JournalFiles, SimJournalDisk } from '../disk/journal-disk.ts';
-import { KvFiles, SimKv } from '../disk/kv.ts';
+import { afterDelay, KvFiles, SimKv } from '../disk/kv.ts';
 import { checkSleep } from '../checks/sleep.ts';
 import type { Durability } from '../checks/durability.ts';
 import { SimClient, type Host, type Tap } from '../world/client.ts';
@@ -43,7 +48,17 @@ const CORE_LIMITS: Partial<CoreLimits> = {
   flushAfterLogBytes: 1_000,
   scrubIntervalMs: 3_000,
   scrubStepMs: 60,
+  bulkRecords: 2,
+  mapRecords: 1,
 };
+const EXTENT_LIMITS: ExtentLimits = {
+  extentBytes: 150,
+  fileBytes: 12_000,
+  mapRows: 60,
+  cachedMapBytes: 2_000,
+  deadBytes: 1_024,
+};
+const COLLECTION_INTERVAL_MS = 600;
 const LATEST_DIVISION_MS = 15_000;
 /** The time that a process manager takes to restart the node. */
 const RESTART_AFTER_FATAL_MS = 700;
@@ -71,6 +86,7 @@ export interface DiskImage {
   readonly journal: JournalFiles;
   /** The page store and the log store. In a power cut, each may lose what it has not synced. */
   readonly stores: readonly [KvFiles, KvFiles];
+  readonly extents: ExtentDirectory;
   /** The time at which the store is divided at the latest. It stands in for the directory's format. */
   readonly dividedFromMs: number;
 }
@@ -119,6 +135,7 @@ export class SimStorageNode implements Host {
     return {
       journal: new JournalFiles(RING_BYTES),
       stores: [new KvFiles(), new KvFiles()],
+      extents: new ExtentDirectory(),
       dividedFromMs: this.#options.world.nowMs + sinceMs,
     };
   }
@@ -153,8 +170,9 @@ export class SimStorageNode implements Host {
 
   cutPower(): void {
     this.#end('power cut');
-    const { journal, stores } = this.files;
+    const { journal, stores, extents } = this.files;
     journal.losePower();
+    extents.losePower(() => this.#chance.next());
     for (const store of stores) store.losePower(this.#chance.below(store.unsynced.length + 1));
   }
 
@@ -163,7 +181,9 @@ export class SimStorageNode implements Host {
     const { journal, stores, dividedFromMs } = this.files;
     const copies = [stores[0].copy(), stores[1].copy()] as const;
     for (const store of copies) store.losePower(this.#chance.below(store.unsynced.length + 1));
-    return { journal: journal.copy(), stores: copies, dividedFromMs };
+    const extents = this.files.extents.copy();
+    extents.tear(() => this.#chance.next());
+    return { journal: journal.copy(), stores: copies, extents, dividedFromMs };
   }
 
   /** Kills the node and replaces its disks with `image`, or with blank disks if `image` is null. */
@@ -177,7 +197,8 @@ export class SimStorageNode implements Host {
     this.#options.world.note(this.nodeId, () => how);
     // A write that survived whole was never acknowledged, but a later incarnation finds it and counts it.
     const whole = this.files.journal.tear(this.#chance);
-    if (whole !== null) this.#options.durability.onEntrySynced(this.nodeId, whole);
+    if (whole !== null) this.#options.durability.onEntrySynced(this.nodeId, whole, this.files.extents);
+    this.files.extents.tear(() => this.#chance.next());
     this.core = null;
     const { server } = this;
     this.server = null;
@@ -185,13 +206,23 @@ export class SimStorageNode implements Host {
     server?.close();
   }
 
+  /** Unless a fault has damaged the disk, everything to which the store points must be on it. */
+  checkExtents(): void {
+    const { stores, extents } = this.files;
+    if (extents.isDamaged || stores.some(({ isDamaged }) => isDamaged)) return;
+    const broken = stores.flatMap(({ entries }) => entries).find((entry) => !isWhole(extents, entry));
+    if (broken !== undefined)
+      this.#options.world.violate('extents', `${this.nodeId} points to bytes that are not on its disk`);
+  }
+
   async #assemble(): Promise<void> {
     const { config, nodes, world, links, hostOf, tap, durability } = this.#options;
     const { process, disk: state, nodeId } = this;
     const chance = this.#chance;
     const incarnation = process.incarnation;
-    const { stores, dividedFromMs } = this.files;
-    const onDurable = (ops: readonly KvOp[]): void => durability.onStoreSynced(nodeId, ops);
+    const { stores, extents, dividedFromMs } = this.files;
+    const onDurable = (ops: readonly KvOp[]): void => durability.onStoreSynced(nodeId, ops, extents);
+    this.checkExtents();
     for (const files of stores) {
       files.repair();
       // Before it serves anything, LevelDB rewrites its log into a synced table. Everything that survived a
@@ -227,16 +258,29 @@ export class SimStorageNode implements Host {
         peers: nodes,
         leaseTermMs: LEASE_TERM_MS,
         crc32: nodeCrc32,
+        snappy: nodeSnappy,
         buildVersion: 'simulated',
         limits: { ...CORE_LIMITS, ...this.#options.limits },
       },
       store,
+      extentDisk: new MemoryExtentDisk(extents, (what, act) =>
+        afterDelay(process, state.delayMs(chance, what === 'write' ? 0.5 : 0.05), `extent-${what}`, () => {
+          if (what === 'write' && state.failsWrites)
+            throw new TidemarkError('IO_ERROR', 'writing an extent failed: EIO');
+          return act();
+        }),
+      ),
+      extentLimits: EXTENT_LIMITS,
+      fileCollection: { intervalMs: COLLECTION_INTERVAL_MS },
+      // The gauges below only say whether the disk is nearly full.
+      readSpace: async () => ({ freeBytes: 1e9, totalBytes: 1e9 }),
+      random: chance,
       journalDisk: new SimJournalDisk({
         files: this.files.journal,
         process,
         chance,
         state,
-        onDurable: (entry) => durability.onEntrySynced(nodeId, entry),
+        onDurable: (entry) => durability.onEntrySynced(nodeId, entry, extents),
       }),
       gauges: {
         diskBytes: 0,

@@ -49,6 +49,8 @@ export class KvFiles {
   suspectRanges: KeyRange[] = [];
   /** Unreadable blocks. A read detects them, and they are repaired before the next start. */
   unreadable: KeyRange[] = [];
+  /** True once a fault has done more to the store than a crash can. */
+  isDamaged = false;
 
   /** Returns an independent copy. Keys and values are shared, because they never change in place. */
   copy(): KvFiles {
@@ -57,6 +59,7 @@ export class KvFiles {
     copy.unsynced = [...this.unsynced];
     copy.stale = [...this.stale];
     copy.suspectRanges = [...this.suspectRanges];
+    copy.isDamaged = this.isDamaged;
     return copy;
   }
 
@@ -121,6 +124,7 @@ export class KvFiles {
 
   /** Loses one write batch that is not in a table yet. The later ones survive the replay of the log. */
   loseBatch(index: number): void {
+    this.isDamaged = true;
     const after = this.unsynced.slice(index);
     for (const { undo } of [...after].reverse()) this.#undo(undo);
     this.unsynced = this.unsynced.slice(0, index);
@@ -133,6 +137,7 @@ export class KvFiles {
    * The table check at the next start finds the range.
    */
   damageTable(chance: Chance): boolean {
+    this.isDamaged = true;
     const first = this.entries[chance.below(Math.max(1, this.entries.length))];
     if (first === undefined) return false;
     const from = this.find(first.text);
@@ -152,6 +157,7 @@ export class KvFiles {
 
   /** Flips one bit of one value without LevelDB noticing. Only the value's own checksum can detect it. */
   flipValueBit(chance: Chance): boolean {
+    this.isDamaged = true;
     const at = chance.below(Math.max(1, this.entries.length));
     const entry = this.entries[at];
     if (entry === undefined || entry.value.length === 0) return false;
@@ -164,6 +170,7 @@ export class KvFiles {
 
   /** Makes a block fail its checksum on every read, so that all of it is lost. */
   spoilBlock(chance: Chance): boolean {
+    this.isDamaged = true;
     const first = this.entries[chance.below(Math.max(1, this.entries.length))];
     if (first === undefined) return false;
     const last =
@@ -291,14 +298,24 @@ export class SimKv implements FlushableStore {
   }
 
   #later<Result>(what: string, typicalMs: number, act: () => Result): Promise<Result> {
-    return new Promise((resolve, reject) => {
-      this.#process.later(this.#state.delayMs(this.#chance, typicalMs), what, () => {
-        try {
-          resolve(act());
-        } catch (error) {
-          reject(error as Error);
-        }
-      });
-    });
+    return afterDelay(this.#process, this.#state.delayMs(this.#chance, typicalMs), what, act);
   }
+}
+
+/** Runs an operation of a disk when it completes. If the process ends before, the result never settles. */
+export function afterDelay<Result>(
+  process: SimProcess,
+  delayMs: number,
+  what: string,
+  act: () => Result,
+): Promise<Result> {
+  return new Promise((resolve, reject) => {
+    process.later(delayMs, what, () => {
+      try {
+        resolve(act());
+      } catch (error) {
+        reject(error as Error);
+      }
+    });
+  });
 }

@@ -222,4 +222,26 @@ export const DISK_FAULTS: readonly FaultKind[] = [
         if (fault.chance.pick(node.files.stores).flipValueBit(fault.chance)) fault.hit(node.nodeId);
     },
   },
+  {
+    name: 'extent-file-lost',
+    weight: 4,
+    strike(fault) {
+      const node = fault.anyNode;
+      if (!fault.budget.take(node)) return;
+      whileDown(fault, node, fault.chance.pick(['kill', 'power'] as const), () => {
+        const how = fault.chance.pick(['lost', 'cut'] as const);
+        if (node.files.extents.damage(how, () => fault.chance.next())) fault.hit(`${node.nodeId}: ${how}`);
+      });
+    },
+  },
+  {
+    name: 'extent-damaged',
+    weight: 4,
+    strike(fault) {
+      const node = fault.anyNode;
+      if (!fault.budget.takeForGood(node)) return;
+      const how = fault.chance.pick(['bit', 'bit', 'unreadable', 'lost'] as const);
+      if (node.files.extents.damage(how, () => fault.chance.next())) fault.hit(`${node.nodeId}: ${how}`);
+    },
+  },
 ];

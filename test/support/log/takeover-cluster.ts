@@ -16,7 +16,7 @@ import { EventQueue } from '../../sim/world/event-queue.ts';
 import { SeededRandom } from '../seeded-random.ts';
 import { MemoryKv } from '../storage/memory-kv.ts';
 import { StorageCluster } from '../storage/storage-cluster.ts';
-import { kvOf, setOrDelete } from '../storage/storage-disk.ts';
+import { kvOf, setOrDelete, withoutRows } from '../storage/storage-disk.ts';
 import { NODE_IDS, NODES } from './takeover-fixtures.ts';
 
 export const LEASE_TERM_MS = 40;
@@ -45,7 +45,7 @@ class DurableState {
 
   finishWrite(): void {
     for (const op of this.pending.shift()?.ops ?? []) {
-      if ('type' in op) this.store.batchNow([op]);
+      if ('type' in op) this.store.batchNow(withoutRows(op));
       else if (op.kind === 'home') this.store.batchNow([kvOf(op)]);
       else if (op.kind === 'guard') setOrDelete(this.hardState, op.key, op.value);
     }

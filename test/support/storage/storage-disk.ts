@@ -4,7 +4,8 @@
  * and possibly some of what was in flight. With `loseWrite`, the store loses a write batch from the middle,
  * as LevelDB's write-ahead log does after a flipped bit.
  */
-import type { KvEntries, KvEntry, KvOp, KvRange } from '../../../src/env/env.ts';
+import { type KvEntries, type KvEntry, type KvOp, kvEntries } from '../../../src/env/env.ts';
+import { blockOf, PageRows } from '../../../src/log/page-rows.ts';
 import type {
   CoreEffect,
   DurableOp,
@@ -12,6 +13,12 @@ import type {
   KeyRange,
 } from '../../../storage-node/core/api/effects.ts';
 import { areVersions, after, isOfLog } from '../../../storage-node/core/api/keys.ts';
+import {
+  RECORD_HEAD_BYTES,
+  rowAsEntry,
+  type StoreOp,
+  type StoreRange,
+} from '../../../storage-node/core/api/rows.ts';
 import { takeRange } from './memory-kv.ts';
 
 type HomeOp = Extract<DurableOp, { kind: 'home' }>;
@@ -39,6 +46,8 @@ interface Batch {
 
 /** The labels of stored values. A real store keeps them only for the values in files. */
 const LABELS = new WeakMap<Uint8Array, number>();
+/** The stored values that stand for rows. */
+const ROWS = new WeakMap<Uint8Array, PageRows>();
 
 export class TestDisk {
   private batches: Batch[] = [];
@@ -97,12 +106,12 @@ export class TestDisk {
     }
   }
 
-  write(ops: readonly KvOp[]): void {
-    this.apply(ops, true);
+  write(ops: readonly StoreOp[]): void {
+    this.apply(ops.flatMap(withoutRows), true);
   }
 
-  query(queries: readonly KvRange[]): KvEntries[] {
-    return queries.map((query) => this.range(query));
+  query(queries: readonly StoreRange[]): KvEntries[] {
+    return queries.map((query) => (query.rows === 'only' ? asBlock(this.range(query)) : this.range(query)));
   }
 
   /** Resets the store to what survives a crash, and returns the journal's recovery. */
@@ -195,13 +204,17 @@ export class TestDisk {
     this.sortedKeys = null;
   }
 
-  private range(query: KvRange): KvEntries {
+  private range(query: StoreRange): KvEntries {
     this.sortedKeys ??= [...this.current.keys()].sort();
     const [from, to] = [
       lowerBound(this.sortedKeys, text(query.gte)),
       lowerBound(this.sortedKeys, text(query.lt)),
     ];
-    const entries = takeRange(query, this.sortedKeys.slice(from, to), (key) => ({
+    const isWanted = (key: string): boolean =>
+      query.rows === undefined || ROWS.has(this.current.get(key) as Uint8Array) === (query.rows === 'only');
+    // The table of rows is made from their values.
+    const taken = query.rows === 'only' ? { ...query, isKeysOnly: false } : query;
+    const entries = takeRange(taken, this.sortedKeys.slice(from, to).filter(isWanted), (key) => ({
       key: bytes(key),
       value: this.current.get(key) as Uint8Array,
     }));
@@ -216,6 +229,24 @@ export class TestDisk {
     }
     return entries;
   }
+}
+
+/** Turns rows into the entries that they read as. */
+export function withoutRows(op: StoreOp): KvOp[] {
+  if (op.type !== 'rows') return [op];
+  return Array.from({ length: op.rows.length }, (_, i) => {
+    const entry = rowAsEntry(op, i);
+    if (entry.type === 'put') ROWS.set(entry.value, op.rows.slice(i, i + 1));
+    return entry;
+  });
+}
+
+function asBlock(entries: KvEntries): KvEntries {
+  const last = entries.at(-1);
+  if (last === undefined) return entries;
+  const rows = PageRows.joined(entries.map(({ value }) => ROWS.get(value) as PageRows));
+  const { bytes: value } = blockOf(rows, (i) => (entries[i] as KvEntry).value.subarray(RECORD_HEAD_BYTES));
+  return kvEntries([{ key: last.key, value }], entries.hasEnded);
 }
 
 export function kvOf(op: HomeOp): KvOp {

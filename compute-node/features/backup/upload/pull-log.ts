@@ -3,6 +3,7 @@
  * are dense across all PGs and never reused, so having every LSN in a range of a run means having all its
  * commits.
  */
+import { nodeImages } from '../../../../src/adapters/snappy.ts';
 import type { Step } from '../../../../src/backup/steps.ts';
 import { isTidemarkError, TidemarkError } from '../../../../src/base/errors.ts';
 import { MAX_BOXCAR_BYTES } from '../../../../src/base/limits.ts';
@@ -83,7 +84,7 @@ async function pull(
     const chain: RedoRecord[] = [];
     for (const record of records) {
       if (record.lsn <= cursor.afterLsn || record.prevLsn > cursor.afterLsn) continue;
-      chain.push(record);
+      chain.push(nodeImages.unpacked(record));
       cursor.afterLsn = record.lsn;
     }
     if (chain.length === 0) continue;

@@ -100,7 +100,7 @@ export const STORAGE: readonly Mutant[] = [
     edits: [
       {
         file: RECOVERY,
-        find: 'replayChunks(ctx, segment, journaled);',
+        find: 'yield* replayChunks(ctx, segment, journaled);',
         replace: ';',
       },
     ],

@@ -16,7 +16,7 @@ const GOSSIP = 'storage-node/core/members/gossip.ts';
 const HEARTBEATS = 'storage-node/core/writes/heartbeats.ts';
 const MANIFESTS = 'storage-node/core/segment/manifests.ts';
 const ADMISSION = 'storage-node/core/segment/admission.ts';
-const RECOVERY = 'storage-node/core/recovery/recovery.ts';
+const LOG_REPLAY = 'storage-node/core/recovery/log-replay.ts';
 const SEGMENT = 'storage-node/core/segment/segment.ts';
 const TRACKER = 'src/quorum/volume-tracker.ts';
 const VISIBILITY = 'src/timeline/visibility.ts';
@@ -227,7 +227,7 @@ export const TAKE_OVER_MUTANTS: readonly Mutant[] = [
     edits: [
       ...LAX_ADMISSION,
       {
-        file: RECOVERY,
+        file: LOG_REPLAY,
         find: 'const admission = segment.sift(unpackBoxcar(bytes, ctx.crc32));',
         replace: 'const admission = segment.sift(unpackBoxcar(bytes, ctx.crc32), true);',
       },

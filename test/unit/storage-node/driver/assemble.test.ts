@@ -9,6 +9,8 @@ import type { NodeId } from '../../../../src/log/lsn.ts';
 import { assembleNode } from '../../../../storage-node/driver/assemble.ts';
 import { emptyImage, MemoryJournalDisk } from '../../../support/storage/memory-journal-disk.ts';
 import { MemoryKv } from '../../../support/storage/memory-kv.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
+import { MemoryExtentDisk } from '../../../support/storage/memory-extent-disk.ts';
 
 it('writes parts of the hard state only once the node has reached their level', async () => {
   const journalDisk = new MemoryJournalDisk(emptyImage(64 * KIB), true);
@@ -16,6 +18,8 @@ it('writes parts of the hard state only once the node has reached their level', 
   const self = { nodeId: 'az1-a' as NodeId, az: 'az1', peers: [], leaseTermMs: 500, buildVersion: 'test' };
   const sizes = { diskBytes: 0, memoryBytes: 0, journalWrites: { count: 0, micros: 0 } };
   const { journal, driver } = await assembleNode({
+    extentDisk: new MemoryExtentDisk(),
+    random: new SeededRandom(1),
     node: { ...self, crc32: nodeCrc32, level: LEVELS.manyVolumes - 1 },
     store: Object.assign(new MemoryKv(), { flush: done, flushLog: done, reclaim: done }),
     journalDisk,

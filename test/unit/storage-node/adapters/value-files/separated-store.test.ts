@@ -7,13 +7,14 @@ import { afterAll, afterEach, beforeEach, describe, expect, it, vi } from 'vites
 import { nodeClock } from '../../../../../src/adapters/clock.ts';
 import { Vault } from '../../../../../src/adapters/encryption/vault.ts';
 import { silentLogger } from '../../../../../src/adapters/logger.ts';
+import { loadSnappy } from '../../../../../src/adapters/snappy.ts';
 import { TidemarkError } from '../../../../../src/base/errors.ts';
 import type { KvOp } from '../../../../../src/env/env.ts';
 import { LevelStore } from '../../../../../storage-node/adapters/level-store.ts';
 import { BlockFiles, MAX_OPEN_FILES } from '../../../../../storage-node/adapters/value-files/block-files.ts';
 import { Compression } from '../../../../../storage-node/adapters/value-files/compression.ts';
 import { SUMMARIES } from '../../../../../storage-node/adapters/value-files/format.ts';
-import { OpenFiles } from '../../../../../storage-node/adapters/value-files/open-files.ts';
+import { OpenFiles } from '../../../../../storage-node/adapters/open-files.ts';
 import { ValueIndex } from '../../../../../storage-node/adapters/value-files/value-index.ts';
 import { after, allOfKind, KIND } from '../../../../../storage-node/core/api/keys.ts';
 import { StoreFiles } from '../../../../../storage-node/store-files.ts';
@@ -437,7 +438,7 @@ describe('damage', () => {
   });
 
   it('to a compressed value changes neither its size nor the result without the addon', () => {
-    const [native, portable] = [new Compression(), new Compression(() => expect.fail())];
+    const [native, portable] = [new Compression(), new Compression(loadSnappy(() => expect.fail()))];
     const value = contentOf(1, 200);
     const stored = packed(value);
     expect(stored.length).toBeLessThan(value.length);

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { PageNumber, PgIndex, VolumeId } from '../../../../../src/log/lsn.ts';
-import { LAST_PAGE, SegmentKeys } from '../../../../../storage-node/core/api/keys.ts';
+import { KIND, LAST_PAGE, SegmentKeys } from '../../../../../storage-node/core/api/keys.ts';
 import { SegmentHardStates } from '../../../../../storage-node/core/segment/hard-state-ops.ts';
 import { SuspectPages } from '../../../../../storage-node/core/segment/suspect-pages.ts';
 import { SeededRandom } from '../../../../support/seeded-random.ts';
@@ -52,7 +52,8 @@ describe('suspect keys of the store', () => {
   const other = new SegmentKeys('vol00000' as VolumeId, 3 as PgIndex);
 
   test('name the pages whose entries lie between them', () => {
-    const between = (from: Uint8Array, to: Uint8Array) => keys.pagesIn({ gte: from, lt: to });
+    const between = (from: Uint8Array, to: Uint8Array) =>
+      keys.pagesIn({ gte: from, lt: to }, false)[0] ?? null;
     expect(between(keys.bundle(page(5), 7 as never), keys.image(page(9), 1 as never))).toEqual({
       first: 5,
       last: 9,
@@ -63,6 +64,12 @@ describe('suspect keys of the store', () => {
     expect(between(new Uint8Array(0), new Uint8Array(16).fill(255))).toEqual({ first: 0, last: LAST_PAGE });
     expect(between(other.bundle(page(5), 7 as never), other.bundle(page(6), 7 as never))).toBeNull();
     expect(between(new Uint8Array(0), keys.image(page(9), 1 as never))).toEqual({ first: 0, last: 9 });
+  });
+
+  test('name all pages of the page maps between them', () => {
+    const map = (number: number) => Uint8Array.of(KIND.map, ...keys.progress.subarray(1), 0, 0, 0, number);
+    expect(keys.pagesIn({ gte: map(2), lt: map(3) }, true)).toEqual([{ first: 128, last: 255 }]);
+    expect(other.pagesIn({ gte: map(2), lt: map(3) }, true)).toEqual([]);
   });
 
   test('touch what lies between them', () => {

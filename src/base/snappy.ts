@@ -1,17 +1,34 @@
 /**
- * A decoder for Snappy's raw format (google/snappy, format_description.txt), which LevelDB uses to compress
- * its blocks.
+ * The port for Snappy's raw format (google/snappy, format_description.txt), and a decoder for it in plain JavaScript.
+ * Page images and LevelDB's blocks are compressed in that format.
  */
-import { ByteReader, formatFault } from './byte-reader.ts';
+import { TidemarkError } from './errors.ts';
+
+export interface Snappy {
+  /** The result may be no shorter than the input, and is then of no use. */
+  compress(bytes: Uint8Array): Uint8Array;
+  /** Throws if the input is malformed. */
+  uncompress(bytes: Uint8Array): Uint8Array;
+}
+
+/** It reads what other machines have compressed, and compresses nothing. */
+export const softSnappy: Snappy = { compress: (bytes) => bytes, uncompress: uncompressSnappy };
+
+/** The size at the start of a block has at most 32 bits, in groups of seven. */
+const MAX_HEADER_BYTES = 5;
 
 /** Decompresses a block. Throws CORRUPT if it is malformed. */
 export function uncompressSnappy(bytes: Uint8Array): Uint8Array {
-  const header = new ByteReader(bytes);
-  const sizeBytes = header.varint();
+  let sizeBytes = 0;
+  let from = 0;
+  for (let byte = 0x80; byte >= 0x80; from += 1) {
+    if (from >= Math.min(bytes.length, MAX_HEADER_BYTES)) throw formatFault('an invalid uncompressed size');
+    byte = bytes[from] as number;
+    sizeBytes += (byte & 0x7f) * 128 ** from;
+  }
   // One input byte yields at most 64 output bytes, apart from a few at the start.
   if (sizeBytes > bytes.length * 64 + 64) throw formatFault('an invalid uncompressed size');
   const out = new Uint8Array(sizeBytes);
-  let from = header.at;
   let to = 0;
   const need = (count: number): void => {
     if (from + count > bytes.length) throw formatFault('compressed data ends too early');
@@ -68,4 +85,8 @@ export function uncompressSnappy(bytes: Uint8Array): Uint8Array {
   }
   if (to !== sizeBytes) throw formatFault('compressed data is too short');
   return out;
+}
+
+function formatFault(what: string): TidemarkError {
+  return new TidemarkError('CORRUPT', what);
 }

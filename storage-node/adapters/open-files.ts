@@ -1,4 +1,4 @@
-/** Keeps a bounded number of files open for reading. The least recently used one that is not in use gives way. */
+/** Keeps a bounded number of files open. The least recently used one that is not in use gives way. */
 import { type FileHandle, open } from 'node:fs/promises';
 
 interface OpenFile {
@@ -8,12 +8,14 @@ interface OpenFile {
 
 export class OpenFiles {
   readonly #maxFiles: number;
+  readonly #flags: string | number;
   /** The least recently used file comes first. */
   readonly #files = new Map<string, OpenFile>();
   readonly #waiting: (() => void)[] = [];
   #isClosed = false;
 
-  constructor(maxFiles: number) {
+  constructor(maxFiles: number, flags: string | number = 'r') {
+    this.#flags = flags;
     this.#maxFiles = maxFiles;
   }
 
@@ -55,9 +57,9 @@ export class OpenFiles {
   }
 
   #open(path: string): OpenFile | null {
-    if (this.#files.size < this.#maxFiles) return { handle: open(path, 'r'), users: 0 };
+    if (this.#files.size < this.#maxFiles) return { handle: open(path, this.#flags), users: 0 };
     for (const [other, { users }] of this.#files)
-      if (users === 0) return { handle: this.#drop(other).then(() => open(path, 'r')), users: 0 };
+      if (users === 0) return { handle: this.#drop(other).then(() => open(path, this.#flags)), users: 0 };
     return null;
   }
 
