@@ -11,6 +11,7 @@ import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { GOLDEN_CASES } from './cases.ts';
+import { EXTENT_CASES } from './extent-cases.ts';
 import type { GoldenCase } from './golden-case.ts';
 import { HARD_STATE_PART_CASES } from './hard-state-cases.ts';
 import {
@@ -84,6 +85,7 @@ const LEVELS: readonly Level[] = [
     cases: [...LEVEL_9_CASES, ...TRAIN_CASES],
     frozen: '39d9d7960421465b8d5c3f4c96caee0a55d66f382f854d2f4e0f8240653a59ae',
   },
+  { folder: 'v10', cases: EXTENT_CASES, frozen: null },
 ];
 const BYTES_PER_LINE = 32;
 const isUpdating = process.env.UPDATE_GOLDEN === '1';

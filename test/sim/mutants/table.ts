@@ -14,6 +14,8 @@ import { GLOBAL_MUTANTS } from './table/global.ts';
 import { MANY_REGION_MUTANTS } from './table/global-many.ts';
 import { ERASURE_MUTANTS } from './table/erasure.ts';
 import { HANDLE_MUTANTS } from './table/handles.ts';
+import { EXTENT_MUTANTS } from './table/extents.ts';
+import { ROW_MUTANTS } from './table/rows.ts';
 import { LEVELDB_MUTANTS } from './table/leveldb.ts';
 import { LEVELS } from './table/levels.ts';
 import { MEMBERS } from './table/members.ts';
@@ -59,6 +61,8 @@ export const MUTANTS: readonly Mutant[] = [
   ...PARTITION_MUTANTS,
   ...STORAGE,
   ...LEVELDB_MUTANTS,
+  ...EXTENT_MUTANTS,
+  ...ROW_MUTANTS,
   ...PEERS_MEMORY,
   ...MEMBERS,
   ...FORGETTING_MUTANTS,
