@@ -4,11 +4,12 @@
  * encryption, which allows random access. The last sector is padded.
  */
 import { createCipheriv, createDecipheriv, randomBytes } from 'node:crypto';
-import { closeSync, createWriteStream, ftruncateSync, openSync, readSync, writeSync } from 'node:fs';
-import type { FileHandle } from 'node:fs/promises';
-import { Transform } from 'node:stream';
+import { closeSync, ftruncateSync, openSync, readSync, writeSync } from 'node:fs';
+import { type FileHandle, open } from 'node:fs/promises';
+import { Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { KIB, MIB } from '../../base/limits.ts';
+import { freeNow } from '../garbage.ts';
 import { readUpTo } from '../read-file.ts';
 
 const CIPHER = 'aes-256-xts';
@@ -16,6 +17,8 @@ const KEY_BYTES = 64;
 const TWEAK_BYTES = 16;
 /** Each sector needs its own cipher, and setting one up costs as much as encrypting this many bytes. */
 export const SECTOR_BYTES = 32 * KIB;
+/** A stream is written in batches of this size, each with one call to another thread. */
+const BATCH_BYTES = 1 * MIB;
 const BLANK = Buffer.alloc(SECTOR_BYTES);
 
 /** What another thread needs to read the file. */
@@ -51,9 +54,20 @@ function tweakOf(number: number): Uint8Array {
 
 /** Decrypts whole sectors in place. `first` is the sector number of the first one. */
 export function decryptSectors(key: Uint8Array, sectors: Uint8Array, first: number): Uint8Array {
-  for (let at = 0; at < sectors.length; at += SECTOR_BYTES)
-    sectors.set(decrypt(key, sectors.subarray(at, at + SECTOR_BYTES), first + at / SECTOR_BYTES), at);
+  replaceSectors(sectors, (sector, i) => decrypt(key, sector, first + i));
   return sectors;
+}
+
+/** Overwrites each sector with its converted copy. The copies are freed at once, or they would cause full collections. */
+function replaceSectors(
+  sectors: Uint8Array,
+  convert: (sector: Uint8Array, index: number) => Uint8Array,
+): void {
+  for (let at = 0; at < sectors.length; at += SECTOR_BYTES) {
+    const converted = convert(sectors.subarray(at, at + SECTOR_BYTES), at / SECTOR_BYTES);
+    sectors.set(converted, at);
+    freeNow(converted.buffer as ArrayBuffer);
+  }
 }
 
 /** Reads and decrypts asynchronously. The result is short only at the end of the last sector. */
@@ -77,26 +91,35 @@ export async function readScratch(
 /** Encrypts a stream into a new file. Resolves when the whole stream has been written. */
 export async function receiveScratch(from: NodeJS.ReadableStream, path: string): Promise<ScratchKey> {
   const key = newScratchKey();
+  const batch = new Uint8Array(BATCH_BYTES);
   let sizeBytes = 0;
-  const sector = new Uint8Array(SECTOR_BYTES);
-  const encrypting = new Transform({
-    transform(chunk: Uint8Array, _encoding, done) {
-      for (let at = 0; at < chunk.length; ) {
-        const { number, begin, count } = partAt(sizeBytes, chunk.length - at);
-        sector.set(chunk.subarray(at, at + count), begin);
-        at += count;
-        sizeBytes += count;
-        if (begin + count === SECTOR_BYTES) this.push(encryptSector(key, sector, number));
-      }
-      done();
-    },
-    flush(done) {
-      const { number, begin } = partAt(sizeBytes, 0);
-      if (begin > 0) this.push(encryptSector(key, sector.fill(0, begin), number));
-      done();
-    },
-  });
-  await pipeline(from, encrypting, createWriteStream(path, { mode: 0o600, highWaterMark: 1 * MIB }));
+  // The stream needs its error listener at once, so a failure to open is thrown later, when the file is awaited.
+  const file = open(path, 'w', 0o600);
+  file.catch(() => undefined);
+  const writeBatch = async (length: number): Promise<void> => {
+    const first = (sizeBytes - length) / SECTOR_BYTES;
+    const sectors = batch.subarray(0, Math.ceil(length / SECTOR_BYTES) * SECTOR_BYTES).fill(0, length);
+    replaceSectors(sectors, (sector, i) => encryptSector(key, sector, first + i));
+    await (await file).writeFile(sectors);
+  };
+  const take = async (chunk: Uint8Array): Promise<void> => {
+    for (let at = 0; at < chunk.length; ) {
+      const part = chunk.subarray(at, at + BATCH_BYTES - (sizeBytes % BATCH_BYTES));
+      batch.set(part, sizeBytes % BATCH_BYTES);
+      at += part.length;
+      sizeBytes += part.length;
+      if (sizeBytes % BATCH_BYTES === 0) await writeBatch(BATCH_BYTES);
+    }
+  };
+  try {
+    await pipeline(
+      from,
+      new Writable({ write: (chunk, _encoding, done) => void take(chunk).then(() => done(), done) }),
+    );
+    await writeBatch(sizeBytes % BATCH_BYTES);
+  } finally {
+    await (await file).close();
+  }
   return { key, sizeBytes };
 }
 
@@ -104,10 +127,10 @@ export async function receiveScratch(from: NodeJS.ReadableStream, path: string):
 export class ScratchFile {
   readonly #fd: number;
   readonly #key: Uint8Array;
-  readonly #stored = new Uint8Array(SECTOR_BYTES);
   #sizeBytes: number;
   /** The plaintext of the last sector used, whose other pages are likely next. The cache is write-through. */
-  #recent: { readonly number: number; readonly bytes: Uint8Array } | null = null;
+  readonly #plain = new Uint8Array(SECTOR_BYTES);
+  #plainNumber: number | null = null;
 
   private constructor(fd: number, { key, sizeBytes }: ScratchKey) {
     this.#fd = fd;
@@ -142,9 +165,9 @@ export class ScratchFile {
   write(bytes: Uint8Array, offset: number): void {
     for (let done = 0; done < bytes.length; ) {
       const { number, begin, count } = partAt(offset + done, bytes.length - done);
-      const sector = count === SECTOR_BYTES ? new Uint8Array(SECTOR_BYTES) : this.#sector(number);
+      const sector = count === SECTOR_BYTES ? this.#plain : this.#sector(number);
       sector.set(bytes.subarray(done, done + count), begin);
-      this.#writeSector(number, sector);
+      this.#writeSector(number);
       done += count;
       this.#sizeBytes = Math.max(this.#sizeBytes, offset + done);
     }
@@ -153,8 +176,11 @@ export class ScratchFile {
   truncate(sizeBytes: number): void {
     const { number, begin } = partAt(sizeBytes, 0);
     // Zero the truncated part, so that it does not reappear when the file grows again.
-    if (begin > 0) this.#writeSector(number, this.#sector(number).fill(0, begin));
-    this.#recent = null;
+    if (begin > 0) {
+      this.#sector(number).fill(0, begin);
+      this.#writeSector(number);
+    }
+    this.#plainNumber = null;
     ftruncateSync(this.#fd, Math.ceil(sizeBytes / SECTOR_BYTES) * SECTOR_BYTES);
     this.#sizeBytes = sizeBytes;
   }
@@ -164,25 +190,28 @@ export class ScratchFile {
   }
 
   #sector(number: number): Uint8Array {
-    if (this.#recent?.number === number) return this.#recent.bytes;
+    if (this.#plainNumber === number) return this.#plain;
+    this.#plainNumber = null;
     let done = 0;
     while (done < SECTOR_BYTES) {
-      const count = readSync(this.#fd, this.#stored, done, SECTOR_BYTES - done, number * SECTOR_BYTES + done);
+      const count = readSync(this.#fd, this.#plain, done, SECTOR_BYTES - done, number * SECTOR_BYTES + done);
       if (count === 0) break;
       done += count;
     }
-    const bytes =
-      done < SECTOR_BYTES ? new Uint8Array(SECTOR_BYTES) : decrypt(this.#key, this.#stored, number);
-    this.#recent = { number, bytes };
-    return bytes;
+    if (done < SECTOR_BYTES) this.#plain.fill(0);
+    else decryptSectors(this.#key, this.#plain, number);
+    this.#plainNumber = number;
+    return this.#plain;
   }
 
-  #writeSector(number: number, bytes: Uint8Array): void {
-    this.#recent = null;
-    const encrypted = encryptSector(this.#key, bytes, number);
+  /** Writes the cached plaintext as this sector. */
+  #writeSector(number: number): void {
+    this.#plainNumber = null;
+    const encrypted = encryptSector(this.#key, this.#plain, number);
     for (let done = 0; done < SECTOR_BYTES; )
       done += writeSync(this.#fd, encrypted, done, SECTOR_BYTES - done, number * SECTOR_BYTES + done);
-    this.#recent = { number, bytes };
+    freeNow(encrypted.buffer as ArrayBuffer);
+    this.#plainNumber = number;
   }
 }
 

@@ -62,7 +62,8 @@ it('holds what a plain file would, but no plaintext', () => {
 });
 
 it('accepts a stream that is split anywhere', async () => {
-  for (const chunks of [[], [1], [SECTOR_BYTES], [SECTOR_BYTES - 96, 200, 2 * SECTOR_BYTES, 3]]) {
+  const small = [[], [1], [SECTOR_BYTES], [SECTOR_BYTES - 96, 200, 2 * SECTOR_BYTES, 3]];
+  for (const chunks of [...small, [2 ** 20], [7, 2 ** 21, 2 ** 20 - 8, 2]]) {
     const parts = chunks.map((length) => Buffer.alloc(length, TEXT));
     const key = await receiveScratch(Readable.from(parts), path);
     const all = Buffer.concat(parts);
@@ -73,4 +74,15 @@ it('accepts a stream that is split anywhere', async () => {
     file.close();
     expect(readFileSync(path).includes('may be')).toBe(false);
   }
+});
+
+it('rejects if the stream breaks or the file cannot be created', async () => {
+  async function* broken(): AsyncGenerator<Buffer> {
+    yield Buffer.alloc(2 ** 21);
+    throw new Error('the client has left');
+  }
+  await expect(receiveScratch(Readable.from(broken()), path)).rejects.toThrow('the client has left');
+  await expect(receiveScratch(Readable.from([Buffer.of(1)]), `${path}.absent/file`)).rejects.toThrow(
+    'ENOENT',
+  );
 });
