@@ -293,7 +293,8 @@ export class PageSlots {
     this.page[slot] = page;
     this.flags[slot] = data === null ? flags | EMPTY : flags;
     if (data !== null) {
-      this.frameOf(slot).set(data);
+      // A typed array's `set` would copy into shared memory word by word.
+      Buffer.prototype.copy.call(data, this.frameOf(slot));
       Atomics.add(this.#cacheCells, HELD, 1);
     }
     let before = NONE;

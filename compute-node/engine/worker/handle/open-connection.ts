@@ -7,10 +7,10 @@ import { VFS_NAME, type Vfs, type VfsClient } from '../vfs/vfs.ts';
 
 /**
  * The size of SQLite's own cache per connection; the main cache is PageCache. A transaction that exceeds it
- * spills into the overlay. The writer thread has many connections. A reader thread runs one long read, whose joins and
- * sorts need more, so it has SQLite's default.
+ * spills into the overlay (but see growing-cache.ts). The writer thread has many connections. A reader thread runs one
+ * long read, whose joins and sorts need more, so it has SQLite's default.
  */
-const SQLITE_CACHE_KIB: Readonly<Record<ThreadRole, number>> = { writer: 512, reader: 2_000 };
+export const SQLITE_CACHE_KIB: Readonly<Record<ThreadRole, number>> = { writer: 512, reader: 2_000 };
 /** SQLite's lookaside pool for small allocations takes 8 KiB per handle instead of 48. */
 const LOOKASIDE_BYTES = 128;
 const LOOKASIDE_SLOTS = 64;

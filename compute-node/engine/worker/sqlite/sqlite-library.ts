@@ -305,8 +305,7 @@ export class SqliteLibrary {
   }
 
   /** Copies `text` into memory from sqlite3_malloc, which SQLite or the caller must free. */
-  ownedString(text: string): Pointer {
-    const length = Buffer.byteLength(text);
+  ownedString(text: string, length = Buffer.byteLength(text)): Pointer {
     const at = this.allocate(length + 1);
     this.heap.write(text, at, length, 'utf8');
     this.heap[at + length] = 0;
@@ -322,7 +321,7 @@ export class SqliteLibrary {
       return use(this.scratch, length);
     }
     const length = Buffer.byteLength(text);
-    const at = this.ownedString(text);
+    const at = this.ownedString(text, length);
     try {
       return use(at, length);
     } finally {
@@ -336,7 +335,7 @@ export class SqliteLibrary {
       return this.c.sqlite3_bind_text(stmt, index, this.scratch, length, TRANSIENT);
     }
     const length = Buffer.byteLength(text);
-    return this.c.sqlite3_bind_text(stmt, index, this.ownedString(text), length, this.freeFunction);
+    return this.c.sqlite3_bind_text(stmt, index, this.ownedString(text, length), length, this.freeFunction);
   }
 
   bindTextBytes(stmt: Pointer, index: number, bytes: Uint8Array): number {

@@ -6,7 +6,10 @@
  * a table or index scan visits wherever they are in the file. *Neighbours* are consecutive pages (overflow
  * chains, a freshly loaded table). *Lookups* are the table pages to which the entries of an index leaf lead
  * (index-lookups.ts). A stream's window doubles with each miss that it explains, from 4 to
- * MAX_WINDOW_PAGES. A miss that fits no stream is fetched alone.
+ * MAX_WINDOW_PAGES. Siblings are followed by their cousins if they are too few to fill a window.
+ *
+ * A miss that fits no stream is *scattered*, and is fetched alone. A transaction with many of those, such as one that
+ * maintains an index with random keys, gets all children of an interior page once several of them have missed.
  *
  * A stream begins when a miss follows a recent read or a recent miss. Misses are remembered separately, because the
  * inner loop of a join reads hundreds of cached pages between two pages of its outer loop.
@@ -20,7 +23,13 @@ const FIRST_WINDOW_PAGES = 4;
 /** The statement waits for the first window under each interior page, so that one is smaller. */
 const MAX_CARRIED_PAGES = 64;
 const CACHED_READS = 8;
-const CACHED_INTERIORS = 8;
+const CACHED_INTERIORS = 64;
+/** An ordinary miss looks for its parent only among this many of them, because the search takes time. */
+const RECENT_INTERIORS = 8;
+/** Up to this many scattered misses of a transaction are always fetched alone. */
+const FEW_SCATTERED_MISSES = 16;
+/** A request costs about as much as this many more pages in another request. */
+const PAGES_PER_REQUEST_COST = 32;
 const CACHED_MISSES = 16;
 const MAX_STREAMS = 4;
 /** A stream of neighbours has this many of the largest windows. */
@@ -43,6 +52,13 @@ interface Miss {
   readonly successor: number;
 }
 
+interface Siblings {
+  readonly interior: number;
+  readonly children: readonly number[];
+  /** The position of the page whose siblings these are. */
+  readonly index: number;
+}
+
 export interface Plan {
   /** The pages to fetch now, starting with the one that missed. */
   readonly now: readonly number[];
@@ -60,6 +76,9 @@ export class ReadAhead {
   readonly #streams: Stream[] = [];
   #readAt = 0;
   #carriedWindow = 0;
+  #scatteredMisses = 0;
+  /** The scattered misses of this transaction by their parent, apart from the first few. */
+  #scatteredUnder: Map<number, number> | null = null;
 
   constructor(maxWindowPages = MAX_WINDOW_PAGES) {
     this.#limit = Math.max(1, Math.min(MAX_WINDOW_PAGES, maxWindowPages));
@@ -69,6 +88,11 @@ export class ReadAhead {
   /** Keeps the windows so small that those in flight do not evict one another from a cache of this size. */
   fitTo(cachePages: number): void {
     this.#maxWindow = Math.max(1, Math.min(this.#limit, cachePages >>> 3));
+  }
+
+  noteTransaction(): void {
+    this.#scatteredMisses = 0;
+    this.#scatteredUnder = null;
   }
 
   /** Records a page read. Call it for both hits and misses. */
@@ -87,7 +111,8 @@ export class ReadAhead {
   /** Plans the fetch for a miss. `lastPage` is the database's size. */
   planMiss(page: number, lastPage: number, lookUp: LookUp): Plan {
     const earlier = this.#misses.find(({ successor }) => successor === page);
-    const siblings = this.#siblingsOf(page, earlier?.interior ?? 0, lookUp);
+    const recent = this.#interiors.slice(0, RECENT_INTERIORS);
+    const siblings = siblingsOf(page, earlier?.interior ? [earlier.interior, ...recent] : recent, lookUp);
     const successor = siblings?.children[siblings.index + 1] ?? page + 1;
     this.#misses.unshift({ interior: siblings?.interior ?? 0, successor });
     if (this.#misses.length > CACHED_MISSES) this.#misses.pop();
@@ -98,7 +123,7 @@ export class ReadAhead {
         before === undefined
           ? this.#carriedWindow > 0
           : earlier !== undefined || this.#reads.includes(before);
-      if (follows) return this.#follow(interior, children, index);
+      if (follows) return this.#follow(interior, this.#withCousins(siblings, lookUp), index);
     }
     if (earlier !== undefined || this.#reads.includes(page - 1)) {
       const end = Math.max(page, Math.min(lastPage, page + this.#maxWindow * NEIGHBOUR_WINDOWS));
@@ -106,7 +131,8 @@ export class ReadAhead {
       return this.#follow(0, neighbours, 0);
     }
     const looked = this.#maxWindow > 1 ? this.lookups.predict(page, lookUp) : null;
-    return looked === null ? { now: [page], stream: null } : this.#follow(this.lookups.indexLeaf, looked, 0);
+    if (looked !== null) return this.#follow(this.lookups.indexLeaf, looked, 0);
+    return { now: [page, ...this.#besideScattered(page, lookUp)], stream: null };
   }
 
   /** Returns the stream's next window, which is empty at the end of the stream. */
@@ -142,19 +168,44 @@ export class ReadAhead {
     return { now: this.nextWindow(stream), stream };
   }
 
-  /** Looks for the page among the children of `likelyInterior`, unless that is 0, and of the recently read pages. */
-  #siblingsOf(
-    page: number,
-    likelyInterior: number,
-    lookUp: LookUp,
-  ): { readonly interior: number; readonly children: readonly number[]; readonly index: number } | null {
-    for (const interior of likelyInterior === 0 ? this.#interiors : [likelyInterior, ...this.#interiors]) {
-      const data = lookUp(interior);
-      if (data === null || !isParentOf(page, interior, data)) continue;
-      const children = childrenOf(interior, data);
-      const index = children.indexOf(page);
-      if (index >= 0) return { interior, children, index };
+  /** Appends the children of the following interior pages, as far as those are cached. */
+  #withCousins({ interior, children }: Siblings, lookUp: LookUp): readonly number[] {
+    if (children.length >= MAX_CARRIED_PAGES) return children;
+    const above = siblingsOf(interior, this.#interiors, lookUp);
+    const pages = [...children];
+    for (const uncle of above?.children.slice(above.index + 1) ?? []) {
+      const data = pages.length < this.#maxWindow ? lookUp(uncle) : null;
+      if (data === null) break;
+      pages.push(...childrenOf(uncle, data));
     }
-    return null;
+    return pages;
   }
+
+  /** Returns the siblings of a scattered miss, once the misses among them have cost as much as they all would. */
+  #besideScattered(page: number, lookUp: LookUp): readonly number[] {
+    this.#scatteredMisses += 1;
+    if (this.#scatteredMisses <= FEW_SCATTERED_MISSES) return [];
+    const siblings = siblingsOf(page, this.#interiors, lookUp);
+    if (siblings === null) return [];
+    const { interior, children, index } = siblings;
+    this.#scatteredUnder ??= new Map();
+    const earlier = this.#scatteredUnder.get(interior) ?? 0;
+    const isDue = earlier * PAGES_PER_REQUEST_COST >= children.length;
+    this.#scatteredUnder.set(interior, isDue ? 0 : earlier + 1);
+    return isDue
+      ? [...children.slice(index + 1), ...children.slice(0, index)].slice(0, this.#maxWindow - 1)
+      : [];
+  }
+}
+
+/** Looks for the page among the children of the interior pages. */
+function siblingsOf(page: number, interiors: readonly number[], lookUp: LookUp): Siblings | null {
+  for (const interior of interiors) {
+    const data = lookUp(interior);
+    if (data === null || !isParentOf(page, interior, data)) continue;
+    const children = childrenOf(interior, data);
+    const index = children.indexOf(page);
+    if (index >= 0) return { interior, children, index };
+  }
+  return null;
 }

@@ -103,6 +103,8 @@ export class VolumeFile implements Reader {
   /** Set while a client's statement runs that a miss may interrupt. */
   missPolicy: MissPolicy | null = null;
   knownSizePages = 0;
+  /** Counts the transaction's writes of pages that it had already written. The connection may reset it. */
+  rewrites = 0;
   readonly taken = newPageCounters();
   /**
    * The highest LSN of any page that this connection has ever read or committed. Everything in SQLite's page
@@ -156,6 +158,7 @@ export class VolumeFile implements Reader {
     if (this.#lock === LOCK.none && level >= LOCK.shared) {
       this.#takeReadPoint();
       this.#lock = LOCK.shared;
+      this.readAhead.noteTransaction();
       this.#view.readPointTaken(this);
     }
     if (level >= LOCK.reserved && this.#lock < LOCK.reserved && !this.isPrivate) {
@@ -338,6 +341,7 @@ export class VolumeFile implements Reader {
       if (this.missPolicy?.forbidsWrites === true)
         throw new TidemarkError('INTERRUPTED', 'a page is missing');
       if (page > (this.#baseSizePages ?? 0)) this.#owner.checkGrowth?.(page);
+      if (this.#overlay.has(page)) this.rewrites += 1;
       this.#overlay.set(page, bytes);
     } catch (error) {
       this.#isDoomed = true;
@@ -350,5 +354,6 @@ export class VolumeFile implements Reader {
     this.#overlay.clear();
     this.#ownSizePages = null;
     this.#isDoomed = false;
+    this.rewrites = 0;
   }
 }
