@@ -6,8 +6,21 @@ it('is harmless, or found and repaired, whichever bit of a stopped node is flipp
   const { flips, files, violations } = await flipBits({ seed: 20_261_121, flips: 400, signal });
   expect(violations).toEqual([]);
   expect(flips).toBeGreaterThanOrEqual(400);
-  for (const kind of ['ring', 'guard-a', '.ldb', '.log', '.values', 'MANIFEST', 'CURRENT', 'tidemark.json']) {
-    expect(files.some(({ path, flips: tried }) => path.includes(kind) && tried > 0)).toBe(true);
+  for (const kind of [
+    'ring',
+    'guard-a',
+    '.ldb',
+    '.log',
+    '.values',
+    '.extents',
+    'MANIFEST',
+    'CURRENT',
+    'tidemark.json',
+  ]) {
+    expect(
+      files.some(({ path, flips: tried }) => path.includes(kind) && tried > 0),
+      kind,
+    ).toBe(true);
   }
   // The test must not pass because nothing is damaged.
   expect(files.reduce((sum, { repaired }) => sum + repaired, 0)).toBeGreaterThan(30);

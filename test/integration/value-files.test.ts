@@ -67,7 +67,7 @@ beforeAll(async () => {
   plain.exec(`CREATE TABLE event (id INTEGER PRIMARY KEY, code, note);
     WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 4000)
     INSERT INTO event SELECT i, hex(randomblob(50)), printf('%.300c', 'n') FROM n`);
-  cluster = await InProcessCluster.start({ pgPages: 1_024 });
+  cluster = await InProcessCluster.start({ pgPages: 1_024, hasExtents: false });
   node = await cluster.openCompute('c1', silentLogger, { isLevelRaised: true });
   await until(() => node.level.inForce >= LEVELS.valueFiles);
 });

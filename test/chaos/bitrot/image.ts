@@ -1,5 +1,5 @@
 /**
- * An image of a small storage node that was stopped while busy: its real files (journal, hard state, and
+ * An image of a small storage node that was stopped while busy: its real files (journal, hard state, extents, and
  * LevelDB with tables, a write-ahead log and value files), the disks of its five peers at that time, and a record of
  * everything that it had acknowledged.
  *
@@ -17,15 +17,19 @@ import { type Lsn, type NodeId, type PgIndex, type RunId, toLsn } from '../../..
 import type { ReadPoint } from '../../../src/log/run.ts';
 import { encodeCluster } from '../../../src/register/codec.ts';
 import { openDataDirectory } from '../../../storage-node/adapters/data-directory.ts';
+import { FileExtentDisk } from '../../../storage-node/adapters/extents/extent-disk.ts';
+import { ExtentStore } from '../../../storage-node/adapters/extents/extent-store.ts';
 import { Journal } from '../../../storage-node/adapters/journal.ts';
 import { FileJournalDisk } from '../../../storage-node/adapters/journal-disk.ts';
 import { LevelStore } from '../../../storage-node/adapters/level-store.ts';
 import { writeValueFiles } from '../../support/storage/value-files.ts';
 import { SeparatedStore } from '../../../storage-node/adapters/value-files/separated-store.ts';
 import type { CoreEffect, DurableOp } from '../../../storage-node/core/api/effects.ts';
+import { parseKey } from '../../../storage-node/core/api/keys.ts';
 import type { CoreLimits } from '../../../storage-node/core/api/limits.ts';
 import { readMarker, writeMarker } from '../../../storage-node/driver/journal-marker.ts';
 import { StoreWriter } from '../../../storage-node/driver/store-writer.ts';
+import { SeededRandom } from '../../support/seeded-random.ts';
 import { StorageCluster, TEST_CLUSTER, TEST_NODES } from '../../support/storage/storage-cluster.ts';
 import type { TestDisk } from '../../support/storage/storage-disk.ts';
 import { TestVolume } from '../../support/storage/storage-volume.ts';
@@ -39,6 +43,8 @@ export const LIMITS: Partial<CoreLimits> = {
   chainRecords: 4,
   keptImageDeltaBytes: 200,
   collectIntervalMs: 200,
+  bulkRecords: 1,
+  mapRecords: 1,
 };
 const RING_BYTES = 96 * KIB;
 /** The number of persists that share a journal entry. */
@@ -73,6 +79,16 @@ const COPY_ATTEMPTS = 4;
 
 export function withValues(index: LevelStore, storePath: string): Promise<SeparatedStore> {
   return SeparatedStore.open(index, `${storePath}.values`, { isEnabled: () => true });
+}
+
+export function withExtents(store: SeparatedStore, disk: FileExtentDisk): Promise<ExtentStore> {
+  return ExtentStore.open({
+    store,
+    disk,
+    crc32: nodeCrc32,
+    random: new SeededRandom(1),
+    limits: { extentBytes: 60 },
+  });
 }
 
 export async function makeImage(root: string): Promise<NodeImage> {
@@ -166,19 +182,24 @@ function clusterValue(): Uint8Array {
 
 /** Applies the effects to the real journal and store, and copies their files while they are open. */
 async function writeFiles(live: string, copy: string, effects: readonly DiskEffect[]): Promise<void> {
-  const { journalPath, storePath } = await openDataDirectory(live, NODE);
+  const { journalPath, storePath, extentsPath } = await openDataDirectory(live, NODE);
   const store = await withValues(await LevelStore.open(storePath, { writeBufferBytes: 64 * KIB }), storePath);
   // The images of a large batch go to a value file, and the others stay in LevelDB.
-  writeValueFiles(store, { valueBytes: KIB, batchBytes: 16 * KIB });
+  writeValueFiles(store, { valueBytes: KIB, batchBytes: 8 * KIB });
   const disk = await FileJournalDisk.open(journalPath, RING_BYTES);
   const failed = (error: Error): void => {
     throw error;
   };
-  const writer = new StoreWriter(store, nodeTimers, failed);
-  const flushStore = async (): Promise<void> => {
-    await writer.written();
-    await store.flush();
+  const extentDisk = new FileExtentDisk(extentsPath);
+  const extents = await withExtents(store, extentDisk);
+  const writer = new StoreWriter(extents, nodeTimers, failed);
+  /** The flushes and the final copy take turns. */
+  let turn = Promise.resolve();
+  const flushStore = (): Promise<void> => {
+    turn = turn.then(() => writer.written()).then(() => store.flush());
+    return turn;
   };
+  let newest: readonly KvOp[] = [];
   const { journal } = await Journal.open({
     disk,
     crc32: nodeCrc32,
@@ -191,20 +212,35 @@ async function writeFiles(live: string, copy: string, effects: readonly DiskEffe
   journal.replayed();
   let waiting = 0;
   for (const effect of effects) {
-    writer.put(effect.kind === 'persist' ? homeOps(effect.ops) : effect.ops);
     if (effect.kind === 'write') {
+      writer.put(effect.ops);
       if (effect.isDurable) await flushStore();
       continue;
     }
-    journal.append(effect.ops, () => undefined);
+    // A third of the chunks go to extents, and the others stay in LevelDB.
+    for (const op of waiting % 3 === 0 ? homeOps(effect.ops) : []) {
+      const parsed = parseKey(op.key);
+      if (op.type === 'put' && parsed?.kind === 'chunk')
+        await extents.write(parsed.volume, parsed.pg, op.value);
+    }
+    const ops = extents.withPointers(effect.ops);
+    writer.put(homeOps(ops));
+    newest = [...newest, ...homeOps(ops)].slice(-2);
+    journal.append(ops, () => undefined);
     waiting += 1;
     if (waiting % PERSISTS_PER_ENTRY === 0) await journal.drain();
   }
   await journal.drain();
-  await writer.written();
-  await copyOfRunning(live, copy);
+  turn = turn.then(async () => {
+    // A late flush may have emptied the write-ahead log, so the newest chunks are written again.
+    writer.put(newest);
+    await writer.written();
+    await copyOfRunning(live, copy);
+  });
+  await turn;
   await journal.close();
   await writer.written();
+  await extentDisk.close();
   await store.close();
 }
 

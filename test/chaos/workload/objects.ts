@@ -3,6 +3,7 @@
  * Depending on its key, a list is stored as rows (many pages and an index) or as one growing text (overflow
  * pages).
  */
+import { createHash } from 'node:crypto';
 import type { InStatement, ResultSet } from '@libsql/client';
 import type { MicroOperation } from '../../checkers/history.ts';
 
@@ -56,7 +57,7 @@ export function statementsOf(planned: PlannedRequest): InStatement[] {
           'INSERT INTO text_list VALUES (?, ?) ON CONFLICT(key) DO UPDATE SET elements = elements || char(44) || excluded.elements';
         return [{ sql, args: [key, `${element}`] }];
       }
-      const body = new Uint8Array(bodyBytes).fill(element % 251);
+      const body = bodyOf(element, bodyBytes);
       const sql =
         'INSERT INTO entry SELECT ?1, coalesce(max(place), 0) + 1, ?2, ?3 FROM entry WHERE key = ?1';
       return [{ sql, args: [key, element, body] }];
@@ -111,8 +112,22 @@ function elementsIn(text: unknown): number[] {
   return typeof text === 'string' || typeof text === 'number' ? String(text).split(',').map(Number) : [];
 }
 
+/** A body of this size makes its commit a bulk write, and goes to an extent. */
+export const BULK_BODY_BYTES = 80_000;
+
+/** A bulk body has two equal halves that do not compress. The others repeat one byte. */
+function bodyOf(element: number, sizeBytes: number): Uint8Array {
+  if (sizeBytes !== BULK_BODY_BYTES) return new Uint8Array(sizeBytes).fill(element % 251);
+  const half = createHash('shake128', { outputLength: sizeBytes / 2 })
+    .update(String(element))
+    .digest();
+  return new Uint8Array(Buffer.concat([half, half]));
+}
+
 /** Counts the rows whose body differs from what was written. */
-const BROKEN_BODIES = `SELECT count(*) AS n FROM entry WHERE replace(hex(body), printf('%02X', element % 251), '') <> ''`;
+const BROKEN_BODIES = `SELECT count(*) AS n FROM entry WHERE iif(length(body) = ${BULK_BODY_BYTES},
+  substr(body, 1, length(body) / 2) <> substr(body, length(body) / 2 + 1),
+  replace(hex(body), printf('%02X', element % 251), '') <> '')`;
 
 /** The statements that read everything, in one transaction. */
 export const LAST_LOOK: readonly string[] = [

@@ -3,7 +3,7 @@
  * element and value is used once.
  */
 import type { SeededRandom } from '../../support/seeded-random.ts';
-import { ACCOUNTS, type PlannedRead, type PlannedRequest } from './objects.ts';
+import { ACCOUNTS, BULK_BODY_BYTES, type PlannedRead, type PlannedRequest } from './objects.ts';
 
 const LISTS_ALIVE = 6;
 const ELEMENTS_PER_LIST = 40;
@@ -89,7 +89,9 @@ export class RequestPlanner {
   }
 
   #append(): PlannedWriting {
-    const bodyBytes = this.#random.chance(0.03) ? LARGE_BODY_BYTES : this.#random.below(SMALL_BODY_BYTES);
+    const draw = this.#random.next();
+    const largeBytes = draw < 0.01 ? BULK_BODY_BYTES : LARGE_BODY_BYTES;
+    const bodyBytes = draw < 0.03 ? largeBytes : this.#random.below(SMALL_BODY_BYTES);
     const operation = { kind: 'append', key: this.#list(), element: this.#numbers.next() } as const;
     return { kind: 'write', operation, bodyBytes };
   }

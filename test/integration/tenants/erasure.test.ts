@@ -59,7 +59,7 @@ it("erases a customer and Tidemark's copies of it, also on a node that crashes a
   await send('DELETE /-/volumes/other');
   expect(await names(), 'the two volumes, three copies and a keeper').toHaveLength(6);
   const before = (await filesWith(cluster.directory, gone)).join();
-  for (const place of [/ring/, /\d\.(log|ldb)/]) expect(before).toMatch(place);
+  for (const place of [/ring/, /\d\.(log|ldb)/, /\.extents/]) expect(before).toMatch(place);
 
   await send('DELETE /-/volumes/acme?force=true');
   await cluster.signal('az1-a', 'SIGKILL');

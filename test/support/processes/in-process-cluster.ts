@@ -44,8 +44,9 @@ export class InProcessCluster {
   readonly #storage = new Map<NodeId, RunningStorageNode>();
   readonly #compute = new Set<ComputeNode>();
   readonly #pgPages: number;
+  readonly #hasExtents: boolean;
 
-  static async start({ pgPages = 16 } = {}): Promise<InProcessCluster> {
+  static async start({ pgPages = 16, hasExtents = true } = {}): Promise<InProcessCluster> {
     const folder = await mkdtemp(join(tmpdir(), 'tidemark-timelines-'));
     const nodes = await Promise.all(
       NODE_IDS.map(async (nodeId) => ({
@@ -54,12 +55,13 @@ export class InProcessCluster {
         address: `127.0.0.1:${await freePort()}`,
       })),
     );
-    const cluster = new InProcessCluster(folder, nodes, pgPages);
+    const cluster = new InProcessCluster(folder, nodes, pgPages, hasExtents);
     await Promise.all(nodes.map(({ nodeId }) => cluster.startStorage(nodeId)));
     return cluster;
   }
 
-  private constructor(folder: string, nodes: readonly ClusterNode[], pgPages: number) {
+  private constructor(folder: string, nodes: readonly ClusterNode[], pgPages: number, hasExtents: boolean) {
+    this.#hasExtents = hasExtents;
     this.#folder = folder;
     this.nodes = nodes;
     this.#pgPages = pgPages;
@@ -74,6 +76,7 @@ export class InProcessCluster {
       dataDir: this.dataDirectory(nodeId),
       nodes: this.nodes,
       journalBytes: 8 * MIB,
+      extentLimits: this.#hasExtents ? {} : { extentBytes: Number.POSITIVE_INFINITY },
       deadlines,
       logger,
     });
