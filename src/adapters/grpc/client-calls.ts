@@ -20,6 +20,7 @@ import { type ProcessLevel, type StreamPeer, storageNodeName } from '../../level
 import { LevelGate, LevelAnnouncer } from '../../level/stream-level.ts';
 import type { NodeId } from '../../log/lsn.ts';
 import type { UnaryMethod } from '../../messages/methods.ts';
+import { freeNow } from '../garbage.ts';
 import { Bundler, MAX_BUNDLED_BYTES, unbundle } from './bundles.ts';
 import type { NodeChannel } from './channel.ts';
 import { MAX_BODY_BYTES } from './channel-options.ts';
@@ -114,7 +115,7 @@ export class GrpcClientCalls {
     const { path, requestSerialize, responseDeserialize } = callsDefinition();
     const call = this.#channel.client.makeBidiStreamRequest<object, Decoded>(
       path,
-      requestSerialize,
+      freeingLarge(requestSerialize),
       responseDeserialize,
       headOf(this.#level),
     );
@@ -204,6 +205,20 @@ export class GrpcClientCalls {
     clearTimeout(waiting.deadline);
     return waiting;
   }
+}
+
+/**
+ * A stream serializes a message only when gRPC has copied the previous one into a frame, so that one can be freed. Otherwise
+ * the dead copies of an import would cause a full collection for every few megabytes.
+ */
+function freeingLarge(serialize: (message: object) => Buffer): (message: object) => Buffer {
+  let previous: Buffer | null = null;
+  return (message) => {
+    if (previous !== null) freeNow(previous.buffer as ArrayBuffer);
+    const bytes = serialize(message);
+    previous = bytes.length > MAX_BUNDLED_BYTES && bytes.length === bytes.buffer.byteLength ? bytes : null;
+    return bytes;
+  };
 }
 
 /** Caches the encoding of large requests that are sent unchanged to six nodes. */

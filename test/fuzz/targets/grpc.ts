@@ -14,7 +14,7 @@ import type { KvStore } from '../../../src/env/env.ts';
 import { assembleNode, type NodeStore } from '../../../storage-node/driver/assemble.ts';
 import { emptyImage, MemoryJournalDisk } from '../../support/storage/memory-journal-disk.ts';
 import { MemoryKv } from '../../support/storage/memory-kv.ts';
-import type { SeededRandom } from '../../support/seeded-random.ts';
+import { SeededRandom } from '../../support/seeded-random.ts';
 import { TEST_NODES } from '../../support/storage/storage-cluster.ts';
 import { TestVolume } from '../../support/storage/storage-volume.ts';
 import { type WireRequest, wireRequest } from '../requests.ts';

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { nodeCrc32 } from '../../../src/adapters/crc32.ts';
+import { nodeTimers } from '../../../src/adapters/timers.ts';
 import type { KvOp, KvRange } from '../../../src/env/env.ts';
 import { type Lsn, NO_LSN, type PageNumber, type PgIndex, type VolumeId } from '../../../src/log/lsn.ts';
 import { blockOf, PageRows, rowSeed } from '../../../src/log/page-rows.ts';
@@ -12,14 +13,13 @@ import type { ExtentLimits } from '../../../storage-node/adapters/extents/parts.
 import type { Conditions } from '../../../storage-node/adapters/file-collector.ts';
 import {
   allOfKind,
-  type KeyKind,
+  type KIND,
   LAST_PAGE,
   parsePageKey,
   SegmentKeys,
 } from '../../../storage-node/core/api/keys.ts';
 import { decodeRecordEntry, type RowsPut, type StoreOp } from '../../../storage-node/core/api/rows.ts';
 import { StoreWriter } from '../../../storage-node/driver/store-writer.ts';
-import { ManualTimers } from '../manual-timers.ts';
 import { SeededRandom } from '../seeded-random.ts';
 import { ExtentDirectory, MemoryExtentDisk } from './memory-extent-disk.ts';
 import { MemoryKv } from './memory-kv.ts';
@@ -42,6 +42,9 @@ const LIMITS: ExtentLimits = {
   cachedMapBytes: 1e6,
   deadBytes: 600,
 };
+
+/** The writer's pause never ends, so only what is waited for gets written. */
+const NO_TIMERS = { ...nodeTimers, after: () => ({ cancel: () => undefined }) };
 
 type Access = 'disk read' | 'disk write' | 'store read' | 'store flush';
 
@@ -113,7 +116,7 @@ export class ExtentRig {
       random,
       limits: this.#limits,
     });
-    const writer = new StoreWriter(extents, new ManualTimers(), (error) => assert.fail(error));
+    const writer = new StoreWriter(extents, NO_TIMERS, (error) => assert.fail(error));
     const between = (work: () => Promise<void>): void => writer.between(work);
     const collector = new ExtentCollector({
       parts: extents.parts,
@@ -193,7 +196,7 @@ export class ExtentRig {
   }
 
   /** Flips a bit in the first value of this kind. */
-  damage(kind: KeyKind, at: number): void {
+  damage(kind: keyof typeof KIND, at: number): void {
     const [entry] = this.kv.rangeNow(allOfKind(kind));
     assert(entry !== undefined);
     this.kv.batchNow([
