@@ -15,6 +15,8 @@ const MAX_PACKED_BYTES = (PAGE_SIZE_BYTES * 7) / 8;
 /** A block of Snappy begins with its size in groups of seven bits. These two bytes say 4,096. */
 const HEADER = [0x80, PAGE_SIZE_BYTES >>> 7] as const;
 const MAX_HEADER_BYTES = 5;
+/** This stands for a page of zeros, which truncation and erasure write in masses. Snappy needs 195 bytes, and none of its blocks is this short. */
+const ZEROS = Uint8Array.of(...HEADER, 0);
 
 export function isPacked(image: Uint8Array): boolean {
   return isPackedAt(image, 0, image.length);
@@ -23,6 +25,11 @@ export function isPacked(image: Uint8Array): boolean {
 export function isPackedAt(bytes: Uint8Array, start: number, end: number): boolean {
   const isShort = end - start > HEADER.length && end - start < PAGE_SIZE_BYTES;
   return isShort && bytes[start] === HEADER[0] && bytes[start + 1] === HEADER[1];
+}
+
+export function isAllZeros(bytes: Uint8Array): boolean {
+  for (let at = 0; at < bytes.length; at += 1) if (bytes[at] !== 0) return false;
+  return true;
 }
 
 export class ImageCodec {
@@ -35,6 +42,7 @@ export class ImageCodec {
 
   /** Returns the page itself if packing does not pay. */
   pack(page: Uint8Array): Uint8Array {
+    if (isAllZeros(page)) return ZEROS.slice();
     const packed = this.#snappy.compress(page);
     return packed.length <= MAX_PACKED_BYTES ? packed : page;
   }
@@ -47,7 +55,8 @@ export class ImageCodec {
 
   /** Returns the image itself unless it is packed. Throws CORRUPT if it is malformed. */
   unpack(image: Uint8Array): Uint8Array {
-    return isPacked(image) ? this.#uncompress(image, PAGE_SIZE_BYTES) : image;
+    if (isCompressed(image)) return this.#uncompress(image, PAGE_SIZE_BYTES);
+    return isPacked(image) ? new Uint8Array(PAGE_SIZE_BYTES) : image;
   }
 
   unpacked<Change extends PageChange>(change: Change): Change {
@@ -56,7 +65,7 @@ export class ImageCodec {
 
   /** Like `unpack`, in one call. Snappy's references are relative, so the images can be joined under one header. */
   unpackAll(images: readonly Uint8Array[]): readonly Uint8Array[] {
-    const packed = images.filter(isPacked);
+    const packed = images.filter(isCompressed);
     if (packed.length < 2) return images.map((image) => this.unpack(image));
     const sizeBytes = packed.length * PAGE_SIZE_BYTES;
     if (this.#joined.length < sizeBytes + MAX_HEADER_BYTES)
@@ -77,9 +86,9 @@ export class ImageCodec {
     const { buffer, byteOffset } = this.#uncompress(joined.subarray(start, end), sizeBytes);
     let next = 0;
     return images.map((image) =>
-      isPacked(image)
+      isCompressed(image)
         ? new Uint8Array(buffer, byteOffset + PAGE_SIZE_BYTES * next++, PAGE_SIZE_BYTES)
-        : image,
+        : this.unpack(image),
     );
   }
 
@@ -92,4 +101,8 @@ export class ImageCodec {
       throw new TidemarkError('CORRUPT', 'a page image cannot be unpacked', { cause });
     }
   }
+}
+
+function isCompressed(image: Uint8Array): boolean {
+  return isPacked(image) && !(image.length === ZEROS.length && image[HEADER.length] === 0);
 }

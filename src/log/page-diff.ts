@@ -336,8 +336,3 @@ function putRanges(page: Uint8Array, body: Uint8Array): void {
     at += length;
   }
 }
-
-export function isAllZeros(bytes: Uint8Array): boolean {
-  for (let at = 0; at < bytes.length; at += 1) if (bytes[at] !== 0) return false;
-  return true;
-}

@@ -10,7 +10,7 @@ import { SegmentFiles } from '../../storage-node/adapters/extents/segment-files.
 import { parseKey } from '../../storage-node/core/api/keys.ts';
 import { decodeRecordEntry, encodeRecordEntry } from '../../storage-node/core/api/rows.ts';
 import { markedPages, wideMarks } from '../../storage-node/core/pages/wide-marks.ts';
-import { keys, LSN, PAGE, PG, pageOf, VOLUME } from './fixed.ts';
+import { keys, LSN, PAGE, PAGE_BYTES, PG, pageOf, VOLUME } from './fixed.ts';
 import type { GoldenCase } from './golden-case.ts';
 
 const format = new ExtentFormat(nodeCrc32);
@@ -24,12 +24,18 @@ const [mapKey, summaryKey] = [segment.keyOf('map', 1_093), segment.keyOf('file',
 
 const image = nodeImages.pack(pageOf(1));
 const table = PageRows.allocate(2);
-for (const i of [0, 1]) table.put(i, (PAGE + i) as PageNumber, lsn, true, prevLsn, image.length);
+for (const i of [0, 1]) table.put(i, (PAGE + i) as PageNumber, toLsn(LSN + i), true, prevLsn, image.length);
 const { bytes: block, rows } = blockOf(table, () => image);
 for (const i of [0, 1]) rows.addChecksum(i, block, rowSeed(VOLUME, PG), nodeCrc32);
-const mark = wideMarks(keys, rows)[0] as { key: Uint8Array; value: Uint8Array };
+const mark = wideMarks(keys, rows).at(-1) as { key: Uint8Array; value: Uint8Array };
 
 export const EXTENT_CASES: readonly GoldenCase[] = [
+  {
+    name: 'packed-zeros',
+    encode: () => nodeImages.pack(new Uint8Array(PAGE_BYTES)),
+    decode: (bytes) => nodeImages.unpack(bytes),
+    value: new Uint8Array(PAGE_BYTES),
+  },
   {
     name: 'packed-image',
     encode: () => image,

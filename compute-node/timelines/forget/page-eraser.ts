@@ -9,7 +9,7 @@
  */
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import { type PageNumber, toPageNumber } from '../../../src/log/lsn.ts';
-import { isAllZeros } from '../../../src/log/page-diff.ts';
+import { isAllZeros } from '../../../src/log/packed-images.ts';
 import type { PageVersion } from '../../../src/messages/pages.ts';
 import { databasePages } from '../../engine/database-file/sqlite-header.ts';
 import type { AdministeredLog } from '../../log/volume-log.ts';

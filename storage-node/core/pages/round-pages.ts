@@ -5,7 +5,7 @@
 import type { KvOp } from '../../../src/env/env.ts';
 import { LEVELS } from '../../../src/level/levels.ts';
 import { type Lsn, NO_LSN, type PageNumber } from '../../../src/log/lsn.ts';
-import { isAllZeros } from '../../../src/log/page-diff.ts';
+import { isAllZeros } from '../../../src/log/packed-images.ts';
 import type { Run } from '../../../src/log/run.ts';
 import { headRun, isVisible, visiblePath } from '../../../src/timeline/visibility.ts';
 import { type Coroutine, pause } from '../api/coroutine.ts';

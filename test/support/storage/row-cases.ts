@@ -90,10 +90,9 @@ export const ROW_CASES: Readonly<Record<string, () => void | Promise<void>>> = {
 
   'collects the history under rows': () => {
     const { cluster, volume, commit, check, stored } = opened();
-    // The first pass sweeps all pages, and the second has only the marks.
+    // The first pass sweeps all pages, and the second has only the marks. The image under the GC horizon's own record stays.
     for (const fill of [1, 2]) {
       commit(bulkCommit(volume, fill, true));
-      commit([volume.write(20 + fill, 1)]);
       for (const node of cluster.nodeIds)
         cluster.ask(node, 'install', volume.install(0, volume.retention(volume.lastLsn)));
       cluster.advance(5_000);
@@ -101,7 +100,7 @@ export const ROW_CASES: Readonly<Record<string, () => void | Promise<void>>> = {
     for (const node of cluster.nodeIds) {
       assert.deepEqual(
         stored(node).map(([key]) => parsePageKey(key).lsn),
-        span(21, 22),
+        span(20, 21),
       );
       check(node);
     }

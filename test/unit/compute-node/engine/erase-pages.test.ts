@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { toPageNumber } from '../../../../src/log/lsn.ts';
-import { isAllZeros } from '../../../../src/log/page-diff.ts';
+import { isAllZeros } from '../../../../src/log/packed-images.ts';
 import { CoreHarness } from '../../../support/engine/core-harness.ts';
 
 const PAGES = Array.from({ length: 20 }, (_, i) => i + 1);

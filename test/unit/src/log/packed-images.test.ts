@@ -24,6 +24,13 @@ it('leaves a page alone that begins as a packed one does, or that the addon is m
   expect(withoutAddon.pack(pages[0]!)).toBe(pages[0]);
 });
 
+it('packs a page of zeros into three bytes', () => {
+  const zeros = new Uint8Array(PAGE_SIZE_BYTES);
+  const packed = nodeImages.pack(zeros);
+  expect(packed).toHaveLength(3);
+  expect(nodeImages.unpackAll([images[0]!, packed, images[1]!])).toEqual([pages[0], zeros, pages[1]]);
+});
+
 describe.each([
   ['with the addon', nodeImages],
   ['without the addon', withoutAddon],
