@@ -97,7 +97,8 @@ export class TidemarkSide implements Side {
   }
 
   async #expectExport({ admin }: StoredVolume, expected: Contents): Promise<void> {
-    const path = join(this.#context.scratch, 'export.sqlite');
+    // The sides are verified at the same time.
+    const path = join(mkdtempSync(join(this.#context.scratch, 'export-')), 'export.sqlite');
     await admin.exportFile(VOLUME, path);
     await expectFile(path, this.#source.set, expected);
     rmSync(path);
