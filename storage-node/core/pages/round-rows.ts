@@ -20,7 +20,7 @@ import type { PageSpan } from '../api/values.ts';
 import { indexOf, type Piece, pieceOf, placeOf } from '../segment/held-log.ts';
 import type { Segment } from '../segment/segment.ts';
 import type { CoalesceEnv } from './coalesce-env.ts';
-import { findRowHeads } from './row-heads.ts';
+import { findRowHeads, type RowHeads } from './row-heads.ts';
 import { wideMarks } from './wide-marks.ts';
 
 /** Fewer records than `mapRecords` are worth a page map's rewrite if their bodies have this size. */
@@ -52,16 +52,24 @@ export class RoundRows {
 
   static *of(env: CoalesceEnv, segment: Segment, round: Round): Coroutine<RoundRows> {
     const { limits } = env;
-    const { pieces, run, isDeep } = round;
+    const { pieces, run } = round;
     // A round that is redone must first replace its leftovers, page by page.
     if (env.level < LEVELS.extents || segment.coalesced < segment.log.lostThrough) return RoundRows.NONE;
     const areBulk = pieces.map(({ records }) => isBulk(records, limits));
     if (!areBulk.includes(true)) return RoundRows.NONE;
-    const { places, positions, count } = candidatesOf(round, areBulk, limits);
-    const recordsAt = (at: number): PackedRecords => (pieces[pieceOf(places[at] as number)] as Piece).records;
-    const pages = places.map((place, at) => recordsAt(at).pageAt(indexOf(place)));
-    const heads = yield* findRowHeads(env, segment, run, pages);
+    const candidates = candidatesOf(round, areBulk, limits);
+    const heads = yield* findRowHeads(env, segment, run, candidates.pages);
+    return RoundRows.#make(env, segment, round, candidates, heads);
+  }
 
+  /** This is no part of the generator, because V8 takes long to optimize one with a hot loop. */
+  static #make(
+    { limits, crc32 }: CoalesceEnv,
+    segment: Segment,
+    { pieces, isDeep }: Round,
+    { pages, places, positions, count }: Candidates,
+    heads: RowHeads,
+  ): RoundRows {
     const { keys, volume, pg, storedPages } = segment;
     const seed = rowSeed(volume, pg);
     const taken = new Uint8Array(count);
@@ -69,7 +77,9 @@ export class RoundRows {
     const ops: StoreOp[] = [];
     let length = 0;
     for (let at = 0; at < pages.length; at += 1) {
-      const [page, place, records] = [pages[at] as PageNumber, places[at] as number, recordsAt(at)];
+      const page = pages[at] as PageNumber;
+      const place = places[at] as number;
+      const { records } = pieces[pieceOf(place)] as Piece;
       const index = indexOf(place);
       const isImage = records.kindAt(index) === 'image';
       const prevLsn = heads.newestLsns[at] as Lsn;
@@ -81,7 +91,7 @@ export class RoundRows {
       storedPages.add(page);
       all.put(length, page, records.lsnAt(index), isImage, prevLsn, records.bodyBytesAt(index));
       all.place(length, pieceOf(place), records.bodyStartAt(index));
-      all.addChecksum(length, records.bytes, seed, env.crc32);
+      all.addChecksum(length, records.bytes, seed, crc32);
       taken[positions[at] as number] = 1;
       length += 1;
     }
@@ -122,7 +132,8 @@ export function isBulk(
 }
 
 interface Candidates {
-  /** The records in page order: their places in the pieces, and their positions in the round. */
+  /** The records in page order: their pages, their places in the pieces, and their positions in the round. */
+  readonly pages: PageNumber[];
   readonly places: number[];
   readonly positions: number[];
   /** The number of all records of the round. */
@@ -148,7 +159,7 @@ function candidatesOf(
   const pageAt = (at: number): number =>
     at < 0 || at >= count ? -1 : Math.floor((sorted[at] as number) / POSITIONS);
   const excluded = new Set<number>(evicted);
-  const found: Candidates = { places: [], positions: [], count };
+  const found: Candidates = { pages: [], places: [], positions: [], count };
   const map = { from: 0, bodyBytes: 0 };
   for (let at = 0; at < count; at += 1) {
     const page = pageAt(at);
@@ -160,12 +171,14 @@ function candidatesOf(
       pageAt(at + 1) !== page &&
       !excluded.has(page)
     ) {
+      found.pages.push(page as PageNumber);
       found.places.push(place);
       found.positions.push(position);
       map.bodyBytes += (pieces[pieceOf(place)] as Piece).records.bodyBytesAt(indexOf(place));
     }
     if (mapOf(pageAt(at + 1)) === mapOf(page)) continue;
     if (found.places.length - map.from < limits.mapRecords && map.bodyBytes < MAP_BODY_BYTES) {
+      found.pages.length = map.from;
       found.places.length = map.from;
       found.positions.length = map.from;
     }
