@@ -68,7 +68,10 @@ export const FORGETTING_CASES: Readonly<Record<string, () => Promise<void>>> = {
   ),
 
   'finds nothing of a forgotten volume after a power cut': staged(async (stage) => {
-    const gone = await dropped(stage, 'gone');
+    // The volume's life is short, so that the journals still have its manifest.
+    const gone = await stage.create('gone');
+    await stage.drop('gone');
+    await stage.pause(500);
     await new Rounds(stage.parts.context, membersOf(stage)).forget(NO_ROUND, await batchOf(stage, gone));
     await stage.restart();
     assert.deepEqual([await stage.traces(gone.volume), [...stage.alarmed]], [[], []]);

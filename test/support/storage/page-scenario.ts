@@ -437,6 +437,8 @@ export class PageScenario {
       case 'GONE':
         assert.ok(!isPinned, message);
         assert.ok(lsn < this.retention.floor, message);
+        // An LSN beyond the end of its run is no read point, so no later run continues from it.
+        if (closing !== null && lsn > closing) return;
         assert.ok(newestSameLsn(this.volume.runs, run, lsn) < this.retention.floor, message);
         return;
       case 'CUT':
