@@ -3,12 +3,14 @@
  * pages costs about as much as one over a single page.
  */
 import type { Lsn, PageNumber } from '../../../src/log/lsn.ts';
-import { type Coroutine, type Entries, readRange } from '../api/coroutine.ts';
+import { type Coroutine, type Entries, readRange, together } from '../api/coroutine.ts';
 import { parsePageKey, type SegmentKeys } from '../api/keys.ts';
 
 /** The most pages looked up in one range. The query returns an image and a few more entries for each. */
 const NEIGHBOURS = 64;
 const MIN_NEIGHBOURS = 4;
+/** Each query waits for the store's queued writes, so one group at a time would fall behind bulk writes. */
+const GROUPS_AT_ONCE = 16;
 /** The largest step between two pages of a group. The pages in between are read needlessly. */
 const MAX_STEP = 2;
 const ENTRIES_PER_NEIGHBOUR = 4;
@@ -27,8 +29,9 @@ export function* readNeighbours(
   take: (page: PageNumber, entries: Entries) => void,
 ): Coroutine<readonly PageNumber[]> {
   const alone: PageNumber[] = [];
-  for (let group of groupsOf(pages)) {
-    const limit = group.length * ENTRIES_PER_NEIGHBOUR;
+  function* readGroup(all: readonly PageNumber[]): Coroutine<void> {
+    const limit = all.length * ENTRIES_PER_NEIGHBOUR;
+    let group = all;
     while (group.length >= MIN_NEIGHBOURS) {
       const [first, last] = [group[0], group.at(-1)] as [PageNumber, PageNumber];
       const entries = yield* readRange({ ...keys.pagesBetween(first, last), limit, isLabelEnough: true });
@@ -46,6 +49,9 @@ export function* readNeighbours(
     }
     alone.push(...group);
   }
+  const groups = groupsOf(pages);
+  for (let at = 0; at < groups.length; at += GROUPS_AT_ONCE)
+    yield* together(groups.slice(at, at + GROUPS_AT_ONCE).map(readGroup));
   return alone;
 }
 

@@ -3,8 +3,8 @@
 /** What competes with garbage collection. `bulk` stands for writes that produce garbage quickly. */
 export type Rivals = 'none' | 'some' | 'bulk';
 
-/** With a twelfth of the time each, six nodes on one machine take half a core. A third keeps up with bulk writes. */
-export const REST_PER_WORK: Readonly<Record<Rivals, number>> = { none: 0, some: 11, bulk: 2 };
+/** With a twelfth of the time each, six nodes on one machine take half a core. They need two thirds to keep up with bulk writes. */
+export const REST_PER_WORK: Readonly<Record<Rivals, number>> = { none: 0, some: 11, bulk: 1 / 2 };
 /** A longer step has mostly waited, or was the first for a while. */
 const MAX_STEP_MS = 50;
 

@@ -50,6 +50,8 @@ interface SchedulerOptions {
 const SERVING_TICKS = 10;
 /** Appends of this size in about a second are bulk writes. */
 const BULK_BYTES = 1 * MIB;
+/** Bulk writes count for this many ticks, because the writer of large commits sends nothing while its next statement runs. */
+const BULK_TICKS = 300;
 /** A rewrite leaves this much disk space to LevelDB, whose failed write would be fatal. */
 const RESERVED_BYTES = 16 * MIB;
 /**
@@ -68,6 +70,7 @@ export class Scheduler implements Conditions {
   #unservedTicks = SERVING_TICKS;
   /** The size of recent appends. A tenth of it is forgotten in each tick. */
   #appendedBytes = 0;
+  #ticksSinceBulk = BULK_TICKS;
 
   constructor(options: SchedulerOptions) {
     this.#options = options;
@@ -98,6 +101,7 @@ export class Scheduler implements Conditions {
 
   onTick(): void {
     this.#unservedTicks += 1;
+    this.#ticksSinceBulk += 1;
     this.#appendedBytes *= 0.9;
     this.idleness.onTick(this.nowMs);
     for (const job of this.#jobs) if (job.isDue?.()) this.#resume(job);
@@ -107,6 +111,7 @@ export class Scheduler implements Conditions {
   noteServing(appendedBytes: number): void {
     this.#unservedTicks = 0;
     this.#appendedBytes += appendedBytes;
+    if (this.#appendedBytes >= BULK_BYTES) this.#ticksSinceBulk = 0;
   }
 
   get isStopped(): boolean {
@@ -135,7 +140,7 @@ export class Scheduler implements Conditions {
     const { machine } = this.#options.gauges;
     const hasRivals = this.#unservedTicks < SERVING_TICKS || machine?.isSaturated(this.nowMs) === true;
     if (!hasRivals || this.isShort) return 'none';
-    return this.#appendedBytes >= BULK_BYTES ? 'bulk' : 'some';
+    return this.#ticksSinceBulk < BULK_TICKS ? 'bulk' : 'some';
   }
 
   /** Returns how long garbage collection should rest after a short step. */

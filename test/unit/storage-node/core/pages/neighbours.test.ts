@@ -20,14 +20,17 @@ function read(versions: readonly number[], pages: readonly number[], upToLsn: nu
   const reading = readNeighbours(keys, pages as PageNumber[], upToLsn as Lsn, (page, entries) => {
     taken.push([page, entries.map(({ key }) => parsePageKey(key).lsn)]);
   });
-  for (let step = reading.next(), queries = 0; ; queries += 1) {
-    if (step.done) return { taken, alone: step.value, queries };
-    const query = step.value.kind === 'query' ? step.value.queries[0] : undefined;
-    if (query === undefined) return expect.unreachable();
-    const entries = stored.filter(
-      ({ key }) => compareKeys(key, query.gte) >= 0 && compareKeys(key, query.lt) < 0,
-    );
-    step = reading.next({ kind: 'results', results: [takeRange(query, entries, (entry) => entry)] });
+  for (let step = reading.next(), queries = 0, waits = 0; ; waits += 1) {
+    if (step.done) return { taken, alone: step.value, queries, waits };
+    if (step.value.kind !== 'query') return expect.unreachable();
+    const results = step.value.queries.map((query) => {
+      const entries = stored.filter(
+        ({ key }) => compareKeys(key, query.gte) >= 0 && compareKeys(key, query.lt) < 0,
+      );
+      return takeRange(query, entries, (entry) => entry);
+    });
+    queries += results.length;
+    step = reading.next({ kind: 'results', results });
   }
 }
 
@@ -45,6 +48,6 @@ test('a page gets its whole history, or is left for its own lookup', () => {
   );
 });
 
-test('pages that were rewritten a few times need few queries', () => {
-  expect(read(Array(256).fill(6), upTo(256), 6)).toMatchObject({ alone: [], queries: 8 });
+test('pages that were rewritten a few times need few queries, which run together', () => {
+  expect(read(Array(256).fill(6), upTo(256), 6)).toMatchObject({ alone: [], queries: 8, waits: 2 });
 });

@@ -6,5 +6,5 @@ it('rests eleven times as long as a step took while there are rivals, and lets t
   expect([pacer.restMs(0, 'none'), pacer.restMs(10, 'some')]).toEqual([0, 110]);
   expect([pacer.restMs(30, 'some'), pacer.restMs(30, 'none')]).toEqual([90, 0]);
   expect(pacer.restMs(9_000, 'some'), 'a step that has mostly waited').toBe(550);
-  expect(pacer.restMs(9_560, 'bulk')).toBe(20);
+  expect(pacer.restMs(9_560, 'bulk')).toBe(5);
 });

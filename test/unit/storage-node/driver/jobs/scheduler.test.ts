@@ -89,6 +89,17 @@ it('rests between two steps only while the node has rivals', async () => {
   expect(after.mock.calls.map(([ms]) => ms)).toEqual([33]);
 });
 
+it('keeps up with bulk writes through the pauses between their commits', () => {
+  const { jobs } = manualJobs();
+  const rivalsAfter = (ticks: number) => {
+    for (let i = 0; i < ticks; i += 1) jobs.onTick();
+    jobs.noteServing(0);
+    return jobs.rivals();
+  };
+  jobs.noteServing(MIB);
+  expect([rivalsAfter(200), rivalsAfter(200)]).toEqual(['bulk', 'some']);
+});
+
 it('scrubs the tables daily or on request, and reports one that fails twice', async () => {
   const { jobs, onStoreFault, start, pass } = manualJobs();
   onStoreFault.mockImplementation(() => {});
