@@ -42,8 +42,6 @@ interface ExtentFilesOptions {
 
 export class ExtentFiles {
   readonly segments = new Map<string, SegmentFiles>();
-  /** The bytes that wait for the disk. */
-  queuedBytes = 0;
   /** Counts the deletions of files. */
   removals = 0;
   readonly disk: ExtentDisk;
@@ -101,7 +99,6 @@ export class ExtentFiles {
       write.parts.push(part);
       file.sizeBytes += part.length;
     }
-    this.queuedBytes += file.sizeBytes - offset;
     this.#options.onAppend(file.sizeBytes - offset, stream);
     return { file, offset, written: file.written };
   }
@@ -181,7 +178,6 @@ export class ExtentFiles {
       const padding = this.#padding.subarray(0, (sectorBytes - (sizeBytes % sectorBytes)) % sectorBytes);
       file.sizeBytes += padding.length;
       await this.disk.append(file.name, write.offset, [...write.parts, padding]);
-      this.queuedBytes -= sizeBytes;
     });
     // Those who wait for the append handle its failure.
     this.#written.catch(() => undefined);
