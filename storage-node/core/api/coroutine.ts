@@ -25,7 +25,17 @@ export type Wait =
       readonly peer: NodeId;
       readonly request: PeerRequest;
       readonly isBehindDisk: boolean;
-    };
+    }
+  /** A call in two halves, between which the coroutine does other work. */
+  | { readonly kind: 'send'; readonly peer: NodeId; readonly request: PeerRequest; readonly call: SentCall }
+  | { readonly kind: 'receive'; readonly call: SentCall };
+
+/** The runner fills it in. A coroutine may drop it without waiting for the reply. */
+export interface SentCall {
+  reply: Reply | null;
+  receiver: Coroutine<void> | null;
+}
+
 export type Reply =
   | { readonly kind: 'results'; readonly results: readonly KvEntries[] }
   | { readonly kind: 'written' }
@@ -137,14 +147,25 @@ export function* callPeer(
   request: PeerRequest,
   { isBehindDisk = false } = {},
 ): Coroutine<PeerReply> {
-  const reply = yield { kind: 'call', peer, request, isBehindDisk };
+  return peerReplyOf(yield { kind: 'call', peer, request, isBehindDisk });
+}
+
+/** Calls a peer without waiting. `receiveFromPeer` returns the reply. */
+export function* sendToPeer(peer: NodeId, request: PeerRequest): Coroutine<SentCall> {
+  const call = { reply: null, receiver: null };
+  yield { kind: 'send', peer, request, call };
+  return call;
+}
+
+/** Throws UNAVAILABLE if there is no reply. */
+export function* receiveFromPeer(call: SentCall): Coroutine<PeerReply> {
+  return peerReplyOf(call.reply ?? (yield { kind: 'receive', call }));
+}
+
+function peerReplyOf(reply: Reply): PeerReply {
   if (reply.kind === 'failed') throw new TidemarkError('UNAVAILABLE', reply.message);
   assert(reply.kind === 'reply', 'a call must resume with a reply');
   return reply.reply;
-}
-
-interface Running {
-  readonly coroutine: Coroutine<void>;
 }
 
 /**
@@ -153,7 +174,8 @@ interface Running {
  */
 export class CoroutineRunner {
   readonly #emit: (effect: CoreEffect) => void;
-  readonly #waiting = new Map<Token, Running>();
+  readonly #waiting = new Map<Token, Coroutine<void>>();
+  readonly #sent = new Map<Token, SentCall>();
   #nextToken: Token = 1;
 
   constructor(emit: (effect: CoreEffect) => void) {
@@ -161,23 +183,34 @@ export class CoroutineRunner {
   }
 
   run(coroutine: Coroutine<void>): void {
-    this.#advance({ coroutine }, coroutine.next());
+    this.#advance(coroutine, coroutine.next());
   }
 
   /** Resumes the coroutine that waits for `token`. Ignores unknown tokens, as a driver may report twice. */
   resume(token: Token, reply: Reply): void {
-    const running = this.#waiting.get(token);
-    if (running === undefined) return;
+    const call = this.#sent.get(token);
+    const coroutine = call?.receiver ?? this.#waiting.get(token);
+    if (call !== undefined) call.reply = reply;
+    this.#sent.delete(token);
     this.#waiting.delete(token);
-    this.#advance(running, running.coroutine.next(reply));
+    if (coroutine !== undefined) this.#advance(coroutine, coroutine.next(reply));
   }
 
-  #advance(running: Running, step: IteratorResult<Wait, void>): void {
+  #advance(coroutine: Coroutine<void>, step: IteratorResult<Wait, void>): void {
     if (step.done) return;
-    const token = this.#nextToken++;
-    this.#waiting.set(token, running);
     const wait = step.value;
+    if (wait.kind === 'receive') {
+      wait.call.receiver = coroutine;
+      return;
+    }
+    const token = this.#nextToken++;
+    if (wait.kind === 'send') this.#sent.set(token, wait.call);
+    else this.#waiting.set(token, coroutine);
     switch (wait.kind) {
+      case 'send':
+        this.#emit({ kind: 'call', token, peer: wait.peer, request: wait.request });
+        this.#advance(coroutine, coroutine.next({ kind: 'resumed' }));
+        return;
       case 'query':
         this.#emit({ kind: 'query', token, queries: wait.queries, isOfWritten: wait.isOfWritten });
         return;

@@ -6,7 +6,8 @@
  * 1. *Copy.* All stored pages are copied from one peer as of one LSN (`throughLsn`, the first source's
  *    coalesced LSN), page by page from a cursor (page-copies.ts). The batch that advances the cursor also
  *    replaces the local entries that it passes, so nothing is deleted before its replacement arrives. The
- *    source can change at any cursor, and a restart resumes from the last one.
+ *    source can change at any cursor, and a restart resumes from the last one. The next reply is fetched while one is
+ *    being stored.
  * 2. *Rebase.* The pages are flushed, and the log continues from `throughLsn`.
  * 3. *Catch up.* As after damage, gossip runs until the segment holds everything that three intact members
  *    held when asked after the copy, and it adopts their highest promise. Only then is it hydrated: its
@@ -21,7 +22,7 @@
  */
 import { TidemarkError, isTidemarkError } from '../../../src/base/errors.ts';
 import { type Lsn, NO_LSN, type NodeId, type PageNumber } from '../../../src/log/lsn.ts';
-import type { PullPagesReply } from '../../../src/messages/pages.ts';
+import type { PageCursor, PullPagesReply } from '../../../src/messages/pages.ts';
 import { decodeRetention } from '../../../src/register/codec.ts';
 import { neededBaseOf } from './bases.ts';
 import type { NodeContext } from '../segment/context.ts';
@@ -31,7 +32,7 @@ import type { StoreOp } from '../api/rows.ts';
 import { adoptManifest, freshHydrationId, keepBases } from './membership.ts';
 import { gossipPeers } from './gossip-needs.ts';
 import { PageBatch } from '../pages/page-batch.ts';
-import { type Coroutine, callPeer, readRange, writeStore, writeStoreDurably } from '../api/coroutine.ts';
+import { type Coroutine, readRange, receiveFromPeer, type SentCall, sendToPeer, writeStore, writeStoreDurably } from '../api/coroutine.ts';
 import type { Segment } from '../segment/segment.ts';
 
 /** Starts hydrating a segment whose local data is insufficient. */
@@ -62,10 +63,10 @@ export function* copyPages(ctx: NodeContext, segment: Segment, hydration: Hydrat
       sources.waitUntil(ctx.now.monotonicMs + ctx.limits.copyRetryMs);
       return;
     }
+    let next: SentCall | null = null;
     while (segment.hydration === hydration && !hydration.isCopied) {
-      const bytes = yield* copyNext(ctx, segment, hydration, source);
-      hydration.charge(bytes, ctx.limits.copyBytesPerSecond, ctx.now.monotonicMs);
-      if (!sources.isDue(ctx.now.monotonicMs)) return;
+      next = yield* copyNext(ctx, segment, hydration, source, next);
+      if (next === null && !sources.isDue(ctx.now.monotonicMs)) return;
     }
   } catch (error) {
     if (!isTidemarkError(error)) throw error;
@@ -95,35 +96,36 @@ function wantedLsn(ctx: NodeContext, segment: Segment): Lsn {
   return segment.isInForce ? NO_LSN : (neededBaseOf(ctx, segment)?.throughLsn ?? NO_LSN);
 }
 
-/** Fetches and stores one reply and returns its size. Throws if the source cannot be used now. */
+/**
+ * Fetches and stores one reply, for which `sent` may have asked already. Returns the request for the next one, unless the
+ * copy has ended or has hit the rate limit. Throws if the source cannot be used now.
+ */
 function* copyNext(
   ctx: NodeContext,
   segment: Segment,
   hydration: Hydration,
   source: NodeId,
-): Coroutine<number> {
+  sent: SentCall | null,
+): Coroutine<SentCall | null> {
   const { volume, pg } = segment;
-  // The first source fixes the LSN of the copy; later sources must serve the same LSN.
   const isFirst = hydration.cursor === null;
   const atLeastLsn = isFirst ? wantedLsn(ctx, segment) : NO_LSN;
-  const request = {
-    clusterId: ctx.clusterId,
-    volume,
-    pg,
-    throughLsn: isFirst ? NO_LSN : (hydration.throughLsn ?? NO_LSN),
-    atLeastLsn,
-    firstPage: 0,
-    lastPage: 0,
-    cursor: hydration.cursor,
-    maxBytes: ctx.limits.copyReplyBytes,
+  // The first source fixes the LSN of the copy; later sources must serve the same LSN.
+  const request = (cursor: PageCursor | null): Coroutine<SentCall> => {
+    const lsns =
+      cursor === null
+        ? { throughLsn: NO_LSN, atLeastLsn }
+        : { throughLsn: hydration.throughLsn ?? NO_LSN, atLeastLsn: NO_LSN };
+    const range = { firstPage: 0, lastPage: 0, cursor, maxBytes: ctx.limits.copyReplyBytes };
+    return sendToPeer(source, { method: 'pullPages', body: { clusterId: ctx.clusterId, volume, pg, ...lsns, ...range } });
   };
-  const response = yield* callPeer(source, { method: 'pullPages', body: request });
-  if (response.method !== 'pullPages' || segment.hydration !== hydration) return 0;
+  const response = yield* receiveFromPeer(sent ?? (yield* request(hydration.cursor)));
+  if (response.method !== 'pullPages' || segment.hydration !== hydration) return null;
   const { body: reply } = response;
   if (reply.refusal !== null)
     throw new TidemarkError(reply.refusal.code, `${source}: ${reply.refusal.message}`);
   learnFromSource(ctx, segment, source, reply);
-  if (segment.hydration !== hydration) return 0;
+  if (segment.hydration !== hydration) return null;
   const manifest = segment.manifest?.value;
   if (manifest === undefined) throw new TidemarkError('BEHIND', `${segment.name} has no manifest yet`);
   settleThrough(segment, hydration, reply.throughLsn);
@@ -133,8 +135,11 @@ function* copyNext(
   const scope = { first, last: COMMIT_INDEX, throughLsn: reply.throughLsn };
   const batch = new PageBatch(ctx, segment, manifest, scope, hydration.cursor);
   batch.take(reply);
+  hydration.charge(batch.bytes, ctx.limits.copyBytesPerSecond, ctx.now.monotonicMs);
+  const mayGoOn = reply.cursor !== null && hydration.sources.isDue(ctx.now.monotonicMs);
+  const next = mayGoOn ? yield* request(reply.cursor) : null;
   const ops = [...(yield* batch.replaced()), ...batch.ops];
-  if (segment.hydration !== hydration) return 0;
+  if (segment.hydration !== hydration) return null;
   const highestPage = Math.max(hydration.highestPage, batch.highestPage);
   const copiedBytes = hydration.copiedBytes + batch.bytes;
   const moved = { ...hydration.progress, cursor: reply.cursor, highestPage, copiedBytes };
@@ -146,7 +151,7 @@ function* copyNext(
   if (reply.cursor !== null) yield* writeStore(ops);
   else yield* finish(ctx, segment, hydration, ops, highestPage);
   hydration.moveTo(moved, reply.highestPage);
-  return batch.bytes;
+  return next;
 }
 
 /**
