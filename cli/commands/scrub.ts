@@ -6,6 +6,7 @@ import type { Command } from 'commander';
 import type { NodeScrub, ScrubProgress } from '../../compute-node/operations/scrub.ts';
 import { AdminClient } from '../../client/remote/admin.ts';
 import { checkVolume } from '../../client/remote/target.ts';
+import { LOG_FINDING } from '../../src/messages/scrub.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { EXIT_FAILURE } from '../terminal/exit.ts';
 import { tableText } from '../reports/status-report.ts';
@@ -91,5 +92,7 @@ function outcomeText({ error, scrub, hasRestarted }: NodeScrub, style: Style): s
   if (scrub.unequalRanges > 0) return style.red('copies differ, and no three agree');
   if (scrub.pagesInDoubt > 0) return style.yellow('repair not finished');
   if (scrub.damagedPages > 0) return style.yellow('repaired');
+  if (scrub.findings.some((finding) => finding.startsWith(LOG_FINDING)))
+    return style.yellow('damage in the log');
   return hasRestarted ? style.yellow('intact after a restart; see its log') : style.green('intact');
 }

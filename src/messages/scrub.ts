@@ -9,6 +9,9 @@ export interface ScrubRequest {
   readonly onlyVolume: string;
 }
 
+/** The start of each finding that concerns the node's log. The counters cover only pages. */
+export const LOG_FINDING = 'the log of';
+
 export interface ScrubReply {
   readonly running: boolean;
   /** The counters describe the running scrub, or the last one if none is running. */

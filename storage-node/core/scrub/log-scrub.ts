@@ -9,6 +9,7 @@ import { isTidemarkError } from '../../../src/base/errors.ts';
 import type { KvOp } from '../../../src/env/env.ts';
 import { type PackedBoxcar, unpackBoxcar } from '../../../src/log/codec.ts';
 import { type Lsn, NO_LSN, type NodeId } from '../../../src/log/lsn.ts';
+import { LOG_FINDING } from '../../../src/messages/scrub.ts';
 import { admits } from '../../../src/timeline/visibility.ts';
 import type { NodeContext } from '../segment/context.ts';
 import { trailingLsn } from '../api/keys.ts';
@@ -62,14 +63,16 @@ export class LogWalk {
       if (isRepaired !== 'not') this.#before = endLsn;
       if (isRepaired === 'under other keys') yield* writeStore([{ type: 'del', key }]);
       return [
-        `the log of ${this.#segment.name} cannot be read up to ${endLsn}${afterwards(isRepaired !== 'not')}`,
+        `${LOG_FINDING} ${this.#segment.name} cannot be read up to ${endLsn}${afterwards(isRepaired !== 'not')}`,
       ];
     }
     this.#before = Math.max(endLsn, before ?? NO_LSN) as Lsn;
     const { prevLsn } = boxcar.records;
     if (before === null || prevLsn <= before) return [];
     const isRepaired = (yield* this.#pull(ctx, before, prevLsn)) !== 'not';
-    return [`the log of ${this.#segment.name} is missing records up to ${prevLsn}${afterwards(isRepaired)}`];
+    return [
+      `${LOG_FINDING} ${this.#segment.name} is missing records up to ${prevLsn}${afterwards(isRepaired)}`,
+    ];
   }
 
   /** Pulls (afterLsn, throughLsn] from the first peer that has it. */
