@@ -174,6 +174,15 @@ export class PageRows {
     return chosen.slice(0, count);
   }
 
+  /** Leaves out the rows that precede a later image of their page. */
+  fromNewestImages(): PageRows {
+    const isOld = new Uint8Array(this.length);
+    for (let i = this.length - 2; i >= 0; i -= 1)
+      if (this.pageAt(i) === this.pageAt(i + 1) && (isOld[i + 1] === 1 || this.isImageAt(i + 1)))
+        isOld[i] = 1;
+    return isOld.includes(1) ? this.filter((i) => isOld[i] === 0) : this;
+  }
+
   #checksumOf(index: number, file: Uint8Array, seed: number, crc32: Crc32): number {
     const at = index * ROW_BYTES;
     return crc32(this.bodyAt(index, file), softCrc32Between(this.table, at, at + CHECKED_BYTES, seed));

@@ -8,7 +8,14 @@
 import { type KvEntries, type KvEntry, kvEntries } from '../../../src/env/env.ts';
 import { blockFor, PageRows } from '../../../src/log/page-rows.ts';
 import { KIND, numbersIn } from '../../core/api/keys.ts';
-import { keyOfRow, mapOf, putRecordHead, RECORD_HEAD_BYTES, type StoreRange } from '../../core/api/rows.ts';
+import {
+  keyOfRow,
+  mapOf,
+  type NewestRows,
+  putRecordHead,
+  RECORD_HEAD_BYTES,
+  type StoreRange,
+} from '../../core/api/rows.ts';
 import { IMAGE_LABELS } from '../../core/api/values.ts';
 import type { ExtentParts } from './parts.ts';
 import type { SegmentFiles } from './segment-files.ts';
@@ -17,6 +24,11 @@ const NO_VALUE = new Uint8Array(0);
 const ALL = Number.POSITIVE_INFINITY;
 
 type Entry = { -readonly [Field in keyof KvEntry]: KvEntry[Field] };
+
+interface FoundRows {
+  readonly rows: PageRows;
+  readonly hasEnded: boolean;
+}
 
 /** A range of pages or chunks must lie within one segment. */
 export function readRange(parts: ExtentParts, query: StoreRange): Promise<KvEntries> {
@@ -74,46 +86,70 @@ async function readBlock(parts: ExtentParts, segment: SegmentFiles, query: Store
 
 /** Merges the rows of a range with its ordinary entries. */
 async function readEntries(parts: ExtentParts, segment: SegmentFiles, query: StoreRange): Promise<KvEntries> {
-  const { limit = ALL, enoughBytes = ALL, reverse = false, isKeysOnly = false } = query;
+  const { limit = ALL, enoughBytes = ALL, isKeysOnly = false } = query;
   const { removals } = parts.files;
-  const prefix = segment.keys.pagePrefix;
-  const [ordinary, { rows, hasEnded }] = await Promise.all([
+  const [ordinary, found] = await Promise.all([
     parts.store.range(query),
     findRows(parts, segment, query, limit, isKeysOnly ? ALL : enoughBytes),
   ]);
+  const { rows } = found;
   if (rows.length === 0) return ordinary;
+  if (query.mayBeBlock === true && ordinary.length === 0 && ordinary.hasEnded && found.hasEnded) {
+    const result = await readNewest(parts, segment, rows);
+    return hasMoved(parts, segment, rows, removals) ? readRange(parts, query) : result;
+  }
+  const { entries, shown } = merge(query, segment.keys.pagePrefix, ordinary, found);
+  if (isKeysOnly) return entries;
+  await addValues(parts, segment, query, rows, shown);
+  return hasMoved(parts, segment, rows, removals) ? readRange(parts, query) : entries;
+}
+
+/** Saves a scan the key and the value that each row would need as an entry. */
+async function readNewest(
+  { files }: ExtentParts,
+  segment: SegmentFiles,
+  rows: PageRows,
+): Promise<NewestRows> {
+  const newest = rows.fromNewestImages();
+  const block = blockFor(newest);
+  await files.readBodies(segment, newest, (i, body) => block.bytes.set(body, block.rows.offsetAt(i)));
+  return Object.assign(kvEntries([], true), { block });
+}
+
+/** Returns the query's entries, and for each row its entry if it is among them. Those have no values yet. */
+function merge(
+  { limit = ALL, enoughBytes = ALL, reverse = false, isKeysOnly, mayStopAtImage }: StoreRange,
+  prefix: Uint8Array,
+  ordinary: KvEntries,
+  { rows, hasEnded }: FoundRows,
+): { readonly entries: KvEntries; readonly shown: readonly (Entry | undefined)[] } {
   const entries: KvEntry[] = [];
-  /** The entry of each row that is shown. */
   const shown: (Entry | undefined)[] = new Array(rows.length);
-  let [o, r, bytes] = [0, 0, 0];
-  // A list that is used up before the end of the range may hide entries that come next.
+  let [takenEntries, takenRows, bytes] = [0, 0, 0];
   while (entries.length < limit && bytes < enoughBytes) {
-    if (o === ordinary.length ? !ordinary.hasEnded || r === rows.length : r === rows.length && !hasEnded)
-      break;
-    const index = reverse ? rows.length - 1 - r : r;
-    const next = ordinary[o];
-    const order =
-      next === undefined
-        ? -1
-        : r === rows.length
-          ? 1
-          : (reverse ? -1 : 1) * rows.compareKey(index, next.key, prefix.length);
-    if (order <= 0) r += 1;
-    if (order >= 0) {
-      entries.push(next as KvEntry);
-      bytes += (next as KvEntry).value.length;
-      o += 1;
+    const next = ordinary[takenEntries];
+    const hasRow = takenRows < rows.length;
+    // A list that is used up before the end of the range may hide entries that come next.
+    if ((next === undefined && !(ordinary.hasEnded && hasRow)) || (!hasRow && !hasEnded)) break;
+    const index = reverse ? rows.length - 1 - takenRows : takenRows;
+    let order = hasRow ? -1 : 1;
+    if (hasRow && next !== undefined)
+      order = (reverse ? -1 : 1) * rows.compareKey(index, next.key, prefix.length);
+    if (order <= 0) takenRows += 1;
+    if (next !== undefined && order >= 0) {
+      entries.push(next);
+      bytes += next.value.length;
+      takenEntries += 1;
       continue;
     }
     const entry = { key: keyOfRow(prefix, rows, index), value: NO_VALUE };
     entries.push(entry);
     shown[index] = entry;
-    if (!isKeysOnly) bytes += RECORD_HEAD_BYTES + rows.sizeAt(index);
-    if (query.mayStopAtImage === true && rows.isImageAt(index)) break;
+    if (isKeysOnly !== true) bytes += RECORD_HEAD_BYTES + rows.sizeAt(index);
+    if (mayStopAtImage === true && rows.isImageAt(index)) break;
   }
-  if (!isKeysOnly) await addValues(parts, segment, query, rows, shown);
-  if (!isKeysOnly && hasMoved(parts, segment, rows, removals)) return readRange(parts, query);
-  return kvEntries(entries, o === ordinary.length && ordinary.hasEnded && r === rows.length && hasEnded);
+  const isAll = takenEntries === ordinary.length && takenRows === rows.length;
+  return { entries: kvEntries(entries, isAll && ordinary.hasEnded && hasEnded), shown };
 }
 
 /** Reads the values that the query needs, and describes the others. */
@@ -159,7 +195,7 @@ async function findRows(
   query: StoreRange,
   limit: number,
   enoughBytes: number,
-): Promise<{ readonly rows: PageRows; readonly hasEnded: boolean }> {
+): Promise<FoundRows> {
   const { gte, lt, reverse = false } = query;
   const prefix = segment.keys.pagePrefix;
   const { first, last } = numbersIn(query, prefix);

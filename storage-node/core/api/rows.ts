@@ -8,9 +8,9 @@
  */
 import { type Crc32, softCrc32Between } from '../../../src/base/crc32.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
-import type { KvOp, KvRange } from '../../../src/env/env.ts';
+import type { KvEntries, KvOp, KvRange } from '../../../src/env/env.ts';
 import type { Lsn } from '../../../src/log/lsn.ts';
-import { type PageRows, ROW_KEY_BYTES } from '../../../src/log/page-rows.ts';
+import { type PageRows, ROW_KEY_BYTES, type RowBlock } from '../../../src/log/page-rows.ts';
 import { extend, getLsn, getUint32, setLsn, setUint32 } from './key-bytes.ts';
 
 /** The rows of this many neighbouring pages share a page map and a garbage mark. */
@@ -40,10 +40,17 @@ export interface StoreRange extends KvRange {
    * the key of the last. `limit` and `enoughBytes` then count rows and their bodies, and `isKeysOnly` omits the bodies.
    */
   readonly rows?: 'none' | 'only';
+  /** True if the store may answer with `NewestRows`, when the range has nothing but rows. */
+  readonly mayBeBlock?: boolean;
   /** True if the store may stop after a row that is an image. */
   readonly mayStopAtImage?: boolean;
   /** A pointer from the journal. The result is then its chunk under the key `gte`, or empty if its file is gone. */
   readonly pointer?: Uint8Array;
+}
+
+/** An answer without entries. Its block has all rows of the range, except those before a page's newest image. */
+export interface NewestRows extends KvEntries {
+  readonly block?: RowBlock;
 }
 
 export function mapOf(page: number): number {

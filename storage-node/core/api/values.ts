@@ -21,6 +21,7 @@ import { type Snappy, softSnappy } from '../../../src/base/snappy.ts';
 import type { Epoch } from '../../../src/log/epoch.ts';
 import { type Lsn, NO_LSN, type PageNumber } from '../../../src/log/lsn.ts';
 import { ImageCodec, isPacked } from '../../../src/log/packed-images.ts';
+import type { RowBlock } from '../../../src/log/page-rows.ts';
 import type { PageCursor } from '../../../src/messages/pages.ts';
 import { getLsn } from './key-bytes.ts';
 import { PAGE_VERSION_BYTES } from './keys.ts';
@@ -221,6 +222,12 @@ export class ValueCodec {
       checksumInPlace(IMAGE_FORMAT, value, this.#boundTo(key));
       return value;
     });
+  }
+
+  /** Returns the body of a block's row. `seed` is that of its segment. Throws CORRUPT. */
+  decodeRow({ rows, bytes }: RowBlock, index: number, seed: number): Uint8Array {
+    if (rows.isIntactAt(index, bytes, seed, this.#crc32)) return rows.bodyAt(index, bytes);
+    throw new TidemarkError('CORRUPT', 'page record: checksum does not match');
   }
 
   decodeImage(key: Uint8Array, value: Uint8Array): PageImage {

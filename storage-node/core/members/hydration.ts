@@ -32,7 +32,15 @@ import type { StoreOp } from '../api/rows.ts';
 import { adoptManifest, freshHydrationId, keepBases } from './membership.ts';
 import { gossipPeers } from './gossip-needs.ts';
 import { PageBatch } from '../pages/page-batch.ts';
-import { type Coroutine, readRange, receiveFromPeer, type SentCall, sendToPeer, writeStore, writeStoreDurably } from '../api/coroutine.ts';
+import {
+  type Coroutine,
+  readRange,
+  receiveFromPeer,
+  type SentCall,
+  sendToPeer,
+  writeStore,
+  writeStoreDurably,
+} from '../api/coroutine.ts';
 import type { Segment } from '../segment/segment.ts';
 
 /** Starts hydrating a segment whose local data is insufficient. */
@@ -117,7 +125,10 @@ function* copyNext(
         ? { throughLsn: NO_LSN, atLeastLsn }
         : { throughLsn: hydration.throughLsn ?? NO_LSN, atLeastLsn: NO_LSN };
     const range = { firstPage: 0, lastPage: 0, cursor, maxBytes: ctx.limits.copyReplyBytes };
-    return sendToPeer(source, { method: 'pullPages', body: { clusterId: ctx.clusterId, volume, pg, ...lsns, ...range } });
+    return sendToPeer(source, {
+      method: 'pullPages',
+      body: { clusterId: ctx.clusterId, volume, pg, ...lsns, ...range },
+    });
   };
   const response = yield* receiveFromPeer(sent ?? (yield* request(hydration.cursor)));
   if (response.method !== 'pullPages' || segment.hydration !== hydration) return null;

@@ -106,6 +106,25 @@ export const ROW_CASES: Readonly<Record<string, () => void | Promise<void>>> = {
     }
   },
 
+  'scans no damaged row': () => {
+    const { cluster, volume, commit, stored } = opened();
+    commit(bulkCommit(volume, 1, true));
+    stored()[3]?.[1].fill(0, 100, 101);
+    const reply = cluster.ask(NODE, 'readPages', volume.readPages(PAGES, { lsn: volume.lastLsn }));
+    assert.equal(reply.refusal?.code, 'CORRUPT');
+  },
+
+  'scans no row that a backtrack has rewound': () => {
+    const { cluster, volume, commit, check } = opened();
+    commit(bulkCommit(volume, 1, true));
+    const before = { run: volume.headRun, lsn: volume.lastLsn };
+    commit(bulkCommit(volume, 2, true));
+    volume.takeOver('later', volume.lastLsn, before);
+    for (const node of cluster.nodeIds) cluster.ask(node, 'install', volume.install());
+    commit([volume.write(PAGES.length + 1, 3, { image: true })]);
+    check();
+  },
+
   'sends no damaged row to a peer': () => {
     const { cluster, volume, commit, stored } = opened();
     commit(bulkCommit(volume, 1, true));

@@ -5,7 +5,7 @@
  * as LevelDB's write-ahead log does after a flipped bit.
  */
 import { type KvEntries, type KvEntry, type KvOp, kvEntries } from '../../../src/env/env.ts';
-import { blockOf, PageRows } from '../../../src/log/page-rows.ts';
+import { blockOf, PageRows, rowsOfBlock } from '../../../src/log/page-rows.ts';
 import type {
   CoreEffect,
   DurableOp,
@@ -14,6 +14,7 @@ import type {
 } from '../../../storage-node/core/api/effects.ts';
 import { areVersions, after, isOfLog } from '../../../storage-node/core/api/keys.ts';
 import {
+  type NewestRows,
   RECORD_HEAD_BYTES,
   rowAsEntry,
   type StoreOp,
@@ -111,7 +112,12 @@ export class TestDisk {
   }
 
   query(queries: readonly StoreRange[]): KvEntries[] {
-    return queries.map((query) => (query.rows === 'only' ? asBlock(this.range(query)) : this.range(query)));
+    return queries.map((query) => {
+      const entries = this.range(query);
+      if (query.rows === 'only') return asBlock(entries);
+      const isRows = entries.length > 0 && entries.hasEnded && entries.every(({ value }) => ROWS.has(value));
+      return query.mayBeBlock === true && isRows ? asNewestRows(entries) : entries;
+    });
   }
 
   /** Resets the store to what survives a crash, and returns the journal's recovery. */
@@ -247,6 +253,12 @@ function asBlock(entries: KvEntries): KvEntries {
   const rows = PageRows.joined(entries.map(({ value }) => ROWS.get(value) as PageRows));
   const { bytes: value } = blockOf(rows, (i) => (entries[i] as KvEntry).value.subarray(RECORD_HEAD_BYTES));
   return kvEntries([{ key: last.key, value }], entries.hasEnded);
+}
+
+function asNewestRows(entries: KvEntries): NewestRows {
+  const { value } = asBlock(entries)[0] as KvEntry;
+  const rows = rowsOfBlock(value).fromNewestImages();
+  return Object.assign(kvEntries([], true), { block: blockOf(rows, (i) => rows.bodyAt(i, value)) });
 }
 
 export function kvOf(op: HomeOp): KvOp {

@@ -62,6 +62,30 @@ export const ROW_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
+    name: 'scanned-row-not-verified',
+    rule: "A scan that reads a block of rows verifies each one's checksum.",
+    ...inCase(CASES, 'scans no damaged row'),
+    edits: [
+      {
+        file: 'storage-node/core/api/values.ts',
+        find: 'rows.isIntactAt(index, bytes, seed, this.#crc32)',
+        replace: 'true',
+      },
+    ],
+  },
+  {
+    name: 'rewound-row-scanned',
+    rule: 'A scan uses a block of the newest rows only if it sees them all.',
+    ...inCase(CASES, 'a backtrack has rewound'),
+    edits: [
+      {
+        file: 'storage-node/core/pages/page-read.ts',
+        find: 'if (lsn > fromLsn || !isVisible(path, segment.volume, lsn)) return false;',
+        replace: '',
+      },
+    ],
+  },
+  {
     name: 'damaged-row-sent',
     rule: 'A copy sends only rows that pass their checksums.',
     ...inCase(CASES, 'sends no damaged row'),
