@@ -57,6 +57,8 @@ export interface ComputeNodeOptions {
   readonly metricsVolumes?: number | undefined;
   /** See OpenVolumesOptions. */
   readonly idleCloseMs?: number;
+  /** A storage node that has been unreachable for this long is replaced. If it is absent or null, no repair starts by itself. */
+  readonly repairAfterMs?: number | null | undefined;
   /** Statements that take at least this long are logged. By default none are. */
   readonly slowStatementMs?: number;
   /** The protection group size in pages, and the history window, of the volumes that this node creates. */

@@ -38,7 +38,7 @@ import { isOfTenant, type Tenant, tenantOf } from '../src/register/tenant.ts';
 import { openDirectory, type VolumeDirectory } from './cluster/io/directory.ts';
 import { NodeClients } from '../src/adapters/node-clients.ts';
 import { withCurrentVotes } from './cluster/io/votes/current-votes.ts';
-import { bootstrapSix } from './cluster/placement.ts';
+import { MetadataNodes } from './cluster/metadata-nodes.ts';
 import type { Deployments } from './features/deploy/deployments.ts';
 import { Differences } from './features/diff/differences.ts';
 import type { ReplicaSource } from './features/embedded-replicas/api.ts';
@@ -151,14 +151,14 @@ export class ComputeNode {
     const connect = (node: ClusterNode) =>
       options.connect?.(node, level) ??
       new GrpcStorageNodeClient(node, level, options.tls, options.deadlines);
-    const voters = bootstrapSix(options.nodes);
+    const metadata = new MetadataNodes(options.nodes);
     const timers = { ...nodeTimers, deadlines: options.deadlines ?? DEFAULT_DEADLINES };
     const nodes = new NodeClients(withCurrentVotes(connect, { ...options, timers }), options.nodes);
     const clock = new ClusterClock({
       ...options,
       machine: nodeClock,
       clients: nodes.clients,
-      voters,
+      voters: metadata,
       timers,
     });
     const environment = {
@@ -168,15 +168,18 @@ export class ComputeNode {
       crc32: nodeCrc32,
       logger: options.logger,
     };
+    metadata.onMoved(({ clusterId, seats }) => nodes.learn({ clusterId, nodes: seats }, environment));
     try {
       const directory = await openDirectory({
         ...environment,
         clients: nodes.clients,
         nodes: options.nodes,
+        metadata,
         settings: { defaultPgPages: options.pgPages },
         level,
         isLevelRaised: options.isLevelRaised === true,
       });
+      nodes.learn(directory.cluster, environment);
       await clock.confirm().catch((error: unknown) => {
         directory.close();
         throw error;
@@ -235,11 +238,7 @@ export class ComputeNode {
           ? (this.cacheFiles?.fileFor(volume, historyOf(this.#parts.context, volume, current)) ?? null)
           : null,
     });
-    const secret = cachedClusterSecret(
-      directory.registers,
-      bootstrapSix(directory.cluster.nodes),
-      nodeRandom,
-    );
+    const secret = cachedClusterSecret(directory.registers, directory.metadata, nodeRandom);
     const { tls = null } = options;
     this.#credentials = {
       headersFor: async (incarnation) => peerHeaders(await secret(), incarnation),
@@ -511,6 +510,7 @@ export class ComputeNode {
 
   /** Waits a bounded time for submitted commits to become durable, releases the leases, and disconnects. */
   async close(): Promise<void> {
+    this.#parts.healer?.stop();
     const isUsageStored = this.usage.stop();
     this.#eraser.stop();
     this.balancer.stop();

@@ -27,7 +27,7 @@ export interface StorageNodeConfig {
   readonly keySource?: KeySource | null;
   /** Mutual TLS for incoming connections and for peers. If it is absent, connections are unencrypted. */
   readonly tls?: Tls | null;
-  /** The bootstrap nodes of the cluster, this one included. */
+  /** The nodes of the cluster, this one included. It learns of the others from these. */
   readonly nodes: readonly ClusterNode[];
   readonly journalBytes?: number;
   /** It has no effect: a node reads the value files that it has, and writes no new ones. */

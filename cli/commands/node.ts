@@ -89,6 +89,7 @@ async function changeNode(
 function progressText(nodeId: string, progress: OperationProgress): string {
   if (progress.kind === 'end') return '';
   if (progress.kind === 'registers') return `${progress.volume}: registers moved`;
+  if (progress.kind === 'metadata') return `the cluster's metadata moved to ${progress.to}`;
   if (progress.kind === 'clearing')
     return `${nodeId} is deleting ${count(progress.segments, 'segment')} that it no longer hosts`;
   const { volume, pg, phase, to, doneSegments, totalSegments } = progress;
@@ -100,6 +101,7 @@ function progressText(nodeId: string, progress: OperationProgress): string {
     filling: `${what}: copying${where}`,
     ending: `${what}: finishing the move${where}`,
     done: `${what}: moved`,
+    reverted: `${what}: reverted`,
   }[phase];
   return `[${doneSegments}/${totalSegments}] ${doing}`;
 }

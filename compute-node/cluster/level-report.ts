@@ -5,6 +5,7 @@ import type { ProcessLevel } from '../../src/level/process-level.ts';
 import type { NodeId } from '../../src/log/lsn.ts';
 import type { StatusReply } from '../../src/messages/status.ts';
 import type { ClusterValue } from '../../src/register/values.ts';
+import { isOutOfService } from '../../src/register/node-states.ts';
 
 export interface LevelReport {
   /** The cluster's current level. */
@@ -22,11 +23,11 @@ export type ReportedLevels = Pick<StatusReply, 'version' | 'highestLevel' | 'old
 
 /**
  * A level is possible once every process supports it. An unresponsive node may run any release, so it blocks
- * the upgrade, unless it is also draining and may be gone for good.
+ * the upgrade, unless it is also draining or lost, and may be gone for good.
  */
 export function reportLevel(
   { inForce, highest }: Pick<ProcessLevel, 'inForce' | 'highest'>,
-  { nodes, draining }: Pick<ClusterValue, 'nodes' | 'draining'>,
+  cluster: Pick<ClusterValue, 'nodes' | 'draining' | 'lost'>,
   reported: ReadonlyMap<NodeId, ReportedLevels>,
 ): LevelReport {
   let possible = highest;
@@ -35,10 +36,10 @@ export function reportLevel(
     possible = Math.min(possible, known);
     if (known < highest) hindrances.add(`${who} supports only level ${known}`);
   };
-  for (const { nodeId } of nodes) {
+  for (const { nodeId } of cluster.nodes) {
     const levels = reported.get(nodeId) ?? null;
     if (levels === null) {
-      if (draining.includes(nodeId) || highest === inForce) continue;
+      if (isOutOfService(cluster, nodeId) || highest === inForce) continue;
       possible = FIRST_LEVEL;
       hindrances.add(`storage node ${nodeId} does not respond`);
       continue;

@@ -37,7 +37,7 @@ export interface LiveStatus {
     readonly nodeId: string;
     readonly az: string;
     readonly connected: boolean;
-    /** Present while the disk of one of the bootstrap six is hung. */
+    /** Present while the disk of a metadata node is hung. */
     readonly isDiskHung?: boolean;
     readonly lagRecords: number;
     readonly ackLatencyMs: number | null;

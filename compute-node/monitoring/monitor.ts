@@ -7,7 +7,6 @@ import type { ComputeNodes } from '../cluster/io/compute-nodes.ts';
 import type { VolumeDirectory } from '../cluster/io/directory.ts';
 import type { StorageNodeClients } from '../cluster/io/registers.ts';
 import type { StorageLinks } from '../cluster/io/storage-links.ts';
-import { bootstrapSix } from '../cluster/placement.ts';
 import type { GlobalStatus } from '../features/global/api.ts';
 import type { OpenVolumes } from '../volumes/open.ts';
 import type { PartitionWatch } from '../volumes/partitions/partition-watch.ts';
@@ -131,7 +130,7 @@ export class Monitor {
   /** Starts probing the storage nodes. The caller closes the probe before it closes the compute node. */
   probeStorage(): StorageProbe {
     const { directory, partitions } = this.#options;
-    const probe = new StorageProbe(partitions, bootstrapSix(directory.cluster.nodes), nodeTimers);
+    const probe = new StorageProbe(partitions, directory.metadata, nodeTimers);
     this.#hungDisks = probe.hungDisks;
     return probe;
   }

@@ -7,6 +7,7 @@ import type { Timer, Timers } from '../../src/env/env.ts';
 import type { NodeId } from '../../src/log/lsn.ts';
 import { READ_QUORUM, WRITE_QUORUM } from '../../src/quorum/quorum.ts';
 import type { PartitionWatch } from '../volumes/partitions/partition-watch.ts';
+import { acceptorsOf, type RegisterMembers } from '../cluster/metadata-nodes.ts';
 
 const PROBE_INTERVAL_MS = 2_000;
 /** One slow response on a busy machine is not an outage. */
@@ -16,11 +17,12 @@ export class StorageProbe {
   /** It runs as long as the probe, whose requests carry its reports. */
   readonly partitions: PartitionWatch;
   /** Consecutive failures, by node. */
-  readonly #failures: Map<NodeId, number>;
+  readonly #failures = new Map<NodeId, number>();
+  readonly #members: RegisterMembers;
   readonly #timer: Timer;
 
-  constructor(partitions: PartitionWatch, members: readonly NodeId[], timers: Timers) {
-    this.#failures = new Map(members.map((node) => [node, 0]));
+  constructor(partitions: PartitionWatch, members: RegisterMembers, timers: Timers) {
+    this.#members = members;
     this.partitions = partitions;
     partitions.start();
     const probe = async (node: NodeId): Promise<void> => {
@@ -28,7 +30,7 @@ export class StorageProbe {
       this.#failures.set(node, reply?.refusal === null ? 0 : (this.#failures.get(node) ?? 0) + 1);
     };
     this.#timer = timers.every(PROBE_INTERVAL_MS, () => {
-      for (const node of members) void probe(node);
+      for (const node of this.#nodes) void probe(node);
     });
   }
 
@@ -37,11 +39,11 @@ export class StorageProbe {
   }
 
   get reachable(): number {
-    return [...this.#failures.values()].filter((failures) => failures < MAX_FAILURES).length;
+    return this.#nodes.filter((node) => (this.#failures.get(node) ?? 0) < MAX_FAILURES).length;
   }
 
   get hasWriteQuorum(): boolean {
-    return this.reachable - this.hungDisks.size >= WRITE_QUORUM;
+    return this.reachable - this.#nodes.filter((node) => this.hungDisks.has(node)).length >= WRITE_QUORUM;
   }
 
   /** Why a load balancer should avoid this compute node, or null. With a read quorum, it stays unless another can do more. */
@@ -49,7 +51,11 @@ export class StorageProbe {
     const { reachable } = this;
     return reachable >= READ_QUORUM
       ? this.partitions.withdrawal
-      : `only ${reachable} of ${this.#failures.size} storage nodes respond`;
+      : `only ${reachable} of ${this.#nodes.length} storage nodes respond`;
+  }
+
+  get #nodes(): readonly NodeId[] {
+    return acceptorsOf(this.#members).members;
   }
 
   close(): void {

@@ -1,6 +1,6 @@
 /**
  * Changes the membership of a dropped volume that clones still read, such as the old side of a deployment. It
- * has no writer, so whichever compute node runs the operator's command commits its manifests.
+ * has no writer, so whichever compute node runs the repair or the operator's command commits its manifests.
  *
  * The log of such a volume is final and no quorum of it is counted any more. A change only has to keep six
  * copies of what the clones read.
@@ -18,6 +18,7 @@ import type { NodeId, PgIndex, VolumeId } from '../../src/log/lsn.ts';
 import type { SegmentStatus } from '../../src/messages/status.ts';
 import { QuorumSet } from '../../src/quorum/quorum-set.ts';
 import { decodeManifest, decodeRetention, encodeManifest } from '../../src/register/codec.ts';
+import { presentNodes } from '../../src/register/node-states.ts';
 import { placeOf } from '../../src/register/place.ts';
 import type { ManifestValue, PgConfig } from '../../src/register/values.ts';
 import type { NamedVolume, VolumeDirectory } from '../cluster/io/directory.ts';
@@ -107,8 +108,8 @@ export class DroppedMembers implements MembersAccess {
     const from = placeOf(this.#record);
     const manifest = await registers.readVolume('manifest', volume, from);
     const retention = await registers.readVolume('retention', volume, from);
-    const to = nextPlace(manifest.place, retention.place, members);
-    await registers.moveVolume('retention', volume, from, to);
+    const wanted = nextPlace(manifest.place, retention.place, members);
+    const to = await registers.moveVolume('retention', volume, from, wanted);
     await registers.moveVolume('manifest', volume, from, to);
     await records.lead(volume, to);
   }
@@ -169,7 +170,8 @@ export class DroppedMembers implements MembersAccess {
 
   async #reports({ volume }: ManifestValue): Promise<Reports> {
     const { clients, directory } = this.#context;
-    const { clusterId, nodes } = directory.cluster;
+    const { clusterId } = directory.cluster;
+    const nodes = presentNodes(directory.cluster);
     const reports = new Map<NodeId, readonly SegmentStatus[]>();
     await Promise.all(
       nodes.map(async ({ nodeId }) => {

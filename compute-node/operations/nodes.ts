@@ -1,31 +1,35 @@
 /**
- * Implements the operator's commands for storage nodes: list, add, drain and replace. Each volume's writer
- * does the actual work (segment-mover.ts), or dropped-members.ts if the volume is dropped. This module decides
- * what to request, and reports progress.
+ * Implements the operator's commands for storage nodes: list, add, drain, replace and remove. The planner chooses the moves
+ * (move-plan.ts). This module repeats its plans until nothing is left, and reports progress.
  */
 import type { Logger } from '../../src/adapters/logger.ts';
-import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
-import type { Clock, Random, Timers } from '../../src/env/env.ts';
-import type { StorageNodeClient } from '../../src/messages/transport.ts';
-import type { NodeId, VolumeId } from '../../src/log/lsn.ts';
-import type { StatusReply } from '../../src/messages/status.ts';
-import { decodeManifest } from '../../src/register/codec.ts';
-import type { ClusterNode } from '../../src/register/values.ts';
+import { TidemarkError } from '../../src/base/errors.ts';
+import { LEVELS } from '../../src/level/levels.ts';
+import type { NodeId } from '../../src/log/lsn.ts';
 import { totalsOf } from '../../src/messages/segment-totals.ts';
-import { addNode, isBootstrap, markDraining } from '../cluster/io/cluster-nodes.ts';
-import type { NamedVolume, VolumeDirectory } from '../cluster/io/directory.ts';
-import { pause } from '../cluster/io/pause.ts';
-import type { StorageNodeClients } from '../cluster/io/registers.ts';
-import { DroppedMembers, droppedParents } from './dropped-members.ts';
-import { type ListedVolume, planMoves } from './move-plan.ts';
+import type { StorageNodeClient } from '../../src/messages/transport.ts';
+import { isLost, isOutOfService, isVacated } from '../../src/register/node-states.ts';
+import type { ClusterNode } from '../../src/register/values.ts';
 import {
-  type MembersVisit,
-  type MoveOptions,
-  type MoveProgress,
-  moveVolumes,
-  revertMoves,
-} from './segment-mover.ts';
-import { placeReplacement, zoneOf } from '../cluster/placement.ts';
+  addNode,
+  isMetadataNode,
+  markDraining,
+  markVacated,
+  removeNode,
+} from '../cluster/io/cluster-nodes.ts';
+import { pause } from '../cluster/io/pause.ts';
+import { zoneOf } from '../cluster/placement.ts';
+import {
+  proveSurvey,
+  readStatuses,
+  type Survey,
+  type SurveyContext,
+  surveyCluster,
+} from './cluster-survey.ts';
+import { awaitSeat, moveSeat } from './metadata-mover.ts';
+import { isInUse, type Obstacle } from './move-facts.ts';
+import { planMoves } from './move-plan.ts';
+import { type MoveProgress, moveVolumes } from './segment-mover.ts';
 
 export interface NodeSummary {
   readonly nodeId: NodeId;
@@ -34,8 +38,12 @@ export interface NodeSummary {
   readonly reachable: boolean;
   /** True if the node gets no new segments and its data is being, or has been, moved away. */
   readonly draining: boolean;
-  /** True if the node stores the cluster's own registers, which never move. */
+  /** True if the node is one of the six that keep the cluster's metadata. */
   readonly bootstrap: boolean;
+  /** Present while the cluster regards the node as lost, and replaces its copies. */
+  readonly lost?: true;
+  /** Present if the node is draining or lost, and nothing is left on it that the cluster needs. */
+  readonly vacated?: true;
   /** This field and the next two are null while the node is unreachable. */
   readonly segments: number | null;
   readonly diskBytes: number | null;
@@ -48,6 +56,8 @@ export interface NodeSummary {
 
 export type OperationProgress =
   | MoveProgress
+  /** The node's copy of the cluster's metadata has moved. */
+  | { readonly kind: 'metadata'; readonly to: NodeId }
   /** Moved segments are deleted in the background. */
   | { readonly kind: 'clearing'; readonly segments: number }
   | {
@@ -59,32 +69,17 @@ export type OperationProgress =
       readonly notes: readonly string[];
     };
 
-export interface OperationsOptions {
-  readonly directory: VolumeDirectory;
-  readonly clients: StorageNodeClients;
+export interface OperationsOptions extends SurveyContext {
   readonly connect: (node: ClusterNode) => StorageNodeClient;
-  readonly visit: (volume: string) => MembersVisit;
-  /** Returns the manifests that a listing proves to be committed. */
-  readonly manifestsOf: (volumes: readonly NamedVolume[]) => Promise<ReadonlyMap<VolumeId, Uint8Array>>;
-  readonly clock: Clock;
-  readonly timers: Timers;
-  readonly random: Random;
   readonly logger: Logger;
 }
 
-interface Emptying {
-  readonly nodeId: NodeId;
-  /** Chooses the node that replaces `nodeId` among these members of a PG or register. */
-  readonly choose: (members: readonly NodeId[]) => Promise<NodeId>;
-  readonly isAbandoned: () => boolean;
-}
-
-const STATUS_TIMEOUT_MS = 1_500;
 /**
- * Other compute nodes learn of a drain within one refresh interval. After this delay, another round finds any
- * segments that they placed on the node in the meantime.
+ * Other compute nodes learn of a drain within one refresh interval. A survey after this delay finds any segments that they
+ * placed on the node in the meantime.
  */
 const SETTLE_PAUSE_MS = 3_000;
+const ROUND_PAUSE_MS = 200;
 /** How long to wait for the background deletion of moved segments. */
 const CLEAR_TIMEOUT_MS = 20_000;
 const CLEAR_POLL_MS = 500;
@@ -98,22 +93,23 @@ export class NodeOperations {
 
   async list(): Promise<readonly NodeSummary[]> {
     const cluster = await this.#options.directory.view.refresh();
-    return Promise.all(
-      cluster.nodes.map(async (node) => {
-        const status = await this.#statusOf(node.nodeId);
-        return {
-          ...node,
-          reachable: status !== null,
-          draining: cluster.draining.includes(node.nodeId),
-          bootstrap: isBootstrap(cluster, node.nodeId),
-          segments: status && totalsOf(status).segments,
-          diskBytes: status?.diskBytes ?? null,
-          version: status?.version ?? null,
-          ...(status?.runsTwice && { runsTwice: status.runsTwice }),
-          ...(status?.diskHungMs ? { diskHungMs: status.diskHungMs } : {}),
-        };
-      }),
-    );
+    const statuses = await readStatuses(this.#options, cluster);
+    return cluster.nodes.map((node) => {
+      const status = statuses.get(node.nodeId) ?? null;
+      return {
+        ...node,
+        reachable: status !== null,
+        draining: cluster.draining.includes(node.nodeId),
+        bootstrap: isMetadataNode(cluster, node.nodeId),
+        ...(isLost(cluster, node.nodeId) && { lost: true }),
+        ...(isVacated(cluster, node.nodeId) && { vacated: true }),
+        segments: status && totalsOf(status).segments,
+        diskBytes: status?.diskBytes ?? null,
+        version: status?.version ?? null,
+        ...(status?.runsTwice && { runsTwice: status.runsTwice }),
+        ...(status?.diskHungMs ? { diskHungMs: status.diskHungMs } : {}),
+      };
+    });
   }
 
   async add(node: ClusterNode): Promise<void> {
@@ -129,8 +125,7 @@ export class NodeOperations {
 
   /** Moves everything off the node, each segment to the least loaded node of its zone. */
   async *drain(nodeId: NodeId, isAbandoned: () => boolean): AsyncGenerator<OperationProgress> {
-    const choose = (members: readonly NodeId[]) => this.#leastLoaded(nodeId, members);
-    yield* this.#empty({ nodeId, choose, isAbandoned });
+    yield* this.#empty(nodeId, undefined, isAbandoned);
   }
 
   /**
@@ -142,69 +137,108 @@ export class NodeOperations {
     taker: NodeId,
     isAbandoned: () => boolean,
   ): AsyncGenerator<OperationProgress> {
-    const { nodes } = await this.#options.directory.view.refresh();
-    checkMayReplace(nodes, nodeId, taker);
-    const choose = async (members: readonly NodeId[]): Promise<NodeId> =>
-      members.includes(taker) ? this.#leastLoaded(nodeId, members) : taker;
-    yield* this.#empty({ nodeId, choose, isAbandoned });
+    const { view } = this.#options.directory;
+    const cluster = await view.refresh();
+    checkMayReplace(cluster.nodes, nodeId, taker);
+    if (isVacated(cluster, taker)) await markVacated(view, taker, false);
+    yield* this.#empty(nodeId, taker, isAbandoned);
   }
 
   /** Reverts the unfinished changes of a `drain` or `replace`. Completed moves are not undone. */
   async revert(nodeId: NodeId): Promise<OperationProgress> {
-    const { directory, clock, timers } = this.#options;
-    await markDraining(directory.view, nodeId, false);
-    const { volumes, visit } = await this.#volumes();
-    const changing = volumes.filter(
-      ({ manifest }) => manifest?.pgs.some(({ proposed }) => proposed !== null) ?? true,
-    );
-    const options = { leaving: nodeId, visit, clock, timers, isAbandoned: () => false };
-    const revertedChanges = await revertMoves(
-      options,
-      changing.map(({ label }) => label),
-    );
+    const isAbandoned = (): boolean => false;
+    await markDraining(this.#options.directory.view, nodeId, false);
+    const survey = await this.#survey(isAbandoned);
+    const { waves } = planMoves(survey, { kind: 'revert', node: nodeId });
+    let revertedChanges = 0;
+    for await (const step of moveVolumes({ ...this.#options, visit: survey.visit, isAbandoned }, waves))
+      if (step.kind === 'moving' && step.phase === 'reverted') revertedChanges += 1;
     return { kind: 'end', node: nodeId, movedSegments: 0, revertedChanges, notes: [] };
   }
 
-  async *#empty({ nodeId, choose, isAbandoned }: Emptying): AsyncGenerator<OperationProgress> {
-    const { directory, clock, timers } = this.#options;
-    await directory.view.refresh();
-    await markDraining(directory.view, nodeId, true);
-    const common = { leaving: nodeId, choose, clock, timers, isAbandoned };
-    let moved = 0;
-    for (;;) {
-      const { volumes, visit } = await this.#volumes();
-      let found = 0;
-      for await (const progress of moveVolumes({ ...common, visit }, planMoves(volumes, nodeId))) {
-        if (progress.kind === 'moving' && progress.phase === 'done') found += 1;
-        yield progress;
-      }
-      moved += found;
-      if (isAbandoned()) return;
-      if (found === 0) break;
+  /** Takes a node on which nothing is left off the cluster's list. Returns false if it was removed before. */
+  async remove(nodeId: NodeId): Promise<boolean> {
+    const { directory, timers, logger } = this.#options;
+    const cluster = await directory.view.refresh();
+    if (cluster.removed?.some((node) => node.nodeId === nodeId)) return false;
+    zoneOf(cluster.nodes, nodeId);
+    if (directory.level.inForce < LEVELS.selfRepair) throw notUpgraded(nodeId);
+    let survey = requireUnused(await this.#survey(() => false), nodeId);
+    if (!isVacated(cluster, nodeId)) {
+      if (!isOutOfService(cluster, nodeId)) await markDraining(directory.view, nodeId, true);
       await pause(timers, SETTLE_PAUSE_MS);
+      survey = requireUnused(await this.#survey(() => false), nodeId);
     }
-    const left = yield* this.#awaitClear(nodeId, isAbandoned);
-    yield {
-      kind: 'end',
-      node: nodeId,
-      movedSegments: moved,
-      revertedChanges: 0,
-      notes: this.#notes(nodeId, left),
-    };
+    await this.#awaitSeats(survey, () => false);
+    await markVacated(directory.view, nodeId, true, survey.cluster);
+    await removeNode(directory.view, nodeId);
+    logger.log('info', 'removed a storage node', { nodeId });
+    return true;
   }
 
-  async #leastLoaded(leaving: NodeId, members: readonly NodeId[]): Promise<NodeId> {
-    const { directory } = this.#options;
-    return placeReplacement(directory.cluster.nodes, await directory.loads(), members, leaving);
+  async *#empty(
+    node: NodeId,
+    taker: NodeId | undefined,
+    isAbandoned: () => boolean,
+  ): AsyncGenerator<OperationProgress> {
+    const { directory, clock, timers } = this.#options;
+    await directory.view.refresh();
+    await markDraining(directory.view, node, true);
+    const settledAtMs = clock.now().monotonicMs + SETTLE_PAUSE_MS;
+    let movedSegments = 0;
+    for (;;) {
+      const unsettledMs = settledAtMs - clock.now().monotonicMs;
+      const survey = await this.#survey(isAbandoned);
+      const { metadata, waves, obstacles } = planMoves(survey, { kind: 'empty', node, taker });
+      const isIdle = metadata === null && waves.length === 0;
+      const obstacle = obstacles.find(({ segments, registers }) => segments + registers > 0);
+      if (isIdle && obstacle !== undefined) throw noPlace(obstacle);
+      if (isIdle && unsettledMs <= 0) {
+        if (survey.metadata !== null && !isInUse(survey, node)) await this.#vacate(survey, node, isAbandoned);
+        break;
+      }
+      if (metadata !== null && (await moveSeat(this.#options, metadata))) {
+        await awaitSeat(this.#options, metadata.to, isAbandoned);
+        yield { kind: 'metadata', to: metadata.to };
+      }
+      for await (const progress of moveVolumes(
+        { ...this.#options, visit: survey.visit, isAbandoned },
+        waves,
+      )) {
+        if (progress.kind === 'moving' && progress.phase === 'done') movedSegments += 1;
+        if (progress.kind !== 'moving' || progress.phase !== 'reverted') yield progress;
+      }
+      if (isAbandoned()) return;
+      await pause(timers, isIdle ? Math.max(0, settledAtMs - clock.now().monotonicMs) : ROUND_PAUSE_MS);
+    }
+    const left = yield* this.#awaitClear(node, isAbandoned);
+    yield { kind: 'end', node, movedSegments, revertedChanges: 0, notes: this.#notes(node, left) };
+  }
+
+  async #vacate(survey: Survey, node: NodeId, isAbandoned: () => boolean): Promise<void> {
+    await this.#awaitSeats(survey, isAbandoned);
+    await markVacated(this.#options.directory.view, node, true, survey.cluster);
+  }
+
+  /** An interrupted command may have left a node that is still copying the metadata. */
+  async #awaitSeats({ nodes, cluster }: Survey, isAbandoned: () => boolean): Promise<void> {
+    for (const { nodeId, since } of cluster.metadata?.seats ?? [])
+      if (since > 0 && nodes.some((node) => node.nodeId === nodeId && node.isUp))
+        await awaitSeat(this.#options, nodeId, isAbandoned);
+  }
+
+  async #survey(isAbandoned: () => boolean): Promise<Survey> {
+    return proveSurvey(this.#options, await surveyCluster(this.#options), isAbandoned);
   }
 
   /** Waits for the node to delete the segments that it has left, and returns how many it still has. */
   async *#awaitClear(nodeId: NodeId, isAbandoned: () => boolean): AsyncGenerator<OperationProgress, number> {
-    const { clock, timers } = this.#options;
+    const { directory, clock, timers } = this.#options;
+    const nodes = directory.cluster.nodes.filter((node) => node.nodeId === nodeId);
     const untilMs = clock.now().monotonicMs + CLEAR_TIMEOUT_MS;
     for (;;) {
-      const status = await this.#statusOf(nodeId);
-      const segments = status === null ? 0 : totalsOf(status).segments;
+      const status = (await readStatuses(this.#options, { ...directory.cluster, nodes })).get(nodeId);
+      const segments = status === undefined ? 0 : totalsOf(status).segments;
       if (segments === 0 || isAbandoned() || clock.now().monotonicMs >= untilMs) return segments;
       yield { kind: 'clearing', segments };
       await pause(timers, CLEAR_POLL_MS);
@@ -212,57 +246,54 @@ export class NodeOperations {
   }
 
   #notes(nodeId: NodeId, segmentsLeft: number): readonly string[] {
-    const { cluster } = this.#options.directory;
-    if (segmentsLeft > 0 && !isBootstrap(cluster, nodeId)) {
+    const { cluster, level } = this.#options.directory;
+    const canMove = level.inForce >= LEVELS.selfRepair;
+    if (isMetadataNode(cluster, nodeId)) {
+      const remedy = canMove
+        ? `Add a storage node to ${zoneOf(cluster.nodes, nodeId)}, and check that the others respond`
+        : 'Run `tidemark upgrade`';
+      return [
+        `${nodeId} still keeps a copy of the cluster's metadata: leave it running.`,
+        `${remedy}. Then run this command again.`,
+      ];
+    }
+    if (segmentsLeft > 0) {
       return [
         `${nodeId} still stores ${segmentsLeft} segment(s): leave it running until \`tidemark node list\` shows none.`,
         'If they remain, run this command again.',
       ];
     }
-    if (!isBootstrap(cluster, nodeId)) return [`${nodeId} can be shut down.`];
-    return [
-      `${nodeId} stores a copy of the cluster registers, which cannot be moved: leave it running. Without it, dropped volumes keep counting towards the limit of volumes.`,
-      `To retire its machine, start an empty storage node under the same id (${nodeId}) elsewhere and change its address in the configuration.`,
-    ];
+    const removal = canMove ? [`To take it off the list, run \`tidemark node remove ${nodeId}\`.`] : [];
+    return [`${nodeId} can be shut down.`, ...removal];
   }
+}
 
-  /** Lists the named volumes, and the dropped ones that clones still read. */
-  async #volumes(): Promise<Pick<MoveOptions, 'visit'> & { readonly volumes: readonly ListedVolume[] }> {
-    const { directory, visit, manifestsOf } = this.#options;
-    const named = (await directory.list()).map((record) => [record.name, record] as const);
-    const dropped = new Map(
-      (await droppedParents(directory)).map((record) => [
-        `${record.name} (dropped, ${record.volume})`,
-        record,
-      ]),
-    );
-    const all = [...named, ...dropped];
-    const manifests = await manifestsOf(all.map(([, record]) => record));
-    return {
-      volumes: all.map(([label, record]) => {
-        const bytes = manifests.get(record.volume);
-        return { label, record, manifest: bytes === undefined ? null : decodeManifest(bytes) };
-      }),
-      visit: (label) => {
-        const record = dropped.get(label);
-        if (record === undefined) return visit(label);
-        return { access: () => DroppedMembers.open(this.#options, record.volume), end: async () => {} };
-      },
-    };
-  }
+function requireUnused(survey: Survey, node: NodeId): Survey {
+  if (!isInUse(survey, node)) return survey;
+  const what = survey.metadata?.includes(node) ? "a copy of the cluster's metadata" : 'copies of volumes';
+  throw new TidemarkError('BAD_REQUEST', `${node} cannot be removed, because it still keeps ${what}`, {
+    nextStep: `Run \`tidemark node drain ${node}\` first. That also works if the node is dead.`,
+  });
+}
 
-  async #statusOf(nodeId: NodeId): Promise<StatusReply | null> {
-    try {
-      const call = this.#options.clients
-        .get(nodeId)
-        ?.call('status', { clusterId: '', onlyTotals: true }, { timeoutMs: STATUS_TIMEOUT_MS });
-      const status = await call;
-      return status === undefined || status.refusal !== null ? null : status;
-    } catch (error) {
-      if (!isTidemarkError(error)) throw error;
-      return null;
-    }
-  }
+function notUpgraded(node: NodeId): TidemarkError {
+  return new TidemarkError(
+    'NOT_UPGRADED',
+    `${node} can be removed only at level ${LEVELS.selfRepair} or higher`,
+    {
+      nextStep: 'Restart every process with this release, and run `tidemark upgrade`.',
+    },
+  );
+}
+
+function noPlace({ node, az, cause }: Obstacle): TidemarkError {
+  const why =
+    cause === 'no-space'
+      ? 'none has enough free disk space'
+      : 'each one is already a member, drained or unreachable';
+  return new TidemarkError('NO_PLACE', `no other storage node in ${az} can replace ${node}: ${why}`, {
+    nextStep: `Start another storage node in ${az} and add it with \`tidemark node add\`.`,
+  });
 }
 
 function checkMayReplace(nodes: readonly ClusterNode[], leaving: NodeId, taker: NodeId): void {

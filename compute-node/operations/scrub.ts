@@ -10,6 +10,7 @@ import type { ClusterNode } from '../../src/register/values.ts';
 import type { VolumeDirectory } from '../cluster/io/directory.ts';
 import { pause } from '../cluster/io/pause.ts';
 import type { StorageNodeClients } from '../cluster/io/registers.ts';
+import { presentNodes } from '../../src/register/node-states.ts';
 
 const CALL_TIMEOUT_MS = 3_000;
 const POLL_MS = 500;
@@ -53,8 +54,9 @@ export async function* scrubCluster(
   nodeId: NodeId | null,
   isAbandoned: () => boolean,
 ): AsyncGenerator<ScrubProgress> {
-  const { clusterId, nodes } = await directory.view.refresh();
-  const nodeIds = nodesToScrub(nodes, nodeId);
+  const cluster = await directory.view.refresh();
+  const { clusterId } = cluster;
+  const nodeIds = nodesToScrub(nodeId === null ? presentNodes(cluster) : cluster.nodes, nodeId);
   const onlyVolume = volume === null ? null : await volumeIdOf(volume);
   yield* scrubNodes({ clusterId, nodeIds, onlyVolume, clients, clock, timers }, isAbandoned);
 }

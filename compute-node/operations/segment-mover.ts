@@ -1,11 +1,10 @@
 /**
- * Moves segments off a storage node, one PG at a time in each of several volumes. Each move is a membership change that
- * the volume's writer carries out and completes on its own (write/writer-manifests.ts). This module only
- * requests changes and waits, so an interrupted caller can run it again and finds the remaining work.
+ * Carries out the volumes' moves of a plan (move-plan.ts), one PG at a time in each of several volumes. Each move is a
+ * membership change that the volume's writer commits and completes on its own (write/writer-manifests.ts). This module only
+ * requests changes and waits, so the next plan finds whatever an interrupted caller has left.
  *
- * Invariant: only one member of a PG is replaced at a time, and always by a node in the same zone.
+ * Invariant: a move is requested only while it still applies to the members that the primary reports, and only once.
  */
-import { assert } from '../../src/base/assert.ts';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { hasCodeIn, SEGMENT_MOVE_RETRIES } from '../../src/base/retry-codes.ts';
 import type { Clock, Timers } from '../../src/env/env.ts';
@@ -16,7 +15,8 @@ import type { MemberChange } from '../log/volume-log.ts';
 import { pause } from '../cluster/io/pause.ts';
 import { retryUntilDeadline } from '../cluster/io/retry.ts';
 import { interleave } from './interleave.ts';
-import { isKeptBy, type PlannedVolume } from './move-plan.ts';
+import type { Move, SegmentMove, VolumeFacts, VolumeMoves } from './move-facts.ts';
+import { sameNodes } from '../cluster/placement.ts';
 
 /** Reads and changes one volume's membership, locally or through its primary. */
 export interface MembersAccess {
@@ -39,7 +39,7 @@ export interface MembersReading {
   readonly registers: RegisterPlace;
 }
 
-type MovePhase = MemberChange['phase'] | 'waiting' | 'done';
+type MovePhase = MemberChange['phase'] | 'waiting' | 'done' | 'reverted';
 
 export type MoveProgress =
   | SegmentProgress
@@ -58,14 +58,14 @@ interface SegmentProgress {
 }
 
 export interface MoveOptions {
-  readonly leaving: NodeId;
   readonly visit: (volume: string) => MembersVisit;
-  /** Chooses the replacement for `leaving` among these members. Rejects with NO_PLACE. */
-  readonly choose: (members: readonly NodeId[]) => Promise<NodeId>;
   readonly clock: Clock;
   readonly timers: Timers;
   /** Returns true if the caller has gone away. It is checked between steps. */
   readonly isAbandoned: () => boolean;
+  /** If present, it gets a volume's error, and the other volumes still move. */
+  readonly onFailure?: (volume: string, error: TidemarkError) => void;
+  readonly maxAtOnce?: number;
 }
 
 type AccessOptions = Pick<MoveOptions, 'clock' | 'timers' | 'isAbandoned'>;
@@ -87,97 +87,87 @@ interface MoveState {
   atOnce: number;
 }
 
-/** Moves the segments and then the registers of each volume, in one visit. `groups` is a result of `planMoves`. */
+/** Moves the segments and then the registers of each volume, in one visit. */
 export async function* moveVolumes(
   options: MoveOptions,
-  groups: readonly (readonly PlannedVolume[])[],
+  waves: readonly (readonly VolumeMoves[])[],
 ): AsyncGenerator<MoveProgress> {
   const totals = {
     doneSegments: 0,
-    totalSegments: groups.flat().reduce((sum, { segments }) => sum + segments, 0),
+    totalSegments: waves.flat().reduce((sum, { segments }) => sum + segments.length, 0),
   };
   const state = { totals, atOnce: 1 };
   const atOnce = (): number => state.atOnce;
-  for (const group of groups) {
-    for await (const step of interleave(group, atOnce, (one) => moveVolume(options, one, state))) {
+  for (const wave of waves) {
+    for await (const step of interleave(wave, atOnce, (one) => moveVolume(options, one, state))) {
       yield step;
       if (options.isAbandoned()) return;
     }
   }
 }
 
-async function* moveVolume(
+/**
+ * Returns the membership that the volume's primary reports, or null if the volume was dropped. It also completes a move of
+ * the registers that was interrupted before the name followed.
+ */
+export async function readAtPrimary(
   options: MoveOptions,
-  { label: volume, segments, hasRegisters }: PlannedVolume,
-  state: MoveState,
-): AsyncGenerator<MoveProgress, void> {
-  const { totals } = state;
-  const startMs = options.clock.now().monotonicMs;
-  const visit = options.visit(volume);
+  { label, registers: listed }: Pick<VolumeFacts, 'label' | 'registers'>,
+): Promise<MembersReading | null> {
+  const visit = options.visit(label);
   try {
-    const pgs = (await read(options, visit)).pgs.filter((config) => isKeptBy(config, options.leaving));
-    const isBusy = options.clock.now().monotonicMs - startMs > SLOW_ACCESS_MS;
-    state.atOnce = isBusy
-      ? Math.max(1, state.atOnce * SLOW_DOWN)
-      : Math.min(MAX_VOLUMES_AT_ONCE, state.atOnce + 1);
-    totals.totalSegments += pgs.length - segments;
-    for (const { pg } of pgs) {
-      for await (const step of moveSegment(options, visit, pg)) {
-        if (step.phase === 'done') totals.doneSegments += 1;
-        yield { kind: 'moving', volume, pg, ...step, ...totals };
-      }
-    }
-    const hasMoved = await requestUnlessDropped(options, visit, (access) =>
-      moveRegisters(options, access, hasRegisters),
-    );
-    if (hasMoved === true) yield { kind: 'registers', volume };
+    const reading = await requestUnlessDropped(options, visit, async (access) => {
+      const found = await access.read();
+      if (!sameNodes(found.registers.members, listed)) await access.moveRegisters(found.registers.members);
+      return found;
+    });
+    return reading === 'dropped' ? null : reading;
   } finally {
     await visit.end();
   }
 }
 
-/** Returns false if nothing had to move. `isListed` means that the volume's name still led to `leaving`. */
-async function moveRegisters(
-  { leaving, choose }: MoveOptions,
-  access: MembersAccess,
-  isListed: boolean,
-): Promise<boolean> {
-  const { members } = (await access.read()).registers;
-  const isMember = members.includes(leaving);
-  if (!isMember && !isListed) return false;
-  // A request for the same members completes a move that was interrupted before the name followed.
-  const taker = isMember ? await choose(members) : leaving;
-  await access.moveRegisters(members.map((node) => (node === leaving ? taker : node)));
-  return true;
-}
-
-/** Reverts every pending change that moves a segment off `leaving`, and returns their number. */
-export async function revertMoves(
-  options: Omit<MoveOptions, 'choose'>,
-  volumes: readonly string[],
-): Promise<number> {
-  const { leaving } = options;
-  let reverted = 0;
-  for (const volume of volumes) {
-    const visit = options.visit(volume);
-    try {
-      for (const change of (await read(options, visit)).changes) {
-        if (change.to.includes(leaving) || !change.from.includes(leaving)) continue;
-        const outcome = await requestUnlessDropped(options, visit, (access) => access.revert(change.pg));
-        if (outcome !== 'dropped') reverted += 1;
-        // A borrowed log would be closed before it has committed the change.
-        await requestUnlessDropped(options, visit, (access) => requireEnded(access, change.pg));
+async function* moveVolume(
+  options: MoveOptions,
+  { label: volume, segments, registers }: VolumeMoves,
+  state: MoveState,
+): AsyncGenerator<MoveProgress, void> {
+  const { totals } = state;
+  const { clock, maxAtOnce = MAX_VOLUMES_AT_ONCE } = options;
+  if (options.isAbandoned()) return;
+  const startMs = clock.now().monotonicMs;
+  const visit = options.visit(volume);
+  try {
+    if ((await requestUnlessDropped(options, visit, (access) => access.read())) === 'dropped') return;
+    const isBusy = clock.now().monotonicMs - startMs > SLOW_ACCESS_MS;
+    state.atOnce = isBusy ? Math.max(1, state.atOnce * SLOW_DOWN) : Math.min(maxAtOnce, state.atOnce + 1);
+    for (const move of segments) {
+      for await (const step of moveSegment(options, visit, move)) {
+        if (step.phase === 'done') totals.doneSegments += 1;
+        yield { kind: 'moving', volume, pg: move.pg, ...step, ...totals };
       }
-    } finally {
-      await visit.end();
     }
+    if (registers === null) return;
+    const outcome = await requestUnlessDropped(options, visit, (access) => moveRegisters(access, registers));
+    if (outcome !== 'dropped') yield { kind: 'registers', volume };
+  } catch (error) {
+    if (options.onFailure === undefined || !isTidemarkError(error)) throw error;
+    options.onFailure(volume, error);
+  } finally {
+    await visit.end();
   }
-  return reverted;
 }
 
-async function requireEnded(access: MembersAccess, pg: PgIndex): Promise<void> {
-  if ((await access.read()).changes.some((change) => change.pg === pg && change.phase === 'ending'))
-    throw new TidemarkError('CHANGE_UNDER_WAY', `the reverted membership of PG ${pg} is not committed yet`);
+async function moveRegisters(access: MembersAccess, move: Move): Promise<void> {
+  const { members } = (await access.read()).registers;
+  // A request for the same members completes a move that was interrupted before the name followed.
+  await access.moveRegisters(membersAfter(members, move) ?? members);
+}
+
+/** Returns null if the move does not apply to these members. */
+function membersAfter(members: readonly NodeId[], { from, to }: Move): readonly NodeId[] | null {
+  if (!members.includes(from) || members.includes(to)) return null;
+  return members.map((node) => (node === from ? to : node));
 }
 
 type MoveStep = { readonly phase: MovePhase; readonly to: NodeId | null };
@@ -185,14 +175,16 @@ type MoveStep = { readonly phase: MovePhase; readonly to: NodeId | null };
 async function* moveSegment(
   options: MoveOptions,
   visit: MembersVisit,
-  pg: PgIndex,
+  planned: SegmentMove,
 ): AsyncGenerator<MoveStep> {
-  const { leaving, clock, timers } = options;
+  const { clock, timers } = options;
+  let move = planned;
   let last: MoveStep | null = null;
   let reportedMs = Number.NEGATIVE_INFINITY;
   for (;;) {
-    const step = await requestUnlessDropped(options, visit, (access) => advance(options, access, pg));
-    if (step === 'dropped') return;
+    const step = await requestUnlessDropped(options, visit, (access) => advance(access, move));
+    if (step === 'dropped' || step === null) return;
+    if (step.phase !== 'waiting' && move.action === 'begin') move = { ...move, action: 'finish' };
     const nowMs = clock.now().monotonicMs;
     const isNew = step.phase !== last?.phase || step.to !== last.to;
     if (isNew || nowMs - reportedMs >= REPORT_INTERVAL_MS) {
@@ -200,40 +192,36 @@ async function* moveSegment(
       yield step;
     }
     last = step;
-    if (step.phase === 'done') return;
-    if (options.isAbandoned()) throw abandoned(leaving);
+    if (step.phase === 'done' || step.phase === 'reverted') return;
+    if (options.isAbandoned()) throw abandoned(move.from);
     await pause(timers, POLL_PAUSE_MS);
   }
 }
 
-/** Proposes the membership change if it is needed and no other is pending. Returns the current phase. */
-async function advance(options: MoveOptions, access: MembersAccess, pg: PgIndex): Promise<MoveStep> {
-  const { leaving } = options;
+/** Makes the request that the move needs next, and returns its phase. Returns null if the move no longer applies. */
+async function advance(access: MembersAccess, move: SegmentMove): Promise<MoveStep | null> {
+  const { action, pg, from } = move;
   const { pgs, changes } = await access.read();
-  const config = pgs[pg];
-  assert(config !== undefined, `PG ${pg} no longer exists`);
+  const members = pgs[pg]?.members;
+  if (members === undefined) return null;
   const change = changes.find((candidate) => candidate.pg === pg);
+  const isOurs = change?.from.includes(from) === true && !change.to.includes(from);
+  if (action === 'revert') {
+    if (!isOurs || !change.to.includes(move.to))
+      return members.includes(from) ? { phase: 'reverted', to: null } : null;
+    // A borrowed log would be closed before it has committed the change, so the caller waits for that.
+    if (change.phase !== 'ending') await access.revert(pg);
+    return { phase: 'ending', to: null };
+  }
   if (change !== undefined) {
-    const isOurs = change.from.includes(leaving) && !change.to.includes(leaving);
     const to = change.to.find((node) => !change.from.includes(node)) ?? null;
     return isOurs ? { phase: change.phase, to } : { phase: 'waiting', to: null };
   }
-  if (!config.members.includes(leaving)) return { phase: 'done', to: null };
-  const taker = await options.choose(config.members);
-  await access.propose(
-    pg,
-    config.members.map((node) => (node === leaving ? taker : node)),
-  );
-  return { phase: 'proposing', to: taker };
-}
-
-/** Reads a volume's membership. A volume that was dropped in the meantime has nothing to move. */
-async function read(
-  options: AccessOptions,
-  visit: MembersVisit,
-): Promise<Pick<MembersReading, 'pgs' | 'changes'>> {
-  const reading = await requestUnlessDropped(options, visit, (access) => access.read());
-  return reading === 'dropped' ? { pgs: [], changes: [] } : reading;
+  if (!members.includes(from)) return { phase: 'done', to: null };
+  const proposed = action === 'begin' ? membersAfter(members, move) : null;
+  if (proposed === null) return null;
+  await access.propose(pg, proposed);
+  return { phase: 'proposing', to: move.to };
 }
 
 /** Like `request`, but returns 'dropped' if the volume no longer exists. */

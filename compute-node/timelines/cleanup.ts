@@ -29,6 +29,7 @@ import { releaseAbandoned, releaseClone } from './pins/release.ts';
 import type { ComputeContext } from './context.ts';
 import { isKeptByDeployment } from './name-history.ts';
 import { isClonePin } from './pins/pins.ts';
+import { isGone, isOutOfService } from '../../src/register/node-states.ts';
 
 const CALL_TIMEOUT_MS = 2_000;
 /** The GC horizon of a dropped volume. Only pinned points are kept. */
@@ -124,10 +125,10 @@ export class Cleanup {
     return null;
   }
 
-  /** A draining node may never return. If it does, it deletes the volumes that were forgotten meanwhile. */
+  /** A draining or lost node may never return. If it does, it deletes the volumes that were forgotten meanwhile. */
   #mustAwait(nodes: readonly NodeId[]): boolean {
     const { cluster, level } = this.#context.directory;
-    return nodes.some((node) => level.inForce < LEVELS.manyVolumes || !cluster.draining.includes(node));
+    return nodes.some((node) => level.inForce < LEVELS.manyVolumes || !isOutOfService(cluster, node));
   }
 
   /** Marks the volume as dropped for good, which also makes every later takeover fail. */
@@ -147,9 +148,11 @@ export class Cleanup {
     round?: SweepRound,
     replies = new Map<NodeId, TellRetentionReply>(),
   ): Promise<readonly NodeId[]> {
-    const called = nodes.filter((node) => round?.silent.has(node) !== true);
-    if (called.length === 0) return nodes;
     const { clients, directory } = this.#context;
+    const called = nodes.filter(
+      (node) => round?.silent.has(node) !== true && !isGone(directory.cluster, node),
+    );
+    if (called.length === 0) return nodes;
     const request = {
       clusterId: directory.cluster.clusterId,
       volume: value.volume,

@@ -35,6 +35,7 @@ import { modeWithOrigin, purposeByMode, type VolumeLimits } from './origin.ts';
 import type { PointInTimeResolver, ResolvedPoint } from './point-in-time-resolver.ts';
 import { longestElapsedMs } from '../cluster/clock-readings.ts';
 import { stampLeadMicros } from '../../src/timeline/clock-skew.ts';
+import { isOutOfService } from '../../src/register/node-states.ts';
 
 const ID_CHARS = 16;
 /** A clone this young cannot have been cleaned up as an orphan, because that takes minutes (sweep.ts). */
@@ -189,12 +190,12 @@ async function announce(context: ComputeContext, { named }: ResolvedPoint): Prom
   await (await context.volumes.current(named.name, named.volume))?.log.past.announce();
 }
 
-/** Returns the parent's register members, or six newly placed ones if any is draining or removed. */
+/** Returns the parent's register members, or six newly placed ones if any is draining, lost or removed. */
 async function registerMembers(context: ComputeContext, parent: NamedVolume): Promise<readonly NodeId[]> {
   const { directory } = context;
-  const { draining, nodes } = directory.cluster;
+  const { nodes } = directory.cluster;
   const isGood = parent.registerMembers.every(
-    (member) => !draining.includes(member) && nodes.some(({ nodeId }) => nodeId === member),
+    (member) => !isOutOfService(directory.cluster, member) && nodes.some(({ nodeId }) => nodeId === member),
   );
   return isGood ? parent.registerMembers : placeSix(nodes, await directory.loads());
 }

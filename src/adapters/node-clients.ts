@@ -37,6 +37,7 @@ export class NodeClients {
   readonly #connect: (node: ClusterNode) => StorageNodeClient;
   readonly #known = new Map<NodeId, KnownNode>();
   readonly #listeners = new Set<(client: StorageNodeClient) => void>();
+  readonly #removalListeners = new Set<(node: NodeId) => void>();
   #clusterId = '';
   #isClosed = false;
 
@@ -50,10 +51,17 @@ export class NodeClients {
     this.#listeners.add(listener);
   }
 
-  /** Takes new nodes and further addresses from the cluster register. */
-  learn({ clusterId, nodes }: Pick<ClusterValue, 'clusterId' | 'nodes'>, environment: Environment): void {
+  /** Calls `listener` for every node that leaves the cluster from now on, before its client is closed. */
+  onRemoved(listener: (node: NodeId) => void): void {
+    this.#removalListeners.add(listener);
+  }
+
+  /** Takes new nodes, further addresses and removals from the cluster register. */
+  learn(cluster: Pick<ClusterValue, 'clusterId' | 'nodes' | 'removed'>, environment: Environment): void {
     if (this.#isClosed) return;
+    const { clusterId, nodes, removed = [] } = cluster;
     this.#clusterId = clusterId;
+    for (const { nodeId } of removed) this.#remove(nodeId);
     for (const node of nodes) {
       const known = this.#known.get(node.nodeId) ?? this.#add(node);
       const { addresses } = known;
@@ -79,6 +87,20 @@ export class NodeClients {
     return known;
   }
 
+  #remove(nodeId: NodeId): void {
+    const known = this.#known.get(nodeId);
+    if (known === undefined) return;
+    this.#known.delete(nodeId);
+    this.clients.delete(nodeId);
+    for (const listener of this.#removalListeners) listener(nodeId);
+    known.timer?.cancel();
+    known.client.close();
+  }
+
+  #isWanted(known: KnownNode): boolean {
+    return !this.#isClosed && this.#known.get(known.node.nodeId) === known;
+  }
+
   #announce({ node, client }: KnownNode): void {
     this.clients.set(node.nodeId, client);
     for (const listener of this.#listeners) listener(client);
@@ -86,17 +108,17 @@ export class NodeClients {
 
   async #check(known: KnownNode, environment: Environment): Promise<void> {
     if (!(await this.#responds(known.client))) await this.#tryOthers(known, environment.logger);
-    if (!this.#isClosed)
+    if (this.#isWanted(known))
       known.timer = environment.timers.after(CHECK_MS, () => void this.#check(known, environment));
   }
 
   async #tryOthers(known: KnownNode, logger: Logger): Promise<void> {
     const { node: before, client: replaced } = known;
     for (const address of known.addresses.filter((other) => other !== before.address)) {
-      if (this.#isClosed) return;
+      if (!this.#isWanted(known)) return;
       const node = { ...before, address };
       const client = this.#connect(node);
-      if (!(await this.#responds(client)) || this.#isClosed) {
+      if (!(await this.#responds(client)) || !this.#isWanted(known)) {
         client.close();
         continue;
       }

@@ -72,6 +72,8 @@ export const LEVELS = {
   packedImages: 10,
   /** Storage nodes keep bulk data in extents, and exchange it in blocks of rows (storage-node/adapters/extents). */
   extents: 10,
+  /** The cluster's metadata may move, and nodes may be lost, vacated or removed (src/register/metadata.ts). */
+  selfRepair: 10,
 } as const satisfies Readonly<Record<string, number>>;
 
 export const FIRST_LEVEL: number = LEVELS.first;

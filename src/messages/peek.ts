@@ -1,12 +1,12 @@
 /** A combined peek reads several registers, and what a survey needs of several volumes, in one call. */
 import type { Refusal } from './refusal.ts';
-import type { RegisterPrepareReply } from './registers.ts';
+import type { RegisterPrepareReply, Stamped } from './registers.ts';
 import type { StatusReply } from './status.ts';
 
 /** The most keys, and the most names, in one request. */
 export const MAX_PEEKS = 128;
 
-export interface PeekRequest {
+export interface PeekRequest extends Stamped {
   readonly clusterId: string;
   readonly keys: readonly string[];
   /** The names of the volumes to survey. The node resolves each by its own copy of the register, which may be outdated. */

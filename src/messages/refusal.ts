@@ -6,4 +6,6 @@ export interface Refusal {
   readonly code: ErrorCode;
   readonly message: string;
   readonly promised: Epoch | null;
+  /** The metadata's place (src/register/metadata.ts), if the request named an older one. */
+  readonly metadata?: Uint8Array | undefined;
 }

@@ -18,11 +18,11 @@ import { NO_LSN, type Lsn, type NodeId, type PgIndex, type RunId, type VolumeId 
 import { COPIES } from '../quorum/quorum.ts';
 import { isSealed, type ReadPoint, type Run } from '../log/run.ts';
 import type { CommitSpan } from '../log/span.ts';
+import { nodeFields, placeFields, readClusterNode, readPlace } from './metadata.ts';
 import { MODE_KINDS, type ModeKind, type VolumeMode } from './mode.ts';
 import { STORED_PURPOSES } from './purpose.ts';
 import { readTenant, tenantFields } from './tenant.ts';
 import {
-  type ClusterNode,
   type ComputeNodeEntry,
   type ClusterValue,
   type ManifestValue,
@@ -35,6 +35,8 @@ import {
 } from './values.ts';
 
 const CLUSTER: Format = { what: 'cluster value', tag: 0x10, version: REGISTER_FORMAT };
+/** From level 10 on. It is written only with one of the optional fields. */
+const CLUSTER_V2: Format = { ...CLUSTER, version: 2 };
 const NAME: Format = { what: 'name value', tag: 0x11, version: REGISTER_FORMAT };
 /** From level 5 on. It is written only for a name that a deployment has reserved or moved. */
 const NAME_V2: Format = { ...NAME, version: 2 };
@@ -70,23 +72,28 @@ const MAX_MODE_CHARS = 1_000_000;
 const MAX_PAGE = 0xffff_fffe;
 
 export function encodeCluster(value: ClusterValue): Uint8Array {
-  const { clusterId, nodes, draining, constants } = value;
+  const { clusterId, nodes, draining, constants, metadata } = value;
+  const { lal, leaseTermMs, defaultPgPages } = constants;
+  const fields = [clusterId, nodes.map(nodeFields), draining, lal, leaseTermMs, defaultPgPages];
+  const { lost = [], returned = [], vacated = [], removed = [] } = value;
+  const lists = [
+    lost,
+    returned.map(({ nodeId, atMicros }) => [nodeId, atMicros]),
+    vacated,
+    removed.map(nodeFields),
+  ];
+  if (metadata === undefined && lists.every((list) => list.length === 0))
+    return encodeEnvelope(CLUSTER, fields, softCrc32);
   return encodeEnvelope(
-    CLUSTER,
-    [
-      clusterId,
-      nodes.map(({ nodeId, az, address }) => [nodeId, az, address]),
-      draining,
-      constants.lal,
-      constants.leaseTermMs,
-      constants.defaultPgPages,
-    ],
+    CLUSTER_V2,
+    [...fields, metadata ? placeFields(metadata) : null, ...lists],
     softCrc32,
   );
 }
 
 export function decodeCluster(bytes: Uint8Array): ClusterValue {
-  const fields = new FieldReader(CLUSTER.what, openEnvelope(CLUSTER, bytes, softCrc32));
+  const format = bytes[0] === CLUSTER_V2.version ? CLUSTER_V2 : CLUSTER;
+  const fields = new FieldReader(format.what, openEnvelope(format, bytes, softCrc32));
   const value: ClusterValue = {
     format: REGISTER_FORMAT,
     clusterId: fields.string('cluster id', MAX_ID_CHARS),
@@ -97,6 +104,7 @@ export function decodeCluster(bytes: Uint8Array): ClusterValue {
       leaseTermMs: fields.int('lease term', 1),
       defaultPgPages: fields.int('default PG pages', 1, MAX_PAGE),
     },
+    ...(format === CLUSTER_V2 ? readNodeStates(fields) : {}),
   };
   fields.end();
   const nodeIds = value.nodes.map((node) => node.nodeId);
@@ -477,15 +485,17 @@ function readPg(element: unknown, what: string, nodes: readonly NodeId[]): Omit<
   return { configVersion, members, proposed };
 }
 
-function readClusterNode(element: unknown, what: string): ClusterNode {
-  const fields = new FieldReader(what, element);
-  const node: ClusterNode = {
-    nodeId: fields.string('id', MAX_ID_CHARS) as NodeId,
-    az: fields.string('AZ', MAX_NAME_CHARS),
-    address: fields.string('address', 1024),
-  };
-  fields.end();
-  return node;
+function readNodeStates(fields: FieldReader): Partial<ClusterValue> {
+  const metadata = fields.nullable('metadata', readPlace);
+  const lost = fields.list('lost node', readId) as NodeId[];
+  const returned = fields.list('returned node', (element, what) => {
+    const entry = new FieldReader(what, element);
+    return { nodeId: entry.string('id', MAX_ID_CHARS) as NodeId, atMicros: entry.int('time', 0) };
+  });
+  const vacated = fields.list('vacated node', readId) as NodeId[];
+  const removed = fields.list('removed node', readClusterNode);
+  const lists = Object.entries({ lost, returned, vacated, removed }).filter(([, list]) => list.length > 0);
+  return { ...(metadata && { metadata }), ...Object.fromEntries(lists) };
 }
 
 function readMove(fields: FieldReader): NonNullable<NameValue['move']> {

@@ -22,7 +22,7 @@ export const REPLICAS_PREFIX = 'retention/replicas-';
 /** The writer id by which a proposer recognises the ballot floor. It sorts below every random one. */
 export const FLOOR_WRITER = '-';
 
-/** A volume's registers on the bootstrap nodes, apart from its record, have the keys `retention/KIND-ID`. */
+/** A volume's registers on the metadata nodes, apart from its record, have the keys `retention/KIND-ID`. */
 const KINDS = ['settings', 'clock', 'merges', 'clones'];
 const ID = '([0-9a-z]{16})';
 const FIXED_KEY = new RegExp(`^(?:volume/|retention/(?:${KINDS.join('|')})-)${ID}$`);
@@ -45,7 +45,7 @@ export interface ForgettingRound {
   readonly number: number;
   /** The ballot floor, which is above every ballot of the forgotten registers for which `hasFloor` holds. */
   readonly floor: number;
-  /** The nodes that store the cluster's own registers. */
+  /** The metadata nodes when the round began. A node that knows of a move uses the newest ones instead. */
   readonly members: readonly NodeId[];
   readonly volumes: readonly ForgottenVolume[];
   readonly values: readonly ForgottenValue[];
@@ -74,7 +74,7 @@ export function volumeOfKey(key: string): VolumeId | null {
   return ((FIXED_KEY.exec(key) ?? MOVABLE_KEY.exec(key))?.[1] as VolumeId | undefined) ?? null;
 }
 
-/** Returns the register that the bootstrap nodes have until `key` is forgotten, or null if it never is. */
+/** Returns the register that the metadata nodes have until `key` is forgotten, or null if it never is. */
 export function proofKeyOf(key: string): string | null {
   if (hasFloor(key) || FIXED_KEY.test(key)) return key;
   const volume = volumeOfKey(key);

@@ -21,6 +21,20 @@ export interface ClusterNode {
   readonly address: string;
 }
 
+/** A storage node that keeps the cluster's metadata. */
+export interface Seat extends ClusterNode {
+  /** The generation that gave it the seat, or 0 if it has had it from the start. */
+  readonly since: number;
+}
+
+export interface MetadataPlace {
+  readonly clusterId: string;
+  /** The number of times that a seat has moved. */
+  readonly generation: number;
+  readonly seats: readonly Seat[];
+}
+
+/** The optional fields need level 10, and an empty list is absent. */
 export interface ClusterValue {
   readonly format: typeof REGISTER_FORMAT;
   readonly clusterId: string;
@@ -29,6 +43,16 @@ export interface ClusterValue {
   /** The nodes that are being drained. Nothing new is placed on them. */
   readonly draining: readonly NodeId[];
   readonly constants: { readonly lal: number; readonly leaseTermMs: number; readonly defaultPgPages: number };
+  /** Absent while the metadata is on the first two nodes of each of the first three zones. */
+  readonly metadata?: MetadataPlace;
+  /** The nodes that most others could not reach for too long. Their copies are replaced. */
+  readonly lost?: readonly NodeId[];
+  /** The nodes that were lost and respond again. */
+  readonly returned?: readonly { readonly nodeId: NodeId; readonly atMicros: number }[];
+  /** The draining or lost nodes on which nothing is left that the cluster needs. */
+  readonly vacated?: readonly NodeId[];
+  /** The nodes that were taken off the list. A process may still have them in its configuration. */
+  readonly removed?: readonly ClusterNode[];
 }
 
 /** Maps a name to a volume. A released name keeps a tombstone (`volume` null) until it is forgotten. */

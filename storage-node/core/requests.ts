@@ -1,6 +1,7 @@
 /** Checks that a request is meant for this node's cluster and dispatches it to its handler. */
 import { assertNever } from '../../src/base/assert.ts';
 import type { Refusal } from '../../src/messages/refusal.ts';
+import { isMetadataKey } from '../../src/register/metadata.ts';
 import { onAppend } from './writes/append.ts';
 import { onTellRetention } from './members/drops.ts';
 import { onBeginFilling, onCheckFilling, onFillPages } from './writes/bulk-load.ts';
@@ -25,6 +26,7 @@ import {
 } from './registers/acceptor.ts';
 import { onRegisterList, onRegisterScan } from './registers/listing.ts';
 import { onPeek } from './peek.ts';
+import type { PeerProbes } from './peer-probes.ts';
 import type { PeerReports } from './peer-reports.ts';
 import { type Scrub, onScrub } from './scrub/scrub.ts';
 import type { NodeRequest, ReplyTo } from './api/effects.ts';
@@ -43,6 +45,7 @@ export interface RequestHandlers {
   readonly forgetting: Forgetting;
   readonly scrub: Scrub;
   readonly reports: PeerReports;
+  readonly probes: PeerProbes;
   readonly itemLimit: ItemLimit;
   /** The segments that have changed since the standing leases were last checked. */
   readonly unchecked: Set<Segment>;
@@ -51,11 +54,11 @@ export interface RequestHandlers {
 
 export function serve(
   ctx: NodeContext,
-  { registers, exchange, forgetting, scrub, itemLimit, counter, unchecked, reports }: RequestHandlers,
+  { registers, exchange, forgetting, scrub, itemLimit, counter, unchecked, reports, probes }: RequestHandlers,
   to: ReplyTo,
   request: NodeRequest,
 ): void {
-  const foreign = whyForeign(ctx, request);
+  const foreign = whyForeign(ctx, request) ?? whyUnseated(ctx, request);
   if (foreign !== null) {
     ctx.reply(to, refuse(request, foreign, ctx));
     return;
@@ -68,7 +71,7 @@ export function serve(
       onReadPages(ctx, { to, body: request.body });
       return;
     case 'heartbeat':
-      onHeartbeat(ctx, unchecked, whyNoVote(ctx, registers) === null ? registers.names : null, {
+      onHeartbeat(ctx, unchecked, mayReportNames(ctx, registers) ? registers.names : null, {
         to,
         body: request.body,
       });
@@ -144,7 +147,15 @@ export function serve(
         method: 'status',
         body: statusOf(
           ctx,
-          { runsTwice: exchange.succession.runsTwice(ctx), itemLimit, scrub, counter, registers, reports },
+          {
+            runsTwice: exchange.succession.runsTwice(ctx),
+            itemLimit,
+            scrub,
+            counter,
+            registers,
+            reports,
+            probes,
+          },
           request.body,
         ),
       });
@@ -153,6 +164,30 @@ export function serve(
       assertNever(request, 'request');
       return;
   }
+}
+
+function mayReportNames(ctx: NodeContext, registers: Registers): boolean {
+  return whyNoVote(ctx, registers) === null && !ctx.metadata.isCopying;
+}
+
+/** Refuses a request for the metadata that names an outdated place, or that comes before this node has its copy. */
+function whyUnseated(ctx: NodeContext, request: NodeRequest): Refusal | null {
+  switch (request.method) {
+    case 'registerPrepare':
+    case 'registerAccept':
+      if (!isMetadataKey(request.body.key)) return null;
+      break;
+    case 'registerList':
+    case 'registerScan':
+      if (!isMetadataKey(request.body.prefix)) return null;
+      break;
+    case 'peek':
+      break;
+    default:
+      return null;
+  }
+  ctx.learnMetadata(request.body.metadata);
+  return ctx.metadata.whyNoVote(request.body.metadata);
 }
 
 /** Guards the requests that can create a segment. */

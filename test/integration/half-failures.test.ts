@@ -9,6 +9,7 @@ import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { AdminClient } from '../../client/remote/admin.ts';
 import { parseTarget } from '../../client/remote/target.ts';
 import { joinCluster } from '../../compute-node/cluster/io/directory-cluster.ts';
+import { MetadataNodes } from '../../compute-node/cluster/metadata-nodes.ts';
 import { nodeClock } from '../../src/adapters/clock.ts';
 import { GrpcStorageNodeClient } from '../../src/adapters/grpc/client.ts';
 import { silentLogger } from '../../src/adapters/logger.ts';
@@ -56,7 +57,7 @@ it("keeps a visitor's addresses out of the cluster register", async () => {
   const { clients } = visitor;
   const joined = await joinCluster(
     { clients, nodes, random: nodeRandom, clock: nodeClock, timers: nodeTimers, logger: silentLogger },
-    [...clients.keys()],
+    new MetadataNodes(nodes),
   );
   expect(joined.cluster.nodes).toEqual(registered);
 });

@@ -18,6 +18,8 @@ import type { ClusterView } from './cluster-view.ts';
 import { pause } from './pause.ts';
 import { RegisterMirror } from './listing/register-mirror.ts';
 import type { Registers, StorageNodeClients } from './registers.ts';
+import { acceptorsOf, type RegisterMembers } from '../metadata-nodes.ts';
+import { presentNodes } from '../../../src/register/node-states.ts';
 
 const LEVEL_KEY = 'level';
 const STATUS_TIMEOUT_MS = 1_500;
@@ -32,7 +34,7 @@ export interface ClusterLevelOptions {
   readonly registers: Registers;
   readonly view: ClusterView;
   /** The nodes that store the cluster's own registers. */
-  readonly members: readonly NodeId[];
+  readonly members: RegisterMembers;
   readonly timers: Timers;
   readonly logger: Logger;
 }
@@ -70,7 +72,9 @@ export class ClusterLevel {
 
   /** Scans for the register, because storage nodes of the first release refuse to read its key. */
   async #mayBeStored(): Promise<boolean> {
-    const { clients, registers, view, members } = this.#options;
+    const { clients, registers, view } = this.#options;
+    const { members, stamp } = acceptorsOf(this.#options.members);
+    if (stamp !== undefined) return true;
     const { clusterId } = view.value;
     const mirror = new RegisterMirror(
       { registers, clients, clusterId },
@@ -92,7 +96,7 @@ export class ClusterLevel {
   /** While a rise is outstanding, it asks a storage node that does not respond again for up to `patienceMs`. */
   async report(patienceMs = RECONNECT_MS): Promise<LevelReport> {
     const { level, view, timers } = this.#options;
-    const { nodes } = await view.refresh();
+    const nodes = presentNodes(await view.refresh());
     let isPatient = patienceMs > 0 && level.inForce < level.highest;
     const giveUp = (): void => {
       isPatient = false;

@@ -1,19 +1,19 @@
-/**
- * Edits the cluster register's lists of member nodes and draining nodes. Each change is an idempotent
- * compare-and-set.
- */
+/** Edits the cluster register's lists of storage nodes and their states. Each change is an idempotent compare-and-set. */
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import { type StorageNodeClient, WrongNodeError } from '../../../src/messages/transport.ts';
 import type { NodeId } from '../../../src/log/lsn.ts';
 import type { ClusterNode, ClusterValue } from '../../../src/register/values.ts';
 import { NO_VOLUME } from '../../../src/messages/status.ts';
+import { isLost, isOutOfService, isVacated } from '../../../src/register/node-states.ts';
 import { bootstrapSix, sameNodes, zoneOf } from '../placement.ts';
 import type { ClusterView } from './cluster-view.ts';
 
 const STATUS_TIMEOUT_MS = 2_000;
+/** A node that was lost counts as having returned for this long. */
+const RETURNED_MICROS = 3_600_000_000;
 
 /**
- * Adds a running node, or returns a draining one to service. Rejects with UNAVAILABLE (no response),
+ * Adds a running node, or returns a draining, lost or removed one to service. Rejects with UNAVAILABLE (no response),
  * WRONG_CLUSTER or BAD_REQUEST (another node responds at the address, or the id or address is taken).
  */
 export async function addNode(
@@ -25,10 +25,10 @@ export async function addNode(
   return view.change((cluster) => {
     checkIsFree(cluster, node);
     const known = cluster.nodes.find(({ nodeId }) => nodeId === node.nodeId);
-    const isSame = known?.address === node.address && !cluster.draining.includes(node.nodeId);
+    const isSame = known?.address === node.address && !isOutOfService(cluster, node.nodeId);
     if (isSame) return null;
     const nodes = known === undefined ? [...cluster.nodes, node] : cluster.nodes.map(replacedBy(node));
-    if (!sameNodes(bootstrapSix(nodes), bootstrapSix(cluster.nodes))) {
+    if (cluster.metadata === undefined && !sameNodes(bootstrapSix(nodes), bootstrapSix(cluster.nodes))) {
       throw new TidemarkError(
         'BAD_REQUEST',
         `a second node in ${node.az} would change the six nodes that store the cluster's own registers`,
@@ -37,7 +37,8 @@ export async function addNode(
         },
       );
     }
-    return { ...cluster, nodes, draining: without(cluster.draining, node.nodeId) };
+    const removed = (cluster.removed ?? []).filter(({ nodeId }) => nodeId !== node.nodeId);
+    return { ...withoutStates(cluster, node.nodeId), nodes, removed };
   });
 }
 
@@ -48,13 +49,87 @@ export function markDraining(view: ClusterView, nodeId: NodeId, isDraining: bool
     zoneOf(cluster.nodes, nodeId);
     if (cluster.draining.includes(nodeId) === isDraining) return null;
     const others = without(cluster.draining, nodeId);
-    return { ...cluster, draining: isDraining ? [...others, nodeId] : others };
+    if (isDraining) return { ...cluster, draining: [...others, nodeId] };
+    return {
+      ...cluster,
+      draining: others,
+      vacated: isLost(cluster, nodeId) ? (cluster.vacated ?? []) : without(cluster.vacated, nodeId),
+    };
   });
 }
 
-/** Returns true if the node stores the cluster's own registers, which never move. */
-export function isBootstrap({ nodes }: ClusterValue, nodeId: NodeId): boolean {
-  return bootstrapSix(nodes).includes(nodeId);
+/** Declares nodes lost or returned, and ends the state of those that returned long ago. */
+export async function markSilence(
+  view: ClusterView,
+  verdict: Record<'lost' | 'returned', readonly NodeId[]>,
+  nowMicros: number,
+): Promise<ClusterValue> {
+  const change = (cluster: ClusterValue): ClusterValue | null => {
+    const lost = verdict.lost.filter((node) => isListed(cluster, node) && !isLost(cluster, node));
+    const back = verdict.returned.filter((node) => isLost(cluster, node));
+    const { returned: before = [], vacated = [] } = cluster;
+    const recent = before.filter(
+      ({ nodeId, atMicros }) => nowMicros - atMicros < RETURNED_MICROS && !lost.includes(nodeId),
+    );
+    if (lost.length + back.length === 0 && recent.length === before.length) return null;
+    return {
+      ...cluster,
+      lost: [...(cluster.lost ?? []).filter((node) => !back.includes(node)), ...lost],
+      returned: [...recent, ...back.map((nodeId) => ({ nodeId, atMicros: Math.floor(nowMicros) }))],
+      vacated: vacated.filter((node) => !back.includes(node) || cluster.draining.includes(node)),
+    };
+  };
+  return change(view.value) === null ? view.value : view.change(change);
+}
+
+/** Notes whether anything is left on the node. `surveyed` is the value under which it was found to be empty. */
+export function markVacated(
+  view: ClusterView,
+  nodeId: NodeId,
+  isEmpty: boolean,
+  surveyed: ClusterValue = view.value,
+): Promise<ClusterValue> {
+  return view.change((cluster) => {
+    if (isVacated(cluster, nodeId) === isEmpty) return null;
+    if (!isEmpty) return { ...cluster, vacated: without(cluster.vacated, nodeId) };
+    const mayBeUsed =
+      !isOutOfService(surveyed, nodeId) ||
+      !isOutOfService(cluster, nodeId) ||
+      isMetadataNode(cluster, nodeId);
+    return mayBeUsed ? null : { ...cluster, vacated: [...(cluster.vacated ?? []), nodeId] };
+  });
+}
+
+/** Takes a vacated node off the list. Rejects with CHANGE_UNDER_WAY if it has been put to use again. */
+export async function removeNode(view: ClusterView, nodeId: NodeId): Promise<void> {
+  const after = await view.change((cluster) => {
+    const node = cluster.nodes.find((known) => known.nodeId === nodeId);
+    if (node === undefined || !isVacated(cluster, nodeId)) return null;
+    const nodes = cluster.nodes.filter((other) => other !== node);
+    return { ...withoutStates(cluster, nodeId), nodes, removed: [...(cluster.removed ?? []), node] };
+  });
+  if (!isListed(after, nodeId)) return;
+  throw new TidemarkError('CHANGE_UNDER_WAY', `${nodeId} was put to use again while it was being removed`, {
+    nextStep: `Run \`tidemark node drain ${nodeId}\`, then retry.`,
+  });
+}
+
+export function isMetadataNode({ nodes, metadata }: ClusterValue, nodeId: NodeId): boolean {
+  return (metadata?.seats.map((seat) => seat.nodeId) ?? bootstrapSix(nodes)).includes(nodeId);
+}
+
+function isListed({ nodes }: ClusterValue, node: NodeId): boolean {
+  return nodes.some(({ nodeId }) => nodeId === node);
+}
+
+function withoutStates(cluster: ClusterValue, node: NodeId): ClusterValue {
+  return {
+    ...cluster,
+    draining: without(cluster.draining, node),
+    lost: without(cluster.lost, node),
+    vacated: without(cluster.vacated, node),
+    returned: (cluster.returned ?? []).filter(({ nodeId }) => nodeId !== node),
+  };
 }
 
 async function checkResponses(
@@ -106,6 +181,6 @@ function replacedBy(node: ClusterNode): (known: ClusterNode) => ClusterNode {
   return (known) => (known.nodeId === node.nodeId ? node : known);
 }
 
-function without(nodes: readonly NodeId[], node: NodeId): readonly NodeId[] {
-  return nodes.filter((other) => other !== node);
+function without(nodes: readonly NodeId[] | undefined, node: NodeId): readonly NodeId[] {
+  return nodes?.filter((other) => other !== node) ?? [];
 }

@@ -5,9 +5,9 @@
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
 import type { Random } from '../../../src/env/env.ts';
-import type { NodeId } from '../../../src/log/lsn.ts';
 import { decodeSecret, encodeSecret } from '../../../src/register/codec.ts';
 import type { Registers } from './registers.ts';
+import type { RegisterMembers } from '../metadata-nodes.ts';
 
 /** The key has a form that storage nodes of the first release accept (volume-settings.ts). */
 const KEY = 'retention/cluster-secret';
@@ -17,7 +17,7 @@ const SECRET_CHARS = 52;
 /** Returns a function that reads the secret on first use and caches it. A failed read is not cached. */
 export function cachedClusterSecret(
   registers: Pick<Registers, 'change'>,
-  members: readonly NodeId[],
+  members: RegisterMembers,
   random: Random,
 ): () => Promise<string> {
   let secret: Promise<string> | null = null;
@@ -33,7 +33,7 @@ export function cachedClusterSecret(
 /** Returns the secret. The first caller in the cluster creates it. */
 async function clusterSecret(
   registers: Pick<Registers, 'change'>,
-  members: readonly NodeId[],
+  members: RegisterMembers,
   random: Random,
 ): Promise<string> {
   const { content } = await registers.change(KEY, members, (current) =>

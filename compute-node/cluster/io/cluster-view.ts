@@ -6,12 +6,13 @@
 import type { Logger } from '../../../src/adapters/logger.ts';
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import type { Timer, Timers } from '../../../src/env/env.ts';
-import type { NodeId } from '../../../src/log/lsn.ts';
 import { decodeCluster, encodeCluster } from '../../../src/register/codec.ts';
 import type { RegisterContent } from '../../../src/register/proposer.ts';
 import type { ClusterValue } from '../../../src/register/values.ts';
-import { CLUSTER_KEY, type JoinedCluster } from './directory-cluster.ts';
+import type { JoinedCluster } from './directory-cluster.ts';
+import { CLUSTER_KEY } from './find-metadata.ts';
 import type { Registers } from './registers.ts';
+import type { RegisterMembers } from '../metadata-nodes.ts';
 
 const REFRESH_INTERVAL_MS = 2_000;
 
@@ -19,7 +20,7 @@ interface ClusterViewOptions {
   readonly joined: JoinedCluster;
   readonly registers: Registers;
   /** The nodes that keep the register. */
-  readonly members: readonly NodeId[];
+  readonly members: RegisterMembers;
   readonly timers: Timers;
   readonly logger: Logger;
 }

@@ -1,5 +1,5 @@
 /**
- * Reads registers of the bootstrap nodes with one call to each node, which concurrent readers share. A peek is only a
+ * Reads registers of the metadata nodes with one call to each node, which concurrent readers share. A peek is only a
  * shortcut: if it proves nothing, the caller reads the register in the ordinary way (registers.ts).
  *
  * Invariants
@@ -7,7 +7,6 @@
  * 2. Content counts only if four acceptors agree on it.
  */
 import { LEVELS } from '../../../src/level/levels.ts';
-import type { NodeId } from '../../../src/log/lsn.ts';
 import {
   MAX_PEEKS,
   type PeekReply,
@@ -17,8 +16,9 @@ import {
 import { WRITE_QUORUM } from '../../../src/quorum/quorum.ts';
 import { NAME_PREFIX } from '../../../src/register/forgetting.ts';
 import { agreedContent, type RegisterContent } from '../../../src/register/proposer.ts';
-import { CLUSTER_KEY } from './directory-cluster.ts';
+import { CLUSTER_KEY } from './find-metadata.ts';
 import type { StorageNodeClients } from './registers.ts';
+import { acceptorsOf, type RegisterMembers } from '../metadata-nodes.ts';
 
 /** An ordinary read follows a timeout, so this is shorter than that read's. */
 const CALL_TIMEOUT_MS = 1_000;
@@ -28,7 +28,7 @@ const MAX_READERS = MAX_PEEKS - 1;
 interface CombinedPeeksOptions {
   readonly clients: StorageNodeClients;
   readonly clusterId: string;
-  readonly members: readonly NodeId[];
+  readonly members: RegisterMembers;
   readonly level: { readonly inForce: number };
 }
 
@@ -109,19 +109,22 @@ export class CombinedPeeks {
   }
 
   #firstReplies(request: PeekRequest): Promise<readonly PeekReply[]> {
-    const { clients, members } = this.#options;
+    const { clients } = this.#options;
+    const { members, stamp, onRefusal } = acceptorsOf(this.#options.members);
+    const stamped = { ...request, ...stamp };
     return new Promise((resolve) => {
       const replies: PeekReply[] = [];
       let awaited = members.length;
       const settle = (reply: PeekReply | null): void => {
         awaited -= 1;
+        onRefusal?.(reply?.refusal ?? null);
         if (reply?.refusal === null) replies.push(reply);
         if (replies.length >= WRITE_QUORUM || replies.length + awaited < WRITE_QUORUM) resolve(replies);
       };
       for (const node of members) {
         const client = clients.get(node);
         if (client === undefined) settle(null);
-        else client.call('peek', request, { timeoutMs: CALL_TIMEOUT_MS }).then(settle, () => settle(null));
+        else client.call('peek', stamped, { timeoutMs: CALL_TIMEOUT_MS }).then(settle, () => settle(null));
       }
     });
   }

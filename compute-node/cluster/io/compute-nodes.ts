@@ -7,12 +7,12 @@ import { deadlinesOf } from '../../../src/base/deadlines.ts';
 import type { Logger } from '../../../src/adapters/logger.ts';
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import type { Clock, Timer, Timers } from '../../../src/env/env.ts';
-import type { NodeId } from '../../../src/log/lsn.ts';
 import { decodeComputeNodes, encodeComputeNodes } from '../../../src/register/codec.ts';
 import type { ComputeNodeEntry } from '../../../src/register/values.ts';
 import { callComputeNode, type NodeRequest } from './compute-node-request.ts';
 import { pause } from './pause.ts';
 import type { Registers } from './registers.ts';
+import type { RegisterMembers } from '../metadata-nodes.ts';
 
 /** The key has a form that storage nodes of the first release accept (volume-settings.ts). */
 const KEY = 'retention/compute-nodes';
@@ -28,7 +28,7 @@ interface ComputeNodesOptions {
   readonly self: Omit<ComputeNodeEntry, 'seenAtMicros'>;
   readonly registers: Pick<Registers, 'change' | 'read'>;
   /** The nodes that keep the register. */
-  readonly members: readonly NodeId[];
+  readonly members: RegisterMembers;
   readonly clock: Clock;
   readonly timers: Timers;
   readonly logger: Logger;

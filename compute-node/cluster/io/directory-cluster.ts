@@ -1,5 +1,5 @@
 /**
- * Joins a cluster, or creates it. The cluster register on the six bootstrap nodes holds the cluster's members
+ * Joins a cluster, or creates it. The cluster register on the six metadata nodes holds the cluster's members
  * and constants.
  */
 import type { Logger } from '../../../src/adapters/logger.ts';
@@ -11,10 +11,11 @@ import { decodeCluster, encodeCluster } from '../../../src/register/codec.ts';
 import type { RegisterContent } from '../../../src/register/proposer.ts';
 import { type ClusterNode, type ClusterValue, REGISTER_FORMAT } from '../../../src/register/values.ts';
 import { NO_VOLUME, type StatusReply } from '../../../src/messages/status.ts';
-import { bootstrapSix } from '../placement.ts';
+import { everyNode } from '../../../src/register/node-states.ts';
+import type { MetadataNodes } from '../metadata-nodes.ts';
+import { CLUSTER_KEY, findMetadata } from './find-metadata.ts';
 import { Registers, type StorageNodeClients } from './registers.ts';
 
-export const CLUSTER_KEY = 'cluster';
 const CLUSTER_ID_CHARS = 16;
 const STATUS_TIMEOUT_MS = 1_000;
 
@@ -43,7 +44,8 @@ interface FirstLook extends JoinedCluster {
   readonly isNew: boolean;
 }
 
-export async function joinCluster(options: JoinOptions, members: readonly NodeId[]): Promise<FirstLook> {
+export async function joinCluster(options: JoinOptions, members: MetadataNodes): Promise<FirstLook> {
+  await findMetadata(options, members);
   // The cluster id is not known yet, because it is stored in this register.
   const registers = new Registers({ ...options, clusterId: '' });
   let content = await registers.read(CLUSTER_KEY, members);
@@ -136,7 +138,7 @@ function newCluster({ nodes, random, settings }: JoinOptions): ClusterValue {
 
 /**
  * Throws WRONG_CLUSTER if a node already belongs to a cluster although the register is empty, which means
- * that the wrong bootstrap nodes are configured. Returns the nodes that did not respond.
+ * that the wrong nodes are configured. Returns the nodes that did not respond.
  */
 async function refuseIfAlreadyMember({ clients, nodes }: JoinOptions): Promise<readonly NodeId[]> {
   const responses = await requestStatuses(clients, nodes);
@@ -144,22 +146,18 @@ async function refuseIfAlreadyMember({ clients, nodes }: JoinOptions): Promise<r
     if (response.status === 'rejected' || response.value === undefined || response.value.clusterId === '')
       continue;
     throw wrongCluster(
-      `storage node ${response.value.nodeId} belongs to cluster ${response.value.clusterId}, which is unknown to the six bootstrap nodes`,
+      `storage node ${response.value.nodeId} belongs to cluster ${response.value.clusterId}, which is unknown to the first six nodes`,
     );
   }
   return nodes.filter((_, index) => responses[index]?.status === 'rejected').map(({ nodeId }) => nodeId);
 }
 
-/**
- * Throws WRONG_CLUSTER unless all configured nodes belong to this cluster and yield the same six bootstrap
- * nodes. The configuration may omit nodes that joined later.
- */
+/** Throws WRONG_CLUSTER unless all configured nodes belong to this cluster, or once did. The configuration may omit any. */
 function refuseIfOther(cluster: ClusterValue, nodes: readonly ClusterNode[]): void {
   const known = cluster.nodes.map(placeOf).sort();
   const configured = nodes.map(placeOf).sort();
-  const sameBootstrap = () =>
-    bootstrapSix(cluster.nodes).toSorted().join() === bootstrapSix(nodes).toSorted().join();
-  if (configured.every((place) => known.includes(place)) && sameBootstrap()) return;
+  const allowed = everyNode(cluster).map(placeOf);
+  if (configured.every((place) => allowed.includes(place))) return;
   throw wrongCluster(
     `the storage nodes belong to a cluster of ${known.join(', ')}, but the configuration lists ${configured.join(', ')}`,
   );
@@ -171,8 +169,7 @@ function placeOf(node: ClusterNode): string {
 
 function wrongCluster(message: string): TidemarkError {
   return new TidemarkError('WRONG_CLUSTER', message, {
-    nextStep:
-      'Configure the storage nodes of one cluster, in the same order as when it was created. Add further nodes with `tidemark node add`.',
+    nextStep: 'Configure only storage nodes of one cluster. Add further nodes with `tidemark node add`.',
   });
 }
 

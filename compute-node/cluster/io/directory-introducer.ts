@@ -1,6 +1,6 @@
 /**
  * Sends the cluster's identity and member list to storage nodes that may lack them: nodes that were down when
- * the cluster was created, and nodes beyond the bootstrap six, which do not vote on its register. The
+ * the cluster was created, and nodes beyond the six metadata nodes, which do not vote on its register. The
  * committed value is delivered as a late `accept`. A node of another cluster is left unchanged.
  */
 import type { Logger } from '../../../src/adapters/logger.ts';
@@ -8,7 +8,10 @@ import type { Timer, Timers } from '../../../src/env/env.ts';
 import type { StorageNodeClient } from '../../../src/messages/transport.ts';
 import type { NodeId } from '../../../src/log/lsn.ts';
 import { NO_VOLUME } from '../../../src/messages/status.ts';
-import { CLUSTER_KEY, type JoinedCluster } from './directory-cluster.ts';
+import { encodeStamp } from '../../../src/register/metadata.ts';
+import { isGone } from '../../../src/register/node-states.ts';
+import type { JoinedCluster } from './directory-cluster.ts';
+import { CLUSTER_KEY } from './find-metadata.ts';
 import type { StorageNodeClients } from './registers.ts';
 
 const CALL_TIMEOUT_MS = 1_000;
@@ -58,8 +61,10 @@ export class ClusterIntroducer {
   }
 
   #unreported(): readonly StorageNodeClient[] {
-    const { version } = this.#joined.content;
-    return [...this.#clients.values()].filter(({ nodeId }) => this.#reported.get(nodeId) !== version);
+    const { cluster, content } = this.#joined;
+    return [...this.#clients.values()].filter(
+      ({ nodeId }) => this.#reported.get(nodeId) !== content.version && !isGone(cluster, nodeId),
+    );
   }
 
   async #round(): Promise<void> {
@@ -81,7 +86,8 @@ export class ClusterIntroducer {
         return;
       }
       // Naming the cluster marks the value as committed, so a node that has no cluster joins this one.
-      const request = { clusterId: cluster.clusterId, key: CLUSTER_KEY, ballot, version, value };
+      const metadata = cluster.metadata && encodeStamp(cluster.metadata);
+      const request = { clusterId: cluster.clusterId, key: CLUSTER_KEY, ballot, version, value, metadata };
       const { refusal } = await client.call('registerAccept', request, options);
       // Only a refusal is retried. A node that declines has promised a higher ballot, so it will get a newer
       // value.

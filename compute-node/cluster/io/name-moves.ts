@@ -19,6 +19,7 @@ import { type Tenant, tenantOf, volumeProtected } from '../../../src/register/te
 import { namedIn, type NameValue, REGISTER_FORMAT } from '../../../src/register/values.ts';
 import type { NamedVolume, VolumeRecordsOptions } from './volume-records.ts';
 import type { NameTable } from './listing/name-table.ts';
+import { acceptorsOf } from '../metadata-nodes.ts';
 
 /** The generation of a drop's reservation. It is later than every switch, so earlier releases heed it too. */
 const DROP_GENERATION = 2 ** 31 - 1;
@@ -173,9 +174,10 @@ export class NameMoves {
   /** Runs a compare-and-set, and enters its result in the table. */
   async change(name: string, change: NameChange, after?: Promise<unknown>): Promise<NameValue> {
     const { registers, members } = this.#options;
+    const registerMembers = acceptorsOf(members).members;
     const decode = (bytes: Uint8Array | null): NameValue =>
       bytes === null
-        ? { format: REGISTER_FORMAT, name, volume: null, registerMembers: members, registerGeneration: 0 }
+        ? { format: REGISTER_FORMAT, name, volume: null, registerMembers, registerGeneration: 0 }
         : decodeName(bytes);
     const encoded = (bytes: Uint8Array | null): Uint8Array | null => {
       const next = change(decode(bytes));

@@ -21,6 +21,7 @@ import {
   type VolumeRegister,
 } from '../../../src/register/place.ts';
 import type { FailedProposal, RegisterContent, RegisterOperation } from '../../../src/register/proposer.ts';
+import { acceptorsOf, type RegisterMembers } from '../metadata-nodes.ts';
 import { pause } from './pause.ts';
 import { type ProposerEnd, ProposerSession, type ProposerTarget, runProposer } from './run-proposer.ts';
 import { KeyedMutex } from './keyed-mutex.ts';
@@ -94,7 +95,7 @@ export class Registers {
    * read would depose the writer. Disagreement usually means that the writer is in the middle of a change and
    * will finish it. Returns null if that does not happen in time.
    */
-  async #peekUntilSettled(key: string, members: readonly NodeId[]): Promise<Changed | null> {
+  async #peekUntilSettled(key: string, members: RegisterMembers): Promise<Changed | null> {
     const { clock, timers } = this.#options;
     const untilMs = clock.now().monotonicMs + PEEK_TIMEOUT_MS;
     for (;;) {
@@ -135,25 +136,26 @@ export class Registers {
 
   /**
    * Moves a volume's register: commits a tombstone at the old location, then the value on four of the new six
-   * nodes. Calling it again resumes an interrupted move.
+   * nodes. Calling it again resumes an interrupted move. Returns the location, which a rival's move may have chosen.
    */
   async moveVolume(
     register: VolumeRegister,
     volume: VolumeId,
     from: RegisterPlace,
     to: RegisterPlace,
-  ): Promise<void> {
-    await this.#follow(register, volume, from, (key, { members, generation }, before) =>
+  ): Promise<RegisterPlace> {
+    const { place } = await this.#follow(register, volume, from, (key, { members, generation }, before) =>
       this.change(key, members, (current) => {
         if (generation >= to.generation) return current === null ? before : null;
         const value = current ?? before;
         return value === null || decodeMoved(current) !== null ? null : encodeMoved({ value, place: to });
       }),
     );
+    return place;
   }
 
   /** Reads the committed value. It preempts other proposers only if the acceptors disagree. */
-  async read(key: string, members: readonly NodeId[]): Promise<RegisterContent> {
+  async read(key: string, members: RegisterMembers): Promise<RegisterContent> {
     const done = await this.#attempt(key, members, (ballot) => ({ kind: 'read', ballot }));
     return done.content;
   }
@@ -163,7 +165,7 @@ export class Registers {
    * have proposed a value, so the prepare phase is skipped unless a ballot floor applies. Call it only once per key.
    * `content` holds a different value if another process learned the key and wrote first, and none if a record comes too late.
    */
-  async create(key: string, members: readonly NodeId[], value: Uint8Array): Promise<Changed> {
+  async create(key: string, members: RegisterMembers, value: Uint8Array): Promise<Changed> {
     const { clock, random } = this.#options;
     // The uptime also counts the time for which the machine was suspended.
     const startedMs = clock.uptimeMs();
@@ -195,7 +197,7 @@ export class Registers {
    */
   async change(
     key: string,
-    members: readonly NodeId[],
+    members: RegisterMembers,
     change: (current: Uint8Array | null) => Uint8Array | null,
     after?: Promise<unknown>,
   ): Promise<Changed> {
@@ -220,7 +222,7 @@ export class Registers {
   /** Makes one attempt. Returns null if another proposer intervened or too few nodes responded. */
   async #changeAfter(
     key: string,
-    members: readonly NodeId[],
+    members: RegisterMembers,
     change: (current: Uint8Array | null) => Uint8Array | null,
     after: Promise<unknown>,
   ): Promise<Changed | null> {
@@ -243,8 +245,8 @@ export class Registers {
     return clock.now().monotonicMs + timeoutMs;
   }
 
-  #target(key: string, members: readonly NodeId[]): ProposerTarget {
-    return { ...this.#options, key, members, callTimeoutMs: CALL_TIMEOUT_MS };
+  #target(key: string, members: RegisterMembers): ProposerTarget {
+    return { ...this.#options, key, ...acceptorsOf(members), callTimeoutMs: CALL_TIMEOUT_MS };
   }
 
   #nextBallot(key: string): Epoch {
@@ -292,7 +294,7 @@ export class Registers {
 
   async #attempt(
     key: string,
-    members: readonly NodeId[],
+    members: RegisterMembers,
     operation: (ballot: Epoch) => RegisterOperation,
   ): Promise<Changed> {
     const { random, clock, timers } = this.#options;
@@ -361,7 +363,7 @@ function queueTimeout(key: string): TidemarkError {
 
 export function noQuorum(
   key: string,
-  failure: FailedProposal,
+  failure: Pick<FailedProposal, 'message'>,
   problems: ReadonlyMap<NodeId, TidemarkError>,
 ): TidemarkError {
   const why = [...problems].map(([node, { message }]) =>

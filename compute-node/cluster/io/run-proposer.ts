@@ -13,12 +13,12 @@ import {
   type ProposerEvent,
   type RegisterOperation,
 } from '../../../src/register/proposer.ts';
+import type { Acceptors } from '../metadata-nodes.ts';
 
-export interface ProposerTarget {
+export interface ProposerTarget extends Acceptors {
   readonly clients: ReadonlyMap<NodeId, StorageNodeClient>;
   readonly clusterId: string;
   readonly key: string;
-  readonly members: readonly NodeId[];
   readonly callTimeoutMs: number;
 }
 
@@ -78,9 +78,9 @@ export class ProposerSession {
   }
 
   async #prepare({ node, ballot }: Extract<ProposerEffect, { kind: 'prepare' }>): Promise<void> {
-    const { clusterId, key, callTimeoutMs } = this.#target;
+    const { clusterId, key, stamp, callTimeoutMs } = this.#target;
     try {
-      const request = { clusterId, key, ballot };
+      const request = { clusterId, key, ballot, ...stamp };
       const reply = await this.#client(node).call('registerPrepare', request, { timeoutMs: callTimeoutMs });
       this.#noteRefusal(node, reply.refusal);
       this.#step({ kind: 'prepare-reply', node, ballot, reply });
@@ -92,9 +92,9 @@ export class ProposerSession {
 
   async #accept(effect: Extract<ProposerEffect, { kind: 'accept' }>): Promise<void> {
     const { node, ballot, version, value } = effect;
-    const { clusterId, key, callTimeoutMs } = this.#target;
+    const { clusterId, key, stamp, callTimeoutMs } = this.#target;
     try {
-      const request = { clusterId, key, ballot, version, value };
+      const request = { clusterId, key, ballot, version, value, ...stamp };
       const reply = await this.#client(node).call('registerAccept', request, { timeoutMs: callTimeoutMs });
       this.#noteRefusal(node, reply.refusal);
       this.#step({ kind: 'accept-reply', node, ballot, version, reply });
@@ -112,6 +112,7 @@ export class ProposerSession {
   }
 
   #noteRefusal(node: NodeId, refusal: Refusal | null): void {
+    this.#target.onRefusal?.(refusal);
     if (refusal !== null) this.#problems.set(node, new TidemarkError(refusal.code, refusal.message));
   }
 

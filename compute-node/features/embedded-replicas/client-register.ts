@@ -18,10 +18,10 @@ import { type Format, openEnvelope, encodeEnvelope } from '../../../src/base/env
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { FieldReader } from '../../../src/base/field-reader.ts';
 import type { Clock } from '../../../src/env/env.ts';
-import type { NodeId } from '../../../src/log/lsn.ts';
 import { REPLICAS_PREFIX } from '../../../src/register/forgetting.ts';
 import type { Registers } from '../../cluster/io/registers.ts';
 import type { ReplicaRegisters } from '../../timelines/forget/forgetter.ts';
+import type { RegisterMembers } from '../../cluster/metadata-nodes.ts';
 
 const FORMAT: Format = { what: 'embedded replica clients', tag: 0x2e, version: 1 };
 const REGISTERS_PER_NAME = 16;
@@ -72,10 +72,10 @@ export interface ClientRecord {
 
 export class ClientRegister {
   readonly #registers: Pick<Registers, 'read' | 'change'>;
-  readonly #members: readonly NodeId[];
+  readonly #members: RegisterMembers;
   readonly #clock: Clock;
 
-  constructor(registers: Pick<Registers, 'read' | 'change'>, members: readonly NodeId[], clock: Clock) {
+  constructor(registers: Pick<Registers, 'read' | 'change'>, members: RegisterMembers, clock: Clock) {
     this.#registers = registers;
     this.#members = members;
     this.#clock = clock;

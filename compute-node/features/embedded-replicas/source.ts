@@ -1,7 +1,6 @@
 /** Implements ReplicaSource for the volumes that this compute node can reach. */
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { LEVELS } from '../../../src/level/levels.ts';
-import { bootstrapSix } from '../../cluster/placement.ts';
 import type { ComputeContext } from '../../timelines/context.ts';
 import type { TimelinesOnNode } from '../../timelines/timelines.ts';
 import type { ReplicaSource, CurrentState } from './api.ts';
@@ -18,10 +17,10 @@ export class ReplicaSourceOnNode implements ReplicaSource {
   readonly #checkedSchemas: CheckedSchemas = new Map();
 
   constructor(context: ComputeContext, timelines: Timelines) {
-    const { registers, cluster } = context.directory;
+    const { registers, metadata } = context.directory;
     this.#context = context;
     this.#timelines = timelines;
-    this.clients = new ClientRegister(registers, bootstrapSix(cluster.nodes), context.clock);
+    this.clients = new ClientRegister(registers, metadata, context.clock);
   }
 
   async currentState(name: string, { isHandshake = false } = {}): Promise<CurrentState> {

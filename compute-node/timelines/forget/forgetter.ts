@@ -9,7 +9,7 @@
  */
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import { LEVELS } from '../../../src/level/levels.ts';
-import type { NodeId, VolumeId } from '../../../src/log/lsn.ts';
+import type { VolumeId } from '../../../src/log/lsn.ts';
 import { sameBytes } from '../../../src/register/bytes.ts';
 import { decodeName } from '../../../src/register/codec.ts';
 import {
@@ -21,12 +21,12 @@ import {
 } from '../../../src/register/forgetting.ts';
 import { isFree } from '../../cluster/io/name-moves.ts';
 import { CachedRegisters } from '../../cluster/io/listing/cached-registers.ts';
-import { bootstrapSix } from '../../cluster/placement.ts';
 import type { ComputeContext } from '../context.ts';
 import type { PeriodicTask, TaskScheduler } from '../scheduling/scheduler.ts';
 import { referencedBy } from './referenced.ts';
 import { type ForgottenBatch, Rounds } from './rounds.ts';
 import { findTombstone, type Tombstone } from './tombstones.ts';
+import type { MetadataNodes } from '../../cluster/metadata-nodes.ts';
 
 /** Until then, a request that is still on its way finds the tombstones and leaves nothing behind. */
 const GRACE_MS = 3_600_000;
@@ -55,7 +55,7 @@ export class Forgetter {
   readonly #context: ComputeContext;
   readonly #replicas: ReplicaRegisters;
   readonly #graceMs: number;
-  readonly #members: readonly NodeId[];
+  readonly #members: MetadataNodes;
   readonly #rounds: Rounds;
   /** The tombstones by register key. */
   readonly #waiting = new Map<string, Waiting>();
@@ -63,11 +63,11 @@ export class Forgetter {
   #isUnsettled = false;
 
   constructor(context: ComputeContext, replicas: ReplicaRegisters, graceMs = GRACE_MS) {
-    const { cluster, records, listing } = context.directory;
+    const { metadata, records, listing } = context.directory;
     this.#context = context;
     this.#replicas = replicas;
     this.#graceMs = graceMs;
-    this.#members = bootstrapSix(cluster.nodes);
+    this.#members = metadata;
     this.#rounds = new Rounds(context, this.#members);
     this.#follow(RECORD_PREFIX, records.cached);
     this.#follow(NAME_PREFIX, listing.names);
@@ -94,11 +94,11 @@ export class Forgetter {
       await this.#forgetDue(isStopped);
     } catch (cause) {
       const { draining } = this.#context.directory.cluster;
-      const drained = this.#members.filter((node) => draining.includes(node));
+      const drained = this.#members.members.filter((node) => draining.includes(node));
       if (!isTidemarkError(cause) || drained.length === 0) throw cause;
       throw new TidemarkError(cause.code, cause.message, {
         cause,
-        nextStep: `Check that the storage nodes run, including ${drained.join(' and ')}: a drained node keeps its copy of the cluster registers. If its machine is gone, start an empty node with the same id.`,
+        nextStep: `Check that the storage nodes run, including ${drained.join(' and ')}, which must still hand over its copy of the cluster's metadata. If its machine is gone, run \`tidemark node drain\` again.`,
       });
     }
   }

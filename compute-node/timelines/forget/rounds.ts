@@ -3,8 +3,8 @@
  * continue where another one stopped.
  *
  * Invariants
- * 1. A round is committed only once every storage node has acknowledged the previous one. A draining node that
- *    stores none of the cluster's own registers is exempt, because it may be switched off for good.
+ * 1. A round is committed only once every storage node has acknowledged the previous one. A draining or lost
+ *    node that keeps none of the metadata is exempt, because it may be switched off for good.
  * 2. An empty round precedes each list, after its tombstones were seen on all six nodes. A disk image without those
  *    tombstones is therefore two rounds behind every node that has deleted them, which reveals it.
  * 3. An empty round follows each list, so the list takes no space afterwards.
@@ -19,6 +19,8 @@ import {
   ROUND_KEY,
 } from '../../../src/register/forgetting.ts';
 import type { ComputeContext } from '../context.ts';
+import { acceptorsOf, type RegisterMembers } from '../../cluster/metadata-nodes.ts';
+import { isOutOfService, presentNodes } from '../../../src/register/node-states.ts';
 
 /** A node flushes its store before it responds. */
 const CALL_TIMEOUT_MS = 10_000;
@@ -29,9 +31,9 @@ export type ForgottenBatch = Pick<ForgettingRound, 'floor' | 'volumes' | 'values
 
 export class Rounds {
   readonly #context: Pick<ComputeContext, 'directory' | 'clients'>;
-  readonly #members: readonly NodeId[];
+  readonly #members: RegisterMembers;
 
-  constructor(context: Pick<ComputeContext, 'directory' | 'clients'>, members: readonly NodeId[]) {
+  constructor(context: Pick<ComputeContext, 'directory' | 'clients'>, members: RegisterMembers) {
     this.#context = context;
     this.#members = members;
   }
@@ -60,7 +62,7 @@ export class Rounds {
       ...batch,
       number: previous.number + 1,
       floor: Math.max(previous.floor, batch.floor),
-      members,
+      members: acceptorsOf(members).members,
     };
     const bytes = encodeRound(round);
     const { content } = await this.#context.directory.registers.change(ROUND_KEY, members, (current) =>
@@ -73,10 +75,11 @@ export class Rounds {
 
   async #send(round: ForgettingRound): Promise<void> {
     const { directory, clients } = this.#context;
-    const { clusterId, nodes, draining } = await directory.view.refresh();
-    const request = { clusterId, round: encodeRound(round) };
+    const cluster = await directory.view.refresh();
+    const { members } = acceptorsOf(this.#members);
+    const request = { clusterId: cluster.clusterId, round: encodeRound(round) };
     const sendTo = async (node: NodeId): Promise<void> => {
-      const isNeeded = this.#members.includes(node) || !draining.includes(node);
+      const isNeeded = members.includes(node) || !isOutOfService(cluster, node);
       try {
         const timeoutMs = isNeeded ? CALL_TIMEOUT_MS : DRAINING_TIMEOUT_MS;
         const reply = await clients.get(node)?.call('forget', request, { timeoutMs });
@@ -86,6 +89,6 @@ export class Rounds {
         if (isNeeded || !isTidemarkError(error)) throw error;
       }
     };
-    await Promise.all(nodes.map(({ nodeId }) => sendTo(nodeId)));
+    await Promise.all(presentNodes(cluster).map(({ nodeId }) => sendTo(nodeId)));
   }
 }

@@ -4,10 +4,10 @@
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { NO_EPOCH, sameEpoch } from '../../../src/log/epoch.ts';
-import type { NodeId } from '../../../src/log/lsn.ts';
 import type { RegisterPrepareReply } from '../../../src/messages/registers.ts';
 import type { ForgottenValue } from '../../../src/register/forgetting.ts';
 import type { ComputeContext } from '../context.ts';
+import { acceptorsOf, type RegisterMembers } from '../../cluster/metadata-nodes.ts';
 
 const CALL_TIMEOUT_MS = 2_000;
 
@@ -23,13 +23,14 @@ export interface Tombstone extends ForgottenValue {
  */
 export async function findTombstone(
   { directory, clients }: Pick<ComputeContext, 'directory' | 'clients'>,
-  members: readonly NodeId[],
+  members: RegisterMembers,
   key: string,
   isTombstone: (value: Uint8Array) => boolean,
 ): Promise<Tombstone | null> {
-  const request = { clusterId: directory.cluster.clusterId, key, ballot: NO_EPOCH };
+  const acceptors = acceptorsOf(members);
+  const request = { clusterId: directory.cluster.clusterId, key, ballot: NO_EPOCH, ...acceptors.stamp };
   const replies = await Promise.all(
-    members.map(async (node) => {
+    acceptors.members.map(async (node) => {
       const reply = await clients.get(node)?.call('registerPrepare', request, { timeoutMs: CALL_TIMEOUT_MS });
       if (reply === undefined)
         throw new TidemarkError('UNAVAILABLE', `storage node ${node} is not configured`);

@@ -4,6 +4,7 @@ import { type Lsn, NO_LSN, type NodeId, type VolumeId } from '../../../src/log/l
 import type { SegmentStatus } from '../../../src/messages/status.ts';
 import { visitSegments } from '../../cluster/io/status/visit-segments.ts';
 import type { ExpiryContext } from './context.ts';
+import { presentNodes } from '../../../src/register/node-states.ts';
 
 const CALL_TIMEOUT_MS = 2_000;
 /** A call costs about as much as this many segments in a reply. */
@@ -31,7 +32,8 @@ export async function survey(
   wanted: readonly VolumeId[],
   total: number,
 ): Promise<Survey> {
-  const { clusterId, nodes } = directory.cluster;
+  const { clusterId } = directory.cluster;
+  const nodes = presentNodes(directory.cluster);
   const volumes = new Map<VolumeId, Surveyed>(
     wanted.map((volume) => [
       volume,

@@ -59,7 +59,7 @@ function isWriteQuorum(pgs: readonly PgConfig[], has: (node: NodeId) => boolean)
 }
 
 export interface OfferTakerOptions {
-  readonly directory: Pick<VolumeDirectory, 'cluster'>;
+  readonly directory: Pick<VolumeDirectory, 'cluster' | 'metadata'>;
   readonly links: Pick<StorageLinks, 'clients' | 'heartbeats'>;
   readonly volumes: Pick<OpenVolumes, 'get' | 'lookup'>;
   readonly timers: Timers;

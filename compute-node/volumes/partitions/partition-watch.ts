@@ -10,7 +10,6 @@ import type { PeerReport } from '../../../src/messages/peer-reports.ts';
 import { NO_VOLUME, type StatusReply } from '../../../src/messages/status.ts';
 import { READ_QUORUM, WRITE_QUORUM } from '../../../src/quorum/quorum.ts';
 import { nameOfIncarnation } from '../../cluster/incarnation.ts';
-import { bootstrapSix } from '../../cluster/placement.ts';
 import type { PeerLinks } from '../../peers/links.ts';
 import type { Peer } from '../../peers/messages.ts';
 import type { OpenVolumes } from '../open.ts';
@@ -123,7 +122,7 @@ export class PartitionWatch {
   }
 
   #exchangeWithAll(): void {
-    for (const node of bootstrapSix(this.#options.directory.cluster.nodes)) void this.exchange(node);
+    for (const node of this.#options.directory.metadata.members) void this.exchange(node);
   }
 
   #onTick(): void {
@@ -142,7 +141,7 @@ export class PartitionWatch {
     const { directory, links, volumes, timers } = this.#options;
     const { heartbeats } = links;
     const silent = heartbeats.silentFor(deadlinesOf(timers).stalledMs);
-    const answering = bootstrapSix(directory.cluster.nodes).filter((node) => !silent.has(node));
+    const answering = directory.metadata.members.filter((node) => !silent.has(node));
     const mayOffer = silent.size > 0 && reports.length > 0;
     const own: PeerReport = {
       ...this.#own,

@@ -1,7 +1,7 @@
 /**
  * Finds what a node must forget after it has missed rounds, because its disk is an old image or damaged, or
  * because it was drained and switched off. The lists of those rounds no longer exist, so the node compares all that
- * it holds with the registers of the bootstrap nodes (witnesses.ts).
+ * it holds with the registers of the metadata nodes (witnesses.ts).
  *
  * Invariants
  * 1. Only what the node held before it asked can go. A volume has its record before it has any segment.

@@ -11,7 +11,7 @@
  *    Its peers would otherwise take what it recalls for their own loss, and none would be left to repair the others.
  */
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
-import type { VolumeId } from '../../../src/log/lsn.ts';
+import type { NodeId, VolumeId } from '../../../src/log/lsn.ts';
 import type { Refusal } from '../../../src/messages/refusal.ts';
 import { decodeName } from '../../../src/register/codec.ts';
 import {
@@ -88,7 +88,7 @@ export class Forgetting {
     if (!this.#watch.isBehind) return null;
     return refusal(
       'UNAVAILABLE',
-      'this node was absent or lost data, and needs three intact bootstrap nodes to learn which volumes were dropped',
+      'this node was absent or lost data, and needs three intact metadata nodes to learn which volumes were dropped',
     );
   }
 
@@ -116,23 +116,29 @@ export class Forgetting {
     }
   }
 
-  /** Returns null if the volume may get a segment in this step (invariant 3). A bootstrap node rarely waits. */
+  /** Returns null if the volume may get a segment in this step (invariant 3). A metadata node rarely waits. */
   *whyForgotten(volume: VolumeId): Coroutine<Refusal | null> {
     const { ctx, registers } = this.#state;
     const { round } = registers;
     if (round.listsVolume(volume)) return droppedRefusal(volume);
     if (round.value.number === 0 || ctx.segments.knownOf(volume).length > 0) return null;
-    const { members } = round.value;
+    const members = ctx.metadata.members ?? round.value.members;
     const key = RECORD_PREFIX + volume;
     const own = registers.get(key);
     try {
-      const isWitness = own.acceptedBallot !== null && members.includes(ctx.options.nodeId);
+      const isWitness =
+        own.acceptedBallot !== null && members.includes(ctx.options.nodeId) && !ctx.metadata.isCopying;
       const record = isWitness ? own : yield* this.#witnesses.find(ctx, members, key);
       if (record === null || decodeName(record.value).volume === null) return droppedRefusal(volume);
     } catch (error) {
       return refusalOf(error);
     }
     return registers.round === round ? null : yield* this.whyForgotten(volume);
+  }
+
+  /** Throws unless this node has then reached the peer's round, and deleted what it lists. */
+  *reachRoundOf(peer: NodeId): Coroutine<void> {
+    yield* this.#reach(yield* this.#roundOf(peer));
   }
 
   get #round(): ForgettingRound {
@@ -205,18 +211,21 @@ export class Forgetting {
   }
 
   *#roundOfPeers(): Coroutine<ForgettingRound> {
-    const { ctx } = this.#state;
-    const body = { clusterId: ctx.clusterId, round: EMPTY };
     for (const peer of this.#watch.peersAhead()) {
       try {
-        const reply = yield* callPeer(peer, { method: 'forget', body });
-        if (reply.method !== 'forget' || reply.body.refusal !== null) continue;
-        const round = decodeRound(reply.body.round);
+        const round = yield* this.#roundOf(peer);
         if (round.number > this.#round.number) return round;
       } catch (error) {
         if (!isTidemarkError(error, 'UNAVAILABLE')) throw error;
       }
     }
     throw new TidemarkError('UNAVAILABLE', 'no peer reports the current forgetting round');
+  }
+
+  *#roundOf(peer: NodeId): Coroutine<ForgettingRound> {
+    const body = { clusterId: this.#state.ctx.clusterId, round: EMPTY };
+    const reply = yield* callPeer(peer, { method: 'forget', body });
+    if (reply.method === 'forget' && reply.body.refusal === null) return decodeRound(reply.body.round);
+    throw new TidemarkError('UNAVAILABLE', `${peer} does not report its forgetting round`);
   }
 }

@@ -1,6 +1,8 @@
 /**
- * Asks the bootstrap nodes whether a register still exists. A committed value is on four of them, so any three
+ * Asks the metadata nodes whether a register still exists. A committed value is on four of them, so any three
  * include one that has it. A node that has lost state or missed a round refuses, and does not count.
+ *
+ * `members` are those of a forgetting round. Once the metadata has moved, its newest place counts instead.
  */
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import { MAX_REGISTER_BYTES } from '../../../src/base/limits.ts';
@@ -21,7 +23,7 @@ export class Witnesses {
 
   /** Returns a value that one of the members has accepted, or null if none has any. Throws UNAVAILABLE. */
   *find(ctx: NodeContext, members: readonly NodeId[], key: string): Coroutine<AcceptedRegister | null> {
-    const body = { key, ballot: NO_EPOCH };
+    const body = { key, ballot: NO_EPOCH, metadata: ctx.metadata.stamp };
     let empty = 0;
     for (const peer of this.#inOrder(ctx, members)) {
       if (empty >= READ_QUORUM && this.#isAvoided(ctx, peer)) break;
@@ -34,7 +36,7 @@ export class Witnesses {
       if (ballot !== null) return { key, ballot, version, value };
       empty += 1;
     }
-    if (empty >= READ_QUORUM) return null;
+    if (empty >= READ_QUORUM && ctx.metadata.stamp === body.metadata) return null;
     throw tooFew();
   }
 
@@ -64,7 +66,7 @@ export class Witnesses {
     let after = '';
     for (const peer of this.#inOrder(ctx, members)) {
       for (;;) {
-        const body = { prefix: '', after, maxBytes: MAX_REGISTER_BYTES };
+        const body = { prefix: '', after, maxBytes: MAX_REGISTER_BYTES, metadata: ctx.metadata.stamp };
         const reply = yield* this.#call(ctx, peer, (clusterId) => ({
           method: 'registerScan',
           body: { clusterId, ...body },
@@ -81,7 +83,8 @@ export class Witnesses {
 
   #inOrder(ctx: NodeContext, members: readonly NodeId[]): readonly NodeId[] {
     const rank = (peer: NodeId): number => Number(this.#isAvoided(ctx, peer));
-    return members.filter((peer) => peer !== ctx.options.nodeId).sort((a, b) => rank(a) - rank(b));
+    const seated = ctx.metadata.members ?? members;
+    return seated.filter((peer) => peer !== ctx.options.nodeId).sort((a, b) => rank(a) - rank(b));
   }
 
   #isAvoided(ctx: NodeContext, peer: NodeId): boolean {
@@ -98,6 +101,7 @@ export class Witnesses {
     try {
       const reply = yield* callPeer(peer, requestFor(ctx.clusterId || (yield* clusterIdOf(peer))));
       this.#avoidedUntilMs.delete(peer);
+      if ('refusal' in reply.body) ctx.learnMetadata(reply.body.refusal?.metadata);
       return reply;
     } catch (error) {
       if (!isTidemarkError(error, 'UNAVAILABLE')) throw error;
@@ -113,5 +117,5 @@ function* clusterIdOf(peer: NodeId): Coroutine<string> {
 }
 
 function tooFew(): TidemarkError {
-  return new TidemarkError('UNAVAILABLE', 'fewer than three bootstrap nodes report which volumes exist');
+  return new TidemarkError('UNAVAILABLE', 'fewer than three metadata nodes report which volumes exist');
 }

@@ -27,6 +27,11 @@ const RUNNING_FOR_MS = 2 * ALIVE_INTERVAL_MS;
 const NEXT_STEP =
   'Switch this machine off. To use it instead of the other one, stop that, and let the address lead here.';
 
+/** A node that was given a seat of the metadata succeeds its last holder, like one that replaces a lost disk. */
+export function needsSponsors(ctx: NodeContext): boolean {
+  return ctx.isRecovering || ctx.metadata.isCopying;
+}
+
 export class Succession {
   readonly #memory: PeerMemory;
   readonly #suspicion: SuspectNode;
@@ -85,7 +90,7 @@ export class Succession {
     if (isSettled && reply.sharesNothing !== true && !this.#calledAtMs.has(peer))
       this.#calledAtMs.set(peer, Number.NEGATIVE_INFINITY);
     const isSponsor = isSettled && incarnationCounter(sentAs) > 0 && sentAs === ctx.incarnation;
-    if (isSponsor && ctx.isRecovering && reply.crashVector !== undefined) {
+    if (isSponsor && needsSponsors(ctx) && reply.crashVector !== undefined) {
       for (const [node, incarnation] of decodeCrashVector(reply.crashVector).incarnations)
         if (node !== ctx.options.nodeId) this.#memory.takeIncarnation(node, incarnation);
       ctx.persist(this.#memory.takeIncarnationOps(), []);

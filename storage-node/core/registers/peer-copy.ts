@@ -1,6 +1,6 @@
 /**
- * Adopts the promises and accepted values of all registers of one peer, for a repair (repair.ts). The copy keeps its
- * position, so after a failed call it goes on where it stopped.
+ * Adopts the promises and accepted values of one peer's registers, for a repair (repair.ts) or a new seat (seat-copy.ts).
+ * The copy keeps its position, so after a failed call it goes on where it stopped.
  *
  * A peer sends its states in pages. One of release 0.5.0 or earlier shows a promise only to a peek at that key, and
  * cannot page its list, so it is asked for the keys of one short prefix at a time.
@@ -29,14 +29,16 @@ export class PeerCopy {
   isComplete = false;
   readonly #peer: NodeId;
   readonly #registers: Registers;
+  readonly #isWanted: (key: string) => boolean;
   /** The last key of the adopted pages. */
   #after = '';
   /** What remains to be listed and peeked at on an older peer. */
   readonly #prefixes = [...OLD_PREFIXES];
   #keys: string[] = [];
 
-  constructor(peer: NodeId, registers: Registers) {
+  constructor(peer: NodeId, registers: Registers, isWanted: (key: string) => boolean = () => true) {
     this.#peer = peer;
+    this.#isWanted = isWanted;
     this.#registers = registers;
   }
 
@@ -57,7 +59,11 @@ export class PeerCopy {
       const { states = [], hasStates, hasMore } = yield* this.#list(ctx, '', this.#after);
       // The peer may have been downgraded between two pages.
       if (hasStates !== true) throw notServed(this.#peer);
-      const current = states.filter(({ key }) => !this.#registers.round.mayBeOutdatedAt(this.#peer, key));
+      const { round } = this.#registers;
+      const { members } = ctx.metadata;
+      const current = states.filter(
+        ({ key }) => this.#isWanted(key) && !round.mayBeOutdatedAt(this.#peer, key, members),
+      );
       const ops = current.flatMap((state) => adopt(this.#registers, state.key, state));
       ctx.persist(ops, []);
       this.#after = states.at(-1)?.key ?? this.#after;
@@ -82,10 +88,12 @@ export class PeerCopy {
     }
   }
 
-  *#list({ clusterId }: NodeContext, prefix: string, after: string): Coroutine<RegisterListReply> {
-    const body = { clusterId, prefix, after, withStates: true };
+  *#list(ctx: NodeContext, prefix: string, after: string): Coroutine<RegisterListReply> {
+    const body = { clusterId: ctx.clusterId, prefix, after, withStates: true, metadata: ctx.metadata.stamp };
     const reply = yield* callPeer(this.#peer, { method: 'registerList', body });
-    if (reply.method !== 'registerList' || reply.body.refusal !== null) throw notServed(this.#peer);
+    if (reply.method !== 'registerList') throw notServed(this.#peer);
+    ctx.learnMetadata(reply.body.refusal?.metadata);
+    if (reply.body.refusal !== null) throw notServed(this.#peer);
     return reply.body;
   }
 }
@@ -97,10 +105,11 @@ export function* copyRegister(
   peer: NodeId,
   key: string,
 ): Coroutine<void> {
-  const body = { clusterId: ctx.clusterId, key, ballot: NO_EPOCH };
+  const body = { clusterId: ctx.clusterId, key, ballot: NO_EPOCH, metadata: ctx.metadata.stamp };
   const reply = yield* callPeer(peer, { method: 'registerPrepare', body });
   if (reply.method !== 'registerPrepare') throw notServed(peer);
   const { refusal, promisedBallot, acceptedBallot, acceptedVersion, acceptedValue: value } = reply.body;
+  ctx.learnMetadata(refusal?.metadata);
   if (refusal === null) {
     const promised = promisedBallot ?? NO_EPOCH;
     ctx.persist(adopt(registers, key, { promised, acceptedBallot, acceptedVersion, value }), []);

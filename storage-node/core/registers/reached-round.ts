@@ -46,9 +46,9 @@ export class ReachedRound {
     return item.kind === 'segment' ? this.listsVolume(item.volume) : this.covers(item);
   }
 
-  /** A node outside the bootstrap six may have a copy from a repair, which no tombstone has replaced. */
-  mayBeOutdatedAt(node: NodeId, key: string): boolean {
-    return this.value.number > 0 && hasFloor(key) && !this.value.members.includes(node);
+  /** A node without a seat may have a copy from a repair or from an earlier seat, which no tombstone has replaced. */
+  mayBeOutdatedAt(node: NodeId, key: string, members = this.value.members): boolean {
+    return this.value.number > 0 && hasFloor(key) && !members.includes(node);
   }
 
   isBelowFloor(ballot: Epoch): boolean {

@@ -54,7 +54,7 @@ import { simLogger } from './logger.ts';
 import { InternalConnection, ModelConnection, type Batches, Reported } from './model-connection.ts';
 import { LEASE_TERM_MS } from './storage-node.ts';
 import { ClusterClock } from '../../../compute-node/cluster/io/time/cluster-clock.ts';
-import { bootstrapSix } from '../../../compute-node/cluster/placement.ts';
+import { MetadataNodes } from '../../../compute-node/cluster/metadata-nodes.ts';
 import type { Logger } from '../../../src/adapters/logger.ts';
 
 export interface ClusterShape {
@@ -71,6 +71,8 @@ export interface ClusterShape {
   readonly largeCommits: number;
   /** The grace period of dropped volumes. If absent, they are not forgotten within a run. */
   readonly forgetAfterMs?: number | undefined;
+  /** If absent, no repair starts by itself. */
+  readonly repairAfterMs?: number | undefined;
 }
 
 export interface ComputeNodeOptions {
@@ -374,18 +376,20 @@ export class SimComputeNode implements LinkAcceptor {
     const { world, nodes, hostOf, links, tap, shape, backups } = this.#options;
     const { process: self, computeId } = this;
     const logger = simLogger(world, computeId);
-    const clock = this.#clusterClock(logger);
+    const metadata = new MetadataNodes(nodes);
+    const clock = this.#clusterClock(logger, metadata);
     const confirming = this.#confirm(clock);
     const environment = { clock, timers: self, random: this.#chance, crc32: nodeCrc32, logger };
     const connect = ({ nodeId }: ClusterNode): SimClient =>
       new SimClient({ nodeId, caller: self, host: () => hostOf(nodeId, self), links, tap });
     const known = new NodeClients(withCurrentVotes(connect, environment), nodes);
     const { clients } = known;
+    metadata.onMoved(({ clusterId, seats }) => known.learn({ clusterId, nodes: seats }, environment));
     const settings = { lal: shape.lal, leaseTermMs: LEASE_TERM_MS, defaultPgPages: shape.pgPages };
     let directory: VolumeDirectory | null = null;
     while (directory === null) {
       try {
-        directory = await openDirectory({ ...environment, clients, nodes, settings });
+        directory = await openDirectory({ ...environment, clients, nodes, metadata, settings });
       } catch (error) {
         if (!isTidemarkError(error)) throw error;
         world.note(computeId, () => `cannot join yet: ${error.message}`);
@@ -444,17 +448,20 @@ export class SimComputeNode implements LinkAcceptor {
   }
 
   /** Its calls meet the same faults as all others, but have their own random stream. */
-  #clusterClock(logger: Logger): ClusterClock {
-    const { nodes, hostOf, computeId } = this.#options;
+  #clusterClock(logger: Logger, voters: MetadataNodes): ClusterClock {
+    const { hostOf, computeId } = this.#options;
     const { process: caller } = this;
     const links = this.#options.links.withStream(`clock of ${computeId} ${caller.lives}`);
-    const voters = bootstrapSix(nodes);
-    const clients = new Map(
-      voters.map((nodeId) => [
-        nodeId,
-        new SimClient({ nodeId, caller, host: () => hostOf(nodeId, this.process), links, tap: () => {} }),
-      ]),
-    );
+    const clients = new Map<NodeId, SimClient>();
+    const connect = (): void => {
+      for (const nodeId of voters.members.filter((node) => !clients.has(node)))
+        clients.set(
+          nodeId,
+          new SimClient({ nodeId, caller, host: () => hostOf(nodeId, caller), links, tap: () => {} }),
+        );
+    };
+    connect();
+    voters.onMoved(connect);
     return new ClusterClock({ machine: caller, timers: caller, computeId, clients, voters, logger });
   }
 

@@ -5,10 +5,11 @@
  * Invariant: a group without members is *closed*, and never gets one again. One register thus orders every join
  * with the departure of the last member.
  */
-import type { NodeId, VolumeId } from '../../../../src/log/lsn.ts';
+import type { VolumeId } from '../../../../src/log/lsn.ts';
 import { decodeCloneGroup, encodeCloneGroup } from '../../../../src/register/clone-group.ts';
 import type { RegisterContent } from '../../../../src/register/proposer.ts';
 import { BatchedChanges } from './batched-changes.ts';
+import type { RegisterMembers } from '../../metadata-nodes.ts';
 
 const PREFIX = 'retention/clones-';
 
@@ -20,17 +21,17 @@ type Written = Promise<{ readonly content: RegisterContent }>;
 interface Options {
   /** See ../registers.ts. */
   readonly registers: {
-    read(key: string, members: readonly NodeId[]): Promise<RegisterContent>;
-    create(key: string, members: readonly NodeId[], value: Uint8Array): Written;
+    read(key: string, members: RegisterMembers): Promise<RegisterContent>;
+    create(key: string, members: RegisterMembers, value: Uint8Array): Written;
     change(
       key: string,
-      members: readonly NodeId[],
+      members: RegisterMembers,
       change: (current: Uint8Array | null) => Uint8Array | null,
       after?: Promise<unknown>,
     ): Written;
   };
   /** The nodes that store the cluster's own registers. */
-  readonly members: readonly NodeId[];
+  readonly members: RegisterMembers;
 }
 
 /** Every method returns the group's committed members. */

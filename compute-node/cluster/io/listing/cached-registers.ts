@@ -1,4 +1,4 @@
-/** Caches the committed values of the registers with one key prefix that the cluster's first six nodes store. */
+/** Caches the committed values of the registers with one key prefix that belong to the cluster's metadata. */
 import type { Timers } from '../../../../src/env/env.ts';
 import type { NodeId } from '../../../../src/log/lsn.ts';
 import type { ScanStamp } from '../../../../src/messages/registers.ts';
@@ -11,9 +11,10 @@ import {
   type MirrorOptions,
   RegisterMirror,
 } from './register-mirror.ts';
+import { acceptorsOf, type RegisterMembers } from '../../metadata-nodes.ts';
 
 export interface CacheOptions extends MirrorOptions {
-  readonly members: readonly NodeId[];
+  readonly members: RegisterMembers;
   readonly timers: Timers;
   /** If true, a refresh waits only for the first four nodes. */
   readonly isUrgent?: boolean;
@@ -42,7 +43,8 @@ export class CachedRegisters<T> {
     this.#options = options;
     this.#prefix = prefix;
     this.#decode = decode;
-    this.#mirror = new RegisterMirror(options, { prefix, onChange: (key) => void this.#pending.add(key) });
+    const onChange = (key: string): void => void this.#pending.add(key);
+    this.#mirror = new RegisterMirror(options, { prefix, members: options.members, onChange });
   }
 
   /** The keys that hold a tombstone. */
@@ -89,11 +91,11 @@ export class CachedRegisters<T> {
   }
 
   async #refresh(): Promise<void> {
-    const { members, timers, isUrgent } = this.#options;
+    const { timers } = this.#options;
     // A learned register may have been forgotten before any scan saw it.
     for (const key of this.#learned) this.#pending.add(this.#prefix + key);
     this.#learned.clear();
-    await (isUrgent ? this.#mirror.refreshQuorum(members) : this.#mirror.refresh(members));
+    const members = await this.#scan();
     this.#mirror.requireQuorum(members);
     const stamps = this.#mirror.stamps();
     await drain(timers, this.#pending, async (prefixed) => {
@@ -102,6 +104,15 @@ export class CachedRegisters<T> {
       if (!this.#learned.has(key) || this.#isNews(key, content)) this.#set(key, content);
     });
     this.scanned = new Map([...stamps].filter(([node]) => !this.#mirror.holdsUnproven(node)));
+  }
+
+  /** Returns the nodes that were scanned. A scan during which the metadata moves may mix two places, and is repeated. */
+  async #scan(): Promise<readonly NodeId[]> {
+    for (;;) {
+      const { members } = acceptorsOf(this.#options.members);
+      await (this.#options.isUrgent ? this.#mirror.refreshQuorum(members) : this.#mirror.refresh(members));
+      if (acceptorsOf(this.#options.members).members === members) return members;
+    }
   }
 
   #isNews(key: string, content: MirroredContent): boolean {

@@ -16,6 +16,7 @@ import { COPIES, WRITE_QUORUM } from '../../../../src/quorum/quorum.ts';
 import type { RegisterContent } from '../../../../src/register/proposer.ts';
 import { type Packed, pack } from './packed.ts';
 import { coalesced } from './refreshing.ts';
+import { acceptorsOf, type RegisterMembers } from '../../metadata-nodes.ts';
 
 const CALL_TIMEOUT_MS = 2_000;
 /** Two dozen pages can arrive at once, and together must not hold up the main thread's heartbeats. */
@@ -24,13 +25,15 @@ const PAGE_BYTES = 64 * 1024;
 const OLD_PAGE_BYTES = 512 * 1024;
 
 export interface MirrorOptions {
-  readonly registers: { read(key: string, members: readonly NodeId[]): Promise<RegisterContent> };
+  readonly registers: { read(key: string, members: RegisterMembers): Promise<RegisterContent> };
   readonly clients: ReadonlyMap<NodeId, StorageNodeClient>;
   readonly clusterId: string;
 }
 
 export interface MirroredKeys {
   readonly prefix: string;
+  /** Present if the registers belong to the metadata. */
+  readonly members?: RegisterMembers;
   readonly isWanted?: (key: string) => boolean;
   /** Called during a scan for each register whose value may have changed. */
   readonly onChange: (key: string) => void;
@@ -80,11 +83,7 @@ export class RegisterMirror {
 
   /** Scans `nodes` and forgets all others. It waits for a node that failed last time only if a quorum may need it. */
   async refresh(nodes: readonly NodeId[]): Promise<void> {
-    for (const [node, source] of this.#sources) {
-      if (nodes.includes(node)) continue;
-      this.#sources.delete(node);
-      for (const key of this.#entries.keys()) this.#note(source, key, null);
-    }
+    this.#keepOnly(nodes);
     const responding = new Set<NodeId>();
     const scans = nodes.map(async (node) => {
       const source = this.#sourceOf(node);
@@ -98,6 +97,7 @@ export class RegisterMirror {
 
   /** Scans `members`, but waits only for the first four that respond. */
   async refreshQuorum(members: readonly NodeId[]): Promise<void> {
+    this.#keepOnly(members);
     const responding = new Set<NodeId>();
     await new Promise<unknown>((resolve, reject) => {
       const scans = members.map(async (node) => {
@@ -150,7 +150,10 @@ export class RegisterMirror {
     if (entry === undefined) return NOTHING;
     let proven = this.#proofOf(entry, members);
     if (proven === null) {
-      const { ballot, version, value } = await this.#options.registers.read(key, members);
+      const { ballot, version, value } = await this.#options.registers.read(
+        key,
+        this.#keys.members ?? members,
+      );
       proven = { ...ballot, version, value: value && pack(value) };
     }
     entry.proven = proven;
@@ -171,6 +174,14 @@ export class RegisterMirror {
       (best, copy) => (compareVersions(copy, best) > 0 ? copy : best),
       NOTHING,
     ).value;
+  }
+
+  #keepOnly(nodes: readonly NodeId[]): void {
+    for (const [node, source] of this.#sources) {
+      if (nodes.includes(node)) continue;
+      this.#sources.delete(node);
+      for (const key of this.#entries.keys()) this.#note(source, key, null);
+    }
   }
 
   #endRefresh(responding: ReadonlySet<NodeId>): void {
@@ -238,9 +249,11 @@ export class RegisterMirror {
     maxBytes = PAGE_BYTES,
   ): Promise<RegisterScanReply> {
     const { clients, clusterId } = this.#options;
-    const { prefix, isWanted } = this.#keys;
-    const request = { clusterId, prefix, after, maxBytes, since: source.stamp };
+    const { prefix, isWanted, members = [] } = this.#keys;
+    const acceptors = acceptorsOf(members);
+    const request = { clusterId, prefix, after, maxBytes, since: source.stamp, ...acceptors.stamp };
     const page = await clients.get(node)?.call('registerScan', request, { timeoutMs: CALL_TIMEOUT_MS });
+    acceptors.onRefusal?.(page?.refusal ?? null);
     if (page?.refusal !== null || this.#sources.get(node) !== source)
       throw new TidemarkError('UNAVAILABLE', `storage node ${node} did not list its registers`);
     for (const entry of page.entries) if (isWanted?.(entry.key) ?? true) this.#note(source, entry.key, entry);

@@ -14,6 +14,7 @@ import { WRITE_QUORUM } from '../../../../src/quorum/quorum.ts';
 import { TENANT_TERM_MS, type Tenant } from '../../../../src/register/tenant.ts';
 import { type ClockReading, machineMsOf, readClocks } from '../../clock-readings.ts';
 import type { NameTable } from '../listing/name-table.ts';
+import { acceptorsOf, type RegisterMembers } from '../../metadata-nodes.ts';
 
 /** A confirmation of this age is renewed, by a heartbeat or else by a refresh. */
 const RENEW_AFTER_MS = 150;
@@ -22,7 +23,7 @@ const IDLE_AFTER_MS = 10_000;
 
 export interface TenantOptions {
   readonly table: NameTable;
-  readonly members: readonly NodeId[];
+  readonly members: RegisterMembers;
   readonly clock: Clock;
   readonly level: { readonly inForce: number };
 }
@@ -82,7 +83,9 @@ export class TenantCache {
   }
 
   onHeartbeat(node: NodeId, sentAt: ClockReading, { incarnation, names }: HeartbeatReply): void {
-    if (names == null || !this.#options.members.includes(node)) return;
+    const { members } = acceptorsOf(this.#options.members);
+    for (const quiet of this.#quietSince.keys()) if (!members.includes(quiet)) this.#quietSince.delete(quiet);
+    if (names == null || !members.includes(node)) return;
     const stamp = this.#options.table.scanned.get(node);
     const isScanned = stamp?.incarnation === incarnation && stamp.change >= names.lastChange;
     if (isScanned) this.#noteQuiet(node, sentAt);

@@ -5,7 +5,7 @@
  * The cluster's time is kept as an origin plus the steady time, which is the monotonic time plus the machine's suspensions.
  *
  * Invariants
- * 1. Only the median of at least four bootstrap nodes moves the origin, and only if it excludes it. So a slow
+ * 1. Only the median of at least four metadata nodes moves the origin, and only if it excludes it. So a slow
  *    response changes nothing, and neither does a tie between two zones.
  * 2. A jump of the machine's clock has no effect until a measurement confirms it.
  * 3. A node does not start without a measurement (`confirm`).
@@ -23,6 +23,7 @@ import {
   type TimeSources,
   tooFewTimes,
 } from './storage-times.ts';
+import { acceptorsOf, type RegisterMembers } from '../../metadata-nodes.ts';
 
 /** Clocks drift by a few milliseconds in this time. */
 const MEASURE_INTERVAL_MS = 30_000;
@@ -35,8 +36,8 @@ const JUMP_MICROS = MAX_OFFSET_MICROS / 2;
 interface ClusterClockOptions extends TimeSources {
   readonly machine: Clock;
   readonly computeId: string;
-  /** The six bootstrap nodes. No zone has more than two of them. */
-  readonly voters: readonly NodeId[];
+  /** The six metadata nodes. No zone has more than two of them. */
+  readonly voters: RegisterMembers;
   readonly logger: Logger;
 }
 
@@ -110,12 +111,15 @@ export class ClusterClock implements Clock {
       await this.measure();
       if (this.#hasQuorumResponded) return;
     }
-    throw tooFewTimes(this.#options.voters.filter((node) => this.#origins.has(node)).length);
+    throw tooFewTimes(
+      acceptorsOf(this.#options.voters).members.filter((node) => this.#origins.has(node)).length,
+    );
   }
 
   /** Reads all storage nodes' clocks. It resolves as soon as four voters agree, so that a silent node delays nothing. */
   measure(): Promise<void> {
-    const { clients, voters } = this.#options;
+    const { clients } = this.#options;
+    const voters = acceptorsOf(this.#options.voters).members;
     const number = ++this.#measurementsBegun;
     const votes: TimeRange[] = [];
     let responses = 0;

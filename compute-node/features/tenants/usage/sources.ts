@@ -3,7 +3,6 @@ import type { VolumeId } from '../../../../src/log/lsn.ts';
 import type { Mtr } from '../../../../src/log/record.ts';
 import { isOfTenant, tenantOf } from '../../../../src/register/tenant.ts';
 import type { NamedVolume } from '../../../cluster/io/directory.ts';
-import { bootstrapSix } from '../../../cluster/placement.ts';
 import type { AdministeredLog, SubmittedSpan } from '../../../log/volume-log.ts';
 import type { ComputeContext } from '../../../timelines/context.ts';
 import type { FoldFacts } from './ledgers.ts';
@@ -69,8 +68,8 @@ export function watchSizes(
 
 /** Usage ages by the storage nodes' clocks, so one compute node with a wrong clock expires nothing. */
 export async function readFoldFacts(context: ComputeContext): Promise<FoldFacts> {
-  const { listing, cluster } = context.directory;
-  const reading = readMedianTime(context, bootstrapSix(cluster.nodes));
+  const { listing, metadata } = context.directory;
+  const reading = readMedianTime(context, metadata.members);
   const [{ earliest: nowMicros }] = await Promise.all([reading, listing.names.refresh()]);
   return { nowMs: Math.floor(nowMicros / 1_000), exists: (tenant) => isListed(context, tenant) };
 }

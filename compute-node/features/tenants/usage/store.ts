@@ -12,7 +12,6 @@
  */
 import type { Logger } from '../../../../src/adapters/logger.ts';
 import { KIB, MIB } from '../../../../src/base/limits.ts';
-import type { NodeId } from '../../../../src/log/lsn.ts';
 import type { Registers } from '../../../cluster/io/registers.ts';
 import {
   bytesOfRows,
@@ -28,6 +27,7 @@ import {
 } from './codec.ts';
 import { type FoldFacts, foldInto, inboxOf, type LedgerKind, ledgerOf, ledgersOf } from './ledgers.ts';
 import { keyOf, mergeRows, type UsageRow } from './steps.ts';
+import type { RegisterMembers } from '../../../cluster/metadata-nodes.ts';
 
 /** An inbox with more open rows takes no flush. Twice the sum of this and a flush fits into a register. */
 const MAX_OPEN_BYTES = 256 * KIB;
@@ -38,7 +38,7 @@ const MAX_CACHED_BYTES = 16 * MIB;
 
 export interface UsageStoreOptions {
   readonly registers: Pick<Registers, 'read' | 'change'>;
-  readonly members: readonly NodeId[];
+  readonly members: RegisterMembers;
   readonly logger: Logger;
   readonly facts: () => Promise<FoldFacts>;
 }

@@ -6,7 +6,6 @@ import type { VolumeId } from '../../../../src/log/lsn.ts';
 import { PURPOSE_MARKS } from '../../../../src/register/purpose.ts';
 import type { ComputeNodes } from '../../../cluster/io/compute-nodes.ts';
 import type { NamedVolume } from '../../../cluster/io/directory.ts';
-import { bootstrapSix } from '../../../cluster/placement.ts';
 import type { EngineConnection } from '../../../engine/api.ts';
 import type { ComputeContext } from '../../../timelines/context.ts';
 import { listWithPurposes, purposeOf } from '../purpose.ts';
@@ -79,7 +78,7 @@ export class NodeUsage {
     this.#context = context;
     this.#store = new UsageStore({
       registers: directory.registers,
-      members: bootstrapSix(directory.cluster.nodes),
+      members: directory.metadata,
       logger,
       facts: () => readFoldFacts(context),
     });

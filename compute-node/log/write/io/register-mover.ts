@@ -1,7 +1,8 @@
 /**
  * Moves the two registers of an open volume to other nodes (register/place.ts). Any node can move the
  * retention register, but only the writer can move the manifest register. If a crash or a failover interrupts
- * the move, a repeated request resumes it and both end up at the same location.
+ * the move, a repeated request resumes it and both end up at the same location. The retention register moves first, and
+ * the manifest follows to wherever that went, so two requests that race cannot separate them.
  */
 import type { Logger } from '../../../../src/adapters/logger.ts';
 import { isTidemarkError, TidemarkError } from '../../../../src/base/errors.ts';
@@ -39,8 +40,8 @@ export async function moveRegisters(
 ): Promise<RegisterPlace> {
   const { registers, volume, from, clock, timers } = options;
   const retention = (await registers.readVolume('retention', volume, from)).place;
-  const to = nextPlace(options.manifestPlace(), retention, members);
-  await registers.moveVolume('retention', volume, from, to);
+  const wanted = nextPlace(options.manifestPlace(), retention, members);
+  const to = await registers.moveVolume('retention', volume, from, wanted);
   options.moveManifest(to);
   const untilMs = clock.now().monotonicMs + TIMEOUT_MS;
   while (options.manifestPlace().generation < to.generation) {

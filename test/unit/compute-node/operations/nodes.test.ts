@@ -12,14 +12,21 @@ it.each([
 ])('ends a drain that leaves %i segments with "%s"', async (segments, note) => {
   const cluster = { nodes: [...TEST_NODES, { nodeId: SPARE, az: 'az1', address: '' }], draining: [] };
   const view = { value: cluster, refresh: async () => cluster, change: async () => cluster };
-  const status = { refusal: null, totals: { segments } };
+  const listing = { provenManifests: async () => new Map() };
+  const status = { refusal: null, totals: { segments }, segments: [] };
   let readings = 0;
   const operations = new NodeOperations({
-    directory: { cluster, view, list: async () => [], records: { list: async () => [] } },
+    directory: {
+      cluster,
+      view,
+      level: { inForce: 9 },
+      listing,
+      list: async () => [],
+      records: { list: async () => [] },
+    },
     clients: new Map([[SPARE, { call: async () => status }]]),
     clock: { now: () => ({ monotonicMs: 60_000 * readings++ }) },
     timers: nodeTimers,
-    manifestsOf: async () => new Map(),
   } as unknown as OperationsOptions);
   let last: unknown;
   for await (const progress of operations.drain(SPARE, () => false)) last = progress;

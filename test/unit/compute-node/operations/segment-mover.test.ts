@@ -1,25 +1,24 @@
-/** Tests which volumes a drain visits, in which order, and how it copes with those that are dropped or fail. */
+/** Tests how planned moves are carried out, also on volumes that are dropped, fail, or have changed since the plan. */
 import { expect, test, vi } from 'vitest';
-import { type ListedVolume, planMoves } from '../../../../compute-node/operations/move-plan.ts';
+import type { SegmentMove, VolumeMoves } from '../../../../compute-node/operations/move-facts.ts';
 import {
   type MembersAccess,
   type MembersReading,
   type MoveOptions,
   moveVolumes,
-  revertMoves,
 } from '../../../../compute-node/operations/segment-mover.ts';
 import { nodeClock } from '../../../../src/adapters/clock.ts';
 import { nodeTimers } from '../../../../src/adapters/timers.ts';
 import { type ErrorCode, TidemarkError } from '../../../../src/base/errors.ts';
 import type { NodeId } from '../../../../src/log/lsn.ts';
 
-const LEAVING = 'a1' as NodeId;
+const MOVE = { from: 'a1' as NodeId, to: 'a3' as NodeId, reason: 'drain', copies: 6 } as const;
 const MEMBERS = ['a1', 'a2', 'b1', 'b2', 'c1', 'c2'];
 const MOVED = ['a3', ...MEMBERS.slice(1)];
 
 /** A volume whose membership changes complete at once. */
-function volume(changes: readonly object[]): MembersAccess {
-  let members: readonly string[] = MEMBERS;
+function volume(pending: readonly object[], members: readonly string[] = MEMBERS): MembersAccess {
+  let changes = pending;
   let registers: readonly string[] = MEMBERS;
   return {
     read: async () =>
@@ -31,7 +30,9 @@ function volume(changes: readonly object[]): MembersAccess {
     propose: async (_, proposed) => {
       members = proposed;
     },
-    revert: async () => undefined,
+    revert: async () => {
+      changes = [];
+    },
     moveRegisters: async (proposed) => {
       registers = proposed;
     },
@@ -43,7 +44,6 @@ function drain(code: ErrorCode, accessCount: number, changes: readonly object[] 
   const [dropped, kept] = [volume(changes), volume(changes)];
   let accessesLeft = accessCount;
   return {
-    leaving: LEAVING,
     visit: (name) => ({
       access: async () => {
         if (name === 'kept') return kept;
@@ -52,18 +52,28 @@ function drain(code: ErrorCode, accessCount: number, changes: readonly object[] 
       },
       end: async () => {},
     }),
-    choose: async () => 'a3' as NodeId,
     clock: nodeClock,
     timers: nodeTimers,
     isAbandoned: () => false,
   };
 }
 
+function planned(labels: readonly string[], action: SegmentMove['action'] = 'begin'): VolumeMoves[][] {
+  const [segments, registers] = [[{ ...MOVE, action, pg: 0, bytes: 0 }], action === 'revert' ? null : MOVE];
+  return [labels.map((label) => ({ label, volume: label, segments, registers }) as unknown as VolumeMoves)];
+}
+
+async function phases(options: MoveOptions, waves: VolumeMoves[][]): Promise<string[]> {
+  const found: string[] = [];
+  for await (const step of moveVolumes(options, waves))
+    if (step.kind === 'moving') found.push(`${step.volume} ${step.phase}`);
+  return found;
+}
+
 /** Returns the volumes whose segments and registers have moved. */
 async function movedVolumes(options: MoveOptions, labels = ['dropped', 'kept']): Promise<string[]> {
   const moved: string[] = [];
-  const group = labels.map((label) => ({ label, segments: 1, hasRegisters: true }));
-  for await (const step of moveVolumes(options, [group]))
+  for await (const step of moveVolumes(options, planned(labels)))
     if (step.kind === 'registers') moved.push(step.volume);
   return moved;
 }
@@ -72,7 +82,10 @@ test.each(['VOLUME_NOT_FOUND', 'VOLUME_DROPPED'] as const)('%s skips only that v
   for (const accessCount of [0, 1, 2, 3])
     expect(await movedVolumes(drain(code, accessCount))).toEqual(['kept']);
   const changing = drain(code, 1, [{ pg: 0, from: MEMBERS, to: MOVED }]);
-  expect(await revertMoves(changing, ['dropped', 'kept'])).toBe(1);
+  expect(await phases(changing, planned(['dropped', 'kept'], 'revert'))).toEqual([
+    'kept ending',
+    'kept reverted',
+  ]);
 });
 
 test('waits for a primary that has not learned of the new storage node yet', async () => {
@@ -111,25 +124,19 @@ test('visits fewer volumes at once in a slow cluster, and ends every visit, also
   expect([most, visiting.size]).toEqual([32, 0]);
 });
 
-test('plans clones before their parents, and leaves out only what is proven to be elsewhere', () => {
-  const listed = (label: string, parent: string | null, members: string[] | null, registerMembers = MOVED) =>
-    ({
-      label,
-      record: { volume: label, registerMembers },
-      manifest: members && {
-        pgs: [{ members, proposed: null }],
-        runs: [{ parent: parent && { volume: parent } }],
-      },
-    }) as unknown as ListedVolume;
-  const volumes = [
-    listed('root', null, MEMBERS),
-    listed('moved', 'root', MOVED),
-    listed('grandchild', 'moved', MEMBERS),
-    listed('unproven', null, null),
-    listed('registers', null, MOVED, MEMBERS),
-  ];
-  expect(planMoves(volumes, LEAVING).map((group) => group.map(({ label }) => label))).toEqual([
-    ['grandchild', 'unproven', 'registers'],
-    ['root'],
-  ]);
+test("goes on after one volume's error if the caller takes it", async () => {
+  const failed: string[] = [];
+  const options = { ...drain('CORRUPT', 0), onFailure: (name: string) => void failed.push(name) };
+  expect([await movedVolumes(options), failed]).toEqual([['kept'], ['dropped']]);
+});
+
+test('proposes no move whose target has become a member, and none again after a revert', async () => {
+  const taken = volume([], MEMBERS.with(1, 'a3'));
+  const reverted = { ...volume([]), propose: vi.fn(async () => {}) };
+  const propose = vi.spyOn(taken, 'propose');
+  for (const access of [taken, reverted]) {
+    const visit = () => ({ access: async () => access, end: async () => {} });
+    expect(await phases({ ...drain('CORRUPT', 0), visit }, planned(['v']))).not.toContain('v done');
+  }
+  expect([propose.mock.calls.length, reverted.propose.mock.calls.length]).toEqual([0, 1]);
 });

@@ -1,0 +1,88 @@
+/**
+ * Finds the nodes that keep the cluster's metadata, from any storage node of the configuration that responds.
+ *
+ * Invariant: a process proposes only to nodes that one of the cluster has named, or to a configured six of which four have
+ * no cluster yet. A ballot that it won on any other six could overrule a committed value.
+ */
+import { TidemarkError } from '../../../src/base/errors.ts';
+import { deadlinesOf } from '../../../src/base/deadlines.ts';
+import type { Clock, Timers } from '../../../src/env/env.ts';
+import { NO_EPOCH } from '../../../src/log/epoch.ts';
+import type { NodeId } from '../../../src/log/lsn.ts';
+import { WRITE_BLOCKING, WRITE_QUORUM } from '../../../src/quorum/quorum.ts';
+import { decodeCluster } from '../../../src/register/codec.ts';
+import type { ClusterNode } from '../../../src/register/values.ts';
+import type { MetadataNodes } from '../metadata-nodes.ts';
+import { bootstrapSix, hasRoomForSix } from '../placement.ts';
+import { noQuorum, type StorageNodeClients } from './registers.ts';
+import { retryUntilDeadline } from './retry.ts';
+
+export const CLUSTER_KEY = 'cluster';
+const CALL_TIMEOUT_MS = 2_000;
+const DEFAULT_TIMEOUT_MS = 10_000;
+const PAUSE_MS = 100;
+
+export interface SearchOptions {
+  readonly clients: StorageNodeClients;
+  /** The configured nodes. */
+  readonly nodes: readonly ClusterNode[];
+  readonly clock: Clock;
+  readonly timers: Timers;
+  readonly timeoutMs?: number;
+}
+
+/** Rejects with NO_QUORUM or WRONG_FORMAT, or with BAD_REQUEST if the configured nodes are too few for a new cluster. */
+export function findMetadata(options: SearchOptions, metadata: MetadataNodes): Promise<void> {
+  const shouldRetry = (error: unknown): boolean =>
+    error instanceof TidemarkError && error.code === 'NO_QUORUM';
+  const policy = { timeoutMs: options.timeoutMs ?? DEFAULT_TIMEOUT_MS, pauseMs: PAUSE_MS, shouldRetry };
+  return retryUntilDeadline(options, policy, () => askAll(options, metadata));
+}
+
+async function askAll(options: SearchOptions, metadata: MetadataNodes): Promise<void> {
+  const { nodes } = options;
+  const guessed = hasRoomForSix(nodes) ? bootstrapSix(nodes) : [];
+  const empty: NodeId[] = [];
+  const problems = new Map<NodeId, TidemarkError>();
+  const isFound = await new Promise<boolean>((resolve, reject) => {
+    const calls = nodes.map(async ({ nodeId }) => {
+      const answer = await ask(options, nodeId, metadata);
+      if (answer === 'empty') empty.push(nodeId);
+      else if (answer !== 'found') problems.set(nodeId, answer);
+      // Further nodes may belong to a cluster that the guessed six know nothing of.
+      const isNew = nodes.length === guessed.length && empty.length >= WRITE_QUORUM;
+      if (answer === 'found' || isNew) resolve(true);
+    });
+    Promise.all(calls).then(() => resolve(false), reject);
+  });
+  if (isFound || guessed.filter((node) => empty.includes(node)).length >= WRITE_QUORUM) return;
+  const unlike = [...problems.values()].filter(({ code }) => code === 'WRONG_FORMAT');
+  if (unlike[0] !== undefined && unlike.length >= Math.min(WRITE_BLOCKING, nodes.length)) throw unlike[0];
+  if (problems.size === 0) bootstrapSix(nodes);
+  const message = `only ${empty.length} of ${nodes.length} responded`;
+  throw noQuorum(CLUSTER_KEY, { message }, problems);
+}
+
+async function ask(
+  { clients, timers }: SearchOptions,
+  node: NodeId,
+  metadata: MetadataNodes,
+): Promise<'found' | 'empty' | TidemarkError> {
+  const request = { clusterId: '', key: CLUSTER_KEY, ballot: NO_EPOCH };
+  const timeoutMs = CALL_TIMEOUT_MS * deadlinesOf(timers).factor;
+  try {
+    const reply = await clients.get(node)?.call('registerPrepare', request, { timeoutMs });
+    if (reply === undefined)
+      return new TidemarkError('UNAVAILABLE', `storage node ${node} is not configured`);
+    metadata.acceptors.onRefusal?.(reply.refusal);
+    if (metadata.place !== null) return 'found';
+    if (reply.refusal !== null) return new TidemarkError(reply.refusal.code, reply.refusal.message);
+    if (reply.acceptedBallot === null) return 'empty';
+    // The node knows of no move, so its list of nodes still begins with the first six.
+    metadata.beganOn(bootstrapSix(decodeCluster(reply.acceptedValue).nodes));
+    return 'found';
+  } catch (error) {
+    if (error instanceof TidemarkError) return error;
+    throw error;
+  }
+}

@@ -1,0 +1,163 @@
+/** Collects the facts for the planner of moves (move-plan.ts), from the storage nodes' statuses and the cached listing. */
+import { isTidemarkError } from '../../src/base/errors.ts';
+import type { Clock, Random, Timers } from '../../src/env/env.ts';
+import { LEVELS } from '../../src/level/levels.ts';
+import type { NodeId, VolumeId } from '../../src/log/lsn.ts';
+import { totalsOf } from '../../src/messages/segment-totals.ts';
+import type { SegmentStatus, StatusReply } from '../../src/messages/status.ts';
+import { decodeManifest } from '../../src/register/codec.ts';
+import { everyNode, isLost } from '../../src/register/node-states.ts';
+import type { ClusterValue } from '../../src/register/values.ts';
+import type { NamedVolume, VolumeDirectory } from '../cluster/io/directory.ts';
+import type { StorageNodeClients } from '../cluster/io/registers.ts';
+import { visitSegments } from '../cluster/io/status/visit-segments.ts';
+import { DroppedMembers, droppedParents } from './dropped-members.ts';
+import type { ClusterFacts, NodeFacts, VolumeFacts } from './move-facts.ts';
+import { type MembersVisit, readAtPrimary } from './segment-mover.ts';
+
+const STATUS_TIMEOUT_MS = 1_500;
+const PAGE_TIMEOUT_MS = 5_000;
+
+export interface SurveyContext {
+  readonly directory: VolumeDirectory;
+  readonly clients: StorageNodeClients;
+  /** Gives access to the membership of a named volume. */
+  readonly visit: (volume: string) => MembersVisit;
+  readonly clock: Clock;
+  readonly timers: Timers;
+  readonly random: Random;
+}
+
+export interface Survey extends ClusterFacts {
+  readonly cluster: ClusterValue;
+  /** The volumes whose facts are only the newest that some node has accepted, and may never be committed. */
+  readonly unproven: readonly string[];
+  /** The segments that are being copied, by `NODE/VOLUME/PG`. */
+  readonly hydrating: ReadonlyMap<string, SegmentStatus>;
+  /** Gives access to the membership of a volume by its label. */
+  readonly visit: (label: string) => MembersVisit;
+}
+
+/** Returns the status, with totals, of each of the cluster's nodes that responds. It asks them to call the `probed` ones. */
+export async function readStatuses(
+  { clients }: Pick<SurveyContext, 'clients'>,
+  { clusterId, nodes }: Pick<ClusterValue, 'clusterId' | 'nodes'>,
+  probed: readonly NodeId[] = [],
+): Promise<ReadonlyMap<NodeId, StatusReply>> {
+  const statuses = new Map<NodeId, StatusReply>();
+  const request = { clusterId, onlyTotals: true, probed };
+  await Promise.all(
+    nodes.map(async ({ nodeId }) => {
+      try {
+        const status = await clients.get(nodeId)?.call('status', request, { timeoutMs: STATUS_TIMEOUT_MS });
+        if (status?.refusal === null) statuses.set(nodeId, status);
+      } catch (error) {
+        if (!isTidemarkError(error)) throw error;
+      }
+    }),
+  );
+  return statuses;
+}
+
+export function nodeFactsOf(
+  cluster: ClusterValue,
+  statuses: ReadonlyMap<NodeId, StatusReply>,
+): readonly NodeFacts[] {
+  return everyNode(cluster).map((node) => {
+    const { nodeId, az } = node;
+    const status = statuses.get(nodeId);
+    return {
+      nodeId,
+      az,
+      isUp: status !== undefined && !status.diskHungMs,
+      isLost: isLost(cluster, nodeId) || !cluster.nodes.includes(node),
+      isDraining: cluster.draining.includes(nodeId),
+      hasReturned: cluster.returned?.some((entry) => entry.nodeId === nodeId) === true,
+      segments: status === undefined ? 0 : totalsOf(status).segments,
+      disk: status?.disk ?? null,
+    };
+  });
+}
+
+/** Lists the named volumes, and the dropped ones that clones still read. It opens none. Rejects with NO_QUORUM. */
+export async function surveyCluster(context: SurveyContext): Promise<Survey> {
+  const { directory } = context;
+  const cluster = await directory.view.refresh();
+  const asked = cluster.nodes.filter(({ nodeId }) => !isLost(cluster, nodeId));
+  const statuses = await readStatuses(context, { ...cluster, nodes: asked });
+  const named = (await directory.list()).map((record) => [record.name, record] as const);
+  const dropped = new Map<string, NamedVolume>(
+    (await droppedParents(directory)).map((record) => [`${record.name} (dropped, ${record.volume})`, record]),
+  );
+  const all = [...named, ...dropped];
+  const [proven, { sizes, hydrating }] = await Promise.all([
+    directory.listing.provenManifests(all.map(([, record]) => record)),
+    readSegments(context, cluster.clusterId, [...statuses.keys()]),
+  ]);
+  const volumes = all.map(([label, { volume, registerMembers }]): VolumeFacts => {
+    const bytes = proven.get(volume);
+    const manifest = bytes === undefined ? directory.listing.manifest(volume) : decodeManifest(bytes);
+    const parent = manifest?.runs[0]?.parent?.volume ?? volume;
+    const groups = (manifest?.pgs ?? []).map((config) => ({
+      ...config,
+      bytes: sizes.get(`${volume}/${config.pg}`) ?? 0,
+    }));
+    return { label, volume, parent: parent === volume ? null : parent, groups, registers: registerMembers };
+  });
+  return {
+    cluster,
+    nodes: nodeFactsOf(cluster, statuses),
+    metadata: directory.level.inForce < LEVELS.selfRepair ? null : directory.metadata.members,
+    volumes,
+    unproven: all.filter(([, { volume }]) => !proven.has(volume)).map(([label]) => label),
+    hydrating,
+    visit: (label) => {
+      const record = dropped.get(label);
+      if (record === undefined) return context.visit(label);
+      return { access: () => DroppedMembers.open(context, record.volume), end: async () => {} };
+    },
+  };
+}
+
+/** Asks the primaries of the unproven volumes among `labels`, and opens those that have none. */
+export async function proveSurvey(
+  context: Pick<SurveyContext, 'clock' | 'timers'>,
+  survey: Survey,
+  isAbandoned: () => boolean,
+  labels: readonly string[] = survey.unproven,
+): Promise<Survey> {
+  const volumes = new Map(survey.volumes.map((volume) => [volume.label, volume]));
+  for (const label of labels) {
+    const listed = volumes.get(label) as VolumeFacts;
+    const reading = await readAtPrimary({ ...context, isAbandoned, visit: survey.visit }, listed);
+    const groups =
+      reading?.pgs.map((config) => ({ ...config, bytes: listed.groups[config.pg]?.bytes ?? 0 })) ?? [];
+    if (reading === null) volumes.delete(label);
+    else volumes.set(label, { ...listed, groups, registers: reading.registers.members });
+  }
+  return {
+    ...survey,
+    volumes: [...volumes.values()],
+    unproven: survey.unproven.filter((label) => !labels.includes(label)),
+  };
+}
+
+async function readSegments(
+  { clients }: SurveyContext,
+  clusterId: string,
+  nodes: readonly NodeId[],
+): Promise<Pick<Survey, 'hydrating'> & { readonly sizes: ReadonlyMap<`${VolumeId}/${number}`, number> }> {
+  const sizes = new Map<`${VolumeId}/${number}`, number>();
+  const hydrating = new Map<string, SegmentStatus>();
+  const note = (node: NodeId, segment: SegmentStatus): void => {
+    const key = `${segment.volume}/${segment.pg}` as const;
+    sizes.set(key, Math.max(sizes.get(key) ?? 0, segment.storedBytes + segment.pageBytes));
+    if (!segment.hydrated) hydrating.set(`${node}/${key}`, segment);
+  };
+  await Promise.all(
+    nodes.map((node) =>
+      visitSegments(clients.get(node), { clusterId }, PAGE_TIMEOUT_MS, (one) => note(node, one)),
+    ),
+  );
+  return { sizes, hydrating };
+}
