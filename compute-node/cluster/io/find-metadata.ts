@@ -82,7 +82,6 @@ async function ask(
     metadata.beganOn(bootstrapSix(decodeCluster(reply.acceptedValue).nodes));
     return 'found';
   } catch (error) {
-    if (error instanceof TidemarkError) return error;
-    throw error;
+    return error instanceof TidemarkError ? error : new TidemarkError('UNAVAILABLE', String(error));
   }
 }

@@ -102,9 +102,16 @@ describe('a cluster', () => {
     const renamed: ClusterNode[] = TEST_NODES.map((node, i) => (i === 2 ? { ...node, az: 'az1' } : node));
     const seven = [...TEST_NODES, { nodeId: 'az3-c' as NodeId, az: 'az3', address: 'x:1' }];
     await expect(join(transport, { nodes: seven })).rejects.toEqual(fails('WRONG_CLUSTER'));
-    await expect(join(transport, { nodes: renamed })).rejects.toEqual(
+    await expect(join(transport, { nodes: renamed })).rejects.toEqual(fails('WRONG_CLUSTER'));
+    await expect(join(network(), { nodes: renamed })).rejects.toEqual(
       fails('BAD_REQUEST', /two storage nodes in each/),
     );
+  });
+
+  it('is found through any one of its nodes', async () => {
+    const transport = network();
+    const { cluster } = await join(transport);
+    expect((await join(transport, { nodes: TEST_NODES.slice(3, 4) })).cluster).toEqual(cluster);
   });
 
   it('is not created again if some nodes already belong to one', async () => {
