@@ -163,7 +163,7 @@ export interface LogLoan {
 export interface VolumePast {
   /** The committed manifest. */
   readonly manifest: ManifestValue;
-  /** The location of the volume's registers at opening. Tombstones lead from there to any later one. */
+  /** The last known location of the volume's registers. Tombstones lead from there to any later one. */
   readonly registers: RegisterPlace;
   /** The newest commit timestamp assigned, or the one recorded when the head run was opened. */
   readonly lastCommitMicros: number;

@@ -121,8 +121,10 @@ export class OpenPointsInTime {
   }
 
   async #members(named: NamedVolume): Promise<readonly PgConfig[]> {
-    const { registers } = this.#context.directory;
-    const { content } = await registers.readVolume('manifest', named.volume, placeOf(named));
+    const { registers, records } = this.#context.directory;
+    // The registers may have moved so often since the opening that their first nodes are gone.
+    const place = placeOf((await records.read(named.volume)) ?? named);
+    const { content } = await registers.readVolume('manifest', named.volume, place);
     return content.value === null ? [] : decodeManifest(content.value).pgs;
   }
 }

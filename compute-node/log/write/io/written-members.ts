@@ -16,8 +16,6 @@ interface WrittenMembersOptions {
   readonly writer: VolumeWriter;
   readonly registers: Registers;
   readonly floor: FloorKeeper;
-  /** The location of the volume's registers at opening. */
-  readonly openedAt: RegisterPlace;
   readonly clock: Clock;
   readonly timers: Timers;
   /** Throws if the volume is closed or its epoch has ended. */
@@ -54,12 +52,12 @@ export class WrittenMembers implements VolumeMembers {
   }
 
   async moveRegisters(members: readonly NodeId[]): Promise<RegisterPlace> {
-    const { writer, registers, floor, openedAt, clock, timers, checkIsOpen } = this.#options;
+    const { writer, registers, floor, clock, timers, checkIsOpen } = this.#options;
     const place = await moveRegisters(
       {
         registers,
         volume: writer.volume,
-        from: openedAt,
+        from: floor.place,
         manifestPlace: () => {
           checkIsOpen();
           return writer.registerPlace;

@@ -15,21 +15,21 @@ interface WrittenPastOptions {
   readonly writer: VolumeWriter;
   readonly floor: FloorKeeper;
   readonly notices: NodeNotices;
-  /** The location of the volume's registers at opening. */
-  readonly openedAt: RegisterPlace;
   readonly links: StorageLinks;
   readonly clock: Clock;
   readonly timers: Timers;
 }
 
 export class WrittenPast implements VolumePast {
-  readonly registers: RegisterPlace;
   readonly #options: WrittenPastOptions;
   #ahead: StampsAhead | null = null;
 
   constructor(options: WrittenPastOptions) {
     this.#options = options;
-    this.registers = options.openedAt;
+  }
+
+  get registers(): RegisterPlace {
+    return this.#options.floor.place;
   }
 
   get manifest(): ManifestValue {
