@@ -5,6 +5,7 @@ import { LEVELS } from '../../src/level/levels.ts';
 import type { NodeId, VolumeId } from '../../src/log/lsn.ts';
 import { totalsOf } from '../../src/messages/segment-totals.ts';
 import type { SegmentStatus, StatusReply } from '../../src/messages/status.ts';
+import { WRITE_QUORUM } from '../../src/quorum/quorum.ts';
 import { decodeManifest } from '../../src/register/codec.ts';
 import { everyNode, isLost } from '../../src/register/node-states.ts';
 import type { ClusterValue } from '../../src/register/values.ts';
@@ -79,15 +80,20 @@ export function nodeFactsOf(
   });
 }
 
-/** Lists the named volumes, and the dropped ones that clones still read. It opens none. Rejects with NO_QUORUM. */
+/**
+ * Lists the named volumes, and the dropped ones that clones still read. It opens none. Rejects with NO_QUORUM if
+ * the metadata is unreadable.
+ */
 export async function surveyCluster(context: SurveyContext): Promise<Survey> {
   const { directory } = context;
   const cluster = await directory.view.refresh();
   const asked = cluster.nodes.filter(({ nodeId }) => !isLost(cluster, nodeId));
   const statuses = await readStatuses(context, { ...cluster, nodes: asked });
   const named = (await directory.list()).map((record) => [record.name, record] as const);
+  const isReadable = ({ registerMembers }: NamedVolume): boolean =>
+    registerMembers.filter((node) => statuses.has(node)).length >= WRITE_QUORUM;
   const dropped = new Map<string, NamedVolume>(
-    (await droppedParents(directory)).map((record) => [`${record.name} (dropped, ${record.volume})`, record]),
+    (await droppedParents(directory, isReadable)).map((record) => [`${record.name} (dropped, ${record.volume})`, record]),
   );
   const all = [...named, ...dropped];
   const [proven, { sizes, hydrating }] = await Promise.all([

@@ -18,7 +18,7 @@ import type { NodeId, PgIndex, VolumeId } from '../../src/log/lsn.ts';
 import type { SegmentStatus } from '../../src/messages/status.ts';
 import { QuorumSet } from '../../src/quorum/quorum-set.ts';
 import { decodeManifest, decodeRetention, encodeManifest } from '../../src/register/codec.ts';
-import { presentNodes } from '../../src/register/node-states.ts';
+import { isLost } from '../../src/register/node-states.ts';
 import { placeOf } from '../../src/register/place.ts';
 import type { ManifestValue, PgConfig } from '../../src/register/values.ts';
 import type { NamedVolume, VolumeDirectory } from '../cluster/io/directory.ts';
@@ -39,12 +39,15 @@ export interface DroppedContext {
 /** The volume's segments on each storage node that responded, without bases. */
 type Reports = ReadonlyMap<NodeId, readonly SegmentStatus[]>;
 
-/** Returns the records of the dropped volumes that still have clones. */
-export async function droppedParents(directory: VolumeDirectory): Promise<readonly NamedVolume[]> {
+/** Returns the records of the dropped volumes that still have clones, or that may have if their registers are unreadable. */
+export async function droppedParents(
+  directory: VolumeDirectory,
+  isReadable: (record: NamedVolume) => boolean = () => true,
+): Promise<readonly NamedVolume[]> {
   const named = new Set((await directory.list()).map(({ volume }) => volume));
   const parents: NamedVolume[] = [];
   for (const record of await directory.records.list())
-    if (!named.has(record.volume) && (await pinnedRetention(directory, record)) !== null)
+    if (!named.has(record.volume) && (!isReadable(record) || (await pinnedRetention(directory, record)) !== null))
       parents.push(record);
   return parents;
 }
@@ -171,7 +174,8 @@ export class DroppedMembers implements MembersAccess {
   async #reports({ volume }: ManifestValue): Promise<Reports> {
     const { clients, directory } = this.#context;
     const { clusterId } = directory.cluster;
-    const nodes = presentNodes(directory.cluster);
+    // Every step would otherwise wait for the timeout of a lost node that is silent.
+    const nodes = directory.cluster.nodes.filter(({ nodeId }) => !isLost(directory.cluster, nodeId));
     const reports = new Map<NodeId, readonly SegmentStatus[]>();
     await Promise.all(
       nodes.map(async ({ nodeId }) => {

@@ -49,6 +49,8 @@ export interface HealerOptions extends SurveyContext {
   readonly repairAfterMs: number;
   /** Returns the number of running compute nodes that precede this one. */
   readonly rank: () => number;
+  /** Cleans up the dropped volumes that have no clones. Their registers do not move, so they must go before more nodes do. */
+  readonly sweep: () => Promise<void>;
   readonly logger: Logger;
 }
 
@@ -210,6 +212,7 @@ export class Healer {
     for (const { nodeId: node } of cluster.nodes) {
       const wasVacated = isVacated(cluster, node);
       if ((!wasVacated && !isLost(cluster, node)) || wasVacated !== isInUse(survey, node)) continue;
+      if (!wasVacated) await this.#attempt('could not clean up dropped volumes', this.#options.sweep);
       await markVacated(directory.view, node, !wasVacated, cluster);
       if (!wasVacated)
         logger.log('info', 'every copy of a lost storage node has been replaced', {
@@ -245,6 +248,7 @@ function openable({ nodes, volumes, unproven }: Survey): readonly string[] {
     members.filter((node) => up.has(node)).length >= WRITE_QUORUM;
   const labels = new Set(unproven);
   return volumes
-    .filter(({ label, groups }) => labels.has(label) && groups.every(({ members }) => hasQuorum(members)))
+    .filter(({ label, registers }) => labels.has(label) && hasQuorum(registers))
+    .filter(({ groups }) => groups.every(({ members }) => hasQuorum(members)))
     .map(({ label }) => label);
 }

@@ -8,6 +8,7 @@
  * 2. A manifest is the newest that any node has accepted, because proving it could depose the volume's writer. It
  *    shows what to check, and never justifies a change. All other values are committed.
  */
+import { isTidemarkError } from '../../../src/base/errors.ts';
 import type { NodeId, VolumeId } from '../../../src/log/lsn.ts';
 import { decodeManifest, decodeRetention } from '../../../src/register/codec.ts';
 import type { VolumeMode } from '../../../src/register/mode.ts';
@@ -52,6 +53,8 @@ export class VolumeListing {
   /** The volumes whose manifest and retention must be looked up again. */
   readonly #pending = new Set<VolumeId>();
   readonly #watchers: Set<VolumeId>[] = [];
+  /** The last error of a refresh that had scanned the nodes, and then failed to read one volume's registers. */
+  #volumeFailure: unknown = null;
 
   constructor(options: ListingOptions) {
     this.#options = options;
@@ -135,9 +138,14 @@ export class VolumeListing {
       .sort();
   }
 
-  /** Refreshes, and returns those manifests that four nodes prove to be committed at the given places. */
+  /**
+   * Refreshes, and returns those manifests that four nodes prove to be committed at the given places. A volume without a
+   * quorum is only left out, so that it does not keep the others from being repaired.
+   */
   async provenManifests(volumes: readonly NamedVolume[]): Promise<ReadonlyMap<VolumeId, Uint8Array>> {
-    await this.refresh();
+    await this.refresh().catch((error: unknown) => {
+      if (error !== this.#volumeFailure || !isTidemarkError(error, 'NO_QUORUM')) throw error;
+    });
     const found = new Map<VolumeId, Uint8Array>();
     for await (const slice of inSlices(this.#options.timers, volumes)) {
       for (const named of slice) {
@@ -159,7 +167,10 @@ export class VolumeListing {
     await this.refreshNames();
     const mirrors = Object.values(this.#mirrors).map((mirror) => mirror.refresh(nodes()));
     await Promise.all([settings.refresh(), skewedPeriods.refresh(), ...mirrors]);
-    await drain(timers, this.#pending, (volume) => this.#update(volume));
+    await drain(timers, this.#pending, (volume) => this.#update(volume)).catch((error: unknown) => {
+      this.#volumeFailure = error;
+      throw error;
+    });
   }
 
   async #update(volume: VolumeId): Promise<void> {
