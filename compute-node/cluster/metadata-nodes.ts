@@ -7,8 +7,8 @@
 import type { NodeId } from '../../src/log/lsn.ts';
 import type { Refusal } from '../../src/messages/refusal.ts';
 import { decodeStamp, encodeStamp } from '../../src/register/metadata.ts';
-import type { ClusterNode, MetadataPlace } from '../../src/register/values.ts';
-import { bootstrapSix, hasRoomForSix } from './placement.ts';
+import type { ClusterNode, ClusterValue, MetadataPlace } from '../../src/register/values.ts';
+import { bootstrapSix, hasRoomForSix, sameNodes } from './placement.ts';
 
 /** The nodes of a register at one moment. */
 export interface Acceptors {
@@ -25,12 +25,14 @@ export function acceptorsOf(members: RegisterMembers): Acceptors {
   return members instanceof MetadataNodes ? members.acceptors : { members };
 }
 
+type Listener = (place: { readonly clusterId: string; readonly seats: readonly ClusterNode[] }) => void;
+
 export class MetadataNodes {
   /** A change of the nodes replaces the object. */
   acceptors: Acceptors;
   /** Null as long as the metadata is not known to have moved. */
   place: MetadataPlace | null = null;
-  readonly #listeners: ((place: MetadataPlace) => void)[] = [];
+  readonly #listeners: Listener[] = [];
   #clusterId = '';
 
   /** Until the process has joined its cluster, the members are only a guess from the configuration. */
@@ -45,14 +47,18 @@ export class MetadataNodes {
     return this.acceptors.members;
   }
 
-  /** Calls `listener` after each move, before any request goes to the new nodes. */
-  onMoved(listener: (place: MetadataPlace) => void): void {
+  /** Calls `listener` after each move or corrected guess, before any request goes to the new nodes. */
+  onMoved(listener: Listener): void {
     this.#listeners.push(listener);
   }
 
   /** Corrects the guess of the nodes that the cluster began with. */
-  beganOn(members: readonly NodeId[]): void {
-    if (this.place === null) this.acceptors = { ...this.acceptors, members };
+  beganWith({ clusterId, nodes }: Pick<ClusterValue, 'clusterId' | 'nodes'>): void {
+    const members = bootstrapSix(nodes);
+    if (this.place !== null || sameNodes(members, this.members)) return;
+    this.acceptors = { ...this.acceptors, members };
+    const seats = nodes.filter(({ nodeId }) => members.includes(nodeId));
+    for (const listener of this.#listeners) listener({ clusterId, seats });
   }
 
   /** Takes a committed value of the cluster register. */

@@ -93,7 +93,10 @@ export async function surveyCluster(context: SurveyContext): Promise<Survey> {
   const isReadable = ({ registerMembers }: NamedVolume): boolean =>
     registerMembers.filter((node) => statuses.has(node)).length >= WRITE_QUORUM;
   const dropped = new Map<string, NamedVolume>(
-    (await droppedParents(directory, isReadable)).map((record) => [`${record.name} (dropped, ${record.volume})`, record]),
+    (await droppedParents(directory, isReadable)).map((record) => [
+      `${record.name} (dropped, ${record.volume})`,
+      record,
+    ]),
   );
   const all = [...named, ...dropped];
   const [proven, { sizes, hydrating }] = await Promise.all([

@@ -47,7 +47,10 @@ export async function droppedParents(
   const named = new Set((await directory.list()).map(({ volume }) => volume));
   const parents: NamedVolume[] = [];
   for (const record of await directory.records.list())
-    if (!named.has(record.volume) && (!isReadable(record) || (await pinnedRetention(directory, record)) !== null))
+    if (
+      !named.has(record.volume) &&
+      (!isReadable(record) || (await pinnedRetention(directory, record)) !== null)
+    )
       parents.push(record);
   return parents;
 }

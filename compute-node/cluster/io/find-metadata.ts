@@ -79,7 +79,7 @@ async function ask(
     if (reply.refusal !== null) return new TidemarkError(reply.refusal.code, reply.refusal.message);
     if (reply.acceptedBallot === null) return 'empty';
     // The node knows of no move, so its list of nodes still begins with the first six.
-    metadata.beganOn(bootstrapSix(decodeCluster(reply.acceptedValue).nodes));
+    metadata.beganWith(decodeCluster(reply.acceptedValue));
     return 'found';
   } catch (error) {
     return error instanceof TidemarkError ? error : new TidemarkError('UNAVAILABLE', String(error));
