@@ -151,7 +151,7 @@ function makeVolumes(world: World, cluster: SimCluster): boolean {
 }
 
 /** Checks that after the faults the cluster recovers by itself within a bounded time. */
-function settle(world: World, cluster: SimCluster): void {
+export function settle(world: World, cluster: SimCluster): void {
   const limitMs = world.nowMs + CALM_LIMIT_MS;
   const done = (what: string, all: () => Promise<unknown>): void => {
     let isDone = false;

@@ -3,6 +3,7 @@ import type { Regions } from '../../../compute-node/features/global/link/message
 import type { IncomingRequest } from '../../../src/adapters/grpc/server.ts';
 import type { NodeId, VolumeId } from '../../../src/log/lsn.ts';
 import type { ClusterNode } from '../../../src/register/values.ts';
+import type { CoreLimits } from '../../../storage-node/core/api/limits.ts';
 import { BackupChecks, type BackupShape } from '../checks/backups.ts';
 import { Durability } from '../checks/durability.ts';
 import { Heads } from '../checks/heads.ts';
@@ -48,6 +49,8 @@ export interface Scenario extends ClusterShape {
    * A storage node limit. Above this manifest size, runs are sealed although some nodes have not caught up.
    */
   readonly sealWaitManifestBytes: number;
+  /** Overrides further limits of the storage nodes. */
+  readonly limits?: Partial<CoreLimits>;
 }
 
 const CLONE_CLIENTS = 2;
@@ -126,7 +129,7 @@ export class SimCluster {
           tap,
           durability,
           slowestDisk: scenario.slowestDisk,
-          limits: { sealWaitManifestBytes: scenario.sealWaitManifestBytes },
+          limits: { sealWaitManifestBytes: scenario.sealWaitManifestBytes, ...scenario.limits },
           onExchange: (node, request, reply) => {
             oracle.filled.onExchange(request, reply);
             chosen.onExchange(node, request, reply);
@@ -240,7 +243,7 @@ export class SimCluster {
 function nodeConfigs(prefix: string, count: number): ClusterNode[] {
   return Array.from({ length: count }, (_, i) => {
     const az = `az${(i % 3) + 1}`;
-    const nodeId = `${prefix}${az}-${'abcdef'[Math.floor(i / 3)]}` as NodeId;
+    const nodeId = `${prefix}${az}-${'abcdefghij'[Math.floor(i / 3)]}` as NodeId;
     return { nodeId, az, address: `${nodeId}:1` };
   });
 }

@@ -151,6 +151,8 @@ export class SimComputeNode implements LinkAcceptor {
   tenantOf: (volume: VolumeId) => number | undefined = () => undefined;
   /** Set if primaries can withdraw in this run. */
   mayDepose: (primary: SimComputeNode) => boolean = () => false;
+  /** The storage nodes in the configuration of the next start. */
+  listed: readonly ClusterNode[];
   /** Called whenever an incarnation has joined the cluster. */
   onJoined: (parts: NodeParts) => void = () => {};
   readonly #options: ComputeNodeOptions;
@@ -171,6 +173,7 @@ export class SimComputeNode implements LinkAcceptor {
   constructor(options: ComputeNodeOptions) {
     this.#options = options;
     this.computeId = options.computeId;
+    this.listed = options.nodes;
     this.process = new SimProcess(options.world, options.computeId);
     this.#chance = options.world.chance(`compute ${options.computeId}`);
     const chance = options.world.chance(`large commits of ${options.computeId}`);
@@ -373,8 +376,8 @@ export class SimComputeNode implements LinkAcceptor {
   }
 
   async #join(): Promise<NodeParts> {
-    const { world, nodes, hostOf, links, tap, shape, backups } = this.#options;
-    const { process: self, computeId } = this;
+    const { world, hostOf, links, tap, shape, backups } = this.#options;
+    const { process: self, computeId, listed: nodes } = this;
     const logger = simLogger(world, computeId);
     const metadata = new MetadataNodes(nodes);
     const clock = this.#clusterClock(logger, metadata);

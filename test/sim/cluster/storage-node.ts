@@ -58,6 +58,7 @@ const EXTENT_LIMITS: ExtentLimits = {
   cachedMapBytes: 2_000,
   deadBytes: 1_024,
 };
+const HALF_FULL = { totalBytes: 1e9, freeBytes: 5e8 };
 const COLLECTION_INTERVAL_MS = 600;
 const LATEST_DIVISION_MS = 15_000;
 /** The time that a process manager takes to restart the node. */
@@ -101,6 +102,10 @@ export class SimStorageNode implements Host {
   core: StorageNodeCore | null = null;
   /** True once another machine votes under this id. The checks then count no vote of this one. */
   isReplaced = false;
+  /** If set, the next start has this list, and reaches other nodes only once it has learned their addresses. */
+  listed: readonly ClusterNode[] | null = null;
+  /** Returns the size and the use of a disk that is not nearly full. */
+  space = (): { readonly totalBytes: number; readonly freeBytes: number } => HALF_FULL;
   readonly #options: StorageNodeOptions;
   readonly #chance: Chance;
   readonly #usualSlowness: number;
@@ -216,8 +221,9 @@ export class SimStorageNode implements Host {
   }
 
   async #assemble(): Promise<void> {
-    const { config, nodes, world, links, hostOf, tap, durability } = this.#options;
-    const { process, disk: state, nodeId } = this;
+    const { config, world, links, hostOf, tap, durability } = this.#options;
+    const { process, disk: state, nodeId, listed } = this;
+    const space = (): ReturnType<SimStorageNode['space']> => this.space();
     const chance = this.#chance;
     const incarnation = process.incarnation;
     const { stores, extents, dividedFromMs } = this.files;
@@ -235,7 +241,7 @@ export class SimStorageNode implements Host {
     ];
     const store = new DividedStore(pages);
     if (world.nowMs >= dividedFromMs) await store.divide(log);
-    // Nodes are reached by id here, so their addresses in the cluster register do not matter.
+    const addressed = listed && new Set(listed.map((node) => node.nodeId));
     const peers = new Map<NodeId, SimClient>();
     const clientOf = (peer: NodeId): SimClient => {
       let client = peers.get(peer);
@@ -255,7 +261,7 @@ export class SimStorageNode implements Host {
       node: {
         nodeId,
         az: config.az,
-        peers: nodes,
+        peers: listed ?? this.#options.nodes,
         leaseTermMs: LEASE_TERM_MS,
         crc32: nodeCrc32,
         snappy: nodeSnappy,
@@ -272,7 +278,7 @@ export class SimStorageNode implements Host {
       ),
       extentLimits: EXTENT_LIMITS,
       fileCollection: { intervalMs: COLLECTION_INTERVAL_MS },
-      // The gauges below only say whether the disk is nearly full.
+      // The gauges below say how full the disk is.
       readSpace: async () => ({ freeBytes: 1e9, totalBytes: 1e9 }),
       random: chance,
       journalDisk: new SimJournalDisk({
@@ -290,14 +296,20 @@ export class SimStorageNode implements Host {
           return state.hungMs;
         },
         get disk() {
-          return { path: '/data', totalBytes: 100, neededBytes: 10, freeBytes: state.isNearlyFull ? 5 : 50 };
+          const { totalBytes, freeBytes } = space();
+          const neededBytes = totalBytes / 10;
+          const free = state.isNearlyFull ? neededBytes / 2 : freeBytes;
+          return { path: '/data', totalBytes, neededBytes, freeBytes: free };
         },
         get freeSpace() {
           return state.isNearlyFull ? 'short' : 'enough';
         },
         noteWritten: () => undefined,
       },
-      peer: (peer) => clientOf(peer),
+      peer: (peer) => (addressed?.has(peer) === false ? null : clientOf(peer)),
+      learnNodes: (nodes) => {
+        for (const node of nodes) addressed?.add(node.nodeId);
+      },
       crc32: nodeCrc32,
       clock: process,
       timers: process,

@@ -7,6 +7,7 @@
 import type { DeploymentScenario } from '../deployments/run-seed.ts';
 import type { LivenessBias } from '../liveness/run-seed.ts';
 import type { RegionScenario } from '../regions/run-seed.ts';
+import type { RepairBias } from '../repair/run-seed.ts';
 import type { SeedOptions } from '../run-seed.ts';
 import type { ArenaName } from './arenas/arenas.ts';
 
@@ -32,6 +33,7 @@ export interface Mutant {
   readonly hint?:
     | SeedBias
     | Partial<LivenessBias>
+    | Partial<RepairBias>
     | Partial<RegionScenario>
     | Partial<DeploymentScenario>
     | { readonly title: string; readonly file: string };

@@ -26,6 +26,12 @@ const ARENAS = {
       hint,
       (await import('../../liveness/run-seed.ts')).runLivenessSeed,
     ),
+  /** A whole cluster whose storage nodes die for good, and which heals itself. */
+  repair: async (hint: Hint) =>
+    (await import('./deployments.ts')).deployments(
+      hint,
+      (await import('../../repair/run-seed.ts')).runRepairSeed,
+    ),
   /** Storage cores on random timelines, with backtracks, pins and GC. */
   pages: async () => (await import('./pages.ts')).pages,
   /** Storage cores during membership changes. */

@@ -181,8 +181,8 @@ export const FORGETTING_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'storage-node/core/forget/witnesses.ts',
-        find: 'if (empty >= READ_QUORUM) return',
-        replace: 'if (empty >= 2) return',
+        find: 'if (empty >= READ_QUORUM && ctx.metadata',
+        replace: 'if (empty >= 2 && ctx.metadata',
       },
     ],
   },
@@ -361,7 +361,7 @@ export const FORGETTING_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'compute-node/timelines/cleanup.ts',
-        find: '!cluster.draining.includes(node)',
+        find: '!isOutOfService(cluster, node)',
         replace: 'true',
       },
     ],

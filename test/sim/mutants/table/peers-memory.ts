@@ -121,8 +121,8 @@ export const PEERS_MEMORY: readonly Mutant[] = [
     edits: [
       {
         file: EXCHANGE,
-        find: 'const updates = isSettled && !link.hasFailed ? this.#updatesFor(ctx, link) : emptyUpdate(link.reported);',
-        replace: 'this.own.refresh(ctx); const updates = this.#updatesFor(ctx, link);',
+        find: 'const updates = isSettled && !link.hasFailed ? this.#updatesFor(link) : emptyUpdate(link.reported);',
+        replace: 'this.own.refresh(ctx); const updates = this.#updatesFor(link);',
       },
       {
         file: ITEMS,
