@@ -95,10 +95,7 @@ export function checkConfig(config: StorageNodeConfig): CheckedConfig {
   if (config.dataDir === '') throw bad('dataDir is empty', 'Specify the data directory (--data DIR).');
   const self = config.nodes.find((node) => node.nodeId === nodeId);
   if (self === undefined) {
-    throw bad(
-      `storage node ${nodeId} is not in its own list of nodes`,
-      'Give every storage node the same list, including the node itself.',
-    );
+    throw bad(`storage node ${nodeId} is not in its own list of nodes`, 'Add the node itself to its list.');
   }
   if (self.az !== az) {
     throw bad(

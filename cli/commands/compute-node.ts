@@ -18,6 +18,7 @@ import { CACHE_SETTINGS, defaultCacheDirectory } from '../process/cache-settings
 import { LOG_SETTINGS, loggerOf } from '../process/log-settings.ts';
 import { MODEL_SETTINGS } from '../process/model-settings.ts';
 import { REGION_SETTINGS } from '../process/region-settings.ts';
+import { REPAIR_SETTINGS } from '../process/repair-settings.ts';
 import { serve } from '../process/serve.ts';
 import {
   addFlags,
@@ -73,7 +74,7 @@ const SETTINGS = {
   nodes: {
     key: 'nodes',
     placeholder: 'LIST',
-    help: 'list of all storage nodes: az1-a=az1@host:7100,…',
+    help: 'storage nodes: az1-a=az1@host:7100,…; all of a new cluster, or some living ones of an existing cluster',
     parse: parseNodeList,
   },
   ...TLS_SETTINGS,
@@ -268,6 +269,7 @@ const SETTINGS = {
     help: 'raise the cluster level automatically, as `tidemark upgrade` does; default no',
     parse: yesOrNo(),
   },
+  ...REPAIR_SETTINGS,
   ...REGION_SETTINGS,
   ...MODEL_SETTINGS,
   ...BACKUP_SETTINGS,

@@ -1,4 +1,4 @@
-/** `tidemark node` lists, adds, drains and replaces the storage nodes of a cluster. */
+/** `tidemark node` lists, adds, drains, replaces and removes the storage nodes of a cluster. */
 import type { Command } from 'commander';
 import type { NodeSummary, OperationProgress } from '../../compute-node/operations/nodes.ts';
 import { AdminClient, type OperationEnd } from '../../client/remote/admin.ts';
@@ -19,7 +19,7 @@ interface NodeFlags extends TargetFlags {
 const NODE_FORM = 'NODE=AZ@HOST:PORT';
 
 export function addNodeCommand(program: Command, context: CliContext): void {
-  const node = program.command('node').description('List, add, drain and replace storage nodes.');
+  const node = program.command('node').description('List, add, drain, replace and remove storage nodes.');
   const sub = (name: string, description: string): Command =>
     addTargetOptions(node.command(name, name === 'list' ? { isDefault: true } : {}))
       .description(description)
@@ -34,7 +34,10 @@ export function addNodeCommand(program: Command, context: CliContext): void {
     );
   });
 
-  sub('add', 'Add a running storage node to the cluster. Existing segments do not move to it automatically.')
+  sub(
+    'add',
+    'Add a running storage node to the cluster. It takes over from lost or much fuller nodes of its zone.',
+  )
     .argument(`<${NODE_FORM}>`, 'node to add, such as az1-c=az1@10.0.1.9:7100')
     .action(async (added: string, flags: NodeFlags) => {
       await new AdminClient(targetOf(flags, context)).addNode(added);
@@ -42,11 +45,11 @@ export function addNodeCommand(program: Command, context: CliContext): void {
       context.stdout.write(
         flags.json === true
           ? `${JSON.stringify({ added })}\n`
-          : `Added ${id} to the cluster. It will receive new volumes and protection groups. To move existing segments to it, run 'tidemark node replace OLD ${id}'.\n`,
+          : `Added ${id} to the cluster. It will receive new volumes and protection groups, and repairs and balancing can move copies to it. To retire another node in its favor, run 'tidemark node replace OLD ${id}'.\n`,
       );
     });
 
-  sub('drain', 'Move all segments off a storage node, to other nodes in its zone.')
+  sub('drain', 'Move all segments and metadata off a storage node, to other nodes in its zone.')
     .argument('<NODE>', 'id of the storage node')
     .option('--cancel', 'revert unfinished moves, and let the node accept segments again')
     .action(async (nodeId: string, flags: NodeFlags) => {
@@ -54,12 +57,22 @@ export function addNodeCommand(program: Command, context: CliContext): void {
       await changeNode(nodeId, 'drain', body, flags, context);
     });
 
-  sub('replace', 'Move all segments from one storage node to another in the same zone.')
+  sub('replace', 'Move all segments and metadata from one storage node to another in the same zone.')
     .argument('<OLD>', 'id of the node to replace')
     .argument('<NEW>', 'id of the replacement node')
     .option('--revert', 'revert unfinished moves')
     .action(async (nodeId: string, by: string, flags: NodeFlags) => {
       await changeNode(nodeId, 'replace', { by, revert: flags.revert === true }, flags, context);
+    });
+
+  sub('remove', 'Take a storage node off the list, after a drain, a replacement or a repair has emptied it.')
+    .argument('<NODE>', 'id of the storage node')
+    .action(async (nodeId: string, flags: NodeFlags) => {
+      const removed = await new AdminClient(targetOf(flags, context)).removeNode(nodeId);
+      const text = removed
+        ? `Removed ${nodeId} from the cluster. Stop it if it still runs, and delete it from the --nodes of the other processes.`
+        : `${nodeId} was already removed.`;
+      context.stdout.write(`${flags.json === true ? JSON.stringify({ node: nodeId, removed }) : text}\n`);
     });
 }
 
@@ -133,7 +146,10 @@ function nodesText(nodes: readonly NodeSummary[], style: Style): string {
   return tableText(head, rows, new Set([5, 6]), style);
 }
 
-function stateText({ reachable, draining, segments, diskHungMs }: NodeSummary, style: Style): string {
+function stateText(node: NodeSummary, style: Style): string {
+  const { reachable, draining, lost, vacated, segments, diskHungMs } = node;
+  if (lost) return vacated ? style.yellow('lost, vacated') : style.red('lost');
+  if (vacated) return style.yellow(reachable ? 'drained, vacated' : 'unreachable, vacated');
   if (!reachable) return style.red(draining ? 'unreachable, draining' : 'unreachable');
   const hung = hungDiskText({ diskHungMs });
   if (hung !== null) return style.red(hung);

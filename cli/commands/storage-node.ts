@@ -69,7 +69,7 @@ const SETTINGS = {
   nodes: {
     key: 'nodes',
     placeholder: 'LIST',
-    help: 'list of all storage nodes: az1-a=az1@host:7100,…',
+    help: 'storage nodes, including this one: az1-a=az1@host:7100,…; all of a new cluster, or some living ones of an existing cluster',
     parse: parseNodeList,
   },
   join: {

@@ -17,6 +17,7 @@ import { BACKUP_SETTINGS } from '../process/backup-settings.ts';
 import { CACHE_SETTINGS } from '../process/cache-settings.ts';
 import { MODEL_SETTINGS } from '../process/model-settings.ts';
 import { REGION_SETTINGS, regionVariables } from '../process/region-settings.ts';
+import { REPAIR_SETTINGS, repairVariables } from '../process/repair-settings.ts';
 import { checkRegions } from '../../compute-node/server/regions/config.ts';
 import { addSharedFlags, resolveSharedSettings, wholeNumber } from '../process/settings.ts';
 import { ClusterNotices } from '../reports/cluster-notices.ts';
@@ -93,6 +94,7 @@ export function addUpCommand(program: Command, context: CliContext): void {
   addSharedFlags(command, MEMORY_SETTINGS);
   addSharedFlags(command, DEADLINE_SETTINGS);
   addSharedFlags(command, ERASURE_SETTINGS);
+  addSharedFlags(command, REPAIR_SETTINGS);
   addSharedFlags(command, CACHE_SETTINGS);
   addSharedFlags(command, AUTH_SETTINGS);
   addSharedFlags(command, SHARED_SETTINGS);
@@ -126,6 +128,7 @@ async function up(flags: UpFlags, context: CliContext): Promise<void> {
   const { memoryBytes } = resolveSharedSettings(MEMORY_SETTINGS, flags, context.env);
   const { deadlineFactor } = resolveSharedSettings(DEADLINE_SETTINGS, flags, context.env);
   const { eraseWithin } = resolveSharedSettings(ERASURE_SETTINGS, flags, context.env);
+  const { repairAfter } = resolveSharedSettings(REPAIR_SETTINGS, flags, context.env);
   const { cacheDir, cacheDiskBytes } = resolveSharedSettings(CACHE_SETTINGS, flags, context.env);
   const tlsSettings = resolveSharedSettings(SHARED_SETTINGS, flags, context.env);
   const tls = await openTls(tlsSettings, silentLogger);
@@ -175,6 +178,7 @@ async function up(flags: UpFlags, context: CliContext): Promise<void> {
             ...tlsVariables(tlsSettings),
             ...authVariables(auth),
             ...regionVariables(regions),
+            ...repairVariables(repairAfter),
             TIDEMARK_BACKUP: backup,
             TIDEMARK_PUBLIC_URL: publicUrl,
             TIDEMARK_VOLUME_DOMAIN: volumeDomain,

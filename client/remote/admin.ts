@@ -133,6 +133,12 @@ export class AdminClient {
     await this.call('POST /-/nodes', { body: { node } });
   }
 
+  /** Takes a storage node on which nothing is left off the list. Returns false if it had been removed before. */
+  async removeNode(nodeId: string): Promise<boolean> {
+    // The compute node may have to open volumes to prove that none needs the node.
+    return (await this.call('DELETE /-/nodes/NAME', { names: [nodeId] }, 0)).removed;
+  }
+
   /** Drains or replaces a storage node, or cancels that operation. Resolves with the outcome. */
   async changeNode(
     nodeId: string,

@@ -113,6 +113,8 @@ export interface ComputeNodeConfig extends EngineSettings, ExpectedClaims, Regio
   readonly idleSleepMs?: number;
   /** An idle volume is closed after this time. If this is absent or 0, it only sleeps. */
   readonly idleCloseMs?: number;
+  /** See `repairAfterMs` in ComputeNodeOptions. The default is 10 minutes, and null turns repairs off. */
+  readonly repairAfter?: number | null;
   /** See `isLevelRaised` in ComputeNodeOptions. */
   readonly autoUpgrade?: boolean;
   /** Backups are disabled if this is absent. */
@@ -133,6 +135,7 @@ export interface RunningComputeNode {
 /** Where the build puts the engine's worker, beside this module. */
 export const ENGINE_WORKER_URL = new URL('../engine/worker/main.js', import.meta.url);
 const DEFAULT_AUDIT_LOG_BYTES = 64 * MIB;
+const DEFAULT_REPAIR_AFTER_MS = 600_000;
 /** The part of a shutdown in which clients can finish. The rest is for closing the volumes and the last uploads. */
 const CLIENTS_FINISH_MS = 0.7 * CLOSE_PROCESS_TIMEOUT_MS;
 
@@ -277,6 +280,7 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
       ...(config.label === undefined ? {} : { label: config.label }),
       ...(config.idleCloseMs ? { idleCloseMs: config.idleCloseMs } : {}),
       ...(config.slowStatementMs ? { slowStatementMs: config.slowStatementMs } : {}),
+      repairAfterMs: config.repairAfter === undefined ? DEFAULT_REPAIR_AFTER_MS : config.repairAfter,
       backup: config.backup,
       models,
       regions,

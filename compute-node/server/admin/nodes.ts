@@ -38,6 +38,15 @@ export const NODE_ROUTES = {
       return added;
     },
   }),
+  // `removed` is false if the node had been removed before.
+  'DELETE /-/nodes/NAME': route({
+    what: 'removes a storage node on which nothing is left',
+    need: { cluster: 'admin' },
+    handle: async ({ node, name }) => ({
+      node: name,
+      removed: await node.operations.remove(parseNodeId(name)),
+    }),
+  }),
   'POST /-/nodes/NAME/drain': route({
     what: 'drains a storage node',
     need: { cluster: 'admin' },

@@ -19,7 +19,7 @@ const UNAFFECTED = {
     statements/NAME/kill tokens usage volumes V/backup V/close V/dropped V/failover V/members V/settings V/tokens
     V/verify-backup`,
   PUT: 'global/NAME/copy V/expiry V/restrictions V/settings V/window',
-  DELETE: 'V V/tokens',
+  DELETE: 'nodes/NAME V V/tokens',
 };
 
 it('has every route either in BLOCKED_ROUTES or in the list of unaffected ones', () => {
