@@ -15,6 +15,7 @@ import { runMayhem } from './commands/mayhem.ts';
 import { runMembers } from './commands/members.ts';
 import { runNetwork } from './commands/network.ts';
 import { runReads } from './commands/reads.ts';
+import { runRepair } from './commands/repair.ts';
 import { runRollbacks } from './commands/rollback.ts';
 import { runSlow } from './commands/slow.ts';
 import { runUpgrades } from './commands/upgrade.ts';
@@ -23,7 +24,7 @@ import { type CommandContext, lastLine, type Report, writeReport } from './repor
 
 type Numbers = Readonly<
   Record<
-    'kills' | 'powercuts' | 'rounds' | 'nodes' | 'minutes' | 'flips' | 'reads' | 'volumes',
+    'kills' | 'powercuts' | 'rounds' | 'nodes' | 'minutes' | 'flips' | 'reads' | 'volumes' | 'megabytes',
     number | null
   >
 >;
@@ -83,6 +84,12 @@ const COMMANDS: Readonly<Record<string, Command>> = {
     usage: 'members --rounds N',
     does: 'storage nodes replaced and drained under load and kills',
     run: (context, { rounds }) => runMembers(context, rounds ?? 7),
+  },
+  repair: {
+    usage: 'repair --volumes N --megabytes M',
+    does: 'all six storage nodes are destroyed in turn, and replaced without an operator; then a zone fails',
+    run: (context, { volumes, megabytes }) =>
+      runRepair(context, { volumes: volumes ?? 200, megabytes: megabytes ?? 1_000 }),
   },
   upgrade: {
     usage: 'upgrade --rounds N',
@@ -151,6 +158,7 @@ async function main(): Promise<number> {
       flips: { type: 'string' },
       exhaustive: { type: 'boolean', default: false },
       volumes: { type: 'string' },
+      megabytes: { type: 'string' },
       from: { type: 'string' },
       seed: { type: 'string' },
       json: { type: 'string' },
@@ -180,6 +188,7 @@ async function main(): Promise<number> {
       minutes: number('minutes', values.minutes),
       reads: number('reads', values.reads),
       volumes: number('volumes', values.volumes),
+      megabytes: number('megabytes', values.megabytes),
       flips: number('flips', values.flips),
     };
     const report = await command.run(context, numbers, values);

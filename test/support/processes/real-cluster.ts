@@ -145,11 +145,13 @@ export class RealCluster {
     });
   }
 
-  async startCompute(name = 'compute-1'): Promise<void> {
+  /** Its configuration lists the first six storage nodes, and `spares`. */
+  async startCompute(name = 'compute-1', spares: readonly StorageNodeName[] = []): Promise<void> {
     const { pgPages, commitTimeoutMs } = this.#options;
     if (!this.#ports.has(name)) this.#ports.set(name, await freePort());
     await this.#spawn(name, 'compute-node', {
       TIDEMARK_COMPUTE_ID: name,
+      TIDEMARK_NODES: [...STORAGE_NODES, ...spares].map((node) => this.listEntry(node)).join(),
       TIDEMARK_CACHE_DIR: join(this.directory, 'cache'),
       TIDEMARK_HOST: this.#placeOf(name).host ?? LOOPBACK,
       TIDEMARK_PORT: String(this.#port(name)),
