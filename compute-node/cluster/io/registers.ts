@@ -67,6 +67,11 @@ interface PlacedContent {
 }
 
 export class Registers {
+  /**
+   * Returns where the volume's cached record says that its registers are. A caller may hold a location for longer than
+   * the nodes with its tombstone exist. A record names only a location that has been written.
+   */
+  recordedPlaceOf: (volume: VolumeId) => RegisterPlace | null = () => null;
   readonly #options: RegistersOptions;
   /** The highest ballot number seen for each recently used register. The next attempt starts above it. */
   readonly #highestBallot = new Map<string, number>();
@@ -278,7 +283,8 @@ export class Registers {
     from: RegisterPlace,
     act: (key: string, place: RegisterPlace, before: Uint8Array | null) => Promise<Changed>,
   ): Promise<Changed & PlacedContent> {
-    let place = from;
+    const recorded = this.recordedPlaceOf(volume) ?? from;
+    let place = recorded.generation > from.generation ? recorded : from;
     let before: Uint8Array | null = null;
     for (;;) {
       const { content, changed } = await act(registerKey(register, volume, place), place, before);
