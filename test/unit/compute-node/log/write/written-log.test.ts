@@ -17,6 +17,7 @@ import { nodeCrc32 } from '../../../../../src/adapters/crc32.ts';
 import { silentLogger } from '../../../../../src/adapters/logger.ts';
 import { nodeRandom } from '../../../../../src/adapters/random.ts';
 import type { Clock } from '../../../../../src/env/env.ts';
+import { LEVELS } from '../../../../../src/level/levels.ts';
 import type { Lsn, NodeId, PageNumber } from '../../../../../src/log/lsn.ts';
 import type { Mtr } from '../../../../../src/log/record.ts';
 import { TEST_NODES } from '../../../../support/storage/storage-cluster.ts';
@@ -36,7 +37,7 @@ interface Setting {
   readonly windowMs?: number;
 }
 
-type Links = { links?: StorageLinks; volumeName?: string };
+type Links = { links?: StorageLinks; volumeName?: string; level?: { inForce: number } };
 
 async function cluster(setting: Setting = {}) {
   const transport = new MemoryTransport();
@@ -124,6 +125,19 @@ async function readByte(volume: VolumeLog, at: Lsn, n: number): Promise<number |
 }
 
 describe('an open volume', () => {
+  it.each([
+    [LEVELS.packedImages - 1, false],
+    [LEVELS.packedImages, true],
+  ])('packs the images of a bulk commit only from their level on (%i)', async (inForce, isPacked) => {
+    const { transport, openWriter } = await cluster();
+    const volume = await openWriter('c1', { level: { inForce } });
+    const pages = Array.from({ length: 20 }, (_, i) => i + 1);
+    expect(await readByte(volume, await commit(volume, fill(7, ...pages)), 20)).toBe(7);
+    const values = NODES.flatMap((node) => [...transport.cluster.disk(node).entries()]);
+    const bytes = values.reduce((sum, [, value]) => sum + value.length, 0);
+    expect(bytes < 4 * pages.length * 4096).toBe(isPacked);
+  });
+
   it('commits, and reads every page as of every LSN, over a reopening too', async () => {
     const { openWriter } = await cluster();
     const first = await openWriter('c1');
