@@ -148,18 +148,23 @@ async function serveOne(
   logger: Logger,
   context: CliContext,
 ): Promise<Served> {
+  const joinUrl = settings.nodes === undefined ? settings.join : undefined;
   const nodes =
-    settings.join === undefined || settings.nodes !== undefined
+    joinUrl === undefined
       ? required(settings.nodes, SETTINGS.nodes)
-      : await requestNodes(settings.join, nodeId, settings, context);
+      : await requestNodes(joinUrl, nodeId, settings, logger, context);
   const { startStorageNode } = await import('../../storage-node/start.ts');
   const { serveWithMetrics } = await import('../process/storage-metrics.ts');
   return serveWithMetrics(settings, nodes, [nodeId], async () => {
+    const config = configOf(nodeId, settings, nodes, logger);
+    const dataDir = required(settings.dataDir, SETTINGS.dataDir);
     const running = await startStorageNode({
-      ...configOf(nodeId, settings, nodes, logger),
-      dataDir: required(settings.dataDir, SETTINGS.dataDir),
+      ...config,
+      dataDir,
       ...(settings.advertise === undefined ? {} : { advertise: settings.advertise }),
     });
+    if (joinUrl !== undefined)
+      await (await import('../process/join.ts')).saveJoinedNodes(dataDir, nodes, logger);
     return {
       ready: { ready: true, kind: 'storage-node', nodeId: running.nodeId, address: running.address },
       close: () => running.close(),
@@ -171,14 +176,17 @@ async function requestNodes(
   url: string,
   nodeId: NodeId,
   settings: StorageNodeSettings,
+  logger: Logger,
   context: CliContext,
 ): Promise<readonly ClusterNode[]> {
-  const { asMember, nodesToJoin } = await import('../process/join.ts');
-  return nodesToJoin(asMember(targetOf({}, context, url), settings.tls), {
+  const { asMember, nodesToJoin, readJoinedNodes } = await import('../process/join.ts');
+  const self = {
     nodeId,
     az: required(settings.az, SETTINGS.az),
     address: required(settings.advertise ?? settings.listen, SETTINGS.listen),
-  });
+  };
+  const saved = await readJoinedNodes(required(settings.dataDir, SETTINGS.dataDir));
+  return nodesToJoin(asMember(targetOf({}, context, url), settings.tls), self, saved, logger);
 }
 
 async function serveSeveral(

@@ -1,13 +1,23 @@
 /**
  * Lets a new storage node fetch its list of peers from the cluster that it joins, so that the operator need
- * not type it.
+ * not type it. The node saves the list, because after a restart of everything, the compute nodes wait for the storage nodes.
  */
+import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { NodeSummary } from '../../compute-node/operations/nodes.ts';
+import { replaceFile } from '../../src/adapters/durable-files.ts';
+import type { Logger } from '../../src/adapters/logger.ts';
+import { formatNodeList, parseNodeList } from '../../src/register/node-list.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import type { ClusterNode } from '../../src/register/values.ts';
 import { AdminClient } from '../../client/remote/admin.ts';
 import type { Target } from '../../client/remote/target.ts';
 import type { Tls } from '../../src/adapters/tls/tls.ts';
 import { PeerAgents } from '../../src/adapters/tls/agents.ts';
+
+const JOINED_NODES_FILE = 'joined-nodes.txt';
+/** A compute node without a quorum would take much longer to refuse, and may be waiting for this very node. */
+const REJOIN_TIMEOUT_MS = 3_000;
 
 /**
  * Switches `target` to mutual TLS if the node has a certificate, so that only a member can name its peers.
@@ -22,14 +32,28 @@ export function asMember(target: Target, tls: Tls | null): Target {
 }
 
 /**
- * Returns all storage nodes, including the new one. `cluster` is any compute node. The nodes that store the
- * cluster's own registers come first, because every process assumes they are the first two of each zone.
+ * Returns the storage nodes that are not gone, including the new one. `cluster` is any compute node. If it does not provide
+ * them, the `saved` list of an earlier start serves.
  */
-export async function nodesToJoin(cluster: Target, self: ClusterNode): Promise<readonly ClusterNode[]> {
-  const known = await new AdminClient(cluster).nodes();
-  const nodes = [...known.filter((node) => node.bootstrap), ...known.filter((node) => !node.bootstrap)].map(
-    ({ nodeId, az, address }): ClusterNode => ({ nodeId, az, address }),
-  );
+export async function nodesToJoin(
+  cluster: Target,
+  self: ClusterNode,
+  saved: readonly ClusterNode[] | null,
+  logger: Logger,
+): Promise<readonly ClusterNode[]> {
+  const admin = new AdminClient(cluster, saved === null ? undefined : AbortSignal.timeout(REJOIN_TIMEOUT_MS));
+  let known: readonly NodeSummary[];
+  try {
+    known = await admin.nodes();
+  } catch (error) {
+    if (saved === null) throw error;
+    logger.log('warn', 'could not fetch the list of storage nodes; using that of the last start', { error });
+    return [...saved.filter(({ nodeId }) => nodeId !== self.nodeId), self];
+  }
+  const nodes = known
+    .filter(({ nodeId, lost, vacated }) => !(lost && vacated) || nodeId === self.nodeId)
+    .toSorted((a, b) => Number(b.bootstrap) - Number(a.bootstrap))
+    .map(({ nodeId, az, address }): ClusterNode => ({ nodeId, az, address }));
   const withSameId = nodes.find(({ nodeId }) => nodeId === self.nodeId);
   if (withSameId === undefined) return [...nodes, self];
   if (withSameId.az === self.az && withSameId.address === self.address) return nodes;
@@ -37,5 +61,31 @@ export async function nodesToJoin(cluster: Target, self: ClusterNode): Promise<r
     'BAD_REQUEST',
     `the cluster has ${self.nodeId} registered in ${withSameId.az} at ${withSameId.address}, not in ${self.az} at ${self.address}`,
     { nextStep: 'Give this node a different id, or start it with the registered zone and address.' },
+  );
+}
+
+/** Returns the list that `saveJoinedNodes` left in the data directory, or null if it is missing or damaged. */
+export async function readJoinedNodes(dataDir: string): Promise<readonly ClusterNode[] | null> {
+  try {
+    return parseNodeList(await readFile(join(dataDir, JOINED_NODES_FILE), 'utf8'));
+  } catch {
+    return null;
+  }
+}
+
+/** The node must have claimed the directory before. A failure is only logged, so that a node with a full disk still starts. */
+export async function saveJoinedNodes(
+  dataDir: string,
+  nodes: readonly ClusterNode[],
+  logger: Logger,
+): Promise<void> {
+  const text = formatNodeList(nodes);
+  if (text === formatNodeList((await readJoinedNodes(dataDir)) ?? [])) return;
+  await replaceFile(join(dataDir, JOINED_NODES_FILE), Buffer.from(`${text}\n`)).catch((error: unknown) =>
+    logger.log(
+      'warn',
+      'could not save the list of storage nodes, so the next start may need a compute node',
+      { error },
+    ),
   );
 }

@@ -14,6 +14,7 @@
  *                                            (leveldb-files/table-links.ts)
  *     store.values/                          large values, from format 7 on (value-files/)
  *     log-store/, log-store.*                the same for the log, from format 3 on (driver/divided-store.ts)
+ *     joined-nodes.txt                       the last list of nodes that --join fetched (cli/process/join.ts)
  *     lock/                                  keeps a second process out (store-lock.ts)
  *
  * `format` is the level at which the node operates (src/level/levels.ts); a build that does not know it
