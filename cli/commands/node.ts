@@ -3,7 +3,7 @@ import type { Command } from 'commander';
 import type { NodeSummary, OperationProgress } from '../../compute-node/operations/nodes.ts';
 import { AdminClient, type OperationEnd } from '../../client/remote/admin.ts';
 import type { CliContext } from '../terminal/context.ts';
-import { tableText } from '../reports/status-report.ts';
+import { tableText } from '../reports/table-text.ts';
 import { formatBytes } from '../../src/base/format-bytes.ts';
 import type { Style } from '../terminal/style.ts';
 import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';

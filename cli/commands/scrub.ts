@@ -9,7 +9,7 @@ import { checkVolume } from '../../client/remote/target.ts';
 import { LOG_FINDING } from '../../src/messages/scrub.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { EXIT_FAILURE } from '../terminal/exit.ts';
-import { tableText } from '../reports/status-report.ts';
+import { tableText } from '../reports/table-text.ts';
 import { formatBytes } from '../../src/base/format-bytes.ts';
 import type { Style } from '../terminal/style.ts';
 import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';

@@ -8,7 +8,7 @@ import { pointInTimeText } from '../terminal/points-in-time.ts';
 import { formatDuration } from '../terminal/progress.ts';
 import type { Style } from '../terminal/style.ts';
 import { printable } from '../terminal/width.ts';
-import { tableText } from './status-report.ts';
+import { tableText } from './table-text.ts';
 
 const COLUMNS = ['restorable from', 'to', 'size', 'verified'];
 const MICROS_PER_SECOND = 1_000_000;

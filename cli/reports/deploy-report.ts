@@ -10,7 +10,7 @@ import type {
 import { formatTime } from '../../src/timeline/point-in-time.ts';
 import { formatDuration } from '../terminal/progress.ts';
 import type { Style } from '../terminal/style.ts';
-import { tableText } from './status-report.ts';
+import { tableText } from './table-text.ts';
 
 export function planText(
   { tables, recognized, triggers, warnings, rollback }: FollowPlan,

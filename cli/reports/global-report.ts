@@ -8,7 +8,7 @@ import {
 } from '../../compute-node/features/global/api.ts';
 import { formatDuration } from '../terminal/progress.ts';
 import type { Style } from '../terminal/style.ts';
-import { tableText } from './status-report.ts';
+import { tableText } from './table-text.ts';
 
 export function primaryRegionOf({ role, region, otherRegion }: GlobalStatus): string {
   return role === 'primary' ? region : otherRegion;

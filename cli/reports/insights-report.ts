@@ -2,7 +2,7 @@
 import type { InsightsReport, StatementReport } from '../../compute-node/features/insights/report.ts';
 import type { Style } from '../terminal/style.ts';
 import { lineOf } from './statements-report.ts';
-import { tableText } from './status-report.ts';
+import { tableText } from './table-text.ts';
 
 /** Waits below this share of a statement's time are not shown, because they do not explain slowness. */
 const WORTH_REPORTING = 0.1;

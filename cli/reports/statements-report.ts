@@ -6,7 +6,7 @@ import { PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
 import { formatDuration } from '../terminal/progress.ts';
 import type { Style } from '../terminal/style.ts';
 import { displayWidth, printable } from '../terminal/width.ts';
-import { tableText } from './status-report.ts';
+import { tableText } from './table-text.ts';
 
 /** Only the oldest statements are shown, because a busy compute node has hundreds that last a millisecond. */
 const MAX_SHOWN = 20;

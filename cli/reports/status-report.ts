@@ -10,8 +10,10 @@ import { isShort, shortageText } from '../../src/messages/shortages.ts';
 import { isNearItemLimit, type SegmentStatus } from '../../src/messages/status.ts';
 import { formatDuration } from '../terminal/progress.ts';
 import type { Style } from '../terminal/style.ts';
-import { displayWidth, padEnd, padStart, printableFields } from '../terminal/width.ts';
+import { printableFields } from '../terminal/width.ts';
 import { unusedKeyWarning } from './encryption-report.ts';
+import { redundancyColor, redundancySection } from './redundancy-report.ts';
+import { tableText } from './table-text.ts';
 import { hungDiskText, runsTwiceText } from '../../src/messages/voting.ts';
 
 const MAX_LISTED = 5;
@@ -22,13 +24,8 @@ const MAX_DETAILED_VOLUMES = 64;
 
 export function renderStatus(received: ClusterReport, style: Style): string {
   const report = printableFields(received);
-  const reachable = report.nodes.filter((node) => node.reachable).length;
-  const hung = report.nodes.filter(({ status }) => status?.diskHungMs).length;
-  const sound = reachable - hung;
-  const hungText = hung === 0 ? '' : `, ${hung} with a hung disk`;
-  const health = sound === report.nodes.length ? style.green : sound >= 4 ? style.yellow : style.red;
   const parts = [
-    `${style.bold('cluster')} ${report.clusterId}   ${health(`${reachable} of ${report.nodes.length} storage nodes reachable${hungText}`)}${levelText(report, style)}${encryptionText(report, style)}`,
+    `${style.bold('cluster')} ${report.clusterId}   ${reachableText(report, style)}${levelText(report, style)}${encryptionText(report, style)}`,
     `${style.bold('compute node')} ${report.computeId}   ${report.url}   version ${report.version}   up ${formatDuration(report.uptimeMs)}`,
     ...(report.authWarnings ?? []).map((warning) => style.yellow(`Warning: ${warning}`)),
     ...clockWarnings(report, style),
@@ -40,6 +37,7 @@ export function renderStatus(received: ClusterReport, style: Style): string {
       shortages(report, style) +
       fullNodes(report, style) +
       unusedKeys(report, style),
+    ...(report.redundancy === undefined ? [] : [redundancySection(report.redundancy, report.url, style)]),
     style.bold('Volumes'),
     isSummary(report) ? summaryText(report) : volumesText(report, style),
     ...(report.isComplete === false
@@ -48,6 +46,19 @@ export function renderStatus(received: ClusterReport, style: Style): string {
     ...concerns(report, style),
   ];
   return `${parts.join('\n')}`;
+}
+
+/** A vacated node does not count, because nothing depends on it. */
+function reachableText({ nodes: all, redundancy }: ClusterReport, style: Style): string {
+  const nodes = all.filter(({ vacated }) => !vacated);
+  const reachable = nodes.filter((node) => node.reachable).length;
+  const hung = nodes.filter(({ status }) => status?.diskHungMs).length;
+  const sound = reachable - hung;
+  const text = `${reachable} of ${nodes.length} storage nodes reachable${hung === 0 ? '' : `, ${hung} with a hung disk`}`;
+  if (sound === nodes.length) return style.green(text);
+  if (redundancy !== undefined && redundancy.state !== 'complete')
+    return redundancyColor(redundancy, style)(text);
+  return (sound >= 4 ? style.yellow : style.red)(text);
 }
 
 /** Returns true if the report has only the volumes that need attention. */
@@ -199,6 +210,8 @@ function stateText(node: NodeReport, style: Style): string {
     const { doneBytes, totalBytes } = node.starting;
     return style.yellow(`starting${totalBytes === 0 ? '' : `, ${percentOf(doneBytes, totalBytes)}`}`);
   }
+  if (node.lost) return node.vacated ? style.dim('lost, vacated') : style.red('lost');
+  if (node.vacated) return style.dim(node.reachable ? 'drained, vacated' : 'unreachable, vacated');
   if (!node.reachable) return style.red(`unreachable${node.error ? `: ${node.error}` : ''}`);
   const hung = hungDiskText(node.status ?? {});
   if (hung !== null) return style.red(hung);
@@ -215,6 +228,7 @@ function stateText(node: NodeReport, style: Style): string {
   const suspect = node.status === null ? 0 : totalsOf(node.status).pagesInDoubt;
   const problems = [
     ...(disk != null && isShort(disk) ? ['its disk is nearly full'] : []),
+    ...(node.status?.isCopyingMetadata ? ['copying the metadata'] : []),
     ...(quarantined > 0 ? [`${quarantined} quarantined`] : []),
     ...(suspect > 0 ? [`${suspect} suspect pages`] : []),
     ...(copying > 0
@@ -384,22 +398,6 @@ function sclText(scls: readonly { readonly scl: number }[]): string {
   const low = Math.min(...values);
   const high = Math.max(...values);
   return low === high ? String(low) : `${low}–${high}`;
-}
-
-export function tableText(
-  head: readonly string[],
-  rows: readonly (readonly string[])[],
-  alignRight: ReadonlySet<number>,
-  style: Style,
-): string {
-  const widths = head.map((name, i) =>
-    Math.max(name.length, ...rows.map((row) => displayWidth(row[i] ?? ''))),
-  );
-  const line = (cells: readonly string[]): string =>
-    `  ${cells
-      .map((cell, i) => (alignRight.has(i) ? padStart : padEnd)(cell, widths[i]!))
-      .join('  ')}`.trimEnd();
-  return `${style.dim(line(head))}\n${rows.map((row) => `${line(row)}\n`).join('')}`;
 }
 
 function compare(a: string, b: string): number {

@@ -7,7 +7,7 @@ import { formatTime } from '../../src/timeline/point-in-time.ts';
 import { formatWindow, pointInTimeText } from '../terminal/points-in-time.ts';
 import type { Style } from '../terminal/style.ts';
 import { printable } from '../terminal/width.ts';
-import { tableText } from './status-report.ts';
+import { tableText } from './table-text.ts';
 
 /**
  * Renders the volumes as a tree with each clone below its parent. A dropped parent appears as a placeholder.

@@ -5,7 +5,7 @@ import { formatBytes } from '../../src/base/format-bytes.ts';
 import { formatTime } from '../../src/timeline/point-in-time.ts';
 import type { Style } from '../terminal/style.ts';
 import { printable } from '../terminal/width.ts';
-import { tableText } from './status-report.ts';
+import { tableText } from './table-text.ts';
 
 const HEAD = ['volume', 'size', 'maximum', 'last use', 'rows read', 'rows written', 'purpose', 'state'];
 

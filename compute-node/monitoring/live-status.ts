@@ -6,7 +6,7 @@
 import { nodeTimers } from '../../src/adapters/timers.ts';
 import { isTidemarkError } from '../../src/base/errors.ts';
 import { type Lsn, NO_LSN, type NodeId } from '../../src/log/lsn.ts';
-import type { ClusterValue } from '../../src/register/values.ts';
+import { isVacated, type NodeLists } from '../../src/register/node-states.ts';
 import { callComputeNode, type Credentials } from '../cluster/io/compute-node-request.ts';
 import type { ComputeNodes } from '../cluster/io/compute-nodes.ts';
 import { pause } from '../cluster/io/pause.ts';
@@ -32,13 +32,15 @@ export interface LiveStatus {
   readonly readLease: boolean;
   /** The reason why no write can begin, if one is known. */
   readonly obstacle: Pick<WriteObstacle, 'code' | 'why' | 'nextStep'> | null;
-  /** The storage nodes. Lag and latency are measured only on the primary. */
+  /** The primary lists the volume's storage nodes, with their lag and latency. Other compute nodes list all that are in use. */
   readonly nodes: readonly {
     readonly nodeId: string;
     readonly az: string;
     readonly connected: boolean;
     /** Present while the disk of a metadata node is hung. */
     readonly isDiskHung?: boolean;
+    /** Present for the metadata nodes, unless the primary made the list. No volume opens without their quorum. */
+    readonly isMetadataNode?: boolean;
     readonly lagRecords: number;
     readonly ackLatencyMs: number | null;
   }[];
@@ -46,7 +48,8 @@ export interface LiveStatus {
 
 interface LiveStatusSources {
   readonly computeId: string;
-  readonly cluster: Pick<ClusterValue, 'nodes'>;
+  readonly cluster: NodeLists;
+  readonly metadataNodes: readonly NodeId[];
   readonly isConnected: (node: NodeId) => boolean;
   /** The volume's log if this node is the primary, otherwise null. */
   readonly held: VolumeLog | null;
@@ -55,7 +58,7 @@ interface LiveStatusSources {
 }
 
 export function ownLiveStatus(volume: string, sources: LiveStatusSources): LiveStatus {
-  const { computeId, cluster, isConnected, held, replicaLog } = sources;
+  const { computeId, cluster, metadataNodes, isConnected, held, replicaLog } = sources;
   if (held === null) {
     const vdl = replicaLog?.vdl ?? NO_LSN;
     return {
@@ -66,11 +69,14 @@ export function ownLiveStatus(volume: string, sources: LiveStatusSources): LiveS
       headLsn: vdl,
       readLease: false,
       obstacle: null,
-      nodes: cluster.nodes.map(({ nodeId, az }) => ({
-        ...{ nodeId, az, connected: isConnected(nodeId) },
-        lagRecords: 0,
-        ackLatencyMs: null,
-      })),
+      nodes: cluster.nodes
+        .filter(({ nodeId }) => !isVacated(cluster, nodeId))
+        .map(({ nodeId, az }) => ({
+          ...{ nodeId, az, connected: isConnected(nodeId) },
+          ...(metadataNodes.includes(nodeId) && { isMetadataNode: true }),
+          lagRecords: 0,
+          ackLatencyMs: null,
+        })),
     };
   }
   const { vdl, headLsn, hasReadLease, obstacle, nodes } = held.status();

@@ -1,4 +1,4 @@
-/** Produces a compute node's reports: the cluster status, a volume's live status, and the topology. */
+/** Produces a compute node's reports: the cluster status and redundancy, a volume's live status, and the topology. */
 import { nodeClock } from '../../src/adapters/clock.ts';
 import { nodeTimers } from '../../src/adapters/timers.ts';
 import type { Balancer } from '../features/balance/balancer.ts';
@@ -12,8 +12,13 @@ import type { OpenVolumes } from '../volumes/open.ts';
 import type { PartitionWatch } from '../volumes/partitions/partition-watch.ts';
 import type { VolumeLocator } from '../volumes/routing/locator.ts';
 import type { ReadReplicas } from '../volumes/routing/read-replicas.ts';
+import type { RedundancyReport } from '../../src/quorum/redundancy.ts';
+import { presentNodes } from '../../src/register/node-states.ts';
+import { readStatuses, type SurveyContext, surveyCluster } from '../operations/cluster-survey.ts';
+import type { Healer } from '../operations/healer.ts';
 import { concernsOfLogs } from './concerns.ts';
 import { ownLiveStatus, type LiveStatus, liveStatusOfPrimary, withHungDisks } from './live-status.ts';
+import { RedundancyWatch } from './redundancy/redundancy-watch.ts';
 import { StaleCache } from './stale-cache.ts';
 import { type ComputeNodeStatus, readStatus } from './status.ts';
 import { readStatusPage, type StatusPage, type StatusPageOptions } from './status-page.ts';
@@ -37,8 +42,14 @@ interface MonitorOptions {
   readonly deadlines: Deadlines;
   readonly clock: ClusterClock;
   readonly balancer: Pick<Balancer, 'status'>;
+  readonly surveying: SurveyContext;
+  readonly healer: Healer | null;
   readonly metricsVolumes: number | undefined;
   readonly globalVolumes: () => readonly GlobalStatus[];
+}
+
+interface WithRedundancy {
+  readonly redundancy: RedundancyReport;
 }
 
 export class Monitor {
@@ -46,19 +57,44 @@ export class Monitor {
   readonly cache = new StaleCache(nodeClock, nodeTimers);
   readonly series: VolumeSeries;
   readonly #options: MonitorOptions;
+  readonly #redundancy: RedundancyWatch;
   #hungDisks: ReadonlySet<string> = new Set();
 
   constructor(options: MonitorOptions) {
     this.#options = options;
     this.series = new VolumeSeries(options.volumes, nodeClock, options.metricsVolumes);
+    const { surveying, healer, clients } = options;
+    this.#redundancy = new RedundancyWatch({
+      ...surveying,
+      healer,
+      survey: (responding) =>
+        surveyCluster({
+          ...surveying,
+          clients: new Map([...clients].filter(([node]) => responding.includes(node))),
+        }),
+    });
   }
 
-  status(): Promise<ComputeNodeStatus> {
+  async status(): Promise<ComputeNodeStatus & WithRedundancy> {
     const { directory, clients, volumes } = this.#options;
-    return readStatus(directory, clients, volumes.opened(), this.cache);
+    return this.#withRedundancy(await readStatus(directory, clients, volumes.opened(), this.cache));
   }
 
-  async statusPage(options: StatusPageOptions): Promise<StatusPage> {
+  async redundancy(): Promise<RedundancyReport> {
+    const { cluster } = this.#options.directory;
+    return this.#redundancy.report(
+      await readStatuses(this.#options, { ...cluster, nodes: presentNodes(cluster) }),
+    );
+  }
+
+  async #withRedundancy<T extends ComputeNodeStatus>(report: T): Promise<T & WithRedundancy> {
+    const responses = report.nodes.flatMap(({ nodeId, status }) =>
+      status !== null && [report.clusterId, ''].includes(status.clusterId) ? [[nodeId, status] as const] : [],
+    );
+    return { ...report, redundancy: await this.#redundancy.report(new Map(responses)) };
+  }
+
+  async statusPage(options: StatusPageOptions): Promise<StatusPage & WithRedundancy> {
     const { clock } = this.#options;
     // The page waits for the same storage nodes, so their times arrive meanwhile.
     void clock.measure();
@@ -69,7 +105,7 @@ export class Monitor {
     const computeNodes = page.computeNodes.map((node, i) =>
       i === 0 ? { ...node, clocks: clock.offsets } : node,
     );
-    return { ...page, computeNodes };
+    return this.#withRedundancy({ ...page, computeNodes });
   }
 
   /** Returns the volume's live status from memory. With `own`, it does not query the primary. */
@@ -78,6 +114,7 @@ export class Monitor {
     const local = ownLiveStatus(name, {
       computeId: self.computeId,
       cluster: directory.cluster,
+      metadataNodes: directory.metadata.members,
       isConnected: (node) => links.isConnected(node),
       held: volumes.stateOf(name).volume?.log ?? null,
       replicaLog: replicas.logs().find((log) => log.name === name) ?? null,

@@ -30,6 +30,7 @@ import {
 import {
   type ComputeNodeStatus,
   queryStorageNode,
+  queryStorageNodes,
   STATUS_TIMEOUT_MS,
   type StorageNodeStatus,
   volumeStatus,
@@ -80,22 +81,25 @@ export async function readStatusPage(
 ): Promise<StatusPage> {
   const { directory, clients, volumes, timers } = sources;
   const { request, isAttention, backupsOf } = options;
-  const asking = Promise.all(
-    directory.cluster.nodes.map((node) =>
-      queryStorageNode(clients, node, (client) =>
-        client.call(
-          'status',
-          { clusterId: '', onlyTotals: true, maxSegments: isAttention ? SEGMENTS_PER_STATUS : 0 },
-          { timeoutMs: STATUS_TIMEOUT_MS * sources.deadlines.factor },
-        ),
+  const asking = queryStorageNodes(directory.cluster, (node) =>
+    queryStorageNode(clients, node, (client) =>
+      client.call(
+        'status',
+        { clusterId: '', onlyTotals: true, maxSegments: isAttention ? SEGMENTS_PER_STATUS : 0 },
+        { timeoutMs: STATUS_TIMEOUT_MS * sources.deadlines.factor },
       ),
     ),
+  );
+  const hasQuorum = asking.then(
+    (all) =>
+      all.filter(({ nodeId, reachable }) => reachable && directory.metadata.members.includes(nodeId))
+        .length >= WRITE_QUORUM,
   );
   const [nodes, topology, described, named] = await Promise.all([
     asking,
     sources.topology(isAttention ? { hasConcerns: true } : { page: request }),
-    isAttention ? unlessOutage(options.describeAll(), asking, timers) : null,
-    isAttention ? null : unlessOutage(directory.list(), asking, timers),
+    isAttention ? unlessOutage(options.describeAll(), hasQuorum, timers) : null,
+    isAttention ? null : unlessOutage(directory.list(), hasQuorum, timers),
   ]);
   const listed: readonly CatalogEntry[] | null = described ?? named;
   const all = (listed ?? volumes.opened().map(({ name, log }) => ({ name, volume: log.volume }))).filter(
@@ -131,10 +135,10 @@ export async function readStatusPage(
   };
 }
 
-/** Returns null if the listing fails or is late, and as soon as too few storage nodes respond for it to succeed. */
+/** Returns null if the listing fails or is late, and as soon as too few metadata nodes respond for it to succeed. */
 function unlessOutage<T>(
   listing: Promise<T>,
-  nodes: Promise<readonly StorageNodeStatus[]>,
+  hasQuorum: Promise<boolean>,
   timers: Timers,
 ): Promise<T | null> {
   return new Promise((resolve, reject) => {
@@ -142,8 +146,8 @@ function unlessOutage<T>(
     void listing
       .then(resolve, (error: unknown) => (isTidemarkError(error) ? resolve(null) : reject(error)))
       .finally(() => timer.cancel());
-    void nodes.then((all) => {
-      if (all.filter(({ reachable }) => reachable).length < WRITE_QUORUM) resolve(null);
+    void hasQuorum.then((isPossible) => {
+      if (!isPossible) resolve(null);
     });
   });
 }

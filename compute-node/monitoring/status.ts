@@ -4,6 +4,7 @@ import { TidemarkError } from '../../src/base/errors.ts';
 import type { NodeId } from '../../src/log/lsn.ts';
 import type { StatusReply } from '../../src/messages/status.ts';
 import type { StorageNodeClient } from '../../src/messages/transport.ts';
+import { isGone, isLost, isVacated, type NodeLists } from '../../src/register/node-states.ts';
 import type { ClusterNode } from '../../src/register/values.ts';
 import type { VolumeDirectory } from '../cluster/io/directory.ts';
 import type { StorageNodeClients } from '../cluster/io/registers.ts';
@@ -37,6 +38,9 @@ export interface StorageNodeStatus {
   /** Set while the node is loading its store and cannot serve other requests yet. */
   readonly starting: StartProgress | null;
   readonly status: StatusReply | null;
+  /** See NodeSummary. A node that has both marks is not asked. */
+  readonly lost?: true;
+  readonly vacated?: true;
 }
 
 export const STATUS_TIMEOUT_MS = 1_500;
@@ -49,13 +53,11 @@ export async function readStatus(
   cache: StaleCache,
 ): Promise<ComputeNodeStatus> {
   const opened = new Map(openVolumes.map((volume) => [volume.name, volume]));
-  const { clusterId, nodes: members } = directory.cluster;
+  const { clusterId } = directory.cluster;
   const [nodes, listed] = await Promise.all([
-    Promise.all(
-      members.map((node) =>
-        cache.get(`storage ${node.nodeId}`, () =>
-          queryStorageNode(clients, node, (client) => statusWithAllSegments(client, '', STATUS_TIMEOUT_MS)),
-        ),
+    queryStorageNodes(directory.cluster, (node) =>
+      cache.get(`storage ${node.nodeId}`, () =>
+        queryStorageNode(clients, node, (client) => statusWithAllSegments(client, '', STATUS_TIMEOUT_MS)),
       ),
     ),
     cache.get('volumes', () => directory.list().catch(() => null)),
@@ -80,6 +82,28 @@ export function volumeStatus(
     status: opened?.log.status() ?? null,
     engine: opened?.engine.status() ?? null,
   };
+}
+
+/** Calls `query` for each node that is not gone, and adds the nodes' states. */
+export function queryStorageNodes(
+  cluster: NodeLists,
+  query: (node: ClusterNode) => Promise<StorageNodeStatus>,
+): Promise<readonly StorageNodeStatus[]> {
+  const unasked = {
+    reachable: false,
+    error: 'it is lost, and its copies have been replaced',
+    starting: null,
+    status: null,
+  };
+  return Promise.all(
+    cluster.nodes.map(
+      async (node): Promise<StorageNodeStatus> => ({
+        ...(isGone(cluster, node.nodeId) ? { ...node, ...unasked } : await query(node)),
+        ...(isLost(cluster, node.nodeId) && { lost: true }),
+        ...(isVacated(cluster, node.nodeId) && { vacated: true }),
+      }),
+    ),
+  );
 }
 
 export async function queryStorageNode(

@@ -1,5 +1,5 @@
 /**
- * How many of the six storage nodes that keep the cluster's registers respond. No volume can be opened
+ * How many of the six storage nodes that keep the cluster's metadata respond. No volume can be opened
  * without their quorum. Heartbeats cover only open volumes, so an idle compute node would otherwise not
  * notice an outage.
  */
@@ -18,6 +18,8 @@ export class StorageProbe {
   readonly partitions: PartitionWatch;
   /** Consecutive failures, by node. */
   readonly #failures = new Map<NodeId, number>();
+  /** The nodes that respond, but do not vote before they have copied the metadata. */
+  readonly #copying = new Set<NodeId>();
   readonly #members: RegisterMembers;
   readonly #timer: Timer;
 
@@ -28,8 +30,13 @@ export class StorageProbe {
     const probe = async (node: NodeId): Promise<void> => {
       const reply = await partitions.exchange(node);
       this.#failures.set(node, reply?.refusal === null ? 0 : (this.#failures.get(node) ?? 0) + 1);
+      if (reply?.isCopyingMetadata) this.#copying.add(node);
+      else this.#copying.delete(node);
     };
     this.#timer = timers.every(PROBE_INTERVAL_MS, () => {
+      // A node that has lost its seat is no longer asked, so nothing else would clear its mark.
+      for (const node of partitions.hungDisks)
+        if (!this.#nodes.includes(node)) partitions.hungDisks.delete(node);
       for (const node of this.#nodes) void probe(node);
     });
   }
@@ -43,7 +50,8 @@ export class StorageProbe {
   }
 
   get hasWriteQuorum(): boolean {
-    return this.reachable - this.#nodes.filter((node) => this.hungDisks.has(node)).length >= WRITE_QUORUM;
+    const idle = this.#nodes.filter((node) => this.hungDisks.has(node) || this.#copying.has(node));
+    return this.reachable - idle.length >= WRITE_QUORUM;
   }
 
   /** Why a load balancer should avoid this compute node, or null. With a read quorum, it stays unless another can do more. */

@@ -33,7 +33,7 @@ export interface Survey extends ClusterFacts {
   readonly cluster: ClusterValue;
   /** The volumes whose facts are only the newest that some node has accepted, and may never be committed. */
   readonly unproven: readonly string[];
-  /** The segments that are being copied, by `NODE/VOLUME/PG`. */
+  /** The segments that are being copied or are quarantined, by `NODE/VOLUME/PG`. */
   readonly hydrating: ReadonlyMap<string, SegmentStatus>;
   /** Gives access to the membership of a volume by its label. */
   readonly visit: (label: string) => MembersVisit;
@@ -161,7 +161,7 @@ async function readSegments(
   const note = (node: NodeId, segment: SegmentStatus): void => {
     const key = `${segment.volume}/${segment.pg}` as const;
     sizes.set(key, Math.max(sizes.get(key) ?? 0, segment.storedBytes + segment.pageBytes));
-    if (!segment.hydrated) hydrating.set(`${node}/${key}`, segment);
+    if (!segment.hydrated || segment.quarantined) hydrating.set(`${node}/${key}`, segment);
   };
   await Promise.all(
     nodes.map((node) =>

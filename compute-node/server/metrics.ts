@@ -1,6 +1,7 @@
-/** The compute node's Prometheus metrics, all read from memory. */
+/** The compute node's Prometheus metrics. All but the report of the redundancy are read from memory. */
 import { requestBugCount } from '../../src/adapters/request-bugs.ts';
 import { counter, gauge, histogram, prometheusText, type Sample } from '../../src/base/prometheus.ts';
+import type { RedundancyReport, VolumeRedundancy } from '../../src/quorum/redundancy.ts';
 import type { VolumeBackup } from '../features/backup/upload/volume-backup.ts';
 import { nameOfIncarnation } from '../cluster/incarnation.ts';
 import type { CacheFilesStatus } from '../engine/cache/cache-files.ts';
@@ -15,6 +16,7 @@ export function metricsText(
   sessions: { readonly streams: number; readonly webSockets: number },
   tls: Tls | null,
   probe: StorageProbe | null,
+  redundancy: RedundancyReport | null = null,
 ): string {
   const { series } = node.monitor;
   const { primaries: volumes, readings } = series.read();
@@ -53,6 +55,10 @@ export function metricsText(
         return [{ volume: name, region, other_region: other }, pick({ ...status, ...secondary })];
       }),
     );
+  const ofCopies = (pick: (volumes: VolumeRedundancy) => number | null): readonly Sample[] => {
+    const value = redundancy?.volumes == null ? null : pick(redundancy.volumes);
+    return value === null ? [] : [[{}, value]];
+  };
   const pool = node.sqlThreads;
   const files = node.cacheFiles?.status;
   const ofFiles = (field: keyof CacheFilesStatus): readonly Sample[] =>
@@ -78,18 +84,63 @@ export function metricsText(
     ),
     gauge(
       'cluster_nodes_reachable',
-      'Number of reachable storage nodes among the six that store the cluster registers.',
+      'Number of reachable storage nodes among the six metadata nodes.',
       probe === null ? [] : [[{}, probe.reachable]],
     ),
     gauge(
       'cluster_disks_hung',
-      'Number of storage nodes that report a hung disk, among the six that store the cluster registers.',
+      'Number of storage nodes that report a hung disk, among the six metadata nodes.',
       probe === null ? [] : [[{}, probe.hungDisks.size]],
     ),
     gauge(
       'cluster_write_quorum',
-      '0 while fewer than four of the six storage nodes with the cluster registers respond and have a working disk, so no volume can be opened.',
+      '0 while fewer than four of the six metadata nodes respond, vote and have a working disk, so no volume can be opened.',
       probe === null ? [] : [[{}, probe.hasWriteQuorum ? 1 : 0]],
+    ),
+    gauge(
+      'redundancy_complete',
+      '1 while everything has six copies; 0 if a copy is missing, or if that is unknown.',
+      redundancy === null ? [] : [[{}, redundancy.state === 'complete' ? 1 : 0]],
+    ),
+    gauge(
+      'metadata_copies',
+      'Copies of the metadata of the cluster that vote.',
+      redundancy === null ? [] : [[{}, redundancy.metadataCopies]],
+    ),
+    gauge(
+      'degraded_groups',
+      'Protection groups with fewer than six copies, including those of closed volumes; absent while unknown.',
+      ofCopies(({ degradedGroups }) => degradedGroups),
+    ),
+    gauge(
+      'fewest_copies',
+      'Fewest copies of any protection group, or of the registers of any volume; absent while unknown.',
+      ofCopies(({ fewestCopies }) => fewestCopies),
+    ),
+    gauge(
+      'failed_storage_node',
+      '1 for each storage node that is silent, lost or hung, and not vacated. The label repair is started, waiting, or the reason why none starts.',
+      (redundancy?.failedNodes ?? []).map(({ nodeId, az, repair }) => [{ node: nodeId, az, repair }, 1]),
+    ),
+    gauge(
+      'repair_blocked',
+      '1 for each failed storage node with copies that cannot be replaced, by cause: no-spare, no-space or no-quorum.',
+      (redundancy?.volumes?.obstacles ?? []).map(({ nodeId, az, cause }) => [{ node: nodeId, az, cause }, 1]),
+    ),
+    gauge(
+      'copy_moves',
+      'Moves of copies between storage nodes that are planned or in progress, by reason: repair, drain or balance.',
+      Object.entries(redundancy?.volumes?.moveCounts ?? {}).map(([reason, count]) => [{ reason }, count]),
+    ),
+    gauge(
+      'copy_moves_remaining_bytes',
+      'Bytes that those moves still have to copy.',
+      ofCopies(({ bytesLeft }) => bytesLeft),
+    ),
+    gauge(
+      'copy_moves_remaining_seconds',
+      'Estimated time until those moves are done; absent until they have advanced.',
+      ofCopies(({ timeLeftMs }) => seconds(timeLeftMs)),
     ),
     gauge(
       'clock_offset_seconds',

@@ -208,7 +208,7 @@ export class RequestRouter {
       case 'metrics': {
         this.#context.origins.checkVolumeRequest(request);
         requireCluster(await this.#callerOf(request, response), ROUTES['GET /metrics'].cluster);
-        replyText(response, 200, this.#options.metrics());
+        replyText(response, 200, await this.#options.metrics());
         break;
       }
     }

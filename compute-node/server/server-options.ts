@@ -56,7 +56,7 @@ export interface HttpServerOptions {
   /** Without it, other regions cannot forward SQL. */
   readonly globalDatabases?: () => GlobalDatabases;
   /** Returns the metrics in Prometheus's text format. */
-  readonly metrics: () => string;
+  readonly metrics: () => string | Promise<string>;
   readonly ready: () => { readonly ready: boolean; readonly reason: string | null };
   /** Returns a fault that the operator should correct, although the node can serve. */
   readonly warning?: () => string | undefined;

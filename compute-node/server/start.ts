@@ -225,8 +225,17 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
         : peerServer.accept(node.linkAcceptor, request, socket, head),
     boundTokens: () => opened().tokens,
     globalDatabases: () => opened().global,
-    metrics: () =>
-      metricsText(opened(), { streams: sessions.count, webSockets: server.webSockets }, tls, probe),
+    metrics: async () => {
+      const { monitor } = opened();
+      const redundancy = await monitor.cache.get('redundancy', () => monitor.redundancy());
+      return metricsText(
+        opened(),
+        { streams: sessions.count, webSockets: server.webSockets },
+        tls,
+        probe,
+        redundancy,
+      );
+    },
     ready: () => {
       const reason = isReady ? (probe?.outage ?? null) : waitsFor;
       return { ready: reason === null, reason };

@@ -51,6 +51,7 @@ export function ActionDialogs() {
     case 'scrub':
     case 'drain':
     case 'replace':
+    case 'remove-node':
       return <NodeDialog question={wanted} onClose={closeAction} />;
     case 'changes':
       return (

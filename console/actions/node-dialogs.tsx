@@ -18,6 +18,7 @@ export function NodeDialog({ question, onClose }: NodeDialogProps) {
   if (question.kind === 'add-node') return <AddNode onClose={onClose} />;
   if (question.kind === 'scrub') return <Scrub onClose={onClose} />;
   if (question.kind === 'drain') return <DrainNode nodeId={question.nodeId} onClose={onClose} />;
+  if (question.kind === 'remove-node') return <RemoveNode nodeId={question.nodeId} onClose={onClose} />;
   return <ReplaceNode nodeId={question.nodeId} onClose={onClose} />;
 }
 
@@ -54,7 +55,8 @@ function AddNode({ onClose }: { readonly onClose: () => void }) {
       }}
     >
       <p class="soft">
-        Start the node first, with the same settings as the others. New segments can then be placed on it.
+        Start the node first, with the same settings as the others. It then receives new segments, and takes
+        over from lost or much fuller nodes of its zone.
       </p>
       <label class="labelled">
         Node, zone and address
@@ -81,8 +83,29 @@ function DrainNode({ nodeId, onClose }: { readonly nodeId: string; readonly onCl
       act={async () => drain(nodeId)}
     >
       <p>
-        The segments of <b>{nodeId}</b> move to other nodes in its zone, while reads and writes continue. No
-        new segments are placed on it. You can cancel the drain at any time.
+        The segments and metadata of <b>{nodeId}</b> move to other nodes in its zone, while reads and writes
+        continue. No new segments are placed on it. You can cancel the drain at any time.
+      </p>
+    </ActionDialog>
+  );
+}
+
+function RemoveNode({ nodeId, onClose }: { readonly nodeId: string; readonly onClose: () => void }) {
+  return (
+    <ActionDialog
+      title={`Remove ${nodeId}`}
+      verb="Remove"
+      command={`tidemark node remove ${nodeId}`}
+      onClose={onClose}
+      act={async () => {
+        await admin.removeNode(nodeId);
+        reloadData();
+        notify(`Removed ${nodeId} from the cluster`);
+      }}
+    >
+      <p>
+        Nothing is left on <b>{nodeId}</b>, so it can leave the list of storage nodes. Stop it afterwards if
+        it still runs.
       </p>
     </ActionDialog>
   );
@@ -98,7 +121,9 @@ function ReplaceNode({ nodeId, onClose }: ReplaceNodeProps) {
   const nodes = listed.value ?? [];
   const az = nodes.find((node) => node.nodeId === nodeId)?.az;
   const takers = nodes
-    .filter((node) => node.az === az && node.nodeId !== nodeId && node.reachable && !node.draining)
+    .filter(
+      (node) => node.az === az && node.nodeId !== nodeId && node.reachable && !node.draining && !node.lost,
+    )
     .sort((a, b) => (a.segments ?? 0) - (b.segments ?? 0));
   const [chosen, setBy] = useState<string | null>(null);
   const by = chosen ?? takers[0]?.nodeId ?? '';
@@ -112,7 +137,8 @@ function ReplaceNode({ nodeId, onClose }: ReplaceNodeProps) {
       act={async () => replace(nodeId, by)}
     >
       <p class="soft">
-        Another node in the same zone takes over all segments of {nodeId}, even if that node does not respond.
+        Another node in the same zone takes over all segments and metadata of {nodeId}, even if that node does
+        not respond.
       </p>
       {listed.error !== null && <ErrorNotice error={listed.error} again={listed.again} />}
       {listed.value === null ? null : takers.length === 0 ? (

@@ -92,6 +92,7 @@ export const admin = {
     call('GET /-/topology', { query: { pattern } }, SOON_MS) as Promise<Topology>,
   statements: async () => (await call('GET /-/statements', {}, SOON_MS)).statements,
   nodes: async () => (await call('GET /-/nodes')).nodes,
+  redundancy: () => call('GET /-/redundancy', {}, SOON_MS),
   operations: async () => (await call('GET /-/operations', {}, SOON_MS)).operations,
 
   createVolume: (name: string) => call('POST /-/volumes', { body: { name } }),
@@ -148,6 +149,7 @@ export const admin = {
   failOver: (volume: string, to: string) =>
     call('POST /-/volumes/NAME/failover', { names: [volume], body: { to } }),
   addNode: (node: string) => call('POST /-/nodes', { body: { node } }),
+  removeNode: (node: string) => call('DELETE /-/nodes/NAME', { names: [node] }),
   drain: (node: string, cancel = false) =>
     lines('POST /-/nodes/NAME/drain', { names: [node], body: cancel ? { cancel } : {} }),
   replace: (node: string, by: string) => lines('POST /-/nodes/NAME/replace', { names: [node], body: { by } }),

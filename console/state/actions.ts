@@ -4,7 +4,7 @@ import { Store } from './store.ts';
 export type NodeQuestion =
   | { readonly kind: 'add-node' }
   | { readonly kind: 'scrub' }
-  | { readonly kind: 'drain' | 'replace'; readonly nodeId: string };
+  | { readonly kind: 'drain' | 'replace' | 'remove-node'; readonly nodeId: string };
 
 export type Action =
   | { readonly kind: 'create' }

@@ -73,12 +73,14 @@ function healthOfNodes(nodes: readonly LiveStatusNode[]): Health {
 
 function healthOfMany(nodes: readonly LiveStatusNode[], up: readonly LiveStatusNode[]): Health {
   const isWhole = up.length === nodes.length;
+  const areMarked = nodes.some(({ isMetadataNode }) => isMetadataNode);
+  const hasQuorum = up.filter(({ isMetadataNode }) => isMetadataNode || !areMarked).length >= WRITE_QUORUM;
   return {
-    kind: isWhole ? 'good' : up.length >= WRITE_QUORUM ? 'worn' : 'stopped',
+    kind: isWhole ? 'good' : hasQuorum ? 'worn' : 'stopped',
     text: isWhole
       ? `Safe on all ${nodes.length} nodes; can survive a zone failure`
       : `${up.length} of ${nodes.length} nodes are reachable`,
-    hasQuorum: up.length >= WRITE_QUORUM,
+    hasQuorum,
   };
 }
 

@@ -49,7 +49,23 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: 'Storage node {{ $labels.node }} in {{ $labels.az }} has been unreachable for 10 minutes'
-          description: 'Restart it, or replace it with `tidemark node replace`.'
+          description: 'Restart it. `tidemark status` shows whether its copies are being replaced: see docs/operation/repair.md.'
+
+      - alert: TidemarkRepairBlocked
+        expr: max by (node, az, cause) (tidemark_repair_blocked) and on (node) tidemark_failed_storage_node{repair="started"}
+        for: 2m
+        labels: { severity: page }
+        annotations:
+          summary: 'The copies on the lost storage node {{ $labels.node }} cannot be replaced ({{ $labels.cause }})'
+          description: '`tidemark status` shows what is at risk, and the commands that add a node to {{ $labels.az }}. See docs/operation/repair.md.'
+
+      - alert: TidemarkCopiesMissing
+        expr: max(tidemark_redundancy_complete) == 0
+        for: 30m
+        labels: { severity: ticket }
+        annotations:
+          summary: 'Some data has had fewer than six copies for 30 minutes, or the copies cannot be counted'
+          description: '`tidemark status` shows the groups, and the progress of their repair or why none has started. See docs/operation/repair.md.'
 
       - alert: TidemarkPeerUnreachable
         expr: tidemark_peer_reachable == 0
@@ -65,7 +81,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: '{{ $labels.instance }} does not respond to Prometheus'
-          description: 'It has stopped, is unreachable, or requires a token.'
+          description: 'It has stopped, is unreachable, or requires a token. If it is a storage node that was removed, delete its target.'
 
       - alert: TidemarkRequestExceptions
         expr: increase(tidemark_request_exceptions_total[1h]) > 0

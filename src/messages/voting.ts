@@ -22,5 +22,6 @@ export function whyNotVoting(status: StatusReply): string | null {
     return runsTwiceText(status) ?? 'too few of its peers have responded';
   const { segments, notVoting } = totalsOf(status);
   if (notVoting > 0) return `it is copying ${notVoting} of its ${segments} segments`;
+  if (status.isCopyingMetadata === true) return "it is copying the cluster's metadata";
   return status.isRepairing === true ? 'it is copying its registers' : null;
 }

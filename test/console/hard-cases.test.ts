@@ -137,15 +137,18 @@ describe.skipIf(isSkipped)('the console in hard cases', () => {
   it('reports the loss of a zone and keeps working, and still reads without a quorum', async () => {
     const page = await open('#/main/cluster');
     await page.getByText('Safe on 6 of 6 nodes; can survive a zone failure').waitFor();
+    await page.getByText('Everything has six copies.').waitFor();
     const frozen = ['az1-a', 'az1-b'];
     for (const node of frozen) cluster.signal(node, 'SIGSTOP');
     try {
       await page.getByText('Safe on 4 of 6 nodes; one more failure would block writes').waitFor();
       await page.getByText('unreachable', { exact: true }).first().waitFor();
       await page.locator('.node.gone .node-error').first().waitFor();
+      await page.getByText('az1-a does not respond. No repair starts while all of az1 is down.').waitFor();
       cluster.signal('az2-a', 'SIGSTOP');
       frozen.push('az2-a');
       await page.getByText('Only 3 of 6 nodes are reachable: reads continue, writes wait').waitFor();
+      await page.getByText('The number of copies is unknown').waitFor();
       await page.getByRole('link', { name: 'Data' }).click();
       await page.getByRole('grid').getByText('Lisbon').waitFor();
       await page.getByText('Editing, history and comparisons are disabled').waitFor();

@@ -60,6 +60,14 @@ describe.skipIf(!hasPrometheus())('Prometheus (skipped where promtool is not ins
     }
   });
 
+  it('raises the alerts about repairs only when they are due', async () => {
+    await promisify(execFile)('promtool', [
+      'test',
+      'rules',
+      join(import.meta.dirname, '../support/repair-alerts.yml'),
+    ]);
+  });
+
   it('scrapes both, and its rules find what is wrong', async () => {
     const directory = join(cluster.directory, 'prometheus');
     await cp(RULES, directory, { recursive: true });
@@ -95,11 +103,15 @@ describe.skipIf(!hasPrometheus())('Prometheus (skipped where promtool is not ins
       await expect.poll(figure('sum(tidemark_statement_failures_total)')).toBe('1');
       expect(await figure('tidemark_storage_up{node="az1-a"}')()).toBe('1');
       expect(Number(await figure('sum(tidemark_statement_seconds_count)')())).toBeGreaterThanOrEqual(4);
+      await expect.poll(figure('tidemark_redundancy_complete')).toBe('1');
       const lost = ['az2-a', 'az3-a'] as const;
       await Promise.all(lost.map((name) => cluster.signal(name, 'SIGKILL')));
       const alerts = async (): Promise<readonly string[]> =>
         (await query('ALERTS{alertstate="firing"}')).map(({ metric }) => metric.alertname ?? '');
       await expect.poll(alerts).toContain('TidemarkNextFailureStopsWrites');
+      await expect.poll(alerts).toContain('TidemarkCopiesMissing');
+      await expect.poll(figure('tidemark_fewest_copies')).toBe('4');
+      await expect.poll(figure('count(tidemark_repair_blocked{cause="no-spare"})')).toBe('2');
       expect(await alerts()).not.toContain('TidemarkNoWrites');
     } finally {
       const gone = once(prometheus, 'exit');

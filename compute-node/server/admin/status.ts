@@ -4,6 +4,7 @@ import type { StartProgress } from '../../../src/adapters/grpc/starting-server.t
 import { nodeTimers } from '../../../src/adapters/timers.ts';
 import type { Timers } from '../../../src/env/env.ts';
 import type { StatusReply } from '../../../src/messages/status.ts';
+import type { RedundancyReport } from '../../../src/quorum/redundancy.ts';
 import type { BackupStatus } from '../../features/backup/status.ts';
 import { pause } from '../../cluster/io/pause.ts';
 import type { LevelReport } from '../../cluster/level-report.ts';
@@ -32,6 +33,11 @@ export const STATUS_ROUTES = {
       const request = readPageRequest(context.search, { orders, filters: ['attention'] });
       return request === null ? clusterReport(context) : clusterPage(context, request, isAttention);
     },
+  }),
+  'GET /-/redundancy': route({
+    what: 'returns the missing copies, and the progress of repairs',
+    need: { cluster: 'read' },
+    handle: ({ node }) => node.monitor.redundancy(),
   }),
   'GET /-/pulse': route({
     what: 'returns live status, including the durable LSN',
@@ -73,6 +79,9 @@ export interface NodeReport {
   /** The node's startup progress. A compute node of an older release omits this field. */
   readonly starting?: StartProgress | null;
   readonly status: StatusReply | null;
+  /** See NodeSummary. */
+  readonly lost?: true;
+  readonly vacated?: true;
 }
 
 export interface VolumeReport {
@@ -90,6 +99,8 @@ export interface ClusterReport extends Omit<Identity, 'tokenIssuer'>, PageFields
   /** The cluster's compatibility level. Releases without levels omit this field. */
   readonly level?: LevelReport;
   readonly nodes: readonly NodeReport[];
+  /** Releases up to 0.7.0 omit this field. */
+  readonly redundancy?: RedundancyReport;
   readonly volumes: readonly VolumeReport[];
   /** The history windows of the compute node's most recently used volumes, where they could be read. */
   readonly windows: Readonly<Record<string, HistoryWindow>>;

@@ -16,6 +16,7 @@ import { CLUSTER, useRights } from '../../state/rights.ts';
 import { useStore } from '../../state/store.ts';
 import { ComputeNodes } from './compute-nodes.tsx';
 import { Operations } from './operations.tsx';
+import { Redundancy } from './redundancy.tsx';
 import { COMMIT_RATE_MS, useCommitRate } from './commit-rate.ts';
 import '../../charts/charts.css';
 import './cluster.css';
@@ -36,7 +37,7 @@ export function ClusterScreen({ here }: { readonly here: Place }) {
   const liveStatus = beat?.volume === here.volume ? beat.liveStatus : null;
   const known = mergeNodes(nodes.value ?? [], liveStatus?.nodes ?? []);
   // The status is requested only to learn why a node does not respond.
-  const wantsErrors = seesCluster && !known.every(responds);
+  const wantsErrors = seesCluster && !known.every((node) => responds(node) || node.summary?.vacated);
   const status = useRepeated(
     useRequest(async () => (wantsErrors ? admin.status(here.volume) : null), [wantsErrors]),
     NODES_MS,
@@ -80,6 +81,7 @@ export function ClusterScreen({ here }: { readonly here: Place }) {
       </div>
       {seesCluster ? (
         <>
+          <Redundancy />
           <ComputeNodes volume={here.volume} />
           <Statements mayEnd={isAdmin} />
         </>
@@ -179,7 +181,7 @@ function stateText(
 ): string {
   if (isDiskHung({ liveStatus, summary })) return 'its disk is hung';
   if (summary?.runsTwice) return 'its id runs twice';
-  if (summary?.draining) return summary.segments === 0 ? 'drained' : 'draining';
+  if (summary?.draining) return summary.vacated || summary.segments === 0 ? 'drained' : 'draining';
   if (!isLagKnown) return 'reachable';
   if (liveStatus === null) return 'no segments of this volume';
   return liveStatus.lagRecords > 0
@@ -199,10 +201,17 @@ function NodeLine({ node: { nodeId, liveStatus, summary }, isLagKnown, error, on
   const isUp = responds({ liveStatus, summary });
   const lag = liveStatus?.lagRecords ?? 0;
   const isHung = isDiskHung({ liveStatus, summary });
-  const state = !isUp || isHung ? 'gone' : lag > 0 || summary?.runsTwice ? 'worn' : 'good';
-  const word = isUp || isHung ? stateText({ liveStatus, summary }, isLagKnown) : 'unreachable';
+  const state = summary?.vacated
+    ? ''
+    : !isUp || isHung
+      ? 'gone'
+      : lag > 0 || summary?.runsTwice
+        ? 'worn'
+        : 'good';
+  const reached = isUp || isHung ? stateText({ liveStatus, summary }, isLagKnown) : 'unreachable';
+  const word = `${summary?.lost ? 'lost' : reached}${summary?.vacated ? ', vacated' : ''}`;
   return (
-    <li class={`node ${isUp ? '' : 'gone'}`}>
+    <li class={`node ${isUp || summary?.vacated ? '' : 'gone'}`}>
       <div class="node-name">
         <b class={`state ${state}`}>{nodeId}</b>
         <span class="soft number">{word}</span>
@@ -234,6 +243,7 @@ function NodeLine({ node: { nodeId, liveStatus, summary }, isLagKnown, error, on
               <NodeChoices
                 nodeId={nodeId}
                 isDraining={summary?.draining ?? false}
+                isVacated={summary?.vacated ?? false}
                 onChoice={(question) => {
                   close();
                   if (question !== null) onQuestion(question);
@@ -243,7 +253,7 @@ function NodeLine({ node: { nodeId, liveStatus, summary }, isLagKnown, error, on
           </Popover>
         )}
       </div>
-      {!isUp && error !== null && <p class="node-error">{error}</p>}
+      {!isUp && !summary?.vacated && error !== null && <p class="node-error">{error}</p>}
     </li>
   );
 }
@@ -251,10 +261,11 @@ function NodeLine({ node: { nodeId, liveStatus, summary }, isLagKnown, error, on
 interface NodeChoicesProps {
   readonly nodeId: string;
   readonly isDraining: boolean;
+  readonly isVacated: boolean;
   readonly onChoice: (question: NodeQuestion | null) => void;
 }
 
-function NodeChoices({ nodeId, isDraining, onChoice }: NodeChoicesProps) {
+function NodeChoices({ nodeId, isDraining, isVacated, onChoice }: NodeChoicesProps) {
   return (
     <>
       {isDraining ? (
@@ -276,6 +287,11 @@ function NodeChoices({ nodeId, isDraining, onChoice }: NodeChoicesProps) {
       <button type="button" class="choice" onClick={() => onChoice({ kind: 'replace', nodeId })}>
         <span>Replace</span>
       </button>
+      {isVacated && (
+        <button type="button" class="choice" onClick={() => onChoice({ kind: 'remove-node', nodeId })}>
+          <span>Remove</span>
+        </button>
+      )}
     </>
   );
 }

@@ -15,3 +15,15 @@ it.each([
   }));
   expect(healthOf({ nodes, obstacle: null })).toMatchObject({ kind, text });
 });
+
+it('finds no quorum in spare nodes', () => {
+  const nodes = [...'abcdefghi'].map((nodeId, i) => ({
+    nodeId,
+    az: `az${i % 3}`,
+    connected: i >= 3,
+    isMetadataNode: i < 6,
+    lagRecords: 0,
+    ackLatencyMs: null,
+  }));
+  expect(healthOf({ nodes, obstacle: null })).toMatchObject({ kind: 'stopped', hasQuorum: false });
+});

@@ -3,6 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
+import { REPAIR_SETTINGS, repairVariables } from '../../../../cli/process/repair-settings.ts';
 import {
   byteCount,
   required,
@@ -65,5 +66,22 @@ describe('settings', () => {
 
   it('refuse a file that is not there', () => {
     expect(() => resolveSettings(SETTINGS, { config: join(folder, 'none') }, {})).toThrow(/ENOENT/);
+  });
+});
+
+describe('--repair-after', () => {
+  it.each([
+    ['5s', 5_000],
+    ['1h30m', 5_400_000],
+    ['never', null],
+  ])('reads %s, and passes it on to a compute node', (repairAfter, ms) => {
+    expect(resolveSettings(REPAIR_SETTINGS, { repairAfter }, {})).toEqual({ repairAfter: ms });
+    expect(resolveSettings(REPAIR_SETTINGS, {}, repairVariables(ms))).toEqual({ repairAfter: ms });
+  });
+
+  it.each(['0', '5', '-5s', 'off'])('refuses %s', (repairAfter) => {
+    expect(() => resolveSettings(REPAIR_SETTINGS, { repairAfter }, {})).toThrow(
+      `--repair-after: "${repairAfter}" is`,
+    );
   });
 });

@@ -57,7 +57,12 @@ async function statusOf(query: string, { isAttention = true, isDown = false } = 
     global: [{ name: 'v6', region: 'eu', state: 'disconnected' } as GlobalStatus],
   };
   const sources = {
-    directory: { cluster: { nodes }, list, level: { reportBy: () => ({}) } },
+    directory: {
+      cluster: { nodes },
+      metadata: { members: [...'abcdef'] },
+      list,
+      level: { reportBy: () => ({}) },
+    },
     clients: { get: () => ({ call }) },
     volumes: { opened: () => [{ name: 'v7', log: { volume: 'id7' } }], stateOf: () => ({ volume: null }) },
     topology: async () => ({ nodes: [elsewhere] }),
