@@ -5,7 +5,13 @@
 #   docker compose run --rm shell             open a SQL shell
 #   docker compose down                       stop it; the named volumes keep the data (add -v to delete them)
 #
-# Networks: each zone has its own network for its two storage nodes, and `backbone` connects the zones and the compute nodes. To cut
+# Spares: the profile `spares` has a third storage node in each zone, so that the cluster can replace a lost one by itself
+# (docs/operation/repair.md). Add each of them once:
+#
+#   docker compose --profile spares up -d --build --wait
+#   docker compose run --rm shell node add az1-c=az1@az1-c:7100                                repeat for az2-c and az3-c
+#
+# Networks: each zone has its own network for its storage nodes, and `backbone` connects the zones and the compute nodes. To cut
 # a zone off, as a failed link would, disconnect its nodes from the backbone:
 #
 #   docker network disconnect tidemark_backbone $(docker compose ps -q az1-a)                  repeat for az1-b
@@ -53,6 +59,15 @@ x-storage-environment: &storage-environment
   TIDEMARK_VALUE_FILES: ${TIDEMARK_VALUE_FILES:-}
   TIDEMARK_NODES: &nodes az1-a=az1@az1-a:7100,az1-b=az1@az1-b:7100,az2-a=az2@az2-a:7100,az2-b=az2@az2-b:7100,az3-a=az3@az3-a:7100,az3-b=az3@az3-b:7100
 
+x-spare-node: &spare-node
+  <<: *storage-node
+  profiles: ["spares"]
+
+# A node must be in its own list. The other processes learn of it when it is added.
+x-spare-environment: &spare-environment
+  <<: *storage-environment
+  TIDEMARK_NODES: az1-a=az1@az1-a:7100,az1-b=az1@az1-b:7100,az2-a=az2@az2-a:7100,az2-b=az2@az2-b:7100,az3-a=az3@az3-a:7100,az3-b=az3@az3-b:7100,az1-c=az1@az1-c:7100,az2-c=az2@az2-c:7100,az3-c=az3@az3-c:7100
+
 services:
   # Runs once before the other services. No other container sees the CA's key. The certificate lasts ten years, because only this service renews it.
   certs:
@@ -93,6 +108,22 @@ services:
     volumes: ["az3-b:/data", "certs:/certs:ro"]
     networks: [az3, backbone]
 
+  az1-c:
+    <<: *spare-node
+    environment: { <<: *spare-environment, TIDEMARK_NODE_ID: az1-c, TIDEMARK_AZ: az1 }
+    volumes: ["az1-c:/data", "certs:/certs:ro"]
+    networks: [az1, backbone]
+  az2-c:
+    <<: *spare-node
+    environment: { <<: *spare-environment, TIDEMARK_NODE_ID: az2-c, TIDEMARK_AZ: az2 }
+    volumes: ["az2-c:/data", "certs:/certs:ro"]
+    networks: [az2, backbone]
+  az3-c:
+    <<: *spare-node
+    environment: { <<: *spare-environment, TIDEMARK_NODE_ID: az3-c, TIDEMARK_AZ: az3 }
+    volumes: ["az3-c:/data", "certs:/certs:ro"]
+    networks: [az3, backbone]
+
   compute: &compute-node
     image: tidemark:${TIDEMARK_VERSION:-0.7.0}
     build: .
@@ -112,6 +143,7 @@ services:
       TIDEMARK_PAGE_CACHE_BYTES: ${TIDEMARK_PAGE_CACHE_BYTES:-}
       TIDEMARK_CACHE_MEMORY_BYTES: ${TIDEMARK_CACHE_MEMORY_BYTES:-}
       TIDEMARK_BALANCE: ${TIDEMARK_BALANCE:-}
+      TIDEMARK_REPAIR_AFTER: ${TIDEMARK_REPAIR_AFTER:-}
       # Large sorts, transactions and imports use this folder, which is a volume on the disk.
       TIDEMARK_TEMP_DIR: /scratch
       # The cache files share that volume. Each compute node has its own folder there, and finds it again after a restart.
@@ -159,6 +191,8 @@ services:
     command: ["sql", "https://compute:8080"]
     environment:
       TIDEMARK_AUTH_TOKEN: ${TIDEMARK_AUTH_TOKEN:-}
+      # For other commands: docker compose run --rm shell status
+      TIDEMARK_URL: https://compute:8080
       NODE_EXTRA_CA_CERTS: /certs/ca.crt
     volumes: ["certs:/certs:ro"]
     profiles: ["shell"]
@@ -177,6 +211,9 @@ volumes:
   az2-b:
   az3-a:
   az3-b:
+  az1-c:
+  az2-c:
+  az3-c:
 
 networks:
   az1:

@@ -15,7 +15,7 @@ import { MAIN } from './real-cluster.ts';
 
 const ROOT = resolve(import.meta.dirname, '../../..');
 /** A fenced block, with the line of text that introduces it. */
-const BLOCK = /^([^\n]*)\n\n```(\w+)\n(.*?)^```/gms;
+export const BLOCK = /^([^\n]*)\n\n```(\w+)\n(.*?)^```/gms;
 
 export async function followGuide(
   path: string,
@@ -67,7 +67,7 @@ export async function followGuide(
   expect(commands).toEqual(page.match(/^\$ .*/gm));
 }
 
-function withoutNpx(command: string): string {
+export function withoutNpx(command: string): string {
   return command.replace(/^npx tidemark/, `node "${MAIN}"`).replace(/^node/, `exec "${process.execPath}"`);
 }
 
@@ -84,7 +84,7 @@ function untilReady(cluster: ChildProcess): Promise<void> {
 }
 
 /** Replaces what differs between runs: times, LSNs, durations, sizes and the widths of columns. */
-function normalized(output: string): string {
+export function normalized(output: string): string {
   return output
     .replace(/\d{4}-\d\d-\d\dT[\d:.]+Z/g, 'TIME')
     .replace(/(lsn:|LSN )\d+/g, '$1N')
@@ -95,7 +95,7 @@ function normalized(output: string): string {
 }
 
 /** The output that the page shows, in which `…` stands for lines that it leaves out. */
-function patternOf(shown: string): RegExp {
+export function patternOf(shown: string): RegExp {
   const literal = normalized(shown).replace(/[.*+?^${}()|[\]\\]/g, '\\$&');
   return new RegExp(`^${literal.replaceAll('…', '.*')}$`, 's');
 }
