@@ -26,6 +26,7 @@ export const CONSOLE_SOURCES = [
   'src/access/volume-domain.ts',
   'src/base',
   'src/register/restrictions-text.ts',
+  'src/quorum',
 ];
 
 /** The packages that are needed to bundle the console. */
