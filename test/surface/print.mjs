@@ -208,6 +208,8 @@ const REQUESTS = [
   ['GET', '/-/tree'],
   ['GET', '/-/status'],
   ['GET', '/-/nodes'],
+  ['GET', '/-/redundancy'],
+  ['DELETE', '/-/nodes/no-such-node'],
   ['POST', '/-/nodes/az1-a/drain', { cancel: true }],
   ['POST', '/-/scrub', {}],
   ['GET', '/v3-protobuf'],
