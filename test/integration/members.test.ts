@@ -163,7 +163,7 @@ describe('the storage nodes of a cluster', () => {
     const drained = await node(own, 'drain', 'az2-b');
     expect(drained).toMatchObject({ code: 0 });
     expect(drained.stdout).toMatch(/\d+ segments moved off az2-b/);
-    expect(drained.stdout).toContain('start an empty storage node under the same id');
+    expect(drained.stdout).toContain('tidemark node remove az2-b');
     await load.stop();
     await checkRows(own.url(), load);
     const nodes = await listed(own, 'az2-b', 'az2-c', 'az2-d');
