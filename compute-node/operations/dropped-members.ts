@@ -77,7 +77,8 @@ export class DroppedMembers implements MembersAccess {
   /** Also does a writer's work: it completes the changes that are ready, and installs the manifest. */
   async read(): Promise<MembersReading> {
     const { registers } = this.#context.directory;
-    const { content } = await registers.readVolume('manifest', this.#record.volume, placeOf(this.#record));
+    const { volume } = this.#record;
+    const { content, place } = await registers.readVolume('manifest', volume, placeOf(this.#record));
     let manifest = decodeManifest(content.value as Uint8Array);
     const reports = await this.#reports(manifest);
     if (manifest.pgs.some((config) => isHydrated(config, reports)))
@@ -90,7 +91,7 @@ export class DroppedMembers implements MembersAccess {
     const changes = manifest.pgs.flatMap(({ pg, members, proposed }) =>
       proposed === null ? [] : [{ pg, from: members, to: proposed, phase: 'filling' as const }],
     );
-    return { pgs: manifest.pgs, changes, registers: placeOf(this.#record) };
+    return { pgs: manifest.pgs, changes, registers: place };
   }
 
   async propose(pg: PgIndex, members: readonly NodeId[]): Promise<void> {

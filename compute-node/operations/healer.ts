@@ -144,7 +144,7 @@ export class Healer {
     const isAbandoned = (): boolean => this.#isStopped || statesOf(directory.cluster) !== states;
     const goal = { kind: 'heal', mayBalance: this.#nowMs >= this.#balanceAtMs } as const;
     let [survey, plan] = [listed, planMoves(listed, goal)];
-    if (!this.#isOwnTurn(countMoves(plan))) {
+    if (!this.#isOwnTurn(plan)) {
       this.#surveyAtMs = Math.min(this.#surveyAtMs, this.#nowMs + TURN_CHECK_MS);
       return;
     }
@@ -165,9 +165,17 @@ export class Healer {
     if (plan.obstacles.length === 0 && !isChanging && situation === this.#situation) this.#hasWork = false;
   }
 
-  #isOwnTurn(moves: number): boolean {
+  /** After another healer has balanced, the disks look uneven until the end of its pause. */
+  #isOwnTurn(plan: Plan): boolean {
+    const moves = countMoves(plan);
+    const isBalancing = plan.waves
+      .flat()
+      .some(({ segments }) =>
+        segments.some(({ action, reason }) => action === 'begin' && reason === 'balance'),
+      );
+    const turnMs = isBalancing ? BALANCE_PAUSE_MS + TURN_MS : TURN_MS;
     if (moves !== this.#backlog.moves) this.#backlog = { moves, sinceMs: this.#nowMs };
-    return moves === 0 || this.#nowMs - this.#backlog.sinceMs >= this.#options.rank() * TURN_MS;
+    return moves === 0 || this.#nowMs - this.#backlog.sinceMs >= this.#options.rank() * turnMs;
   }
 
   /** Returns false if a move failed. One volume's failure does not hold up the others. */

@@ -68,6 +68,8 @@ export interface SegmentMove extends Move {
 export interface VolumeMoves {
   readonly label: string;
   readonly volume: VolumeId;
+  /** The labels of the volumes that a clone reads from. */
+  readonly ancestors?: readonly string[];
   /** At most one for each PG. */
   readonly segments: readonly SegmentMove[];
   readonly registers: Move | null;

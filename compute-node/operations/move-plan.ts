@@ -19,6 +19,7 @@ import {
   isKeptBy,
   type Move,
   type MoveReason,
+  type NodeFacts,
   type Obstacle,
   type Plan,
   type SegmentMove,
@@ -106,16 +107,19 @@ class Planner {
         return move === null ? [] : { ...move, action: 'begin', pg, bytes };
       });
     const registers = this.#move(volume.registers, 'registers', () => canOpen);
-    return { label: volume.label, volume: volume.volume, segments, registers };
+    return { ...this.#subjectOf(volume), segments, registers };
+  }
+
+  #subjectOf(facts: VolumeFacts): Pick<VolumeMoves, 'label' | 'volume' | 'ancestors'> {
+    const [, ...ancestors] = this.#room.lineOf(facts).map(({ label }) => label);
+    return { label: facts.label, volume: facts.volume, ...(ancestors.length > 0 && { ancestors }) };
   }
 
   /** Returns the move of the first member that must leave and can. */
   #move(members: readonly NodeId[], subject: Subject, hasQuorum: (from: NodeId) => boolean): Move | null {
     const piece = typeof subject === 'string' ? null : subject;
     for (const from of members.filter((member) => this.#mustLeave(member))) {
-      const taker = this.#goal.kind === 'empty' ? this.#goal.taker : undefined;
-      const named = taker === undefined || members.includes(taker) ? undefined : this.#room.node(taker);
-      const spares = named === undefined ? this.#room.spares(from, members) : [named];
+      const spares = this.#sparesFor(from, members, subject);
       const to = this.#room.best(spares, piece)?.nodeId;
       if (!hasQuorum(from)) this.#noteObstacle(from, 'no-quorum', subject);
       else if (to === undefined)
@@ -126,6 +130,14 @@ class Planner {
       }
     }
     return null;
+  }
+
+  /** A segment waits for a named taker that is down. A seat does not go to it, because its holder stops voting at once. */
+  #sparesFor(from: NodeId, members: readonly NodeId[], subject: Subject): readonly NodeFacts[] {
+    const taker = this.#goal.kind === 'empty' ? this.#goal.taker : undefined;
+    const named = taker === undefined || members.includes(taker) ? undefined : this.#room.node(taker);
+    if (named === undefined || named.isLost) return this.#room.spares(from, members);
+    return named.isUp || subject !== 'metadata' ? [named] : [];
   }
 
   #pendingMove(group: GroupFacts, proposed: readonly NodeId[]): SegmentMove | null {
@@ -159,8 +171,7 @@ class Planner {
     }
     return waves.map((wave) =>
       wave.map((one) => ({
-        label: one.label,
-        volume: one.volume,
+        ...this.#subjectOf(one),
         segments: moves.get(one) ?? [],
         registers: null,
       })),

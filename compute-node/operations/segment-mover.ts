@@ -75,6 +75,8 @@ const MAX_VOLUMES_AT_ONCE = 32;
 /** A cluster that takes longer than this for a takeover is busy, so fewer volumes are moved at once. */
 const SLOW_ACCESS_MS = 750;
 const SLOW_DOWN = 0.75;
+/** A clone that takes longer than this to move may be waiting for an ancestor. */
+const SLOW_CLONE_MS = 5_000;
 const POLL_PAUSE_MS = 100;
 /** Progress is reported at least this often, so that the client knows that the move is still running. */
 const REPORT_INTERVAL_MS = 1_000;
@@ -129,7 +131,7 @@ export async function readAtPrimary(
 
 async function* moveVolume(
   options: MoveOptions,
-  { label: volume, segments, registers }: VolumeMoves,
+  { label: volume, ancestors = [], segments, registers }: VolumeMoves,
   state: MoveState,
 ): AsyncGenerator<MoveProgress, void> {
   const { totals } = state;
@@ -141,10 +143,13 @@ async function* moveVolume(
     if ((await requestUnlessDropped(options, visit, (access) => access.read())) === 'dropped') return;
     const isBusy = clock.now().monotonicMs - startMs > SLOW_ACCESS_MS;
     state.atOnce = isBusy ? Math.max(1, state.atOnce * SLOW_DOWN) : Math.min(maxAtOnce, state.atOnce + 1);
+    const unvisited = [...ancestors];
     for (const move of segments) {
       for await (const step of moveSegment(options, visit, move)) {
         if (step.phase === 'done') totals.doneSegments += 1;
         yield { kind: 'moving', volume, pg: move.pg, ...step, ...totals };
+        if (clock.now().monotonicMs - startMs > SLOW_CLONE_MS)
+          for (const ancestor of unvisited.splice(0)) await openBriefly(options, ancestor);
       }
     }
     if (registers === null) return;
@@ -153,6 +158,21 @@ async function* moveVolume(
   } catch (error) {
     if (options.onFailure === undefined || !isTidemarkError(error)) throw error;
     options.onFailure(volume, error);
+  } finally {
+    await visit.end();
+  }
+}
+
+/**
+ * A closed volume whose last writer died may have a branch point that its segments do not know to be durable. They serve no
+ * copy of it for a clone until a takeover has told them.
+ */
+async function openBriefly(options: MoveOptions, label: string): Promise<void> {
+  const visit = options.visit(label);
+  try {
+    await visit.access();
+  } catch (error) {
+    if (!isTidemarkError(error)) throw error;
   } finally {
     await visit.end();
   }
