@@ -25,6 +25,9 @@ describe('the simulator', { timeout: SIM_TIMEOUT_MS }, () => {
 
   it('finds nothing wrong in 10 seeds of a name that is used again', () => sim('names', '--seeds', '10'));
 
+  it('heals itself in 2 seeds whose storage nodes die for good', () =>
+    sim('repair', '--seeds', '2', '--from', '5'));
+
   it('repeats the same events for the same seed in another process', () =>
     sim('determinism', '--seeds', '5', '--from', '7'));
 });

@@ -1,4 +1,4 @@
-/** A simulated cluster without random faults or clients, on which a fixed case of forgetting plays. */
+/** A simulated cluster without random faults or clients, on which a fixed case of forgetting or repair plays. */
 import assert from 'node:assert/strict';
 import type { NodeParts } from '../../../compute-node/assembly.ts';
 import type { NamedVolume } from '../../../compute-node/cluster/io/directory.ts';
@@ -38,6 +38,7 @@ type Six<T> = [T, T, T, T, T, T, ...T[]];
 export function staged(
   story: (stage: Stage) => Promise<void>,
   scenario: Partial<Scenario> = {},
+  beforeStart: (cluster: SimCluster) => void = () => {},
 ): () => Promise<void> {
   return () =>
     inMacrotask(() => {
@@ -46,6 +47,7 @@ export function staged(
         if (text.includes(ALARM)) alarmed.add(who);
       });
       const stage = new Stage(new SimCluster(world, { ...SCENARIO, ...scenario }), alarmed);
+      beforeStart(stage.cluster);
       let isDone = false;
       const play = async (): Promise<void> => {
         await stage.begin();

@@ -41,6 +41,8 @@ import { SETTING_MUTANTS } from './table/settings.ts';
 import { SPAN_MUTANTS } from './table/spans.ts';
 import { STANDING_LEASES } from './table/standing-leases.ts';
 import { STORAGE } from './table/storage.ts';
+import { METADATA_SEAT_MUTANTS } from './table/metadata-seats.ts';
+import { REPAIR_MUTANTS } from './table/repair.ts';
 import { REPLACEMENT_MUTANTS } from './table/replacements.ts';
 import { PEEK_MUTANTS } from './table/peeks.ts';
 import { TAKE_OVER_MUTANTS } from './table/take-over.ts';
@@ -65,6 +67,8 @@ export const MUTANTS: readonly Mutant[] = [
   ...ROW_MUTANTS,
   ...PEERS_MEMORY,
   ...MEMBERS,
+  ...METADATA_SEAT_MUTANTS,
+  ...REPAIR_MUTANTS,
   ...FORGETTING_MUTANTS,
   ...SLEEP_MUTANTS,
   ...QUIET_SEGMENTS,

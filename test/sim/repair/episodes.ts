@@ -22,7 +22,7 @@ export const EPISODES = {
 
   async 'death of the newcomer'(site: Site): Promise<void> {
     const [victim] = victims(site, 1) as [SimStorageNode];
-    const newcomer = await spareFor(site, victim);
+    const newcomer = await site.addSpare(victim.az);
     site.destroy(victim);
     await midRepair(site);
     site.destroy(newcomer);
@@ -33,7 +33,7 @@ export const EPISODES = {
   async return(site: Site): Promise<void> {
     const { chance, placements } = site;
     const [victim] = victims(site, 1) as [SimStorageNode];
-    await spareFor(site, victim);
+    await site.addSpare(victim.az);
     placements.shunned.add(victim.nodeId);
     for (let flaps = chance.pick([1, 1, 2]); flaps > 0; flaps -= 1) {
       site.destroy(victim);
@@ -114,7 +114,7 @@ export const EPISODES = {
     const { chance } = site;
     const [node] = victims(site, 1) as [SimStorageNode];
     const { nodeId } = node;
-    const taker = await spareFor(site, node);
+    const taker = await site.addSpare(node.az);
     site.placements.excused.add(nodeId);
     if (chance.chance(0.4)) site.destroy(node);
     const empty = (operations: NodeOperations): AsyncGenerator<OperationProgress> =>
@@ -197,8 +197,4 @@ function victims(site: Site, count: number): SimStorageNode[] {
 
 function inService({ living, placements }: Site): SimStorageNode[] {
   return living.filter(({ nodeId }) => !isOutOfService(placements.value, nodeId));
-}
-
-function spareFor(site: Site, { az }: SimStorageNode): Promise<SimStorageNode> {
-  return site.addSpare(az);
 }

@@ -16,7 +16,7 @@ import { drawScenario, judgeAll, settle } from '../run-seed.ts';
 import { type TraceLine, World } from '../world/world.ts';
 import { EPISODES, type EpisodeName, REPAIR_AFTER_MS } from './episodes.ts';
 import { Ledger } from './ledger.ts';
-import { Site } from './site.ts';
+import { Site, SLOW_UPKEEP } from './site.ts';
 
 export interface RepairBias {
   readonly episodes?: readonly EpisodeName[];
@@ -29,8 +29,6 @@ const SWEEP_EVERY_MS = 2_000;
 const MAX_SWEEPS = 20;
 /** A healer with work surveys the cluster more often than this. */
 const RESTING_MS = 11_000;
-/** A run is long, and the ordinary simulator's constant scrubbing would take much of its time. */
-const SLOW_UPKEEP = { scrubIntervalMs: 600_000, collectIntervalMs: 5_000 };
 const HAUNTING_MS = 5_000;
 /** Every sixth seed destroys all of the first six nodes. */
 const EXTINCTIONS: readonly (readonly EpisodeName[])[] = [

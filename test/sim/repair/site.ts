@@ -10,6 +10,8 @@ import { Placements } from './placements.ts';
 
 type Machine = SimStorageNode | SimComputeNode;
 
+/** A repair takes long, and the ordinary simulator's constant scrubbing would cost much of a run's time. */
+export const SLOW_UPKEEP = { scrubIntervalMs: 600_000, collectIntervalMs: 5_000 };
 const LOOK_EVERY_MS = 100;
 const RETRY_MS = 300;
 /** A healer may wait for the turns of two others, and then for a visit that fails after a minute. */

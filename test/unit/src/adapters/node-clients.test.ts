@@ -30,7 +30,7 @@ describe.each(['configured', 'learned'])('a %s address', (kind) => {
       expect([...nodes.clients.values()]).toMatchObject([{ address }]);
       expect([...open]).toEqual([address]);
     };
-    return { nodes, learn, expectInUse };
+    return { nodes, learn, expectInUse, open };
   }
 
   it.each<[string, Record<string, string>]>([
@@ -57,5 +57,19 @@ describe.each(['configured', 'learned'])('a %s address', (kind) => {
     await expectInUse('own');
     nodes.close();
     expect(vi.getTimerCount()).toBe(0);
+  });
+
+  it('is closed and no longer checked once its node is removed, until that is added again', async () => {
+    const { nodes, learn, expectInUse, open } = rig({ own: 'ours' });
+    const reported: string[] = [];
+    nodes.onRemoved((node) => reported.push(`${node} with ${open.size} open`));
+    learn('other');
+    const without = { clusterId: 'ours', nodes: [], removed: at('own') };
+    for (let i = 0; i < 2; i++) nodes.learn(without, { timers: nodeTimers, logger: silentLogger });
+    await vi.advanceTimersByTimeAsync(3_000);
+    expect(reported).toEqual(['az1-a with 1 open']);
+    expect([nodes.clients.size, open.size, vi.getTimerCount()]).toEqual([0, 0, 0]);
+    learn('own');
+    await expectInUse('own');
   });
 });

@@ -1,0 +1,7 @@
+import { describe, it } from 'vitest';
+import { MOVE_CASES } from './move-cases.ts';
+import { SEAT_CASES } from './seat-cases.ts';
+
+describe('a cluster that heals itself', { timeout: 300_000 }, () => {
+  for (const [title, run] of Object.entries({ ...SEAT_CASES, ...MOVE_CASES })) it(title, run);
+});
