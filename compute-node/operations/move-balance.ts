@@ -2,8 +2,8 @@
  * Plans the moves that relieve a disk which is much fuller than another in its zone.
  *
  * Invariants
- * 1. Moves begin at one gap between two disks, and end at a smaller one, which no move overshoots by more. So a segment
- *    never moves back, and a balanced cluster stays idle.
+ * 1. Moves begin at one gap between two disks, and end at a smaller one, which no move overshoots by more. So no segment
+ *    goes back and forth between two disks, and a balanced cluster stays idle.
  * 2. A node that was lost lately neither gives nor takes, so one that flaps causes no moves.
  * 3. Only a group with six copies moves.
  */
@@ -68,6 +68,7 @@ function takerOf(room: Room, source: NodeFacts, { pieces, bytes }: Family): Node
   const isRelief = (taker: NodeFacts): boolean => {
     const copiedBytes = room.bytesFor(taker.nodeId, pieces);
     return (
+      usedShare(source) - usedShare(taker) >= BEGIN_GAP &&
       room.fullness(source) - room.fullness(taker) > END_GAP &&
       room.fullness(taker, copiedBytes) - room.fullness(source, -bytes) <= END_GAP &&
       room.fits(taker, copiedBytes)
