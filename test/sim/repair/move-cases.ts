@@ -5,7 +5,9 @@ import { readManifest } from '../../../compute-node/cluster/io/volume-registers.
 import { moveRegisters } from '../../../compute-node/log/write/io/register-mover.ts';
 import { proveSurvey, surveyCluster } from '../../../compute-node/operations/cluster-survey.ts';
 import { DroppedMembers } from '../../../compute-node/operations/dropped-members.ts';
-import type { NodeId } from '../../../src/log/lsn.ts';
+import { Healer } from '../../../compute-node/operations/healer.ts';
+import { silentLogger } from '../../../src/adapters/logger.ts';
+import type { NodeId, PgIndex } from '../../../src/log/lsn.ts';
 import { isVacated } from '../../../src/register/node-states.ts';
 import { placeOf, type RegisterPlace } from '../../../src/register/place.ts';
 import type { NamedVolume } from '../../../src/register/values.ts';
@@ -14,6 +16,7 @@ import { REPAIR_AFTER_MS } from './episodes.ts';
 import { onSite, type Scene } from './stage.ts';
 
 const HEALING = { repairAfterMs: REPAIR_AFTER_MS };
+const PG = 0 as PgIndex;
 const FIRST_SIX = sixOf('a', 'b');
 
 export const MOVE_CASES: Readonly<Record<string, () => Promise<void>>> = {
@@ -93,7 +96,7 @@ export const MOVE_CASES: Readonly<Record<string, () => Promise<void>>> = {
     const { nodeId } = await add('az1');
     await markVacated(view, nodeId, true, await markDraining(view, nodeId, true));
     site.placements.excused.add(node('az1-a').nodeId);
-    await (await stage.parts.members('kept')).propose(0, replaced('az1-a', nodeId));
+    await (await stage.parts.members('kept')).propose(PG, replaced('az1-a', nodeId));
     await stage.eventually(() => assert(!isVacated(site.placements.value, nodeId), 'it is still vacated'));
   }, HEALING),
 
@@ -167,6 +170,20 @@ export const MOVE_CASES: Readonly<Record<string, () => Promise<void>>> = {
     { storageNodes: 9 },
   ),
 
+  'a dropped parent keeps its member until the newcomer is hydrated': onSite(async (scene) => {
+    const { stage, site, node, add } = scene;
+    const { volume } = await makeDroppedParent(scene);
+    const newcomer = await add('az1');
+    const reunite = site.separate([newcomer], stage.nodes);
+    site.placements.excused.add(node('az1-a').nodeId);
+    const members = await DroppedMembers.open(stage.parts.surveying, volume);
+    await members.propose(PG, replaced('az1-a', newcomer.nodeId));
+    await stage.pause(1_000);
+    assert.equal((await members.read()).changes.length, 1);
+    reunite();
+    await stage.eventually(async () => assert.equal((await members.read()).changes.length, 0));
+  }),
+
   'an added node relieves full ones, and no healer goes on before their disks show it': onSite(
     async ({ stage, site, nodes, add }) => {
       for (const name of ['one', 'two', 'three', 'four']) await stage.create(name);
@@ -174,7 +191,7 @@ export const MOVE_CASES: Readonly<Record<string, () => Promise<void>>> = {
       const { volumes } = await surveyCluster(stage.parts.surveying);
       const sizes = volumes.map(({ volume, groups }) => ({ volume, bytes: groups[0]?.bytes ?? 0 }));
       const bytesOn = ({ core }: SimStorageNode): number =>
-        sizes.reduce((sum, { volume, bytes }) => sum + (core?.segments.get(volume, 0) ? bytes : 0), 0);
+        sizes.reduce((sum, { volume, bytes }) => sum + (core?.segments.get(volume, PG) ? bytes : 0), 0);
       const full = nodes('az1-a', 'az1-b');
       const totalBytes = Math.round(bytesOn(full[0] as SimStorageNode) / 0.6);
       for (const one of full) {
@@ -185,12 +202,16 @@ export const MOVE_CASES: Readonly<Record<string, () => Promise<void>>> = {
       const added = stage.cluster.spares.find(({ az }) => az === 'az1') as SimStorageNode;
       added.space = () => ({ totalBytes, freeBytes: totalBytes - bytesOn(added) });
       await add('az1');
+      for (const [rank, compute] of stage.cluster.computes.entries()) {
+        const { surveying, timelines } = await compute.parts();
+        const sweep = (): Promise<void> => timelines.sweep();
+        new Healer({ ...surveying, ...HEALING, logger: silentLogger, sweep, rank: () => rank });
+      }
       await stage.eventually(() => assert.equal(site.placements.moves, 3));
       await stage.pause(30_000);
       assert.equal(site.placements.moves, 3);
       assert.equal(site.placements.whatLacksCopies(), null);
     },
-    HEALING,
   ),
 };
 

@@ -42,6 +42,7 @@ export class Scene {
   /** Adds a node, and waits until it could vote. */
   readonly add = async (az: string): Promise<SimStorageNode> => {
     const node = await this.site.addSpare(az);
+    await this.stage.directory.view.refresh();
     await this.site.until(() => (node.core?.isIntact ? null : `${node.nodeId} does not start`));
     return node;
   };

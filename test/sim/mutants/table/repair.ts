@@ -175,8 +175,7 @@ export const REPAIR_MUTANTS: readonly Mutant[] = [
   {
     name: 'dropped-parent-not-hydrated',
     rule: 'A member of a dropped parent leaves only after its replacement is hydrated.',
-    arena: 'repair',
-    hint: { episodes: ['death'] },
+    ...inCase(CASES, 'until the newcomer is hydrated'),
     edits: [
       { file: DROPPED, find: 'members.includes(node) || reports.get(node)?.some(isReady)', replace: 'true' },
     ],

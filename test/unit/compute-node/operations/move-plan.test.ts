@@ -224,6 +224,7 @@ describe('balancing', () => {
   it.each<[string, States, Volume[], string[]]>([
     ['evens out two disks', uneven, four, ['begin s a1>a3, begin t a1>a3']],
     ['ignores a small gap', { a1: used(400), a3: used(210) }, four, []],
+    ['gives only to a disk that is much emptier', { a1: used(400), a2: used(0), a3: used(250) }, four, []],
     ['ignores other zones', { a1: used(400), b3: used(0) }, four, []],
     ['does not turn the gap around', uneven, [volume('v', { bytes: 400 })], []],
     ['ignores a disk that something else fills', uneven, [volume('v', { bytes: 5 })], []],
@@ -256,7 +257,11 @@ describe('balancing', () => {
       const segments = Array.from({ length: 2 + random.below(14) }, () => {
         const first = random.pick(zone.slice(0, 2));
         const hosts = [first, random.pick(zone.slice(0, -1).filter((node) => node !== first))];
-        return { hosts, left: new Set<NodeId>(), bytes: 1 + random.below(random.pick([20, 60, 120])) };
+        return {
+          hosts,
+          left: hosts.map(() => new Set<NodeId>()),
+          bytes: 1 + random.below(random.pick([20, 60, 120])),
+        };
       });
       for (let round = 0; ; round += 1) {
         const bytesOn = (node: NodeId): number =>
@@ -273,9 +278,10 @@ describe('balancing', () => {
           segments: [move],
         } of planned) {
           const { hosts, left } = segments[Number(label)]!;
-          expect([...left, ...hosts], `seed ${seed}`).not.toContain(move!.to);
-          hosts[hosts.indexOf(move!.from)] = move!.to;
-          left.add(move!.from);
+          const at = hosts.indexOf(move!.from);
+          expect([...left[at]!, ...hosts], `seed ${seed}`).not.toContain(move!.to);
+          hosts[at] = move!.to;
+          left[at]!.add(move!.from);
           moves += 1;
         }
       }
