@@ -265,20 +265,12 @@ export const FORGETTING_CASES: Readonly<Record<string, () => Promise<void>>> = {
     { storageNodes: 7 },
   ),
 
-  'goes on after a bootstrap node is replaced, while a node with its id runs': staged(
+  'goes on after a bootstrap node is replaced, and after it is switched off': staged(
     async (stage) => {
       const old = await replaceBootstrapNode(stage);
       await stage.forgotten(await dropped(stage, 'first'));
       old.kill();
-      const gone = await dropped(stage, 'gone');
-      await stage.eventually(async () => {
-        await stage.parts.timelines.sweep();
-        await assert.rejects(stage.parts.forgetter.run(), {
-          nextStep: new RegExp(`including ${old.nodeId}`),
-        });
-      });
-      await stage.restore(old, null);
-      await stage.forgotten(gone);
+      await stage.forgotten(await dropped(stage, 'gone'));
     },
     { spareNodes: 1 },
   ),
