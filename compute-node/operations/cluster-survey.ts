@@ -13,7 +13,7 @@ import type { NamedVolume, VolumeDirectory } from '../cluster/io/directory.ts';
 import type { StorageNodeClients } from '../cluster/io/registers.ts';
 import { visitSegments } from '../cluster/io/status/visit-segments.ts';
 import { DroppedMembers, droppedParents } from './dropped-members.ts';
-import type { ClusterFacts, NodeFacts, VolumeFacts } from './move-facts.ts';
+import type { ClusterFacts, NodeFacts, VolumeCopies } from './move-facts.ts';
 import { type MembersVisit, readAtPrimary } from './segment-mover.ts';
 
 const STATUS_TIMEOUT_MS = 1_500;
@@ -29,7 +29,7 @@ export interface SurveyContext {
   readonly random: Random;
 }
 
-export interface Survey extends ClusterFacts {
+export interface ClusterSurvey extends ClusterFacts {
   readonly cluster: ClusterValue;
   /** The volumes whose facts are only the newest that some node has accepted, and may never be committed. */
   readonly unproven: readonly string[];
@@ -84,7 +84,7 @@ export function nodeFactsOf(
  * Lists the named volumes, and the dropped ones that clones still read. It opens none. Rejects with NO_QUORUM if
  * the metadata is unreadable.
  */
-export async function surveyCluster(context: SurveyContext): Promise<Survey> {
+export async function surveyCluster(context: SurveyContext): Promise<ClusterSurvey> {
   const { directory } = context;
   const cluster = await directory.view.refresh();
   const asked = cluster.nodes.filter(({ nodeId }) => !isLost(cluster, nodeId));
@@ -103,7 +103,7 @@ export async function surveyCluster(context: SurveyContext): Promise<Survey> {
     directory.listing.provenManifests(all.map(([, record]) => record)),
     readSegments(context, cluster.clusterId, [...statuses.keys()]),
   ]);
-  const volumes = all.map(([label, { volume, registerMembers }]): VolumeFacts => {
+  const volumes = all.map(([label, { volume, registerMembers }]): VolumeCopies => {
     const bytes = proven.get(volume);
     const manifest = bytes === undefined ? directory.listing.manifest(volume) : decodeManifest(bytes);
     const parent = manifest?.runs[0]?.parent?.volume ?? volume;
@@ -131,13 +131,13 @@ export async function surveyCluster(context: SurveyContext): Promise<Survey> {
 /** Asks the primaries of the unproven volumes among `labels`, and opens those that have none. */
 export async function proveSurvey(
   context: Pick<SurveyContext, 'clock' | 'timers'>,
-  survey: Survey,
+  survey: ClusterSurvey,
   isAbandoned: () => boolean,
   labels: readonly string[] = survey.unproven,
-): Promise<Survey> {
+): Promise<ClusterSurvey> {
   const volumes = new Map(survey.volumes.map((volume) => [volume.label, volume]));
   for (const label of labels) {
-    const listed = volumes.get(label) as VolumeFacts;
+    const listed = volumes.get(label) as VolumeCopies;
     const reading = await readAtPrimary({ ...context, isAbandoned, visit: survey.visit }, listed);
     const groups =
       reading?.pgs.map((config) => ({ ...config, bytes: listed.groups[config.pg]?.bytes ?? 0 })) ?? [];
@@ -155,7 +155,9 @@ async function readSegments(
   { clients }: SurveyContext,
   clusterId: string,
   nodes: readonly NodeId[],
-): Promise<Pick<Survey, 'hydrating'> & { readonly sizes: ReadonlyMap<`${VolumeId}/${number}`, number> }> {
+): Promise<
+  Pick<ClusterSurvey, 'hydrating'> & { readonly sizes: ReadonlyMap<`${VolumeId}/${number}`, number> }
+> {
   const sizes = new Map<`${VolumeId}/${number}`, number>();
   const hydrating = new Map<string, SegmentStatus>();
   const note = (node: NodeId, segment: SegmentStatus): void => {

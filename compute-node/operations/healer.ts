@@ -20,13 +20,13 @@ import {
   nodeFactsOf,
   proveSurvey,
   readStatuses,
-  type Survey,
+  type ClusterSurvey,
   type SurveyContext,
   surveyCluster,
 } from './cluster-survey.ts';
 import { awaitSeat, moveSeat } from './metadata-mover.ts';
 import { overfullNodes } from './move-balance.ts';
-import { countMoves, isInUse, isKeptBy, type NodeFacts, type Plan } from './move-facts.ts';
+import { countMoves, isInUse, isKeptBy, type NodeFacts, type MovePlan } from './move-facts.ts';
 import { planMoves } from './move-plan.ts';
 import { moveVolumes } from './segment-mover.ts';
 import { SilenceWatch } from './silence-watch.ts';
@@ -166,7 +166,7 @@ export class Healer {
   }
 
   /** After another healer has balanced, the disks look uneven until the end of its pause. */
-  #isOwnTurn(plan: Plan): boolean {
+  #isOwnTurn(plan: MovePlan): boolean {
     const moves = countMoves(plan);
     const isBalancing = plan.waves
       .flat()
@@ -179,7 +179,7 @@ export class Healer {
   }
 
   /** Returns false if a move failed. One volume's failure does not hold up the others. */
-  async #carryOut(survey: Survey, plan: Plan, isAbandoned: () => boolean): Promise<boolean> {
+  async #carryOut(survey: ClusterSurvey, plan: MovePlan, isAbandoned: () => boolean): Promise<boolean> {
     const { clock, timers, logger } = this.#options;
     const startedMs = this.#nowMs;
     let failures = 0;
@@ -214,7 +214,7 @@ export class Healer {
     return failures === 0;
   }
 
-  async #noteVacated(survey: Survey): Promise<void> {
+  async #noteVacated(survey: ClusterSurvey): Promise<void> {
     const { directory, logger } = this.#options;
     const { cluster } = survey;
     for (const { nodeId: node } of cluster.nodes) {
@@ -250,7 +250,7 @@ function statesOf({ nodes, lost, draining }: ClusterValue): string {
 }
 
 /** Returns the unproven volumes that seem to have a quorum. A visit to any other would wait for a minute, and fail. */
-function openable({ nodes, volumes, unproven }: Survey): readonly string[] {
+function openable({ nodes, volumes, unproven }: ClusterSurvey): readonly string[] {
   const up = new Set<NodeId>(nodes.filter(({ isUp }) => isUp).map(({ nodeId }) => nodeId));
   const hasQuorum = (members: readonly NodeId[]): boolean =>
     members.filter((node) => up.has(node)).length >= WRITE_QUORUM;

@@ -9,7 +9,7 @@
  */
 import type { NodeId } from '../../src/log/lsn.ts';
 import { COPIES } from '../../src/quorum/quorum.ts';
-import type { GroupFacts, NodeFacts, VolumeFacts } from './move-facts.ts';
+import type { GroupFacts, NodeFacts, VolumeCopies } from './move-facts.ts';
 import type { Piece, Room } from './move-room.ts';
 
 /** These gaps are differences between the used shares of two disks. */
@@ -18,7 +18,7 @@ const END_GAP = 0.1;
 /** If all that could move is less than this share of the disk, something else fills it. */
 const LEAST_RELIEF = 0.01;
 
-export interface BalancingMove extends Piece {
+export interface RelievingMove extends Piece {
   readonly from: NodeId;
   readonly to: NodeId;
 }
@@ -43,9 +43,9 @@ export function overfullNodes(nodes: readonly NodeFacts[]): readonly NodeFacts[]
 export function planBalance(
   room: Room,
   nodes: readonly NodeFacts[],
-  volumes: readonly VolumeFacts[],
-): BalancingMove[] {
-  const moves: BalancingMove[] = [];
+  volumes: readonly VolumeCopies[],
+): RelievingMove[] {
+  const moves: RelievingMove[] = [];
   const moving = new Set<string>();
   for (const source of overfullNodes(nodes)) {
     const families = familiesOn(room, source.nodeId, volumes).filter(({ key }) => !moving.has(key));
@@ -81,7 +81,7 @@ function takerOf(room: Room, source: NodeFacts, { pieces, bytes }: Family): Node
 }
 
 /** Returns the families that can leave the node, the largest first. */
-function familiesOn(room: Room, node: NodeId, volumes: readonly VolumeFacts[]): readonly Family[] {
+function familiesOn(room: Room, node: NodeId, volumes: readonly VolumeCopies[]): readonly Family[] {
   const families = new Map<string, Family>();
   for (const volume of volumes) {
     for (const { pg, members, bytes } of volume.groups) {

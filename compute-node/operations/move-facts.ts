@@ -22,7 +22,7 @@ export interface GroupFacts extends Pick<PgConfig, 'pg' | 'members' | 'proposed'
   readonly bytes: number;
 }
 
-export interface VolumeFacts {
+export interface VolumeCopies {
   /** The name under which the volume is visited and reported. */
   readonly label: string;
   readonly volume: VolumeId;
@@ -37,7 +37,7 @@ export interface ClusterFacts {
   readonly nodes: readonly NodeFacts[];
   /** The metadata nodes, or null if the cluster's level does not let them change. */
   readonly metadata: readonly NodeId[] | null;
-  readonly volumes: readonly VolumeFacts[];
+  readonly volumes: readonly VolumeCopies[];
 }
 
 export type Goal =
@@ -86,7 +86,7 @@ export interface Obstacle {
   readonly hasMetadata: boolean;
 }
 
-export interface Plan {
+export interface MovePlan {
   /** It comes before all other moves, because no volume can be opened without the metadata. */
   readonly metadata: Move | null;
   /** Each wave must be done before the next begins. A group that needs two moves gets the second from the next plan. */
@@ -111,7 +111,7 @@ export function isKeptBy(
   return members.includes(node) || proposed?.includes(node) === true;
 }
 
-export function countMoves({ metadata, waves }: Plan): number {
+export function countMoves({ metadata, waves }: MovePlan): number {
   return waves
     .flat()
     .reduce(

@@ -21,16 +21,16 @@ import {
   type MoveReason,
   type NodeFacts,
   type Obstacle,
-  type Plan,
+  type MovePlan,
   type SegmentMove,
-  type VolumeFacts,
+  type VolumeCopies,
   type VolumeMoves,
 } from './move-facts.ts';
 import { type Piece, Room } from './move-room.ts';
 
 type Subject = Piece | 'registers' | 'metadata';
 
-export function planMoves(facts: ClusterFacts, goal: Goal): Plan {
+export function planMoves(facts: ClusterFacts, goal: Goal): MovePlan {
   return new Planner(facts, goal).plan();
 }
 
@@ -46,7 +46,7 @@ class Planner {
     this.#room = new Room(facts);
   }
 
-  plan(): Plan {
+  plan(): MovePlan {
     const metadata = this.#metadataMove();
     const waves = this.#waves();
     // The neediest volumes choose first, in case there is no room for all.
@@ -61,15 +61,15 @@ class Planner {
   }
 
   /** Orders all volumes. A clone counts as no better off than its ancestors, so invariant 2 never delays invariant 1. */
-  #waves(): readonly (readonly VolumeFacts[])[] {
+  #waves(): readonly (readonly VolumeCopies[])[] {
     const { volumes } = this.#facts;
-    const heights = new Map<VolumeFacts, number>();
+    const heights = new Map<VolumeCopies, number>();
     const copies = new Map(volumes.map((volume) => [volume, this.#fewestCopies(volume)]));
     const lines = volumes.map((volume) => this.#room.lineOf(volume));
     for (const line of lines)
       for (const [height, volume] of line.entries())
         heights.set(volume, Math.max(height, heights.get(volume) ?? 0));
-    const waves: VolumeFacts[][][] = [];
+    const waves: VolumeCopies[][][] = [];
     for (const [at, volume] of volumes.entries()) {
       const fewest = Math.min(...(lines[at] ?? []).map((ancestor) => copies.get(ancestor) ?? COPIES));
       const height = heights.get(volume) ?? 0;
@@ -80,7 +80,7 @@ class Planner {
     return waves.flat();
   }
 
-  #fewestCopies({ groups, registers }: VolumeFacts): number {
+  #fewestCopies({ groups, registers }: VolumeCopies): number {
     return groups.reduce(
       (fewest, { members }) => Math.min(fewest, this.#room.copiesOf(members)),
       this.#room.copiesOf(registers),
@@ -95,7 +95,7 @@ class Planner {
     return this.#move(metadata, 'metadata', hasQuorumWithout);
   }
 
-  #movesOf(volume: VolumeFacts): VolumeMoves {
+  #movesOf(volume: VolumeCopies): VolumeMoves {
     // An operator's command tries anyway, and reports why the volume cannot be opened.
     const canOpen = this.#goal.kind !== 'heal' || this.#fewestCopies(volume) >= WRITE_QUORUM;
     const segments = volume.groups
@@ -110,7 +110,7 @@ class Planner {
     return { ...this.#subjectOf(volume), segments, registers };
   }
 
-  #subjectOf(facts: VolumeFacts): Pick<VolumeMoves, 'label' | 'volume' | 'ancestors'> {
+  #subjectOf(facts: VolumeCopies): Pick<VolumeMoves, 'label' | 'volume' | 'ancestors'> {
     const [, ...ancestors] = this.#room.lineOf(facts).map(({ label }) => label);
     return { label: facts.label, volume: facts.volume, ...(ancestors.length > 0 && { ancestors }) };
   }
@@ -161,9 +161,9 @@ class Planner {
       : null;
   }
 
-  #balance(waves: readonly (readonly VolumeFacts[])[]): VolumeMoves[][] {
+  #balance(waves: readonly (readonly VolumeCopies[])[]): VolumeMoves[][] {
     const { nodes, volumes } = this.#facts;
-    const moves = new Map<VolumeFacts, SegmentMove[]>();
+    const moves = new Map<VolumeCopies, SegmentMove[]>();
     for (const { volume, pg, from, to } of planBalance(this.#room, nodes, volumes)) {
       const bytes = volume.groups[pg]?.bytes ?? 0;
       const move = { action: 'begin', pg, bytes, from, to, reason: 'balance', copies: COPIES } as const;

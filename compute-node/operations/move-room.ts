@@ -7,22 +7,22 @@
  * 2. A node takes a segment only if its disk still has room for new transactions afterwards.
  */
 import type { NodeId, PgIndex, VolumeId } from '../../src/log/lsn.ts';
-import { type ClusterFacts, isKeptBy, type NodeFacts, type VolumeFacts } from './move-facts.ts';
+import { type ClusterFacts, isKeptBy, type NodeFacts, type VolumeCopies } from './move-facts.ts';
 
 /** A copy takes more than its source reports until the store has compacted it. */
 const COPY_OVERHEAD = 1.25;
-/** The free space that remains, relative to what new transactions need. */
-const RESERVE = 1.25;
+/** Beyond what new transactions need, this share of that stays free, or this share of the disk if that is less. */
+const MARGIN = { ofNeeded: 0.25, ofDisk: 0.025 };
 
 /** The segment of a volume in one PG. */
 export interface Piece {
-  readonly volume: VolumeFacts;
+  readonly volume: VolumeCopies;
   readonly pg: PgIndex;
 }
 
 export class Room {
   readonly #nodes: ReadonlyMap<NodeId, NodeFacts>;
-  readonly #volumes: ReadonlyMap<VolumeId, VolumeFacts>;
+  readonly #volumes: ReadonlyMap<VolumeId, VolumeCopies>;
   readonly #addedBytes = new Map<NodeId, number>();
   readonly #addedSegments = new Map<NodeId, number>();
   /** The segments and bases that planned moves bring to a node. */
@@ -45,7 +45,7 @@ export class Room {
   }
 
   /** Returns the volume, its parent, and so on. */
-  lineOf(volume: VolumeFacts): readonly VolumeFacts[] {
+  lineOf(volume: VolumeCopies): readonly VolumeCopies[] {
     const line = [volume];
     for (let at = volume; at.parent !== null && line.length <= this.#volumes.size; ) {
       const parent = this.#volumes.get(at.parent);
@@ -80,7 +80,8 @@ export class Room {
   fits({ nodeId, disk }: NodeFacts, bytes: number): boolean {
     if (disk === null) return true;
     const addedBytes = Math.max(0, this.#addedBytes.get(nodeId) ?? 0) + bytes;
-    return disk.freeBytes - addedBytes * COPY_OVERHEAD >= disk.neededBytes * RESERVE;
+    const marginBytes = Math.min(disk.neededBytes * MARGIN.ofNeeded, disk.totalBytes * MARGIN.ofDisk);
+    return disk.freeBytes - addedBytes * COPY_OVERHEAD >= disk.neededBytes + marginBytes;
   }
 
   /** Returns the share of the node's disk that is used after the planned moves, and after `moreBytes`. */

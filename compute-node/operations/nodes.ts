@@ -22,7 +22,7 @@ import { zoneOf } from '../cluster/placement.ts';
 import {
   proveSurvey,
   readStatuses,
-  type Survey,
+  type ClusterSurvey,
   type SurveyContext,
   surveyCluster,
 } from './cluster-survey.ts';
@@ -215,19 +215,19 @@ export class NodeOperations {
     yield { kind: 'end', node, movedSegments, revertedChanges: 0, notes: this.#notes(node, left) };
   }
 
-  async #vacate(survey: Survey, node: NodeId, isAbandoned: () => boolean): Promise<void> {
+  async #vacate(survey: ClusterSurvey, node: NodeId, isAbandoned: () => boolean): Promise<void> {
     await this.#awaitSeats(survey, isAbandoned);
     await markVacated(this.#options.directory.view, node, true, survey.cluster);
   }
 
   /** An interrupted command may have left a node that is still copying the metadata. */
-  async #awaitSeats({ nodes, cluster }: Survey, isAbandoned: () => boolean): Promise<void> {
+  async #awaitSeats({ nodes, cluster }: ClusterSurvey, isAbandoned: () => boolean): Promise<void> {
     for (const { nodeId, since } of cluster.metadata?.seats ?? [])
       if (since > 0 && nodes.some((node) => node.nodeId === nodeId && node.isUp))
         await awaitSeat(this.#options, nodeId, isAbandoned);
   }
 
-  async #survey(isAbandoned: () => boolean): Promise<Survey> {
+  async #survey(isAbandoned: () => boolean): Promise<ClusterSurvey> {
     return proveSurvey(this.#options, await surveyCluster(this.#options), isAbandoned);
   }
 
@@ -268,7 +268,7 @@ export class NodeOperations {
   }
 }
 
-function requireUnused(survey: Survey, node: NodeId): Survey {
+function requireUnused(survey: ClusterSurvey, node: NodeId): ClusterSurvey {
   if (!isInUse(survey, node)) return survey;
   const what = survey.metadata?.includes(node) ? "a copy of the cluster's metadata" : 'copies of volumes';
   throw new TidemarkError('BAD_REQUEST', `${node} cannot be removed, because it still keeps ${what}`, {

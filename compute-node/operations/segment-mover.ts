@@ -15,7 +15,7 @@ import type { MemberChange } from '../log/volume-log.ts';
 import { pause } from '../cluster/io/pause.ts';
 import { retryUntilDeadline } from '../cluster/io/retry.ts';
 import { interleave } from './interleave.ts';
-import type { Move, SegmentMove, VolumeFacts, VolumeMoves } from './move-facts.ts';
+import type { Move, SegmentMove, VolumeCopies, VolumeMoves } from './move-facts.ts';
 import { sameNodes } from '../cluster/placement.ts';
 
 /** Reads and changes one volume's membership, locally or through its primary. */
@@ -114,7 +114,7 @@ export async function* moveVolumes(
  */
 export async function readAtPrimary(
   options: MoveOptions,
-  { label, registers: listed }: Pick<VolumeFacts, 'label' | 'registers'>,
+  { label, registers: listed }: Pick<VolumeCopies, 'label' | 'registers'>,
 ): Promise<MembersReading | null> {
   const visit = options.visit(label);
   try {

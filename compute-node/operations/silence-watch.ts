@@ -12,7 +12,7 @@ import { isLost, isVacated, type NodeLists } from '../../src/register/node-state
 
 export type Statuses = ReadonlyMap<NodeId, Pick<StatusReply, 'silences'>>;
 
-export interface Verdict {
+export interface SilenceVerdict {
   readonly lost: readonly NodeId[];
   readonly returned: readonly NodeId[];
 }
@@ -34,7 +34,7 @@ export class SilenceWatch {
   }
 
   /** `statuses` has those of the nodes that responded. */
-  observe(cluster: NodeLists, statuses: Statuses, nowMs: number): Verdict {
+  observe(cluster: NodeLists, statuses: Statuses, nowMs: number): SilenceVerdict {
     const nodes = cluster.nodes.map(({ nodeId }) => nodeId);
     const liveZones = new Set(cluster.nodes.filter(({ nodeId }) => statuses.has(nodeId)).map(({ az }) => az));
     const silent = cluster.nodes

@@ -24,6 +24,7 @@ import {
   LEVEL_9_CASES,
   TENANT_CASES,
 } from './register-cases.ts';
+import { METADATA_CASES } from './metadata-cases.ts';
 import { level5Cases } from './store-cases.ts';
 import { LEVEL_7_CASES } from './value-file-cases.ts';
 import { TRAIN_CASES } from './train-cases.ts';
@@ -85,7 +86,7 @@ const LEVELS: readonly Level[] = [
     cases: [...LEVEL_9_CASES, ...TRAIN_CASES],
     frozen: '39d9d7960421465b8d5c3f4c96caee0a55d66f382f854d2f4e0f8240653a59ae',
   },
-  { folder: 'v10', cases: EXTENT_CASES, frozen: null },
+  { folder: 'v10', cases: [...EXTENT_CASES, ...METADATA_CASES], frozen: null },
 ];
 const BYTES_PER_LINE = 32;
 const isUpdating = process.env.UPDATE_GOLDEN === '1';

@@ -7,15 +7,15 @@ import type {
   RepairObstacle,
   VolumeRedundancy,
 } from '../../../src/quorum/redundancy.ts';
-import type { Survey } from '../../operations/cluster-survey.ts';
-import type { Move, NodeFacts, Obstacle, Plan, SegmentMove } from '../../operations/move-facts.ts';
+import type { ClusterSurvey } from '../../operations/cluster-survey.ts';
+import type { Move, NodeFacts, Obstacle, MovePlan, SegmentMove } from '../../operations/move-facts.ts';
 import { planMoves } from '../../operations/move-plan.ts';
 
 const MAX_WORST_GROUPS = 5;
 const MAX_LISTED_MOVES = 10;
 
 export type CopyCount = Omit<VolumeRedundancy, 'ageMs' | 'timeLeftMs'>;
-export type CountedSurvey = Pick<Survey, 'nodes' | 'metadata' | 'volumes' | 'hydrating'>;
+export type CountedSurvey = Pick<ClusterSurvey, 'nodes' | 'metadata' | 'volumes' | 'hydrating'>;
 
 export interface CountOptions {
   /** The nodes that respond, and know what they should hold. */
@@ -64,7 +64,7 @@ export function countCopies(survey: CountedSurvey, { voting, silent, mayBalance 
   };
 }
 
-function movesOf({ metadata, waves }: Plan, survey: CountedSurvey): readonly CopyMove[] {
+function movesOf({ metadata, waves }: MovePlan, survey: CountedSurvey): readonly CopyMove[] {
   const small = (kind: CopyMove['kind'], volume: string | null, move: Move | null): CopyMove[] => {
     if (move === null) return [];
     const { from, to, reason } = move;
