@@ -43,6 +43,8 @@ const IDLE_MS = 10_000;
 const BALANCE_PAUSE_MS = 60_000;
 /** Clients' commits share the machines with a repair. */
 const MAX_VOLUMES_AT_ONCE = 4;
+/** The largest segment is copied in about this time. */
+const PATIENCE_MS = 120_000;
 const WARNINGS_PER_PASS = 5;
 
 export interface HealerOptions extends SurveyContext {
@@ -204,6 +206,7 @@ export class Healer {
       isAbandoned,
       onFailure,
       maxAtOnce: MAX_VOLUMES_AT_ONCE,
+      patienceMs: PATIENCE_MS,
     };
     for await (const _ of moveVolumes(options, plan.waves));
     if (failures === 0 && !isAbandoned())

@@ -66,6 +66,8 @@ export interface MoveOptions {
   /** If present, it gets a volume's error, and the other volumes still move. */
   readonly onFailure?: (volume: string, error: TidemarkError) => void;
   readonly maxAtOnce?: number;
+  /** A move that takes longer stays in the manifest for the next plan, so that it holds up no other. */
+  readonly patienceMs?: number;
 }
 
 type AccessOptions = Pick<MoveOptions, 'clock' | 'timers' | 'isAbandoned'>;
@@ -197,7 +199,8 @@ async function* moveSegment(
   visit: MembersVisit,
   planned: SegmentMove,
 ): AsyncGenerator<MoveStep> {
-  const { clock, timers } = options;
+  const { clock, timers, patienceMs = Number.POSITIVE_INFINITY } = options;
+  const untilMs = clock.now().monotonicMs + patienceMs;
   let move = planned;
   let last: MoveStep | null = null;
   let reportedMs = Number.NEGATIVE_INFINITY;
@@ -212,7 +215,7 @@ async function* moveSegment(
       yield step;
     }
     last = step;
-    if (step.phase === 'done' || step.phase === 'reverted') return;
+    if (step.phase === 'done' || step.phase === 'reverted' || nowMs > untilMs) return;
     if (options.isAbandoned()) throw abandoned(move.from);
     await pause(timers, POLL_PAUSE_MS);
   }

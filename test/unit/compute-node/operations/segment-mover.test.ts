@@ -140,3 +140,16 @@ test('proposes no move whose target has become a member, and none again after a 
   }
   expect([propose.mock.calls.length, reverted.propose.mock.calls.length]).toEqual([0, 1]);
 });
+
+test('leaves a move that outlasts its patience to the next plan, and goes on', async () => {
+  const stuck = volume([{ pg: 0, from: MEMBERS, to: MOVED, phase: 'filling' }]);
+  const next = volume([]);
+  const visit = (name: string) => ({
+    access: async () => (name === 'stuck' ? stuck : next),
+    end: async () => {},
+  });
+  const waves = [...planned(['stuck'], 'finish'), ...planned(['next'])];
+  const found = await phases({ ...drain('CORRUPT', 0), visit, patienceMs: 0 }, waves);
+  expect(found).toContain('next proposing');
+  expect(found).not.toContain('stuck done');
+});
