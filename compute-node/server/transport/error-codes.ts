@@ -194,13 +194,14 @@ export const ERRORS: Readonly<Record<ErrorCode | SessionErrorCode | EngineSqlCod
   },
   CHANGE_UNDER_WAY: {
     status: 409,
-    meaning: 'A membership change of the protection group is already in progress.',
+    meaning:
+      'A membership change of the protection group is already in progress, or a node was put to use during its removal.',
     advice: 'Wait for the change to finish, or revert it.',
   },
   NOT_UPGRADED: {
     status: 409,
-    meaning: 'A process in the cluster runs an older release.',
-    advice: 'Upgrade all processes first. The message names the remaining ones.',
+    meaning: "A process in the cluster runs an older release, or the cluster's level is too low.",
+    advice: 'Upgrade all processes first. The message names the remaining ones. Then run `tidemark upgrade`.',
   },
   NO_PLACE: {
     status: 409,
