@@ -27,6 +27,7 @@ import { type BlankPeers, startBlankPeers, untilPeersResponded } from '../suppor
 import { StreamLog } from '../contract/transport/transport-suite.ts';
 import { TEST_CLUSTER, TEST_NODES } from '../support/storage/storage-cluster.ts';
 import { TestVolume } from '../support/storage/storage-volume.ts';
+import { ENTRY_HEADER_BYTES } from '../../storage-node/adapters/journal-entry.ts';
 
 const DIST = resolve(import.meta.dirname, '../../dist');
 const CHILD = resolve(import.meta.dirname, '../support/processes/storage-node-child.mjs');
@@ -209,7 +210,8 @@ describe('a storage node process', () => {
     await first.kill();
     const ring = await open(join(dataDir, 'journal', 'ring'), 'r+');
     const byte = Buffer.alloc(1);
-    const at = 20 * 4096 + 90;
+    // On a busy machine this entry may be an empty one, in which any later byte is padding.
+    const at = 20 * 4096 + ENTRY_HEADER_BYTES;
     await ring.read(byte, 0, 1, at);
     await ring.write(Buffer.from([byte[0]! ^ 0x10]), 0, 1, at);
     await ring.close();
