@@ -166,8 +166,8 @@ async function* moveVolume(
 }
 
 /**
- * A closed volume whose last writer died may have a branch point that its segments do not know to be durable. They serve no
- * copy of it for a clone until a takeover has told them.
+ * A closed volume whose last writer died may have a branch point that its segments do not know to be durable. Those of a PG
+ * that lacks its record serve no copy of it for a clone until a takeover has told them.
  */
 async function openBriefly(options: MoveOptions, label: string): Promise<void> {
   const visit = options.visit(label);

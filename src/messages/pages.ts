@@ -51,7 +51,7 @@ export interface PullPagesRequest {
   readonly pg: PgIndex;
   /** The highest LSN to copy, or NO_LSN for everything that the source has coalesced. */
   readonly throughLsn: Lsn;
-  /** The source must have coalesced all records up to this LSN. */
+  /** A clone's branch point, or NO_LSN. The source must have coalesced all records up to it. */
   readonly atLeastLsn: Lsn;
   /** The page range. A bound of 0 means the PG's first or last page. */
   readonly firstPage: number;

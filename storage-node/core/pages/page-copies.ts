@@ -68,6 +68,7 @@ function* respond(ctx: NodeContext, segment: Segment, { to, body }: Request<'pul
   try {
     const range = rangeOf(segment, body);
     const throughLsn = checkSource(segment, body.throughLsn, range);
+    learnBranchPoint(segment, body.atLeastLsn);
     checkSource(segment, body.atLeastLsn, range);
     const copy = new Copy(ctx, segment, throughLsn, Math.min(body.maxBytes, MAX_REPLY_BYTES));
     const { repairs } = segment.suspectPages;
@@ -96,6 +97,14 @@ function* respond(ctx: NodeContext, segment: Segment, { to, body }: Request<'pul
   } finally {
     ctx.copies.out -= 1;
   }
+}
+
+/**
+ * A clone's branch point is durable. If the parent's last writer died before it reported that, and the parent is dropped, only
+ * this request can tell the segment, which coalesces nothing above its VDL. Only a record of its own chain is also a tail.
+ */
+function learnBranchPoint(segment: Segment, lsn: Lsn): void {
+  if (segment.held.has(lsn)) segment.learnVdl(lsn, lsn);
 }
 
 /** Throws unless the segment can serve the copy. Returns the LSN that the copy reaches. */

@@ -77,17 +77,12 @@ export const MOVE_CASES: Readonly<Record<string, () => Promise<void>>> = {
   ),
 
   'a clone is repaired although its closed parent never learned that the branch point is durable': onSite(
-    async ({ stage, site, node, add }) => {
-      await add('az1');
-      await stage.create('parent');
-      await stage.parts.timelines.clone({ name: 'parent', pointInTime: null }, 'heir');
-      for (const one of stage.nodes) one.cutPower();
-      for (const one of stage.nodes) one.start();
-      await Promise.all(stage.cluster.computes.map((compute) => site.restartCompute(compute, 10)));
-      await site.untilHealed();
-      site.destroy(node('az1-a'), false);
-      await stage.eventually(() => assert.equal(site.placements.whatLacksCopies(), null));
-    },
+    (scene) => repairHeirAfterPowerCut(scene, false),
+    { ...HEALING, pgPages: 1 },
+  ),
+
+  'a clone is repaired although its dropped parent never learned that the branch point is durable': onSite(
+    (scene) => repairHeirAfterPowerCut(scene, true),
     HEALING,
   ),
 
@@ -229,6 +224,23 @@ async function makeDroppedParent({ stage }: Scene): Promise<NamedVolume> {
   await stage.parts.timelines.clone({ name: 'parent', pointInTime: null }, 'heir');
   await stage.drop('parent');
   return parent;
+}
+
+/** The announcement of the parent's VDL is lost, and a power cut ends its writer. */
+async function repairHeirAfterPowerCut({ stage, site, node, add }: Scene, isDropped: boolean): Promise<void> {
+  await add('az1');
+  const { volume } = await stage.create('parent');
+  const opened = await stage.parts.context.volumes.current('parent', volume);
+  assert(opened !== null);
+  opened.log.past.announce = async () => {};
+  await stage.parts.timelines.clone({ name: 'parent', pointInTime: null }, 'heir');
+  for (const one of stage.nodes) one.cutPower();
+  for (const one of stage.nodes) one.start();
+  await Promise.all(stage.cluster.computes.map((compute) => site.restartCompute(compute, 10)));
+  await site.untilHealed();
+  if (isDropped) await site.command('dropping', ({ timelines }) => timelines.drop('parent', { force: true }));
+  site.destroy(node('az1-a'), false);
+  await stage.eventually(() => assert.equal(site.placements.whatLacksCopies(), null));
 }
 
 /** Destroys the one node without a seat, and waits for a repair whose newcomer reaches no other storage node. */

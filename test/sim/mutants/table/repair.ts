@@ -195,12 +195,36 @@ export const REPAIR_MUTANTS: readonly Mutant[] = [
   {
     name: 'clone-awaits-closed-parent',
     rule: 'The ancestors of a clone whose move stalls are opened.',
-    ...inCase(CASES, 'branch point is durable'),
+    ...inCase(CASES, 'closed parent never learned'),
     edits: [
       {
         file: 'compute-node/operations/segment-mover.ts',
         find: 'const unvisited = [...ancestors];',
         replace: 'const unvisited: string[] = [];',
+      },
+    ],
+  },
+  {
+    name: 'clone-awaits-dropped-parent',
+    rule: 'A request for the pages up to a branch point tells the source that the point is durable.',
+    ...inCase(CASES, 'dropped parent never learned'),
+    edits: [
+      {
+        file: 'storage-node/core/pages/page-copies.ts',
+        find: 'if (segment.held.has(lsn))',
+        replace: 'if (false)',
+      },
+    ],
+  },
+  {
+    name: 'branch-point-is-every-tail',
+    rule: 'A branch point is the tail only of the PG that has its record.',
+    ...inCase(CASES, 'closed parent never learned'),
+    edits: [
+      {
+        file: 'storage-node/core/pages/page-copies.ts',
+        find: 'if (segment.held.has(lsn))',
+        replace: 'if (true)',
       },
     ],
   },

@@ -66,6 +66,7 @@ describe('the log in memory', () => {
             .map(({ lsn }) => lsn);
           expect(above).toEqual([...twin].sort((a, b) => a - b));
           expect(log.hasGap).toBe(twin.size > walk(twin));
+          expect(above.filter((lsn) => log.has(lsn))).toEqual(above.filter((lsn) => lsn <= log.scl));
         }
         for (let page = 1; page <= 8; page += 1) {
           const expected = records
