@@ -47,6 +47,25 @@ export const SEAT_CASES: Readonly<Record<string, () => Promise<void>>> = {
     },
   ),
 
+  'a new holder does not count a source that has been replaced since': onSite(
+    async ({ stage, site, node, nodes, add, beginMove, commit, peek, hasValue }) => {
+      const [taker, replaced] = [await add('az1'), node('az2-a')];
+      await commit();
+      const reunite = site.separate([taker], nodes('az1-a', 'az1-b', 'az3-b'));
+      const showThird = site.separate([taker], nodes('az3-a'));
+      await beginMove(node('az1-a'), taker);
+      await stage.pause(10_000);
+      const showSuccessor = site.separate([taker], [replaced]);
+      await stage.restore(replaced, null);
+      showThird();
+      await stage.pause(20_000);
+      assert.equal((await peek(taker)).refusal?.code, 'UNAVAILABLE');
+      showSuccessor();
+      await hasValue(taker);
+      reunite();
+    },
+  ),
+
   'a node that is given a seat a second time copies the metadata again': onSite(
     async ({ node, add, beginMove, move, commit, hasValue }) => {
       const [first, second] = [node('az1-a'), await add('az1')];

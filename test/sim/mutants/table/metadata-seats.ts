@@ -53,6 +53,12 @@ export const METADATA_SEAT_MUTANTS: readonly Mutant[] = [
     edits: [{ file: COPY, find: 'complete.length < READ_QUORUM', replace: 'complete.length < 2' }],
   },
   {
+    name: 'seat-copied-from-replaced-source',
+    rule: "A seat's new holder counts a source only while that is its sponsor.",
+    ...inCase(CASES, 'has been replaced since'),
+    edits: [{ file: COPY, find: ' && source.sponsor === ctx.peerNodes.get(peer).sponsor', replace: '' }],
+  },
+  {
     name: 'old-copy-counts-for-new-seat',
     rule: 'A copy counts only for the seat for which it was made.',
     ...inCase(CASES, 'a second time'),
