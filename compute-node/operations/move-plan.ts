@@ -3,7 +3,7 @@
  * facts plan the same moves. A plan only suggests: each step is checked again at the volume's primary (segment-mover.ts).
  *
  * Invariants
- * 1. The volumes whose groups have the fewest copies come first.
+ * 1. The volumes whose groups have the fewest copies come first. Among them the largest begin, and the others move beside them.
  * 2. Clones precede their parents. One that was never opened has no segments yet, so until its visit, its members would not
  *    keep the parent's pages for it.
  * 3. A change whose newcomer is lost is reverted, and so is a repair whose lost node has returned.
@@ -55,7 +55,9 @@ class Planner {
     if (mayBalance && metadata === null && !planned.flat().some(hasMoves)) planned = this.#balance(waves);
     return {
       metadata,
-      waves: planned.map((wave) => wave.filter(hasMoves)).filter((wave) => wave.length > 0),
+      waves: planned
+        .map((wave) => wave.filter(hasMoves).sort((a, b) => bytesOf(b) - bytesOf(a)))
+        .filter((wave) => wave.length > 0),
       obstacles: [...this.#obstacles.values()],
     };
   }
@@ -209,6 +211,10 @@ class Planner {
       hasMetadata: known.hasMetadata || subject === 'metadata',
     });
   }
+}
+
+function bytesOf({ segments }: VolumeMoves): number {
+  return segments.reduce((sum, { bytes }) => sum + bytes, 0);
 }
 
 function hasMoves({ segments, registers }: VolumeMoves): boolean {

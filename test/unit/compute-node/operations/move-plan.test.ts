@@ -117,6 +117,12 @@ describe('a repair', () => {
       ['begin w a1>a3', 'begin v a1>a3'],
     ],
     [
+      'begins with the largest volume',
+      { a1: LOST, a3: {} },
+      [volume('v'), volume('w', { bytes: 200 })],
+      ['begin w a1>a3, begin v a1>a3'],
+    ],
+    [
       'takes clones before their parents',
       { a1: LOST, a3: {} },
       [volume('v'), volume('w', { parent: 'v' }), volume('u', { parent: 'w' })],
