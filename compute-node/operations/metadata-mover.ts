@@ -8,12 +8,13 @@
 import { TidemarkError } from '../../src/base/errors.ts';
 import type { NodeId } from '../../src/log/lsn.ts';
 import type { StatusReply } from '../../src/messages/status.ts';
+import { mayVoteOnMetadata } from '../../src/messages/voting.ts';
 import { WRITE_QUORUM } from '../../src/quorum/quorum.ts';
 import { withSeatMoved } from '../../src/register/metadata.ts';
 import { isLost } from '../../src/register/node-states.ts';
-import type { ClusterValue, MetadataPlace } from '../../src/register/values.ts';
+import type { MetadataPlace } from '../../src/register/values.ts';
+import { isMetadataNode, metadataPlaceOf } from '../cluster/io/cluster-nodes.ts';
 import { retryUntilDeadline } from '../cluster/io/retry.ts';
-import { bootstrapSix } from '../cluster/placement.ts';
 import { readStatuses, type SurveyContext } from './cluster-survey.ts';
 import type { Move } from './move-facts.ts';
 
@@ -54,7 +55,7 @@ export async function moveSeat(
     const vacated = (current.vacated ?? []).filter((node) => node !== to);
     return { ...current, vacated, metadata: withSeatMoved(metadataPlaceOf(current), from, taker) };
   });
-  return !metadataPlaceOf(after).seats.some(({ nodeId }) => nodeId === from);
+  return !isMetadataNode(after, from);
 }
 
 /** Resolves once the node votes in its seat, or has none any more. Rejects with UNAVAILABLE after a minute. */
@@ -71,18 +72,6 @@ export function awaitSeat(context: MoverContext, node: NodeId, isAbandoned: () =
   });
 }
 
-/** The seats have their nodes' current addresses. */
-export function metadataPlaceOf({ clusterId, nodes, metadata }: ClusterValue): MetadataPlace {
-  const seats =
-    metadata?.seats ?? bootstrapSix(nodes).map((nodeId) => ({ nodeId, az: '', address: '', since: 0 }));
-  return {
-    clusterId,
-    generation: metadata?.generation ?? 0,
-    seats: seats.map((seat) => ({ ...seat, ...nodes.find(({ nodeId }) => nodeId === seat.nodeId) })),
-  };
-}
-
 function isVoting(status: StatusReply, { generation }: MetadataPlace): boolean {
-  const { metadataGeneration = 0, isCopyingMetadata, isRepairing, diskHungMs } = status;
-  return metadataGeneration >= generation && !isCopyingMetadata && !isRepairing && !diskHungMs;
+  return (status.metadataGeneration ?? 0) >= generation && mayVoteOnMetadata(status);
 }

@@ -25,3 +25,12 @@ export function whyNotVoting(status: StatusReply): string | null {
   if (status.isCopyingMetadata === true) return "it is copying the cluster's metadata";
   return status.isRepairing === true ? 'it is copying its registers' : null;
 }
+
+/** A node that has lost its data may not know yet which segments it lacks. */
+export function mayVote({ refusal, diskHungMs, isRepairing, incarnation }: StatusReply): boolean {
+  return refusal === null && !diskHungMs && isRepairing !== true && incarnationCounter(incarnation) > 0;
+}
+
+export function mayVoteOnMetadata(status: StatusReply): boolean {
+  return mayVote(status) && status.isCopyingMetadata !== true;
+}

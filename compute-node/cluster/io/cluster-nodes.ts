@@ -2,7 +2,7 @@
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import { type StorageNodeClient, WrongNodeError } from '../../../src/messages/transport.ts';
 import type { NodeId } from '../../../src/log/lsn.ts';
-import type { ClusterNode, ClusterValue } from '../../../src/register/values.ts';
+import type { ClusterNode, ClusterValue, MetadataPlace } from '../../../src/register/values.ts';
 import { NO_VOLUME } from '../../../src/messages/status.ts';
 import { isLost, isOutOfService, isVacated } from '../../../src/register/node-states.ts';
 import { bootstrapSix, sameNodes, zoneOf } from '../placement.ts';
@@ -114,8 +114,19 @@ export async function removeNode(view: ClusterView, nodeId: NodeId): Promise<voi
   });
 }
 
-export function isMetadataNode({ nodes, metadata }: ClusterValue, nodeId: NodeId): boolean {
-  return (metadata?.seats.map((seat) => seat.nodeId) ?? bootstrapSix(nodes)).includes(nodeId);
+/** The seats have their nodes' current addresses. */
+export function metadataPlaceOf({ clusterId, nodes, metadata }: ClusterValue): MetadataPlace {
+  const seats =
+    metadata?.seats ?? bootstrapSix(nodes).map((nodeId) => ({ nodeId, az: '', address: '', since: 0 }));
+  return {
+    clusterId,
+    generation: metadata?.generation ?? 0,
+    seats: seats.map((seat) => ({ ...seat, ...nodes.find(({ nodeId }) => nodeId === seat.nodeId) })),
+  };
+}
+
+export function isMetadataNode(cluster: ClusterValue, node: NodeId): boolean {
+  return metadataPlaceOf(cluster).seats.some(({ nodeId }) => nodeId === node);
 }
 
 function isListed({ nodes }: ClusterValue, node: NodeId): boolean {

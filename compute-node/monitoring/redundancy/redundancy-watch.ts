@@ -9,10 +9,10 @@
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import type { Clock, Timers } from '../../../src/env/env.ts';
 import { LEVELS } from '../../../src/level/levels.ts';
-import { incarnationCounter } from '../../../src/log/incarnation.ts';
 import type { NodeId } from '../../../src/log/lsn.ts';
 import { totalsOf } from '../../../src/messages/segment-totals.ts';
 import type { StatusReply } from '../../../src/messages/status.ts';
+import { mayVote, mayVoteOnMetadata } from '../../../src/messages/voting.ts';
 import { COPIES, WRITE_QUORUM } from '../../../src/quorum/quorum.ts';
 import {
   type FailedNode,
@@ -79,8 +79,8 @@ export class RedundancyWatch {
   async report(responses: Responses): Promise<RedundancyReport> {
     const { cluster, metadata } = this.#sources.directory;
     const voting = new Set([...responses].filter(([, status]) => mayVote(status)).map(([node]) => node));
-    const metadataCopies = metadata.members.filter(
-      (node) => voting.has(node) && responses.get(node)?.isCopyingMetadata !== true,
+    const metadataCopies = [...responses].filter(
+      ([node, status]) => metadata.members.includes(node) && mayVoteOnMetadata(status),
     ).length;
     const hasQuorum = metadataCopies >= WRITE_QUORUM;
     const inUse = cluster.nodes.filter(({ nodeId }) => !isVacated(cluster, nodeId));
@@ -191,9 +191,4 @@ export class RedundancyWatch {
   get #nowMs(): number {
     return this.#sources.clock.now().monotonicMs;
   }
-}
-
-/** A node that has lost its data may not know yet which segments it lacks. */
-function mayVote({ refusal, diskHungMs, isRepairing, incarnation }: StatusReply): boolean {
-  return refusal === null && !diskHungMs && isRepairing !== true && incarnationCounter(incarnation) > 0;
 }

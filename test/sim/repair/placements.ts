@@ -6,7 +6,7 @@
  * 2. A member leaves a PG only after its replacement is hydrated.
  * 3. Only a node that the run has excused is declared lost or gives up a copy.
  */
-import { metadataPlaceOf } from '../../../compute-node/operations/metadata-mover.ts';
+import { metadataPlaceOf } from '../../../compute-node/cluster/io/cluster-nodes.ts';
 import type { NodeId, VolumeId } from '../../../src/log/lsn.ts';
 import { COPIES_PER_AZ } from '../../../src/quorum/quorum.ts';
 import { decodeCluster, decodeManifest, decodeName } from '../../../src/register/codec.ts';
