@@ -19,7 +19,7 @@ import { type Lsn, NO_LSN, type PageNumber } from '../../../src/log/lsn.ts';
 import type { ChangedPagesRequest } from '../../../src/messages/history.ts';
 import type { NodeContext, Request } from '../segment/context.ts';
 import { BUNDLE, LAST_PAGE, after, parsePageKey, trailingLsn } from '../api/keys.ts';
-import { PageDamage, decodedFor } from './page-read.ts';
+import { PageDamage, decodedFor } from './page-damage.ts';
 import type { PageStretch } from '../segment/page-stretch.ts';
 import {
   type Entries,

@@ -5,7 +5,9 @@ import type { Lsn, PageNumber } from '../../../src/log/lsn.ts';
 import type { Run } from '../../../src/log/run.ts';
 import type { SegmentTable } from '../segment/segment-table.ts';
 import type { Segment } from '../segment/segment.ts';
-import { type Level, levelsOf, PageDamage, type PageReadEnv } from './page-read.ts';
+import { PageDamage } from './page-damage.ts';
+import { levelsOf } from './page-read.ts';
+import type { Level, PageReadEnv } from './page-search.ts';
 
 export interface CoalesceEnv extends PageReadEnv {
   /** The level at which the node operates (src/level/levels.ts). */

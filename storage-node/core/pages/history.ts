@@ -34,7 +34,7 @@ import type { PageSpan, ValueCodec } from '../api/values.ts';
 import type { NodeContext, Request } from '../segment/context.ts';
 import type { Segment } from '../segment/segment.ts';
 import { decodedRound } from './change-index.ts';
-import { decodedFor, PageDamage } from './page-read.ts';
+import { decodedFor, PageDamage } from './page-damage.ts';
 
 const MAX_REPLY_BYTES = MAX_BOXCAR_BYTES;
 /** The most coalescing rounds in one reply. On a quiet volume, each has only a few records. */

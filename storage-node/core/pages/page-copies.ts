@@ -27,7 +27,7 @@ import type { PageCursor, PageEntry, PullPagesRequest } from '../../../src/messa
 import type { NodeContext, Request } from '../segment/context.ts';
 import type { KeyRange } from '../api/effects.ts';
 import { BUNDLE, COMMIT_INDEX, IMAGE, type SegmentKeys, after, parsePageKey } from '../api/keys.ts';
-import { PageDamage, decodedFor } from './page-read.ts';
+import { PageDamage, decodedFor } from './page-damage.ts';
 import { type Entries, type Coroutine, readRange } from '../api/coroutine.ts';
 import { refusal, refusalOf, refuse } from '../api/refusals.ts';
 import type { Segment } from '../segment/segment.ts';

@@ -15,7 +15,8 @@ import type { PageHead } from '../segment/page-memory.ts';
 import type { PageStretch } from '../segment/page-stretch.ts';
 import type { Segment } from '../segment/segment.ts';
 import { type CoalesceEnv, levels, noteDamage } from './coalesce-env.ts';
-import { type PageReadEnv, readPages, withoutPageCaching } from './page-read.ts';
+import { readPages, withoutPageCaching } from './page-read.ts';
+import type { PageReadEnv } from './page-search.ts';
 import { NO_HEAD } from './stored-heads.ts';
 
 /** One slice is about a millisecond of work, so that requests are handled in between. */

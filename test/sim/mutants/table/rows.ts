@@ -79,7 +79,7 @@ export const ROW_MUTANTS: readonly Mutant[] = [
     ...inCase(CASES, 'a backtrack has rewound'),
     edits: [
       {
-        file: 'storage-node/core/pages/page-read.ts',
+        file: 'storage-node/core/pages/store-search.ts',
         find: 'if (lsn > fromLsn || !isVisible(path, segment.volume, lsn)) return false;',
         replace: '',
       },
