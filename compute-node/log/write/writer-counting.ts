@@ -7,7 +7,7 @@
  * 2. During a membership change both member sets must reach a quorum, from before the proposal is sent until
  *    its outcome is committed.
  */
-import type { Lsn, PgIndex } from '../../../src/log/lsn.ts';
+import type { Lsn } from '../../../src/log/lsn.ts';
 import type { AppendReply } from '../../../src/messages/log.ts';
 import type { Lane } from './writer-lane.ts';
 import type { WriterParts } from './writer-parts.ts';
@@ -29,7 +29,7 @@ export class Counting {
   onScl(lane: Lane, report: SclReport, nowMs: number): void {
     const { sending, tracker } = this.#parts;
     const { incarnation, scl, hydrated } = report;
-    const pg = lane.pgIndex as PgIndex;
+    const pg = lane.pgIndex;
     const stream = sending.streamOf(lane);
     const before = tracker.vdl;
     // An SCL beyond the last record sent proves nothing, and one from an earlier incarnation is stale.

@@ -26,7 +26,7 @@ export class HeartbeatUpdate {
     if (isAll || node.heartbeats % ALL_PGS_EVERY === 0) node.forgetReported();
     const pgs: { pg: PgIndex; vdl: Lsn; tail: Lsn }[] = [];
     for (const lane of this.#rotated(node.lanes)) {
-      const pg = lane.pgIndex as PgIndex;
+      const pg = lane.pgIndex;
       const tail = tracker.tailOf(pg);
       const isNew = lane.reportedVdl < vdl || lane.unackedRecords > 0 || lane.scl < tail;
       if ((pg !== 0 && !isNew) || pg >= pgCount) continue;
@@ -42,7 +42,7 @@ export class HeartbeatUpdate {
     const vdl = tracker.settledLsn;
     const pgs: { pg: PgIndex; vdl: Lsn; tail: Lsn }[] = [];
     for (const lane of this.#rotated(node.lanes)) {
-      const pg = lane.pgIndex as PgIndex;
+      const pg = lane.pgIndex;
       lane.sentAtNotice = tracker.lastSentLsnOf(pg);
       if (lane.reportedVdl >= vdl || pgs.length === MAX_PGS) continue;
       lane.reportedVdl = vdl;

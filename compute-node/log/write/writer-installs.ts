@@ -31,7 +31,7 @@ export class Installs {
 
   /** Returns the install request for the lane, or null if none is needed or its PG is not committed yet. */
   request(lane: Lane): InstallEffect | null {
-    const pg = lane.pgIndex as PgIndex;
+    const pg = lane.pgIndex;
     if (lane.install !== 'needed' || pg >= this.#manifests.committedCount) return null;
     lane.install = 'asked';
     lane.installVersion = this.#manifests.version;

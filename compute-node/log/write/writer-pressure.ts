@@ -6,7 +6,7 @@
  * transaction that has begun is not refused.
  */
 import { assert } from '../../../src/base/assert.ts';
-import type { NodeId, PgIndex } from '../../../src/log/lsn.ts';
+import type { NodeId } from '../../../src/log/lsn.ts';
 import type { DiskSpace } from '../../../src/messages/status.ts';
 import type { WriteObstacle } from '../write-obstacle.ts';
 import { overloaded, tooManyRecords } from './writer-errors.ts';
@@ -129,7 +129,7 @@ export class Pressure {
       const other = sending.streamOf(lane).laneOf(node);
       return other !== undefined && other.backlogBytes <= limits.maxBacklogBytes;
     };
-    const pg = lane.pgIndex as PgIndex;
+    const pg = lane.pgIndex;
     this.#throttle.note(pg, waitsForSlowest || !manifests.quorumOf(pg).isWriteQuorum(keepsUp));
   }
 
