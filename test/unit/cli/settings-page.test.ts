@@ -61,6 +61,33 @@ function rowsOf(command: Command, others?: Command): string[] {
     });
 }
 
+/** The sections for a compute node's flags. Each flag belongs to exactly one. */
+const COMPUTE_GROUPS: Readonly<Record<string, string>> = {
+  'Essential settings': 'nodes host port advertise-url public-url backup config',
+  'Tokens and the audit log':
+    'auth-token auth-keys auth-audience auth-issuer token-signing-key allow-origin audit-log audit-log-bytes audit-statements',
+  TLS: 'tls-cert tls-key cluster-ca allow-plain https-cert https-key',
+  'Backups and their encryption':
+    'backup-days backup-volumes backup-interval-ms backup-verify-ms encryption-key-file encryption-key-command encryption-key',
+  'Memory and disk space':
+    'memory-bytes cache-memory-bytes page-cache-bytes cache-dir cache-disk-bytes sql-memory-bytes transaction-memory-bytes temp-dir temp-bytes',
+  'Timeouts and limits for clients':
+    'statement-timeout-ms transaction-timeout-ms busy-timeout-ms commit-timeout-ms max-transaction-bytes max-connections max-sockets',
+  Volumes:
+    'window-ms volume-domain max-open-volumes max-sql-threads thread-per-volume idle-sleep-ms idle-close-ms pg-pages',
+  'Failover, repair and upgrades': 'compute-id label balance deadline-factor repair-after auto-upgrade',
+  Regions: 'region peer-region peer-region-token-file peer-region-ca',
+  'Reads, embedded replicas and models': 'default-consistency unsafe-replica-transactions models',
+  'Logs and metrics': 'log-level log-format slow-statement-ms metrics-volumes',
+};
+
+function grouped(rows: readonly string[]): Record<string, string[]> {
+  const byFlag = new Map(rows.map((row) => [/--([\w-]+)/.exec(row)?.[1], row]));
+  const groups = Object.entries(COMPUTE_GROUPS).map(([name, flags]) => [name, flags.split(' ')] as const);
+  expect(groups.flatMap(([, flags]) => flags).sort(), 'COMPUTE_GROUPS').toEqual([...byFlag.keys()].sort());
+  return Object.fromEntries(groups.map(([name, flags]) => [name, flags.map((flag) => byFlag.get(flag)!)]));
+}
+
 function duration(ms: number): string {
   for (const [unit, of] of [
     ['hours', 3_600_000],
@@ -112,7 +139,7 @@ function longestName(): number {
 
 /** The rows of the table below a heading. */
 function tableOf(heading: string): readonly string[] {
-  const start = page.indexOf(`\n## ${heading}\n`);
+  const start = page.indexOf(`## ${heading}\n`);
   const [, rows = ''] = /\n\| --- [^\n]*\n((?:\|[^\n]*\n)*)/.exec(page.slice(start)) ?? [];
   return start < 0 ? [] : rows.split('\n').filter((row) => row !== '');
 }
@@ -125,7 +152,7 @@ it('has every flag, its variable and its default', async () => {
   const storage = rowsOf(commandOf(addStorageNodeCommand));
   const up = rowsOf(commandOf(addUpCommand), commandOf(addSqlCommand));
   const tables: Readonly<Record<string, readonly string[]>> = {
-    '`tidemark compute-node`': compute,
+    ...grouped(compute),
     '`tidemark storage-node`': storage.filter((row) => !compute.includes(row)),
     '`tidemark up`': up.filter((row) => !compute.includes(row)),
     'Client commands': rowsOf(target),
@@ -147,7 +174,7 @@ it('has every flag, its variable and its default', async () => {
   expect(shared).toEqual([]);
   for (const [heading, rows] of Object.entries(tables)) {
     const old = tableOf(heading).map((row) => `${row}\n`);
-    const start = expected.indexOf('\n| --- ', expected.indexOf(`\n## ${heading}\n`));
+    const start = expected.indexOf('\n| --- ', expected.indexOf(`## ${heading}\n`));
     const from = expected.indexOf('\n', start + 1) + 1;
     expected = expected.slice(0, from) + rows.join('') + expected.slice(from + old.join('').length);
   }
