@@ -28,6 +28,8 @@ export interface LoadOptions {
   readonly readers?: number;
   /** Additional readers that never pause. */
   readonly eagerReaders?: number;
+  /** See ClientOptions. By default the clients hardly pause. */
+  readonly beatMs?: number;
   /** Adds an event to the trial's log. */
   readonly log: (event: string) => void;
   readonly report: (violation: string) => void;
@@ -82,6 +84,7 @@ export class Load {
         this.#codes[code] = (this.#codes[code] ?? 0) + 1;
       },
       isOver: () => this.#isOver,
+      beatMs: options.beatMs,
     });
     this.#writers = Array.from({ length: writers }, (_, id) => new Writer(optionsOf(id)));
     this.#readers = Array.from({ length: readers + eagerReaders }, (_, i) =>

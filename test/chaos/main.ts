@@ -18,13 +18,23 @@ import { runReads } from './commands/reads.ts';
 import { runRepair } from './commands/repair.ts';
 import { runRollbacks } from './commands/rollback.ts';
 import { runSlow } from './commands/slow.ts';
+import { runSoak } from './commands/soak.ts';
 import { runUpgrades } from './commands/upgrade.ts';
 import { runZombies } from './commands/zombie.ts';
 import { type CommandContext, lastLine, type Report, writeReport } from './report.ts';
 
 type Numbers = Readonly<
   Record<
-    'kills' | 'powercuts' | 'rounds' | 'nodes' | 'minutes' | 'flips' | 'reads' | 'volumes' | 'megabytes',
+    | 'kills'
+    | 'powercuts'
+    | 'rounds'
+    | 'nodes'
+    | 'minutes'
+    | 'flips'
+    | 'reads'
+    | 'volumes'
+    | 'megabytes'
+    | 'rate',
     number | null
   >
 >;
@@ -54,6 +64,12 @@ const COMMANDS: Readonly<Record<string, Command>> = {
       minutes === null
         ? runHosts(context, rounds ?? 12)
         : runHosts(context, rounds ?? Number.POSITIVE_INFINITY, minutes),
+  },
+  soak: {
+    usage: 'soak --minutes M --volumes N',
+    does: 'one cluster under the faults of --hosts and --rate N writes a second: resources must level off',
+    run: (context, { minutes, volumes, rate }) =>
+      runSoak(context, { minutes: minutes ?? 90, volumes: volumes ?? 200, rate: rate ?? 5 }),
   },
   zombie: {
     usage: 'zombie --rounds N',
@@ -159,6 +175,7 @@ async function main(): Promise<number> {
       exhaustive: { type: 'boolean', default: false },
       volumes: { type: 'string' },
       megabytes: { type: 'string' },
+      rate: { type: 'string' },
       from: { type: 'string' },
       seed: { type: 'string' },
       json: { type: 'string' },
@@ -189,6 +206,7 @@ async function main(): Promise<number> {
       reads: number('reads', values.reads),
       volumes: number('volumes', values.volumes),
       megabytes: number('megabytes', values.megabytes),
+      rate: number('rate', values.rate),
       flips: number('flips', values.flips),
     };
     const report = await command.run(context, numbers, values);

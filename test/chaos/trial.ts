@@ -47,6 +47,8 @@ export interface TrialOptions {
   readonly eagerReaders?: number;
   /** Defaults to COMPUTE_NODES. */
   readonly computeNodes?: readonly ComputeNodeName[];
+  /** Called with each violation as soon as it is found. */
+  readonly onViolation?: (violation: string) => void;
   readonly scenario: (trial: Trial) => Promise<void>;
 }
 
@@ -79,7 +81,9 @@ export async function runTrial(options: TrialOptions): Promise<TrialResult> {
   const cluster = await RealCluster.start(variety(random, options));
   const violations: string[] = [];
   const report = (violation: string): void => {
-    if (violations.length < MAX_VIOLATIONS && !violations.includes(violation)) violations.push(violation);
+    if (violations.length >= MAX_VIOLATIONS || violations.includes(violation)) return;
+    violations.push(violation);
+    options.onViolation?.(violation);
   };
   const stage = new Stage({ cluster, power: options.power ?? null, report, signal });
   const recoveriesMs: number[] = [];
@@ -175,7 +179,8 @@ function variety(random: SeededRandom, { cluster, power }: TrialOptions): RealCl
   };
 }
 
-function serviceOf(load: Load, signal: AbortSignal): (who: 'one' | 'all') => Promise<number | null> {
+/** Returns a trial's `served` for this load. */
+export function serviceOf(load: Load, signal: AbortSignal): (who: 'one' | 'all') => Promise<number | null> {
   return async (who) => {
     const startMs = performance.now();
     const before = load.acknowledged();

@@ -15,7 +15,7 @@ import {
   trialMetrics,
 } from '../report.ts';
 import { violationsOf } from '../series.ts';
-import { ALL, COMPUTE_NODES, type ComputeNodeName, type ProcessName } from '../stage.ts';
+import { COMPUTE_NODES, type ComputeNodeName, type ProcessName } from '../stage.ts';
 import { runTrial, type Trial, type TrialResult } from '../trial.ts';
 
 const ROUNDS_PER_TRIAL = 6;
@@ -69,18 +69,30 @@ export async function runHosts(
   };
 }
 
-class Round {
-  readonly #trial: Trial;
+type RoundTrial = Pick<Trial, 'stage' | 'random' | 'served' | 'report'> & { recovered(): Promise<unknown> };
+
+interface RoundOptions {
+  /** The round ends none of these processes. At most two of them may be storage nodes. */
+  readonly lasting?: readonly ProcessName[];
+  /** Waits until empty nodes have their copies, as this compute node sees it. Many volumes need that time. */
+  readonly untilCopied?: (compute: ComputeNodeName) => Promise<void>;
+}
+
+export class Round {
+  readonly #trial: RoundTrial;
   readonly #hosts: Hosts;
+  readonly #options: RoundOptions;
   /** The storage nodes in a random order. The first two and `#compute` are the victims. */
   readonly #nodes: StorageNodeName[] = [];
   readonly #compute: ComputeNodeName;
   readonly #replaced = new Map<StorageNodeName, Ending & { readonly logFrom: number }>();
 
-  constructor(trial: Trial, hosts: Hosts) {
+  constructor(trial: RoundTrial, hosts: Hosts, options: RoundOptions = {}) {
     this.#trial = trial;
     this.#hosts = hosts;
+    this.#options = options;
     for (const node of STORAGE_NODES) this.#nodes.splice(trial.random.below(this.#nodes.length + 1), 0, node);
+    this.#nodes.sort((a, b) => Number(this.#lasts(a)) - Number(this.#lasts(b)));
     this.#compute = trial.random.pick(COMPUTE_NODES);
   }
 
@@ -111,13 +123,17 @@ class Round {
     }
   }
 
+  #lasts(name: ProcessName): boolean {
+    return this.#options.lasting?.includes(name) ?? false;
+  }
+
   get #victims(): ProcessName[] {
     return [...this.#nodes.slice(0, 2), this.#compute];
   }
 
   async #setClocks(): Promise<void> {
     const { stage, random } = this.#trial;
-    const names = this.#victims.filter(() => random.chance(0.6));
+    const names = this.#victims.filter((name) => random.chance(0.6) && !this.#lasts(name));
     for (const name of names) this.#hosts.clockOffsetsMs.set(name, random.pick(CLOCK_OFFSETS_MS));
     stage.log(`wrong clocks: ${[...this.#hosts.clockOffsetsMs].join(' ')}`);
     await stage.kill(names);
@@ -131,7 +147,7 @@ class Round {
       await this.#lose([this.#compute], this.#machinesOf(this.#nodes.slice(random.pick([0, 3])).slice(0, 3)));
     for (const victim of this.#machinesOf(this.#victims)) {
       const some = (): string[] =>
-        this.#machinesOf(ALL).filter((other) => other !== victim && random.chance(0.2));
+        this.#machinesOf(hosts.names).filter((other) => other !== victim && random.chance(0.2));
       await this.#lose([victim], some());
       await this.#lose(some(), [victim]);
     }
@@ -156,8 +172,8 @@ class Round {
   async #replace(): Promise<void> {
     const { stage } = this.#trial;
     const nodes = this.#nodes.slice(2, 4);
-    const healthy = ALL.filter((name) => !this.#victims.includes(name));
-    const informed = ALL.filter((name) => name !== this.#compute);
+    const healthy = this.#hosts.names.filter((name) => !this.#victims.includes(name));
+    const informed = this.#hosts.names.filter((name) => name !== this.#compute);
     stage.log(`replace ${nodes.join(' ')}, which keep running`);
     const olds = nodes.map((node) => this.#hosts.move(node, 'empty'));
     await this.#separate(olds, this.#machinesOf(informed));
@@ -170,6 +186,7 @@ class Round {
         await this.#awaitLog(node, 'recovered lost state', length);
       }),
     );
+    await this.#options.untilCopied?.(this.#compute === 'compute-1' ? 'compute-2' : 'compute-1');
     await this.#separate(this.#machinesOf(this.#victims), this.#machinesOf(healthy));
   }
 

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { issueCa } from '../../../src/adapters/tls/issue.ts';
 import { signedBy, writeTlsFiles } from '../../support/network/certificates.ts';
 import { canHang, hangingWrites } from '../../support/processes/hanging-writes.ts';
-import { type Place, STORAGE_NODES, type StorageNodeName } from '../../support/processes/real-cluster.ts';
+import type { Place, StorageNodeName } from '../../support/processes/real-cluster.ts';
 import { ALL, isCompute, type ProcessName } from '../stage.ts';
 import { Networks } from './networks.ts';
 
@@ -20,6 +20,8 @@ const VALID_MS = 3_000 * 86_400_000;
 
 export class Hosts {
   readonly networks: Networks;
+  /** The processes that have a machine. */
+  readonly names: readonly ProcessName[];
   readonly environment: Readonly<Record<string, string>>;
   /** A process reads its offset at its start. */
   readonly clockOffsetsMs = new Map<ProcessName, number>();
@@ -28,24 +30,26 @@ export class Hosts {
   readonly #spares = [...SPARES];
   readonly #disks = new Map<string, number>();
   readonly #hung: string[] = [];
+  readonly #oldDisks: string[] = [];
 
   static async missing(): Promise<string | null> {
     return canHang ? Networks.missing() : 'it takes Linux and a C compiler to make disks hang';
   }
 
-  static async open(hasTls: boolean): Promise<Hosts> {
-    return new Hosts(await Networks.open([...ALL, ...SPARES]), hasTls);
+  static async open(hasTls: boolean, names: readonly ProcessName[] = ALL): Promise<Hosts> {
+    return new Hosts(await Networks.open([...names, ...SPARES]), hasTls, names);
   }
 
-  private constructor(networks: Networks, hasTls: boolean) {
+  private constructor(networks: Networks, hasTls: boolean, names: readonly ProcessName[]) {
     this.networks = networks;
+    this.names = names;
     writeFileSync(join(this.folder, 'clock.cjs'), CLOCK);
     this.environment = {
       ...hangingWrites(this.folder),
       ...(hasTls && this.#tls()),
       NODE_OPTIONS: `--require "${join(this.folder, 'clock.cjs')}"`,
     };
-    this.publishNames([...ALL, ...SPARES]);
+    this.publishNames([...names, ...SPARES]);
   }
 
   machineOf(name: string): string {
@@ -75,15 +79,22 @@ export class Hosts {
     const old = this.machineOf(node);
     this.#spares.push(old);
     this.#machines.set(node, this.#spares.shift() as string);
-    if (disk === 'empty') this.#disks.set(node, (this.#disks.get(node) ?? 0) + 1);
+    if (disk === 'kept') return old;
+    this.#oldDisks.push(this.#diskOf(node));
+    this.#disks.set(node, (this.#disks.get(node) ?? 0) + 1);
     return old;
+  }
+
+  /** Deletes the disks that moves have left behind. Their processes must have ended. */
+  removeOldDisks(): void {
+    for (const disk of this.#oldDisks.splice(0)) rmSync(disk, { recursive: true, force: true });
   }
 
   /** Tells the machines of these processes where the storage nodes are now. */
   publishNames(names: readonly string[]): void {
-    const lines = STORAGE_NODES.map(
-      (node) => `${this.networks.placeOf(this.machineOf(node)).host} ${node}.test\n`,
-    );
+    const lines = this.names
+      .filter((name) => !isCompute(name))
+      .map((node) => `${this.networks.placeOf(this.machineOf(node)).host} ${node}.test\n`);
     for (const name of names)
       writeFileSync(this.#namesOf(this.machineOf(name)), `127.0.0.1 localhost\n${lines.join('')}`);
   }
@@ -97,7 +108,7 @@ export class Hosts {
   async heal(): Promise<void> {
     for (const marker of this.#hung.splice(0)) rmSync(marker, { force: true });
     this.clockOffsetsMs.clear();
-    this.publishNames(ALL);
+    this.publishNames(this.names);
     await this.networks.heal();
   }
 

@@ -36,6 +36,8 @@ export interface ClientOptions {
   /** Reports a broken rule. */
   readonly report: (violation: string) => void;
   readonly isOver: () => boolean;
+  /** Transactions begin only at multiples of this time, so that the clients of a light load still contend. */
+  readonly beatMs?: number | undefined;
 }
 
 abstract class WorkloadClient {
@@ -59,8 +61,9 @@ abstract class WorkloadClient {
   }
 
   async run(): Promise<void> {
-    const { isOver, log, name, urls, random } = this.options;
+    const { isOver, log, name, urls, random, beatMs } = this.options;
     while (!isOver()) {
+      if (beatMs !== undefined) await sleep(beatMs - (performance.now() % beatMs));
       if (random.chance(HOPS)) this.#turn += 1;
       const [startMs, turn] = [performance.now(), this.#turn];
       await this.act();

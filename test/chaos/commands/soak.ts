@@ -1,0 +1,413 @@
+/**
+ * `npm run chaos -- soak`: one cluster endures the faults of the chaos on hosts, and repairs, for a long time. Two of its
+ * processes never end, and their resources must level off. A failed step is reported at once, and the run goes on.
+ */
+import { randomBytes } from 'node:crypto';
+import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { inParallel } from '../../../bench/many-volumes.ts';
+import type { NodeSummary } from '../../../compute-node/operations/nodes.ts';
+import type { RedundancyReport } from '../../../src/quorum/redundancy.ts';
+import { azOf, type StorageNodeName, TEST_DEADLINE_FACTOR } from '../../support/processes/real-cluster.ts';
+import { readDatabase } from '../../support/sqlite/database-files.ts';
+import { Load } from '../load.ts';
+import { tidemark } from '../operator.ts';
+import { Hosts } from '../places/hosts.ts';
+import type { CommandContext, Report } from '../report.ts';
+import { Admin } from '../soak/admin.ts';
+import { CONTENT, Customers } from '../soak/customers.ts';
+import { Gauges, mebibytesIn } from '../soak/gauges.ts';
+import { ALL, type ComputeNodeName } from '../stage.ts';
+import { runTrial, serviceOf, type Trial } from '../trial.ts';
+import { Round } from './hosts.ts';
+
+const SPARE = 'az1-c';
+const LASTING = ['az3-b', 'compute-1'] as const;
+/** The rounds of one history. Each history has its own volume, so neither it nor its check grows with the run. */
+const ROUNDS = ['faults', 'repair', 'faults', 'replacement', 'faults', 'faults'] as const;
+/** The volume of one slow history that spans the whole run. */
+const WHOLE_RUN = 'whole-run';
+const WHOLE_RUN_BEAT_MS = 4_000;
+const CUSTOMER_CLIENTS = 8;
+const CALM_MS = 10_000;
+const SAMPLE_MS = 10_000;
+const PROGRESS_MS = 60_000;
+const LARGE_COMMIT_MS = 45_000;
+const TURNOVER_MS = 15_000;
+/** A shorter run is still warming up in its middle third. */
+const MIN_JUDGED_MINUTES = 20;
+const SETTINGS = {
+  TIDEMARK_WINDOW_MS: '30000',
+  TIDEMARK_REPAIR_AFTER: '30s',
+  TIDEMARK_ERASE_WITHIN: '10m',
+  TIDEMARK_JOURNAL_BYTES: '16MiB',
+  TIDEMARK_PAGE_CACHE_BYTES: '1MiB',
+  TIDEMARK_TRANSACTION_MEMORY_BYTES: '1MiB',
+  TIDEMARK_BACKUP_INTERVAL_MS: '2000',
+};
+
+interface SoakOptions {
+  readonly minutes: number;
+  readonly volumes: number;
+  /** The customers' writes per second. The checked clients make about twice as many transactions. */
+  readonly rate: number;
+}
+
+export async function runSoak(context: CommandContext, options: SoakOptions): Promise<Report> {
+  if (options.rate <= 0) throw new Error('--rate must be above 0');
+  const missing = await Hosts.missing();
+  if (missing !== null)
+    return {
+      command: 'soak',
+      summary: 'nothing ran',
+      skipped: [`all of it: ${missing}`],
+      violations: [],
+      figures: {},
+    };
+  const hosts = await Hosts.open(true, [...ALL, SPARE]);
+  const violations: string[] = [];
+  const onViolation = (violation: string): void => {
+    violations.push(violation);
+    context.console.progress(`VIOLATION ${violation}`);
+  };
+  const paths = pathsOf(hosts);
+  let outcome: Outcome = { summary: 'the run did not end', figures: {} };
+  try {
+    writeFileSync(paths.key, randomBytes(32).toString('base64'), { mode: 0o600 });
+    mkdirSync(paths.cacheOf('compute-1'));
+    const { complaints } = await runTrial({
+      seed: context.seed,
+      signal: context.signal,
+      writers: 0,
+      readers: 0,
+      onViolation,
+      cluster: {
+        pgPages: 512,
+        commitTimeoutMs: 3_000 * TEST_DEADLINE_FACTOR,
+        deadlineFactor: TEST_DEADLINE_FACTOR,
+        environment: {
+          ...hosts.environment,
+          ...SETTINGS,
+          TIDEMARK_BACKUP: paths.backup,
+          TIDEMARK_ENCRYPTION_KEY_FILE: paths.key,
+        },
+        placeOf: (name) => {
+          const place = hosts.placeOf(name as StorageNodeName);
+          const cache = ['env', `TIDEMARK_CACHE_DIR=${paths.cacheOf(name)}`];
+          return { ...place, command: [...(place.command ?? []), ...cache] };
+        },
+      },
+      scenario: async (trial) => {
+        outcome = await new Soak(context, options, trial, hosts).run();
+      },
+    });
+    for (const [complaint, times] of Object.entries(complaints).slice(0, 30))
+      context.console.progress(`logged ${times} × ${complaint}`);
+  } catch (error) {
+    if (context.signal.aborted) throw error;
+    onViolation(String(error));
+  } finally {
+    await hosts.close({ keepsDisks: violations.length > 0 && !context.signal.aborted });
+  }
+  for (const violation of violations) context.console.progress(`   VIOLATION ${violation}`);
+  const isJudged = options.minutes >= MIN_JUDGED_MINUTES;
+  const skipped = isJudged ? [] : [`the judgement of growth, which takes ${MIN_JUDGED_MINUTES} minutes`];
+  return { command: 'soak', ...outcome, skipped, violations };
+}
+
+type Outcome = Pick<Report, 'summary' | 'figures'>;
+
+function pathsOf({ folder }: Hosts) {
+  return {
+    key: join(folder, 'master.key'),
+    backup: join(folder, 'backup'),
+    cacheOf: (name: string): string => join(folder, `${name}.cache`),
+  };
+}
+
+class Soak {
+  readonly #context: CommandContext;
+  readonly #options: SoakOptions;
+  readonly #trial: Trial;
+  readonly #hosts: Hosts;
+  readonly #admin: Admin;
+  readonly #customers: Customers;
+  readonly #counts = { rounds: 0, repairs: 0, replacements: 0, histories: 0, transactions: 0, restored: 0 };
+  readonly #loads: Set<Load> = new Set();
+  /** The living volumes that have a checked history. */
+  readonly #checked = new Set(['main']);
+  #startMs = performance.now();
+  #toldEvents = 0;
+  #isOver = false;
+
+  constructor(context: CommandContext, options: SoakOptions, trial: Trial, hosts: Hosts) {
+    this.#context = context;
+    this.#options = options;
+    this.#trial = trial;
+    this.#hosts = hosts;
+    this.#admin = new Admin(trial);
+    this.#customers = new Customers(this.#admin, trial.report);
+  }
+
+  async run(): Promise<Outcome> {
+    const { stage, report } = this.#trial;
+    const { cluster } = stage;
+    const { minutes, volumes } = this.#options;
+    const folders = [cluster.dataDirectory(LASTING[0]), pathsOf(this.#hosts).cacheOf(LASTING[1])];
+    const watched = LASTING.map((name, i) => ({
+      name,
+      pid: cluster.pid(name),
+      folder: folders[i] as string,
+    }));
+    const gauges = new Gauges(watched);
+    this.#say(`seed ${this.#context.seed}; logs in ${cluster.directory}; disks in ${this.#hosts.folder}`);
+    await cluster.startSpare(SPARE);
+    const added = await tidemark('node', 'add', cluster.listEntry(SPARE), '--url', cluster.url());
+    if (!added.isDone) throw new Error(added.said);
+    await this.#customers.prepare(volumes);
+    this.#say(
+      `${volumes} volumes are ready; ${watched.map(({ name, pid }) => `${name} has pid ${pid}`).join(', ')}`,
+    );
+    await this.#endure(gauges);
+    for (const { name, pid } of watched)
+      if (!cluster.isRunning(name) || cluster.pid(name) !== pid) report(`${name} did not last the whole run`);
+    const { table, growing } = gauges.judge();
+    for (const line of table) this.#context.console.progress(line);
+    if (minutes >= MIN_JUDGED_MINUTES) growing.forEach(report);
+    if (minutes >= MIN_JUDGED_MINUTES && this.#counts.repairs === 0) report('no repair was completed');
+    await this.#restoreAll();
+    const counts = { ...this.#counts, ...this.#customers.counts, kills: stage.kills };
+    return {
+      summary: `${volumes} volumes for ${minutes} minutes from seed ${this.#context.seed}; ${textOf(counts)}`,
+      figures: { ...counts, samples: gauges.samples },
+    };
+  }
+
+  async #endure(gauges: Gauges): Promise<void> {
+    const { urls, random } = this.#trial;
+    const customers = this.#customers;
+    const wholeRun = await this.#startLoad(WHOLE_RUN, { writers: 2, readers: 1, beatMs: WHOLE_RUN_BEAT_MS });
+    this.#startMs = performance.now();
+    let progressMs = 0;
+    const chores = Promise.allSettled([
+      ...Array.from({ length: CUSTOMER_CLIENTS }, () =>
+        this.#repeat('a write', (CUSTOMER_CLIENTS * 1_000) / this.#options.rate, () =>
+          customers.writeNext(random.pick(urls)),
+        ),
+      ),
+      this.#repeat('a large commit', LARGE_COMMIT_MS, () => customers.writeLarge()),
+      this.#repeat('a sign-up and a drop', TURNOVER_MS, () => customers.turnOver()),
+      this.#repeat('a sample', SAMPLE_MS, async () => {
+        this.#tellEvents();
+        const figures = await gauges.sample();
+        if (this.#elapsedMs < progressMs) return;
+        progressMs += PROGRESS_MS;
+        const backup = Math.round(await mebibytesIn(pathsOf(this.#hosts).backup));
+        this.#say(`${figures}; backup ${backup} MiB; ${textOf({ ...this.#counts, ...customers.counts })}`);
+      }),
+    ]);
+    try {
+      for (let n = 1; this.#hasTime; n += 1) await this.#step(`history ${n}`, () => this.#playHistory(n));
+      this.#isOver = true;
+      await chores;
+      await this.#step('the history of the whole run', () => this.#judge(WHOLE_RUN, wholeRun));
+    } finally {
+      this.#isOver = true;
+      await Promise.all([chores, ...[...this.#loads].map((load) => load.abandon())]);
+      this.#tellEvents();
+    }
+  }
+
+  async #playHistory(n: number): Promise<void> {
+    const { stage } = this.#trial;
+    const volume = `history-${n}`;
+    const load = await this.#startLoad(volume, {
+      writers: 3,
+      readers: 2,
+      beatMs: 2_500 / this.#options.rate,
+    });
+    for (const kind of ROUNDS) {
+      if (!this.#hasTime) break;
+      this.#counts.rounds += 1;
+      stage.log(`round ${this.#counts.rounds}: ${kind}`);
+      await this.#step(`round ${this.#counts.rounds}`, () => this.#playRound(kind, load));
+      await this.#step('healing', () => this.#heal());
+      await stage.sleep(CALM_MS);
+    }
+    await this.#judge(volume, load);
+    if (!this.#hasTime) return;
+    this.#checked.delete(volume);
+    await this.#admin.drop(volume);
+  }
+
+  async #playRound(kind: (typeof ROUNDS)[number], load: Load): Promise<void> {
+    const { stage, random } = this.#trial;
+    const round = this.#counts.rounds;
+    const report = (violation: string): void => this.#trial.report(`round ${round}: ${violation}`);
+    const served = serviceOf(load, this.#context.signal);
+    const recovered = async (): Promise<void> => {
+      if ((await served('one')) === null) report('no client could write after the faults had ended');
+    };
+    if (kind === 'repair') return this.#repair().then(recovered);
+    await new Round({ stage, random, served, recovered, report }, this.#hosts, {
+      lasting: LASTING,
+      untilCopied: (compute) => this.#untilSixCopies(compute),
+    }).play(kind === 'replacement');
+    if (kind === 'replacement') this.#counts.replacements += 1;
+  }
+
+  /** Kills the fullest node of the spare's zone until its copies have moved. It returns as the next spare. */
+  async #repair(): Promise<void> {
+    const { stage } = this.#trial;
+    type Reply = { readonly nodes: NodeSummary[] };
+    const { nodes } = await this.#admin.until<Reply>('the nodes', '/-/nodes', () => true);
+    const zone = nodes.filter(({ az }) => az === azOf(SPARE));
+    const { nodeId, segments } = zone.sort((a, b) => (b.segments ?? 0) - (a.segments ?? 0))[0] as NodeSummary;
+    const has = (state: 'lost' | 'vacated') => (reply: Reply) =>
+      reply.nodes.some((node) => node.nodeId === nodeId && node[state]);
+    await stage.kill([nodeId as StorageNodeName]);
+    await this.#admin.until(`that ${nodeId} is lost`, '/-/nodes', has('lost'));
+    await stage.kill(['compute-2']);
+    await stage.start('compute-2');
+    await this.#admin.until(`that ${nodeId} is vacated`, '/-/nodes', has('vacated'));
+    stage.log(`the ${segments} segments of ${nodeId} are replaced`);
+    this.#counts.repairs += 1;
+    await stage.heal();
+  }
+
+  /** Undoes what a failed round or a crash has left. The next faults are tolerable only with six copies. */
+  async #heal(): Promise<void> {
+    const { stage, report } = this.#trial;
+    for (const crash of stage.cluster.crashes) report(`a process ended by itself: ${crash}`);
+    await this.#hosts.heal();
+    const ended = this.#hosts.names.filter((name) => !stage.cluster.isRunning(name));
+    if (ended.length > 0) await stage.kill(ended);
+    await stage.heal();
+    await this.#untilSixCopies('compute-1');
+    this.#hosts.removeOldDisks();
+  }
+
+  async #untilSixCopies(compute: ComputeNodeName): Promise<void> {
+    const { stage } = this.#trial;
+    await this.#admin.until<RedundancyReport>(
+      'six copies of everything',
+      '/-/redundancy',
+      ({ state }) => state === 'complete',
+      stage.cluster.url(compute),
+    );
+    stage.log('everything has six copies');
+  }
+
+  async #startLoad(
+    volume: string,
+    clients: { writers: number; readers: number; beatMs: number },
+  ): Promise<Load> {
+    const { urls, stage, random, report } = this.#trial;
+    await this.#admin.create(volume);
+    const load = await Load.start({
+      ...clients,
+      urls: urls.map((url) => `${url}/${volume}/`),
+      seed: random.below(1_000_000),
+      log: () => {},
+      report: (violation) => report(`${volume}: ${violation}`),
+      keepHistory: (history) =>
+        writeFileSync(join(stage.cluster.directory, `${volume}.json`), JSON.stringify(history)),
+    });
+    this.#loads.add(load);
+    this.#checked.add(volume);
+    return load;
+  }
+
+  async #judge(volume: string, load: Load): Promise<void> {
+    this.#loads.delete(load);
+    const { acknowledged, refused, unknown, reads } = await load.judge();
+    if (acknowledged === 0) this.#trial.report(`${volume}: no transaction was acknowledged`);
+    this.#counts.histories += 1;
+    this.#counts.transactions += acknowledged + reads;
+    this.#say(`checked ${volume}: ${textOf({ acknowledged, refused, unknown, reads })}`);
+  }
+
+  /** Restores each living volume from the backup alone. A volume with a history must equal its export. */
+  async #restoreAll(): Promise<void> {
+    const { key, backup } = pathsOf(this.#hosts);
+    const customers = this.#customers;
+    const names = [...this.#checked, ...customers.names];
+    this.#say(`restoring ${names.length} volumes`);
+    const restore = async (name: string): Promise<void> => {
+      const exported = this.#checked.has(name) ? await this.#admin.export(name) : null;
+      if (exported === null) {
+        await this.#admin.insist(`write to ${name}`, (url) => customers.write(url, name));
+        await customers.check(name);
+      }
+      await this.#admin.backUp(name);
+      const file = join(this.#hosts.folder, `${name}.sqlite`);
+      const { isDone, said } = await tidemark(
+        'restore',
+        backup,
+        name,
+        '--file',
+        file,
+        '--encryption-key-file',
+        key,
+      );
+      if (!isDone) throw new Error(said);
+      if (exported === null) customers.compare(name, 'the backup', readDatabase(file, CONTENT)[0]);
+      else if (!exported.equals(readFileSync(file))) throw new Error('the file differs from the export');
+      rmSync(file);
+      this.#counts.restored += 1;
+    };
+    await inParallel(3, 0, names.length, (i) =>
+      this.#step(`the restore of ${names[i]}`, () => restore(names[i] as string)),
+    );
+  }
+
+  /** Runs `act` about every `everyMs`, until the faults are over. */
+  async #repeat(what: string, everyMs: number, act: () => Promise<void>): Promise<void> {
+    const { stage, random } = this.#trial;
+    while (!this.#isOver) {
+      const dueMs = performance.now() + everyMs * (0.5 + random.next());
+      await this.#step(what, act);
+      do await stage.sleep(Math.max(0, Math.min(1_000, dueMs - performance.now())));
+      while (!this.#isOver && performance.now() < dueMs);
+    }
+  }
+
+  async #step(what: string, act: () => Promise<void>): Promise<void> {
+    try {
+      await act();
+    } catch (error) {
+      this.#context.signal.throwIfAborted();
+      this.#trial.report(`${what} failed: ${error}`);
+    }
+  }
+
+  get #elapsedMs(): number {
+    return performance.now() - this.#startMs;
+  }
+
+  get #hasTime(): boolean {
+    return this.#elapsedMs < this.#options.minutes * 60_000;
+  }
+
+  /** Appends the stage's new events to a file beside the logs, and prints them with `--verbose`. */
+  #tellEvents(): void {
+    const { story, cluster } = this.#trial.stage;
+    const events = story.slice(this.#toldEvents);
+    this.#toldEvents = story.length;
+    writeFileSync(join(cluster.directory, 'events.log'), events.map((event) => `${event}\n`).join(''), {
+      flag: 'a',
+    });
+    if (this.#context.console.isVerbose)
+      for (const event of events) this.#context.console.progress(`   ${event}`);
+  }
+
+  #say(line: string): void {
+    this.#context.console.progress(`${new Date().toISOString().slice(11, 19)} ${line}`);
+  }
+}
+
+function textOf(counts: Readonly<Record<string, number>>): string {
+  return Object.entries(counts)
+    .map(([name, count]) => `${count} ${name.replace(/[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`)}`)
+    .join(', ');
+}
