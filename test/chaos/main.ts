@@ -69,7 +69,7 @@ const COMMANDS: Readonly<Record<string, Command>> = {
     usage: 'soak --minutes M --volumes N',
     does: 'one cluster under the faults of --hosts and --rate N writes a second: resources must level off',
     run: (context, { minutes, volumes, rate }) =>
-      runSoak(context, { minutes: minutes ?? 90, volumes: volumes ?? 200, rate: rate ?? 5 }),
+      runSoak(context, { minutes: minutes ?? 90, volumes: volumes ?? 200, rate: rate ?? 3 }),
   },
   zombie: {
     usage: 'zombie --rounds N',

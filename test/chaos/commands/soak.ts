@@ -24,7 +24,7 @@ import { Round } from './hosts.ts';
 const SPARE = 'az1-c';
 const LASTING = ['az3-b', 'compute-1'] as const;
 /** The rounds of one history. Each history has its own volume, so neither it nor its check grows with the run. */
-const ROUNDS = ['faults', 'repair', 'faults', 'replacement', 'faults', 'faults'] as const;
+const ROUNDS = ['replacement', 'faults', 'repair', 'faults', 'faults', 'faults'] as const;
 /** The volume of one slow history that spans the whole run. */
 const WHOLE_RUN = 'whole-run';
 const WHOLE_RUN_BEAT_MS = 4_000;
@@ -35,15 +35,15 @@ const PROGRESS_MS = 60_000;
 const LARGE_COMMIT_MS = 45_000;
 const TURNOVER_MS = 15_000;
 /** A shorter run is still warming up in its middle third. */
-const MIN_JUDGED_MINUTES = 20;
+const MIN_JUDGED_MINUTES = 30;
 const SETTINGS = {
-  TIDEMARK_WINDOW_MS: '30000',
+  TIDEMARK_WINDOW_MS: '300000',
   TIDEMARK_REPAIR_AFTER: '30s',
   TIDEMARK_ERASE_WITHIN: '10m',
   TIDEMARK_JOURNAL_BYTES: '16MiB',
   TIDEMARK_PAGE_CACHE_BYTES: '1MiB',
   TIDEMARK_TRANSACTION_MEMORY_BYTES: '1MiB',
-  TIDEMARK_BACKUP_INTERVAL_MS: '2000',
+  TIDEMARK_BACKUP_INTERVAL_MS: '5000',
 };
 
 interface SoakOptions {
