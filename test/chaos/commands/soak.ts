@@ -29,6 +29,8 @@ const ROUNDS = ['replacement', 'faults', 'repair', 'faults', 'faults', 'faults']
 const WHOLE_RUN = 'whole-run';
 const WHOLE_RUN_BEAT_MS = 4_000;
 const CUSTOMER_CLIENTS = 8;
+/** Clients must be served, and a replaced process must stop, within this time, even on a busy machine. */
+const PATIENCE_MS = 120_000;
 const CALM_MS = 10_000;
 const SAMPLE_MS = 10_000;
 const PROGRESS_MS = 60_000;
@@ -244,13 +246,14 @@ class Soak {
     const { stage, random } = this.#trial;
     const round = this.#counts.rounds;
     const report = (violation: string): void => this.#trial.report(`round ${round}: ${violation}`);
-    const served = serviceOf(load, this.#context.signal);
+    const served = serviceOf(load, this.#context.signal, PATIENCE_MS);
     const recovered = async (): Promise<void> => {
       if ((await served('one')) === null) report('no client could write after the faults had ended');
     };
     if (kind === 'repair') return this.#repair().then(recovered);
     await new Round({ stage, random, served, recovered, report }, this.#hosts, {
       lasting: LASTING,
+      stopLimitMs: PATIENCE_MS,
       untilCopied: (compute) => this.#untilSixCopies(compute),
     }).play(kind === 'replacement');
     if (kind === 'replacement') this.#counts.replacements += 1;
@@ -320,11 +323,13 @@ class Soak {
 
   async #judge(volume: string, load: Load): Promise<void> {
     this.#loads.delete(load);
-    const { acknowledged, refused, unknown, reads } = await load.judge();
+    const { acknowledged, refused, unknown, reads, codes } = await load.judge();
     if (acknowledged === 0) this.#trial.report(`${volume}: no transaction was acknowledged`);
     this.#counts.histories += 1;
     this.#counts.transactions += acknowledged + reads;
-    this.#say(`checked ${volume}: ${textOf({ acknowledged, refused, unknown, reads })}`);
+    this.#say(
+      `checked ${volume}: ${textOf({ acknowledged, refused, unknown, reads })}; ${JSON.stringify(codes)}`,
+    );
   }
 
   /** Restores each living volume from the backup alone. A volume with a history must equal its export. */

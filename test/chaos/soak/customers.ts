@@ -11,8 +11,8 @@ const SCHEMA = [
   'CREATE TABLE IF NOT EXISTS log(place INTEGER PRIMARY KEY, id INTEGER NOT NULL)',
   'CREATE TABLE IF NOT EXISTS body(part INTEGER PRIMARY KEY, id INTEGER NOT NULL, bytes BLOB NOT NULL)',
 ];
-export const CONTENT = `SELECT (SELECT json_group_array(id) FROM log) AS ids,
-  (SELECT count(*) FROM body WHERE id = (SELECT id FROM log ORDER BY place DESC LIMIT 1)) AS parts`;
+export const CONTENT = `SELECT (SELECT json_group_array(id) FROM log),
+  (SELECT count(*) FROM body WHERE id = (SELECT id FROM log ORDER BY place DESC LIMIT 1))`;
 const LARGE = 'large';
 /** A part has 1,000 bytes. */
 const LARGE_PARTS = 5_000;
@@ -101,7 +101,7 @@ export class Customers {
   /** `content` is the row of CONTENT. It must have the first `count` acknowledged writes, by default all. */
   compare(name: string, place: string, content: unknown, count?: number): void {
     const { sent, acknowledged } = this.#rows.get(name) as Rows;
-    const { ids, parts } = content as { ids: string; parts: number };
+    const { 0: ids, 1: parts } = content as { 0: string; 1: number };
     const found: number[] = JSON.parse(ids);
     const distinct = new Set(found);
     const report = (what: string): void => this.#report(`${name} in ${place} ${what}`);
