@@ -16,6 +16,8 @@ export const CONTENT = `SELECT (SELECT json_group_array(id) FROM log),
 const LARGE = 'large';
 /** A part has 1,000 bytes. */
 const LARGE_PARTS = 5_000;
+/** A client that repeats a large commit too soon only adds to the load that delays it. */
+const LARGE_LIMIT_MS = 90_000;
 const SMALL_PARTS = 2;
 /** This share of the volumes is dropped and replaced in turn. The others live for the whole run. */
 const PASSING_SHARE = 0.1;
@@ -134,6 +136,8 @@ function partsOf(name: string): number {
 }
 
 function batch(url: string, mode: 'read' | 'write', statements: InStatement[]): Promise<ResultSet[]> {
-  const connection = new Connection({ url });
+  const connection = new Connection(
+    url.endsWith(`/${LARGE}/`) ? { url, timeoutMs: LARGE_LIMIT_MS } : { url },
+  );
   return connection.within(connection.db.batch(statements, mode)).finally(() => connection.close());
 }
