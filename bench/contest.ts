@@ -47,7 +47,8 @@ export const ROUGH_NOTE =
 
 /** How reports show contenders. The JSON results keep the short names. */
 const LABELS: Readonly<Record<string, string>> = {
-  floor: 'Baseline (floor)',
+  floor: 'Baseline, TCP',
+  'floor over gRPC': 'Baseline, gRPC',
   'in process': 'Tidemark, in process',
   WebSocket: 'Tidemark, WebSocket',
   HTTP: 'Tidemark, HTTP',
@@ -64,7 +65,7 @@ export interface ContestOptions {
   readonly load: LoadSettings;
   readonly say: (text: string) => void;
   /** Returns the length of a phase with this many clients, in place of `load.durationMs`. */
-  readonly phaseMs?: (clients: number) => number;
+  readonly phaseMs?: (clients: number, contender: Contender) => number;
   /** A time of `performance.now()`. Rounds after the first are skipped if they would end later. */
   readonly deadlineMs?: number;
   /** The expected duration of what follows the contest, which is added to the estimate. */
@@ -80,7 +81,7 @@ export async function contest(options: ContestOptions): Promise<Standing[]> {
   const startedMs = performance.now();
   let turns = 0;
   let saidMs = -Infinity;
-  const turnsMs = entries.map(({ count }) => load.warmUpMs + phaseMs(count));
+  const turnsMs = entries.map(({ count, contender }) => load.warmUpMs + phaseMs(count, contender));
   const plannedMs = (count: number): number =>
     Array.from({ length: count }, (_, i) => turnsMs[i % turnsMs.length] ?? 0).reduce((a, b) => a + b, 0);
   /** Estimates the time until this many turns are done. The pauses between turns so far will recur. */
@@ -102,7 +103,7 @@ export async function contest(options: ContestOptions): Promise<Standing[]> {
         const turn = `${labelOf(contender.name)}, ${clientsText(count)}`;
         say(`Round ${round + 1} of ${load.rounds}, ${durationText(leftMs)} left: ${turn}…`);
       }
-      rounds.push(await measure(contender, count, { ...load, durationMs: phaseMs(count) }, pool));
+      rounds.push(await measure(contender, count, { ...load, durationMs: phaseMs(count, contender) }, pool));
       turns += 1;
     }
   }

@@ -60,10 +60,12 @@ async function startNode<Ready>(
   context: SuiteContext,
   args: readonly string[],
 ): Promise<{ readonly ready: Ready; readonly stop: () => Promise<void> }> {
+  // The cluster has no TLS, even if the environment configures certificates.
+  const env = Object.entries(process.env).filter(([name]) => !/^TIDEMARK_(TLS|HTTPS)_/.test(name));
   // The IPC channel makes the child exit when this process ends.
   const child = spawn(process.execPath, args, {
     stdio: ['ignore', 'pipe', 'inherit', 'ipc'],
-    env: { ...process.env, TIDEMARK_CACHE_DIR: context.scratch },
+    env: { ...Object.fromEntries(env), TIDEMARK_CACHE_DIR: context.scratch },
   });
   const exited = once(child, 'exit');
   const stop = async (): Promise<void> => {

@@ -51,21 +51,26 @@ export function describeMachine(): Machine {
   };
 }
 
+export function isBusy({ loadBefore, cores }: Machine): boolean {
+  return loadBefore > cores / 2;
+}
+
 export function judge(targets: readonly Target[]): readonly JudgedTarget[] {
   return targets.map((target) => ({ ...target, isMet: isMet(target) }));
 }
 
 export function headText({ command, machine, commit }: Omit<BenchReport, 'suites'>): string {
   const { cpu, cores, memoryGiB, node, os, loadBefore } = machine;
-  const busy =
-    loadBefore > cores / 2
-      ? `The machine is busy (load ${loadBefore}), so these figures will be worse than on an idle machine.\n`
-      : '';
+  const busy = isBusy(machine)
+    ? `The machine is busy (load ${loadBefore}), so these figures will be worse than on an idle machine.\n`
+    : '';
   return `${command}\n${cpu}, ${cores} cores, ${memoryGiB} GiB, Node ${node}, ${os}${commit === null ? '' : `, commit ${commit}`}\n${busy}`;
 }
 
-export function outcomeText({ tables, targets }: SuiteOutcome): string {
-  return `${tables.map((table) => `${tableText(table)}\n`).join('')}${targetsText(judge(targets))}`;
+export function outcomeText({ tables, targets, summary = [] }: SuiteOutcome): string {
+  const shown = tables.filter(({ isDetail }) => isDetail !== true).map((table) => `${tableText(table)}\n`);
+  const gap = targets.length > 0 && summary.length > 0 ? '\n' : '';
+  return [...shown, targetsText(judge(targets)), gap, ...summary.map((line) => `${line}\n`)].join('');
 }
 
 export function tableText({ title, head, rows, note }: Table): string {
@@ -92,13 +97,23 @@ export function verdictText({ name, wanted, is, unit, found, compares, isMet: me
 }
 
 /** Lists the targets of all suites, if more than one suite has targets. */
-export function targetsSummary({ suites }: BenchReport): string {
+function targetsSummary({ suites }: BenchReport): string {
   const withTargets = suites.filter(({ targets }) => targets.length > 0);
   if (withTargets.length < 2) return '';
   return `All targets\n${withTargets.map(({ targets }) => targetsText(targets)).join('')}\n`;
 }
 
-/** Returns the last line of a run. */
+/** Returns the end of a run's text. A lone suite that judges no target ends with its own summary. */
+export function closingText(report: BenchReport): string {
+  const isSummedUp =
+    report.suites.length === 1 &&
+    report.suites.every(
+      ({ summary = [], targets, failure }) => summary.length > 0 && targets.length === 0 && failure === null,
+    );
+  return isSummedUp ? '' : `\n${targetsSummary(report)}${summaryLine(report)}`;
+}
+
+/** Counts the targets that were met, and names the suites that failed. */
 export function summaryLine({ suites }: BenchReport): string {
   const measured = suites.flatMap(({ targets }) => targets).filter(({ isMet: met }) => met !== null);
   const met = measured.filter(({ isMet: isGood }) => isGood === true).length;

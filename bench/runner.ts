@@ -9,14 +9,13 @@ import { Ending } from './ending.ts';
 import { htmlPage } from './html/page.ts';
 import {
   type BenchReport,
+  closingText,
   commitName,
   describeMachine,
   headText,
   judge,
   outcomeText,
   type SuiteReport,
-  summaryLine,
-  targetsSummary,
 } from './report.ts';
 import { type BenchHost, Stage } from './stage.ts';
 import type { DescribedSuite, LoadSettings, ShortLoad, SuiteContext, SuiteOutcome } from './suite.ts';
@@ -64,7 +63,7 @@ export async function runSuites(options: RunOptions): Promise<BenchReport> {
   }
   const report: BenchReport = { ...head, suites };
   if (options.reportDirectory !== null) savePage(options.reportDirectory, report);
-  options.write(`\n${targetsSummary(report)}${summaryLine(report)}`);
+  options.write(closingText(report));
   return report;
 }
 
@@ -107,6 +106,7 @@ async function runSuite(
       outcomes.length > 1
         ? Object.assign({}, ...outcomes.map(({ results }) => results))
         : (outcomes[0]?.results ?? null),
+    summary: outcomes.flatMap(({ summary = [] }) => summary),
     failure,
   };
 }

@@ -2,7 +2,7 @@
  * Warms contenders up until their rates have stopped rising. A new Tidemark process is several times slower until V8
  * has compiled its hot paths. One client takes other paths than many do, so a pass has the most and the fewest clients.
  */
-import { type Contender, clientsText, labelOf, measure } from './contest.ts';
+import { type Contender, labelOf, measure } from './contest.ts';
 import type { LoadResult } from './load.ts';
 import { metric } from './report.ts';
 import type { Table } from './suite.ts';
@@ -38,10 +38,9 @@ export async function warmUntilSteady({
     contender,
     series: counts.map((count): WarmUp => ({ contender: contender.name, clients: count, passes: [] })),
   }));
+  const limitSeconds = Math.max(1, Math.ceil((deadlineMs - performance.now()) / 1_000));
+  say(`Warming up until the rates stop rising, for at most ${limitSeconds} s…`);
   for (let rising = all; rising.length > 0; ) {
-    say(
-      `Warming up until the rates are steady, for at most ${Math.max(1, Math.ceil((deadlineMs - performance.now()) / 1_000))} s more…`,
-    );
     for (const { contender, series } of rising) {
       for (const { clients: count, passes } of series)
         passes.push(await measure(contender, count, { warmUpMs: 0, durationMs: phaseMs(contender) }));
@@ -61,14 +60,9 @@ function isSteady({ passes }: WarmUp): boolean {
   return last > 0 && last <= STEADY.mostGain * sum(passes.slice(-2 * STEADY.passes, -STEADY.passes));
 }
 
-/** Returns a line for each rate that did not become steady. */
-export function unsteadyNotes(warmUps: readonly WarmUp[]): string[] {
-  return warmUps
-    .filter((each) => !isSteady(each))
-    .map(
-      ({ contender, clients }) =>
-        `Not steady when the warm-up ended, so it may get faster: ${labelOf(contender)}, ${clientsText(clients)}.`,
-    );
+/** Returns the names of the contenders with a rate that did not become steady. */
+export function unsteadyContenders(warmUps: readonly WarmUp[]): string[] {
+  return [...new Set(warmUps.filter((each) => !isSteady(each)).map(({ contender }) => contender))];
 }
 
 export function coldTables(warmUps: readonly WarmUp[]): Table[] {

@@ -23,6 +23,8 @@ export interface SuiteOutcome {
   readonly targets: readonly Target[];
   /** The raw measurements, which go into the JSON report unchanged. */
   readonly results: unknown;
+  /** The answer in plain sentences, which the report prints last. */
+  readonly summary?: readonly string[];
 }
 
 export interface Table {
@@ -31,6 +33,8 @@ export interface Table {
   readonly rows: readonly (readonly string[])[];
   /** Explains how to read the table. It may have several lines. */
   readonly note?: string;
+  /** True for a table that only the JSON and HTML reports show. */
+  readonly isDetail?: boolean;
 }
 
 export interface Chart {

@@ -1,6 +1,7 @@
 /** Renders the report as one self-contained page, without scripts, fonts or external images. */
 import {
   type BenchReport,
+  isBusy,
   type JudgedTarget,
   type SuiteReport,
   summaryLine,
@@ -14,10 +15,9 @@ import { STYLE } from './style.ts';
 export function htmlPage(report: BenchReport): string {
   const { command, at, machine, commit, suites } = report;
   const { cpu, cores, memoryGiB, node, os, loadBefore } = machine;
-  const busy =
-    loadBefore > cores / 2
-      ? `<p class="warn">The machine was busy when the run began (load ${loadBefore} on ${cores} cores), so these figures are worse than on an idle machine.</p>`
-      : '';
+  const busy = isBusy(machine)
+    ? `<p class="warn">The machine was busy when the run began (load ${loadBefore} on ${cores} cores), so these figures are worse than on an idle machine.</p>`
+    : '';
   const links = suites
     .map(({ suite }) => `<a href="#${escapeHtml(suite)}">${escapeHtml(suite)}</a>`)
     .join('');
@@ -33,12 +33,13 @@ export function htmlPage(report: BenchReport): string {
 }
 
 function suiteHtml(report: SuiteReport): string {
-  const { suite, about, tookSeconds, tables, charts, targets, failure } = report;
+  const { suite, about, tookSeconds, tables, charts, targets, summary = [], failure } = report;
   const drawn = (charts ?? []).map(chartSvg).join('');
   return (
     `<section id="${escapeHtml(suite)}"><h2>${escapeHtml(suite)}</h2>` +
     `<div class="soft">${escapeHtml(about)} · ${tookSeconds} s</div>` +
     (failure === null ? '' : `<pre class="warn">${escapeHtml(failure)}</pre>`) +
+    (summary.length === 0 ? '' : `<p>${escapeHtml(summary.join(' '))}</p>`) +
     (drawn === '' ? '' : `<div class="charts">${drawn}</div>`) +
     tables.map(tableHtml).join('') +
     `${targetsHtml(targets)}</section>`

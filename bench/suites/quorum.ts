@@ -1,6 +1,6 @@
 /**
  * Write-quorum latency: one-row updates of about 100 bytes by primary key, each in its own commit, which four
- * of six storage nodes acknowledge. Tidemark takes turns with the baseline (bench/floor) and with the other
+ * of six storage nodes acknowledge. Tidemark takes turns with two baselines (bench/floor) and with the other
  * systems that are installed. The default form ends within two minutes; --full measures every contender.
  *
  * Each contender first warms up until its rate is steady (bench/steady.ts), within a limit that grows with --warm-up.
@@ -8,8 +8,9 @@
  * --clients turn that limit off. So does --peers install, which also adds etcd and dqlite. The p99.9 and the
  * maximum come from the samples of all rounds together.
  *
- * With --zone-delay, each system's writer shares its zone with two of the six copies. The other four are
- * delayed, so a quorum needs two of those. etcd and dqlite are left out.
+ * One client is then measured with distant zones (bench/quorum/distant.ts). Each system's writer shares its zone
+ * with two of the six copies. The other four are delayed, so a quorum needs two of those. --zone-delay applies such
+ * a delay to the whole run instead, and leaves out etcd and dqlite.
  *
  * The time breakdown (bench/commit-time) gives means, so that its parts add up. It counts a node's wait for
  * its previous write as network time, because separating that would need a timestamp in every reply.
@@ -29,10 +30,13 @@ import {
   standingsTable,
   withNotes,
 } from '../contest.ts';
-import { floorContender } from '../floor/floor.ts';
+import { floorContenders } from '../floor/floor.ts';
+import { FLOORS } from '../floor/service.ts';
 import { openPutPeers, openSqlPeers } from '../peers/open.ts';
-import { metric } from '../report.ts';
-import { coldTables, unsteadyNotes, type WarmUp, warmUntilSteady } from '../steady.ts';
+import { DISTANT_ZONES_MS, distantTable, openDistantContenders } from '../quorum/distant.ts';
+import { quorumSummary } from '../quorum/summary.ts';
+import { describeMachine, isBusy, metric } from '../report.ts';
+import { coldTables, unsteadyContenders, type WarmUp, warmUntilSteady } from '../steady.ts';
 import type { Suite, SuiteContext, SuiteOutcome, Table } from '../suite.ts';
 import { atMost, ratio, type Target } from '../target.ts';
 import { openWays, WAYS } from '../ways/open.ts';
@@ -44,26 +48,36 @@ import { NEAR_COPIES, withDistantZones } from '../zones/distant-zones.ts';
 /** The number of clients in the throughput targets. */
 const MANY_CLIENTS = 64;
 /** The default form's rounds end by this time, which leaves room for the breakdown and the shutdown. */
-const ROUNDS_END_MS = 107_000;
-/** Its warm-up leaves this long for the rounds. */
-const ROUNDS_MS = 35_000;
+const ROUNDS_END_MS = 108_000;
+/** The rounds with distant zones take this much of that time. */
+const DISTANT_ROUNDS_MS = 6_000;
+/** The warm-up leaves this long for all rounds. */
+const ROUNDS_MS = 42_000;
 /** The whole warm-up takes at most this many times --warm-up, and never more than `mostMs`. */
 const WARM_UP_LIMIT = { factor: 700, mostMs: 180_000 };
 /** The other systems have little or nothing to compile. */
-const WARM_UP_PHASE_MS = { tidemark: 1_000, other: 150 };
+const WARM_UP_PHASE_MS = { tidemark: 600, other: 120 };
 /** In the default form, one client gets the longest phase, because a p99 needs 1,000 samples. */
-const PHASE_MS = { oneClient: 1_100, more: 600 };
+const PHASE_MS = { oneClient: 1_100, more: 600, distant: 800 };
+/** The baselines are fast enough to get their samples in this share of a phase. */
+const BASELINE_SHARE = 0.6;
+/** The table has about 1 MB, so every system holds it in memory. */
+const WORKLOAD = updates('bench_quorum', 10_000);
+const DISTANT_SUFFIX = ', through the proxy';
 
-const BASELINE_NOTE =
-  'Baseline (floor): six bare processes that only append and sync, of which four must reply; no SQL, no database.';
-const POSTGRES_NOTE = 'PostgreSQL: a primary and five standbys, which also wait for four of six copies.';
-const SHORT_NOTE = 'This was a short run. --full runs longer, with more clients, protocols and systems.';
+const DATA_NOTE =
+  'A commit updates one row in a table of 1 MB, and waits until four of six copies are on disk.';
+const BASELINE_NOTE = 'Baseline: six bare processes that only write and sync 256 bytes; no SQL, no database.';
+const POSTGRES_NOTE = 'PostgreSQL: a primary and five standbys.';
+const SHORT_NOTE =
+  'This was a short run. --full runs longer and prints more; --report DIR adds cold figures and a breakdown.';
 
 export const quorum: Suite = {
   name: 'quorum',
   run: async (given) => {
     const { shortLoad, isQuick, zoneDelayMs, say } = given;
     const deadlineMs = shortLoad?.isTimeLimited === true ? performance.now() + ROUNDS_END_MS : Infinity;
+    const wasBusy = isBusy(describeMachine());
     const isFull = !isQuick && shortLoad === null;
     const load = shortLoad ?? given.load;
     const clients = load.clients ?? (isFull ? [1, 8, 32, 64, 256] : [1, 8, 64]);
@@ -71,14 +85,40 @@ export const quorum: Suite = {
     const delays = zoneDelayMs > 0 ? new Delays(zoneDelayMs) : undefined;
     const context = delays === undefined ? given : await withDistantZones(given, delays);
     const contenders = await openContenders(context, isFull, delays);
+    const { own, target } = await context.cluster();
+    // The delay stays off until its own rounds, because the proxy takes CPU time while it holds data.
+    const distantDelays = new Delays();
+    const distantContenders =
+      own === null || target === null || isQuick || delays !== undefined
+        ? []
+        : await openDistantContenders(context, { own, target }, distantDelays, WORKLOAD);
+    const everyone = [...contenders, ...distantContenders.map(renamedAsDistant)];
     // With --quick, the shared cluster is already warm.
-    const warmUps = isQuick ? [] : await warmUp(contenders, clients, { load, say }, deadlineMs - ROUNDS_MS);
-    const { own } = await context.cluster();
+    const warmUps = isQuick ? [] : await warmUp(everyone, clients, { load, say }, deadlineMs - ROUNDS_MS);
     const hasBreakdown = own !== null && !isQuick;
     const afterwardsMs = hasBreakdown ? commitTimeMs(load, clients) : 0;
-    const phaseMs = (count: number): number =>
-      deadlineMs < Infinity ? PHASE_MS[count === 1 ? 'oneClient' : 'more'] : load.durationMs;
-    const standings = await contest({ contenders, clients, load, phaseMs, say, deadlineMs, afterwardsMs });
+    const distantPhaseMs = deadlineMs < Infinity ? PHASE_MS.distant : load.durationMs;
+    const standings = await contest({
+      contenders,
+      clients,
+      load,
+      ...(deadlineMs < Infinity && { phaseMs: shortPhaseMs }),
+      say,
+      deadlineMs: deadlineMs - DISTANT_ROUNDS_MS,
+      afterwardsMs: afterwardsMs + load.rounds * distantContenders.length * (load.warmUpMs + distantPhaseMs),
+    });
+
+    distantDelays.set(DISTANT_ZONES_MS);
+    const distant = await contest({
+      contenders: distantContenders,
+      clients: [1],
+      load,
+      phaseMs: () => distantPhaseMs,
+      say: (text) => say(`Zones ${DISTANT_ZONES_MS} ms apart. ${text}`),
+      deadlineMs: distantContenders.length === 0 ? Infinity : deadlineMs + DISTANT_ROUNDS_MS / 2,
+      afterwardsMs,
+    });
+    distantDelays.set(0);
 
     // The members of etcd and dqlite exchange messages all the time, so they start after the others' turns.
     const hasPutPeers = delays === undefined && (shortLoad === null || context.peers === 'install');
@@ -94,28 +134,43 @@ export const quorum: Suite = {
             afterwardsMs,
           });
 
+    const asDetails = (tables: readonly Table[]): readonly Table[] =>
+      shortLoad === null ? tables : tables.map((table) => ({ ...table, isDetail: true }));
     const [throughput, ...latencies] = standingsCharts('commits', standings);
     const measured: SuiteOutcome = {
       tables: [
-        withNotes(latencyTable(standings, context), ...unsteadyNotes(warmUps)),
-        ...coldTables(warmUps),
+        latencyTable(standings, context),
+        ...(distant.length === 0 ? [] : [distantTable(distant)]),
+        ...asDetails(coldTables(warmUps)),
         ...putTables(puts, putPeers),
       ],
       charts: [...latencies, throughput!],
       targets: [],
-      results: { standings, puts, warmUps },
+      results: { standings, distant, puts, warmUps },
     };
     // The tables are printed together, after all progress lines, and also if the breakdown fails.
     try {
       const breakdown = hasBreakdown ? [await commitTime({ ...context, load }, own.nodes, clients)] : [];
-      for (const outcome of [measured, ...breakdown]) context.found(outcome);
+      context.found(measured);
+      for (const outcome of breakdown) context.found({ ...outcome, tables: asDetails(outcome.tables) });
     } catch (error) {
       context.found(measured);
       throw error;
     }
     const ratios = delays === undefined ? targets(standings, puts) : distantTargets(standings, zoneDelayMs);
     const isJudged = shortLoad === null || context.isChecked;
-    return { tables: isJudged ? [] : ratioTables(ratios), targets: isJudged ? ratios : [], results: {} };
+    return {
+      tables: isJudged ? [] : asDetails(ratioTables(ratios)),
+      targets: isJudged ? ratios : [],
+      results: {},
+      summary: quorumSummary({
+        standings,
+        zoneDelayMs,
+        distant: distant.length === 0 ? null : { zoneDelayMs: DISTANT_ZONES_MS, standings: distant },
+        wasBusy,
+        unsteady: unsteadyContenders(warmUps).map((name) => name.replace(DISTANT_SUFFIX, '')),
+      }),
+    };
   },
 };
 
@@ -124,12 +179,21 @@ async function openContenders(
   isFull: boolean,
   delays: Delays | undefined,
 ): Promise<readonly Contender[]> {
-  const floor = await floorContender(context, delays);
+  const floors = await floorContenders(context, delays);
   const ways = await openWays(context, isFull ? WAYS : ['in process', 'WebSocket']);
   const peers = await openSqlPeers(context, delays && { delays, nearStandbys: NEAR_COPIES - 1 });
-  const workload = updates('bench_quorum', 10_000);
-  for (const way of [...ways, ...peers]) await prepareWorkload(workload, way);
-  return [...[...ways, ...peers].map((way) => workloadContender(workload, way)), floor];
+  for (const way of [...ways, ...peers]) await prepareWorkload(WORKLOAD, way);
+  return [...[...ways, ...peers].map((way) => workloadContender(WORKLOAD, way)), ...floors];
+}
+
+/** The results of the warm-up list all contenders together, so their names must differ. */
+function renamedAsDistant(contender: Contender): Contender {
+  return { ...contender, name: contender.name + DISTANT_SUFFIX };
+}
+
+function shortPhaseMs(clients: number, { name }: Contender): number {
+  const share = name === FLOORS.tcp || name === FLOORS.grpc ? BASELINE_SHARE : 1;
+  return share * PHASE_MS[clients === 1 ? 'oneClient' : 'more'];
 }
 
 function warmUp(
@@ -139,7 +203,10 @@ function warmUp(
   latestMs: number,
 ): Promise<WarmUp[]> {
   const phaseMs = ({ name }: Contender): number =>
-    Math.min(2 * load.durationMs, WARM_UP_PHASE_MS[WAYS.some((way) => way === name) ? 'tidemark' : 'other']);
+    Math.min(
+      2 * load.durationMs,
+      WARM_UP_PHASE_MS[WAYS.some((way) => name.startsWith(way)) ? 'tidemark' : 'other'],
+    );
   const limitMs = Math.min(WARM_UP_LIMIT.factor * load.warmUpMs, WARM_UP_LIMIT.mostMs);
   const deadlineMs = Math.min(performance.now() + limitMs, latestMs);
   return warmUntilSteady({ contenders, clients, phaseMs, deadlineMs, say });
@@ -157,6 +224,7 @@ function latencyTable(standings: readonly Standing[], { shortLoad, zoneDelayMs }
     head: ['', 'clients', 'p50 ms', 'p99 ms', 'p99.9 ms', 'commits/s', 'samples'],
     rows,
     note: [
+      DATA_NOTE,
       BASELINE_NOTE,
       ...(standings.some(({ contender }) => contender === 'PostgreSQL') ? [POSTGRES_NOTE] : []),
       ...(hasRoughMetric(rows) ? [ROUGH_NOTE] : []),
@@ -198,11 +266,11 @@ function targets(standings: readonly Standing[], puts: readonly Standing[]): rea
     const what = `${percentile} at ${clientsText(clients)} ${how(way)}`;
     return {
       name: `commit ${what}, to the floor's`,
-      compares: [`Tidemark's ${what}`, "the baseline's"],
+      compares: [`Tidemark's ${what}`, "the TCP baseline's"],
       wanted,
       is: 'at-most',
       unit: '×',
-      found: ratio(of(way), of('floor')),
+      found: ratio(of(way), of(FLOORS.tcp)),
     };
   };
   const throughput = (way: string, peer: 'PostgreSQL' | 'etcd', wanted: number): Target => {

@@ -138,7 +138,7 @@ describe('the harness', () => {
     const [commits, selects] = report.suites;
     const ways = ['WebSocket', 'HTTP', '@libsql/client'].map((way) => `Tidemark, ${way}`);
     for (const [{ tables, charts }, contenders] of [
-      [commits!, [...ways, 'Baseline (floor)']],
+      [commits!, [...ways, 'Baseline, TCP', 'Baseline, gRPC']],
       [selects!, [...ways, '@libsql/client, empty server']],
     ] as const) {
       expect(tables[0]!.rows.map(([contender, clients]) => `${contender} ${clients}`)).toEqual(
@@ -148,23 +148,29 @@ describe('the harness', () => {
     }
   });
 
-  it('leads the default quorum report with latency, and keeps the short names in the results', async () => {
+  it('prints one table and a summary for the default quorum run, and keeps the details in the report', async () => {
     const shortLoad = { ...barelyWarm, clients: null, rounds: 1, isTimeLimited: false };
     const report = await run(await loadSuites(['quorum'], false), { isQuick: false, shortLoad });
-    const { tables, results, failure } = report.suites[0]!;
+    const { tables, results, summary = [], failure } = report.suites[0]!;
     expect(failure).toBeNull();
     expect(tables[0]!.head.slice(1, 5)).toEqual(['clients', 'p50 ms', 'p99 ms', 'p99.9 ms']);
     expect(results).toMatchObject({
       standings: [1, 8, 64].flatMap((clients) => [
         { contender: 'WebSocket', clients },
         { contender: 'floor', clients },
+        { contender: 'floor over gRPC', clients },
       ]),
       puts: [],
     });
-    expect(written).toMatch(/Tidemark, WebSocket, cold +64 /);
-    expect(written).toContain('Not steady when the warm-up ended');
-    expect(written).toContain('Baseline (floor): six bare processes');
-    expect(written).toMatch(/p50 at 1 client over WebSocket, relative to the baseline's +\d/);
+    expect(tables.map(({ title }) => [title, written.includes(title)])).toEqual([
+      ['Write-quorum latency', true],
+      ['At the start of the warm-up', false],
+      ['Ratios', false],
+    ]);
+    expect(written).toContain('Baseline: six bare processes');
+    expect(summary).toHaveLength(3);
+    expect(written.trimEnd().split('\n').slice(-3)).toEqual(summary);
+    expect(written.match(/not steady/gi)).toHaveLength(1);
     expect(written).not.toMatch(/Met:|Missed:|Not measured:/);
   });
 

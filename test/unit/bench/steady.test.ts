@@ -1,7 +1,7 @@
 /** The warm-up of `bench quorum`, on a fake clock. */
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import type { Contender } from '../../../bench/contest.ts';
-import { coldTables, unsteadyNotes, type WarmUp, warmUntilSteady } from '../../../bench/steady.ts';
+import { coldTables, unsteadyContenders, type WarmUp, warmUntilSteady } from '../../../bench/steady.ts';
 
 beforeEach(() => void vi.useFakeTimers({ toFake: ['performance'] }));
 afterEach(() => void vi.useRealTimers());
@@ -27,7 +27,7 @@ it('warms each contender until its rate has stopped rising, and keeps the cold f
   const found = await warm(Infinity, speedingUp('flat', 100), speedingUp('slow', 10));
   expect(found.map(({ passes }) => passes.at(-1)?.perSecond)).toEqual([10, 100]);
   expect(found[0]!.passes.length).toBeLessThan(found[1]!.passes.length);
-  expect(unsteadyNotes(found)).toEqual([]);
+  expect(unsteadyContenders(found)).toEqual([]);
   expect(coldTables(found)[0]!.rows[1]).toEqual(['slow, cold', '1', '100.00', '10']);
 });
 
@@ -35,9 +35,9 @@ it('ends by the deadline, and names the rate that was still rising', async () =>
   const startMs = performance.now();
   const found = await warm(20_000, speedingUp('flat', 100), speedingUp('slow', 1));
   expect(performance.now() - startMs).toBeLessThanOrEqual(20_000);
-  expect(unsteadyNotes(found)).toEqual([expect.stringContaining('slow, 1 client')]);
+  expect(unsteadyContenders(found)).toEqual(['slow']);
 });
 
 it('does not take a contender that finishes nothing for steady', async () => {
-  expect(unsteadyNotes(await warm(30_000, speedingUp('stuck', 2_000)))).toHaveLength(1);
+  expect(unsteadyContenders(await warm(30_000, speedingUp('stuck', 2_000)))).toHaveLength(1);
 });
