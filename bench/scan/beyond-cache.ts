@@ -3,8 +3,10 @@
  * restart, and without a file when storage is a millisecond away. The references are a compute node that holds all data in
  * memory, PostgreSQL, and the release that --beside names.
  */
+import { rmSync } from 'node:fs';
+import { join } from 'node:path';
 import { DEFAULT_STORAGE_PROCESSES } from '../../client/local-cluster/storage-processes.ts';
-import { MIB } from '../../src/base/limits.ts';
+import { MIB, PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
 import {
   type Contender,
   contest,
@@ -16,16 +18,17 @@ import {
   standingsTable,
   warmUp,
 } from '../contest.ts';
+import { AdminDriver } from '../drivers/admin.ts';
+import type { WsTarget } from '../drivers/ws.ts';
 import { ownCluster } from '../own-cluster.ts';
 import { openSqlPeers } from '../peers/open.ts';
-import { SHARED_BUFFERS_MIB } from '../peers/postgres.ts';
 import { untilAtRest } from '../process-io.ts';
 import { metric } from '../report.ts';
 import type { SuiteContext } from '../suite.ts';
 import { atLeast, atMost, ratio, type Target } from '../target.ts';
 import { contenderOf } from '../ways/crew.ts';
-import type { SqlWay } from '../ways/way.ts';
-import { wsWay } from '../ways/ws.ts';
+import type { SqlClient, SqlWay } from '../ways/way.ts';
+import { writeDatabaseFile } from '../workloads/database-file.ts';
 import { fillTable } from '../workloads/rows.ts';
 import { selects } from '../workloads/select.ts';
 import { updates } from '../workloads/update.ts';
@@ -34,9 +37,8 @@ import { Delays } from '../zones/delays.ts';
 import { type Rival, type RivalOptions, startRival } from './rivals.ts';
 
 const TABLE = 'bench_beyond_cache';
-/** A row of the simple workloads takes about this much, with its share of the page. */
-const ROW_BYTES = 114;
-const QUICK_CACHE_MIB = 16;
+/** The table is four times as large, which is a gigabyte in a full run. */
+const CACHE_MIB = { quick: 16, full: 256 };
 const CLIENTS = 32;
 /** The client whose rows are cached reads only this many. */
 const CACHED_ROWS = 100;
@@ -49,6 +51,9 @@ const [FILE, MEMORY, NO_FILE, OTHER] = [
   'the other release',
 ];
 
+export const STATEMENT_CASES = ['statements', 'restarts', 'distant'] as const;
+type StatementCase = (typeof STATEMENT_CASES)[number];
+
 interface Setting {
   readonly context: SuiteContext;
   readonly rows: number;
@@ -58,7 +63,10 @@ interface Setting {
   untilAtRest(): Promise<void>;
 }
 
-export async function measureBeyondCache(context: SuiteContext): Promise<void> {
+export async function measureBeyondCache(
+  context: SuiteContext,
+  cases: readonly StatementCase[],
+): Promise<void> {
   const { own, target } = await ownCluster(
     context,
     'this suite cannot add compute nodes to a cluster at --url',
@@ -68,13 +76,9 @@ export async function measureBeyondCache(context: SuiteContext): Promise<void> {
       computeArgs: ['--page-cache-bytes=16MiB', '--cache-disk-bytes=0'],
     },
   );
-  const cacheBytes = (context.isQuick ? QUICK_CACHE_MIB : SHARED_BUFFERS_MIB) * MIB;
-  const rows = Math.round((4 * cacheBytes) / ROW_BYTES);
-  const peers = await openSqlPeers(context, undefined, cacheBytes / MIB);
-  for (const way of [wsWay(target), ...peers]) {
-    context.say(`Loading ${rows.toLocaleString('en')} rows (${way.name})…`);
-    await prepareWorkload({ prepare: (client) => fillTable(client, TABLE, rows) }, way);
-  }
+  const cacheBytes = CACHE_MIB[context.isQuick ? 'quick' : 'full'] * MIB;
+  const peers = cases.includes('statements') ? await openSqlPeers(context, undefined, cacheBytes / MIB) : [];
+  const rows = await loadTable(context, target, peers, 4 * cacheBytes);
   const setting: Setting = {
     context,
     rows,
@@ -91,7 +95,15 @@ export async function measureBeyondCache(context: SuiteContext): Promise<void> {
     untilAtRest: () => untilAtRest(own.storagePids),
   };
   await setting.untilAtRest();
-  await measureWithFile(setting, peers);
+  if (cases.some((name) => name !== 'distant')) {
+    const rivals = [await setting.start({ name: FILE, hasFile: true })];
+    if (context.beside !== null)
+      rivals.push(await setting.start({ name: OTHER, hasFile: false, release: context.beside }));
+    if (cases.includes('statements')) await measureWithFile(setting, [...rivals, ...peers]);
+    if (cases.includes('restarts')) await measureRestarts(setting, rivals);
+    for (const rival of rivals) await rival.close();
+  }
+  if (!cases.includes('distant')) return;
   const nodes = await new Delays(ROUND_TRIP_MS).beforeNodes(own.nodes, context);
   await measureDistant(setting, [
     await setting.start({ name: NO_FILE, hasFile: false, nodes }),
@@ -101,16 +113,34 @@ export async function measureBeyondCache(context: SuiteContext): Promise<void> {
   ]);
 }
 
-async function measureWithFile(setting: Setting, peers: readonly SqlWay[]): Promise<void> {
-  const { context, cacheBytes } = setting;
-  const withFile = await setting.start({ name: FILE, hasFile: true });
+/** Returns the number of rows. Tidemark imports a file, and PostgreSQL ends its deferred work before it is measured. */
+async function loadTable(
+  context: SuiteContext,
+  target: WsTarget,
+  peers: readonly SqlWay[],
+  bytes: number,
+): Promise<number> {
+  const path = join(context.scratch, `${TABLE}.sqlite`);
+  const { rows, sizeBytes } = await writeDatabaseFile(path, TABLE, bytes / PAGE_SIZE_BYTES);
+  context.say(`Loading ${rows.toLocaleString('en')} rows, ${Math.round(sizeBytes / 1e6)} MB…`);
+  const admin = new AdminDriver(target);
+  const prepare = async (client: SqlClient): Promise<void> => {
+    await fillTable(client, TABLE, rows);
+    for (const sql of [`VACUUM ANALYZE ${TABLE}`, 'CHECKPOINT']) await client.run(sql, []);
+  };
+  await Promise.all([
+    admin.importFile(target.volume, path).finally(() => admin.close()),
+    ...peers.map((peer) => prepareWorkload({ prepare }, peer)),
+  ]);
+  rmSync(path);
+  return rows;
+}
+
+async function measureWithFile(setting: Setting, ways: readonly SqlWay[]): Promise<void> {
+  const { cacheBytes } = setting;
   const inMemory = await setting.start({ name: MEMORY, hasFile: false }, 8 * cacheBytes);
-  const other =
-    context.beside === null
-      ? []
-      : [await setting.start({ name: OTHER, hasFile: false, release: context.beside })];
   const where = `on four times the cache of ${cacheBytes / MIB} MiB`;
-  await compareWorkloads(setting, [withFile, inMemory, ...other, ...peers], where, (kind, rate) => [
+  await compareWorkloads(setting, [inMemory, ...ways], where, (kind, rate) => [
     atLeast(
       `${kind} with a cache file, relative to all data in memory`,
       0.7,
@@ -129,8 +159,6 @@ async function measureWithFile(setting: Setting, peers: readonly SqlWay[]): Prom
       : []),
   ]);
   await inMemory.close();
-  await measureRestarts(setting, [withFile, ...other]);
-  for (const rival of [withFile, ...other]) await rival.close();
 }
 
 async function measureDistant(setting: Setting, rivals: readonly Rival[]): Promise<void> {

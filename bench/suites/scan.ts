@@ -1,13 +1,14 @@
 /**
  * Measures reads that the memory cache cannot serve: a scan right after a restart of the compute node, reports on a
- * large volume, and one-row statements on data that exceeds the cache.
+ * large volume, and one-row statements on data that exceeds the cache. --cases chooses among them.
  */
 import { TidemarkError } from '../../src/base/errors.ts';
+import { chooseByName } from '../cases.ts';
 import { WsConnection } from '../drivers/ws.ts';
 import { median } from '../contest.ts';
 import { ownCluster } from '../own-cluster.ts';
 import { compareReleases } from '../releases.ts';
-import { measureBeyondCache } from '../scan/beyond-cache.ts';
+import { measureBeyondCache, STATEMENT_CASES } from '../scan/beyond-cache.ts';
 import { measureQueries } from '../scan/queries.ts';
 import type { Suite, SuiteContext, SuiteOutcome } from '../suite.ts';
 import { WsClient } from '../ways/ws.ts';
@@ -17,6 +18,7 @@ const TABLE = 'bench_scan';
 const ROW_CHARS = 1_000;
 const QUICK_ROWS = 50_000;
 const FULL_ROWS = 200_000;
+const CASES = ['cold', 'reports', ...STATEMENT_CASES].map((name) => ({ name }));
 
 interface ScanRound {
   readonly coldSeconds: number;
@@ -26,9 +28,11 @@ interface ScanRound {
 export const scan: Suite = {
   name: 'scan',
   run: async (context) => {
-    context.found(await measureScan(context));
-    context.found(await measureQueries(context));
-    await measureBeyondCache(context);
+    const chosen = chooseByName(CASES, context.cases).map(({ name }) => name);
+    if (chosen.includes('cold')) context.found(await measureScan(context));
+    if (chosen.includes('reports')) context.found(await measureQueries(context));
+    const statementCases = STATEMENT_CASES.filter((name) => chosen.includes(name));
+    if (statementCases.length > 0) await measureBeyondCache(context, statementCases);
     if (context.beside !== null) {
       const { table, targets, results } = await compareReleases(context, context.beside);
       context.found({ tables: [table], targets, results: { releases: results } });

@@ -1,7 +1,8 @@
 /**
  * Measures clones, backtracks, diffs and the history window at 1×, 10× and 100× volume size. Each part is a
- * file under timeline/.
+ * file under timeline/, and --cases chooses among them.
  */
+import { chooseByName } from '../cases.ts';
 import type { Suite, SuiteOutcome } from '../suite.ts';
 import { backtracks } from '../timeline/backtracks.ts';
 import { clones } from '../timeline/clones.ts';
@@ -17,11 +18,12 @@ const PARTS: readonly Part[] = [clones, difference, backtracks, depth, window, m
 export const timeline: Suite = {
   name: 'timeline',
   run: async (context) => {
+    const parts = chooseByName(PARTS, context.cases);
     const setting = await prepareSetting(context);
     context.found(volumes(setting));
     // The parts are independent and a full run takes half an hour, so one failure does not stop the rest.
     const failures: unknown[] = [];
-    for (const { name, run } of PARTS) {
+    for (const { name, run } of parts) {
       try {
         const outcome = await run(setting);
         context.found({ ...outcome, results: { [name]: outcome.results } });

@@ -43,7 +43,14 @@ interface BenchFlags {
 const MIN_SECONDS = 0.05;
 /** A lease must survive several round trips. */
 const MAX_ZONE_DELAY_MS = 50;
-const SUITES_WITH_CASES: readonly string[] = ['applications', 'commits', 'large', 'storage'];
+const SUITES_WITH_CASES: readonly string[] = [
+  'applications',
+  'commits',
+  'large',
+  'storage',
+  'scan',
+  'timeline',
+];
 const QUICK: Defaults = { durationMs: 1_000, warmUpMs: 300, rounds: 3 };
 const SHORT: Defaults = { durationMs: 600, warmUpMs: 100, rounds: 3 };
 const FULL: Defaults = { durationMs: 5_000, warmUpMs: 1_000, rounds: 3 };
@@ -59,7 +66,7 @@ export function addBenchCommand(program: Command, context: CliContext): void {
     .option('--only <LIST>', 'suites to run, separated by commas')
     .option(
       '--cases <LIST>',
-      'cases of the suite applications, commits, large or storage, such as forum/join,site or rows/import,churn',
+      'cases of the suite applications, commits, large, storage, scan or timeline, such as forum/join,site or rows/import,churn',
     )
     .option('--megabytes <N>', 'size of the data in the suite large and its parts')
     .option('--quick', 'use short phases; with no suite named, check the main targets in about 15 minutes')
@@ -114,7 +121,7 @@ async function runBench(names: readonly string[], flags: BenchFlags, context: Cl
   if (flags.cases !== undefined && suites.some(({ name }) => !SUITES_WITH_CASES.includes(name))) {
     throw new TidemarkError(
       'BAD_REQUEST',
-      '--cases applies only to the suites applications and commits, and to large and its part storage',
+      '--cases applies only to the suites applications, commits, large, storage, scan and timeline',
       {
         nextStep: `Name one of them, as in \`tidemark bench applications --cases ${flags.cases}\`.`,
       },

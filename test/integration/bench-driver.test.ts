@@ -334,7 +334,9 @@ describe('the command', () => {
   it.each([
     [['quorum', '--zone-delay', '1ms'], '"1ms" is not a number of milliseconds from 0 to 50'],
     [['select', '--zone-delay', '1'], '--zone-delay applies only to the suite quorum'],
-    [['select', '--cases', 'point'], '--cases applies only to the suites applications and commits'],
+    [['select', '--cases', 'point'], '--cases applies only to the suites applications, commits'],
+    [['scan', '--cases', 'report'], "there is no case 'report'"],
+    [['timeline', '--cases', 'clones'], "there is no case 'clones'"],
     [['select', '--megabytes', '5'], '--megabytes applies only to the suite large and its parts'],
     [['storage', '--megabytes', '0'], '--megabytes: '],
     [['large', '--cases', 'rows/imprt'], "there is no case 'rows/imprt'"],
