@@ -172,8 +172,11 @@ class Drill {
       this.#repairsMs.push(Math.round(performance.now() - decidedMs));
       writers.latenciesMs = [];
       this.#latenciesMs.repairing.push(...during);
+      const [p99Ms, healthyMs] = [during, this.#latenciesMs.healthy].map((all) =>
+        percentile(all, 0.99).toFixed(0),
+      );
       this.#say(
-        `${doomed} was replaced in ${this.#repairsMs.at(-1)} ms, with a p99 of ${percentile(during, 0.99).toFixed(0)} ms`,
+        `${doomed} was replaced in ${this.#repairsMs.at(-1)} ms, with a p99 of ${p99Ms} ms (healthy: ${healthyMs} ms)`,
       );
     }
     await writers.stop();
