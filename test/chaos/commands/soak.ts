@@ -378,6 +378,7 @@ class Soak {
   }
 
   async #step(what: string, act: () => Promise<void>): Promise<void> {
+    this.#context.signal.throwIfAborted();
     try {
       await act();
     } catch (error) {
