@@ -10,11 +10,18 @@ import { freeSpaceOf, type ReadFreeSpace, requireFreeSpace } from '../free-space
 /** Calls need a timeout because a hung network share never responds. */
 const TIMEOUT_MS = 60_000;
 
+/** Runs calls one after another. */
+interface Lane {
+  last: Promise<unknown>;
+  /** When the latest call began to run. */
+  beganAtMs: number;
+}
+
 export class DirectoryStore implements ObjectStore {
   readonly url: string;
   readonly #freeSpace: ReadFreeSpace;
   /** At most two calls run at once, so that a hung share cannot block all four of Node's file threads. */
-  readonly #lanes: Promise<unknown>[] = [Promise.resolve(), Promise.resolve()];
+  readonly #lanes: Lane[] = Array.from({ length: 2 }, () => ({ last: Promise.resolve(), beganAtMs: 0 }));
   /** The device that held the directory at the first write. */
   #device: number | null = null;
 
@@ -96,17 +103,28 @@ export class DirectoryStore implements ObjectStore {
     }
   }
 
+  /** A call may wait for its turn as long as the calls before it advance, because the store is then only busy. */
   #inTime<T>(act: () => Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
+      const lane = this.#lanes.shift() as Lane;
+      this.#lanes.push(lane);
       let wanted: typeof act | null = act;
-      const timer = setTimeout(() => {
+      const onTimeout = (): void => {
+        const leftMs = lane.beganAtMs + TIMEOUT_MS - performance.now();
+        if (leftMs > 0) {
+          timer = setTimeout(onTimeout, leftMs).unref();
+          return;
+        }
         wanted = null;
         reject(new Error(`its file system has not responded for ${TIMEOUT_MS / 1_000} s`));
-      }, TIMEOUT_MS).unref();
-      const before = this.#lanes.shift() as Promise<unknown>;
-      this.#lanes.push(
-        before.then(() => wanted?.().then(resolve, reject)).finally(() => clearTimeout(timer)),
-      );
+      };
+      let timer = setTimeout(onTimeout, TIMEOUT_MS).unref();
+      lane.last = lane.last
+        .then(() => {
+          lane.beganAtMs = performance.now();
+          return wanted?.().then(resolve, reject);
+        })
+        .finally(() => clearTimeout(timer));
     });
   }
 }
