@@ -11,7 +11,7 @@ import { promisify } from 'node:util';
 import { expect, it, onTestFinished } from 'vitest';
 import { MAX_DEADLINE_FACTOR } from '../../src/base/deadlines.ts';
 import { freePort } from '../support/network/free-port.ts';
-import { BLOCK, normalized, patternOf, withoutNpx } from '../support/processes/guide.ts';
+import { BLOCK, normalized, patternOf, untilFirstLine, withoutNpx } from '../support/processes/guide.ts';
 
 it('replaces a lost storage node as the guide shows', { timeout: 600_000 }, async () => {
   const whole = readFileSync(join(import.meta.dirname, '../../docs/operation/repair.md'), 'utf8');
@@ -45,7 +45,7 @@ it('replaces a lost storage node as the guide shows', { timeout: 600_000 }, asyn
     for (const command of block.match(/^npx .*/gm) ?? []) {
       const child = spawn(withoutNpx(command), { cwd, env: { ...env, TIDEMARK_NODES }, shell: true });
       running.set(command, child);
-      await untilReady(child);
+      await untilFirstLine(child);
     }
   };
   const run = async (step: string): Promise<void> => {
@@ -65,14 +65,3 @@ it('replaces a lost storage node as the guide shows', { timeout: 600_000 }, asyn
   }
   expect(commands).toEqual(page.match(/^\$ .*/gm));
 });
-
-function untilReady(child: ChildProcess): Promise<void> {
-  let log = '';
-  child.stderr?.on('data', (chunk) => {
-    log += chunk;
-  });
-  return new Promise((ready, failed) => {
-    child.stdout?.once('data', () => ready());
-    child.once('exit', () => failed(new Error(`a process ended:\n${log}`)));
-  });
-}

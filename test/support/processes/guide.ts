@@ -83,6 +83,18 @@ function untilReady(cluster: ChildProcess): Promise<void> {
   });
 }
 
+/** Waits for the line that a storage node or a compute node prints when it is ready. */
+export function untilFirstLine(child: ChildProcess): Promise<void> {
+  let log = '';
+  child.stderr?.on('data', (chunk) => {
+    log += chunk;
+  });
+  return new Promise((ready, failed) => {
+    child.stdout?.once('data', () => ready());
+    child.once('exit', () => failed(new Error(`a process ended:\n${log}`)));
+  });
+}
+
 /** Replaces what differs between runs: times, LSNs, durations, sizes and the widths of columns. */
 export function normalized(output: string): string {
   return output
