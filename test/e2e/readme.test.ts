@@ -1,6 +1,6 @@
 /**
  * The README's commands, as written and in order: in a fresh copy of the repository, and then in a project that
- * has installed its tarball. Only the port differs. `npm test` and the compose file have tests of their own.
+ * has installed its tarball or its git URL. Only the port differs. `npm test` and the compose file have tests of their own.
  */
 import { exec, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -95,12 +95,27 @@ it('works in a fresh clone', { timeout: TIMEOUT_MS }, async () => {
   await followTour(blocks('sh')[0]!.split('\n')[0]!, checkout);
 });
 
-it('works with the installed tarball', { timeout: TIMEOUT_MS }, async () => {
-  const project = join(folder, 'project');
+/** Follows the tour in a new project, which gets the package from `install`. */
+async function followInProject(name: string, install: (project: string) => Promise<unknown>): Promise<void> {
+  const project = join(folder, name);
   mkdirSync(project);
   writeFileSync(join(project, 'package.json'), '{}\n');
-  await run(`${quoted(/`(npm pack)`/)} --pack-destination ../project`, checkout);
-  await run(quoted(/`(npm install \S+\.tgz)`/), project);
+  await install(project);
   await run(quoted(/\/\/ (npm install .*)$/m), project);
   await followTour(quoted(/Then run `(.*?)`/), project);
-});
+}
+
+it('works with the installed tarball', { timeout: TIMEOUT_MS }, () =>
+  followInProject('from-tarball', async (project) => {
+    await run(`${quoted(/`(npm pack)`/)} --pack-destination "${project}"`, checkout);
+    await run(quoted(/`(npm install \S+\.tgz)`/), project);
+  }),
+);
+
+// This installs and builds everything once more, so only a release runs it.
+const gitUrl = process.env.TIDEMARK_TEST_GIT_URL;
+it.runIf(gitUrl)('works when installed from a git URL', { timeout: TIMEOUT_MS }, () =>
+  followInProject('from-git', (project) =>
+    run(quoted(/`(npm install git\+URL)`/).replace('URL', String(gitUrl)), project),
+  ),
+);
