@@ -86,7 +86,11 @@ const LEVELS: readonly Level[] = [
     cases: [...LEVEL_9_CASES, ...TRAIN_CASES],
     frozen: '39d9d7960421465b8d5c3f4c96caee0a55d66f382f854d2f4e0f8240653a59ae',
   },
-  { folder: 'v10', cases: [...EXTENT_CASES, ...METADATA_CASES], frozen: null },
+  {
+    folder: 'v10',
+    cases: [...EXTENT_CASES, ...METADATA_CASES],
+    frozen: '75036ab328da196cd82c9de657f9c462513176442d203ba5e03ec9e2d3093f27',
+  },
 ];
 const BYTES_PER_LINE = 32;
 const isUpdating = process.env.UPDATE_GOLDEN === '1';
