@@ -2,6 +2,7 @@
 import { type StartProgress, startProgressOf } from '../../src/adapters/grpc/starting-server.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import type { NodeId } from '../../src/log/lsn.ts';
+import type { Vote } from '../../src/messages/crash-vector.ts';
 import type { StatusReply } from '../../src/messages/status.ts';
 import type { StorageNodeClient } from '../../src/messages/transport.ts';
 import { isGone, isLost, isVacated, type NodeLists } from '../../src/register/node-states.ts';
@@ -114,7 +115,7 @@ export async function queryStorageNode(
   try {
     const client = clients.get(nodeId);
     if (client === undefined) throw new TidemarkError('UNAVAILABLE', 'it is not connected yet');
-    const status = await request(client);
+    const status = withoutVector(await request(client));
     const error = status.refusal?.message ?? null;
     return { nodeId, az, address, reachable: true, error, starting: null, status };
   } catch (error) {
@@ -122,4 +123,10 @@ export async function queryStorageNode(
     const starting = startProgressOf(error);
     return { nodeId, az, address, reachable: false, error: message, starting, status: null };
   }
+}
+
+/** The crash vector is for quorums, so no report shows it, nor the field that the Protobuf decoder adds for it. */
+function withoutVector(reply: StatusReply & Vote & { readonly _crashVector?: string }): StatusReply {
+  const { crashVector: _vector, _crashVector, ...status } = reply;
+  return status;
 }

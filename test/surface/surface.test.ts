@@ -44,3 +44,7 @@ it.each(RELEASES)('keeps everything that the %s had', (release) => {
   );
   expect(gone).toEqual([]);
 });
+
+it('has no field that a decoder added, and no serialized Buffer', () => {
+  expect([...today.values()].flat().filter((word) => /\._|\.data\[\]:number/.test(word))).toEqual([]);
+});
