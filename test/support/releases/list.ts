@@ -11,6 +11,7 @@ export const RELEASES: readonly string[] = [
   'fifth-release', // 0.5.0
   'sixth-release', // 0.6.0
   'seventh-release', // 0.7.0
+  'eighth-release', // 0.8.0
 ];
 
 export type Age = 'newest' | 'earlier';
