@@ -29,6 +29,7 @@ import type { NodeContext } from '../segment/context.ts';
 import type { Hydration } from '../segment/hydration-state.ts';
 import { COMMIT_INDEX } from '../api/keys.ts';
 import type { StoreOp } from '../api/rows.ts';
+import type { HydrationProgress } from '../api/values.ts';
 import { adoptManifest, freshHydrationId, keepBases } from './membership.ts';
 import { gossipPeers } from './gossip-needs.ts';
 import { PageBatch } from '../pages/page-batch.ts';
@@ -160,8 +161,9 @@ function* copyNext(
     value: ctx.values.encodeHydration(segment.keys.hydration, moved),
   });
   if (reply.cursor !== null) yield* writeStore(ops);
-  else yield* finish(ctx, segment, hydration, ops, highestPage);
+  else yield* flush(ctx, segment, hydration, ops, moved);
   hydration.moveTo(moved, reply.highestPage);
+  if (reply.cursor === null && segment.hydration === hydration) switchToCopy(ctx, segment, hydration);
   return next;
 }
 
@@ -205,35 +207,39 @@ function settleThrough(segment: Segment, hydration: Hydration, throughLsn: Lsn):
   hydration.settleThrough(throughLsn);
 }
 
-/** Flushes the completed copy with the LSN from which the log continues, and only then switches to it. */
-function* finish(
+/** Flushes the completed copy, with the LSN from which the log continues. */
+function* flush(
   ctx: NodeContext,
   segment: Segment,
   hydration: Hydration,
   ops: StoreOp[],
-  highestPage: number,
+  moved: HydrationProgress,
 ): Coroutine<void> {
   const { keys } = segment;
-  const throughLsn = hydration.throughLsn ?? NO_LSN;
+  const { throughLsn, highestPage, copiedBytes } = moved;
   for (const { key } of yield* readRange(keys.rounds())) ops.push({ type: 'del', key });
   const progress = {
     vdl: Math.max(hydration.provenLsn, throughLsn) as Lsn,
     tail: throughLsn,
     collected: NO_LSN,
     storedBytes: segment.log.bytes,
-    pageBytes: hydration.copiedBytes,
+    pageBytes: copiedBytes,
     highestPage,
     roundsFrom: throughLsn,
     roundsThrough: throughLsn,
   };
   ops.push({ type: 'put', key: keys.progress, value: ctx.values.encodeProgress(keys.progress, progress) });
-  const copied = { ...hydration.progress, cursor: null, highestPage, isCopied: true };
+  const copied = { ...moved, isCopied: true };
   ops.push({ type: 'put', key: keys.hydration, value: ctx.values.encodeHydration(keys.hydration, copied) });
   // The next segments copy meanwhile, so that many small ones share a flush.
   ctx.copies.in -= 1;
   yield* writeStoreDurably(ops);
   ctx.copies.in += 1;
-  if (segment.hydration !== hydration) return;
+}
+
+/** Lets the log continue from a copy that has been flushed. */
+function switchToCopy(ctx: NodeContext, segment: Segment, hydration: Hydration): void {
+  const { throughLsn, highestPage } = hydration.progress;
   ctx.cache.dropSegment(segment.name);
   ctx.persist(segment.rebase(throughLsn, highestPage), []);
   keepBases(ctx);

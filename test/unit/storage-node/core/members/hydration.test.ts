@@ -108,6 +108,19 @@ describe('a newcomer', () => {
     expect(read(NEW, 59)).toBe('GONE');
   });
 
+  test('counts the bytes of the last reply in its size, also after a restart', () => {
+    const made = grown({ records: 12, limits: { copyReplyBytes: 900_000 } });
+    const { cluster, segment } = made;
+    propose(made);
+    cluster.advance(3_000);
+    const bytes = segment(NEW)?.storedPages.bytes;
+    expect(bytes).toBeGreaterThanOrEqual(0.9 * (segment(OLD)?.storedPages.bytes ?? Number.NaN));
+    expect(bytes).toBeGreaterThan(0);
+    cluster.restart(NEW);
+    cluster.advance(3_000);
+    expect(segment(NEW)?.storedPages.bytes).toBe(bytes);
+  });
+
   test('whose first request is a fence has no manifest yet, and vouches for nothing', () => {
     const { cluster, volume } = grown({ records: 12 });
     volume.propose(OLD, NEW);
