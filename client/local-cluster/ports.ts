@@ -1,6 +1,8 @@
 /** Checks and finds free TCP ports on this machine. */
-import { createServer } from 'node:net';
+import { once } from 'node:events';
+import { type AddressInfo, connect, createServer } from 'node:net';
 
+const LOOPBACK = '127.0.0.1';
 const LOOK_MS = 100;
 
 export async function isPortFree(host: string, port: number): Promise<boolean> {
@@ -34,13 +36,20 @@ export async function freePorts(host: string, count: number, taken: ReadonlySet<
 }
 
 /** Listens briefly and returns the port that was bound. */
-function probe(host: string, port: number): Promise<number> {
-  return new Promise((resolve, reject) => {
-    const server = createServer();
-    server.on('error', reject);
-    server.listen({ host, port, exclusive: true }, () => {
-      const address = server.address();
-      server.close(() => resolve(typeof address === 'object' && address !== null ? address.port : port));
-    });
-  });
+async function probe(host: string, port: number): Promise<number> {
+  const server = createServer((socket) => socket.destroy());
+  await once(server.listen({ host, port, exclusive: true }), 'listening');
+  const bound = (server.address() as AddressInfo).port;
+  if (host === LOOPBACK) await reserve(bound);
+  await once(server.close(), 'close');
+  return bound;
+}
+
+/**
+ * Leaves a closed connection on the port. While that lingers, for a minute on Linux, the system assigns the port to
+ * no other program, but a server that names it can listen. Two clusters that start together thus share no port.
+ */
+function reserve(port: number): Promise<unknown> {
+  const socket = connect(port, LOOPBACK).resume();
+  return new Promise((resolve) => socket.on('error', resolve).on('close', resolve));
 }

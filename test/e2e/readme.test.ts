@@ -68,7 +68,7 @@ async function followTour(start: string, cwd: string): Promise<void> {
   for (const stream of [cluster.stdout, cluster.stderr]) stream.on('data', (chunk) => (output += chunk));
   try {
     await vi.waitUntil(() => output.includes('Ready in') || cluster.exitCode !== null, TIMEOUT_MS);
-    expect(output).toContain('Ready in');
+    expect(output, output).toContain('Ready in');
     const steps = blocks('console').join('').split(/^\$ /m).slice(1);
     expect(steps.length).toBeGreaterThan(5);
     for (const step of steps) {
