@@ -18,8 +18,10 @@ export function runsTwiceText({ runsTwice, incarnation }: StatusReply): string |
 export function whyNotVoting(status: StatusReply): string | null {
   const hung = hungDiskText(status);
   if (hung !== null) return hung;
-  if (incarnationCounter(status.incarnation) === 0)
-    return runsTwiceText(status) ?? 'too few of its peers have responded';
+  if (incarnationCounter(status.incarnation) === 0) {
+    const lack = status.isRepairing === true ? 'it lost data, and too few of its peers are intact' : null;
+    return runsTwiceText(status) ?? lack ?? 'too few of its peers have responded';
+  }
   const { segments, notVoting } = totalsOf(status);
   if (notVoting > 0) return `it is copying ${notVoting} of its ${segments} segments`;
   if (status.isCopyingMetadata === true) return "it is copying the cluster's metadata";

@@ -36,6 +36,11 @@ export class PeerNode {
     return this.isReachable && !this.#isStarting;
   }
 
+  /** True if the peer's last message came from a process that has finished its start. */
+  get hasIncarnation(): boolean {
+    return this.generation > 0 && !this.#isStarting;
+  }
+
   /** Returns false for a request that a later one has overtaken. The peer sends its summaries again. */
   noteRequest(request: ExchangeMemoryRequest, ownIncarnation: string, nowMs: number): boolean {
     const { incarnation, sequence = 0, reportedAllTo } = request;

@@ -19,6 +19,8 @@ import { TestVolume } from './storage-volume.ts';
 const REPORTED_MS = 1_200;
 /** A node recovers what it lost within this time if all others are up. */
 const HEALED_WITHIN_MS = 20_000;
+/** A peer that has just started calls again within this time. */
+const NEXT_CALLS_MS = 600;
 const KEYS = ['name/a', 'name/b'];
 
 interface Reported {
@@ -266,10 +268,11 @@ export class ForgetfulScenario {
 
   /** Checks everything that the node must not have forgotten. */
   private look(node: NodeId): void {
-    // A disk that has had a successor takes its incarnation with its peers' next calls.
-    if (incarnationCounter(this.cluster.core(node)?.incarnation ?? '') === 0) this.cluster.advance(50);
+    const counter = () => incarnationCounter(this.cluster.core(node)?.incarnation ?? '');
+    // An empty disk, or one that has had a successor, takes its incarnation with its peers' next calls.
+    for (let ms = 0; ms < NEXT_CALLS_MS && counter() === 0; ms += 50) this.cluster.advance(50);
     const reported = this.reportedBy(node);
-    const incarnation = incarnationCounter(this.cluster.core(node)?.incarnation ?? '');
+    const incarnation = counter();
     if (incarnation < reported.incarnation)
       this.fault(node, `uses incarnation ${incarnation} after ${reported.incarnation}`);
     const old = { number: reported.promised.number - 1, writerId: 'old' };

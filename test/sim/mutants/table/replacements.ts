@@ -3,6 +3,7 @@ import type { Mutant } from '../mutant.ts';
 
 const VOTES = 'test/unit/compute-node/cluster/io/current-votes.test.ts';
 const SUCCESSION = 'test/unit/storage-node/core/recovery/succession.test.ts';
+const ROLLBACK_DETECTION = 'storage-node/core/recovery/rollback-detection.ts';
 const REPLACEMENT = {
   faultCount: 0,
   scenario: {
@@ -36,9 +37,35 @@ export const REPLACEMENT_MUTANTS: readonly Mutant[] = [
     hint: REPLACEMENT,
     edits: [
       {
-        file: 'storage-node/core/recovery/rollback-detection.ts',
+        file: ROLLBACK_DETECTION,
         find: '!succession.isAddressed(ctx, this.#highestSinceMs)',
         replace: 'false',
+      },
+    ],
+  },
+  {
+    name: 'empty-disk-succeeds-without-sponsors',
+    rule: 'An empty disk succeeds its predecessor only once three peers have incarnations.',
+    arena: 'tests',
+    hint: { file: SUCCESSION, title: 'once they have them again' },
+    edits: [
+      {
+        file: ROLLBACK_DETECTION,
+        find: 'if (this.#waitsForSponsors(ctx)) return false;',
+        replace: 'this.#waitsForSponsors(ctx);',
+      },
+    ],
+  },
+  {
+    name: 'waiting-disk-forgets-its-predecessor',
+    rule: 'An empty disk that has heard of its predecessor also waits after a restart.',
+    arena: 'tests',
+    hint: { file: SUCCESSION, title: 'without the survivors' },
+    edits: [
+      {
+        file: ROLLBACK_DETECTION,
+        find: '!(this.#hasSuccessor || ctx.isSuspect)',
+        replace: '!this.#hasSuccessor',
       },
     ],
   },
@@ -58,7 +85,7 @@ export const REPLACEMENT_MUTANTS: readonly Mutant[] = [
     hint: { file: SUCCESSION, title: 'no peer has heard' },
     edits: [
       {
-        file: 'storage-node/core/recovery/rollback-detection.ts',
+        file: ROLLBACK_DETECTION,
         find: 'isOldImage ? REPLACEMENT_STEP : 1',
         replace: '1',
       },

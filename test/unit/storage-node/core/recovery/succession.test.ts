@@ -38,6 +38,20 @@ function opened() {
   return { cluster, volume, core, segment, callAs };
 }
 
+/** A is replaced while only C and D are intact. B has an old image, and E and F are down. */
+function replacedBesideTwoIntact() {
+  const scenario = opened();
+  const { cluster } = scenario;
+  const image = cluster.disk(B).copy();
+  cluster.restart(B);
+  cluster.advance(1_200);
+  for (const node of [E, F]) cluster.crash(node);
+  cluster.putBack(B, image);
+  cluster.wipe(A);
+  cluster.advance(8_000);
+  return scenario;
+}
+
 it('a sponsor responds only once it has stored the incarnation', () => {
   const { cluster, core, callAs } = opened();
   cluster.crash(A);
@@ -87,10 +101,7 @@ it('a replacement does not recover from a process that has been replaced too', (
 });
 
 it('a replacement discards what a process reported before it turned out to be replaced', () => {
-  const { cluster, core, segment, callAs } = opened();
-  for (const node of [E, F]) cluster.crash(node);
-  for (const node of [A, B]) cluster.wipe(node);
-  cluster.advance(8_000);
+  const { cluster, core, segment, callAs } = replacedBesideTwoIntact();
   cluster.crash(D);
   cluster.restart(E);
   callAs(D, '9.new', E);
@@ -99,10 +110,7 @@ it('a replacement discards what a process reported before it turned out to be re
 });
 
 it('a replacement counts for commits only once it has caught up with three sponsors', () => {
-  const { cluster, volume } = opened();
-  for (const node of [E, F]) cluster.crash(node);
-  for (const node of [A, B]) cluster.wipe(node);
-  cluster.advance(8_000);
+  const { cluster, volume } = replacedBesideTwoIntact();
   expect(cluster.ask(A, 'install', volume.install())).toMatchObject({ refusal: null, hydrated: false });
   cluster.restart(E);
   cluster.advance(10_000);
@@ -186,4 +194,55 @@ it("a node stops when a peer's first response, which comes late, names its repla
   callAs(A, '1001.new', F);
   cluster.heal();
   expect(() => cluster.advance(16_000)).toThrow(`storage node ${A} runs twice: ${F} knows`);
+});
+
+it.each([[[A, B, C, D]], [[A, B, C, D, E]]])(
+  '%j started without their disks, and are intact once they have them again',
+  (nodes) => {
+    const { cluster, core } = opened();
+    const images = nodes.map((node) => cluster.disk(node).copy());
+    for (const node of nodes) cluster.wipe(node);
+    cluster.advance(20_000);
+    expect(whyNotVoting(cluster.ask(A, 'status', { clusterId: '' }))).toContain('it lost data');
+    for (const [i, node] of nodes.entries()) cluster.putBack(node, images[i]!);
+    cluster.advance(5_000);
+    expect(cluster.nodeIds.filter((node) => !core(node).isIntact)).toEqual([]);
+  },
+);
+
+it('four empty nodes name the missing disks, and recover once a third one turns up', () => {
+  const { cluster, core } = opened();
+  const image = cluster.disk(D).copy();
+  for (const node of [A, B, C, D]) cluster.wipe(node);
+  cluster.advance(20_000);
+  const warnings = cluster.logs.filter(({ node, message }) => node === A && message.includes('three intact'));
+  expect(warnings.map(({ message }) => message)).toEqual([
+    expect.stringContaining(`but ${B}, ${C}, ${D} are`),
+  ]);
+  cluster.putBack(D, image);
+  cluster.advance(20_000);
+  expect(cluster.nodeIds.filter((node) => !core(node).isIntact)).toEqual([]);
+});
+
+it('waiting empty nodes form no cluster when they restart without the survivors', () => {
+  const { cluster, core } = opened();
+  const empty = [A, B, C, D];
+  for (const node of empty) cluster.wipe(node);
+  cluster.advance(5_000);
+  for (const node of [E, F]) cluster.crash(node);
+  for (const node of empty) cluster.restart(node);
+  cluster.advance(20_000);
+  expect(empty.map((node) => incarnationCounter(core(node).incarnation))).toEqual([0, 0, 0, 0]);
+});
+
+it('an empty node that no peer can call finds out when three have started', () => {
+  const { cluster, core } = opened();
+  const image = cluster.disk(D).copy();
+  for (const node of [A, B, C, D]) cluster.wipe(node);
+  cluster.advance(5_000);
+  const step = core(A).step.bind(core(A));
+  core(A).step = (event, now) => (event.kind === 'request' ? [] : step(event, now));
+  cluster.putBack(D, image);
+  cluster.advance(20_000);
+  expect(incarnationCounter(core(A).incarnation)).toBeGreaterThan(0);
 });
