@@ -22,7 +22,7 @@ import {
   ACCOUNTS,
   isWriting,
   keysUpTo,
-  LIST_CAPACITY,
+  LIST_LENGTH,
   OPENING_BALANCE,
   type PlannedOperation,
   REGISTERS,
@@ -351,7 +351,7 @@ export class Workload {
   }
 
   get #listCount(): number {
-    return ACTIVE_LISTS + Math.floor(this.#appended / (LIST_CAPACITY * 0.8));
+    return ACTIVE_LISTS + Math.floor(this.#appended / (LIST_LENGTH * 0.8));
   }
 
   #nextElement(): number {

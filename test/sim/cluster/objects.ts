@@ -10,11 +10,13 @@ import type { MicroOperation } from '../../checkers/history.ts';
 export const ACCOUNTS = ['A0', 'A1', 'A2', 'A3', 'A4'];
 export const OPENING_BALANCE = 100;
 export const REGISTERS = ['R0', 'R1', 'R2', 'R3', 'R4', 'R5'];
-/** The number of elements that fit in a list's slot. Clients then append to the next list. */
-export const LIST_CAPACITY = 60;
+/** Clients keep the average list shorter than this. */
+export const LIST_LENGTH = 60;
 
 const SLOTS_PER_PAGE = 4;
 const SLOT_BYTES = PAGE_SIZE_BYTES / SLOTS_PER_PAGE;
+/** No list may get this long by chance: a client that gets no response cannot know that its append was skipped. */
+const LIST_CAPACITY = SLOT_BYTES / 4 - 1;
 const FIRST_LIST_SLOT = ACCOUNTS.length + REGISTERS.length;
 /** Balances are stored as differences, so that a page of zeros is the initial state. */
 const BIAS = 0x8000_0000;

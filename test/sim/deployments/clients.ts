@@ -14,7 +14,7 @@ import type { Lsn, VolumeId } from '../../../src/log/lsn.ts';
 import { STANDBY_SUFFIXES } from '../../../src/register/deployment.ts';
 import type { SimComputeNode } from '../cluster/compute-node.ts';
 import type { EngineResult, EngineTransaction } from '../cluster/engine.ts';
-import { LIST_CAPACITY, type PlannedOperation } from '../cluster/objects.ts';
+import { LIST_LENGTH, type PlannedOperation } from '../cluster/objects.ts';
 import { elementsIn, LISTS, READ_ALL, VOLUME } from '../regions/region.ts';
 import { request } from '../regions/transport.ts';
 import type { SimProcess } from '../world/process.ts';
@@ -26,7 +26,7 @@ const TIMEOUTS_MS = [400, 1_500, 6_000];
 const HOPS = 0.05;
 const WRITE_SHARE = 0.7;
 /** The remaining room in the lists is for the writes at the end. */
-const MAX_WRITES = LISTS * LIST_CAPACITY * 0.9;
+const MAX_WRITES = LISTS * LIST_LENGTH * 0.9;
 
 interface Client {
   readonly name: string;

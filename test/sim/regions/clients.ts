@@ -4,7 +4,7 @@ import { isTidemarkError, type TidemarkError } from '../../../src/base/errors.ts
 import type { Lsn, VolumeId } from '../../../src/log/lsn.ts';
 import type { SimComputeNode } from '../cluster/compute-node.ts';
 import type { EngineResult, EngineTransaction } from '../cluster/engine.ts';
-import { LIST_CAPACITY } from '../cluster/objects.ts';
+import { LIST_LENGTH } from '../cluster/objects.ts';
 import type { SimProcess } from '../world/process.ts';
 import type { Chance } from '../world/random.ts';
 import type { Ledger } from './ledger.ts';
@@ -15,7 +15,7 @@ import { request } from './transport.ts';
 const TIMEOUTS_MS = [400, 1_500, 6_000];
 const HOPS = 0.05;
 /** The remaining room in the lists is for the writes at the end. */
-const MAX_WRITES = LISTS * LIST_CAPACITY * 0.7;
+const MAX_WRITES = LISTS * LIST_LENGTH * 0.7;
 const READ: EngineTransaction = {
   isolation: 'strong',
   operations: READ_ALL,
