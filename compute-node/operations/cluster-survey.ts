@@ -6,7 +6,7 @@ import type { NodeId, VolumeId } from '../../src/log/lsn.ts';
 import { totalsOf } from '../../src/messages/segment-totals.ts';
 import type { SegmentStatus, StatusReply } from '../../src/messages/status.ts';
 import { WRITE_QUORUM } from '../../src/quorum/quorum.ts';
-import { decodeManifest } from '../../src/register/codec.ts';
+import { decodeManifest } from '../../src/register/manifest-codec.ts';
 import { everyNode, isLost } from '../../src/register/node-states.ts';
 import type { ClusterValue } from '../../src/register/values.ts';
 import type { NamedVolume, VolumeDirectory } from '../cluster/io/directory.ts';

@@ -6,7 +6,7 @@ import type { Role } from '../../src/access/roles.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import type { Timer, Timers } from '../../src/env/env.ts';
 import type { Lsn } from '../../src/log/lsn.ts';
-import { decodeManifest } from '../../src/register/codec.ts';
+import { decodeManifest } from '../../src/register/manifest-codec.ts';
 import type { ManifestValue } from '../../src/register/values.ts';
 import { type Promised, promised } from '../cluster/io/promised.ts';
 import type { EngineConnection } from '../engine/api.ts';

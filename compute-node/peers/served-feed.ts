@@ -1,7 +1,7 @@
 /** The feed that a primary sends to a volume's read replicas. All replicas share one feed. */
 import { TidemarkError } from '../../src/base/errors.ts';
 import type { Lsn } from '../../src/log/lsn.ts';
-import { encodeManifest } from '../../src/register/codec.ts';
+import { encodeManifest } from '../../src/register/manifest-codec.ts';
 import type { ManifestValue } from '../../src/register/values.ts';
 import type { PagesChanged } from '../log/pages-changed.ts';
 import { VolumeFeed } from '../log/replica/feed.ts';

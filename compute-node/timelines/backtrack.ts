@@ -14,7 +14,7 @@
  */
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { KIB } from '../../src/base/limits.ts';
-import { encodeManifest } from '../../src/register/codec.ts';
+import { encodeManifest } from '../../src/register/manifest-codec.ts';
 import { requireWritable } from '../../src/register/mode.ts';
 import type { ManifestValue } from '../../src/register/values.ts';
 import { KeyedMutex } from '../cluster/io/keyed-mutex.ts';

@@ -17,7 +17,8 @@
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { LEVELS } from '../../src/level/levels.ts';
 import type { Lsn, NodeId, VolumeId } from '../../src/log/lsn.ts';
-import { decodeManifest, decodeRetention, encodeRetention } from '../../src/register/codec.ts';
+import { decodeRetention, encodeRetention } from '../../src/register/codec.ts';
+import { decodeManifest } from '../../src/register/manifest-codec.ts';
 import { placeOf } from '../../src/register/place.ts';
 import { REGISTER_FORMAT, type RetentionValue } from '../../src/register/values.ts';
 import type { NamedVolume } from '../cluster/io/directory.ts';

@@ -9,7 +9,7 @@
  */
 import type { Timer } from '../../src/env/env.ts';
 import type { Lsn } from '../../src/log/lsn.ts';
-import { decodeManifest } from '../../src/register/codec.ts';
+import { decodeManifest } from '../../src/register/manifest-codec.ts';
 import { placeOf } from '../../src/register/place.ts';
 import type { ManifestValue, PgConfig } from '../../src/register/values.ts';
 import type { ReadPoint } from '../../src/log/run.ts';

@@ -1,23 +1,19 @@
 /**
  * Encodes register values as arrays of fields, in the order of values.ts, inside the envelope of
- * base/envelope.ts. A manifest lists each node id once in a table and refers to it by index, so even
- * thousands of PGs stay far below the message size limit.
+ * base/envelope.ts. Manifests are in manifest-codec.ts.
  *
  * Invariants
  * 1. Encoding is deterministic: equal values give equal bytes. Acceptors compare bytes to distinguish a
  *    repeated accept from a conflicting one.
- * 2. Decoding checks every field, and the structure that readers rely on: runs ascend and do not overlap,
- *    parents precede children, PGs are dense, and each has six distinct members. It throws only CORRUPT or
- *    WRONG_FORMAT.
+ * 2. Decoding checks every field. It throws only CORRUPT or WRONG_FORMAT.
  */
 import { softCrc32 } from '../base/crc32.ts';
 import { type Format, openEnvelope, encodeEnvelope } from '../base/envelope.ts';
 import { FieldReader } from '../base/field-reader.ts';
-import type { Epoch } from '../log/epoch.ts';
-import { NO_LSN, type Lsn, type NodeId, type PgIndex, type RunId, type VolumeId } from '../log/lsn.ts';
+import { NO_LSN, type Lsn, type NodeId, type VolumeId } from '../log/lsn.ts';
+import type { ReadPoint } from '../log/run.ts';
 import { COPIES } from '../quorum/quorum.ts';
-import { isSealed, type ReadPoint, type Run } from '../log/run.ts';
-import type { CommitSpan } from '../log/span.ts';
+import { areDistinct, areMembers, MAX_ID_CHARS, MAX_PAGE, readId, readPointFields } from './fields.ts';
 import { nodeFields, placeFields, readClusterNode, readPlace } from './metadata.ts';
 import { MODE_KINDS, type ModeKind, type VolumeMode } from './mode.ts';
 import { STORED_PURPOSES } from './purpose.ts';
@@ -25,9 +21,7 @@ import { readTenant, tenantFields } from './tenant.ts';
 import {
   type ComputeNodeEntry,
   type ClusterValue,
-  type ManifestValue,
   type NameValue,
-  type PgConfig,
   REGISTER_FORMAT,
   type RetentionValue,
   type SettingsValue,
@@ -42,9 +36,6 @@ const NAME: Format = { what: 'name value', tag: 0x11, version: REGISTER_FORMAT }
 const NAME_V2: Format = { ...NAME, version: 2 };
 /** From level 8 on. It is written only for a name that stores its tenant. */
 const NAME_V3: Format = { ...NAME, version: 3 };
-const MANIFEST: Format = { what: 'manifest', tag: 0x12, version: REGISTER_FORMAT };
-/** From level 6 on. It is written only with a span, or with a run that closed inside one. */
-const MANIFEST_V2: Format = { ...MANIFEST, version: 2 };
 const RETENTION: Format = { what: 'retention value', tag: 0x13, version: REGISTER_FORMAT };
 /** From level 6 on. It is written only for a volume that has an expiry. */
 const RETENTION_V2: Format = { ...RETENTION, version: 2 };
@@ -65,11 +56,9 @@ const COMPUTE_NODES: Format = { what: 'compute nodes', tag: 0x18, version: REGIS
 /** This format's version must never change: every release reads it to detect that it is too old. */
 const LEVEL: Format = { what: 'level', tag: 0x15, version: 1 };
 
-const MAX_ID_CHARS = 64;
 const MAX_NAME_CHARS = 255;
 const MAX_ADDRESS_CHARS = 1_024;
 const MAX_MODE_CHARS = 1_000_000;
-const MAX_PAGE = 0xffff_fffe;
 
 export function encodeCluster(value: ClusterValue): Uint8Array {
   const { clusterId, nodes, draining, constants, metadata } = value;
@@ -147,72 +136,6 @@ export function decodeName(bytes: Uint8Array): NameValue {
   };
   fields.end();
   fields.check(areMembers(value.registerMembers), `expected ${COPIES} distinct register members`);
-  return value;
-}
-
-export function encodeManifest(value: ManifestValue): Uint8Array {
-  const nodes = [...new Set(value.pgs.flatMap((pg) => [...pg.members, ...(pg.proposed ?? [])]))].sort();
-  const indexOf = new Map(nodes.map((node, index) => [node, index]));
-  const { span } = value;
-  const isV2 = span !== undefined || value.runs.some((run) => run.lastCommitLsn !== undefined);
-  return encodeEnvelope(
-    isV2 ? MANIFEST_V2 : MANIFEST,
-    [
-      value.volume,
-      value.epoch.number,
-      value.epoch.writerId,
-      value.pageSizeBytes,
-      value.pgPages,
-      nodes,
-      value.pgs.map(({ configVersion, members, proposed }) => [
-        configVersion,
-        members.map((node) => indexOf.get(node)),
-        proposed === null ? null : proposed.map((node) => indexOf.get(node)),
-      ]),
-      value.runs.map((run) => (isV2 ? [...runFields(run), run.lastCommitLsn ?? null] : runFields(run))),
-      value.inheritedPgs,
-      ...(isV2 ? [span === undefined ? null : [span.afterLsn, span.lastLsn, span.afterMicros]] : []),
-    ],
-    softCrc32,
-  );
-}
-
-export function decodeManifest(bytes: Uint8Array): ManifestValue {
-  const isV2 = bytes[0] === MANIFEST_V2.version;
-  const fields = new FieldReader(
-    MANIFEST.what,
-    openEnvelope(isV2 ? MANIFEST_V2 : MANIFEST, bytes, softCrc32),
-  );
-  const volume = fields.string('volume', MAX_ID_CHARS) as VolumeId;
-  const epoch = readEpoch(fields);
-  const pageSizeBytes = fields.int('page size', 512, 65_536);
-  const pgPages = fields.int('PG pages', 1, MAX_PAGE);
-  const nodes = fields.list('node', readId) as NodeId[];
-  const pgs = fields.list('PG', (element, what) => readPg(element, what, nodes));
-  const runs = fields.list('run', (element, what) => readRun(element, what, isV2));
-  const inheritedPgs = fields.int('inherited PGs', 0);
-  const span = isV2 ? fields.nullable('span', readSpan) : null;
-  fields.end();
-  fields.check(pgs.length > 0, 'no PG');
-  fields.check(runs.length > 0, 'no run');
-  fields.check(inheritedPgs <= pgs.length, 'more PGs inherited than exist');
-  const value: ManifestValue = {
-    format: REGISTER_FORMAT,
-    volume,
-    epoch,
-    pageSizeBytes,
-    pgPages,
-    pgs: pgs.map((pg, index) => ({ pg: index as PgIndex, ...pg })),
-    inheritedPgs,
-    runs,
-    ...(span === null ? {} : { span }),
-  };
-  checkRuns(value, fields);
-  const head = runs.at(-1);
-  fields.check(
-    span === null || (head?.lastLsn === null && span.afterLsn >= head.firstLsn - 1),
-    'the span is not in the open run',
-  );
   return value;
 }
 
@@ -391,100 +314,6 @@ export function decodeLevel(bytes: Uint8Array): number {
   return level;
 }
 
-function runFields(run: Run): unknown[] {
-  return [
-    run.id,
-    run.epoch.number,
-    run.epoch.writerId,
-    run.firstLsn,
-    run.lastLsn,
-    run.parent === null ? null : [run.parent.volume, run.parent.run, run.parent.lsn],
-    run.closingTails,
-    run.openedAtMicros,
-    run.lastCommitTimeMicros,
-  ];
-}
-
-function readRun(element: unknown, what: string, isV2: boolean): Run {
-  const fields = new FieldReader(what, element);
-  const run: Run = {
-    id: fields.int('id', 0) as RunId,
-    epoch: readEpoch(fields),
-    firstLsn: fields.int('first LSN', 1) as Lsn,
-    lastLsn: fields.nullable('last LSN', readLsn),
-    parent: fields.nullable('parent', readPoint),
-    closingTails: fields.nullable('closing tails', (list, name) =>
-      new FieldReader(name, [list]).list('tail', readLsn),
-    ),
-    openedAtMicros: fields.int('opening time', 0),
-    lastCommitTimeMicros: fields.int('last commit time', 0),
-  };
-  const lastCommitLsn = isV2 ? fields.nullable('last commit', readLsn) : null;
-  fields.end();
-  fields.check(
-    (run.lastLsn === null) === (run.closingTails === null),
-    'last LSN and closing tails are inconsistent',
-  );
-  fields.check(run.lastLsn === null || run.lastLsn >= run.firstLsn - 1, 'ends before it starts');
-  if (lastCommitLsn === null) return run;
-  fields.check(
-    lastCommitLsn >= run.firstLsn - 1 && lastCommitLsn < (run.lastLsn ?? NO_LSN),
-    'the last commit is not inside the run',
-  );
-  return { ...run, lastCommitLsn };
-}
-
-function readSpan(element: unknown, what: string): CommitSpan {
-  const fields = new FieldReader(what, element);
-  const span: CommitSpan = {
-    afterLsn: fields.int('start', NO_LSN) as Lsn,
-    lastLsn: fields.int('end', 1) as Lsn,
-    afterMicros: fields.int('time', 0),
-  };
-  fields.end();
-  fields.check(span.lastLsn > span.afterLsn, 'ends before it starts');
-  return span;
-}
-
-/** Checks the properties of runs that timeline/visibility.ts relies on. */
-function checkRuns(value: ManifestValue, fields: FieldReader): void {
-  const { runs, volume } = value;
-  const firstLsnOf = new Map<RunId, Lsn>();
-  for (const [index, run] of runs.entries()) {
-    const next = runs[index + 1];
-    fields.check(next === undefined || next.id > run.id, 'run ids out of order');
-    fields.check(
-      next === undefined || !isSealed(next) || isSealed(run),
-      'a sealed run follows an unsealed run',
-    );
-    fields.check(run.lastLsn !== null || next === undefined, 'a run before the last is open');
-    fields.check(
-      next === undefined || (next.firstLsn > run.firstLsn && next.firstLsn > (run.lastLsn ?? 0)),
-      'runs overlap or are out of order',
-    );
-    if (run.parent !== null && run.parent.volume === volume) {
-      fields.check(firstLsnOf.has(run.parent.run), 'a run precedes its parent');
-      fields.check(run.parent.lsn < run.firstLsn, 'a run starts before its branch point');
-    }
-    firstLsnOf.set(run.id, run.firstLsn);
-  }
-}
-
-function readPg(element: unknown, what: string, nodes: readonly NodeId[]): Omit<PgConfig, 'pg'> {
-  const fields = new FieldReader(what, element);
-  const configVersion = fields.int('configuration version', 0);
-  const readMember = (index: unknown, name: string): NodeId =>
-    nodes[new FieldReader(name, [index]).int('member', 0, nodes.length - 1)] as NodeId;
-  const readMembers = (list: unknown, name: string): readonly NodeId[] =>
-    new FieldReader(name, [list]).list('member', readMember);
-  const members = fields.list('member', readMember);
-  const proposed = fields.nullable('proposed members', readMembers);
-  fields.end();
-  fields.check(areMembers(members), `expected ${COPIES} distinct members`);
-  fields.check(proposed === null || areMembers(proposed), `expected ${COPIES} distinct proposed members`);
-  return { configVersion, members, proposed };
-}
-
 function readNodeStates(fields: FieldReader): Partial<ClusterValue> {
   const metadata = fields.nullable('metadata', readPlace);
   const lost = fields.list('lost node', readId) as NodeId[];
@@ -525,39 +354,4 @@ function readPin(element: unknown, what: string): { readonly name: string; reado
   const point = readPointFields(fields);
   fields.end();
   return { name, point };
-}
-
-function readPoint(element: unknown, what: string): ReadPoint {
-  const fields = new FieldReader(what, element);
-  const point = readPointFields(fields);
-  fields.end();
-  return point;
-}
-
-function readPointFields(fields: FieldReader): ReadPoint {
-  return {
-    volume: fields.string('volume', MAX_ID_CHARS) as VolumeId,
-    run: fields.int('run', 0) as RunId,
-    lsn: fields.int('LSN', NO_LSN) as Lsn,
-  };
-}
-
-function readEpoch(fields: FieldReader): Epoch {
-  return { number: fields.int('epoch number', 0), writerId: fields.string('writer id', MAX_ID_CHARS, 0) };
-}
-
-function readLsn(element: unknown, what: string): Lsn {
-  return new FieldReader(what, [element]).int('LSN', NO_LSN) as Lsn;
-}
-
-function readId(element: unknown, what: string): string {
-  return new FieldReader(what, [element]).string('id', MAX_ID_CHARS);
-}
-
-function areDistinct(values: readonly string[]): boolean {
-  return new Set(values).size === values.length;
-}
-
-function areMembers(nodes: readonly NodeId[]): boolean {
-  return nodes.length === COPIES && areDistinct(nodes);
 }

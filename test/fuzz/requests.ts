@@ -5,7 +5,8 @@
 import { TidemarkError } from '../../src/base/errors.ts';
 import { methodDefinition, STORAGE_NODE_METHODS } from '../../src/adapters/grpc/wire.ts';
 import { NO_EPOCH } from '../../src/log/epoch.ts';
-import { encodeCluster, encodeManifest, encodeRetention } from '../../src/register/codec.ts';
+import { encodeCluster, encodeRetention } from '../../src/register/codec.ts';
+import { encodeManifest } from '../../src/register/manifest-codec.ts';
 import type { StorageNodeMethod, StorageNodeMethods } from '../../src/messages/methods.ts';
 import type { SeededRandom } from '../support/seeded-random.ts';
 import { TEST_CLUSTER, TEST_NODES } from '../support/storage/storage-cluster.ts';

@@ -8,7 +8,6 @@ import {
   decodeCluster,
   decodeComputeNodes,
   decodeLevel,
-  decodeManifest,
   decodeName,
   decodeRetention,
   decodeSecret,
@@ -18,12 +17,12 @@ import {
   encodeCluster,
   encodeComputeNodes,
   encodeLevel,
-  encodeManifest,
   encodeName,
   encodeRetention,
   encodeSecret,
   encodeSettings,
 } from '../../src/register/codec.ts';
+import { decodeManifest, encodeManifest } from '../../src/register/manifest-codec.ts';
 import type { LiveMember } from '../../src/register/deployment.ts';
 import { decodeMoved, encodeMoved } from '../../src/register/place.ts';
 import {

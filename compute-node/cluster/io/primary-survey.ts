@@ -9,7 +9,7 @@ import type { SurveyReport } from '../../../src/messages/peek.ts';
 import type { SegmentStatus, StatusReply } from '../../../src/messages/status.ts';
 import { QuorumSet } from '../../../src/quorum/quorum-set.ts';
 import { READ_QUORUM, WRITE_QUORUM } from '../../../src/quorum/quorum.ts';
-import { decodeManifest } from '../../../src/register/codec.ts';
+import { decodeManifest } from '../../../src/register/manifest-codec.ts';
 import { movedFrom, placeOf, registerKey } from '../../../src/register/place.ts';
 import type { ClusterValue, NameValue, PgConfig } from '../../../src/register/values.ts';
 import { nameOfIncarnation } from '../incarnation.ts';

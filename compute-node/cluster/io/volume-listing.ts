@@ -10,7 +10,8 @@
  */
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import type { NodeId, VolumeId } from '../../../src/log/lsn.ts';
-import { decodeManifest, decodeRetention } from '../../../src/register/codec.ts';
+import { decodeRetention } from '../../../src/register/codec.ts';
+import { decodeManifest } from '../../../src/register/manifest-codec.ts';
 import type { VolumeMode } from '../../../src/register/mode.ts';
 import { movedFrom, placeOf, registerKey, type VolumeRegister } from '../../../src/register/place.ts';
 import type {

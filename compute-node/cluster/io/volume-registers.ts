@@ -1,6 +1,7 @@
 /** Reads the volume's manifest, which lists its runs and the storage nodes that hold it. */
 import { TidemarkError } from '../../../src/base/errors.ts';
-import { decodeManifest, decodeRetention } from '../../../src/register/codec.ts';
+import { decodeRetention } from '../../../src/register/codec.ts';
+import { decodeManifest } from '../../../src/register/manifest-codec.ts';
 import { placeOf, type RegisterPlace, type VolumeRegister } from '../../../src/register/place.ts';
 import { type ManifestValue, REGISTER_FORMAT, type RetentionValue } from '../../../src/register/values.ts';
 import type { NamedVolume } from './directory.ts';

@@ -19,7 +19,7 @@ import { type Lsn, NO_LSN, type NodeId, type PgIndex } from '../../../src/log/ls
 import type { Refusal } from '../../../src/messages/refusal.ts';
 import type { RegisterPrepareReply } from '../../../src/messages/registers.ts';
 import type { FenceReply, InventoryEntry, InventoryReply } from '../../../src/messages/take-over.ts';
-import { decodeManifest } from '../../../src/register/codec.ts';
+import { decodeManifest } from '../../../src/register/manifest-codec.ts';
 import { QuorumSet } from '../../../src/quorum/quorum-set.ts';
 import { WRITE_QUORUM } from '../../../src/quorum/quorum.ts';
 import type { ManifestValue } from '../../../src/register/values.ts';

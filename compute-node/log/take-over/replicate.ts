@@ -24,7 +24,7 @@ import type { AppendReply, PullRecordsReply } from '../../../src/messages/log.ts
 import type { Refusal } from '../../../src/messages/refusal.ts';
 import type { InstallReply, InventoryEntry } from '../../../src/messages/take-over.ts';
 import { QuorumSet } from '../../../src/quorum/quorum-set.ts';
-import { encodeManifest } from '../../../src/register/codec.ts';
+import { encodeManifest } from '../../../src/register/manifest-codec.ts';
 import type { ManifestValue } from '../../../src/register/values.ts';
 import type { CallOutcome, Calls } from './calls.ts';
 import { type DurableLog, sameRecord } from './compute.ts';

@@ -25,7 +25,8 @@ import type { Now } from '../../../src/env/env.ts';
 import { type Epoch, compareEpochs, formatEpoch } from '../../../src/log/epoch.ts';
 import { HIGHEST_LEVEL, LEVELS } from '../../../src/level/levels.ts';
 import { type Lsn, NO_LSN, type NodeId, type PgIndex, type VolumeId, toLsn } from '../../../src/log/lsn.ts';
-import { decodeManifest, decodeRetention, encodeManifest } from '../../../src/register/codec.ts';
+import { decodeRetention } from '../../../src/register/codec.ts';
+import { decodeManifest, encodeManifest } from '../../../src/register/manifest-codec.ts';
 import { placeOf, registerKey } from '../../../src/register/place.ts';
 import {
   type ClusterValue,

@@ -4,7 +4,7 @@
  * a late response for an earlier version is ignored.
  */
 import type { NodeId, PgIndex } from '../../../src/log/lsn.ts';
-import { encodeManifest } from '../../../src/register/codec.ts';
+import { encodeManifest } from '../../../src/register/manifest-codec.ts';
 import type { Lane, NodeLink } from './writer-lane.ts';
 import type { VolumeManifests } from './writer-manifests.ts';
 import type { WriterEpoch } from './writer-epoch.ts';

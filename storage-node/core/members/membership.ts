@@ -22,7 +22,7 @@ import { compareEpochs, formatEpoch } from '../../../src/log/epoch.ts';
 import type { NodeId } from '../../../src/log/lsn.ts';
 import type { Refusal } from '../../../src/messages/refusal.ts';
 import { sameBytes } from '../../../src/register/bytes.ts';
-import { decodeManifest } from '../../../src/register/codec.ts';
+import { decodeManifest } from '../../../src/register/manifest-codec.ts';
 import { FIRST_CONFIG_VERSION, type ManifestValue } from '../../../src/register/values.ts';
 import { isBaseSufficient, isNeededAsBase } from './bases.ts';
 import type { NodeContext } from '../segment/context.ts';

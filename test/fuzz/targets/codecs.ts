@@ -17,14 +17,13 @@ import { applyChange } from '../../../src/log/page-diff.ts';
 import { decodeAcceptor, encodeAcceptor } from '../../../src/register/acceptor.ts';
 import {
   decodeCluster,
-  decodeManifest,
   decodeName,
   decodeRetention,
   encodeCluster,
-  encodeManifest,
   encodeName,
   encodeRetention,
 } from '../../../src/register/codec.ts';
+import { decodeManifest, encodeManifest } from '../../../src/register/manifest-codec.ts';
 import { REGISTER_FORMAT } from '../../../src/register/values.ts';
 import { decodeOps, encodeOps } from '../../../storage-node/adapters/journal-entry.ts';
 import { decodeHardState, encodeHardState } from '../../../storage-node/adapters/hard-state.ts';

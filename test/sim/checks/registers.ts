@@ -13,7 +13,8 @@ import type { InstallRequest } from '../../../src/messages/take-over.ts';
 import { WRITE_QUORUM } from '../../../src/quorum/quorum.ts';
 import type { ReadPoint } from '../../../src/log/run.ts';
 import { decodeCloneGroup } from '../../../src/register/clone-group.ts';
-import { decodeManifest, decodeRetention } from '../../../src/register/codec.ts';
+import { decodeRetention } from '../../../src/register/codec.ts';
+import { decodeManifest } from '../../../src/register/manifest-codec.ts';
 import { decodeMoved } from '../../../src/register/place.ts';
 import type { ManifestValue, RetentionValue } from '../../../src/register/values.ts';
 import {

@@ -10,7 +10,8 @@
  */
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import { type Lsn, toPageNumber, type VolumeId } from '../../../src/log/lsn.ts';
-import { decodeManifest, decodeName, decodeSettings } from '../../../src/register/codec.ts';
+import { decodeName, decodeSettings } from '../../../src/register/codec.ts';
+import { decodeManifest } from '../../../src/register/manifest-codec.ts';
 import { NAME_PREFIX } from '../../../src/register/forgetting.ts';
 import { type DeploymentMember, deploymentOf, type LiveMember } from '../../../src/register/deployment.ts';
 import type { ManifestValue } from '../../../src/register/values.ts';

@@ -9,7 +9,8 @@
 import { metadataPlaceOf } from '../../../compute-node/cluster/io/cluster-nodes.ts';
 import type { NodeId, VolumeId } from '../../../src/log/lsn.ts';
 import { COPIES_PER_AZ } from '../../../src/quorum/quorum.ts';
-import { decodeCluster, decodeManifest, decodeName } from '../../../src/register/codec.ts';
+import { decodeCluster, decodeName } from '../../../src/register/codec.ts';
+import { decodeManifest } from '../../../src/register/manifest-codec.ts';
 import { decodeRound, NAME_PREFIX, RECORD_PREFIX, ROUND_KEY } from '../../../src/register/forgetting.ts';
 import type { ClusterValue, ManifestValue, NameValue } from '../../../src/register/values.ts';
 import { compareManifests } from '../../../storage-node/core/segment/manifests.ts';

@@ -16,7 +16,7 @@ import {
 } from '../../../src/log/lsn.ts';
 import type { RegisterAcceptRequest } from '../../../src/messages/registers.ts';
 import type { InstallRequest } from '../../../src/messages/take-over.ts';
-import { decodeManifest } from '../../../src/register/codec.ts';
+import { decodeManifest } from '../../../src/register/manifest-codec.ts';
 import type { ManifestValue } from '../../../src/register/values.ts';
 import { placeOf, registerKey } from '../../../src/register/place.ts';
 import type { NodeRequest } from '../../../storage-node/core/api/effects.ts';

@@ -20,7 +20,7 @@ import type { AppendReply, AppendRequest } from '../../../src/messages/log.ts';
 import type { Refusal } from '../../../src/messages/refusal.ts';
 import type { InstallRequest } from '../../../src/messages/take-over.ts';
 import { QuorumSet } from '../../../src/quorum/quorum-set.ts';
-import { decodeManifest } from '../../../src/register/codec.ts';
+import { decodeManifest } from '../../../src/register/manifest-codec.ts';
 import type { ClusterValue, ManifestValue } from '../../../src/register/values.ts';
 
 export const VOLUME = 'vol0000000000001' as VolumeId;

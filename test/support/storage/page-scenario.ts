@@ -8,7 +8,7 @@ import { withOldRunsSealed } from '../../../compute-node/log/take-over/seal.ts';
 import { type Lsn, NO_LSN, type NodeId, type PgIndex, type RunId } from '../../../src/log/lsn.ts';
 import { nodeCrc32 } from '../../../src/adapters/crc32.ts';
 import { unpackBoxcar } from '../../../src/log/codec.ts';
-import { encodeManifest } from '../../../src/register/codec.ts';
+import { encodeManifest } from '../../../src/register/manifest-codec.ts';
 import type { RetentionValue } from '../../../src/register/values.ts';
 import type { ReadPoint } from '../../../src/log/run.ts';
 import { isVisible, newestVisibleLsn, runById, visiblePath } from '../../../src/timeline/visibility.ts';

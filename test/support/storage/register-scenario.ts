@@ -14,12 +14,8 @@ import type { StorageNodeClient } from '../../../src/messages/transport.ts';
 import type { Epoch } from '../../../src/log/epoch.ts';
 import { type NodeId, toLsn } from '../../../src/log/lsn.ts';
 import { accept, type AcceptorState, EMPTY_ACCEPTOR, prepare } from '../../../src/register/acceptor.ts';
-import {
-  decodeManifest,
-  decodeRetention,
-  encodeManifest,
-  encodeRetention,
-} from '../../../src/register/codec.ts';
+import { decodeRetention, encodeRetention } from '../../../src/register/codec.ts';
+import { decodeManifest, encodeManifest } from '../../../src/register/manifest-codec.ts';
 import type { RegisterPlace } from '../../../src/register/place.ts';
 import { type ManifestValue, REGISTER_FORMAT, type RetentionValue } from '../../../src/register/values.ts';
 import { SeededRandom } from '../seeded-random.ts';

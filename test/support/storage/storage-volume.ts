@@ -20,7 +20,8 @@ import {
 } from '../../../src/log/lsn.ts';
 import { applyChange, diffPage } from '../../../src/log/page-diff.ts';
 import type { PageChange, RedoRecord } from '../../../src/log/record.ts';
-import { encodeManifest, encodeRetention } from '../../../src/register/codec.ts';
+import { encodeRetention } from '../../../src/register/codec.ts';
+import { encodeManifest } from '../../../src/register/manifest-codec.ts';
 import { type ManifestValue, REGISTER_FORMAT, type RetentionValue } from '../../../src/register/values.ts';
 import type { ReadPoint, Run } from '../../../src/log/run.ts';
 import { isVisible, runById, visiblePath } from '../../../src/timeline/visibility.ts';

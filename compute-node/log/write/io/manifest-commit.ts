@@ -9,7 +9,7 @@ import { compareEpochs, type Epoch } from '../../../../src/log/epoch.ts';
 import type { NodeId } from '../../../../src/log/lsn.ts';
 import type { RegisterAcceptReply } from '../../../../src/messages/registers.ts';
 import { WRITE_BLOCKING, WRITE_QUORUM } from '../../../../src/quorum/quorum.ts';
-import { encodeManifest } from '../../../../src/register/codec.ts';
+import { encodeManifest } from '../../../../src/register/manifest-codec.ts';
 import { encodeMoved, type RegisterPlace, registerKey } from '../../../../src/register/place.ts';
 import type { ManifestProposal } from '../writer-manifests.ts';
 

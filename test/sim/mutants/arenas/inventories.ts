@@ -7,7 +7,7 @@ import { computeDurable } from '../../../../compute-node/log/take-over/compute.t
 import { Fencing } from '../../../../compute-node/log/take-over/fence.ts';
 import { NO_LSN, type NodeId, toLsn } from '../../../../src/log/lsn.ts';
 import type { FenceReply, InventoryReply } from '../../../../src/messages/take-over.ts';
-import { encodeManifest } from '../../../../src/register/codec.ts';
+import { encodeManifest } from '../../../../src/register/manifest-codec.ts';
 import type { ManifestValue } from '../../../../src/register/values.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
 import { entry, epoch, manifestOf, NODE_IDS, run } from '../../../support/log/takeover-fixtures.ts';

@@ -8,7 +8,7 @@ import {
   tailsBeforeHead,
 } from '../../../../compute-node/cluster/manifests.ts';
 import { toLsn, toRunId } from '../../../../src/log/lsn.ts';
-import { decodeManifest, encodeManifest } from '../../../../src/register/codec.ts';
+import { decodeManifest, encodeManifest } from '../../../../src/register/manifest-codec.ts';
 import { NODE_IDS, VOLUME, epoch, manifestOf, run } from '../../../support/log/takeover-fixtures.ts';
 
 const LAL = 1_000;

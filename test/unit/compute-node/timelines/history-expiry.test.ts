@@ -5,7 +5,8 @@ import { HistoryExpiry } from '../../../../compute-node/timelines/history-expiry
 import { TaskScheduler } from '../../../../compute-node/timelines/scheduling/scheduler.ts';
 import { silentLogger } from '../../../../src/adapters/logger.ts';
 import type { FindCommitRequest } from '../../../../src/messages/history.ts';
-import { decodeRetention, encodeManifest, encodeRetention } from '../../../../src/register/codec.ts';
+import { decodeRetention, encodeRetention } from '../../../../src/register/codec.ts';
+import { encodeManifest } from '../../../../src/register/manifest-codec.ts';
 import { TEST_NODES } from '../../../support/storage/storage-cluster.ts';
 import { TestVolume } from '../../../support/storage/storage-volume.ts';
 

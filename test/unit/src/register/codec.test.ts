@@ -6,14 +6,13 @@ import { isTidemarkError } from '../../../../src/base/errors.ts';
 import { type NodeId, type VolumeId, toLsn, toPgIndex, toRunId } from '../../../../src/log/lsn.ts';
 import {
   decodeCluster,
-  decodeManifest,
   decodeName,
   decodeRetention,
   encodeCluster,
-  encodeManifest,
   encodeName,
   encodeRetention,
 } from '../../../../src/register/codec.ts';
+import { decodeManifest, encodeManifest } from '../../../../src/register/manifest-codec.ts';
 import type {
   ClusterValue,
   ManifestValue,

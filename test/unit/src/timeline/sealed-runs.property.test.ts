@@ -10,7 +10,7 @@ import { runsSeenBy } from '../../../../compute-node/log/read/io/past-log.ts';
 import { readPointAt } from '../../../../compute-node/log/read-point.ts';
 import type { Lsn, RunId } from '../../../../src/log/lsn.ts';
 import { isSealed, type ReadPoint, type Run } from '../../../../src/log/run.ts';
-import { decodeManifest, encodeManifest } from '../../../../src/register/codec.ts';
+import { decodeManifest, encodeManifest } from '../../../../src/register/manifest-codec.ts';
 import type { ManifestValue, RetentionValue } from '../../../../src/register/values.ts';
 import { isRetained, leadsToPin } from '../../../../src/timeline/retained.ts';
 import { sealedTail, sealRuns } from '../../../../src/timeline/sealed-runs.ts';

@@ -4,7 +4,7 @@ import { Calls } from '../../../../../compute-node/log/take-over/calls.ts';
 import { Fencing } from '../../../../../compute-node/log/take-over/fence.ts';
 import { type NodeId, toLsn } from '../../../../../src/log/lsn.ts';
 import type { FenceReply } from '../../../../../src/messages/take-over.ts';
-import { encodeManifest } from '../../../../../src/register/codec.ts';
+import { encodeManifest } from '../../../../../src/register/manifest-codec.ts';
 import type { ManifestValue } from '../../../../../src/register/values.ts';
 import { epoch, manifestOf, NODE_IDS, run } from '../../../../support/log/takeover-fixtures.ts';
 

@@ -33,7 +33,7 @@ import {
 import { isSealed } from '../../../../../src/log/run.ts';
 import { placeOf, registerKey } from '../../../../../src/register/place.ts';
 import { headRun } from '../../../../../src/timeline/visibility.ts';
-import { encodeManifest } from '../../../../../src/register/codec.ts';
+import { encodeManifest } from '../../../../../src/register/manifest-codec.ts';
 import {
   type ClusterValue,
   type ManifestValue,

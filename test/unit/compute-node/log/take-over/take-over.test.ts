@@ -8,7 +8,8 @@ import type { TakeOverOutcome } from '../../../../../compute-node/log/take-over/
 import type { NewEpoch } from '../../../../../compute-node/cluster/manifests.ts';
 import { compareEpochs } from '../../../../../src/log/epoch.ts';
 import { type NodeId, toLsn, toPgIndex, toRunId } from '../../../../../src/log/lsn.ts';
-import { decodeManifest, encodeRetention } from '../../../../../src/register/codec.ts';
+import { encodeRetention } from '../../../../../src/register/codec.ts';
+import { decodeManifest } from '../../../../../src/register/manifest-codec.ts';
 import { REGISTER_FORMAT, type RetentionValue } from '../../../../../src/register/values.ts';
 import type { NodeReply, NodeRequest } from '../../../../../storage-node/core/api/effects.ts';
 import { NODE_IDS, VOLUME, epoch } from '../../../../support/log/takeover-fixtures.ts';

@@ -3,7 +3,7 @@
  */
 import { describe, expect, it } from 'vitest';
 import type { Lsn, NodeId, PgIndex } from '../../../../../src/log/lsn.ts';
-import { decodeManifest } from '../../../../../src/register/codec.ts';
+import { decodeManifest } from '../../../../../src/register/manifest-codec.ts';
 import { HEAD_FIRST, NODES, recordsOf, SPARES, WriterNet } from '../../../../support/log/writer-net.ts';
 
 const [a, b, c, d, e, f] = NODES as [NodeId, NodeId, NodeId, NodeId, NodeId, NodeId];

@@ -7,7 +7,8 @@ import { PAGE_SIZE_BYTES } from '../../../../../src/base/limits.ts';
 import type { Epoch } from '../../../../../src/log/epoch.ts';
 import type { Lsn, NodeId, PageNumber, PgIndex, RunId, VolumeId } from '../../../../../src/log/lsn.ts';
 import { digestWith } from '../../../../../src/log/page-digest.ts';
-import { encodeManifest, encodeRetention } from '../../../../../src/register/codec.ts';
+import { encodeRetention } from '../../../../../src/register/codec.ts';
+import { encodeManifest } from '../../../../../src/register/manifest-codec.ts';
 import { BULK_LOADED_CONFIG_VERSION, BULK_LOADED_LSN } from '../../../../../src/register/bulk-loaded.ts';
 import {
   bulkLoadedManifest,

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { type Epoch, compareEpochs } from '../../../../../src/log/epoch.ts';
 import type { Lsn, NodeId, RunId } from '../../../../../src/log/lsn.ts';
-import { encodeManifest } from '../../../../../src/register/codec.ts';
+import { encodeManifest } from '../../../../../src/register/manifest-codec.ts';
 import { KIND } from '../../../../../storage-node/core/api/keys.ts';
 import { StorageCluster, TEST_CLUSTER, TEST_NODES } from '../../../../support/storage/storage-cluster.ts';
 import { TestVolume } from '../../../../support/storage/storage-volume.ts';
