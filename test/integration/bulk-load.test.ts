@@ -14,6 +14,7 @@ import { writeDatabaseFile } from '../../bench/workloads/database-file.ts';
 import type { SegmentStatus } from '../../src/messages/status.ts';
 import { MAIN, RealCluster, STORAGE_NODES, type StorageNodeName } from '../support/processes/real-cluster.ts';
 import { storageStatus } from '../support/processes/storage-status.ts';
+import { eventually } from '../support/until.ts';
 
 /** With this size the file spans several protection groups, and the last is nearly empty. */
 const PG_PAGES = 1_500;
@@ -44,10 +45,9 @@ async function segmentsOf(node: StorageNodeName): Promise<readonly SegmentStatus
 
 /** Returns volume ids by name. */
 async function volumes(): Promise<ReadonlyMap<string, string>> {
-  const response = await (await fetch(`${real.url()}/-/volumes`)).json();
-  const listed = (
-    response as { readonly volumes: readonly { readonly name: string; readonly volume: string }[] }
-  ).volumes;
+  const response = await fetch(`${real.url()}/-/volumes`);
+  if (!response.ok) throw new Error(await response.text());
+  const { volumes: listed } = (await response.json()) as { volumes: { name: string; volume: string }[] };
   return new Map(listed.map(({ name, volume }) => [name, volume]));
 }
 
@@ -138,6 +138,7 @@ describe('a database file that becomes a new volume', () => {
     for (const node of three) await real.signal(node, 'SIGKILL');
     await expect(tidemark('import', file, 'never')).rejects.toThrow(/storage node/);
     for (const node of three) await real.startStorage(node);
-    expect([...(await volumes()).keys()]).not.toContain('never');
+    // The compute node lists nothing until it has reconnected, which it tries once a second.
+    expect([...(await eventually(volumes)).keys()]).not.toContain('never');
   });
 });

@@ -206,6 +206,8 @@ const REQUESTS = [
   ['GET', '/-/volumes/main/window'],
   ['PUT', '/-/volumes/main/window', { windowMs: 3_600_000 }],
   ['GET', '/-/tree'],
+  // The status needs a closed volume, and the backup opens each new one within seconds.
+  ['POST', '/-/volumes', { name: 'closed' }],
   ['GET', '/-/status'],
   ['GET', '/-/nodes'],
   ['GET', '/-/redundancy'],
