@@ -17,6 +17,7 @@ import { packStrict, unpackStrict } from '../base/strict-msgpack.ts';
 import { compareEpochs, type Epoch, formatEpoch, NO_EPOCH, sameEpoch } from '../log/epoch.ts';
 import type { RegisterAcceptReply, RegisterPrepareReply } from '../messages/registers.ts';
 import { sameBytes } from './bytes.ts';
+import { readEpoch } from './fields.ts';
 
 export interface AcceptorState {
   readonly promised: Epoch;
@@ -148,8 +149,4 @@ function refuse(
   message: string,
 ): { readonly state: AcceptorState; readonly reply: RegisterAcceptReply } {
   return { state, reply: { ...nack(state), refusal: { code, message, promised: null } } };
-}
-
-function readEpoch(fields: FieldReader): Epoch {
-  return { number: fields.int('epoch number', 0), writerId: fields.string('writer id', 64, 0) };
 }

@@ -4,10 +4,10 @@ import { encodeEnvelope, type Format, openEnvelope } from '../base/envelope.ts';
 import { FieldReader } from '../base/field-reader.ts';
 import type { VolumeId } from '../log/lsn.ts';
 import { REGISTER_FORMAT } from './values.ts';
+import { readId } from './fields.ts';
 
 /** From level 8 on. */
 const CLONE_GROUP: Format = { what: 'clone group', tag: 0x1b, version: REGISTER_FORMAT };
-const MAX_ID_CHARS = 64;
 
 export function encodeCloneGroup(clones: readonly VolumeId[]): Uint8Array {
   return encodeEnvelope(CLONE_GROUP, [clones], softCrc32);
@@ -15,7 +15,7 @@ export function encodeCloneGroup(clones: readonly VolumeId[]): Uint8Array {
 
 export function decodeCloneGroup(bytes: Uint8Array): readonly VolumeId[] {
   const fields = new FieldReader(CLONE_GROUP.what, openEnvelope(CLONE_GROUP, bytes, softCrc32));
-  const clones = fields.list('clone', (id, what) => new FieldReader(what, [id]).string('id', MAX_ID_CHARS));
+  const clones = fields.list('clone', readId);
   fields.end();
   return clones as VolumeId[];
 }

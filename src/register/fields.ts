@@ -1,5 +1,6 @@
 /** Reads the fields that several register values have. */
 import { FieldReader } from '../base/field-reader.ts';
+import type { Epoch } from '../log/epoch.ts';
 import { type Lsn, NO_LSN, type NodeId, type RunId, type VolumeId } from '../log/lsn.ts';
 import type { ReadPoint } from '../log/run.ts';
 import { COPIES } from '../quorum/quorum.ts';
@@ -13,6 +14,10 @@ export function readPointFields(fields: FieldReader): ReadPoint {
     run: fields.int('run', 0) as RunId,
     lsn: fields.int('LSN', NO_LSN) as Lsn,
   };
+}
+
+export function readEpoch(fields: FieldReader): Epoch {
+  return { number: fields.int('epoch number', 0), writerId: fields.string('writer id', MAX_ID_CHARS, 0) };
 }
 
 export function readId(element: unknown, what: string): string {

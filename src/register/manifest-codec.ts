@@ -8,12 +8,11 @@
 import { softCrc32 } from '../base/crc32.ts';
 import { type Format, openEnvelope, encodeEnvelope } from '../base/envelope.ts';
 import { FieldReader } from '../base/field-reader.ts';
-import type { Epoch } from '../log/epoch.ts';
 import { NO_LSN, type Lsn, type NodeId, type PgIndex, type RunId, type VolumeId } from '../log/lsn.ts';
 import { isSealed, type ReadPoint, type Run } from '../log/run.ts';
 import type { CommitSpan } from '../log/span.ts';
 import { COPIES } from '../quorum/quorum.ts';
-import { areMembers, MAX_ID_CHARS, MAX_PAGE, readId, readPointFields } from './fields.ts';
+import { areMembers, MAX_ID_CHARS, MAX_PAGE, readEpoch, readId, readPointFields } from './fields.ts';
 import { type ManifestValue, type PgConfig, REGISTER_FORMAT } from './values.ts';
 
 const MANIFEST: Format = { what: 'manifest', tag: 0x12, version: REGISTER_FORMAT };
@@ -185,10 +184,6 @@ function readPoint(element: unknown, what: string): ReadPoint {
   const point = readPointFields(fields);
   fields.end();
   return point;
-}
-
-function readEpoch(fields: FieldReader): Epoch {
-  return { number: fields.int('epoch number', 0), writerId: fields.string('writer id', MAX_ID_CHARS, 0) };
 }
 
 function readLsn(element: unknown, what: string): Lsn {

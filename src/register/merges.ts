@@ -5,6 +5,7 @@ import { FieldReader } from '../base/field-reader.ts';
 import { type Lsn, NO_LSN, type RunId, type VolumeId } from '../log/lsn.ts';
 import type { ReadPoint } from '../log/run.ts';
 import { REGISTER_FORMAT } from './values.ts';
+import { MAX_ID_CHARS } from './fields.ts';
 
 /** A merge has one record for each volume whose commits it brought. The first is that of its source. */
 export interface MergeRecord {
@@ -32,7 +33,6 @@ export const NO_MERGES: MergesValue = { records: [], forgottenLsn: NO_LSN };
 
 /** Every merge rewrites the register twice, and this many records take about 40 KB. */
 export const MAX_MERGE_RECORDS = 500;
-const MAX_ID_CHARS = 64;
 const MERGES: Format = { what: 'merges', tag: 0x1a, version: REGISTER_FORMAT };
 
 /** Replaces the records of one merge, and discards the oldest records beyond the limit. */

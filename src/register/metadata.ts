@@ -10,9 +10,9 @@ import { FieldReader } from '../base/field-reader.ts';
 import type { NodeId } from '../log/lsn.ts';
 import { COPIES } from '../quorum/quorum.ts';
 import type { ClusterNode, MetadataPlace, Seat } from './values.ts';
+import { MAX_ID_CHARS } from './fields.ts';
 
 const FORMAT: Format = { what: 'metadata place', tag: 0x1e, version: 1 };
-const MAX_ID_CHARS = 64;
 const MAX_ZONE_CHARS = 255;
 const MAX_ADDRESS_CHARS = 1_024;
 const VOLUME_REGISTER = /^(?:manifest|retention)\/(?:[0-9a-z]{16}(?:-\d+)?)?$/;

@@ -14,9 +14,9 @@ import { FieldReader } from '../base/field-reader.ts';
 import type { NodeId, VolumeId } from '../log/lsn.ts';
 import { COPIES } from '../quorum/quorum.ts';
 import { type NameValue, REGISTER_FORMAT } from './values.ts';
+import { readId } from './fields.ts';
 
 const MOVED: Format = { what: 'moved register', tag: 0x14, version: REGISTER_FORMAT };
-const MAX_ID_CHARS = 64;
 
 export type VolumeRegister = 'manifest' | 'retention';
 
@@ -67,9 +67,7 @@ export function decodeMoved(bytes: Uint8Array | null): MovedRegister | null {
   if (bytes === null || !isEnvelopeOf(MOVED, bytes, softCrc32)) return null;
   const fields = new FieldReader(MOVED.what, openEnvelope(MOVED, bytes, softCrc32));
   const value = new Uint8Array(fields.bytes('value'));
-  const members = fields.list('member', (element, what) =>
-    new FieldReader(what, [element]).string('id', MAX_ID_CHARS),
-  ) as NodeId[];
+  const members = fields.list('member', readId) as NodeId[];
   const generation = fields.int('generation', 1);
   fields.end();
   fields.check(new Set(members).size === COPIES && members.length === COPIES, `expected ${COPIES} members`);

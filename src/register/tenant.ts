@@ -5,6 +5,7 @@
 import { TidemarkError } from '../base/errors.ts';
 import { FieldReader } from '../base/field-reader.ts';
 import type { VolumeId } from '../log/lsn.ts';
+import { MAX_ID_CHARS } from './fields.ts';
 
 export interface Restrictions {
   readonly blockReads: boolean;
@@ -37,7 +38,6 @@ export const NO_RESTRICTIONS: Restrictions = {
 export const TENANT_TERM_MS = 800;
 export const MAX_BLOCK_REASON_CHARS = 500;
 export const TOKEN_IDENTITY_CHARS = 20;
-const MAX_ID_CHARS = 64;
 
 /** Returns the tenant of a name's value. Most names store none, and have the default. */
 export function tenantOf(named: { readonly volume: VolumeId; readonly tenant?: Tenant | undefined }): Tenant {

@@ -6,7 +6,8 @@ import { FieldReader } from '../../../src/base/field-reader.ts';
 import { packStrict, unpackStrict } from '../../../src/base/strict-msgpack.ts';
 import { type Epoch, NO_EPOCH, sameEpoch } from '../../../src/log/epoch.ts';
 import type { Lsn, NodeId } from '../../../src/log/lsn.ts';
-import { type ItemSubject, type MemoryItem, readEpoch } from '../registers/memory-items.ts';
+import { readEpoch } from '../../../src/register/fields.ts';
+import type { ItemSubject, MemoryItem } from '../registers/memory-items.ts';
 
 const MAX_NODES_CHARS = 65_535;
 

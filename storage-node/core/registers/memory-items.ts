@@ -12,6 +12,7 @@ import { type Epoch, NO_EPOCH, compareEpochs } from '../../../src/log/epoch.ts';
 import type { Lsn } from '../../../src/log/lsn.ts';
 import type { MemoryRegister, MemorySegment } from '../../../src/messages/memory.ts';
 import { parseSegmentName } from '../api/keys.ts';
+import { readEpoch } from '../../../src/register/fields.ts';
 
 export type MemoryItem =
   | ({ readonly kind: 'segment' } & MemorySegment)
@@ -122,8 +123,4 @@ function later(a: Epoch, b: Epoch): Epoch {
 
 function packed({ number, writerId }: Epoch): readonly [number, string] {
   return [number, writerId];
-}
-
-export function readEpoch(fields: FieldReader): Epoch {
-  return { number: fields.int('epoch number', 0), writerId: fields.string('writer id', 64, 0) };
 }
