@@ -62,8 +62,10 @@ export interface VolumeSurvey {
   /** The compute node that sent the newest heartbeat, however old that is, unless it has released the volume. */
   readonly lastHeard: VolumePrimary | null;
   readonly highestEpochNumber: number;
-  /** Returns true if another compute node has just won an epoch, and has sent no heartbeat yet. */
-  readonly isRivalOpening: (computeId: string) => boolean;
+  /** How many epochs have been promised since the last takeover that installed its manifest. */
+  readonly unfinishedEpochs: number;
+  /** Returns true if another compute node has won an epoch within this time, and has sent no heartbeat yet. */
+  readonly isRivalOpening: (computeId: string, withinMs?: number) => boolean;
 }
 
 export interface SurveyOptions {
@@ -229,14 +231,18 @@ export function summarizeSurvey(
     newest === undefined
       ? null
       : { computeId: newest.holderId, url: newest.holderUrl, ageMs: newest.holderAgeMs };
+  const highestEpochNumber = Math.max(0, ...segments.map(epochNumber));
+  // The first takeover of a volume has the number 2.
+  const installedNumber = Math.max(1, ...segments.map(({ installedEpoch }) => installedEpoch?.number ?? 0));
   return {
     primary: lastHeard === null || lastHeard.ageMs >= silentMs || isCutOff ? null : lastHeard,
     lastHeard,
-    highestEpochNumber: Math.max(0, ...segments.map(epochNumber)),
+    highestEpochNumber,
+    unfinishedEpochs: Math.max(0, highestEpochNumber - installedNumber),
     // Any four replies include two of the winner's promises, while one node may just have missed its heartbeats.
-    isRivalOpening: (computeId) =>
+    isRivalOpening: (computeId, withinMs = silentMs) =>
       replies.filter(
-        ({ openerId, openerAgeMs = 0 }) => openerId && openerId !== computeId && openerAgeMs < silentMs,
+        ({ openerId, openerAgeMs = 0 }) => openerId && openerId !== computeId && openerAgeMs < withinMs,
       ).length >= 2,
   };
 }

@@ -119,13 +119,18 @@ export class Fencing {
     }));
   }
 
-  /** Returns the peeks that came with the promises of these nodes, or null while four promises are still expected. */
+  /**
+   * Returns the peeks that came with the promises of these nodes, or null while four promises are still expected.
+   * Once any four segments have promised, the others are not awaited: they may be dead.
+   */
   peeksOf(acceptors: readonly NodeId[]): readonly RegisterPrepareReply[] | null {
     if (this.#context.peekKey === undefined) return [];
-    const asked = this.segmentsOf(0).filter(({ node }) => acceptors.includes(node));
+    const segments = this.segmentsOf(0);
+    const asked = segments.filter(({ node }) => acceptors.includes(node));
     const promises = asked.flatMap(({ promise }) => promise ?? []);
     const awaited = asked.filter(({ promise, problem }) => promise === null && problem === null).length;
-    if (promises.length < WRITE_QUORUM && promises.length + awaited >= WRITE_QUORUM) return null;
+    const hasQuorum = segments.filter(({ promise }) => promise !== null).length >= WRITE_QUORUM;
+    if (!hasQuorum && promises.length + awaited >= WRITE_QUORUM) return null;
     return promises.flatMap(({ peeked }) => peeked ?? []);
   }
 

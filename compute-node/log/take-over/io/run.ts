@@ -42,6 +42,8 @@ const TICK_MS = 10;
  */
 const RIVAL_PAUSE_MS = 500;
 const RIVAL_LOOK_MS = 20;
+/** A rival's takeover gets at most this long, so that a candidate still has time for its own. */
+const MAX_OPENING_MS = 10_000;
 /** A candidate gives up after losing more than this many races. */
 const MAX_LOST_RACES = 6;
 /** A primary counts as dead after this long without heartbeats, if a probe of its address agrees. */
@@ -117,6 +119,7 @@ export async function takeOverVolume(options: TakeOverVolumeOptions): Promise<Ta
   let highest = ownLastEpoch?.number ?? 1;
   let lostRaces = 0;
   let awaitedMs = 0;
+  let openingMs = 0;
   const isOrdered = options.force || options.awaits !== undefined;
   let mayBeStalled = !isOrdered;
   let rivalUntilMs = startedMs + (isOrdered ? 0 : (options.rivalWaitMs ?? 0));
@@ -140,8 +143,12 @@ export async function takeOverVolume(options: TakeOverVolumeOptions): Promise<Ta
         rivalUntilMs = Math.max(rivalUntilMs, heardByMs ?? rivalUntilMs);
         if (heardByMs !== null) continue;
       }
+      // The time never shrinks, because a rival installs its manifest shortly before its first heartbeat.
+      openingMs = Math.max(openingMs, timeToOpen(options, survey));
       const isBeingOpened =
-        !isOrdered && survey.isRivalOpening(options.computeId) && clock.now().monotonicMs < deadlineMs;
+        !isOrdered &&
+        survey.isRivalOpening(options.computeId, openingMs) &&
+        clock.now().monotonicMs < deadlineMs;
       if (isBeingOpened || clock.now().monotonicMs < rivalUntilMs) {
         await pause(options.timers, RIVAL_LOOK_MS);
         continue;
@@ -196,6 +203,15 @@ export async function epochOnceClosed(
     const sinceMs = elapsedMs(leasedAt, readClocks(clock));
     return isDeposed || sinceMs === null || sinceMs > OWN_EPOCH_RECENT_MS ? null : log.epoch;
   };
+}
+
+/**
+ * Returns how long a rival's takeover may last before this node supersedes it. The time doubles with each takeover that
+ * did not finish, or slow takeovers would supersede each other for ever. All candidates see the same count.
+ */
+function timeToOpen({ timers }: Options, { unfinishedEpochs }: VolumeSurvey): number {
+  const { silentMs } = deadlinesOf(timers);
+  return Math.min(silentMs * 2 ** Math.max(0, unfinishedEpochs - 1), MAX_OPENING_MS);
 }
 
 /** Returns the pause before the next attempt, or null if a retry would not help. */
