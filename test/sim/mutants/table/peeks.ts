@@ -93,4 +93,11 @@ export const PEEK_MUTANTS: readonly Mutant[] = [
     hint: { file: TESTS, title: 'not acceptors' },
     edits: [{ file: FENCE, find: '.filter(({ node }) => acceptors.includes(node))', replace: '' }],
   },
+  {
+    name: 'takeover-waits-for-dead-peek',
+    rule: 'A takeover waits for no further peek once four segments have promised.',
+    arena: 'tests',
+    hint: { file: TESTS, title: 'silent acceptor' },
+    edits: [{ file: FENCE, find: '!hasQuorum && ', replace: '' }],
+  },
 ];

@@ -10,6 +10,7 @@ const MANIFEST = 'compute-node/cluster/manifests.ts';
 const REPLICATE = 'compute-node/log/take-over/replicate.ts';
 const TAKE_OVER = 'compute-node/log/take-over/take-over.ts';
 const DRIVER = 'compute-node/log/take-over/io/run.ts';
+const RIVAL_TESTS = 'test/unit/compute-node/log/take-over/rivals.test.ts';
 const APPEND = 'storage-node/core/writes/append.ts';
 const NODE_MEMBERSHIP = 'storage-node/core/members/membership.ts';
 const GOSSIP = 'storage-node/core/members/gossip.ts';
@@ -418,6 +419,20 @@ export const TAKE_OVER_MUTANTS: readonly Mutant[] = [
         replace: "writerId: 'w'.repeat(WRITER_ID_CHARS)",
       },
     ],
+  },
+  {
+    name: 'rivals-never-wait-longer',
+    rule: "The time for a rival's takeover doubles with each takeover that did not finish.",
+    arena: 'tests',
+    hint: { file: RIVAL_TESTS, title: 'every takeover is slow' },
+    edits: [{ file: DRIVER, find: 'silentMs * 2 **', replace: 'silentMs * 1 **' }],
+  },
+  {
+    name: 'rival-superseded-after-its-install',
+    rule: "The time for a rival's takeover does not shrink when the rival installs its manifest.",
+    arena: 'tests',
+    hint: { file: RIVAL_TESTS, title: 'every takeover is slow' },
+    edits: [{ file: DRIVER, find: 'Math.max(openingMs, ', replace: 'Math.max(0, ' }],
   },
   {
     name: 'watermarks-not-clamped',

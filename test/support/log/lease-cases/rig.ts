@@ -39,6 +39,8 @@ export class LeaseRig {
   readonly deaf = new Set<NodeId>();
   /** Returns true if a call fails. */
   fails = (_node: NodeId, _method: string): boolean => false;
+  /** By method, how long the reply to a call takes after the node has acted on it. */
+  replyDelaysMs: Readonly<Record<string, number>> = {};
   vectorOf = (node: NodeId): Uint8Array | undefined => this.storage.core(node)?.crashVector;
   /** The first volume, which rests when `start` returns. */
   log!: AdministeredLog;
@@ -175,9 +177,12 @@ export class LeaseRig {
           this.#send(() => {
             if (this.fails(nodeId, method)) reject(new TidemarkError('UNAVAILABLE', 'the call was lost'));
             else
-              this.storage.send(nodeId, method, request, (reply) =>
-                resolve({ ...reply, crashVector: this.vectorOf(nodeId) }),
-              );
+              this.storage.send(nodeId, method, request, (reply) => {
+                const body = { ...reply, crashVector: this.vectorOf(nodeId) };
+                const delayMs = this.replyDelaysMs[method];
+                if (delayMs === undefined) resolve(body);
+                else this.compute.later(delayMs, 'reply', () => resolve(body));
+              });
           }),
         ),
       openStream: (method, handlers) => this.#openStream(nodeId, method, handlers),

@@ -223,3 +223,21 @@ it('ignores the peeks of fenced nodes that are not acceptors', async () => {
     calls.deliver({ kind: 'answered', token, body: cluster.ask(node, method, body) });
   expect(fencing.peeksOf(members.slice(0, 2))).toHaveLength(2);
 });
+
+it('does not wait for the peek of a silent acceptor once four segments have promised', async () => {
+  const { directory, cluster, clusterId } = await start();
+  const manifest = await readManifest(directory.registers, await directory.createVolume('main'));
+  const calls = new Calls();
+  const fencing = new Fencing(
+    { clusterId, epoch: BALLOT, calls, peekKey: KEY, onDeposed: () => {} },
+    manifest,
+  );
+  fencing.decide();
+  const outgoing = calls.takeOutgoing();
+  const acceptors = outgoing.slice(1).map(({ node }) => node);
+  for (const { token, node, method, body } of outgoing.slice(0, 4)) {
+    expect(fencing.peeksOf(acceptors)).toBeNull();
+    calls.deliver({ kind: 'answered', token, body: cluster.ask(node, method, body) });
+  }
+  expect(fencing.peeksOf(acceptors)).toHaveLength(3);
+});

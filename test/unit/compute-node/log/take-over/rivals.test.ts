@@ -1,4 +1,4 @@
-/** Tests two compute nodes that open one volume at nearly the same time, in virtual time. */
+/** Tests compute nodes that open one volume at nearly the same time, in virtual time. */
 import { expect, it } from 'vitest';
 import { LeaseRig } from '../../../../support/log/lease-cases/rig.ts';
 import { SeededRandom } from '../../../../support/seeded-random.ts';
@@ -31,4 +31,43 @@ it('takes over from a winner that never sends one, and at once from a primary th
   const closedAtMs = rig.world.nowMs;
   await rig.finish(rig.takeOver({ name, computeId: 'rival' }));
   expect(rig.world.nowMs - closedAtMs).toBeLessThan(100);
+});
+
+it.each([2_000, 4_000, 8_000])('ends with one primary if every takeover is slow: %i ms', async (fence) => {
+  const rig = await LeaseRig.start();
+  const name = await rig.finish((await rig.join()).createVolume('new'));
+  rig.replyDelaysMs = { fence, install: 200 };
+  const ends: string[] = [];
+  const insist = async (computeId: string) => {
+    for (;;) {
+      const result = await rig.takeOver({ name, computeId }).catch(({ code }) => code as string);
+      if (result === 'VOLUME_HELD') return ends.push('gave way');
+      if (typeof result === 'string') continue;
+      rig.log = rig.open(result);
+      return ends.push('opened');
+    }
+  };
+  for (const computeId of ['a', 'b', 'c']) void insist(computeId);
+  await rig.pass(60_000, () => ends.length === 3);
+  expect(ends).toEqual(['opened', 'gave way', 'gave way']);
+  await rig.commit();
+});
+
+it.each([
+  [1, 1_500],
+  [2, 3_000],
+  [3, 6_000],
+  [8, 10_000],
+])('supersedes the last of %i candidates that hang after %i ms', async (candidates, expectedMs) => {
+  const rig = await LeaseRig.start();
+  const name = await rig.finish((await rig.join()).createVolume('new'));
+  rig.replyDelaysMs = { fence: 1e6 };
+  for (let n = 0; n < candidates; n += 1) {
+    void rig.takeOver({ name, computeId: `hung-${n}`, force: true }).catch(() => null);
+    await rig.pass(20);
+  }
+  rig.replyDelaysMs = {};
+  const startMs = rig.world.nowMs;
+  await rig.finish(rig.takeOver({ name }));
+  expect(rig.world.nowMs - startMs).toBeCloseTo(expectedMs, -2);
 });
