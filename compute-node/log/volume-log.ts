@@ -174,7 +174,7 @@ export interface VolumePast {
    * restarts the period, and 0 releases the hold.
    */
   holdReadPoint(primary: string, lsn: Lsn, forMs: number): void;
-  /** Resolves when a write quorum of every PG has the current VDL on disk, or after a timeout. */
+  /** Resolves when a write quorum of every PG has the current VDL on disk. Rejects with NO_QUORUM, or with UNAVAILABLE if the log ends. */
   announce(): Promise<void>;
   /** Notifies the writer that another component has changed the retention register. */
   noteRetention(committed: RetentionValue): void;

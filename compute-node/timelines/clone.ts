@@ -8,6 +8,7 @@
  *    pin. A clone that a crash leaves half made therefore has a record and no name. It is cleaned up like a
  *    dropped volume, and no pin is leaked.
  * 3. The name is written last, and is removed again if the clone was cleaned up as an orphan meanwhile.
+ * 4. Before the pin, a write quorum of every PG knows that the branch point is durable (PointInTimeResolver.announce).
  */
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import type { Random } from '../../src/env/env.ts';
@@ -118,7 +119,7 @@ export async function cloneAt(options: CloneOptions, from: ResolvedPoint, name: 
   firstMode.catch(() => undefined);
   const expiry =
     expiresInMs === undefined ? {} : { expiresAtMicros: await expiryAfter(context, from.named, expiresInMs) };
-  await announce(context, from);
+  await options.resolver.announce(from);
   const child: NamedVolume = {
     format: REGISTER_FORMAT,
     name,
@@ -179,16 +180,6 @@ function firstModeOf(options: CloneOptions, ofParent: VolumeLimits): VolumeMode 
 async function isCleanedUp({ directory }: ComputeContext, child: NamedVolume): Promise<boolean> {
   if ((await readRetention(directory.registers, child)).dropped) return true;
   return (await directory.records.read(child.volume)) === null;
-}
-
-/**
- * Sends the parent's VDL to its storage nodes. A PG without a record near the clone point is known to be
- * complete up to it only by nodes that have a later VDL. The next heartbeat would carry it, but if the writer
- * died first, the clone would wait until the parent is reopened. (A writer on another node has already
- * announced it in PointInTimeResolver.resolveHeld.)
- */
-async function announce(context: ComputeContext, { named }: ResolvedPoint): Promise<void> {
-  await (await context.volumes.current(named.name, named.volume))?.log.past.announce();
 }
 
 /** Returns the parent's register members, or six newly placed ones if any is draining, lost or removed. */

@@ -129,9 +129,29 @@ export class PointInTimeResolver {
     }
     const opened = await opening;
     const { point, committedAtMicros, requiredScls } = await this.#fromWriter(opened, pointInTime, agoFrom);
-    // The caller may clone at this point after this writer has died, so storage nodes need the VDL now.
+    // The caller may clone at this point after this writer has died, so storage nodes need the VDL now (see `announce`).
     await opened.log.past.announce();
     return { ...point, committedAtMicros, requiredScls };
+  }
+
+  /**
+   * Resolves when a write quorum of every PG has a VDL on disk that covers the point. A segment without a record near the point
+   * cannot otherwise prove that it is complete, and a dropped volume has no writer to tell it. A single PG has the point's own
+   * record. A volume with several is opened if it has no primary.
+   */
+  async announce({ named, manifest }: ResolvedPoint): Promise<void> {
+    if (manifest.pgs.length === 1) return;
+    const { volumes, primaries } = this.#context;
+    const { name } = named;
+    const { volume } = await retryWhileMoving(this.#context, MOVED_OR_UNAVAILABLE, async () => {
+      const opened = await volumes.current(name);
+      const primary = opened === null ? await volumes.findPrimary(named) : null;
+      if (primary !== null) return primaries.resolve(primary, name, null, 'instant');
+      const { log } = opened ?? (await volumes.get(name));
+      await log.past.announce();
+      return { volume: log.volume };
+    });
+    if (volume !== named.volume) throw droppedMeanwhile(named);
   }
 
   /** Returns the volume's state according to its registers. */

@@ -45,6 +45,7 @@ export class Snapshots {
     const { named, manifest, point } = resolved;
     if ((await keptSnapshots(this.#context, named)).some(({ name }) => name === snapshot))
       throw exists(volume, snapshot);
+    await this.#resolver.announce(resolved);
     const pin: Pin = { name: SNAPSHOT_PIN_PREFIX + snapshot, point };
     const { pins } = await pinPoint(registers, named, manifest, pin);
     const kept = pins.find(({ name }) => name === pin.name);

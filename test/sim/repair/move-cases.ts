@@ -226,18 +226,16 @@ async function makeDroppedParent({ stage }: Scene): Promise<NamedVolume> {
   return parent;
 }
 
-/** The announcement of the parent's VDL is lost, and a power cut ends its writer. */
-async function repairHeirAfterPowerCut({ stage, site, node, add }: Scene, isDropped: boolean): Promise<void> {
+/** The parent's VDL is not announced, as in earlier versions, and a power cut ends its writer. */
+async function repairHeirAfterPowerCut(scene: Scene, isDropped: boolean): Promise<void> {
+  const { stage, site, node, add } = scene;
   await add('az1');
   const { volume } = await stage.create('parent');
   const opened = await stage.parts.context.volumes.current('parent', volume);
   assert(opened !== null);
   opened.log.past.announce = async () => {};
   await stage.parts.timelines.clone({ name: 'parent', pointInTime: null }, 'heir');
-  for (const one of stage.nodes) one.cutPower();
-  for (const one of stage.nodes) one.start();
-  await Promise.all(stage.cluster.computes.map((compute) => site.restartCompute(compute, 10)));
-  await site.untilHealed();
+  await scene.cutAllPower();
   if (isDropped) await site.command('dropping', ({ timelines }) => timelines.drop('parent', { force: true }));
   site.destroy(node('az1-a'), false);
   await stage.eventually(() => assert.equal(site.placements.whatLacksCopies(), null));

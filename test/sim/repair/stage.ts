@@ -47,6 +47,15 @@ export class Scene {
     return node;
   };
 
+  /** Restarts every storage node and compute node at once. */
+  readonly cutAllPower = async (): Promise<void> => {
+    const { stage, site } = this;
+    for (const one of stage.nodes) one.cutPower();
+    for (const one of stage.nodes) one.start();
+    await Promise.all(stage.cluster.computes.map((compute) => site.restartCompute(compute, 10)));
+    await site.untilHealed();
+  };
+
   readonly beginMove = async (from: SimStorageNode, to: SimStorageNode): Promise<void> => {
     this.site.placements.excused.add(from.nodeId);
     assert(await moveSeat(this.stage.parts.surveying, { from: from.nodeId, to: to.nodeId }));

@@ -2,6 +2,8 @@
 import { inCase, type Mutant } from '../mutant.ts';
 
 const CASES = 'test/sim/repair/move-cases.ts';
+const ANNOUNCEMENTS = 'test/sim/repair/announcement-cases.ts';
+const RESOLVER = 'compute-node/timelines/point-in-time-resolver.ts';
 const WATCH = 'compute-node/operations/silence-watch.ts';
 const PLAN = 'compute-node/operations/move-plan.ts';
 const ROOM = 'compute-node/operations/move-room.ts';
@@ -213,6 +215,55 @@ export const REPAIR_MUTANTS: readonly Mutant[] = [
         file: 'storage-node/core/pages/page-copies.ts',
         find: 'if (segment.held.has(lsn))',
         replace: 'if (false)',
+      },
+    ],
+  },
+  {
+    name: 'snapshot-not-announced',
+    rule: 'A snapshot is created only after every PG knows that its point is durable.',
+    ...inCase(ANNOUNCEMENTS, 'a snapshot can be cloned'),
+    edits: [
+      {
+        file: 'compute-node/timelines/snapshots.ts',
+        find: 'await this.#resolver.announce(resolved);',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'closed-parent-not-announced',
+    rule: 'A parent without a primary is opened to announce a branch point.',
+    ...inCase(ANNOUNCEMENTS, 'died after resolving'),
+    edits: [
+      {
+        file: RESOLVER,
+        find: 'if (primary !== null) return primaries',
+        replace:
+          'if (opened === null && primary === null) return named; if (primary !== null) return primaries',
+      },
+    ],
+  },
+  {
+    name: 'remote-parent-not-announced',
+    rule: 'A primary on another node announces a branch point too.',
+    ...inCase(ANNOUNCEMENTS, 'at another compute node'),
+    edits: [
+      {
+        file: RESOLVER,
+        find: 'await opened.log.past.announce();',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'announcement-unconfirmed',
+    rule: 'An announcement that reaches no write quorum fails.',
+    ...inCase(ANNOUNCEMENTS, 'reaches no write quorum'),
+    edits: [
+      {
+        file: 'compute-node/log/write/io/node-notices.ts',
+        find: 'if (isWriteQuorum(hasVdl)) return;',
+        replace: 'return;',
       },
     ],
   },
