@@ -74,6 +74,8 @@ export const LEVELS = {
   extents: 10,
   /** The cluster's metadata may move, and nodes may be lost, vacated or removed (src/register/metadata.ts). */
   selfRepair: 10,
+  /** Processes tell their cluster from its copies. */
+  copies: 11,
 } as const satisfies Readonly<Record<string, number>>;
 
 export const FIRST_LEVEL: number = LEVELS.first;
