@@ -2,7 +2,7 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 
-/** The oldest comes first. Each has files of its name in test/surface, and folders in test/fixtures. */
+/** The oldest comes first. Each has a list of its name in test/surface, and folders in test/fixtures. */
 export const RELEASES: readonly string[] = [
   'first-release', // 0.1.0
   'second-release', // 0.2.0

@@ -3,7 +3,7 @@
  * their arguments are accepted, and their results keep their types.
  */
 import { spawnSync } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
@@ -29,12 +29,16 @@ const CLASSES = ['LibsqlError', 'LibsqlBatchError'];
 const GIVEN = [...CLASSES, 'Client', 'Transaction', 'ResultSet', 'Row', 'Value', 'ChangeEvent'];
 const VALUES = [...CLASSES, 'open', 'migrate', 'isConflict', 'retryOnConflict', 'concurrentTransaction'];
 
+const pathOf = (release: string): string => join(ROOT, 'test/surface', release);
+/** A release whose types equal its predecessor's has no file. */
+const WITH_TYPES = RELEASES.filter((release) => existsSync(`${pathOf(release)}.d.ts`));
+
 function programFor(release: string): string {
-  const path = join(ROOT, 'test/surface', release);
+  const path = pathOf(release);
   const declarations = readFileSync(`${path}.d.ts`, 'utf8');
   // Only an earlier release may lack a name.
   const has = (name: string): boolean =>
-    release === RELEASES.at(-1) || new RegExp(`^export [a-z ]+ ${name}\\b`, 'm').test(declarations);
+    release === WITH_TYPES.at(-1) || new RegExp(`^export [a-z ]+ ${name}\\b`, 'm').test(declarations);
   const pairs = [
     ...TAKEN.filter(has).map((name) => `released.${name}, today.${name}`),
     ...OPTIONS.filter(has).map((name) => `keyof released.${name}, keyof today.${name}`),
@@ -53,11 +57,11 @@ function programFor(release: string): string {
 it('has types that fit the applications of every release', ({ onTestFinished }) => {
   const cwd = mkdtempSync(join(tmpdir(), 'tidemark-types-'));
   onTestFinished(() => rmSync(cwd, { recursive: true }));
-  for (const release of RELEASES) writeFileSync(join(cwd, `${release}.mts`), programFor(release));
+  for (const release of WITH_TYPES) writeFileSync(join(cwd, `${release}.mts`), programFor(release));
   const options =
     '--ignoreConfig --strict --noEmit --skipDefaultLibCheck --module nodenext --target esnext'.split(' ');
   const compiler = join(ROOT, 'node_modules/typescript/bin/tsc');
-  const programs = RELEASES.map((release) => `${release}.mts`);
+  const programs = WITH_TYPES.map((release) => `${release}.mts`);
   const { stdout, status } = spawnSync(process.execPath, [compiler, ...options, ...programs], { cwd });
   expect({ errors: String(stdout), status }).toEqual({ errors: '', status: 0 });
 });
