@@ -12,6 +12,7 @@
  *     -- deployments [--seeds N] [--from S] [--trace]         a deployment (cli/story.ts)
  *     -- names [--seeds N] [--from S] [--trace]               a name that is used again (cli/story.ts)
  *     -- repair [--seeds N] [--from S] [--trace]              storage nodes that die for good (cli/story.ts)
+ *     -- operator [--seeds N] [--from S] [--trace]            copies, failed mounts, addresses and moves (cli/story.ts)
  *     -- clones [--count N] [--drop-all]                      many clones of one template (clones/)
  *     -- volumes [--count N]                                  very many volumes (volumes/run.ts)
  *     -- mutants [--only NAME…] [--changed] [--update]        removes rules one by one (mutants/run.ts)
@@ -29,6 +30,7 @@ import { FAULT_KINDS, type FaultWeights } from './faults/plan.ts';
 import { runLivenessSeed } from './liveness/run-seed.ts';
 import { runMutants } from './mutants/run.ts';
 import { runNameSeed } from './names/run-seed.ts';
+import { runOperatorSeed } from './operator/run-seed.ts';
 import { runRegionSeed } from './regions/run-seed.ts';
 import { runRepairSeed } from './repair/run-seed.ts';
 import { runSeed, type SeedResult } from './run-seed.ts';
@@ -56,6 +58,7 @@ async function main(args: readonly string[]): Promise<boolean> {
   if (args[0] === 'liveness') return runStory('liveness', runLivenessSeed, args.slice(1));
   if (args[0] === 'names') return runStory('names', runNameSeed, args.slice(1));
   if (args[0] === 'repair') return runStory('repair', runRepairSeed, args.slice(1));
+  if (args[0] === 'operator') return runStory('operator', runOperatorSeed, args.slice(1));
   if (args[0] === 'regions') return runStory('regions', runRegionSeed, args.slice(1));
   if (args[0] === 'deployments') return runStory('deployments', runDeploymentSeed, args.slice(1));
   const { values, positionals } = parseArgs({
@@ -89,7 +92,7 @@ async function main(args: readonly string[]): Promise<boolean> {
       return twice(options);
     default:
       throw new Error(
-        `unknown mode '${mode}'. Use one of: determinism, coverage, liveness, regions, deployments, names, repair, clones, volumes, mutants, --seeds N, --seed S`,
+        `unknown mode '${mode}'. Use one of: determinism, coverage, liveness, regions, deployments, names, repair, operator, clones, volumes, mutants, --seeds N, --seed S`,
       );
   }
 }

@@ -1,7 +1,7 @@
 /**
  * A story is a simulated run with its own clients, operator, faults and checks: liveness, regions, a deployment,
- * names or repair.
- * `npm run sim -- liveness|regions|deployments|names|repair [--seeds N] [--from S] [--bias JSON] [--trace]` runs seeds of
+ * names, repair or the operator.
+ * `npm run sim -- liveness|regions|deployments|names|repair|operator [--seeds N] [--from S] [--bias JSON] [--trace]` runs seeds of
  * one, and reports how often a fault hit each step. `--bias` overrides fields of the scenario.
  */
 import { parseArgs } from 'node:util';

@@ -110,6 +110,11 @@ export class Workload {
     return this.#appended;
   }
 
+  /** No client has written a higher value. */
+  get lastElement(): number {
+    return this.#lastElement;
+  }
+
   /** True if no client is waiting for a response. */
   get isIdle(): boolean {
     return this.#inFlight === 0;

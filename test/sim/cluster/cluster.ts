@@ -1,6 +1,6 @@
 /** The whole simulated cluster: storage nodes, compute nodes, clients, the network and the checks. */
 import type { Regions } from '../../../compute-node/features/global/link/messages.ts';
-import type { IncomingRequest } from '../../../src/adapters/grpc/server.ts';
+import type { IncomingRequest, OutgoingReply } from '../../../src/adapters/grpc/server.ts';
 import type { NodeId, VolumeId } from '../../../src/log/lsn.ts';
 import type { ClusterNode } from '../../../src/register/values.ts';
 import type { CoreLimits } from '../../../storage-node/core/api/limits.ts';
@@ -11,7 +11,7 @@ import { Oracle } from '../checks/oracle.ts';
 import { ChosenValues } from '../checks/registers.ts';
 import { checkSegments } from '../checks/segments.ts';
 import { Addresses } from '../world/addresses.ts';
-import type { Host } from '../world/client.ts';
+import type { Dial, Host } from '../world/client.ts';
 import type { SimProcess } from '../world/process.ts';
 import { Links, type NetworkShape } from '../world/links.ts';
 import type { World } from '../world/world.ts';
@@ -51,6 +51,8 @@ export interface Scenario extends ClusterShape {
   readonly sealWaitManifestBytes: number;
   /** Overrides further limits of the storage nodes. */
   readonly limits?: Partial<CoreLimits>;
+  /** If set, each process chooses the storage nodes' addresses with the product's code. */
+  readonly dial?: Dial;
 }
 
 const CLONE_CLIENTS = 2;
@@ -97,6 +99,9 @@ export class SimCluster {
   readonly backups: BackupChecks | null;
   readonly historyReaders: HistoryReaders;
   readonly messageListeners = new Set<MessageListener>();
+  readonly batches: Batches;
+  /** Called for every response of a storage node. The checks count only those for which it returns true. */
+  isCounted: (node: NodeId, request: IncomingRequest, reply: OutgoingReply) => boolean = () => true;
   readonly #addresses = new Addresses();
 
   constructor(world: World, scenario: Scenario, region?: RegionPlace) {
@@ -126,11 +131,13 @@ export class SimCluster {
           config,
           nodes: listed.includes(config) ? listed : [...listed, config],
           hostOf,
+          dial: scenario.dial,
           tap,
           durability,
           slowestDisk: scenario.slowestDisk,
           limits: { sealWaitManifestBytes: scenario.sealWaitManifestBytes, ...scenario.limits },
           onExchange: (node, request, reply) => {
+            if (!this.isCounted(node, request, reply)) return;
             oracle.filled.onExchange(request, reply);
             chosen.onExchange(node, request, reply);
             const entry = request.method === 'heartbeat' ? request.body.volumes[0] : undefined;
@@ -145,7 +152,7 @@ export class SimCluster {
     for (const node of made) this.#addresses.set(node.nodeId, node);
     this.nodes = made.slice(0, configs.length);
     this.spares = made.slice(configs.length);
-    const batches = region?.batches ?? new Batches();
+    this.batches = region?.batches ?? new Batches();
     this.computes = Array.from(
       { length: scenario.computeNodes },
       (_, i) =>
@@ -155,12 +162,13 @@ export class SimCluster {
           computeId: `${prefix}compute-${i + 1}`,
           nodes: configs,
           hostOf,
+          dial: scenario.dial,
           tap,
           oracle,
           shape: scenario,
           primaryOf: (volume) => primaryAmong(this.computes, volume),
           computeOf: (computeId) => this.compute(computeId),
-          programs: batches,
+          programs: this.batches,
           backups: this.backups,
           regionsOf: region?.regionsOf ?? null,
           isQuiet: (volume) => this.isQuiet && this.chosen.retentionOf(volume)?.dropped !== true,

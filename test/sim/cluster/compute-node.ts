@@ -41,7 +41,7 @@ import { sessionsOf } from '../../../compute-node/connections.ts';
 import type { PrimaryAccess } from '../../../compute-node/timelines/primary-access.ts';
 import type { TimelinesOnNode } from '../../../compute-node/timelines/timelines.ts';
 import type { Oracle } from '../checks/oracle.ts';
-import { type Host, SimClient, type Tap } from '../world/client.ts';
+import { type Dial, type Host, SimClient, type Tap } from '../world/client.ts';
 import type { Links } from '../world/links.ts';
 import { SimProcess } from '../world/process.ts';
 import type { Chance } from '../world/random.ts';
@@ -55,7 +55,7 @@ import { InternalConnection, ModelConnection, type Batches, Reported } from './m
 import { LEASE_TERM_MS } from './storage-node.ts';
 import { ClusterClock } from '../../../compute-node/cluster/io/time/cluster-clock.ts';
 import { MetadataNodes } from '../../../compute-node/cluster/metadata-nodes.ts';
-import type { Logger } from '../../../src/adapters/logger.ts';
+import type { StorageNodeClient } from '../../../src/messages/transport.ts';
 
 export interface ClusterShape {
   readonly lal: number;
@@ -81,6 +81,7 @@ export interface ComputeNodeOptions {
   readonly computeId: string;
   readonly nodes: readonly ClusterNode[];
   readonly hostOf: (node: NodeId, caller: SimProcess) => Host;
+  readonly dial?: Dial | undefined;
   readonly tap: Tap;
   readonly oracle: Oracle;
   readonly shape: ClusterShape;
@@ -376,17 +377,21 @@ export class SimComputeNode implements LinkAcceptor {
   }
 
   async #join(): Promise<NodeParts> {
-    const { world, hostOf, links, tap, shape, backups } = this.#options;
+    const { world, hostOf, dial, links, tap, shape, backups } = this.#options;
     const { process: self, computeId, listed: nodes } = this;
     const logger = simLogger(world, computeId);
     const metadata = new MetadataNodes(nodes);
-    const clock = this.#clusterClock(logger, metadata);
-    const confirming = this.#confirm(clock);
-    const environment = { clock, timers: self, random: this.#chance, crc32: nodeCrc32, logger };
-    const connect = ({ nodeId }: ClusterNode): SimClient =>
-      new SimClient({ nodeId, caller: self, host: () => hostOf(nodeId, self), links, tap });
-    const known = new NodeClients(withCurrentVotes(connect, environment), nodes);
+    const connect = (node: ClusterNode): StorageNodeClient =>
+      dial?.(node, self) ??
+      new SimClient({ nodeId: node.nodeId, caller: self, host: () => hostOf(node.nodeId, self), links, tap });
+    const known = new NodeClients(withCurrentVotes(connect, { timers: self, logger }), nodes);
     const { clients } = known;
+    const clock = new ClusterClock({
+      ...{ machine: self, timers: self, computeId, voters: metadata, logger },
+      clients: dial === undefined ? this.#clockClients(metadata) : clients,
+    });
+    const confirming = dial === undefined ? this.#confirm(clock) : null;
+    const environment = { clock, timers: self, random: this.#chance, crc32: nodeCrc32, logger };
     metadata.onMoved(({ clusterId, seats }) => known.learn({ clusterId, nodes: seats }, environment));
     const settings = { lal: shape.lal, leaseTermMs: LEASE_TERM_MS, defaultPgPages: shape.pgPages };
     let directory: VolumeDirectory | null = null;
@@ -397,9 +402,15 @@ export class SimComputeNode implements LinkAcceptor {
         if (!isTidemarkError(error)) throw error;
         world.note(computeId, () => `cannot join yet: ${error.message}`);
         await new Promise<void>((resolve) => self.after(RETRY_JOIN_MS, resolve));
+        if (dial === undefined) continue;
+        // The real process exits, and so forgets the addresses that it has learned.
+        clock.close();
+        known.close();
+        return this.#join();
       }
     }
-    await confirming;
+    if (confirming === null) known.learn(directory.cluster, environment);
+    await (confirming ?? this.#confirm(clock));
     const parts = assembleNode({
       incarnation: this.#incarnation,
       settings: { ...shape, advertiseUrl: URL_PREFIX + computeId, commitTimeoutMs: COMMIT_TIMEOUT_MS },
@@ -450,8 +461,8 @@ export class SimComputeNode implements LinkAcceptor {
     return parts;
   }
 
-  /** Its calls meet the same faults as all others, but have their own random stream. */
-  #clusterClock(logger: Logger, voters: MetadataNodes): ClusterClock {
+  /** The clock's calls meet the same faults as all others, but have their own random stream. */
+  #clockClients(voters: MetadataNodes): ReadonlyMap<NodeId, SimClient> {
     const { hostOf, computeId } = this.#options;
     const { process: caller } = this;
     const links = this.#options.links.withStream(`clock of ${computeId} ${caller.lives}`);
@@ -465,7 +476,7 @@ export class SimComputeNode implements LinkAcceptor {
     };
     connect();
     voters.onMoved(connect);
-    return new ClusterClock({ machine: caller, timers: caller, computeId, clients, voters, logger });
+    return clients;
   }
 
   async #confirm(clock: ClusterClock): Promise<void> {

@@ -5,6 +5,7 @@
  */
 import { nodeCrc32 } from '../../../src/adapters/crc32.ts';
 import type { IncomingRequest, OutgoingReply } from '../../../src/adapters/grpc/server.ts';
+import { NodeClients } from '../../../src/adapters/node-clients.ts';
 import { nodeSnappy } from '../../../src/adapters/snappy.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import type { KvOp } from '../../../src/env/env.ts';
@@ -14,6 +15,7 @@ import type { ExtentLimits } from '../../../storage-node/adapters/extents/parts.
 import type { StorageNodeCore } from '../../../storage-node/core/node.ts';
 import type { CoreLimits } from '../../../storage-node/core/api/limits.ts';
 import { assembleNode } from '../../../storage-node/driver/assemble.ts';
+import type { DriverOptions } from '../../../storage-node/driver/driver.ts';
 import { DividedStore } from '../../../storage-node/driver/divided-store.ts';
 import { ExtentDirectory, MemoryExtentDisk } from '../../support/storage/memory-extent-disk.ts';
 import { isWhole } from '../checks/extents.ts';
@@ -22,7 +24,7 @@ import { JournalFiles, SimJournalDisk } from '../disk/journal-disk.ts';
 import { afterDelay, KvFiles, SimKv } from '../disk/kv.ts';
 import { checkSleep } from '../checks/sleep.ts';
 import type { Durability } from '../checks/durability.ts';
-import { SimClient, type Host, type Tap } from '../world/client.ts';
+import { type Dial, SimClient, type Host, type Tap } from '../world/client.ts';
 import type { Links } from '../world/links.ts';
 import { SimProcess } from '../world/process.ts';
 import type { Chance } from '../world/random.ts';
@@ -72,6 +74,7 @@ export interface StorageNodeOptions {
   /** The machine's name, if it is not the node's id. */
   readonly machine?: string;
   readonly hostOf: (node: NodeId, caller: SimProcess) => Host;
+  readonly dial?: Dial | undefined;
   readonly tap: Tap;
   readonly durability: Durability;
   readonly slowestDisk: number;
@@ -92,11 +95,15 @@ export interface DiskImage {
   readonly dividedFromMs: number;
 }
 
+type Peers = Pick<DriverOptions, 'peer' | 'learnNodes'>;
+
 export class SimStorageNode implements Host {
   readonly nodeId: NodeId;
   readonly az: string;
   readonly process: SimProcess;
   readonly disk: DiskState;
+  /** The node with the address of its next start. */
+  config: ClusterNode;
   files: DiskImage;
   server: SimServer | null = null;
   core: StorageNodeCore | null = null;
@@ -106,18 +113,17 @@ export class SimStorageNode implements Host {
   listed: readonly ClusterNode[] | null = null;
   /** Returns the size and the use of a disk that is not nearly full. */
   space = (): { readonly totalBytes: number; readonly freeBytes: number } => HALF_FULL;
+  /** Called when the process is about to end by itself. */
+  onExit: (error: Error) => void = () => {};
   readonly #options: StorageNodeOptions;
   readonly #chance: Chance;
   readonly #usualSlowness: number;
   #closeJournal: (() => Promise<void>) | null = null;
 
-  get config(): ClusterNode {
-    return this.#options.config;
-  }
-
   constructor(options: StorageNodeOptions) {
     const { world, config } = options;
     this.#options = options;
+    this.config = config;
     this.nodeId = config.nodeId;
     this.az = config.az;
     this.process = new SimProcess(world, options.machine ?? config.nodeId);
@@ -154,7 +160,7 @@ export class SimStorageNode implements Host {
     if (this.process.isUp) return;
     const { world } = this.#options;
     const incarnation = this.process.begin();
-    world.note(this.nodeId, () => 'starts');
+    world.note(this.process.name, () => 'starts');
     this.process.later(1, 'start', () => {
       this.#assemble().catch((error: unknown) => {
         if (!incarnation.isOver) this.#onFatal(error as Error);
@@ -199,7 +205,7 @@ export class SimStorageNode implements Host {
 
   #end(how: string): void {
     if (!this.process.isUp) return;
-    this.#options.world.note(this.nodeId, () => how);
+    this.#options.world.note(this.process.name, () => how);
     // A write that survived whole was never acknowledged, but a later incarnation finds it and counts it.
     const whole = this.files.journal.tear(this.#chance);
     if (whole !== null) this.#options.durability.onEntrySynced(this.nodeId, whole, this.files.extents);
@@ -221,8 +227,8 @@ export class SimStorageNode implements Host {
   }
 
   async #assemble(): Promise<void> {
-    const { config, world, links, hostOf, tap, durability } = this.#options;
-    const { process, disk: state, nodeId, listed } = this;
+    const { world, dial, durability } = this.#options;
+    const { config, process, disk: state, nodeId, listed } = this;
     const space = (): ReturnType<SimStorageNode['space']> => this.space();
     const chance = this.#chance;
     const incarnation = process.incarnation;
@@ -241,22 +247,6 @@ export class SimStorageNode implements Host {
     ];
     const store = new DividedStore(pages);
     if (world.nowMs >= dividedFromMs) await store.divide(log);
-    const addressed = listed && new Set(listed.map((node) => node.nodeId));
-    const peers = new Map<NodeId, SimClient>();
-    const clientOf = (peer: NodeId): SimClient => {
-      let client = peers.get(peer);
-      if (client === undefined) {
-        client = new SimClient({
-          nodeId: peer,
-          caller: process,
-          host: () => hostOf(peer, process),
-          links,
-          tap,
-        });
-        peers.set(peer, client);
-      }
-      return client;
-    };
     const { core, driver, journal, storeWriter, recovery } = await assembleNode({
       node: {
         nodeId,
@@ -289,6 +279,7 @@ export class SimStorageNode implements Host {
         onDurable: (entry) => durability.onEntrySynced(nodeId, entry, extents),
       }),
       gauges: {
+        address: config.address,
         diskBytes: 0,
         memoryBytes: 0,
         journalWrites: { count: 0, micros: 0 },
@@ -306,10 +297,9 @@ export class SimStorageNode implements Host {
         },
         noteWritten: () => undefined,
       },
-      peer: (peer) => (addressed?.has(peer) === false ? null : clientOf(peer)),
-      learnNodes: (nodes) => {
-        for (const node of nodes) addressed?.add(node.nodeId);
-      },
+      ...(dial === undefined
+        ? this.#peersById(listed)
+        : this.#peersByAddress(dial, listed ?? this.#options.nodes)),
       crc32: nodeCrc32,
       clock: process,
       timers: process,
@@ -353,10 +343,45 @@ export class SimStorageNode implements Host {
     }
   }
 
+  #peersById(listed: readonly ClusterNode[] | null): Peers {
+    const { links, hostOf, tap } = this.#options;
+    const { process: caller } = this;
+    const addressed = listed && new Set(listed.map((node) => node.nodeId));
+    const clients = new Map<NodeId, SimClient>();
+    return {
+      peer: (nodeId) => {
+        if (addressed?.has(nodeId) === false) return null;
+        if (!clients.has(nodeId))
+          clients.set(
+            nodeId,
+            new SimClient({ nodeId, caller, host: () => hostOf(nodeId, caller), links, tap }),
+          );
+        return clients.get(nodeId) ?? null;
+      },
+      learnNodes: (nodes) => {
+        for (const node of nodes) addressed?.add(node.nodeId);
+      },
+    };
+  }
+
+  /** Chooses addresses as storage-node/start.ts does. */
+  #peersByAddress(dial: Dial, listed: readonly ClusterNode[]): Peers {
+    const { process: timers, nodeId } = this;
+    const logger = simLogger(timers.world, timers.name);
+    const isPeer = (node: ClusterNode): boolean => node.nodeId !== nodeId;
+    const peers = new NodeClients((node) => dial(node, timers), listed.filter(isPeer));
+    return {
+      peer: (peer) => peers.clients.get(peer) ?? null,
+      learnNodes: (nodes, clusterId) =>
+        peers.learn({ clusterId, nodes: nodes.filter(isPeer) }, { timers, logger }),
+    };
+  }
+
   /** After a disk or data error, the process ends and is restarted. Any other error is a bug. */
   #onFatal(error: Error): void {
     const { world } = this.#options;
-    world.note(this.nodeId, () => `fatal: ${error.message}`);
+    world.note(this.process.name, () => `fatal: ${error.message}`);
+    this.onExit(error);
     if (error.name === 'AssertionError' || !('code' in error))
       world.fail(`storage node ${this.nodeId}`, error);
     // Defer the kill: this runs in the middle of a step, which must finish in a live incarnation.

@@ -7,6 +7,7 @@ import { TidemarkError } from '../../../src/base/errors.ts';
 import type { ClientStream, StorageNodeClient, StreamHandlers } from '../../../src/messages/transport.ts';
 import type { NodeId } from '../../../src/log/lsn.ts';
 import type { StorageNodeMethods, StreamMethod, UnaryMethod } from '../../../src/messages/methods.ts';
+import type { ClusterNode } from '../../../src/register/values.ts';
 import type { Incarnation } from './event-queue.ts';
 import type { Links } from './links.ts';
 import type { SimProcess } from './process.ts';
@@ -19,6 +20,9 @@ export interface Host {
   /** Null while the node is not listening. */
   readonly server: SimServer | null;
 }
+
+/** Connects to the node's address. In a run without this, a node's id leads to its machine. */
+export type Dial = (node: ClusterNode, caller: SimProcess) => StorageNodeClient;
 
 /** Observes every message before its delivery, and may inject a fault first. */
 export type Tap = (from: string, to: string, method: string, phase: 'request' | 'reply') => void;

@@ -1,0 +1,157 @@
+/**
+ * The operator starts a copy of the cluster beside the original, and later switches it off.
+ *
+ * Invariant: the original notices nothing. Its nodes keep running and stay out of quarantine, and its writes continue.
+ */
+import type { Workload } from '../cluster/client.ts';
+import type { DiskImage, SimStorageNode } from '../cluster/storage-node.ts';
+import { Copy } from './copy.ts';
+import { configsOf, namesOf, type Operator, OUTAGE_MS, RETURN_MS } from './operator.ts';
+
+const LOOK_EVERY_MS = 200;
+/** A node tries another address after a second or two. */
+const TEMPTING_MS = 4_000;
+
+export async function runCopy(operator: Operator): Promise<void> {
+  const { cluster, chance } = operator;
+  const copy = await takeImages(operator);
+  const isWhole = copy.nodes.length === operator.living.length && operator.choices.images !== 'staggered';
+  const stopWatching = watchOriginal(operator, copy);
+  if (isWhole && operator.choose('copyRanElsewhere', [false, false, true]))
+    await runElsewhere(operator, copy);
+  const hasShortLists = operator.choose('copyLists', ['own', 'own', 'short']) === 'short';
+  if (hasShortLists) {
+    for (const node of copy.nodes)
+      node.listed = configsOf([...new Set([node, ...chance.some(copy.nodes, 2)])]);
+    copy.compute.listed = configsOf(chance.some(copy.nodes, 2));
+  }
+  const compute = operator.choose('copyCompute', ['first', 'last', 'last', 'none']);
+  if (compute === 'first') copy.compute.start();
+  copy.workload.start();
+  await operator.boot(
+    chance.some(copy.nodes, copy.nodes.length),
+    operator.choose('copyGapMs', [0, 500, 3_000]),
+  );
+  if (compute === 'last') copy.compute.start();
+  if (isWhole && !hasShortLists && compute !== 'none') await expectCopyToWork(operator, copy);
+  else await operator.pause(TEMPTING_MS);
+  await MEANWHILE[operator.choose('meanwhile', Object.keys(MEANWHILE) as (keyof typeof MEANWHILE)[])](
+    operator,
+    copy,
+  );
+  await operator.expectWrites(OUTAGE_MS, 'beside a copy');
+  if (operator.choose('copyEnds', ['at once', 'storage first']) === 'storage first') {
+    await operator.switchOff(copy.nodes, 'kill');
+    await operator.pause(TEMPTING_MS);
+  }
+  operator.note('switches the copy off');
+  copy.switchOff();
+  // What the copy has left in the original's memory of its peers would show at the next start.
+  if (operator.choose('restartsAfterCopy', [false, true])) await restartAll(operator);
+  await operator.expectWrites(RETURN_MS, 'after the copy was switched off');
+  await (cluster.workloads[0] as Workload).until('look');
+  await operator.untilHealed();
+  stopWatching();
+}
+
+/** What happens while both clusters run. */
+const MEANWHILE = {
+  nothing: async (): Promise<void> => {},
+
+  async 'the copy restarts'(operator: Operator, copy: Copy): Promise<void> {
+    for (let round = 0; round < 2; round += 1) {
+      const nodes = operator.chance.some(copy.nodes, operator.chance.integer(1, 6));
+      await operator.switchOff(nodes, 'kill');
+      await operator.pause(operator.chance.pick([10, 2_500]));
+      await operator.boot(nodes, 300);
+      await operator.pause(1_000);
+    }
+  },
+
+  async 'two originals are down'(operator: Operator): Promise<void> {
+    const nodes = operator.seated(2);
+    await operator.switchOff(nodes, 'kill');
+    await operator.pause(TEMPTING_MS);
+    await operator.expectWrites(OUTAGE_MS, `without ${namesOf(nodes)}, beside a copy`);
+    await operator.boot(nodes, 0);
+    await operator.untilHealed();
+  },
+
+  async 'the original restarts'(operator: Operator): Promise<void> {
+    await restartAll(operator);
+    await operator.expectWrites(RETURN_MS, 'after a restart beside a copy');
+    await operator.untilHealed();
+  },
+};
+
+async function takeImages(operator: Operator): Promise<Copy> {
+  const { chance, living, cluster } = operator;
+  const count = operator.choose('copiedDisks', ['all', 'all', 'all', 1, 3, 4, 5]);
+  const nodes = count === 'all' ? living : operator.seated(count);
+  const when = operator.choose('images', ['stopped', 'running', 'staggered']);
+  const images = new Map<SimStorageNode, DiskImage>();
+  if (when === 'stopped') {
+    for (const compute of cluster.computes) compute.kill();
+    await operator.switchOff(living, 'stop');
+  }
+  for (const node of nodes) {
+    if (when === 'staggered') await operator.pause(chance.between(0, 1_500));
+    images.set(node, node.image());
+  }
+  operator.note(`has images of ${namesOf(nodes)}`);
+  const copy = new Copy(operator, images, (cluster.workloads[0] as Workload).lastElement);
+  for (const machine of [...living, ...cluster.computes]) machine.start();
+  await operator.expectWrites(RETURN_MS, 'after the images were taken');
+  await operator.untilHealed();
+  return copy;
+}
+
+/** In a network of its own, the copy starts more often than the original has, and writes more. */
+async function runElsewhere(operator: Operator, copy: Copy): Promise<void> {
+  const reconnect = operator.separate(copy.machines, [
+    ...operator.cluster.nodes,
+    ...operator.cluster.computes,
+  ]);
+  for (let starts = 0; starts < 3; starts += 1) {
+    for (const machine of copy.machines) machine.start();
+    await expectCopyToWork(operator, copy);
+    for (let writes = 0; writes < 10; writes += 1) await copy.workload.until('write');
+    for (const machine of copy.machines) machine.kill();
+  }
+  reconnect();
+}
+
+async function expectCopyToWork(operator: Operator, copy: Copy): Promise<void> {
+  await operator.within(RETURN_MS, 'staging', 'a whole copy with its own list does not commit', async () => {
+    await copy.workload.untilThrough('write', () => [copy.compute]);
+    await copy.workload.untilThrough('look', () => [copy.compute]);
+  });
+  operator.count('starts of a copy that committed');
+}
+
+async function restartAll(operator: Operator): Promise<void> {
+  const { living, cluster, chance } = operator;
+  for (const compute of cluster.computes) compute.kill();
+  await operator.switchOff(living, chance.pick(['stop', 'power cut']));
+  await operator.pause(chance.pick([10, 2_500]));
+  await operator.boot(chance.some(living, living.length), chance.pick([0, 0, 1_500]));
+  for (const compute of cluster.computes) compute.start();
+}
+
+/** Returns the function that ends the watch. */
+function watchOriginal(operator: Operator, copy: Copy): () => void {
+  const { world } = operator.cluster;
+  let isOver = false;
+  const look = (): void => {
+    if (isOver) return;
+    const doubted = operator.living.filter(({ core }) => core?.isRecovering === true);
+    if (doubted.length > 0) world.violate('copy', `beside a copy, ${namesOf(doubted)} went into quarantine`);
+    copy.checkReads();
+    world.after(LOOK_EVERY_MS, null, 'watch', look);
+  };
+  look();
+  return () => {
+    copy.checkReads();
+    isOver = true;
+  };
+}
