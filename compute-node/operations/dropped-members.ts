@@ -10,10 +10,11 @@
  * 2. A manifest changes only in its members and its epoch. The epoch exceeds every known promise, because a
  *    takeover that the drop interrupted may have left one behind.
  * 3. Only a committed manifest is installed.
+ * 4. A newcomer that a writer added copies again. It counted in no quorum, so it may have missed the last commits.
  */
 import { isTidemarkError } from '../../src/base/errors.ts';
 import type { Random } from '../../src/env/env.ts';
-import { compareEpochs, NO_EPOCH } from '../../src/log/epoch.ts';
+import { compareEpochs, NO_EPOCH, sameEpoch } from '../../src/log/epoch.ts';
 import type { NodeId, PgIndex, VolumeId } from '../../src/log/lsn.ts';
 import type { SegmentStatus } from '../../src/messages/status.ts';
 import { QuorumSet } from '../../src/quorum/quorum-set.ts';
@@ -22,6 +23,7 @@ import { decodeManifest, encodeManifest } from '../../src/register/manifest-code
 import { isLost } from '../../src/register/node-states.ts';
 import { placeOf } from '../../src/register/place.ts';
 import type { ManifestValue, PgConfig } from '../../src/register/values.ts';
+import { headRun } from '../../src/timeline/visibility.ts';
 import type { NamedVolume, VolumeDirectory } from '../cluster/io/directory.ts';
 import type { StorageNodeClients } from '../cluster/io/registers.ts';
 import { nextPlace } from '../log/write/io/register-mover.ts';
@@ -82,11 +84,13 @@ export class DroppedMembers implements MembersAccess {
     const { content, place } = await registers.readVolume('manifest', volume, placeOf(this.#record));
     let manifest = decodeManifest(content.value as Uint8Array);
     const reports = await this.#reports(manifest);
-    if (manifest.pgs.some((config) => isHydrated(config, reports)))
+    const isChanging = manifest.pgs.some(({ proposed }) => proposed !== null);
+    if (isChanging && isWriters(manifest)) manifest = await this.#commit(reports, (config) => config);
+    else if (manifest.pgs.some((config) => isHydrated(config, reports)))
       manifest = await this.#commit(reports, (config) =>
         isHydrated(config, reports) ? next(config, config.proposed ?? config.members, null) : config,
       );
-    else if (manifest.pgs.some(({ proposed }) => proposed !== null) && isOutbid(manifest, reports))
+    else if (isChanging && isOutbid(manifest, reports))
       manifest = await this.#commit(reports, (config) => ({ ...config }));
     await this.#install(manifest, reports);
     const changes = manifest.pgs.flatMap(({ pg, members, proposed }) =>
@@ -127,14 +131,14 @@ export class DroppedMembers implements MembersAccess {
     await this.#install(manifest, await this.#reports(manifest));
   }
 
-  /** Returns the committed manifest. Nothing is written if `change` returns every argument itself. */
+  /** Returns the committed manifest. Nothing is written if no PG's configuration is replaced. */
   async #commit(reports: Reports, change: (config: PgConfig) => PgConfig): Promise<ManifestValue> {
     const { directory, random } = this.#context;
     const promised = [...reports.values()].flat().map(({ promisedEpoch }) => promisedEpoch?.number ?? 0);
     const writerId = random.id(WRITER_ID_CHARS);
     const changeBytes = (bytes: Uint8Array | null): Uint8Array | null => {
       const current = decodeManifest(bytes as Uint8Array);
-      const pgs = current.pgs.map(change);
+      const pgs = (isWriters(current) ? current.pgs.map(proposedAgain) : current.pgs).map(change);
       if (pgs.every((config, pg) => config === current.pgs[pg])) return null;
       const number = promised.reduce((a, b) => Math.max(a, b), current.epoch.number) + 1;
       return encodeManifest({ ...current, epoch: { number, writerId }, pgs });
@@ -214,6 +218,16 @@ function isHydrated({ pg, configVersion, members, proposed }: PgConfig, reports:
   const isReady = (segment: SegmentStatus): boolean =>
     segment.pg === pg && segment.configVersion === configVersion && segment.hydrated && !segment.quarantined;
   return proposed?.every((node) => members.includes(node) || reports.get(node)?.some(isReady)) === true;
+}
+
+/** Returns true until this module has committed a manifest of the volume. */
+function isWriters({ epoch, runs }: ManifestValue): boolean {
+  return sameEpoch(epoch, headRun(runs).epoch);
+}
+
+/** A newcomer that learns of a later configuration is hydrated again. */
+function proposedAgain(config: PgConfig): PgConfig {
+  return config.proposed === null ? config : next(config, config.members, config.proposed);
 }
 
 /** A segment that has promised a higher epoch would refuse the manifest. */

@@ -49,7 +49,7 @@ export class PgTracker {
   }
 
   /**
-   * Switches to the quorum set of a proposed or finished membership change. Reports from the remaining
+   * Switches to the quorum set of another phase of a membership change. Reports from the remaining
    * members still count. Returns true if PGCL advanced.
    */
   setQuorum(quorum: QuorumSet): boolean {

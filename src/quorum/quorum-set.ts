@@ -1,10 +1,9 @@
 /**
- * A quorum set holds the voters of one protection group: one set of six nodes, or two sets during a
- * membership change (Aurora paper 2018, section 4.1). A quorum requires a quorum in *each* set. All code that
- * counts segments uses this class, so a single set needs no special case.
+ * A quorum set holds the voters of one protection group. All code that counts segments uses this class.
  *
- * Both sets count from the proposal of a change until its end is committed. Whichever of the two manifests
- * another writer learns, its quorums then intersect this writer's.
+ * Only a manifest's members count. The newcomers of a membership change are *learners*: they get every request, but are in
+ * no quorum. The writer that completes the change also counts the new six until it has committed them as the members
+ * (Aurora paper 2018, section 4.1). A quorum then requires a quorum in *each* set.
  */
 import { assert } from '../base/assert.ts';
 import type { NodeId } from '../log/lsn.ts';
@@ -18,14 +17,14 @@ export interface Membership {
 
 export class QuorumSet {
   readonly sets: readonly (readonly NodeId[])[];
-  /** The distinct nodes of all sets, starting with those of the first set. */
+  /** The distinct nodes of all sets, starting with those of the first set, and then the learners. */
   readonly nodes: readonly NodeId[];
 
   static of({ members, proposed }: Membership): QuorumSet {
-    return new QuorumSet(proposed === null ? [members] : [members, proposed]);
+    return new QuorumSet([members], proposed ?? []);
   }
 
-  constructor(sets: readonly (readonly NodeId[])[]) {
+  constructor(sets: readonly (readonly NodeId[])[], learners: readonly NodeId[] = []) {
     assert(sets.length === 1 || sets.length === 2, `${sets.length} member sets`);
     for (const set of sets) {
       assert(
@@ -34,7 +33,7 @@ export class QuorumSet {
       );
     }
     this.sets = sets.map((set) => [...set]);
-    this.nodes = [...new Set(sets.flat())];
+    this.nodes = [...new Set([...sets.flat(), ...learners])];
   }
 
   has(node: NodeId): boolean {

@@ -90,9 +90,8 @@ export interface PgConfig {
   /** Six nodes, two per AZ. */
   readonly members: readonly NodeId[];
   /**
-   * The next six members during a membership change, and null otherwise. From the proposal on, writes,
-   * fences, installs and leases need a quorum of `members` AND a quorum of `proposed`. Completing or
-   * reverting the change increments `configVersion` again.
+   * The next six members during a membership change, and null otherwise. Its newcomers count in no quorum of this
+   * manifest. Completing or reverting the change increments `configVersion` again.
    */
   readonly proposed: readonly NodeId[] | null;
 }

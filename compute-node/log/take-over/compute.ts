@@ -5,12 +5,12 @@
  * The result is correct because an acknowledged record is on four of its PG's six segments. Any three intact
  * inventories overlap any four segments (3 + 4 > 6), and the fence prevents further appends. So a record that
  * three intact segments all lack was never durable. A record that any segment holds may be kept: keeping more
- * than was acknowledged is safe, keeping less is not. During a membership change the old writer may have
- * counted the old member set alone or both sets, so promises and inventories are needed from each set.
+ * than was acknowledged is safe, keeping less is not. The newcomers of a membership change do not
+ * count, because every writer counts the members until it has committed a manifest with others.
  *
  * Invariants
  * 1. Only records that the manifest's runs admit exist. All others are ghosts and are ignored.
- * 2. A result requires four promises and three intact inventories from each member set of every PG.
+ * 2. A result requires four promises and three intact inventories from the members of every PG.
  * 3. The computed VDL is never below a VDL that any segment received, nor below the head run's first − 1. If
  *    the listed records do not reach that far without a gap, the result is a shortage: more nodes must
  *    respond, and the log is never cut on a guess.

@@ -10,8 +10,7 @@
  * 2. A segment whose incarnation differs from its report's is fenced again. Its old report and
  *    acknowledgements no longer count.
  * 3. A segment whose watermark is above its SCL has lost acknowledged records, so it is not intact, whatever
- *    it claims. Nor is a newcomer that never learned of the membership change: it is empty only because it
- *    was sent nothing.
+ *    it claims.
  */
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import { type Epoch, compareEpochs } from '../../../src/log/epoch.ts';
@@ -34,8 +33,6 @@ export interface FencedSegment {
   readonly pg: PgIndex;
   readonly configVersion: number;
   readonly node: NodeId;
-  /** True if the node becomes a member only when the current membership change completes. */
-  readonly isNewcomer: boolean;
   state: 'idle' | 'fencing' | 'listing' | 'reported';
   retryAtMs: number;
   /** The reason why the segment does not count yet, or null if no problem is known. */
@@ -81,7 +78,6 @@ export class Fencing {
         pg: config.pg,
         configVersion: config.configVersion,
         node,
-        isNewcomer: !config.members.includes(node),
         state: 'idle',
         retryAtMs: 0,
         problem: null,
@@ -235,7 +231,7 @@ export class Fencing {
   #report(segment: FencedSegment, promise: FenceReply): void {
     segment.state = 'reported';
     segment.listed = new Map(segment.entries.map((entry) => [entry.lsn, entry]));
-    segment.isIntact = isIntact(segment, promise);
+    segment.isIntact = isIntact(promise);
     segment.problem = segment.isIntact
       ? null
       : "it lost acknowledged data (quarantined), or has not finished copying its PG's history (hydrating)";
@@ -275,17 +271,10 @@ function toReport(segment: FencedSegment): SegmentReport | null {
   if (promise === null) return null;
   const { scl, vdl, tail } = promise;
   const entries = segment.state === 'reported' ? segment.entries : null;
-  return { nodeId, intact: isIntact(segment, promise), scl, vdl, tail, entries };
+  return { nodeId, intact: isIntact(promise), scl, vdl, tail, entries };
 }
 
-/**
- * A newcomer that has not installed the current change is not intact. It may have data from an earlier
- * change, but it was not sent the records written since.
- */
-function isIntact(segment: FencedSegment, promise: FenceReply): boolean {
-  const { isNewcomer, installed, pg, configVersion } = segment;
-  const known = installed?.pgs.find((config) => config.pg === pg)?.configVersion ?? 0;
-  if (isNewcomer && known < configVersion) return false;
+function isIntact(promise: FenceReply): boolean {
   return promise.intact && promise.watermark <= promise.scl;
 }
 

@@ -1,6 +1,6 @@
 /**
  * Step 6 of a takeover installs the committed manifest on the segments of every PG. It needs four segments of
- * each member set, then waits briefly for the rest so that the writer starts with all live segments. A
+ * each PG's members, then waits briefly for the rest so that the writer starts with all live segments. A
  * segment delays its response until its lease promises to the old writer have expired.
  */
 import { type Epoch, compareEpochs } from '../../../src/log/epoch.ts';

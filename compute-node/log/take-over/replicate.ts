@@ -1,6 +1,6 @@
 /**
  * Step 4 of a takeover copies each record between the proven LSN and the new VDL, byte for byte, until four
- * segments of each member set of its PG hold it. Records are pulled from a segment that has them
+ * members of its PG hold it. Records are pulled from a segment that has them
  * (PullRecords) and sent to those that do not (Append with `recovery`).
  *
  * Invariants

@@ -60,7 +60,6 @@ export class Configuration {
   propose(nowMs: number): void {
     const proposal = this.#parts.manifests.nextProposal(nowMs);
     if (proposal === null) return;
-    this.#counting.applyRules(nowMs);
     this.#parts.emit({ kind: 'commit-manifest', ...proposal });
   }
 
@@ -88,8 +87,7 @@ export class Configuration {
 
   /** Completes the membership changes whose newcomers have caught up. */
   onTick(nowMs: number): void {
-    const { manifests, tracker } = this.#parts;
-    this.#changeWatch.endHydrated(manifests, tracker);
+    if (this.#changeWatch.onTick(this.#parts)) this.#counting.applyRules(nowMs);
     this.propose(nowMs);
   }
 

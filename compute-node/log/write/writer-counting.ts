@@ -4,8 +4,7 @@
  * Invariants
  * 1. An SCL counts only if the segment itself reported it in this epoch. Reports from before a segment's
  *    restart are discarded, but the trackers never lower the PGCL, VCL or VDL.
- * 2. During a membership change both member sets must reach a quorum, from before the proposal is sent until
- *    its outcome is committed.
+ * 2. While a membership change is being completed, both member sets must reach a quorum (writer-members.ts).
  */
 import type { Lsn } from '../../../src/log/lsn.ts';
 import type { AppendReply } from '../../../src/messages/log.ts';

@@ -1,14 +1,15 @@
 /**
- * Completes a membership change automatically once the newcomers are hydrated and have caught up, so that the
- * new set no longer needs the old one. This needs no coordination: the volume's next writer resumes a change
+ * Completes a membership change automatically. This needs no coordination: the volume's next writer resumes a change
  * where its predecessor stopped.
+ *
+ * Invariants
+ * 1. The new six count only while their newcomers have caught up and take records, so no write waits for a copy.
+ * 2. A change completes only when four of the new six have every complete record. They count from then on, so that
+ *    stays true for whichever writer learns of the outcome.
  */
-import type { Lsn, PgIndex } from '../../../src/log/lsn.ts';
-import type { PgTracker } from '../../../src/quorum/pg-tracker.ts';
+import type { Lsn, NodeId, PgIndex } from '../../../src/log/lsn.ts';
 import { QuorumSet } from '../../../src/quorum/quorum-set.ts';
-import type { VolumeTracker } from '../../../src/quorum/volume-tracker.ts';
-import type { MemberChange } from '../volume-log.ts';
-import type { VolumeManifests } from './writer-manifests.ts';
+import type { WriterParts } from './writer-parts.ts';
 
 export class ChangeWatch {
   /**
@@ -17,26 +18,23 @@ export class ChangeWatch {
    */
   #pgclBefore = new Map<PgIndex, Lsn>();
 
-  /** Requests completion of every change whose newcomers have caught up. Called on every tick. */
-  endHydrated(manifests: VolumeManifests, tracker: VolumeTracker): void {
+  /** Returns true if any PG is changing. The caller must then apply the quorum sets before it counts another report. */
+  onTick({ manifests, tracker, nodes }: Pick<WriterParts, 'manifests' | 'tracker' | 'nodes'>): boolean {
     const pgcls = new Map<PgIndex, Lsn>();
-    for (const change of manifests.changes()) {
-      if (change.phase !== 'filling') continue;
-      const known = tracker.pgTracker(change.pg);
-      const before = this.#pgclBefore.get(change.pg);
-      if (before !== undefined && isHydrated(change, known, before)) manifests.endChange(change.pg, 'keep');
-      pgcls.set(change.pg, known.pgcl);
+    const changes = manifests.changes();
+    for (const { pg, from, to, phase } of changes) {
+      if (phase !== 'filling') continue;
+      const known = tracker.pgTracker(pg);
+      const before = this.#pgclBefore.get(pg) ?? Number.POSITIVE_INFINITY;
+      const hasCaughtUp = (node: NodeId): boolean => known.isHydrated(node) && known.sclOf(node) >= before;
+      const newcomers = to.filter((node) => !from.includes(node));
+      const areReady = newcomers.every((node) => hasCaughtUp(node) && nodes.get(node)?.isWilling === true);
+      manifests.countNewSix(pg, areReady);
+      const isComplete = new QuorumSet([to]).isWriteQuorum((node) => known.sclOf(node) >= known.pgcl);
+      if (areReady && isComplete) manifests.endChange(pg, 'keep');
+      pgcls.set(pg, known.pgcl);
     }
     this.#pgclBefore = pgcls;
+    return changes.length > 0;
   }
-}
-
-/**
- * Returns true if four of the new six have reached the PGCL, and each newcomer is hydrated and has reached
- * the PGCL of the previous tick.
- */
-function isHydrated({ from, to }: MemberChange, known: PgTracker, pgclBefore: Lsn): boolean {
-  const newcomers = to.filter((node) => !from.includes(node));
-  if (!newcomers.every((node) => known.isHydrated(node) && known.sclOf(node) >= pgclBefore)) return false;
-  return new QuorumSet([to]).isWriteQuorum((node) => known.sclOf(node) >= known.pgcl);
 }

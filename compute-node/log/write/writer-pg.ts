@@ -11,7 +11,7 @@ import { assert } from '../../../src/base/assert.ts';
 import { encodeBoxcar, recordContext, recordSizeBytes } from '../../../src/log/codec.ts';
 import type { Lsn, NodeId, PgIndex } from '../../../src/log/lsn.ts';
 import type { RedoRecord } from '../../../src/log/record.ts';
-import { QuorumSet } from '../../../src/quorum/quorum-set.ts';
+import type { QuorumSet } from '../../../src/quorum/quorum-set.ts';
 import type { PgConfig } from '../../../src/register/values.ts';
 import { BoxcarBuffer } from './writer-buffer.ts';
 import { Lane, type NodeLink } from './writer-lane.ts';
@@ -160,11 +160,11 @@ export class PgStream {
    * Returns true if four other segments of each member set are ahead of this lane, so that the volume can
    * continue without it.
    */
-  canSpare(lane: Lane): boolean {
+  canSpare(lane: Lane, quorum: QuorumSet): boolean {
     const ahead = this.lanes.filter(
       (other) => other !== lane && other.isCounted && other.ackedOrdinal > lane.ackedOrdinal,
     );
-    return QuorumSet.of(this.#config).isWriteQuorum((node) => ahead.some((other) => other.nodeId === node));
+    return quorum.isWriteQuorum((node) => ahead.some((other) => other.nodeId === node));
   }
 
   /** Returns true if another boxcar may be sent. Full boxcars may exceed the window, up to a byte limit. */

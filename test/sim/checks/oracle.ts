@@ -54,11 +54,6 @@ interface KnownVolume {
   vdl: Lsn;
   /** The timestamp of the newest commit that was reported durable. */
   commitTimeMicros: number;
-  /**
-   * Maps `pg/configVersion` of a proposed membership change to the records that were complete before any node
-   * accepted the proposal.
-   */
-  readonly completeBefore: Map<string, ReadonlySet<Lsn>>;
 }
 
 export class Oracle {
@@ -199,25 +194,6 @@ export class Oracle {
     }
   }
 
-  /**
-   * Called when the first acceptor accepts a manifest. Records that are already complete on the old members
-   * may stay complete.
-   */
-  onManifestHeardOf({ volume, pgPages, pgs }: ManifestValue): void {
-    const known = this.#of(volume);
-    for (const { pg, configVersion, members, proposed } of pgs) {
-      const name = `${pg}/${configVersion}`;
-      if (proposed === null || known.completeBefore.has(name)) continue;
-      const complete = [...known.records.values()].filter(
-        ({ lsn, page }) =>
-          lsn > known.vdl &&
-          pgOfPage(page, pgPages) === pg &&
-          this.#durability.count(volume, pg, lsn, members) >= WRITE_QUORUM,
-      );
-      known.completeBefore.set(name, new Set(complete.map(({ lsn }) => lsn)));
-    }
-  }
-
   onTakenOver({ manifest, epoch, vdl, closedAtLsn, lastCommitTimeMicros, installed }: TakenOver): void {
     const known = this.#of(manifest.volume);
     const name = `the takeover of epoch ${formatEpoch(epoch)}`;
@@ -237,11 +213,10 @@ export class Oracle {
         'commit-time',
         `${name} continues from a commit timestamp older than one that was reported`,
       );
-    for (const { pg, members, proposed } of manifest.pgs) {
+    for (const { pg, members } of manifest.pgs) {
       const nodes = new Set(installed.filter((each) => each.pg === pg).map(({ nodeId }) => nodeId));
-      for (const set of proposed === null ? [members] : [members, proposed])
-        if (set.filter((node) => nodes.has(node)).length < 4)
-          this.#violate('install', `${name} opens with ${nodes.size} installs of PG ${pg}`);
+      if (members.filter((node) => nodes.has(node)).length < 4)
+        this.#violate('install', `${name} opens with ${nodes.size} installs of PG ${pg}`);
     }
     for (let lsn = manifest.runs.at(-2)?.lastLsn ?? closedAtLsn; ; lsn = (lsn - 1) as Lsn) {
       const below = known.records.get(lsn);
@@ -411,11 +386,7 @@ export class Oracle {
     return parent === null || parent.volume === volume ? [known] : [known, ...this.#lineOf(parent.volume)];
   }
 
-  #checkOnDisks(
-    volume: VolumeId,
-    { manifest, completeBefore }: KnownVolume,
-    { lsn, page }: KnownRecord,
-  ): void {
+  #checkOnDisks(volume: VolumeId, { manifest }: KnownVolume, { lsn, page }: KnownRecord): void {
     if (manifest === null) return;
     const pg = pgOfPage(page, manifest.pgPages);
     const config = manifest.pgs[pg];
@@ -426,18 +397,13 @@ export class Oracle {
       );
       return;
     }
-    // During a membership change a record needs four disks of each set, unless it was complete on the old set
-    // before the change.
-    const wasComplete = completeBefore.get(`${pg}/${config.configVersion}`)?.has(lsn) === true;
-    const isOneSet = config.proposed === null || wasComplete;
-    for (const members of isOneSet ? [config.members] : [config.members, config.proposed ?? []]) {
-      const count = this.#durability.count(volume, pg, lsn, members);
-      if (count < WRITE_QUORUM)
-        this.#violate(
-          'acked-too-early',
-          `record ${lsn} is reported durable, and is on ${count} disks of ${members.join(' ')}`,
-        );
-    }
+    const { members } = config;
+    const count = this.#durability.count(volume, pg, lsn, members);
+    if (count < WRITE_QUORUM)
+      this.#violate(
+        'acked-too-early',
+        `record ${lsn} is reported durable, and is on ${count} disks of ${members.join(' ')}`,
+      );
   }
 
   #of(volume: VolumeId): KnownVolume {
@@ -451,7 +417,6 @@ export class Oracle {
         highestSent: NO_LSN,
         vdl: NO_LSN,
         commitTimeMicros: 0,
-        completeBefore: new Map(),
       };
       this.#volumes.set(volume, known);
     }

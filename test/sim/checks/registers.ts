@@ -39,7 +39,6 @@ const GROUP_PREFIX = 'retention/clones-';
 const NO_RETENTION = /^retention\/(forgetting$|(clock|merges|replicas|clones|settings|cluster|compute)-)/;
 
 interface ManifestListener {
-  onManifestHeardOf(manifest: ManifestValue): void;
   onManifestChosen(manifest: ManifestValue): void;
 }
 
@@ -109,8 +108,6 @@ export class ChosenValues {
     const acceptors = this.#accepted.get(inBallot) ?? new Set();
     if (acceptors.has(node)) return;
     this.#accepted.set(inBallot, acceptors.add(node));
-    if (acceptors.size === 1 && key.startsWith(MANIFEST_PREFIX))
-      this.#oracle.onManifestHeardOf(decodeManifest(decodeMoved(value)?.value ?? value));
     if (acceptors.size !== WRITE_QUORUM) return;
     const before = this.#chosen.get(name);
     if (before !== undefined) {

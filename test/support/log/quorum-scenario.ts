@@ -1,14 +1,15 @@
 /**
  * A random scenario for the writer of a PG whose members keep changing. It checks this rule directly: when
  * VDL covers a record, four hydrated segments have it in every member set that any writer could learn of.
- * Those are the sets of the committed manifest and of the one being committed.
+ * Those are the members of the committed manifest and of the one being committed.
  */
 import { strict as assert } from 'node:assert';
 import fc from 'fast-check';
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import type { NodeId, PgIndex } from '../../../src/log/lsn.ts';
-import type { ManifestValue } from '../../../src/register/values.ts';
-import { NODES, SPARES, WriterNet } from './writer-net.ts';
+import { QuorumSet } from '../../../src/quorum/quorum-set.ts';
+import type { ManifestValue, PgConfig } from '../../../src/register/values.ts';
+import { HEAD_FIRST, NODES, SPARES, WriterNet } from './writer-net.ts';
 
 const ALL = [...NODES, ...SPARES];
 const PG = 0 as PgIndex;
@@ -120,7 +121,7 @@ export class QuorumScenario {
   /** A node that has left deletes its data. */
   private dry(nodeId: NodeId): void {
     const own = this.net.node(nodeId);
-    const isHost = this.sets().some((set) => set.includes(nodeId));
+    const isHost = this.configs().some((config) => QuorumSet.of(config).has(nodeId));
     if (isHost || own.inbox.length > 0 || own.outbox.length > 0) return;
     own.isHydrated = false;
     own.segments.clear();
@@ -155,22 +156,19 @@ export class QuorumScenario {
       this.ended += 1;
   }
 
-  /** Returns every member set that another writer could learn of now. */
-  private sets(): readonly (readonly NodeId[])[] {
+  /** Returns every configuration that another writer could learn of now. */
+  private configs(): readonly PgConfig[] {
     const pending: ManifestValue | undefined = this.net.proposals[0]?.manifest;
     const manifests = [this.net.writer.manifest, ...(pending === undefined ? [] : [pending])];
-    return manifests.flatMap((manifest) => {
-      const { members, proposed } = manifest.pgs[PG]!;
-      return proposed === null ? [members] : [members, proposed];
-    });
+    return manifests.map((manifest) => manifest.pgs[PG]!);
   }
 
   private check(): void {
     const { writer } = this.net;
     assert.ok(writer.vdl >= this.vdl, 'VDL went back');
-    if (writer.vdl === this.vdl) return;
+    if (writer.vdl < HEAD_FIRST) return;
     this.vdl = writer.vdl;
-    for (const set of this.sets()) {
+    for (const { members: set } of this.configs()) {
       const primaries = set.map((member) => this.net.node(member)).filter((own) => own.isHydrated);
       const complete = primaries.filter((own) => own.segment(PG).scl >= writer.vdl);
       assert.ok(complete.length >= 4, `VDL ${writer.vdl} is held by ${complete.length} of ${set.join(', ')}`);

@@ -1,6 +1,6 @@
 /**
  * Tests how a takeover evaluates inventories. Random segments of a PG respond, some have lost acknowledged
- * records, and the membership may be changing. No verdict may cut a record that four of each member set had.
+ * records, and the membership may be changing. No verdict may cut a record that four members had.
  */
 import { Calls, type OutgoingCall } from '../../../../compute-node/log/take-over/calls.ts';
 import { computeDurable } from '../../../../compute-node/log/take-over/compute.ts';
@@ -53,7 +53,6 @@ class Try {
   readonly #random: SeededRandom;
   readonly #records: number;
   readonly #manifest: ManifestValue;
-  readonly #sets: readonly (readonly NodeId[])[];
   readonly #segments = new Map<NodeId, Segment>();
   /** The LSN that a writer acknowledged to its clients. */
   readonly #durable: number;
@@ -67,14 +66,13 @@ class Try {
       index % 2 === 0 && index / 2 < replaced ? (SPARES[index / 2] as NodeId) : node,
     );
     const isChanging = replaced > 0;
-    this.#sets = isChanging ? [NODE_IDS, following] : [NODE_IDS];
     const base = manifestOf([run(0, 1, null)]);
     const proposed = isChanging ? following : null;
     this.#manifest = {
       ...base,
       pgs: base.pgs.map((config) => ({ ...config, configVersion: isChanging ? 2 : 1, proposed })),
     };
-    for (const node of new Set(this.#sets.flat())) this.#segments.set(node, this.#segmentOf(node));
+    for (const node of new Set([...NODE_IDS, ...following])) this.#segments.set(node, this.#segmentOf(node));
     this.#durable = this.#acknowledgeSome();
     for (const segment of this.#segments.values()) segment.vdl = random.below(this.#durable + 1);
     this.#hurtSome();
@@ -110,22 +108,10 @@ class Try {
     return { acknowledged: scl, scl, stray, isBlank, answers, vdl: 0 };
   }
 
-  /**
-   * Before a change, the old set alone acknowledges, and hydrated newcomers have those records. After that,
-   * both sets must acknowledge.
-   */
+  /** The members alone acknowledge, so a hydrated newcomer may lack the newest records. */
   #acknowledgeSome(): number {
-    const reached = this.#sets.map((set) => {
-      const scls = set.map((node) => (this.#segments.get(node) as Segment).scl);
-      return scls.sort((a, b) => b - a)[WRITE_QUORUM - 1] as number;
-    });
-    const before = this.#random.below((reached[0] as number) + 1);
-    for (const [node, segment] of this.#segments) {
-      if (NODE_IDS.includes(node) || segment.isBlank) continue;
-      segment.scl = Math.max(segment.scl, before);
-      segment.acknowledged = segment.scl;
-    }
-    return Math.max(before, Math.min(...reached));
+    const scls = NODE_IDS.map((node) => (this.#segments.get(node) as Segment).scl);
+    return scls.sort((a, b) => b - a)[WRITE_QUORUM - 1] as number;
   }
 
   #hurtSome(): void {

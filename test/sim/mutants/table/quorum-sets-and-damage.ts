@@ -6,16 +6,20 @@ const PG_TRACKER = 'src/quorum/pg-tracker.ts';
 const WRITER_MEMBERS = 'compute-node/log/write/writer-members.ts';
 const PAGE_READ = 'storage-node/core/pages/page-read.ts';
 
+function inWriterTest(title: string): Pick<Mutant, 'arena' | 'hint'> {
+  return { arena: 'tests', hint: { file: 'test/unit/compute-node/log/write/writer-members.test.ts', title } };
+}
+
 export const QUORUM_SETS_AND_DAMAGE: readonly Mutant[] = [
   {
-    name: 'membership-change-by-old-quorum-alone',
-    rule: 'From the proposal on, writes, fences, installs and leases need 4/6 of the old set and 4/6 of the new.',
-    arena: 'quorums',
+    name: 'newcomer-blocks-quorum',
+    rule: 'A newcomer that is copying is in no quorum, so any two nodes may be down meanwhile.',
+    ...inWriterTest('by four of the old six'),
     edits: [
       {
         file: QUORUM_SET,
-        find: 'return new QuorumSet(proposed === null ? [members] : [members, proposed]);',
-        replace: 'return new QuorumSet(proposed === null || proposed.length > 0 ? [members] : [members]);',
+        find: 'new QuorumSet([members], proposed ?? [])',
+        replace: 'new QuorumSet(proposed === null ? [members] : [members, proposed])',
       },
     ],
   },
@@ -31,26 +35,57 @@ export const QUORUM_SETS_AND_DAMAGE: readonly Mutant[] = [
       },
       {
         file: WRITER_MEMBERS,
-        find: 'if (!newcomers.every((node) => known.isHydrated(node) && known.sclOf(node) >= pgclBefore)) return false;',
-        replace: '',
+        find: 'known.isHydrated(node) && known.sclOf(node) >= before',
+        replace: 'true',
       },
     ],
   },
   {
-    name: 'stricter-rule-only-once-committed',
-    rule: 'Both member sets count from before the proposal leaves the writer.',
-    arena: 'quorums',
+    name: 'absent-newcomer-promoted',
+    rule: 'A newcomer that has caught up becomes a member only while it takes records.',
+    ...inWriterTest('has gone down'),
+    edits: [{ file: WRITER_MEMBERS, find: ' && nodes.get(node)?.isWilling === true', replace: '' }],
+  },
+  {
+    name: 'membership-change-by-old-quorum-alone',
+    rule: 'The new six count from before the manifest that keeps them leaves the writer.',
+    ...inWriterTest('counts both sets until'),
+    edits: [{ file: WRITER_MEMBERS, find: 'manifests.countNewSix(pg, areReady);', replace: '' }],
+  },
+  {
+    name: 'membership-change-by-new-quorum-alone',
+    rule: 'The old six count until the manifest that keeps the new six is committed.',
+    ...inWriterTest('counts both sets until'),
     edits: [
       {
         file: 'compute-node/log/write/writer-manifests.ts',
-        find: 'return this.#proposedConfigOf(pg) ?? config;',
-        replace: 'return config;',
+        find: 'new QuorumSet([members, proposed])',
+        replace: 'new QuorumSet([proposed], members)',
+      },
+    ],
+  },
+  {
+    name: 'new-six-lack-records',
+    rule: 'A change completes only when four of the new six have every complete record.',
+    ...inWriterTest('lack what is complete'),
+    edits: [{ file: WRITER_MEMBERS, find: 'areReady && isComplete', replace: 'areReady' }],
+  },
+  {
+    name: 'dropped-parent-keeps-stale-newcomer',
+    rule: 'A newcomer that a writer added copies again once the volume is dropped.',
+    arena: 'tests',
+    hint: { file: 'test/unit/compute-node/operations/dropped-members.test.ts', title: 'copies again' },
+    edits: [
+      {
+        file: 'compute-node/operations/dropped-members.ts',
+        find: 'return sameEpoch(epoch, headRun(runs).epoch);',
+        replace: 'return false;',
       },
     ],
   },
   {
     name: 'inventories-of-either-set',
-    rule: 'Each member set needs three intact inventories: a record counts as never durable only if three of one set lack it.',
+    rule: 'A newcomer’s inventory proves no absence: a record counts as never durable only if three members lack it.',
     arena: 'inventories',
     edits: [
       {

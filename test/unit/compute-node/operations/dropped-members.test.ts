@@ -62,6 +62,21 @@ it('removes a member only after its replacement has the pages', async () => {
   await untilTruthy(async () => (await (await access()).read()) && segmentOn(leaving) === null, POLLING);
 });
 
+it('copies again to a newcomer that the writer added, which may have missed the last commits', async () => {
+  const { transport, drop, access, segmentOn, members, taker, six, log } = await droppedParent();
+  for (const member of members) transport.cluster.cut(taker, member);
+  log.members.propose(PG, six);
+  await untilTruthy(() => segmentOn(taker), POLLING);
+  await drop();
+  transport.cluster.heal();
+  await untilTruthy(() => segmentOn(taker)?.isHydrated, POLLING);
+  for (const member of members) transport.cluster.cut(taker, member);
+  expect((await (await access()).read()).pgs).toMatchObject([{ members, proposed: six }]);
+  expect(segmentOn(taker)?.isHydrated).toBe(false);
+  transport.cluster.heal();
+  await untilTruthy(async () => (await (await access()).read()).changes.length === 0, POLLING);
+});
+
 it('moves although an interrupted takeover has left a higher promise', async () => {
   const { transport, directory, drop, access, segmentOn, volume, members, leaving, six, log } =
     await droppedParent();

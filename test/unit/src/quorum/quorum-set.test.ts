@@ -6,18 +6,19 @@ import { QuorumSet } from '../../../../src/quorum/quorum-set.ts';
 
 const OLD = ['a1', 'a2', 'b1', 'b2', 'c1', 'c2'] as NodeId[];
 const NEW = ['a1', 'a2', 'b1', 'b2', 'c1', 'c3'] as NodeId[];
-const changing = QuorumSet.of({ members: OLD, proposed: NEW });
+const changing = new QuorumSet([OLD, NEW]);
 
 const among = (nodes: readonly string[]) => (node: NodeId) => nodes.includes(node);
 
 describe('a quorum set', () => {
-  it('is the six members or, during a change, the current six and the proposed six', () => {
+  it('of a manifest is the six members, and lists the newcomers without counting them', () => {
     expect(QuorumSet.of({ members: OLD, proposed: null }).sets).toEqual([OLD]);
-    expect(changing.sets).toEqual([OLD, NEW]);
-    expect(changing.nodes).toEqual([...OLD, 'c3']);
+    const learning = QuorumSet.of({ members: OLD, proposed: NEW });
+    expect(learning.sets).toEqual([OLD]);
+    expect(learning.nodes).toEqual([...OLD, 'c3']);
   });
 
-  it('is not satisfied by four of only the old six, nor of only the new', () => {
+  it('of two sets is not satisfied by four of only the old six, nor of only the new', () => {
     const single = QuorumSet.of({ members: OLD, proposed: null });
     expect(single.isWriteQuorum(among(['a1', 'a2', 'b1', 'c2']))).toBe(true);
     expect(changing.isWriteQuorum(among(['a1', 'a2', 'b1', 'c2']))).toBe(false);

@@ -220,8 +220,8 @@ describe('while a PG changes its members', () => {
   });
   const of = (...nodes: number[]) => nodes.map((node) => report(node, chain(3)));
 
-  it('needs four promises of each member set', () => {
-    expect(shortages(computeDurable(changing, reportsOf(of(0, 1, 2, 5))))).toEqual(['promises']);
+  it('needs four promises of the members, and none of the newcomer', () => {
+    expect(durable(computeDurable(changing, reportsOf(of(0, 1, 2, 5)))).vdl).toBe(3);
     expect(shortages(computeDurable(changing, reportsOf([...of(0, 1, 2), newcomer(chain(3))])))).toEqual([
       'promises',
     ]);
@@ -229,11 +229,11 @@ describe('while a PG changes its members', () => {
     expect(durable(computeDurable(changing, reportsOf(of(0, 1, 2, 3)))).vdl).toBe(3);
   });
 
-  it('needs three intact inventories of each: what three of one set deny was never durable, two of each prove nothing', () => {
+  it('needs three intact inventories of the members', () => {
     const weak = (nodes: number[]) => nodes.map((node) => report(node, chain(3), { intact: false }));
     // Two nodes that stay and the one that leaves are intact: three of the old six, but two of the new.
     const old = [...of(0, 1, 5), ...weak([2, 3]), newcomer([], false)];
-    expect(shortages(computeDurable(changing, reportsOf(old)))).toEqual(['inventories']);
+    expect(durable(computeDurable(changing, reportsOf(old))).vdl).toBe(3);
     const young = [...of(0, 1), ...weak([2, 3, 5]), newcomer(chain(3))];
     expect(shortages(computeDurable(changing, reportsOf(young)))).toEqual(['inventories']);
     expect(durable(computeDurable(changing, reportsOf([...of(0, 1, 2), ...weak([3, 5])]))).vdl).toBe(3);

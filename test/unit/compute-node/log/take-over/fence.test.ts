@@ -61,12 +61,6 @@ describe('a segment that claims to be intact', () => {
     expect(isBelieved(member, null)).toBe(true);
     expect(isBelieved(member, inConfig(1))).toBe(true);
   });
-
-  test('is trusted as a newcomer only once it knows of this membership change', () => {
-    expect(isBelieved(NEWCOMER, null)).toBe(false);
-    expect(isBelieved(NEWCOMER, inConfig(2))).toBe(false);
-    expect(isBelieved(NEWCOMER, inConfig(4))).toBe(true);
-  });
 });
 
 describe('an inventory', () => {

@@ -44,16 +44,68 @@ function end(net: WriterNet): void {
 }
 
 describe('a change of members', () => {
-  it('is proposed as the next version of the manifest, and counts in both sets before any node knows of it', () => {
+  it('is proposed as the next version of the manifest', () => {
     const net = changing({ isCommitted: false });
     expect(net.proposals).toMatchObject([
       { version: 5, manifest: { pgs: [{ configVersion: 2, members: NODES, proposed: FOLLOWING }] } },
     ]);
-    const lsn = net.commit(1);
-    // These are four of the old six, but only three of the new.
+  });
+
+  it.each([false, true])(
+    'lets records become durable by four of the old six (committed: %s)',
+    (isCommitted) => {
+      const net = changing({ isCommitted });
+      const lsn = net.commit(1);
+      // These are only three of the new six.
+      net.deliverAll([a, b, c, f]);
+      expect(net.writer.vdl).toBe(lsn);
+    },
+  );
+
+  it('completes while two members are down, and counts both sets until that is committed', () => {
+    const net = changing();
+    for (const node of [d, e]) net.down(node);
+    const first = net.commit(1);
     net.deliverAll([a, b, c, f]);
-    expect(net.writer.vdl).toBe(HEAD_FIRST - 1);
-    net.deliverAll([d]);
+    hydrate(net);
+    net.tick();
+    net.tick();
+    expect(net.writer.memberChanges).toMatchObject([{ phase: 'ending' }]);
+    const second = net.commit(2);
+    net.deliverAll([a, b, c, f]);
+    expect(net.writer.vdl).toBe(first);
+    net.deliverAll([NEW]);
+    expect(net.writer.vdl).toBe(second);
+    const third = net.commit(3);
+    net.deliverAll([a, b, c, NEW]);
+    expect(net.writer.vdl).toBe(second);
+    net.commitManifest();
+    expect(net.writer.vdl).toBe(third);
+  });
+
+  it('completes although the newcomer is always one commit behind', () => {
+    const net = changing();
+    for (const node of [d, e]) net.down(node);
+    hydrate(net);
+    for (let i = 0; i < 5; i += 1) {
+      net.deliverAll([NEW]);
+      net.commit(1);
+      net.deliverAll([a, b, c, f]);
+      net.tick();
+    }
+    expect(net.writer.memberChanges).toMatchObject([{ phase: 'ending' }]);
+  });
+
+  it('waits while a newcomer that had caught up has gone down', () => {
+    const net = changing();
+    net.commit(1);
+    net.deliverAll(NODES);
+    hydrate(net);
+    net.down(NEW);
+    for (let i = 0; i < 5; i += 1) net.tick();
+    expect(net.proposals).toEqual([]);
+    const lsn = net.commit(2);
+    net.deliverAll([a, b, c, f]);
     expect(net.writer.vdl).toBe(lsn);
   });
 
@@ -87,14 +139,12 @@ describe('a change of members', () => {
   it('never counts a newcomer that is not hydrated', () => {
     const net = changing();
     const lsn = net.commit(1);
-    net.deliverAll([a, b, c, f, NEW]);
+    net.deliverAll([a, b, c, NEW]);
     expect(net.node(NEW).segment(PG).scl).toBe(lsn);
     expect(net.writer.vdl).toBe(HEAD_FIRST - 1);
     for (const _ of Array.from({ length: 10 })) net.tick();
     expect(net.writer.memberChanges).toMatchObject([{ phase: 'filling' }]);
-    net.node(NEW).isHydrated = true;
-    net.heartbeat(NEW);
-    expect(net.writer.vdl).toBe(lsn);
+    expect(net.writer.vdl).toBe(HEAD_FIRST - 1);
   });
 
   it('does not hold back the engine, nor the buffer, for a newcomer that holds nothing', () => {
@@ -184,26 +234,6 @@ describe('a change of members', () => {
     expect(() => net.writer.revertMembers(PG)).toThrow(/no membership change/);
   });
 
-  it('that blocked the quorum lets the engine continue when it is reverted', () => {
-    const net = changing();
-    // Four commits fill the window, and the fifth waits to be sent.
-    for (const page of [1, 2, 3, 1, 2]) net.commit(page);
-    net.deliverAll([a, b, c, f]);
-    const lsn = net.writer.headLsn - 1;
-    net.tick(3_000);
-    expect(net.writer.isWritable).toBe(false);
-    net.writer.revertMembers(PG);
-    net.tick();
-    net.commitManifest();
-    expect(net.writer.vdl).toBe(lsn);
-    expect(net.writer.isWritable).toBe(true);
-    net.installAll();
-    net.deliverAll([a, b, c, f]);
-    expect(net.writer.vdl).toBe(net.writer.headLsn);
-    net.tick(3_000);
-    expect(net.writer.isWritable).toBe(true);
-  });
-
   it('that was not yet proposed to any node is simply discarded', () => {
     const net = new WriterNet({ spares: SPARES });
     net.writer.proposeMembers(PG, FOLLOWING);
@@ -232,7 +262,7 @@ describe('a change of members', () => {
     expect(propose(FOLLOWING, 7 as PgIndex)).toThrow(/no PG 7/);
   });
 
-  it('found at a takeover counts in both sets from the start, and continues', () => {
+  it('found at a takeover counts the old six, and continues', () => {
     const net = new WriterNet({ spares: SPARES, proposed: FOLLOWING, notInstalled: [NEW] });
     net.node(NEW).isHydrated = false;
     for (const node of NODES) net.node(node).configs.set(PG, 2);
@@ -240,8 +270,6 @@ describe('a change of members', () => {
     net.installAll();
     const lsn = net.commit(1);
     net.deliverAll([a, b, c, f]);
-    expect(net.writer.vdl).toBe(HEAD_FIRST - 1);
-    net.deliverAll([d]);
     expect(net.writer.vdl).toBe(lsn);
     hydrate(net);
     end(net);
