@@ -150,6 +150,7 @@ async function joinCluster(
     computeId,
     advertiseUrl: listener.url,
     nodes,
+    clusterName: shared === null ? process.env.TIDEMARK_CLUSTER_NAME : shared.clusterName,
     tls,
     dialBy,
     workerUrl: ENGINE_WORKER_URL,

@@ -24,6 +24,8 @@ export interface ComputeNodeOptions {
   /** The URL at which clients reach this node. Other nodes receive it when they look up its volumes. */
   readonly advertiseUrl: string;
   readonly nodes: readonly ClusterNode[];
+  /** This node refuses storage nodes that have another cluster name. */
+  readonly clusterName?: string | undefined;
   /** TLS for connections to storage nodes and other compute nodes. Without it they are unencrypted. */
   readonly tls?: Tls | null;
   /** Creates the client for a storage node (default: gRPC). Benchmarks use it to observe the traffic. */

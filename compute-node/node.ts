@@ -147,7 +147,11 @@ export class ComputeNode {
             options.engineLimits.tempDirectory,
             options.logger,
           );
-    const level = new ProcessLevel({ who: `compute node ${options.computeId}` });
+    const level = new ProcessLevel({
+      who: `compute node ${options.computeId}`,
+      clusterName: options.clusterName,
+      warn: (message) => options.logger.log('warn', message),
+    });
     const connect = (node: ClusterNode) =>
       options.connect?.(node, level) ??
       new GrpcStorageNodeClient(node, level, options.tls, options.deadlines);

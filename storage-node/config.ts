@@ -29,6 +29,8 @@ export interface StorageNodeConfig {
   readonly tls?: Tls | null;
   /** The nodes of the cluster, this one included. It learns of the others from these. */
   readonly nodes: readonly ClusterNode[];
+  /** This node refuses processes that have another cluster name. */
+  readonly clusterName?: string | undefined;
   readonly journalBytes?: number;
   /** It has no effect: a node reads the value files that it has, and writes no new ones. */
   readonly addsValueFiles?: boolean;
@@ -112,6 +114,7 @@ export function checkConfig(config: StorageNodeConfig): CheckedConfig {
     keySource: config.keySource ?? null,
     tls: config.tls ?? null,
     nodes: config.nodes,
+    clusterName: config.clusterName ?? '',
     journalBytes,
     addsValueFiles: config.addsValueFiles ?? false,
     eraseWithinMs: config.eraseWithinMs ?? DEFAULT_ERASE_WITHIN_MS,

@@ -30,6 +30,7 @@ import {
   yesOrNo,
 } from '../process/settings.ts';
 import { HTTPS_SETTINGS, openTls, TLS_SETTINGS } from '../process/tls-settings.ts';
+import { CLUSTER_NAME_SETTINGS } from '../process/cluster-name-settings.ts';
 import { DEADLINE_SETTINGS } from '../process/deadline-settings.ts';
 import { ADDRESS_SETTINGS } from '../process/address-settings.ts';
 
@@ -166,6 +167,7 @@ const SETTINGS = {
     help: 'how long a commit waits for its quorum; default 10000',
     parse: wholeNumber(1),
   },
+  ...CLUSTER_NAME_SETTINGS,
   ...DEADLINE_SETTINGS,
   statementTimeoutMs: {
     key: 'statementTimeoutMs',

@@ -13,6 +13,7 @@ import { parseAz, parseHostPort, parseNodeId, parseNodeList } from '../../src/re
 import type { ClusterNode } from '../../src/register/values.ts';
 import type { StorageNodeConfig } from '../../storage-node/config.ts';
 import type { HostedNodeEvent } from '../../storage-node/host.ts';
+import { CLUSTER_NAME_SETTINGS } from '../process/cluster-name-settings.ts';
 import { DEADLINE_SETTINGS } from '../process/deadline-settings.ts';
 import { ENCRYPTION_SETTINGS } from '../process/encryption-settings.ts';
 import { ERASURE_SETTINGS } from '../process/erasure-settings.ts';
@@ -104,6 +105,7 @@ const SETTINGS = {
   },
   ...ERASURE_SETTINGS,
   ...MEMORY_SETTINGS,
+  ...CLUSTER_NAME_SETTINGS,
   ...DEADLINE_SETTINGS,
   ...TLS_SETTINGS,
   ...ENCRYPTION_SETTINGS,
@@ -260,6 +262,7 @@ function configOf(
     az: settings.az ?? self?.az ?? '',
     listen: required(settings.listen ?? self?.address, SETTINGS.listen),
     nodes,
+    clusterName: settings.clusterName,
     keySource: keySourceOf(settings),
     tls: settings.tls,
     mayBlock: settings.blockingIo ?? settings.nodeId?.length === 1,

@@ -161,6 +161,11 @@ export class LocalCluster {
     this.#storage = processes.map((each) => new Supervisor(this.#storageSpec(each), options.onEvent));
   }
 
+  /** The name by which the processes of this directory recognize each other. */
+  get clusterName(): string {
+    return this.#lock.clusterName;
+  }
+
   /** The URL of the first compute node. */
   get url(): string {
     return this.urls[0] ?? '';
@@ -318,7 +323,11 @@ export class LocalCluster {
       commandPath: this.#options.commandPath,
       args,
       nodeArgs,
-      env: { ...this.#options.env, TIDEMARK_MEMORY_BYTES: String(memoryBytes) },
+      env: {
+        ...this.#options.env,
+        TIDEMARK_MEMORY_BYTES: String(memoryBytes),
+        TIDEMARK_CLUSTER_NAME: this.clusterName,
+      },
       logPath: join(this.layout.directory, 'logs', `${name}.log`),
       onNotice: (notice) => this.#onNotice(notice),
     };

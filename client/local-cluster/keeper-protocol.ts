@@ -7,6 +7,7 @@ import { readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
 import { join } from 'node:path';
 import type { ClusterNode } from '../../src/register/values.ts';
+import { ownerOf } from './lock.ts';
 
 const FILE = 'programs.json';
 
@@ -18,6 +19,8 @@ interface KeeperEndpoint {
   readonly port: number;
   readonly token: string;
   readonly nodes: readonly ClusterNode[];
+  /** Releases up to 0.8.0 record none. */
+  readonly clusterName?: string | undefined;
 }
 
 /** The keeper's responses to `BYE`: it has stopped the nodes, or other applications still use them. */
@@ -39,13 +42,17 @@ export function removeEndpoint(directory: string): void {
   rmSync(join(directory, FILE), { force: true });
 }
 
-/** Reads the keeper's address. Returns null if there is no keeper or it is not listening yet. */
+/**
+ * Reads the keeper's address. Returns null if there is no keeper or it is not listening yet. A copy of a directory
+ * may have the file of the original's keeper.
+ */
 export function readEndpoint(directory: string): KeeperEndpoint | null {
   try {
     const endpoint = JSON.parse(readFileSync(join(directory, FILE), 'utf8')) as Partial<KeeperEndpoint>;
-    const { port, token, nodes } = endpoint;
+    const { port, token, nodes, clusterName } = endpoint;
     if (typeof port !== 'number' || typeof token !== 'string' || !Array.isArray(nodes)) return null;
-    return { port, token, nodes };
+    const owner = ownerOf(directory);
+    return owner !== null && owner.clusterName === clusterName ? { port, token, nodes, clusterName } : null;
   } catch {
     return null;
   }

@@ -77,7 +77,8 @@ export class Keeper {
       this.#server.listen(0, HOST, resolve);
     });
     const { port } = this.#server.address() as AddressInfo;
-    writeEndpoint(this.#directory, { port, token: this.#token, nodes: this.#cluster.nodes });
+    const { nodes, clusterName } = this.#cluster;
+    writeEndpoint(this.#directory, { port, token: this.#token, nodes, clusterName });
   }
 
   #accept(socket: Socket): void {

@@ -1,10 +1,12 @@
 /**
  * A lock file that allows one cluster per data directory and names the process that holds it. A stale lock is
- * detected by process id and start time, because ids are reused but rarely with the same start time.
+ * detected by process id and start time, because ids are reused but rarely with the same start time. A lock
+ * that was copied with its directory has no owner in the copy.
  */
 import { linkSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { TidemarkError } from '../../src/base/errors.ts';
+import { clusterNameOf, identityOf, runsAnotherDirectory } from './directory-identity.ts';
 
 const LOCK_FILE = 'up.lock';
 
@@ -14,25 +16,36 @@ export interface Owner {
   readonly startedAt: string | null;
   /** True for a keeper (keeper.ts), and false for a process that runs its own cluster. */
   readonly isForPrograms: boolean;
+  /** The identity of the directory, and the name of its cluster. Releases up to 0.8.0 record neither. */
+  readonly directory?: string | undefined;
+  readonly clusterName?: string | undefined;
 }
 
 export interface DirectoryLock {
   /** True if the previous owner exited without releasing the lock. Its children may still be exiting. */
   readonly wasStale: boolean;
+  readonly clusterName: string;
   release(): void;
 }
 
 /** Returns the live process that holds the lock, or null if there is none. */
 export function ownerOf(directory: string): Owner | null {
   const owner = readOwner(join(directory, LOCK_FILE));
-  return owner !== null && isAlive(owner) ? owner : null;
+  return owner !== null && holds(owner, directory) ? owner : null;
 }
 
 /** Takes the lock. Throws IN_USE, with the owner's process id, if it is held. */
 export function lockDirectory(directory: string, isForPrograms = false): DirectoryLock {
   const path = join(directory, LOCK_FILE);
   const own = `${path}.${process.pid}`;
-  const me: Owner = { pid: process.pid, startedAt: startTime(process.pid), isForPrograms };
+  const clusterName = clusterNameOf(directory);
+  const me: Owner = {
+    pid: process.pid,
+    startedAt: startTime(process.pid),
+    isForPrograms,
+    directory: identityOf(directory),
+    clusterName,
+  };
   writeFileSync(own, `${JSON.stringify(me)}\n`);
   let wasStale = false;
   try {
@@ -40,15 +53,16 @@ export function lockDirectory(directory: string, isForPrograms = false): Directo
       // link() creates the lock file and its content atomically.
       if (tryLink(own, path)) break;
       const owner = readOwner(path);
-      if (owner !== null && isAlive(owner)) throw inUse(directory, owner);
-      wasStale = true;
-      takeAway(path, owner);
+      if (owner !== null && holds(owner, directory)) throw inUse(directory, owner);
+      wasStale = owner === null || !isAlive(owner);
+      takeAway(directory);
     }
   } finally {
     rmSync(own, { force: true });
   }
   return {
     wasStale,
+    clusterName,
     release: () => {
       if (readOwner(path)?.pid === process.pid) rmSync(path, { force: true });
     },
@@ -69,7 +83,8 @@ function tryLink(from: string, to: string): boolean {
  * Removes a stale lock by first renaming it. If two processes find it stale, only one moves it, and a live
  * lock that was moved by mistake is put back.
  */
-function takeAway(path: string, stale: Owner | null): void {
+function takeAway(directory: string): void {
+  const path = join(directory, LOCK_FILE);
   const aside = `${path}.stale.${process.pid}`;
   try {
     renameSync(path, aside);
@@ -78,18 +93,22 @@ function takeAway(path: string, stale: Owner | null): void {
     throw error;
   }
   const moved = readOwner(aside);
-  if (moved !== null && moved.pid !== stale?.pid && isAlive(moved)) tryLink(aside, path);
+  if (moved !== null && holds(moved, directory)) tryLink(aside, path);
   rmSync(aside, { force: true });
 }
 
 function readOwner(path: string): Owner | null {
   try {
     const parsed = JSON.parse(readFileSync(path, 'utf8')) as Partial<Owner>;
-    const { pid, startedAt = null, isForPrograms = false } = parsed;
-    return typeof pid === 'number' ? { pid, startedAt, isForPrograms } : null;
+    const { pid, startedAt = null, isForPrograms = false, directory, clusterName } = parsed;
+    return typeof pid === 'number' ? { pid, startedAt, isForPrograms, directory, clusterName } : null;
   } catch {
     return null;
   }
+}
+
+function holds(owner: Owner, directory: string): boolean {
+  return isAlive(owner) && !runsAnotherDirectory(owner, directory);
 }
 
 function isAlive(owner: Owner): boolean {

@@ -32,8 +32,13 @@ interface SharedDirectoryOptions {
   readonly env: Readonly<Record<string, string | undefined>>;
 }
 
-export interface SharedDirectory {
+interface DirectoryCluster {
   readonly nodes: readonly ClusterNode[];
+  /** It is undefined if a release up to 0.8.0 runs the storage nodes. */
+  readonly clusterName: string | undefined;
+}
+
+export interface SharedDirectory extends DirectoryCluster {
   /** Leaves the directory. If this was its last user, it resolves after the storage nodes have stopped. */
   leave(): Promise<void>;
 }
@@ -41,19 +46,18 @@ export interface SharedDirectory {
 /**
  * The result of joining. `keeper` is the connection to the keeper, or null if `tidemark up` runs the nodes.
  */
-interface Joined {
-  readonly nodes: readonly ClusterNode[];
+interface Joined extends DirectoryCluster {
   readonly keeper: Socket | null;
 }
 
 export async function shareDirectory(options: SharedDirectoryOptions): Promise<SharedDirectory> {
-  const { nodes, keeper } = await join(options);
-  return new KeptDirectory(options, nodes, keeper);
+  return new KeptDirectory(options, await join(options));
 }
 
 /** Starts the storage nodes again when the process that runs them ends, be it a keeper or `tidemark up`. */
 class KeptDirectory implements SharedDirectory {
   readonly nodes: readonly ClusterNode[];
+  readonly clusterName: string | undefined;
   readonly #options: SharedDirectoryOptions;
   /**
    * True if the directory belongs to `tidemark up`, which must be able to restart while this application
@@ -64,9 +68,10 @@ class KeptDirectory implements SharedDirectory {
   #isLeaving = false;
   #joining: Promise<void> = Promise.resolve();
 
-  constructor(options: SharedDirectoryOptions, nodes: readonly ClusterNode[], keeper: Socket | null) {
+  constructor(options: SharedDirectoryOptions, { nodes, clusterName, keeper }: Joined) {
     this.#options = options;
     this.nodes = nodes;
+    this.clusterName = clusterName;
     this.#yieldsToUp = keeper === null;
     this.#stayWith(keeper);
   }
@@ -105,12 +110,13 @@ async function join(options: SharedDirectoryOptions, yieldsToUp = false): Promis
   for (;;) {
     const endpoint = readEndpoint(directory);
     const keeper = endpoint === null ? null : await connectToKeeper(endpoint, yieldsToUp);
-    if (endpoint !== null && keeper !== null) return { nodes: endpoint.nodes, keeper };
+    if (endpoint !== null && keeper !== null)
+      return { nodes: endpoint.nodes, clusterName: endpoint.clusterName, keeper };
     const primary = ownerOf(directory);
     if (primary === null) {
       await startKeeper({ ...options, directory });
     } else if (!primary.isForPrograms) {
-      return { nodes: nodesOf(directory), keeper: null };
+      return { nodes: nodesOf(directory), clusterName: primary.clusterName, keeper: null };
     } else if (performance.now() >= untilMs) {
       throw new TidemarkError(
         'IN_USE',

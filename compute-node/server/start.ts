@@ -100,6 +100,8 @@ export interface ComputeNodeConfig extends EngineSettings, ExpectedClaims, Regio
   readonly windowMs?: number;
   /** Lengthens the deadlines for other processes. The default is 1. */
   readonly deadlineFactor?: number;
+  /** See ComputeNodeOptions. */
+  readonly clusterName?: string;
   /** Statements that take at least this long are logged. If it is absent or 0, none are. */
   readonly slowStatementMs?: number;
   /** See ComputeNodeOptions. */
@@ -282,6 +284,7 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
         : undefined,
       commitTimeoutMs: config.commitTimeoutMs ?? DEFAULT_COMMIT_TIMEOUT_MS,
       deadlines: scaledDeadlines(config.deadlineFactor),
+      clusterName: config.clusterName,
       maxOpenVolumes: plan.maxOpenVolumes,
       metricsVolumes: config.metricsVolumes,
       pgPages: config.pgPages ?? DEFAULT_PG_PAGES,

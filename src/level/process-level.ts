@@ -16,6 +16,9 @@ export type Completion = (why: Error | null) => void;
 interface ProcessLevelOptions {
   /** The process's name in messages, for example `storage node az1-a`. */
   readonly who: string;
+  readonly clusterName?: string | undefined;
+  /** Receives one message for each other cluster name that this process meets. */
+  readonly warn?: (message: string) => void;
   readonly inForce?: number;
   readonly highest?: number;
   /** Persists a level before it takes effect. Omit it if the process has nothing to persist. */
@@ -32,19 +35,36 @@ export interface StreamPeer {
   readonly who: string;
   /** The highest level that the process supports. */
   readonly highest: number;
+  /** It is absent or empty if the process was given none. */
+  readonly clusterName?: string;
 }
+
+/** Bounds what callers can make this process remember. */
+const MAX_OTHER_NAMES = 100;
 
 export class ProcessLevel implements StreamPeer {
   readonly who: string;
   readonly highest: number;
+  readonly clusterName: string;
+  readonly #warn: ProcessLevelOptions['warn'];
+  readonly #otherNames = new Set<string>();
   readonly #keep: NonNullable<ProcessLevelOptions['keep']>;
   readonly #listeners = new Set<() => void>();
   #inForce: number;
   #waiting: Waiting[] = [];
   #isKeeping = false;
 
-  constructor({ who, inForce = FIRST_LEVEL, highest = HIGHEST_LEVEL, keep }: ProcessLevelOptions) {
+  constructor({
+    who,
+    clusterName = '',
+    warn,
+    inForce = FIRST_LEVEL,
+    highest = HIGHEST_LEVEL,
+    keep,
+  }: ProcessLevelOptions) {
     this.who = who;
+    this.clusterName = clusterName;
+    this.#warn = warn;
     this.highest = highest;
     this.#inForce = inForce;
     this.#keep = keep ?? ((_, then) => then(null));
@@ -77,6 +97,19 @@ export class ProcessLevel implements StreamPeer {
   /** Returns an error if `other` is too old to read what this process sends, and null otherwise. */
   whyIncompatible(other: StreamPeer): TidemarkError | null {
     return other.highest >= this.#inForce ? null : tooOld(other, this.#inForce);
+  }
+
+  /** Returns an error if both processes have cluster names, and those differ. It warns once of each such name. */
+  refuseOtherCluster({ who, clusterName = '' }: StreamPeer): TidemarkError | null {
+    if (clusterName === this.clusterName || clusterName === '' || this.clusterName === '') return null;
+    const message = `${who} belongs to the cluster "${clusterName}", and ${this.who} to "${this.clusterName}", so they do not talk to each other`;
+    if (!this.#otherNames.has(clusterName) && this.#otherNames.size < MAX_OTHER_NAMES) {
+      this.#otherNames.add(clusterName);
+      this.#warn?.(message);
+    }
+    return new TidemarkError('UNAVAILABLE', message, {
+      nextStep: 'If they are one cluster, give them the same --cluster-name.',
+    });
   }
 
   #keepNext(): void {

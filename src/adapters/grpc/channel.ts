@@ -8,7 +8,8 @@
  */
 import { setMaxListeners } from 'node:events';
 import { Client, connectivityState } from '@grpc/grpc-js';
-import { type StreamPeer, storageNodeOf } from '../../level/process-level.ts';
+import type { TidemarkError } from '../../base/errors.ts';
+import { type ProcessLevel, type StreamPeer, storageNodeOf } from '../../level/process-level.ts';
 import type { NodeId } from '../../log/lsn.ts';
 import { WrongNodeError } from '../../messages/transport.ts';
 import type { Tls } from '../tls/tls.ts';
@@ -62,15 +63,16 @@ export class NodeChannel {
   }
 
   /**
-   * Returns an error if a stream has reached another node, and then closes the connection: gRPC looks up the
+   * Returns an error if a stream has reached another node or cluster, and then closes the connection: gRPC looks up the
    * host name again only for a new one.
    */
-  rejectOtherNode(peer: StreamPeer): WrongNodeError | null {
+  rejectOtherNode(peer: StreamPeer, own: ProcessLevel): TidemarkError | null {
     const { nodeId, address } = this.#target;
     const found = storageNodeOf(peer.who);
-    if (nodeId === undefined || found === null || found === nodeId) return null;
-    this.close();
-    return new WrongNodeError(nodeId, address, found);
+    const isOther = nodeId !== undefined && found !== null && found !== nodeId;
+    const error = isOther ? new WrongNodeError(nodeId, address, found) : own.refuseOtherCluster(peer);
+    if (error !== null) this.close();
+    return error;
   }
 
   /** An established connection still delivers what was sent. */

@@ -150,7 +150,7 @@ export class GrpcClientCalls {
     if (this.#stream !== stream) return;
     clearTimeout(this.#watchdog);
     stream.node = streamPeerOf(metadata, storageNodeName(this.#nodeId));
-    const wrongNode = this.#channel.rejectOtherNode(stream.node);
+    const wrongNode = this.#channel.rejectOtherNode(stream.node, this.#level);
     if (wrongNode !== null) {
       this.#giveUpOn(stream, wrongNode);
       return;

@@ -1,6 +1,6 @@
 /**
- * At the start of every stream, both processes send their name and their highest supported level as metadata.
- * A release that sends neither supports only the first level.
+ * At the start of every stream, both processes send their name, their highest supported level and their cluster name as
+ * metadata. A release that sends no level supports only the first level.
  */
 import { Metadata } from '@grpc/grpc-js';
 import { FIRST_LEVEL } from '../../level/levels.ts';
@@ -8,12 +8,14 @@ import type { StreamPeer } from '../../level/process-level.ts';
 
 const WHO_KEY = 'tidemark-process';
 const LEVEL_KEY = 'tidemark-level';
+const CLUSTER_KEY = 'tidemark-cluster';
 
-export function headOf({ who, highest }: StreamPeer): Metadata {
+export function headOf({ who, highest, clusterName }: StreamPeer): Metadata {
   const metadata = new Metadata();
   // Names may have characters that metadata cannot carry.
   metadata.set(WHO_KEY, encodeURIComponent(who));
   metadata.set(LEVEL_KEY, String(highest));
+  if (clusterName) metadata.set(CLUSTER_KEY, encodeURIComponent(clusterName));
   return metadata;
 }
 
@@ -24,6 +26,7 @@ export function streamPeerOf(metadata: Metadata, unnamed: string): StreamPeer {
   return {
     who: who === '' ? unnamed : who,
     highest: Number.isSafeInteger(highest) && highest > FIRST_LEVEL ? highest : FIRST_LEVEL,
+    clusterName: decoded(textOf(metadata, CLUSTER_KEY)),
   };
 }
 

@@ -16,6 +16,7 @@ const CODE_OF_STATUS: Readonly<Partial<Record<status, ErrorCode>>> = {
 };
 
 const STATUS_OF_CODE: Readonly<Partial<Record<ErrorCode, status>>> = {
+  UNAVAILABLE: status.UNAVAILABLE,
   BAD_REQUEST: status.INVALID_ARGUMENT,
   WRONG_FORMAT: status.FAILED_PRECONDITION,
 };

@@ -9,7 +9,7 @@ import type { NodeId } from '../../../src/log/lsn.ts';
 import { until } from '../../support/until.ts';
 
 /** Starts a node that lists its own id as the only register. */
-async function startNode(nodeId: string): Promise<number> {
+async function startNode(nodeId: string, named = {}): Promise<number> {
   const server = await StorageNodeServer.listen(
     '127.0.0.1:0',
     {
@@ -17,7 +17,7 @@ async function startNode(nodeId: string): Promise<number> {
         server.reply(id, { method, body: { keys: [nodeId], refusal: null } } as OutgoingReply),
       onAbandoned: () => {},
     },
-    new ProcessLevel({ who: storageNodeName(nodeId) }),
+    new ProcessLevel({ who: storageNodeName(nodeId), ...named }),
   );
   onTestFinished(() => server.close());
   return Number(server.address.split(':')[1]);
@@ -63,4 +63,41 @@ it('keeps a stream down until it reaches the right node', async () => {
   expect(onUp).not.toHaveBeenCalled();
   correct();
   await until(() => onUp.mock.calls.length > 0);
+});
+
+async function namedClient(clusterName: string, nodeName: string) {
+  const warnings = { node: [] as string[], caller: [] as string[] };
+  const port = await startNode('az1-a', {
+    clusterName: nodeName,
+    warn: (text: string) => warnings.node.push(text),
+  });
+  const level = new ProcessLevel({
+    who: 'compute node c',
+    clusterName,
+    warn: (text) => warnings.caller.push(text),
+  });
+  const client = new GrpcStorageNodeClient(
+    { nodeId: 'az1-a' as NodeId, address: `127.0.0.1:${port}` },
+    level,
+  );
+  onTestFinished(() => client.close());
+  const list = () => client.call('registerList', { clusterId: '', prefix: '' }, { timeoutMs: 60_000 });
+  return { list, warnings };
+}
+
+it('refuses a node with another cluster name, and each side warns once', async () => {
+  const { list, warnings } = await namedClient('stäging', 'production');
+  for (let i = 0; i < 3; i++) await expect(list()).rejects.toMatchObject({ code: 'UNAVAILABLE' });
+  expect(warnings).toEqual({
+    node: [expect.stringContaining('compute node c belongs to the cluster "stäging"')],
+    caller: [expect.stringContaining('storage node az1-a belongs to the cluster "production"')],
+  });
+});
+
+it.each([
+  ['a', 'a'],
+  ['', 'a'],
+  ['a', ''],
+])('lets the cluster names "%s" and "%s" talk', async (own, other) => {
+  expect((await (await namedClient(own, other)).list()).keys).toEqual(['az1-a']);
 });

@@ -75,7 +75,8 @@ const COMPUTE_GROUPS: Readonly<Record<string, string>> = {
     'statement-timeout-ms transaction-timeout-ms busy-timeout-ms commit-timeout-ms max-transaction-bytes max-connections max-sockets',
   Volumes:
     'window-ms volume-domain max-open-volumes max-sql-threads thread-per-volume idle-sleep-ms idle-close-ms pg-pages',
-  'Failover, repair and upgrades': 'compute-id label balance deadline-factor repair-after auto-upgrade',
+  'Failover, repair and upgrades':
+    'compute-id cluster-name label balance deadline-factor repair-after auto-upgrade',
   Regions: 'region peer-region peer-region-token-file peer-region-ca',
   'Reads, embedded replicas and models': 'default-consistency unsafe-replica-transactions models',
   'Logs and metrics': 'log-level log-format slow-statement-ms metrics-volumes',
