@@ -11,6 +11,8 @@ import { TidemarkError } from '../../../src/base/errors.ts';
 import { markInternal } from '../../../src/base/internal-sql.ts';
 import { MAX_SQL_BYTES } from '../../../src/base/limits.ts';
 import { STATEMENT_TIMEOUT } from '../../engine/api.ts';
+import { isInternalName } from '../../engine/sql/names.ts';
+import { hasKeyword } from '../../engine/sql/syntax.ts';
 import { withSemicolon } from '../../engine/sql/tokens.ts';
 import { shadowOwners, virtualTableOf } from '../../engine/sql/virtual-table-definition.ts';
 import { eachExactRow } from './exact-rows.ts';
@@ -142,7 +144,7 @@ class Dumper {
     );
     for (const { name, sql, kind, isWanted } of tables) {
       const isNeeded = kind === 'shadow' ? copied.has(ownerOf(name) ?? '') : isWanted;
-      if (!isNeeded) continue;
+      if (!isNeeded || !canBeLoaded(name, tables)) continue;
       if (kind !== 'virtual') await this.#table(name, sql);
       else if (copied.has(name)) await this.#schemaEntry(name, sql);
       else await this.#virtualTable(name, sql);
@@ -161,10 +163,8 @@ class Dumper {
   async #table(name: string, sql: string): Promise<void> {
     if (name === 'sqlite_sequence') {
       await this.#write('DELETE FROM sqlite_sequence;\n');
-    } else if (/^sqlite_stat\d$/.test(name)) {
+    } else if (name === 'sqlite_stat1') {
       await this.#write('ANALYZE sqlite_schema;\n');
-    } else if (name.startsWith('sqlite_')) {
-      return;
     } else {
       await this.#write(`${withSemicolon(sql)}\n`);
     }
@@ -235,6 +235,16 @@ class Dumper {
       await this.#write(text);
     });
   }
+}
+
+/**
+ * SQL cannot create an internal table, so a dump has only those that every SQLite creates by itself while it loads.
+ * The others hold the planner's samples, or data of extensions that Tidemark lacks.
+ */
+function canBeLoaded(name: string, tables: readonly { readonly sql: string }[]): boolean {
+  // This table remains after the last table with AUTOINCREMENT is dropped.
+  if (name === 'sqlite_sequence') return tables.some(({ sql }) => hasKeyword(sql, 'AUTOINCREMENT'));
+  return name === 'sqlite_stat1' || !isInternalName(name);
 }
 
 /** Returns true if a query returns all of the virtual table's content, or if it stores nothing itself. */

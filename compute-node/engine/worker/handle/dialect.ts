@@ -25,6 +25,8 @@ import { roleFailure } from './policy.ts';
 import type { SchemaEditor } from './schema-editor.ts';
 import { refuseStoredModelCall } from './stored-model-calls.ts';
 
+const FILLS_SAMPLES = /^[\s;]*INSERT INTO "?sqlite_stat[234]"? ?VALUES/i;
+
 export interface Prepared {
   /** Null if the text has only blanks and comments. */
   readonly statement: PreparedStatement | null;
@@ -64,6 +66,7 @@ export class Dialect {
   readonly #rules: readonly Rule[] = [
     (refused) => this.#beginConcurrent(refused),
     (refused) => this.#skipFillingOfGraph(refused),
+    (refused) => this.#skipSamples(refused),
     (refused) => this.#skipDropOfSeries(refused),
     (refused) => this.#alterColumn(refused),
     (refused) => this.#writeDumpedEntry(refused),
@@ -143,6 +146,18 @@ export class Dialect {
     // SQLite looks for the table only when it has read the whole statement.
     const tail = lib.pointer(lib.out + 4);
     if (!fillsGraphTable(this.#query, lib.text(refused.at, tail - refused.at), table)) throw refused.error;
+    const statement = refused.preparePlaceholder();
+    this.#restoreText(refused);
+    return { statement, tail };
+  }
+
+  /** The dump of a SQLite that keeps samples for its planner fills their table, which ANALYZE does not create here. */
+  #skipSamples(refused: Refused): Prepared | null {
+    const { lib } = this.#env;
+    if (this.#handle.role !== 'schema' || !/^no such table: sqlite_stat[234]$/.test(refused.error.message))
+      return null;
+    const tail = lib.pointer(lib.out + 4);
+    if (!FILLS_SAMPLES.test(lib.text(refused.at, tail - refused.at))) return null;
     const statement = refused.preparePlaceholder();
     this.#restoreText(refused);
     return { statement, tail };

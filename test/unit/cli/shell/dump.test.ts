@@ -2,29 +2,8 @@ import { expect, it } from 'vitest';
 import type { SqlClient } from '../../../../compute-node/features/dump/sql-client.ts';
 import { dump } from '../../../../compute-node/features/dump/dump.ts';
 import { SqlSplitter } from '../../../../cli/shell/splitter.ts';
-import { CoreHarness, stepOf } from '../../../support/engine/core-harness.ts';
-
-async function dumpOf(h: CoreHarness, c: ReturnType<CoreHarness['connect']>): Promise<string> {
-  const text: string[] = [];
-  const client: SqlClient = {
-    isAutocommit: true,
-    run: async (statements, onEvent) => {
-      const run = h.start(c, {
-        kind: 'steps',
-        steps: statements.map(({ sql, args = [] }) => ({
-          ...stepOf(sql),
-          statement: { sql, args, namedArgs: [], wantRows: true },
-        })),
-      });
-      h.finish(run);
-      for (const event of h.output(run).events) await onEvent(event);
-    },
-    interrupt: () => false,
-    close: () => undefined,
-  };
-  await dump(client, (more) => void text.push(more), null);
-  return text.join('');
-}
+import { CoreHarness } from '../../../support/engine/core-harness.ts';
+import { dumpOf } from '../../../support/engine/dump-of.ts';
 
 it.each([
   ['TRANSACTION_TIMEOUT', null],

@@ -1,0 +1,26 @@
+/** Opens a database file as an import would leave it in a volume. */
+import { applyPatches, type Patches } from '../../../compute-node/engine/database-file/patches.ts';
+import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
+import { toPageNumber } from '../../../src/log/lsn.ts';
+import { CoreHarness } from './core-harness.ts';
+import { MemoryVolume } from './memory-volume.ts';
+
+/** `checked` is the result of the import's check. */
+export async function connectedToFile(
+  file: Uint8Array,
+  checked: { readonly pages: number; readonly patches: Patches },
+  options: Parameters<typeof CoreHarness.create>[0] = {},
+) {
+  const bytes = new Uint8Array(checked.pages * PAGE_SIZE_BYTES);
+  bytes.set(file.subarray(0, bytes.length));
+  applyPatches(checked.patches, bytes, 0);
+  const volume = new MemoryVolume();
+  const changes = Array.from({ length: checked.pages }, (_, i) => ({
+    page: toPageNumber(i + 1),
+    kind: 'image' as const,
+    body: bytes.slice(i * PAGE_SIZE_BYTES, (i + 1) * PAGE_SIZE_BYTES),
+  }));
+  volume.submit({ changes });
+  const h = await CoreHarness.create({ ...options, volume });
+  return { h, a: h.connect(), b: h.connect() };
+}
