@@ -77,11 +77,15 @@ export async function openImport(file: ImportFile, workerUrl: URL): Promise<Impo
       folder === null ? null : { path: join(folder.path, 'converted.sqlite'), key: newScratchKey() };
     const { pages, patches, notes } = await check(file, shape, convertTo, workerUrl);
     const handle = await openPages(convertTo?.path ?? file.path, (convertTo ?? scratch)?.key ?? null);
+    const storedPages = convertTo === null ? Math.floor(shape.sizeBytes / PAGE_SIZE_BYTES) : pages;
     return {
       pages,
       notes,
       read: async (firstPage, count) => {
-        const bytes = await handle.read(firstPage, count);
+        // A rebuilt index can end beyond the file, where only patches have pages.
+        const stored = Math.max(0, Math.min(count, storedPages - firstPage + 1));
+        let bytes = await handle.read(firstPage, stored);
+        if (stored < count) bytes = Buffer.concat([bytes], count * PAGE_SIZE_BYTES);
         applyPatches(patches, bytes, (firstPage - 1) * PAGE_SIZE_BYTES);
         return bytes;
       },

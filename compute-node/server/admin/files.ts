@@ -10,7 +10,7 @@ import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import type { Lsn, VolumeId } from '../../../src/log/lsn.ts';
 import { splitPointInTime } from '../../../src/timeline/point-in-time.ts';
 import { tryQueries } from '../../features/diff/engine-side.ts';
-import type { Engine, ImportSource, TransferProgress } from '../../engine/api.ts';
+import type { Engine, TransferProgress } from '../../engine/api.ts';
 import { makeTempFolder } from '../../engine/scratch/temp-folder.ts';
 import { sqleanCallsIn } from '../../engine/worker/sqlean/catalog.ts';
 import type { ComputeNode } from '../../node.ts';
@@ -121,6 +121,9 @@ function databaseBytes(firstChunk: Uint8Array): number {
   );
 }
 
+/** The check of a large file can take minutes, and proxies end a response that is silent for one. */
+const CHECK_REPORT_MS = 30_000;
+
 /** Imports an uploaded file. It is received completely and checked before anything is written. */
 async function importDatabase(
   node: ComputeNode,
@@ -132,28 +135,27 @@ async function importDatabase(
   const foreignKeys = flagParameter(options, 'foreign-keys');
   const existing = await refuseUnlessEmpty(node, name, options);
   const folder = await makeTempFolder('tidemark-import-', node.tempDirectory);
-  let source: ImportSource | null = null;
   try {
     const path = join(folder.path, 'upload.sqlite');
     request.setTimeout(MAX_SILENCE_MS);
     const scratch = await receiveScratch(request, path);
     request.setTimeout(0);
-    source = await node.openImport({
+    const file = {
       path,
       scratch,
       name: options.get('file')?.slice(0, MAX_NAME_LENGTH) || 'the file',
       isPartial: options.get('partial') === 'true',
-    });
-    const opened = source;
+    };
     const into = { name, existing, foreignKeys, signal: closingOf(response) };
     await reportProgress(node.runningOperations.begin('import', name), response, async (notify) => {
-      const { pages, lsn } = await loadDatabase(node, into, opened, (progress) =>
-        notify(progress, progress.doneBytes, progress.totalBytes),
-      );
-      return { pages, lsn, notes: opened.notes };
+      const report = (progress: TransferProgress): void =>
+        notify(progress, progress.doneBytes, progress.totalBytes);
+      const checking = setInterval(report, CHECK_REPORT_MS, { doneBytes: 0, totalBytes: scratch.sizeBytes });
+      const source = await node.openImport(file).finally(() => clearInterval(checking));
+      const { pages, lsn } = await loadDatabase(node, into, source, report).finally(() => source.close());
+      return { pages, lsn, notes: source.notes };
     });
   } finally {
-    await source?.close();
     await folder.remove();
   }
 }

@@ -13,6 +13,7 @@ import { stepOf, testLimits } from '../../support/engine/core-harness.ts';
 import { engineWorkerUrl } from '../../support/engine/engine-worker.ts';
 import { MemoryVolume } from '../../support/engine/memory-volume.ts';
 import { hasStockSqlite, stockQuery } from '../../support/sqlite/stock-sqlite.ts';
+import { writeDatabase } from '../../support/sqlite/database-files.ts';
 import { untilTruthy } from '../../support/until.ts';
 
 const opened: Engine[] = [];
@@ -378,4 +379,17 @@ describe.runIf(hasStockSqlite)('import', () => {
       code: 'NOT_EMPTY',
     });
   }, 120_000);
+});
+
+it('imports an index whose rebuild makes the file longer', async () => {
+  const path = writeDatabase(
+    join(folder, 'longer.sqlite'),
+    `CREATE TABLE t (x REAL); CREATE INDEX i ON t (x || '') WHERE length(x) > 17;
+     WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 5000) INSERT INTO t SELECT i / 7.0 FROM n`,
+  );
+  const { engine, connection } = await open();
+  const { pages, notes } = await importFile(engine, path);
+  expect(notes).toEqual([expect.stringContaining('index i of table t was rebuilt')]);
+  expect(pages * 4096).toBeGreaterThan(readFileSync(path).length);
+  expect(await rows(connection, 'PRAGMA integrity_check')).toEqual([['ok']]);
 });

@@ -1,7 +1,7 @@
 /**
- * Checks and converts a database file before an import. It runs SQLite's quick check, finds missing functions
- * and modules, and converts other page sizes, reserved bytes and encodings. It has its own worker and
- * WebAssembly instance, and modifies neither the volume nor the file.
+ * Checks and converts a database file before an import. It runs SQLite's quick check, verifies what another SQLite
+ * has computed, finds missing functions and modules, and converts other page sizes, reserved bytes and encodings. It
+ * has its own worker and WebAssembly instance, and modifies neither the volume nor the file.
  */
 import { isTidemarkError } from '../../../../src/base/errors.ts';
 import { PAGE_SIZE_BYTES } from '../../../../src/base/limits.ts';
@@ -17,7 +17,8 @@ import { SqliteLibrary } from '../sqlite/sqlite-library.ts';
 import { enableVectors } from '../vectors/extension.ts';
 import type { PlainFile } from '../vfs/plain-file.ts';
 import { installVfs, VFS_NAME, type Vfs } from '../vfs/vfs.ts';
-import { foreignFunctionNote, rebuildForeignIndexes } from './foreign-indexes.ts';
+import { isAboutRows } from './computed-indexes.ts';
+import { rebuildTextIndexes, reportStoredColumns } from './computed-values.ts';
 import { checkIntegrity } from './integrity-check.ts';
 import {
   missingModules,
@@ -28,6 +29,7 @@ import {
 } from './missing-extensions.ts';
 import { NewFile } from './new-file.ts';
 import type { PatchedFile } from './patched-file.ts';
+import { foreignFunctionNote, RebuildBudget, rebuildComputedIndexes } from './rebuild-indexes.ts';
 import { openRecovered } from './recovered-file.ts';
 import { relabelAsUtf8, type Utf16, Utf16Rebuild } from './utf16-database.ts';
 import { rebuildVectorIndexes } from './vector-indexes.ts';
@@ -40,7 +42,7 @@ const RECOVER = "Check it with sqlite3's integrity_check; .recover may salvage t
 const UNREAD_ENTRY = /^malformed database schema \((.*)\) - (.*(?:syntax error|unrecognized|unknown).*)$/s;
 
 const NOT_READ_WHOLE =
-  'only the header and the schema of this large file were checked; run PRAGMA quick_check on the volume to check its rows';
+  'only the header and the schema of this large file were checked, and its computed indexes; run PRAGMA quick_check on the volume to check its rows';
 const NEEDS_ITS_OWN = 'the conversion requires custom functions or collations that are not available';
 
 type Refusal = Extract<CheckResult, { readonly kind: 'refused' }>;
@@ -114,13 +116,15 @@ class Check {
           ...this.#leaveOutModules(db),
           ...this.#rebuildVectors(db),
           ...reportMissingExtensions(db),
-          ...this.#rebuildForeignIndexes(db),
+          ...this.#rebuildComputed(db),
         ];
+        const storedWarnings = refusingDamage(() => reportStoredColumns(db));
         const unsearched = missingTokenizers(db);
         for (const { table, because } of unsearched)
           notes.push(`table ${table} can be read, but not searched or written to: ${because}`);
         const standIns = new StandIns(this.#lib, db);
-        const rowWarnings = this.#refuseDamaged(db, standIns, new Set(unsearched.map(({ table }) => table)));
+        const except = new Set(unsearched.map(({ table }) => table));
+        const rowWarnings = [...this.#refuseDamaged(db, standIns, except), ...storedWarnings];
         notes.push(...rowWarnings);
         notes.push(...(this.#setup.isReadWhole ? reportBrokenKeys(db, standIns) : [NOT_READ_WHOLE]));
         const isConverted = convertTo !== null && rebuilt === null;
@@ -206,14 +210,24 @@ class Check {
     }
   }
 
-  #rebuildForeignIndexes(db: PlainDatabase): readonly string[] {
-    try {
-      return rebuildForeignIndexes(db);
-    } catch (error) {
-      if (!isAboutFile(error)) throw error;
-      db.functions.withdraw();
-      return [foreignFunctionNote(error.message), ...reportMissingExtensions(db)];
-    }
+  /** A restore returns what the volume had, so its thorough check only names the indexes that differ. */
+  #rebuildComputed(db: PlainDatabase): readonly string[] {
+    if (this.#setup.isThorough) return [];
+    const budget = new RebuildBudget(db, this.#setup.maxRebuiltBytes);
+    const notes: string[] = [];
+    const rebuildIndexes = (): void => {
+      for (const note of rebuildComputedIndexes(db, budget)) notes.push(note);
+    };
+    return refusingDamage(() => {
+      try {
+        rebuildIndexes();
+      } catch (error) {
+        if (!isAboutRows(error) || !db.functions.withdraw()) throw error;
+        notes.push(foreignFunctionNote(error.message), ...reportMissingExtensions(db));
+        rebuildIndexes();
+      }
+      return [...notes, ...rebuildTextIndexes(db, budget)];
+    });
   }
 
   #leaveOutModules(db: PlainDatabase): readonly string[] {
@@ -300,6 +314,21 @@ function reportBrokenKeys(db: PlainDatabase, standIns: StandIns): readonly strin
     // A parent key may lack a UNIQUE constraint. SQLite reports that to any client that writes to the table.
     if (isAboutFile(error)) return [`foreign keys could not be checked: ${error.message}`];
     throw error;
+  }
+}
+
+function refusingDamage<T>(work: () => T): T {
+  try {
+    return work();
+  } catch (error) {
+    if (!isAboutFile(error)) throw error;
+    if (error.error.code !== 'SQLITE_FULL')
+      throw new Refused('CORRUPT', `fails SQLite's integrity check: ${error.message}`, RECOVER);
+    throw new Refused(
+      'TOO_LARGE',
+      'has indexes that must be rebuilt, which takes more memory than an import has',
+      'Drop the indexes on expressions from a copy, import the copy, and create them again.',
+    );
   }
 }
 

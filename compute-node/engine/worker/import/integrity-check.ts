@@ -1,10 +1,12 @@
 /**
  * Runs SQLite's integrity check and separates damage from rows that only break their table's declaration.
  * libSQL's ALTER COLUMN, that of earlier Tidemark releases and `PRAGMA ignore_check_constraints` leave such rows
- * in a database that is otherwise sound, so they are no reason to refuse an import or a restore.
+ * in a database that is otherwise sound, so they are no reason to refuse an import or a restore. Neither is a computed
+ * index that another SQLite has filled differently (computed-indexes.ts).
  */
 import { SqlFailure } from '../../api.ts';
 import { quoted } from '../../sql/names.ts';
+import { type ComputedIndex, computedIndexes, differingIndex, hasSurplus } from './computed-indexes.ts';
 import { isMissingExtension } from './missing-extensions.ts';
 import type { PlainDatabase } from '../sqlite/plain-database.ts';
 import { affinityOf } from '../sqlite/table-layout.ts';
@@ -15,6 +17,11 @@ const BROKEN_DECLARATION = /^(?:(?:NULL|NUMERIC|TEXT|non-[A-Z]+) value in|CHECK 
 const INDEX_FAULT = /^(non-unique entry in|missing from) index (.*)$/s;
 const REPAIR =
   "run REINDEX, then UPDATE the rows; SET column = column converts a value, and typeof(column) = 'null' finds NULLs that IS NULL misses";
+
+/** Returns true if a row that breaks its table's declaration can have caused this line of the check. */
+export function breaksDeclaration(fault: string): boolean {
+  return kindOf(fault) !== null;
+}
 
 interface IntegrityReport {
   /** The first damage found, in SQLite's words; null if there is none. */
@@ -47,17 +54,30 @@ export function checkIntegrity(
 function report(db: PlainDatabase, pragma: string, table: string | null): IntegrityReport {
   // SQLite checks the b-trees first and returns all their faults as one text, so the first pass has a limit.
   const first = String(db.query(`PRAGMA ${pragma}(${table ?? 1})`)[0]?.[0]);
-  if (first === 'ok') return { damage: null, warnings: [] };
-  if (kindOf(first) === null) return { damage: first, warnings: [] };
+  const computed =
+    pragma === 'quick_check'
+      ? []
+      : computedIndexes(db).filter((index) => table === null || quoted(index.table) === table);
+  if (first !== 'ok' && kindOf(first) === null && !differingIndex(first, computed))
+    return { damage: first, warnings: [] };
+  const differing = new Set<ComputedIndex>(computed.filter((index) => hasSurplus(db, index)));
   const counts = new Map<string, number>();
   const examples = new Map<string, string>();
-  for (const [value] of db.rows(`PRAGMA ${pragma}(${table ?? NO_LIMIT})`)) {
+  for (const [value] of first === 'ok' ? [] : db.rows(`PRAGMA ${pragma}(${table ?? NO_LIMIT})`)) {
+    const index = differingIndex(String(value), computed);
+    if (index !== undefined) {
+      differing.add(index);
+      continue;
+    }
     const fault = kindOf(String(value));
     if (fault === null) return { damage: String(value), warnings: [] };
     counts.set(fault, (counts.get(fault) ?? 0) + 1);
     if (!examples.has(fault)) examples.set(fault, String(value));
   }
-  const warnings: string[] = [];
+  const warnings = [...differing].map(
+    ({ name, table }) =>
+      `index ${name} of table ${table} differs from what this SQLite computes, and can give wrong results: run REINDEX main.${quoted(name)}`,
+  );
   for (const [fault, count] of counts) {
     const rows = count === 1 ? '1 row' : `${count} rows`;
     const [, problem, index] = INDEX_FAULT.exec(fault) ?? [];

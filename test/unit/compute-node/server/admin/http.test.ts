@@ -105,6 +105,7 @@ it("creates no volume for a refused file, and uses the sender's name for the fil
   const made: string[] = [];
   const node = {
     timelines: {},
+    runningOperations: new RunningOperations(nodeClock, 'test'),
     directory: { lookup: async () => null },
     createVolume: async (name: string) => void made.push(name),
     openImport: async ({ name }: ImportFile) => {

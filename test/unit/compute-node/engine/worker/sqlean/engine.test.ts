@@ -5,16 +5,14 @@ import { join } from 'node:path';
 import { afterAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { EmptyCopy } from '../../../../../../compute-node/features/deploy/online/empty-copy.ts';
 import { RANDOM_FUNCTIONS } from '../../../../../../compute-node/features/diff/volatile.ts';
-import { applyPatches } from '../../../../../../compute-node/engine/database-file/patches.ts';
 import { checkDatabase } from '../../../../../../compute-node/engine/worker/import/check-database.ts';
 import { DEFINITIONS, sqleanCallsIn } from '../../../../../../compute-node/engine/worker/sqlean/catalog.ts';
 import { newScratchKey } from '../../../../../../src/adapters/encryption/scratch-file.ts';
-import { MIB, PAGE_SIZE_BYTES } from '../../../../../../src/base/limits.ts';
+import { MIB } from '../../../../../../src/base/limits.ts';
 import { LEVELS } from '../../../../../../src/level/levels.ts';
-import { toPageNumber } from '../../../../../../src/log/lsn.ts';
 import { CoreHarness } from '../../../../../support/engine/core-harness.ts';
 import { writeDatabase } from '../../../../../support/sqlite/database-files.ts';
-import { MemoryVolume } from '../../../../../support/engine/memory-volume.ts';
+import { connectedToFile } from '../../../../../support/engine/imported-file.ts';
 
 const uuidOf = (version: number) =>
   expect.stringMatching(`^[0-9a-f]{8}-[0-9a-f]{4}-${version}[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$`);
@@ -106,7 +104,6 @@ describe("an application's own function with one of the names", () => {
     kind: 'check',
     scratch: null,
     isReadWhole: true,
-    isThorough: true,
     isPartial: false,
   } as const;
 
@@ -122,17 +119,7 @@ describe("an application's own function with one of the names", () => {
     const filePath = fileOf(definitions, own);
     const result = await checkDatabase({ ...CHECK, filePath, level, convertTo: null });
     if (result.kind !== 'fits') throw new Error(result.why);
-    const bytes = new Uint8Array(result.pages * PAGE_SIZE_BYTES);
-    bytes.set(readFileSync(filePath).subarray(0, bytes.length));
-    applyPatches(result.patches, bytes, 0);
-    const volume = new MemoryVolume();
-    const changes = Array.from({ length: result.pages }, (_, i) => ({
-      page: toPageNumber(i + 1),
-      kind: 'image' as const,
-      body: bytes.slice(i * PAGE_SIZE_BYTES, (i + 1) * PAGE_SIZE_BYTES),
-    }));
-    volume.submit({ changes });
-    return { notes: result.notes, ...(await connected({ volume, level })) };
+    return { notes: result.notes, ...(await connectedToFile(readFileSync(filePath), result, { level })) };
   }
 
   it.each([
@@ -169,6 +156,8 @@ describe("an application's own function with one of the names", () => {
   ])("is imported with a note if SQLean's fails on its rows: %s in %s", async (own, definitions) => {
     const { h, a, notes } = await imported(definitions, own);
     expect(notes[0]).toContain('only shares its name');
+    const restore = { ...CHECK, filePath: fileOf(definitions, own), convertTo: null, isThorough: true };
+    expect(await checkDatabase(restore)).toMatchObject({ kind: 'fits' });
     expect(h.rows(a, 'SELECT a FROM t')).toEqual([['x'], ['y']]);
   });
 
