@@ -14,7 +14,7 @@ import type { VolumeLocator } from '../volumes/routing/locator.ts';
 import type { ReadReplicas } from '../volumes/routing/read-replicas.ts';
 import type { RedundancyReport } from '../../src/quorum/redundancy.ts';
 import { presentNodes } from '../../src/register/node-states.ts';
-import { readStatuses, type SurveyContext, surveyCluster } from '../operations/cluster-survey.ts';
+import { readTotals, type SurveyContext, surveyCluster } from '../operations/cluster-survey.ts';
 import type { Healer } from '../operations/healer.ts';
 import { concernsOfLogs } from './concerns.ts';
 import { ownLiveStatus, type LiveStatus, liveStatusOfPrimary, withHungDisks } from './live-status.ts';
@@ -83,7 +83,7 @@ export class Monitor {
   async redundancy(): Promise<RedundancyReport> {
     const { cluster } = this.#options.directory;
     return this.#redundancy.report(
-      await readStatuses(this.#options, { ...cluster, nodes: presentNodes(cluster) }),
+      await readTotals(this.#options, { ...cluster, nodes: presentNodes(cluster) }),
     );
   }
 

@@ -1,22 +1,21 @@
 /** Collects the facts for the planner of moves (move-plan.ts), from the storage nodes' statuses and the cached listing. */
-import { isTidemarkError } from '../../src/base/errors.ts';
 import type { Clock, Random, Timers } from '../../src/env/env.ts';
 import { LEVELS } from '../../src/level/levels.ts';
 import type { NodeId, VolumeId } from '../../src/log/lsn.ts';
 import { totalsOf } from '../../src/messages/segment-totals.ts';
-import type { SegmentStatus, StatusReply } from '../../src/messages/status.ts';
+import type { SegmentStatus } from '../../src/messages/status.ts';
 import { WRITE_QUORUM } from '../../src/quorum/quorum.ts';
 import { decodeManifest } from '../../src/register/manifest-codec.ts';
 import { everyNode, isLost } from '../../src/register/node-states.ts';
 import type { ClusterValue } from '../../src/register/values.ts';
 import type { NamedVolume, VolumeDirectory } from '../cluster/io/directory.ts';
 import type { StorageNodeClients } from '../cluster/io/registers.ts';
+import { readStatuses, type Statuses } from '../cluster/io/status/read-statuses.ts';
 import { visitSegments } from '../cluster/io/status/visit-segments.ts';
 import { DroppedMembers, droppedParents } from './dropped-members.ts';
 import type { ClusterFacts, NodeFacts, VolumeCopies } from './move-facts.ts';
 import { type MembersVisit, readAtPrimary } from './segment-mover.ts';
 
-const STATUS_TIMEOUT_MS = 1_500;
 const PAGE_TIMEOUT_MS = 5_000;
 
 export interface SurveyContext {
@@ -39,31 +38,16 @@ export interface ClusterSurvey extends ClusterFacts {
   readonly visit: (label: string) => MembersVisit;
 }
 
-/** Returns the status, with totals, of each of the cluster's nodes that responds. It asks them to call the `probed` ones. */
-export async function readStatuses(
+/** Returns the status, with totals, of each of the nodes that responds. It asks them to call the `probed` ones. */
+export function readTotals(
   { clients }: Pick<SurveyContext, 'clients'>,
   { clusterId, nodes }: Pick<ClusterValue, 'clusterId' | 'nodes'>,
   probed: readonly NodeId[] = [],
-): Promise<ReadonlyMap<NodeId, StatusReply>> {
-  const statuses = new Map<NodeId, StatusReply>();
-  const request = { clusterId, onlyTotals: true, probed };
-  await Promise.all(
-    nodes.map(async ({ nodeId }) => {
-      try {
-        const status = await clients.get(nodeId)?.call('status', request, { timeoutMs: STATUS_TIMEOUT_MS });
-        if (status?.refusal === null) statuses.set(nodeId, status);
-      } catch (error) {
-        if (!isTidemarkError(error)) throw error;
-      }
-    }),
-  );
-  return statuses;
+): Promise<Statuses> {
+  return readStatuses(clients, nodes, { clusterId, onlyTotals: true, probed });
 }
 
-export function nodeFactsOf(
-  cluster: ClusterValue,
-  statuses: ReadonlyMap<NodeId, StatusReply>,
-): readonly NodeFacts[] {
+export function nodeFactsOf(cluster: ClusterValue, statuses: Statuses): readonly NodeFacts[] {
   return everyNode(cluster).map((node) => {
     const { nodeId, az } = node;
     const status = statuses.get(nodeId);
@@ -88,7 +72,7 @@ export async function surveyCluster(context: SurveyContext): Promise<ClusterSurv
   const { directory } = context;
   const cluster = await directory.view.refresh();
   const asked = cluster.nodes.filter(({ nodeId }) => !isLost(cluster, nodeId));
-  const statuses = await readStatuses(context, { ...cluster, nodes: asked });
+  const statuses = await readTotals(context, { ...cluster, nodes: asked });
   const named = (await directory.list()).map((record) => [record.name, record] as const);
   const isReadable = ({ registerMembers }: NamedVolume): boolean =>
     registerMembers.filter((node) => statuses.has(node)).length >= WRITE_QUORUM;

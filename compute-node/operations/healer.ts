@@ -19,12 +19,12 @@ import { markSilence, markVacated } from '../cluster/io/cluster-nodes.ts';
 import {
   nodeFactsOf,
   proveSurvey,
-  readStatuses,
+  readTotals,
   type ClusterSurvey,
   type SurveyContext,
   surveyCluster,
 } from './cluster-survey.ts';
-import { awaitSeat, moveSeat } from './metadata-mover.ts';
+import { moveSeat } from './metadata-mover.ts';
 import { overfullNodes } from './move-balance.ts';
 import { countMoves, isInUse, isKeptBy, type NodeFacts, type MovePlan } from './move-facts.ts';
 import { planMoves } from './move-plan.ts';
@@ -104,7 +104,7 @@ export class Healer {
 
   async #check(): Promise<void> {
     const { directory, clock, logger } = this.#options;
-    const statuses = await readStatuses(this.#options, directory.cluster, this.watch.probed);
+    const statuses = await readTotals(this.#options, directory.cluster, this.watch.probed);
     if (this.#isStopped) return;
     const verdict = this.watch.observe(directory.cluster, statuses, this.#nowMs);
     const cluster = await markSilence(directory.view, verdict, clock.now().wallMicros);
@@ -192,13 +192,15 @@ export class Healer {
     };
     logger.log('info', 'moving copies to other storage nodes', { moves: countMoves(plan) });
     const { metadata } = plan;
-    try {
-      if (metadata !== null && (await moveSeat(this.#options, metadata)))
-        await awaitSeat(this.#options, metadata.to, isAbandoned);
-    } catch (error) {
-      if (!isTidemarkError(error)) throw error;
-      onFailure("the cluster's metadata", error);
-    }
+    const moveMetadata = async (): Promise<void> => {
+      try {
+        if (metadata !== null) await moveSeat(this.#options, metadata, isAbandoned);
+      } catch (error) {
+        if (!isTidemarkError(error)) throw error;
+        onFailure("the cluster's metadata", error);
+      }
+    };
+    await moveMetadata();
     const options = {
       visit: survey.visit,
       clock,

@@ -1,77 +1,113 @@
 /**
- * Gives one seat of the cluster's metadata to another storage node (docs/adr/0018-metadata-moves-seat-by-seat.md). The move
- * is one change of the cluster register. The new holder then copies the metadata by itself, so nothing is left to finish if
- * this process dies.
+ * Gives one seat of the cluster's metadata to another storage node (docs/adr/0018-metadata-moves-seat-by-seat.md). The taker
+ * first copies the metadata as a learner, which is recorded nowhere. The move is then one change of the cluster register, and
+ * the taker fetches the rest by itself. So nothing is left to finish or to revert if this process dies or gives up.
  *
- * Invariant: a move is decided only on the place whose other seats were just seen to vote.
+ * Invariant: a move is decided only on the place whose other seats were just seen to vote, and to have been copied.
  */
-import { TidemarkError } from '../../src/base/errors.ts';
+import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
+import { LEVELS } from '../../src/level/levels.ts';
 import type { NodeId } from '../../src/log/lsn.ts';
-import type { StatusReply } from '../../src/messages/status.ts';
+import { NO_VOLUME, type StatusReply } from '../../src/messages/status.ts';
 import { mayVoteOnMetadata } from '../../src/messages/voting.ts';
 import { WRITE_QUORUM } from '../../src/quorum/quorum.ts';
 import { withSeatMoved } from '../../src/register/metadata.ts';
-import { isLost } from '../../src/register/node-states.ts';
-import type { MetadataPlace } from '../../src/register/values.ts';
+import { isLost, isOutOfService } from '../../src/register/node-states.ts';
+import type { MetadataPlace, Seat } from '../../src/register/values.ts';
 import { isMetadataNode, metadataPlaceOf } from '../cluster/io/cluster-nodes.ts';
 import { retryUntilDeadline } from '../cluster/io/retry.ts';
-import { readStatuses, type SurveyContext } from './cluster-survey.ts';
+import { readStatuses } from '../cluster/io/status/read-statuses.ts';
+import type { SurveyContext } from './cluster-survey.ts';
 import type { Move } from './move-facts.ts';
 
 const POLICY = { timeoutMs: 60_000, pauseMs: 200 };
+/** With this many of the five other seats, the metadata stays usable even if the taker dies at once. */
+const NEEDED_SEATS = WRITE_QUORUM;
 
 type MoverContext = Pick<SurveyContext, 'directory' | 'clients' | 'clock' | 'timers'>;
+type SeatMove = Pick<Move, 'from' | 'to'>;
 
-/** Returns false if the move no longer applies. Rejects with NO_QUORUM if too few of the other seats vote. */
+/**
+ * Returns true once the taker votes. Returns false if the move no longer applies, is abandoned, or needs nodes that have gone
+ * down, so the caller should plan again. Rejects with NO_QUORUM or UNAVAILABLE if it has waited for a minute.
+ */
 export async function moveSeat(
   context: MoverContext,
-  { from, to }: Pick<Move, 'from' | 'to'>,
+  move: SeatMove,
+  isAbandoned: () => boolean,
 ): Promise<boolean> {
-  const { view } = context.directory;
-  const cluster = await view.refresh();
+  const isMoved = await retryUntilDeadline(context, { ...POLICY, shouldRetry: isTidemarkError }, async () => {
+    const place = isAbandoned() ? null : await placeIfLearned(context, move);
+    return place !== null && giveSeat(context, place, move);
+  });
+  if (isMoved) await awaitSeat(context, move.to, isAbandoned);
+  return isMoved;
+}
+
+/** Lets the taker copy. Returns the place once the seat may move, and null if it cannot. Rejects while it has to wait. */
+async function placeIfLearned(
+  { directory, clients }: MoverContext,
+  { from, to }: SeatMove,
+): Promise<MetadataPlace | null> {
+  const cluster = await directory.view.refresh();
+  if (!isMetadataNode(cluster, from) || isMetadataNode(cluster, to) || isOutOfService(cluster, to))
+    return null;
   const place = metadataPlaceOf(cluster);
-  const members = place.seats.map(({ nodeId }) => nodeId);
-  if (!members.includes(from) || members.includes(to)) return false;
   const staying = place.seats.filter(({ nodeId }) => nodeId !== from && !isLost(cluster, nodeId));
-  const statuses = await readStatuses(context, { ...cluster, nodes: staying });
-  const voting = [...statuses.values()].filter((status) => isVoting(status, place)).length;
-  if (voting < WRITE_QUORUM) {
+  const request = { clusterId: cluster.clusterId, onlyVolume: NO_VOLUME };
+  const [statuses, learners] = await Promise.all([
+    readStatuses(clients, staying, request),
+    readStatuses(clients, [to], { ...request, learnFrom: staying.map(({ nodeId }) => nodeId) }),
+  ]);
+  const learner = learners.get(to);
+  const up = [...statuses.values()].filter(({ diskHungMs }) => !diskHungMs);
+  if (learner === undefined || learner.diskHungMs || up.length < NEEDED_SEATS) return null;
+  const voting = staying.filter((seat) => isVoting(seat, statuses.get(seat.nodeId))).length;
+  if (voting < NEEDED_SEATS) {
     throw new TidemarkError(
       'NO_QUORUM',
       `the metadata stays on ${from}, because only ${voting} of its other five nodes vote`,
-      {
-        nextStep: 'Start the storage nodes that do not respond, then retry.',
-      },
+      { nextStep: 'Wait until `tidemark status` shows that they have recovered, then retry.' },
     );
   }
-  const after = await view.change((current) => {
+  const canLearn = learner.highestLevel >= LEVELS.seatLearners;
+  if (canLearn && (learner.learnedSeats ?? 0) < NEEDED_SEATS) throw notCopied(to);
+  return place;
+}
+
+/** Commits the next place, unless `place` is outdated or the taker is out of service. Returns whether the taker has a seat. */
+export async function giveSeat(
+  { directory }: Pick<MoverContext, 'directory'>,
+  place: MetadataPlace,
+  { from, to }: SeatMove,
+): Promise<boolean> {
+  const after = await directory.view.change((current) => {
     const taker = current.nodes.find(({ nodeId }) => nodeId === to);
-    if (
-      taker === undefined ||
-      isLost(current, to) ||
-      (current.metadata?.generation ?? 0) !== place.generation
-    )
-      return null;
-    const vacated = (current.vacated ?? []).filter((node) => node !== to);
-    return { ...current, vacated, metadata: withSeatMoved(metadataPlaceOf(current), from, taker) };
+    const isOutdated = (current.metadata?.generation ?? 0) !== place.generation;
+    if (taker === undefined || isOutOfService(current, to) || isOutdated) return null;
+    return { ...current, metadata: withSeatMoved(metadataPlaceOf(current), from, taker) };
   });
-  return !isMetadataNode(after, from);
+  return isMetadataNode(after, to);
 }
 
 /** Resolves once the node votes in its seat, or has none any more. Rejects with UNAVAILABLE after a minute. */
 export function awaitSeat(context: MoverContext, node: NodeId, isAbandoned: () => boolean): Promise<void> {
   return retryUntilDeadline(context, { ...POLICY, shouldRetry: () => !isAbandoned() }, async () => {
-    const { cluster } = context.directory;
-    const place = metadataPlaceOf(cluster);
-    const nodes = place.seats.filter(({ nodeId }) => nodeId === node);
-    const status = (await readStatuses(context, { ...cluster, nodes })).get(node);
-    if (nodes.length === 0 || (status !== undefined && isVoting(status, place))) return;
-    throw new TidemarkError('UNAVAILABLE', `${node} has not copied the cluster's metadata yet`, {
-      nextStep: `Check that ${node} runs and reaches the other storage nodes, then retry.`,
-    });
+    const { clusterId, seats } = metadataPlaceOf(context.directory.cluster);
+    const seat = seats.find(({ nodeId }) => nodeId === node);
+    if (seat === undefined) return;
+    const statuses = await readStatuses(context.clients, [node], { clusterId, onlyVolume: NO_VOLUME });
+    if (!isVoting(seat, statuses.get(node))) throw notCopied(node);
   });
 }
 
-function isVoting(status: StatusReply, { generation }: MetadataPlace): boolean {
-  return (status.metadataGeneration ?? 0) >= generation && mayVoteOnMetadata(status);
+/** A node may not have heard of the later moves of other seats yet. The next request tells it. */
+function isVoting({ since }: Seat, status: StatusReply | undefined): boolean {
+  return status !== undefined && (status.metadataGeneration ?? 0) >= since && mayVoteOnMetadata(status);
+}
+
+function notCopied(node: NodeId): TidemarkError {
+  return new TidemarkError('UNAVAILABLE', `${node} has not copied the cluster's metadata yet`, {
+    nextStep: `Check that ${node} runs and reaches the other storage nodes, then retry.`,
+  });
 }

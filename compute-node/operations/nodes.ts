@@ -21,7 +21,7 @@ import { pause } from '../cluster/io/pause.ts';
 import { zoneOf } from '../cluster/placement.ts';
 import {
   proveSurvey,
-  readStatuses,
+  readTotals,
   type ClusterSurvey,
   type SurveyContext,
   surveyCluster,
@@ -93,7 +93,7 @@ export class NodeOperations {
 
   async list(): Promise<readonly NodeSummary[]> {
     const cluster = await this.#options.directory.view.refresh();
-    const statuses = await readStatuses(this.#options, cluster);
+    const statuses = await readTotals(this.#options, cluster);
     return cluster.nodes.map((node) => {
       const status = statuses.get(node.nodeId) ?? null;
       return {
@@ -140,7 +140,8 @@ export class NodeOperations {
     const { view } = this.#options.directory;
     const cluster = await view.refresh();
     checkMayReplace(cluster.nodes, nodeId, taker);
-    if (isVacated(cluster, taker)) await markVacated(view, taker, false);
+    await markDraining(view, taker, false);
+    if (isVacated(view.value, taker)) await markVacated(view, taker, false);
     yield* this.#empty(nodeId, taker, isAbandoned);
   }
 
@@ -197,10 +198,8 @@ export class NodeOperations {
         if (survey.metadata !== null && !isInUse(survey, node)) await this.#vacate(survey, node, isAbandoned);
         break;
       }
-      if (metadata !== null && (await moveSeat(this.#options, metadata))) {
-        await awaitSeat(this.#options, metadata.to, isAbandoned);
+      if (metadata !== null && (await moveSeat(this.#options, metadata, isAbandoned)))
         yield { kind: 'metadata', to: metadata.to };
-      }
       for await (const progress of moveVolumes(
         { ...this.#options, visit: survey.visit, isAbandoned },
         waves,
@@ -237,7 +236,7 @@ export class NodeOperations {
     const nodes = directory.cluster.nodes.filter((node) => node.nodeId === nodeId);
     const untilMs = clock.now().monotonicMs + CLEAR_TIMEOUT_MS;
     for (;;) {
-      const status = (await readStatuses(this.#options, { ...directory.cluster, nodes })).get(nodeId);
+      const status = (await readTotals(this.#options, { ...directory.cluster, nodes })).get(nodeId);
       const segments = status === undefined ? 0 : totalsOf(status).segments;
       if (segments === 0 || isAbandoned() || clock.now().monotonicMs >= untilMs) return segments;
       yield { kind: 'clearing', segments };

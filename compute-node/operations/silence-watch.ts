@@ -10,7 +10,7 @@ import type { NodeId } from '../../src/log/lsn.ts';
 import type { StatusReply } from '../../src/messages/status.ts';
 import { isLost, isVacated, type NodeLists } from '../../src/register/node-states.ts';
 
-export type Statuses = ReadonlyMap<NodeId, Pick<StatusReply, 'silences'>>;
+type Statuses = ReadonlyMap<NodeId, Pick<StatusReply, 'silences'>>;
 
 export interface SilenceVerdict {
   readonly lost: readonly NodeId[];

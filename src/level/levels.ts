@@ -76,6 +76,8 @@ export const LEVELS = {
   selfRepair: 10,
   /** Processes tell their cluster from its copies. */
   copies: 11,
+  /** A storage node copies the metadata before it gets a seat (storage-node/core/registers/seat-copy.ts). */
+  seatLearners: 11,
 } as const satisfies Readonly<Record<string, number>>;
 
 export const FIRST_LEVEL: number = LEVELS.first;

@@ -25,6 +25,7 @@ import {
   whyNoVote,
 } from './registers/acceptor.ts';
 import { onRegisterList, onRegisterScan } from './registers/listing.ts';
+import type { SeatCopy } from './registers/seat-copy.ts';
 import { onPeek } from './peek.ts';
 import type { PeerProbes } from './peer-probes.ts';
 import type { PeerReports } from './peer-reports.ts';
@@ -46,6 +47,7 @@ export interface RequestHandlers {
   readonly scrub: Scrub;
   readonly reports: PeerReports;
   readonly probes: PeerProbes;
+  readonly seatCopy: SeatCopy;
   readonly itemLimit: ItemLimit;
   /** The segments that have changed since the standing leases were last checked. */
   readonly unchecked: Set<Segment>;
@@ -54,7 +56,18 @@ export interface RequestHandlers {
 
 export function serve(
   ctx: NodeContext,
-  { registers, exchange, forgetting, scrub, itemLimit, counter, unchecked, reports, probes }: RequestHandlers,
+  {
+    registers,
+    exchange,
+    forgetting,
+    scrub,
+    itemLimit,
+    counter,
+    unchecked,
+    reports,
+    probes,
+    seatCopy,
+  }: RequestHandlers,
   to: ReplyTo,
   request: NodeRequest,
 ): void {
@@ -155,6 +168,7 @@ export function serve(
             registers,
             reports,
             probes,
+            seatCopy,
           },
           request.body,
         ),

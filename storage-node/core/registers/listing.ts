@@ -33,7 +33,10 @@ export function onRegisterList(
     return;
   }
   if (body.withStates === true) {
-    ctx.persist([], [{ to, reply: { method: 'registerList', body: listStates(registers, body) } }]);
+    ctx.persist(
+      [],
+      [{ to, reply: { method: 'registerList', body: listStates(registers, ctx.incarnation, body) } }],
+    );
     return;
   }
   // A caller of release 0.5.0 sets no limit, and would mistake a page for the whole list.
@@ -48,22 +51,37 @@ export function onRegisterList(
   ctx.persist([], [{ to, reply: { method: 'registerList', body: { keys, hasMore, refusal: null } } }]);
 }
 
-function listStates(registers: Registers, { prefix, after = '' }: RegisterListRequest): RegisterListReply {
+function listStates(
+  registers: Registers,
+  incarnation: string,
+  { prefix, after = '', since }: RegisterListRequest,
+): RegisterListReply {
   const states: RegisterState[] = [];
   let bytes = 0;
-  let hasMore = false;
-  for (const key of registers.keysAfter(prefix, after)) {
+  const addIfRoom = (key: string): boolean => {
     const state = registers.get(key);
     const { promised } = state;
     const { acceptedBallot, acceptedVersion, value } =
       registers.lostOf(key) === null ? state : EMPTY_ACCEPTOR;
     const ballotBytes = promised.writerId.length + (acceptedBallot?.writerId.length ?? 0);
     bytes += 2 * ENTRY_OVERHEAD_BYTES + key.length + ballotBytes + value.length;
-    hasMore = states.length > 0 && bytes > STATES_PAGE_BYTES;
-    if (hasMore) break;
+    if (states.length > 0 && bytes > STATES_PAGE_BYTES) return false;
     states.push({ key, promised, acceptedBallot, acceptedVersion, value });
+    return true;
+  };
+  const page = { keys: [], states, hasStates: true, refusal: null };
+
+  if (since == null) {
+    for (const key of registers.keysAfter(prefix, after))
+      if (!addIfRoom(key)) return { ...page, hasMore: true };
+    return { ...page, hasMore: false };
   }
-  return { keys: [], states, hasStates: true, hasMore, refusal: null };
+  // Loading a register counts as a change, so the changes after 0 cover all of them.
+  const { changes } = registers;
+  for (const { key, number } of changes.after(since.incarnation === incarnation ? since.change : 0))
+    if (key.startsWith(prefix) && registers.states().has(key) && !addIfRoom(key))
+      return { ...page, hasMore: true, stamp: { incarnation, change: number - 1 } };
+  return { ...page, hasMore: false, stamp: { incarnation, change: changes.newest } };
 }
 
 export function onRegisterScan(

@@ -1,6 +1,7 @@
 /**
  * Adopts the promises and accepted values of one peer's registers, for a repair (repair.ts) or a new seat (seat-copy.ts).
- * The copy keeps its position, so after a failed call it goes on where it stopped.
+ * The copy keeps its position, so after a failed call it goes on where it stopped. A peer of release 0.9.0 or later lists
+ * its registers in the order of their changes, so a copy that is renewed fetches only what has changed.
  *
  * A peer sends its states in pages. One of release 0.5.0 or earlier shows a promise only to a peek at that key, and
  * cannot page its list, so it is asked for the keys of one short prefix at a time.
@@ -8,7 +9,7 @@
 import { TidemarkError, isTidemarkError } from '../../../src/base/errors.ts';
 import { NO_EPOCH } from '../../../src/log/epoch.ts';
 import type { NodeId } from '../../../src/log/lsn.ts';
-import type { RegisterListReply } from '../../../src/messages/registers.ts';
+import type { RegisterListReply, ScanStamp } from '../../../src/messages/registers.ts';
 import { type AcceptorState, EMPTY_ACCEPTOR } from '../../../src/register/acceptor.ts';
 import { type Coroutine, callPeer, journaled } from '../api/coroutine.ts';
 import type { DurableOp } from '../api/effects.ts';
@@ -24,22 +25,36 @@ const OLD_PREFIXES: readonly string[] = [
     FIRST_CHARACTERS.map((first) => `${kind}/${first}`),
   ),
 ];
+const FROM_START: ScanStamp = { incarnation: '', change: 0 };
 
 export class PeerCopy {
   isComplete = false;
   readonly #peer: NodeId;
   readonly #registers: Registers;
   readonly #isWanted: (key: string) => boolean;
-  /** The last key of the adopted pages. */
+  /** The last change of the adopted pages, and their last key if the peer is too old to tell that. */
+  #since = FROM_START;
   #after = '';
+  /** True if states before `#since` were left out, because the peer had no seat. */
+  #hasSkipped = false;
   /** What remains to be listed and peeked at on an older peer. */
-  readonly #prefixes = [...OLD_PREFIXES];
+  #prefixes = [...OLD_PREFIXES];
   #keys: string[] = [];
 
   constructor(peer: NodeId, registers: Registers, isWanted: (key: string) => boolean = () => true) {
     this.#peer = peer;
     this.#isWanted = isWanted;
     this.#registers = registers;
+  }
+
+  /** Makes the copy complete again only with what the peer has from now on. No call may be in flight. */
+  renew(): void {
+    this.isComplete = false;
+    if (this.#hasSkipped) this.#since = FROM_START;
+    this.#hasSkipped = false;
+    this.#after = '';
+    this.#prefixes = [...OLD_PREFIXES];
+    this.#keys = [];
   }
 
   /** Copies until the copy is complete or a call fails. */
@@ -56,17 +71,18 @@ export class PeerCopy {
 
   *#copyPages(ctx: NodeContext): Coroutine<void> {
     for (;;) {
-      const { states = [], hasStates, hasMore } = yield* this.#list(ctx, '', this.#after);
+      const { states = [], hasStates, hasMore, stamp } = yield* this.#list(ctx, '', this.#after, this.#since);
       // The peer may have been downgraded between two pages.
       if (hasStates !== true) throw notServed(this.#peer);
       const { round } = this.#registers;
       const { members } = ctx.metadata;
-      const current = states.filter(
-        ({ key }) => this.#isWanted(key) && !round.mayBeOutdatedAt(this.#peer, key, members),
-      );
+      const wanted = states.filter(({ key }) => this.#isWanted(key));
+      const current = wanted.filter(({ key }) => !round.mayBeOutdatedAt(this.#peer, key, members));
+      this.#hasSkipped ||= current.length < wanted.length;
       const ops = current.flatMap((state) => adopt(this.#registers, state.key, state));
       ctx.persist(ops, []);
-      this.#after = states.at(-1)?.key ?? this.#after;
+      if (stamp != null) this.#since = stamp;
+      else this.#after = states.at(-1)?.key ?? this.#after;
       if (hasMore !== true) return;
       yield* journaled();
     }
@@ -88,8 +104,20 @@ export class PeerCopy {
     }
   }
 
-  *#list(ctx: NodeContext, prefix: string, after: string): Coroutine<RegisterListReply> {
-    const body = { clusterId: ctx.clusterId, prefix, after, withStates: true, metadata: ctx.metadata.stamp };
+  *#list(
+    ctx: NodeContext,
+    prefix: string,
+    after: string,
+    since: ScanStamp | null = null,
+  ): Coroutine<RegisterListReply> {
+    const body = {
+      clusterId: ctx.clusterId,
+      prefix,
+      after,
+      since,
+      withStates: true,
+      metadata: ctx.metadata.stamp,
+    };
     const reply = yield* callPeer(this.#peer, { method: 'registerList', body });
     if (reply.method !== 'registerList') throw notServed(this.#peer);
     ctx.learnMetadata(reply.body.refusal?.metadata);

@@ -1,6 +1,7 @@
 /** Fixed cases of the metadata's moves (docs/adr/0018-metadata-moves-seat-by-seat.md), which a seed would seldom hit. */
 import assert from 'node:assert/strict';
 import { markDraining, markVacated } from '../../../compute-node/cluster/io/cluster-nodes.ts';
+import { moveSeat } from '../../../compute-node/operations/metadata-mover.ts';
 import { NO_EPOCH } from '../../../src/log/epoch.ts';
 import type { HeartbeatReply } from '../../../src/messages/heartbeats.ts';
 import { encodeRound } from '../../../src/register/forgetting.ts';
@@ -197,13 +198,12 @@ export const SEAT_CASES: Readonly<Record<string, () => Promise<void>>> = {
     },
   ),
 
-  'a seat stays while only three of the others vote': onSite(
-    async ({ stage, node, nodes, add, beginMove }) => {
-      const taker = await add('az1');
-      for (const down of nodes('az2-a', 'az3-a')) down.kill();
-      await assert.rejects(beginMove(node('az1-a'), taker), { code: 'NO_QUORUM' });
-      const peeked = await stage.call(node('az1-a'), 'registerPrepare', { key: 'cluster', ballot: NO_EPOCH });
-      assert.equal(peeked.refusal, null);
-    },
-  ),
+  'a seat stays while only three of the others vote': onSite(async ({ stage, node, nodes, add }) => {
+    const taker = await add('az1');
+    for (const down of nodes('az2-a', 'az3-a')) down.kill();
+    const move = { from: node('az1-a').nodeId, to: taker.nodeId };
+    assert.equal(await moveSeat(stage.parts.surveying, move, () => false), false);
+    const peeked = await stage.call(node('az1-a'), 'registerPrepare', { key: 'cluster', ballot: NO_EPOCH });
+    assert.equal(peeked.refusal, null);
+  }),
 };

@@ -1,7 +1,9 @@
 /** The stage of the fixed cases (forget/stage.ts), with spare nodes and the checks of every placement. */
 import assert from 'node:assert/strict';
-import { awaitSeat, moveSeat } from '../../../compute-node/operations/metadata-mover.ts';
+import { metadataPlaceOf } from '../../../compute-node/cluster/io/cluster-nodes.ts';
+import { giveSeat, moveSeat } from '../../../compute-node/operations/metadata-mover.ts';
 import { NO_EPOCH } from '../../../src/log/epoch.ts';
+import type { PgIndex } from '../../../src/log/lsn.ts';
 import type { RegisterPrepareReply } from '../../../src/messages/registers.ts';
 import type { Scenario } from '../cluster/cluster.ts';
 import type { SimStorageNode } from '../cluster/storage-node.ts';
@@ -56,15 +58,32 @@ export class Scene {
     await site.untilHealed();
   };
 
+  /** Gives the seat away at once, whether or not the taker has copied anything. */
   readonly beginMove = async (from: SimStorageNode, to: SimStorageNode): Promise<void> => {
     this.site.placements.excused.add(from.nodeId);
-    assert(await moveSeat(this.stage.parts.surveying, { from: from.nodeId, to: to.nodeId }));
+    const place = metadataPlaceOf(await this.stage.directory.view.refresh());
+    assert(await giveSeat(this.stage.parts.surveying, place, { from: from.nodeId, to: to.nodeId }));
   };
 
   /** Moves a seat, and waits until its new holder votes. */
   readonly move = async (from: SimStorageNode, to: SimStorageNode): Promise<void> => {
-    await this.beginMove(from, to);
-    await awaitSeat(this.stage.parts.surveying, to.nodeId, () => false);
+    this.site.placements.excused.add(from.nodeId);
+    assert(await moveSeat(this.stage.parts.surveying, { from: from.nodeId, to: to.nodeId }, () => false));
+  };
+
+  /** Begins to move the segment of the volume's first PG. */
+  readonly propose = async (name: string, from: SimStorageNode, to: SimStorageNode): Promise<void> => {
+    this.site.placements.excused.add(from.nodeId);
+    const access = await this.stage.parts.members(name);
+    const members = (await access.read()).pgs[0]?.members ?? [];
+    await access.propose(0 as PgIndex, members.with(members.indexOf(from.nodeId), to.nodeId));
+    await this.site.until(() => (this.site.placements.isChanging ? null : 'no change begins'), 1);
+  };
+
+  /** Runs one drain, and does not repeat it if it fails. */
+  readonly drain = async ({ nodeId }: SimStorageNode): Promise<void> => {
+    this.site.placements.excused.add(nodeId);
+    for await (const _ of this.stage.parts.operations.drain(nodeId, () => false));
   };
 
   /** Commits a value to one register of the metadata, which the `missing` nodes do not get. */

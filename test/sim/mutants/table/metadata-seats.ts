@@ -2,6 +2,8 @@
 import { inCase, type Mutant } from '../mutant.ts';
 
 const CASES = 'test/sim/repair/seat-cases.ts';
+const LEARNERS = 'test/sim/repair/learner-cases.ts';
+const MOVER = 'compute-node/operations/metadata-mover.ts';
 const SEAT = 'storage-node/core/api/metadata-seat.ts';
 const COPY = 'storage-node/core/registers/seat-copy.ts';
 const REQUESTS = 'storage-node/core/requests.ts';
@@ -56,7 +58,7 @@ export const METADATA_SEAT_MUTANTS: readonly Mutant[] = [
     name: 'seat-copied-from-replaced-source',
     rule: "A seat's new holder counts a source only while that is its sponsor.",
     ...inCase(CASES, 'has been replaced since'),
-    edits: [{ file: COPY, find: ' && source.sponsor === ctx.peerNodes.get(peer).sponsor', replace: '' }],
+    edits: [{ file: COPY, find: ' && terms.sponsor === ctx.peerNodes.get(peer).sponsor', replace: '' }],
   },
   {
     name: 'old-copy-counts-for-new-seat',
@@ -136,10 +138,63 @@ export const METADATA_SEAT_MUTANTS: readonly Mutant[] = [
     ...inCase(CASES, 'a seat stays'),
     edits: [
       {
-        file: 'compute-node/operations/metadata-mover.ts',
-        find: 'voting < WRITE_QUORUM',
-        replace: 'voting < 3',
+        file: MOVER,
+        find: 'const NEEDED_SEATS = WRITE_QUORUM;',
+        replace: 'const NEEDED_SEATS = 3;',
       },
+    ],
+  },
+  {
+    name: 'seat-moves-before-copy',
+    rule: 'A seat is given away only once its taker has copied the metadata as a learner.',
+    ...inCase(LEARNERS, 'stays with its holder'),
+    edits: [{ file: MOVER, find: 'if (canLearn && ', replace: 'if (false && ' }],
+  },
+  {
+    name: 'learners-copy-counts',
+    rule: "A seat's new holder asks its sources again under the new place, whatever it has copied as a learner.",
+    ...inCase(LEARNERS, 'before it got the seat'),
+    edits: [
+      { file: COPY, find: 'if (!areInForce(ctx, peer, source.terms)) source.copy.renew();', replace: '' },
+    ],
+  },
+  {
+    name: 'position-outlasts-restart',
+    rule: "A position in a node's changes is valid only until that node restarts.",
+    ...inCase(LEARNERS, 'have restarted'),
+    edits: [
+      {
+        file: 'storage-node/core/registers/listing.ts',
+        find: 'since.incarnation === incarnation ? since.change : 0',
+        replace: 'since.change',
+      },
+    ],
+  },
+  {
+    name: 'position-outlasts-forgetting',
+    rule: 'A learner copies everything again once it has entered another forgetting round.',
+    ...inCase(LEARNERS, 'forgetting rounds'),
+    edits: [{ file: COPY, find: 'known?.round === round', replace: 'known !== undefined' }],
+  },
+  {
+    name: 'position-outlasts-skipping',
+    rule: 'A learner copies everything again from a source whose registers it has left out.',
+    ...inCase(LEARNERS, 'had no seat'),
+    edits: [
+      {
+        file: 'storage-node/core/registers/peer-copy.ts',
+        find: 'if (this.#hasSkipped)',
+        replace: 'if (false)',
+      },
+    ],
+  },
+  {
+    name: 'drained-learner-gets-seat',
+    rule: 'A node that is out of service gets no seat. Two lines check that.',
+    ...inCase(LEARNERS, 'is drained'),
+    edits: [
+      { file: MOVER, find: ' || isOutOfService(cluster, to)', replace: '' },
+      { file: MOVER, find: ' || isOutOfService(current, to)', replace: '' },
     ],
   },
 ];

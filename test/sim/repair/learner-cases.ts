@@ -1,0 +1,176 @@
+/** Fixed cases of newcomers that count in no quorum, for a segment or for a seat, and of moves that are given up. */
+import assert from 'node:assert/strict';
+import { moveSeat } from '../../../compute-node/operations/metadata-mover.ts';
+import type { NodeId } from '../../../src/log/lsn.ts';
+import { NO_VOLUME } from '../../../src/messages/status.ts';
+import { encodeRound } from '../../../src/register/forgetting.ts';
+import type { SimStorageNode } from '../cluster/storage-node.ts';
+import { onSite, type Scene } from './stage.ts';
+
+const NAME = 'name/late';
+const ZONE = ['az2-a', 'az2-b'];
+const OTHER_SEATS = ['az1-b', ...ZONE, 'az3-a', 'az3-b'] as NodeId[];
+
+export const LEARNER_CASES: Readonly<Record<string, () => Promise<void>>> = {
+  'any two nodes may be down while a newcomer copies a segment': onSite(async (scene) => {
+    const { stage, site, node, nodes, add } = scene;
+    const newcomer = await add('az1');
+    const reunite = site.separate([newcomer], stage.nodes);
+    await scene.propose('kept', node('az1-a'), newcomer);
+    for (const absent of [nodes(...ZONE), [newcomer, node('az3-a')], nodes('az1-a', 'az3-b')]) {
+      for (const one of absent) one.kill();
+      await useCluster(scene);
+      await stage.restart(absent.filter((one) => one !== newcomer));
+      newcomer.start();
+    }
+    assert(site.placements.isChanging);
+    for (const one of nodes(...ZONE)) one.kill();
+    reunite();
+    await stage.eventually(() => assert(!site.placements.isChanging, 'the change goes on'));
+    await useCluster(scene);
+  }),
+
+  'a seat stays with its holder while the learner copies': onSite(async (scene) => {
+    const { stage, site, node, nodes, add } = scene;
+    const learner = await add('az1');
+    site.separate([learner], stage.nodes);
+    const moving = moveSeat(
+      stage.parts.surveying,
+      { from: node('az1-a').nodeId, to: learner.nodeId },
+      () => false,
+    );
+    await stage.pause(5_000);
+    for (const one of nodes(...ZONE)) one.kill();
+    await useCluster(scene);
+    assert.equal(await moving, false);
+  }),
+
+  'a zone may fail at the moment at which a seat moves': onSite(async (scene) => {
+    const { stage, site, node, nodes, add, beginMove } = scene;
+    const taker = await add('az1');
+    await learn(scene, taker);
+    await beginMove(node('az1-a'), taker);
+    for (const one of nodes(...ZONE)) site.destroy(one, true);
+    await site.until(() => (taker.core?.metadata.place ? null : 'the taker knows no place'), 1);
+    await stage.pause(500);
+    assert.equal(taker.core?.metadata.isCopying, false);
+    await useCluster(scene);
+  }),
+
+  'a learner fetches what was committed before it got the seat': onSite(async (scene) => {
+    const { node, add, beginMove, commit, hasValue } = scene;
+    const taker = await add('az1');
+    await learn(scene, taker);
+    await commit();
+    await beginMove(node('az1-a'), taker);
+    await hasValue(taker);
+  }),
+
+  'a learner starts again with sources that have restarted': onSite(async (scene) => {
+    const { stage, node, nodes, add, beginMove, commit, hasValue } = scene;
+    const taker = await add('az1');
+    const { registers, metadata } = stage.directory;
+    // The sources' change numbers are then higher than those that they give out after a restart.
+    for (let i = 0; i < 100; i += 1) await registers.change('usage/busy', metadata, () => Uint8Array.of(i));
+    await learn(scene, taker);
+    await commit();
+    await stage.restart(nodes(...OTHER_SEATS));
+    await beginMove(node('az1-a'), taker);
+    await hasValue(taker);
+  }),
+
+  'a learner starts again after it has caught up with forgetting rounds': onSite(async (scene) => {
+    const { stage, site, node, nodes, add, beginMove } = scene;
+    const [taker, source] = [await add('az1'), node('az3-b')];
+    await acceptName(scene, source);
+    await learn(scene, taker);
+    // The other seats do not have the name, so the taker deletes it.
+    const reunite = site.separate([taker], [source]);
+    await forget(scene, [1, 2], nodes('az1-a', ...OTHER_SEATS));
+    await stage.eventually(async () => {
+      const { refusal, acceptedBallot } = await scene.peek(taker, NAME);
+      assert.deepEqual([refusal, acceptedBallot], [null, null]);
+    });
+    reunite();
+    site.separate([taker], nodes(...ZONE));
+    await beginMove(node('az1-a'), taker);
+    await hasName(scene, taker);
+  }),
+
+  'a learner starts again with a source that had no seat': onSite(async (scene) => {
+    const { stage, site, node, nodes, add, beginMove, move } = scene;
+    const [taker, source] = [await add('az1'), await add('az3')];
+    await forget(scene, [1], stage.nodes);
+    await acceptName(scene, source);
+    await learn(scene, taker, [source.nodeId]);
+    await move(node('az3-b'), source);
+    site.separate([taker], nodes(...ZONE));
+    await beginMove(node('az1-a'), taker);
+    await hasName(scene, taker);
+  }),
+
+  'a learner that is drained gets no seat': onSite(async ({ stage, site, node, add, drain }) => {
+    const learner = await add('az1');
+    const reunite = site.separate([learner], stage.nodes);
+    const moving = moveSeat(
+      stage.parts.surveying,
+      { from: node('az1-a').nodeId, to: learner.nodeId },
+      () => false,
+    );
+    await drain(learner);
+    reunite();
+    assert.equal(await moving, false);
+    assert.equal(await stage.parts.operations.remove(learner.nodeId), true);
+  }),
+
+  'three drains at once all succeed': onSite(async ({ site, nodes, add, drain }) => {
+    const leaving = nodes('az1-a', 'az2-a', 'az3-a');
+    for (const { az } of leaving) await add(az);
+    await Promise.all(leaving.map(drain));
+    for (const { nodeId } of leaving) assert.equal(site.placements.isUsed(nodeId), false);
+  }),
+};
+
+/** Writes, takes a volume over, and creates and drops another. None of that is retried. */
+async function useCluster({ stage }: Scene): Promise<void> {
+  await stage.write('kept');
+  await stage.first.release('kept');
+  await stage.write('kept');
+  await stage.create('new');
+  await stage.drop('new');
+}
+
+function learn({ stage }: Scene, learner: SimStorageNode, learnFrom = OTHER_SEATS): Promise<void> {
+  return stage.eventually(async () => {
+    const status = await stage.call(learner, 'status', { onlyVolume: NO_VOLUME, learnFrom });
+    assert.equal(status.learnedSeats, learnFrom.length);
+  });
+}
+
+/** Lets one node accept a value, as if its proposal were still on the way to the others. */
+async function acceptName({ stage }: Scene, node: SimStorageNode): Promise<void> {
+  const request = {
+    key: NAME,
+    ballot: { number: 1_000, writerId: 'slow' },
+    version: 1,
+    value: Uint8Array.of(1),
+  };
+  assert((await stage.call(node, 'registerAccept', request)).accepted);
+}
+
+function hasName({ stage, peek }: Scene, node: SimStorageNode): Promise<void> {
+  return stage.eventually(async () => assert.equal((await peek(node, NAME)).acceptedVersion, 1));
+}
+
+/** Takes the nodes through forgetting rounds that list nothing. */
+async function forget(
+  { stage }: Scene,
+  numbers: readonly number[],
+  nodes: readonly SimStorageNode[],
+): Promise<void> {
+  const { members } = stage.directory.metadata;
+  for (const number of numbers) {
+    const round = encodeRound({ number, floor: 1, members, volumes: [], values: [] });
+    for (const node of nodes) assert.equal((await stage.call(node, 'forget', { round })).refusal, null);
+  }
+}
