@@ -62,7 +62,9 @@ export class StreamSettings {
   readonly #client: SettingsClient;
   #ownKeys: boolean | null = null;
   #unused: Settings = NO_SETTINGS;
-  /** What the guard learns if the stream ends before its next request. */
+  /** The number of batches and scripts of the current call or connection. */
+  #requests = 0;
+  /** What the guard learns if the stream ends after its only request. A longer stream was a connection on purpose. */
   #stepsAtEnd: readonly RebuildStep[] | null = null;
 
   constructor(client: SettingsClient, kept: Settings = NO_SETTINGS) {
@@ -99,6 +101,7 @@ export class StreamSettings {
 
   /** Call it before each request. Returns false for nearly all of them, which run without `decide`. */
   concerns(request: RequestText): boolean {
+    this.#requests += 1;
     this.#stepsAtEnd = null;
     if (this.#unused.size > 0 || (this.#client.guard?.stage ?? 'none') !== 'none') return true;
     const usual = this.initial.size > 0 ? MAY_LEAVE_STATE : MAY_SET;
@@ -135,6 +138,11 @@ export class StreamSettings {
     this.#unused = isKept || isUsed ? NO_SETTINGS : changes;
     if (isKept) this.#stepsAtEnd = null;
     return kind === 'in-process' ? { kind: 'keep', made, lasting: isKept ? changes : NO_SETTINGS } : RUN;
+  }
+
+  /** The stream starts over, for another call. */
+  renew(): void {
+    this.#requests = 0;
   }
 
   /** The stream has closed. */
@@ -188,7 +196,7 @@ export class StreamSettings {
     const ignoresOn = mayReplace && keys !== false && offAt < 0;
     guard.note(steps.filter((step) => step !== 'off' && !(step === 'on' && ignoresOn)));
     if (leavesOff && (kind === 'native' || kind === 'proxied')) guard.note(steps.slice(offAt));
-    else if (leavesOff) this.#stepsAtEnd = steps.slice(offAt);
+    else if (leavesOff && this.#requests === 1) this.#stepsAtEnd = steps.slice(offAt);
     return RUN;
   }
 }

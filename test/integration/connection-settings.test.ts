@@ -2,6 +2,7 @@
 import { request } from 'node:http';
 import { json } from 'node:stream/consumers';
 import { type Client, createClient } from '@libsql/client';
+import { openWs } from '@libsql/hrana-client';
 import { afterAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { InProcessClient } from '../../client/client.ts';
 import { HranaSqlClient } from '../../client/remote/hrana-client.ts';
@@ -376,6 +377,19 @@ describe.each(['http', 'ws', 'in-process'])('a client with a connection for each
     await Promise.allSettled([OFF, 'PRAGMA query_only = ON'].map((sql) => client.execute(sql)));
     await expectFileRows([DELETE]);
   });
+});
+
+it('allows a DROP TABLE after a connection of several requests has ended with foreign keys off', async () => {
+  const streams = server.sessions.count;
+  const socket = openWs(server.url.replace('http', 'ws'));
+  await socket.getVersion();
+  const stream = socket.openStream();
+  await stream.run('SELECT 1');
+  await stream.sequence(`${OFF}; ${COPY}`);
+  socket.close();
+  await expect.poll(() => server.sessions.count).toBeLessThanOrEqual(streams);
+  await observer.execute('DROP TABLE author');
+  expect((await observer.execute('SELECT * FROM book')).rows).toEqual([]);
 });
 
 it.each(['loads', 'drops'])('allows a DROP TABLE after a lost setting, if a command %s', async (part) => {
