@@ -55,8 +55,8 @@ function assignmentsOf(createTable: string): string {
 
 function expressionOf(createTable: string, column: number): string {
   const tokens = definitionOf(createTable).columns[column]?.tokens ?? [];
-  const keyword = outsideParentheses(tokens).find((token) => keywordOf(token) === 'AS');
-  const open = tokens.findIndex((token) => token === keyword) + 1;
+  const outside = outsideParentheses(tokens);
+  const open = tokens.findIndex((token) => keywordOf(token) === 'AS' && outside.includes(token)) + 1;
   return textOf(createTable, tokens.slice(open + 1, closingOf(tokens, open)));
 }
 
