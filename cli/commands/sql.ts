@@ -30,6 +30,9 @@ interface PatternFlags extends SqlFlags {
 /** A `*` after a `?` belongs to the token in a URL. */
 const PATTERN = /^[^?]*\*/;
 
+/** No volume, pattern or URL has a blank or a semicolon after its first word, or begins with a dot. */
+const IS_SQL = /^\s*(?:[a-z]+(?:\s+\S|[;(])|\.[a-z])/i;
+
 type ShellSetup = ShellFlags & { readonly dialect?: Dialect | undefined };
 
 /** Matches scripts that may write. False positives are possible, such as a keyword inside a string. */
@@ -49,6 +52,11 @@ export function addSqlCommand(program: Command, context: CliContext): void {
     .option('-y, --yes', 'with a pattern: do not ask before a statement that writes');
   addShellOptions(addTargetOptions(command)).action(
     async (place: string | undefined, flags: PatternFlags) => {
+      if (place !== undefined && IS_SQL.test(place)) {
+        throw new TidemarkError('BAD_REQUEST', 'the argument names the volume, but it looks like SQL', {
+          nextStep: 'Put -e before the SQL, as in: tidemark sql main -e "SELECT 1"',
+        });
+      }
       const here = targetOf(flags, context);
       if (place !== undefined && PATTERN.test(place))
         await runOnMany(context, await locate(here), place, flags);

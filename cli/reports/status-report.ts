@@ -9,10 +9,11 @@ import { totalsOf } from '../../src/messages/segment-totals.ts';
 import { isShort, shortageText } from '../../src/messages/shortages.ts';
 import { isNearItemLimit, type SegmentStatus } from '../../src/messages/status.ts';
 import { formatDuration } from '../terminal/progress.ts';
-import type { Style } from '../terminal/style.ts';
+import { PLAIN, type Style } from '../terminal/style.ts';
 import { printableFields } from '../terminal/width.ts';
 import { unusedKeyWarning } from './encryption-report.ts';
 import { redundancyColor, redundancySection } from './redundancy-report.ts';
+import { verdictText } from './status-verdict.ts';
 import { tableText } from './table-text.ts';
 import { hungDiskText, runsTwiceText } from '../../src/messages/voting.ts';
 
@@ -24,7 +25,14 @@ const MAX_DETAILED_VOLUMES = 64;
 
 export function renderStatus(received: ClusterReport, style: Style): string {
   const report = printableFields(received);
+  const troubled = report.nodes.filter((node) => !node.vacated && stateText(node, PLAIN) !== 'up');
   const parts = [
+    verdictText(
+      report,
+      troubled.map(({ nodeId }) => nodeId),
+      style,
+    ),
+    '',
     `${style.bold('cluster')} ${report.clusterId}   ${reachableText(report, style)}${levelText(report, style)}${encryptionText(report, style)}`,
     `${style.bold('compute node')} ${report.computeId}   ${report.url}   version ${report.version}   up ${formatDuration(report.uptimeMs)}`,
     ...(report.authWarnings ?? []).map((warning) => style.yellow(`Warning: ${warning}`)),

@@ -3,7 +3,7 @@ import type { BackupStatus } from '../../compute-node/features/backup/status.ts'
 import type { LogEntry } from '../../compute-node/features/changes/log/entries.ts';
 import type { DiffEventJson } from '../../compute-node/features/diff/json.ts';
 import type { InsightsReport, StatementReport } from '../../compute-node/features/insights/report.ts';
-import type { LiveStatus } from '../../compute-node/monitoring/live-status.ts';
+import type { LiveStatusReport as LiveStatus } from '../../compute-node/server/admin/status.ts';
 import type { Topology, TopologyNode } from '../../compute-node/monitoring/topology.ts';
 import type { NodeSummary, OperationProgress } from '../../compute-node/operations/nodes.ts';
 import type { OperationStatus } from '../../compute-node/operations/running-operations.ts';

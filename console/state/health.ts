@@ -10,13 +10,16 @@ export interface Health {
 const COPIES = 6;
 const WRITE_QUORUM = 4;
 const READ_QUORUM = 3;
+const IN_ZONES = 'can survive a zone failure';
+const ON_ONE_HOST = 'all run on one machine, which must not fail';
 
 export function healthOf({
   nodes,
   obstacle,
   unreachedPeers,
-}: Pick<LiveStatus, 'nodes' | 'obstacle' | 'unreachedPeers'>): Health {
-  const health = healthOfDisks(nodes) ?? healthOfNodes(nodes);
+  isOnOneHost,
+}: Pick<LiveStatus, 'nodes' | 'obstacle' | 'unreachedPeers' | 'isOnOneHost'>): Health {
+  const health = healthOfDisks(nodes) ?? healthOfNodes(nodes, isOnOneHost ? ON_ONE_HOST : IN_ZONES);
   if (unreachedPeers !== undefined && health.hasQuorum) {
     const text = `The volume's state is unknown: this compute node cannot reach ${unreachedPeers.join(', ')}`;
     return { kind: 'worn', text, hasQuorum: true };
@@ -42,10 +45,11 @@ function healthOfDisks(nodes: readonly LiveStatusNode[]): Health | null {
     : { kind: 'stopped', text: `${cause}: writes wait`, hasQuorum: false };
 }
 
-function healthOfNodes(nodes: readonly LiveStatusNode[]): Health {
+/** `outlook` says which failure the volume survives if no zone is weakened. */
+function healthOfNodes(nodes: readonly LiveStatusNode[], outlook: string): Health {
   const up = nodes.filter(({ connected }) => connected);
   // A volume of several protection groups may have more nodes; each group still has six.
-  if (nodes.length !== COPIES) return healthOfMany(nodes, up);
+  if (nodes.length !== COPIES) return healthOfMany(nodes, up, outlook);
   const share = `${up.length} of ${COPIES}`;
   if (up.length < READ_QUORUM) {
     return {
@@ -64,21 +68,24 @@ function healthOfNodes(nodes: readonly LiveStatusNode[]): Health {
   const survivesZone = zonesOf(nodes).every(
     (az) => up.filter((node) => node.az !== az).length >= WRITE_QUORUM,
   );
-  if (survivesZone)
-    return { kind: 'good', text: `Safe on ${share} nodes; can survive a zone failure`, hasQuorum: true };
+  if (survivesZone) return { kind: 'good', text: `Safe on ${share} nodes; ${outlook}`, hasQuorum: true };
   const spare = up.length - WRITE_QUORUM;
   const may = spare === 0 ? 'one more failure would block writes' : 'can survive one more node failure';
   return { kind: 'worn', text: `Safe on ${share} nodes; ${may}`, hasQuorum: true };
 }
 
-function healthOfMany(nodes: readonly LiveStatusNode[], up: readonly LiveStatusNode[]): Health {
+function healthOfMany(
+  nodes: readonly LiveStatusNode[],
+  up: readonly LiveStatusNode[],
+  outlook: string,
+): Health {
   const isWhole = up.length === nodes.length;
   const areMarked = nodes.some(({ isMetadataNode }) => isMetadataNode);
   const hasQuorum = up.filter(({ isMetadataNode }) => isMetadataNode || !areMarked).length >= WRITE_QUORUM;
   return {
     kind: isWhole ? 'good' : hasQuorum ? 'worn' : 'stopped',
     text: isWhole
-      ? `Safe on all ${nodes.length} nodes; can survive a zone failure`
+      ? `Safe on all ${nodes.length} nodes; ${outlook}`
       : `${up.length} of ${nodes.length} nodes are reachable`,
     hasQuorum,
   };

@@ -364,7 +364,7 @@ describe.skipIf(isSkipped)('the console', () => {
     await page.getByText('Lisbon').waitFor();
     await find(page, 'Back to now');
     await find(page, 'Cluster');
-    await page.getByText('Safe on 6 of 6 nodes; can survive a zone failure').waitFor();
+    await page.getByText('Safe on 6 of 6 nodes; all run on one machine, which must not fail').waitFor();
     const reader = createClient({ url: `${other.url}/main~read/` });
     await reader.execute('SELECT * FROM city');
     reader.close();

@@ -136,7 +136,7 @@ describe.skipIf(isSkipped)('the console in hard cases', () => {
 
   it('reports the loss of a zone and keeps working, and still reads without a quorum', async () => {
     const page = await open('#/main/cluster');
-    await page.getByText('Safe on 6 of 6 nodes; can survive a zone failure').waitFor();
+    await page.getByText('Safe on 6 of 6 nodes; all run on one machine, which must not fail').waitFor();
     await page.getByText('Everything has six copies.').waitFor();
     const frozen = ['az1-a', 'az1-b'];
     for (const node of frozen) cluster.signal(node, 'SIGSTOP');
@@ -160,7 +160,7 @@ describe.skipIf(isSkipped)('the console in hard cases', () => {
     }
     await page.getByRole('slider', { name: 'Point in time' }).waitFor();
     await find(page, 'Cluster');
-    await page.getByText('Safe on 6 of 6 nodes; can survive a zone failure').waitFor();
+    await page.getByText('Safe on 6 of 6 nodes; all run on one machine, which must not fail').waitFor();
     await button(page, 'Check all data').click();
     await button(page, 'Check').click();
     await page.getByText('All data checked: no damage').waitFor();

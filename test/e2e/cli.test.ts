@@ -135,6 +135,8 @@ describe('the command line', () => {
     [['up', '--storage-nodes', '5'], 2, /from 6 to 60/],
     [['up', '--storage-processes', 'x'], 2, /--storage-processes: "x" is not a whole number/],
     [['up', '--ephemeral', '--data', 'x'], 2, /cannot be used together/],
+    [['sql', 'SELECT * FROM t'], 2, /Put -e before the SQL/],
+    [['sql', 'select 1'], 2, /Put -e before the SQL/],
     [['sql', 'ftp://x'], 2, /not a valid compute node URL/],
     [['sql', '--mode', 'fancy', 'http://127.0.0.1:1'], 2, /not a valid output mode/],
     [

@@ -4,7 +4,7 @@ import type { ImportOptions } from './options.ts';
 import type { InsertableColumn } from '../../../compute-node/features/dump/tables.ts';
 import type { FileColumn, Seen } from './survey.ts';
 
-/** Text values count as exceptions if the column has at least this many numbers for each of them. */
+/** Text values count as exceptions if the column has at least this many numbers for each of them, or if all are one word, such as n/a. */
 const NUMBERS_PER_TEXT = 3;
 
 const AS_TEXT = 'so it compares and sorts as text';
@@ -76,7 +76,7 @@ export function nonNumericNote({ seen }: FileColumn, { name, type }: InsertableC
 }
 
 function isException(text: Seen, numbers: number): boolean {
-  return numbers >= NUMBERS_PER_TEXT * text.count;
+  return numbers >= (text.isUniform ? 1 : NUMBERS_PER_TEXT * text.count);
 }
 
 function numbersIn(seen: FileColumn['seen']): number {

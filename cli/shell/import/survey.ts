@@ -18,6 +18,8 @@ export interface Seen {
   /** The line and the value of the first occurrence. */
   readonly line: number;
   readonly value: string;
+  /** True if every occurrence has that value. */
+  readonly isUniform?: boolean;
 }
 
 export interface FileColumn {
@@ -50,7 +52,10 @@ export interface Survey {
 }
 
 interface Column extends FileColumn {
-  readonly seen: Map<Kind, { count: number; readonly line: number; readonly value: string }>;
+  readonly seen: Map<
+    Kind,
+    { count: number; readonly line: number; readonly value: string; isUniform: boolean }
+  >;
   first: Kind | null;
   firstNonNumber: Seen | null;
   hasLargeInteger: boolean;
@@ -152,8 +157,12 @@ class ColumnList {
         column.hasLargeInteger ||= typeof numberIn(value, this.#decimal) === 'bigint';
       if (typeof value === 'string') noteBlobForm(column, value, row);
       const seen = column.seen.get(kind);
-      if (seen === undefined) column.seen.set(kind, { count: 1, line: row.line, value: String(value) });
-      else seen.count++;
+      if (seen === undefined)
+        column.seen.set(kind, { count: 1, line: row.line, value: String(value), isUniform: true });
+      else {
+        seen.count++;
+        seen.isUniform &&= seen.value === value;
+      }
     }
     this.#rows++;
     return isEmpty;

@@ -11,6 +11,7 @@ import type { LevelReport } from '../../cluster/level-report.ts';
 import type { EngineStatus } from '../../engine/api.ts';
 import type { RunningStatement } from '../../engine/running-batches.ts';
 import type { VolumeLogStatus } from '../../log/volume-log.ts';
+import type { LiveStatus } from '../../monitoring/live-status.ts';
 import type { StatusPage } from '../../monitoring/status-page.ts';
 import type { TopologyNode } from '../../monitoring/topology.ts';
 import type { HistoryWindow, Timelines } from '../../timelines/api.ts';
@@ -22,6 +23,11 @@ import { runningStatements } from './statements.ts';
 const WINDOW_TIMEOUT_MS = 1_500;
 /** Each window takes several calls to storage nodes. */
 const MAX_WINDOWS = 64;
+
+export interface LiveStatusReport extends LiveStatus {
+  /** True if all storage nodes have the same host in their addresses. Releases up to 0.8.0 omit this field. */
+  readonly isOnOneHost?: boolean;
+}
 
 export const STATUS_ROUTES = {
   'GET /-/status': route({
@@ -42,10 +48,11 @@ export const STATUS_ROUTES = {
   'GET /-/pulse': route({
     what: 'returns live status, including the durable LSN',
     need: { query: { volume: 'read' } },
-    handle: ({ node, search, isOwn }) => {
+    handle: async ({ node, search, isOwn }): Promise<LiveStatusReport> => {
       const volume = search.get('volume') ?? '';
       if (volume === '') throw bad('specify the volume: /-/pulse?volume=NAME');
-      return node.monitor.liveStatus(volume, { own: isOwn });
+      const hosts = new Set(node.directory.cluster.nodes.map(({ address }) => address.replace(/:\d+$/, '')));
+      return { ...(await node.monitor.liveStatus(volume, { own: isOwn })), isOnOneHost: hosts.size === 1 };
     },
   }),
   'GET /-/topology': route({

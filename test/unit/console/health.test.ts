@@ -27,3 +27,16 @@ it('finds no quorum in spare nodes', () => {
   }));
   expect(healthOf({ nodes, obstacle: null })).toMatchObject({ kind: 'stopped', hasQuorum: false });
 });
+
+it.each(['abcdef', 'abcdefghi'])('promises no zone failure to nodes %s on one machine', (ids) => {
+  const nodes = [...ids].map((nodeId, i) => ({
+    nodeId,
+    az: `az${i % 3}`,
+    connected: true,
+    lagRecords: 0,
+    ackLatencyMs: null,
+  }));
+  expect(healthOf({ nodes, obstacle: null, isOnOneHost: true }).text).toMatch(
+    /nodes; all run on one machine/,
+  );
+});

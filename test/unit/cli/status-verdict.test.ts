@@ -1,0 +1,38 @@
+import { expect, it } from 'vitest';
+import { renderStatus } from '../../../cli/reports/status-report.ts';
+import { PLAIN } from '../../../cli/terminal/style.ts';
+import type { ClusterReport } from '../../../compute-node/server/admin/api.ts';
+
+const nodes = (down = 0) =>
+  [...'abcdef'].map((nodeId, i) => ({
+    nodeId,
+    az: `az${i % 3}`,
+    address: '',
+    reachable: i >= down,
+    status: null,
+  }));
+const redundancy = (metadataCopies: number) => ({
+  state: 'unknown',
+  metadataCopies,
+  volumes: null,
+  failedNodes: [],
+  vacatedNodes: [],
+});
+const blocked = { vdl: 1, epoch: {}, nodes: [], obstacle: { why: 'the disks are full' } };
+
+it.each([
+  [{}, /^All is well/],
+  [{ nodes: [...nodes(), { ...nodes(1)[0], nodeId: 'g', vacated: true }] }, /^All is well/],
+  [{ nodes: nodes(2) }, /^The cluster needs attention: check storage nodes a and b\.$/],
+  [{ nodes: nodes(3) }, /^Writes have stopped: .* only 3 of 6/],
+  [{ redundancy: redundancy(3) }, /^Some writes have stopped/],
+  [{ redundancy: redundancy(6) }, /needs attention: its copies have not been counted/],
+  [{ volumes: [{ name: 'shop', status: blocked, engine: null }] }, /^Writes to volume shop are blocked/],
+  [{ computeNodes: [{ computeId: 'c2', reachable: false, volumes: [] }] }, /check compute node c2/],
+  [{ backup: { volumes: [{ name: 'shop', state: 'failing' }] } }, /the backup of volume shop fails/],
+  [{ attention: { counts: { failing: 1 } } }, /--attention/],
+  [{ isComplete: false, authWarnings: ['no keys'] }, /cannot be listed; there is a warning/],
+])('begins the status with a verdict: %#', (more, verdict) => {
+  const report = { uptimeMs: 1, nodes: nodes(), volumes: [], windows: {}, ...more };
+  expect(renderStatus(report as unknown as ClusterReport, PLAIN).split('\n')[0]).toMatch(verdict);
+});
