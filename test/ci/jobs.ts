@@ -47,6 +47,7 @@ const MODELS =
 const PLACES: readonly (readonly [RegExp, ...Project[]])[] = [
   [/^test\/sim\/sim\./, 'quick', 'simulator'],
   [/^test\/(?:fuzz\/|integration\/(?:chaos-|faults\.)|sim\/mutant-sample\.)/, 'faults'],
+  [/^test\/model\//, 'models'],
   [/^test\/(?:e2e|console)\//, 'e2e'],
   [/^test\/integration\/bitrot-sample\./, 'properties'],
   // This file replaces a module, which needs Vite's module runner.
