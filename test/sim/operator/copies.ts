@@ -6,6 +6,8 @@
 import type { Workload } from '../cluster/client.ts';
 import type { DiskImage, SimStorageNode } from '../cluster/storage-node.ts';
 import { Copy } from './copy.ts';
+import { changeAddress } from './lists.ts';
+import { replaceNode } from './moves.ts';
 import { configsOf, namesOf, type Operator, OUTAGE_MS, RETURN_MS } from './operator.ts';
 
 const LOOK_EVERY_MS = 200;
@@ -77,6 +79,28 @@ const MEANWHILE = {
     await operator.untilHealed();
   },
 
+  async 'an original loses its disk'(operator: Operator, copy: Copy): Promise<void> {
+    const [node] = operator.seated(1) as [SimStorageNode];
+    copy.mayRecover.add(node);
+    node.replaceDisks(null);
+    await operator.pause(operator.chance.pick([10, 2_500]));
+    node.start();
+    await operator.expectWrites(OUTAGE_MS, `after ${node.nodeId} lost its disk beside a copy`);
+    await operator.untilHealed();
+  },
+
+  async 'a node of the copy loses its disk'(operator: Operator, copy: Copy): Promise<void> {
+    const node = operator.chance.pick(copy.nodes);
+    node.replaceDisks(null);
+    node.start();
+    await operator.pause(TEMPTING_MS);
+  },
+
+  'the original replaces a node': replaceNode,
+
+  'an original gets a new address': (operator: Operator): Promise<void> =>
+    changeAddress(operator, operator.seated(1)[0] as SimStorageNode),
+
   async 'the original restarts'(operator: Operator): Promise<void> {
     await restartAll(operator);
     await operator.expectWrites(RETURN_MS, 'after a restart beside a copy');
@@ -144,7 +168,7 @@ function watchOriginal(operator: Operator, copy: Copy): () => void {
   let isOver = false;
   const look = (): void => {
     if (isOver) return;
-    const doubted = operator.living.filter(({ core }) => core?.isRecovering === true);
+    const doubted = operator.living.filter((node) => node.core?.isRecovering && !copy.mayRecover.has(node));
     if (doubted.length > 0) world.violate('copy', `beside a copy, ${namesOf(doubted)} went into quarantine`);
     copy.checkReads();
     world.after(LOOK_EVERY_MS, null, 'watch', look);

@@ -24,6 +24,8 @@ export class Copy {
   readonly nodes: readonly SimStorageNode[];
   readonly compute: SimComputeNode;
   readonly workload: Workload;
+  /** The original's nodes that have really lost state since. */
+  readonly mayRecover = new Set<SimStorageNode>();
   readonly #cluster: SimCluster;
   readonly #original: Workload;
   /** The last value that the original's clients had begun to write when the last image was taken. */

@@ -3,25 +3,28 @@ import type { SimComputeNode } from '../cluster/compute-node.ts';
 import type { SimStorageNode } from '../cluster/storage-node.ts';
 import { configsOf, namesOf, type Operator, RETURN_MS } from './operator.ts';
 
-export async function changeAddresses(operator: Operator): Promise<void> {
+export async function changeAddress(operator: Operator, node: SimStorageNode): Promise<void> {
   const { cluster, chance, network } = operator;
+  await operator.switchOff([node], 'stop');
+  node.config = { ...node.config, address: `${node.config.address}0` };
+  operator.note(`${node.nodeId} moves to ${node.config.address}`);
+  network.plugIn(node);
+  node.listed = configsOf(operator.living);
+  node.start();
+  if (chance.chance(0.7))
+    await operator.command(`recording ${node.config.address}`, ({ operations }) =>
+      operations.add(node.config),
+    );
+  else await operator.rejoin(chance.pick(cluster.computes), node.listed);
+  await operator.pause(3_000);
+  await operator.untilHealed();
+}
+
+export async function changeAddresses(operator: Operator): Promise<void> {
+  const { cluster, chance } = operator;
   const moving = operator.seated(operator.choose('movedNodes', [1, 2, 3, 3, 6]));
   const isCorrected = operator.choose('correctsLists', [false, true]);
-  for (const node of moving) {
-    await operator.switchOff([node], 'stop');
-    node.config = { ...node.config, address: `${node.config.address}0` };
-    operator.note(`${node.nodeId} moves to ${node.config.address}`);
-    network.plugIn(node);
-    node.listed = configsOf(operator.living);
-    node.start();
-    if (chance.chance(0.7))
-      await operator.command(`recording ${node.config.address}`, ({ operations }) =>
-        operations.add(node.config),
-      );
-    else await operator.rejoin(chance.pick(cluster.computes), node.listed);
-    await operator.pause(3_000);
-    await operator.untilHealed();
-  }
+  for (const node of moving) await changeAddress(operator, node);
   if (isCorrected) operator.updateLists();
   const stayed = operator.seated().filter((node) => !moving.includes(node));
   // A stale list must still lead to running nodes.

@@ -1,7 +1,7 @@
 /** The operator drains, replaces and removes nodes: several at once, during an outage, or with a newcomer that dies. */
 import type { SimStorageNode } from '../cluster/storage-node.ts';
 import { COPYING } from './network.ts';
-import { namesOf, type Operator } from './operator.ts';
+import type { Operator } from './operator.ts';
 
 const ZONES = ['az1', 'az2', 'az3'];
 
@@ -44,7 +44,6 @@ export async function stopDuringMove(operator: Operator): Promise<void> {
 
 /** The newcomer dies for good before it has its copy. The operator interrupts the command, and retires the newcomer. */
 export async function loseNewcomer(operator: Operator): Promise<void> {
-  const { cluster } = operator;
   let isInterrupted = false;
   const { node, newcomer } = await beginSlowMove(operator, async (leaving, taker) => {
     const { operations } = await operator.command('finding a compute node', async (parts) => parts);
@@ -57,13 +56,11 @@ export async function loseNewcomer(operator: Operator): Promise<void> {
   operator.destroy(newcomer);
   isInterrupted = true;
   if (operator.choose('hasOtherSpare', [false, true])) await operator.addSpare(node.az);
-  // Without this, the old node could not take the seat back.
   else await operator.command('cancelling', ({ operations }) => operations.revert(node.nodeId));
   await operator.retire(newcomer, null);
   await operator.command('returning the old node to service', ({ operations }) =>
     operations.add(node.config),
   );
-  operator.note(`${namesOf([newcomer])} is gone from ${cluster.nodes.length} nodes`);
   operator.updateLists();
 }
 

@@ -19,6 +19,7 @@ import { changeAddresses, shortenLists } from './lists.ts';
 import { failMounts, loseDisks } from './mounts.ts';
 import { loseNewcomer, replaceNode, retireSeveral, stopDuringMove } from './moves.ts';
 import { Network } from './network.ts';
+import { startSecondMachine } from './second-machine.ts';
 import { Operator } from './operator.ts';
 
 const EPISODES = {
@@ -27,6 +28,7 @@ const EPISODES = {
   'lost disks': loseDisks,
   'new addresses': changeAddresses,
   'short lists': shortenLists,
+  'second machine': startSecondMachine,
   replacement: replaceNode,
   'several moves': retireSeveral,
   'outage during a move': stopDuringMove,
@@ -42,18 +44,10 @@ export interface OperatorBias {
   readonly heals?: boolean;
 }
 
-/** Seeds take these in turn. */
-const MAIN_EPISODES: readonly EpisodeName[] = [
-  ...(['copy', 'failed mounts', 'outage during a move', 'new addresses', 'copy', 'failed mounts'] as const),
-  ...([
-    'short lists',
-    'copy',
-    'several moves',
-    'failed mounts',
-    'dead newcomer',
-    'copy',
-    'lost disks',
-  ] as const),
+/** Seeds take these in turn. Copies and failed mounts have the most variants. */
+const MAIN_EPISODES = [
+  ...(Object.keys(EPISODES) as EpisodeName[]).filter((name) => name !== 'replacement'),
+  ...(['copy', 'failed mounts', 'copy', 'failed mounts', 'copy'] as const),
 ];
 const REPAIR_AFTER_MS = 6_000;
 const RUN_LIMIT_MS = 600_000;
@@ -130,6 +124,5 @@ async function play(operator: Operator, episodes: readonly EpisodeName[]): Promi
   }
   await operator.command('the last count', (parts) => ledger.countAll(parts));
   busy.stop();
-  // The checks of convergence expect every node of the cluster to run.
   await operator.untilHealed();
 }
