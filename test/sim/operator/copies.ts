@@ -42,7 +42,9 @@ export async function runCopy(operator: Operator): Promise<void> {
     copy,
   );
   await operator.expectWrites(OUTAGE_MS, 'beside a copy');
-  if (operator.choose('copyEnds', ['at once', 'storage first']) === 'storage first') {
+  const ending = operator.choose('copyEnds', ['at once', 'storage first', 'in order', 'in order']);
+  if (ending === 'in order') await shutDown(operator, copy);
+  if (ending === 'storage first') {
     await operator.switchOff(copy.nodes, 'kill');
     await operator.pause(TEMPTING_MS);
   }
@@ -143,6 +145,19 @@ async function runElsewhere(operator: Operator, copy: Copy): Promise<void> {
     for (const machine of copy.machines) machine.kill();
   }
   reconnect();
+}
+
+/** A compute node that shuts down offers its volumes to the others in its registry, which was copied too. */
+async function shutDown(operator: Operator, copy: Copy): Promise<void> {
+  const { world, oracle, workloads } = operator.cluster;
+  const epochOf = (): string => JSON.stringify(oracle.manifestOf(workloads[0]!.volume!)?.epoch);
+  if (copy.compute.serve === null) return;
+  const before = epochOf();
+  operator.note("shuts the copy's compute node down");
+  await Promise.race([(await copy.compute.parts()).leave(), operator.pause(TEMPTING_MS)]);
+  await operator.pause(1_000);
+  if (epochOf() !== before)
+    world.violate('copy', "the copy's shutdown has caused a takeover in the original");
 }
 
 async function expectCopyToWork(operator: Operator, copy: Copy): Promise<void> {
