@@ -273,7 +273,9 @@ export class ComputeNode {
       },
       onArrival: (name, cause) => this.balancer.onArrival(name, cause),
       tuning: options.tuning ?? {},
-      startBackups: destination?.start.bind(destination),
+      startBackups: destination
+        ? (node) => destination.start({ ...node, clusterName: options.clusterName })
+        : undefined,
     });
     const { context, backups } = parts;
     this.#parts = parts;

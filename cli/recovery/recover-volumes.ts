@@ -58,7 +58,7 @@ export async function recoverVolumes(recovery: Recovery): Promise<readonly Volum
     const { clusterId } = await client.nameState(selection.name.replaceAll('*', 'x'));
     const { fromCluster } = selection;
     const lives = await readLives(archive);
-    if (fromCluster !== undefined && ![...lives.keys()].some((id) => id?.startsWith(fromCluster))) {
+    if (fromCluster !== undefined && ![...lives.keys()].some((id) => isNamed({ clusterId: id }, selection))) {
       throw new TidemarkError('NO_BACKUP', `${url} has no backup from cluster ${fromCluster}`, {
         nextStep: `The clusters that have used it are: ${[...lives.keys()].join(', ') || 'none'}.`,
       });

@@ -2,6 +2,7 @@
 import type { BackupSummary } from '../../compute-node/features/backup/archive/summary.ts';
 import type { BackupStatus, VolumeBackupStatus } from '../../compute-node/features/backup/status.ts';
 import { DAY_MS } from '../../src/backup/limits.ts';
+import { exactId } from '../../src/backup/lineage.ts';
 import { formatBytes } from '../../src/base/format-bytes.ts';
 import { formatTime } from '../../src/timeline/point-in-time.ts';
 import { pointInTimeText } from '../terminal/points-in-time.ts';
@@ -13,9 +14,17 @@ import { tableText } from './table-text.ts';
 const COLUMNS = ['restorable from', 'to', 'size', 'verified'];
 const MICROS_PER_SECOND = 1_000_000;
 
-export function backupHeading({ url, keepMs, masterKey }: BackupStatus, style: Style): string {
+export function backupHeading(status: BackupStatus, style: Style): string {
+  const { url, keepMs, masterKey } = status;
   const encryption = masterKey === null ? 'not encrypted' : 'encrypted';
-  return `${style.bold('Backup')} ${printable(url)}   ${keepMs / DAY_MS} days   ${encryption}\n`;
+  return `${style.bold('Backup')} ${printable(url)}   ${keepMs / DAY_MS} days   ${encryption}\n${copiesText(status, style)}`;
+}
+
+function copiesText({ clusterId = '', otherLineages = [] }: BackupStatus, style: Style): string {
+  if (otherLineages.length === 0) return '';
+  const others = otherLineages.map(({ id, seenAtMicros }) => `${id}, last at ${second(seenAtMicros)}`);
+  const warning = `Other copies of this cluster's disks have used this store: ${printable(others.join('; '))}.`;
+  return `  ${style.yellow(warning)}\n  Restore this cluster's backup with --from-cluster ${printable(exactId(clusterId))}.\n`;
 }
 
 export function backupStatusText(status: BackupStatus, style: Style): string {

@@ -1,18 +1,8 @@
 /** Tells a data directory from its copies, whose files are all the same. */
-import { readFileSync, realpathSync, statSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
+import { identityOf } from '../../src/adapters/cluster-names.ts';
 
 const STORAGE_DATA_FLAG = /^--data=(.*)\/nodes(?:\/[^/]+)?$/;
-
-/** Returns a text that is the same for every path to the directory, and differs for a copy. */
-export function identityOf(directory: string): string {
-  const { dev, ino } = statSync(directory, { bigint: true });
-  return `${dev}:${ino}`;
-}
-
-/** Returns the cluster name for the processes of this directory. Logs show it, so it begins with the path. */
-export function clusterNameOf(directory: string): string {
-  return `${realpathSync(directory)} (${identityOf(directory)})`;
-}
 
 /** Returns whether the owner runs another directory, from which its lock file was copied. */
 export function runsAnotherDirectory(

@@ -5,8 +5,9 @@
  */
 import { linkSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { clusterNameOf, identityOf } from '../../src/adapters/cluster-names.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
-import { clusterNameOf, identityOf, runsAnotherDirectory } from './directory-identity.ts';
+import { runsAnotherDirectory } from './directory-identity.ts';
 
 const LOCK_FILE = 'up.lock';
 

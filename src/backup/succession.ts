@@ -10,6 +10,7 @@
  * 4. An incomplete backup decides the tenant's state, but takes its rows from the backup before it.
  */
 import { DAY_MS } from './limits.ts';
+import { exactId } from './lineage.ts';
 
 export interface ClusterLife {
   /** When the cluster last stored anything. */
@@ -162,7 +163,7 @@ export function isNamed(
   { clusterId }: Pick<TenantHistory, 'clusterId'>,
   { fromCluster }: Viewpoint,
 ): boolean {
-  return fromCluster !== undefined && clusterId?.startsWith(fromCluster) === true;
+  return fromCluster !== undefined && clusterId !== null && exactId(clusterId).startsWith(fromCluster);
 }
 
 export function precedes(earlier: TenantHistory, later: TenantHistory): boolean {

@@ -78,6 +78,8 @@ export const LEVELS = {
   copies: 11,
   /** A storage node copies the metadata before it gets a seat (storage-node/core/registers/seat-copy.ts). */
   seatLearners: 11,
+  /** A cluster and its copies keep their backups apart (src/backup/lineage.ts). */
+  backupLineages: 11,
 } as const satisfies Readonly<Record<string, number>>;
 
 export const FIRST_LEVEL: number = LEVELS.first;

@@ -25,6 +25,7 @@ import {
   TENANT_CASES,
 } from './register-cases.ts';
 import { METADATA_CASES } from './metadata-cases.ts';
+import { LINEAGE_CASES } from './lineage-cases.ts';
 import { level5Cases } from './store-cases.ts';
 import { LEVEL_7_CASES } from './value-file-cases.ts';
 import { TRAIN_CASES } from './train-cases.ts';
@@ -91,6 +92,7 @@ const LEVELS: readonly Level[] = [
     cases: [...EXTENT_CASES, ...METADATA_CASES],
     frozen: '75036ab328da196cd82c9de657f9c462513176442d203ba5e03ec9e2d3093f27',
   },
+  { folder: 'v11', cases: LINEAGE_CASES, frozen: null },
 ];
 const BYTES_PER_LINE = 32;
 const isUpdating = process.env.UPDATE_GOLDEN === '1';

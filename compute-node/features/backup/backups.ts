@@ -19,6 +19,7 @@ import { newestOf, type Seen, seenIn } from './archive/seen.ts';
 import { maintainDropped } from './closed/dropped.ts';
 import { hasAll } from './closed/completeness.ts';
 import { BackupSweep, type SweepOptions } from './closed/sweep.ts';
+import { OwnLineage } from './lineage/own-lineage.ts';
 import { RetentionClock } from './retention-clock.ts';
 import { statusOfClosed, type VolumeBackupStatus } from './status.ts';
 import { BackgroundTask } from './upload/background-task.ts';
@@ -27,11 +28,12 @@ import { VolumeBackup } from './upload/volume-backup.ts';
 import { backupNameOf } from './upload/volume-facts.ts';
 import { TenantRecords } from './upload/tenant-records.ts';
 
-export interface BackupsOptions extends Omit<SweepOptions, 'retention'> {
+export interface BackupsOptions extends Omit<SweepOptions, 'retention' | 'lineage'> {
   readonly primaries: PrimaryAccess;
 }
 
 export class Backups implements VolumeWatcher, BackupHooks {
+  readonly lineage: OwnLineage;
   readonly #options: BackupsOptions & BackupContext;
   readonly #held = new Map<string, VolumeBackup>();
   /** All running backups, including those that are still uploading after their epoch ended. */
@@ -43,8 +45,10 @@ export class Backups implements VolumeWatcher, BackupHooks {
   readonly #showingLife: BackgroundTask;
 
   constructor(options: BackupsOptions) {
-    this.#clock = new RetentionClock(options);
-    this.#options = { ...options, retention: this.#clock };
+    this.lineage = new OwnLineage(options, () => this.#beginAgain());
+    const own = { ...options, archive: this.lineage.archive, lineage: this.lineage };
+    this.#clock = new RetentionClock(own);
+    this.#options = { ...own, retention: this.#clock };
     this.#sweep = new BackupSweep(this.#options, this.#held);
     this.#records = new TenantRecords(this.#options, options.isIncluded);
     this.#sweeping = new BackgroundTask(options, 'checking the backups of closed volumes', async () =>
@@ -55,6 +59,7 @@ export class Backups implements VolumeWatcher, BackupHooks {
       options,
       'noting in the backup that the cluster runs',
       async () => {
+        await this.lineage.look();
         await this.#clock.showLife();
         this.#showingLife.within(options.limits.lifeMs);
       },
@@ -154,7 +159,7 @@ export class Backups implements VolumeWatcher, BackupHooks {
   discardEmpty(name: string, volume: VolumeId): Promise<void> {
     const discard = async (): Promise<void> => {
       await this.#markDropped(name, name);
-      for (const backup of await this.#options.archive.named(name))
+      for (const backup of await this.lineage.backupsNamed(name))
         if (backup.place.volume === volume) await backup.deleteAll();
     };
     const discarding = discard().catch((error: unknown) => {
@@ -226,10 +231,20 @@ export class Backups implements VolumeWatcher, BackupHooks {
       Promise.all([
         this.#sweep.index.close(),
         this.#records.close(),
-        Promise.allSettled([this.#clock.showLife()]),
+        Promise.allSettled([
+          this.#clock.showLife(),
+          this.#within(this.#options.limits.retryMs, this.lineage.close(), undefined),
+        ]),
       ]),
       null,
     );
+  }
+
+  /** The cluster has a new lineage, in which no volume has a backup yet. */
+  #beginAgain(): void {
+    for (const held of this.#held.values()) held.beginAgain();
+    this.#sweep.beginAgain();
+    this.#sweeping.within(0);
   }
 
   async #markDropped(name: string, backupName: string): Promise<void> {
@@ -254,7 +269,7 @@ export class Backups implements VolumeWatcher, BackupHooks {
   async #see(named: NamedVolume): Promise<Seen> {
     const { volume } = named;
     const name = mayBeStandby(named.name) ? await this.#backupNameOf(named) : named.name;
-    const newest = (await this.#options.archive.named(name)).find(({ place }) => place.volume === volume);
+    const newest = (await this.lineage.backupsNamed(name)).find(({ place }) => place.volume === volume);
     return seenIn((await newest?.survey()) ?? null, this.#sweep.index.get(volume));
   }
 

@@ -9,6 +9,7 @@ import type { DataKeys } from './archive/data-keys.ts';
 import type { ArchivePlace } from './archive/volume-archive.ts';
 import { Backups, type BackupsOptions } from './backups.ts';
 import { type BackupConfig, limitsOf } from './config.ts';
+import type { OwnLineage } from './lineage/own-lineage.ts';
 import { unlessStorageEncrypts } from './plaintext-check.ts';
 import type { RestoreSelection } from './restore/choose.ts';
 import { type RebuildOptions, tryRebuild } from './restore/rebuild.ts';
@@ -26,7 +27,7 @@ export class BackupDestination {
   readonly #tempDirectory: string;
   readonly #watch: FileWatch | null = null;
   readonly #closed = new AbortController();
-  #clusterId = '';
+  #lineage: OwnLineage | null = null;
   /** Trial restores run one at a time, because each needs disk space for a whole database. */
   #trials: Promise<unknown> = Promise.resolve();
   #seeds: Promise<unknown> = Promise.resolve();
@@ -70,18 +71,19 @@ export class BackupDestination {
 
   get settings(): Omit<BackupStatus, 'volumes'> {
     const masterKey = this.#keys.masters?.newest.id ?? null;
+    const otherLineages = this.#lineage?.others ?? [];
     return {
       url: this.archive.store.url,
       keepMs: this.#limits.keepMs,
       masterKey,
       clusterId: this.#clusterId,
+      ...(otherLineages.length > 0 && { otherLineages }),
     };
   }
 
   start(node: Omit<BackupsOptions, 'archive' | 'limits' | 'tryRestore' | 'isIncluded'>): Backups {
     const { volumes: patterns = ['*'] } = this.#config;
-    this.#clusterId = node.links.clusterId;
-    return new Backups({
+    const backups = new Backups({
       ...node,
       archive: this.#keys.masters === null ? unlessStorageEncrypts(this.archive, node.clients) : this.archive,
       limits: this.#limits,
@@ -91,13 +93,23 @@ export class BackupDestination {
           (pattern) => matchesVolume(pattern, name) || matchesVolume(pattern, withoutKeeperSuffix(name)),
         ),
     });
+    this.#lineage = backups.lineage;
+    return backups;
   }
 
-  rebuildOf(selection: RestoreSelection, signal: AbortSignal = this.#closed.signal): RebuildOptions {
+  async rebuildOf(
+    selection: RestoreSelection,
+    signal: AbortSignal = this.#closed.signal,
+  ): Promise<RebuildOptions> {
+    // A cluster whose backup waits can still restore, but none of the store's lineages is known to be its own.
+    const isKnown = await this.#lineage?.confirm().then(
+      () => true,
+      () => false,
+    );
     return {
       url: this.archive.store.url,
       masters: this.#keys.masters,
-      selection: { ...selection, ownCluster: this.#clusterId },
+      selection: { ...selection, ownCluster: isKnown === true ? this.#clusterId : undefined },
       signal,
       tempDirectory: this.#tempDirectory,
     };
@@ -113,6 +125,7 @@ export class BackupDestination {
   /** Rejects with IN_USE while the backup needs one of the `old` master keys. */
   async retireKeys(newest: string, old: readonly string[], nowMicros: number): Promise<void> {
     await this.#readKeys();
+    await this.#lineage?.look();
     const retired = old.filter((id) => id !== newest);
     await refuseKeysOfOthers(this.archive, this.#clusterId, retired, nowMicros);
     await this.#keys.retire(newest, old);
@@ -122,6 +135,10 @@ export class BackupDestination {
     this.#watch?.stop();
     this.#closed.abort();
     this.archive.store.close();
+  }
+
+  get #clusterId(): string {
+    return this.#lineage?.id ?? '';
   }
 
   async #readKeys(): Promise<void> {
@@ -138,7 +155,9 @@ export class BackupDestination {
       id: this.archive.at(place).id,
       pointInTime: null,
     };
-    const trial = this.#trials.then(() => tryRebuild({ ...this.rebuildOf(selection), readsAll }));
+    const trial = this.#trials.then(async () =>
+      tryRebuild({ ...(await this.rebuildOf(selection)), readsAll }),
+    );
     this.#trials = trial.catch(() => undefined);
     return trial;
   }

@@ -10,7 +10,7 @@ import type { BackupContext } from './upload/context.ts';
 import { CLOCKS_FOLDER, clockNames, clustersWithClocks, readClock } from './archive/clock-objects.ts';
 
 type Context = Pick<BackupContext, 'archive' | 'clock' | 'limits' | 'logger'> & {
-  readonly links: Pick<BackupContext['links'], 'clusterId'>;
+  readonly lineage: Pick<BackupContext['lineage'], 'id' | 'confirm' | 'maxHorizonMicros'>;
 };
 
 export class RetentionClock {
@@ -28,8 +28,9 @@ export class RetentionClock {
 
   /** Takes a reading and returns the timestamp up to which data has expired. Rejects on a store error. */
   async horizon(): Promise<number> {
-    const { archive, clock, limits, links, logger } = this.#context;
-    const loaded = this.#readings ?? (await readClock(archive, links.clusterId)).readings;
+    const { archive, clock, limits, lineage, logger } = this.#context;
+    if (this.#readings === null) await lineage.confirm();
+    const loaded = this.#readings ?? (await readClock(archive, lineage.id)).readings;
     // Another call may have taken a reading while this one was loading.
     const before = this.#readings ?? loaded;
     const keepMicros = limits.keepMs * 1_000;
@@ -54,20 +55,20 @@ export class RetentionClock {
         if (!isTidemarkError(error)) throw error;
       });
     }
-    return expiryHorizon(readings, keepMicros);
+    return Math.min(expiryHorizon(readings, keepMicros), lineage.maxHorizonMicros);
   }
 
   /** Stores a reading if another cluster has used the store, so that a restore can tell a drill from a successor. */
   async showLife(): Promise<void> {
-    const { archive, limits, links } = this.#context;
+    const { archive, limits, lineage } = this.#context;
     if (!Number.isFinite(limits.lifeMs)) return;
-    if ((await clustersWithClocks(archive)).every((clusterId) => clusterId === links.clusterId)) return;
+    if ((await clustersWithClocks(archive)).every((clusterId) => clusterId === lineage.id)) return;
     this.#savedAtMs = Number.NEGATIVE_INFINITY;
     await this.horizon();
   }
 
   get #folder(): string {
-    return `${CLOCKS_FOLDER}/${this.#context.links.clusterId}`;
+    return `${CLOCKS_FOLDER}/${this.#context.lineage.id}`;
   }
 
   async #save(readings: readonly ClockReading[]): Promise<void> {
@@ -77,7 +78,7 @@ export class RetentionClock {
     const name = `${sortable(readings.at(-1)?.elapsedMicros ?? 0)}_${await codec.hash(stored)}`;
     await putChecked(store, `${this.#folder}/${name}`, stored);
     // Keep one other object, for a node that has just listed it.
-    const others = (await clockNames(this.#context.archive, this.#context.links.clusterId)).filter(
+    const others = (await clockNames(this.#context.archive, this.#context.lineage.id)).filter(
       (other) => other !== name,
     );
     for (const old of others.slice(1)) await store.delete(`${this.#folder}/${old}`);

@@ -1,4 +1,5 @@
 /** The wrapped data keys are the only objects that clusters share, so a drill must not delete those of production. */
+import { clusterOfLineage } from '../../../src/backup/lineage.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import type { Archive } from './archive/archive.ts';
 import { clustersWithClocks, readClock } from './archive/clock-objects.ts';
@@ -6,7 +7,7 @@ import { clustersWithClocks, readClock } from './archive/clock-objects.ts';
 /** A running cluster of any release stores a clock reading every hour. */
 const SILENCE_MICROS = 2 * 3_600_000_000;
 
-/** Rejects with IN_USE if an older cluster runs beside this one, and encrypts under one of the `retired` master keys. */
+/** Rejects with IN_USE if an older cluster or a copy runs beside this one, and encrypts under one of the `retired` master keys. */
 export async function refuseKeysOfOthers(
   archive: Archive,
   ownCluster: string,
@@ -18,9 +19,13 @@ export async function refuseKeysOfOthers(
     const { readings, dataKey } = await readClock(archive, clusterId);
     const master = retired.find((id) => dataKey?.startsWith(id));
     const isOlder = (readings[0]?.wallMicros ?? begunAtMicros) < begunAtMicros;
-    const isRunning =
-      (readings.at(-1)?.wallMicros ?? 0) > Math.max(begunAtMicros, nowMicros - SILENCE_MICROS);
-    if (master === undefined || !isOlder || !isRunning) continue;
+    const lastMicros = readings.at(-1)?.wallMicros ?? 0;
+    const isRunning = lastMicros > Math.max(begunAtMicros, nowMicros - SILENCE_MICROS);
+    // Either of two lineages may be the original, and it may have been stopped only for a while.
+    const isRelated =
+      clusterId !== ownCluster && clusterOfLineage(clusterId) === clusterOfLineage(ownCluster);
+    const isNeeded = isRelated ? lastMicros > nowMicros - SILENCE_MICROS : isOlder && isRunning;
+    if (master === undefined || !isNeeded) continue;
     throw new TidemarkError(
       'IN_USE',
       `cluster ${clusterId} also backs up to ${archive.store.url}, and still uses master key ${master}`,

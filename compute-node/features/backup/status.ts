@@ -1,6 +1,7 @@
 /** Defines the backup status that compute nodes report for each volume. */
 import type { ErrorBody, TidemarkError } from '../../../src/base/errors.ts';
 import type { BackupSummary } from './archive/summary.ts';
+import type { OtherLineage } from './lineage/own-lineage.ts';
 import type { CopyProgress } from './upload/page-copies.ts';
 import type { VolumeBackup } from './upload/volume-backup.ts';
 
@@ -26,6 +27,8 @@ export interface BackupStatus {
   readonly url: string;
   /** Releases up to 0.7.0 leave it out. */
   readonly clusterId?: string;
+  /** Absent if there is none. */
+  readonly otherLineages?: readonly OtherLineage[];
   readonly keepMs: number;
   /** The id of the master key for new uploads, or null if they are not encrypted. */
   readonly masterKey: string | null;

@@ -249,7 +249,7 @@ async function restoreBackup(
     const onProgress = (progress: RestoreProgress): void => notify(progress, progress.done, progress.total);
     const restored: RebuiltState = await withRebuilt(
       {
-        ...destination.rebuildOf(options, signal),
+        ...(await destination.rebuildOf(options, signal)),
         nowMicros: node.clock.now().wallMicros,
         isChecked: check,
         isOwnName: name === volume,

@@ -5,6 +5,7 @@
  * its blocks, and a name that has the backup's tenant proves a complete restore.
  */
 import { nodeRandom } from '../../../src/adapters/random.ts';
+import { readLineageId } from '../../features/backup/lineage/register.ts';
 import { LEVELS } from '../../../src/level/levels.ts';
 import type { VolumeId } from '../../../src/log/lsn.ts';
 import { type StoredSettings, sqlSettingsOf } from '../../../src/register/settings.ts';
@@ -47,7 +48,7 @@ export async function readNameState(node: ComputeNode, name: string): Promise<Na
   directory.settings.requireLevel(LEVELS.tenants, 'a recovery of tenants');
   const named = await directory.lookup(name);
   return {
-    clusterId: directory.cluster.clusterId,
+    clusterId: await readLineageId(directory),
     tenantId: named && tenantOf(named).id,
     isUnused: named !== null && named.tenant === undefined && (await isEmpty(node, name)),
     droppedTenantId: directory.names.droppedTenant(name)?.id ?? null,

@@ -45,10 +45,10 @@ export async function seedFromBackup(
   const { socket } = request;
   socket.once('close', abort);
   if (socket.destroyed) abort();
-  const restore = (): Promise<unknown> =>
+  const restore = async (): Promise<unknown> =>
     withRebuilt(
       {
-        ...backup.destination.rebuildOf({ ...from, id: null, owner }, signal),
+        ...(await backup.destination.rebuildOf({ ...from, id: null, owner }, signal)),
         nowMicros: node.clock.now().wallMicros,
       },
       async (rebuilt, pages) => {

@@ -6,12 +6,12 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { AssemblyOptions, NodeParts } from '../../../compute-node/assembly.ts';
 import { Agenda } from '../../../compute-node/cluster/io/listing/agenda.ts';
 import { nodeCrc32 } from '../../../src/adapters/crc32.ts';
-import { silentLogger } from '../../../src/adapters/logger.ts';
+import { type Logger, silentLogger } from '../../../src/adapters/logger.ts';
 import type { Clock, Timers } from '../../../src/env/env.ts';
 import type { Lsn, NodeId } from '../../../src/log/lsn.ts';
 import { SeededRandom } from '../seeded-random.ts';
 import { type ClientNetwork, clientOf } from '../storage/storage-client.ts';
-import { StorageCluster } from '../storage/storage-cluster.ts';
+import { type ClusterOptions, StorageCluster } from '../storage/storage-cluster.ts';
 import { closeVolume } from './close-volume.ts';
 import { startLeanNode, write } from './lean-node.ts';
 
@@ -26,13 +26,15 @@ export interface SkippingNode extends NodeParts {
 }
 
 export class SkippingCluster {
-  readonly storage = new StorageCluster();
+  readonly storage: StorageCluster;
+  /** What the compute nodes have logged as warnings. */
+  readonly warnings: string[] = [];
   /** The storage nodes that calls of compute nodes do not reach. */
   readonly unreachable = new Set<NodeId>();
   /** The method of each call by a compute node, with its register or volume. */
   readonly calls: string[] = [];
   readonly #timers = new Agenda<() => void>();
-  readonly #random = new SeededRandom(1);
+  readonly #random: SeededRandom;
   readonly #network: ClientNetwork = {
     unreachable: this.unreachable,
     onOpen: queueMicrotask,
@@ -42,6 +44,17 @@ export class SkippingCluster {
     },
     onReply: queueMicrotask,
   };
+
+  /** With `disks`, the cluster starts from images, and needs a `seed` of its own. */
+  constructor(disks?: ClusterOptions['disks'], seed = 1) {
+    this.storage = new StorageCluster(disks && { disks });
+    this.#random = new SeededRandom(seed);
+  }
+
+  /** Returns images of all disks, taken at one moment. */
+  images(): NonNullable<ClusterOptions['disks']> {
+    return new Map(this.storage.nodeIds.map((node) => [node, this.storage.disk(node).copy()]));
+  }
 
   /** Lets time pass until `work` is done. */
   async finish<T>(work: Promise<T>): Promise<T> {
@@ -73,7 +86,11 @@ export class SkippingCluster {
       now: () => ({ monotonicMs: uptimeMs(), wallMicros: this.storage.nowMs * 1_000 }),
     };
     const timers = this.#timersWhile(() => isAlive);
-    const environment = { clock, timers, random: this.#random, crc32: nodeCrc32, logger: silentLogger };
+    const logger: Logger = {
+      ...silentLogger,
+      log: (level, message) => void (level === 'warn' && this.warnings.push(message)),
+    };
+    const environment = { clock, timers, random: this.#random, crc32: nodeCrc32, logger };
     const parts = await this.finish(
       startLeanNode({
         settings: { advertiseUrl: url, maxOpenVolumes: 64, pgPages: 16, windowMs: 24 * HOUR_MS },

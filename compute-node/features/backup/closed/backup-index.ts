@@ -42,7 +42,10 @@ export class BackupIndex {
   }
 
   get(volume: VolumeId): Seen | null {
-    return this.#entries.get(volume) ?? null;
+    const seen = this.#entries.get(volume) ?? null;
+    const { id } = this.#context.lineage;
+    // An entry may be from before the cluster began a new lineage.
+    return (seen?.label?.clusterId ?? id) === id ? seen : null;
   }
 
   set(volume: VolumeId, seen: Seen): void {
@@ -100,10 +103,11 @@ export class BackupIndex {
   }
 
   get #objects(): IndexObjects {
-    return new IndexObjects(this.#context.archive, this.#context.links.clusterId);
+    return new IndexObjects(this.#context.archive, this.#context.lineage.id);
   }
 
   async #load(): Promise<void> {
+    await this.#context.lineage.confirm();
     const names = new Set(await this.#objects.names());
     for (const name of this.#weights.keys()) if (!names.has(name)) this.#weights.delete(name);
     const unread = [...names].filter((name) => !this.#weights.has(name));

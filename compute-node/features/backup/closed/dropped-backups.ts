@@ -38,8 +38,8 @@ export class DroppedBackups {
 
   /** Lists a name's backups, and notes those that may belong to dropped volumes. */
   async list(name: string): Promise<readonly VolumeArchive[]> {
-    const { archive, directory } = this.#context;
-    const backups = await archive.named(name);
+    const { directory, lineage } = this.#context;
+    const backups = await lineage.backupsNamed(name);
     const living = directory.listing.names.get(name)?.volume;
     const others = backups
       .flatMap(({ id, place }) => (place.volume === living ? [] : id))

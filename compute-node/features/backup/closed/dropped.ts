@@ -27,7 +27,7 @@ const UNSETTLED: Remaining = { ...NOTHING, isSettled: false };
 
 /** Handles the backups with this name. Never touches other clusters' backups. */
 export async function maintainDropped(context: DropContext, name: string): Promise<Remaining> {
-  const backups = await context.archive.named(name);
+  const backups = await context.lineage.backupsNamed(name);
   // The lookup must follow the listing, because a volume gets its name before it gets a backup.
   const living = await context.directory.lookup(name);
   let { expiresAtMicros, isSettled } = NOTHING;
@@ -56,14 +56,14 @@ async function maintainOne(
   backup: VolumeArchive,
   hasNameMoved: boolean,
 ): Promise<Remaining> {
-  const { archive, links, clock, retention, logger } = context;
+  const { archive, lineage, clock, retention, logger } = context;
   const survey = await backup.survey().catch((error: unknown) => {
     // The backup belongs to another cluster, which uses a different key.
     if (isTidemarkError(error, 'WRONG_KEY')) return null;
     throw error;
   });
   if (survey?.label === null && survey.catalogue.pieces.length === 0) return clearUnbegun(context, backup);
-  if (survey?.label?.clusterId !== links.clusterId) return survey?.label == null ? UNSETTLED : NOTHING;
+  if (survey?.label?.clusterId !== lineage.id) return survey?.label == null ? UNSETTLED : NOTHING;
   const { label, catalogue } = survey;
   if ((hasNameMoved || label.namePeriods !== undefined) && (await isDeployed(context, backup)))
     return UNSETTLED;
@@ -94,7 +94,7 @@ async function clearUnbegun(context: BackupContext, backup: VolumeArchive): Prom
   const record = await backup.record().catch((error: unknown) => {
     if (!isTidemarkError(error, 'WRONG_KEY') && !isTidemarkError(error, 'CORRUPT')) throw error;
   });
-  if (record?.clusterId !== context.links.clusterId) return UNSETTLED;
+  if (record?.clusterId !== context.lineage.id) return UNSETTLED;
   const mayGetNameBack = await isDeployed(context, backup);
   if (mayGetNameBack) return UNSETTLED;
   if (record.isDropped && record.atMicros <= (await context.retention.horizon())) {
@@ -111,8 +111,8 @@ async function clearUnbegun(context: BackupContext, backup: VolumeArchive): Prom
  * Another cluster's backup of the same tenant may never expire. The records of the tenant's first and last volume then
  * stay, to show which cluster had the tenant first, and to keep the next recovery from reviving it.
  */
-async function deleteExpired({ archive, links }: BackupContext, backup: VolumeArchive): Promise<void> {
-  const { clusterId } = links;
+async function deleteExpired({ archive, lineage }: BackupContext, backup: VolumeArchive): Promise<void> {
+  const clusterId = lineage.id;
   const all = await readBackups(archive, backup.place.name).catch((error: unknown) => {
     if (!isTidemarkError(error, 'WRONG_KEY')) throw error;
     return null;

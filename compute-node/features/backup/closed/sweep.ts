@@ -158,6 +158,14 @@ export class BackupSweep implements BackupSupervisor {
     this.#dropped.checkSoon(backupName);
   }
 
+  /** Call it when the cluster has begun a new lineage. */
+  beginAgain(): void {
+    for (const [volume, backup] of this.#backups) {
+      backup.forget();
+      this.#agenda.advance(volume, 0);
+    }
+  }
+
   stop(): void {
     this.#isStopped = true;
   }

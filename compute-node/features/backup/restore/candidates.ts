@@ -17,19 +17,23 @@ import {
   isSucceeded,
   lastInCluster,
 } from './holders.ts';
+import { requireOwnPresent } from './lineages.ts';
 
 /** Returns the backups that have the name's present state. Throws BAD_REQUEST if several clusters may have it. */
 export function presentHolders(name: string, all: readonly Holder[], view: Viewpoint): readonly Holder[] {
   const { chosen } = chooseHistory(name, historiesOf(all), view);
+  const present = lastOf(chosen, all);
+  for (const holder of present) requireOwnPresent(holder);
   if (!chosen.every(({ isDropped }) => isDropped)) requireOneCluster(name, chosen, all);
-  return lastOf(chosen, all);
+  return present;
 }
 
 /** Works like `presentHolders` for a restore of the past, which needs no choice while the clusters agree on the tenant. */
 export function tenantHolders(name: string, all: readonly Holder[], view: Viewpoint): readonly Holder[] {
   const { chosen } = chooseHistory(name, historiesOf(all), view);
   const agree = chosen.every(({ access, isDropped }) => !isDropped && access === chosen[0]?.access);
-  return agree ? lastOf(chosen.slice(0, 1), all) : presentHolders(name, all, view);
+  const isSettled = agree && lastOf(chosen, all).every(({ shared }) => shared === undefined);
+  return isSettled ? lastOf(chosen.slice(0, 1), all) : presentHolders(name, all, view);
 }
 
 /** Works like `presentHolders`, but replaces a backup that has no first copy yet with the one before it. */
@@ -123,8 +127,12 @@ export function describedWithCluster(holder: Holder): string {
 /** Returns a note for each other cluster that has the name too. */
 export function notesOnOtherClusters(chosen: Holder, all: readonly Holder[]): readonly string[] {
   const others = lastInCluster(all).filter(
-    ({ clusterId, history }) =>
-      clusterId !== null && clusterId !== chosen.clusterId && !history.isUnused && history.isComplete,
+    ({ clusterId, history, shared }) =>
+      shared === undefined &&
+      clusterId !== null &&
+      clusterId !== chosen.clusterId &&
+      !history.isUnused &&
+      history.isComplete,
   );
   return others
     .filter(({ droppedAtMicros }) => droppedAtMicros === null)

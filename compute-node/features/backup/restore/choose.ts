@@ -20,6 +20,7 @@ import {
 } from './candidates.ts';
 import { type Holder, hasContent, isSameTenant, livingHolders, mayHaveBeenReset } from './holders.ts';
 import { keepersOf } from './kept-snapshots.ts';
+import { requireOwnPresent, requireOwnState } from './lineages.ts';
 import { presentOf } from './profile.ts';
 import { readHolders, type StoreView } from './read-holders.ts';
 import { summaryOf } from '../archive/summary.ts';
@@ -176,6 +177,12 @@ async function findState(
         : isNamed(survey, selection),
   );
   if (first === undefined) throw outcomes[0] ?? (await noBackup(archive, selection));
+  if (pointInTime === null) requireOwnPresent(first.survey);
+  else
+    requireOwnState(
+      first.survey,
+      pointInTime.kind === 'time' ? { by: 'micros', value: pointInTime.micros } : first.bound,
+    );
   // A snapshot or an LSN that exists in only one of the backups identifies that backup.
   const isReported = pointInTime?.kind === 'snapshot' || pointInTime?.kind === 'lsn';
   if (others.length === 0 && (isReported || outcomes.length === 1)) return first;

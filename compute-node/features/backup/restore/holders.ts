@@ -18,6 +18,8 @@ export interface StoredBackup extends ArchiveSurvey {
   readonly droppedAtMicros: number | null;
   /** True if `tenant` may lack a revocation, a block or the drop. */
   readonly hasDamagedRecord: boolean;
+  /** Present if the backup may be a copy's after that time. `choices` describes the lineages for the user. */
+  readonly shared?: { readonly untilMicros: number; readonly choices: string };
 }
 
 /** A backup, with its place among those of other clusters: see `Succession`. */

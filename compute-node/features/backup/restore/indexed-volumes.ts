@@ -1,4 +1,5 @@
 /** Finds the volumes that a store should have. Only the backup index still names a backup whose whole folder is gone. */
+import { isNamed } from '../../../../src/backup/succession.ts';
 import type { VolumeId } from '../../../../src/log/lsn.ts';
 import type { Archive } from '../archive/archive.ts';
 import { INDEX_FOLDER, IndexObjects, lastStampOf } from '../archive/index-objects.ts';
@@ -33,7 +34,7 @@ export async function readIndexedVolumes(
 ): Promise<ReadonlyMap<string, IndexedVolume>> {
   const indexes: ClusterIndex[] = [];
   for (const clusterId of (await archive.store.list(INDEX_FOLDER)).folders)
-    if (clusterId.startsWith(fromCluster)) indexes.push(await readIndex(archive, clusterId));
+    if (isNamed({ clusterId }, { fromCluster })) indexes.push(await readIndex(archive, clusterId));
   const lists = indexes.map(({ living }) => living.filter(({ clusterId }) => clusterId !== ownClusterId));
   const all = lists.flat().sort((a, b) => a.aliveAtMicros - b.aliveAtMicros);
   const lastClusters = new Map(all.map(({ tenantId, clusterId }) => [tenantId, clusterId]));

@@ -62,6 +62,10 @@ export function profileOfRecovery(chosen: Holder, all: readonly Holder[]): Profi
     withTenant({ ...state, tokens: null }, `bound tokens are not restored, because ${why}`);
   if (present.hasDamagedRecord)
     return withoutTokens('the newest tenant record is damaged; check the blocks too');
+  if (present.shared !== undefined)
+    return withoutTokens(
+      'a copy of the cluster has used the store too; check the blocks, or pass --from-cluster',
+    );
   if (present.tenant === null) return withTenant(state, NO_TENANT);
   if (state.tokens?.isGlobal === true) return withoutTokens('another region may have revoked them');
   // Release 0.7.0 stored a drop without the revocations before it.

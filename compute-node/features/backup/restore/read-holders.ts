@@ -24,11 +24,12 @@ import {
   lastInCluster,
   type StoredBackup,
 } from './holders.ts';
+import { type LineageView, withinLineage } from './lineages.ts';
 import { STAMP_LEAD_MICROS } from '../archive/label.ts';
 
 export type ClusterLives = ReadonlyMap<string | null, ClusterLife>;
 
-export interface StoreView extends Viewpoint {
+export interface StoreView extends LineageView {
   /** If absent, they are read when the name has backups of several clusters. */
   readonly lives?: ClusterLives | undefined;
 }
@@ -47,7 +48,7 @@ export async function readHolders(
   name: string,
   view: StoreView = {},
 ): Promise<readonly Holder[]> {
-  const backups = await readBackups(archive, name, view);
+  const backups = await withinLineage(archive, await readBackups(archive, name, view), view);
   const isShared = new Set(backups.map(({ clusterId }) => clusterId)).size > 1;
   const lives = view.lives ?? (isShared ? await readLives(archive) : undefined);
   const holders: (StoredBackup & Pick<Holder, 'history'>)[] = [];

@@ -8,7 +8,7 @@ import type { VolumeDirectory } from '../../../cluster/io/directory.ts';
 import type { StorageNodeClients } from '../../../cluster/io/registers.ts';
 import type { StorageLinks } from '../../../cluster/io/storage-links.ts';
 import type { Archive } from '../archive/archive.ts';
-import type { ArchivePlace } from '../archive/volume-archive.ts';
+import type { ArchivePlace, VolumeArchive } from '../archive/volume-archive.ts';
 
 export interface TrialOutcome {
   /** What went wrong, or null if the trial restore succeeded. */
@@ -17,8 +17,27 @@ export interface TrialOutcome {
   readonly damaged: readonly string[];
 }
 
+/** Which objects of the store are this cluster's, and not those of a copy (src/backup/lineage.ts). */
+export interface BackupLineage {
+  /** The cluster's id in the store. Like `firstGeneration` and `owns`, it is known once `confirm` has resolved. */
+  readonly id: string;
+  readonly firstGeneration: number;
+  /** Nothing later may expire, because another lineage shares it. It is usually infinite. */
+  readonly maxHorizonMicros: number;
+  owns(generation: number): boolean;
+  /** Resolves once the store has recently been searched for the footprints of a copy. */
+  confirm(): Promise<void>;
+  /** Works like `Archive.named`, without the backups of other lineages. */
+  backupsNamed(name: string): Promise<readonly VolumeArchive[]>;
+  /** Begins a new lineage, because other disks have continued a backup of that generation. It needs level 11. */
+  leave(generation: number, sinceMicros: number): Promise<void>;
+}
+
 export interface BackupContext {
   readonly archive: Archive;
+  readonly lineage: BackupLineage;
+  /** The value of `--cluster-name`. */
+  readonly clusterName?: string | undefined;
   readonly limits: BackupLimits;
   /** Data with a timestamp at or before `horizon()` has expired. */
   readonly retention: { readonly downtimeMs: number; horizon(): Promise<number> };

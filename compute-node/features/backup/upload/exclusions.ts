@@ -89,7 +89,7 @@ export class Exclusions {
     keeper: NamedVolume,
     { name, snapshot }: NonNullable<VolumeOrigin['keeps']>,
   ): Promise<boolean> {
-    const { archive, clock, directory, limits } = this.#context;
+    const { clock, directory, limits, lineage } = this.#context;
     if (!(await readRetention(directory.registers, keeper)).pins.some(isSnapshotPin)) return false;
     const parent = (await readManifest(directory.registers, keeper)).runs[0]?.parent?.volume;
     const living = await directory.lookup(name);
@@ -98,7 +98,7 @@ export class Exclusions {
       this.#checks.set(keeper.volume, clock.now().monotonicMs + limits.sweepMs);
       return false;
     }
-    const backup = (await archive.named(name)).find(({ place }) => place.volume === parent);
+    const backup = (await lineage.backupsNamed(name)).find(({ place }) => place.volume === parent);
     return backup === undefined || !summaryOf(await backup.survey()).snapshots.includes(snapshot);
   }
 }

@@ -26,20 +26,25 @@ export class BackupInventory implements ArchiveSurvey {
   /** Opens the backup that matches the volume's history, or starts a new generation if none does. */
   static async open(context: BackupContext, log: AdministeredLog, name = log.name): Promise<BackupInventory> {
     const { volume } = log;
+    const { lineage } = context;
     await context.archive.codec.prepare();
-    const known = (await context.archive.named(name)).filter(({ place }) => place.volume === volume);
+    const known = (await lineage.backupsNamed(name)).filter(({ place }) => place.volume === volume);
+    let divergedAtMicros = Number.POSITIVE_INFINITY;
     for (const archive of known) {
       const survey = await archive.survey();
       const { runs } = log.past.manifest;
-      const isOwn = survey.catalogue.pieces.every(
-        ({ kind, to }) => kind === 'snapshot' || isEarlierState(runs, to),
+      const foreign = survey.catalogue.pieces.find(
+        ({ kind, to }) => kind !== 'snapshot' && !isEarlierState(runs, to),
       );
-      if (isOwn) return new BackupInventory(context, log, survey).#checked();
+      if (foreign === undefined) return new BackupInventory(context, log, survey).#checked();
+      divergedAtMicros = Math.min(divergedAtMicros, foreign.from.micros - Number(foreign.kind === 'base'));
       // The unknown states may come from a newer primary, so confirm that this epoch is still current.
       await log.confirmReadable();
     }
-    const generation = (known[0]?.place.generation ?? 0) + 1;
-    if (generation > 1) {
+    const last = known[0]?.place.generation;
+    if (last !== undefined) await lineage.leave(last, divergedAtMicros);
+    const generation = last !== undefined && lineage.owns(last) ? last + 1 : lineage.firstGeneration;
+    if (last !== undefined) {
       const message =
         'the backup contains commits that the volume does not; keeping it and starting a new backup';
       context.logger.log('warn', message, { name, generation });
@@ -48,7 +53,7 @@ export class BackupInventory implements ArchiveSurvey {
     return new BackupInventory(context, log, { archive, catalogue: new Catalogue([]), label: null });
   }
 
-  private constructor({ links, clock }: BackupContext, log: AdministeredLog, survey: ArchiveSurvey) {
+  private constructor({ lineage, clock }: BackupContext, log: AdministeredLog, survey: ArchiveSurvey) {
     this.archive = survey.archive;
     this.#catalogue = survey.catalogue;
     this.#pieces = new Map(survey.catalogue.pieces.map((piece) => [piece.name, piece]));
@@ -56,7 +61,7 @@ export class BackupInventory implements ArchiveSurvey {
     // An earlier epoch's label stays valid until something changes.
     this.#isLabelStored = survey.label?.droppedAtMicros === null && survey.hasDamagedLabel !== true;
     this.#label = {
-      ...{ epoch: 0, sequence: 0, clusterId: links.clusterId, begunAtMicros: clock.now().wallMicros },
+      ...{ epoch: 0, sequence: 0, clusterId: lineage.id, begunAtMicros: clock.now().wallMicros },
       ...{ foreignKeys: true, snapshots: [], checkedLsn: null, verified: null, damaged: [] },
       ...survey.label,
       isFinished: false,

@@ -90,9 +90,9 @@ export class TenantRecords {
   }
 
   async #store(changed: NamedVolume): Promise<void> {
-    const { archive, clock, directory, links } = this.#context;
+    const { clock, directory, lineage } = this.#context;
     const { name, volume } = changed;
-    const found = (await archive.named(name)).find(({ place }) => place.volume === volume);
+    const found = (await lineage.backupsNamed(name)).find(({ place }) => place.volume === volume);
     const backup = found ?? (await this.#firstBackup(name, volume));
     if (backup === null) return;
     const listed = (await found?.recordNames()) ?? [];
@@ -109,10 +109,7 @@ export class TenantRecords {
     const state = isDropped ? { ...tenantOf({ volume: id }), tokens } : tenantOf(named);
     const version = directory.listing.names.versionOf(name);
     const atMicros = clock.now().wallMicros;
-    await backup.putRecord(
-      { clusterId: links.clusterId, version, state, atMicros, isDropped, ...mask },
-      listed,
-    );
+    await backup.putRecord({ clusterId: lineage.id, version, state, atMicros, isDropped, ...mask }, listed);
     // A drop that came before the first record has found no backup to mark.
     if (found === undefined && directory.listing.names.get(name)?.volume !== volume)
       this.#changed.add(changed);
@@ -120,11 +117,11 @@ export class TenantRecords {
 
   /** A record that precedes the first upload lets a recovery report the volume as missing. */
   async #firstBackup(name: string, volume: VolumeId): Promise<VolumeArchive | null> {
-    const { archive, directory } = this.#context;
+    const { archive, directory, lineage } = this.#context;
     const named = directory.listing.names.get(name);
     if (named?.volume !== volume || (await readIsTemporary(directory, named))) return null;
     const isStandby = backupNameOf(name, await directory.settings.readMode(volume)) !== name;
-    return isStandby ? null : archive.at({ name, volume, generation: 1 });
+    return isStandby ? null : archive.at({ name, volume, generation: lineage.firstGeneration });
   }
 }
 

@@ -193,6 +193,15 @@ export class VolumeBackup {
     this.#resume();
   }
 
+  /** Call it when the cluster has begun a new lineage. */
+  beginAgain(): void {
+    this.#opening = null;
+    this.#epoch = null;
+    this.#seen = null;
+    this.#behindSinceMs ??= this.#nowMs();
+    this.wake();
+  }
+
   /** Looks for lost, damaged and expired objects, which takes fewer requests than a full round. */
   inspect(): void {
     this.#isInspectionDue = true;
@@ -279,19 +288,23 @@ export class VolumeBackup {
   #open(): Promise<BackupTenure> {
     const { log } = this;
     const context = this.#context;
-    this.#opening ??= BackupInventory.open(context, log, this.backupName).then(
+    if (this.#opening !== null) return this.#opening;
+    const opening: Promise<BackupTenure> = BackupInventory.open(context, log, this.backupName).then(
       (inventory) => {
+        // The cluster has begun a new lineage meanwhile.
+        if (this.#opening !== opening) return this.#open();
         const copies = new PageCopies(context, log, inventory.archive);
         const wantsOpenings = (): boolean => this.#wantsOpenings || !hasIndex(context);
         this.#epoch = { context, log, backlog: this.#backlog, inventory, copies, wantsOpenings };
         return this.#epoch;
       },
       (error: unknown) => {
-        this.#opening = null;
+        if (this.#opening === opening) this.#opening = null;
         throw error;
       },
     );
-    return this.#opening;
+    this.#opening = opening;
+    return opening;
   }
 
   async #checkTemporary(): Promise<boolean> {

@@ -131,7 +131,7 @@ export const SHARED_STORE_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: `${BACKUP}/closed/dropped.ts`,
-        find: 'survey?.label?.clusterId !== links.clusterId',
+        find: 'survey?.label?.clusterId !== lineage.id',
         replace: 'survey?.label == null',
       },
     ],

@@ -35,14 +35,15 @@ async function marksBlue(features: object, namePeriods: [] | undefined): Promise
     pins: [],
   });
   const context = {
-    archive: { named: async () => [backup], codec: { prepare: async () => {} } },
+    archive: { codec: { prepare: async () => {} } },
+    lineage: { id: 'c', backupsNamed: async () => [backup] },
     directory: {
       lookup: async () => ({ volume: 'green', move: { generation: 2 } }),
       settings: { readMode: async () => ({ features }) },
       records: { read: async () => ({ volume: 'blue', registerMembers: [] }) },
       registers: { readVolume: async () => ({ content: { value } }) },
     },
-    ...{ links: { clusterId: 'c' }, clock: new ManualClock(), retention: { horizon: async () => 0 } },
+    ...{ clock: new ManualClock(), retention: { horizon: async () => 0 } },
   };
   await maintainDropped(context as never, 'app');
   return isMarked;

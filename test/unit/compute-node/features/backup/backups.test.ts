@@ -7,6 +7,7 @@ import { TidemarkError } from '../../../../../src/base/errors.ts';
 
 it('brings a backup up to date although another compute node is taking the volume over', async () => {
   const backups = new Backups({
+    archive: { store: {} },
     clock: nodeClock,
     timers: nodeTimers,
     logger: silentLogger,

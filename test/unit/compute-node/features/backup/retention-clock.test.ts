@@ -12,6 +12,7 @@ import { silentLogger } from '../../../../../src/adapters/logger.ts';
 import { DAY_MS, DEFAULT_BACKUP_LIMITS } from '../../../../../src/backup/limits.ts';
 import { TidemarkError } from '../../../../../src/base/errors.ts';
 import { toLsn, type VolumeId } from '../../../../../src/log/lsn.ts';
+import { firstLineage } from '../../../../support/features/first-lineage.ts';
 import { MemoryObjectStore } from '../../../../support/features/memory-object-store.ts';
 
 const START_MS = Date.UTC(2026, 0, 1);
@@ -69,7 +70,7 @@ class Scene {
     });
     const parts = {
       ...{ archive: this.#archive, limits: DEFAULT_BACKUP_LIMITS, logger: silentLogger },
-      ...{ clock: { now, uptimeMs: () => 0 }, links: { clusterId: 'c' } },
+      ...{ clock: { now, uptimeMs: () => 0 }, lineage: firstLineage(this.#archive) },
       directory: { lookup: async () => null },
     };
     return { ...parts, retention: new RetentionClock(parts) } as unknown as BackupContext;

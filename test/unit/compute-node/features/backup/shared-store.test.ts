@@ -11,6 +11,7 @@ import { MasterKeys, masterKey } from '../../../../../src/adapters/encryption/ma
 import { silentLogger } from '../../../../../src/adapters/logger.ts';
 import { DAY_MS, DEFAULT_BACKUP_LIMITS } from '../../../../../src/backup/limits.ts';
 import { backedUp, WEEK_MS } from '../../../../support/features/backed-up-cluster.ts';
+import { firstLineage } from '../../../../support/features/first-lineage.ts';
 import { MemoryObjectStore } from '../../../../support/features/memory-object-store.ts';
 import { SharedStore } from '../../../../support/features/shared-store.ts';
 
@@ -82,7 +83,7 @@ it('retires no master key that an older, running cluster uses', async () => {
     return new RetentionClock({
       archive,
       clock,
-      links: { clusterId },
+      lineage: firstLineage(archive, clusterId),
       limits: DEFAULT_BACKUP_LIMITS,
       logger: silentLogger,
     }).horizon();
@@ -95,4 +96,8 @@ it('retires no master key that an older, running cluster uses', async () => {
   await refuseKeysOfOthers(archive, 'old', [key.id], 40);
   await refuseKeysOfOthers(archive, 'new', ['another'], 40);
   await refuseKeysOfOthers(archive, 'new', [key.id], DAY_MS * 1_000);
+  // The original may have the later lineage.
+  await runAt('old_123456', 50);
+  await expect(refuseKeysOfOthers(archive, 'old', [key.id], 60)).rejects.toMatchObject({ code: 'IN_USE' });
+  await refuseKeysOfOthers(archive, 'old', [key.id], DAY_MS * 1_000);
 });

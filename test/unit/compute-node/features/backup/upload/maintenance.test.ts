@@ -8,6 +8,7 @@ import { mergeLogs } from '../../../../../../compute-node/features/backup/upload
 import type { BackupTenure } from '../../../../../../compute-node/features/backup/upload/repair.ts';
 import { DEFAULT_BACKUP_LIMITS } from '../../../../../../src/backup/limits.ts';
 import { toLsn } from '../../../../../../src/log/lsn.ts';
+import { firstLineage } from '../../../../../support/features/first-lineage.ts';
 import { MemoryObjectStore } from '../../../../../support/features/memory-object-store.ts';
 
 const stateAt = (lsn: number) => ({ lsn: toLsn(lsn), micros: lsn });
@@ -15,14 +16,15 @@ const stateAt = (lsn: number) => ({ lsn: toLsn(lsn), micros: lsn });
 /** A primary that knows a base and two log pieces, which are due to be merged. */
 async function scene() {
   const store = new MemoryObjectStore();
+  const stored = new Archive(store, objectCodec(new DataKeys(store, null)));
   const messages: string[] = [];
   const { context, log } = {
     context: {
-      archive: new Archive(store, objectCodec(new DataKeys(store, null))),
+      archive: stored,
       limits: { ...DEFAULT_BACKUP_LIMITS, mergePieces: 2 },
       logger: { log: (_level: string, message: string) => messages.push(message) },
       clock: { now: () => ({ wallMicros: 0 }) },
-      links: { clusterId: 'c' },
+      lineage: firstLineage(stored),
     },
     log: { name: 'main', volume: 'v', epoch: { number: 1 } },
   } as unknown as BackupTenure;

@@ -1,0 +1,44 @@
+/** Reads and writes the footprints of a cluster and its copies (src/backup/lineage.ts). One contains only the cluster name. */
+import { type Footprint, footprintName, parseFootprint } from '../../../../src/backup/lineage.ts';
+import { isTidemarkError } from '../../../../src/base/errors.ts';
+import type { Archive } from './archive.ts';
+
+export class Footprints {
+  readonly #archive: Archive;
+  readonly #folder: string;
+
+  constructor(archive: Archive, clusterId: string) {
+    this.#archive = archive;
+    this.#folder = `v1/footprints/${clusterId}`;
+  }
+
+  async list(): Promise<readonly Footprint[]> {
+    const { objects } = await this.#archive.store.list(this.#folder);
+    return objects.flatMap((name) => parseFootprint(name) ?? []);
+  }
+
+  async put(footprint: Footprint, clusterName: string): Promise<void> {
+    const { store, codec } = this.#archive;
+    await store.put(this.#keyOf(footprint), await codec.encode(Buffer.from(clusterName), this.#folder));
+  }
+
+  delete(footprint: Footprint): Promise<void> {
+    return this.#archive.store.delete(this.#keyOf(footprint));
+  }
+
+  /** Returns '' if the cluster has no name, or the object cannot be read. */
+  async clusterNameIn(footprint: Footprint): Promise<string> {
+    const { store, codec } = this.#archive;
+    try {
+      const stored = await store.get(this.#keyOf(footprint));
+      return stored === null ? '' : new TextDecoder().decode(await codec.decode(stored, this.#folder));
+    } catch (error) {
+      if (!isTidemarkError(error)) throw error;
+      return '';
+    }
+  }
+
+  #keyOf(footprint: Footprint): string {
+    return `${this.#folder}/${footprintName(footprint)}`;
+  }
+}

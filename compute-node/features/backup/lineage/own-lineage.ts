@@ -1,0 +1,262 @@
+/**
+ * Keeps a compute node within its cluster's lineage (src/backup/lineage.ts). The node leaves footprints, looks for those
+ * of a copy, and begins a new lineage if it finds one.
+ *
+ * Invariant: `archive` changes no object of another lineage, and none at all without a recent look at the footprints.
+ */
+import {
+  type Footprint,
+  exactId,
+  horizonForOthers,
+  isForeign,
+  type LineageValue,
+  lineageId,
+  lineageOfGeneration,
+  MAX_LINEAGE,
+  MIN_LINEAGE,
+  newestFootprints,
+  withFootprint,
+} from '../../../../src/backup/lineage.ts';
+import { isCopyOf } from '../../../../src/adapters/cluster-names.ts';
+import { isTidemarkError, TidemarkError } from '../../../../src/base/errors.ts';
+import type { ObjectStore } from '../../../../src/env/object-store.ts';
+import { LEVELS } from '../../../../src/level/levels.ts';
+import { coalesced } from '../../../cluster/io/listing/refreshing.ts';
+import { Archive } from '../archive/archive.ts';
+import { Footprints } from '../archive/footprints.ts';
+import type { VolumeArchive } from '../archive/volume-archive.ts';
+import type { BackupContext, BackupLineage } from '../upload/context.ts';
+import { changeLineage, readLineage } from './register.ts';
+
+/** A look is repeated after `lifeMs`, and uploads wait for the next one after this many times as long. */
+const VALID_PERIODS = 3;
+const TOKEN_CHARS = 8;
+/** The footprint before the newest stays, in case a listing misses that one. */
+const KEPT_FOOTPRINTS = 2;
+/** Only a store that refuses deletions has more. It then gets a footprint every `surveyMs`. */
+const MAX_FOOTPRINTS = 32;
+
+type Context = Pick<
+  BackupContext,
+  'archive' | 'directory' | 'limits' | 'clock' | 'random' | 'logger' | 'clusterName'
+>;
+
+/** A copy of this cluster, or its original, that has used the same store. */
+export interface OtherLineage {
+  /** The value for `--from-cluster`. */
+  readonly id: string;
+  readonly seenAtMicros: number;
+}
+
+export class OwnLineage implements BackupLineage {
+  /** The archive for everything that the node uploads or deletes. */
+  readonly archive: Archive;
+  /** Looks at the footprints, and leaves one if that is due. */
+  readonly look: () => Promise<void> = coalesced(() => this.#look());
+  readonly #context: Context;
+  readonly #onChanged: () => void;
+  readonly #announced = new Set<number>();
+  #own: LineageValue | null = null;
+  #footprints: readonly Footprint[] = [];
+  #lookedAtMs: number | null = null;
+  #hasLooked = false;
+  #confirming: Promise<void> | null = null;
+  #isFootprintDue = true;
+  /** Set if a backup of this lineage has states that its volume never had. */
+  #diverged: { readonly number: number; readonly sinceMicros: number } | null = null;
+
+  /** `onChanged` is called when the node must begin all its backups again. */
+  constructor(context: Context, onChanged: () => void) {
+    this.#context = context;
+    this.#onChanged = onChanged;
+    this.archive = new Archive(this.#guarded(context.archive.store), context.archive.codec);
+  }
+
+  get id(): string {
+    return lineageId(this.#context.directory.cluster.clusterId, this.#number);
+  }
+
+  get firstGeneration(): number {
+    return Math.max(1, this.#number);
+  }
+
+  /** The other lineages of this cluster that have used the store. */
+  get others(): readonly OtherLineage[] {
+    return this.#others.map(({ number, atMicros }) => ({
+      id: this.#exactId(number),
+      seenAtMicros: atMicros,
+    }));
+  }
+
+  /** A copy may have the first lineage, and a shorter retention period than its original. */
+  get maxHorizonMicros(): number {
+    return horizonForOthers(this.#footprints, this.#number, this.#context.clock.now().wallMicros);
+  }
+
+  owns(generation: number): boolean {
+    return lineageOfGeneration(generation) === this.#number;
+  }
+
+  async confirm(): Promise<void> {
+    const { limits } = this.#context;
+    if (this.#lookedAtMs !== null && this.#nowMs() - this.#lookedAtMs < VALID_PERIODS * limits.lifeMs) return;
+    this.#confirming ??= this.look().finally(() => {
+      this.#confirming = null;
+    });
+    await this.#confirming;
+  }
+
+  async backupsNamed(name: string): Promise<readonly VolumeArchive[]> {
+    await this.confirm();
+    return (await this.archive.named(name)).filter(({ place }) => this.owns(place.generation));
+  }
+
+  async leave(generation: number, sinceMicros: number): Promise<void> {
+    if (!this.#hasLevel) return;
+    this.#diverged = { number: lineageOfGeneration(generation), sinceMicros };
+    await this.look();
+    if (this.owns(generation))
+      throw new TidemarkError('NO_QUORUM', 'the backup waits until its new lineage has been recorded');
+  }
+
+  /** Call it after the last upload, so that the disks remember all of them. */
+  async close(): Promise<void> {
+    this.#isFootprintDue = true;
+    if (this.#own !== null) await this.look();
+  }
+
+  get #number(): number {
+    return this.#own?.number ?? 0;
+  }
+
+  get #others(): readonly Footprint[] {
+    return [...newestFootprints(this.#footprints).values()].filter(({ number }) => number !== this.#number);
+  }
+
+  get #objects(): Footprints {
+    return new Footprints(this.#context.archive, this.#context.directory.cluster.clusterId);
+  }
+
+  get #hasLevel(): boolean {
+    return this.#context.directory.level.inForce >= LEVELS.backupLineages;
+  }
+
+  async #look(): Promise<void> {
+    const { archive, directory } = this.#context;
+    const nowMs = this.#nowMs();
+    const footprints = await this.#objects.list();
+    // Another node of this cluster may have learned of the level first.
+    if (this.#hasLevel || (footprints.length > 0 && (await readLineage(directory)).sequence > 0)) {
+      // The last commits must still reach the store after the storage nodes are lost.
+      await this.#follow(footprints).catch((error: unknown) => {
+        if (!isTidemarkError(error) || this.#own === null) throw error;
+      });
+    } else if (footprints.length > 0) {
+      this.#lookedAtMs = null;
+      throw new TidemarkError(
+        'IN_USE',
+        `a copy of this cluster with a higher level also backs up to ${archive.store.url}, so this backup waits`,
+        { nextStep: 'Run `tidemark upgrade` here, or give this cluster another --backup.' },
+      );
+    }
+    this.#lookedAtMs = nowMs;
+    this.#hasLooked = true;
+  }
+
+  async #follow(footprints: readonly Footprint[]): Promise<void> {
+    const { directory, clock, random } = this.#context;
+    // Only a node that starts compares names, so that two which were given different ones do not take turns for ever.
+    const name = this.#own === null ? (this.#context.clusterName ?? '') : '';
+    const mustLeave = (own: LineageValue): boolean =>
+      own.number === this.#diverged?.number ||
+      isCopyOf(name, own.clusterName) ||
+      footprints.some((one) => isForeign(one, own));
+    const found = await readLineage(directory);
+    if (!mustLeave(found) && !this.#isDue(found, footprints)) return this.#adopt(found, footprints);
+    const token = random.id(TOKEN_CHARS);
+    const own = await changeLineage(directory, (current) => {
+      const lineage = mustLeave(current) ? this.#parted(current, token, footprints) : current;
+      return withFootprint(
+        { ...lineage, clusterName: name || current.clusterName },
+        token,
+        Math.floor(clock.now().wallMicros),
+      );
+    });
+    this.#adopt(own, footprints);
+    // A full store accepts nothing until the backup has deleted something, so this failure holds nothing up.
+    await this.#store(own, footprints).catch((error: unknown) => {
+      if (!isTidemarkError(error)) throw error;
+    });
+  }
+
+  /** The nodes of a cluster take turns, so more of them cause no more footprints. */
+  #isDue({ number, atMicros }: LineageValue, footprints: readonly Footprint[]): boolean {
+    const { clock, limits } = this.#context;
+    const count = footprints.filter((one) => one.number === number).length;
+    const pauseMs = count > MAX_FOOTPRINTS ? limits.surveyMs : limits.lifeMs / 2;
+    return this.#isFootprintDue || Math.abs(clock.now().wallMicros - atMicros) >= pauseMs * 1_000;
+  }
+
+  #parted(own: LineageValue, token: string, footprints: readonly Footprint[]): LineageValue {
+    let number = MIN_LINEAGE + (Number.parseInt(token, 36) % (MAX_LINEAGE - MIN_LINEAGE));
+    while (number === own.number || footprints.some((one) => one.number === number)) number += 1;
+    const sinceMicros = own.number === this.#diverged?.number ? this.#diverged.sinceMicros : own.atMicros;
+    return { ...own, number, parent: own.number, partedAtMicros: Math.min(own.atMicros, sinceMicros) };
+  }
+
+  #adopt(own: LineageValue, footprints: readonly Footprint[]): void {
+    const { archive, logger } = this.#context;
+    const before = this.#number;
+    this.#own = own;
+    this.#footprints = footprints;
+    if (this.#hasLooked && own.number !== before) this.#onChanged();
+    for (const { number } of this.#others.filter((other) => !this.#announced.has(other.number))) {
+      this.#announced.add(number);
+      const message =
+        'a copy of this cluster has used the same backup store, or all disks were put back from older images; each side keeps its own backup, and a restore needs --from-cluster';
+      logger.log('warn', message, {
+        store: archive.store.url,
+        own: this.#exactId(own.number),
+        other: this.#exactId(number),
+        nextStep: 'Give a copy its own --backup.',
+      });
+    }
+  }
+
+  async #store(own: LineageValue, before: readonly Footprint[]): Promise<void> {
+    const { archive, limits } = this.#context;
+    if (this.#isFootprintDue) await archive.codec.prepare();
+    await this.#objects.put({ ...own, keepMs: limits.keepMs }, own.clusterName);
+    this.#isFootprintDue = false;
+    const older = before
+      .filter(({ number }) => number === own.number)
+      .sort((a, b) => b.sequence - a.sequence);
+    for (const old of older.slice(KEPT_FOOTPRINTS - 1)) await this.#objects.delete(old);
+  }
+
+  /** Work that began before a change of the lineage fails here, and is repeated in the new one. */
+  #guarded(store: ObjectStore): ObjectStore {
+    const requireOwn = async (key: string): Promise<void> => {
+      await this.confirm();
+      const [, kind, idOrName, backup = ''] = key.split('/');
+      if (kind === 'volumes' ? this.owns(Number(backup.split('.')[1])) : idOrName === this.id) return;
+      throw new TidemarkError('UNAVAILABLE', `${key} now belongs to another copy of this cluster`);
+    };
+    return {
+      url: store.url,
+      get: (key) => store.get(key),
+      list: (folder) => store.list(folder),
+      put: (key, bytes) => requireOwn(key).then(() => store.put(key, bytes)),
+      delete: (key) => requireOwn(key).then(() => store.delete(key)),
+      close: () => store.close(),
+    };
+  }
+
+  #exactId(number: number): string {
+    return exactId(lineageId(this.#context.directory.cluster.clusterId, number));
+  }
+
+  #nowMs(): number {
+    return this.#context.clock.now().monotonicMs;
+  }
+}

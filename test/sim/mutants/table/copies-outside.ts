@@ -1,0 +1,96 @@
+/** Mutants of what keeps a copy of a cluster away from the original's backup, compute nodes and regions. */
+import type { Mutant } from '../mutant.ts';
+
+const BACKUP = 'compute-node/features/backup';
+const OWN_LINEAGE = `${BACKUP}/lineage/own-lineage.ts`;
+const RESTORE = `${BACKUP}/restore/lineages.ts`;
+const inCopies = (title: string) =>
+  ({ arena: 'tests', hint: { file: `test/unit/${BACKUP}/copies.test.ts`, title } }) as const;
+
+export const COPIES_OUTSIDE_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'backup-ignores-footprints',
+    rule: 'A cluster that finds a footprint which its disks do not remember begins a new lineage.',
+    ...inCopies('changes no object'),
+    edits: [{ file: OWN_LINEAGE, find: 'footprints.some((one) => isForeign(one, own))', replace: 'false' }],
+  },
+  {
+    name: 'backup-disowns-old-footprints',
+    rule: 'A footprint that is older than the register remembers is not taken for that of a copy.',
+    ...inCopies('continues its backup'),
+    edits: [
+      { file: 'src/backup/lineage.ts', find: 'own.sequence - sequence < remembered.length && ', replace: '' },
+    ],
+  },
+  {
+    name: 'backup-ignores-foreign-commits',
+    rule: "A cluster that finds other disks' commits in its backup begins a new lineage.",
+    ...inCopies('before its footprints'),
+    edits: [
+      { file: OWN_LINEAGE, find: 'if (!this.#hasLevel) return;', replace: 'if (this.#hasLevel) return;' },
+    ],
+  },
+  {
+    name: 'backup-ignores-the-cluster-name',
+    rule: 'A cluster that starts under another name begins a new lineage.',
+    ...inCopies('a name of its own'),
+    edits: [{ file: OWN_LINEAGE, find: 'isCopyOf(name, own.clusterName)', replace: 'false' }],
+  },
+  {
+    name: 'backup-changes-another-lineage',
+    rule: 'A compute node changes no object of another lineage.',
+    ...inCopies('right after the imaging'),
+    edits: [
+      {
+        file: OWN_LINEAGE,
+        find: 'requireOwn(key).then(() => store.delete(key))',
+        replace: 'store.delete(key)',
+      },
+    ],
+  },
+  {
+    name: 'old-copy-backs-up',
+    rule: 'A cluster below level 11 leaves a store with footprints alone.',
+    ...inCopies('before an upgrade'),
+    edits: [{ file: OWN_LINEAGE, find: 'else if (footprints.length > 0)', replace: 'else if (false)' }],
+  },
+  {
+    name: 'backup-expires-a-shared-past',
+    rule: "The past that a later lineage shares stays for that lineage's retention period.",
+    ...inCopies('expires nothing'),
+    edits: [{ file: `${BACKUP}/retention-clock.ts`, find: ', lineage.maxHorizonMicros)', replace: ')' }],
+  },
+  {
+    name: 'restore-guesses-the-original',
+    rule: 'A restore gives the present state of no lineage that was not chosen.',
+    ...inCopies('is stopped'),
+    edits: [
+      {
+        file: RESTORE,
+        find: 'if (chosen === null) return limited;',
+        replace: 'if (chosen === null) return backup;',
+      },
+    ],
+  },
+  {
+    name: 'restore-gives-a-copys-past',
+    rule: 'A lineage shares the past of an earlier one only until they parted.',
+    ...inCopies('is stopped'),
+    edits: [{ file: RESTORE, find: 'if (!isShared) requireOwnPresent(backup);', replace: '' }],
+  },
+  {
+    name: 'restore-heeds-a-copys-revocation',
+    rule: "A copy's drops and revocations do not count for the original.",
+    ...inCopies('is stopped'),
+    edits: [{ file: RESTORE, find: 'asOf(limited, untilMicros)', replace: 'limited' }],
+  },
+  {
+    name: 'copy-retires-the-originals-key',
+    rule: 'No lineage retires a master key that another has used recently.',
+    arena: 'tests',
+    hint: { file: `test/unit/${BACKUP}/shared-store.test.ts`, title: 'retires no master key' },
+    edits: [
+      { file: `${BACKUP}/shared-keys.ts`, find: 'isNeeded = isRelated ?', replace: 'isNeeded = false ?' },
+    ],
+  },
+];
