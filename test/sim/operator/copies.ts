@@ -8,6 +8,7 @@ import type { DiskImage, SimStorageNode } from '../cluster/storage-node.ts';
 import { Copy } from './copy.ts';
 import { changeAddress } from './lists.ts';
 import { replaceNode } from './moves.ts';
+import { COPY } from './network.ts';
 import { configsOf, namesOf, type Operator, OUTAGE_MS, RETURN_MS } from './operator.ts';
 
 const LOOK_EVERY_MS = 200;
@@ -95,6 +96,18 @@ const MEANWHILE = {
     const node = operator.chance.pick(copy.nodes);
     node.replaceDisks(null);
     node.start();
+    await operator.pause(TEMPTING_MS);
+  },
+
+  /** The copy has one compute node, so the command must fail. */
+  async 'the copy is told to fail over'(operator: Operator, copy: Copy): Promise<void> {
+    if (copy.compute.serve === null) return;
+    const { failovers } = await copy.compute.parts();
+    failovers.move(copy.workload.name, null).then(
+      ({ to }) =>
+        to.startsWith(COPY) || operator.cluster.world.violate('copy', `the copy has failed over to ${to}`),
+      (error: unknown) => operator.note(`the failover fails: ${error}`),
+    );
     await operator.pause(TEMPTING_MS);
   },
 

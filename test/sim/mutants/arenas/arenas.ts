@@ -32,6 +32,12 @@ const ARENAS = {
       hint,
       (await import('../../repair/run-seed.ts')).runRepairSeed,
     ),
+  /** A whole cluster whose operator copies it, boots it without disks, changes its addresses and moves its nodes. */
+  operator: async (hint: Hint) =>
+    (await import('./deployments.ts')).deployments(
+      hint,
+      (await import('../../operator/run-seed.ts')).runOperatorSeed,
+    ),
   /** Storage cores on random timelines, with backtracks, pins and GC. */
   pages: async () => (await import('./pages.ts')).pages,
   /** Storage cores during membership changes. */
