@@ -120,12 +120,13 @@ function progressText(nodeId: string, progress: OperationProgress): string {
 }
 
 function endText({ node, movedSegments, revertedChanges, notes }: OperationEnd): string {
-  const outcome =
-    revertedChanges > 0
-      ? `${count(revertedChanges, 'change')} reverted; completed moves were not undone.`
-      : movedSegments > 0
-        ? `${count(movedSegments, 'segment')} moved off ${node}.`
-        : `Nothing was left to do for ${node}.`;
+  const outcomes = [
+    ...(revertedChanges > 0
+      ? [`${count(revertedChanges, 'change')} reverted; completed moves were not undone.`]
+      : []),
+    ...(movedSegments > 0 ? [`${count(movedSegments, 'segment')} moved off ${node}.`] : []),
+  ];
+  const outcome = outcomes.join('\n') || `Nothing was left to do for ${node}.`;
   return `${[outcome, ...notes].join('\n')}\n`;
 }
 

@@ -41,7 +41,7 @@ export interface ClusterSurvey extends ClusterFacts {
 /** Returns the status, with totals, of each of the nodes that responds. It asks them to call the `probed` ones. */
 export function readTotals(
   { clients }: Pick<SurveyContext, 'clients'>,
-  { clusterId, nodes }: Pick<ClusterValue, 'clusterId' | 'nodes'>,
+  { clusterId, nodes }: { readonly clusterId: string; readonly nodes: readonly Pick<NodeFacts, 'nodeId'>[] },
   probed: readonly NodeId[] = [],
 ): Promise<Statuses> {
   return readStatuses(clients, nodes, { clusterId, onlyTotals: true, probed });

@@ -47,15 +47,16 @@ export async function droppedParents(
   directory: VolumeDirectory,
   isReadable: (record: NamedVolume) => boolean = () => true,
 ): Promise<readonly NamedVolume[]> {
-  const named = new Set((await directory.list()).map(({ volume }) => volume));
   const parents: NamedVolume[] = [];
-  for (const record of await directory.records.list())
-    if (
-      !named.has(record.volume) &&
-      (!isReadable(record) || (await pinnedRetention(directory, record)) !== null)
-    )
-      parents.push(record);
+  for (const record of await namelessRecords(directory))
+    if (!isReadable(record) || (await droppedRetention(directory, record))?.hasClones) parents.push(record);
   return parents;
+}
+
+/** Returns the records of the volumes that are dropped, or are still being created. */
+export async function namelessRecords(directory: VolumeDirectory): Promise<readonly NamedVolume[]> {
+  const named = new Set((await directory.list()).map(({ volume }) => volume));
+  return (await directory.records.list()).filter(({ volume }) => !named.has(volume));
 }
 
 export class DroppedMembers implements MembersAccess {
@@ -66,9 +67,9 @@ export class DroppedMembers implements MembersAccess {
   /** Rejects with VOLUME_DROPPED once the last clone is gone, and nothing is left to move. */
   static async open(context: DroppedContext, volume: VolumeId): Promise<DroppedMembers> {
     const record = await context.directory.records.read(volume);
-    const retention = record === null ? null : await pinnedRetention(context.directory, record);
-    if (record === null || retention === null) throw volumeDropped(record?.name ?? volume);
-    return new DroppedMembers(context, record, retention);
+    const retention = record === null ? null : await droppedRetention(context.directory, record);
+    if (record === null || retention?.hasClones !== true) throw volumeDropped(record?.name ?? volume);
+    return new DroppedMembers(context, record, retention.bytes);
   }
 
   private constructor(context: DroppedContext, record: NamedVolume, retention: Uint8Array) {
@@ -114,16 +115,8 @@ export class DroppedMembers implements MembersAccess {
     );
   }
 
-  async moveRegisters(members: readonly NodeId[]): Promise<void> {
-    const { registers, records } = this.#context.directory;
-    const { volume } = this.#record;
-    const from = placeOf(this.#record);
-    const manifest = await registers.readVolume('manifest', volume, from);
-    const retention = await registers.readVolume('retention', volume, from);
-    const wanted = nextPlace(manifest.place, retention.place, members);
-    const to = await registers.moveVolume('retention', volume, from, wanted);
-    await registers.moveVolume('manifest', volume, from, to);
-    await records.lead(volume, to);
+  moveRegisters(members: readonly NodeId[]): Promise<void> {
+    return moveDroppedRegisters(this.#context.directory, this.#record, members);
   }
 
   async #change(change: (config: PgConfig) => PgConfig): Promise<void> {
@@ -203,14 +196,30 @@ export class DroppedMembers implements MembersAccess {
   }
 }
 
-/** Returns the retention value if it is marked as dropped and has pins, and otherwise null. */
-async function pinnedRetention(
+export async function moveDroppedRegisters(
+  { registers, records }: VolumeDirectory,
+  record: NamedVolume,
+  members: readonly NodeId[],
+): Promise<void> {
+  const { volume } = record;
+  const from = placeOf(record);
+  const manifest = await registers.readVolume('manifest', volume, from);
+  const retention = await registers.readVolume('retention', volume, from);
+  const wanted = nextPlace(manifest.place, retention.place, members);
+  const to = await registers.moveVolume('retention', volume, from, wanted);
+  await registers.moveVolume('manifest', volume, from, to);
+  await records.lead(volume, to);
+}
+
+/** Returns the retention value if it is marked as dropped, and otherwise null. */
+export async function droppedRetention(
   { registers }: VolumeDirectory,
   record: NamedVolume,
-): Promise<Uint8Array | null> {
+): Promise<{ readonly bytes: Uint8Array; readonly hasClones: boolean } | null> {
   const { value } = (await registers.readVolume('retention', record.volume, placeOf(record))).content;
-  const retention = value === null ? null : decodeRetention(value);
-  return retention?.dropped === true && retention.pins.length > 0 ? value : null;
+  if (value === null) return null;
+  const { dropped, pins } = decodeRetention(value);
+  return dropped ? { bytes: value, hasClones: pins.length > 0 } : null;
 }
 
 /** Returns true if the PG has a pending change, and its newcomers have reported that they are hydrated for it. */

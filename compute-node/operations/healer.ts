@@ -24,10 +24,12 @@ import {
   type SurveyContext,
   surveyCluster,
 } from './cluster-survey.ts';
+import { clearOfDropped, type SweepContext } from './dropped-registers.ts';
 import { moveSeat } from './metadata-mover.ts';
 import { overfullNodes } from './move-balance.ts';
-import { countMoves, isInUse, isKeptBy, type NodeFacts, type MovePlan } from './move-facts.ts';
+import { countMoves, isFull, isInUse, isKeptBy, type NodeFacts, type MovePlan } from './move-facts.ts';
 import { planMoves } from './move-plan.ts';
+import { NewcomerWatch } from './newcomer-watch.ts';
 import { moveVolumes } from './segment-mover.ts';
 import { SilenceWatch } from './silence-watch.ts';
 
@@ -47,12 +49,10 @@ const MAX_VOLUMES_AT_ONCE = 4;
 const PATIENCE_MS = 120_000;
 const WARNINGS_PER_PASS = 5;
 
-export interface HealerOptions extends SurveyContext {
+export interface HealerOptions extends SurveyContext, SweepContext {
   readonly repairAfterMs: number;
   /** Returns the number of running compute nodes that precede this one. */
   readonly rank: () => number;
-  /** Cleans up the dropped volumes that have no clones. Their registers do not move, so they must go before more nodes do. */
-  readonly sweep: () => Promise<void>;
   readonly logger: Logger;
 }
 
@@ -122,8 +122,8 @@ export class Healer {
   }
 
   #noteWork(cluster: ClusterValue, nodes: readonly NodeFacts[]): void {
-    const situation = `${statesOf(cluster)} ${nodes.map(({ isUp }) => Number(isUp)).join('')}`;
-    const isTroubled = nodes.some(({ isLost, hasReturned }) => isLost || hasReturned);
+    const situation = `${statesOf(cluster)} ${nodes.map((node) => Number(node.isUp) + Number(isFull(node))).join('')}`;
+    const isTroubled = nodes.some((node) => node.isLost || node.hasReturned || isFull(node));
     if (situation !== this.#situation) {
       this.#situation = situation;
       this.#surveyAtMs = 0;
@@ -156,13 +156,16 @@ export class Healer {
     }
     if (countMoves(plan) > 0) {
       this.#hasWork = true;
-      if (await this.#carryOut(survey, plan, isAbandoned)) this.#surveyAtMs = 0;
+      const newcomers = new NewcomerWatch(this.#options, survey, plan);
+      const isOver = (): boolean => isAbandoned() || newcomers.isOutdated;
+      const isDone = await this.#carryOut(survey, plan, isOver).finally(() => newcomers.stop());
+      if (isDone || newcomers.isOutdated) this.#surveyAtMs = 0;
       this.#balanceAtMs = this.#nowMs + BALANCE_PAUSE_MS;
       return;
     }
     if (goal.mayBalance) this.#balanceAtMs = this.#nowMs + IDLE_MS;
     if (survey.unproven.length > 0) return;
-    await this.#noteVacated(survey);
+    if (!(await this.#noteVacated(survey))) return;
     const isChanging = survey.volumes.some(({ groups }) => groups.some(({ proposed }) => proposed !== null));
     if (plan.obstacles.length === 0 && !isChanging && situation === this.#situation) this.#hasWork = false;
   }
@@ -200,7 +203,6 @@ export class Healer {
         onFailure("the cluster's metadata", error);
       }
     };
-    await moveMetadata();
     const options = {
       visit: survey.visit,
       clock,
@@ -210,7 +212,11 @@ export class Healer {
       maxAtOnce: MAX_VOLUMES_AT_ONCE,
       patienceMs: PATIENCE_MS,
     };
-    for await (const _ of moveVolumes(options, plan.waves));
+    const moveAll = async (): Promise<void> => {
+      for await (const _ of moveVolumes(options, plan.waves));
+    };
+    // A seat's learner that cannot copy holds up no volume.
+    await Promise.all([moveMetadata(), moveAll()]);
     if (failures === 0 && !isAbandoned())
       logger.log('info', 'moved copies to other storage nodes', {
         moves: countMoves(plan),
@@ -219,13 +225,14 @@ export class Healer {
     return failures === 0;
   }
 
-  async #noteVacated(survey: ClusterSurvey): Promise<void> {
+  /** Returns false if the survey has turned out to be incomplete. */
+  async #noteVacated(survey: ClusterSurvey): Promise<boolean> {
     const { directory, logger } = this.#options;
     const { cluster } = survey;
     for (const { nodeId: node } of cluster.nodes) {
       const wasVacated = isVacated(cluster, node);
       if ((!wasVacated && !isLost(cluster, node)) || wasVacated !== isInUse(survey, node)) continue;
-      if (!wasVacated) await this.#attempt('could not clean up dropped volumes', this.#options.sweep);
+      if (!wasVacated && !(await clearOfDropped(this.#options, survey, node))) return false;
       await markVacated(directory.view, node, !wasVacated, cluster);
       if (!wasVacated)
         logger.log('info', 'every copy of a lost storage node has been replaced', {
@@ -233,6 +240,7 @@ export class Healer {
           nextStep: `If it will not return, run \`tidemark node remove ${node}\`.`,
         });
     }
+    return true;
   }
 
   async #attempt(failure: string, work: () => Promise<void>): Promise<void> {

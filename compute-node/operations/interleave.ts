@@ -1,9 +1,9 @@
 /** Runs a generator for each of many items, a few at a time, and yields their values as they come. */
 
-/** The first failure is thrown once the other running generators have been ended at their next value. */
+/** The items start in order, and one always runs. The first failure is thrown once the other running generators have been ended at their next value. */
 export async function* interleave<Item, Value>(
   items: readonly Item[],
-  atOnce: () => number,
+  mayStart: (item: Item) => boolean,
   start: (item: Item) => AsyncGenerator<Value, void>,
 ): AsyncGenerator<Value> {
   type Source = AsyncGenerator<Value, void>;
@@ -21,7 +21,8 @@ export async function* interleave<Item, Value>(
   };
   try {
     for (let next = 0; next < items.length || running.size > 0; ) {
-      while (next < items.length && running.size < atOnce()) pull(start(items[next++] as Item));
+      while (next < items.length && (running.size === 0 || mayStart(items[next] as Item)))
+        pull(start(items[next++] as Item));
       if (settled.length === 0)
         await new Promise<void>((resolve) => {
           onSettled = resolve;

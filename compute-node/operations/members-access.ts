@@ -3,7 +3,7 @@
  * through its primary's admin API. The values are sent unchanged as JSON.
  */
 import type { Clock, Timers } from '../../src/env/env.ts';
-import type { NodeId, PgIndex } from '../../src/log/lsn.ts';
+import type { NodeId, PgIndex, VolumeId } from '../../src/log/lsn.ts';
 import type { RegisterPlace } from '../../src/register/place.ts';
 import { callComputeNode, type Credentials } from '../cluster/io/compute-node-request.ts';
 import type { MembersAccess, MembersVisit } from './segment-mover.ts';
@@ -11,7 +11,6 @@ import type { VolumePrimary } from '../cluster/io/primary-survey.ts';
 import type { LogLoan, VolumeMembers } from '../log/volume-log.ts';
 import type { VolumeDirectory } from '../cluster/io/directory.ts';
 import { atPrimary } from '../cluster/io/at-primary.ts';
-import { pointNameAt } from '../log/write/io/register-mover.ts';
 
 const REQUEST_TIMEOUT_MS = 30_000;
 
@@ -24,7 +23,7 @@ interface MembersSources {
   readonly directory: VolumeDirectory;
   readonly remote: RemoteMembers;
   /** Opens the volume on this node. Rejects with VOLUME_HELD if another node is the primary. */
-  open(): Promise<{ readonly log: { readonly members: VolumeMembers } }>;
+  open(): Promise<{ readonly log: { readonly volume: VolumeId; readonly members: VolumeMembers } }>;
 }
 
 /** Uses the borrowed log while that lasts, so that a visit to a closed volume needs no SQL thread. */
@@ -38,13 +37,13 @@ export function accessMembers(name: string, sources: MembersSources): Promise<Me
     const { log } = await sources.open();
     return localMembers(
       () => log.members,
-      (place) => pointNameAt(sources.directory, name, place),
+      (place) => sources.directory.moveRegisters({ name, volume: log.volume }, place),
     );
   };
   return atPrimary(sources, here, (primary) => sources.remote(primary, name));
 }
 
-/** `onRegistersMoved` must point the volume's name at the new location of its registers. */
+/** `onRegistersMoved` must point the volume's name at the new location of its registers, unless another volume has that name by then. */
 export function localMembers(
   members: () => VolumeMembers,
   onRegistersMoved: (place: RegisterPlace) => Promise<void>,

@@ -1,5 +1,6 @@
 /** What the planner of moves (move-plan.ts) knows of a cluster, and the steps that it returns. */
 import type { NodeId, PgIndex, VolumeId } from '../../src/log/lsn.ts';
+import { isShort } from '../../src/messages/shortages.ts';
 import type { DiskSpace } from '../../src/messages/status.ts';
 import type { PgConfig } from '../../src/register/values.ts';
 
@@ -87,9 +88,9 @@ export interface Obstacle {
 }
 
 export interface MovePlan {
-  /** It comes before all other moves, because no volume can be opened without the metadata. */
+  /** It waits for no other move if its node is down, because no volume can be opened without the metadata. */
   readonly metadata: Move | null;
-  /** Each wave must be done before the next begins. A group that needs two moves gets the second from the next plan. */
+  /** A wave begins when the moves of the earlier ones are done, or are of slow clones. A group that needs two moves gets the second from the next plan. */
   readonly waves: readonly (readonly VolumeMoves[])[];
   readonly obstacles: readonly Obstacle[];
 }
@@ -102,6 +103,11 @@ export function isInUse({ metadata, volumes }: ClusterFacts, node: NodeId): bool
       ({ groups, registers }) => registers.includes(node) || groups.some((group) => isKeptBy(group, node)),
     )
   );
+}
+
+/** Such a node copies no pages, or stops soon. */
+export function isFull({ disk }: NodeFacts): boolean {
+  return disk !== null && isShort(disk);
 }
 
 export function isKeptBy(

@@ -6,8 +6,8 @@
  * 1. The volumes whose groups have the fewest copies come first. Among them the largest begin, and the others move beside them.
  * 2. Clones precede their parents. One that was never opened has no segments yet, so until its visit, its members would not
  *    keep the parent's pages for it.
- * 3. A change whose newcomer is lost is reverted, and so is a repair whose lost node has returned.
- * 4. A seat of the metadata moves only while four of the five other seats are up, because its holder stops voting at once.
+ * 3. A change that cannot finish is reverted (`#isHopeless`), and so is a repair whose lost node has returned.
+ * 4. A seat of the metadata moves only while four of the five other seats are up, so the metadata outlasts the death of its taker.
  */
 import type { NodeId } from '../../src/log/lsn.ts';
 import { COPIES, WRITE_QUORUM } from '../../src/quorum/quorum.ts';
@@ -16,6 +16,7 @@ import {
   type ClusterFacts,
   type Goal,
   type GroupFacts,
+  isFull,
   isKeptBy,
   type Move,
   type MoveReason,
@@ -134,11 +135,11 @@ class Planner {
     return null;
   }
 
-  /** A segment waits for a named taker that is down. A seat does not go to it, because its holder stops voting at once. */
+  /** A segment waits for a named taker that is down. A seat does not go to it. */
   #sparesFor(from: NodeId, members: readonly NodeId[], subject: Subject): readonly NodeFacts[] {
     const taker = this.#goal.kind === 'empty' ? this.#goal.taker : undefined;
     const named = taker === undefined || members.includes(taker) ? undefined : this.#room.node(taker);
-    if (named === undefined || named.isLost) return this.#room.spares(from, members);
+    if (named === undefined || named.isLost || named.isDraining) return this.#room.spares(from, members);
     return named.isUp || subject !== 'metadata' ? [named] : [];
   }
 
@@ -155,12 +156,27 @@ class Planner {
     if (goal.kind === 'empty' && !isKeptBy(group, goal.node)) return null;
     const source = this.#room.node(from);
     const isNeedless = source?.hasReturned === true && !source.isDraining;
-    if (isNeedless || coming.some((node) => this.#room.node(node)?.isLost))
+    if (isNeedless || coming.some((node) => this.#isHopeless(group, from, node)))
       return { ...move, action: 'revert' };
     // A repair does not wait for a newcomer that is down. It either returns or is declared lost.
     return goal.kind === 'empty' || this.#room.copiesOf(coming) === coming.length
       ? { ...move, action: 'finish' }
       : null;
+  }
+
+  /**
+   * Returns whether the newcomer's copy is given up. An operator's command waits for a newcomer that is down only if it has
+   * named that node, or no other can take the copy.
+   */
+  #isHopeless({ members }: GroupFacts, from: NodeId, newcomer: NodeId): boolean {
+    const goal = this.#goal;
+    const node = this.#room.node(newcomer);
+    if (node === undefined) return false;
+    if (node.isLost || isFull(node)) return true;
+    if (goal.kind !== 'empty') return false;
+    if (node.isDraining) return true;
+    if (node.isUp || newcomer === goal.taker) return false;
+    return from !== goal.node || this.#room.spares(from, members).length > 0;
   }
 
   #balance(waves: readonly (readonly VolumeCopies[])[]): VolumeMoves[][] {

@@ -3,13 +3,13 @@
  * (move-plan.ts). This module repeats its plans until nothing is left, and reports progress.
  */
 import type { Logger } from '../../src/adapters/logger.ts';
-import { TidemarkError } from '../../src/base/errors.ts';
+import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { LEVELS } from '../../src/level/levels.ts';
 import type { NodeId } from '../../src/log/lsn.ts';
 import { totalsOf } from '../../src/messages/segment-totals.ts';
 import type { StorageNodeClient } from '../../src/messages/transport.ts';
 import { isLost, isOutOfService, isVacated } from '../../src/register/node-states.ts';
-import type { ClusterNode } from '../../src/register/values.ts';
+import type { ClusterNode, ClusterValue } from '../../src/register/values.ts';
 import {
   addNode,
   isMetadataNode,
@@ -26,9 +26,11 @@ import {
   type SurveyContext,
   surveyCluster,
 } from './cluster-survey.ts';
+import { clearOfDropped, type SweepContext } from './dropped-registers.ts';
 import { awaitSeat, moveSeat } from './metadata-mover.ts';
-import { isInUse, type Obstacle } from './move-facts.ts';
+import { isInUse, type MovePlan, type Obstacle } from './move-facts.ts';
 import { planMoves } from './move-plan.ts';
+import { NewcomerWatch } from './newcomer-watch.ts';
 import { type MoveProgress, moveVolumes } from './segment-mover.ts';
 
 export interface NodeSummary {
@@ -69,7 +71,7 @@ export type OperationProgress =
       readonly notes: readonly string[];
     };
 
-export interface OperationsOptions extends SurveyContext {
+export interface OperationsOptions extends SurveyContext, SweepContext {
   readonly connect: (node: ClusterNode) => StorageNodeClient;
   readonly logger: Logger;
 }
@@ -170,6 +172,8 @@ export class NodeOperations {
       await pause(timers, SETTLE_PAUSE_MS);
       survey = requireUnused(await this.#survey(() => false), nodeId);
     }
+    while (!(await clearOfDropped(this.#options, survey, nodeId)))
+      survey = requireUnused(await this.#survey(() => false), nodeId);
     await this.#awaitSeats(survey, () => false);
     await markVacated(directory.view, nodeId, true, survey.cluster);
     await removeNode(directory.view, nodeId);
@@ -186,32 +190,54 @@ export class NodeOperations {
     await directory.view.refresh();
     await markDraining(directory.view, node, true);
     const settledAtMs = clock.now().monotonicMs + SETTLE_PAUSE_MS;
-    let movedSegments = 0;
+    let [movedSegments, revertedChanges] = [0, 0];
     for (;;) {
       const unsettledMs = settledAtMs - clock.now().monotonicMs;
       const survey = await this.#survey(isAbandoned);
-      const { metadata, waves, obstacles } = planMoves(survey, { kind: 'empty', node, taker });
-      const isIdle = metadata === null && waves.length === 0;
-      const obstacle = obstacles.find(({ segments, registers }) => segments + registers > 0);
-      if (isIdle && obstacle !== undefined) throw noPlace(obstacle);
-      if (isIdle && unsettledMs <= 0) {
+      const plan = planMoves(survey, { kind: 'empty', node, taker });
+      const isIdle = plan.metadata === null && plan.waves.length === 0;
+      const obstacle = plan.obstacles.find(({ segments, registers }) => segments + registers > 0);
+      if (isIdle && obstacle !== undefined) throw noPlace(obstacle, survey.cluster);
+      if (isIdle && unsettledMs <= 0 && (await clearOfDropped(this.#options, survey, node))) {
         if (survey.metadata !== null && !isInUse(survey, node)) await this.#vacate(survey, node, isAbandoned);
         break;
       }
-      if (metadata !== null && (await moveSeat(this.#options, metadata, isAbandoned)))
-        yield { kind: 'metadata', to: metadata.to };
-      for await (const progress of moveVolumes(
-        { ...this.#options, visit: survey.visit, isAbandoned },
-        waves,
-      )) {
-        if (progress.kind === 'moving' && progress.phase === 'done') movedSegments += 1;
-        if (progress.kind !== 'moving' || progress.phase !== 'reverted') yield progress;
+      for await (const progress of this.#carryOut(survey, plan, isAbandoned)) {
+        const phase = progress.kind === 'moving' ? progress.phase : null;
+        if (phase === 'done') movedSegments += 1;
+        if (phase === 'reverted') revertedChanges += 1;
+        yield progress;
       }
       if (isAbandoned()) return;
       await pause(timers, isIdle ? Math.max(0, settledAtMs - clock.now().monotonicMs) : ROUND_PAUSE_MS);
     }
     const left = yield* this.#awaitClear(node, isAbandoned);
-    yield { kind: 'end', node, movedSegments, revertedChanges: 0, notes: this.#notes(node, left) };
+    yield { kind: 'end', node, movedSegments, revertedChanges, notes: this.#notes(node, left) };
+  }
+
+  /**
+   * Ends early if the plan becomes outdated. A node that is up keeps its seat until its segments have moved, because a seat
+   * cannot return to a draining node if the taker dies.
+   */
+  async *#carryOut(
+    survey: ClusterSurvey,
+    plan: MovePlan,
+    isAbandoned: () => boolean,
+  ): AsyncGenerator<OperationProgress> {
+    const { metadata, waves } = plan;
+    const newcomers = new NewcomerWatch(this.#options, survey, plan);
+    const isOver = (): boolean => isAbandoned() || newcomers.isOutdated;
+    const isUp = survey.nodes.some((node) => node.nodeId === metadata?.from && node.isUp);
+    const isSeatDue = metadata !== null && (waves.length === 0 || !isUp);
+    try {
+      if (isSeatDue && (await moveSeat(this.#options, metadata, isOver)))
+        yield { kind: 'metadata', to: metadata.to };
+      yield* moveVolumes({ ...this.#options, visit: survey.visit, isAbandoned: isOver }, waves);
+    } catch (error) {
+      if (!isTidemarkError(error) || !newcomers.isOutdated) throw error;
+    } finally {
+      newcomers.stop();
+    }
   }
 
   async #vacate(survey: ClusterSurvey, node: NodeId, isAbandoned: () => boolean): Promise<void> {
@@ -253,7 +279,7 @@ export class NodeOperations {
         : 'Run `tidemark upgrade`';
       return [
         `${nodeId} still keeps a copy of the cluster's metadata: leave it running.`,
-        `${remedy}. Then run this command again.`,
+        `${remedy}. Then run this command again.${orCancel(cluster, nodeId)}`,
       ];
     }
     if (segmentsLeft > 0) {
@@ -285,14 +311,28 @@ function notUpgraded(node: NodeId): TidemarkError {
   );
 }
 
-function noPlace({ node, az, cause }: Obstacle): TidemarkError {
+function noPlace({ node, az, cause }: Obstacle, cluster: ClusterValue): TidemarkError {
   const why =
     cause === 'no-space'
       ? 'none has enough free disk space'
       : 'each one is already a member, drained or unreachable';
   return new TidemarkError('NO_PLACE', `no other storage node in ${az} can replace ${node}: ${why}`, {
-    nextStep: `Start another storage node in ${az} and add it with \`tidemark node add\`.`,
+    nextStep: `Start another storage node in ${az} and add it with \`tidemark node add\`.${orCancel(cluster, node)}`,
   });
+}
+
+/** Names another way to make room, if a node of the same zone is draining. */
+function orCancel(cluster: ClusterValue, node: NodeId): string {
+  const other = cluster.nodes.find(
+    ({ nodeId, az }) =>
+      nodeId !== node &&
+      az === zoneOf(cluster.nodes, node) &&
+      cluster.draining.includes(nodeId) &&
+      !isLost(cluster, nodeId),
+  );
+  return other === undefined
+    ? ''
+    : ` To use ${other.nodeId} again instead, run \`tidemark node drain ${other.nodeId} --cancel\`.`;
 }
 
 function checkMayReplace(nodes: readonly ClusterNode[], leaving: NodeId, taker: NodeId): void {

@@ -1,11 +1,12 @@
 /**
- * Carries out the volumes' moves of a plan (move-plan.ts), one PG at a time in each of several volumes. Each move is a
+ * Carries out the volumes' moves of a plan (move-plan.ts), in several volumes at once. Each move is a
  * membership change that the volume's writer commits and completes on its own (write/writer-manifests.ts). This module only
  * requests changes and waits, so the next plan finds whatever an interrupted caller has left.
  *
  * Invariant: a move is requested only while it still applies to the members that the primary reports, and only once.
  */
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
+import { MIB } from '../../src/base/limits.ts';
 import { hasCodeIn, SEGMENT_MOVE_RETRIES } from '../../src/base/retry-codes.ts';
 import type { Clock, Timers } from '../../src/env/env.ts';
 import type { NodeId, PgIndex } from '../../src/log/lsn.ts';
@@ -77,8 +78,10 @@ const MAX_VOLUMES_AT_ONCE = 32;
 /** A cluster that takes longer than this for a takeover is busy, so fewer volumes are moved at once. */
 const SLOW_ACCESS_MS = 750;
 const SLOW_DOWN = 0.75;
-/** A clone that takes longer than this to move may be waiting for an ancestor. */
+/** A clone that takes longer than this to move may be waiting for an ancestor, so it gives up its slot. */
 const SLOW_CLONE_MS = 5_000;
+/** The small PGs of a volume move together, up to these limits. Each move mostly waits, too. */
+const PGS_AT_ONCE = { count: 32, bytes: 64 * MIB };
 const POLL_PAUSE_MS = 100;
 /** Progress is reported at least this often, so that the client knows that the move is still running. */
 const REPORT_INTERVAL_MS = 1_000;
@@ -89,6 +92,9 @@ const ACCESS_TIMEOUT_MS = 60_000;
 interface MoveState {
   readonly totals: { doneSegments: number; totalSegments: number };
   atOnce: number;
+  /** The volumes whose moves are running, and those of them that hold one of the `atOnce` slots. */
+  readonly running: Set<VolumeMoves>;
+  readonly holding: Set<VolumeMoves>;
 }
 
 /** Moves the segments and then the registers of each volume, in one visit. */
@@ -100,13 +106,15 @@ export async function* moveVolumes(
     doneSegments: 0,
     totalSegments: waves.flat().reduce((sum, { segments }) => sum + segments.length, 0),
   };
-  const state = { totals, atOnce: 1 };
-  const atOnce = (): number => state.atOnce;
-  for (const wave of waves) {
-    for await (const step of interleave(wave, atOnce, (one) => moveVolume(options, one, state))) {
-      yield step;
-      if (options.isAbandoned()) return;
-    }
+  const state: MoveState = { totals, atOnce: 1, running: new Set(), holding: new Set() };
+  const waveOf = new Map(waves.flatMap((wave) => wave.map((volume) => [volume, wave] as const)));
+  const mayStart = (next: VolumeMoves): boolean =>
+    state.running.size < MAX_VOLUMES_AT_ONCE &&
+    state.holding.size < state.atOnce &&
+    [...state.holding].every((volume) => waveOf.get(volume) === waveOf.get(next));
+  for await (const step of interleave(waves.flat(), mayStart, (one) => moveVolume(options, one, state))) {
+    yield step;
+    if (options.isAbandoned()) return;
   }
 }
 
@@ -133,28 +141,34 @@ export async function readAtPrimary(
 
 async function* moveVolume(
   options: MoveOptions,
-  { label: volume, ancestors = [], segments, registers }: VolumeMoves,
+  moves: VolumeMoves,
   state: MoveState,
 ): AsyncGenerator<MoveProgress, void> {
+  const { label: volume, ancestors = [], segments, registers } = moves;
   const { totals } = state;
   const { clock, maxAtOnce = MAX_VOLUMES_AT_ONCE } = options;
   if (options.isAbandoned()) return;
   const startMs = clock.now().monotonicMs;
   const visit = options.visit(volume);
+  state.running.add(moves);
+  state.holding.add(moves);
   try {
     if ((await requestUnlessDropped(options, visit, (access) => access.read())) === 'dropped') return;
     const isBusy = clock.now().monotonicMs - startMs > SLOW_ACCESS_MS;
     state.atOnce = isBusy ? Math.max(1, state.atOnce * SLOW_DOWN) : Math.min(maxAtOnce, state.atOnce + 1);
     const unvisited = [...ancestors];
-    for (const move of segments) {
-      for await (const step of moveSegment(options, visit, move)) {
-        if (step.phase === 'done') totals.doneSegments += 1;
-        yield { kind: 'moving', volume, pg: move.pg, ...step, ...totals };
-        if (clock.now().monotonicMs - startMs > SLOW_CLONE_MS)
-          for (const ancestor of unvisited.splice(0)) await openBriefly(options, ancestor);
+    let unfinished = segments.length;
+    for await (const step of moveSegments(options, visit, segments)) {
+      if (step.phase === 'done') totals.doneSegments += 1;
+      if (step.phase === 'done' || step.phase === 'reverted') unfinished -= 1;
+      if (clock.now().monotonicMs - startMs > SLOW_CLONE_MS) {
+        if (ancestors.length > 0) state.holding.delete(moves);
+        for (const ancestor of unvisited.splice(0)) await openBriefly(options, ancestor);
       }
+      yield { kind: 'moving', volume, ...step, ...totals };
     }
-    if (registers === null) return;
+    // The registers would follow a segment to a node that may have been given up.
+    if (registers === null || unfinished > 0) return;
     const outcome = await requestUnlessDropped(options, visit, (access) => moveRegisters(access, registers));
     if (outcome !== 'dropped') yield { kind: 'registers', volume };
   } catch (error) {
@@ -162,6 +176,8 @@ async function* moveVolume(
     options.onFailure(volume, error);
   } finally {
     await visit.end();
+    state.running.delete(moves);
+    state.holding.delete(moves);
   }
 }
 
@@ -194,37 +210,75 @@ function membersAfter(members: readonly NodeId[], { from, to }: Move): readonly 
 
 type MoveStep = { readonly phase: MovePhase; readonly to: NodeId | null };
 
-async function* moveSegment(
+interface RunningMove {
+  move: SegmentMove;
+  readonly untilMs: number;
+  last: MoveStep | null;
+  reportedMs: number;
+}
+
+async function* moveSegments(
   options: MoveOptions,
   visit: MembersVisit,
-  planned: SegmentMove,
-): AsyncGenerator<MoveStep> {
+  moves: readonly SegmentMove[],
+): AsyncGenerator<MoveStep & { readonly pg: PgIndex }> {
   const { clock, timers, patienceMs = Number.POSITIVE_INFINITY } = options;
-  const untilMs = clock.now().monotonicMs + patienceMs;
-  let move = planned;
-  let last: MoveStep | null = null;
-  let reportedMs = Number.NEGATIVE_INFINITY;
-  for (;;) {
-    const step = await requestUnlessDropped(options, visit, (access) => advance(access, move));
-    if (step === 'dropped' || step === null) return;
-    if (step.phase !== 'waiting' && move.action === 'begin') move = { ...move, action: 'finish' };
+  const waiting = [...moves];
+  const running = new Set<RunningMove>();
+  while (waiting.length + running.size > 0) {
+    const untilMs = clock.now().monotonicMs + patienceMs;
+    for (const move of waiting.splice(0, countThatFit(waiting, running)))
+      running.add({ move, untilMs, last: null, reportedMs: Number.NEGATIVE_INFINITY });
+    const steps = await requestUnlessDropped(options, visit, (access) => advanceAll(access, running));
+    if (steps === 'dropped') return;
     const nowMs = clock.now().monotonicMs;
-    const isNew = step.phase !== last?.phase || step.to !== last.to;
-    if (isNew || nowMs - reportedMs >= REPORT_INTERVAL_MS) {
-      reportedMs = nowMs;
-      yield step;
+    for (const [one, step] of steps) {
+      if (step === null || step.phase === 'done' || step.phase === 'reverted' || nowMs > one.untilMs)
+        running.delete(one);
+      if (step === null) continue;
+      if (step.phase !== 'waiting' && one.move.action === 'begin')
+        one.move = { ...one.move, action: 'finish' };
+      const isNew = step.phase !== one.last?.phase || step.to !== one.last.to;
+      one.last = step;
+      if (!isNew && nowMs - one.reportedMs < REPORT_INTERVAL_MS) continue;
+      one.reportedMs = nowMs;
+      yield { ...step, pg: one.move.pg };
     }
-    last = step;
-    if (step.phase === 'done' || step.phase === 'reverted' || nowMs > untilMs) return;
-    if (options.isAbandoned()) throw abandoned(move.from);
+    if (running.size === 0) continue;
+    if (options.isAbandoned()) throw abandoned((moves[0] as SegmentMove).from);
     await pause(timers, POLL_PAUSE_MS);
   }
 }
 
+/** Returns how many of the waiting moves may begin. A large PG moves alone. */
+function countThatFit(waiting: readonly SegmentMove[], running: ReadonlySet<RunningMove>): number {
+  let bytes = [...running].reduce((sum, { move }) => sum + move.bytes, 0);
+  let count = 0;
+  for (const move of waiting.slice(0, PGS_AT_ONCE.count - running.size)) {
+    bytes += move.bytes;
+    if (bytes > PGS_AT_ONCE.bytes && running.size + count > 0) break;
+    count += 1;
+  }
+  return count;
+}
+
+async function advanceAll(
+  access: MembersAccess,
+  running: ReadonlySet<RunningMove>,
+): Promise<ReadonlyMap<RunningMove, MoveStep | null>> {
+  const reading = await access.read();
+  const steps = new Map<RunningMove, MoveStep | null>();
+  for (const one of running) steps.set(one, await advance(access, reading, one.move));
+  return steps;
+}
+
 /** Makes the request that the move needs next, and returns its phase. Returns null if the move no longer applies. */
-async function advance(access: MembersAccess, move: SegmentMove): Promise<MoveStep | null> {
+async function advance(
+  access: MembersAccess,
+  { pgs, changes }: MembersReading,
+  move: SegmentMove,
+): Promise<MoveStep | null> {
   const { action, pg, from } = move;
-  const { pgs, changes } = await access.read();
   const members = pgs[pg]?.members;
   if (members === undefined) return null;
   const change = changes.find((candidate) => candidate.pg === pg);

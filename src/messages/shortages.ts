@@ -7,7 +7,7 @@ import type { DiskSpace } from './status.ts';
 
 export type Shortages = ReadonlyMap<NodeId, DiskSpace>;
 
-export function isShort(space: DiskSpace): boolean {
+export function isShort(space: Omit<DiskSpace, 'path'>): boolean {
   return space.freeBytes < space.neededBytes;
 }
 

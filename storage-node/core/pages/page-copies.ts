@@ -67,6 +67,9 @@ function* respond(ctx: NodeContext, segment: Segment, { to, body }: Request<'pul
   ctx.copies.out += 1;
   try {
     const range = rangeOf(segment, body);
+    // A new copy may need more than its request says: as much as the requester has coalesced itself.
+    const isNew = body.cursor === null && body.throughLsn === NO_LSN;
+    if (isNew || segment.pagesThrough < body.throughLsn) ctx.quiet.onPagesWanted(segment);
     const throughLsn = checkSource(segment, body.throughLsn, range);
     learnBranchPoint(segment, body.atLeastLsn);
     checkSource(segment, body.atLeastLsn, range);

@@ -8,6 +8,7 @@
  * 2. They are announced as soon as a peer may need them: when the writer falls silent, or cannot reach that peer.
  * 3. Records that stay above the VDL are announced too. Only their watermark can restore them after a rollback.
  * 4. A segment whose quiet has ended has its round before it is quiet again.
+ * 5. No copy of pages waits for a deferred round.
  */
 import type { Now } from '../../../src/env/env.ts';
 import { LEVELS } from '../../../src/level/levels.ts';
@@ -98,6 +99,13 @@ export class QuietSegments {
     const { bytes } = segment.held;
     this.#quiet.set(segment, { sinceMs: now.monotonicMs - limits.quietMs, bytes });
     this.#bytes += bytes;
+  }
+
+  /** Starts the segment's round now, because a peer waits for its pages. */
+  onPagesWanted(segment: Segment): void {
+    if (!hasBacklog(segment)) return;
+    segment.hurryRound();
+    this.#end(segment);
   }
 
   /** Takes note of the storage nodes to which a writer has no connection. */

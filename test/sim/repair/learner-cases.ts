@@ -5,6 +5,7 @@ import type { NodeId } from '../../../src/log/lsn.ts';
 import { NO_VOLUME } from '../../../src/messages/status.ts';
 import { encodeRound } from '../../../src/register/forgetting.ts';
 import type { SimStorageNode } from '../cluster/storage-node.ts';
+import { REPAIR_AFTER_MS } from './episodes.ts';
 import { onSite, type Scene } from './stage.ts';
 
 const NAME = 'name/late';
@@ -123,6 +124,105 @@ export const LEARNER_CASES: Readonly<Record<string, () => Promise<void>>> = {
     assert.equal(await stage.parts.operations.remove(learner.nodeId), true);
   }),
 
+  'a drain of a dead newcomer gives its copy up, also while the replacement still runs': onSite(
+    async ({ stage, site, node, add, drain }) => {
+      const [old, newcomer] = [node('az1-a'), await add('az1')];
+      const { operations } = stage.parts;
+      site.separate([newcomer], stage.nodes);
+      site.placements.excused.add(old.nodeId);
+      const replacing = assert.rejects(
+        async () => {
+          for await (const _ of operations.replace(old.nodeId, newcomer.nodeId, () => false));
+        },
+        { code: 'NO_PLACE' },
+      );
+      await site.until(() => (site.placements.isChanging ? null : 'no change begins'));
+      site.destroy(newcomer, false);
+      await drain(newcomer);
+      await replacing;
+      assert.equal(await operations.remove(newcomer.nodeId), true);
+    },
+  ),
+
+  'a drain goes on with another node if its newcomer dies': onSite(async (scene) => {
+    const { site, node, drain } = scene;
+    const old = node('az1-a');
+    const newcomer = await stuckNewcomer(scene);
+    const draining = drain(old);
+    await site.until(() => (site.placements.isChanging ? null : 'no change begins'));
+    site.destroy(newcomer, false);
+    await scene.add('az1');
+    await draining;
+    assert.equal(site.placements.isUsed(old.nodeId), false);
+  }),
+
+  "a repair goes on with another node if its newcomer's disk fills": onSite(
+    async (scene) => {
+      const { stage, site, node } = scene;
+      const newcomer = await stuckNewcomer(scene);
+      await scene.add('az1');
+      site.destroy(node('az1-a'), false);
+      await site.until(() => (site.placements.isChanging ? null : 'no repair begins'));
+      newcomer.space = () => ({ totalBytes: 2 ** 30, freeBytes: 0 });
+      await stage.eventually(() => assert.equal(site.placements.whatLacksCopies(), null));
+    },
+    { repairAfterMs: REPAIR_AFTER_MS },
+  ),
+
+  'a repair of clones does not wait for the deferred round of their busy parent': onSite(
+    async ({ stage, site, node, add }) => {
+      await add('az1');
+      let isWriting = true;
+      const writing = (async () => {
+        for (; isWriting; await stage.pause(200)) await stage.write('kept');
+      })();
+      site.destroy(node('az1-a'), false);
+      await stage.pause(1_000);
+      for (const name of ['a', 'b', 'c', 'd'])
+        await stage.parts.timelines.clone({ name: 'kept', pointInTime: null }, name);
+      await site.untilLost(node('az1-a'));
+      await stage.pause(4_000);
+      assert.equal(site.placements.whatLacksCopies(), null);
+      isWriting = false;
+      await writing;
+    },
+    { repairAfterMs: REPAIR_AFTER_MS, computeNodes: 1 },
+  ),
+
+  'a drain moves the registers of a dropped volume whose cleanup has to wait': onSite(
+    async ({ stage, node, add, drain }) => {
+      const { volume } = await stage.create('junk');
+      const { nodeId } = await add('az1');
+      node('az3-b').kill();
+      await stage.drop('junk');
+      await drain(node('az1-a'));
+      assert((await stage.directory.records.read(volume))?.registerMembers.includes(nodeId));
+      node('az3-b').start();
+      await stage.eventually(async () => {
+        await stage.parts.timelines.sweep();
+        assert.equal(await stage.directory.records.read(volume), null);
+      });
+    },
+  ),
+
+  'a move of registers leaves another volume alone that has got the name meanwhile': onSite(
+    async ({ stage, add }) => {
+      const { registerMembers } = await stage.create('reused');
+      const { nodeId } = await add('az1');
+      const access = await stage.parts.members('reused');
+      const { log } = await stage.parts.context.volumes.get('reused');
+      const move = log.members.moveRegisters.bind(log.members);
+      log.members.moveRegisters = async (members) => {
+        const place = await move(members);
+        await stage.drop('reused');
+        await stage.create('reused');
+        return place;
+      };
+      await access.moveRegisters(registerMembers.map((one) => (one === 'az1-a' ? nodeId : one)));
+      assert.equal((await stage.directory.lookup('reused'))?.registerGeneration, 0);
+    },
+  ),
+
   'three drains at once all succeed': onSite(async ({ site, nodes, add, drain }) => {
     const leaving = nodes('az1-a', 'az2-a', 'az3-a');
     for (const { az } of leaving) await add(az);
@@ -130,6 +230,13 @@ export const LEARNER_CASES: Readonly<Record<string, () => Promise<void>>> = {
     for (const { nodeId } of leaving) assert.equal(site.placements.isUsed(nodeId), false);
   }),
 };
+
+/** Adds a node to the first zone that reaches no other storage node. */
+async function stuckNewcomer({ stage, site, add }: Scene): Promise<SimStorageNode> {
+  const newcomer = await add('az1');
+  site.separate([newcomer], [...stage.nodes, ...stage.cluster.spares]);
+  return newcomer;
+}
 
 /** Writes, takes a volume over, and creates and drops another. None of that is retried. */
 async function useCluster({ stage }: Scene): Promise<void> {

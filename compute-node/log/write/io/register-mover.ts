@@ -51,16 +51,6 @@ export async function moveRegisters(
   return to;
 }
 
-/** Points the volume's name at the registers' new location. */
-export async function pointNameAt(
-  directory: VolumeDirectory,
-  name: string,
-  place: RegisterPlace,
-): Promise<void> {
-  const found = await directory.lookup(name);
-  if (found !== null) await directory.moveRegisters(found, place);
-}
-
 /** Completes an interrupted move: the retention register and the name follow the manifest register. */
 export async function finishRegisterMove(
   directory: VolumeDirectory,

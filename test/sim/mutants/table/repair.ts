@@ -3,6 +3,9 @@ import { inCase, type Mutant } from '../mutant.ts';
 
 const CASES = 'test/sim/repair/move-cases.ts';
 const ANNOUNCEMENTS = 'test/sim/repair/announcement-cases.ts';
+const LEARNERS = 'test/sim/repair/learner-cases.ts';
+const NODES = 'compute-node/operations/nodes.ts';
+const MOVER = 'compute-node/operations/segment-mover.ts';
 const RESOLVER = 'compute-node/timelines/point-in-time-resolver.ts';
 const WATCH = 'compute-node/operations/silence-watch.ts';
 const PLAN = 'compute-node/operations/move-plan.ts';
@@ -64,7 +67,80 @@ export const REPAIR_MUTANTS: readonly Mutant[] = [
     name: 'repair-awaits-lost-newcomer',
     rule: 'A change whose newcomer is lost is reverted.',
     ...inCase(CASES, 'newcomer is lost'),
-    edits: [{ file: PLAN, find: 'coming.some((node) => this.#room.node(node)?.isLost)', replace: 'false' }],
+    edits: [{ file: PLAN, find: 'node.isLost || isFull(node)', replace: 'isFull(node)' }],
+  },
+  {
+    name: 'repair-awaits-full-newcomer',
+    rule: 'A change whose newcomer has a full disk is reverted.',
+    ...inCase(LEARNERS, 'disk fills'),
+    edits: [{ file: PLAN, find: 'node.isLost || isFull(node)', replace: 'node.isLost' }],
+  },
+  {
+    name: 'drain-awaits-own-copy',
+    rule: 'A drain gives up the unfinished copies on a draining node.',
+    ...inTest('move-plan', 'a newcomer that it drains'),
+    edits: [{ file: PLAN, find: 'if (node.isDraining) return true;', replace: '' }],
+  },
+  {
+    name: 'replacement-refills-draining-node',
+    rule: 'A replacement stops using its new node once that is being drained.',
+    ...inTest('move-plan', 'the named one is draining'),
+    edits: [{ file: PLAN, find: ' || named.isDraining', replace: '' }],
+  },
+  {
+    name: 'drain-awaits-dead-newcomer',
+    rule: 'A drain plans again when its newcomer has been silent for long.',
+    ...inCase(LEARNERS, 'if its newcomer dies'),
+    edits: [{ file: 'compute-node/operations/newcomer-watch.ts', find: 'isSilent || ', replace: '' }],
+  },
+  {
+    name: 'seat-precedes-segments',
+    rule: 'A node that is up keeps its seat until its segments have moved.',
+    ...inCase(LEARNERS, 'of a dead newcomer'),
+    edits: [{ file: NODES, find: '(waves.length === 0 || !isUp)', replace: 'true' }],
+  },
+  {
+    name: 'registers-follow-abandoned-move',
+    rule: "A volume's registers move only after its segments have.",
+    ...inTest('segment-mover', 'leaves the registers'),
+    edits: [{ file: MOVER, find: ' || unfinished > 0', replace: '' }],
+  },
+  {
+    name: 'slow-clone-keeps-slot',
+    rule: 'A clone that may be waiting for an ancestor gives up its slot.',
+    ...inTest('segment-mover', 'slow clone'),
+    edits: [{ file: MOVER, find: 'if (ancestors.length > 0) state.holding.delete(moves);', replace: '' }],
+  },
+  {
+    name: 'copy-awaits-deferred-round',
+    rule: 'A segment whose pages a peer waits for has its round at once.',
+    ...inCase(LEARNERS, 'busy parent'),
+    edits: [
+      {
+        file: 'storage-node/core/pages/page-copies.ts',
+        find: 'ctx.quiet.onPagesWanted(segment);',
+        replace: ';',
+      },
+    ],
+  },
+  {
+    name: 'drain-skips-pending-cleanup',
+    rule: 'A drain moves the registers of a dropped volume whose cleanup has to wait.',
+    ...inCase(LEARNERS, 'cleanup has to wait'),
+    edits: [{ file: NODES, find: ' && (await clearOfDropped(this.#options, survey, node))', replace: '' }],
+  },
+  {
+    name: 'name-follows-foreign-registers',
+    rule: "A move of a volume's registers changes no name that has passed to another volume.",
+    ...inCase(LEARNERS, 'got the name meanwhile'),
+    edits: [
+      {
+        file: 'compute-node/operations/members-access.ts',
+        find: '(place) => sources.directory.moveRegisters({ name, volume: log.volume }, place)',
+        replace:
+          'async (place) => sources.directory.moveRegisters((await sources.directory.lookup(name))!, place)',
+      },
+    ],
   },
   {
     name: 'neediest-groups-wait',
@@ -164,13 +240,13 @@ export const REPAIR_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'dropped-volumes-outlast-repair',
-    rule: 'The healer cleans up the other dropped volumes, whose registers never move.',
+    rule: 'The healer cleans up the other dropped volumes before it marks a node as vacated.',
     ...inCase(CASES, 'dropped parents'),
     edits: [
       {
         file: HEALER,
-        find: 'if (!wasVacated) await this.#attempt(',
-        replace: 'if (false) await this.#attempt(',
+        find: 'if (!wasVacated && !(await',
+        replace: 'if (false && !(await',
       },
     ],
   },
@@ -200,7 +276,7 @@ export const REPAIR_MUTANTS: readonly Mutant[] = [
     ...inCase(CASES, 'closed parent never learned'),
     edits: [
       {
-        file: 'compute-node/operations/segment-mover.ts',
+        file: MOVER,
         find: 'const unvisited = [...ancestors];',
         replace: 'const unvisited: string[] = [];',
       },
@@ -291,7 +367,7 @@ export const REPAIR_MUTANTS: readonly Mutant[] = [
     ...inCase(CASES, 'is not removed'),
     edits: [
       {
-        file: 'compute-node/operations/nodes.ts',
+        file: NODES,
         find: 'if (!isInUse(survey, node)) return survey;',
         replace: 'if (true) return survey;',
       },

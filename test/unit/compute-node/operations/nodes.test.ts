@@ -27,6 +27,7 @@ it.each([
     clients: new Map([[SPARE, { call: async () => status }]]),
     clock: { now: () => ({ monotonicMs: 60_000 * readings++ }) },
     timers: nodeTimers,
+    sweep: async () => {},
   } as unknown as OperationsOptions);
   let last: unknown;
   for await (const progress of operations.drain(SPARE, () => false)) last = progress;

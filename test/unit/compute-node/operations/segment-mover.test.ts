@@ -153,3 +153,53 @@ test('leaves a move that outlasts its patience to the next plan, and goes on', a
   expect(found).toContain('next proposing');
   expect(found).not.toContain('stuck done');
 });
+
+test('leaves the registers where they are if a segment has not moved', async () => {
+  const reverted = { ...volume([]), propose: async () => {} };
+  const visit = () => ({ access: async () => reverted, end: async () => {} });
+  expect(await movedVolumes({ ...drain('CORRUPT', 0), visit }, ['v'])).toEqual([]);
+});
+
+test.each([
+  [1_000, ['proposing', 'proposing', 'proposing', 'done', 'done', 'done']],
+  [2 ** 30, ['proposing', 'done', 'proposing', 'done', 'proposing', 'done']],
+])('moves small PGs together, and large ones in turn (%i bytes)', async (bytes, expected) => {
+  const pgs = [0, 1, 2].map((pg) => ({ pg, members: MEMBERS as readonly string[] }));
+  const access: MembersAccess = {
+    ...volume([]),
+    read: async () => structuredClone({ pgs, changes: [] }) as unknown as MembersReading,
+    propose: async (pg, members) => void pgs.splice(pg, 1, { pg, members }),
+  };
+  const visit = () => ({ access: async () => access, end: async () => {} });
+  const segments = pgs.map(({ pg }) => ({ ...MOVE, action: 'begin', pg, bytes }));
+  const moves = { label: 'v', segments, registers: null } as unknown as VolumeMoves;
+  expect(await phases({ ...drain('CORRUPT', 0), visit }, [[moves]])).toEqual(
+    expected.map((phase) => `v ${phase}`),
+  );
+});
+
+test('does not let a slow clone keep its parent waiting', async () => {
+  const [clone, parent] = [volume([{ pg: 0, from: MEMBERS, to: MOVED, phase: 'filling' }]), volume([])];
+  const visit = (name: string) => ({
+    access: async () => (name === 'clone' ? clone : parent),
+    end: async () => {},
+  });
+  let monotonicMs = 0;
+  const now = () => {
+    monotonicMs += 1_000;
+    return { monotonicMs, wallMicros: 0 };
+  };
+  const options = {
+    ...drain('CORRUPT', 0),
+    visit,
+    clock: { ...nodeClock, now },
+    maxAtOnce: 1,
+    patienceMs: 20_000,
+  };
+  const clones = planned(['clone'], 'finish')
+    .flat()
+    .map((one) => ({ ...one, ancestors: ['parent'] }));
+  const found = await phases(options, [clones, ...planned(['parent'])]);
+  expect(found.indexOf('parent proposing')).toBeGreaterThan(0);
+  expect(found.indexOf('parent proposing')).toBeLessThan(found.lastIndexOf('clone filling'));
+});
