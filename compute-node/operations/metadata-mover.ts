@@ -9,7 +9,7 @@ import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { LEVELS } from '../../src/level/levels.ts';
 import type { NodeId } from '../../src/log/lsn.ts';
 import { NO_VOLUME, type StatusReply } from '../../src/messages/status.ts';
-import { mayVoteOnMetadata } from '../../src/messages/voting.ts';
+import { mayVote } from '../../src/messages/voting.ts';
 import { WRITE_QUORUM } from '../../src/quorum/quorum.ts';
 import { withSeatMoved } from '../../src/register/metadata.ts';
 import { isLost, isOutOfService } from '../../src/register/node-states.ts';
@@ -23,6 +23,8 @@ import type { Move } from './move-facts.ts';
 const POLICY = { timeoutMs: 60_000, pauseMs: 200 };
 /** With this many of the five other seats, the metadata stays usable even if the taker dies at once. */
 const NEEDED_SEATS = WRITE_QUORUM;
+/** A seat that is still copying after this time counts as absent, and no longer holds up the moves of the others. */
+const OTHER_COPY_MS = 10_000;
 
 type MoverContext = Pick<SurveyContext, 'directory' | 'clients' | 'clock' | 'timers'>;
 type SeatMove = Pick<Move, 'from' | 'to'>;
@@ -36,8 +38,10 @@ export async function moveSeat(
   move: SeatMove,
   isAbandoned: () => boolean,
 ): Promise<boolean> {
+  const startMs = context.clock.now().monotonicMs;
   const isMoved = await retryUntilDeadline(context, { ...POLICY, shouldRetry: isTidemarkError }, async () => {
-    const place = isAbandoned() ? null : await placeIfLearned(context, move);
+    const awaitsOthers = context.clock.now().monotonicMs - startMs < OTHER_COPY_MS;
+    const place = isAbandoned() ? null : await placeIfLearned(context, move, awaitsOthers);
     return place !== null && giveSeat(context, place, move);
   });
   if (isMoved) await awaitSeat(context, move.to, isAbandoned);
@@ -48,6 +52,7 @@ export async function moveSeat(
 async function placeIfLearned(
   { directory, clients }: MoverContext,
   { from, to }: SeatMove,
+  awaitsOthers: boolean,
 ): Promise<MetadataPlace | null> {
   const cluster = await directory.view.refresh();
   if (!isMetadataNode(cluster, from) || isMetadataNode(cluster, to) || isOutOfService(cluster, to))
@@ -70,6 +75,9 @@ async function placeIfLearned(
       { nextStep: 'Wait until `tidemark status` shows that they have recovered, then retry.' },
     );
   }
+  // With two seats copying and two absent, neither of the first two would have its three sources.
+  const copying = staying.find((seat) => isCopying(seat, statuses.get(seat.nodeId)));
+  if (copying !== undefined && awaitsOthers) throw notCopied(copying.nodeId);
   const canLearn = learner.highestLevel >= LEVELS.seatLearners;
   if (canLearn && (learner.learnedSeats ?? 0) < NEEDED_SEATS) throw notCopied(to);
   return place;
@@ -101,9 +109,15 @@ export function awaitSeat(context: MoverContext, node: NodeId, isAbandoned: () =
   });
 }
 
-/** A node may not have heard of the later moves of other seats yet. The next request tells it. */
-function isVoting({ since }: Seat, status: StatusReply | undefined): boolean {
-  return status !== undefined && (status.metadataGeneration ?? 0) >= since && mayVoteOnMetadata(status);
+function isVoting(seat: Seat, status: StatusReply | undefined): boolean {
+  return status !== undefined && mayVote(status) && !isCopying(seat, status);
+}
+
+/** A node need not have heard of the later moves of other seats, because the next request tells it. */
+function isCopying({ since }: Seat, status: StatusReply | undefined): boolean {
+  return (
+    status !== undefined && (status.isCopyingMetadata === true || (status.metadataGeneration ?? 0) < since)
+  );
 }
 
 function notCopied(node: NodeId): TidemarkError {

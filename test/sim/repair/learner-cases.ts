@@ -58,6 +58,19 @@ export const LEARNER_CASES: Readonly<Record<string, () => Promise<void>>> = {
     await useCluster(scene);
   }),
 
+  'a seat waits while another is being copied, but not for ever': onSite(
+    async ({ stage, site, node, add, beginMove, move }) => {
+      const [first, second] = [await add('az1'), await add('az2')];
+      const reunite = site.separate([first], stage.nodes);
+      await beginMove(node('az1-a'), first);
+      const moving = move(node('az2-a'), second);
+      await stage.pause(5_000);
+      assert(!site.placements.seats.includes(second.nodeId));
+      await moving;
+      reunite();
+    },
+  ),
+
   'a learner fetches what was committed before it got the seat': onSite(async (scene) => {
     const { node, add, beginMove, commit, hasValue } = scene;
     const taker = await add('az1');

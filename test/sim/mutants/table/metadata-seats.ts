@@ -151,6 +151,12 @@ export const METADATA_SEAT_MUTANTS: readonly Mutant[] = [
     edits: [{ file: MOVER, find: 'if (canLearn && ', replace: 'if (false && ' }],
   },
   {
+    name: 'two-seats-copy-at-once',
+    rule: 'A seat is not given away while the new holder of another is still copying.',
+    ...inCase(LEARNERS, 'while another is being copied'),
+    edits: [{ file: MOVER, find: 'copying !== undefined && awaitsOthers', replace: 'false' }],
+  },
+  {
     name: 'learners-copy-counts',
     rule: "A seat's new holder asks its sources again under the new place, whatever it has copied as a learner.",
     ...inCase(LEARNERS, 'before it got the seat'),
