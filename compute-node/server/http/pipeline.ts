@@ -71,6 +71,7 @@ export async function handlePipeline<T extends Part>(
     if (!response.writableFinished) context.httpStreams.end(taken).catch(() => undefined);
   };
   response.once('close', onGone);
+  if (response.destroyed) return onGone();
   const account = context.budget.account(call.volume, response);
   try {
     const decode = { version, sqls: taken.sqls, maxConditionDepth };

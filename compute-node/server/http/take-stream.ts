@@ -33,7 +33,7 @@ interface StreamRequestBody {
   decodeFirst(sqls: StoredSql): StreamRequest | null;
 }
 
-/** Returns null if the request was proxied. A new stream is already connected, so its volume exists. */
+/** Returns null if the request was proxied, or if its client left while the volume opened. A new stream is already connected, so its volume exists. */
 export async function takeStream(
   context: ServerContext,
   call: VolumeCall,
@@ -82,7 +82,9 @@ export async function takeStream(
     endQuietly(context, taken);
     throw error;
   }
-  return taken;
+  if (!response.destroyed) return taken;
+  endQuietly(context, taken);
+  return null;
 }
 
 /**

@@ -41,6 +41,8 @@ const HELLO_TIMEOUT_MS = 60_000;
 const MAX_TIMER_MS = 24 * 3_600_000;
 /** The close code of a server that is overloaded, or cannot check a token now. */
 const TRY_AGAIN_LATER = 1013;
+/** The code of a socket that has ended without the client's close frame. */
+const NO_CLOSE_FRAME = 1006;
 /** Longest close reason the protocol allows, in bytes. */
 const MAX_CLOSE_REASON_BYTES = 123;
 
@@ -104,7 +106,7 @@ export class WsConnection<T extends Part> {
     });
     for (const frame of ['ping', 'pong'])
       webSocket.on(frame, (data: Buffer) => intake.skipControlFrame(data));
-    webSocket.on('close', () => this.#onClose());
+    webSocket.on('close', (code) => this.#onClose(code));
     // The library closes the socket itself on a bad frame, bad UTF-8 or excess size. 'close' follows.
     webSocket.on('error', (error) => context.logger.log('info', 'a WebSocket failed', { error }));
   }
@@ -330,14 +332,14 @@ export class WsConnection<T extends Part> {
     this.#requests.endStreams();
   }
 
-  #onClose(): void {
+  #onClose(code: number): void {
     this.#status = 'closed';
     this.#helloTimer.cancel();
     this.#expiry?.cancel();
     this.#stopWatchingKey?.();
     this.#stopWatchingBinding?.();
     this.#flow.end();
-    this.#requests.endStreams();
+    this.#requests.endStreams({ hasVanished: code === NO_CLOSE_FRAME });
     this.#options.onClosed();
   }
 }

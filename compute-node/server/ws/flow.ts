@@ -141,6 +141,8 @@ export class WsFlow {
       this.#bytesReadAtPing = null;
       this.#stalledPings = this.#webSocket.bufferedAmount > 0 ? this.#stalledPings + 1 : 0;
       if (this.#stalledPings > MAX_STALLED_PINGS) this.#webSocket.terminate();
+      // The socket's end cannot be seen either, but a write to a client that is gone fails.
+      else if (this.#stalledPings === 0) this.#webSocket.ping();
       return;
     }
     this.#stalledPings = 0;

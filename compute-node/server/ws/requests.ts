@@ -62,6 +62,8 @@ export class WsRequests<T extends Part> {
   readonly #decode: DecodeContext;
   readonly #sqls: StoredSql;
   readonly #streams = new Map<number, StreamEntry | null>();
+  /** The streams that close after their queued requests. */
+  readonly #closing = new Set<SessionStream>();
   readonly #cursors = new Map<number, CursorEntry<T>>();
 
   constructor(options: WsRequestsOptions<T>, flow: WsFlow) {
@@ -168,7 +170,8 @@ export class WsRequests<T extends Part> {
     this.#streams.delete(id);
     if (entry !== null) {
       if (entry.cursorId !== null) this.#dropCursor(entry.cursorId);
-      await entry.stream.closeInOrder();
+      this.#closing.add(entry.stream);
+      await entry.stream.closeInOrder().finally(() => this.#closing.delete(entry.stream));
     }
     return done('close_stream');
   }
@@ -240,12 +243,13 @@ export class WsRequests<T extends Part> {
     if (owner != null && owner.cursorId === cursorId) owner.cursorId = null;
   }
 
-  endStreams(): void {
+  /** Ends the open streams. One that the client has closed finishes its requests, unless the client has vanished. */
+  endStreams({ hasVanished = false } = {}): void {
     for (const { cursor } of this.#cursors.values()) cursor?.close();
     this.#cursors.clear();
-    for (const entry of this.#streams.values()) {
-      entry?.stream.close().catch((error: unknown) => noteIfBug(this.#context, error, 'closing a stream'));
-    }
+    const open = [...this.#streams.values()].flatMap((entry) => entry?.stream ?? []);
+    for (const stream of hasVanished ? [...open, ...this.#closing] : open)
+      stream.close().catch((error: unknown) => noteIfBug(this.#context, error, 'closing a stream'));
     this.#streams.clear();
   }
 }
