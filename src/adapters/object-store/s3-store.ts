@@ -21,6 +21,8 @@ import type { BucketLocation } from './location.ts';
 
 const CONNECT_TIMEOUT_MS = 5_000;
 const SILENCE_TIMEOUT_MS = 15_000;
+/** The callers limit their requests. A wait for one of the SDK's 50 sockets would count against the connect timeout. */
+const AGENT = { maxSockets: Number.POSITIVE_INFINITY };
 /** Bounds a call to a very slow store. It allows the largest transaction at half a megabyte per second. */
 const CALL_TIMEOUT_MS = 600_000;
 /** AWS redirects from this region to the bucket's own, and most other stores accept any region. */
@@ -64,7 +66,12 @@ export class S3Store implements ObjectStore {
         where.region ?? (env.AWS_REGION || env.AWS_DEFAULT_REGION || regionOfProfile(env) || DEFAULT_REGION),
       requestChecksumCalculation: 'WHEN_REQUIRED',
       responseChecksumValidation: 'WHEN_REQUIRED',
-      requestHandler: { connectionTimeout: CONNECT_TIMEOUT_MS, socketTimeout: SILENCE_TIMEOUT_MS },
+      requestHandler: {
+        connectionTimeout: CONNECT_TIMEOUT_MS,
+        socketTimeout: SILENCE_TIMEOUT_MS,
+        httpAgent: AGENT,
+        httpsAgent: AGENT,
+      },
     });
   }
 

@@ -1,7 +1,10 @@
 /** The contract of every object store, tested on a directory, a real S3 server and the simulator's store. */
 import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
 import { statSync } from 'node:fs';
 import { mkdir, mkdtemp, readdir, rm, symlink, writeFile } from 'node:fs/promises';
+import { createServer, type ServerResponse } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
@@ -120,4 +123,23 @@ describe.skipIf(!hasS3Server)('a bucket (skipped where SeaweedFS is not installe
       nextStep: expect.stringContaining('AWS_SECRET_ACCESS_KEY'),
     });
   });
+});
+
+it('gives each of many uploads to S3 a connection, so that none waits for one', async () => {
+  const UPLOADS = 128;
+  const held: ServerResponse[] = [];
+  const server = createServer((request, response) => {
+    request.resume();
+    if (held.push(response) === UPLOADS) for (const each of held) each.end();
+  }).listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  for (const [name, value] of Object.entries(S3_ENVIRONMENT)) vi.stubEnv(name, value);
+  onTestFinished(() => {
+    vi.unstubAllEnvs();
+    server.close().closeAllConnections();
+  });
+  const { port } = server.address() as AddressInfo;
+  const store = await openObjectStore(`s3://bucket/many?endpoint=http://127.0.0.1:${port}`);
+  await Promise.all(Array.from({ length: UPLOADS }, (_, i) => store.put(String(i), BYTE)));
+  expect(held).toHaveLength(UPLOADS);
 });
