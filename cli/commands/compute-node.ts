@@ -184,7 +184,7 @@ const SETTINGS = {
   busyTimeoutMs: {
     key: 'busyTimeoutMs',
     placeholder: 'MS',
-    help: 'how long a writer waits for the writer lock; default 5000',
+    help: 'how long a writer waits for the writer lock, unless a statement of its holder is running; default 5000',
     parse: wholeNumber(0),
   },
   maxTransactionBytes: {
@@ -227,6 +227,12 @@ const SETTINGS = {
     key: 'maxSockets',
     placeholder: 'N',
     help: 'maximum number of client sockets; default three quarters of the limit on open files, and at most 100000, or less in a small container',
+    parse: wholeNumber(1),
+  },
+  keepAliveMs: {
+    key: 'keepAliveMs',
+    placeholder: 'MS',
+    help: "how long an idle HTTP connection stays open; it must exceed the load balancer's idle timeout; default 75000",
     parse: wholeNumber(1),
   },
   slowStatementMs: {

@@ -24,7 +24,8 @@ export function statementsText(statements: readonly RunningStatement[], style: S
   return `\n${style.bold('Running statements')}\n${tableText(head, rows, new Set([2]), style)}${rest}`;
 }
 
-function stateOf({ waitsFor, commit, changedPages }: RunningStatement): string {
+function stateOf({ waitsFor, commit, changedPages, isIdle }: RunningStatement): string {
+  if (isIdle) return 'client (idle transaction)';
   if (commit !== undefined) return `commit (${Math.floor((100 * commit.sentPages) / commit.totalPages)}%)`;
   if (waitsFor !== null || changedPages === undefined) return waitsFor ?? '';
   return `SQLite (${formatBytes(changedPages * PAGE_SIZE_BYTES)} changed)`;

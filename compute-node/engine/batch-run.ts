@@ -37,6 +37,9 @@ interface Piece {
   delivered: number;
 }
 
+/** How long a killed statement may take to notice. A thread on a busy machine can wait over a second for a core. */
+export const STOP_TIMEOUT_MS = 3_000;
+
 interface BatchRunOptions {
   readonly volume: VolumeLog;
   readonly isStrong: boolean;
@@ -48,6 +51,8 @@ interface BatchRunOptions {
   /** Cancels the rest of the batch. */
   readonly cancel: () => void;
   readonly changedPages?: () => number;
+  /** Ends the batch by force if its thread has not noticed the cancellation. */
+  readonly endIfStuck?: () => void;
   /** Collects the batch's metrics. If absent, none are collected. */
   readonly use?: BatchUse;
   /** Called when the worker has finished the batch, whether or not the result can be delivered. */
@@ -161,6 +166,11 @@ export class BatchRun {
       this.#options.use?.noteDropped(message.events.slice(delivered));
       this.#settle(message, credit);
     }
+  }
+
+  /** SQLite cannot interrupt one call of a function, such as `instr`. Force reopens the volume, so only an operator may use it. */
+  onKilled(): void {
+    setTimeout(() => this.#isOver || this.#options.endIfStuck?.(), STOP_TIMEOUT_MS).unref();
   }
 
   /** Fails the batch immediately, because the worker will send nothing more for it. */

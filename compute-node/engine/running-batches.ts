@@ -1,5 +1,5 @@
 /**
- * Tracks an engine's running batches, so that operators can list and kill them. Ids are never reused, so an
+ * Tracks an engine's running batches and idle transactions, so that operators can list and kill them. Ids are never reused, so an
  * id identifies one batch across all compute nodes and their incarnations.
  */
 import { randomInt } from 'node:crypto';
@@ -8,6 +8,8 @@ import type { LargeCommitProgress } from './large-commit-source.ts';
 
 /** Listings truncate SQL text to this length. */
 const MAX_SHOWN_CHARACTERS = 1_024;
+/** A shorter pause in a transaction is an ordinary round trip. */
+const MIN_IDLE_MS = 1_000;
 /** Characters that are easy to distinguish, read aloud and type. */
 const ID_LETTERS = '23456789abcdefghjkmnpqrstuvwxyz';
 /** The random id of this process's incarnation, one of 31^8. */
@@ -28,6 +30,8 @@ export interface RunningStatement {
   readonly changedPages?: number;
   /** Present while a large commit is being sent to the storage nodes. */
   readonly commit?: LargeCommitProgress;
+  /** Present for an open transaction that runs nothing. `ageMs` is then its idle time, and `sql` its last request. */
+  readonly isIdle?: true;
   /** The SQL as sent, truncated, with a batch's statements joined. Parameter values are not shown. */
   readonly sql: string;
 }
@@ -41,14 +45,17 @@ type ListedSource =
 /** A batch as operators see it, wherever it runs. */
 interface ListedRun {
   readonly waitsFor: RunningStatement['waitsFor'];
+  readonly isIdle?: true;
   readonly changedPages?: number;
   readonly commitProgress?: LargeCommitProgress | null;
   /** Settles when the batch has stopped completely. */
   readonly finished: Promise<unknown>;
   fail(error: unknown): void;
+  /** Called after `fail` if an operator has asked for it. */
+  onKilled?(): void;
 }
 
-interface RunningBatch {
+export interface RunningBatch {
   readonly number: number;
   readonly startMs: number;
   readonly source: ListedSource;
@@ -88,6 +95,12 @@ export class RunningBatches {
     return batch;
   }
 
+  /** Registers a transaction that waits for its client's next request. The entry keeps none of the last one's arguments. */
+  beginIdle(last: ListedSource, rollBack: () => void): RunningBatch {
+    const run = { isIdle: true, waitsFor: 'client', finished: Promise.resolve(), fail: rollBack } as const;
+    return this.begin({ kind: 'script', sql: textOf(last) }, run);
+  }
+
   end(batch: RunningBatch): void {
     const { previous, next } = batch;
     if (previous === null) this.#first = next;
@@ -100,7 +113,9 @@ export class RunningBatches {
 
   /** Returns the running batches, oldest first. */
   list(): readonly RunningStatement[] {
-    return [...this.#all()].map((batch) => this.#statement(batch));
+    return [...this.#all()]
+      .map((batch) => this.#statement(batch))
+      .filter(({ isIdle, ageMs }) => !isIdle || ageMs >= MIN_IDLE_MS);
   }
 
   /** Kills a batch, or returns null if it is not running here. `ended` resolves once it has stopped. */
@@ -116,6 +131,7 @@ export class RunningBatches {
         nextStep: 'Check with the operator before you retry. If a transaction is open, send ROLLBACK.',
       }),
     );
+    batch.run.onKilled?.();
     return { statement, ended };
   }
 
@@ -129,6 +145,7 @@ export class RunningBatches {
       volume: this.#volume,
       ageMs: Math.round(performance.now() - startMs),
       waitsFor: run.waitsFor,
+      ...(run.isIdle && { isIdle: true }),
       ...progressOf(run),
       sql: textOf(source),
     };

@@ -22,6 +22,7 @@ export interface EngineSettings extends MemorySettings {
   readonly tempBytes?: number;
   readonly maxConnections?: number;
   readonly maxSockets?: number;
+  readonly keepAliveMs?: number;
 }
 
 export function engineLimits(settings: EngineSettings, plan: MemoryPlan): EngineLimits {

@@ -256,7 +256,11 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
     volumeDomain,
     allowedOrigins: config.allowOrigin ?? [],
     unsafeReplicaTransactions: config.unsafeReplicaTransactions ?? false,
-    limits: { ...hranaLimits(plan), maxSockets: config.maxSockets ?? socketLimit(plan) },
+    limits: {
+      ...hranaLimits(plan),
+      maxSockets: config.maxSockets ?? socketLimit(plan),
+      ...(config.keepAliveMs !== undefined && { keepAliveMs: config.keepAliveMs }),
+    },
     logger,
   });
   const advertiseUrl = config.advertiseUrl ?? server.url;

@@ -13,6 +13,7 @@ export type DeposedCause =
   | 'renamed' // a deployment's switch or a reset has moved the name
   | 'region' // the volume follows another region, or may have to
   | 'large-commit' // a large commit was abandoned, which only a takeover can undo
+  | 'stuck-statement' // a killed statement did not stop, so its thread was ended
   | 'feed-ended' // a read replica has lost its primary
   | 'closed'; // an operation found the volume closed, for one of the causes above
 

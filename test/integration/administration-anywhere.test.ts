@@ -8,7 +8,9 @@ import { promisify } from 'node:util';
 import { createClient } from '@libsql/client';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type BalancedNodes, startBalancedNodes } from '../support/processes/balanced-nodes.ts';
-import { postJson } from '../support/clients/hrana-server.ts';
+import type { RunningStatement } from '../../compute-node/engine/running-batches.ts';
+import { postJson, RawWs } from '../support/clients/hrana-server.ts';
+import { untilTruthy } from '../support/until.ts';
 import { MAIN } from '../support/processes/real-cluster.ts';
 
 const NODES = ['compute-1', 'compute-2'];
@@ -141,4 +143,70 @@ describe('a statement that was forwarded', () => {
     expect(await list()).toEqual([]);
     forwarded.close();
   });
+});
+
+describe.each(NODES)('at %s', (node) => {
+  const statements = async (): Promise<{ id: string; sql: string; isIdle?: true }[]> => {
+    const lists = NODES.map(async (each) => (await fetch(`${cluster.url(each)}/-/statements`)).json());
+    return ((await Promise.all(lists)) as { statements: [] }[]).flatMap((list) => list.statements);
+  };
+  const kill = (id = '') => postJson(`${cluster.url(node)}/-/statements/${id}/kill`, {});
+  const WRITE = "UPDATE notes SET text = 'other' WHERE id = 1";
+
+  it('the endless write of a client that has vanished stops', async () => {
+    const socket = await RawWs.open(cluster.url(node).replace('http', 'ws'));
+    const sql =
+      'WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) UPDATE notes SET text = (SELECT max(i) FROM n)';
+    socket.post({ type: 'open_stream', stream_id: 1 });
+    socket.post({ type: 'execute', stream_id: 1, stmt: { sql } });
+    socket.post({ type: 'close_stream', stream_id: 1 });
+    await expect.poll(statements).toContainEqual(expect.objectContaining({ sql }));
+    socket.webSocket.terminate();
+    await expect.poll(statements).toEqual([]);
+    await client.execute(WRITE);
+  });
+
+  it('an idle transaction is listed, and a kill rolls it back', async () => {
+    const transaction = await createClient({ url: cluster.url(node) }).transaction('write');
+    await transaction.execute('DELETE FROM notes WHERE id = 2');
+    const idle = await untilTruthy(async () => (await statements()).find(({ isIdle }) => isIdle));
+    expect(idle.sql).toContain('DELETE FROM notes');
+    expect((await kill(idle.id)).body).toMatchObject({ ended: true });
+    await expect(transaction.execute('DELETE FROM notes WHERE id = 3')).rejects.toThrow('TRANSACTION_LOST');
+    transaction.close();
+    await client.execute(WRITE);
+    expect((await client.execute('SELECT id FROM notes WHERE id IN (2, 3)')).rows).toHaveLength(2);
+    expect(await statements()).toEqual([]);
+  });
+});
+
+it('kills a write that is in one endless call of a function', async () => {
+  const url = cluster.url('compute-1');
+  await postJson(`${url}/-/volumes`, { name: 'stuck' });
+  const stuck = createClient({ url: `${url}/stuck/` });
+  await stuck.execute('CREATE TABLE t (a)');
+  const sql = "INSERT INTO t VALUES (instr(printf('%.8000000c', 'a'), printf('%.4000000c', 'a') || 'b'))";
+  const outcome = stuck.execute(sql).catch((error: Error) => error.message);
+  const { id } = await untilTruthy(async () => {
+    const { statements } = (await (await fetch(`${url}/-/statements`)).json()) as {
+      statements: RunningStatement[];
+    };
+    // A kill that comes sooner may find the statement before its call.
+    return statements.find((statement) => statement.sql === sql && statement.ageMs > 1_000);
+  });
+  await postJson(`${url}/-/statements/${id}/kill`, {});
+  expect(await outcome).toContain('KILLED');
+  await stuck.execute('INSERT INTO t VALUES (7)');
+  expect((await stuck.execute('SELECT a FROM t')).rows).toEqual([{ a: 7 }]);
+});
+
+it('warns of a setting that a volume does not have', async () => {
+  const url = `${cluster.url('compute-2')}/-/volumes`;
+  const settings = { foreignKeys: false, statementTimeoutMs: 5 };
+  const warning = expect.stringMatching(/no such settings: statementTimeoutMs\./);
+  expect((await postJson(url, { name: 'warned', ...settings })).body).toMatchObject({ warning });
+  const put = async (body: object) =>
+    (await fetch(`${url}/warned/settings`, { method: 'PUT', body: JSON.stringify(body) })).json();
+  expect(await put(settings)).toMatchObject({ foreignKeys: false, warning });
+  expect(await put({ foreignKeys: true })).not.toHaveProperty('warning');
 });

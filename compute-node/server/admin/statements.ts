@@ -1,12 +1,13 @@
 /** The admin routes that list and kill running statements. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
+import { STOP_TIMEOUT_MS } from '../../engine/batch-run.ts';
 import { type RunningBatches, type RunningStatement, wasRunningHere } from '../../engine/running-batches.ts';
 import type { ComputeNode } from '../../node.ts';
 import { route } from './route.ts';
 
 /** SQLite checks for interrupts often, but a stalled page read or one long function call can delay that. */
-const END_TIMEOUT_MS = 2_000;
+const END_TIMEOUT_MS = STOP_TIMEOUT_MS + 500;
 
 export const STATEMENT_ROUTES = {
   'GET /-/statements': route({

@@ -18,6 +18,11 @@ const SETTINGS = {
   maxBytes: maxSize,
 } satisfies Record<keyof SqlSettings, unknown>;
 const PAGES = 'must be a whole number of pages, at least 1';
+const NEW_VOLUME = {
+  name: text,
+  pgPages: v.optional(v.pipe(v.number(PAGES), v.integer(PAGES), v.minValue(1, PAGES))),
+  ...SETTINGS,
+};
 
 /** A reader must not be able to close a volume that others have long been using. */
 const MAX_VISIT_MS = 60_000;
@@ -46,14 +51,13 @@ export const VOLUME_ROUTES = {
   'POST /-/volumes': route({
     what: 'creates a volume',
     need: { body: { name: 'admin' } },
-    body: v.object({
-      name: text,
-      pgPages: v.optional(v.pipe(v.number(PAGES), v.integer(PAGES), v.minValue(1, PAGES))),
-      ...SETTINGS,
-    }),
+    body: v.looseObject(NEW_VOLUME),
     status: 201,
-    handle: ({ node, body: { name, ...settings } }) =>
-      createUnlessOwn({ node, name }, () => node.createVolume(name, settings)),
+    handle: async ({ node, body }) => {
+      const { name, ...settings } = v.parse(v.object(NEW_VOLUME), body);
+      const created = await createUnlessOwn({ node, name }, () => node.createVolume(name, settings));
+      return { ...created, ...ignored(body, NEW_VOLUME) };
+    },
   }),
   'DELETE /-/volumes/NAME': route({
     what: 'drops the volume',
@@ -86,10 +90,14 @@ export const VOLUME_ROUTES = {
   'PUT /-/volumes/NAME/settings': route({
     what: 'changes the volume settings; the maximum size requires `admin`',
     need: { volume: 'schema' },
-    body: v.object(SETTINGS),
-    handle: ({ node, client, name, body }) => {
+    body: v.looseObject(SETTINGS),
+    handle: async ({ node, client, name, body }) => {
       if (body.maxBytes !== undefined) requireVolume(client, 'admin', name);
-      return node.timelines.changeSettings(name, body, client.tenant);
+      const settings = v.parse(v.object(SETTINGS), body);
+      return {
+        ...(await node.timelines.changeSettings(name, settings, client.tenant)),
+        ...ignored(body, SETTINGS),
+      };
     },
   }),
   // Another compute node sends this request after it has changed the settings.
@@ -137,5 +145,14 @@ async function listVolumes(
   return {
     volumes: volumes.map((volume) => ({ ...volume, url: context.volumeUrl(volume.name) })),
     ...end,
+  };
+}
+
+/** Warns of unknown settings. A refusal would break the programs that have always sent them. */
+function ignored(body: object, known: object): { readonly warning?: string } {
+  const unknown = Object.keys(body).filter((key) => !Object.hasOwn(known, key));
+  if (unknown.length === 0) return {};
+  return {
+    warning: `these fields were ignored, because a volume has no such settings: ${unknown.join(', ')}. Timeouts are flags of the compute node, such as --statement-timeout-ms`,
   };
 }

@@ -72,7 +72,7 @@ const COMPUTE_GROUPS: Readonly<Record<string, string>> = {
   'Memory and disk space':
     'memory-bytes cache-memory-bytes page-cache-bytes cache-dir cache-disk-bytes sql-memory-bytes transaction-memory-bytes temp-dir temp-bytes',
   'Timeouts and limits for clients':
-    'statement-timeout-ms transaction-timeout-ms busy-timeout-ms commit-timeout-ms max-transaction-bytes max-connections max-sockets',
+    'statement-timeout-ms transaction-timeout-ms busy-timeout-ms commit-timeout-ms max-transaction-bytes max-connections max-sockets keep-alive-ms',
   Volumes:
     'window-ms volume-domain max-open-volumes max-sql-threads thread-per-volume idle-sleep-ms idle-close-ms pg-pages',
   'Failover, repair and upgrades':

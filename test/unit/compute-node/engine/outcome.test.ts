@@ -27,6 +27,7 @@ class Bench {
       running: new RunningBatches('main'),
       send: (message) => this.sent.push(message),
       nextRun: () => ++this.#lastRun,
+      endIfStuck: () => {},
       changedPages: () => 0,
       interrupt: () => {},
       onCountsRead: () => {},
