@@ -54,6 +54,7 @@ import type { GlobalDatabases } from './features/global/global-databases.ts';
 import { Insights } from './features/insights/insights.ts';
 import { slowLog } from './features/insights/slow-log.ts';
 import { Monitor } from './monitoring/monitor.ts';
+import type { PartitionWatch } from './volumes/partitions/partition-watch.ts';
 import type { ComputeNodeOptions } from './node-options.ts';
 import { httpMembers } from './operations/members-access.ts';
 import type { NodeOperations } from './operations/nodes.ts';
@@ -109,6 +110,8 @@ export class ComputeNode {
   readonly insights: Insights;
   /** Reports the status, the live status and the topology. */
   readonly monitor: Monitor;
+  /** A server starts it, and stops it before it closes this node. */
+  readonly partitions: PartitionWatch;
   readonly volumeList: VolumeList;
   readonly usage: NodeUsage;
   /** The long-running operations that were started on this node. */
@@ -303,6 +306,7 @@ export class ComputeNode {
       maxOpenVolumes: options.maxOpenVolumes,
       node: balancedNode(parts, this.#credentials),
     });
+    this.partitions = this.#parts.partitions;
     this.monitor = new Monitor({
       ...parts,
       self: { computeId: options.computeId, url: options.advertiseUrl, label: options.label ?? null },

@@ -22,7 +22,6 @@ import { RedundancyWatch } from './redundancy/redundancy-watch.ts';
 import { StaleCache } from './stale-cache.ts';
 import { type ComputeNodeStatus, readStatus } from './status.ts';
 import { readStatusPage, type StatusPage, type StatusPageOptions } from './status-page.ts';
-import { StorageProbe } from './storage-probe.ts';
 import { type OwnTopology, ownPage, readTopology, type Topology, type TopologyRequest } from './topology.ts';
 import { VolumeSeries } from './volume-series.ts';
 import type { Deadlines } from '../../src/base/deadlines.ts';
@@ -58,7 +57,6 @@ export class Monitor {
   readonly series: VolumeSeries;
   readonly #options: MonitorOptions;
   readonly #redundancy: RedundancyWatch;
-  #hungDisks: ReadonlySet<string> = new Set();
 
   constructor(options: MonitorOptions) {
     this.#options = options;
@@ -119,10 +117,10 @@ export class Monitor {
       held: volumes.stateOf(name).volume?.log ?? null,
       replicaLog: replicas.logs().find((log) => log.name === name) ?? null,
     });
-    if (own || local.role === 'holder') return withHungDisks(local, this.#hungDisks);
+    if (own || local.role === 'holder') return withHungDisks(local, this.#options.partitions.hungDisks);
     const search = { primary: locator.primaryOf(name), others: computeNodes, credentials };
     const found = (await liveStatusOfPrimary(name, search)) ?? { ...local, ...this.#unreached() };
-    return withHungDisks(found, this.#hungDisks);
+    return withHungDisks(found, this.#options.partitions.hungDisks);
   }
 
   #unreached(): Pick<OwnTopology, 'unreachedPeers'> {
@@ -162,13 +160,5 @@ export class Monitor {
       this.#options.deadlines,
       request,
     );
-  }
-
-  /** Starts probing the storage nodes. The caller closes the probe before it closes the compute node. */
-  probeStorage(): StorageProbe {
-    const { directory, partitions } = this.#options;
-    const probe = new StorageProbe(partitions, directory.metadata, nodeTimers);
-    this.#hungDisks = probe.hungDisks;
-    return probe;
   }
 }

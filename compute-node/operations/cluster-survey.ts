@@ -12,6 +12,7 @@ import type { NamedVolume, VolumeDirectory } from '../cluster/io/directory.ts';
 import type { StorageNodeClients } from '../cluster/io/registers.ts';
 import { readStatuses, type Statuses } from '../cluster/io/status/read-statuses.ts';
 import { visitSegments } from '../cluster/io/status/visit-segments.ts';
+import type { StorageHealth } from '../cluster/storage-health.ts';
 import { DroppedMembers, droppedParents } from './dropped-members.ts';
 import type { ClusterFacts, NodeFacts, VolumeCopies } from './move-facts.ts';
 import { type MembersVisit, readAtPrimary } from './segment-mover.ts';
@@ -21,6 +22,7 @@ const PAGE_TIMEOUT_MS = 5_000;
 export interface SurveyContext {
   readonly directory: VolumeDirectory;
   readonly clients: StorageNodeClients;
+  readonly health: StorageHealth;
   /** Gives access to the membership of a named volume. */
   readonly visit: (volume: string) => MembersVisit;
   readonly clock: Clock;
@@ -38,13 +40,30 @@ export interface ClusterSurvey extends ClusterFacts {
   readonly visit: (label: string) => MembersVisit;
 }
 
+interface AskedNodes {
+  readonly clusterId: string;
+  readonly nodes: readonly { readonly nodeId: NodeId }[];
+}
+
 /** Returns the status, with totals, of each of the nodes that responds. It asks them to call the `probed` ones. */
 export function readTotals(
   { clients }: Pick<SurveyContext, 'clients'>,
-  { clusterId, nodes }: { readonly clusterId: string; readonly nodes: readonly Pick<NodeFacts, 'nodeId'>[] },
+  { clusterId, nodes }: AskedNodes,
   probed: readonly NodeId[] = [],
 ): Promise<Statuses> {
   return readStatuses(clients, nodes, { clusterId, onlyTotals: true, probed });
+}
+
+/** Like `readTotals`, and records who has responded. */
+export async function checkHealth(
+  context: Pick<SurveyContext, 'clients' | 'health' | 'clock'>,
+  asked: AskedNodes,
+  probed: readonly NodeId[] = [],
+): Promise<Statuses> {
+  const statuses = await readTotals(context, asked, probed);
+  const nodes = asked.nodes.map(({ nodeId }) => nodeId);
+  context.health.onStatuses(nodes, statuses, context.clock.now().monotonicMs);
+  return statuses;
 }
 
 export function nodeFactsOf(cluster: ClusterValue, statuses: Statuses): readonly NodeFacts[] {

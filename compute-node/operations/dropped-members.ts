@@ -26,6 +26,7 @@ import type { ManifestValue, PgConfig } from '../../src/register/values.ts';
 import { headRun } from '../../src/timeline/visibility.ts';
 import type { NamedVolume, VolumeDirectory } from '../cluster/io/directory.ts';
 import type { StorageNodeClients } from '../cluster/io/registers.ts';
+import { readStatuses } from '../cluster/io/status/read-statuses.ts';
 import { nextPlace } from '../log/write/io/register-mover.ts';
 import { volumeDropped } from '../log/write/writer-errors.ts';
 import type { MembersAccess, MembersReading } from './segment-mover.ts';
@@ -178,21 +179,9 @@ export class DroppedMembers implements MembersAccess {
     const { clusterId } = directory.cluster;
     // Every step would otherwise wait for the timeout of a lost node that is silent.
     const nodes = directory.cluster.nodes.filter(({ nodeId }) => !isLost(directory.cluster, nodeId));
-    const reports = new Map<NodeId, readonly SegmentStatus[]>();
-    await Promise.all(
-      nodes.map(async ({ nodeId }) => {
-        const status = await clients
-          .get(nodeId)
-          ?.call('status', { clusterId, onlyVolume: volume }, { timeoutMs: CALL_TIMEOUT_MS })
-          .catch(ignore);
-        if (status?.refusal !== null) return;
-        reports.set(
-          nodeId,
-          status.segments.filter((one) => one.volume === volume && !one.isBase),
-        );
-      }),
-    );
-    return reports;
+    const statuses = await readStatuses(clients, nodes, { clusterId, onlyVolume: volume }, CALL_TIMEOUT_MS);
+    const isOwn = (one: SegmentStatus): boolean => one.volume === volume && !one.isBase;
+    return new Map([...statuses].map(([node, { segments }]) => [node, segments.filter(isOwn)]));
   }
 }
 

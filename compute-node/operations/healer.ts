@@ -17,9 +17,9 @@ import { isLost, isVacated } from '../../src/register/node-states.ts';
 import type { ClusterValue } from '../../src/register/values.ts';
 import { markSilence, markVacated } from '../cluster/io/cluster-nodes.ts';
 import {
+  checkHealth,
   nodeFactsOf,
   proveSurvey,
-  readTotals,
   type ClusterSurvey,
   type SurveyContext,
   surveyCluster,
@@ -76,7 +76,7 @@ export class Healer {
 
   constructor(options: HealerOptions) {
     this.#options = options;
-    this.watch = new SilenceWatch(options.repairAfterMs);
+    this.watch = new SilenceWatch(options.health, options.repairAfterMs);
     this.#changed = options.directory.listing.watch();
     const checkMs = Math.min(
       Math.max(options.repairAfterMs / CHECKS_PER_PERIOD, CHECK_MS.least),
@@ -104,7 +104,7 @@ export class Healer {
 
   async #check(): Promise<void> {
     const { directory, clock, logger } = this.#options;
-    const statuses = await readTotals(this.#options, directory.cluster, this.watch.probed);
+    const statuses = await checkHealth(this.#options, directory.cluster, this.watch.probed);
     if (this.#isStopped) return;
     const verdict = this.watch.observe(directory.cluster, statuses, this.#nowMs);
     const cluster = await markSilence(directory.view, verdict, clock.now().wallMicros);

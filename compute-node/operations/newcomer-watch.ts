@@ -3,22 +3,21 @@
  * longer take them. The next plan then gives its unfinished moves up (move-plan.ts).
  */
 import type { Timer } from '../../src/env/env.ts';
-import type { NodeId } from '../../src/log/lsn.ts';
-import { type ClusterSurvey, nodeFactsOf, readTotals, type SurveyContext } from './cluster-survey.ts';
+import { checkHealth, type ClusterSurvey, nodeFactsOf, type SurveyContext } from './cluster-survey.ts';
 import { isFull, type MovePlan, type NodeFacts } from './move-facts.ts';
 
 const CHECK_MS = 1_000;
 /** A newcomer that restarts within this time keeps what it has copied. */
 const SILENCE_MS = 30_000;
 
-type WatchContext = Pick<SurveyContext, 'directory' | 'clients' | 'clock' | 'timers'>;
+type WatchContext = Pick<SurveyContext, 'directory' | 'clients' | 'health' | 'clock' | 'timers'>;
 
 export class NewcomerWatch {
   isOutdated = false;
   readonly #context: WatchContext;
   /** The newcomers as the planner saw them. */
   readonly #planned: readonly NodeFacts[];
-  readonly #heardAtMs = new Map<NodeId, number>();
+  readonly #startMs: number;
   readonly #timer: Timer;
   #isChecking = false;
 
@@ -32,7 +31,7 @@ export class NewcomerWatch {
     const newcomers = new Set([metadata, ...moves].map((move) => move?.to));
     this.#context = context;
     this.#planned = nodes.filter(({ nodeId }) => newcomers.has(nodeId));
-    for (const { nodeId } of this.#planned) this.#heardAtMs.set(nodeId, context.clock.now().monotonicMs);
+    this.#startMs = context.clock.now().monotonicMs;
     this.#timer = context.timers.every(CHECK_MS, () => void this.#check());
   }
 
@@ -43,15 +42,16 @@ export class NewcomerWatch {
   async #check(): Promise<void> {
     if (this.#isChecking) return;
     this.#isChecking = true;
-    const { directory, clock } = this.#context;
+    const { directory, health, clock } = this.#context;
     const { clusterId } = directory.cluster;
-    const statuses = await readTotals(this.#context, { clusterId, nodes: this.#planned });
+    const statuses = await checkHealth(this.#context, { clusterId, nodes: this.#planned });
     const nowMs = clock.now().monotonicMs;
     for (const node of nodeFactsOf(directory.cluster, statuses)) {
       const planned = this.#planned.find(({ nodeId }) => nodeId === node.nodeId);
       if (planned === undefined) continue;
-      if (node.isUp) this.#heardAtMs.set(node.nodeId, nowMs);
-      const isSilent = nowMs - (this.#heardAtMs.get(node.nodeId) ?? nowMs) >= SILENCE_MS;
+      const failingMs = health.failingMs(node.nodeId, this.#startMs, nowMs) ?? 0;
+      const hungMs = Math.min(statuses.get(node.nodeId)?.diskHungMs ?? 0, nowMs - this.#startMs);
+      const isSilent = Math.max(failingMs, hungMs) >= SILENCE_MS;
       this.isOutdated ||= isSilent || (isUnfit(node) && !isUnfit(planned));
     }
     this.#isChecking = false;

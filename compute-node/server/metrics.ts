@@ -7,7 +7,7 @@ import { nameOfIncarnation } from '../cluster/incarnation.ts';
 import type { CacheFilesStatus } from '../engine/cache/cache-files.ts';
 import { type GlobalStatus, secondariesOf } from '../features/global/api.ts';
 import type { ComputeNode } from '../node.ts';
-import type { StorageProbe } from '../monitoring/storage-probe.ts';
+import type { PartitionWatch } from '../volumes/partitions/partition-watch.ts';
 import { highest, type Summed } from '../monitoring/volume-series.ts';
 import type { Tls } from '../../src/adapters/tls/tls.ts';
 
@@ -15,7 +15,7 @@ export function metricsText(
   node: ComputeNode,
   sessions: { readonly streams: number; readonly webSockets: number },
   tls: Tls | null,
-  probe: StorageProbe | null,
+  partitions: PartitionWatch | null,
   redundancy: RedundancyReport | null = null,
 ): string {
   const { series } = node.monitor;
@@ -85,17 +85,17 @@ export function metricsText(
     gauge(
       'cluster_nodes_reachable',
       'Number of reachable storage nodes among the six metadata nodes.',
-      probe === null ? [] : [[{}, probe.reachable]],
+      partitions === null ? [] : [[{}, partitions.reachable]],
     ),
     gauge(
       'cluster_disks_hung',
       'Number of storage nodes that report a hung disk, among the six metadata nodes.',
-      probe === null ? [] : [[{}, probe.hungDisks.size]],
+      partitions === null ? [] : [[{}, partitions.hungDisks.size]],
     ),
     gauge(
       'cluster_write_quorum',
       '0 while fewer than four of the six metadata nodes respond, vote and have a working disk, so no volume can be opened.',
-      probe === null ? [] : [[{}, probe.hasWriteQuorum ? 1 : 0]],
+      partitions === null ? [] : [[{}, partitions.hasWriteQuorum ? 1 : 0]],
     ),
     gauge(
       'redundancy_complete',
@@ -150,12 +150,12 @@ export function metricsText(
     gauge(
       'peer_reachable',
       '0 while another compute node is running, but this one cannot connect to it.',
-      probe === null ? [] : peerSamples(probe),
+      partitions === null ? [] : peerSamples(partitions),
     ),
     gauge(
       'withdrawn',
       '1 while this compute node is not ready because another can serve more.',
-      probe === null ? [] : [[{}, probe.partitions.withdrawal === null ? 0 : 1]],
+      partitions === null ? [] : [[{}, partitions.withdrawal === null ? 0 : 1]],
     ),
     gauge('load', 'Time that SQL threads work per second, smoothed over a few seconds.', [
       [{}, node.balancer.status.load],
@@ -377,7 +377,7 @@ function cpuSeconds(): number {
   return (user + system) / 1_000_000;
 }
 
-function peerSamples({ partitions: { running, unreachedNames } }: StorageProbe): readonly Sample[] {
+function peerSamples({ running, unreachedNames }: PartitionWatch): readonly Sample[] {
   // A node that has just restarted is listed with two incarnations.
   const names = new Set(running.map(({ computeId }) => nameOfIncarnation(computeId)));
   return [...names].map((peer) => [{ peer }, unreachedNames.includes(peer) ? 0 : 1]);

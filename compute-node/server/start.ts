@@ -36,7 +36,7 @@ import { readAnyCall } from './turso/call.ts';
 import { metricsText } from './metrics.ts';
 import { Ineligible } from '../volumes/eligibility.ts';
 import { ComputeNode } from '../node.ts';
-import type { StorageProbe } from '../monitoring/storage-probe.ts';
+import type { PartitionWatch } from '../volumes/partitions/partition-watch.ts';
 import { awaitStorage } from './await-storage.ts';
 import { idleTimers } from '../session/idle-timers.ts';
 import { openModels } from '../features/models/models.ts';
@@ -161,7 +161,7 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
   const regions = new HttpRegions(config, tls, logger);
   const startedMs = performance.now();
   let node: ComputeNode | null = null;
-  let probe: StorageProbe | null = null;
+  let partitions: PartitionWatch | null = null;
   let isReady = false;
   let waitsFor = 'opening its volumes';
   const opened = (): ComputeNode => {
@@ -234,17 +234,16 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
         opened(),
         { streams: sessions.count, webSockets: server.webSockets },
         tls,
-        probe,
+        partitions,
         redundancy,
       );
     },
     ready: () => {
-      const reason = isReady ? (probe?.outage ?? null) : waitsFor;
+      const reason = isReady ? (partitions?.outage ?? null) : waitsFor;
       return { ready: reason === null, reason };
     },
     warning: () =>
-      [node?.clock.offsets[0]?.warning, probe?.partitions.warning].filter(Boolean).join(', and ') ||
-      undefined,
+      [node?.clock.offsets[0]?.warning, partitions?.warning].filter(Boolean).join(', and ') || undefined,
     version: `tidemark ${BUILD_VERSION}`,
     auth:
       isSet(config.authToken) || tokens !== null
@@ -332,7 +331,8 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
       },
       tls,
     );
-    probe = ready.monitor.probeStorage();
+    partitions = ready.partitions;
+    partitions.start();
     isReady = true;
     void ready.global.resume();
     void warnOfUrl(config, advertiseUrl, urlCheck);
@@ -347,7 +347,7 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
     node: ready,
     close: async ({ handsOver = true } = {}) => {
       isReady = false;
-      probe?.close();
+      partitions?.stop();
       waitsFor = 'closing';
       const untilMs = performance.now() + CLIENTS_FINISH_MS * ready.deadlines.factor;
       const leftMs = (): number => Math.max(0, untilMs - performance.now());

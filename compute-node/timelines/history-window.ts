@@ -16,6 +16,7 @@ import { despiteSwitch } from './despite-switch.ts';
 import { noteOwnLimit } from './limit-notes.ts';
 import type { PointInTimeResolver } from './point-in-time-resolver.ts';
 import { changeRetention } from './pins/pins.ts';
+import { readStatuses } from '../cluster/io/status/read-statuses.ts';
 
 const STATUS_TIMEOUT_MS = 1_000;
 const MS_PER_HOUR = 3_600_000;
@@ -78,12 +79,8 @@ export class HistoryWindows {
     const first = manifest.pgs[toPgIndex(0)];
     const nodes = first === undefined ? [] : QuorumSet.of(first).nodes;
     const request = { clusterId, onlyVolume: manifest.volume };
-    const replies = await Promise.allSettled(
-      nodes.map((node) => clients.get(node)?.call('status', request, { timeoutMs: STATUS_TIMEOUT_MS })),
-    );
-    const segments = replies.flatMap((reply) =>
-      reply.status === 'fulfilled' ? (reply.value?.segments ?? []) : [],
-    );
+    const statuses = await readStatuses(clients, nodes, request, STATUS_TIMEOUT_MS);
+    const segments = [...statuses.values()].flatMap((status) => status.segments);
     const reported = segments.flatMap(({ volume, vdl }) => (volume === manifest.volume ? [vdl] : []));
     const settled = Math.max(headRun(manifest.runs).firstLsn - 1, ...reported) as Lsn;
     return isInside(manifest.span, settled) ? manifest.span.afterLsn : settled;

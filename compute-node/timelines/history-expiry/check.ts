@@ -25,6 +25,7 @@ import type { ExpiryContext } from './context.ts';
 import { changeRetention } from '../pins/pins.ts';
 import { readManifest } from '../../cluster/io/volume-registers.ts';
 import type { WatchedHistory } from './watched-history.ts';
+import { readStatuses } from '../../cluster/io/status/read-statuses.ts';
 
 const CALL_TIMEOUT_MS = 2_000;
 
@@ -131,19 +132,10 @@ export class HistoryCheck {
   async #reports(manifest: ManifestValue): Promise<Reports> {
     const { clients, directory } = this.#context;
     const request = { clusterId: directory.cluster.clusterId, onlyVolume: manifest.volume };
-    const reports = new Map<NodeId, readonly SegmentStatus[]>();
-    await Promise.allSettled(
-      nodesOf(manifest).map(async (node) => {
-        const status = await clients.get(node)?.call('status', request, { timeoutMs: CALL_TIMEOUT_MS });
-        if (status?.refusal !== null) return;
-        // The first release reports all volumes.
-        reports.set(
-          node,
-          status.segments.filter(({ volume }) => volume === manifest.volume),
-        );
-      }),
-    );
-    return reports;
+    const statuses = await readStatuses(clients, nodesOf(manifest), request, CALL_TIMEOUT_MS);
+    // The first release reports all volumes.
+    const isOwn = ({ volume }: SegmentStatus): boolean => volume === manifest.volume;
+    return new Map([...statuses].map(([node, { segments }]) => [node, segments.filter(isOwn)]));
   }
 
   get #request(): RequestOptions {

@@ -88,7 +88,7 @@ export class OfferTaker {
       return;
     }
     const { links, timers } = this.#options;
-    const late = links.heartbeats.silentFor(deadlinesOf(timers).silentMs);
+    const late = links.heartbeats.health.silentFor(deadlinesOf(timers).silentMs);
     const nodes = [...links.clients.keys()];
     for (const node of nodes)
       this.#steadyMs.set(node, late.has(node) ? 0 : (this.#steadyMs.get(node) ?? 0) + intervalMs);

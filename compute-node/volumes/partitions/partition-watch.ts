@@ -1,15 +1,18 @@
 /**
  * Keeps clients served while compute nodes reach only parts of the cluster. It exchanges reports with the other compute
  * nodes, moves volumes to a node with a write quorum (offers.ts), and withdraws this node from the load balancer if
- * another can serve more (readiness.ts). A node that is embedded in an application never starts it.
+ * another can serve more (readiness.ts). Its requests keep the health of the metadata nodes current, because heartbeats cover only
+ * open volumes. A node that is embedded in an application never starts it.
  */
 import { deadlinesOf } from '../../../src/base/deadlines.ts';
 import type { Clock, Timer } from '../../../src/env/env.ts';
 import type { NodeId } from '../../../src/log/lsn.ts';
 import type { PeerReport } from '../../../src/messages/peer-reports.ts';
-import { NO_VOLUME, type StatusReply } from '../../../src/messages/status.ts';
-import { READ_QUORUM, WRITE_QUORUM } from '../../../src/quorum/quorum.ts';
+import { NO_VOLUME } from '../../../src/messages/status.ts';
+import { READ_QUORUM } from '../../../src/quorum/quorum.ts';
 import { nameOfIncarnation } from '../../cluster/incarnation.ts';
+import { readStatuses } from '../../cluster/io/status/read-statuses.ts';
+import type { StorageHealth } from '../../cluster/storage-health.ts';
 import type { PeerLinks } from '../../peers/links.ts';
 import type { Peer } from '../../peers/messages.ts';
 import type { OpenVolumes } from '../open.ts';
@@ -18,6 +21,7 @@ import { PeerTable } from './peer-table.ts';
 import { preferredPeer } from './readiness.ts';
 
 const TICK_MS = 500;
+const EXCHANGE_INTERVAL_MS = 2_000;
 const EXCHANGE_TIMEOUT_MS = 2_000;
 /** Two reports travel within this time: this node's, which makes an idle peer check its own quorum, and the answer. */
 const ROUND_TRIP_MS = 4_000;
@@ -30,13 +34,12 @@ interface PartitionWatchOptions extends OfferTakerOptions {
 }
 
 export class PartitionWatch {
-  /** The storage nodes whose last response reported a hung disk. They may still answer an empty heartbeat. */
-  readonly hungDisks = new Set<NodeId>();
   readonly #options: PartitionWatchOptions;
   readonly #table: PeerTable;
   readonly #taker: OfferTaker;
   #own: PeerReport;
-  #timer: Timer | null = null;
+  /** Empty unless it has been started. */
+  #timers: readonly Timer[] = [];
   #withdrawal: string | null = null;
   /** How long a ready peer has had the write quorum that this node lacks. */
   #outdoneMs = 0;
@@ -51,17 +54,20 @@ export class PartitionWatch {
     this.#own = { ...options.self, sequence: 1, ageMs: 0, ...standing, ...NO_OFFER };
   }
 
-  /** The caller also calls `exchange` every two seconds, for each storage node with the cluster's registers. */
   start(): void {
-    this.#timer = this.#options.timers.every(TICK_MS, () => this.#onTick());
+    const { timers } = this.#options;
+    this.#timers = [
+      timers.every(TICK_MS, () => this.#onTick()),
+      timers.every(EXCHANGE_INTERVAL_MS, () => this.#exchangeWithAll()),
+    ];
     this.#exchangeWithAll();
   }
 
   /** Tells the nodes that have withdrawn in favour of this one to return. */
   stop(): void {
-    if (this.#timer === null) return;
-    this.#timer.cancel();
-    this.#timer = null;
+    if (this.#timers.length === 0) return;
+    for (const timer of this.#timers) timer.cancel();
+    this.#timers = [];
     this.#own = { ...this.#own, sequence: this.#own.sequence + 1, isReady: false };
     this.#exchangeWithAll();
   }
@@ -69,6 +75,27 @@ export class PartitionWatch {
   /** Why a load balancer should prefer the other compute nodes, or null. */
   get withdrawal(): string | null {
     return this.#withdrawal;
+  }
+
+  /** Why a load balancer should avoid this compute node, or null. With a read quorum, it stays unless another can do more. */
+  get outage(): string | null {
+    const { reachable } = this;
+    return reachable >= READ_QUORUM
+      ? this.#withdrawal
+      : `only ${reachable} of ${this.#seats.length} storage nodes respond`;
+  }
+
+  /** This and the next two are about the metadata nodes. No volume can be opened without their quorum. */
+  get reachable(): number {
+    return this.#health.reachable(this.#seats).length;
+  }
+
+  get hungDisks(): ReadonlySet<NodeId> {
+    return new Set(this.#health.withHungDisks(this.#seats));
+  }
+
+  get hasWriteQuorum(): boolean {
+    return this.#health.hasWriteQuorum(this.#seats, deadlinesOf(this.#options.timers).stalledMs);
   }
 
   /** Names the peers that this node cannot reach, or is null. */
@@ -105,24 +132,27 @@ export class PartitionWatch {
     return [...offering, ...withdrawn].map(({ computeId }) => computeId);
   }
 
-  /** Leaves this node's report at a storage node, and collects the others. Returns undefined without a response. */
-  async exchange(node: NodeId): Promise<StatusReply | undefined> {
-    const { links, directory } = this.#options;
+  get #health(): StorageHealth {
+    return this.#options.links.heartbeats.health;
+  }
+
+  get #seats(): readonly NodeId[] {
+    return this.#options.directory.metadata.members;
+  }
+
+  /** Leaves this node's report at a storage node, and collects the others. */
+  async #exchange(node: NodeId): Promise<void> {
+    const { links, directory, clock } = this.#options;
     const request = { clusterId: directory.cluster.clusterId, onlyVolume: NO_VOLUME, report: this.#own };
-    const reply = await links.clients
-      .get(node)
-      ?.call('status', request, { timeoutMs: EXCHANGE_TIMEOUT_MS })
-      .catch(() => undefined);
-    if (reply?.diskHungMs) this.hungDisks.add(node);
-    else this.hungDisks.delete(node);
-    if (this.#timer === null) return reply;
-    if (reply === undefined) links.heartbeats.ping([node]);
-    for (const report of reply?.peerReports ?? []) this.#table.take(report);
-    return reply;
+    const statuses = await readStatuses(links.clients, [node], request, EXCHANGE_TIMEOUT_MS);
+    if (this.#timers.length === 0) return;
+    this.#health.onStatuses([node], statuses, clock.now().monotonicMs);
+    if (!statuses.has(node)) links.heartbeats.ping([node]);
+    for (const report of statuses.get(node)?.peerReports ?? []) this.#table.take(report);
   }
 
   #exchangeWithAll(): void {
-    for (const node of this.#options.directory.metadata.members) void this.exchange(node);
+    for (const node of this.#seats) void this.#exchange(node);
   }
 
   #onTick(): void {
@@ -132,23 +162,23 @@ export class PartitionWatch {
     this.#taker.onTick(TICK_MS, reports.filter(isOffering));
     const isTroubled = [this.#own, ...reports].some((report) => !report.hasWriteQuorum || isOffering(report));
     const { heartbeats, clients } = this.#options.links;
-    heartbeats.ping(isTroubled ? clients.keys() : heartbeats.silentFor(1));
+    heartbeats.ping(isTroubled ? clients.keys() : this.#health.silentFor(1));
     const isUrgent = isTroubled || newsOf(before) !== newsOf(this.#own);
     if (isUrgent && reports.length > 0) this.#exchangeWithAll();
   }
 
   #assess(reports: readonly PeerReport[]): PeerReport {
-    const { directory, links, volumes, timers } = this.#options;
+    const { links, volumes, timers } = this.#options;
     const { heartbeats } = links;
-    const silent = heartbeats.silentFor(deadlinesOf(timers).stalledMs);
-    const answering = directory.metadata.members.filter((node) => !silent.has(node));
+    const silent = this.#health.silentFor(deadlinesOf(timers).stalledMs);
+    const answering = this.#seats.filter((node) => !silent.has(node));
     const mayOffer = silent.size > 0 && reports.length > 0;
     const own: PeerReport = {
       ...this.#own,
       ...(mayOffer ? offerOf(volumes.opened(), silent, heartbeats.shortages.keys()) : NO_OFFER),
       sequence: this.#own.sequence + 1,
       isPrimary: volumes.counts.volumes > 0,
-      hasWriteQuorum: answering.filter((node) => !this.hungDisks.has(node)).length >= WRITE_QUORUM,
+      hasWriteQuorum: this.hasWriteQuorum,
       unreachedPeers: this.#table.unreached.map(({ computeId }) => computeId),
     };
     this.#setWithdrawal(this.#whyWithdraw(own, reports));

@@ -3,7 +3,7 @@
  * themselves, and all other faults stay. A cluster that recovers only when everything is repaired fails here.
  */
 import { VolumeHeld } from '../../../compute-node/cluster/io/primary-survey.ts';
-import { StorageProbe } from '../../../compute-node/monitoring/storage-probe.ts';
+import type { PartitionWatch } from '../../../compute-node/volumes/partitions/partition-watch.ts';
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import { playSeed, type Story, type StoryResult } from '../cli/story.ts';
 import { SimCluster } from '../cluster/cluster.ts';
@@ -55,16 +55,17 @@ class LivenessStory implements Story {
   awaited = 'the volumes';
   readonly #cluster: SimCluster;
   readonly #bias: LivenessBias;
-  readonly #probes = new Map<SimComputeNode, StorageProbe>();
+  readonly #watches = new Map<SimComputeNode, PartitionWatch>();
 
   constructor(cluster: SimCluster, bias: LivenessBias) {
     this.#cluster = cluster;
     this.#bias = bias;
-    const six = cluster.nodes.map(({ nodeId }) => nodeId);
     for (const compute of cluster.computes) {
       compute.mayDepose = (primary) => !this.#isReady(primary);
-      compute.onJoined = ({ partitions }) =>
-        void this.#probes.set(compute, new StorageProbe(partitions, six, compute.process));
+      compute.onJoined = ({ partitions }) => {
+        partitions.start();
+        this.#watches.set(compute, partitions);
+      };
     }
   }
 
@@ -172,7 +173,7 @@ class LivenessStory implements Story {
   }
 
   #isReady(compute: SimComputeNode): boolean {
-    return compute.process.isUp && !compute.process.isStopped && this.#probes.get(compute)?.outage === null;
+    return compute.process.isUp && !compute.process.isStopped && this.#watches.get(compute)?.outage === null;
   }
 
   #commit(compute: SimComputeNode, isExcused: () => boolean): Promise<void> {

@@ -2,19 +2,12 @@
 import { TidemarkError } from '../../../../src/base/errors.ts';
 import { NO_VOLUME } from '../../../../src/messages/status.ts';
 import type { StorageNodeClients } from '../registers.ts';
-
-const STATUS_TIMEOUT_MS = 1_500;
+import { readStatuses } from './read-statuses.ts';
 
 /** Returns true if none of the nodes that respond has a master key. Rejects with NO_QUORUM if none responds. */
 export async function isStoragePlain(clients: StorageNodeClients): Promise<boolean> {
-  const responses = await Promise.allSettled(
-    [...clients.values()].map((client) =>
-      client.call('status', { clusterId: '', onlyVolume: NO_VOLUME }, { timeoutMs: STATUS_TIMEOUT_MS }),
-    ),
-  );
-  const heard = responses.flatMap((response) =>
-    response.status === 'fulfilled' && response.value.refusal === null ? response.value : [],
-  );
+  const statuses = await readStatuses(clients, [...clients.keys()], { clusterId: '', onlyVolume: NO_VOLUME });
+  const heard = [...statuses.values()];
   if (heard.length > 0) return !heard.some(({ masterKey }) => masterKey);
   throw new TidemarkError(
     'NO_QUORUM',

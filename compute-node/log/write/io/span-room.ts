@@ -12,8 +12,9 @@ import { diskKey, isShort, shortageText } from '../../../../src/messages/shortag
 import type { DiskSpace } from '../../../../src/messages/status.ts';
 import { QuorumSet } from '../../../../src/quorum/quorum-set.ts';
 import { parseHostPort } from '../../../../src/register/node-list.ts';
-import type { ClusterNode, ClusterValue, PgConfig } from '../../../../src/register/values.ts';
+import type { ClusterValue, PgConfig } from '../../../../src/register/values.ts';
 import type { StorageNodeClients } from '../../../cluster/io/registers.ts';
+import { readStatuses } from '../../../cluster/io/status/read-statuses.ts';
 
 /** A smaller commit fits into the space that storage nodes require for any new transaction. */
 const CHECKED_FROM_BYTES = 64 * MIB;
@@ -62,15 +63,10 @@ async function readDisks(
   isMember: (node: NodeId) => boolean,
 ): Promise<readonly NodeDisk[]> {
   const request = { clusterId: cluster.clusterId, onlyVolume: volume };
-  const read = async ({ nodeId, address }: ClusterNode): Promise<NodeDisk[]> => {
-    const reply = await clients
-      .get(nodeId)
-      ?.call('status', request, { timeoutMs: STATUS_TIMEOUT_MS })
-      .catch(() => null);
-    const disk = reply?.disk ?? null;
-    if (disk === null) return [];
-    const place = `${parseHostPort(address).host} ${diskKey(disk)}`;
-    return [{ nodeId, place, disk }];
-  };
-  return (await Promise.all(cluster.nodes.filter(({ nodeId }) => isMember(nodeId)).map(read))).flat();
+  const members = cluster.nodes.filter(({ nodeId }) => isMember(nodeId));
+  const statuses = await readStatuses(clients, members, request, STATUS_TIMEOUT_MS);
+  return members.flatMap(({ nodeId, address }) => {
+    const disk = statuses.get(nodeId)?.disk ?? null;
+    return disk === null ? [] : { nodeId, place: `${parseHostPort(address).host} ${diskKey(disk)}`, disk };
+  });
 }

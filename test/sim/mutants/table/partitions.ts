@@ -26,7 +26,7 @@ export const PARTITION_MUTANTS: readonly Mutant[] = [
     'hung-disk-counts-as-answering',
     'A connected storage node that answers no heartbeat is not part of a quorum.',
     'primary',
-    ['compute-node/cluster/responsiveness.ts', 'this.isAwaited || !isConnected', '!isConnected'],
+    ['compute-node/cluster/storage-health.ts', 'health.isAwaited || !isConnected', '!isConnected'],
   ),
   mutant(
     'failover-needs-the-register',

@@ -10,7 +10,6 @@ import {
 } from '../../../../compute-node/monitoring/redundancy/redundancy-watch.ts';
 import { TimeLeft } from '../../../../compute-node/monitoring/redundancy/time-left.ts';
 import { queryStorageNodes, type StorageNodeStatus } from '../../../../compute-node/monitoring/status.ts';
-import { StorageProbe } from '../../../../compute-node/monitoring/storage-probe.ts';
 import { nodeFactsOf } from '../../../../compute-node/operations/cluster-survey.ts';
 import { TidemarkError } from '../../../../src/base/errors.ts';
 import { GIB } from '../../../../src/base/limits.ts';
@@ -242,22 +241,4 @@ it('estimates by the slower measure, and forgets a rate when work is added or st
     timeLeft.observe({ atMs: seconds * 1_000, moves, bytes });
   expect([observe(0, 100, 1_000), observe(10, 50, 900), observe(20, 80, 100)]).toEqual([null, 90_000, null]);
   expect([observe(30, 70, 10), observe(200, 70, 10)]).toEqual([70_000, null]);
-});
-
-it('counts no metadata node that is copying, and forgets the hung disk of a former one', async () => {
-  let tick = (): void => {};
-  const partitions = {
-    hungDisks: new Set(['az1-a']),
-    start() {},
-    exchange: async (node: string) => ({ refusal: null, isCopyingMetadata: node.endsWith('b') }),
-  };
-  const timers = {
-    every(_: number, run: () => void) {
-      tick = run;
-    },
-  };
-  const probe = new StorageProbe(partitions as never, REPAIRED as NodeId[], timers as never);
-  tick();
-  await expect.poll(() => probe.hasWriteQuorum).toBe(false);
-  expect([probe.reachable, probe.hungDisks.size]).toEqual([6, 0]);
 });

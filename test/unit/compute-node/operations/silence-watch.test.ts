@@ -1,6 +1,8 @@
 import { describe, expect, it } from 'vitest';
+import { StorageHealth } from '../../../../compute-node/cluster/storage-health.ts';
 import { SilenceWatch } from '../../../../compute-node/operations/silence-watch.ts';
 import type { NodeId } from '../../../../src/log/lsn.ts';
+import type { StatusReply } from '../../../../src/messages/status.ts';
 
 const PERIOD_MS = 1_000;
 const ids = (text: string): NodeId[] => text.split(' ').filter(Boolean) as NodeId[];
@@ -18,14 +20,21 @@ interface Look {
 
 /** Returns the verdict of the last look. */
 function watch(looks: readonly Look[], { lost = '', vacated = '' } = {}) {
-  const silence = new SilenceWatch(PERIOD_MS);
+  const health = new StorageHealth();
+  const silence = new SilenceWatch(health, PERIOD_MS);
   const cluster = { nodes: NODES, draining: ids(vacated), lost: ids(lost), vacated: ids(vacated) };
   const verdicts = looks.map(({ atMs, silent = '', witnesses, silentMs = 10 * PERIOD_MS }) => {
     const statuses = NODES.filter(({ nodeId }) => !silent.includes(nodeId)).map(({ nodeId }) => {
       const told = witnesses?.includes(nodeId) === false ? [] : NODES;
       return [nodeId, { silences: told.map((other) => ({ nodeId: other.nodeId, silentMs })) }] as const;
     });
-    return silence.observe(cluster, new Map(statuses), atMs);
+    const responses = new Map(statuses) as unknown as Map<NodeId, StatusReply>;
+    health.onStatuses(
+      NODES.map(({ nodeId }) => nodeId),
+      responses,
+      atMs,
+    );
+    return silence.observe(cluster, responses, atMs);
   });
   return { silence, ...verdicts.at(-1) };
 }

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { requireRoomForSpan } from '../../../../../compute-node/log/write/io/span-room.ts';
+import { TidemarkError } from '../../../../../src/base/errors.ts';
 import { MIB, PAGE_SIZE_BYTES } from '../../../../../src/base/limits.ts';
 
 const NAMES = [...'abcdefghijkl'];
@@ -11,9 +12,9 @@ function check(commitMib: number, roomMib: readonly number[], hostOf = (name: st
   const nodes = roomMib.map((_, i) => ({ nodeId: NAMES[i]!, address: `${hostOf(NAMES[i]!)}:${7_000 + i}` }));
   const clientOf = (name: string, room: number) => ({
     call: async () => {
-      if (room === GONE) throw new Error('unreachable');
+      if (room === GONE) throw new TidemarkError('UNAVAILABLE', 'unreachable');
       const sizes = { freeBytes: (RESERVE_MIB + room) * MIB, neededBytes: RESERVE_MIB * MIB };
-      return { disk: { path: `/data/${name}`, totalBytes: 1e11, ...sizes } };
+      return { refusal: null, disk: { path: `/data/${name}`, totalBytes: 1e11, ...sizes } };
     },
   });
   const options = {

@@ -40,7 +40,7 @@ it('counts full and refusing nodes against the quorum, and names them', () => {
 /** Ticks once a second with the given silent nodes. Returns true if the taker has looked the volume up. */
 function considers(silent: readonly string[], { refusing = '', full = '' } = {}): boolean {
   let isConsidered = false;
-  const heartbeats = { silentFor: () => new Set(''), shortages: new Set(full) };
+  const heartbeats = { health: { silentFor: () => new Set('') }, shortages: new Set(full) };
   const lookup = (): Promise<never> => {
     isConsidered = true;
     return new Promise(() => {});
@@ -53,7 +53,7 @@ function considers(silent: readonly string[], { refusing = '', full = '' } = {})
     refusingNodes: nodes(refusing),
   };
   for (const ids of silent) {
-    heartbeats.silentFor = () => new Set(ids);
+    heartbeats.health.silentFor = () => new Set(ids);
     taker.onTick(1_000, [offer as PeerReport]);
   }
   return isConsidered;
