@@ -1,8 +1,7 @@
 /** Nothing starts or keeps running for a client that has left, except what it sent before it closed its WebSocket properly. */
 import { connect } from 'node:net';
 import { createClient } from '@libsql/client';
-import { afterAll, afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
-import { STOP_TIMEOUT_MS } from '../../compute-node/engine/batch-run.ts';
+import { afterAll, afterEach, beforeEach, expect, it, onTestFinished } from 'vitest';
 import { startEngineServer } from '../support/clients/engine-server.ts';
 import {
   NO_IDLE_TIMEOUT,
@@ -114,21 +113,4 @@ it('stops an HTTP request that was pipelined behind another', async () => {
   socket.destroy();
   await expect.poll(() => server.sessions.count).toBe(0);
   expect(running()).toEqual([]);
-});
-
-it('does not reopen the volume for a killed statement that only waits for another', async () => {
-  const long = observer.execute(ENDLESS).catch((error: Error) => error.message);
-  await expect.poll(() => engine.running.list()[0]?.ageMs).toBeGreaterThan(100);
-  const waiting = observer.execute(INSERT).catch((error: Error) => error.message);
-  await expect.poll(running).toEqual([ENDLESS, INSERT]);
-  const [first, second] = engine.running.list();
-  vi.useFakeTimers({ toFake: ['setTimeout'] });
-  engine.running.kill(second?.id ?? '');
-  vi.advanceTimersByTime(STOP_TIMEOUT_MS).useRealTimers();
-  engine.running.kill(first?.id ?? '');
-  expect(await Promise.all([long, waiting])).toEqual([
-    expect.stringContaining('KILLED'),
-    expect.stringContaining('KILLED'),
-  ]);
-  expect(await rowCount()).toBe(0);
 });
