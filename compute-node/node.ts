@@ -160,7 +160,11 @@ export class ComputeNode {
       new GrpcStorageNodeClient(node, level, options.tls, options.deadlines);
     const metadata = new MetadataNodes(options.nodes);
     const timers = { ...nodeTimers, deadlines: options.deadlines ?? DEFAULT_DEADLINES };
-    const nodes = new NodeClients(withCurrentVotes(connect, { ...options, timers }), options.nodes);
+    const nodes = new NodeClients(withCurrentVotes(connect, { ...options, timers }), options.nodes, {
+      timers,
+      logger: options.logger,
+      who: level.who,
+    });
     const clock = new ClusterClock({
       ...options,
       machine: nodeClock,
@@ -175,7 +179,7 @@ export class ComputeNode {
       crc32: nodeCrc32,
       logger: options.logger,
     };
-    metadata.onMoved(({ clusterId, seats }) => nodes.learn({ clusterId, nodes: seats }, environment));
+    metadata.onNodes((found) => nodes.learn(found));
     try {
       const directory = await openDirectory({
         ...environment,
@@ -186,7 +190,7 @@ export class ComputeNode {
         level,
         isLevelRaised: options.isLevelRaised === true,
       });
-      nodes.learn(directory.cluster, environment);
+      nodes.learn(directory.cluster);
       await clock.confirm().catch((error: unknown) => {
         directory.close();
         throw error;

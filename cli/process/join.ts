@@ -8,7 +8,7 @@ import type { NodeSummary } from '../../compute-node/operations/nodes.ts';
 import { replaceFile } from '../../src/adapters/durable-files.ts';
 import type { Logger } from '../../src/adapters/logger.ts';
 import { formatNodeList, parseNodeList } from '../../src/register/node-list.ts';
-import { TidemarkError } from '../../src/base/errors.ts';
+import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import type { ClusterNode } from '../../src/register/values.ts';
 import { AdminClient } from '../../client/remote/admin.ts';
 import type { Target } from '../../client/remote/target.ts';
@@ -46,9 +46,13 @@ export async function nodesToJoin(
   try {
     known = await admin.nodes();
   } catch (error) {
-    if (saved === null) throw error;
+    if (saved === null) throw withoutList(error);
     logger.log('warn', 'could not fetch the list of storage nodes; using that of the last start', { error });
-    return [...saved.filter(({ nodeId }) => nodeId !== self.nodeId), self];
+    // A copy of the disk has another address, and its saved list names the original's peers.
+    const isSameMachine = saved.some(
+      ({ nodeId, address }) => nodeId === self.nodeId && address === self.address,
+    );
+    return [...saved.filter(({ nodeId }) => isSameMachine && nodeId !== self.nodeId), self];
   }
   const nodes = known
     .filter(({ nodeId, lost, vacated }) => !(lost && vacated) || nodeId === self.nodeId)
@@ -62,6 +66,16 @@ export async function nodesToJoin(
     `the cluster has ${self.nodeId} registered in ${withSameId.az} at ${withSameId.address}, not in ${self.az} at ${self.address}`,
     { nextStep: 'Give this node a different id, or start it with the registered zone and address.' },
   );
+}
+
+/** A node whose disk is lost may be the one for which the compute nodes wait. */
+function withoutList(error: unknown): unknown {
+  if (!isTidemarkError(error, 'NO_QUORUM') && !isTidemarkError(error, 'UNAVAILABLE')) return error;
+  return new TidemarkError(error.code, `could not fetch the list of storage nodes: ${error.message}`, {
+    cause: error,
+    nextStep:
+      'An empty directory has no saved list. Start a compute node, or replace --join by --nodes, with this node and some running ones.',
+  });
 }
 
 /** Returns the list that `saveJoinedNodes` left in the data directory, or null if it is missing or damaged. */

@@ -25,7 +25,7 @@ export function acceptorsOf(members: RegisterMembers): Acceptors {
   return members instanceof MetadataNodes ? members.acceptors : { members };
 }
 
-type Listener = (place: { readonly clusterId: string; readonly seats: readonly ClusterNode[] }) => void;
+type Listener = (found: Pick<ClusterValue, 'clusterId' | 'nodes'>) => void;
 
 export class MetadataNodes {
   /** A change of the nodes replaces the object. */
@@ -34,6 +34,7 @@ export class MetadataNodes {
   place: MetadataPlace | null = null;
   readonly #listeners: Listener[] = [];
   #clusterId = '';
+  #hasJoined = false;
 
   /** Until the process has joined its cluster, the members are only a guess from the configuration. */
   constructor(configured: readonly ClusterNode[]) {
@@ -47,23 +48,26 @@ export class MetadataNodes {
     return this.acceptors.members;
   }
 
-  /** Calls `listener` after each move or corrected guess, before any request goes to the new nodes. */
-  onMoved(listener: Listener): void {
+  /** Calls `listener` with the nodes that a move or a first look has named, before any request goes to them. */
+  onNodes(listener: Listener): void {
     this.#listeners.push(listener);
   }
 
-  /** Corrects the guess of the nodes that the cluster began with. */
-  beganWith({ clusterId, nodes }: Pick<ClusterValue, 'clusterId' | 'nodes'>): void {
-    const members = bootstrapSix(nodes);
-    if (this.place !== null || sameNodes(members, this.members)) return;
-    this.acceptors = { ...this.acceptors, members };
-    const seats = nodes.filter(({ nodeId }) => members.includes(nodeId));
-    for (const listener of this.#listeners) listener({ clusterId, seats });
+  /**
+   * Takes a value of the cluster register that may be outdated. It corrects the guess of the nodes that the cluster began
+   * with, and has newer addresses than a place, which keeps those of its last move.
+   */
+  sight({ clusterId, nodes }: Pick<ClusterValue, 'clusterId' | 'nodes'>): void {
+    if (this.#hasJoined) return;
+    if (this.place === null && !sameNodes(bootstrapSix(nodes), this.members))
+      this.acceptors = { ...this.acceptors, members: bootstrapSix(nodes) };
+    for (const listener of this.#listeners) listener({ clusterId, nodes });
   }
 
   /** Takes a committed value of the cluster register. */
   follow({ clusterId, metadata }: { readonly clusterId: string; readonly metadata?: MetadataPlace }): void {
     this.#clusterId = clusterId;
+    this.#hasJoined = true;
     this.#take(metadata ?? null);
   }
 
@@ -74,6 +78,6 @@ export class MetadataNodes {
     this.#clusterId = place.clusterId;
     const members = place.seats.map(({ nodeId }) => nodeId);
     this.acceptors = { ...this.acceptors, members, stamp: { metadata: encodeStamp(place) } };
-    for (const listener of this.#listeners) listener(place);
+    for (const listener of this.#listeners) listener({ clusterId: place.clusterId, nodes: place.seats });
   }
 }

@@ -21,6 +21,7 @@ import type {
   PullHistoryReply,
   PullHistoryRequest,
 } from './history.ts';
+import type { IdentifyReply, IdentifyRequest } from './identity.ts';
 import type { AppendReply, AppendRequest, PullRecordsReply, PullRecordsRequest } from './log.ts';
 import type { ExchangeMemoryReply, ExchangeMemoryRequest } from './memory.ts';
 import type {
@@ -83,6 +84,7 @@ export interface StorageNodeMethods {
   scrub: { request: ScrubRequest; reply: ScrubReply };
   tellRetention: { request: TellRetentionRequest; reply: TellRetentionReply };
   forget: { request: ForgetRequest; reply: ForgetReply };
+  identify: { request: IdentifyRequest; reply: IdentifyReply };
   status: { request: StatusRequest; reply: StatusReply };
 }
 export type StorageNodeMethod = keyof StorageNodeMethods;

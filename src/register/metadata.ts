@@ -8,7 +8,7 @@ import { encodeEnvelope, type Format, openEnvelope } from '../base/envelope.ts';
 import { isTidemarkError } from '../base/errors.ts';
 import { FieldReader } from '../base/field-reader.ts';
 import type { NodeId } from '../log/lsn.ts';
-import { COPIES } from '../quorum/quorum.ts';
+import { COPIES, COPIES_PER_AZ } from '../quorum/quorum.ts';
 import type { ClusterNode, MetadataPlace, Seat } from './values.ts';
 import { MAX_ID_CHARS } from './fields.ts';
 
@@ -20,6 +20,18 @@ const VOLUME_REGISTER = /^(?:manifest|retention)\/(?:[0-9a-z]{16}(?:-\d+)?)?$/;
 /** Returns whether a register's key, or the prefix of a listing, belongs to the metadata. */
 export function isMetadataKey(key: string): boolean {
   return !VOLUME_REGISTER.test(key);
+}
+
+/**
+ * Returns the nodes that keep the metadata until it first moves: the first two in each of the first three zones that have
+ * two, in the order of the list.
+ */
+export function firstSeats(nodes: readonly ClusterNode[]): readonly ClusterNode[] {
+  return [...new Set(nodes.map(({ az }) => az))]
+    .map((zone) => nodes.filter(({ az }) => az === zone).slice(0, COPIES_PER_AZ))
+    .filter((pair) => pair.length === COPIES_PER_AZ)
+    .flat()
+    .slice(0, COPIES);
 }
 
 /** Returns the next place, in which `taker` has the seat of `leaving`. */

@@ -1,5 +1,6 @@
 /** Checks that a request is meant for this node's cluster and dispatches it to its handler. */
 import { assertNever } from '../../src/base/assert.ts';
+import { incarnationCounter, incarnationSeed } from '../../src/log/incarnation.ts';
 import type { Refusal } from '../../src/messages/refusal.ts';
 import { isMetadataKey } from '../../src/register/metadata.ts';
 import { onAppend } from './writes/append.ts';
@@ -155,6 +156,13 @@ export function serve(
     case 'forget':
       ctx.run(forgetting.onForget({ to, body: request.body }));
       return;
+    case 'identify': {
+      const { clusterId, incarnation } = ctx;
+      const hasIncarnation = incarnationCounter(incarnation) > 0;
+      const body = { seed: incarnationSeed(incarnation), clusterId, hasIncarnation, refusal: null };
+      ctx.reply(to, { method: 'identify', body });
+      return;
+    }
     case 'status':
       ctx.reply(to, {
         method: 'status',
@@ -218,14 +226,15 @@ function* unlessForgotten(
 
 /**
  * Refuses a request for another cluster. A sender without a cluster id may only inspect the node or bootstrap
- * the cluster. A node without a cluster joins the first one that requests a durable change: a sender that
- * names a cluster knows that it is committed and includes this node.
+ * the cluster. A node without a cluster joins the first one that requests a durable change, unless it may have lost its
+ * disk: a sender that names a cluster knows that it is committed and includes this node.
  */
 function whyForeign(ctx: NodeContext, request: NodeRequest): Refusal | null {
   const { clusterId } = request.body;
   if (clusterId === '') {
     const isOpen =
       request.method === 'status' ||
+      request.method === 'identify' ||
       request.method === 'exchangeMemory' ||
       request.method === 'scrub' ||
       (request.method === 'forget' && request.body.round.length === 0) ||
@@ -234,6 +243,9 @@ function whyForeign(ctx: NodeContext, request: NodeRequest): Refusal | null {
     return isOpen ? null : refusal('WRONG_CLUSTER', 'the request has no cluster id');
   }
   if (ctx.clusterId === '') {
+    const unproven =
+      request.method === 'status' || request.method === 'exchangeMemory' ? null : ctx.whyNoMember(clusterId);
+    if (unproven !== null) return unproven;
     const isDurable =
       request.method === 'fence' ||
       request.method === 'install' ||

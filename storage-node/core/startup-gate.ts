@@ -11,6 +11,8 @@ import type { NodeRequest, ReplyTo } from './api/effects.ts';
  */
 export type Phase = 'new' | 'starting' | 'loaded' | 'ready';
 
+/** Peers wait for these methods during their own start. */
+const NEED_NO_STORE: ReadonlySet<NodeRequest['method']> = new Set(['identify', 'exchangeMemory']);
 /** These methods promise and acknowledge nothing, so they need not wait for the peers' responses. */
 const NEED_NO_REPLIES: ReadonlySet<NodeRequest['method']> = new Set(['status', 'readPages', 'pullRecords']);
 
@@ -60,9 +62,9 @@ export class StartupGate {
       case 'new':
         return false;
       case 'starting':
-        return method === 'exchangeMemory';
+        return NEED_NO_STORE.has(method);
       case 'loaded':
-        return method === 'exchangeMemory' || NEED_NO_REPLIES.has(method);
+        return NEED_NO_STORE.has(method) || NEED_NO_REPLIES.has(method);
       case 'ready':
         return true;
       default:

@@ -52,6 +52,7 @@ it("keeps a visitor's addresses out of the cluster register", async () => {
   const visitor = new NodeClients(
     (node) => new GrpcStorageNodeClient(node, undefined, null, scaledDeadlines(4)),
     nodes,
+    { timers: nodeTimers, logger: silentLogger, who: 'a visitor' },
   );
   onTestFinished(() => visitor.close());
   const { clients } = visitor;

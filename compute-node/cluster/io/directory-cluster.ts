@@ -71,6 +71,7 @@ export async function joinCluster(options: JoinOptions, members: MetadataNodes):
   }
   const known = read(content);
   refuseIfOther(known, options.nodes);
+  members.sight(known);
   const movedNodes = await findMoved(known, options);
   if (movedNodes.length === 0) return { cluster: known, content, isNew };
 

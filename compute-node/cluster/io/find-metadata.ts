@@ -14,6 +14,7 @@ import { decodeCluster } from '../../../src/register/codec.ts';
 import type { ClusterNode } from '../../../src/register/values.ts';
 import type { MetadataNodes } from '../metadata-nodes.ts';
 import { bootstrapSix, hasRoomForSix } from '../placement.ts';
+import { pause } from './pause.ts';
 import { noQuorum, type StorageNodeClients } from './registers.ts';
 import { retryUntilDeadline } from './retry.ts';
 
@@ -21,6 +22,8 @@ export const CLUSTER_KEY = 'cluster';
 const CALL_TIMEOUT_MS = 2_000;
 const DEFAULT_TIMEOUT_MS = 10_000;
 const PAUSE_MS = 100;
+/** After a power cut, the machines that still have their disks may boot later than those whose mounts failed. */
+const SILENT_NODES_WAIT_MS = 10_000;
 
 export interface SearchOptions {
   readonly clients: StorageNodeClients;
@@ -32,14 +35,21 @@ export interface SearchOptions {
 }
 
 /** Rejects with NO_QUORUM or WRONG_FORMAT, or with BAD_REQUEST if the configured nodes are too few for a new cluster. */
-export function findMetadata(options: SearchOptions, metadata: MetadataNodes): Promise<void> {
+export async function findMetadata(options: SearchOptions, metadata: MetadataNodes): Promise<void> {
   const shouldRetry = (error: unknown): boolean =>
     error instanceof TidemarkError && error.code === 'NO_QUORUM';
   const policy = { timeoutMs: options.timeoutMs ?? DEFAULT_TIMEOUT_MS, pauseMs: PAUSE_MS, shouldRetry };
-  return retryUntilDeadline(options, policy, () => askAll(options, metadata));
+  let untilMs: number | null = null;
+  while (!(await retryUntilDeadline(options, policy, () => askAll(options, metadata)))) {
+    const nowMs = options.clock.now().monotonicMs;
+    untilMs ??= nowMs + SILENT_NODES_WAIT_MS;
+    if (nowMs >= untilMs) return;
+    await pause(options.timers, PAUSE_MS);
+  }
 }
 
-async function askAll(options: SearchOptions, metadata: MetadataNodes): Promise<void> {
+/** Resolves to false if enough nodes for a new cluster are empty, but others are silent. */
+async function askAll(options: SearchOptions, metadata: MetadataNodes): Promise<boolean> {
   const { nodes } = options;
   const guessed = hasRoomForSix(nodes) ? bootstrapSix(nodes) : [];
   const empty: NodeId[] = [];
@@ -49,13 +59,12 @@ async function askAll(options: SearchOptions, metadata: MetadataNodes): Promise<
       const answer = await ask(options, nodeId, metadata);
       if (answer === 'empty') empty.push(nodeId);
       else if (answer !== 'found') problems.set(nodeId, answer);
-      // Further nodes may belong to a cluster that the guessed six know nothing of.
-      const isNew = nodes.length === guessed.length && empty.length >= WRITE_QUORUM;
-      if (answer === 'found' || isNew) resolve(true);
+      if (answer === 'found') resolve(true);
     });
     Promise.all(calls).then(() => resolve(false), reject);
   });
-  if (isFound || guessed.filter((node) => empty.includes(node)).length >= WRITE_QUORUM) return;
+  if (isFound) return true;
+  if (guessed.filter((node) => empty.includes(node)).length >= WRITE_QUORUM) return problems.size === 0;
   const unlike = [...problems.values()].filter(({ code }) => code === 'WRONG_FORMAT');
   if (unlike[0] !== undefined && unlike.length >= Math.min(WRITE_BLOCKING, nodes.length)) throw unlike[0];
   if (problems.size === 0) bootstrapSix(nodes);
@@ -64,22 +73,23 @@ async function askAll(options: SearchOptions, metadata: MetadataNodes): Promise<
 }
 
 async function ask(
-  { clients, timers }: SearchOptions,
+  options: SearchOptions,
   node: NodeId,
   metadata: MetadataNodes,
 ): Promise<'found' | 'empty' | TidemarkError> {
-  const request = { clusterId: '', key: CLUSTER_KEY, ballot: NO_EPOCH };
-  const timeoutMs = CALL_TIMEOUT_MS * deadlinesOf(timers).factor;
+  const request = { clusterId: '', key: CLUSTER_KEY, ballot: NO_EPOCH, ...metadata.acceptors.stamp };
+  const timeoutMs = CALL_TIMEOUT_MS * deadlinesOf(options.timers).factor;
   try {
-    const reply = await clients.get(node)?.call('registerPrepare', request, { timeoutMs });
+    const reply = await options.clients.get(node)?.call('registerPrepare', request, { timeoutMs });
     if (reply === undefined)
       return new TidemarkError('UNAVAILABLE', `storage node ${node} is not configured`);
     metadata.acceptors.onRefusal?.(reply.refusal);
-    if (metadata.place !== null) return 'found';
-    if (reply.refusal !== null) return new TidemarkError(reply.refusal.code, reply.refusal.message);
-    if (reply.acceptedBallot === null) return 'empty';
-    // The node knows of no move, so its list of nodes still begins with the first six.
-    metadata.beganWith(decodeCluster(reply.acceptedValue));
+    const isOutdated =
+      reply.refusal?.code === 'STALE_CONFIG' && request.metadata !== metadata.acceptors.stamp?.metadata;
+    if (isOutdated) return await ask(options, node, metadata);
+    if (reply.acceptedBallot !== null) metadata.sight(decodeCluster(reply.acceptedValue));
+    else if (metadata.place === null)
+      return reply.refusal === null ? 'empty' : new TidemarkError(reply.refusal.code, reply.refusal.message);
     return 'found';
   } catch (error) {
     return error instanceof TidemarkError ? error : new TidemarkError('UNAVAILABLE', String(error));

@@ -50,6 +50,7 @@ export const WIRE_METHODS: Readonly<
   scrub: { name: 'Scrub', isStream: false },
   forget: { name: 'Forget', isStream: false },
   tellRetention: { name: 'TellRetention', isStream: false },
+  identify: { name: 'Identify', isStream: false },
   status: { name: 'Status', isStream: false },
 };
 export const STORAGE_NODE_METHODS = Object.keys(WIRE_METHODS) as readonly StorageNodeMethod[];

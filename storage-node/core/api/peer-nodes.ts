@@ -1,6 +1,7 @@
 /** What this node knows of each other node as a whole: whether it is up, and whether its summaries arrive. */
 import { incarnationCounter, incarnationSeed } from '../../../src/log/incarnation.ts';
 import type { NodeId } from '../../../src/log/lsn.ts';
+import { decodeCrashVector } from '../../../src/messages/crash-vector.ts';
 import type { ExchangeMemoryReply, ExchangeMemoryRequest } from '../../../src/messages/memory.ts';
 
 /** Without changes, a node calls each peer at this interval, to show that it is up. */
@@ -24,6 +25,7 @@ export class PeerNode {
   /** The peer's incarnation that has stored this node's incarnation, or null (recovery/succession.ts). */
   sponsor: string | null = null;
   #seed = '';
+  #isIntact = false;
   #isStarting = false;
   #sequence = 0;
   #awaitedSinceMs: number | null = null;
@@ -36,9 +38,9 @@ export class PeerNode {
     return this.isReachable && !this.#isStarting;
   }
 
-  /** True if the peer's last message came from a process that has finished its start. */
-  get hasIncarnation(): boolean {
-    return this.generation > 0 && !this.#isStarting;
+  /** True if the peer responds, has an incarnation, belongs to a cluster, and is not recovering lost state. */
+  get isIntact(): boolean {
+    return this.#isIntact;
   }
 
   /** Returns false for a request that a later one has overtaken. The peer sends its summaries again. */
@@ -53,8 +55,12 @@ export class PeerNode {
     return true;
   }
 
-  noteReply({ incarnation, summarizes, sharesNothing = false }: ExchangeMemoryReply, nowMs: number): void {
+  noteReply(reply: ExchangeMemoryReply, nowMs: number): void {
+    const { incarnation, summarizes, sharesNothing = false, crashVector } = reply;
     this.#noteIncarnation(incarnation, nowMs);
+    // Releases before 0.8.0 send no vector.
+    const isMember = crashVector === undefined || decodeCrashVector(crashVector).clusterId !== '';
+    this.#isIntact = incarnationCounter(incarnation) > 0 && isMember && reply.isRecovering !== true;
     if (this.#awaitedSinceMs === null || sharesNothing || this.#isStarting) this.#awaitedSinceMs = nowMs;
     this.isPolled = summarizes !== true || nowMs - this.#awaitedSinceMs > ONE_WAY_AFTER_MS;
     this.hasReportedAll ||= sharesNothing;
@@ -67,6 +73,7 @@ export class PeerNode {
 
   noteFailure(): void {
     this.isReachable = false;
+    this.#isIntact = false;
     this.#awaitedSinceMs = null;
   }
 
@@ -77,6 +84,7 @@ export class PeerNode {
     this.#isStarting = (isNew || this.#isStarting) && incarnationCounter(incarnation) === 0;
     if (!isNew) return;
     this.#seed = seed;
+    this.#isIntact = false;
     this.#sequence = 0;
     this.generation += 1;
     this.hasReportedAll = false;

@@ -19,6 +19,7 @@ import { TEST_NODES } from '../../support/storage/storage-cluster.ts';
 import { TestVolume } from '../../support/storage/storage-volume.ts';
 import { type WireRequest, wireRequest } from '../requests.ts';
 import type { Target } from '../target.ts';
+import { absentClient } from '../../support/storage/absent-client.ts';
 import { MemoryExtentDisk } from '../../support/storage/memory-extent-disk.ts';
 
 const RING_BYTES = 4 * 1024 * 1024;
@@ -85,7 +86,7 @@ async function startNode() {
       freeSpace: 'enough',
       noteWritten: () => undefined,
     },
-    peer: () => null,
+    connect: ({ nodeId }) => absentClient(nodeId),
     crc32: nodeCrc32,
     clock: nodeClock,
     timers: nodeTimers,

@@ -384,7 +384,11 @@ export class SimComputeNode implements LinkAcceptor {
     const connect = (node: ClusterNode): StorageNodeClient =>
       dial?.(node, self) ??
       new SimClient({ nodeId: node.nodeId, caller: self, host: () => hostOf(node.nodeId, self), links, tap });
-    const known = new NodeClients(withCurrentVotes(connect, { timers: self, logger }), nodes);
+    const known = new NodeClients(withCurrentVotes(connect, { timers: self, logger }), nodes, {
+      timers: self,
+      logger,
+      who: `compute node ${computeId}`,
+    });
     const { clients } = known;
     const clock = new ClusterClock({
       ...{ machine: self, timers: self, computeId, voters: metadata, logger },
@@ -392,7 +396,7 @@ export class SimComputeNode implements LinkAcceptor {
     });
     const confirming = dial === undefined ? this.#confirm(clock) : null;
     const environment = { clock, timers: self, random: this.#chance, crc32: nodeCrc32, logger };
-    metadata.onMoved(({ clusterId, seats }) => known.learn({ clusterId, nodes: seats }, environment));
+    metadata.onNodes((found) => known.learn(found));
     const settings = { lal: shape.lal, leaseTermMs: LEASE_TERM_MS, defaultPgPages: shape.pgPages };
     let directory: VolumeDirectory | null = null;
     while (directory === null) {
@@ -409,7 +413,7 @@ export class SimComputeNode implements LinkAcceptor {
         return this.#join();
       }
     }
-    if (confirming === null) known.learn(directory.cluster, environment);
+    if (confirming === null) known.learn(directory.cluster);
     await (confirming ?? this.#confirm(clock));
     const parts = assembleNode({
       incarnation: this.#incarnation,
@@ -475,7 +479,7 @@ export class SimComputeNode implements LinkAcceptor {
         );
     };
     connect();
-    voters.onMoved(connect);
+    voters.onNodes(connect);
     return clients;
   }
 

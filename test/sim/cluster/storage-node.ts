@@ -5,7 +5,6 @@
  */
 import { nodeCrc32 } from '../../../src/adapters/crc32.ts';
 import type { IncomingRequest, OutgoingReply } from '../../../src/adapters/grpc/server.ts';
-import { NodeClients } from '../../../src/adapters/node-clients.ts';
 import { nodeSnappy } from '../../../src/adapters/snappy.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import type { KvOp } from '../../../src/env/env.ts';
@@ -15,7 +14,6 @@ import type { ExtentLimits } from '../../../storage-node/adapters/extents/parts.
 import type { StorageNodeCore } from '../../../storage-node/core/node.ts';
 import type { CoreLimits } from '../../../storage-node/core/api/limits.ts';
 import { assembleNode } from '../../../storage-node/driver/assemble.ts';
-import type { DriverOptions } from '../../../storage-node/driver/driver.ts';
 import { DividedStore } from '../../../storage-node/driver/divided-store.ts';
 import { ExtentDirectory, MemoryExtentDisk } from '../../support/storage/memory-extent-disk.ts';
 import { isWhole } from '../checks/extents.ts';
@@ -94,8 +92,6 @@ export interface DiskImage {
   /** The time at which the store is divided at the latest. It stands in for the directory's format. */
   readonly dividedFromMs: number;
 }
-
-type Peers = Pick<DriverOptions, 'peer' | 'learnNodes'>;
 
 export class SimStorageNode implements Host {
   readonly nodeId: NodeId;
@@ -229,6 +225,7 @@ export class SimStorageNode implements Host {
   async #assemble(): Promise<void> {
     const { world, dial, durability } = this.#options;
     const { config, process, disk: state, nodeId, listed } = this;
+    const { links, hostOf, tap } = this.#options;
     const space = (): ReturnType<SimStorageNode['space']> => this.space();
     const chance = this.#chance;
     const incarnation = process.incarnation;
@@ -297,9 +294,15 @@ export class SimStorageNode implements Host {
         },
         noteWritten: () => undefined,
       },
-      ...(dial === undefined
-        ? this.#peersById(listed)
-        : this.#peersByAddress(dial, listed ?? this.#options.nodes)),
+      connect: (node) =>
+        dial?.(node, process) ??
+        new SimClient({
+          nodeId: node.nodeId,
+          caller: process,
+          host: () => hostOf(node.nodeId, process),
+          links,
+          tap,
+        }),
       crc32: nodeCrc32,
       clock: process,
       timers: process,
@@ -341,40 +344,6 @@ export class SimStorageNode implements Host {
         storeWriter.between(() => store.divide(log)),
       );
     }
-  }
-
-  #peersById(listed: readonly ClusterNode[] | null): Peers {
-    const { links, hostOf, tap } = this.#options;
-    const { process: caller } = this;
-    const addressed = listed && new Set(listed.map((node) => node.nodeId));
-    const clients = new Map<NodeId, SimClient>();
-    return {
-      peer: (nodeId) => {
-        if (addressed?.has(nodeId) === false) return null;
-        if (!clients.has(nodeId))
-          clients.set(
-            nodeId,
-            new SimClient({ nodeId, caller, host: () => hostOf(nodeId, caller), links, tap }),
-          );
-        return clients.get(nodeId) ?? null;
-      },
-      learnNodes: (nodes) => {
-        for (const node of nodes) addressed?.add(node.nodeId);
-      },
-    };
-  }
-
-  /** Chooses addresses as storage-node/start.ts does. */
-  #peersByAddress(dial: Dial, listed: readonly ClusterNode[]): Peers {
-    const { process: timers, nodeId } = this;
-    const logger = simLogger(timers.world, timers.name);
-    const isPeer = (node: ClusterNode): boolean => node.nodeId !== nodeId;
-    const peers = new NodeClients((node) => dial(node, timers), listed.filter(isPeer));
-    return {
-      peer: (peer) => peers.clients.get(peer) ?? null,
-      learnNodes: (nodes, clusterId) =>
-        peers.learn({ clusterId, nodes: nodes.filter(isPeer) }, { timers, logger }),
-    };
   }
 
   /** After a disk or data error, the process ends and is restarted. Any other error is a bug. */

@@ -42,6 +42,7 @@ import { SPAN_MUTANTS } from './table/spans.ts';
 import { STANDING_LEASES } from './table/standing-leases.ts';
 import { STORAGE } from './table/storage.ts';
 import { METADATA_SEAT_MUTANTS } from './table/metadata-seats.ts';
+import { OPERATOR_MUTANTS } from './table/operators.ts';
 import { REPAIR_MUTANTS } from './table/repair.ts';
 import { REPLACEMENT_MUTANTS } from './table/replacements.ts';
 import { PEEK_MUTANTS } from './table/peeks.ts';
@@ -68,6 +69,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...PEERS_MEMORY,
   ...MEMBERS,
   ...METADATA_SEAT_MUTANTS,
+  ...OPERATOR_MUTANTS,
   ...REPAIR_MUTANTS,
   ...FORGETTING_MUTANTS,
   ...SLEEP_MUTANTS,

@@ -32,7 +32,7 @@ interface LeanOptions
 /** Joins the cluster with a directory of its own. */
 export async function startLeanNode(options: LeanOptions): Promise<NodeParts> {
   const { environment, connect } = options;
-  const { clients } = new NodeClients(connect, TEST_NODES);
+  const { clients } = new NodeClients(connect, TEST_NODES, { ...environment, who: 'a lean node' });
   const directory = await openDirectory({ ...environment, clients, nodes: TEST_NODES });
   return leanNode({ ...options, directory, incarnation: environment.random.id(16) });
 }
@@ -45,7 +45,10 @@ export function leanNode(
     ...options,
     settings: { commitTimeoutMs: 4_000, ...options.settings },
     transports: {
-      nodes: new NodeClients(connect, []),
+      nodes: new NodeClients(connect, options.directory.cluster.nodes, {
+        ...options.environment,
+        who: 'a lean node',
+      }),
       connect,
       regions,
       dial: () => Promise.reject(new TidemarkError('UNAVAILABLE', 'a lean node has no peers')),

@@ -44,6 +44,8 @@ export interface ClusterOptions {
   /** Receives everything that a node writes to its disk, in order. */
   readonly onDisk?: (nodeId: NodeId, effect: Extract<CoreEffect, { kind: 'persist' | 'write' }>) => void;
   readonly schedule?: Schedule;
+  /** Makes empty nodes refuse a cluster that was not created on them. By default, tests need not create one. */
+  readonly needsCreation?: boolean;
   /** Restarts a node that stops because another process has taken its id, as a process manager would. */
   readonly restartsReplaced?: boolean;
 }
@@ -301,6 +303,7 @@ export class StorageCluster {
       buildVersion: 'test',
       level: this.options.level,
     });
+    if (this.options.needsCreation !== true) node.core.whyNoMember = () => null;
     const incarnationSeed = `${node.nodeId}.${node.starts}`;
     this.step(node, { kind: 'start', recovery: { ...recovery, suspectRanges }, incarnationSeed });
   }

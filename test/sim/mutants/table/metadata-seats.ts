@@ -115,8 +115,8 @@ export const METADATA_SEAT_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'compute-node/cluster/io/find-metadata.ts',
-        find: '    metadata.beganWith(decodeCluster(reply.acceptedValue));\n',
-        replace: '',
+        find: 'metadata.sight(decodeCluster(reply.acceptedValue));',
+        replace: 'decodeCluster(reply.acceptedValue);',
       },
     ],
   },
@@ -127,8 +127,8 @@ export const METADATA_SEAT_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'compute-node/cluster/metadata-nodes.ts',
-        find: 'listener({ clusterId, seats })',
-        replace: 'listener({ clusterId, seats: [] })',
+        find: 'listener({ clusterId, nodes })',
+        replace: 'listener({ clusterId, nodes: [] })',
       },
     ],
   },

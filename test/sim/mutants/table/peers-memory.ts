@@ -18,8 +18,8 @@ export const PEERS_MEMORY: readonly Mutant[] = [
     edits: [
       {
         file: ROLLBACK_DETECTION,
-        find: 'if (this.isSettled || !this.#hasEnoughResponses(ctx)) return false;',
-        replace: 'if (this.isSettled) return false;',
+        find: 'if (!this.#hasEnoughResponses(ctx)) {',
+        replace: 'if (ctx.now.monotonicMs < 0) {',
       },
     ],
   },
@@ -156,8 +156,8 @@ export const PEERS_MEMORY: readonly Mutant[] = [
     edits: [
       {
         file: ROLLBACK_DETECTION,
-        find: 'const counter = Math.max(this.#lastCounter, incarnationCounter(this.#highest)) + step;',
-        replace: 'const counter = this.#lastCounter + 1;',
+        find: 'const highest = Math.max(this.#lastCounter, incarnationCounter(this.#highest));',
+        replace: 'const highest = this.#lastCounter;',
       },
     ],
   },

@@ -31,28 +31,15 @@ export const REPLACEMENT_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'replaced-disk-takes-its-id-back',
-    rule: 'A disk that has had a successor takes the id again only if its address leads to it.',
-    arena: 'cluster',
-    hint: REPLACEMENT,
-    edits: [
-      {
-        file: ROLLBACK_DETECTION,
-        find: '!succession.isAddressed(ctx, this.#highestSinceMs)',
-        replace: 'false',
-      },
-    ],
-  },
-  {
     name: 'empty-disk-succeeds-without-sponsors',
-    rule: 'An empty disk succeeds its predecessor only once three peers have incarnations.',
+    rule: 'An empty disk succeeds its predecessor only once three peers are intact.',
     arena: 'tests',
     hint: { file: SUCCESSION, title: 'once they have them again' },
     edits: [
       {
         file: ROLLBACK_DETECTION,
-        find: 'if (this.#waitsForSponsors(ctx)) return false;',
-        replace: 'this.#waitsForSponsors(ctx);',
+        find: 'if (this.#waitsForIntactPeers(ctx)) return false;',
+        replace: '',
       },
     ],
   },
@@ -64,18 +51,9 @@ export const REPLACEMENT_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: ROLLBACK_DETECTION,
-        find: '!(this.#hasSuccessor || ctx.isSuspect)',
-        replace: '!this.#hasSuccessor',
+        find: 'ctx.isSuspect && !this.#suspicion.couldRecover(ctx)',
+        replace: "this.#highest !== '' && ctx.isSuspect && !this.#suspicion.couldRecover(ctx)",
       },
-    ],
-  },
-  {
-    name: 'old-call-proves-the-address',
-    rule: 'Only recent calls show that an address leads to a replaced disk.',
-    arena: 'tests',
-    hint: { file: SUCCESSION, title: 'while it started' },
-    edits: [
-      { file: 'storage-node/core/recovery/succession.ts', find: 'learnedAtMs - CALL_LEAD_MS', replace: '0' },
     ],
   },
   {
@@ -86,7 +64,7 @@ export const REPLACEMENT_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: ROLLBACK_DETECTION,
-        find: 'isOldImage ? REPLACEMENT_STEP : 1',
+        find: 'isSuccessor ? REPLACEMENT_STEP : 1',
         replace: '1',
       },
     ],
@@ -199,8 +177,8 @@ export const REPLACEMENT_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'storage-node/core/registers/repair.ts',
-        find: ' || ctx.peerNodes.get(peer).sponsor === null',
-        replace: '',
+        find: ': node.sponsor !== null)',
+        replace: ': true)',
       },
     ],
   },

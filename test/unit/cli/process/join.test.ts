@@ -23,6 +23,10 @@ const KNOWN = [
 ];
 
 const server = createServer((request, response) => {
+  if (request.headers.authorization === 'Bearer no quorum') {
+    response.statusCode = 503;
+    return void response.end(JSON.stringify({ code: 'NO_QUORUM', message: 'three of six' }));
+  }
   response.statusCode = request.headers.authorization === 'Bearer secret' ? 200 : 401;
   response.end(JSON.stringify(response.statusCode === 200 ? { nodes: KNOWN } : { error: {} }));
 });
@@ -57,12 +61,20 @@ it('reports that the cluster rejected the node', async () => {
   await expect(nodesToJoin(await cluster('wrong'), self('az2-x'), null, silentLogger)).rejects.toThrow();
 });
 
-it('uses the saved list if the compute node provides none', async () => {
-  const saved = [self('az2-x', 'before:7100'), self('az1-a')];
-  expect(await nodesToJoin(await cluster('wrong'), self('az2-x'), saved, silentLogger)).toEqual([
-    self('az1-a'),
-    self('az2-x'),
-  ]);
+it('uses the saved list if the compute node provides none, unless the disk has another address, as a copy does', async () => {
+  const target = await cluster('wrong');
+  const listAt = (address: string) =>
+    nodesToJoin(target, self('az2-x', address), [self('az2-x', 'saved:7100'), self('az1-a')], silentLogger);
+  expect(await listAt('saved:7100')).toEqual([self('az1-a'), self('az2-x', 'saved:7100')]);
+  expect(await listAt('copy:7100')).toEqual([self('az2-x', 'copy:7100')]);
+});
+
+it('names --nodes if it has no saved list and the cluster has no quorum', async () => {
+  const joining = nodesToJoin(await cluster('no quorum'), self('az1-c'), null, silentLogger);
+  await expect(joining).rejects.toMatchObject({
+    code: 'NO_QUORUM',
+    nextStep: expect.stringContaining('--nodes'),
+  });
 });
 
 it('reads the list that it saved, and ignores a damaged one', async () => {

@@ -1,40 +1,27 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { silentLogger } from '../../../../src/adapters/logger.ts';
-import { NodeClients } from '../../../../src/adapters/node-clients.ts';
-import { nodeTimers } from '../../../../src/adapters/timers.ts';
-import type { NodeId } from '../../../../src/log/lsn.ts';
-import type { StorageNodeClient } from '../../../../src/messages/transport.ts';
+import { AddressNet, CLUSTER, nodeAt } from '../../../support/storage/address-net.ts';
 
-const at = (address: string) => [{ nodeId: 'az1-a' as NodeId, az: 'az1', address }];
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());
 
 describe.each(['configured', 'learned'])('a %s address', (kind) => {
   /** `clusters` has the cluster id of the node that responds at each address. */
   function rig(clusters: Record<string, string>) {
-    const open = new Set<string>();
-    const nodes = new NodeClients(
-      ({ address }) => {
-        open.add(address);
-        const call = async () =>
-          address in clusters ? { clusterId: clusters[address] } : Promise.reject(new Error('down'));
-        return { address, call, close: () => open.delete(address) } as unknown as StorageNodeClient;
-      },
-      kind === 'configured' ? at('own') : [],
-    );
-    const learn = (address: string): void =>
-      nodes.learn({ clusterId: 'ours', nodes: at(address) }, { timers: nodeTimers, logger: silentLogger });
+    const net = new AddressNet();
+    const start = (place: string, clusterId: string) => net.start(place, `${place}/a`, [], [], clusterId);
+    const running = Object.entries(clusters).map(([place, clusterId]) => start(place, clusterId));
+    const { nodes, ...compute } = net.compute(kind === 'configured' ? ['own/a'] : []);
+    const learn = (place: string): void => compute.learn([`${place}/a`]);
     learn('own');
-    const expectInUse = async (address: string): Promise<void> => {
+    const expectInUse = async (place: string): Promise<void> => {
       await vi.advanceTimersByTimeAsync(3_000);
-      expect([...nodes.clients.values()]).toMatchObject([{ address }]);
-      expect([...open]).toEqual([address]);
+      expect(net.open).toEqual([`${place}/a`]);
     };
-    return { nodes, learn, expectInUse, open };
+    return { net, start, running, nodes, learn, expectInUse };
   }
 
   it.each<[string, Record<string, string>]>([
-    ['while it works', { own: 'ours', other: 'ours' }],
+    ['while it works', { own: CLUSTER, other: CLUSTER }],
     ['if the other one fails too', {}],
     ['if the other one leads to another cluster', { other: 'theirs' }],
   ])('stays %s', async (_, clusters) => {
@@ -43,32 +30,36 @@ describe.each(['configured', 'learned'])('a %s address', (kind) => {
     await expectInUse('own');
   });
 
+  it('gives way if it leads to another cluster', async () => {
+    const { learn, expectInUse } = rig({ own: 'theirs', other: CLUSTER });
+    learn('other');
+    await expectInUse('other');
+  });
+
   it('gives way once the node has moved, and returns after any number of visitors', async () => {
-    const clusters: Record<string, string> = {};
-    const { nodes, learn, expectInUse } = rig(clusters);
+    const { net, start, nodes, learn, expectInUse } = rig({});
     learn('other');
     await expectInUse('own');
-    clusters.other = '';
+    const other = start('other', '');
     await expectInUse('other');
     for (let i = 0; i < 10; i++) learn(`visitor-${i}`);
     await expectInUse('other');
-    delete clusters.other;
-    clusters.own = 'ours';
+    net.stop(other);
+    start('own', CLUSTER);
     await expectInUse('own');
     nodes.close();
     expect(vi.getTimerCount()).toBe(0);
   });
 
   it('is closed and no longer checked once its node is removed, until that is added again', async () => {
-    const { nodes, learn, expectInUse, open } = rig({ own: 'ours' });
+    const { net, nodes, learn, expectInUse } = rig({ own: CLUSTER });
     const reported: string[] = [];
-    nodes.onRemoved((node) => reported.push(`${node} with ${open.size} open`));
+    nodes.onRemoved((node) => reported.push(`${node} with ${net.open.length} open`));
     learn('other');
-    const without = { clusterId: 'ours', nodes: [], removed: at('own') };
-    for (let i = 0; i < 2; i++) nodes.learn(without, { timers: nodeTimers, logger: silentLogger });
+    for (let i = 0; i < 2; i++) nodes.learn({ clusterId: CLUSTER, nodes: [], removed: [nodeAt('own/a')] });
     await vi.advanceTimersByTimeAsync(3_000);
-    expect(reported).toEqual(['az1-a with 1 open']);
-    expect([nodes.clients.size, open.size, vi.getTimerCount()]).toEqual([0, 0, 0]);
+    expect(reported).toEqual(['a with 1 open']);
+    expect([nodes.clients.size, net.open.length, vi.getTimerCount()]).toEqual([0, 0, 0]);
     learn('own');
     await expectInUse('own');
   });

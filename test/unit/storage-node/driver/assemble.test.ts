@@ -10,6 +10,7 @@ import { assembleNode } from '../../../../storage-node/driver/assemble.ts';
 import { emptyImage, MemoryJournalDisk } from '../../../support/storage/memory-journal-disk.ts';
 import { MemoryKv } from '../../../support/storage/memory-kv.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
+import { absentClient } from '../../../support/storage/absent-client.ts';
 import { MemoryExtentDisk } from '../../../support/storage/memory-extent-disk.ts';
 
 it('writes parts of the hard state only once the node has reached their level', async () => {
@@ -24,7 +25,7 @@ it('writes parts of the hard state only once the node has reached their level', 
     store: Object.assign(new MemoryKv(), { flush: done, flushLog: done, reclaim: done }),
     journalDisk,
     gauges: { ...sizes, disk: null, freeSpace: 'enough', noteWritten: () => undefined },
-    peer: () => null,
+    connect: ({ nodeId }) => absentClient(nodeId),
     crc32: nodeCrc32,
     clock: nodeClock,
     timers: nodeTimers,

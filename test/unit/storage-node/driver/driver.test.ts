@@ -7,7 +7,7 @@ import { afterEach, describe, expect, it, vi } from 'vitest';
 import { nodeClock } from '../../../../src/adapters/clock.ts';
 import { nodeCrc32 } from '../../../../src/adapters/crc32.ts';
 import type { OutgoingReply } from '../../../../src/adapters/grpc/server.ts';
-import { createLogger } from '../../../../src/adapters/logger.ts';
+import { createLogger, silentLogger } from '../../../../src/adapters/logger.ts';
 import { nodeTimers } from '../../../../src/adapters/timers.ts';
 import { AssertionError } from '../../../../src/base/assert.ts';
 import type { KvOp, KvRange, KvStore } from '../../../../src/env/env.ts';
@@ -32,6 +32,7 @@ import {
   MemoryJournalDisk,
 } from '../../../support/storage/memory-journal-disk.ts';
 import { MemoryKv } from '../../../support/storage/memory-kv.ts';
+import { Peers } from '../../../../storage-node/driver/peers.ts';
 import { eventually } from '../../../support/until.ts';
 
 const key = (value: number): Uint8Array => Uint8Array.of(1, value);
@@ -148,7 +149,9 @@ async function rig(
   };
   const peer = {
     nodeId: 'az1-b' as NodeId,
+    close: () => {},
     call: async (method: string) => {
+      if (method === 'identify') return { seed: 'b', clusterId: '', refusal: null };
       calls.push(method);
       if (method === 'status') throw new Error('not reached');
       return { keys: [], refusal: null };
@@ -169,8 +172,15 @@ async function rig(
     flushStore: () => storeWriter.written(),
     reclaim: async () => {},
     gauges,
-    peer: (nodeId) => (nodeId === peer.nodeId ? peer : null),
-    learnNodes: () => undefined,
+    peers: new Peers({
+      self: { nodeId: 'az1-a' as NodeId, az: 'az1', address: 'a' },
+      configured: [{ nodeId: peer.nodeId, az: 'az1', address: 'b' }],
+      connect: () => peer,
+      core: { incarnation: '1.a', clusterId: '' },
+      clock: nodeClock,
+      timers: nodeTimers,
+      logger: silentLogger,
+    }),
     clock: nodeClock,
     timers: nodeTimers,
     logger: createLogger({ format: 'text', write: (line) => lines.push(line) }),

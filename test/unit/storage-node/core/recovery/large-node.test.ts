@@ -78,6 +78,7 @@ it('loads many segments with few queries, each with its own pages and log', () =
 describe('a recollection of several pages', () => {
   function restartWithLossKnownTo(peer: NodeId): StorageCluster {
     const cluster = new StorageCluster();
+    for (const node of cluster.nodeIds) cluster.ask(node, 'install', new TestVolume().install());
     cluster.advance(1_000);
     report(
       cluster,

@@ -138,9 +138,6 @@ describe('a node restored from an old disk image', () => {
     cluster.advance(REPORTED_MS);
     cluster.putBack(A, image);
     cluster.pump();
-    // The node waits for its peers' next calls, which show that no successor has its address.
-    expect(incarnationCounter(cluster.core(A)?.incarnation ?? '')).toBe(0);
-    cluster.advance(50);
     // Nothing else had changed, so only the incarnations reveal the rollback.
     expect(cluster.core(A)?.isIntact).toBe(false);
     expect(incarnationCounter(cluster.core(A)?.incarnation ?? '')).toBeGreaterThan(before);
@@ -182,7 +179,7 @@ describe('a node restored from an old disk image', () => {
     cluster.advance(REPORTED_MS);
     for (const node of [A, B]) cluster.crash(node);
     for (const [i, node] of [A, B].entries()) cluster.putBack(node, images[i] as TestDisk);
-    cluster.pump();
+    cluster.advance(300);
     for (const node of [A, B]) {
       expect(segment(node)).toMatchObject({
         promised: volume.epoch,
@@ -264,7 +261,7 @@ describe('beyond the bootstrap six', () => {
     const cluster = new StorageCluster({ nodes, bootstrap: TEST_NODES });
     const value = clusterValue(nodes);
     for (const { nodeId } of TEST_NODES) {
-      const body = { clusterId: '', key: 'cluster', ballot: ballot(1), version: 1, value };
+      const body = { clusterId: TEST_CLUSTER, key: 'cluster', ballot: ballot(1), version: 1, value };
       cluster.ask(nodeId, 'registerAccept', body);
     }
     const volume = new TestVolume();
@@ -279,6 +276,8 @@ describe('beyond the bootstrap six', () => {
     cluster.wipe(lost);
     cluster.pump();
     expect(cluster.core(lost)?.isIntact).toBe(false);
+    while (!cluster.call(lost, 'fence', volume.fence())?.promised && cluster.nowMs < 60_000)
+      cluster.advance(50);
     expect(cluster.ask(lost, 'fence', volume.fence())).toMatchObject({ promised: true, intact: false });
     cluster.advance(8_000);
     expect(cluster.core(lost)?.isIntact).toBe(true);

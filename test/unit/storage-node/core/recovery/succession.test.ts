@@ -4,6 +4,7 @@ import { incarnationCounter, isLaterIncarnation } from '../../../../../src/log/i
 import type { NodeId, PgIndex } from '../../../../../src/log/lsn.ts';
 import { decodeCrashVector } from '../../../../../src/messages/crash-vector.ts';
 import { runsTwiceText, whyNotVoting } from '../../../../../src/messages/voting.ts';
+import { encodeCluster } from '../../../../../src/register/codec.ts';
 import { StorageCluster, TEST_CLUSTER, TEST_NODES } from '../../../../support/storage/storage-cluster.ts';
 import { TestVolume } from '../../../../support/storage/storage-volume.ts';
 
@@ -38,16 +39,17 @@ function opened() {
   return { cluster, volume, core, segment, callAs };
 }
 
-/** A is replaced while only C and D are intact. B has an old image, and E and F are down. */
+/** A has replaced its disk. Then E and F go down and B gets an old image, before A has fetched anything. */
 function replacedBesideTwoIntact() {
   const scenario = opened();
-  const { cluster } = scenario;
+  const { cluster, core } = scenario;
   const image = cluster.disk(B).copy();
   cluster.restart(B);
   cluster.advance(1_200);
+  cluster.wipe(A);
+  while (incarnationCounter(core(A).incarnation) === 0 && cluster.runOne());
   for (const node of [E, F]) cluster.crash(node);
   cluster.putBack(B, image);
-  cluster.wipe(A);
   cluster.advance(8_000);
   return scenario;
 }
@@ -140,42 +142,6 @@ it('a successor reports that its id runs twice, until its predecessor is off', (
   expect(textAfter(60_000)).toBeNull();
 });
 
-it('a replaced disk says why it does not vote, until its address leads to it again', () => {
-  const { cluster, core } = opened();
-  const image = cluster.disk(A).copy();
-  cluster.wipe(A);
-  cluster.advance(5_000);
-  cluster.putBack(A, image);
-  const step = core(A).step.bind(core(A));
-  core(A).step = (event, now) =>
-    event.kind === 'request' && event.request.method !== 'status' ? [] : step(event, now);
-  cluster.advance(20_000);
-  expect(whyNotVoting(cluster.ask(A, 'status', { clusterId: '' }))).toContain(
-    'this process has been replaced',
-  );
-  const loggers = cluster.logs.filter(({ message }) => message.includes('replaced')).map(({ node }) => node);
-  expect(loggers).toEqual([A, B, C, D, E, F]);
-  cluster.restart(A);
-  cluster.advance(5_000);
-  expect(core(A).isIntact).toBe(true);
-});
-
-it('a node that was replaced while it started does not take its id back', () => {
-  const { cluster, core, callAs } = opened();
-  const peers = [B, C, D, E, F];
-  for (const peer of peers) cluster.cut(A, peer);
-  cluster.restart(A);
-  cluster.pump();
-  for (const peer of peers) callAs(peer, core(peer).incarnation, A);
-  const step = core(A).step.bind(core(A));
-  core(A).step = (event, now) => (event.kind === 'request' ? [] : step(event, now));
-  cluster.advance(5_000);
-  for (const peer of peers) callAs(A, '9.new', peer);
-  cluster.heal();
-  cluster.advance(5_000);
-  expect(incarnationCounter(core(A).incarnation)).toBe(0);
-});
-
 it('a replacement is later than a restart of which no peer has heard', () => {
   const { cluster, core } = opened();
   const unheard = `${incarnationCounter(core(A).incarnation) + 1}.zzz`;
@@ -245,4 +211,138 @@ it('an empty node that no peer can call finds out when three have started', () =
   cluster.putBack(D, image);
   cluster.advance(20_000);
   expect(incarnationCounter(core(A).incarnation)).toBeGreaterThan(0);
+});
+
+const intactNodes = (cluster: StorageCluster) =>
+  cluster.nodeIds.filter((node) => cluster.core(node)?.isIntact);
+const SPARES = ['az1-c', 'az2-c', 'az3-c'].map((id) => ({
+  nodeId: id as NodeId,
+  az: id.slice(0, 3),
+  address: id,
+}));
+
+/** A cluster that was created as a compute node does it, with a volume on the first six nodes. */
+function created(spares = SPARES.slice(0, 0)) {
+  const nodes = [...TEST_NODES, ...spares];
+  const cluster = new StorageCluster({ nodes, needsCreation: true });
+  const constants = { lal: 1_000, leaseTermMs: 500, defaultPgPages: 16 };
+  const value = encodeCluster({ format: 1, clusterId: TEST_CLUSTER, nodes, draining: [], constants });
+  const accept = (node: NodeId, clusterId: string, key: string, bytes: Uint8Array) =>
+    cluster.ask(node, 'registerAccept', {
+      clusterId,
+      key,
+      ballot: { number: 1, writerId: 'w' },
+      version: 1,
+      value: bytes,
+    });
+  for (const clusterId of ['', TEST_CLUSTER])
+    for (const { nodeId } of nodes) accept(nodeId, clusterId, 'cluster', value);
+  const volume = new TestVolume();
+  for (const { nodeId } of TEST_NODES) cluster.ask(nodeId, 'install', volume.install());
+  cluster.advance(1_200);
+  const images = new Map(cluster.nodeIds.map((node) => [node, cluster.disk(node).copy()]));
+  const mount = (mounted: readonly NodeId[]): void => {
+    for (const node of mounted) cluster.putBack(node, images.get(node)!);
+    cluster.advance(8_000);
+  };
+  return { cluster, volume, accept, mount };
+}
+
+it('spares do not let four empty nodes outrank their disks', () => {
+  const { cluster, mount } = created(SPARES);
+  for (const node of [A, B, C, D]) cluster.wipe(node);
+  cluster.advance(10_000);
+  mount([A, B, C, D]);
+  expect(intactNodes(cluster)).toEqual(cluster.nodeIds);
+});
+
+it('four empty nodes that vouched for each other do not outrank their disks', () => {
+  const { cluster, mount } = created();
+  for (const node of [E, F]) cluster.crash(node);
+  for (const node of [A, B, C, D]) cluster.wipe(node);
+  for (let starts = 0; starts < 3; starts++) {
+    for (const node of [A, B, C, D]) cluster.restart(node);
+    cluster.advance(3_000);
+  }
+  for (const node of [E, F]) cluster.restart(node);
+  cluster.advance(10_000);
+  mount([A, B, C, D]);
+  expect(intactNodes(cluster)).toEqual(cluster.nodeIds);
+});
+
+it('four old images do not outrank the newer disks', () => {
+  const { cluster, volume, mount } = created();
+  for (const node of cluster.nodeIds)
+    cluster.ask(node, 'fence', volume.fence(0, { number: 7, writerId: 'z' }));
+  cluster.advance(1_200);
+  const newer = [A, B, C, D].map((node) => cluster.disk(node).copy());
+  mount([A, B, C, D]);
+  expect(intactNodes(cluster)).toEqual([E, F]);
+  for (const [i, node] of [A, B, C, D].entries()) cluster.putBack(node, newer[i]!);
+  cluster.advance(8_000);
+  expect(intactNodes(cluster)).toEqual(cluster.nodeIds);
+});
+
+it('a peer that is still recovering lets no fourth disk be outranked', () => {
+  const { cluster, mount } = created();
+  for (const node of [A, B, C]) {
+    cluster.wipe(node);
+    const core = cluster.core(node)!;
+    const step = core.step.bind(core);
+    core.step = (event, now) =>
+      event.kind === 'peer-reply' && event.reply.method === 'pullRecords' ? [] : step(event, now);
+  }
+  cluster.advance(5_000);
+  cluster.wipe(D);
+  cluster.advance(5_000);
+  mount([A, B, C, D]);
+  expect(intactNodes(cluster)).toEqual(cluster.nodeIds);
+});
+
+it('six empty nodes do not pass for the cluster that a running compute node names', () => {
+  const { cluster, accept, mount } = created();
+  for (const node of cluster.nodeIds) cluster.wipe(node);
+  cluster.advance(10_000);
+  expect(accept(A, TEST_CLUSTER, 'name/main', Uint8Array.of(1)).refusal?.message).toContain(
+    'failed to mount',
+  );
+  mount(cluster.nodeIds);
+  expect(intactNodes(cluster)).toEqual(cluster.nodeIds);
+});
+
+it('an old disk does not trust a peer that has lost its memory of the successor', () => {
+  const { cluster, mount } = created();
+  for (const node of [E, F]) cluster.crash(node);
+  cluster.wipe(A);
+  cluster.advance(8_000);
+  for (const node of [A, C, D]) cluster.crash(node);
+  cluster.wipe(B);
+  for (const node of [E, F]) cluster.restart(node);
+  mount([A]);
+  expect(intactNodes(cluster)).not.toContain(A);
+  for (const node of [C, D]) cluster.restart(node);
+  cluster.advance(10_000);
+  expect(intactNodes(cluster)).toEqual(cluster.nodeIds);
+});
+
+it.each([false, true])(
+  'three lost disks recover without a spare, unless a register names it: %s',
+  (isNamed) => {
+    const { cluster, accept } = created(SPARES.slice(2));
+    const spare = SPARES[2]!.nodeId;
+    if (isNamed) accept(E, TEST_CLUSTER, 'volume/other', new TextEncoder().encode(`on ${spare}`));
+    cluster.crash(spare);
+    for (const node of [A, B, C]) cluster.wipe(node);
+    cluster.advance(15_000);
+    expect(intactNodes(cluster)).toEqual(isNamed ? [D, E, F] : [A, B, C, D, E, F]);
+  },
+);
+
+it('a node with a short list counts the responses of all seats', () => {
+  const { cluster } = created();
+  const bootstrap = TEST_NODES.slice(0, 3);
+  const disks = new Map(cluster.nodeIds.map((node) => [node, cluster.disk(node)]));
+  const restarted = new StorageCluster({ bootstrap, disks, absent: [F] });
+  restarted.advance(5_000);
+  expect(intactNodes(restarted)).toEqual([A, B, C, D, E]);
 });

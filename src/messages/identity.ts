@@ -1,0 +1,77 @@
+/**
+ * A copy of a storage node has the node's id, its cluster id and its recorded addresses, so only the running process
+ * tells the two apart. Before a process uses an address, it asks which process is there, and whether that one belongs with
+ * the processes that the caller knows (docs/adr/0019-a-copy-is-another-cluster.md).
+ */
+import { incarnationCounter, incarnationSeed } from '../log/incarnation.ts';
+import type { NodeId } from '../log/lsn.ts';
+import { decodeCrashVector } from './crash-vector.ts';
+import type { Refusal } from './refusal.ts';
+import type { StatusReply } from './status.ts';
+
+/** One run of a storage node. Every start chooses a new random seed, which no copy of the disk has. */
+export interface NodeProcess {
+  readonly nodeId: NodeId;
+  readonly seed: string;
+}
+
+export interface CallingNode extends NodeProcess {
+  readonly az: string;
+  /** The caller's address according to its own configuration. */
+  readonly address: string;
+  /** True if the caller's disk belongs to no cluster, so that it is no copy. */
+  readonly isEmpty: boolean;
+}
+
+export interface IdentifyRequest {
+  readonly clusterId: '';
+  /** The caller's name, for the log. */
+  readonly who: string;
+  /** True if the caller's configuration has the address that it has called. Otherwise a record had it. */
+  readonly isListed: boolean;
+  /** The storage nodes that the caller uses. */
+  readonly vouchers: readonly NodeProcess[];
+  /** Null unless a storage node asks to be admitted. */
+  readonly caller: CallingNode | null;
+}
+
+export interface IdentifyReply {
+  readonly seed: string;
+  readonly clusterId: string;
+  readonly hasIncarnation: boolean;
+  /** Why the caller must not use this node: WRONG_CLUSTER if it is a stranger, UNAVAILABLE if it may be one. */
+  readonly refusal: Refusal | null;
+}
+
+/** Asks only which process is at an address. */
+export const WHO_IS_THERE: IdentifyRequest = {
+  clusterId: '',
+  who: '',
+  isListed: true,
+  vouchers: [],
+  caller: null,
+};
+
+/**
+ * Stands in for the reply of a release before 0.9.0, which calls no voucher. Its crash vector has the processes that have
+ * called it, and those of a copy never have.
+ */
+export function identityFromStatus(
+  { incarnation, clusterId, crashVector }: StatusReply & { readonly crashVector?: Uint8Array },
+  { isListed, vouchers, caller }: IdentifyRequest,
+): IdentifyReply {
+  const heard = decodeCrashVector(crashVector ?? new Uint8Array(0)).incarnations;
+  const compared = [...vouchers, ...(caller === null ? [] : [caller])].filter(({ nodeId }) =>
+    heard.has(nodeId),
+  );
+  const isKnown = compared.some(({ nodeId, seed }) => incarnationSeed(heard.get(nodeId) ?? '') === seed);
+  const hasIncarnation = incarnationCounter(incarnation) > 0;
+  const isUsable = isListed || isKnown || (hasIncarnation && compared.length === 0);
+  const message = 'it has heard from none of the storage nodes that this process uses';
+  return {
+    seed: incarnationSeed(incarnation),
+    clusterId,
+    hasIncarnation,
+    refusal: isUsable ? null : { code: 'UNAVAILABLE', message, promised: null },
+  };
+}
