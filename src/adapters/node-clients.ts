@@ -136,10 +136,12 @@ export class NodeClients {
     const known = this.#known.get(nodeId);
     if (known === undefined) return 'silent';
     const { route } = known;
-    if (route.seen?.seed === seed || (await this.#look(route))?.seed === seed) return 'reached';
-    if ((mayReconnect || route.isSilent) && (await this.follow(route.node, seed))) return 'reached';
+    const seen = route.seen?.seed === seed ? route.seen : await this.#look(route);
+    if (seen?.seed === seed) return 'reached';
+    const isFollowed = (mayReconnect || seen === null) && (await this.follow(route.node, seed));
+    if (isFollowed || known.route.seen?.seed === seed) return 'reached';
     // A recorded address that leads to a stranger says nothing about the node.
-    return route.isSilent || (!this.#isListed(route) && isStranger(known)) ? 'silent' : 'other';
+    return seen === null || (!this.#isListed(route) && isStranger(known)) ? 'silent' : 'other';
   }
 
   /** Uses a new connection to `node` from now on, if it leads to that process, and the process passes `isWanted`. */

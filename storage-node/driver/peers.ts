@@ -47,7 +47,7 @@ export interface PeersOptions {
 
 export class Peers {
   readonly #options: PeersOptions;
-  readonly #nodes: NodeClients;
+  #connected: NodeClients | null = null;
   /** The incarnations under which each peer's present and previous process were last heard. */
   readonly #heard = new Map<NodeId, { readonly present: string; readonly previous: string }>();
   /** The seeds of the processes that ran beside a peer with their id. */
@@ -57,14 +57,19 @@ export class Peers {
   readonly #warned = new Set<string>();
 
   constructor(options: PeersOptions) {
-    const { self, configured, connect, core, timers, logger } = options;
     this.#options = options;
-    this.#nodes = new NodeClients(connect, this.#others(configured), {
+  }
+
+  /** The first use comes from the running core. Before that, this process has no seed, and no peer could call it back. */
+  get #nodes(): NodeClients {
+    const { self, configured, connect, core, timers, logger } = this.#options;
+    this.#connected ??= new NodeClients(connect, this.#others(configured), {
       timers,
       logger,
       who: storageNodeName(self.nodeId),
       self: () => ({ ...self, seed: incarnationSeed(core.incarnation), isEmpty: core.clusterId === '' }),
     });
+    return this.#connected;
   }
 
   /** True while this process has no incarnation, because its peers reach another process with its id. */
@@ -123,7 +128,7 @@ export class Peers {
   }
 
   close(): void {
-    this.#nodes.close();
+    this.#connected?.close();
   }
 
   async #judgePeer(caller: CallingNode, { isListed, vouchers }: IdentifyRequest): Promise<Refusal | null> {
