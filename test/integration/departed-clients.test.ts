@@ -1,7 +1,8 @@
 /** Nothing starts or keeps running for a client that has left, except what it sent before it closed its WebSocket properly. */
 import { connect } from 'node:net';
 import { createClient } from '@libsql/client';
-import { afterAll, afterEach, beforeEach, expect, it, onTestFinished } from 'vitest';
+import { afterAll, afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
+import { STOP_TIMEOUT_MS } from '../../compute-node/engine/batch-run.ts';
 import { startEngineServer } from '../support/clients/engine-server.ts';
 import {
   NO_IDLE_TIMEOUT,
@@ -70,6 +71,20 @@ it('notices that a client has vanished while its socket is not read', async () =
   expect(await rowCount()).toBe(0);
 });
 
+it("never starts a write whose client has left while another client's statement ran", async () => {
+  const server = await start();
+  const [long, waiting] = [await RawWs.open(server.wsUrl), await RawWs.open(server.wsUrl)];
+  call(long, 1, ENDLESS);
+  await expect.poll(() => engine.running.list()[0]?.ageMs).toBeGreaterThan(100);
+  call(waiting, 1, INSERT);
+  await expect.poll(() => engine.running.list()[1]?.ageMs).toBeGreaterThan(100);
+  waiting.webSocket.terminate();
+  await expect.poll(() => server.server.webSockets).toBe(1);
+  long.webSocket.terminate();
+  await expect.poll(() => server.sessions.count).toBe(0);
+  expect(await rowCount()).toBe(0);
+});
+
 it('finishes what a client has sent before it closed its WebSocket', async () => {
   const server = await start();
   const holder = await observer.transaction('write');
@@ -113,4 +128,21 @@ it('stops an HTTP request that was pipelined behind another', async () => {
   socket.destroy();
   await expect.poll(() => server.sessions.count).toBe(0);
   expect(running()).toEqual([]);
+});
+
+it('neither runs a killed write that waits for another statement, nor reopens the volume for it', async () => {
+  const long = observer.execute(ENDLESS).catch((error: Error) => error.message);
+  await expect.poll(() => engine.running.list()[0]?.ageMs).toBeGreaterThan(100);
+  const waiting = observer.execute(INSERT).catch((error: Error) => error.message);
+  await expect.poll(running).toEqual([ENDLESS, INSERT]);
+  const [first, second] = engine.running.list();
+  vi.useFakeTimers({ toFake: ['setTimeout'] });
+  engine.running.kill(second?.id ?? '');
+  vi.advanceTimersByTime(STOP_TIMEOUT_MS).useRealTimers();
+  engine.running.kill(first?.id ?? '');
+  expect(await Promise.all([long, waiting])).toEqual([
+    expect.stringContaining('KILLED'),
+    expect.stringContaining('KILLED'),
+  ]);
+  expect(await rowCount()).toBe(0);
 });
