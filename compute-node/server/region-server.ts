@@ -49,8 +49,9 @@ export async function acceptRegionSql(
   else await authorize(context, name, request, socket);
   const databases = globalDatabases?.();
   if (databases === undefined) throw new TidemarkError('UNSUPPORTED', 'this server has no global databases');
-  const linkId = queryOf(request.url ?? '').get('pair') ?? '';
-  const primary = await databases.findSqlServer(name, linkId);
+  const query = queryOf(request.url ?? '');
+  const linkId = query.get('pair') ?? '';
+  const primary = await databases.findSqlServer(name, linkId, query.get('sender') ?? '');
   if (primary === null) {
     server.handleUpgrade(request, socket, head, (webSocket) => {
       const channel = new SocketChannel<FromPrimary, ToPrimary>(webSocket, context.logger);

@@ -2,6 +2,8 @@
  * Maintains the registry of compute nodes. Each node registers at startup, renews its entry periodically and
  * removes it on shutdown. The registry only lists candidates: a caller must contact a node to know that it is
  * alive.
+ *
+ * Invariant: an entry that may have been copied with the disks of another cluster is listed without its URL.
  */
 import { deadlinesOf } from '../../../src/base/deadlines.ts';
 import type { Logger } from '../../../src/adapters/logger.ts';
@@ -29,6 +31,10 @@ interface ComputeNodesOptions {
   readonly registers: Pick<Registers, 'change' | 'read'>;
   /** The nodes that keep the register. */
   readonly members: RegisterMembers;
+  /** See status/storage-start.ts. */
+  readonly storageStart: { before(wantedMicros: number): Promise<number> };
+  /** Returns true if the node's peer reports reach this cluster's storage nodes. */
+  readonly isReporting: (incarnation: string) => boolean;
   readonly clock: Clock;
   readonly timers: Timers;
   readonly logger: Logger;
@@ -73,6 +79,24 @@ export class ComputeNodes {
 
   /** Returns the other registered compute nodes. Rejects with NO_QUORUM. */
   async others(maxAgeMs = LIST_AGE_MS): Promise<readonly ComputeNodeEntry[]> {
+    const { storageStart, isReporting } = this.#options;
+    const others = await this.#registered(maxAgeMs);
+    const unproven = others.filter(({ incarnation }) => !isReporting(incarnation));
+    if (unproven.length === 0) return others;
+    // A copy's processes all start after the images were taken, and the original's nodes never renew an entry in it.
+    const sinceMicros = await storageStart.before(Math.min(...unproven.map((node) => node.seenAtMicros)));
+    return others.map((node) =>
+      unproven.includes(node) && node.seenAtMicros < sinceMicros ? { ...node, url: '' } : node,
+    );
+  }
+
+  /** Returns true if a URL that was stored for the node at that time may be of another cluster. */
+  async mayBeCopied(incarnation: string, storedAtMicros: number): Promise<boolean> {
+    if ((await this.#options.storageStart.before(storedAtMicros)) <= storedAtMicros) return false;
+    return !(await this.others()).some((node) => node.incarnation === incarnation && node.url !== '');
+  }
+
+  async #registered(maxAgeMs = LIST_AGE_MS): Promise<readonly ComputeNodeEntry[]> {
     const nowMs = this.#options.clock.now().monotonicMs;
     if (this.#listed === null || nowMs - this.#listed.atMs >= maxAgeMs) {
       this.#listed = { atMs: nowMs, nodes: this.#read() };
@@ -86,7 +110,7 @@ export class ComputeNodes {
 
   /** Lets the nodes take turns at work that any of them can do. Rejects with NO_QUORUM. */
   async position(): Promise<NodePosition> {
-    const others = await this.others();
+    const others = await this.#registered();
     return {
       rank: others.filter(({ url }) => url < this.#options.self.url).length,
       count: others.length + 1,
@@ -96,7 +120,7 @@ export class ComputeNodes {
   /** Returns the other compute nodes with this label, or null if this node has it. */
   async labelled(wanted: string): Promise<readonly ComputeNodeEntry[] | null> {
     if (this.#options.self.label === wanted) return null;
-    return (await this.others()).filter(({ label }) => label === wanted);
+    return (await this.others()).filter(({ label, url }) => label === wanted && url !== '');
   }
 
   /** Sends a request to all other compute nodes. The request must not make them query further nodes. */

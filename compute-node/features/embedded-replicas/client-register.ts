@@ -19,6 +19,7 @@ import { TidemarkError } from '../../../src/base/errors.ts';
 import { FieldReader } from '../../../src/base/field-reader.ts';
 import type { Clock } from '../../../src/env/env.ts';
 import { REPLICAS_PREFIX } from '../../../src/register/forgetting.ts';
+import type { ComputeNodes } from '../../cluster/io/compute-nodes.ts';
 import type { Registers } from '../../cluster/io/registers.ts';
 import type { ReplicaRegisters } from '../../timelines/forget/forgetter.ts';
 import type { RegisterMembers } from '../../cluster/metadata-nodes.ts';
@@ -74,8 +75,15 @@ export class ClientRegister {
   readonly #registers: Pick<Registers, 'read' | 'change'>;
   readonly #members: RegisterMembers;
   readonly #clock: Clock;
+  readonly #computeNodes: Pick<ComputeNodes, 'mayBeCopied'> | undefined;
 
-  constructor(registers: Pick<Registers, 'read' | 'change'>, members: RegisterMembers, clock: Clock) {
+  constructor(
+    registers: Pick<Registers, 'read' | 'change'>,
+    members: RegisterMembers,
+    clock: Clock,
+    computeNodes?: Pick<ComputeNodes, 'mayBeCopied'>,
+  ) {
+    this.#computeNodes = computeNodes;
     this.#registers = registers;
     this.#members = members;
     this.#clock = clock;
@@ -88,7 +96,7 @@ export class ClientRegister {
     const listings = decodeListings(value);
     const stored = listings.find((listing) => listing.client === client + ROLLBACK_SUFFIX);
     return {
-      listing: listings.find((listing) => listing.client === client) ?? null,
+      listing: await this.#checked(listings.find((listing) => listing.client === client) ?? null),
       rollback: stored
         ? { id: stored.id, socket: stored.subject, ageMs: this.#nowMs - stored.listedAtMs }
         : null,
@@ -136,6 +144,14 @@ export class ClientRegister {
       return null;
     });
     if (refusal !== null) throw refusal;
+  }
+
+  /** A copy of the disks has the original's listings. Without its URL, the owner counts as gone. */
+  async #checked(listing: StoredListing | null): Promise<Listing | null> {
+    if (listing?.owner == null) return listing;
+    const { owner, listedAtMs } = listing;
+    const mayBeCopied = await this.#computeNodes?.mayBeCopied(owner.incarnation, listedAtMs * 1_000);
+    return mayBeCopied === true ? { ...listing, owner: { ...owner, url: '' } } : listing;
   }
 
   get #nowMs(): number {

@@ -1,6 +1,7 @@
 /** Implements ReplicaSource for the volumes that this compute node can reach. */
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { LEVELS } from '../../../src/level/levels.ts';
+import type { ComputeNodes } from '../../cluster/io/compute-nodes.ts';
 import type { ComputeContext } from '../../timelines/context.ts';
 import type { TimelinesOnNode } from '../../timelines/timelines.ts';
 import type { ReplicaSource, CurrentState } from './api.ts';
@@ -16,11 +17,11 @@ export class ReplicaSourceOnNode implements ReplicaSource {
   readonly #timelines: Timelines;
   readonly #checkedSchemas: CheckedSchemas = new Map();
 
-  constructor(context: ComputeContext, timelines: Timelines) {
+  constructor(context: ComputeContext, timelines: Timelines, computeNodes: ComputeNodes) {
     const { registers, metadata } = context.directory;
     this.#context = context;
     this.#timelines = timelines;
-    this.clients = new ClientRegister(registers, metadata, context.clock);
+    this.clients = new ClientRegister(registers, metadata, context.clock, computeNodes);
   }
 
   async currentState(name: string, { isHandshake = false } = {}): Promise<CurrentState> {

@@ -142,13 +142,14 @@ async function leavePairFormat(link: RegionLink): Promise<void> {
 
 /** Frees the volume's name in the region `to`, and returns the level of its cluster. */
 async function prepare(
-  { regions }: GlobalContext,
+  { regions, incarnation }: GlobalContext,
   name: string,
   to: string,
   others: readonly string[],
 ): Promise<number> {
   const question = { kind: 'prepare', from: regions.own as string, others } as const;
-  const { hasVolume, level } = await regions.call(name, { to, view: null, question }, STEP_TIMEOUT_MS);
+  const request = { to, view: null, question, sender: incarnation };
+  const { hasVolume, level } = await regions.call(name, request, STEP_TIMEOUT_MS);
   if (hasVolume) throw nameTaken(name, to);
   return level ?? LEVELS.modes;
 }

@@ -25,7 +25,7 @@ import { regionOf } from './link/roster.ts';
 import { requireCopyIn } from './link/state.ts';
 import { respond } from './responder.ts';
 import { promote, switchTo } from './role-changes.ts';
-import { admitsLink } from './sql/link-id.ts';
+import { senderOfLink } from './sql/link-id.ts';
 import { serveSql } from './sql/served-sql.ts';
 import { statusOf } from './status.ts';
 import { GlobalSupervisor } from './supervisor.ts';
@@ -133,10 +133,14 @@ export class GlobalDatabases {
   }
 
   /** Returns the compute node that can serve another region's SQL, or null if this one can. */
-  async findSqlServer(name: string, linkId: string): Promise<Peer | null> {
+  async findSqlServer(name: string, linkId: string, sender: string): Promise<Peer | null> {
     try {
       const parts = await this.#supervisor.partsOf(name);
-      if (admitsLink(parts?.link.state ?? null, linkId)) return null;
+      const from = senderOfLink(parts?.link.state ?? null, linkId);
+      if (from !== null) {
+        await this.#supervisor.senders.admit(name, regionOf(from), sender);
+        return null;
+      }
     } catch (error) {
       if (error instanceof VolumeHeld) return error.primary;
       throw error;

@@ -16,6 +16,7 @@ import { whyNotRepeatable } from './log/backtrack-check.ts';
 import { LogSource } from './log/source.ts';
 import { dropIfUnused } from './replace-unused.ts';
 import { globalStateOf } from './link/mode.ts';
+import { regionOf } from './link/roster.ts';
 import { isSource, otherCopies } from './link/state.ts';
 import { isInTenure, isSameTenure } from './link/succession.ts';
 import type { GlobalSupervisor, VolumeParts } from './supervisor.ts';
@@ -32,17 +33,23 @@ export async function respond(
   context: GlobalContext,
   supervisor: GlobalSupervisor,
   name: string,
-  { to, view, question }: RegionRequest,
+  request: RegionRequest,
 ): Promise<RegionReply> {
+  const { to, view, question, vouchFor } = request;
   requireAddressee(context.regions, to);
   const level = context.directory.level.inForce;
   try {
-    if (question.kind === 'prepare')
+    if (vouchFor !== undefined) return await supervisor.senders.vouch(name, vouchFor);
+    if (question.kind === 'prepare') {
+      requireAddresses(context.regions, [question.from, ...(question.others ?? [])]);
+      await supervisor.senders.admit(name, question.from, request.sender ?? '');
       return { ...(await prepare(context, supervisor, name, question)), level };
+    }
     if (question.kind === 'tokens')
       return { ...EMPTY_REPLY, tokens: await reportTokens(context, name, question) };
     for (;;) {
       const parts = await supervisor.partsOf(name);
+      await admitSender(supervisor, parts, request);
       const sender = parts?.link.hear(view) ?? null;
       if (parts === null || sender === null) return EMPTY_REPLY;
       try {
@@ -60,13 +67,22 @@ export async function respond(
   }
 }
 
+/** Checks the sender of a view that could have an effect. */
+async function admitSender(
+  { senders }: GlobalSupervisor,
+  parts: VolumeParts | null,
+  { view, sender }: RegionRequest,
+): Promise<void> {
+  if (parts === null || view?.pair !== parts.link.state.pair || !('copy' in view)) return;
+  await senders.admit(parts.link.name, regionOf(view.copy), sender ?? '');
+}
+
 async function prepare(
   context: GlobalContext,
   supervisor: GlobalSupervisor,
   name: string,
   { from, others = [] }: Extract<Question, { kind: 'prepare' }>,
 ): Promise<RegionReply> {
-  requireAddresses(context.regions, [from, ...others]);
   context.directory.settings.requireModes();
   if (others.length > 0) context.directory.settings.requireLevel(LEVELS.manyRegions, 'a third region');
   await requireRoom(context, name);

@@ -25,6 +25,7 @@ import type { Contact } from './link/contact.ts';
 import { STEP_TIMEOUT_MS } from './link/limits.ts';
 import { globalStateOf } from './link/mode.ts';
 import { type CopyId, isAttached, maxLagOf, regionOf } from './link/roster.ts';
+import { RegionSenders } from './link/senders.ts';
 import { detachCommand, type GlobalState, otherCopies } from './link/state.ts';
 import { follow } from './rejoin.ts';
 import { nextStep, type StepParts } from './steps.ts';
@@ -49,6 +50,7 @@ export class GlobalSupervisor implements VolumeWatcher {
   readonly detaching = new Set<string>();
   /** Serializes the first steps of `global add` on this node with other regions' `prepare` requests. */
   readonly adding = new KeyedMutex();
+  readonly senders: RegionSenders;
   readonly #context: GlobalContext;
   readonly #sqlLinks: SqlLinks;
   readonly #parts = new Map<OpenedVolume, VolumeParts>();
@@ -56,7 +58,8 @@ export class GlobalSupervisor implements VolumeWatcher {
 
   constructor(context: GlobalContext) {
     this.#context = context;
-    this.#sqlLinks = new SqlLinks(context.regions, context.timers);
+    this.#sqlLinks = new SqlLinks(context.regions, context.timers, context.incarnation);
+    this.senders = new RegionSenders(context);
     context.volumes.watch(this);
     context.volumes.eligibility.rule = (name, mode) => this.#refusalOf(name, mode);
   }

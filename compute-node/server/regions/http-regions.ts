@@ -128,10 +128,18 @@ export class HttpRegions implements Regions {
     return this.#at(region, send, 1);
   }
 
-  dial(region: string, name: string, linkId: string): Promise<PeerChannel<ToPrimary, FromPrimary>> {
+  dial(
+    region: string,
+    name: string,
+    linkId: string,
+    sender: string,
+  ): Promise<PeerChannel<ToPrimary, FromPrimary>> {
     return this.#at(region, (origin) => {
       const socket = new WebSocket(
-        new URL(`/-/global/${name}/sql?pair=${linkId}`, origin.replace(/^http/, 'ws')),
+        new URL(
+          `/-/global/${name}/sql?pair=${linkId}&sender=${encodeURIComponent(sender)}`,
+          origin.replace(/^http/, 'ws'),
+        ),
         {
           headers: this.#authorization(region),
           agent: origin.startsWith('https:') ? this.#https : this.#http,

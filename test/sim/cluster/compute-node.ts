@@ -31,6 +31,7 @@ import type { ReplicaLog } from '../../../compute-node/log/replica/io/replica-lo
 import type { AdministeredLog, VolumeLog } from '../../../compute-node/log/volume-log.ts';
 import type { NodeOperations } from '../../../compute-node/operations/nodes.ts';
 import type { MembersAccess } from '../../../compute-node/operations/segment-mover.ts';
+import { PeerUnreachable } from '../../../compute-node/peers/links.ts';
 import type { Peer } from '../../../compute-node/peers/messages.ts';
 import { SessionError } from '../../../compute-node/session/errors.ts';
 import { DEFAULT_SESSION_LIMITS } from '../../../compute-node/session/limits.ts';
@@ -505,12 +506,14 @@ export class SimComputeNode implements LinkAcceptor {
 
   #dial(peer: Peer): ReturnType<typeof dialPeer> {
     const { links, shape } = this.#options;
+    if (peer.url === '') return Promise.reject(new PeerUnreachable(peer, false, new Error('it has no URL')));
     const door = this.#computeAt(peer.url);
     return dialPeer({ links, caller: this.process, door, peer, weight: shape.peerMessageBytes });
   }
 
   #otherNodes(): PrimaryAccess {
     const request = <Result>({ url }: Peer, act: (timelines: TimelinesOnNode) => Promise<Result>) => {
+      if (url === '') return Promise.reject(new TidemarkError('UNAVAILABLE', 'the compute node has no URL'));
       const primary = this.#computeAt(url);
       return primary.#respond(this, PRIMARY_TIMEOUT_MS, async () => act(await primary.timelines()));
     };

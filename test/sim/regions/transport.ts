@@ -146,11 +146,16 @@ export class SimRegions implements Regions {
     });
   }
 
-  dial(region: string, name: string, linkId: string): Promise<PeerChannel<ToPrimary, FromPrimary>> {
+  dial(
+    region: string,
+    name: string,
+    linkId: string,
+    sender: string,
+  ): Promise<PeerChannel<ToPrimary, FromPrimary>> {
     return this.#at(region, MAX_TIMEOUT_MS, async (caller) => {
       const find = async (compute: SimComputeNode) => {
         const global = await compute.global();
-        const primary = await global.findSqlServer(name, linkId);
+        const primary = await global.findSqlServer(name, linkId, sender);
         if (primary !== null) throw new VolumeHeld(name, { ...primary, ageMs: 0 });
         return { compute, global, computeId: compute.incarnation ?? '' };
       };

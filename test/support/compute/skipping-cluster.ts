@@ -51,11 +51,6 @@ export class SkippingCluster {
     this.#random = new SeededRandom(seed);
   }
 
-  /** Returns images of all disks, taken at one moment. */
-  images(): NonNullable<ClusterOptions['disks']> {
-    return new Map(this.storage.nodeIds.map((node) => [node, this.storage.disk(node).copy()]));
-  }
-
   /** Lets time pass until `work` is done. */
   async finish<T>(work: Promise<T>): Promise<T> {
     let isDone = false;

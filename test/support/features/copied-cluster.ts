@@ -10,7 +10,7 @@ import type { Lsn } from '../../../src/log/lsn.ts';
 import { SkippingCluster, type SkippingNode } from '../compute/skipping-cluster.ts';
 import { MemoryObjectStore, MemoryPages, plainCodec } from './memory-object-store.ts';
 
-type Images = ReturnType<SkippingCluster['images']>;
+type Images = ReturnType<SkippingCluster['storage']['images']>;
 
 interface SiteOptions extends Partial<BackupLimits> {
   readonly clusterName?: string;

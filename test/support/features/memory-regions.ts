@@ -83,8 +83,15 @@ interface Network {
 
 type Reachable = Record<string, { readonly global: GlobalDatabases; readonly network: Network }>;
 
-async function region(own: string, peers: readonly string[], all: Reachable, lal: number) {
-  const transport = new MemoryTransport();
+/** With `original`, the cluster starts from images of that one's disks. */
+async function region(
+  own: string,
+  peers: readonly string[],
+  all: Reachable,
+  lal: number,
+  original?: MemoryTransport,
+) {
+  const transport = new MemoryTransport(TEST_NODES, original?.cluster.images());
   const settings = { defaultPgPages: 100, lal };
   const directory = await openDirectory({
     ...common,
@@ -108,7 +115,7 @@ async function region(own: string, peers: readonly string[], all: Reachable, lal
   const nodes: ReturnType<typeof computeNode>[] = [];
   /** Starts a compute node of this cluster, which knows the given regions. */
   const startNode = (known: Regions) => {
-    const node = computeNode(transport, directory, `${own}-${nodes.length}`, known);
+    const node = computeNode(transport, directory, `${own}-${original ? 'copy-' : ''}${nodes.length}`, known);
     nodes.push(node);
     return node;
   };
@@ -118,10 +125,22 @@ async function region(own: string, peers: readonly string[], all: Reachable, lal
     directory.close();
     transport.close();
   });
-  await directory.createVolume('main', { foreignKeys: own === 'eu' });
+  if (original === undefined) await directory.createVolume('main', { foreignKeys: own === 'eu' });
   const open = () => volumes.get('main');
   const state = async () => globalStateOf((await open()).mode) as GlobalState;
-  return { name: own, context, directory, volumes, global, regions, network, open, state, startNode };
+  return {
+    name: own,
+    context,
+    directory,
+    volumes,
+    global,
+    regions,
+    network,
+    open,
+    state,
+    startNode,
+    transport,
+  };
 }
 
 export type Region = Awaited<ReturnType<typeof region>>;
@@ -137,6 +156,14 @@ export async function startRegions<Name extends string>(names: readonly Name[], 
       name === names[1] ? secondLal : 1_000,
     );
   return all;
+}
+
+/** Starts a copy of a region's cluster with the same settings. It reaches the other regions, but they do not reach it. */
+export function startCopy(
+  all: Record<string, Region>,
+  { name, regions, transport }: Region,
+): Promise<Region> {
+  return region(name, regions.peers, all, 1_000, transport);
 }
 
 export const unusedRegions = (secondLal?: number) => startRegions(['us', 'eu'], secondLal);
@@ -163,7 +190,7 @@ export async function twoRegions(secondLal = 1_000) {
   /** Sends a request to `us` as if `eu` had this view. */
   const ask = async (question: Question, fields: Partial<View> = {}) => {
     const view = { ...(await viewOf(eu)), ...fields };
-    return us.global.respond('main', { to: 'us', view, question });
+    return us.global.respond('main', { to: 'us', view, question, sender: eu.context.incarnation });
   };
   return { us, eu, add, ask };
 }

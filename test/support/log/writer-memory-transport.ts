@@ -8,7 +8,7 @@ import { TidemarkError } from '../../../src/base/errors.ts';
 import type { ClientStream, StorageNodeClient, StreamHandlers } from '../../../src/messages/transport.ts';
 import type { NodeId } from '../../../src/log/lsn.ts';
 import type { StorageNodeMethods, StreamMethod, UnaryMethod } from '../../../src/messages/methods.ts';
-import { StorageCluster, TEST_NODES } from '../storage/storage-cluster.ts';
+import { type ClusterOptions, StorageCluster, TEST_NODES } from '../storage/storage-cluster.ts';
 
 const TICK_MS = 20;
 
@@ -27,8 +27,8 @@ export class MemoryTransport {
   private isPumpDue = false;
   private isTimeStopped = false;
 
-  constructor(nodes = TEST_NODES) {
-    this.cluster = new StorageCluster({ nodes });
+  constructor(nodes = TEST_NODES, disks?: ClusterOptions['disks']) {
+    this.cluster = new StorageCluster({ nodes, disks });
     this.syncTime();
     this.clients = new Map(nodes.map(({ nodeId }) => [nodeId, this.clientOf(nodeId)]));
     this.ticking = setInterval(() => {

@@ -142,6 +142,11 @@ export class StorageCluster {
     return this.node(nodeId).core;
   }
 
+  /** Returns images of all disks, taken at one moment. */
+  images(): ReadonlyMap<NodeId, TestDisk> {
+    return new Map(this.nodeIds.map((node) => [node, this.disk(node).copy()]));
+  }
+
   disk(nodeId: NodeId): TestDisk {
     return this.node(nodeId).disk;
   }

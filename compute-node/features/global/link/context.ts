@@ -9,6 +9,8 @@ import type { ComputeContext } from '../../../timelines/context.ts';
 import type { Regions } from './messages.ts';
 
 export interface GlobalContext extends ComputeContext {
+  /** The id of this compute node's incarnation. */
+  readonly incarnation: string;
   readonly modes: VolumeModes;
   readonly bulkLoader: BulkLoader;
   readonly regions: Regions;

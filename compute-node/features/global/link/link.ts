@@ -237,7 +237,7 @@ export class RegionLink extends Tasks {
     const own = await this.view(to.copy, to.view, { isLast: question.kind === 'detach' });
     // A switchover or a detach can end this link before its response arrives, so the end must not abort it.
     const outlasts = question.kind === 'switchover' || question.kind === 'detach';
-    const request = { to: to.region, view: own, question };
+    const request = { to: to.region, view: own, question, sender: this.context.incarnation };
     const reply = await this.context.regions.call(
       this.name,
       request,

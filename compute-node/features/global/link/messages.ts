@@ -102,6 +102,10 @@ export interface RegionRequest {
   /** Null before the volume is global. */
   readonly view: View | PairView | null;
   readonly question: Question;
+  /** The sender's incarnation (senders.ts). Releases up to 0.8.0 neither send nor read it, nor `vouchFor`. */
+  readonly sender?: string;
+  /** Asks only whether the receiver's region has this sender. */
+  readonly vouchFor?: string;
 }
 
 /** The start of a run or of a tenure. */
@@ -119,6 +123,8 @@ export interface RegionReply {
   readonly level?: number;
   /** The response to `tokens`. */
   readonly tokens?: TokenReport | null;
+  /** The response to `vouchFor`. */
+  readonly isOwn?: boolean;
   readonly hasVolume: boolean;
   /** Records (src/log/history-records.ts) or digests. */
   readonly bytes: Uint8Array;
@@ -164,7 +170,12 @@ export interface Regions {
   /** Resolves once the volume exists in the region. */
   upload(region: string, name: string, frames: AsyncIterable<CopyFrame>): Promise<void>;
   /** Opens a channel for forwarded SQL to the volume's primary in the region. sql/link-id.ts makes the id. */
-  dial(region: string, name: string, linkId: string): Promise<PeerChannel<ToPrimary, FromPrimary>>;
+  dial(
+    region: string,
+    name: string,
+    linkId: string,
+    sender: string,
+  ): Promise<PeerChannel<ToPrimary, FromPrimary>>;
   close(): void;
 }
 
@@ -174,6 +185,7 @@ const lsn = v.pipe(
   v.transform((value) => value as Lsn),
 );
 const word = v.pipe(v.string(), v.maxLength(63));
+const incarnation = v.exactOptional(v.pipe(v.string(), v.maxLength(1_024)));
 const reason = v.nullable(v.pipe(v.string(), v.maxLength(MAX_REASON_CHARS)));
 const state = v.object({ lsn, micros: count });
 const copy = v.pipe(
@@ -258,6 +270,8 @@ const view = v.nullable(
 export const REGION_REQUEST: v.GenericSchema<unknown, RegionRequest> = v.object({
   to: word,
   view,
+  sender: incarnation,
+  vouchFor: incarnation,
   question: v.variant('kind', [
     v.object({ kind: v.literal('exchange') }),
     v.object({ kind: v.picklist(['switchover', 'detach']), copy: v.exactOptional(copy) }),
@@ -278,6 +292,7 @@ export const REGION_REPLY: v.GenericSchema<unknown, RegionReply> = v.object({
   view,
   level: v.exactOptional(count),
   tokens: v.exactOptional(v.nullable(tokenReport)),
+  isOwn: v.exactOptional(v.boolean()),
   hasVolume: v.boolean(),
   bytes,
   openings: v.array(

@@ -10,8 +10,13 @@ export function linkIdOf(pair: string, from: CopyId, to: CopyId): string {
   return [from, to].every((copy) => copy === firstIdOf(regionOf(copy))) ? pair : `${pair}:${from}:${to}`;
 }
 
-export function admitsLink(state: GlobalState | null, linkId: string): boolean {
+/** Returns the copy that may use the link, or null if none may. */
+export function senderOfLink(state: GlobalState | null, linkId: string): CopyId | null {
   return (
-    state !== null && otherCopies(state).some((from) => linkIdOf(state.pair, from, state.copy) === linkId)
+    state && (otherCopies(state).find((from) => linkIdOf(state.pair, from, state.copy) === linkId) ?? null)
   );
+}
+
+export function admitsLink(state: GlobalState | null, linkId: string): boolean {
+  return senderOfLink(state, linkId) !== null;
 }

@@ -24,12 +24,14 @@ export interface ForwardedConnection {
 export class SqlLinks {
   readonly #regions: Regions;
   readonly #timers: Timers;
+  readonly #incarnation: string;
   /** The links for new connections, by their ids. */
   readonly #current = new Map<string, Promise<PeerLink>>();
   readonly #open = new Set<PeerLink>();
   #isClosed = false;
 
-  constructor(regions: Regions, timers: Timers) {
+  constructor(regions: Regions, timers: Timers, incarnation: string) {
+    this.#incarnation = incarnation;
     this.#regions = regions;
     this.#timers = timers;
   }
@@ -60,28 +62,30 @@ export class SqlLinks {
     const id = linkIdOf(pair, copy, to);
     const known = this.#current.get(id);
     if (known !== undefined) return known;
-    const opening: Promise<PeerLink> = this.#regions.dial(regionOf(to), name, id).then((channel) => {
-      let wasIdle = false;
-      const idleCheck: Timer = this.#timers.every(IDLE_CHECK_MS, () => {
-        const isIdle = link.running.length === 0;
-        if (isIdle && wasIdle) link.close();
-        wasIdle = isIdle;
+    const opening: Promise<PeerLink> = this.#regions
+      .dial(regionOf(to), name, id, this.#incarnation)
+      .then((channel) => {
+        let wasIdle = false;
+        const idleCheck: Timer = this.#timers.every(IDLE_CHECK_MS, () => {
+          const isIdle = link.running.length === 0;
+          if (isIdle && wasIdle) link.close();
+          wasIdle = isIdle;
+        });
+        const onClosed = (): void => {
+          idleCheck.cancel();
+          this.#open.delete(link);
+          this.#forget(id, opening);
+        };
+        const link: PeerLink = new PeerLink({
+          channel,
+          timers: this.#timers,
+          onClosed,
+          silentAfterMs: SQL_SILENT_AFTER_MS,
+        });
+        this.#open.add(link);
+        if (this.#isClosed) link.close();
+        return link;
       });
-      const onClosed = (): void => {
-        idleCheck.cancel();
-        this.#open.delete(link);
-        this.#forget(id, opening);
-      };
-      const link: PeerLink = new PeerLink({
-        channel,
-        timers: this.#timers,
-        onClosed,
-        silentAfterMs: SQL_SILENT_AFTER_MS,
-      });
-      this.#open.add(link);
-      if (this.#isClosed) link.close();
-      return link;
-    });
     this.#current.set(id, opening);
     opening.catch(() => this.#forget(id, opening));
     return opening;

@@ -6,6 +6,9 @@ const OWN_LINEAGE = `${BACKUP}/lineage/own-lineage.ts`;
 const RESTORE = `${BACKUP}/restore/lineages.ts`;
 const inCopies = (title: string) =>
   ({ arena: 'tests', hint: { file: `test/unit/${BACKUP}/copies.test.ts`, title } }) as const;
+const GLOBAL = 'compute-node/features/global';
+const inRegions = (title: string) =>
+  ({ arena: 'tests', hint: { file: `test/unit/${GLOBAL}/copies.test.ts`, title } }) as const;
 
 export const COPIES_OUTSIDE_MUTANTS: readonly Mutant[] = [
   {
@@ -91,6 +94,84 @@ export const COPIES_OUTSIDE_MUTANTS: readonly Mutant[] = [
     hint: { file: `test/unit/${BACKUP}/shared-store.test.ts`, title: 'retires no master key' },
     edits: [
       { file: `${BACKUP}/shared-keys.ts`, find: 'isNeeded = isRelated ?', replace: 'isNeeded = false ?' },
+    ],
+  },
+  {
+    name: 'copy-dials-the-original',
+    rule: 'An entry in the list of compute nodes that may have been copied with the disks has no URL.',
+    arena: 'tests',
+    hint: { file: 'test/unit/compute-node/cluster/copied-entries.test.ts', title: 'but not the original' },
+    edits: [
+      {
+        file: 'compute-node/cluster/io/compute-nodes.ts',
+        find: 'node.seenAtMicros < sinceMicros',
+        replace: 'false',
+      },
+    ],
+  },
+  {
+    name: 'copy-proxies-a-replica-to-the-original',
+    rule: "The owner in an embedded replica's listing has no URL if that may have been copied with the disks.",
+    arena: 'tests',
+    hint: { file: 'test/unit/compute-node/cluster/copied-entries.test.ts', title: 'but not the original' },
+    edits: [
+      {
+        file: 'compute-node/features/embedded-replicas/client-register.ts',
+        find: 'mayBeCopied === true',
+        replace: 'false',
+      },
+    ],
+  },
+  {
+    name: 'region-hears-a-copy',
+    rule: "A region hears a view only from a compute node for which its own address of the sender's region vouches.",
+    ...inRegions('no commits'),
+    edits: [
+      { file: `${GLOBAL}/responder.ts`, find: 'await admitSender(supervisor, parts, request);', replace: '' },
+    ],
+  },
+  {
+    name: 'region-runs-a-copys-sql',
+    rule: 'A region runs forwarded SQL only for such a compute node.',
+    ...inRegions('no commits'),
+    edits: [
+      {
+        file: `${GLOBAL}/global-databases.ts`,
+        find: 'await this.#supervisor.senders.admit(name, regionOf(from), sender);',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'region-adds-a-copys-volume',
+    rule: 'A region frees a name for a first copy only for such a compute node.',
+    ...inRegions('change no setting'),
+    edits: [
+      {
+        file: `${GLOBAL}/responder.ts`,
+        find: "await supervisor.senders.admit(name, question.from, request.sender ?? '');",
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'region-trusts-silence',
+    rule: 'An address that does not respond vouches for no compute node.',
+    ...inRegions('is unreachable'),
+    edits: [
+      {
+        file: `${GLOBAL}/link/senders.ts`,
+        find: "if (sender === '') return EMPTY_REPLY;",
+        replace: 'if (region) return EMPTY_REPLY;',
+      },
+    ],
+  },
+  {
+    name: 'region-hears-an-old-copy',
+    rule: 'A region at level 11 vouches for no compute node of an earlier release.',
+    ...inRegions('admits release'),
+    edits: [
+      { file: `${GLOBAL}/link/senders.ts`, find: 'directory.level.inForce < LEVELS.copies', replace: 'true' },
     ],
   },
 ];

@@ -207,9 +207,16 @@ export const FOLLOWING: Cases = {
     await us.global.switchover('main', 'eu');
     await replicate(eu, 3, asia);
     const view = await viewOf(asia);
+    const sender = asia.context.incarnation;
     const goneAfter = async (after: typeof first) =>
-      (await eu.global.respond('main', { to: 'eu', view, question: { kind: 'pull', after, data: after } }))
-        .gone;
+      (
+        await eu.global.respond('main', {
+          to: 'eu',
+          view,
+          sender,
+          question: { kind: 'pull', after, data: after },
+        })
+      ).gone;
     assert.equal(await goneAfter(first), null);
     assert.equal(await goneAfter({ ...first, micros: first.micros + 1 }), ROLLED_BACK);
     assert.equal(await goneAfter({ ...first, lsn: toLsn(first.lsn + 2) }), ROLLED_BACK);

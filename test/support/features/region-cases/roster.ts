@@ -24,7 +24,8 @@ const isOpen = async ({ open }: Region) => (await open()).gate?.isOpen === true;
 
 /** Returns the response of `to` to the present view of `from`, even if the network is cut. */
 async function exchange(from: Region, to: Region) {
-  return to.global.respond('main', { to: to.name, view: await viewOf(from), question: { kind: 'exchange' } });
+  const request = { to: to.name, view: await viewOf(from), sender: from.context.incarnation };
+  return to.global.respond('main', { ...request, question: { kind: 'exchange' } });
 }
 
 export const ROSTER: Cases = {
@@ -106,7 +107,8 @@ export const ROSTER: Cases = {
   async 'a region that was detached by force can neither pull nor write'() {
     const { us, asia } = await regionsOf(['us', 'eu', 'asia']);
     const { pair, copy } = await asia.state();
-    const connect = () => us.global.findSqlServer('main', linkIdOf(pair, copy, firstIdOf('us')));
+    const connect = () =>
+      us.global.findSqlServer('main', linkIdOf(pair, copy, firstIdOf('us')), asia.context.incarnation);
     assert.equal(await connect(), null);
     const heal = isolate(asia);
     await assert.rejects(us.global.verify('main', UNOBSERVED), { code: 'UNAVAILABLE' });

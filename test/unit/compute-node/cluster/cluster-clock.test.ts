@@ -138,6 +138,8 @@ it('lists compute nodes with different clocks, and forgets an entry from the fut
       self,
       registers,
       members: voters,
+      storageStart: { before: async () => 0 },
+      isReporting: () => false,
       clock,
       timers: { ...timers, every },
       logger: silentLogger,

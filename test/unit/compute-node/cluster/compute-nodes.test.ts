@@ -20,6 +20,8 @@ it('shuts down without its last announcement if no storage node responds', async
     self: { incarnation: 'c1.1', url: 'http://c1:8080' } as never,
     registers: { change: () => never, read: () => never },
     members: [],
+    storageStart: { before: async () => 0 },
+    isReporting: () => false,
     clock: nodeClock,
     timers,
     logger: silentLogger,

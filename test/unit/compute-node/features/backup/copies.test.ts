@@ -66,7 +66,7 @@ async function expectWhole(scene: CopyScene, production: Site, earlyMs: number):
 describe('a copy', () => {
   it('changes no object of production, which runs', async () => {
     const { scene, production, earlyMs } = await running();
-    const images = production.cluster.images();
+    const images = production.cluster.storage.images();
     await production.write('busy', 3);
     await production.write('later', 3);
     await scene.pass(60_000);
@@ -102,7 +102,7 @@ describe('a copy', () => {
     async (end) => {
       const { scene, production, earlyMs } = await running();
       await production.stop();
-      const copy = await scene.start(production.cluster.images());
+      const copy = await scene.start(production.cluster.storage.images());
       await misuse(scene, copy);
       const copyMs = scene.nowMs;
       const lsn = await copy.write('busy', 8);
@@ -122,7 +122,7 @@ describe('a copy', () => {
   it("that ran first expires nothing within production's retention period", async () => {
     const { scene, production, earlyMs } = await running();
     await production.stop();
-    const copy = await scene.start(production.cluster.images(), { keepMs: DAY_MS });
+    const copy = await scene.start(production.cluster.storage.images(), { keepMs: DAY_MS });
     await misuse(scene, copy);
     await production.start();
     await production.write('busy', 3);
@@ -139,7 +139,7 @@ describe('a copy', () => {
 
   it('that starts right after the imaging makes the running original begin again', async () => {
     const { scene, production, earlyMs } = await running();
-    const copy = await scene.start(production.cluster.images());
+    const copy = await scene.start(production.cluster.storage.images());
     await copy.write('idle', 9);
     const { archive } = production.node.backups!.of('busy')!.survey!;
     await scene.pass(60_000);
@@ -152,7 +152,7 @@ describe('a copy', () => {
 
   it("that finds production's commits before its footprints leaves them alone", async () => {
     const { scene, production, earlyMs } = await running();
-    const images = production.cluster.images();
+    const images = production.cluster.storage.images();
     await production.write('busy', 3);
     const copy = await scene.start(images);
     await copy.write('busy', 9);
@@ -164,7 +164,7 @@ describe('a copy', () => {
   it('with a name of its own keeps apart from the start', async () => {
     const { scene, production, earlyMs } = await running('production');
     await production.stop();
-    await misuse(scene, await scene.start(production.cluster.images(), { clusterName: 'staging' }));
+    await misuse(scene, await scene.start(production.cluster.storage.images(), { clusterName: 'staging' }));
     await expect(scene.restore('busy')).rejects.toThrow(/named "production".*named "staging"/);
     await production.start({ clusterName: 'production' });
     await production.write('busy', 3);
@@ -175,7 +175,7 @@ describe('a copy', () => {
   it('from before an upgrade waits for its own', async () => {
     const scene = new CopyScene();
     const production = await scene.start();
-    const images = production.cluster.images();
+    const images = production.cluster.storage.images();
     await production.write('idle', 2);
     await production.stop();
     const before = [...scene.store.objects.keys()];
@@ -195,7 +195,7 @@ describe('a cluster without a copy', () => {
   it('continues its backup after a move, a crash and a store that refuses changes', async () => {
     const { scene, production } = await running();
     await production.stop();
-    const moved = await scene.start(production.cluster.images(), { clusterName: 'first name' });
+    const moved = await scene.start(production.cluster.storage.images(), { clusterName: 'first name' });
     await moved.write('busy', 3);
     moved.node.kill();
     await moved.start();
@@ -229,7 +229,7 @@ describe('a cluster without a copy', () => {
 
   it('backs everything up after its disks were put back, and keeps what it has lost', async () => {
     const { scene, production, earlyMs } = await running();
-    const images = production.cluster.images();
+    const images = production.cluster.storage.images();
     await production.write('busy', 5);
     await production.stop();
     const restarted = await scene.start(images);

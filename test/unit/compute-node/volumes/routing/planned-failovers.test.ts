@@ -124,6 +124,7 @@ it.each(['operator', 'stop'])('moves a volume to a node that the cached list lac
     new ComputeNodes({
       self: { incarnation, url: incarnation, label: null },
       registers,
+      isReporting: () => true,
       clock: { now: () => ({ monotonicMs: 1, wallMicros: 1 }) },
       timers: { every: () => {} },
     } as never);
