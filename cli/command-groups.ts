@@ -59,6 +59,7 @@ const GROUPS: Readonly<Record<string, readonly CommandModule[]>> = {
   'Back up and replicate': [
     { names: ['backup'], load: async () => (await import('./commands/backup.ts')).addBackupCommand },
     { names: ['restore'], load: async () => (await import('./commands/restore.ts')).addRestoreCommand },
+    { names: ['salvage'], load: async () => (await import('./commands/salvage.ts')).addSalvageCommand },
     { names: ['global'], load: async () => (await import('./commands/global.ts')).addGlobalCommand },
   ],
   'Run a cluster': [

@@ -90,30 +90,45 @@ export async function readNameLineage(
   return { volumes: new Set([volume, ...switched, origin.first ?? original]), original, origin };
 }
 
+/** What is stored about where volumes came from. */
+export interface StoredOrigins {
+  readMode(volume: VolumeId): Promise<VolumeMode>;
+  /** Returns the volume that the first run continues from, which may be this one, or null. */
+  readParent(volume: VolumeId): Promise<VolumeId | null>;
+}
+
+export function originsIn(directory: VolumeDirectory): StoredOrigins {
+  return {
+    readMode: (volume) => directory.settings.readMode(volume),
+    readParent: async (volume) => {
+      const record = await directory.records.read(volume);
+      return (record && (await readManifest(directory.registers, record)).runs[0]?.parent?.volume) ?? null;
+    },
+  };
+}
+
 /** Returns the volume that the name's volume was made from, or null if there is none. */
 export async function readSource(
-  directory: VolumeDirectory,
+  origins: StoredOrigins,
   { original, origin }: NameLineage,
 ): Promise<VolumeId | null> {
   if (origin.source !== undefined) return origin.source;
-  const record = await directory.records.read(original);
-  const parent = record && (await readManifest(directory.registers, record)).runs[0]?.parent?.volume;
-  return parent === original ? null : (parent ?? null);
+  const parent = await origins.readParent(original);
+  return parent === original ? null : parent;
 }
 
-export async function readAncestry(directory: VolumeDirectory, volume: VolumeId): Promise<Ancestry> {
-  const modes = { readMode: (id: VolumeId) => directory.settings.readMode(id) };
+export async function readAncestry(origins: StoredOrigins, volume: VolumeId): Promise<Ancestry> {
   const firstOf = ({ origin, original }: NameLineage): VolumeId => origin.first ?? original;
-  const mode = await modes.readMode(volume);
-  const lineage = await readNameLineage(modes, volume);
-  const source = await readSource(directory, lineage);
+  const mode = await origins.readMode(volume);
+  const lineage = await readNameLineage(origins, volume);
+  const source = await readSource(origins, lineage);
   // Green's backup begins before the switch that makes it the successor of its source.
   const awaitsSwitch = deploymentOf(mode) !== null && namingOf(mode)?.periods.length === 0;
-  if (awaitsSwitch && lineage.original === volume && source !== null) return readAncestry(directory, source);
+  if (awaitsSwitch && lineage.original === volume && source !== null) return readAncestry(origins, source);
   const { snapshots: _snapshots, keeps: _keeps, ...kept } = lineage.origin;
   return {
     ...kept,
     first: firstOf(lineage),
-    ...(source && { source: firstOf(await readNameLineage(modes, source)) }),
+    ...(source && { source: firstOf(await readNameLineage(origins, source)) }),
   };
 }

@@ -44,6 +44,7 @@ import type {
   RegisterScanRequest,
 } from './registers.ts';
 import type { ForgetReply, ForgetRequest, TellRetentionReply, TellRetentionRequest } from './retention.ts';
+import type { SalvageReply, SalvageRequest } from './salvage.ts';
 import type { ScrubReply, ScrubRequest } from './scrub.ts';
 import type { StatusReply, StatusRequest } from './status.ts';
 import type {
@@ -81,6 +82,7 @@ export interface StorageNodeMethods {
   beginFilling: { request: BeginFillingRequest; reply: BeginFillingReply };
   fillPages: { request: FillPagesRequest; reply: FillPagesReply };
   checkFilling: { request: CheckFillingRequest; reply: CheckFillingReply };
+  salvage: { request: SalvageRequest; reply: SalvageReply };
   scrub: { request: ScrubRequest; reply: ScrubReply };
   tellRetention: { request: TellRetentionRequest; reply: TellRetentionReply };
   forget: { request: ForgetRequest; reply: ForgetReply };

@@ -21,6 +21,7 @@
  * refuses the directory. An encrypted directory adds 1000, so that builds without encryption refuse it. The
  * cluster id is in the hard state, because the core decides it.
  */
+import { existsSync } from 'node:fs';
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { nodeCrc32 } from '../../src/adapters/crc32.ts';
@@ -124,6 +125,18 @@ export async function raiseFormat(
   for (const name of IDENTITY_FILES) {
     await replaceFile(join(path, name), encodeIdentity({ format, nodeId }));
   }
+}
+
+/** Returns whether the directory has the files that name its storage node. */
+export function isDataDirectory(path: string): boolean {
+  return IDENTITY_FILES.some((name) => existsSync(join(path, name)));
+}
+
+/** Returns the id of the directory's storage node, and writes nothing. Rejects with CORRUPT. */
+export async function readOwner(path: string): Promise<NodeId> {
+  const copies = await readIdentity(path);
+  if (copies === null) throw new TidemarkError('CORRUPT', `${join(path, IDENTITY_FILES[0])} is missing`);
+  return copies.identity.nodeId as NodeId;
 }
 
 interface IdentityCopies {

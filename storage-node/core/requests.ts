@@ -30,6 +30,7 @@ import type { SeatCopy } from './registers/seat-copy.ts';
 import { onPeek } from './peek.ts';
 import type { PeerProbes } from './peer-probes.ts';
 import type { PeerReports } from './peer-reports.ts';
+import { onSalvage } from './salvage.ts';
 import { type Scrub, onScrub } from './scrub/scrub.ts';
 import type { NodeRequest, ReplyTo } from './api/effects.ts';
 import { refusal, refuse } from './api/refusals.ts';
@@ -147,6 +148,9 @@ export function serve(
     case 'checkFilling':
       onCheckFilling(ctx, { to, body: request.body });
       return;
+    case 'salvage':
+      ctx.run(onSalvage(ctx, registers, { to, body: request.body }));
+      return;
     case 'scrub':
       onScrub(ctx, scrub, { to, body: request.body });
       return;
@@ -237,6 +241,7 @@ function whyForeign(ctx: NodeContext, request: NodeRequest): Refusal | null {
       request.method === 'identify' ||
       request.method === 'exchangeMemory' ||
       request.method === 'scrub' ||
+      request.method === 'salvage' ||
       (request.method === 'forget' && request.body.round.length === 0) ||
       ((request.method === 'registerPrepare' || request.method === 'registerAccept') &&
         request.body.key === CLUSTER_KEY);

@@ -14,7 +14,12 @@ export type Phase = 'new' | 'starting' | 'loaded' | 'ready';
 /** Peers wait for these methods during their own start. */
 const NEED_NO_STORE: ReadonlySet<NodeRequest['method']> = new Set(['identify', 'exchangeMemory']);
 /** These methods promise and acknowledge nothing, so they need not wait for the peers' responses. */
-const NEED_NO_REPLIES: ReadonlySet<NodeRequest['method']> = new Set(['status', 'readPages', 'pullRecords']);
+const NEED_NO_REPLIES: ReadonlySet<NodeRequest['method']> = new Set([
+  'status',
+  'readPages',
+  'pullRecords',
+  'salvage',
+]);
 
 interface Visit {
   readonly to: ReplyTo;

@@ -195,11 +195,11 @@ export function isFree(value: NameValue): boolean {
   return holderOf(value) === null;
 }
 
-function holderOf({ volume, move }: NameValue): VolumeId | null {
+export function holderOf({ volume, move }: NameValue): VolumeId | null {
   return volume ?? move?.reservedFor ?? null;
 }
 
-function droppedIn({ move, ...value }: NameValue): NamedVolume | null {
+export function droppedIn({ move, ...value }: NameValue): NamedVolume | null {
   return move?.generation === DROP_GENERATION ? namedIn({ ...value, volume: move.reservedFor }) : null;
 }
 

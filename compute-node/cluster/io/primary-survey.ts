@@ -2,7 +2,7 @@
  * Surveys a volume before a takeover: whether a live primary sends heartbeats for it, and which epochs its
  * segments have seen. The result is advisory, and safety does not depend on it.
  */
-import { TidemarkError } from '../../../src/base/errors.ts';
+import { LAST_RESORT, TidemarkError } from '../../../src/base/errors.ts';
 import type { Clock, Timers } from '../../../src/env/env.ts';
 import type { NodeId, VolumeId } from '../../../src/log/lsn.ts';
 import type { SurveyReport } from '../../../src/messages/peek.ts';
@@ -101,8 +101,7 @@ export async function surveyVolume(options: SurveyOptions): Promise<VolumeSurvey
         'NO_QUORUM',
         `volume '${options.name.name}': fewer than three storage nodes responded: ${why}`,
         {
-          nextStep:
-            'Start the storage nodes that did not respond, or check the network connection to them, then retry.',
+          nextStep: `Start the storage nodes that did not respond, or check the network connection to them, then retry. ${LAST_RESORT}`,
         },
       );
     }

@@ -6,7 +6,7 @@
  * A failed attempt of `change` may still have taken effect, and the retry then sees its own value. A function
  * passed to `change` must recognise that case (by an id that it generated) and return null.
  */
-import { TidemarkError } from '../../../src/base/errors.ts';
+import { LAST_RESORT, TidemarkError } from '../../../src/base/errors.ts';
 import type { Clock, Random, Timers } from '../../../src/env/env.ts';
 import type { StorageNodeClient } from '../../../src/messages/transport.ts';
 import type { Epoch } from '../../../src/log/epoch.ts';
@@ -378,7 +378,7 @@ export function noQuorum(
   const hasLostData = [...problems.values()].some(({ code }) => code === 'QUARANTINED');
   return new TidemarkError('NO_QUORUM', `register ${key}: ${[failure.message, ...why].join('; ')}`, {
     nextStep: hasLostData
-      ? 'Start all storage nodes with their newest disks, and let those that lost data recover. If four of six have lost data, restore from a backup.'
-      : 'Start the storage nodes that did not respond, or check the network connection to them, then retry.',
+      ? 'Start all storage nodes with their newest disks, and let those that lost data recover. If four of six have lost data, restore from a backup, or run `tidemark salvage`.'
+      : `Start the storage nodes that did not respond, or check the network connection to them, then retry. ${LAST_RESORT}`,
   });
 }

@@ -18,7 +18,7 @@ import type { CombinedPeeks } from './combined-peeks.ts';
 import { CachedRegisters } from './listing/cached-registers.ts';
 import type { VolumeRecordsOptions } from './volume-records.ts';
 
-const PREFIX = 'retention/settings-';
+export const SETTINGS_PREFIX = 'retention/settings-';
 /** Settings are read at every takeover, and scanned for the list of volumes. */
 const MAX_FEATURES_CHARS = 256 * KIB;
 
@@ -31,7 +31,7 @@ export class VolumeSettingsRegisters {
   constructor(options: VolumeRecordsOptions, level: { readonly inForce: number }, peeks?: CombinedPeeks) {
     this.#peeks = peeks;
     this.#options = options;
-    this.cached = new CachedRegisters(options, PREFIX, (bytes) => decodeSettings(bytes));
+    this.cached = new CachedRegisters(options, SETTINGS_PREFIX, (bytes) => decodeSettings(bytes));
     this.#level = level;
   }
 
@@ -40,20 +40,21 @@ export class VolumeSettingsRegisters {
     const { registers, members } = this.#options;
     const purpose = this.#level.inForce >= LEVELS.purposes ? (settings.purpose ?? 'user') : undefined;
     const value = encodeSettings({ ...settings, purpose, format: REGISTER_FORMAT, volume });
-    await registers.create(PREFIX + volume, members, value);
+    await registers.create(SETTINGS_PREFIX + volume, members, value);
   }
 
   async read(volume: VolumeId): Promise<SettingsValue> {
     const { registers, members } = this.#options;
     const { value } =
-      (await this.#peeks?.register(PREFIX + volume)) ?? (await registers.read(PREFIX + volume, members));
+      (await this.#peeks?.register(SETTINGS_PREFIX + volume)) ??
+      (await registers.read(SETTINGS_PREFIX + volume, members));
     return value === null ? ofFirstRelease(volume) : decodeSettings(value);
   }
 
   async change(volume: VolumeId, change: SettingsChange): Promise<SettingsValue> {
     this.refuseUnsupported(change);
     const { registers, members } = this.#options;
-    const { content } = await registers.change(PREFIX + volume, members, (bytes) => {
+    const { content } = await registers.change(SETTINGS_PREFIX + volume, members, (bytes) => {
       const current = bytes === null ? ofFirstRelease(volume) : decodeSettings(bytes);
       return encodeSettings({ ...current, ...change });
     });
@@ -79,7 +80,7 @@ export class VolumeSettingsRegisters {
     if (JSON.stringify(next.features).length > MAX_FEATURES_CHARS)
       throw new TidemarkError('TOO_LARGE', `a volume's mode is limited to ${MAX_FEATURES_CHARS} characters`);
     const { registers, members } = this.#options;
-    const { content } = await registers.change(PREFIX + volume, members, (bytes) => {
+    const { content } = await registers.change(SETTINGS_PREFIX + volume, members, (bytes) => {
       const current = bytes === null ? ofFirstRelease(volume) : decodeSettings(bytes);
       if (modeIdOf(current.mode) !== modeIdOf(expected)) return null;
       return encodeSettings({ ...current, ...change, mode: next });
@@ -93,7 +94,7 @@ export class VolumeSettingsRegisters {
    */
   async annotate(volume: VolumeId, notesFor: (features: VolumeMode['features']) => object): Promise<void> {
     const { registers, members } = this.#options;
-    await registers.change(PREFIX + volume, members, (bytes) => {
+    await registers.change(SETTINGS_PREFIX + volume, members, (bytes) => {
       const current = bytes === null ? ofFirstRelease(volume) : decodeSettings(bytes);
       const mode = current.mode ?? STORED_DEFAULT_MODE;
       return encodeSettings({
@@ -137,6 +138,6 @@ export class VolumeSettingsRegisters {
 /**
  * Returns the settings of a first-release volume. It enforced no foreign keys, and its rows may rely on that.
  */
-function ofFirstRelease(volume: VolumeId): SettingsValue {
+export function ofFirstRelease(volume: VolumeId): SettingsValue {
   return { format: REGISTER_FORMAT, volume, foreignKeys: false };
 }

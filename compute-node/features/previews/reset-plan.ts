@@ -11,6 +11,7 @@ import { keptSnapshots } from '../../timelines/keepers.ts';
 import {
   type NameLineage,
   originOf,
+  originsIn,
   readNameLineage,
   readSource,
   type VolumeLimits,
@@ -98,7 +99,7 @@ export async function planPreview(
   const renewed = await expiryIn(lifetimeMs);
   // A volume that goes back to its own backup keeps its source, and does not become disposable.
   const unchanged = isOwnBackup && {
-    source: (await readSource(context.directory, lineage)) ?? own.source,
+    source: (await readSource(originsIn(context.directory), lineage)) ?? own.source,
     isResettable: origin.isResettable === true,
   };
   return {
@@ -149,7 +150,7 @@ function requireUnmanaged({ opened }: ReplacedVolume, { keeps }: VolumeOrigin): 
 
 /** Returns true if the volume was made from `source`, or from one whose name went on to `source`. */
 async function isMadeFrom(context: ComputeContext, lineage: NameLineage, source: VolumeId): Promise<boolean> {
-  const madeFrom = await readSource(context.directory, lineage);
+  const madeFrom = await readSource(originsIn(context.directory), lineage);
   if (madeFrom === null) return false;
   // A keeper stands for the name whose snapshot it holds.
   const lineageOf = async (volume: VolumeId): Promise<NameLineage> =>

@@ -18,7 +18,7 @@
  */
 import { assertNever } from '../../../src/base/assert.ts';
 import { Deposed } from '../../../src/base/deposed.ts';
-import { TidemarkError, isTidemarkError } from '../../../src/base/errors.ts';
+import { isTidemarkError, LAST_RESORT, TidemarkError } from '../../../src/base/errors.ts';
 import { DEFAULT_WINDOW_MS, MAX_REGISTER_BYTES } from '../../../src/base/limits.ts';
 import type { Crc32 } from '../../../src/base/crc32.ts';
 import type { Now } from '../../../src/env/env.ts';
@@ -348,8 +348,7 @@ export class TakeOver {
       'NO_QUORUM',
       `volume '${name}': fewer than four of ${what} responded: ${problems.join('; ')}`,
       {
-        nextStep:
-          'Start the storage nodes that did not respond, or check the network connection to them, then retry.',
+        nextStep: `Start the storage nodes that did not respond, or check the network connection to them, then retry. ${LAST_RESORT}`,
       },
     );
   }
@@ -361,7 +360,7 @@ export class TakeOver {
       'DATA_AT_RISK',
       `volume '${name}' was not opened, and its log was not truncated: ${details.join('; ')}`,
       {
-        nextStep: 'Restart the storage nodes that did not respond, with their data, then retry.',
+        nextStep: `Restart the storage nodes that did not respond, with their data, then retry. ${LAST_RESORT}`,
       },
     );
   }

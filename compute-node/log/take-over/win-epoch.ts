@@ -7,7 +7,7 @@
  * here, with a ballot of our own if the acceptors disagree.
  */
 import { assert, assertNever } from '../../../src/base/assert.ts';
-import { TidemarkError } from '../../../src/base/errors.ts';
+import { LAST_RESORT, TidemarkError } from '../../../src/base/errors.ts';
 import type { Epoch } from '../../../src/log/epoch.ts';
 import type { NodeId, VolumeId } from '../../../src/log/lsn.ts';
 import type { RegisterPrepareReply } from '../../../src/messages/registers.ts';
@@ -321,7 +321,6 @@ function registerError(key: string, code: FailedProposal['code'], message: strin
     });
   }
   return new TidemarkError('NO_QUORUM', `register ${key}: ${message}`, {
-    nextStep:
-      'Start the storage nodes that did not respond, or check the network connection to them, then retry.',
+    nextStep: `Start the storage nodes that did not respond, or check the network connection to them, then retry. ${LAST_RESORT}`,
   });
 }

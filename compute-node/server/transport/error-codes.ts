@@ -341,7 +341,8 @@ export const ERRORS: Readonly<Record<ErrorCode | SessionErrorCode | EngineSqlCod
   NO_QUORUM: {
     status: 503,
     meaning: 'Too few storage nodes respond. Nothing was written.',
-    advice: 'Check `tidemark status`. The volume resumes automatically when the nodes return.',
+    advice:
+      'Check `tidemark status`. The volume resumes automatically when the nodes return. If they cannot, restore a backup or run `tidemark salvage`.',
   },
   OUTCOME_UNKNOWN: {
     status: 503,
@@ -358,7 +359,8 @@ export const ERRORS: Readonly<Record<ErrorCode | SessionErrorCode | EngineSqlCod
   DATA_AT_RISK: {
     status: 503,
     meaning: 'Storage nodes are missing acknowledged data. The volume stays closed to avoid losing it.',
-    advice: 'Bring the missing storage nodes back with their disks.',
+    advice:
+      'Bring the missing storage nodes back with their disks. If you cannot, restore a backup or run `tidemark salvage`.',
   },
   OVERLOADED: {
     status: 503,

@@ -3,7 +3,7 @@ import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import { tenantOf } from '../../../src/register/tenant.ts';
 import { splitPointInTime } from '../../../src/timeline/point-in-time.ts';
 import { withRebuilt } from '../../features/backup/restore/rebuild.ts';
-import { readAncestry } from '../../timelines/origin.ts';
+import { originsIn, readAncestry } from '../../timelines/origin.ts';
 import { lookUpAgain } from '../../timelines/same-tenant.ts';
 import type { RouteContext } from '../admin/route.ts';
 import { installRestored } from '../loading/install.ts';
@@ -35,7 +35,7 @@ export async function seedFromBackup(
   const named = await directory.lookup(from.name);
   if (named === null) throw refusal;
   // The volumes before a masked one may have had the original values.
-  const { isMasked } = await readAncestry(directory, named.volume);
+  const { isMasked } = await readAncestry(originsIn(directory), named.volume);
   const owner = { volume: named.volume, tenantId: isMasked === true ? null : tenantOf(named).id };
   const isCurrent = await backup.volumes.catchUpAnywhere(from.name);
 

@@ -47,6 +47,7 @@ export const WIRE_METHODS: Readonly<
   beginFilling: { name: 'BeginFilling', isStream: false },
   fillPages: { name: 'FillPages', isStream: false },
   checkFilling: { name: 'CheckFilling', isStream: false },
+  salvage: { name: 'Salvage', isStream: false },
   scrub: { name: 'Scrub', isStream: false },
   forget: { name: 'Forget', isStream: false },
   tellRetention: { name: 'TellRetention', isStream: false },

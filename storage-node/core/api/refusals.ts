@@ -4,6 +4,7 @@ import { type ErrorCode, isTidemarkError } from '../../../src/base/errors.ts';
 import { type Epoch, formatEpoch } from '../../../src/log/epoch.ts';
 import { NO_LSN, type NodeId, type VolumeId } from '../../../src/log/lsn.ts';
 import type { Refusal } from '../../../src/messages/refusal.ts';
+import { EMPTY_SALVAGE_REPLY } from '../../../src/messages/salvage.ts';
 import type { ScrubReply } from '../../../src/messages/scrub.ts';
 import type { NodeReply, NodeRequest } from './effects.ts';
 
@@ -182,6 +183,8 @@ export function refuse(request: NodeRequest, because: Refusal, self: Refuser): N
       return { method, body: { refusal: because } };
     case 'checkFilling':
       return { method, body: { digest: 0, refusal: because } };
+    case 'salvage':
+      return { method, body: { ...EMPTY_SALVAGE_REPLY, refusal: because } };
     case 'scrub':
       return { method, body: { ...NO_SCRUB, refusal: because } };
     case 'forget':

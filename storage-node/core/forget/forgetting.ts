@@ -183,7 +183,8 @@ export class Forgetting {
       if (this.#failures === WARN_AT_FAILURES)
         ctx.log('warn', 'could not find out which volumes were forgotten; will retry', {
           why: error.message,
-          nextStep: 'Start the other storage nodes. If four disks of six are lost, restore from a backup.',
+          nextStep:
+            'Start the other storage nodes. If four disks of six are lost, restore from a backup, or run `tidemark salvage`.',
         });
       this.#attemptAtMs = ctx.now.monotonicMs + RETRY_PAUSE_MS * Math.min(this.#failures, WARN_AT_FAILURES);
     } finally {

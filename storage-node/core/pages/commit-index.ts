@@ -72,7 +72,7 @@ function* respond(ctx: NodeContext, segment: Segment, { to, body }: Request<'fin
       throughLsn: Math.min(body.throughLsn, lastLsn ?? body.throughLsn) as Lsn,
       throughMicros: body.throughMicros,
     };
-    const found = newestInMemory(segment, bounds) ?? (yield* newestInStore(ctx, segment, bounds));
+    const found = yield* newestCommit(ctx, segment, bounds);
     const { lsn, commitTimeMicros } = found ?? { lsn: NO_LSN, commitTimeMicros: 0 };
     ctx.reply(to, { method: 'findCommit', body: { lsn, commitTimeMicros, refusal: null } });
   } catch (error) {
@@ -105,6 +105,10 @@ function checkedRun(segment: Segment, { run: runId, requiredScl, throughLsn }: F
 }
 
 type Bounds = Pick<FindCommitRequest, 'fromLsn' | 'throughLsn' | 'throughMicros'>;
+
+export function* newestCommit(ctx: NodeContext, segment: Segment, bounds: Bounds): Coroutine<Commit | null> {
+  return newestInMemory(segment, bounds) ?? (yield* newestInStore(ctx, segment, bounds));
+}
 
 function newestInMemory(segment: Segment, bounds: Bounds): Commit | null {
   let newest: Commit | null = null;

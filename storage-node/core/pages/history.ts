@@ -107,6 +107,26 @@ function* respond(ctx: NodeContext, segment: Segment, { to, body }: Request<'pul
   }
 }
 
+/**
+ * Returns the LSNs of the segment's first records in the range, and up to where they are all that it has. Records that
+ * were collected or lost are left out.
+ */
+export function* listLsns(
+  values: ValueCodec,
+  segment: Segment,
+  afterLsn: Lsn,
+  throughLsn: Lsn,
+): Coroutine<{ readonly lsns: readonly Lsn[]; readonly throughLsn: Lsn }> {
+  const range = new RecordRange(afterLsn, throughLsn, values.images);
+  if (afterLsn >= segment.coalesced) {
+    fromMemory(segment, range);
+  } else {
+    range.throughLsn = Math.min(throughLsn, segment.coalesced) as Lsn;
+    if (!(yield* readIndexed(values, segment, range))) yield* scanPages(values, segment, range);
+  }
+  return { lsns: range.fit().map(({ lsn }) => lsn), throughLsn: range.throughLsn };
+}
+
 function checkComplete(segment: Segment, request: PullHistoryRequest): void {
   const { name, manifest, floor } = segment;
   // A segment that does not know the run may still hold ghosts in its range.

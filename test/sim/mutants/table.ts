@@ -46,6 +46,7 @@ import { OPERATOR_MUTANTS } from './table/operators.ts';
 import { REPAIR_MUTANTS } from './table/repair.ts';
 import { REPLACEMENT_MUTANTS } from './table/replacements.ts';
 import { PEEK_MUTANTS } from './table/peeks.ts';
+import { SALVAGE_MUTANTS } from './table/salvage.ts';
 import { TAKE_OVER_MUTANTS } from './table/take-over.ts';
 import { TENANT_MUTANTS } from './table/tenants.ts';
 import { TIMELINE_MUTANTS } from './table/timelines.ts';
@@ -93,6 +94,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...REPLICA_MUTANTS,
   ...BULK_LOAD_MUTANTS,
   ...BACKUP_MUTANTS,
+  ...SALVAGE_MUTANTS,
   ...DEPLOYMENT_APPLY_MUTANTS,
   ...DEPLOYMENT_SWITCH_MUTANTS,
   ...BLOCK_MUTANTS,

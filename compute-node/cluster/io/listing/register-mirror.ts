@@ -7,7 +7,7 @@
  * 2. A proof stands while no node's copy changes and four responding members hold nothing newer. A newer committed
  *    value would be on two of them. So a node that is down or lacks a register causes no repeated reads.
  */
-import { isTidemarkError, TidemarkError } from '../../../../src/base/errors.ts';
+import { isTidemarkError, LAST_RESORT, TidemarkError } from '../../../../src/base/errors.ts';
 import { compareEpochs, type Epoch, NO_EPOCH } from '../../../../src/log/epoch.ts';
 import type { NodeId } from '../../../../src/log/lsn.ts';
 import type { AcceptedRegister, RegisterScanReply, ScanStamp } from '../../../../src/messages/registers.ts';
@@ -137,8 +137,7 @@ export class RegisterMirror {
       'NO_QUORUM',
       `only ${count} of the four required storage nodes listed their registers ${this.#keys.prefix}*`,
       {
-        nextStep:
-          'Start the storage nodes that did not respond, or check the network connection to them, then retry.',
+        nextStep: `Start the storage nodes that did not respond, or check the network connection to them, then retry. ${LAST_RESORT}`,
       },
     );
   }

@@ -1,6 +1,6 @@
 /** Reads the clocks of storage nodes, whose median is the cluster's time. */
 import { deadlinesOf } from '../../../../src/base/deadlines.ts';
-import { TidemarkError } from '../../../../src/base/errors.ts';
+import { LAST_RESORT, TidemarkError } from '../../../../src/base/errors.ts';
 import type { Timers } from '../../../../src/env/env.ts';
 import type { NodeId } from '../../../../src/log/lsn.ts';
 import { NO_VOLUME } from '../../../../src/messages/status.ts';
@@ -57,6 +57,6 @@ export function nearestIn({ earliest, latest }: TimeRange, micros: number): numb
 
 export function tooFewTimes(count: number): TidemarkError {
   return new TidemarkError('NO_QUORUM', `only ${count} of the four required storage nodes told their time`, {
-    nextStep: 'Start the storage nodes that did not respond, then retry.',
+    nextStep: `Start the storage nodes that did not respond, then retry. ${LAST_RESORT}`,
   });
 }

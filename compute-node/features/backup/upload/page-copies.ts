@@ -73,6 +73,6 @@ export class PageCopies {
   }
 }
 
-function imageOf({ page, data }: PageVersion): PageChange {
+export function imageOf({ page, data }: PageVersion): PageChange {
   return { page, kind: 'image', body: data.length === 0 ? NEVER_WRITTEN : data };
 }

@@ -34,7 +34,7 @@ import {
   verify,
 } from './maintenance.ts';
 import { namedOf } from '../../../cluster/io/volume-registers.ts';
-import { readAncestry } from '../../../timelines/origin.ts';
+import { originsIn, readAncestry } from '../../../timelines/origin.ts';
 import type { Exclusions } from './exclusions.ts';
 import { readFacts, recordsTenants } from './volume-facts.ts';
 
@@ -428,7 +428,7 @@ export class VolumeBackup {
     if (this.error !== null) await deleteExpired(epoch, facts, damaged).catch(() => undefined);
     await this.#supervisor.beforeRelabel(this, inventory);
     const lacksAncestry = recordsTenants(directory) && inventory.label.ancestry === undefined;
-    const ancestry = lacksAncestry && { ancestry: await readAncestry(directory, this.log.volume) };
+    const ancestry = lacksAncestry && { ancestry: await readAncestry(originsIn(directory), this.log.volume) };
     await inventory.relabel({ ...facts, ...ancestry });
     if (hasHole(epoch)) this.#behindSinceMs ??= this.#nowMs();
     await repair(epoch);

@@ -50,21 +50,31 @@ export function recordsTenants({ level }: VolumeDirectory): boolean {
 function tenantFacts(
   directory: VolumeDirectory,
   name: string,
-  { windowMs, expiresAtMicros }: RetentionValue,
-  { volume, mode }: SettingsValue,
+  retention: RetentionValue,
+  settings: SettingsValue,
 ): Partial<VolumeFacts> {
   if (!recordsTenants(directory)) return {};
   const { names } = directory.listing;
-  const named = names.get(backupNameOf(name, mode));
+  const named = names.get(backupNameOf(name, settings.mode));
+  return {
+    ...lifeFacts(retention, settings),
+    ...(named?.volume === settings.volume && {
+      tenant: { version: names.versionOf(named.name), state: tenantOf(named) },
+    }),
+  };
+}
+
+/** Returns the facts from level 9 on that do not depend on the name. */
+export function lifeFacts(
+  { windowMs, expiresAtMicros }: RetentionValue,
+  { volume, mode }: SettingsValue,
+): Partial<VolumeFacts> {
   const origin = originOf(mode);
   return {
     ...(origin.adoptedAtMicros !== undefined && { ancestry: { first: volume, ...origin } }),
     windowMs,
     hasExpiry: expiresAtMicros !== undefined,
     isManaged: mode?.manager != null,
-    ...(named?.volume === volume && {
-      tenant: { version: names.versionOf(named.name), state: tenantOf(named) },
-    }),
   };
 }
 
@@ -76,7 +86,7 @@ export function hasFacts(label: BackupLabel, facts: VolumeFacts): boolean {
   return isDeepStrictEqual({ ...stored, ...facts, ...same }, stored);
 }
 
-function factsOf(
+export function factsOf(
   { pins }: RetentionValue,
   settings: SettingsValue,
   skewedPeriods: readonly SkewedPeriod[],
