@@ -319,12 +319,13 @@ export class NodeClients {
     }
   }
 
-  /** Returns the admitted nodes, or the configured ones while there is none. Only nodes with incarnations count. */
+  /** Returns the admitted nodes, or a compute node's configured ones while there is none. Only nodes with incarnations count. */
   #findVouchers(): Promise<readonly Route[]> {
     const find = async (): Promise<readonly Route[]> => {
       const all = [...this.#known.values()];
       const admitted = all.filter(({ isAdmitted }) => isAdmitted);
-      const routes = (admitted.length > 0 ? admitted : all.filter(({ route }) => this.#isListed(route))).map(
+      const isFirstLook = admitted.length === 0 && this.#options.self === undefined;
+      const routes = (isFirstLook ? all.filter(({ route }) => this.#isListed(route)) : admitted).map(
         ({ route }) => route,
       );
       await new Promise<void>((resolve) => {

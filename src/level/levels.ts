@@ -74,7 +74,7 @@ export const LEVELS = {
   extents: 10,
   /** The cluster's metadata may move, and nodes may be lost, vacated or removed (src/register/metadata.ts). */
   selfRepair: 10,
-  /** Processes tell their cluster from its copies. */
+  /** Processes tell their cluster from its copies (docs/adr/0019-a-copy-is-another-cluster.md). */
   copies: 11,
   /** A storage node copies the metadata before it gets a seat (storage-node/core/registers/seat-copy.ts). */
   seatLearners: 11,

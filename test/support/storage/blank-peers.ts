@@ -17,6 +17,7 @@ import { until } from '../until.ts';
  */
 const RESPONSE_DELAY_MS = 600;
 
+const ADMITS = { seed: 'blank', clusterId: '', hasIncarnation: true, refusal: null };
 const REMEMBERS_NOTHING = {
   incarnation: '1.blank',
   asks: null,
@@ -51,7 +52,8 @@ export async function startBlankPeers(nodes: readonly ClusterNode[], self: NodeI
       '127.0.0.1:0',
       {
         onRequest: (id, request) => {
-          if (request.method === 'exchangeMemory')
+          if (request.method === 'identify') server.reply(id, { method: 'identify', body: ADMITS });
+          else if (request.method === 'exchangeMemory')
             setTimeout(
               () => server.reply(id, { method: 'exchangeMemory', body: REMEMBERS_NOTHING }),
               RESPONSE_DELAY_MS,
