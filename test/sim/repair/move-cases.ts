@@ -6,6 +6,8 @@ import { moveRegisters } from '../../../compute-node/log/write/io/register-mover
 import { proveSurvey, surveyCluster } from '../../../compute-node/operations/cluster-survey.ts';
 import { DroppedMembers } from '../../../compute-node/operations/dropped-members.ts';
 import { Healer } from '../../../compute-node/operations/healer.ts';
+import { planMoves } from '../../../compute-node/operations/move-plan.ts';
+import { moveVolumes } from '../../../compute-node/operations/segment-mover.ts';
 import { silentLogger } from '../../../src/adapters/logger.ts';
 import type { NodeId, PgIndex } from '../../../src/log/lsn.ts';
 import { isVacated } from '../../../src/register/node-states.ts';
@@ -84,6 +86,15 @@ export const MOVE_CASES: Readonly<Record<string, () => Promise<void>>> = {
   'a clone is repaired although its dropped parent never learned that the branch point is durable': onSite(
     (scene) => repairHeirAfterPowerCut(scene, true),
     HEALING,
+  ),
+
+  'a clone moves alone although its closed parent does not know that the branch point is durable': onSite(
+    (scene) => moveHeirAfterPowerCut(scene, false),
+    { pgPages: 1 },
+  ),
+
+  'a clone moves alone although its dropped parent does not know that the branch point is durable': onSite(
+    (scene) => moveHeirAfterPowerCut(scene, true),
   ),
 
   'a node stops being vacated when a segment turns up on it': onSite(async ({ stage, site, node, add }) => {
@@ -226,9 +237,31 @@ async function makeDroppedParent({ stage }: Scene): Promise<NamedVolume> {
   return parent;
 }
 
-/** The parent's VDL is not announced, as in earlier versions, and a power cut ends its writer. */
 async function repairHeirAfterPowerCut(scene: Scene, isDropped: boolean): Promise<void> {
-  const { stage, site, node, add } = scene;
+  const { stage, site, node } = scene;
+  await cloneBeforePowerCut(scene, isDropped);
+  site.destroy(node('az1-a'), false);
+  await stage.eventually(() => assert.equal(site.placements.whatLacksCopies(), null));
+}
+
+/** A move of the parent would bring its pages to the newcomer in another way. */
+async function moveHeirAfterPowerCut(scene: Scene, isDropped: boolean): Promise<void> {
+  const { stage, site, node } = scene;
+  await cloneBeforePowerCut(scene, isDropped);
+  const { nodeId } = node('az1-a');
+  site.placements.excused.add(nodeId);
+  const { surveying } = await stage.first.parts();
+  const { waves } = planMoves(await surveyCluster(surveying), { kind: 'empty', node: nodeId });
+  const heir = waves.flat().filter(({ label }) => label === 'heir');
+  const options = { ...surveying, isAbandoned: () => false, patienceMs: 30_000 };
+  let last = '';
+  for await (const { kind } of moveVolumes(options, [heir])) last = kind;
+  assert.equal(last, 'registers');
+}
+
+/** The parent's VDL is not announced, as in earlier versions, and a power cut ends its writer. */
+async function cloneBeforePowerCut(scene: Scene, isDropped: boolean): Promise<void> {
+  const { stage, site, add } = scene;
   await add('az1');
   const { volume } = await stage.create('parent');
   const opened = await stage.parts.context.volumes.current('parent', volume);
@@ -237,8 +270,6 @@ async function repairHeirAfterPowerCut(scene: Scene, isDropped: boolean): Promis
   await stage.parts.timelines.clone({ name: 'parent', pointInTime: null }, 'heir');
   await scene.cutAllPower();
   if (isDropped) await site.command('dropping', ({ timelines }) => timelines.drop('parent', { force: true }));
-  site.destroy(node('az1-a'), false);
-  await stage.eventually(() => assert.equal(site.placements.whatLacksCopies(), null));
 }
 
 /** Destroys the one node without a seat, and waits for a repair whose newcomer reaches no other storage node. */

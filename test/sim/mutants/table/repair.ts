@@ -273,7 +273,7 @@ export const REPAIR_MUTANTS: readonly Mutant[] = [
   {
     name: 'clone-awaits-closed-parent',
     rule: 'The ancestors of a clone whose move stalls are opened.',
-    ...inCase(CASES, 'closed parent never learned'),
+    ...inCase(CASES, 'closed parent does not know'),
     edits: [
       {
         file: MOVER,
@@ -285,7 +285,7 @@ export const REPAIR_MUTANTS: readonly Mutant[] = [
   {
     name: 'clone-awaits-dropped-parent',
     rule: 'A request for the pages up to a branch point tells the source that the point is durable.',
-    ...inCase(CASES, 'dropped parent never learned'),
+    ...inCase(CASES, 'dropped parent does not know'),
     edits: [
       {
         file: 'storage-node/core/pages/page-copies.ts',
