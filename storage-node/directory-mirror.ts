@@ -4,8 +4,10 @@
  * symbolic links to them, and copies of the others. Deleting a link deletes no original.
  */
 import { constants } from 'node:fs';
-import { access, chmod, copyFile, mkdir, readdir, stat, symlink } from 'node:fs/promises';
+import { access, type FileHandle, mkdir, open, readdir, stat, symlink } from 'node:fs/promises';
 import { basename, join, resolve } from 'node:path';
+import { MIB } from '../src/base/limits.ts';
+import { SECTOR_BYTES } from './adapters/journal-disk.ts';
 import { findVersion } from './adapters/leveldb-files/store-version.ts';
 import { listStore } from './adapters/store-listing.ts';
 
@@ -33,11 +35,38 @@ async function mirrorFolder(from: string, to: string): Promise<void> {
     const stats = await stat(source);
     if (stats.isDirectory()) await mirrorFolder(source, target);
     else if (WRITTEN_ONCE.test(name) || tables.has(name)) await symlink(source, target);
-    else if (stats.isFile()) {
-      await copyFile(source, target, constants.COPYFILE_FICLONE);
-      await chmod(target, 0o600);
-    }
+    else if (stats.isFile()) await copyReadable(source, target, stats.size);
   }
+}
+
+/** Unreadable sectors become zeros, which fail their checksums. The start then loses only what they held. */
+async function copyReadable(source: string, target: string, sizeBytes: number): Promise<void> {
+  const from = await open(source, 'r');
+  const to = await open(target, 'wx', 0o600).catch(async (error: unknown) => {
+    await from.close();
+    throw error;
+  });
+  const buffer = Buffer.alloc(Math.min(MIB, sizeBytes));
+  const copy = async (offset: number, endOffset: number, stepBytes: number): Promise<void> => {
+    for (let at = offset; at < endOffset; at += stepBytes) {
+      const lengthBytes = Math.min(stepBytes, endOffset - at);
+      const { bytesRead } = await from.read(buffer, 0, lengthBytes, at).catch(() => ({ bytesRead: 0 }));
+      if (bytesRead === lengthBytes) await writeAll(to, buffer.subarray(0, lengthBytes), at);
+      else if (stepBytes > SECTOR_BYTES) await copy(at, at + lengthBytes, SECTOR_BYTES);
+    }
+  };
+  try {
+    await to.truncate(sizeBytes);
+    await copy(0, sizeBytes, MIB);
+  } finally {
+    await Promise.all([from.close(), to.close()]);
+  }
+}
+
+/** On a full disk, the write that follows a short one fails. */
+async function writeAll(file: FileHandle, bytes: Uint8Array, offset: number): Promise<void> {
+  for (let done = 0; done < bytes.length; )
+    done += (await file.write(bytes, done, bytes.length - done, offset + done)).bytesWritten;
 }
 
 /**

@@ -6,7 +6,7 @@ import { BUILD_VERSION } from '../src/adapters/build-info.ts';
 import { nodeClock } from '../src/adapters/clock.ts';
 import { nodeCrc32 } from '../src/adapters/crc32.ts';
 import type { MasterKeys } from '../src/adapters/encryption/master-keys.ts';
-import { fileError, isFileError } from '../src/adapters/file-errors.ts';
+import { fileError } from '../src/adapters/file-errors.ts';
 import { freeSpaceOf } from '../src/adapters/free-space.ts';
 import { silentLogger } from '../src/adapters/logger.ts';
 import { nodeRandom } from '../src/adapters/random.ts';
@@ -74,7 +74,14 @@ export async function openStoppedNode(options: StoppedNodeOptions): Promise<Stop
     return { ask: await start(directory, options, closers), close };
   } catch (error) {
     await close();
-    if (isFileError(error)) throw fileError('cannot read the data directory', error.path, error);
+    const { syscall, path: failed = mirror } = error as NodeJS.ErrnoException;
+    if (syscall !== undefined)
+      throw fileError(
+        `cannot open ${path}`,
+        failed,
+        error,
+        'set TMPDIR if the temporary folder is the cause',
+      );
     if (!isTidemarkError(error)) throw error;
     const { code, message, nextStep } = error;
     throw new TidemarkError(code, message.replaceAll(mirror, path), { cause: error, nextStep });

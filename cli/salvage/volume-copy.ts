@@ -96,13 +96,14 @@ export class VolumeCopy {
     const states = new WholeStates(history, sources, await sources.coverageOf(history));
     const copy = (kind: 'base' | 'snapshot') => (state: WholeState) =>
       this.#copy(backup, kind, state, history.manifest.pgPages);
-    const base = await states.copyNewest(
-      pins.map(({ point }) => point),
-      copy('base'),
-    );
+    const base = await states.copyNewest(this.#retention, copy('base'));
     if (base === null) return states.obstacle?.message ?? NO_DATA;
     const mayLackCommits = !states.isComplete(base, survey.disks);
     const notes = [...this.#found.notes];
+    if (backup.place.name !== name)
+      notes.push(
+        `it is the standby of a deployment; restore it as '${backup.place.name}' with --id ${backup.id}`,
+      );
     if (mayLackCommits && states.obstacle !== null)
       notes.push(`a later state is not whole: ${states.obstacle.message}`);
 

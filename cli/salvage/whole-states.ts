@@ -15,6 +15,7 @@ import { type Lsn, NO_LSN, type NodeId, type PageNumber } from '../../src/log/ls
 import { lastStateOf, type ReadPoint, type Run } from '../../src/log/run.ts';
 import { isInside } from '../../src/log/span.ts';
 import { QuorumSet } from '../../src/quorum/quorum-set.ts';
+import type { RetentionValue } from '../../src/register/values.ts';
 import {
   headRun,
   isVisible,
@@ -64,34 +65,41 @@ export class WholeStates {
   }
 
   /**
-   * Calls `copy` with the newest whole state, and with older ones for as long as it rejects with MissingPages. `pins` are the
-   * states that outlive the history window. Returns the state that was copied, or null.
+   * Calls `copy` with the newest whole state, and with older ones for as long as it rejects with MissingPages. Returns the
+   * state that was copied, or null.
    */
   async copyNewest(
-    pins: readonly ReadPoint[],
+    { pins, floor }: Pick<RetentionValue, 'pins' | 'floor'>,
     copy: (state: WholeState) => Promise<void>,
   ): Promise<WholeState | null> {
-    const attempt = async (state: WholeState): Promise<MissingPages | null> => {
+    const pinned = pins
+      .map(({ point }) => point)
+      .filter((point) => isVisible(this.#path, point.volume, this.#contentLsn(point)))
+      .sort((a, b) => a.lsn - b.lsn);
+    for (let bound = END as number; ; ) {
+      const newest = await this.#newest(bound);
+      const found = newest !== null && !this.#isFalselyEmpty(newest) ? newest : null;
+      // The search passes over the history that has expired, of which pins keep single states.
+      const state = (await this.#takePinned(pinned, found, floor)) ?? found;
+      if (state === null) return null;
       const missing = await unlessMissing(copy(state));
-      if (!(missing instanceof MissingPages)) return null;
+      if (!(missing instanceof MissingPages)) return state;
       this.#hasMetDamage = true;
       this.obstacle ??= missing;
-      return missing;
-    };
-    for (let state = await this.#newest(END); state !== null && !this.#isFalselyEmpty(state); ) {
-      const missing = await attempt(state);
-      if (missing === null) return state;
+      if (state !== found) continue;
       // A segment that is further behind may have the pages that are damaged on the others.
-      const contentLsn = this.#contentLsn(state.point);
       const covered = this.#coverage.copiesOf(missing.pg).map((each) => this.#coverage.of(each));
-      const lower = covered.find((lsn) => lsn < contentLsn);
-      state = lower === undefined ? null : await this.#newest(lower);
+      bound = covered.find((lsn) => lsn < this.#contentLsn(state.point)) ?? -1;
     }
-    const onPath = pins.filter((point) => isVisible(this.#path, point.volume, this.#contentLsn(point)));
-    for (const point of onPath.sort((a, b) => b.lsn - a.lsn)) {
-      const state = await unlessMissing(this.pinned(point, END));
-      this.#hasMetDamage = true;
-      if (state !== null && !(state instanceof MissingPages) && (await attempt(state)) === null) return state;
+  }
+
+  /** Removes the points that are later than `other` from the end of the list, until one of them is whole. */
+  async #takePinned(points: ReadPoint[], other: WholeState | null, floor: Lsn): Promise<WholeState | null> {
+    for (let point = points.at(-1); point !== undefined; point = points.at(-1)) {
+      if (other !== null && this.#contentLsn(point) <= this.#contentLsn(other.point)) break;
+      points.pop();
+      const state = await unlessMissing(this.pinned(point, floor));
+      if (state !== null && !(state instanceof MissingPages)) return state;
     }
     return null;
   }

@@ -13,10 +13,11 @@ import {
   statSync,
   writeFileSync,
 } from 'node:fs';
+import { type FileHandle, open } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import Database from 'libsql';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { OpenDisks } from '../../cli/salvage/open-disks.ts';
 import { chooseState } from '../../compute-node/features/backup/restore/choose.ts';
 import { profileOfRecovery } from '../../compute-node/features/backup/restore/profile.ts';
@@ -129,6 +130,40 @@ it('lets LevelDB overwrite a table that a crash left unfinished, but only in the
   writeFileSync(join(folder, 'mirror/store/000999.ldb'), 'written again');
   expect(digestOf(directory)).toBe(before);
   expect(lstatSync(join(folder, 'mirror/store', finished)).isSymbolicLink()).toBe(true);
+});
+
+it('reads around a bad sector in the journal of one disk, and a damaged table on another', async () => {
+  const fixture = fixturesOf('data', 'newest')[0]![1];
+  unpack(join(fixture, 'data.tar.br'), folder);
+  const [unreadable, damaged] = ['az2-a', 'az2-b'].map((nodeId) => join(folder, 'data/nodes', nodeId)) as [
+    string,
+    string,
+  ];
+  const tables = readdirSync(join(damaged, 'store')).map((name) => join(damaged, 'store', name));
+  const largest = tables.sort((a, b) => statSync(b).size - statSync(a).size)[0] as string;
+  writeFileSync(largest, readFileSync(largest).fill(7, 2_000, 2_100));
+  const before = digestOf(damaged);
+  const ring = await open(join(unreadable, 'journal/ring'));
+  const { ino } = await ring.stat();
+  const handles = Object.getPrototypeOf(ring) as {
+    read(this: FileHandle, ...args: unknown[]): Promise<unknown>;
+  };
+  await ring.close();
+  const { read } = handles;
+  let failures = 0;
+  const spy = vi.spyOn(handles, 'read').mockImplementation(async function (this: FileHandle, ...args) {
+    if (args[3] !== 0 || (await this.stat()).ino !== ino) return read.apply(this, args);
+    failures += 1;
+    throw Object.assign(new Error('i/o error'), { code: 'EIO', syscall: 'read' });
+  });
+  const opened = await openDirectories([unreadable, damaged]).finally(() => spy.mockRestore());
+  const store = await salvaged(opened.disks);
+  await opened.close();
+  expect(failures).toBeGreaterThan(0);
+  expect(store).toMatchObject({ disks: [unreadable, damaged], unread: [] });
+  expect(store.volumes.filter(({ state }) => state === 'failed')).toEqual([]);
+  expect(readDatabase(await fileOf(store, 'main'), 'PRAGMA integrity_check')).toEqual([['ok']]);
+  expect(digestOf(damaged)).toBe(before);
 });
 
 describe.each(everyFixture('customers'))('the customers of %s', (_, fixture) => {

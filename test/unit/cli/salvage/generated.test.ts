@@ -29,6 +29,7 @@ interface Model {
   readonly commits: { readonly lsn: Lsn; readonly file: Buffer }[];
   readonly snapshots: Map<string, Buffer>;
   isDropped: boolean;
+  hasWindow: boolean;
 }
 
 /** What was true of each volume when an image was taken. */
@@ -39,6 +40,8 @@ interface Image {
   readonly moment: Moment;
   /** The last moment at which the disk surely had everything. */
   readonly sure: Moment;
+  /** True if that moment is the image's own. */
+  readonly isAtRest: boolean;
 }
 
 class Generator {
@@ -50,7 +53,6 @@ class Generator {
   readonly missedMetadata = new Set<NodeId>();
   readonly #sure = new Map<NodeId, Moment>();
   #count = 0;
-  #hasWindow = true;
 
   constructor(rig: SalvageRig, random: SeededRandom) {
     this.#rig = rig;
@@ -70,7 +72,7 @@ class Generator {
     const [name, model] = random.pick(living);
     const file = model.versions.at(-1) as Buffer;
     const { timelines } = rig.node;
-    const fresh = `v${this.#count++}`;
+    const fresh = `made${this.#count++}`;
     const kind = random.below(100);
     if (kind >= 50) for (const nodeId of this.#stopped) this.missedMetadata.add(nodeId);
     if (kind < 50) {
@@ -80,7 +82,7 @@ class Generator {
     } else if (kind < 58) {
       await this.interrupt();
       await this.#failOver();
-    } else if (kind < 65 && this.#hasWindow && model.commits.length > 0) {
+    } else if (kind < 65 && model.hasWindow && model.commits.length > 0) {
       const { lsn, file: earlier } = random.pick(model.commits);
       await rig.logOf(name);
       await rig.finish(timelines.backtrack(name, { kind: 'lsn', lsn }));
@@ -90,7 +92,7 @@ class Generator {
       model.snapshots.set(fresh, file);
     } else if (kind < 77 && living.length < 4) {
       await rig.finish(timelines.clone({ name, pointInTime: null }, fresh));
-      this.#add(fresh, file);
+      this.#add(fresh, file).hasWindow = model.hasWindow;
     } else if (kind < 80 && living.length < 4) {
       await rig.bulkLoad(fresh, file);
       this.#add(fresh, file);
@@ -98,7 +100,7 @@ class Generator {
       await rig.finish(timelines.drop(name, { force: true }));
       model.isDropped = true;
     } else if (kind < 87) {
-      this.#hasWindow = false;
+      model.hasWindow = false;
       await rig.finish(timelines.setWindow(name, 0));
       await rig.pass(45_000);
     } else if (kind < 94) {
@@ -140,9 +142,14 @@ class Generator {
     for (const nodeId of NODE_IDS) if (!this.#stopped.has(nodeId)) this.#sure.set(nodeId, this.#now());
   }
 
-  image(nodeId: NodeId): Image {
+  image(nodeId: NodeId, isSettled = false): Image {
     const [disk] = this.#rig.disks([nodeId]) as [StartedImage];
-    return { disk, moment: this.#now(), sure: this.#sure.get(nodeId) as Moment };
+    return {
+      disk,
+      moment: this.#now(),
+      sure: this.#sure.get(nodeId) as Moment,
+      isAtRest: isSettled && !this.#stopped.has(nodeId),
+    };
   }
 
   async #failOver(): Promise<void> {
@@ -164,7 +171,14 @@ class Generator {
   }
 
   #add(name: string, file: Buffer): Model {
-    const model = { versions: [file], acknowledged: 0, commits: [], snapshots: new Map(), isDropped: false };
+    const model = {
+      versions: [file],
+      acknowledged: 0,
+      commits: [],
+      snapshots: new Map(),
+      isDropped: false,
+      hasWindow: true,
+    };
     this.models.set(name, model);
     return model;
   }
@@ -204,17 +218,22 @@ async function check(generator: Generator, images: readonly Image[], store: Salv
       continue;
     }
     const isDropped = images.some(({ moment }) => moment.get(name)?.isDropped);
-    if (!isDropped && withMetadata.some(({ sure }) => sure.has(name)))
+    // A disk that lacks a later commit may have learned that the state before it has expired.
+    const sure = images.filter((image) => model.hasWindow || image.isAtRest);
+    if (
+      !isDropped &&
+      withMetadata.filter((image) => sure.includes(image)).some((image) => image.sure.has(name))
+    )
       expect(outcome?.state, about).toBe('salvaged');
     if (outcome?.state !== 'salvaged') continue;
 
     const file = await store.restore(name);
     const version = model.versions.findLastIndex((each) => each.equals(file));
-    const isNew = file.length === 0 && !images.some(({ sure }) => sure.has(name));
+    const isNew = file.length === 0 && !images.some((image) => image.sure.has(name));
     expect(version >= 0 || isNew, `${about} is whole`).toBe(true);
     const acknowledgedAt = (moment: Moment): number => moment.get(name)?.acknowledged ?? -1;
     expect(version, about).toBeGreaterThanOrEqual(
-      Math.max(...images.map(({ sure }) => acknowledgedAt(sure))),
+      Math.max(-1, ...sure.map((image) => acknowledgedAt(image.sure))),
     );
     if (!outcome.mayLackCommits)
       expect(version, about).toBeGreaterThanOrEqual(
@@ -225,7 +244,7 @@ async function check(generator: Generator, images: readonly Image[], store: Salv
         (await store.restore(`${name}@${snapshot}`)).equals(model.snapshots.get(snapshot) as Buffer),
         about,
       ).toBe(true);
-    const due = withMetadata.flatMap(({ sure }) => sure.get(name)?.snapshots ?? []);
+    const due = withMetadata.flatMap((image) => image.sure.get(name)?.snapshots ?? []);
     expect(outcome.snapshots, about).toEqual(expect.arrayContaining(due));
   }
 }
@@ -244,7 +263,7 @@ it.each(Array.from({ length: SEEDS }, (_, at) => FIRST_SEED + at))(
         if (stepOf[at] === step) staggered.push(generator.image(nodeId));
     }
     await generator.settle();
-    const atRest = NODE_IDS.map((nodeId) => generator.image(nodeId));
+    const atRest = NODE_IDS.map((nodeId) => generator.image(nodeId, true));
     await generator.interrupt();
     const interrupted = NODE_IDS.map((nodeId) => generator.image(nodeId));
 
@@ -253,6 +272,7 @@ it.each(Array.from({ length: SEEDS }, (_, at) => FIRST_SEED + at))(
         await check(generator, subset, await salvaged(subset.map(({ disk }) => disk)));
       expect(images.flatMap(({ disk }) => disk.writes)).toEqual([]);
     }
+    for (const image of atRest) await check(generator, [image], await salvaged([image.disk]));
     const { volumes } = await salvaged(atRest.map(({ disk }) => disk));
     const living = [...generator.models].filter(([, { isDropped }]) => !isDropped).map(([name]) => name);
     const complete = volumes.filter(

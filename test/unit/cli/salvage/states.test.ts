@@ -217,7 +217,7 @@ describe('a cluster and its copy', () => {
   async function forked() {
     const original = await begun();
     await original.finish(original.node.timelines.createSnapshot('main', 'common', null));
-    const copy = await SalvageRig.start(2, original.cluster.images());
+    const copy = await SalvageRig.start(2, original.cluster.storage.images());
     const copied = both(FIRST, 99);
     await copy.commit('main', FIRST, copied);
     await copy.pass(3_000);
@@ -339,6 +339,19 @@ describe('damage', () => {
     expect((await salvaged([withoutPg(disk!, (pg) => pg > 0), old])).volumes).toMatchObject([
       { state: 'failed' },
     ]);
+  });
+
+  it('leads to the newest snapshot if the disk lacks the only state that has not expired', async () => {
+    const rig = await begun();
+    await rig.finish(rig.node.timelines.createSnapshot('main', 'kept', null));
+    await rig.finish(rig.node.timelines.setWindow('main', 0));
+    await rig.commit('main', FIRST, SECOND);
+    await rig.pass(45_000);
+    isolate(rig, A);
+    rig.loses = (nodeId, method, { pg }) => method === 'append' && nodeId === A && pg === 2;
+    await rig.commit('main', SECOND, both(SECOND, 2));
+    await rig.pass(45_000);
+    await expectFile(rig.disks([A]), FIRST, { mayLackCommits: true, snapshots: ['kept'] });
   });
 
   it('does not make a state out of a segment that has only a part of its pages', async () => {
