@@ -9,7 +9,7 @@ import { type Lsn, NO_LSN, type NodeId } from '../../src/log/lsn.ts';
 import { isVacated, type NodeLists } from '../../src/register/node-states.ts';
 import { callComputeNode, type Credentials } from '../cluster/io/compute-node-request.ts';
 import type { ComputeNodes } from '../cluster/io/compute-nodes.ts';
-import { pause } from '../cluster/io/pause.ts';
+import { within } from '../cluster/io/pause.ts';
 import type { VolumeLog } from '../log/volume-log.ts';
 import type { WriteObstacle } from '../log/write-obstacle.ts';
 import type { Peer } from '../peers/messages.ts';
@@ -134,5 +134,5 @@ export async function liveStatusOfPrimary(
     );
     return reported.find((liveStatus) => liveStatus !== null) ?? null;
   };
-  return Promise.race([search(), pause(nodeTimers, REQUEST_TIMEOUT_MS).then(() => null)]);
+  return within(nodeTimers, REQUEST_TIMEOUT_MS, search(), null);
 }

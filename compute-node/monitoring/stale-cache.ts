@@ -4,7 +4,7 @@
  * response is returned unless the new one arrives quickly.
  */
 import type { Clock, Timers } from '../../src/env/env.ts';
-import { pause } from '../cluster/io/pause.ts';
+import { within } from '../cluster/io/pause.ts';
 
 /** Chosen so that a whole status request finishes within 100 ms. */
 const SOON_MS = 60;
@@ -36,7 +36,12 @@ export class StaleCache {
     const { last, wasLate } = entry;
     if (last === null || !wasLate) return requesting;
     const known = last.response as T;
-    return Promise.race([requesting.catch(() => known), pause(this.#timers, SOON_MS).then(() => known)]);
+    return within(
+      this.#timers,
+      SOON_MS,
+      requesting.catch(() => known),
+      known,
+    );
   }
 
   #begin<T>(entry: CacheEntry, request: () => Promise<T>): Promise<T> {

@@ -4,7 +4,6 @@
  */
 import { type PageEnd, type PageRequest, pageOf } from '../../src/access/paging.ts';
 import { matchesVolume } from '../../src/access/roles.ts';
-import type { Deadlines } from '../../src/base/deadlines.ts';
 import { isTidemarkError } from '../../src/base/errors.ts';
 import type { Timers } from '../../src/env/env.ts';
 import { isUnhealthy, totalsOf } from '../../src/messages/segment-totals.ts';
@@ -72,7 +71,6 @@ export interface StatusSources {
   readonly volumes: Pick<OpenVolumes, 'opened' | 'stateOf'>;
   readonly topology: (request: TopologyRequest) => Promise<Topology>;
   readonly timers: Timers;
-  readonly deadlines: Deadlines;
 }
 
 export async function readStatusPage(
@@ -86,7 +84,7 @@ export async function readStatusPage(
       client.call(
         'status',
         { clusterId: '', onlyTotals: true, maxSegments: isAttention ? SEGMENTS_PER_STATUS : 0 },
-        { timeoutMs: STATUS_TIMEOUT_MS * sources.deadlines.factor },
+        { timeoutMs: STATUS_TIMEOUT_MS },
       ),
     ),
   );

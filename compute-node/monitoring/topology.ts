@@ -8,8 +8,9 @@ import type { BalanceStatus } from '../features/balance/balancer.ts';
 import { callComputeNode, type Credentials } from '../cluster/io/compute-node-request.ts';
 import { nameOfIncarnation } from '../cluster/incarnation.ts';
 import type { ComputeNodes } from '../cluster/io/compute-nodes.ts';
-import { pause } from '../cluster/io/pause.ts';
+import { within } from '../cluster/io/pause.ts';
 import type { GlobalStatus } from '../features/global/api.ts';
+import type { ComputeNodeEntry } from '../../src/register/values.ts';
 import type { Deadlines } from '../../src/base/deadlines.ts';
 import type { Peer } from '../peers/messages.ts';
 import type { Concern } from './concerns.ts';
@@ -80,8 +81,8 @@ export async function readTopology(
   const timeoutMs = REQUEST_TIMEOUT_MS * factor;
   // Without a quorum this node still knows the running nodes, and the caller needs a quick response.
   const known = running.map(({ computeId, url }) => ({ incarnation: computeId, url, label: null }));
-  const late = pause(nodeTimers, timeoutMs).then(() => known);
-  const listed = await Promise.race([others.others(), late]).catch((error: unknown) => {
+  const listing: Promise<readonly Omit<ComputeNodeEntry, 'seenAtMicros'>[]> = others.others();
+  const listed = await within(nodeTimers, timeoutMs, listing, known).catch((error: unknown) => {
     if (!isTidemarkError(error)) throw error;
     return known;
   });

@@ -5,14 +5,13 @@
  *
  * Invariant: an entry that may have been copied with the disks of another cluster is listed without its URL.
  */
-import { deadlinesOf } from '../../../src/base/deadlines.ts';
 import type { Logger } from '../../../src/adapters/logger.ts';
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import type { Clock, Timer, Timers } from '../../../src/env/env.ts';
 import { decodeComputeNodes, encodeComputeNodes } from '../../../src/register/codec.ts';
 import type { ComputeNodeEntry } from '../../../src/register/values.ts';
 import { callComputeNode, type NodeRequest } from './compute-node-request.ts';
-import { pause } from './pause.ts';
+import { withinDeadline } from './pause.ts';
 import type { Registers } from './registers.ts';
 import type { RegisterMembers } from '../metadata-nodes.ts';
 
@@ -71,10 +70,8 @@ export class ComputeNodes {
     this.#hasLeft = true;
     this.#timer.cancel();
     const { clock, timers } = this.#options;
-    return Promise.race([
-      this.#change((others) => others, clock.now().wallMicros),
-      pause(timers, LEAVE_TIMEOUT_MS * deadlinesOf(timers).factor).then(() => false),
-    ]);
+    const leaving = this.#change((others) => others, clock.now().wallMicros);
+    return withinDeadline(timers, LEAVE_TIMEOUT_MS, leaving, false);
   }
 
   /** Returns the other registered compute nodes. Rejects with NO_QUORUM. */

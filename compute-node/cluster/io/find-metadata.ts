@@ -5,7 +5,6 @@
  * no cluster yet. A ballot that it won on any other six could overrule a committed value.
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
-import { deadlinesOf } from '../../../src/base/deadlines.ts';
 import type { Clock, Timers } from '../../../src/env/env.ts';
 import { NO_EPOCH } from '../../../src/log/epoch.ts';
 import type { NodeId } from '../../../src/log/lsn.ts';
@@ -78,9 +77,10 @@ async function ask(
   metadata: MetadataNodes,
 ): Promise<'found' | 'empty' | TidemarkError> {
   const request = { clusterId: '', key: CLUSTER_KEY, ballot: NO_EPOCH, ...metadata.acceptors.stamp };
-  const timeoutMs = CALL_TIMEOUT_MS * deadlinesOf(options.timers).factor;
   try {
-    const reply = await options.clients.get(node)?.call('registerPrepare', request, { timeoutMs });
+    const reply = await options.clients
+      .get(node)
+      ?.call('registerPrepare', request, { timeoutMs: CALL_TIMEOUT_MS });
     if (reply === undefined)
       return new TidemarkError('UNAVAILABLE', `storage node ${node} is not configured`);
     metadata.acceptors.onRefusal?.(reply.refusal);

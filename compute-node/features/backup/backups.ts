@@ -8,7 +8,7 @@ import { mayBeStandby } from '../../../src/register/deployment.ts';
 import type { VolumeId } from '../../../src/log/lsn.ts';
 import type { NamedVolume } from '../../cluster/io/directory.ts';
 import { atPrimary } from '../../cluster/io/at-primary.ts';
-import { pause } from '../../cluster/io/pause.ts';
+import { within } from '../../cluster/io/pause.ts';
 import type { AdministeredLog } from '../../log/volume-log.ts';
 import type { VolumeWatcher } from '../../volumes/opener.ts';
 import type { OpenedVolume } from '../../volumes/registry.ts';
@@ -275,6 +275,6 @@ export class Backups implements VolumeWatcher, BackupHooks {
 
   /** Returns `otherwise` on timeout. The work is not cancelled. */
   #within<T>(timeoutMs: number, work: Promise<T>, otherwise: T): Promise<T> {
-    return Promise.race([work, pause(this.#options.timers, timeoutMs).then(() => otherwise)]);
+    return within(this.#options.timers, timeoutMs, work, otherwise);
   }
 }

@@ -22,7 +22,7 @@ import type { RestoreSelection } from '../../features/backup/restore/choose.ts';
 import type { RebuiltState, RestoreProgress } from '../../features/backup/restore/messages.ts';
 import { withRebuilt } from '../../features/backup/restore/rebuild.ts';
 import { type BackupStatus, statusOfOpen, type VolumeBackupStatus } from '../../features/backup/status.ts';
-import { pause } from '../../cluster/io/pause.ts';
+import { within } from '../../cluster/io/pause.ts';
 import type { ComputeNode } from '../../node.ts';
 import type { Timeline } from '../../timelines/history.ts';
 import type { CatalogEntry } from '../../volumes/catalog.ts';
@@ -202,8 +202,7 @@ export async function backupStatusOf(
   page: PageRequest | null,
 ): Promise<BackupStatus> {
   // Without a quorum, the search for the other nodes takes longer than a status may.
-  const late = pause(nodeTimers, 2 * REQUEST_TIMEOUT_MS).then(() => []);
-  const elsewhere = await Promise.race([backupsElsewhere(node, page), late]);
+  const elsewhere = await within(nodeTimers, 2 * REQUEST_TIMEOUT_MS, backupsElsewhere(node, page), []);
   return joinedStatus(backupOf(node), listed, [...elsewhere, ...ownBackups(node, page).volumes]);
 }
 

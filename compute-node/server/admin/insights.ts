@@ -1,5 +1,5 @@
 /** Collects the last hour's statement durations and waits from all compute nodes that respond in time. */
-import { setTimeout as sleep } from 'node:timers/promises';
+import { nodeTimers } from '../../../src/adapters/timers.ts';
 import { MINUTE_MS } from '../../features/insights/insights.ts';
 import {
   type InsightsReport,
@@ -12,6 +12,7 @@ import type { ComputeNode } from '../../node.ts';
 import { SessionError } from '../../session/errors.ts';
 import { bad } from './http.ts';
 import { route } from './route.ts';
+import { within } from '../../cluster/io/pause.ts';
 
 const REQUEST_TIMEOUT_MS = 1_000;
 const DEFAULT_MS = 15 * MINUTE_MS;
@@ -51,10 +52,7 @@ async function readInsights(
   const nodeRequest = { path: `/-/insights?${query}`, body: null, timeoutMs: REQUEST_TIMEOUT_MS };
   const requesting = node.requestFromOthers(nodeRequest).catch(() => []);
   // Without a quorum, listing the other compute nodes takes a long time.
-  const reported = await Promise.race([
-    requesting,
-    sleep(REQUEST_TIMEOUT_MS * node.deadlines.factor, [], { ref: false }),
-  ]);
+  const reported = await within(nodeTimers, REQUEST_TIMEOUT_MS * node.deadlines.factor, requesting, []);
   const others = reported.flatMap((response) =>
     response.status === 'fulfilled' ? [response.value as InsightsJson] : [],
   );

@@ -1,11 +1,12 @@
 /** Records the progress of long operations as it streams to the requester, so that others can see it too. */
-import { setTimeout as sleep } from 'node:timers/promises';
+import { nodeTimers } from '../../../src/adapters/timers.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import type { ComputeNode } from '../../node.ts';
 import type { OperationProgress } from '../../operations/nodes.ts';
 import type { ScrubProgress } from '../../operations/scrub.ts';
 import type { OperationStatus, RunningOperation } from '../../operations/running-operations.ts';
 import { route } from './route.ts';
+import { within } from '../../cluster/io/pause.ts';
 
 type Progress = OperationProgress | ScrubProgress;
 
@@ -58,10 +59,7 @@ async function operationsEverywhere(
   const nodeRequest = { path: '/-/operations?own=true', body: null, timeoutMs: REQUEST_TIMEOUT_MS };
   const requesting = node.requestFromOthers(nodeRequest).catch(() => []);
   // Without a quorum, listing the other compute nodes takes a long time.
-  const reported = await Promise.race([
-    requesting,
-    sleep(REQUEST_TIMEOUT_MS * node.deadlines.factor, [], { ref: false }),
-  ]);
+  const reported = await within(nodeTimers, REQUEST_TIMEOUT_MS * node.deadlines.factor, requesting, []);
   const others = reported.flatMap((response) =>
     response.status === 'fulfilled'
       ? (response.value as { readonly operations: readonly OperationStatus[] }).operations

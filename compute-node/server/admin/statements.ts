@@ -1,10 +1,11 @@
 /** The admin routes that list and kill running statements. */
-import { setTimeout as sleep } from 'node:timers/promises';
+import { nodeTimers } from '../../../src/adapters/timers.ts';
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import { STOP_TIMEOUT_MS } from '../../engine/batch-run.ts';
 import { type RunningBatches, type RunningStatement, wasRunningHere } from '../../engine/running-batches.ts';
 import type { ComputeNode } from '../../node.ts';
 import { route } from './route.ts';
+import { within } from '../../cluster/io/pause.ts';
 
 /** SQLite checks for interrupts often, but a stalled page read or one long function call can delay that. */
 const END_TIMEOUT_MS = STOP_TIMEOUT_MS + 500;
@@ -37,12 +38,12 @@ async function killStatement(engines: readonly RunningBatches[], id: string): Pr
   for (const running of engines) {
     const killed = running.kill(id);
     if (killed === null) continue;
-    const late = new AbortController();
-    const ended = await Promise.race([
+    const ended = await within(
+      nodeTimers,
+      END_TIMEOUT_MS,
       killed.ended.then(() => true),
-      sleep(END_TIMEOUT_MS, false, { signal: late.signal }).catch(() => false),
-    ]);
-    late.abort();
+      false,
+    );
     return { ...killed.statement, ended };
   }
   const shown = id.slice(0, 80);

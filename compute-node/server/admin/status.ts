@@ -6,7 +6,7 @@ import type { Timers } from '../../../src/env/env.ts';
 import type { StatusReply } from '../../../src/messages/status.ts';
 import type { RedundancyReport } from '../../../src/quorum/redundancy.ts';
 import type { BackupStatus } from '../../features/backup/status.ts';
-import { pause } from '../../cluster/io/pause.ts';
+import { within } from '../../cluster/io/pause.ts';
 import type { LevelReport } from '../../cluster/level-report.ts';
 import type { EngineStatus } from '../../engine/api.ts';
 import type { RunningStatement } from '../../engine/running-batches.ts';
@@ -164,9 +164,13 @@ async function windowsOf(
   names: readonly string[],
   timers: Timers,
 ): Promise<Readonly<Record<string, HistoryWindow>>> {
-  const late = pause(timers, WINDOW_TIMEOUT_MS).then(() => null);
-  const windows = await Promise.all(
-    names.map(async (name) => [name, await Promise.race([timelines.window(name).catch(() => null), late])]),
-  );
+  const windowOf = (name: string) =>
+    within(
+      timers,
+      WINDOW_TIMEOUT_MS,
+      timelines.window(name).catch(() => null),
+      null,
+    );
+  const windows = await Promise.all(names.map(async (name) => [name, await windowOf(name)]));
   return Object.fromEntries(windows.filter(([, window]) => window !== null));
 }

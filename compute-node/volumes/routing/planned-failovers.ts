@@ -16,7 +16,7 @@ import type { ComputeNodeEntry } from '../../../src/register/values.ts';
 import { nameOfIncarnation } from '../../cluster/incarnation.ts';
 import type { ComputeNodes } from '../../cluster/io/compute-nodes.ts';
 import { inSlices } from '../../cluster/io/listing/refreshing.ts';
-import { pause } from '../../cluster/io/pause.ts';
+import { within } from '../../cluster/io/pause.ts';
 import type { NameTable } from '../../cluster/io/listing/name-table.ts';
 import { VolumeHeld } from '../../cluster/io/primary-survey.ts';
 import type { PeerLinks } from '../../peers/links.ts';
@@ -58,6 +58,8 @@ export interface MovedVolume {
   readonly to: string;
   readonly url: string;
 }
+
+type Candidate = Pick<ComputeNodeEntry, 'incarnation' | 'url'>;
 
 export class PlannedFailovers {
   readonly #options: PlannedFailoversOptions;
@@ -178,14 +180,14 @@ export class PlannedFailovers {
   }
 
   /** A primary without a quorum cannot read the register of compute nodes, but needs a successor most. */
-  #candidates(cause: FailoverCause): Promise<readonly Pick<ComputeNodeEntry, 'incarnation' | 'url'>[]> {
+  #candidates(cause: FailoverCause): Promise<readonly Candidate[]> {
     const { computeNodes, running, timers } = this.#options;
     // The cached list may lack a node that has just started. `leave` refreshes it once for all volumes.
     if (cause === 'stop') return computeNodes.others();
-    const listing = computeNodes.others(0);
+    const listing: Promise<readonly Candidate[]> = computeNodes.others(0);
     const known = (running?.() ?? []).map(({ computeId, url }) => ({ incarnation: computeId, url }));
     if (known.length === 0) return listing;
-    return Promise.race([listing, pause(timers, deadlinesOf(timers).silentMs).then(() => known)]);
+    return within(timers, deadlinesOf(timers).silentMs, listing, known);
   }
 
   /** Rejects if `next` is unreachable or fails to take over. The next request then triggers a takeover. */

@@ -9,7 +9,7 @@ import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import type { Clock, Timers } from '../../../src/env/env.ts';
 import type { Lsn, VolumeId } from '../../../src/log/lsn.ts';
 import type { NamedVolume } from '../../cluster/io/directory.ts';
-import { pause } from '../../cluster/io/pause.ts';
+import { within } from '../../cluster/io/pause.ts';
 import type { StorageLinks } from '../../cluster/io/storage-links.ts';
 import type { EngineConnection } from '../../engine/api.ts';
 import { ReplicaLog } from '../../log/replica/io/replica-log.ts';
@@ -133,8 +133,8 @@ export class ReadReplicas {
   /** Waits up to `timeoutMs` for the opening that `peek` has started. */
   async whenOpen({ volume }: NamedVolume, timeoutMs: number): Promise<void> {
     const entry = this.#entries.get(volume);
-    if (entry?.retryAtMs === Number.POSITIVE_INFINITY)
-      await Promise.race([entry.opening, pause(this.#options.timers, timeoutMs)]);
+    if (entry?.opening != null && entry.retryAtMs === Number.POSITIVE_INFINITY)
+      await within(this.#options.timers, timeoutMs, entry.opening, undefined);
   }
 
   /** Returns the logs of the open replicas. */

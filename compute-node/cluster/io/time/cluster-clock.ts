@@ -11,7 +11,7 @@
  * 3. A node does not start without a measurement (`confirm`).
  */
 import type { Logger } from '../../../../src/adapters/logger.ts';
-import type { Clock, Now, Timer } from '../../../../src/env/env.ts';
+import type { Clock, Now, Timer, Timers } from '../../../../src/env/env.ts';
 import type { NodeId } from '../../../../src/log/lsn.ts';
 import { WRITE_QUORUM } from '../../../../src/quorum/quorum.ts';
 import { clockOffsetText, MAX_CLOCK_OFFSET_MS } from '../../../../src/timeline/clock-skew.ts';
@@ -34,6 +34,7 @@ const MAX_OFFSET_MICROS = MAX_CLOCK_OFFSET_MS * 1_000;
 const JUMP_MICROS = MAX_OFFSET_MICROS / 2;
 
 interface ClusterClockOptions extends TimeSources {
+  readonly timers: Timers;
   readonly machine: Clock;
   readonly computeId: string;
   /** The six metadata nodes. No zone has more than two of them. */

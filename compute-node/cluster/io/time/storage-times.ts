@@ -1,7 +1,5 @@
 /** Reads the clocks of storage nodes, whose median is the cluster's time. */
-import { deadlinesOf } from '../../../../src/base/deadlines.ts';
 import { LAST_RESORT, TidemarkError } from '../../../../src/base/errors.ts';
-import type { Timers } from '../../../../src/env/env.ts';
 import type { NodeId } from '../../../../src/log/lsn.ts';
 import { NO_VOLUME } from '../../../../src/messages/status.ts';
 import { WRITE_QUORUM } from '../../../../src/quorum/quorum.ts';
@@ -11,7 +9,6 @@ const TIMEOUT_MS = 2_000;
 
 export interface TimeSources {
   readonly clients: StorageNodeClients;
-  readonly timers: Timers;
 }
 
 /** The bounds of a time, in microseconds. */
@@ -21,14 +18,10 @@ export interface TimeRange {
 }
 
 /** Returns the node's time in microseconds, 0 if its release does not tell it, or null if it does not respond. */
-export async function readStorageTime(
-  { clients, timers }: TimeSources,
-  node: NodeId,
-): Promise<number | null> {
-  const timeoutMs = TIMEOUT_MS * deadlinesOf(timers).factor;
+export async function readStorageTime({ clients }: TimeSources, node: NodeId): Promise<number | null> {
   const reply = await clients
     .get(node)
-    ?.call('status', { clusterId: '', onlyVolume: NO_VOLUME }, { timeoutMs })
+    ?.call('status', { clusterId: '', onlyVolume: NO_VOLUME }, { timeoutMs: TIMEOUT_MS })
     .catch(() => undefined);
   return reply?.refusal === null ? reply.nowMicros : null;
 }

@@ -2,7 +2,6 @@
  * Enforces the blocks of tenants on this compute node. Reads are refused wherever a request arrives. Writes are refused
  * by the primary's SQL thread (engine/worker/write-block.ts), because only SQLite knows what a statement does.
  */
-import { deadlinesOf } from '../../../../src/base/deadlines.ts';
 import { isTidemarkError, TidemarkError } from '../../../../src/base/errors.ts';
 import type { Timers } from '../../../../src/env/env.ts';
 import type { Tenants } from '../../../cluster/io/tenants/tenants.ts';
@@ -11,6 +10,7 @@ import type { BlockChecks, DataAccess } from '../../../session/block-checks.ts';
 import type { OpenVolumes } from '../../../volumes/open.ts';
 import type { OpenedVolume } from '../../../volumes/registry.ts';
 import { GuardedConnection, type ReadWatcher, sqlErrorOf } from '../guarded-connection.ts';
+import { withinDeadline } from '../../../cluster/io/pause.ts';
 
 /** How long requests wait for outdated tenants, once in each outage. The last known state applies afterwards. */
 const CATCH_UP_MS = 1_000;
@@ -89,13 +89,7 @@ export class Blocks implements BlockChecks {
 
   async #refresh(): Promise<void> {
     try {
-      await new Promise<void>((resolve, reject) => {
-        const timer = this.#timers.after(CATCH_UP_MS * deadlinesOf(this.#timers).factor, resolve);
-        this.#tenants
-          .refresh()
-          .finally(() => timer.cancel())
-          .then(resolve, reject);
-      });
+      await withinDeadline(this.#timers, CATCH_UP_MS, this.#tenants.refresh(), undefined);
     } catch (error) {
       if (!isTidemarkError(error)) throw error;
     } finally {

@@ -2,7 +2,7 @@
 import type { Timers } from '../../../../src/env/env.ts';
 import type { ComputeNodeEntry } from '../../../../src/register/values.ts';
 import { nameOfIncarnation } from '../../../cluster/incarnation.ts';
-import { within } from './within.ts';
+import { withinDeadline } from '../../../cluster/io/pause.ts';
 
 export interface UsageCompleteness {
   /** False if a compute node may have usage that the response lacks. */
@@ -35,7 +35,7 @@ export class ClusterFlush {
   /** A null `name` means all volumes. Rejects with NO_QUORUM. */
   async run(name: string | null, timeoutMs: number): Promise<UsageCompleteness> {
     const { timers, flushHere, incarnation } = this.#options;
-    const here = within(timers, timeoutMs, flushHere(name));
+    const here = withinDeadline(timers, timeoutMs, flushHere(name), false);
     const others = await this.#options.others();
     const ids = [incarnation, ...others.map((node) => node.incarnation)];
     for (const id of this.#silent.keys()) if (!ids.includes(id)) this.#silent.delete(id);
@@ -59,6 +59,6 @@ export class ClusterFlush {
         return false;
       },
     );
-    return within(timers, state === 'idle' ? SILENT_WAIT_MS : timeoutMs, flushed);
+    return withinDeadline(timers, state === 'idle' ? SILENT_WAIT_MS : timeoutMs, flushed, false);
   }
 }

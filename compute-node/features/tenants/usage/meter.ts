@@ -9,7 +9,7 @@ import { INBOXES, inboxOf } from './ledgers.ts';
 import { UsageOutbox } from './outbox.ts';
 import { hourOf, type MeasuredSize, sizeRow, type TenantKey } from './steps.ts';
 import type { UsageStore } from './store.ts';
-import { within } from './within.ts';
+import { withinDeadline } from '../../../cluster/io/pause.ts';
 
 /** Usage is flushed this long after it arose, so a crash loses about this much. */
 export const FLUSH_AFTER_MS = 10_000;
@@ -136,10 +136,11 @@ export class UsageMeter {
     const lane = this.#laneOf(tenant.name);
     const due = lane.sizes.get(tenant.name);
     if (due === undefined) return;
-    await within(
+    await withinDeadline(
       this.#options.timers,
       SIZES_WAIT_MS,
       this.#attempt(lane, () => this.#measure(lane, [due])),
+      false,
     );
   }
 
@@ -168,7 +169,7 @@ export class UsageMeter {
     const { timers } = this.#options;
     let isMeasured = false;
     const isWritten = await this.#attempt(lane, async () => {
-      isMeasured = await within(timers, SIZES_WAIT_MS, this.#attempt(lane, lane.measure));
+      isMeasured = await withinDeadline(timers, SIZES_WAIT_MS, this.#attempt(lane, lane.measure), false);
       await lane.write();
     });
     return isWritten && isMeasured;

@@ -15,7 +15,7 @@ import type { AdministeredLog } from '../../../log/volume-log.ts';
 import type { ComputeContext } from '../../../timelines/context.ts';
 import { survey } from '../../../timelines/history-expiry/survey.ts';
 import type { MeasuredSize } from './steps.ts';
-import { within } from './within.ts';
+import { withinDeadline } from '../../../cluster/io/pause.ts';
 
 /** Most clones come from a few templates. */
 const MAX_CACHED_POINTS = 64;
@@ -98,7 +98,7 @@ export class DatabaseSizes {
       const reading = log.readPages(point.lsn, [toPageNumber(1)]);
       const isRead = reading.then(() => true);
       // A read of a dropped volume would be retried until its timeout.
-      for (let waitMs = FIRST_WAIT_MS; !(await within(timers, waitMs, isRead)); waitMs *= 4) {
+      for (let waitMs = FIRST_WAIT_MS; !(await withinDeadline(timers, waitMs, isRead, false)); waitMs *= 4) {
         if (waitMs < OPEN_WAIT_MS && this.#context.volumes.withId(point.volume) !== null) continue;
         if (await this.#isDropped(point.volume)) return null;
       }

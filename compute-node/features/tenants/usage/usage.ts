@@ -29,7 +29,7 @@ import { DatabaseSizes } from './sizes.ts';
 import { identifyTenant, isListed, readFoldFacts, tenantKeyOf, watchSizes } from './sources.ts';
 import { hourOf, keyOf, mergeRows, sizeRow, type UsageRow } from './steps.ts';
 import { UsageStore } from './store.ts';
-import { within } from './within.ts';
+import { withinDeadline } from '../../../cluster/io/pause.ts';
 
 /** How long a report waits for the compute nodes to flush, and how long a list of volumes does. */
 const REPORT_WAIT_MS = 2_000;
@@ -204,7 +204,7 @@ export class NodeUsage {
     const { timers, logger } = this.#context;
     // The first flush does not wait long for sizes.
     const flushing = this.flush(null).then((isFlushed) => isFlushed || this.flush(null));
-    if (await within(timers, LAST_FLUSH_MS, flushing)) return true;
+    if (await withinDeadline(timers, LAST_FLUSH_MS, flushing, false)) return true;
     logger.log('warn', 'could not store the latest usage before stopping', {});
     return false;
   }
@@ -260,7 +260,7 @@ export class NodeUsage {
       }
       return true;
     };
-    await within(this.#context.timers, timeoutMs, measure());
+    await withinDeadline(this.#context.timers, timeoutMs, measure(), false);
     isLate = true;
   }
 

@@ -1,5 +1,7 @@
 /** A cluster from images of production's disks is started with production's backup store. */
 import { describe, expect, it, vi } from 'vitest';
+import { backupHeading } from '../../../../../cli/reports/backup-report.ts';
+import type { Style } from '../../../../../cli/terminal/style.ts';
 import { presentHolders } from '../../../../../compute-node/features/backup/restore/candidates.ts';
 import { readHolders } from '../../../../../compute-node/features/backup/restore/read-holders.ts';
 import { DAY_MS } from '../../../../../src/backup/limits.ts';
@@ -242,4 +244,13 @@ describe('a cluster without a copy', () => {
     const id = (await scene.archive.named('busy'))[0]!.id;
     expect(await scene.restore('busy', { id })).toMatchObject({ byte: 3 });
   });
+});
+
+it('shows the other lineages in the status, with the option for a restore', () => {
+  const status = { url: 'store', clusterId: 'c', keepMs: DAY_MS, masterKey: null, volumes: [] };
+  const style = { bold: String, yellow: String } as unknown as Style;
+  expect(backupHeading(status, style)).not.toContain('copies');
+  expect(backupHeading({ ...status, otherLineages: [{ id: 'c_123456', seenAtMicros: 0 }] }, style)).toMatch(
+    /Other copies.*c_123456.*--from-cluster c_0/s,
+  );
 });
