@@ -5,6 +5,7 @@
  * Invariant: a node that has voted on its mount point loses those votes when its disk returns. The operator lets at most two
  * nodes be in that state at once, so the cluster must open again with every acknowledged write.
  */
+import { CLIENTS } from '../cluster/client.ts';
 import type { DiskImage, SimStorageNode } from '../cluster/storage-node.ts';
 import { configsOf, namesOf, type Operator, RETURN_MS } from './operator.ts';
 
@@ -63,10 +64,12 @@ class Mounts {
   readonly #voters = new Set<SimStorageNode>();
   readonly #restores: (() => void)[] = [];
 
-  /** Four empty nodes and a compute node may form a new cluster. The checks ignore it, and its compute node is restarted. */
+  /** Four empty nodes and a compute node may form a new cluster. It gets no clients, and the checks ignore it. */
   constructor(operator: Operator) {
     const { cluster, placements } = operator;
     const { clusterId } = placements.value;
+    // A compute node that ends at once has not yet introduced the nodes to its cluster.
+    const newClusterMs = operator.choose('newClusterMs', [0, 2_500]);
     this.#operator = operator;
     cluster.isCounted = (nodeId, _, reply) => {
       const node = cluster.node(nodeId);
@@ -84,8 +87,15 @@ class Mounts {
       compute.onJoined = (parts) => {
         if (parts.context.directory.cluster.clusterId === clusterId) return onJoined(parts);
         operator.count('new clusters on mount points');
-        compute.kill();
-        cluster.world.after(3_000, null, 'restart', () => compute.start());
+        const cut = [cluster.links.between(CLIENTS, compute.computeId)];
+        const end = (): void => {
+          compute.kill();
+          cluster.links.change(cut, (link) => void link.cuts--);
+          cluster.world.after(3_000, null, 'restart', () => compute.start());
+        };
+        cluster.links.change(cut, (link) => void link.cuts++);
+        if (newClusterMs === 0) end();
+        else cluster.world.after(newClusterMs, null, 'a new cluster ends', end);
       };
     }
   }
