@@ -7,6 +7,8 @@
  *    that the numbers of a cluster that was restored from older disks become valid again.
  * 3. One incarnation of a node has admitted votes. `onOutdated` withdraws them before a vote is admitted that shows a
  *    successor, or that comes from another incarnation.
+ *
+ * In the model (test/model/votes.ts), `admit` is the step Vote.
  */
 import { isLaterIncarnation } from '../../src/log/incarnation.ts';
 import type { NodeId } from '../../src/log/lsn.ts';

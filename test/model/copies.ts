@@ -1,5 +1,5 @@
 /**
- * A model of who hears whom (ADR 16): a cluster of three storage nodes, a copy of two of them on other addresses, and one node
+ * A model of who hears whom (ADR 19): a cluster of three storage nodes, a copy of two of them on other addresses, and one node
  * that really moves. Each machine has one address, which is its index. No rule here counts a quorum, so three nodes suffice.
  *
  * Invariants
@@ -9,13 +9,14 @@
  */
 import type { Model, Step } from './search.ts';
 
+/** Rules 1, 3 (in three parts), 2 and 5 of the ADR. */
 export const COPY_RULES = [
   'callBack',
   'followsOnlyDeclaredMoves',
   'followsDeclaredMoves',
-  'followsPeers',
+  'followsVouchers',
   'waitsForAdmission',
-  'computeChecksAddresses',
+  'computeNeedsVoucher',
 ] as const;
 export type CopyRule = (typeof COPY_RULES)[number];
 
@@ -113,7 +114,7 @@ export class Copies implements Model<State> {
     if (!this.#obeys('waitsForAdmission') && processes.some(isHeard)) return 'served';
     // The copy's compute node lists the copy's addresses, and finds the original's in the register.
     const isUsed = ({ uses }: Process): boolean =>
-      !this.#obeys('computeChecksAddresses') || uses.some((address) => isCopy(address) && processes[address]);
+      !this.#obeys('computeNeedsVoucher') || uses.some((address) => isCopy(address) && processes[address]);
     return processes.some((process, at) => process && isCopy(at)) && originals.some(isUsed) ? 'served' : null;
   }
 
@@ -129,7 +130,8 @@ export class Copies implements Model<State> {
     if (uses[id] === p || !this.#obeys('callBack')) return true;
     if (processes[uses[id]!]) return false;
     const isDeclared = listed[MACHINES[m]!.id] === m && this.#obeys('followsDeclaredMoves');
-    const isVouched = uses.some((peer) => processes[peer]?.admitted[id] === p) && this.#obeys('followsPeers');
+    const isVouched =
+      uses.some((peer) => processes[peer]?.admitted[id] === p) && this.#obeys('followsVouchers');
     return isDeclared || isVouched || p === id || !this.#obeys('followsOnlyDeclaredMoves');
   }
 

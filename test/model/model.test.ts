@@ -46,9 +46,9 @@ const COPIES_WITHOUT: Record<CopyRule, string> = {
   callBack: 'changed',
   followsOnlyDeclaredMoves: 'changed',
   followsDeclaredMoves: 'stuck',
-  followsPeers: 'stuck',
+  followsVouchers: 'stuck',
   waitsForAdmission: 'served',
-  computeChecksAddresses: 'served',
+  computeNeedsVoucher: 'served',
 };
 
 test.each(Object.entries(SCENES))('no state of %s breaks an invariant', (_, scene) => {

@@ -359,7 +359,9 @@ export class Votes implements Model<State> {
       index < this.#ids && nodes[index + this.#ids]?.isUp === true;
     if (this.#scene.movesAddress !== true)
       return !(p >= seats && isReplaced(q)) && !(q >= seats && isReplaced(p));
-    const hasRival = this.#obeys('oneAdmission') && nodes[q]!.vector[p]! % 2 === 0;
+    // A peer still hears a superseded process under the incarnation that it had, so that it learns of its successor.
+    const isAnew = nodes[p]!.incarnation === 0 || nodes[p]!.counter > STEP;
+    const hasRival = this.#obeys('oneAdmission') && isAnew && nodes[q]!.vector[p]! % 2 === 0;
     return !isReplaced(q) && nodes[p]!.isAdmitted && !(isReplaced(p) && hasRival);
   }
 

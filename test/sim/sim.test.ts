@@ -25,6 +25,8 @@ describe('the simulator', { timeout: SIM_TIMEOUT_MS }, () => {
 
   it('finds nothing wrong in 10 seeds of a name that is used again', () => sim('names', '--seeds', '10'));
 
+  it('survives each episode of its operator, in 14 seeds', () => sim('operator', '--seeds', '14'));
+
   it('heals itself in 2 seeds whose storage nodes die for good', () =>
     sim('repair', '--seeds', '2', '--from', '5'));
 

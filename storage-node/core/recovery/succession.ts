@@ -6,6 +6,9 @@
  * 1. A node that has lost state recovers only from sponsors, and only from their latest incarnations.
  * 2. It takes over their crash vectors, because its predecessor may have been the sponsor of another node.
  * 3. A running node stops when it learns of a successor.
+ *
+ * In the model (test/model/votes.ts), `onReply` is the first half of the step Copy, and `stopIfReplaced` ends the steps Tell and
+ * HearLate. The step Settle is in rollback-detection.ts.
  */
 import {
   incarnationCounter,

@@ -10,6 +10,8 @@
  *    node copied as a learner only saves time.
  * 3. The node has then reached their forgetting rounds. An old copy of its own would otherwise revive a register
  *    whose tombstone they have deleted.
+ *
+ * In the model (test/model/votes.ts), `learnFrom` is the step Learn. After the step Move, `#finish` is the step Copy.
  */
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import type { NodeId } from '../../../src/log/lsn.ts';
