@@ -9,6 +9,16 @@ import { OpenFiles } from './open-files.ts';
 /** A small read blocks the event loop while such reads are this fast on average, because a thread costs more. */
 const BLOCKING = { bytes: 16 * KIB, meanMs: 0.2, outlierMs: 2, probeEvery: 64, meanOver: 16 };
 
+/** File systems have many codes for damage, such as EUCLEAN and EBADMSG. These say nothing about the file's bytes. */
+const NOT_OF_THE_FILE: ReadonlySet<string> = new Set([
+  'EACCES',
+  'EBADF',
+  'EMFILE',
+  'ENFILE',
+  'ENOMEM',
+  'EPERM',
+]);
+
 export class FileReader {
   readonly open: OpenFiles;
   readonly #threads: DiskThreads;
@@ -31,9 +41,9 @@ export class FileReader {
       );
       return bytes.fill(0, bytesRead);
     } catch (cause) {
-      const { code } = cause as NodeJS.ErrnoException;
+      const { code = '', syscall } = cause as NodeJS.ErrnoException;
       if (code === 'ENOENT') return bytes.fill(0);
-      if (code === 'EIO') return null;
+      if (code === 'EIO' || (syscall !== undefined && !NOT_OF_THE_FILE.has(code))) return null;
       throw fileError('reading the store failed', path, cause);
     }
   }

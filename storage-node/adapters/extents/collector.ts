@@ -32,6 +32,8 @@ const FILES_PER_FLUSH = 64;
 const REWRITES_PER_SEARCH = 16;
 /** The most spare space that a rewrite leaves to those of other nodes on its disk. */
 const MAX_MARGIN_BYTES = 64 * MIB;
+/** A file that cannot be read is left out of twice as many passes each time, up to this many: an hour. */
+const MAX_SKIPPED_PASSES = 720;
 const STOPPED = new Error('the collector has stopped');
 
 interface CollectorOptions {
@@ -40,6 +42,7 @@ interface CollectorOptions {
   readonly between: (work: () => Promise<void>) => void;
   readonly isReplayed: () => boolean;
   readonly random: Pick<Random, 'next'>;
+  readonly onUnreadable?: (fileName: string) => void;
 }
 
 interface Count {
@@ -53,6 +56,8 @@ interface Count {
 export class ExtentCollector implements FileCollector {
   readonly #options: CollectorOptions;
   readonly #counts = new WeakMap<ExtentFile, Count>();
+  readonly #failures = new WeakMap<ExtentFile, { readonly count: number; readonly retryPass: number }>();
+  #passes = 0;
   /** The files without references that wait for a flush. */
   #cleared: ExtentFile[] = [];
   #running: Promise<unknown> = Promise.resolve();
@@ -69,7 +74,9 @@ export class ExtentCollector implements FileCollector {
 
   rewrite(conditions: Conditions): Promise<void> {
     return this.#alone(async () => {
-      const isSparse = (file: ExtentFile): boolean => this.#isSparse(file, conditions.load());
+      this.#passes += 1;
+      const isSparse = (file: ExtentFile): boolean =>
+        this.#passes >= (this.#failures.get(file)?.retryPass ?? 0) && this.#isSparse(file, conditions.load());
       for (const segment of [...this.#options.parts.files.segments.values()]) {
         const sparse = [...segment.files.values()].filter(isSparse);
         for (const file of segment.files.values()) {
@@ -206,6 +213,7 @@ export class ExtentCollector implements FileCollector {
     for (let leftBytes = allBytes; leftBytes > 0; leftBytes = move.leftBytes) {
       const fits = (await conditions.spareBytes()) - leftBytes >= marginBytes;
       if (!fits || !(await move.copyStep())) {
+        if (fits) this.#backOff(file);
         if (leftBytes < allBytes) file.segment.freedBytes = Number.POSITIVE_INFINITY;
         return false;
       }
@@ -213,6 +221,15 @@ export class ExtentCollector implements FileCollector {
     }
     for (const work of move.turns()) await this.#inTurn(work);
     return true;
+  }
+
+  #backOff(file: ExtentFile): void {
+    const { count = 0 } = this.#failures.get(file) ?? {};
+    this.#failures.set(file, {
+      count: count + 1,
+      retryPass: this.#passes + Math.min(2 ** count, MAX_SKIPPED_PASSES),
+    });
+    this.#options.onUnreadable?.(file.name);
   }
 
   async #removeCleared(): Promise<void> {

@@ -79,9 +79,17 @@ export class FileExtentDisk implements ExtentDisk {
       if (this.#isClosed) throw new Error('it is closed');
       if (offset === 0) await this.#create(path);
       await this.#writing.use(path, async (handle) => {
-        const { bytesWritten } = await handle.writev([...parts], offset);
-        if (bytesWritten !== parts.reduce((sum, { length }) => sum + length, 0))
-          throw new Error('a write was cut short');
+        let { bytesWritten } = await handle.writev([...parts], offset);
+        // A write that is cut short reports no cause, such as a full disk. The next one does.
+        const sizeBytes = parts.reduce((sum, { length }) => sum + length, 0);
+        while (bytesWritten < sizeBytes) {
+          const rest = await handle.writev(
+            [Buffer.concat(parts).subarray(bytesWritten)],
+            offset + bytesWritten,
+          );
+          if (rest.bytesWritten === 0) throw new Error('a write was cut short');
+          bytesWritten += rest.bytesWritten;
+        }
         if (!IS_SYNCED_BY_WRITE) await handle.sync();
       });
     } catch (cause) {

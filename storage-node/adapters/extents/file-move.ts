@@ -70,13 +70,11 @@ export class FileMove {
   /** Copies the next stretches. Returns false if the disk fails to read them, because that error may pass. */
   async copyStep(): Promise<boolean> {
     const { files } = this.#parts;
-    const { segment, number } = this.#file;
+    const { segment } = this.#file;
     const offset = (this.#stretches[this.#copied] as Stretch).start;
     const some = this.#stretches.slice(this.#copied).filter(({ start }) => start < offset + STEP_BYTES);
-    const sizeBytes = (some.at(-1) as Stretch).end - offset;
-    const bytes = await files.read(segment, { file: number, offset, sizeBytes });
-    if (bytes === null) return false;
-    const parts = some.map(({ start, end }) => bytes.subarray(start - offset, end - offset));
+    const parts = await this.#read(some);
+    if (parts === null) return false;
     const { file, offset: first, written } = files.append(segment, 'moved', parts);
     await written;
     let at = first;
@@ -92,6 +90,19 @@ export class FileMove {
   *turns(): Generator<() => Promise<void>> {
     if (this.#references.chunks.length > 0) yield () => this.#repointChunks();
     for (const ids of this.#portionsOfMaps()) yield () => this.#repointRows(ids);
+  }
+
+  /** Reads the stretches with the dead bytes between them. If that fails, it reads each half alone, down to single stretches. */
+  async #read(some: readonly Stretch[]): Promise<Uint8Array[] | null> {
+    const { segment, number } = this.#file;
+    const offset = (some[0] as Stretch).start;
+    const sizeBytes = (some.at(-1) as Stretch).end - offset;
+    const bytes = await this.#parts.files.read(segment, { file: number, offset, sizeBytes });
+    if (bytes !== null) return some.map(({ start, end }) => bytes.subarray(start - offset, end - offset));
+    if (some.length === 1) return null;
+    const first = await this.#read(some.slice(0, some.length >>> 1));
+    const second = first && (await this.#read(some.slice(some.length >>> 1)));
+    return first && second && [...first, ...second];
   }
 
   async #repointChunks(): Promise<void> {

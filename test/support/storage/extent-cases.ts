@@ -296,6 +296,24 @@ export const COLLECTION_CASES: Cases = {
     assert.deepEqual(await rig.pages(), LIVE);
   },
 
+  'rewrites a file whose dead bytes it cannot read': async (rig) => {
+    await rig.put(rowsPut(PAGES, 1));
+    await rig.put(...deletions(PAGES.slice(2, -2), 1));
+    const [name] = rig.fileNames;
+    rig.directory.unreadable.add(`${name}/3`);
+    await rig.collect();
+    assert.deepEqual(
+      [rig.fileNames.includes(name as string), await rig.pages()],
+      [false, PAGES.toSpliced(2, PAGES.length - 4)],
+    );
+  },
+
+  'tries a file whose live bytes it cannot read less and less often': async (rig) => {
+    rig.directory.unreadable.add(`${await makeSparse(rig)}/7`);
+    for (let pass = 0; pass < 40; pass += 1) await rig.collect();
+    assert.equal(rig.unreadableWarnings, 6);
+  },
+
   'erases the dead bytes of a volume that is gone, however few, and touches no other': async (rig) => {
     await rig.put(rowsPut(PAGES, 1, true, 'other000' as VolumeId));
     const [other] = rig.fileNames;

@@ -79,6 +79,7 @@ export class ExtentRig {
   writer!: StoreWriter;
   collector!: ExtentCollector;
   isReplayed = true;
+  unreadableWarnings = 0;
   readonly directory = new ExtentDirectory();
   readonly random: SeededRandom;
   kv = new MemoryKv();
@@ -122,6 +123,9 @@ export class ExtentRig {
       parts: extents.parts,
       between,
       isReplayed: () => this.isReplayed,
+      onUnreadable: () => {
+        this.unreadableWarnings += 1;
+      },
       random,
     });
     return Object.assign(this, { extents, writer, collector });

@@ -189,8 +189,8 @@ export const EXTENT_MUTANTS: readonly Mutant[] = [
     'cannot read for now',
     edit(
       'file-move',
-      'await files.read(segment, { file: number, offset, sizeBytes });',
-      '(await files.read(segment, { file: number, offset, sizeBytes })) ?? new Uint8Array(sizeBytes);',
+      'await this.#parts.files.read(segment, { file: number, offset, sizeBytes });',
+      '(await this.#parts.files.read(segment, { file: number, offset, sizeBytes })) ?? new Uint8Array(sizeBytes);',
     ),
   ),
   mutant(

@@ -1,4 +1,4 @@
-import { readdirSync } from 'node:fs';
+import { mkdirSync, readdirSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
@@ -47,6 +47,11 @@ it('keeps every finished append, and its name, in a power cut at any step', asyn
   const isNameSynced = ({ kind, path }: DiskStep): boolean => kind === 'sync' && path === 'extents';
   expect(ends.map((end) => steps.slice(0, end).filter(isNameSynced).length)).toEqual([1, 1, 2]);
   expect([...phases]).toEqual([0, 1, 2, 3]);
+});
+
+it('reports any error of one file as a failed read, which peers repair', async () => {
+  mkdirSync(join(home, 'extents/a'), { recursive: true });
+  expect(await disk.read('a', 0, 1)).toBeNull();
 });
 
 it('fails an append whose sync is refused', async () => {
