@@ -61,7 +61,7 @@ export function isCopyDue(ctx: NodeContext, segment: Segment): boolean {
   return hydration.sources.isDue(ctx.now.monotonicMs);
 }
 
-/** Copies pages until the copy ends, fails or hits the rate limit. It is called again to continue. */
+/** Copies pages until the copy ends, fails, hits the rate limit or runs short of disk space. It is called again to continue. */
 export function* copyPages(ctx: NodeContext, segment: Segment, hydration: Hydration): Coroutine<void> {
   const { sources } = hydration;
   hydration.begin(ctx.now.monotonicMs);
@@ -73,7 +73,7 @@ export function* copyPages(ctx: NodeContext, segment: Segment, hydration: Hydrat
       return;
     }
     let next: SentCall | null = null;
-    while (segment.hydration === hydration && !hydration.isCopied) {
+    while (segment.hydration === hydration && !hydration.isCopied && ctx.freeSpace === 'enough') {
       next = yield* copyNext(ctx, segment, hydration, source, next);
       if (next === null && !sources.isDue(ctx.now.monotonicMs)) return;
     }

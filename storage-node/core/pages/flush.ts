@@ -52,8 +52,8 @@ export function sealableLsn(ctx: NodeContext, segment: Segment): Lsn {
   const { manifest, pg, flushedLsn, isQuarantined, suspectPages } = segment;
   if (manifest === null || isQuarantined || !suspectPages.isEmpty) return NO_LSN;
   if (manifest.bytes.length > ctx.limits.sealWaitManifestBytes) return flushedLsn;
-  const { limits, startedAtMs, now } = ctx;
-  const env = { limits, startedAtMs, nowMs: now.monotonicMs };
+  const { limits, startedAtMs, logBudget, now } = ctx;
+  const env = { limits, startedAtMs, logBudget, nowMs: now.monotonicMs };
   const peers = peersOf(manifest.value, pg, ctx.options.nodeId).filter((peer) =>
     isWaitedFor(env, segment, peer),
   );

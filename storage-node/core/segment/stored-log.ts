@@ -51,6 +51,10 @@ export class StoredLog {
   get unflushedGarbageBytes(): number {
     return logBytesOf(this.#pastRounds.filter(({ endLsn }) => endLsn > this.#spareThrough));
   }
+  /** The size of the log that forgetting all rounds and a flush would release. */
+  get releasableBytes(): number {
+    return logBytesOf(this.#rounds) + this.unflushedGarbageBytes;
+  }
   /**
    * Page entries between the coalesced LSN and this LSN are leftovers of rounds that followed a lost round.
    * Each page's leftovers are replaced when the page is next coalesced.

@@ -38,7 +38,7 @@ const LIMITS: Partial<CoreLimits> = {
   copyReplyBytes: 6_000,
   copyBytesPerSecond: 200_000,
   absentAfterMs: 400,
-  absentLogBytes: 2_000,
+  nodeLogBytes: 2_000,
   gossipIntervalMs: 50,
   gossipGapIntervalMs: 50,
   gossipQuietIntervalMs: 100,

@@ -271,9 +271,57 @@ describe('a segment that cannot continue from its own data', () => {
   });
 });
 
+test.each([
+  ['keeps its newest log within the budget', {}, true],
+  ['gives its log up beyond the budget', { idleLogBytes: 1_000 }, false],
+])('an idle segment %s, and has its pages after a power cut', (_, limits, hasLog) => {
+  const { cluster, volume, segment, read, logged } = grown({
+    records: 600,
+    limits: { ...limits, logIdleMs: 2_000 },
+  });
+  const chunks = () => cluster.disk(OLD).query([segment(OLD)!.keys.chunksAfter(0 as Lsn)])[0]!.length;
+  expect(chunks()).toBeGreaterThan(0);
+  cluster.advance(4_000);
+  expect(chunks() > 0).toBe(hasLog);
+  cluster.restart(OLD, { chance: () => 0.99 });
+  cluster.advance(3_000);
+  expect([read(OLD, volume.lastLsn), logged('a segment needs hydration')]).toEqual(['right', 0]);
+});
+
 describe('a segment that was left behind', () => {
+  test.each([
+    ['within its budget', {}, false, 0],
+    ['beyond its budget', { nodeLogBytes: 4_000 }, false, 1],
+    ['with a short disk', {}, true, 1],
+  ])('finds the log of a peer %s', (_, limits, isShort, hydrations) => {
+    const made = grown({ limits: { ...limits, cachedRounds: 1 } });
+    const { cluster, volume, segment, read } = made;
+    const rest = volume.members.filter((node) => node !== OLD);
+    cluster.crash(OLD);
+    for (let times = 0; times < 6; times += 1) made.write(50, rest);
+    for (const node of rest) cluster.inject(node, { kind: 'shortage', isShort });
+    cluster.advance(3_000);
+    cluster.restart(OLD);
+    cluster.advance(8_000);
+    expect(made.logged('a segment needs hydration')).toBe(hydrations);
+    expect(segment(OLD)).toMatchObject({ isHydrated: true, scl: volume.lastLsn });
+    expect(read(OLD, volume.lastLsn)).toBe('right');
+  });
+
+  test('stops copying while its disk is nearly full, and then goes on', () => {
+    const { cluster, volume, segment, read } = grown();
+    beginHydration(cluster.core(OLD)!, segment(OLD)!, 'a test');
+    while (!segment(OLD)?.hydration?.cursor) if (!cluster.runOne()) cluster.advance(50, { pump: false });
+    cluster.inject(OLD, { kind: 'disk', freeSpace: 'short' });
+    cluster.advance(3_000);
+    expect(segment(OLD)?.hydration?.isCopied).toBe(false);
+    cluster.inject(OLD, { kind: 'disk', freeSpace: 'enough' });
+    cluster.advance(3_000);
+    expect(read(OLD, volume.lastLsn)).toBe('right');
+  });
+
   test('is hydrated when its peers’ logs begin above its own', () => {
-    const made = grown({ limits: { absentAfterMs: 500, absentLogBytes: 0, cachedRounds: 1 } });
+    const made = grown({ limits: { absentAfterMs: 500, nodeLogBytes: 0, cachedRounds: 1 } });
     const { cluster, volume, segment, read } = made;
     const rest = volume.members.filter((node) => node !== OLD);
     cluster.crash(OLD);
