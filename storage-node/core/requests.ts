@@ -73,7 +73,7 @@ export function serve(
   to: ReplyTo,
   request: NodeRequest,
 ): void {
-  const foreign = whyForeign(ctx, request) ?? whyUnseated(ctx, request);
+  const foreign = whyForeign(ctx, registers, request) ?? whyUnseated(ctx, request);
   if (foreign !== null) {
     ctx.reply(to, refuse(request, foreign, ctx));
     return;
@@ -233,7 +233,7 @@ function* unlessForgotten(
  * the cluster. A node without a cluster joins the first one that requests a durable change, unless it may have lost its
  * disk: a sender that names a cluster knows that it is committed and includes this node.
  */
-function whyForeign(ctx: NodeContext, request: NodeRequest): Refusal | null {
+function whyForeign(ctx: NodeContext, registers: Registers, request: NodeRequest): Refusal | null {
   const { clusterId } = request.body;
   if (clusterId === '') {
     const isOpen =
@@ -256,7 +256,7 @@ function whyForeign(ctx: NodeContext, request: NodeRequest): Refusal | null {
       request.method === 'install' ||
       request.method === 'beginFilling' ||
       request.method === 'registerAccept';
-    if (isDurable) ctx.persist(joinCluster(ctx, clusterId), []);
+    if (isDurable) ctx.persist(joinCluster(ctx, registers, clusterId), []);
     return null;
   }
   if (clusterId === ctx.clusterId) return null;

@@ -37,8 +37,8 @@ export const METADATA_SEAT_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: NODE,
-        find: '[...joinCluster(this, place.clusterId), ...ops]',
-        replace: 'joinCluster(this, place.clusterId)',
+        find: '[...joinCluster(this, this.#registers, place.clusterId), ...ops]',
+        replace: 'joinCluster(this, this.#registers, place.clusterId)',
       },
     ],
   },

@@ -223,4 +223,43 @@ export const OPERATOR_MUTANTS: readonly Mutant[] = [
       },
     ],
   },
+  {
+    name: 'spare-vouches-for-a-seat',
+    rule: 'A node without a seat does not show that a seat has lost nothing.',
+    arena: 'tests',
+    hint: { file: SUCCESSION, title: 'word of a spare' },
+    edits: [
+      {
+        file: 'storage-node/core/recovery/memory-exchange.ts',
+        find: ' || (hasSeat(peer) && !hasSeat(ctx.options.nodeId))',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'empty-node-reports-are-kept',
+    rule: 'Peers keep nothing that a node without a cluster reports.',
+    arena: 'tests',
+    hint: { file: SUCCESSION, title: 'another cluster harms' },
+    edits: [
+      {
+        file: 'storage-node/core/recovery/memory-exchange.ts',
+        find: 'isOutdated || !isRemembered(body) ? []',
+        replace: 'isOutdated ? []',
+      },
+    ],
+  },
+  {
+    name: 'foreign-first-value-kept',
+    rule: "A node that joins a cluster forgets another cluster's first value.",
+    arena: 'tests',
+    hint: { file: SUCCESSION, title: 'another cluster harms' },
+    edits: [
+      {
+        file: 'storage-node/core/registers/acceptor.ts',
+        find: '...(isForeign ? registers',
+        replace: "...(isForeign && clusterId === '' ? registers",
+      },
+    ],
+  },
 ];

@@ -36,7 +36,7 @@ function intercept(
 /** Tells `peer`, in A's name, that A has made this promise for these keys. */
 function report(cluster: StorageCluster, peer: NodeId, keys: readonly string[], promised = ballot(9)): void {
   const registers = keys.map((key) => ({ key, promised, acceptedBallot: null, acceptedVersion: 0 }));
-  const sender = { clusterId: '', nodeId: A, incarnation: cluster.core(A)!.incarnation };
+  const sender = { clusterId: TEST_CLUSTER, nodeId: A, incarnation: cluster.core(A)!.incarnation };
   cluster.ask(peer, 'exchangeMemory', { ...sender, segments: [], registers, asks: null, recalls: null });
 }
 

@@ -179,7 +179,7 @@ describe('a node restored from an old disk image', () => {
     cluster.advance(REPORTED_MS);
     for (const node of [A, B]) cluster.crash(node);
     for (const [i, node] of [A, B].entries()) cluster.putBack(node, images[i] as TestDisk);
-    cluster.advance(300);
+    cluster.pump();
     for (const node of [A, B]) {
       expect(segment(node)).toMatchObject({
         promised: volume.epoch,

@@ -4,7 +4,9 @@ import { incarnationCounter, isLaterIncarnation } from '../../../../../src/log/i
 import type { NodeId, PgIndex } from '../../../../../src/log/lsn.ts';
 import { decodeCrashVector } from '../../../../../src/messages/crash-vector.ts';
 import { runsTwiceText, whyNotVoting } from '../../../../../src/messages/voting.ts';
-import { encodeCluster } from '../../../../../src/register/codec.ts';
+import { NO_EPOCH } from '../../../../../src/log/epoch.ts';
+import { decodeCluster, encodeCluster } from '../../../../../src/register/codec.ts';
+import type { CoreEffect } from '../../../../../storage-node/core/api/effects.ts';
 import { StorageCluster, TEST_CLUSTER, TEST_NODES } from '../../../../support/storage/storage-cluster.ts';
 import { TestVolume } from '../../../../support/storage/storage-volume.ts';
 
@@ -221,12 +223,19 @@ const SPARES = ['az1-c', 'az2-c', 'az3-c'].map((id) => ({
   address: id,
 }));
 
+const CONSTANTS = { lal: 1_000, leaseTermMs: 500, defaultPgPages: 16 };
+
 /** A cluster that was created as a compute node does it, with a volume on the first six nodes. */
 function created(spares = SPARES.slice(0, 0)) {
   const nodes = [...TEST_NODES, ...spares];
   const cluster = new StorageCluster({ nodes, needsCreation: true });
-  const constants = { lal: 1_000, leaseTermMs: 500, defaultPgPages: 16 };
-  const value = encodeCluster({ format: 1, clusterId: TEST_CLUSTER, nodes, draining: [], constants });
+  const value = encodeCluster({
+    format: 1,
+    clusterId: TEST_CLUSTER,
+    nodes,
+    draining: [],
+    constants: CONSTANTS,
+  });
   const accept = (node: NodeId, clusterId: string, key: string, bytes: Uint8Array) =>
     cluster.ask(node, 'registerAccept', {
       clusterId,
@@ -308,6 +317,61 @@ it('six empty nodes do not pass for the cluster that a running compute node name
   );
   mount(cluster.nodeIds);
   expect(intactNodes(cluster)).toEqual(cluster.nodeIds);
+});
+
+it('six empty seats do not take the word of a spare, which remembers nothing of them', () => {
+  const { cluster, accept } = created(SPARES);
+  for (const { nodeId } of TEST_NODES) cluster.crash(nodeId);
+  const [spare] = SPARES.map(({ nodeId }) => nodeId) as [NodeId];
+  const core = cluster.core(spare)!;
+  const step = core.step.bind(core);
+  const forgetful = (effect: CoreEffect): CoreEffect => {
+    if (effect.kind === 'persist') return { ...effect, whenDurable: effect.whenDurable.map(forgetful) };
+    if (
+      effect.kind !== 'reply' ||
+      effect.reply.method !== 'exchangeMemory' ||
+      effect.reply.body.recalls === null
+    )
+      return effect;
+    const recalls = {
+      ...effect.reply.body.recalls,
+      incarnation: '',
+      segments: [],
+      registers: [],
+      packed: [],
+    };
+    return { ...effect, reply: { method: 'exchangeMemory', body: { ...effect.reply.body, recalls } } };
+  };
+  core.step = (event, now) =>
+    step(event, now)
+      .filter(({ kind }) => kind !== 'call')
+      .map(forgetful);
+  for (const { nodeId } of SPARES.slice(1)) cluster.crash(nodeId);
+  for (const { nodeId } of TEST_NODES) cluster.wipe(nodeId);
+  cluster.advance(10_000);
+  expect(accept(A, TEST_CLUSTER, 'name/main', Uint8Array.of(1)).refusal?.message).toContain(
+    'failed to mount',
+  );
+});
+
+it('a first value that empty nodes have accepted for another cluster harms no disk', () => {
+  const { cluster, mount } = created();
+  for (const node of cluster.nodeIds) cluster.wipe(node);
+  cluster.advance(1_000);
+  const value = encodeCluster({
+    format: 1,
+    clusterId: 'othercluster0001',
+    nodes: TEST_NODES,
+    draining: [],
+    constants: CONSTANTS,
+  });
+  const first = { clusterId: '', key: 'cluster', ballot: { number: 9, writerId: 'z' }, version: 1, value };
+  for (const node of cluster.nodeIds) cluster.ask(node, 'registerAccept', first);
+  cluster.advance(1_200);
+  for (const node of [A, B, C]) mount([node]);
+  expect(intactNodes(cluster)).toEqual(cluster.nodeIds);
+  const peek = { clusterId: TEST_CLUSTER, key: 'cluster', ballot: NO_EPOCH };
+  expect(decodeCluster(cluster.ask(F, 'registerPrepare', peek).acceptedValue).clusterId).toBe(TEST_CLUSTER);
 });
 
 it('an old disk does not trust a peer that has lost its memory of the successor', () => {
