@@ -2,7 +2,7 @@
 import { assertNever } from '../../src/base/assert.ts';
 import { incarnationCounter, incarnationSeed } from '../../src/log/incarnation.ts';
 import type { Refusal } from '../../src/messages/refusal.ts';
-import { isMetadataKey } from '../../src/register/metadata.ts';
+import { firstSeats, isMetadataKey } from '../../src/register/metadata.ts';
 import { onAppend } from './writes/append.ts';
 import { onTellRetention } from './members/drops.ts';
 import { onBeginFilling, onCheckFilling, onFillPages } from './writes/bulk-load.ts';
@@ -19,6 +19,7 @@ import type { ItemLimit } from './recovery/item-limit.ts';
 import type { MemoryExchange } from './recovery/memory-exchange.ts';
 import {
   CLUSTER_KEY,
+  clusterOf,
   type Registers,
   joinCluster,
   onRegisterAccept,
@@ -248,6 +249,12 @@ function whyForeign(ctx: NodeContext, registers: Registers, request: NodeRequest
     return isOpen ? null : refusal('WRONG_CLUSTER', 'the request has no cluster id');
   }
   if (ctx.clusterId === '') {
+    const introduced =
+      request.method === 'registerAccept' && request.body.key === CLUSTER_KEY
+        ? clusterOf(request.body.value)
+        : null;
+    if (introduced !== null)
+      ctx.sightSeats(clusterId, introduced.metadata?.seats ?? firstSeats(introduced.nodes), introduced.nodes);
     const unproven =
       request.method === 'status' || request.method === 'exchangeMemory' ? null : ctx.whyNoMember(clusterId);
     if (unproven !== null) return unproven;

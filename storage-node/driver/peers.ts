@@ -182,7 +182,9 @@ export class Peers {
       );
       return refusal('WRONG_CLUSTER', 'it belongs to a copy of this cluster, or to its original');
     }
-    if (isListed || reached > 0 || this.#nodes.clients.size === 0) return null;
+    // An empty disk is no copy, and may know no running peer before a compute node has named some.
+    const isUnplaced = this.#nodes.clients.size === 0 || (this.#options.core.clusterId === '' && other === 0);
+    if (isListed || reached > 0 || isUnplaced) return null;
     return refusal('UNAVAILABLE', 'it reaches none of the storage nodes that this process uses');
   }
 

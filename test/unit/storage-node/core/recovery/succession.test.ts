@@ -322,30 +322,25 @@ it('six empty nodes do not pass for the cluster that a running compute node name
 it('six empty seats do not take the word of a spare, which remembers nothing of them', () => {
   const { cluster, accept } = created(SPARES);
   for (const { nodeId } of TEST_NODES) cluster.crash(nodeId);
-  const [spare] = SPARES.map(({ nodeId }) => nodeId) as [NodeId];
-  const core = cluster.core(spare)!;
+  const core = cluster.core(SPARES[0]!.nodeId)!;
   const step = core.step.bind(core);
-  const forgetful = (effect: CoreEffect): CoreEffect => {
-    if (effect.kind === 'persist') return { ...effect, whenDurable: effect.whenDurable.map(forgetful) };
-    if (
-      effect.kind !== 'reply' ||
-      effect.reply.method !== 'exchangeMemory' ||
-      effect.reply.body.recalls === null
-    )
-      return effect;
-    const recalls = {
-      ...effect.reply.body.recalls,
+  // No seat has ever called this spare.
+  const forgetful = (effect: CoreEffect): CoreEffect[] => {
+    if (effect.kind === 'persist') return [{ ...effect, whenDurable: effect.whenDurable.flatMap(forgetful) }];
+    if (effect.kind !== 'reply' || effect.reply.method !== 'exchangeMemory')
+      return effect.kind === 'call' ? [] : [effect];
+    const { body } = effect.reply;
+    const recalls = body.recalls && {
+      ...body.recalls,
       incarnation: '',
       segments: [],
       registers: [],
       packed: [],
+      progress: 0,
     };
-    return { ...effect, reply: { method: 'exchangeMemory', body: { ...effect.reply.body, recalls } } };
+    return [{ ...effect, reply: { method: 'exchangeMemory', body: { ...body, recalls } } }];
   };
-  core.step = (event, now) =>
-    step(event, now)
-      .filter(({ kind }) => kind !== 'call')
-      .map(forgetful);
+  core.step = (event, now) => step(event, now).flatMap(forgetful);
   for (const { nodeId } of SPARES.slice(1)) cluster.crash(nodeId);
   for (const { nodeId } of TEST_NODES) cluster.wipe(nodeId);
   cluster.advance(10_000);
