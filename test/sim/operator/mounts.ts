@@ -2,9 +2,10 @@
  * Machines boot without their disks, and so start on empty mount points. The operator later returns the disks. Other disks
  * are lost for good.
  *
- * Invariant: a node that has voted on its mount point loses those votes when its disk returns. The operator lets at most two
- * nodes be in that state at once, so the cluster must open again with every acknowledged write.
+ * Invariant: a node that has voted on its mount point loses those votes when its disk returns. The operator does that only while
+ * at most one other disk is behind a successor, so the cluster must open again with every acknowledged write.
  */
+import { incarnationCounter, REPLACEMENT_STEP } from '../../../src/log/incarnation.ts';
 import { CLIENTS } from '../cluster/client.ts';
 import type { DiskImage, SimStorageNode } from '../cluster/storage-node.ts';
 import { configsOf, namesOf, type Operator, RETURN_MS } from './operator.ts';
@@ -104,19 +105,29 @@ class Mounts {
     this.#operator.note(`${node.nodeId} gets an empty mount point`);
     node.kill();
     this.#disks.set(node, node.files);
+    // A returned disk stops once if it learns of its successor only from a late response.
+    const { onExit } = node;
+    this.#restores.push(() => Object.assign(node, { onExit }));
+    node.onExit = () => Object.assign(node, { onExit });
     node.replaceDisks(null);
   }
 
   async giveBack(gapMs: number): Promise<void> {
     const operator = this.#operator;
     const returned: SimStorageNode[] = [];
+    const hasSucceeded = (node: SimStorageNode): boolean =>
+      !this.#hasVoted(node) && incarnationCounter(node.core?.incarnation ?? '') >= REPLACEMENT_STEP;
+    const behind = (): SimStorageNode[] => [
+      ...returned.filter(({ core }) => core?.isIntact !== true),
+      ...[...this.#disks.keys()].filter(hasSucceeded),
+    ];
     const mayReturn = (node: SimStorageNode): boolean =>
-      !this.#hasVoted(node) || returned.filter(({ core }) => core?.isIntact !== true).length < MAX_BEHIND;
+      !this.#hasVoted(node) || behind().length < MAX_BEHIND;
     while (this.#disks.size > 0) {
       const ready = (): SimStorageNode[] => [...this.#disks.keys()].filter(mayReturn);
-      await operator.until(() => (ready().length > 0 ? null : `${namesOf(returned)} do not recover`));
+      await operator.until(() => (ready().length > 0 ? null : `${namesOf(behind())} do not recover`));
       const node = operator.chance.pick(ready());
-      if (this.#hasVoted(node)) returned.push(node);
+      if (this.#hasVoted(node) || hasSucceeded(node)) returned.push(node);
       operator.note(`${node.nodeId} gets its disk back${this.#hasVoted(node) ? ', and loses votes' : ''}`);
       node.replaceDisks(this.#disks.get(node) as DiskImage);
       this.#disks.delete(node);
