@@ -65,7 +65,7 @@ export class VolumeCopy {
     for (const history of histories) {
       const outcome = await this.#writeHistory(history, this.#backup(written.length + 1));
       if (typeof outcome === 'string') obstacles.push(outcome);
-      else written.push(histories.length === 1 ? outcome : { ...outcome, mayLackCommits: true });
+      else written.push(histories.length === 1 ? outcome : asOneOfSeveral(outcome, history));
     }
     if (written.length === 0) {
       const why = obstacles.join('; ') || NO_DATA;
@@ -74,10 +74,7 @@ export class VolumeCopy {
     const lost = obstacles.map(
       (why) => `the disks also show another history of it, which is not whole: ${why}`,
     );
-    return written.map((outcome) => {
-      const choice = `the disks have ${written.length} different histories of it; restore this one with --id ${outcome.id}`;
-      return { ...outcome, notes: [...outcome.notes, ...lost, ...(written.length > 1 ? [choice] : [])] };
-    });
+    return written.map((outcome) => ({ ...outcome, notes: [...outcome.notes, ...lost] }));
   }
 
   /** A backup leaves these out too. A keeper holds a user's snapshot, which no other volume in this store has. */
@@ -198,6 +195,13 @@ export class VolumeCopy {
 }
 
 const NO_DATA = 'the disks have none of its data';
+
+/** The commits of the other histories were acknowledged too. */
+function asOneOfSeveral(outcome: Salvaged, { copies }: VolumeHistory): Salvaged {
+  const disks = [...new Set(copies.map(({ disk }) => disk.name))].join(', ');
+  const note = `the disks have different histories of it; --id ${outcome.id} restores this one, which is on ${disks}`;
+  return { ...outcome, mayLackCommits: true, notes: [...outcome.notes, note] };
+}
 
 function settingsOf(survey: Survey, volume: VolumeId): SettingsValue {
   return survey.register(SETTINGS_PREFIX + volume, decodeSettings)?.value ?? ofFirstRelease(volume);
