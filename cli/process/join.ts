@@ -74,7 +74,7 @@ function withoutList(error: unknown): unknown {
   return new TidemarkError(error.code, `could not fetch the list of storage nodes: ${error.message}`, {
     cause: error,
     nextStep:
-      'An empty directory has no saved list. Start a compute node, or replace --join by --nodes, with this node and some running ones.',
+      'An empty directory has no saved list. If no compute node with a quorum runs, replace --join by --nodes, with this node and some running ones.',
   });
 }
 

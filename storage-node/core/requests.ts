@@ -248,7 +248,8 @@ function whyForeign(ctx: NodeContext, registers: Registers, request: NodeRequest
         request.body.key === CLUSTER_KEY);
     return isOpen ? null : refusal('WRONG_CLUSTER', 'the request has no cluster id');
   }
-  if (ctx.clusterId === '') {
+  if (request.method === 'exchangeMemory') ctx.hearCluster(clusterId);
+  if (ctx.clusterId === '' && (ctx.heardClusterId || clusterId) === clusterId) {
     const introduced =
       request.method === 'registerAccept' && request.body.key === CLUSTER_KEY
         ? clusterOf(request.body.value)
@@ -267,5 +268,5 @@ function whyForeign(ctx: NodeContext, registers: Registers, request: NodeRequest
     return null;
   }
   if (clusterId === ctx.clusterId) return null;
-  return refusal('WRONG_CLUSTER', `this node belongs to cluster ${ctx.clusterId}, not ${clusterId}`);
+  return refusal('WRONG_CLUSTER', `this node belongs to cluster ${ctx.heardClusterId}, not ${clusterId}`);
 }

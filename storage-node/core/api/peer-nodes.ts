@@ -1,7 +1,6 @@
 /** What this node knows of each other node as a whole: whether it is up, and whether its summaries arrive. */
 import { incarnationCounter, incarnationSeed } from '../../../src/log/incarnation.ts';
 import type { NodeId } from '../../../src/log/lsn.ts';
-import { decodeCrashVector } from '../../../src/messages/crash-vector.ts';
 import type { ExchangeMemoryReply, ExchangeMemoryRequest } from '../../../src/messages/memory.ts';
 
 /** Without changes, a node calls each peer at this interval, to show that it is up. */
@@ -55,11 +54,11 @@ export class PeerNode {
     return true;
   }
 
-  noteReply(reply: ExchangeMemoryReply, nowMs: number): void {
+  noteReply(reply: ExchangeMemoryReply, clusterId: string, nowMs: number): void {
     const { incarnation, summarizes, sharesNothing = false, crashVector } = reply;
     this.#noteIncarnation(incarnation, nowMs);
     // Releases before 0.8.0 send no vector.
-    const isMember = crashVector === undefined || decodeCrashVector(crashVector).clusterId !== '';
+    const isMember = crashVector === undefined || clusterId !== '';
     this.#isIntact = incarnationCounter(incarnation) > 0 && isMember && reply.isRecovering !== true;
     if (this.#awaitedSinceMs === null || sharesNothing || this.#isStarting) this.#awaitedSinceMs = nowMs;
     this.isPolled = summarizes !== true || nowMs - this.#awaitedSinceMs > ONE_WAY_AFTER_MS;

@@ -262,4 +262,17 @@ export const OPERATOR_MUTANTS: readonly Mutant[] = [
       },
     ],
   },
+  {
+    name: 'empty-node-hears-two-clusters',
+    rule: 'A node without a cluster deals only with the first cluster that it hears from.',
+    arena: 'tests',
+    hint: { file: SUCCESSION, title: 'only one cluster' },
+    edits: [
+      {
+        file: 'storage-node/core/node.ts',
+        find: 'this.#firstHeardClusterId ||= clusterId;',
+        replace: 'this.#firstHeardClusterId = clusterId;',
+      },
+    ],
+  },
 ];

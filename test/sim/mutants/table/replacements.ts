@@ -142,7 +142,7 @@ export const REPLACEMENT_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'storage-node/core/recovery/memory-exchange.ts',
-        find: 'if (isCallerSettled) ctx.persist',
+        find: "if (isCallerSettled && ctx.clusterId !== '') ctx.persist",
         replace: 'if (false) ctx.persist',
       },
     ],

@@ -369,6 +369,25 @@ it('a first value that empty nodes have accepted for another cluster harms no di
   expect(decodeCluster(cluster.ask(F, 'registerPrepare', peek).acceptedValue).clusterId).toBe(TEST_CLUSTER);
 });
 
+it('an empty node hears only one cluster, and keeps nothing of it over a restart', () => {
+  const cluster = new StorageCluster({ absent: [B, C, D, E, F] });
+  const report = (clusterId: string, incarnation: string) =>
+    cluster.ask(A, 'exchangeMemory', {
+      clusterId,
+      nodeId: B,
+      incarnation,
+      segments: [],
+      registers: [],
+      asks: { after: '' },
+      recalls: null,
+    });
+  expect(report('othercluster0001', '7.other').refusal).toBeNull();
+  expect(report(TEST_CLUSTER, '1.own').refusal?.code).toBe('WRONG_CLUSTER');
+  cluster.advance(1_000);
+  cluster.restart(A);
+  expect(report(TEST_CLUSTER, '1.own').recalls?.incarnation).toBe('1.own');
+});
+
 it('an old disk does not trust a peer that has lost its memory of the successor', () => {
   const { cluster, mount } = created();
   for (const node of [E, F]) cluster.crash(node);
