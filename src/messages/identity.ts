@@ -58,20 +58,16 @@ export const WHO_IS_THERE: IdentifyRequest = {
  */
 export function identityFromStatus(
   { incarnation, clusterId, crashVector }: StatusReply & { readonly crashVector?: Uint8Array },
-  { isListed, vouchers, caller }: IdentifyRequest,
+  { isListed, vouchers }: IdentifyRequest,
 ): IdentifyReply {
   const heard = decodeCrashVector(crashVector ?? new Uint8Array(0)).incarnations;
-  const compared = [...vouchers, ...(caller === null ? [] : [caller])].filter(({ nodeId }) =>
-    heard.has(nodeId),
-  );
-  const isKnown = compared.some(({ nodeId, seed }) => incarnationSeed(heard.get(nodeId) ?? '') === seed);
-  const hasIncarnation = incarnationCounter(incarnation) > 0;
-  const isUsable = isListed || isKnown || (hasIncarnation && compared.length === 0);
-  const message = 'it has heard from none of the storage nodes that this process uses';
+  const isKnown = vouchers.some(({ nodeId, seed }) => incarnationSeed(heard.get(nodeId) ?? '') === seed);
+  const message =
+    'it runs an older release, and has heard from none of the storage nodes that this process uses. Upgrade it, or add it to the list of nodes';
   return {
     seed: incarnationSeed(incarnation),
     clusterId,
-    hasIncarnation,
-    refusal: isUsable ? null : { code: 'UNAVAILABLE', message, promised: null },
+    hasIncarnation: incarnationCounter(incarnation) > 0,
+    refusal: isListed || isKnown ? null : { code: 'UNAVAILABLE', message, promised: null },
   };
 }

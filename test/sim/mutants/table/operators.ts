@@ -130,8 +130,8 @@ export const OPERATOR_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'src/messages/identity.ts',
-        find: '(hasIncarnation && compared.length === 0)',
-        replace: 'hasIncarnation',
+        find: 'isListed || isKnown ?',
+        replace: 'isListed || isKnown || heard.size === 0 ?',
       },
     ],
   },

@@ -142,8 +142,8 @@ export const REPLACEMENT_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'storage-node/core/recovery/memory-exchange.ts',
-        find: "if (isCallerSettled && ctx.clusterId !== '') ctx.persist",
-        replace: 'if (false) ctx.persist',
+        find: "if (isCallerSettled && ctx.clusterId !== '')",
+        replace: 'if (false)',
       },
     ],
   },

@@ -171,4 +171,6 @@ it('a node of an older release is used at a recorded address only if it has hear
     identityFromStatus(status, { ...WHO_IS_THERE, isListed, vouchers: [{ ...nodeAt('x/a'), seed }] })
       .refusal === null;
   expect([isUsed('live', false), isUsed('copy', false), isUsed('copy', true)]).toEqual([true, false, true]);
+  const spare = { ...status, crashVector: encodeCrashVector('ours', []) };
+  expect(identityFromStatus(spare, { ...WHO_IS_THERE, isListed: false }).refusal).not.toBeNull();
 });
