@@ -26,7 +26,7 @@ export async function openVault(path: string, keys: MasterKeys | null): Promise<
   const wrapped = await readKeys(path);
   if (keys === null) {
     throw new TidemarkError('WRONG_KEY', `${path} is encrypted, but no master key was provided`, {
-      nextStep: `Provide master key ${wrapperOf(wrapped[0])} with --encryption-key-file, --encryption-key-command or --encryption-key.`,
+      nextStep: `Provide master key ${wrapperOf(wrapped[0])} with --encryption-key-file, --encryption-key-command or TIDEMARK_ENCRYPTION_KEY.`,
     });
   }
   let failure: unknown;
