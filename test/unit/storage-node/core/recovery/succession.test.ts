@@ -192,16 +192,19 @@ it('four empty nodes name the missing disks, and recover once a third one turns 
   expect(cluster.nodeIds.filter((node) => !core(node).isIntact)).toEqual([]);
 });
 
-it('waiting empty nodes form no cluster when they restart without the survivors', () => {
-  const { cluster, core } = opened();
-  const empty = [A, B, C, D];
-  for (const node of empty) cluster.wipe(node);
-  cluster.advance(5_000);
-  for (const node of [E, F]) cluster.crash(node);
-  for (const node of empty) cluster.restart(node);
-  cluster.advance(20_000);
-  expect(empty.map((node) => incarnationCounter(core(node).incarnation))).toEqual([0, 0, 0, 0]);
-});
+it.each(['crash', 'wipe'] as const)(
+  'waiting empty nodes form no cluster when they restart without the survivors: %s',
+  (how) => {
+    const { cluster, core } = opened();
+    const empty = [A, B, C, D];
+    for (const node of empty) cluster.wipe(node);
+    cluster.advance(5_000);
+    for (const node of [E, F]) cluster[how](node);
+    for (const node of empty) cluster.restart(node);
+    cluster.advance(20_000);
+    expect(empty.map((node) => incarnationCounter(core(node).incarnation))).toEqual([0, 0, 0, 0]);
+  },
+);
 
 it('an empty node that no peer can call finds out when three have started', () => {
   const { cluster, core } = opened();
