@@ -41,7 +41,7 @@ function opened() {
   return { cluster, volume, core, segment, callAs };
 }
 
-/** A has replaced its disk. Then E and F go down and B gets an old image, before A has fetched anything. */
+/** A has replaced its disk. Then F goes down, E is cut off and B gets an old image, before A has fetched anything. */
 function replacedBesideTwoIntact() {
   const scenario = opened();
   const { cluster, core } = scenario;
@@ -50,7 +50,8 @@ function replacedBesideTwoIntact() {
   cluster.advance(1_200);
   cluster.wipe(A);
   while (incarnationCounter(core(A).incarnation) === 0 && cluster.runOne());
-  for (const node of [E, F]) cluster.crash(node);
+  cluster.crash(F);
+  for (const node of [A, B]) cluster.cut(node, E);
   cluster.putBack(B, image);
   cluster.advance(8_000);
   return scenario;
@@ -107,8 +108,8 @@ it('a replacement does not recover from a process that has been replaced too', (
 it('a replacement discards what a process reported before it turned out to be replaced', () => {
   const { cluster, core, segment, callAs } = replacedBesideTwoIntact();
   cluster.crash(D);
-  cluster.restart(E);
   callAs(D, '9.new', E);
+  cluster.heal();
   cluster.advance(10_000);
   expect([core(A).isSuspect, segment(A).isQuarantined]).toEqual([true, true]);
 });
@@ -116,7 +117,7 @@ it('a replacement discards what a process reported before it turned out to be re
 it('a replacement counts for commits only once it has caught up with three sponsors', () => {
   const { cluster, volume } = replacedBesideTwoIntact();
   expect(cluster.ask(A, 'install', volume.install())).toMatchObject({ refusal: null, hydrated: false });
-  cluster.restart(E);
+  cluster.heal();
   cluster.advance(10_000);
   expect(cluster.ask(A, 'install', volume.install())).toMatchObject({ refusal: null, hydrated: true });
 });
