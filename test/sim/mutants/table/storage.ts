@@ -211,7 +211,8 @@ export const STORAGE: readonly Mutant[] = [
   {
     name: 'lost-round-not-noticed',
     rule: 'Coalescing rounds form a chain, and a round that LevelDB lost from the middle is coalesced again.',
-    arena: 'pages',
+    arena: 'tests',
+    hint: { file: 'test/unit/storage-node/core/pages/reads.test.ts', title: 'after a lost round' },
     edits: [
       {
         file: RECOVERY,
