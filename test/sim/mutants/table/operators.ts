@@ -275,4 +275,17 @@ export const OPERATOR_MUTANTS: readonly Mutant[] = [
       },
     ],
   },
+  {
+    name: 'empty-node-recalls',
+    rule: 'A node without a cluster recalls nothing of its peers.',
+    arena: 'tests',
+    hint: { file: SUCCESSION, title: 'only one cluster' },
+    edits: [
+      {
+        file: 'storage-node/core/recovery/memory-exchange.ts',
+        find: "return { incarnation: '', segments",
+        replace: 'return { incarnation: recollection.incarnation, segments',
+      },
+    ],
+  },
 ];

@@ -373,7 +373,7 @@ it('a first value that empty nodes have accepted for another cluster harms no di
   expect(decodeCluster(cluster.ask(F, 'registerPrepare', peek).acceptedValue).clusterId).toBe(TEST_CLUSTER);
 });
 
-it('an empty node hears only one cluster, and keeps nothing of it over a restart', () => {
+it('an empty node hears only one cluster, and recalls nothing of it', () => {
   const cluster = new StorageCluster({ absent: [B, C, D, E, F] });
   const report = (clusterId: string, incarnation: string) =>
     cluster.ask(A, 'exchangeMemory', {
@@ -385,11 +385,22 @@ it('an empty node hears only one cluster, and keeps nothing of it over a restart
       asks: { after: '' },
       recalls: null,
     });
-  expect(report('othercluster0001', '7.other').refusal).toBeNull();
+  expect(report('othercluster0001', '7.other')).toMatchObject({
+    refusal: null,
+    recalls: { incarnation: '' },
+  });
   expect(report(TEST_CLUSTER, '1.own').refusal?.code).toBe('WRONG_CLUSTER');
   cluster.advance(1_000);
   cluster.restart(A);
-  expect(report(TEST_CLUSTER, '1.own').recalls?.incarnation).toBe('1.own');
+  expect(report(TEST_CLUSTER, '1.own').refusal).toBeNull();
+  expect(
+    [
+      ...cluster
+        .disk(A)
+        .crash({ chance: () => 0 })
+        .hardState.keys(),
+    ].join(),
+  ).not.toContain(B);
 });
 
 it('an old disk does not trust a peer that has lost its memory of the successor', () => {
