@@ -187,7 +187,8 @@ export const STORAGE: readonly Mutant[] = [
   {
     name: 'log-collected-before-its-rounds-are-flushed',
     rule: 'Log records are deleted only when no crash can lose the rounds that replace them.',
-    arena: 'pages',
+    arena: 'tests',
+    hint: { file: 'test/unit/storage-node/core/pages/collect.test.ts', title: 'until they are flushed' },
     edits: [
       {
         file: 'storage-node/core/segment/stored-log.ts',
