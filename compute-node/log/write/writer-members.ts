@@ -27,8 +27,14 @@ export class ChangeWatch {
       const known = tracker.pgTracker(pg);
       const before = this.#pgclBefore.get(pg) ?? Number.POSITIVE_INFINITY;
       const hasCaughtUp = (node: NodeId): boolean => known.isHydrated(node) && known.sclOf(node) >= before;
+      const takesRecords = (node: NodeId): boolean => {
+        const link = nodes.get(node);
+        // A newcomer refuses records while it copies. If it has them all by now, no reply will clear that refusal.
+        const hasEveryRecord = known.sclOf(node) >= tracker.lastSentLsnOf(pg);
+        return link !== undefined && (link.isWilling || (link.isUp && hasEveryRecord));
+      };
       const newcomers = to.filter((node) => !from.includes(node));
-      const areReady = newcomers.every((node) => hasCaughtUp(node) && nodes.get(node)?.isWilling === true);
+      const areReady = newcomers.every((node) => hasCaughtUp(node) && takesRecords(node));
       manifests.countNewSix(pg, areReady);
       const isComplete = new QuorumSet([to]).isWriteQuorum((node) => known.sclOf(node) >= known.pgcl);
       if (areReady && isComplete) manifests.endChange(pg, 'keep');

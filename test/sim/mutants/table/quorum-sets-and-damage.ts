@@ -44,7 +44,13 @@ export const QUORUM_SETS_AND_DAMAGE: readonly Mutant[] = [
     name: 'absent-newcomer-promoted',
     rule: 'A newcomer that has caught up becomes a member only while it takes records.',
     ...inWriterTest('has gone down'),
-    edits: [{ file: WRITER_MEMBERS, find: ' && nodes.get(node)?.isWilling === true', replace: '' }],
+    edits: [{ file: WRITER_MEMBERS, find: ' && takesRecords(node)', replace: '' }],
+  },
+  {
+    name: 'old-refusal-stalls-move',
+    rule: 'A refusal of records that the newcomer has copied since does not hold up the change.',
+    ...inWriterTest('refused while it copied'),
+    edits: [{ file: WRITER_MEMBERS, find: ' || (link.isUp && hasEveryRecord)', replace: '' }],
   },
   {
     name: 'membership-change-by-old-quorum-alone',

@@ -4,7 +4,14 @@
 import { describe, expect, it } from 'vitest';
 import type { Lsn, NodeId, PgIndex } from '../../../../../src/log/lsn.ts';
 import { decodeManifest } from '../../../../../src/register/manifest-codec.ts';
-import { HEAD_FIRST, NODES, recordsOf, SPARES, WriterNet } from '../../../../support/log/writer-net.ts';
+import {
+  HEAD_FIRST,
+  NODES,
+  recordsOf,
+  refusalOf,
+  SPARES,
+  WriterNet,
+} from '../../../../support/log/writer-net.ts';
 
 const [a, b, c, d, e, f] = NODES as [NodeId, NodeId, NodeId, NodeId, NodeId, NodeId];
 const NEW = SPARES[2]!;
@@ -107,6 +114,30 @@ describe('a change of members', () => {
     const lsn = net.commit(2);
     net.deliverAll([a, b, c, f]);
     expect(net.writer.vdl).toBe(lsn);
+  });
+
+  it('completes without a further write if the newcomer has refused while it copied', () => {
+    const net = changing();
+    net.node(NEW).refusal = refusalOf('QUARANTINED');
+    net.commit(1);
+    net.deliverAll();
+    net.node(NEW).refusal = null;
+    hydrate(net);
+    net.tick();
+    net.tick();
+    expect(net.writer.memberChanges).toMatchObject([{ phase: 'ending' }]);
+  });
+
+  it('waits while a newcomer that had caught up refuses a record that it lacks', () => {
+    const net = changing();
+    net.commit(1);
+    net.deliverAll(NODES);
+    hydrate(net);
+    net.node(NEW).refusal = refusalOf('DISK_FULL');
+    net.commit(2);
+    net.deliverAll([NEW]);
+    for (let i = 0; i < 5; i += 1) net.tick();
+    expect(net.writer.memberChanges).toMatchObject([{ phase: 'filling' }]);
   });
 
   it('sends the newcomer nothing before the proposal is committed, then installs before it sends', () => {
