@@ -100,6 +100,10 @@ export const SUITES: Readonly<Record<string, Entry>> = {
     about: 'one-row updates over up to 5,000 WebSockets',
     load: async () => (await import('./suites/connections.ts')).connections,
   },
+  overload: {
+    about: 'successes when a volume is offered up to ten times the writes that it can run',
+    load: async () => (await import('./suites/overload.ts')).overload,
+  },
   load: {
     about: 'loading a table in batches of a thousand rows',
     load: async () => (await import('./suites/load.ts')).load,

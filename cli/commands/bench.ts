@@ -49,6 +49,7 @@ const SUITES_WITH_CASES: readonly string[] = [
   'large',
   'storage',
   'scan',
+  'overload',
   'timeline',
 ];
 const QUICK: Defaults = { durationMs: 1_000, warmUpMs: 300, rounds: 3 };
@@ -66,7 +67,7 @@ export function addBenchCommand(program: Command, context: CliContext): void {
     .option('--only <LIST>', 'suites to run, separated by commas')
     .option(
       '--cases <LIST>',
-      'cases of the suite applications, commits, large, storage, scan or timeline, such as forum/join,site or rows/import,churn',
+      'cases of the suite applications, commits, large, storage, scan, overload or timeline, such as forum/join,site or rows/import,churn',
     )
     .option('--megabytes <N>', 'size of the data in the suite large and its parts')
     .option('--quick', 'use short phases; with no suite named, check the main targets in about 15 minutes')
@@ -121,7 +122,7 @@ async function runBench(names: readonly string[], flags: BenchFlags, context: Cl
   if (flags.cases !== undefined && suites.some(({ name }) => !SUITES_WITH_CASES.includes(name))) {
     throw new TidemarkError(
       'BAD_REQUEST',
-      '--cases applies only to the suites applications, commits, large, storage, scan and timeline',
+      '--cases applies only to the suites applications, commits, large, storage, scan, overload and timeline',
       {
         nextStep: `Name one of them, as in \`tidemark bench applications --cases ${flags.cases}\`.`,
       },

@@ -17,7 +17,7 @@ import { type Lsn, toLsn } from '../../src/log/lsn.ts';
 import type { VolumeLog } from '../log/volume-log.ts';
 import { type BatchEvent, type RowCounts, type Step, StepCounts } from './api.ts';
 import type { LargeCommitProgress, LargeCommitSource } from './large-commit-source.ts';
-import { nothingWritten, outcomeUnknown } from './outcome.ts';
+import { nothingWritten, outcomeUnknown, overloaded } from './outcome.ts';
 import type { BatchUse } from './statement-use.ts';
 import type { FromWorker, BatchDone } from './worker-messages.ts';
 
@@ -255,6 +255,7 @@ export class BatchRun {
     this.#options.onDone(done);
     const { isUncommitted } = this;
     if (this.#failure !== null) this.#rejectWith(this.#failure.error);
+    else if (done.isRefused === true) this.#reject(overloaded(this.#options.volume.name));
     else this.#resolve({ lsn: toLsn(Math.min(seenLsn, this.#options.volume.vdl)), done, isUncommitted });
   }
 }

@@ -29,6 +29,15 @@ export function interrupted(): TidemarkError {
   return new TidemarkError('INTERRUPTED', 'the batch was interrupted');
 }
 
+/** Returns the error for a batch that an overloaded volume has refused before it began. */
+export function overloaded(volume: string): TidemarkError {
+  return new TidemarkError(
+    'OVERLOADED',
+    `volume '${volume}' gets more writes than it can run, so this request was refused and nothing was written`,
+    { nextStep: 'Retry after a second or more, and send fewer writes at a time.' },
+  );
+}
+
 export function brokenError(cause: unknown): TidemarkError {
   const message = cause instanceof Error ? cause.message : String(cause);
   return new TidemarkError('UNAVAILABLE', `the SQL engine crashed: ${message}`, {

@@ -27,6 +27,7 @@ const COUNTERS = [
   'commits',
   'replays',
   'conflicts',
+  'refusals',
   'statements',
   'hits',
   'fileHits',
@@ -144,7 +145,7 @@ export class VolumeSeries {
 
   #update(tracked: Tracked): void {
     const { log, engine } = tracked.opened;
-    const { pageCache, commits, replays, conflicts, statements, connections } = engine.status();
+    const { pageCache, commits, replays, conflicts, refusals, statements, connections } = engine.status();
     const { hits, fileHits, misses, bytes } = pageCache;
     const values: Values = tracked.isPrimary
       ? {
@@ -155,6 +156,7 @@ export class VolumeSeries {
           commits,
           replays,
           conflicts,
+          refusals,
           statements,
           connections,
           redoBytes: log.status().redoBytes,

@@ -129,6 +129,10 @@ export class RemoteConnection implements EngineConnection {
     if (this.#ended === null) this.#link.send({ kind: 'interrupt', connection: this.id });
   }
 
+  onUnattended(): void {
+    if (this.#ended === null) this.#link.send({ kind: 'unattended', connection: this.id });
+  }
+
   close(): Promise<void> {
     this.#closing ??= new Promise((resolve) => {
       this.#closed = resolve;
@@ -230,6 +234,7 @@ export class RemoteConnection implements EngineConnection {
         failure: null,
       });
       this.#link.send({ kind: 'run', connection: this.id, run, program: batch, consistency, minLsn });
+      options.attendance?.watch(this);
     });
     const runs = this.#runs;
     listed = this.running.begin(batch, {

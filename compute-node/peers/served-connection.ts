@@ -2,6 +2,7 @@
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import type { Timer, Timers } from '../../src/env/env.ts';
 import { type EngineConnection, type BatchEvent, type BatchReceipt, SqlFailure } from '../engine/api.ts';
+import { Attendance } from '../engine/attendance.ts';
 import {
   type ConnectionState,
   type ForwardedBatch,
@@ -39,6 +40,7 @@ interface ServedConnectionOptions {
 }
 
 export class ServedConnection {
+  readonly attendance = new Attendance();
   readonly #options: ServedConnectionOptions;
   readonly #id: number;
   readonly #send: (message: FromPrimary) => void;
@@ -150,6 +152,7 @@ export class ServedConnection {
       consistency,
       ...(minLsn === null ? null : { minLsn }),
       signal: run.stopper.signal,
+      attendance: this.attendance,
       onReceipt: (receipt: BatchReceipt): void => {
         run.receipt = receipt;
       },

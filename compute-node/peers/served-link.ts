@@ -164,6 +164,9 @@ export class ServedLink {
       case 'interrupt':
         this.#connections.get(message.connection)?.interrupt();
         return;
+      case 'unattended':
+        this.#connections.get(message.connection)?.attendance.leave();
+        return;
       case 'renew':
         this.#connections.get(message.connection)?.renew();
         return;

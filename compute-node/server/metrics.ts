@@ -248,6 +248,11 @@ export function metricsText(
       'Conflicts between transactions (SQLITE_BUSY_SNAPSHOT).',
       summed('conflicts'),
     ),
+    counter(
+      'overload_refusals_total',
+      'Writes refused because the volume was overloaded.',
+      summed('refusals'),
+    ),
     counter('append_messages_total', 'Messages with redo records, summed over all storage nodes.', [
       [{}, node.appendsSent],
     ]),

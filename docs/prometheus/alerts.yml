@@ -211,6 +211,14 @@ groups:
           summary: 'Volume {{ $labels.volume }} accepts no writes, because {{ $labels.other_region }} is beyond --max-lag'
           description: 'Restore that region. If it is lost and was not promoted, run `tidemark global detach --region {{ $labels.other_region }} --force`.'
 
+      - alert: TidemarkVolumeOverloaded
+        expr: rate(tidemark_overload_refusals_total[5m]) > 0
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          summary: 'Volume {{ $labels.volume }} refuses writes, because it gets more than it can run'
+          description: '`tidemark insights {{ $labels.volume }}` shows which statements take the time. Shorten their transactions, or spread the writes over several volumes.'
+
       - alert: TidemarkSlowStatements
         expr: histogram_quantile(0.99, sum by (volume, le) (rate(tidemark_statement_seconds_bucket[5m]))) > 1
         for: 15m

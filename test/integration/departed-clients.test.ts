@@ -3,6 +3,7 @@ import { connect } from 'node:net';
 import { createClient } from '@libsql/client';
 import { afterAll, afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 import { STOP_TIMEOUT_MS } from '../../compute-node/engine/batch-run.ts';
+import { ClientConnection } from '../../compute-node/engine/client-connection.ts';
 import { startEngineServer } from '../support/clients/engine-server.ts';
 import {
   NO_IDLE_TIMEOUT,
@@ -90,11 +91,15 @@ it('finishes what a client has sent before it closed its WebSocket', async () =>
   const holder = await observer.transaction('write');
   await holder.execute('SELECT 1');
   const socket = await RawWs.open(server.wsUrl);
+  const onUnattended = vi.spyOn(ClientConnection.prototype, 'onUnattended');
+  onTestFinished(() => onUnattended.mockRestore());
   call(socket, 1, INSERT, INSERT);
   socket.webSocket.close();
   await expect.poll(() => server.server.webSockets).toBe(0);
   await holder.commit();
   await expect.poll(rowCount).toBe(2);
+  // An overload must refuse neither request.
+  expect(onUnattended).toHaveBeenCalledTimes(2);
 });
 
 it.each(['', 'v1/execute', 'v1/batch', 'v2/pipeline', 'v3/cursor'])(

@@ -11,6 +11,8 @@ import type { HandlePool } from './handle-pool.ts';
 import { beginImport } from './import-lock.ts';
 import { loseTransaction } from './lost-transactions.ts';
 import type { RestTracker } from './rest-tracker.ts';
+import { ABSENT_CLIENT_MS } from './scheduling/admission.ts';
+import { MIN_WAIT_MS } from './scheduling/overload.ts';
 import type { Scheduler } from './scheduling/scheduler.ts';
 import type { VolumeState } from './volume-state.ts';
 import { endBlockedTransaction, stopIfBlocked } from './write-block.ts';
@@ -70,6 +72,13 @@ export class ConnectionTable {
         if (connection !== undefined) this.#cancel(connection, message.run);
         return;
       }
+      case 'unattended': {
+        const connection = this.#connections.get(message.connection);
+        if (connection?.execution?.run !== message.run) return;
+        connection.ticket.isUnattended = true;
+        this.#noteDeparture(connection);
+        return;
+      }
       case 'credit': {
         const connection = this.#connections.get(message.connection);
         if (connection?.execution?.run !== message.run) return;
@@ -127,7 +136,8 @@ export class ConnectionTable {
   get nextDeadlineMs(): number | null {
     let next = this.#core.scheduler.nextDeadlineMs;
     for (const connection of this.#core.openTransactions) {
-      const { transactionDeadlineMs: at, idleDeadlineMs: idleAt, offload } = connection;
+      const { transactionDeadlineMs: at, offload } = connection;
+      const idleAt = connection.idleDeadlineMs ?? this.#core.admission.absentAtMs(connection.ticket);
       if (connection.blockedBy !== null && connection.execution === null) return this.#core.nowMs();
       // The reader thread watches the deadline of a transaction whose read it runs.
       if (offload !== null) continue;
@@ -140,17 +150,16 @@ export class ConnectionTable {
   /** Rolls back idle transactions that have timed out or are blocked, and wakes tasks whose deadline has passed. */
   expire(nowMs: number): void {
     for (const connection of [...this.#core.openTransactions]) {
-      const { transactionDeadlineMs: deadlineMs, idleDeadlineMs } = connection;
+      const { transactionDeadlineMs: deadlineMs } = connection;
+      const absentAtMs = this.#core.admission.absentAtMs(connection.ticket);
+      const idleDeadlineMs = connection.idleDeadlineMs ?? absentAtMs;
+      const idleMs =
+        absentAtMs === null ? `${CONCURRENT_IDLE_MS} ms` : `${ABSENT_CLIENT_MS} ms in an overload`;
       const isIdle = idleDeadlineMs !== null && idleDeadlineMs <= nowMs;
       const isLate = isIdle || (deadlineMs !== null && deadlineMs <= nowMs);
       if (connection.execution !== null || (!isLate && connection.blockedBy === null)) continue;
       if (connection.blockedBy !== null) endBlockedTransaction(connection, this.#core.limits);
-      else
-        loseTransaction(
-          connection,
-          this.#core.limits,
-          isIdle ? `was idle for ${CONCURRENT_IDLE_MS} ms` : undefined,
-        );
+      else loseTransaction(connection, this.#core.limits, isIdle ? `was idle for ${idleMs}` : undefined);
       this.#core.handles().noteIdle(connection);
       this.#core.post({ kind: 'transaction-lost', connection: connection.id });
     }
@@ -189,6 +198,7 @@ export class ConnectionTable {
     connection.idleDeadlineMs = null;
     this.#core.handles().noteBusy(connection);
     const onEnd = (): void => {
+      if ((connection.ticket.waitedMs ?? 0) >= MIN_WAIT_MS) this.#noteLateAnswer(connection, next.run);
       connection.execution = null;
       connection.task = null;
       if (connection.givenReadPoint !== null) this.#forget(connection);
@@ -216,6 +226,7 @@ export class ConnectionTable {
     const { execution, task, queue } = connection;
     if (execution !== null && execution.run === run) {
       execution.isCancelled = true;
+      this.#noteDeparture(connection);
       if (task !== null) this.#core.scheduler.wake(task);
       return;
     }
@@ -245,9 +256,20 @@ export class ConnectionTable {
   #disconnect(connection: Connection): void {
     if (connection.isClosing) return;
     connection.isClosing = true;
+    this.#noteDeparture(connection);
     connection.queue.length = 0;
     if (connection.task !== null) this.#core.scheduler.wake(connection.task);
     else this.#finishDisconnect(connection);
+  }
+
+  #noteDeparture({ execution, ticket }: Connection): void {
+    if (execution?.asksToWrite === true) this.#core.admission.noteDeparture(ticket);
+  }
+
+  /** A client may leave in the middle of its statement, which then ends before the message about that arrives. */
+  #noteLateAnswer(connection: Connection, run: number): void {
+    if (this.#core.isInterrupted(connection.slot, run)) this.#noteDeparture(connection);
+    else if (connection.holdsWriterLock()) connection.ticket.answeredAtMs = this.#core.nowMs();
   }
 
   #forget(connection: Connection): void {

@@ -4,7 +4,8 @@
  * that follow must be refused. After a plain BEGIN they run in autocommit mode, as in SQLite.
  */
 import type { Step } from '../api.ts';
-import { kindOf } from '../sql/text.ts';
+import { isQuery, kindOf } from '../sql/text.ts';
+import { transactionStatementOf } from '../sql/transaction-statement.ts';
 
 /** The statements that libSQL's clients send alone when a transaction starts with `executeMultiple`. */
 const LONE_BEGINS: ReadonlySet<string> = new Set(['BEGIN IMMEDIATE', 'BEGIN DEFERRED', 'BEGIN CONCURRENT']);
@@ -20,10 +21,19 @@ export function isLoneBegin(steps: readonly Step[]): boolean {
   return statement !== undefined && !statement.wantRows && LONE_BEGINS.has(statement.sql);
 }
 
+/** Returns true if the statement writes, or begins a transaction that may write in a later request. */
+export function leadsToWrite(sql: string, isEndedLater: () => boolean): boolean {
+  const kind = kindOf(sql);
+  if (kind === 'begin') return transactionStatementOf(sql).mode !== 'deferred' || !isEndedLater();
+  return kind === 'schema' || kind === 'vacuum' || (kind === 'dml' && !isQuery(sql));
+}
+
 /** Returns true if a later step of the batch ends the transaction, so no other request belongs to it. */
 export function endsLater(steps: readonly Step[], index: number): boolean {
-  return steps.slice(index + 1).some(({ statement, condition }) => {
+  for (let i = index + 1; i < steps.length; i += 1) {
+    const { statement, condition } = steps[i] as Step;
     const kind = kindOf(statement.sql);
-    return kind === 'commit' || (kind === 'rollback' && condition === null);
-  });
+    if (kind === 'commit' || (kind === 'rollback' && condition === null)) return true;
+  }
+  return false;
 }

@@ -1,6 +1,7 @@
 /** Runs a core's ready tasks, and keeps its other clients served while one statement takes long. */
 import type { FromWorker } from '../worker-messages.ts';
 import type { Connection } from './connection.ts';
+import type { Admission } from './scheduling/admission.ts';
 import type { Scheduler } from './scheduling/scheduler.ts';
 import type { Host } from './vfs/host.ts';
 import type { VolumeState } from './volume-state.ts';
@@ -16,6 +17,7 @@ interface RunnerParts {
   readonly host: Host;
   readonly volume: VolumeState;
   readonly scheduler: Scheduler;
+  readonly admission: Admission;
   readonly canOffload: boolean;
   hasFailed(): boolean;
   post(message: FromWorker): void;
@@ -38,9 +40,11 @@ export class TaskRunner {
   run(startMs: number, maxMs: number): void {
     this.#core.volume.source.takeResponses();
     this.#sliceStartMs = startMs;
+    this.#core.admission.advance(startMs);
     while (this.#core.scheduler.runOne()) {
       if (this.#wasBusy) this.#hasTime();
       this.#sliceStartMs = this.#core.host.nowMs();
+      this.#core.admission.advance(this.#sliceStartMs);
       if (this.#core.hasFailed() || this.#sliceStartMs - startMs >= maxMs) break;
     }
     this.#core.volume.source.sendGroup();

@@ -19,6 +19,8 @@ export interface TimeSliceEnvironment extends ReadClockEnvironment {
 export type Waiting = Generator<Wait, Wake, Wake>;
 
 export class TimeSlice {
+  /** When the batch became its connection's current one. */
+  readonly arrivalMs: number;
   readonly #env: TimeSliceEnvironment;
   readonly #connection: Connection;
   #slice: ReadClock;
@@ -28,6 +30,7 @@ export class TimeSlice {
     this.#env = env;
     this.#connection = connection;
     this.#slice = new ReadClock(env);
+    this.arrivalMs = this.#slice.startMs;
   }
 
   /** Starts the batch's first time slice. */

@@ -8,7 +8,8 @@ import type { EngineLimits } from '../api.ts';
 import type { Concurrency } from './concurrent/concurrency.ts';
 import { canReplayDeferred, replayDeferred } from './concurrent/replay.ts';
 import type { Connection } from './connection.ts';
-import type { Work } from './scheduling/scheduler.ts';
+import type { Admission } from './scheduling/admission.ts';
+import type { Wait, Wake, Work } from './scheduling/scheduler.ts';
 import { asSqlFailure, failure } from './sqlite/sql-errors.ts';
 import type { SqlHandle } from './handle/sql-handle.ts';
 import type { TimeSlice } from './time-slice.ts';
@@ -20,6 +21,7 @@ import { stopIfBlocked } from './write-block.ts';
 export interface WriteEnvironment {
   readonly limits: EngineLimits;
   readonly writerLock: WriterLock<Connection>;
+  readonly admission: Admission;
   readonly concurrency: Concurrency;
   nowMs(): number;
   /** Resumes the connection's batch if it is waiting. */
@@ -83,6 +85,16 @@ export class WritePermission {
     if (this.#connection.blockedBy !== null) throw this.#connection.blockedBy;
   }
 
+  /** Waits for the batch's turn during an overload. Returns false if it is refused. */
+  awaitAdmission(isRefusable: boolean): Generator<Wait, boolean, Wake> {
+    return this.#env.admission.awaitTurn({
+      ticket: this.#connection.ticket,
+      isRefusable,
+      wake: () => this.#env.wake(this.#connection),
+      wait: (deadlineMs) => this.#timeSlice.wait(deadlineMs),
+    });
+  }
+
   /** Refuses a write from a stale snapshot. xLock would too, but only after the wait for the writer lock. */
   #refuseStale(handle: SqlHandle): void {
     if (!isStale(handle)) return;
@@ -140,13 +152,21 @@ export class WritePermission {
   }
 
   *#awaitWriterLock(handle: SqlHandle): Work {
-    const { writerLock } = this.#env;
+    const { writerLock, admission } = this.#env;
     const connection = this.#connection;
     const startMs = this.#env.nowMs();
     const busyTimeoutMs = Math.max(0, handle.settings.busyTimeoutMs - (this.#meter?.earlier.lockMs ?? 0));
-    while (!writerLock.acquire(connection, this.#env.nowMs())) {
+    let deadlineMs = startMs + busyTimeoutMs;
+    for (;;) {
+      if (admission.holdsBack(connection.ticket) && busyTimeoutMs > 0 && writerLock.owner !== connection) {
+        writerLock.release(connection, this.#env.nowMs());
+        yield* this.awaitAdmission(false);
+        deadlineMs = this.#env.nowMs() + busyTimeoutMs;
+        if (this.#meter !== null) this.#meter.lockMs = this.#env.nowMs() - startMs;
+      }
+      if (writerLock.acquire(connection, this.#env.nowMs())) return admission.noteLocked(connection.ticket);
       const owner = writerLock.owner;
-      const wake = busyTimeoutMs === 0 ? 'late' : yield* this.#timeSlice.wait(startMs + busyTimeoutMs);
+      const wake = busyTimeoutMs === 0 ? 'late' : yield* this.#timeSlice.wait(deadlineMs);
       if (this.#meter !== null) this.#meter.lockMs = this.#env.nowMs() - startMs;
       if (wake !== 'late' || writerLock.owner === connection) continue;
       const nowMs = this.#env.nowMs();

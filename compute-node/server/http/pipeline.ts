@@ -20,7 +20,7 @@ import {
   scriptsOf,
 } from '../hrana/stream-request.ts';
 import type { HranaVersion } from '../hrana/version.ts';
-import { reply } from '../transport/http-reply.ts';
+import { adviseRetry, reply } from '../transport/http-reply.ts';
 import { releaseWhenTaken } from './account.ts';
 import { consistencyOf } from './consistency.ts';
 import { baseUrlOf, closesTransaction, nativeClientOf, staysInTransaction } from './native-client.ts';
@@ -101,7 +101,7 @@ export async function handlePipeline<T extends Part>(
         result = encoding.answered(performed.answer);
       } catch (error) {
         noteIfBug(context, error, 'a pipeline request');
-        result = encoding.failed(reportError(error));
+        result = encoding.failed(adviseRetry(response, reportError(error)));
       }
       results.push(result);
       resultBytes += result.length;

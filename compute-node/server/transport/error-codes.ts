@@ -364,8 +364,10 @@ export const ERRORS: Readonly<Record<ErrorCode | SessionErrorCode | EngineSqlCod
   },
   OVERLOADED: {
     status: 503,
-    meaning: 'The process has reached a limit on streams, volumes or memory.',
-    advice: 'Retry later, and close connections that you do not need.',
+    meaning:
+      'The process has reached a limit on streams, volumes or memory, or a volume gets more writes than it can run.',
+    advice:
+      'Retry after the time in `Retry-After`. Send less at a time, and close connections that you do not need.',
   },
   UNAVAILABLE: {
     status: 503,

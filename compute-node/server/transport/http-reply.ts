@@ -1,7 +1,7 @@
 /** Writes HTTP responses: JSON bodies, errors with their status, and CORS headers. */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { finished } from 'node:stream';
-import { reportError } from '../../session/errors.ts';
+import { type ErrorReport, reportError } from '../../session/errors.ts';
 import { statusOf } from './error-codes.ts';
 import { encodeError } from '../hrana/encode-result.ts';
 import type { Body } from '../hrana/encoding.ts';
@@ -9,6 +9,9 @@ import { HttpError } from '../hrana/protocol-error.ts';
 
 /** Do not add a charset: clients would then not read the error's code. */
 export const JSON_TYPE = 'application/json';
+
+/** The shortest pause that the header can state. */
+const RETRY_AFTER_SECONDS = 1;
 
 export function replyJson(response: ServerResponse, status: number, body: Body): void {
   reply(response, status, JSON_TYPE, body);
@@ -38,6 +41,7 @@ export function replyError(
   const report = reportError(error);
   const status = error instanceof HttpError ? error.status : statusOf(report.code);
   if (status === 401) response.setHeader('www-authenticate', 'Bearer');
+  adviseRetry(response, report);
   if (error instanceof HttpError) {
     for (const [name, value] of Object.entries(error.headers)) response.setHeader(name, value);
   }
@@ -55,6 +59,12 @@ export function replyError(
   response.write(body);
   request.resume();
   finished(request, () => response.end());
+}
+
+/** Sets `Retry-After` if the error is a refusal for overload. A pipeline has it beside the status 200. */
+export function adviseRetry(response: ServerResponse, report: ErrorReport): ErrorReport {
+  if (report.code === 'OVERLOADED') response.setHeader('retry-after', RETRY_AFTER_SECONDS);
+  return report;
 }
 
 export function hasBody({ headers }: IncomingMessage): boolean {
@@ -91,7 +101,7 @@ export function writeBody(response: ServerResponse, body: Body): boolean {
  */
 export function allowAnyOrigin(response: ServerResponse): void {
   response.setHeader('access-control-allow-origin', '*');
-  response.setHeader('access-control-expose-headers', 'tidemark-lsn');
+  response.setHeader('access-control-expose-headers', 'tidemark-lsn, retry-after');
 }
 
 export function replyPreflight(request: IncomingMessage, response: ServerResponse): void {

@@ -250,6 +250,7 @@ export class WsRequests<T extends Part> {
     const open = [...this.#streams.values()].flatMap((entry) => entry?.stream ?? []);
     for (const stream of hasVanished ? [...open, ...this.#closing] : open)
       stream.close().catch((error: unknown) => noteIfBug(this.#context, error, 'closing a stream'));
+    for (const stream of this.#closing) stream.attendance.leave();
     this.#streams.clear();
   }
 }

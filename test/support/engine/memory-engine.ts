@@ -159,6 +159,7 @@ export class MemoryEngine implements Engine {
       statements: 0,
       commits: this.#lsn,
       replays: 0,
+      refusals: 0,
       conflicts: 0,
     };
   }

@@ -24,6 +24,10 @@ export class ReadClock {
     this.#waitsBeforeMs = env.pageWaitsMs();
   }
 
+  get startMs(): number {
+    return this.#startMs;
+  }
+
   get ms(): number {
     const waitsMs = this.#env.pageWaitsMs() - this.#waitsBeforeMs;
     return this.#env.nowMs() - this.#startMs - Math.min(waitsMs, MAX_UNCOUNTED_MS);
