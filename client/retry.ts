@@ -1,5 +1,6 @@
 /** Retry loops for concurrent transactions. They work with this package's client and with `@libsql/client`. */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { doubled } from '../src/base/backoff.ts';
 
 const DEFAULT_MAX_ATTEMPTS = 50;
 /** A transaction that holds the lock stalls all others, whose snapshots then age and conflict too. */
@@ -73,7 +74,7 @@ export async function retryOnConflict<Result>(
       if (!isConflict(error) || conflicts + 1 >= maxAttempts) throw error;
     }
     // A random pause separates transactions that keep conflicting with each other.
-    if (conflicts > 0) await sleep(Math.random() * Math.min(2 ** conflicts, MAX_PAUSE_MS));
+    if (conflicts > 0) await sleep(Math.random() * doubled(1, MAX_PAUSE_MS, conflicts));
   }
 }
 

@@ -5,6 +5,8 @@
  * others keep running. A process failure stops all of them, so only nodes of one zone should share a process.
  */
 import { RestartPauses, startWhenFree } from '../src/adapters/restarts.ts';
+import { nodeTimers } from '../src/adapters/timers.ts';
+import { within } from '../src/adapters/within.ts';
 import type { NodeId } from '../src/log/lsn.ts';
 import { keepHeapSmall } from './memory.ts';
 import type { RunningStorageNode } from './start.ts';
@@ -112,12 +114,7 @@ class HostedNode {
     const { error, ranMs } = state;
     const restartInMs = this.#pauses.next(ranMs ?? 0);
     this.#node.onEvent({ kind: ranMs === null ? 'not-started' : 'ended', error, restartInMs });
-    let timer: NodeJS.Timeout | undefined;
-    const pause = new Promise((resolve) => {
-      timer = setTimeout(resolve, restartInMs);
-    });
-    await Promise.race([pause, this.#toEnd]);
-    clearTimeout(timer);
+    await within<unknown>(nodeTimers, restartInMs, this.#toEnd, null);
     if (this.#isToEnd) return state;
     const next = await this.#start((start) => start());
     if (next.isUp) this.#node.onEvent({ kind: 'restarted' });

@@ -4,12 +4,12 @@
  * short timeout.
  */
 import { nodeTimers } from '../../src/adapters/timers.ts';
+import { within } from '../../src/adapters/within.ts';
 import { isTidemarkError } from '../../src/base/errors.ts';
 import { type Lsn, NO_LSN, type NodeId } from '../../src/log/lsn.ts';
 import { isVacated, type NodeLists } from '../../src/register/node-states.ts';
 import { callComputeNode, type Credentials } from '../cluster/io/compute-node-request.ts';
 import type { ComputeNodes } from '../cluster/io/compute-nodes.ts';
-import { within } from '../cluster/io/pause.ts';
 import type { VolumeLog } from '../log/volume-log.ts';
 import type { WriteObstacle } from '../log/write-obstacle.ts';
 import type { Peer } from '../peers/messages.ts';

@@ -3,8 +3,8 @@
  * down. A request that was fast last time is awaited. One that was slow is sent again, and the cached
  * response is returned unless the new one arrives quickly.
  */
+import { within } from '../../src/adapters/within.ts';
 import type { Clock, Timers } from '../../src/env/env.ts';
-import { within } from '../cluster/io/pause.ts';
 
 /** Chosen so that a whole status request finishes within 100 ms. */
 const SOON_MS = 60;

@@ -4,6 +4,7 @@
  */
 import { type PageEnd, type PageRequest, pageOf } from '../../src/access/paging.ts';
 import { matchesVolume } from '../../src/access/roles.ts';
+import { within } from '../../src/adapters/within.ts';
 import { isTidemarkError } from '../../src/base/errors.ts';
 import type { Timers } from '../../src/env/env.ts';
 import { isUnhealthy, totalsOf } from '../../src/messages/segment-totals.ts';
@@ -139,15 +140,9 @@ function unlessOutage<T>(
   hasQuorum: Promise<boolean>,
   timers: Timers,
 ): Promise<T | null> {
-  return new Promise((resolve, reject) => {
-    const timer = timers.after(LISTING_TIMEOUT_MS, () => resolve(null));
-    void listing
-      .then(resolve, (error: unknown) => (isTidemarkError(error) ? resolve(null) : reject(error)))
-      .finally(() => timer.cancel());
-    void hasQuorum.then((isPossible) => {
-      if (!isPossible) resolve(null);
-    });
-  });
+  const listed = listing.catch((error: unknown) => (isTidemarkError(error) ? null : Promise.reject(error)));
+  const unlessImpossible = hasQuorum.then((isPossible) => (isPossible ? listed : null));
+  return within(timers, LISTING_TIMEOUT_MS, Promise.race([listed, unlessImpossible]), null);
 }
 
 function segmentConcerns(all: readonly CatalogEntry[], nodes: readonly StorageNodeStatus[]): Concern[] {

@@ -2,13 +2,13 @@
 import { type PageEnd, type PageRequest, pageOfNames, queryOfPage } from '../../src/access/paging.ts';
 import { matchesVolume } from '../../src/access/roles.ts';
 import { nodeTimers } from '../../src/adapters/timers.ts';
+import { within } from '../../src/adapters/within.ts';
 import { isTidemarkError } from '../../src/base/errors.ts';
 import type { Lsn } from '../../src/log/lsn.ts';
 import type { BalanceStatus } from '../features/balance/balancer.ts';
 import { callComputeNode, type Credentials } from '../cluster/io/compute-node-request.ts';
 import { nameOfIncarnation } from '../cluster/incarnation.ts';
 import type { ComputeNodes } from '../cluster/io/compute-nodes.ts';
-import { within } from '../cluster/io/pause.ts';
 import type { GlobalStatus } from '../features/global/api.ts';
 import type { ComputeNodeEntry } from '../../src/register/values.ts';
 import type { Deadlines } from '../../src/base/deadlines.ts';

@@ -23,6 +23,7 @@ import type { StorageNodeClient } from '../messages/transport.ts';
 import type { ClusterNode, ClusterValue } from '../register/values.ts';
 import type { Logger } from './logger.ts';
 import { PendingClient } from './pending-client.ts';
+import { within } from './within.ts';
 
 /** The pause between the checks of a node that is not admitted, or has several addresses. */
 const CHECK_MS = 1_000;
@@ -337,13 +338,8 @@ export class NodeClients {
       const routes = (isFirstLook ? all.filter(({ route }) => this.#isListed(route)) : admitted).map(
         ({ route }) => route,
       );
-      await new Promise<void>((resolve) => {
-        const timer = this.#options.timers.after(VOUCHER_WAIT_MS, resolve);
-        void Promise.all(routes.map((route) => this.#look(route))).then(() => {
-          timer.cancel();
-          resolve();
-        });
-      });
+      const looks = Promise.all(routes.map((route) => this.#look(route)));
+      await within(this.#options.timers, VOUCHER_WAIT_MS, looks, []);
       const started = routes.filter(({ seen }) => seen?.hasIncarnation === true);
       const running = started.filter(({ isSilent }) => !isSilent);
       return running.length > 0 ? running : started;

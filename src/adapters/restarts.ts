@@ -1,4 +1,5 @@
 /** Decides when to restart a process, or one of several storage nodes within a process. */
+import { doubled } from '../base/backoff.ts';
 import { isTidemarkError } from '../base/errors.ts';
 
 const FIRST_PAUSE_MS = 250;
@@ -17,7 +18,7 @@ export class RestartPauses {
   next(ranMs: number): number {
     if (ranMs > HEALTHY_MS) this.#nextMs = FIRST_PAUSE_MS;
     const pauseMs = this.#nextMs;
-    this.#nextMs = Math.min(MAX_PAUSE_MS, pauseMs * 2);
+    this.#nextMs = doubled(pauseMs, MAX_PAUSE_MS);
     return pauseMs;
   }
 }

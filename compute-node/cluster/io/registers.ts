@@ -6,6 +6,7 @@
  * A failed attempt of `change` may still have taken effect, and the retry then sees its own value. A function
  * passed to `change` must recognise that case (by an id that it generated) and return null.
  */
+import { doubled } from '../../../src/base/backoff.ts';
 import { LAST_RESORT, TidemarkError } from '../../../src/base/errors.ts';
 import type { Clock, Random, Timers } from '../../../src/env/env.ts';
 import type { StorageNodeClient } from '../../../src/messages/transport.ts';
@@ -305,7 +306,7 @@ export class Registers {
   ): Promise<Changed> {
     const { random, clock, timers } = this.#options;
     const deadlineMs = this.#deadline();
-    for (let pauseMs = MIN_PAUSE_MS; ; pauseMs = Math.min(pauseMs * 2, MAX_PAUSE_MS)) {
+    for (let pauseMs = MIN_PAUSE_MS; ; pauseMs = doubled(pauseMs, MAX_PAUSE_MS)) {
       const { end, problems } = await runProposer(
         this.#target(key, members),
         operation(this.#nextBallot(key)),

@@ -6,10 +6,11 @@
  * 1. A file belongs to a volume's id. A clone, or a volume that takes over a name, never inherits one.
  * 2. No failure here reaches a client. The node logs it, and works without the file.
  */
-import { setTimeout as sleep } from 'node:timers/promises';
 import { fileError, isFileError } from '../../../src/adapters/file-errors.ts';
 import { freeSpaceOf, type ReadFreeSpace } from '../../../src/adapters/free-space.ts';
 import type { Logger } from '../../../src/adapters/logger.ts';
+import { nodeTimers } from '../../../src/adapters/timers.ts';
+import { within } from '../../../src/adapters/within.ts';
 import { formatBytes } from '../../../src/base/format-bytes.ts';
 import { MIB, PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import type { VolumeId } from '../../../src/log/lsn.ts';
@@ -223,9 +224,7 @@ export class CacheFiles {
     this.#isClosed = true;
     clearTimeout(this.#timer);
     for (const { file, heir } of this.#open) file.hurry(heir !== null);
-    const late = new AbortController();
-    await Promise.race([this.#finish(), sleep(CLOSE_TIMEOUT_MS, null, late).catch(() => null)]);
-    late.abort();
+    await within(nodeTimers, CLOSE_TIMEOUT_MS, this.#finish(), undefined);
   }
 
   async #finish(): Promise<void> {

@@ -7,6 +7,8 @@
  * 1. Only the versions that are valid at VDL are parked. A cache file is revived like that of a closed volume.
  * 2. No thread has the cache while it is being filled here.
  */
+import { nodeTimers } from '../../../src/adapters/timers.ts';
+import { within } from '../../../src/adapters/within.ts';
 import { toPageNumber } from '../../../src/log/lsn.ts';
 import type { PageVersion } from '../../../src/messages/pages.ts';
 import type { VolumeLog } from '../../log/volume-log.ts';
@@ -130,14 +132,14 @@ export class EngineCache {
   async #fetch(cache: VolumeCache, pages: readonly number[]): Promise<readonly PageVersion[]> {
     const { volume } = this.#options;
     const at = volume.vdl;
-    let timer: NodeJS.Timeout | undefined;
-    const late = new Promise<[]>((resolve) => {
-      timer = setTimeout(resolve, PRELOAD_TIMEOUT_MS, []).unref();
-    });
     // After a failure, the statement asks for the pages itself, and reports the error.
     const read = async (): Promise<readonly PageVersion[]> => volume.readPages(at, pages.map(toPageNumber));
-    const versions = await Promise.race([read().catch(() => []), late]);
-    clearTimeout(timer);
+    const versions = await within(
+      nodeTimers,
+      PRELOAD_TIMEOUT_MS,
+      read().catch(() => []),
+      [],
+    );
     if (this.current !== cache) return [];
     this.preloadedPages += versions.length;
     for (const { page, lsn, data } of versions)

@@ -3,12 +3,12 @@
  * temporarily opens volumes that have no primary and an incomplete backup: those that were just imported or
  * cloned, whose primary died, or that were closed while the store was unavailable.
  */
+import { within } from '../../../src/adapters/within.ts';
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import { mayBeStandby } from '../../../src/register/deployment.ts';
 import type { VolumeId } from '../../../src/log/lsn.ts';
 import type { NamedVolume } from '../../cluster/io/directory.ts';
 import { atPrimary } from '../../cluster/io/at-primary.ts';
-import { within } from '../../cluster/io/pause.ts';
 import type { AdministeredLog } from '../../log/volume-log.ts';
 import type { VolumeWatcher } from '../../volumes/opener.ts';
 import type { OpenedVolume } from '../../volumes/registry.ts';

@@ -2,6 +2,7 @@
  * Runs the deployments whose live volume is open on this node. Whenever such a volume is opened or closed, it
  * does what the volume's mode calls for: start or stop the follow loop, give up or complete a switch, or finish.
  */
+import { doubled } from '../../../src/base/backoff.ts';
 import { Deposed } from '../../../src/base/deposed.ts';
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import { type LiveMember, namingOf, STANDBY_SUFFIXES } from '../../../src/register/deployment.ts';
@@ -117,7 +118,7 @@ export class Supervisor implements VolumeWatcher {
       this.exclusively(name, () => this.settle(name)).catch((error: unknown) => {
         const level = isTidemarkError(error) ? 'warn' : 'error';
         this.#context.logger.log(level, 'could not continue a deployment; will retry', { name, error });
-        this.#settleSoon(name, Math.min(20 * RETRY_MS, Math.max(RETRY_MS, 2 * delayMs)));
+        this.#settleSoon(name, Math.max(RETRY_MS, doubled(delayMs, 20 * RETRY_MS)));
       });
     });
   }

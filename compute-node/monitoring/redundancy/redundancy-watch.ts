@@ -6,6 +6,7 @@
  * 1. A count is used only while the nodes are in the states in which it was made. Without one, the state is unknown.
  * 2. While those states last, surveys take at most a tenth of the time, however often a report is requested.
  */
+import { within } from '../../../src/adapters/within.ts';
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import type { Clock, Timers } from '../../../src/env/env.ts';
 import { LEVELS } from '../../../src/level/levels.ts';
@@ -159,10 +160,7 @@ export class RedundancyWatch {
       const counting = this.#count(situation, [...responses.keys()], options).finally(() => {
         this.#surveying = null;
       });
-      this.#surveying = new Promise((resolve, reject) => {
-        const timer = timers.after(WAIT_MS, resolve);
-        void counting.then(resolve, reject).finally(() => timer.cancel());
-      });
+      this.#surveying = within(timers, WAIT_MS, counting, undefined);
     }
     await this.#surveying;
     const last = this.#last;

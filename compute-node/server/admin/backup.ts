@@ -10,6 +10,7 @@ import {
   readPageRequest,
 } from '../../../src/access/paging.ts';
 import { nodeTimers } from '../../../src/adapters/timers.ts';
+import { within } from '../../../src/adapters/within.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { MAX_WINDOW_MS } from '../../../src/base/limits.ts';
 import { LEVELS } from '../../../src/level/levels.ts';
@@ -22,7 +23,6 @@ import type { RestoreSelection } from '../../features/backup/restore/choose.ts';
 import type { RebuiltState, RestoreProgress } from '../../features/backup/restore/messages.ts';
 import { withRebuilt } from '../../features/backup/restore/rebuild.ts';
 import { type BackupStatus, statusOfOpen, type VolumeBackupStatus } from '../../features/backup/status.ts';
-import { within } from '../../cluster/io/pause.ts';
 import type { ComputeNode } from '../../node.ts';
 import type { Timeline } from '../../timelines/history.ts';
 import type { CatalogEntry } from '../../volumes/catalog.ts';

@@ -1,5 +1,6 @@
 /** Collects the last hour's statement durations and waits from all compute nodes that respond in time. */
 import { nodeTimers } from '../../../src/adapters/timers.ts';
+import { within } from '../../../src/adapters/within.ts';
 import { MINUTE_MS } from '../../features/insights/insights.ts';
 import {
   type InsightsReport,
@@ -12,7 +13,6 @@ import type { ComputeNode } from '../../node.ts';
 import { SessionError } from '../../session/errors.ts';
 import { bad } from './http.ts';
 import { route } from './route.ts';
-import { within } from '../../cluster/io/pause.ts';
 
 const REQUEST_TIMEOUT_MS = 1_000;
 const DEFAULT_MS = 15 * MINUTE_MS;

@@ -1,12 +1,12 @@
 /** Records the progress of long operations as it streams to the requester, so that others can see it too. */
 import { nodeTimers } from '../../../src/adapters/timers.ts';
+import { within } from '../../../src/adapters/within.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import type { ComputeNode } from '../../node.ts';
 import type { OperationProgress } from '../../operations/nodes.ts';
 import type { ScrubProgress } from '../../operations/scrub.ts';
 import type { OperationStatus, RunningOperation } from '../../operations/running-operations.ts';
 import { route } from './route.ts';
-import { within } from '../../cluster/io/pause.ts';
 
 type Progress = OperationProgress | ScrubProgress;
 

@@ -1,11 +1,11 @@
 /** The admin routes that list and kill running statements. */
 import { nodeTimers } from '../../../src/adapters/timers.ts';
+import { within } from '../../../src/adapters/within.ts';
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import { STOP_TIMEOUT_MS } from '../../engine/batch-run.ts';
 import { type RunningBatches, type RunningStatement, wasRunningHere } from '../../engine/running-batches.ts';
 import type { ComputeNode } from '../../node.ts';
 import { route } from './route.ts';
-import { within } from '../../cluster/io/pause.ts';
 
 /** SQLite checks for interrupts often, but a stalled page read or one long function call can delay that. */
 const END_TIMEOUT_MS = STOP_TIMEOUT_MS + 500;

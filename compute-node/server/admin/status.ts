@@ -2,11 +2,11 @@
 import { type PageRequest, readChoice, readPageRequest } from '../../../src/access/paging.ts';
 import type { StartProgress } from '../../../src/adapters/grpc/starting-server.ts';
 import { nodeTimers } from '../../../src/adapters/timers.ts';
+import { within } from '../../../src/adapters/within.ts';
 import type { Timers } from '../../../src/env/env.ts';
 import type { StatusReply } from '../../../src/messages/status.ts';
 import type { RedundancyReport } from '../../../src/quorum/redundancy.ts';
 import type { BackupStatus } from '../../features/backup/status.ts';
-import { within } from '../../cluster/io/pause.ts';
 import type { LevelReport } from '../../cluster/level-report.ts';
 import type { EngineStatus } from '../../engine/api.ts';
 import type { RunningStatement } from '../../engine/running-batches.ts';

@@ -8,6 +8,7 @@
  * 3. The next primary does a normal takeover, and all waiting requests continue there.
  */
 import type { Logger } from '../../../src/adapters/logger.ts';
+import { within } from '../../../src/adapters/within.ts';
 import { deadlinesOf } from '../../../src/base/deadlines.ts';
 import { Deposed } from '../../../src/base/deposed.ts';
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
@@ -16,7 +17,6 @@ import type { ComputeNodeEntry } from '../../../src/register/values.ts';
 import { nameOfIncarnation } from '../../cluster/incarnation.ts';
 import type { ComputeNodes } from '../../cluster/io/compute-nodes.ts';
 import { inSlices } from '../../cluster/io/listing/refreshing.ts';
-import { within } from '../../cluster/io/pause.ts';
 import type { NameTable } from '../../cluster/io/listing/name-table.ts';
 import { VolumeHeld } from '../../cluster/io/primary-survey.ts';
 import type { PeerLinks } from '../../peers/links.ts';

@@ -5,11 +5,11 @@
  */
 import type { Role } from '../../../src/access/roles.ts';
 import type { Logger } from '../../../src/adapters/logger.ts';
+import { within } from '../../../src/adapters/within.ts';
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import type { Clock, Timers } from '../../../src/env/env.ts';
 import type { Lsn, VolumeId } from '../../../src/log/lsn.ts';
 import type { NamedVolume } from '../../cluster/io/directory.ts';
-import { within } from '../../cluster/io/pause.ts';
 import type { StorageLinks } from '../../cluster/io/storage-links.ts';
 import type { EngineConnection } from '../../engine/api.ts';
 import { ReplicaLog } from '../../log/replica/io/replica-log.ts';

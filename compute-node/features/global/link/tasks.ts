@@ -1,5 +1,6 @@
 /** The waits and background tasks of a region link (link.ts). They all end with the link. */
 import { setMaxListeners } from 'node:events';
+import { doubled } from '../../../../src/base/backoff.ts';
 import { isTidemarkError } from '../../../../src/base/errors.ts';
 import { modeChanged } from '../../../volumes/modes.ts';
 import type { GlobalContext } from './context.ts';
@@ -114,7 +115,7 @@ export class Tasks {
       } catch (error) {
         if (!this.hasEnded) this.#noteProblem(task, error, beganAtMs);
         await this.until(() => this.#retryRequests > retryRequests, retryMs);
-        retryMs = Math.min(LAST_RETRY_MS, 2 * retryMs);
+        retryMs = doubled(retryMs, LAST_RETRY_MS);
       }
     }
     this.problems.delete(task);

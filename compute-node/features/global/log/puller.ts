@@ -1,4 +1,5 @@
 /** Requests the log for a secondary region: from the primary region, or from another if that one lacks old records. */
+import { doubled } from '../../../../src/base/backoff.ts';
 import { isTidemarkError, TidemarkError } from '../../../../src/base/errors.ts';
 import type { Contact } from '../link/contact.ts';
 import { dataAt } from '../link/global-lsns.ts';
@@ -75,7 +76,7 @@ export class LogPuller {
     // If no other message arrived either, the network is down rather than slow, and a longer timeout is useless.
     const hadContact = from.silentMs(link.nowMs) < PULL_TIMEOUT_MS / 2;
     const isSlow = hadContact && link.nowMs - this.#pulledAtMs >= this.#timeoutMs / 2;
-    this.#timeoutMs = isSlow ? Math.min(MAX_PULL_TIMEOUT_MS, 2 * this.#timeoutMs) : PULL_TIMEOUT_MS;
+    this.#timeoutMs = isSlow ? doubled(this.#timeoutMs, MAX_PULL_TIMEOUT_MS) : PULL_TIMEOUT_MS;
     if (!isSettled) return null;
     const reply = await pulling;
     return isSameTenure(reply.view, link.state) ? reply : null;

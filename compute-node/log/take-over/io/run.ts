@@ -6,6 +6,8 @@
  * Heartbeats only suggest that a primary is gone; the epoch decides. A wrong guess deposes the other writer
  * but never loses data.
  */
+import { within } from '../../../../src/adapters/within.ts';
+import { doubled } from '../../../../src/base/backoff.ts';
 import { TidemarkError } from '../../../../src/base/errors.ts';
 import type { Crc32 } from '../../../../src/base/crc32.ts';
 import type { Clock, Random, Timers } from '../../../../src/env/env.ts';
@@ -211,7 +213,7 @@ export async function epochOnceClosed(
  */
 function timeToOpen({ timers }: Options, { unfinishedEpochs }: VolumeSurvey): number {
   const { silentMs } = deadlinesOf(timers);
-  return Math.min(silentMs * 2 ** Math.max(0, unfinishedEpochs - 1), MAX_OPENING_MS);
+  return doubled(silentMs, MAX_OPENING_MS, Math.max(0, unfinishedEpochs - 1));
 }
 
 /** Returns the pause before the next attempt, or null if a retry would not help. */
@@ -241,12 +243,7 @@ async function missingSilence(options: Options, { primary }: VolumeSurvey): Prom
  */
 function lookAtAddress({ hasEnded, timers }: Options, primary: VolumePrimary): Promise<boolean | null> {
   if (hasEnded === undefined) return Promise.resolve(false);
-  return new Promise((resolve, reject) => {
-    const timer = timers.after(deadlinesOf(timers).silentMs - primary.ageMs, () => resolve(null));
-    hasEnded(primary)
-      .finally(() => timer.cancel())
-      .then(resolve, reject);
-  });
+  return within(timers, deadlinesOf(timers).silentMs - primary.ageMs, hasEnded(primary), null);
 }
 
 /**
@@ -266,10 +263,12 @@ async function waitIfStalled(
   const untilMs = clock.now().monotonicMs + leftMs;
   const accepted = await probe(lastHeard);
   if (accepted === null) return null;
-  const isRunning = await new Promise<boolean>((resolve) => {
-    const timer = timers.after(leftMs, () => resolve(false));
-    void accepted.whenRunning.then(() => resolve(true)).then(() => timer.cancel());
-  });
+  const isRunning = await within(
+    timers,
+    leftMs,
+    accepted.whenRunning.then(() => true),
+    false,
+  );
   // On a busy machine, the heartbeats of a running primary may still be waiting at the storage nodes.
   return isRunning && (await responds?.(lastHeard)) === true ? untilMs : clock.now().monotonicMs;
 }

@@ -425,7 +425,7 @@ export const TAKE_OVER_MUTANTS: readonly Mutant[] = [
     rule: "The time for a rival's takeover doubles with each takeover that did not finish.",
     arena: 'tests',
     hint: { file: RIVAL_TESTS, title: 'every takeover is slow' },
-    edits: [{ file: DRIVER, find: 'silentMs * 2 **', replace: 'silentMs * 1 **' }],
+    edits: [{ file: DRIVER, find: 'Math.max(0, unfinishedEpochs - 1))', replace: '0)' }],
   },
   {
     name: 'rival-superseded-after-its-install',

@@ -1,8 +1,9 @@
 import { afterEach, expect, it, vi } from 'vitest';
 import { openDirectory } from '../../../../compute-node/cluster/io/directory.ts';
-import { within, withinDeadline } from '../../../../compute-node/cluster/io/pause.ts';
+import { withinDeadline } from '../../../../compute-node/cluster/io/pause.ts';
 import { readStorageTime } from '../../../../compute-node/cluster/io/time/storage-times.ts';
 import { nodeTimers } from '../../../../src/adapters/timers.ts';
+import { within } from '../../../../src/adapters/within.ts';
 import { scaledDeadlines } from '../../../../src/base/deadlines.ts';
 import { common } from '../../../support/features/memory-regions.ts';
 import { MemoryTransport } from '../../../support/log/writer-memory-transport.ts';
