@@ -59,6 +59,8 @@ interface Step {
 }
 
 const NO_COLUMNS: readonly Column[] = [];
+/** A longer batch is reported in parts, so that its end does not stall the main thread. */
+const MAX_UNREPORTED_STEPS = 1_024;
 
 /** Collects the metrics of one batch. */
 export class BatchUse {
@@ -69,10 +71,15 @@ export class BatchUse {
   #modelMs = 0;
   #redoBytes = 0;
   #done: BatchDone | null = null;
+  /** The time of the steps that are already reported. */
+  #reportedMs = 0;
   readonly #meter: StatementMeter;
+  readonly #source: BatchSource | null;
 
-  constructor(meter: StatementMeter) {
+  /** Without `source`, nothing is reported before `report`. */
+  constructor(meter: StatementMeter, source: BatchSource | null = null) {
     this.#meter = meter;
+    this.#source = source;
   }
 
   nowMs(): number {
@@ -98,6 +105,8 @@ export class BatchUse {
   note(event: BatchEvent): void {
     switch (event.kind) {
       case 'step-begin':
+        if (this.#steps.length >= MAX_UNREPORTED_STEPS && this.#modelMs === 0 && this.#source !== null)
+          this.#reportSteps(this.#source, false);
         this.#steps.push({
           index: event.step,
           columns: event.json === undefined ? event.columns : new EncodedColumns(event.json),
@@ -136,8 +145,8 @@ export class BatchUse {
 
   report(source: BatchSource): void {
     const done = this.#done;
-    const elapsedMs = this.nowMs() - this.#startMs;
     if (source.kind === 'script') {
+      const elapsedMs = this.nowMs() - this.#startMs;
       // SQLite never parsed the text after the failed statement.
       const outcome = done === null || done.error !== null ? 'not-understood' : 'ok';
       const step = {
@@ -150,22 +159,27 @@ export class BatchUse {
       this.#reportOne(source.sql, outcome, elapsedMs, done?.use ?? NO_USE, step, true, done?.error);
       return;
     }
+    this.#reportSteps(source, true);
+  }
+
+  #reportSteps(source: BatchSource, hasEnded: boolean): void {
     if (source.kind !== 'steps') return;
     const callers = new Set(
       this.#modelMs === 0
         ? null
         : this.#steps.filter(({ index }) => mentionsModel(source.steps[index]?.statement.sql ?? '')),
     );
-    let leftMs = elapsedMs - this.#modelMs;
+    let leftMs = this.nowMs() - this.#startMs - this.#modelMs - this.#reportedMs;
     for (const [i, step] of this.#steps.entries()) {
       const { index, end, columns, rowsReturned } = step;
       const sql = source.steps[index]?.statement.sql;
       if (sql === undefined) continue;
-      const isLast = i === this.#steps.length - 1;
+      const isLast = hasEnded && i === this.#steps.length - 1;
       const ownMs = end?.kind === 'step-end' ? Math.min(leftMs, end.durationMs) : 0;
       const modelMs = callers.has(step) ? this.#modelMs / callers.size : 0;
       const takenMs = (isLast ? leftMs : ownMs) + modelMs;
       leftMs -= ownMs;
+      this.#reportedMs += ownMs;
       const { rowsRead, rowsWritten } = end?.kind === 'step-end' ? end : { rowsRead: 0, rowsWritten: 0 };
       const counts = { columns, rowsReturned, rowsRead, rowsWritten, modelMs };
       // An error without usage data means that SQLite never started the statement.
@@ -181,6 +195,7 @@ export class BatchUse {
         end?.kind === 'step-error' ? end.error : null,
       );
     }
+    this.#steps.length = 0;
   }
 
   #reportOne(

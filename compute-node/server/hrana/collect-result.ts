@@ -10,7 +10,10 @@ import { reportSqlError, SessionError } from '../../session/errors.ts';
 import type { Part, ResultEncoding, ResultWriter } from './encoding.ts';
 import { type CollectOptions, ResultLimit } from './result-limit.ts';
 
-type CollectedEncoding<T extends Part> = Pick<ResultEncoding<T>, 'result' | 'batch' | 'error'>;
+type CollectedEncoding<T extends Part> = Pick<ResultEncoding<T>, 'result' | 'batch' | 'compact' | 'error'>;
+
+/** A result that is built by concatenation takes several times its length until it is compacted. */
+const MAX_LOOSE_STEPS = 1_024;
 
 /**
  * Returns the error for a batch that was stopped for `reason` (null if it was not stopped). An unknown
@@ -30,6 +33,7 @@ export class ResultCollector<T extends Part> {
   /** The result of the current step. */
   #result: ResultWriter<T> | null = null;
   #doneBytes = 0;
+  #compactedSteps = 0;
   #firstFailure: SqlFailure | null = null;
 
   constructor(encoding: CollectedEncoding<T>, options: CollectOptions) {
@@ -53,6 +57,7 @@ export class ResultCollector<T extends Part> {
       case 'step-end':
         this.#limit.onStepEnd(event);
         this.#keep(this.#results, event.step, this.#end(event));
+        this.#compactBefore(event.step);
         break;
       case 'step-error':
         this.#firstFailure ??= new SqlFailure(event.error);
@@ -68,6 +73,7 @@ export class ResultCollector<T extends Part> {
     this.#errors.length = 0;
     this.#result = null;
     this.#doneBytes = 0;
+    this.#compactedSteps = 0;
     this.#firstFailure = null;
     this.#limit.onRestart();
   };
@@ -100,6 +106,12 @@ export class ResultCollector<T extends Part> {
     this.#doneBytes += part.length;
     this.#checkSize(this.#doneBytes);
     this.#result = null;
+  }
+
+  #compactBefore(step: number): void {
+    if (step - this.#compactedSteps < MAX_LOOSE_STEPS || this.#limit.refusal !== null) return;
+    this.#encoding.compact?.(this.#results, this.#compactedSteps, step);
+    this.#compactedSteps = step;
   }
 
   #checkSize(bytes: number): void {

@@ -56,6 +56,8 @@ export interface ResultEncoding<T extends Part> {
   result(columns: readonly Column[], json?: string): ResultWriter<T>;
   /** Both arrays are indexed by step, with holes for steps that were skipped or not reached. */
   batch(results: readonly T[], errors: readonly T[], stepCount: number): T;
+  /** Rewrites the final results of the steps from `from` to before `to` so that they take less memory until `batch`. */
+  compact?(results: T[], from: number, to: number): void;
   description(description: StatementDescription): T;
   error(error: ErrorReport): T;
   /** Calls `emit` for each cursor entry of one event. */

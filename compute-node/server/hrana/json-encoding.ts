@@ -58,19 +58,28 @@ export function encodeResponse(response: Reply<Text>): Text {
   }
 }
 
+/** Stands for a step whose text is part of an earlier step's. */
+const MERGED = '';
+
+function listed(texts: readonly Text[], from: number, to: number): Text {
+  const writer = new TextWriter();
+  for (let step = from; step < to; step++)
+    if (texts[step] !== MERGED) writer.add(step === from ? '' : ',').add(texts[step] ?? 'null');
+  return writer.take();
+}
+
 function encodeBatch(results: readonly Text[], errors: readonly Text[], stepCount: number): Text {
-  const listed = (texts: readonly Text[]): Text => {
-    const writer = new TextWriter();
-    for (let step = 0; step < stepCount; step++) writer.add(step === 0 ? '' : ',').add(texts[step] ?? 'null');
-    return writer.take();
-  };
-  return text`{"step_results":[${listed(results)}],"step_errors":[${listed(errors)}]}`;
+  return text`{"step_results":[${listed(results, 0, stepCount)}],"step_errors":[${listed(errors, 0, stepCount)}]}`;
 }
 
 export const JSON_ENCODING: Encoding<Text> = {
   takesJson: true,
   result: (columns, json) => new JsonResult(json ?? encodeColumns(columns)),
   batch: encodeBatch,
+  compact: (results, from, to) => {
+    results[from] = listed(results, from, to);
+    results.fill(MERGED, from + 1, to);
+  },
   description: encodeDescription,
   error: encodeError,
   entries: encodeCursorEntries,
