@@ -160,6 +160,7 @@ async function joinCluster(
     commitTimeoutMs: config.commitTimeoutMs ?? DEFAULT_COMMIT_TIMEOUT_MS,
     deadlines: deadlinesIn(config),
     maxOpenVolumes: plan.maxOpenVolumes,
+    logLimits: plan.logLimits,
     pgPages: DEFAULT_PG_PAGES,
     windowMs: DEFAULT_WINDOW_MS,
     backup: config.backup && { ...config.backup, keySource: keySourceIn(process.env) },

@@ -6,6 +6,7 @@ import type { StorageNodeClient } from '../src/messages/transport.ts';
 import type { ClusterNode } from '../src/register/values.ts';
 import type { BackupConfig } from './features/backup/config.ts';
 import type { CacheFileOptions } from './cache-setup.ts';
+import type { LogLimits } from './cluster/log-budgets.ts';
 import type { EngineLimits } from './engine/api.ts';
 import type { ModelProvider } from './engine/model-calls.ts';
 import type { PoolLimits } from './engine/pool/limits.ts';
@@ -49,6 +50,8 @@ export interface ComputeNodeOptions {
   readonly engineLimits: EngineLimits;
   /** The defaults suit a large machine. */
   readonly poolLimits?: Partial<PoolLimits>;
+  /** The defaults suit a large machine. */
+  readonly logLimits?: LogLimits;
   /** The node has no cache files if this is absent. */
   readonly cacheFiles?: CacheFileOptions | undefined;
   readonly commitTimeoutMs: number;

@@ -38,6 +38,7 @@ import { isOfTenant, type Tenant, tenantOf } from '../src/register/tenant.ts';
 import { openDirectory, type VolumeDirectory } from './cluster/io/directory.ts';
 import { NodeClients } from '../src/adapters/node-clients.ts';
 import { withCurrentVotes } from './cluster/io/votes/current-votes.ts';
+import type { LogBudgets } from './cluster/log-budgets.ts';
 import { MetadataNodes } from './cluster/metadata-nodes.ts';
 import type { Deployments } from './features/deploy/deployments.ts';
 import { Differences } from './features/diff/differences.ts';
@@ -101,6 +102,7 @@ export class ComputeNode {
   readonly clock: ClusterClock;
   /** The second tier of the page caches, or null if the node has none. */
   readonly cacheFiles: CacheFiles | null;
+  readonly scratchFiles: ScratchSpace;
   /** The entry point for links from other compute nodes. */
   readonly linkAcceptor: LinkAcceptor;
   readonly #credentials: Credentials;
@@ -258,6 +260,7 @@ export class ComputeNode {
     const dial =
       options.dialBy?.(secret, tls, logger, this.deadlines) ??
       ((peer) => Promise.reject(new PeerUnreachable(peer, false, null)));
+    this.scratchFiles = new ScratchSpace(options.engineLimits, mainThreadSlot);
     const parts = assembleNode({
       incarnation: computeId,
       settings: options,
@@ -273,7 +276,7 @@ export class ComputeNode {
       },
       sql: {
         engines: this.#engines,
-        scratch: new ScratchSpace(options.engineLimits, mainThreadSlot),
+        scratch: this.scratchFiles,
         transactionMemoryBytes: options.engineLimits.transactionMemoryBytes,
         workerUrl: options.workerUrl,
         forgetCached: (isDropped) => void diskCache?.forget(isDropped),
@@ -405,6 +408,10 @@ export class ComputeNode {
   /** Append messages sent so far, to all storage nodes together. */
   get appendsSent(): number {
     return this.#parts.links.appendsSent;
+  }
+
+  get logBudgets(): LogBudgets {
+    return this.#parts.links.budgets;
   }
 
   /** The number of dropped volumes that wait to be forgotten. */

@@ -1,4 +1,5 @@
 /** The primary's end of a connection for a client of another compute node. */
+import { hasSpareMemory } from '../../src/adapters/process-memory.ts';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import type { Timer, Timers } from '../../src/env/env.ts';
 import { type EngineConnection, type BatchEvent, type BatchReceipt, SqlFailure } from '../engine/api.ts';
@@ -16,6 +17,8 @@ import { serializeError } from './serialized-errors.ts';
 
 /** The limit on events sent but not yet consumed by the client. An event with rows has about 64 KiB. */
 const MAX_UNCONSUMED_EVENTS = 16;
+/** A link cannot be slowed down for one client. Further batches borrow their memory, and fail if there is none. */
+export const ASSURED_BATCHES = 32;
 /** How often an idle write transaction is checked for blocking other writers. */
 const LOOK_MS = 250;
 
@@ -35,6 +38,8 @@ interface ServedConnectionOptions {
   readonly send: (message: FromPrimary) => void;
   /** Returns the next primary after the volume was closed here, or null if it is unknown. */
   readonly nextPrimary: () => Peer | null;
+  /** The batches that run or wait for all connections of the link. */
+  readonly batches: { count: number };
   readonly timers: Timers;
   readonly onBug: ((error: unknown) => void) | undefined;
 }
@@ -70,11 +75,14 @@ export class ServedConnection {
     const { run: id, program: batch } = request;
     const run: ServedRun = { stopper: new AbortController(), unconsumed: 0, goOn: null };
     this.#runs.set(id, run);
+    this.#options.batches.count += 1;
     let end: BatchEnd;
     let hadEnded = false;
     try {
       const connection = this.#connection ?? (await this.#options.opening);
       hadEnded = connection.hasEnded;
+      // The others may be waiting for the end of an open transaction.
+      if (connection.isAutocommit && this.#lacksMemory) throw noMemory('OVERLOADED');
       end = await this.#perform(connection, batch, request, run);
     } catch (error) {
       this.#noteIfBug(error);
@@ -85,6 +93,7 @@ export class ServedConnection {
         : { kind: 'failed', error: reported };
     }
     this.#runs.delete(id);
+    this.#options.batches.count -= 1;
     if (this.#isClosed) return;
     this.#reported = this.#state();
     this.#send({
@@ -173,6 +182,7 @@ export class ServedConnection {
     this.#send({ kind: 'events', connection: this.#id, run: id, events: [event] });
     run.unconsumed += 1;
     if (run.unconsumed <= MAX_UNCONSUMED_EVENTS || run.stopper.signal.aborted) return;
+    if (this.#lacksMemory) throw noMemory('TOO_LARGE');
     if (this.#looking === null) this.#look();
     return new Promise((resolve) => {
       run.goOn = () => {
@@ -180,6 +190,10 @@ export class ServedConnection {
         resolve();
       };
     });
+  }
+
+  get #lacksMemory(): boolean {
+    return this.#options.batches.count > ASSURED_BATCHES && !hasSpareMemory();
   }
 
   #state(): ConnectionState {
@@ -218,6 +232,12 @@ function isNothingDone(error: unknown, { isAutocommit }: EngineConnection, hadEn
   return (
     isAutocommit && (isTidemarkError(error, 'DEPOSED') || (hadEnded && isTidemarkError(error, 'UNAVAILABLE')))
   );
+}
+
+function noMemory(code: 'OVERLOADED' | 'TOO_LARGE'): TidemarkError {
+  return new TidemarkError(code, "the volume's primary has reached its memory limit for forwarded requests", {
+    nextStep: 'Send fewer requests at a time, and keep fewer cursors open.',
+  });
 }
 
 export function notOpenHere(volume: string): TidemarkError {

@@ -105,6 +105,7 @@ interface ReplicaSubscription {
 export class ServedLink {
   readonly #options: ServedLinkOptions;
   readonly #connections = new Map<number, ServedConnection>();
+  readonly #batches = { count: 0 };
   readonly #following = new Map<number, ReplicaSubscription>();
   /** The log that each connection and feed uses, by its number. */
   readonly #used = new Map<number, AdministeredLog>();
@@ -294,7 +295,8 @@ export class ServedLink {
     );
     const send = (message: FromPrimary): void => this.#send(message);
     const next = (): Peer | null => nextPrimary(volume);
-    this.#connections.set(id, new ServedConnection({ id, opening, send, nextPrimary: next, timers, onBug }));
+    const served = { id, opening, send, nextPrimary: next, batches: this.#batches, timers, onBug };
+    this.#connections.set(id, new ServedConnection(served));
   }
 
   async #follow(feed: number, volume: string): Promise<void> {

@@ -10,6 +10,7 @@ import type { ComputeNode } from '../node.ts';
 import type { PartitionWatch } from '../volumes/partitions/partition-watch.ts';
 import { highest, type Summed } from '../monitoring/volume-series.ts';
 import type { Tls } from '../../src/adapters/tls/tls.ts';
+import type { BudgetReading, BudgetReadings } from './budget-readings.ts';
 
 export function metricsText(
   node: ComputeNode,
@@ -17,6 +18,7 @@ export function metricsText(
   tls: Tls | null,
   partitions: PartitionWatch | null,
   redundancy: RedundancyReport | null = null,
+  budgets: BudgetReadings | null = null,
 ): string {
   const { series } = node.monitor;
   const { primaries: volumes, readings } = series.read();
@@ -63,10 +65,43 @@ export function metricsText(
   const files = node.cacheFiles?.status;
   const ofFiles = (field: keyof CacheFilesStatus): readonly Sample[] =>
     files === undefined ? [] : [[{}, files[field]]];
+  const perBudget = (field: Exclude<keyof BudgetReading, 'budget'>): readonly Sample[] =>
+    (budgets?.sizes ?? []).flatMap(({ budget, [field]: value }) =>
+      value === undefined ? [] : [[{ budget }, value] as const],
+    );
+  const perCount = (field: 'used' | 'limit'): readonly Sample[] =>
+    (budgets?.counts ?? []).map((count) => [{ budget: count.budget }, count[field]]);
   return prometheusText([
     gauge('up_seconds', 'Uptime of the process.', [[{}, process.uptime()]]),
     counter('cpu_seconds_total', 'CPU time of the process.', [[{}, cpuSeconds()]]),
     gauge('memory_bytes', 'Resident memory of the process.', [[{}, process.memoryUsage.rss()]]),
+    gauge(
+      'memory_limit_bytes',
+      'Memory that the compute node may use (--memory-bytes).',
+      budgets === null ? [] : [[{}, budgets.memoryBytes]],
+    ),
+    gauge(
+      'budget_used_bytes',
+      'Use of each budget: page-caches, sql, requests, results, stored-sql, commits, lagging-log, backup-backlog or scratch-files.',
+      perBudget('usedBytes'),
+    ),
+    gauge('budget_limit_bytes', 'Size of each of those budgets.', perBudget('limitBytes')),
+    counter(
+      'budget_refusals_total',
+      'Requests, results, cursors and connections that were refused or ended because the budget for requests or results was spent.',
+      perBudget('refusals'),
+    ),
+    counter(
+      'budget_shed_bytes_total',
+      'Log that was given up because the budget lagging-log or backup-backlog was spent. The storage nodes still have it.',
+      perBudget('shedBytes'),
+    ),
+    gauge(
+      'budget_used',
+      'Use of each limit on a number: open-volumes, streams or connections.',
+      perCount('used'),
+    ),
+    gauge('budget_limit', 'Size of each of those limits.', perCount('limit')),
     gauge(
       'certificate_expiry_seconds',
       'Earliest expiry of the certificates of the process, as Unix time; only with TLS.',

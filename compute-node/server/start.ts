@@ -38,6 +38,7 @@ import { Ineligible } from '../volumes/eligibility.ts';
 import { ComputeNode } from '../node.ts';
 import type { PartitionWatch } from '../volumes/partitions/partition-watch.ts';
 import { awaitStorage } from './await-storage.ts';
+import { readBudgets } from './budget-readings.ts';
 import { idleTimers } from '../session/idle-timers.ts';
 import { openModels } from '../features/models/models.ts';
 import { Sessions } from '../session/sessions.ts';
@@ -236,6 +237,7 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
         tls,
         partitions,
         redundancy,
+        readBudgets(plan, opened(), server, sessions),
       );
     },
     ready: () => {
@@ -289,6 +291,7 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
       deadlines: scaledDeadlines(config.deadlineFactor),
       clusterName: config.clusterName,
       maxOpenVolumes: plan.maxOpenVolumes,
+      logLimits: plan.logLimits,
       metricsVolumes: config.metricsVolumes,
       pgPages: config.pgPages ?? DEFAULT_PG_PAGES,
       windowMs: config.windowMs ?? DEFAULT_WINDOW_MS,

@@ -9,6 +9,7 @@ import type { SessionLimits } from './limits.ts';
 import type { IdleTimers } from './idle-timers.ts';
 import { SessionStream } from './session-stream.ts';
 import type { LostSettings } from './rebuild-guard.ts';
+import type { StoredSqlTotal } from './stored-sql.ts';
 import type { StreamSettings } from './stream-settings.ts';
 
 /** The interval between checks for open transactions. */
@@ -21,6 +22,7 @@ export class Sessions {
   readonly limits: SessionLimits;
   readonly timers: IdleTimers;
   readonly lostSettings: LostSettings = new Map();
+  readonly storedSql: StoredSqlTotal = { bytes: 0 };
   /** The log for the mistakes of clients. */
   readonly warnings: Pick<Logger, 'log'>;
   readonly #streams = new Shares<SessionStream>();

@@ -1,15 +1,24 @@
 /**
  * SQL texts that a client stored under an id to avoid resending them. Their count and size are limited.
  */
+import { hasSpareMemory } from '../../src/adapters/process-memory.ts';
 import { SessionError } from './errors.ts';
 import type { SessionLimits } from './limits.ts';
+
+/** The size of the texts of all clients. Beyond what one client may store, they borrow their memory. */
+export interface StoredSqlTotal {
+  bytes: number;
+}
 
 export class StoredSql {
   readonly #texts = new Map<number, string>();
   readonly #limits: SessionLimits;
+  readonly #total: StoredSqlTotal;
   #bytes = 0;
 
-  constructor(limits: SessionLimits) {
+  /** With a `total`, the owner must call `clear` at its end. */
+  constructor(limits: SessionLimits, total: StoredSqlTotal = { bytes: 0 }) {
+    this.#total = total;
     this.#limits = limits;
   }
 
@@ -37,8 +46,16 @@ export class StoredSql {
         'close some with close_sql, or send the SQL with the statement',
       );
     }
+    if (this.#total.bytes + sql.length > maxStoredSqlBytes && !hasSpareMemory()) {
+      throw new SessionError(
+        'SQL_STORE_TOO_LARGE',
+        'this compute node has no memory for more stored SQL texts',
+        'close some with close_sql, or send the SQL with the statement',
+      );
+    }
     this.#texts.set(id, sql);
     this.#bytes += sql.length;
+    this.#total.bytes += sql.length;
   }
 
   /** Closing an unknown id is not an error (Hrana 2, close_sql). */
@@ -46,7 +63,12 @@ export class StoredSql {
     const sql = this.#texts.get(id);
     if (sql === undefined) return;
     this.#bytes -= sql.length;
+    this.#total.bytes -= sql.length;
     this.#texts.delete(id);
+  }
+
+  clear(): void {
+    if (!this.isEmpty) for (const id of this.#texts.keys()) this.close(id);
   }
 
   get(id: number): string {

@@ -121,6 +121,40 @@ groups:
           summary: '{{ $labels.instance }} refused statements because no SQL thread was free'
           description: '`tidemark status` shows the running statements. Raise --max-sql-threads, or add a compute node.'
 
+      - alert: TidemarkMemoryShort
+        expr: tidemark_memory_bytes > 0.875 * tidemark_memory_limit_bytes
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: '{{ $labels.instance }} has had no memory to spare for 15 minutes'
+          description: 'It refuses large values, requests and results. Give it more memory, or add a compute node: see docs/operation/memory.md.'
+
+      # Page caches are meant to be full, the two budgets for kept log have the alert TidemarkLogGivenUp, and stored SQL borrows.
+      - alert: TidemarkBudgetNearlySpent
+        expr: >-
+          tidemark_budget_used_bytes{budget=~"sql|requests|results|commits|scratch-files"} > 0.8 * tidemark_budget_limit_bytes
+          or tidemark_budget_used{budget=~"streams|connections"} > 0.8 * tidemark_budget_limit
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          summary: '{{ $labels.instance }} has nearly spent its budget for {{ $labels.budget }}'
+          description: 'docs/reference/budgets.md says what happens at the limit, and which setting raises it.'
+
+      - alert: TidemarkBudgetRefuses
+        expr: increase(tidemark_budget_refusals_total[10m]) > 0
+        labels: { severity: ticket }
+        annotations:
+          summary: '{{ $labels.instance }} refused clients because its memory for {{ $labels.budget }} was spent'
+          description: '`tidemark status` shows what the clients wait for. Give the node more memory, or add a compute node.'
+
+      - alert: TidemarkLogGivenUp
+        expr: increase(tidemark_budget_shed_bytes_total[10m]) > 0
+        for: 30m
+        labels: { severity: ticket }
+        annotations:
+          summary: '{{ $labels.instance }} keeps giving up log, because its budget {{ $labels.budget }} is spent'
+          description: 'A storage node or the backup store does not keep up, and fetches that log from the storage nodes later. Check it with `tidemark status`, or give the compute node more memory.'
+
       - alert: TidemarkDiskFillsUp
         expr: >-
           tidemark_storage_disk_free_bytes < 2 * tidemark_storage_disk_needed_bytes

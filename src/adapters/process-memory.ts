@@ -4,6 +4,7 @@
  *
  * Budgets cannot count garbage or what the allocator keeps, so large allocations also check the resident size.
  */
+import { getHeapStatistics } from 'node:v8';
 import { getEnvironmentData, setEnvironmentData } from 'node:worker_threads';
 import { KIB, MIB } from '../base/limits.ts';
 import { collectGarbage } from './garbage.ts';
@@ -32,12 +33,19 @@ const CHECKED_FROM_BYTES = 256 * KIB;
 const MARGIN = 1 / 14;
 /** Memory is short if less than this is left below the ceiling, and less than half of it. */
 const SHORT_BYTES = 256 * MIB;
+/** Memory is lent up to this part of the ceiling, so that the large allocations of others still find room. */
+const LENT_SHARE = 6 / 7;
+/** The part of V8's limit on the heap that borrowed memory may fill. On a large machine, it comes before the ceiling. */
+const HEAP_SHARE = 1 / 2;
+/** The resident size is checked whenever buffers of this part of the ceiling have passed. Each is copied several times. */
+const PASSED_SHARE = 1 / 96;
 const COLLECTION_INTERVAL_MS = 1_000;
 /** The data may still be in use at the first collection after its allocation. */
 const COLLECTIONS = 3;
 
 let allowance = (getEnvironmentData(KEY) as MemoryAllowance | undefined) ?? UNLIMITED;
 let collectionsLeft = 0;
+let passedBytes = 0;
 
 export function setMemoryAllowance(next: MemoryAllowance): void {
   allowance = next;
@@ -60,6 +68,17 @@ export function expectGarbage(): void {
   collectionsLeft = COLLECTIONS;
 }
 
+/**
+ * Reports buffers that pass through this thread. V8 lets 64 MiB of them pile up once they have survived a minor
+ * collection, so they are collected sooner while the process is above its ceiling.
+ */
+export function notePassingBuffers(bytes: number): void {
+  passedBytes += bytes;
+  if (passedBytes < PASSED_SHARE * allowance.ceilingBytes) return;
+  passedBytes = 0;
+  if (process.memoryUsage.rss() > allowance.ceilingBytes) void collectGarbage();
+}
+
 /** Returns true if the process can take `bytes` more and stay below its ceiling. */
 export function hasMemoryFor(bytes: number): boolean {
   const { ceilingBytes } = allowance;
@@ -67,6 +86,18 @@ export function hasMemoryFor(bytes: number): boolean {
   expectGarbage();
   const marginBytes = MARGIN * ceilingBytes;
   return process.memoryUsage.rss() + bytes <= ceilingBytes + (bytes <= marginBytes / 4 ? marginBytes : 0);
+}
+
+/** Returns true if the process has memory to lend to something that has used up its own budget. */
+export function hasSpareMemory(): boolean {
+  const { ceilingBytes } = allowance;
+  if (ceilingBytes === Number.POSITIVE_INFINITY) return true;
+  expectGarbage();
+  const heap = getHeapStatistics();
+  return (
+    process.memoryUsage.rss() < LENT_SHARE * ceilingBytes &&
+    heap.used_heap_size < HEAP_SHARE * heap.heap_size_limit
+  );
 }
 
 /**

@@ -27,6 +27,10 @@ export class StepWriter {
     return this.#sizeBytes;
   }
 
+  get capacityBytes(): number {
+    return this.#bytes.length;
+  }
+
   get bytes(): Uint8Array {
     return this.#bytes.subarray(0, this.#sizeBytes);
   }

@@ -38,6 +38,10 @@ export class Shares<Item> {
     return this.#total;
   }
 
+  get holders(): number {
+    return this.#byHolder.size;
+  }
+
   items(): IterableIterator<Item> {
     return this.#byItem.keys();
   }
@@ -77,6 +81,11 @@ export class Shares<Item> {
     for (const holding of this.#byHolder.values())
       if (holding.amount > (largest?.amount ?? 0)) largest = holding;
     return largest;
+  }
+
+  /** It sorts all holders, so call it only when the resource has run out. */
+  largestFirst(): Holding<Item>[] {
+    return [...this.#byHolder.values()].sort((a, b) => b.amount - a.amount);
   }
 
   /** Returns the items that may be evicted so that `holder` gets `amount` more, oldest first. With none, refuse it. */

@@ -36,6 +36,7 @@ async function connectThroughPeer(): Promise<EngineConnection> {
     opening: Promise.resolve(await connect()),
     send: (message) => remote.onMessage(structuredClone(message) as never),
     nextPrimary: () => null,
+    batches: { count: 0 },
     timers: common.timers,
     onBug: undefined,
   });

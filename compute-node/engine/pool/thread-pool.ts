@@ -72,9 +72,14 @@ export class ThreadPool implements WriterThreads {
   }
 
   get canGrow(): boolean {
-    return (
-      this.writers.length < this.limits.maxSqlThreads || this.writers.some(({ state }) => state !== 'ready')
-    );
+    const hasRoom = this.writers.length < this.limits.maxSqlThreads && !this.#lacksMemory;
+    return hasRoom || this.writers.some(({ state }) => state !== 'ready');
+  }
+
+  /** With two writer threads, one long statement does not stop the other volumes. */
+  get #lacksMemory(): boolean {
+    const isOptional = this.writers.length >= 2 && this.#workers.spares === 0 && !this.limits.threadPerVolume;
+    return isOptional && processMemoryBudget.lacksRoomForWriter;
   }
 
   get mayShare(): boolean {
@@ -107,7 +112,7 @@ export class ThreadPool implements WriterThreads {
     const { maxSqlThreads, threadPerVolume } = this.limits;
     const live = this.writers.filter(({ state }) => state !== 'ending');
     const starting = live.filter(({ state }) => state === 'starting').length;
-    if (this.#isClosed || starting >= Math.min(volumes, MAX_STARTING)) return;
+    if (this.#isClosed || starting >= Math.min(volumes, MAX_STARTING) || this.#lacksMemory) return;
     if (live.length >= maxSqlThreads) {
       const idle = threadPerVolume ? live.filter((thread) => thread.seats > 0 && thread.isIdle) : [];
       if (least(idle, ({ neededAtMs }) => neededAtMs)?.evictAll() !== true) return;

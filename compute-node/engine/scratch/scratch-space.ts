@@ -56,6 +56,15 @@ export class ScratchSpace {
     return Atomics.load(this.#cells, TOTAL_CELL) * PAGE_SIZE_BYTES;
   }
 
+  /** The quota at present, or NaN if the directory cannot be read. */
+  get limitBytes(): number {
+    try {
+      return this.#limits.tempBytes ?? this.#halfOfDisk();
+    } catch {
+      return Number.NaN;
+    }
+  }
+
   /** Returns the descriptor of a new, empty file. Throws TOO_LARGE if the directory takes none. */
   create(): number {
     const { tempDirectory, tempBytes } = this.#limits;

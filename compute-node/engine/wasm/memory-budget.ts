@@ -12,7 +12,7 @@
  */
 import type { Worker, WorkerOptions } from 'node:worker_threads';
 import { startThread } from '../../../src/adapters/node-flags.ts';
-import { hasMemoryFor, memoryAllowance } from '../../../src/adapters/process-memory.ts';
+import { hasMemoryFor, hasSpareMemory, memoryAllowance } from '../../../src/adapters/process-memory.ts';
 import { KIB, MIB } from '../../../src/base/limits.ts';
 import { newShareCells, ScratchShares } from './scratch-shares.ts';
 
@@ -56,6 +56,11 @@ export class MemoryBudget {
   /** True if the process has memory for a thread that the node could do without, such as a further reader. */
   get hasRoomForThread(): boolean {
     return this.#threads < memoryAllowance().maxThreads && hasMemoryFor(UNCOUNTED_BYTES);
+  }
+
+  /** True if other threads have taken the place of a further writer thread, and there is no memory to spare for it. */
+  get lacksRoomForWriter(): boolean {
+    return this.#threads >= memoryAllowance().maxThreads && !hasSpareMemory();
   }
 
   takeSlot(): BudgetSlot {

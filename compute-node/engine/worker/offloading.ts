@@ -8,6 +8,7 @@ import type { Connection, Offload } from './connection.ts';
 import type { LongReads } from './scheduling/long-reads.ts';
 import type { ModelPass } from './models/pass.ts';
 import type { Wait, Wake } from './scheduling/scheduler.ts';
+import { MAX_WAITING_CACHES } from './handle/growing-cache.ts';
 import type { SqlHandle } from './handle/sql-handle.ts';
 import type { TimeSlice } from './time-slice.ts';
 
@@ -35,6 +36,7 @@ export function* offload(
   const { readPoint, schema } = handle.shareReadPoint();
   const away: Offload = { readPoint, isLong: read.isLong, ended: null };
   connection.offload = away;
+  if (inFlight.size >= MAX_WAITING_CACHES) handle.cache.empty();
   inFlight.add(away);
   env.post({
     kind: 'offload',

@@ -9,7 +9,7 @@ import { scaledToMemory } from '../../../src/adapters/process-memory.ts';
 import type { Lsn } from '../../../src/log/lsn.ts';
 import { KIB, MIB, sizeText } from '../../../src/base/limits.ts';
 import type { BatchEvent, JsonForm, SqlValue } from '../api.ts';
-import { type FromWorker, MAX_UNDELIVERED_BYTES, type BatchDone } from '../worker-messages.ts';
+import { type FromWorker, maxUndeliveredBytes, type BatchDone } from '../worker-messages.ts';
 import { JsonRowWriter } from './sqlite/json-rows.ts';
 import { VALUE_BYTES } from './sqlite/row-size.ts';
 import { failure } from './sqlite/sql-errors.ts';
@@ -150,7 +150,7 @@ export class Output {
   }
 
   get mustWait(): boolean {
-    return this.#undeliveredBytes > MAX_UNDELIVERED_BYTES;
+    return this.#undeliveredBytes > maxUndeliveredBytes();
   }
 
   given(bytes: number): void {

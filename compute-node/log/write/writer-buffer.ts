@@ -19,7 +19,8 @@ export interface ClosedBoxcar {
 }
 
 interface Slot {
-  readonly boxcar: ClosedBoxcar;
+  /** Null once it is released. */
+  boxcar: ClosedBoxcar | null;
   readonly bytesBefore: number;
   readonly recordsBefore: number;
 }
@@ -57,9 +58,9 @@ export class BoxcarBuffer {
   }
 
   at(ordinal: number): ClosedBoxcar {
-    const slot = ordinal < this.#first ? undefined : this.#slots[ordinal - this.#slotBase];
-    assert(slot !== undefined, `boxcar ${ordinal} is not buffered (${this.#first} to ${this.end})`);
-    return slot.boxcar;
+    const boxcar = this.#slots[ordinal - this.#slotBase]?.boxcar ?? null;
+    assert(boxcar !== null, `boxcar ${ordinal} is not buffered (${this.#first} to ${this.end})`);
+    return boxcar;
   }
 
   /** Returns the size of the buffered boxcars in the range [from, to). */
@@ -75,7 +76,7 @@ export class BoxcarBuffer {
   releaseBefore(ordinal: number): void {
     assert(ordinal <= this.end, `cannot release boxcar ${ordinal}: only ${this.end} were closed`);
     if (ordinal <= this.#first) return;
-    this.#first = ordinal;
+    for (; this.#first < ordinal; this.#first += 1) this.#slots[this.#first - this.#slotBase]!.boxcar = null;
     if (this.#first - this.#slotBase >= COMPACT_SLOTS || this.#first === this.end) {
       this.#slots.splice(0, this.#first - this.#slotBase);
       this.#slotBase = this.#first;

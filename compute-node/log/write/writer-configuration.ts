@@ -128,6 +128,7 @@ export class Configuration {
     const { emit, nodes, sending } = this.#parts;
     const { pg, members, proposed, configVersion } = config;
     const left = sending.streams[pg]!.reconfigure(config, nodes.of(config));
+    sending.release(sending.streams[pg]!);
     this.#installEverywhere(pg);
     for (const node of left) {
       emit(this.#installs.removalInstall(node, pg));

@@ -19,6 +19,9 @@ import type { WriterEpoch } from './writer-epoch.ts';
 import type { WriterLimits } from './writer-types.ts';
 import { SendWindow } from '../../cluster/send-window.ts';
 
+/** The objects around a boxcar's bytes, which are most of the memory of a small one. */
+const BOXCAR_OVERHEAD_BYTES = 512;
+
 export class PgStream {
   readonly pg: PgIndex;
   /** The seed of the checksums of this PG's records. */
@@ -71,7 +74,6 @@ export class PgStream {
     for (const lane of this.#ways) lane.reinstall();
     const left = before.filter((lane) => !this.#ways.includes(lane));
     for (const lane of left) lane.leave();
-    this.release();
     return left.map((lane) => lane.node);
   }
 
@@ -106,6 +108,12 @@ export class PgStream {
   /** The submitted bytes that are not on a quorum yet, whether pending or already in boxcars. */
   get hardeningBytes(): number {
     return this.#pendingBytes + this.buffer.bytesBetween(this.#hardening, this.buffer.end);
+  }
+
+  /** The memory of the boxcars that are on a quorum, and that another segment still lacks. */
+  get laggingBytes(): number {
+    const { base } = this.buffer;
+    return this.buffer.bytesBetween(base, this.#hardening) + (this.#hardening - base) * BOXCAR_OVERHEAD_BYTES;
   }
 
   add(record: RedoRecord): void {

@@ -14,6 +14,7 @@ import type { Lane } from './writer-lane.ts';
 import { quorumObstacle, freeSpaceObstacle } from './writer-obstacles.ts';
 import { Throttle } from './pacing/throttle.ts';
 import type { WriterParts } from './writer-parts.ts';
+import type { NodeHardening } from './writer-types.ts';
 import { FreeSpace } from './pacing/free-space.ts';
 
 /** If the engine ignores backpressure, MTRs are refused beyond this multiple of `maxHardeningBytes`. */
@@ -29,13 +30,15 @@ const STUCK_FACTOR = 4;
 export class Pressure {
   readonly #parts: WriterParts;
   readonly #lal: number;
+  readonly #nodeHardening: NodeHardening | null;
   readonly #throttle: Throttle;
   readonly #freeSpace = new FreeSpace();
   /** The time since which the settled LSN has been stuck below the head, or null if everything is durable. */
   #waitingSinceMs: number | null = null;
   #isStalled = false;
 
-  constructor(parts: WriterParts, lal: number) {
+  constructor(parts: WriterParts, lal: number, nodeHardening: NodeHardening | null) {
+    this.#nodeHardening = nodeHardening;
     this.#parts = parts;
     this.#lal = lal;
     this.#throttle = new Throttle(parts.limits.pacedBytesPerSecond, () => this.#isOutrunningANode);
@@ -49,8 +52,15 @@ export class Pressure {
       this.#freeSpace.isOut ||
       tracker.outstandingRecords > this.#lal / 2 ||
       this.#hardeningBytes > limits.maxHardeningBytes ||
+      this.#isNodeFull ||
       nodes.isBacklogged
     );
+  }
+
+  /** Only a writer with records in flight waits for the node's budget, so its own acknowledgements end the wait. */
+  get #isNodeFull(): boolean {
+    const node = this.#nodeHardening;
+    return node !== null && node.usedBytes > node.limitBytes && this.#hardeningBytes > 0;
   }
 
   /** The known reason why records are not becoming durable, or null. */

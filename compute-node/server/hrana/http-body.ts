@@ -118,7 +118,7 @@ function noMemoryForRequest(): SessionError {
   return new SessionError(
     'OVERLOADED',
     'this compute node has reached its memory limit for requests',
-    'retry the request, which has not run, or send fewer large requests at a time',
+    'retry the request, which has not run, or send fewer requests at a time',
   );
 }
 

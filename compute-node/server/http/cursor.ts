@@ -5,10 +5,12 @@
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { BatchEvent, Step } from '../../engine/api.ts';
+import { maxUndeliveredBytes } from '../../engine/worker-messages.ts';
 import type { Consistency } from '../../session/consistency.ts';
 import { reportError } from '../../session/errors.ts';
 import type { SessionStream } from '../../session/session-stream.ts';
 import type { StoredSql } from '../../session/stored-sql.ts';
+import type { BufferHold } from '../hrana/buffer-budget.ts';
 import { decodeBatch } from '../hrana/decode-stmt.ts';
 import type { HttpEncoding, Part } from '../hrana/encoding.ts';
 import { readBody } from '../hrana/http-body.ts';
@@ -57,7 +59,7 @@ export async function handleCursor<T extends Part>(
     throw error;
   }
   // Queue the batch on the stream before the next baton can take the stream.
-  const done = streamBatch(context, encoding, taken.stream, steps, consistency, response);
+  const done = streamBatch(context, encoding, call, taken.stream, steps, consistency, response);
   context.httpStreams.rest(taken);
   await done;
 }
@@ -65,6 +67,7 @@ export async function handleCursor<T extends Part>(
 async function streamBatch<T extends Part>(
   context: ServerContext,
   encoding: HttpEncoding<T>,
+  { volume }: VolumeCall,
   stream: SessionStream,
   steps: readonly Step[],
   consistency: Consistency,
@@ -80,7 +83,7 @@ async function streamBatch<T extends Part>(
     const entries: T[] = [];
     encoding.entries(event, (entry) => entries.push(entry));
     if (entries.length > 0 && !writeBody(response, encoding.cursorEntries(entries)))
-      return drained(stream, response);
+      return drained(context.budget.hold(volume), stream, response);
   };
   try {
     const jsonForm = encoding.takesJson ? 'lines' : undefined;
@@ -93,14 +96,21 @@ async function streamBatch<T extends Part>(
   response.end();
 }
 
-/** Resolves when the response's buffer has drained or the client has disconnected. */
-export function drained(stream: SessionStream, response: ServerResponse): Promise<void> {
+/** Resolves when the response's buffer has drained or the client has disconnected. Until then, `hold` counts the rows. */
+export function drained(hold: BufferHold, stream: SessionStream, response: ServerResponse): Promise<void> {
   return new Promise((resolve) => {
+    // Node.js sends a response's writes at the end of the tick, and a client that keeps up takes them at once.
+    const counting = setImmediate(() => {
+      hold.set(response.writableLength + maxUndeliveredBytes());
+      if (hold.refuses()) response.destroy();
+    });
     const stall = stream.watchStall({
       onStalled: () => response.destroy(),
       progress: () => sendQueueOf(response.socket),
     });
     const go = () => {
+      clearImmediate(counting);
+      hold.release();
       stall.cancel();
       response.off('drain', go);
       response.off('close', go);

@@ -43,7 +43,9 @@ export async function handleDump(
       const source = snapshotOf(stream, consistency);
       await query(source, 'BEGIN TRANSACTION READONLY');
       const length = isMeasured ? await measure(snapshotOf(stream, consistency, true), options) : null;
-      await send(source, options, length, response, () => drained(stream, response));
+      await send(source, options, length, response, () =>
+        drained(context.budget.hold(call.volume), stream, response),
+      );
     });
   try {
     await attempt(!canSendTrailers(response)).catch((error: unknown) => {

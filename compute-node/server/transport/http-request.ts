@@ -4,38 +4,54 @@
  * section 7.8).
  */
 import { IncomingMessage, type ServerResponse } from 'node:http';
-import type { BufferAccount, BufferBudget } from '../hrana/buffer-budget.ts';
+import {
+  type BufferAccount,
+  type BufferBudget,
+  type BufferHold,
+  COUNTED_FROM_BYTES,
+  HOLD_STEP_BYTES,
+} from '../hrana/buffer-budget.ts';
 import type { ChargedRequest } from '../hrana/http-body.ts';
 
 export class ServerRequest extends IncomingMessage implements ChargedRequest {
   /** The volume that the body counts for. It is empty unless the client has a role on one. */
   holder = '';
-  #memory: { readonly account: BufferAccount; readonly response: ServerResponse } | null = null;
+  #memory: { readonly budget: BufferBudget; readonly response: ServerResponse } | null = null;
+  #charges: { readonly account: BufferAccount; readonly hold: BufferHold } | null = null;
 
   /** Makes `reserve` count the body against `budget` until the response has ended. */
   chargeTo(budget: BufferBudget, response: ServerResponse): void {
-    this.#memory = { account: budget.account(() => this.holder, response), response };
+    this.#memory = { budget, response };
   }
 
   reserve(bodyBytes: number): boolean {
-    if (this.#memory === null || this.#memory.response.closed) return true;
-    const { account, response } = this.#memory;
-    const wasCharged = account.isCharged;
-    if (!account.grow(bodyBytes)) {
-      account.release();
-      return false;
-    }
-    if (!wasCharged && account.isCharged) {
-      // A response that still waits behind another one on its socket does not close with the socket.
+    if (this.#memory === null || this.#memory.response.closed || this.socket.destroyed) return true;
+    const { budget, response } = this.#memory;
+    // The response to a pipelined request waits for its turn, and a small result has no account.
+    const resultBytes = response.socket === null ? COUNTED_FROM_BYTES : 0;
+    if (bodyBytes + resultBytes < HOLD_STEP_BYTES) return true;
+    if (this.#charges === null) {
+      this.#charges = { account: budget.account(this.holder, response), hold: budget.hold(this.holder) };
+      // A response that still waits behind another one on its socket may not close with the socket.
       const { socket } = this;
       const release = (): void => {
-        account.release();
+        this.#release();
         socket.off('close', release);
       };
       response.once('close', release);
-      socket.once('close', release);
+      socket.setMaxListeners(0).once('close', release);
     }
-    return true;
+    const { account, hold } = this.#charges;
+    const hasAccount = bodyBytes >= COUNTED_FROM_BYTES;
+    hold.set(resultBytes + (hasAccount ? 0 : bodyBytes));
+    if (hasAccount ? account.grow(bodyBytes) : !hold.refuses()) return true;
+    this.#release();
+    return false;
+  }
+
+  #release(): void {
+    this.#charges?.account.release();
+    this.#charges?.hold.release();
   }
 
   /**

@@ -6,7 +6,7 @@ export interface HranaLimits {
   readonly maxSockets: number;
   /** The size limit of one HTTP request body or WebSocket message. */
   readonly maxRequestBytes: number;
-  /** The limit on all large requests in the process that are arriving or running. */
+  /** The limit on all requests in the process that are arriving or running. */
   readonly maxBufferedRequestBytes: number;
   /**
    * How long a request may take to arrive. A large upload is exempt, because it sets its own socket timeout.
@@ -14,7 +14,7 @@ export interface HranaLimits {
   readonly receiveRequestMs: number;
   /** The size limit of one buffered result. A cursor has no such limit. */
   readonly maxResponseBytes: number;
-  /** The limit on all buffered results in the process that their clients have not received yet. */
+  /** The limit on all results in the process, including those of cursors, that their clients have not received yet. */
   readonly maxBufferedResponseBytes: number;
   /** How long an HTTP client may take to receive such a result. */
   readonly takeResponseMs: number;

@@ -89,6 +89,9 @@ export class WsConnection<T extends Part> {
       socket: options.socket,
       isBinary: options.encoding.isBinary,
       limits: context.limits,
+      requests: context.requestBudget.hold(options.volume),
+      results: context.budget.hold(options.volume),
+      awaitsClient: () => this.#requests.awaitsClient,
     });
     this.#requests = new WsRequests(options, this.#flow);
     this.#helloTimer = context.sessions.timers.after(HELLO_TIMEOUT_MS, () => {
@@ -135,8 +138,7 @@ export class WsConnection<T extends Part> {
 
   /** Closes the socket without reading the rest of the message, which the library would buffer. */
   #refuseMessage(): void {
-    const message =
-      'this compute node has reached its memory limit for requests; send fewer large ones at a time';
+    const message = 'this compute node has reached its memory limit for requests; send fewer at a time';
     this.#break(new ProtocolError(message, TRY_AGAIN_LATER));
     this.#flow.discardInput();
   }
@@ -146,6 +148,10 @@ export class WsConnection<T extends Part> {
     if (this.#status === 'broken' || this.#status === 'closed') return false;
     if (this.#held !== null) {
       this.#held.push({ data, isBinary });
+      return false;
+    }
+    if (this.#flow.refuses(data.length)) {
+      this.#refuseMessage();
       return false;
     }
     try {

@@ -1,21 +1,29 @@
 /**
  * A WebSocket cursor. Its batch runs ahead of the client's fetches by a bounded number of bytes and then
- * waits. If the client stops fetching, the cursor times out, and sooner if it holds the writer lock.
+ * waits. If the client stops fetching, the cursor times out, and sooner if it holds the writer lock. Its rows count
+ * against the node's budget for results: it runs less far ahead while that is crowded, and fails if it is exhausted.
  */
+import { KIB } from '../../../src/base/limits.ts';
 import { type Lsn, NO_LSN } from '../../../src/log/lsn.ts';
 import type { BatchEvent, Step } from '../../engine/api.ts';
+import { maxUndeliveredBytes } from '../../engine/worker-messages.ts';
 import type { Consistency } from '../../session/consistency.ts';
 import { reportError, SessionError } from '../../session/errors.ts';
 import type { Timer } from '../../../src/env/env.ts';
 import type { SessionStream } from '../../session/session-stream.ts';
+import type { BufferHold } from '../hrana/buffer-budget.ts';
 import { failureOf } from '../hrana/collect-result.ts';
 import type { Part, ResultEncoding } from '../hrana/encoding.ts';
 import type { WaitingEntries } from '../hrana/waiting-entries.ts';
+
+/** A cursor may always buffer this much, so that an ordinary batch ends without waiting for its client. */
+const LEAST_BUFFER_BYTES = 16 * KIB;
 
 interface WsCursorOptions<T extends Part> {
   readonly encoding: ResultEncoding<T>;
   readonly stream: SessionStream;
   readonly bufferBytes: number;
+  readonly hold: BufferHold;
   readonly onBug: (error: unknown) => void;
 }
 
@@ -72,6 +80,7 @@ export class WsCursor<T extends Part> {
     this.#status = 'closed';
     this.#stopper.abort();
     this.#waiting = [];
+    this.#options.hold.release();
     this.#wakeBatch?.();
     this.#wakeFetch?.();
   }
@@ -91,6 +100,7 @@ export class WsCursor<T extends Part> {
       this.#push([this.#options.encoding.lastEntry(reportError(failureOf(this.#stall, error)))]);
     }
     if (this.#status === 'running') this.#status = 'ended';
+    this.#charge();
     this.#wakeFetch?.();
   }
 
@@ -99,8 +109,32 @@ export class WsCursor<T extends Part> {
     const entries: T[] = [];
     this.#options.encoding.entries(event, (entry) => entries.push(entry));
     this.#push(entries);
+    const isAwaited = this.#wakeFetch !== null;
     this.#wakeFetch?.();
-    if (this.#bufferedBytes > this.#options.bufferBytes) return this.#untilFetched();
+    this.#charge();
+    if (this.#bufferedBytes <= this.#aheadBytes) return;
+    if (isAwaited || !this.#options.hold.refuses()) return this.#untilFetched();
+    this.#stall = new SessionError(
+      'RESPONSE_TOO_LARGE',
+      'this compute node has reached its memory limit for results that clients have not fetched',
+      'keep fewer cursors open at a time, or fetch from them sooner',
+    );
+    this.#waiting = [];
+    this.#bufferedBytes = 0;
+    this.#stopper.abort();
+  }
+
+  /** How far the batch may run ahead of the fetches. */
+  get #aheadBytes(): number {
+    const { bufferBytes, hold } = this.#options;
+    return hold.isCrowded ? Math.min(bufferBytes, LEAST_BUFFER_BYTES) : bufferBytes;
+  }
+
+  /** A batch with a large result also has rows that are on their way from its thread. */
+  #charge(): void {
+    if (this.#status === 'closed') return;
+    const isLarge = this.#status === 'running' && this.#bufferedBytes > LEAST_BUFFER_BYTES;
+    this.#options.hold.set(this.#bufferedBytes + (isLarge ? maxUndeliveredBytes() : 0));
   }
 
   #push(entries: readonly T[]): void {
@@ -158,7 +192,8 @@ export class WsCursor<T extends Part> {
       this.#bufferedBytes -= length - next.length;
       if (next.count === 0) this.#waiting.shift();
     }
-    if (this.#bufferedBytes <= this.#options.bufferBytes / 2) this.#wakeBatch?.();
+    this.#charge();
+    if (this.#bufferedBytes <= this.#aheadBytes / 2) this.#wakeBatch?.();
     else if (this.#wakeBatch !== null) this.#watchStall();
     this.#options.stream.keepAwake();
     const done = this.#status === 'ended' && this.#waiting.length === 0;

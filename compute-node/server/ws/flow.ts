@@ -1,12 +1,17 @@
 /**
  * Sends a WebSocket's messages, and limits the pending requests and the unsent responses. Above the limits the
- * socket is not read, and while too much is unsent no batch starts. A client that is gone, or reads nothing
- * for too long, is disconnected.
+ * socket is not read, and while too much is unsent no batch starts. The same holds below those limits while the
+ * node's budget is crowded. A client that is gone, or reads nothing for too long, is disconnected.
  */
 import type { Socket } from 'node:net';
 import { WebSocket } from 'ws';
 import type { SessionStream } from '../../session/session-stream.ts';
-import type { BufferAccount } from '../hrana/buffer-budget.ts';
+import {
+  type BufferAccount,
+  type BufferHold,
+  COUNTED_FROM_BYTES,
+  HOLD_STEP_BYTES,
+} from '../hrana/buffer-budget.ts';
 import type { Body } from '../hrana/encoding.ts';
 import type { HranaLimits } from '../transport/limits.ts';
 import { sendQueueOf } from '../transport/send-queue.ts';
@@ -24,6 +29,11 @@ interface WsFlowOptions {
   /** The socket under the WebSocket. */
   readonly socket: Socket;
   readonly limits: HranaLimits;
+  /** The connection's shares of the node's budgets for requests and for results. */
+  readonly requests: BufferHold;
+  readonly results: BufferHold;
+  /** Returns true if the pending requests, or other clients, may be waiting for a message that is still unread. */
+  readonly awaitsClient: () => boolean;
 }
 
 export class WsFlow {
@@ -31,8 +41,14 @@ export class WsFlow {
   readonly #webSocket: WebSocket;
   #outstanding = 0;
   #outstandingBytes = 0;
+  /** The part of that which has no account. */
+  #heldBytes = 0;
+  #hasEnded = false;
   #isDraining = false;
   #isGathering = false;
+  #holdsUnsent = false;
+  /** The unsent output that has accounts. */
+  #accountedBytes = 0;
   #isLeaving = false;
   #untilDrained: (() => void)[] = [];
   #onQuiet: (() => void) | null = null;
@@ -45,17 +61,32 @@ export class WsFlow {
     this.#webSocket = options.webSocket;
   }
 
+  /** Returns true if the node has no memory for a small message that has arrived. */
+  refuses(bytes: number): boolean {
+    return bytes >= HOLD_STEP_BYTES && bytes < COUNTED_FROM_BYTES && this.#options.requests.refuses();
+  }
+
   requestBegins(bytes: number): void {
     this.#outstanding += 1;
     this.#outstandingBytes += bytes + REQUEST_OVERHEAD_BYTES;
+    this.#hold(heldBytesOf(bytes));
     if (this.#hasTooMuch()) this.#webSocket.pause();
   }
 
   requestEnds(bytes: number): void {
     this.#outstanding -= 1;
     this.#outstandingBytes -= bytes + REQUEST_OVERHEAD_BYTES;
-    if (this.#outstanding === 0) this.#onQuiet?.();
+    this.#hold(-heldBytesOf(bytes));
+    if (this.#outstanding === 0) {
+      this.#options.requests.release();
+      this.#onQuiet?.();
+    }
     this.#readOn();
+  }
+
+  #hold(addedBytes: number): void {
+    this.#heldBytes += addedBytes;
+    this.#options.requests.set(this.#heldBytes);
   }
 
   send(message: Body, account?: BufferAccount): void {
@@ -64,10 +95,19 @@ export class WsFlow {
       return;
     }
     this.#gather();
-    const onTaken = account?.isCharged === true ? () => account.release() : undefined;
+    const onTaken = account?.isCharged === true ? this.#releaserOf(account) : undefined;
     if (typeof message === 'string' || message instanceof Uint8Array) this.#webSocket.send(message, onTaken);
     else this.#sendPieces(message.pieces, onTaken);
     this.#pauseIfFull();
+  }
+
+  #releaserOf(account: BufferAccount): () => void {
+    const { chargedBytes } = account;
+    this.#accountedBytes += chargedBytes;
+    return () => {
+      this.#accountedBytes -= chargedBytes;
+      account.release();
+    };
   }
 
   /** Sends a large message as several consecutive frames. */
@@ -94,12 +134,33 @@ export class WsFlow {
     process.nextTick(() => {
       this.#isGathering = false;
       socket.uncork();
+      if (socket.writableLength >= COUNTED_FROM_BYTES) this.#holdUnsent();
     });
   }
 
+  /** Counts the output that the system did not take at once. */
+  #holdUnsent(): void {
+    const { socket, results } = this.#options;
+    if (this.#hasEnded || !socket.writableNeedDrain) return;
+    if (!this.#holdsUnsent) {
+      socket.once('drain', () => {
+        this.#holdsUnsent = false;
+        results.release();
+      });
+    }
+    this.#holdsUnsent = true;
+    // Large results have their own accounts.
+    results.set(Math.max(0, socket.writableLength - this.#accountedBytes));
+    if (results.refuses()) this.#webSocket.terminate();
+    else if (results.isCrowded) this.#beginDraining();
+  }
+
   #pauseIfFull(): void {
-    if (this.#isDraining || this.#webSocket.bufferedAmount <= this.#options.limits.maxSocketBufferBytes)
-      return;
+    if (this.#webSocket.bufferedAmount > this.#options.limits.maxSocketBufferBytes) this.#beginDraining();
+  }
+
+  #beginDraining(): void {
+    if (this.#isDraining) return;
     this.#isDraining = true;
     this.#webSocket.pause();
     this.#options.socket.once('drain', () => this.#endDraining());
@@ -162,6 +223,8 @@ export class WsFlow {
 
   /** Releases all waiters when the connection has ended. */
   end(): void {
+    this.#hasEnded = true;
+    this.#options.results.release();
     this.#onQuiet?.();
     this.#endDraining();
   }
@@ -176,10 +239,22 @@ export class WsFlow {
 
   #hasTooMuch(): boolean {
     const { maxOutstandingRequestBytes } = this.#options.limits;
-    return this.#isLeaving || this.#isDraining || this.#outstandingBytes >= maxOutstandingRequestBytes;
+    if (this.#isLeaving || this.#isDraining || this.#outstandingBytes >= maxOutstandingRequestBytes)
+      return true;
+    // A connection with next to nothing pending is always read, so that every client makes progress.
+    const { requests, awaitsClient } = this.#options;
+    if (this.#outstandingBytes < HOLD_STEP_BYTES || !requests.isCrowded) return false;
+    if (awaitsClient() && !requests.isExhausted) return false;
+    requests.whenRoom(this.#readOn);
+    return true;
   }
 
-  #readOn(): void {
+  readonly #readOn = (): void => {
     if (this.#webSocket.isPaused && !this.#hasTooMuch()) this.#webSocket.resume();
-  }
+  };
+}
+
+/** A large message has an account for its text. */
+function heldBytesOf(messageBytes: number): number {
+  return REQUEST_OVERHEAD_BYTES + (messageBytes < COUNTED_FROM_BYTES ? messageBytes : 0);
 }

@@ -72,8 +72,15 @@ export class WsRequests<T extends Part> {
     this.#context = context;
     this.#flow = flow;
     this.consistency = options.consistency;
-    this.#sqls = new StoredSql(context.sessions.limits);
+    this.#sqls = new StoredSql(context.sessions.limits, context.sessions.storedSql);
     this.#decode = { version, sqls: this.#sqls, maxConditionDepth: context.limits.maxConditionDepth };
+  }
+
+  /** True if a transaction or a cursor is open, which only the client's next messages can end. */
+  get awaitsClient(): boolean {
+    if (this.#cursors.size > 0) return true;
+    for (const entry of this.#streams.values()) if (entry?.stream.hasLiveTransaction) return true;
+    return false;
   }
 
   /** Notes the LSN of a response that is being sent. */
@@ -206,6 +213,7 @@ export class WsRequests<T extends Part> {
       encoding: this.#options.encoding,
       stream: entry.stream,
       bufferBytes: this.#context.limits.cursorBufferBytes,
+      hold: this.#context.budget.hold(this.#options.volume),
       onBug: (error) => noteIfBug(this.#context, error, 'a cursor'),
     });
     this.#cursors.set(cursorId, { cursor, streamId });
@@ -247,6 +255,7 @@ export class WsRequests<T extends Part> {
   endStreams({ hasVanished = false } = {}): void {
     for (const { cursor } of this.#cursors.values()) cursor?.close();
     this.#cursors.clear();
+    this.#sqls.clear();
     const open = [...this.#streams.values()].flatMap((entry) => entry?.stream ?? []);
     for (const stream of hasVanished ? [...open, ...this.#closing] : open)
       stream.close().catch((error: unknown) => noteIfBug(this.#context, error, 'closing a stream'));

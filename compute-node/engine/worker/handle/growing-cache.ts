@@ -15,6 +15,8 @@ import { SQLITE_CACHE_KIB } from './open-connection.ts';
 const REWRITES_PER_STEP = 1_024;
 /** One cache takes at most this share of the process's memory for SQL statements. */
 const BUDGET_SHARE = 1 / 16;
+/** Further statements give up SQLite's cache while they wait for a client or a reader thread, as it is most of their memory. */
+export const MAX_WAITING_CACHES = 4;
 
 /** The part of the handle (sql-handle.ts) that the cache uses. */
 interface OwningHandle {
@@ -43,7 +45,7 @@ export class GrowingCache {
 
   /** Call it between two instructions of a statement that changes rows, where a SQL function could run one too. */
   growIfNeeded(): void {
-    const { file, library: lib, database } = this.#handle;
+    const { file, library: lib } = this.#handle;
     if (file.rewrites < REWRITES_PER_STEP) return;
     file.rewrites = 0;
     const sizeKib = 2 * this.#sizeKib;
@@ -53,10 +55,18 @@ export class GrowingCache {
     );
     if (sizeKib * KIB > maxBytes || lib.share?.isScarce === true || !hasMemoryFor(sizeKib * KIB)) return;
     this.#sizeKib = sizeKib;
-    // The handle's own methods would forget why the running statement has failed. A failure here changes nothing.
-    this.#authorizer.bypass(() =>
-      lib.withString(pragmaFor(sizeKib), (at) => lib.c.sqlite3_exec(database, at, 0, 0, 0)),
-    );
+    this.#runBesideStatement(pragmaFor(sizeKib));
+  }
+
+  /** Frees the unchanged pages that no statement is using. Call it between two rows or two statements. */
+  empty(): void {
+    this.#runBesideStatement('PRAGMA shrink_memory');
+  }
+
+  /** The handle's own methods would forget why the running statement has failed. A failure here changes nothing. */
+  #runBesideStatement(pragma: string): void {
+    const { library: lib, database } = this.#handle;
+    this.#authorizer.bypass(() => lib.withString(pragma, (at) => lib.c.sqlite3_exec(database, at, 0, 0, 0)));
   }
 
   /** Frees the additional memory unless the transaction is still open. Call it between statements. */

@@ -5,25 +5,29 @@
  * Invariants
  * 1. Only commits at or below VDL are released for upload.
  * 2. No commit waits for the backlog. Above its size limit it drops the oldest commits, which leaves a hole
- *    (repair.ts). So does a large commit, whose records it never gets.
+ *    (repair.ts). So does a large commit, whose records it never gets, and so does the node's budget
+ *    for all backlogs, which takes all commits of the largest ones.
  */
 import type { StateRange } from '../../../../src/backup/catalogue.ts';
 import type { BackupLimits } from '../../../../src/backup/limits.ts';
 import type { State } from '../../../../src/backup/piece.ts';
 import { type Step, StepWriter } from '../../../../src/backup/steps.ts';
 import type { Lsn } from '../../../../src/log/lsn.ts';
+import type { KeptLog } from '../../../cluster/log-budgets.ts';
 
 export interface LogBatch extends StateRange {
   readonly steps: Uint8Array;
 }
 
-export class Backlog {
+export class Backlog implements KeptLog {
   readonly #limits: Pick<BackupLimits, 'pieceBytes' | 'backlogBytes'>;
   readonly #hardening: (Step | State)[] = [];
   readonly #batches: LogBatch[] = [];
   #open = new StepWriter();
   #openFrom: State;
   #durable: State;
+  /** The batch that is being uploaded. Dropping it would free nothing. */
+  uploading: LogBatch | null = null;
 
   constructor(opening: State, limits: Pick<BackupLimits, 'pieceBytes' | 'backlogBytes'>) {
     this.#limits = limits;
@@ -53,6 +57,18 @@ export class Backlog {
   /** True if a large commit lies between the commits that wait. */
   get hasHole(): boolean {
     return this.#batches.some(({ to }, i) => to.lsn !== (this.#batches[i + 1]?.from ?? this.#openFrom).lsn);
+  }
+
+  /** The memory of the durable commits that wait. */
+  get memoryBytes(): number {
+    return this.#batches.reduce((sum, { steps }) => sum + steps.buffer.byteLength, this.#open.capacityBytes);
+  }
+
+  shed(): number {
+    this.#batches.length = this.#batches[0] === this.uploading ? 1 : 0;
+    this.#open = new StepWriter();
+    this.#openFrom = this.#durable;
+    return this.memoryBytes;
   }
 
   /** A large commit is given as a state without changes. */

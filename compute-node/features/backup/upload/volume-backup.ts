@@ -123,9 +123,12 @@ export class VolumeBackup {
     );
     log.onVdl((vdl) => {
       this.#backlog.onVdl(vdl);
+      this.#chargeBacklog();
       if (this.#isResting && !this.isTemporary) this.wake(context.limits.roundMs);
       this.#behindSinceMs ??= this.#nowMs();
-      this.#shipping.within(this.#backlog.hasBatch ? 0 : context.limits.intervalMs);
+      const { usedBytes, limitBytes } = context.links.budgets.backlog;
+      const isDue = this.#backlog.hasBatch || usedBytes > limitBytes / 2;
+      this.#shipping.within(isDue ? 0 : context.limits.intervalMs);
     });
     this.finished = new Promise((resolve) => log.onEnded((reason) => resolve(this.#finish(reason))));
     this.#resume();
@@ -314,20 +317,32 @@ export class VolumeBackup {
     return this.#isTemporary;
   }
 
+  #chargeBacklog(): void {
+    this.#context.links.budgets.backlog.set(this.#backlog, this.log.volume, this.#backlog.memoryBytes);
+  }
+
+  #discardBacklog(): void {
+    this.#backlog.uploading = null;
+    this.#backlog.shed();
+    this.#chargeBacklog();
+  }
+
   async #ship(): Promise<void> {
-    if (this.#isTemporary ?? (await this.#checkTemporary())) {
-      for (let batch = this.#backlog.oldest(); batch !== null; batch = this.#backlog.oldest())
-        this.#backlog.done(batch);
-      return;
-    }
+    if (this.#isTemporary ?? (await this.#checkTemporary())) return this.#discardBacklog();
     const epoch = await this.#open();
     const takenAtMs = this.#nowMs();
     const { lsn } = this.#backlog.durable;
     const next = () => (this.#backlog.start.lsn < lsn ? this.#backlog.oldest() : null);
     for (let batch = next(); batch !== null; batch = next()) {
       const { from, to, steps } = withOpenings(epoch, batch);
-      epoch.inventory.append(await epoch.inventory.archive.putLog({ from, to, level: 0 }, steps));
+      this.#backlog.uploading = batch;
+      try {
+        epoch.inventory.append(await epoch.inventory.archive.putLog({ from, to, level: 0 }, steps));
+      } finally {
+        this.#backlog.uploading = null;
+      }
       this.#backlog.done(batch);
+      this.#chargeBacklog();
       this.wake(this.#context.limits.roundMs);
     }
     if (hasHole(epoch)) this.wake();
@@ -457,13 +472,15 @@ export class VolumeBackup {
     const isAtRest = (): boolean => this.#backlog.isEmpty && !this.#maintaining.isRunning;
     await this.#until(isAtRest, this.#context.limits.timeoutMs);
     this.#shipping.stop();
+    const wasAtRest = isAtRest();
+    this.#discardBacklog();
     const epoch = this.#epoch;
     const { headLsn } = this.log;
     const run = { opening: this.#runOpening, isFinished: true };
     // The next primary may still recover commits that were submitted but never acknowledged.
     if (headLsn !== this.#backlog.durable.lsn) return null;
     if (this.#isResting && this.#seen !== null && hasIndex(this.#context)) return { ...this.#seen, run };
-    if (epoch === null || !isAtRest() || this.#completeRound === 0) return null;
+    if (epoch === null || !wasAtRest || this.#completeRound === 0) return null;
     if (!this.#has(headLsn) || missingSnapshots(epoch).length > 0) return null;
     try {
       // A finished label promises a piece for the epoch's opening.

@@ -1,6 +1,7 @@
 import type { Socket } from 'node:net';
 import { expect, it } from 'vitest';
 import type { WebSocket } from 'ws';
+import { BufferBudget } from '../../../../../compute-node/server/hrana/buffer-budget.ts';
 import { DEFAULT_HRANA_LIMITS } from '../../../../../compute-node/server/transport/limits.ts';
 import { WsFlow } from '../../../../../compute-node/server/ws/flow.ts';
 
@@ -20,6 +21,9 @@ it('considers a client gone if neither a pong nor part of a message arrived sinc
     } as unknown as WebSocket,
     socket: socket as Socket,
     limits: DEFAULT_HRANA_LIMITS,
+    requests: new BufferBudget(1_000).hold('main'),
+    results: new BufferBudget(1_000).hold('main'),
+    awaitsClient: () => false,
   });
   for (let at = 0; at < 5; at++) {
     flow.ping();
