@@ -14,7 +14,7 @@ export interface BackupLimits {
   readonly pieceBytes: number;
   /** The number of pages per object. Hashing and encrypting a megabyte causes no noticeable stall. */
   readonly partPages: number;
-  /** The most log per volume that is buffered for upload. Any excess is fetched from storage nodes later. */
+  /** The most log per volume that is buffered for upload, within the node's budget. Any excess is fetched from storage nodes later. */
   readonly backlogBytes: number;
   /** A commit with more records is not fetched from the log. The backup copies the pages that it changed. */
   readonly maxPulledRecords: number;
