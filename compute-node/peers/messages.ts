@@ -94,8 +94,8 @@ export type ToPrimary =
   | { readonly kind: 'taken'; readonly connection: number; readonly run: number; readonly events: number }
   /** Cancels the rest of the batch. */
   | { readonly kind: 'stop'; readonly connection: number; readonly run: number }
-  /** The client no longer waits for its batches, which must still run. Older releases ignore it. */
-  | { readonly kind: 'unattended'; readonly connection: number }
+  /** The client no longer waits for its batches (engine/attendance.ts). Older releases ignore it. */
+  | { readonly kind: 'unattended'; readonly connection: number; readonly isAbandoned: boolean }
   /** Interrupts the running statement. */
   | { readonly kind: 'interrupt'; readonly connection: number }
   | { readonly kind: 'renew'; readonly connection: number }

@@ -129,8 +129,8 @@ export class RemoteConnection implements EngineConnection {
     if (this.#ended === null) this.#link.send({ kind: 'interrupt', connection: this.id });
   }
 
-  onUnattended(): void {
-    if (this.#ended === null) this.#link.send({ kind: 'unattended', connection: this.id });
+  onUnattended(isAbandoned: boolean): void {
+    if (this.#ended === null) this.#link.send({ kind: 'unattended', connection: this.id, isAbandoned });
   }
 
   close(): Promise<void> {

@@ -166,7 +166,7 @@ export class ServedLink {
         this.#connections.get(message.connection)?.interrupt();
         return;
       case 'unattended':
-        this.#connections.get(message.connection)?.attendance.leave();
+        this.#connections.get(message.connection)?.attendance.leave(message.isAbandoned);
         return;
       case 'renew':
         this.#connections.get(message.connection)?.renew();

@@ -16,8 +16,9 @@ const direct = await startEngineServer({ sessionLimits: NO_IDLE_TIMEOUT });
 const { engine } = direct;
 const observer = createClient({ url: direct.url });
 const INSERT = 'INSERT INTO t VALUES (1)';
+/** With WITH first, it could go to a reader thread and back, and a later write could pass it meanwhile. */
 const ENDLESS =
-  'WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) INSERT INTO t SELECT max(i) FROM n';
+  'INSERT INTO t WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT max(i) FROM n';
 const running = (): string[] => engine.running.list().map(({ sql }) => sql);
 const rowCount = async () => (await observer.execute('SELECT count(*) FROM t')).rows[0]?.[0];
 
@@ -99,7 +100,7 @@ it('finishes what a client has sent before it closed its WebSocket', async () =>
   await holder.commit();
   await expect.poll(rowCount).toBe(2);
   // An overload must refuse neither request.
-  expect(onUnattended).toHaveBeenCalledTimes(2);
+  expect(onUnattended.mock.calls).toEqual([[false], [false]]);
 });
 
 it.each(['', 'v1/execute', 'v1/batch', 'v2/pipeline', 'v3/cursor'])(

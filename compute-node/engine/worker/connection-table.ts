@@ -77,6 +77,8 @@ export class ConnectionTable {
         if (connection?.execution?.run !== message.run) return;
         connection.ticket.isUnattended = true;
         this.#noteDeparture(connection);
+        if (message.isAbandoned && connection.ticket.hasDeparted && this.#core.admission.isOverloaded)
+          this.#cancel(connection, message.run);
         return;
       }
       case 'credit': {

@@ -86,9 +86,13 @@ export class Admission {
     this.#env = env;
   }
 
+  get isOverloaded(): boolean {
+    return this.#overload.sinceMs !== null;
+  }
+
   /** Returns true if a batch must call `awaitTurn` before it asks for the writer lock. */
   holdsBack(ticket: Ticket): boolean {
-    return (this.#overload.sinceMs !== null || this.#queue.length > 0) && !ticket.isAdmitted;
+    return (this.isOverloaded || this.#queue.length > 0) && !ticket.isAdmitted;
   }
 
   /** Returns false if the batch is refused. */
@@ -114,7 +118,7 @@ export class Admission {
 
   /** Lets the next batch go to the lock, if none is waiting there. Call it between time slices. */
   advance(nowMs: number): void {
-    if (this.#overload.sinceMs !== null) this.#overload.expire(nowMs);
+    if (this.isOverloaded) this.#overload.expire(nowMs);
     if (this.#queue.length === 0 || this.#chosen !== null) return;
     if (this.#env.writerLock.inLine > 0 || !this.#env.isWritable()) return;
     const chosen = this.#choose(nowMs);
@@ -149,7 +153,7 @@ export class Admission {
    * writes until the ordinary idle timeout. Returns when to roll back the idle transaction of `ticket`, or null.
    */
   absentAtMs({ arrivalMs, answeredAtMs }: Ticket): number | null {
-    if (answeredAtMs === null || this.#overload.sinceMs === null) return null;
+    if (answeredAtMs === null || !this.isOverloaded) return null;
     return this.#overload.isNearDeparture(answeredAtMs - arrivalMs) ? answeredAtMs + ABSENT_CLIENT_MS : null;
   }
 

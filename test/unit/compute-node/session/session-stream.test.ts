@@ -1,4 +1,4 @@
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import type { BatchEvent, Step } from '../../../../compute-node/engine/api.ts';
 import { STRONG } from '../../../../compute-node/session/consistency.ts';
 import { DEFAULT_SESSION_LIMITS } from '../../../../compute-node/session/limits.ts';
@@ -360,4 +360,18 @@ describe('draining', () => {
     await timers.pass(end === 'commit' ? 100 : 2_000);
     await draining;
   });
+});
+
+it.each([
+  [[['begin immediate', 'insert into t values (1)']], [[true]]],
+  [[['insert into t values (1)', 'begin immediate']], [[false]]],
+  [[['begin immediate'], ['commit']], [[false]]],
+  [[['insert into t values (1)']], []],
+])('tells its connection whether a close behind %j abandons the running batch', async (requests, told) => {
+  const stream = open();
+  await stream.open();
+  const onUnattended = vi.fn();
+  stream.attendance.watch({ onUnattended });
+  await Promise.all([...requests.map((sqls) => run(stream, ...sqls)), stream.closeInOrder()]);
+  expect(onUnattended.mock.calls).toEqual(told);
 });

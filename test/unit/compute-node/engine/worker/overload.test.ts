@@ -88,7 +88,9 @@ class Load {
       client.hasLeft = true;
       const { connection, run } = client;
       h.core.accept(
-        client.leavesInOrder ? { kind: 'unattended', connection, run } : { kind: 'disconnect', connection },
+        client.leavesInOrder
+          ? { kind: 'unattended', connection, run, isAbandoned: false }
+          : { kind: 'disconnect', connection },
       );
     }
     if (this.#holder !== null && h.nowMs >= this.#holder.endMs + WRITE_MS) {
@@ -191,6 +193,29 @@ it('runs the writes of clients that have left in good order, after those of clie
   for (const { connection } of [...leaving, ...having('left', clients)])
     expect(written).toContain(connection);
   for (const { connection } of having('refused', clients)) expect(written).not.toContain(connection);
+});
+
+it('ends a BEGIN whose stream was closed only during an overload, and only after a wait', async () => {
+  const load = await Load.create();
+  const { h } = load;
+  h.ok(h.connect(), 'BEGIN IMMEDIATE');
+  const isEndedAfter = (waitMs: number): boolean => {
+    const connection = h.connect();
+    const run = h.startSteps(connection, 'BEGIN IMMEDIATE');
+    load.offer(null, 0, waitMs);
+    h.core.accept({ kind: 'unattended', connection, run, isAbandoned: true });
+    h.turn();
+    return h.isDone(run);
+  };
+  expect([200, 200, 200, 200, 200, 10, 200].map(isEndedAfter)).toEqual([
+    false,
+    false,
+    false,
+    false,
+    true,
+    false,
+    true,
+  ]);
 });
 
 it('refuses nobody behind one long write, although others leave', async () => {
