@@ -185,13 +185,13 @@ export function nextManifest(before: ManifestValue, found: FoundLog, tenure: New
     closingTails: found.tails,
     lastCommitTimeMicros: lastStamp,
   };
-  const runs = [...before.runs.slice(0, -1), closed];
+  const runs = before.runs.with(-1, closed);
   const rewindTo = (tenure.rewindTo?.ifHeadIs ?? head.id) === head.id ? tenure.rewindTo : null;
   const from =
     rewindTo === null ? { run: head.id, lsn: closed.lastCommitLsn ?? found.vdl } : onRun(runs, rewindTo);
   const opened: Run = {
     ...opening,
-    id: toRunId(Math.max(...before.runs.map((run) => run.id)) + 1),
+    id: toRunId(head.id + 1),
     firstLsn: toLsn(found.vdl + lal + 1),
     parent: { volume: before.volume, ...from },
   };

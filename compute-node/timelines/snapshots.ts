@@ -4,6 +4,8 @@
  */
 import { TidemarkError } from '../../src/base/errors.ts';
 import { VOLUME_NAME_PATTERN } from '../../src/base/limits.ts';
+import { LEVELS } from '../../src/level/levels.ts';
+import { PACKED_FROM_ITEMS } from '../../src/register/packed-list.ts';
 import { type PointInTime, parsePointInTime } from '../../src/timeline/point-in-time.ts';
 import { SNAPSHOT_PIN_PREFIX } from '../../src/timeline/resolve-point-in-time.ts';
 import type { NamedVolume } from '../cluster/io/directory.ts';
@@ -12,7 +14,7 @@ import type { Snapshot } from './api.ts';
 import type { ComputeContext } from './context.ts';
 import { confirmChange } from './despite-reset.ts';
 import { keptSnapshots } from './keepers.ts';
-import { changeRetention, droppedMeanwhile, type Pin, pinPoint, samePoint } from './pins/pins.ts';
+import { changeRetention, droppedMeanwhile, type Pin, samePoint, withPin } from './pins/pins.ts';
 import type { PointInTimeResolver, ResolvedPoint } from './point-in-time-resolver.ts';
 
 /** The number of timestamps that a listing looks up concurrently. */
@@ -39,16 +41,20 @@ export class Snapshots {
     const { registers } = this.#context.directory;
     const current = await this.#context.volumes.lookup(volume);
     const known = await readRetention(registers, current);
-    if (known.pins.some(({ name }) => name === SNAPSHOT_PIN_PREFIX + snapshot))
-      throw exists(volume, snapshot);
+    const pinName = SNAPSHOT_PIN_PREFIX + snapshot;
+    if (known.pins.some(({ name }) => name === pinName)) throw exists(volume, snapshot);
     const resolved = await this.#resolver.resolve(volume, pointInTime);
     const { named, manifest, point } = resolved;
     if ((await keptSnapshots(this.#context, named)).some(({ name }) => name === snapshot))
       throw exists(volume, snapshot);
     await this.#resolver.announce(resolved);
-    const pin: Pin = { name: SNAPSHOT_PIN_PREFIX + snapshot, point };
-    const { pins } = await pinPoint(registers, named, manifest, pin);
-    const kept = pins.find(({ name }) => name === pin.name);
+    const pin: Pin = { name: pinName, point };
+    const mayPack = this.#context.directory.level.inForce >= LEVELS.packedLists;
+    const { pins } = await changeRetention(registers, named, (value) => {
+      const isLong = mayPack && value.pins.length >= PACKED_FROM_ITEMS;
+      return withPin(named, manifest.runs, isLong ? { ...value, isPacked: true } : value, pin);
+    });
+    const kept = pins.findLast(({ name }) => name === pin.name);
     if (kept === undefined || !samePoint(kept.point, point)) throw exists(volume, snapshot);
     await confirmChange(this.#context, named);
     return described(volume, snapshot, resolved);

@@ -162,10 +162,7 @@ export class VolumeSlot<T extends Occupant> {
       this.#owner.onEnded(reason);
       void this.closeNow();
     };
-    const opening = (async () => {
-      await this.#closing;
-      return open(onEnded);
-    })();
+    const opening = this.#openAfterClose(open, onEnded);
     const entry: SlotEntry<T> = {
       opening,
       state: OPENING,
@@ -190,6 +187,12 @@ export class VolumeSlot<T extends Occupant> {
       },
     );
     return entry;
+  }
+
+  /** As a closure in `enter`, this would keep `open` alive with the entry, and through it every earlier opening. */
+  async #openAfterClose(open: OpenInSlot<T>, onEnded: (reason: Error) => void): Promise<T> {
+    await this.#closing;
+    return open(onEnded);
   }
 
   /** Opens only the volume's log (invariant 5). The slot must be vacant. */

@@ -80,6 +80,10 @@ export const LEVELS = {
   seatLearners: 11,
   /** A cluster and its copies keep their backups apart (src/backup/lineage.ts). */
   backupLineages: 11,
+  /** A page's history may have gaps where undone records have expired (storage-node/core/pages/needs.ts). */
+  undoneHistory: 11,
+  /** Many runs or pins are stored as packed lists (src/register/packed-list.ts). */
+  packedLists: 11,
 } as const satisfies Readonly<Record<string, number>>;
 
 export const FIRST_LEVEL: number = LEVELS.first;

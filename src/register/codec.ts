@@ -13,7 +13,16 @@ import { FieldReader } from '../base/field-reader.ts';
 import { NO_LSN, type Lsn, type NodeId, type VolumeId } from '../log/lsn.ts';
 import type { ReadPoint } from '../log/run.ts';
 import { COPIES } from '../quorum/quorum.ts';
-import { areDistinct, areMembers, MAX_ID_CHARS, MAX_PAGE, readId, readPointFields } from './fields.ts';
+import {
+  areDistinct,
+  areMembers,
+  MAX_ID_CHARS,
+  MAX_NAME_CHARS,
+  MAX_PAGE,
+  readId,
+  readPointFields,
+} from './fields.ts';
+import { PACKED_PINS } from './packed-rows.ts';
 import { nodeFields, placeFields, readClusterNode, readPlace } from './metadata.ts';
 import { MODE_KINDS, type ModeKind, type VolumeMode } from './mode.ts';
 import { STORED_PURPOSES } from './purpose.ts';
@@ -41,6 +50,8 @@ const RETENTION: Format = { what: 'retention value', tag: 0x13, version: REGISTE
 const RETENTION_V2: Format = { ...RETENTION, version: 2 };
 /** From level 8 on. It is written only for a clone that has a group. */
 const RETENTION_V3: Format = { ...RETENTION, version: 3 };
+/** From level 11 on. It is written only for a volume that has had many pins. */
+const RETENTION_V4: Format = { ...RETENTION, version: 4 };
 const SETTINGS: Format = { what: 'volume settings', tag: 0x16, version: REGISTER_FORMAT };
 /** From level 5 on. It is written only while its third field is true. */
 const SETTINGS_V2: Format = { ...SETTINGS, version: 2 };
@@ -56,7 +67,6 @@ const COMPUTE_NODES: Format = { what: 'compute nodes', tag: 0x18, version: REGIS
 /** This format's version must never change: every release reads it to detect that it is too old. */
 const LEVEL: Format = { what: 'level', tag: 0x15, version: 1 };
 
-const MAX_NAME_CHARS = 255;
 const MAX_ADDRESS_CHARS = 1_024;
 const MAX_MODE_CHARS = 1_000_000;
 
@@ -140,8 +150,16 @@ export function decodeName(bytes: Uint8Array): NameValue {
 }
 
 export function encodeRetention(value: RetentionValue): Uint8Array {
-  const pins = value.pins.map(({ name, point }) => [name, point.volume, point.run, point.lsn]);
+  const pins = value.isPacked
+    ? PACKED_PINS.pack(value.pins)
+    : value.pins.map(({ name, point }) => [name, point.volume, point.run, point.lsn]);
   const fields = [value.volume, value.floor, value.windowMs, value.dropped, pins];
+  if (value.isPacked)
+    return encodeEnvelope(
+      RETENTION_V4,
+      [...fields, value.expiresAtMicros ?? null, value.cloneGroup ?? ''],
+      softCrc32,
+    );
   if (value.cloneGroup !== undefined)
     return encodeEnvelope(
       RETENTION_V3,
@@ -153,7 +171,8 @@ export function encodeRetention(value: RetentionValue): Uint8Array {
 }
 
 export function decodeRetention(bytes: Uint8Array): RetentionValue {
-  const format = [RETENTION_V2, RETENTION_V3].find(({ version }) => version === bytes[0]) ?? RETENTION;
+  const format =
+    [RETENTION_V2, RETENTION_V3, RETENTION_V4].find(({ version }) => version === bytes[0]) ?? RETENTION;
   const fields = new FieldReader(format.what, openEnvelope(format, bytes, softCrc32));
   const value: RetentionValue = {
     format: REGISTER_FORMAT,
@@ -161,12 +180,14 @@ export function decodeRetention(bytes: Uint8Array): RetentionValue {
     floor: fields.int('floor', NO_LSN) as Lsn,
     windowMs: fields.int('window', 0),
     dropped: fields.bool('dropped'),
-    pins: fields.list('pin', readPin),
+    pins: format === RETENTION_V4 ? PACKED_PINS.read(fields) : fields.list('pin', readPin),
     ...(format === RETENTION_V2 ? { expiresAtMicros: fields.int('expiry', 0) } : {}),
-    ...(format === RETENTION_V3 ? readExpiryAndGroup(fields) : {}),
+    ...(format === RETENTION_V3 ? readExpiryAndGroup(fields, 1) : {}),
+    ...(format === RETENTION_V4 ? { ...readExpiryAndGroup(fields, 0), isPacked: true } : {}),
   };
   fields.end();
-  fields.check(areDistinct(value.pins.map((pin) => pin.name)), 'duplicate pin name');
+  // A packed value is long and often read, and its writer has checked the names.
+  if (!value.isPacked) fields.check(areDistinct(value.pins.map((pin) => pin.name)), 'duplicate pin name');
   return value;
 }
 
@@ -340,12 +361,15 @@ function readMoveAndTenant(fields: FieldReader): Pick<NameValue, 'move' | 'tenan
   return { ...(move && { move }), ...(tenant && { tenant }) };
 }
 
-function readExpiryAndGroup(fields: FieldReader): Pick<RetentionValue, 'expiresAtMicros' | 'cloneGroup'> {
+function readExpiryAndGroup(
+  fields: FieldReader,
+  minGroupChars: number,
+): Pick<RetentionValue, 'expiresAtMicros' | 'cloneGroup'> {
   const expiresAtMicros = fields.nullable('expiry', (time, what) =>
     new FieldReader(what, [time]).int('time', 0),
   );
-  const cloneGroup = fields.string('clone group', MAX_ID_CHARS) as VolumeId;
-  return expiresAtMicros === null ? { cloneGroup } : { expiresAtMicros, cloneGroup };
+  const cloneGroup = fields.string('clone group', MAX_ID_CHARS, minGroupChars) as VolumeId;
+  return { ...(expiresAtMicros !== null && { expiresAtMicros }), ...(cloneGroup !== '' && { cloneGroup }) };
 }
 
 function readPin(element: unknown, what: string): { readonly name: string; readonly point: ReadPoint } {

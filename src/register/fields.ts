@@ -6,6 +6,7 @@ import type { ReadPoint } from '../log/run.ts';
 import { COPIES } from '../quorum/quorum.ts';
 
 export const MAX_ID_CHARS = 64;
+export const MAX_NAME_CHARS = 255;
 export const MAX_PAGE = 0xffff_fffe;
 
 export function readPointFields(fields: FieldReader): ReadPoint {

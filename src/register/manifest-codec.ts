@@ -5,6 +5,7 @@
  * Decoding also checks the structure that readers rely on: runs ascend and do not overlap, parents precede children,
  * PGs are dense, and each has six distinct members.
  */
+import { countLeading } from '../base/bisect.ts';
 import { softCrc32 } from '../base/crc32.ts';
 import { type Format, openEnvelope, encodeEnvelope } from '../base/envelope.ts';
 import { FieldReader } from '../base/field-reader.ts';
@@ -13,19 +14,24 @@ import { isSealed, type ReadPoint, type Run } from '../log/run.ts';
 import type { CommitSpan } from '../log/span.ts';
 import { COPIES } from '../quorum/quorum.ts';
 import { areMembers, MAX_ID_CHARS, MAX_PAGE, readEpoch, readId, readPointFields } from './fields.ts';
+import { isPackable, PACKED_RUNS } from './packed-rows.ts';
 import { type ManifestValue, type PgConfig, REGISTER_FORMAT } from './values.ts';
 
 const MANIFEST: Format = { what: 'manifest', tag: 0x12, version: REGISTER_FORMAT };
 /** From level 6 on. It is written only with a span, or with a run that closed inside one. */
 const MANIFEST_V2: Format = { ...MANIFEST, version: 2 };
+/** From level 11 on. It is written only for a volume that has had many runs, and packs those that follow the first. */
+const MANIFEST_V3: Format = { ...MANIFEST, version: 3 };
 
 export function encodeManifest(value: ManifestValue): Uint8Array {
   const nodes = [...new Set(value.pgs.flatMap((pg) => [...pg.members, ...(pg.proposed ?? [])]))].sort();
   const indexOf = new Map(nodes.map((node, index) => [node, index]));
-  const { span } = value;
-  const isV2 = span !== undefined || value.runs.some((run) => run.lastCommitLsn !== undefined);
+  const { span, runs, isPacked = false } = value;
+  const plainFrom = isPacked ? runs.findIndex((run, index) => index > 0 && !isPackable(run)) : 1;
+  const plain = plainFrom < 0 ? runs.slice(0, 1) : runs.slice(0, 1).concat(runs.slice(plainFrom));
+  const isV2 = isPacked || span !== undefined || runs.some((run) => run.lastCommitLsn !== undefined);
   return encodeEnvelope(
-    isV2 ? MANIFEST_V2 : MANIFEST,
+    isPacked ? MANIFEST_V3 : isV2 ? MANIFEST_V2 : MANIFEST,
     [
       value.volume,
       value.epoch.number,
@@ -38,32 +44,33 @@ export function encodeManifest(value: ManifestValue): Uint8Array {
         members.map((node) => indexOf.get(node)),
         proposed === null ? null : proposed.map((node) => indexOf.get(node)),
       ]),
-      value.runs.map((run) => (isV2 ? [...runFields(run), run.lastCommitLsn ?? null] : runFields(run))),
+      plain.map((run) => (isV2 ? [...runFields(run), run.lastCommitLsn ?? null] : runFields(run))),
       value.inheritedPgs,
       ...(isV2 ? [span === undefined ? null : [span.afterLsn, span.lastLsn, span.afterMicros]] : []),
+      ...(isPacked ? [PACKED_RUNS.pack(runs.slice(1, plainFrom < 0 ? runs.length : plainFrom))] : []),
     ],
     softCrc32,
   );
 }
 
 export function decodeManifest(bytes: Uint8Array): ManifestValue {
-  const isV2 = bytes[0] === MANIFEST_V2.version;
-  const fields = new FieldReader(
-    MANIFEST.what,
-    openEnvelope(isV2 ? MANIFEST_V2 : MANIFEST, bytes, softCrc32),
-  );
+  const format = [MANIFEST_V2, MANIFEST_V3].find(({ version }) => version === bytes[0]) ?? MANIFEST;
+  const isV2 = format !== MANIFEST;
+  const fields = new FieldReader(MANIFEST.what, openEnvelope(format, bytes, softCrc32));
   const volume = fields.string('volume', MAX_ID_CHARS) as VolumeId;
   const epoch = readEpoch(fields);
   const pageSizeBytes = fields.int('page size', 512, 65_536);
   const pgPages = fields.int('PG pages', 1, MAX_PAGE);
   const nodes = fields.list('node', readId) as NodeId[];
   const pgs = fields.list('PG', (element, what) => readPg(element, what, nodes));
-  const runs = fields.list('run', (element, what) => readRun(element, what, isV2));
+  const plain = fields.list('run', (element, what) => readRun(element, what, isV2));
   const inheritedPgs = fields.int('inherited PGs', 0);
   const span = isV2 ? fields.nullable('span', readSpan) : null;
+  const runs =
+    format === MANIFEST_V3 ? plain.slice(0, 1).concat(PACKED_RUNS.read(fields), plain.slice(1)) : plain;
   fields.end();
   fields.check(pgs.length > 0, 'no PG');
-  fields.check(runs.length > 0, 'no run');
+  fields.check(plain.length > 0, 'no run');
   fields.check(inheritedPgs <= pgs.length, 'more PGs inherited than exist');
   const value: ManifestValue = {
     format: REGISTER_FORMAT,
@@ -75,6 +82,7 @@ export function decodeManifest(bytes: Uint8Array): ManifestValue {
     inheritedPgs,
     runs,
     ...(span === null ? {} : { span }),
+    ...(format === MANIFEST_V3 && { isPacked: true }),
   };
   checkRuns(value, fields);
   const head = runs.at(-1);
@@ -143,8 +151,9 @@ function readSpan(element: unknown, what: string): CommitSpan {
 /** Checks the properties of runs that timeline/visibility.ts relies on. */
 function checkRuns(value: ManifestValue, fields: FieldReader): void {
   const { runs, volume } = value;
-  const firstLsnOf = new Map<RunId, Lsn>();
-  for (const [index, run] of runs.entries()) {
+  let checkedParent: RunId | null = null;
+  for (let index = 0; index < runs.length; index += 1) {
+    const run = runs[index] as Run;
     const next = runs[index + 1];
     fields.check(next === undefined || next.id > run.id, 'run ids out of order');
     fields.check(
@@ -157,10 +166,12 @@ function checkRuns(value: ManifestValue, fields: FieldReader): void {
       'runs overlap or are out of order',
     );
     if (run.parent !== null && run.parent.volume === volume) {
-      fields.check(firstLsnOf.has(run.parent.run), 'a run precedes its parent');
+      const id = run.parent.run;
+      const exists = id === checkedParent || runs[countLeading(runs, (other) => other.id < id)]?.id === id;
+      fields.check(exists && id < run.id, 'a run precedes its parent');
+      checkedParent = id;
       fields.check(run.parent.lsn < run.firstLsn, 'a run starts before its branch point');
     }
-    firstLsnOf.set(run.id, run.firstLsn);
   }
 }
 

@@ -112,6 +112,8 @@ export interface ManifestValue {
   readonly runs: readonly Run[];
   /** The newest span that the head run's writer declared, finished or not. A takeover removes it. */
   readonly span?: CommitSpan;
+  /** True if the sealed runs are stored as a packed list (packed-list.ts). */
+  readonly isPacked?: true;
 }
 
 /** The entry that a compute node registers for itself in the cluster's list. */
@@ -147,6 +149,8 @@ export interface RetentionValue {
   readonly expiresAtMicros?: number;
   /** The clone group that this clone joined, or tried to join, when it was created. It never changes. */
   readonly cloneGroup?: VolumeId;
+  /** True if the pins are stored as a packed list (packed-list.ts). */
+  readonly isPacked?: true;
 }
 
 /** A period stamped by a wrong clock. Times strictly between the bounds may resolve to the wrong state. */

@@ -43,7 +43,7 @@ export function sealRuns({ volume, runs }: Runs, count: number, retention: Reten
   for (const run of runs.slice(0, count)) {
     const before = sealed[sealed.length - 1];
     const next = {
-      run: { ...run, epoch: NO_EPOCH },
+      run: isSealed(run) ? run : { ...run, epoch: NO_EPOCH },
       isNeeded: needed.has(run.id),
       next: atEnds.get(run.id) ?? [],
     };
@@ -52,7 +52,9 @@ export function sealRuns({ volume, runs }: Runs, count: number, retention: Reten
     else sealed[sealed.length - 1] = joined;
   }
   const last = sealed.length - 1;
-  const tailless = sealed.map(({ run }, index) => (index === last ? run : { ...run, closingTails: [] }));
+  const tailless = sealed.map(({ run }, index) =>
+    index === last || run.closingTails?.length === 0 ? run : { ...run, closingTails: [] },
+  );
   const all = [...tailless, ...runs.slice(count)];
   return all.map((run) => withParentAsNamed(volume, all, run));
 }
@@ -70,17 +72,17 @@ interface Sealed {
  */
 function join(before: Sealed, { run, isNeeded, next }: Sealed, named: readonly Lsn[]): Sealed | null {
   const { firstLsn, parent, openedAtMicros } = before.run;
-  const both = { ...run, firstLsn, parent, openedAtMicros };
-  if (!isNeeded && !before.isNeeded) return { run: both, isNeeded: false, next };
+  const both = (): Run => ({ ...run, firstLsn, parent, openedAtMicros });
+  if (!isNeeded && !before.isNeeded) return { run: both(), isNeeded: false, next };
   if (!before.next.includes(run.id)) return null;
   if (!isEmpty(run)) {
     // A run's end is retained as long as the gap after it is (retained.ts), and merging would remove that gap.
     const isGapNamed = named.some((lsn) => lsn > endOf(before.run) && lsn < run.firstLsn);
-    return isGapNamed || before.next.length > 1 ? null : { run: both, isNeeded: true, next };
+    return isGapNamed || before.next.length > 1 ? null : { run: both(), isNeeded: true, next };
   }
   if (next.length === 0) return null;
   const others = before.next.filter((other) => other !== run.id);
-  return { run: { ...both, lastLsn: before.run.lastLsn }, isNeeded: true, next: [...others, ...next] };
+  return { run: { ...both(), lastLsn: before.run.lastLsn }, isNeeded: true, next: [...others, ...next] };
 }
 
 /** Returns the runs that hold a retained read point or that are not being sealed, and all their ancestors. */

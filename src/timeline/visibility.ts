@@ -10,6 +10,7 @@
  * lastLsn = firstLsn − 1 and shows only its parent. Each volume has its own LSN space.
  */
 import { assert } from '../base/assert.ts';
+import { countLeading } from '../base/bisect.ts';
 import { type Epoch, sameEpoch } from '../log/epoch.ts';
 import { NO_LSN, type Lsn, type PgIndex, type RunId, type VolumeId } from '../log/lsn.ts';
 import { isSealed, type ReadPoint, type Run, type RunParent } from '../log/run.ts';
@@ -47,7 +48,7 @@ export function admits(runs: readonly Run[], lsn: Lsn, birthEpoch: Epoch): boole
  * because pins, clones and open readers keep using the old id.
  */
 export function runById(runs: readonly Run[], id: RunId): Run | null {
-  const run = runs.find((candidate) => candidate.id >= id);
+  const run = runs[countLeading(runs, (other) => other.id < id)];
   return run !== undefined && (run.id === id || isSealed(run)) ? run : null;
 }
 

@@ -22,6 +22,7 @@ import {
   LEVEL_5_CASES,
   LEVEL_6_CASES,
   LEVEL_9_CASES,
+  PACKED_CASES,
   TENANT_CASES,
 } from './register-cases.ts';
 import { METADATA_CASES } from './metadata-cases.ts';
@@ -92,7 +93,7 @@ const LEVELS: readonly Level[] = [
     cases: [...EXTENT_CASES, ...METADATA_CASES],
     frozen: '75036ab328da196cd82c9de657f9c462513176442d203ba5e03ec9e2d3093f27',
   },
-  { folder: 'v11', cases: LINEAGE_CASES, frozen: null },
+  { folder: 'v11', cases: [...LINEAGE_CASES, ...PACKED_CASES], frozen: null },
 ];
 const BYTES_PER_LINE = 32;
 const isUpdating = process.env.UPDATE_GOLDEN === '1';

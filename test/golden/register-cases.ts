@@ -29,6 +29,7 @@ import {
   type ManifestValue,
   type NameValue,
   REGISTER_FORMAT,
+  type RetentionValue,
   type SettingsValue,
 } from '../../src/register/values.ts';
 import { PAGE_BYTES, VOLUME, OTHER_VOLUME, EPOCH, LSN, STAMP, MEMBERS, NEXT_MEMBERS } from './fixed.ts';
@@ -404,5 +405,47 @@ export const LEVEL_9_CASES: readonly GoldenCase[] = [
     encode: () => encodeName(DROPPING_NAME),
     decode: decodeName,
     value: DROPPING_NAME,
+  },
+];
+
+const SEALED_RUNS = [1, 2, 3].map(
+  (id): Run => ({
+    id: id as RunId,
+    epoch: NO_EPOCH,
+    firstLsn: toLsn(id * 1_000),
+    lastLsn: toLsn(id * 1_000 + 9),
+    ...(id === 2 && { lastCommitLsn: toLsn(2_004) }),
+    parent: { volume: VOLUME, run: 0 as RunId, lsn: toLsn(id === 1 ? 900 : 500) },
+    closingTails: id === 3 ? [toLsn(3_009), NO_LSN] : [],
+    openedAtMicros: STAMP + id * 100,
+    lastCommitTimeMicros: STAMP + id * 100 + 7,
+  }),
+);
+const PACKED_MANIFEST: ManifestValue = {
+  ...MANIFEST,
+  runs: [{ ...(MANIFEST.runs[0] as Run), epoch: NO_EPOCH, closingTails: [] }, ...SEALED_RUNS],
+  isPacked: true,
+};
+const PACKED_RETENTION: RetentionValue = {
+  ...EXPIRING,
+  pins: [9, 10, 2].map((lsn) => ({
+    name: `snapshot:s${lsn}`,
+    point: { volume: VOLUME, run: 1 as RunId, lsn: toLsn(lsn) },
+  })),
+  isPacked: true,
+};
+
+export const PACKED_CASES: readonly GoldenCase[] = [
+  {
+    name: 'register-manifest-packed',
+    encode: () => encodeManifest(PACKED_MANIFEST),
+    decode: decodeManifest,
+    value: PACKED_MANIFEST,
+  },
+  {
+    name: 'register-retention-packed',
+    encode: () => encodeRetention(PACKED_RETENTION),
+    decode: decodeRetention,
+    value: PACKED_RETENTION,
   },
 ];

@@ -18,6 +18,7 @@ import { type Lsn, NO_LSN, type NodeId, type PgIndex } from '../../../src/log/ls
 import type { Refusal } from '../../../src/messages/refusal.ts';
 import type { RegisterPrepareReply } from '../../../src/messages/registers.ts';
 import type { FenceReply, InventoryEntry, InventoryReply } from '../../../src/messages/take-over.ts';
+import { sameBytes } from '../../../src/register/bytes.ts';
 import { decodeManifest } from '../../../src/register/manifest-codec.ts';
 import { QuorumSet } from '../../../src/quorum/quorum-set.ts';
 import { WRITE_QUORUM } from '../../../src/quorum/quorum.ts';
@@ -64,6 +65,7 @@ interface FenceContext {
 export class Fencing {
   readonly #context: FenceContext;
   readonly #manifest: ManifestValue;
+  #decoded: { readonly bytes: Uint8Array; readonly value: ManifestValue } | null = null;
   readonly #segments: readonly (readonly FencedSegment[])[];
   /** A counter that rises whenever a report is added or withdrawn. */
   reportsVersion = 0;
@@ -243,7 +245,11 @@ export class Fencing {
     segment.installed = null;
     if (reply.installedManifest.length === 0) return true;
     try {
-      segment.installed = decodeManifest(reply.installedManifest);
+      // The segments normally all have the same one.
+      const bytes = reply.installedManifest;
+      if (this.#decoded === null || !sameBytes(this.#decoded.bytes, bytes))
+        this.#decoded = { bytes, value: decodeManifest(bytes) };
+      segment.installed = this.#decoded.value;
     } catch (error) {
       if (!isTidemarkError(error)) throw error;
       return true;

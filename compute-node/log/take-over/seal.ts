@@ -6,6 +6,7 @@
  * Invariant: a run is sealed only when a write quorum of every PG reports that it no longer needs the run's
  * log (storage-node/core/pages/flush.ts).
  */
+import { countLeading } from '../../../src/base/bisect.ts';
 import { KIB } from '../../../src/base/limits.ts';
 import { type Lsn, type NodeId, NO_LSN, type PgIndex } from '../../../src/log/lsn.ts';
 import { isSealed, type Run } from '../../../src/log/run.ts';
@@ -31,8 +32,8 @@ export function withOldRunsSealed(manifest: ManifestValue, options: SealOptions)
   const { runs, pgs } = manifest;
   const { retention, sealableLsn } = options;
   const keptRuns = Math.min(options.keptRuns, Math.ceil(KEPT_BYTES / (TAIL_BYTES * pgs.length)));
-  const sealed = runs.filter(isSealed).length;
-  const closed = runs.filter(({ lastLsn }) => lastLsn !== null).length;
+  const sealed = countLeading(runs, isSealed);
+  const closed = countLeading(runs, ({ lastLsn }) => lastLsn !== null);
   if (closed - sealed <= 2 * keptRuns) return manifest;
   const sealable = pgs.map((config) => ({
     pg: config.pg,

@@ -27,6 +27,7 @@ import { HIGHEST_LEVEL, LEVELS } from '../../../src/level/levels.ts';
 import { type Lsn, NO_LSN, type NodeId, type PgIndex, type VolumeId, toLsn } from '../../../src/log/lsn.ts';
 import { decodeRetention } from '../../../src/register/codec.ts';
 import { decodeManifest, encodeManifest } from '../../../src/register/manifest-codec.ts';
+import { PACKED_FROM_ITEMS } from '../../../src/register/packed-list.ts';
 import { placeOf, registerKey } from '../../../src/register/place.ts';
 import {
   type ClusterValue,
@@ -248,7 +249,9 @@ export class TakeOver {
     const { keptRuns = KEPT_RUNS } = this.#options;
     if (this.#level < LEVELS.sealedRuns) return manifest;
     const sealableLsn = (pg: PgIndex, node: NodeId): Lsn => this.#fencing?.sealableLsn(pg, node) ?? NO_LSN;
-    return withOldRunsSealed(manifest, { retention, keptRuns, sealableLsn });
+    const sealed = withOldRunsSealed(manifest, { retention, keptRuns, sealableLsn });
+    const isLong = sealed.runs.length >= PACKED_FROM_ITEMS && this.#level >= LEVELS.packedLists;
+    return isLong ? { ...sealed, isPacked: true } : sealed;
   }
 
   /**

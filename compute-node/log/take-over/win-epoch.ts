@@ -12,7 +12,6 @@ import type { Epoch } from '../../../src/log/epoch.ts';
 import type { NodeId, VolumeId } from '../../../src/log/lsn.ts';
 import type { RegisterPrepareReply } from '../../../src/messages/registers.ts';
 import {
-  decodeMoved,
   movedFrom,
   type RegisterPlace,
   registerKey,
@@ -57,6 +56,10 @@ export class ManifestRegister {
   #held: HeldRegister;
   /** The value from the last tombstone, which is the initial value at the new location. */
   #before: Uint8Array | null = null;
+  #tested: { readonly value: Uint8Array | null; readonly moved: ReturnType<typeof movedFrom> } = {
+    value: null,
+    moved: null,
+  };
 
   constructor(context: RegisterContext, volume: VolumeId, place: RegisterPlace) {
     this.#context = context;
@@ -71,7 +74,7 @@ export class ManifestRegister {
   /** The content found on winning the epoch, or null until then. `value` is null if it was never written. */
   get learned(): { readonly value: Uint8Array | null } | null {
     const { learned } = this.#held;
-    if (learned === null || decodeMoved(learned.value) !== null) return null;
+    if (learned === null || this.#movedTo() !== null) return null;
     return { value: learned.value ?? this.#before };
   }
   get isCommitted(): boolean {
@@ -86,7 +89,7 @@ export class ManifestRegister {
 
   decide(): void {
     this.#held.decide();
-    const moved = this.#held.isCommitted ? movedFrom(this.#place, this.#held.learned?.value ?? null) : null;
+    const moved = this.#held.isCommitted ? this.#movedTo() : null;
     if (moved === null) return;
     this.#before = moved.value;
     this.#place = moved.place;
@@ -96,6 +99,13 @@ export class ManifestRegister {
 
   propose(value: Uint8Array): void {
     this.#held.propose(value);
+  }
+
+  /** Every event of a takeover asks this, and the test reads the whole value. */
+  #movedTo(): ReturnType<typeof movedFrom> {
+    const value = this.#held.learned?.value ?? null;
+    if (this.#tested.value !== value) this.#tested = { value, moved: movedFrom(this.#place, value) };
+    return this.#tested.moved;
   }
 
   #heldAt(place: RegisterPlace): HeldRegister {

@@ -1,9 +1,8 @@
 /** Follows how much of its space for pins each volume uses, and warns before a volume runs out of it. */
 import type { Logger } from '../../../src/adapters/logger.ts';
 import type { VolumeId } from '../../../src/log/lsn.ts';
-import { encodeRetention } from '../../../src/register/codec.ts';
 import type { VolumeDirectory } from '../../cluster/io/directory.ts';
-import { PIN_SPACE_ADVICE, PIN_SPACE_BYTES } from './pins.ts';
+import { PIN_SPACE_ADVICE, PIN_SPACE_BYTES, pinSpaceOf } from './pins.ts';
 
 /** Volumes below this share have no metric, so that there are few series. */
 const REPORTED_RATIO = 0.1;
@@ -42,7 +41,7 @@ export class PinSpace {
       const name = directory.listing.named(volume)?.name;
       const retention = directory.listing.retention(volume);
       if (name === undefined || retention === null || retention.pins.length === 0) continue;
-      const ratio = encodeRetention(retention).length / PIN_SPACE_BYTES;
+      const ratio = pinSpaceOf(retention) / PIN_SPACE_BYTES;
       if (ratio >= REPORTED_RATIO) this.#reported.set(volume, { name, ratio });
       if (ratio < WARNING_RATIO || before >= WARNING_RATIO) continue;
       logger.log('warn', 'a volume is nearing its limit of pins for snapshots and clones', {

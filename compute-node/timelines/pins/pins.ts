@@ -96,6 +96,17 @@ export async function replaceBacktrackPin(
   });
 }
 
+/** Returns the size of the value without packing, so that packing does not raise the number of pins that nodes keep in memory. */
+export function pinSpaceOf(value: RetentionValue): number {
+  if (!value.isPacked) return encodeRetention(value).length;
+  const sizeOf = (number: number): number =>
+    number < 2 ** 7 ? 1 : number < 2 ** 16 ? 3 : number < 2 ** 32 ? 5 : 9;
+  let bytes = 0;
+  for (const { name, point } of value.pins)
+    bytes += 3 + name.length + point.volume.length + sizeOf(point.run) + sizeOf(point.lsn);
+  return bytes;
+}
+
 /** Returns the value with the pin added, or null if a pin of that name exists. */
 export function withPin(
   named: NamedVolume,
@@ -108,7 +119,7 @@ export function withPin(
   if (!isRetained(runs, current, pin.point)) throw notKept(named, current, pin.point);
   const next = { ...current, pins: [...current.pins, pin] };
   const maxBytes = isGroupPin(pin) ? GROUP_SPACE_BYTES : PIN_SPACE_BYTES;
-  if (!isBacktrackPin(pin) && encodeRetention(next).length > maxBytes) throw tooManyPins(named, current);
+  if (!isBacktrackPin(pin) && pinSpaceOf(next) > maxBytes) throw tooManyPins(named, current);
   return next;
 }
 

@@ -4,6 +4,7 @@
  * declare a span, or seal and merge the oldest runs, but changes nothing else. A segment verifies this before it lets a
  * manifest cut its records, regardless of the sender.
  */
+import { countLeading } from '../../../src/base/bisect.ts';
 import { type Epoch, compareEpochs, sameEpoch } from '../../../src/log/epoch.ts';
 import { type Lsn, NO_LSN, type NodeId, type PgIndex } from '../../../src/log/lsn.ts';
 import type { ManifestValue, PgConfig } from '../../../src/register/values.ts';
@@ -39,10 +40,12 @@ export function whyNotExtends(known: ManifestValue, next: ManifestValue, durable
   if (next.pgs.length < known.pgs.length) return 'it has fewer protection groups';
   const sealed = lastSealed(next.runs);
   const isSealedBy = ({ id }: Run): boolean => sealed !== null && id <= sealed.id;
-  const lacked = known.runs.find((run) => isSealedBy(run) && !isCovered(next.runs, run));
+  const lacked = known.runs.find(
+    (run, at) => run !== next.runs[at] && isSealedBy(run) && !isCovered(next.runs, run),
+  );
   if (lacked !== undefined) return `it lacks run ${lacked.id}`;
-  const open = next.runs.filter((run) => !isSealed(run));
-  for (const [index, run] of known.runs.filter((each) => !isSealedBy(each)).entries()) {
+  const open = unsealedOf(next.runs);
+  for (const [index, run] of known.runs.slice(countLeading(known.runs, isSealedBy)).entries()) {
     const same = open[index];
     if (same === undefined) return `it lacks run ${run.id}`;
     if (same.id !== run.id || same.firstLsn !== run.firstLsn || !sameEpoch(same.epoch, run.epoch)) {
@@ -56,12 +59,12 @@ export function whyNotExtends(known: ManifestValue, next: ManifestValue, durable
 
 function whyCuts(runs: readonly Run[], { pg, vdl, tail, coalesced }: Durable): string | null {
   // Sealed runs no longer record which LSNs were cut, only which record is their last.
-  const openFrom = runs.find((run) => !isSealed(run))?.firstLsn ?? Number.POSITIVE_INFINITY;
+  const openFrom = unsealedOf(runs)[0]?.firstLsn ?? Number.POSITIVE_INFINITY;
   const sealedEnd = sealedTail(runs, pg);
   const isCut = (lsn: Lsn): boolean => (lsn < openFrom ? lsn > sealedEnd : runOf(runs, lsn) === null);
   if (isCut(coalesced)) return `it cuts the coalesced record ${coalesced}`;
   if (vdl < openFrom) return isCut(tail) ? `it cuts the durable record ${tail}` : null;
-  const isAtRunsStart = runs.some((run) => run.firstLsn === vdl + 1);
+  const isAtRunsStart = unsealedOf(runs).some((run) => run.firstLsn === vdl + 1);
   return isAtRunsStart || runOf(runs, vdl) !== null ? null : `it cuts the durable LSN ${vdl}`;
 }
 
@@ -99,9 +102,8 @@ export function provenBy(manifest: ManifestValue, pg: PgIndex): { readonly vdl: 
  */
 export function clampToRuns(runs: readonly Run[], pg: PgIndex, lsn: Lsn): Lsn {
   let clamped = Math.min(lsn, sealedTail(runs, pg)) as Lsn;
-  for (const run of runs) {
+  for (const run of unsealedOf(runs)) {
     if (run.firstLsn > lsn) break;
-    if (isSealed(run)) continue;
     clamped = run.lastLsn === null || lsn <= run.lastLsn ? lsn : (closingTail(run, pg) ?? NO_LSN);
   }
   return clamped;
@@ -127,5 +129,9 @@ function configSum(manifest: ManifestValue): number {
 }
 
 function closedRuns(manifest: ManifestValue): number {
-  return manifest.runs.filter((run) => run.lastLsn !== null).length;
+  return countLeading(manifest.runs, (run) => run.lastLsn !== null);
+}
+
+function unsealedOf(runs: readonly Run[]): readonly Run[] {
+  return runs.slice(countLeading(runs, isSealed));
 }

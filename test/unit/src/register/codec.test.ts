@@ -128,7 +128,8 @@ describe.each(kinds)('$what value', ({ what, value, encode, decode }) => {
       fc.property(fc.nat(bytes.length * 8 - 1), fc.nat(bytes.length - 1), (bit, cut) => {
         const bent = bytes.slice();
         bent[bit >>> 3] = (bent[bit >>> 3] as number) ^ (1 << (bit & 7));
-        const isKnownVersion = bent[0] === 1 || (bent[0] === 3 && (what === 'name' || what === 'retention'));
+        const isKnownVersion =
+          bent[0] === 1 || (bent[0] === 3 && ['name', 'retention', 'manifest'].includes(what));
         expect(codeOf(decode, bent)).toBe(isKnownVersion ? 'CORRUPT' : 'WRONG_FORMAT');
         expect(codeOf(decode, bytes.subarray(0, cut))).toBe('CORRUPT');
       }),
