@@ -2,29 +2,46 @@
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { expectLiveData, governHeapGrowth } from '../src/adapters/heap-growth.ts';
 import { MIB } from '../src/base/limits.ts';
-import { type CoreLimits, DEFAULT_CORE_LIMITS } from './core/api/limits.ts';
+import { DEFAULT_EXTENT_LIMITS } from './adapters/extents/parts.ts';
+import { LEVEL_DEFAULTS } from './adapters/level-store.ts';
+import { type CoreLimits, DEFAULT_CORE_LIMITS, ITEM_BYTES } from './core/api/limits.ts';
+import { LOG_STORE } from './store-files.ts';
 
 export interface StorageMemoryPlan {
-  readonly coreLimits: Pick<CoreLimits, 'nodeHeldBytes' | 'pageCacheBytes' | 'nodePageHeads' | 'maxItems'>;
+  /** The node's part of the process's memory. */
+  readonly nodeBytes: number;
+  readonly coreLimits: Pick<
+    CoreLimits,
+    | 'nodeHeldBytes'
+    | 'sharedBytes'
+    | 'pageCacheBytes'
+    | 'nodePageHeads'
+    | 'maxItems'
+    | 'queuedBytes'
+    | 'delayedBytes'
+  >;
   /** True if the log store can have its large write buffers (store-files.ts). */
   readonly hasLargeBuffers: boolean;
+  /** The size of each store's cache of blocks. */
+  readonly blockCacheBytes: number;
 }
 
-/** Node.js, its heap and its garbage, which the nodes of a process share. */
+/** Node.js, its heap, its garbage and the blocks of packed lists, which the nodes of a process share. */
 const BASE_BYTES = 96 * MIB;
 /** A node's queues, LevelDB's buffers and caches, and the least backlog with which the node makes progress. */
 const MIN_NODE_BYTES = 64 * MIB;
 /** With this much, a node has the full size of every buffer and of its cache of page heads. */
 const FULL_NODE_BYTES = 256 * MIB;
-/** The share for records that are not coalesced yet. With their index and garbage, they take about twice that. */
+/** The largest share for records that are not coalesced yet. */
 const HELD_SHARE = 1 / 4;
 
 /** The share for pages that change often. A page that stays in memory is never rebuilt from the store. */
 const CACHE_SHARE = 1 / 32;
 const MAX_CACHE_BYTES = 32 * MIB;
+/** Evicted pages that await their round take a quarter more. */
+const CACHE_OVERDRAFT = 1.25;
+const PAGE_HEAD_BYTES = 150;
 
-/** The live memory of a segment or register, averaged over a volume's six and with the peers' reports about it. */
-const ITEM_BYTES = 2_500;
 /** Items may take these shares of a node's memory and of V8's heap limit. The rest is for garbage and for a start. */
 const ITEMS_MEMORY_SHARE = 1 / 3;
 const ITEMS_HEAP_SHARE = 3 / 4;
@@ -46,14 +63,32 @@ export function planStorageMemory(
   const nodeBytes = Math.max(MIN_NODE_BYTES, (memoryBytes - BASE_BYTES) / nodes);
   const scale = Math.min(1, nodeBytes / FULL_NODE_BYTES);
   const itemsBytes = Math.min(nodeBytes * ITEMS_MEMORY_SHARE, (heapBytes / nodes) * ITEMS_HEAP_SHARE);
+  const hasLargeBuffers = scale === 1;
+  const blockCacheBytes = Math.floor(LEVEL_DEFAULTS.cacheBytes * scale);
+  const own = {
+    pageCacheBytes: Math.floor(Math.min(nodeBytes * CACHE_SHARE, MAX_CACHE_BYTES)),
+    nodePageHeads: Math.floor(DEFAULT_CORE_LIMITS.nodePageHeads * scale),
+    queuedBytes: Math.floor(DEFAULT_CORE_LIMITS.queuedBytes * scale),
+    delayedBytes: Math.floor(DEFAULT_CORE_LIMITS.delayedBytes * scale),
+  };
+  // LevelDB fills a second write buffer while it flushes the first.
+  const buffersBytes =
+    2 * (LEVEL_DEFAULTS.writeBufferBytes + (hasLargeBuffers ? LOG_STORE : LEVEL_DEFAULTS).writeBufferBytes);
+  const cachesBytes =
+    own.pageCacheBytes * CACHE_OVERDRAFT +
+    own.nodePageHeads * PAGE_HEAD_BYTES +
+    2 * blockCacheBytes +
+    DEFAULT_EXTENT_LIMITS.cachedMapBytes;
   return {
+    nodeBytes,
     coreLimits: {
+      ...own,
       maxItems: Math.min(DEFAULT_CORE_LIMITS.maxItems, Math.floor(itemsBytes / ITEM_BYTES)),
       nodeHeldBytes: Math.floor(nodeBytes * HELD_SHARE),
-      pageCacheBytes: Math.floor(Math.min(nodeBytes * CACHE_SHARE, MAX_CACHE_BYTES)),
-      nodePageHeads: Math.floor(DEFAULT_CORE_LIMITS.nodePageHeads * scale),
+      sharedBytes: Math.floor(nodeBytes - buffersBytes - cachesBytes - own.queuedBytes - own.delayedBytes),
     },
-    hasLargeBuffers: scale === 1,
+    hasLargeBuffers,
+    blockCacheBytes,
   };
 }
 

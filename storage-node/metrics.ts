@@ -29,6 +29,7 @@ interface MetricsServer {
 /** A node that is starting or has failed does not respond, and is reported as down after this timeout. */
 const STATUS_TIMEOUT_MS = 1_000;
 const MICROS_PER_SECOND = 1_000_000;
+const SPACE_KINDS = ['live', 'history', 'log', 'garbage', 'journal'] as const;
 
 export async function serveMetrics(
   { host, port }: { readonly host: string; readonly port: number },
@@ -105,11 +106,15 @@ async function readStatuses(nodes: readonly MeasuredNode[]): Promise<readonly No
 }
 
 function storageMetricsText(readings: readonly NodeReading[], tls: Tls | null = null): string {
-  const perNode = (pick: (status: StatusReply) => number | null): readonly Sample[] =>
+  const perNode = (pick: (status: StatusReply) => number | null, labels = {}): readonly Sample[] =>
     readings.flatMap(({ nodeId, az, status }): Sample[] => {
       const value = status === null ? null : pick(status);
-      return value === null ? [] : [[{ node: nodeId, az }, value]];
+      return value === null ? [] : [[{ node: nodeId, az, ...labels }, value]];
     });
+  const perBudget = (field: 'usedBytes' | 'limitBytes'): readonly Sample[] =>
+    readings.flatMap(({ nodeId, az, status }) =>
+      (status?.budgets ?? []).map((use): Sample => [{ node: nodeId, az, budget: use.name }, use[field]]),
+    );
   const total = (field: keyof SegmentTotals): readonly Sample[] =>
     perNode((status) => totalsOf(status)[field]);
   const { user, system } = process.cpuUsage();
@@ -147,6 +152,17 @@ function storageMetricsText(readings: readonly NodeReading[], tls: Tls | null = 
       'Disk space used by the node.',
       perNode(({ diskBytes }) => diskBytes),
     ),
+    gauge(
+      'storage_space_bytes',
+      'Estimated disk space by kind: live, history, log, garbage or journal.',
+      SPACE_KINDS.flatMap((kind) => perNode(({ space }) => space?.[`${kind}Bytes`] ?? null, { kind })),
+    ),
+    gauge(
+      'storage_budget_used_bytes',
+      'Use of each budget: log on disk, and records and page_cache in memory.',
+      perBudget('usedBytes'),
+    ),
+    gauge('storage_budget_limit_bytes', 'Size of each budget.', perBudget('limitBytes')),
     gauge(
       'storage_disk_free_bytes',
       'Free space on the disk of the node.',

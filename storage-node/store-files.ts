@@ -12,7 +12,7 @@ import type { VolumeId } from '../src/log/lsn.ts';
 import type { DataDirectory } from './adapters/data-directory.ts';
 import { EncryptedStore, type FileStore } from './adapters/encrypted-store.ts';
 import type { FileCollector, MoveConditions } from './adapters/file-collector.ts';
-import { LevelStore, type LevelStoreOptions } from './adapters/level-store.ts';
+import { LEVEL_DEFAULTS, LevelStore, type LevelStoreOptions } from './adapters/level-store.ts';
 import { type CheckedStore, checkedStore } from './adapters/leveldb-files/checked-store.ts';
 import { ConfirmedStore } from './adapters/leveldb-files/confirmed-store.ts';
 import { LiveTables, type TableFiles } from './adapters/leveldb-files/live-tables.ts';
@@ -31,7 +31,10 @@ import type { DiskThreads } from './adapters/disk-isolation.ts';
  * The log is deleted soon after it is written, so compressing it is wasted work. LevelDB merges every four flushed
  * buffers, and with large ones, most of the log has been deleted by then.
  */
-const LOG_STORE: LevelStoreOptions = { isCompressed: false, writeBufferBytes: 16 * MIB };
+export const LOG_STORE = {
+  isCompressed: false,
+  writeBufferBytes: 16 * MIB,
+} as const satisfies LevelStoreOptions;
 /** A smaller journal flushes the log before such a buffer is full, so the tuning would only cost memory. */
 const TUNED_FROM_JOURNAL_BYTES = 32 * MIB;
 /** No node keeps this much log, unless a peer was down for a long time while its volumes were busy. */
@@ -49,6 +52,8 @@ interface StoreFilesOptions {
   readonly journalBytes?: number;
   /** False if the node has too little memory for large write buffers. */
   readonly hasLargeBuffers?: boolean;
+  /** The size of each part's cache of blocks. */
+  readonly blockCacheBytes?: number;
   /** Returns whether the directory's format allows value files. By default, it does not. */
   readonly hasValueFiles?: () => boolean;
   readonly threads?: DiskThreads;
@@ -205,8 +210,9 @@ async function openPart(
 ): Promise<Part> {
   const { encryptor, hasValueFiles = () => false, threads, logger } = options;
   const isCompressed = encryptor === null;
+  const cacheBytes = options.blockCacheBytes ?? LEVEL_DEFAULTS.cacheBytes;
   const checked = await checkedStore(path, options);
-  const tables = await LevelStore.open(path, { isCompressed, threads, ...tuning });
+  const tables = await LevelStore.open(path, { isCompressed, threads, cacheBytes, ...tuning });
   const index = checked.unchecked === null ? tables : new ConfirmedStore(tables, checked.unchecked);
   try {
     const separated = await SeparatedStore.open(index, `${path}.values`, {

@@ -13,6 +13,7 @@ import { PLAIN, type Style } from '../terminal/style.ts';
 import { printableFields } from '../terminal/width.ts';
 import { unusedKeyWarning } from './encryption-report.ts';
 import { redundancyColor, redundancySection } from './redundancy-report.ts';
+import { spaceSection } from './space-report.ts';
 import { verdictText } from './status-verdict.ts';
 import { tableText } from './table-text.ts';
 import { hungDiskText, runsTwiceText } from '../../src/messages/voting.ts';
@@ -45,6 +46,7 @@ export function renderStatus(received: ClusterReport, style: Style): string {
       shortages(report, style) +
       fullNodes(report, style) +
       unusedKeys(report, style),
+    ...spaceSection(report.nodes, style),
     ...(report.redundancy === undefined ? [] : [redundancySection(report.redundancy, report.url, style)]),
     style.bold('Volumes'),
     isSummary(report) ? summaryText(report) : volumesText(report, style),

@@ -165,6 +165,32 @@ groups:
           summary: 'The disk of storage node {{ $labels.node }} will be full within a day'
           description: 'Enlarge it, or retain less history with a shorter window or fewer snapshots. Writes stop if three disks are full.'
 
+      - alert: TidemarkStorageLogOverBudget
+        expr: tidemark_storage_budget_used_bytes{budget="log"} > 1.5 * tidemark_storage_budget_limit_bytes
+        for: 30m
+        labels: { severity: ticket }
+        annotations:
+          summary: 'Storage node {{ $labels.node }} keeps more log than its budget'
+          description: 'A peer responds, but does not catch up. `tidemark status` shows which one: repair or stop it.'
+
+      - alert: TidemarkStorageRecordsAtLimit
+        expr: tidemark_storage_budget_used_bytes{budget="records"} >= 0.9 * tidemark_storage_budget_limit_bytes
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: 'Storage node {{ $labels.node }} gets records faster than it turns them into pages'
+          description: 'The busiest volumes wait for it. Give it a faster disk or more memory, or add storage nodes.'
+
+      - alert: TidemarkGarbageStays
+        expr: >-
+          tidemark_storage_space_bytes{kind="garbage"} > 1e9
+          and tidemark_storage_space_bytes{kind="garbage"} > ignoring (kind) 0.6 * tidemark_storage_used_bytes
+        for: 6h
+        labels: { severity: ticket }
+        annotations:
+          summary: 'Most of the disk space of storage node {{ $labels.node }} is garbage'
+          description: 'Its log says whether a collection fails. Otherwise the node is too busy to free the space.'
+
       - alert: TidemarkDiskHung
         expr: tidemark_storage_disk_hung_seconds > 0 or on () max(tidemark_cluster_disks_hung) > 0
         for: 30s

@@ -6,15 +6,14 @@
  *
  * Invariants
  * 1. Records are only delayed, as a slow network would delay them. Those of one volume keep their order.
- * 2. At most MAX_WAITING_BYTES wait. Beyond that they are delivered, and the driver's backpressure applies.
+ * 2. At most `maxWaitingBytes` wait. Beyond that they are delivered, and the driver's backpressure applies.
  */
-import { KIB, MIB } from '../../src/base/limits.ts';
+import { KIB } from '../../src/base/limits.ts';
 import type { VolumeId } from '../../src/log/lsn.ts';
+import { DEFAULT_CORE_LIMITS } from '../core/api/limits.ts';
 
 /** This covers thousands of small commits, and leaves room in the smallest journal. */
 const ALLOWANCE_BYTES = 512 * KIB;
-/** A writer has up to 8 MiB in flight to a node, and sends them again if it gets no response. */
-const MAX_WAITING_BYTES = 32 * MIB;
 
 interface Delivery {
   readonly sizeBytes: number;
@@ -23,13 +22,15 @@ interface Delivery {
 
 export class FairIntake {
   readonly #isCongested: () => boolean;
+  readonly #maxWaitingBytes: number;
   /** The bytes that each volume has delivered since the congestion began. */
   readonly #delivered = new Map<VolumeId, number>();
   /** The volumes with waiting records, in the order of their turns. */
   readonly #waiting = new Map<VolumeId, Delivery[]>();
   #waitingBytes = 0;
 
-  constructor(isCongested: () => boolean) {
+  constructor(isCongested: () => boolean, maxWaitingBytes = DEFAULT_CORE_LIMITS.delayedBytes) {
+    this.#maxWaitingBytes = maxWaitingBytes;
     this.#isCongested = isCongested;
   }
 
@@ -49,7 +50,7 @@ export class FairIntake {
   /** Delivers waiting records while there is room for them. The volumes take turns. */
   release(): void {
     for (const [volume, queue] of this.#waiting) {
-      if (this.#waitingBytes <= MAX_WAITING_BYTES && this.#isCongested()) return;
+      if (this.#waitingBytes <= this.#maxWaitingBytes && this.#isCongested()) return;
       const { sizeBytes, deliver } = queue.shift() as Delivery;
       this.#waitingBytes -= sizeBytes;
       this.#waiting.delete(volume);

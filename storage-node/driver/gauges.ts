@@ -44,7 +44,7 @@ interface GaugesOptions {
   /** Reads the free space of the directory's disk. */
   readonly readSpace: ReadFreeSpace;
   readonly usedBytes: () => Promise<number>;
-  readonly journal: { readonly writes: JournalWrites };
+  readonly journal: { readonly writes: JournalWrites; readonly ringBytes?: number };
   readonly diskWatch?: { readonly hungMs: number };
   /** The node's address according to its own configuration. */
   readonly address?: string;
@@ -92,6 +92,10 @@ export class Gauges {
 
   get diskBytes(): number {
     return this.#diskBytes;
+  }
+
+  get journalBytes(): number {
+    return this.#options.journal.ringBytes ?? 0;
   }
 
   get memoryBytes(): number {

@@ -1,9 +1,15 @@
-/** Storage nodes give space back: after VACUUM, and for volumes that are not open. */
+/** Storage nodes give space back: after VACUUM and backtracks, and for volumes that are not open. */
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
 import { afterAll, beforeAll, expect, it } from 'vitest';
+import { spaceSection } from '../../cli/reports/space-report.ts';
+import { PLAIN } from '../../cli/terminal/style.ts';
+import { readManifest, readRetention } from '../../compute-node/cluster/io/volume-registers.ts';
 import type { ComputeNode } from '../../compute-node/node.ts';
 import { GrpcStorageNodeClient } from '../../src/adapters/grpc/client.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { MIB } from '../../src/base/limits.ts';
+import { PACKED_FROM_ITEMS } from '../../src/register/packed-list.ts';
 import type { ClusterNode } from '../../src/register/values.ts';
 import { InProcessCluster, sql } from '../support/processes/in-process-cluster.ts';
 
@@ -77,3 +83,51 @@ it.concurrent(
     expect(await sql(node, 'closed', 'SELECT hex(substr(b, 1000000, 16)) FROM big')).toEqual(content);
   },
 );
+
+it('frees what a backtrack has undone, without a further commit', SLOW, async () => {
+  const stored = await filled('undone');
+  await node.timelines.createSnapshot('undone', 'clean', null);
+  await sql(node, 'undone', 'UPDATE big SET b = randomblob(2000000)');
+  await expect.poll(stored, POLLING).toBeGreaterThan(3.7);
+  await node.timelines.backtrack('undone', { kind: 'snapshot', name: 'clean' });
+  await node.timelines.setWindow('undone', 0);
+  await expect.poll(stored, POLLING).toBeLessThan(2.2);
+  expect(await sql(node, 'undone', 'PRAGMA integrity_check')).toEqual([['ok']]);
+});
+
+it('keeps nothing of earlier openings in memory, and packs many runs and pins', SLOW, async () => {
+  setFlagsFromString('--expose-gc');
+  const collectGarbage: () => void = runInNewContext('gc');
+  await node.createVolume('suite');
+  await sql(node, 'suite', 'CREATE TABLE t (v)');
+  const logs: WeakRef<object>[] = [];
+  for (let i = 0; i <= PACKED_FROM_ITEMS; i += 1) {
+    await node.timelines.createSnapshot('suite', `s${i}`, null);
+    await sql(node, 'suite', 'INSERT INTO t VALUES (1)');
+    logs.push(new WeakRef((await node.volume('suite')).log));
+    await node.timelines.backtrack('suite', { kind: 'snapshot', name: 's0' });
+  }
+  const countKept = (): number => {
+    collectGarbage();
+    return logs.filter((log) => log.deref() !== undefined).length;
+  };
+  await expect.poll(countKept, { interval: 1_000 }).toBeLessThan(10);
+  const named = await node.directory.lookup('suite');
+  const { registers } = node.directory;
+  const values = named && [await readManifest(registers, named), await readRetention(registers, named)];
+  expect(values?.map(({ isPacked }) => isPacked)).toEqual([true, true]);
+  expect(await sql(node, 'suite', 'SELECT count(*) FROM t')).toEqual([[0n]]);
+});
+
+it('reports what takes the disk, in the status', SLOW, async () => {
+  await filled('reported');
+  const read = () => storage.call('status', { clusterId: '', onlyTotals: true }, { timeoutMs: 20_000 });
+  await expect.poll(async () => (await read()).space?.liveBytes, POLLING).toBeGreaterThan(MIB);
+  const status = await read();
+  const parts = Object.values(status.space ?? {}) as number[];
+  expect(Math.abs(parts.reduce((sum, bytes) => sum + bytes) - status.diskBytes)).toBeLessThan(4);
+  const nodes = [
+    { ...(cluster.nodes[0] as ClusterNode), reachable: true, error: null, starting: null, status },
+  ];
+  expect(spaceSection(nodes, PLAIN)[1]).toMatch(/live data +history +log for peers +garbage.*\n.*az1-a/s);
+});

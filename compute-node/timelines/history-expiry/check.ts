@@ -1,17 +1,19 @@
 /**
  * Advances the history window of volumes that no compute node has open. It also sends storage nodes the
  * retention values that no writer sends: those of closed volumes, and those that only lost a pin. A check
- * does not open the volume, and relies on nothing that the listing has cached.
+ * normally does not open the volume, and relies on nothing that the listing has cached.
  *
  * Invariants
  * 1. The GC horizon of an open volume is left to its writer, which knows its readers.
  * 2. The horizon rises only to what was durable a whole window ago, by the monotonic clock or by WindowClock.
  * 3. A storage node gets a retention value only if it has installed a manifest that was read after the value.
  *    A node that missed a backtrack would otherwise collect the pages that the volume went back to.
- * 4. The horizon never enters a span. A takeover may have to continue from the state before it.
+ * 4. The horizon never enters a span. A takeover may have to continue from the state before it. Only a takeover
+ *    lets the records of an unfinished span expire, so such a volume is opened.
  */
 import { compareEpochs, NO_EPOCH } from '../../../src/log/epoch.ts';
 import { type Lsn, NO_LSN, type NodeId } from '../../../src/log/lsn.ts';
+import { isInside } from '../../../src/log/span.ts';
 import type { SegmentStatus } from '../../../src/messages/status.ts';
 import { QuorumSet } from '../../../src/quorum/quorum-set.ts';
 import { decodeRetention, encodeRetention } from '../../../src/register/codec.ts';
@@ -74,7 +76,10 @@ export class HistoryCheck {
         manifest = await readManifest(registers, named);
         watched.noteRegisters(retention, manifest);
       }
-      if (retention.floor >= floor) watched.expiredThrough = sampled;
+      if (!isInside(manifest.span, settled)) {
+        if (retention.floor >= floor) watched.expiredThrough = sampled;
+      } else if (!watched.isOpen && sampled > manifest.span.afterLsn)
+        await this.#context.volumes.get(named.name);
     }
     if (retention.floor === NO_LSN) return { missing: [], isRefused: false };
     const missing = nodesOf(manifest).filter((node) => !reports.has(node));

@@ -75,16 +75,17 @@ export function* copyPages(ctx: NodeContext, segment: Segment, hydration: Hydrat
     let next: SentCall | null = null;
     while (segment.hydration === hydration && !hydration.isCopied && ctx.freeSpace === 'enough') {
       next = yield* copyNext(ctx, segment, hydration, source, next);
+      sources.succeed();
       if (next === null && !sources.isDue(ctx.now.monotonicMs)) return;
     }
   } catch (error) {
     if (!isTidemarkError(error)) throw error;
-    ctx.log('info', 'trying another source of pages', {
-      segment: segment.name,
-      code: error.code,
-      why: error.message,
-    });
-    sources.pass(ctx.now.monotonicMs + ctx.limits.copyRetryMs);
+    const fields = { segment: segment.name, code: error.code, why: error.message };
+    // A busy source is no fault, and its turn comes soon.
+    if (error.code === 'OVERLOADED') sources.succeed();
+    if (sources.fail(ctx.now.monotonicMs, ctx.limits.copyRetryMs))
+      ctx.log('warn', 'no peer has supplied the pages of a segment; will retry less often', fields);
+    else ctx.log('info', 'trying another source of pages', fields);
   } finally {
     ctx.copies.in -= 1;
   }

@@ -2,12 +2,12 @@ import type { KvEntries, KvEntry, KvRange } from '../../../src/env/env.ts';
 import { type Lsn, NO_LSN, type PageNumber } from '../../../src/log/lsn.ts';
 import { type RowBlock, rowSeed } from '../../../src/log/page-rows.ts';
 import { isVisible } from '../../../src/timeline/visibility.ts';
-import { BUNDLE, PAGE_VERSION_BYTES, parsePageKey, restOf } from '../api/keys.ts';
+import { after, BUNDLE, compareKeys, PAGE_VERSION_BYTES, parsePageKey, restOf } from '../api/keys.ts';
 import { type Entries, type Coroutine, readRange, readRanges } from '../api/coroutine.ts';
 import type { NewestRows, StoreRange } from '../api/rows.ts';
 import type { StoredPages } from '../segment/stored-pages.ts';
 import { decodedFor } from './page-damage.ts';
-import type { Level, PageReadEnv, Search } from './page-search.ts';
+import type { HistoryRecord, Level, PageReadEnv, Search } from './page-search.ts';
 
 /**
  * The number of entries per page in the first query, if the chain's length is unknown, and in later ones. The
@@ -25,6 +25,11 @@ const MAX_BETWEEN = 4;
 const MAX_SPAN = 2_048;
 const ENTRIES_PER_NEIGHBOUR = 2;
 
+interface OpenSearch {
+  readonly search: Search;
+  readonly range: StoreRange;
+}
+
 /**
  * Reads the store backwards from `fromLsn` for all searches together, until each has found its image or run
  * out of entries.
@@ -39,7 +44,7 @@ export function* searchStore(
   const alone = areNeighbours(storedPages, searches)
     ? yield* searchNeighbours(env, level, searches, fromLsn)
     : searches;
-  let open = alone.map((search): { readonly search: Search; readonly range: StoreRange } => {
+  let open = alone.map((search): OpenSearch => {
     const { gte, lt } = keys.pageEntries(search.page, NO_LSN, fromLsn);
     return {
       search,
@@ -63,7 +68,39 @@ export function* searchStore(
       const rest = search.base === null ? restOf(range, entries) : null;
       return rest === null ? [] : [{ search, range: { ...rest, limit: MORE_ENTRIES } }];
     });
+    if (open.length > 0) open = yield* skipInvisible(level, open);
   }
+}
+
+/**
+ * Lets the searches that are amid invisible records continue at the oldest of those. Every backtrack adds some, so a read would
+ * otherwise slow down with their number. The oldest one's backlink still reveals the loss of the visible record before it.
+ */
+function* skipInvisible({ segment, path }: Level, open: readonly OpenSearch[]): Coroutine<OpenSearch[]> {
+  const { keys, volume } = segment;
+  const skipping = open.flatMap(({ search }, index) => {
+    const lsn = search.history.at(-1)?.prevLsn ?? NO_LSN;
+    if (lsn === NO_LSN || isVisible(path, volume, lsn)) return [];
+    const visibleLsn = path.find((stretch) => stretch.volume === volume && stretch.lastLsn < lsn)?.lastLsn;
+    const invisible = keys.pageEntries(search.page, ((visibleLsn ?? NO_LSN) + 1) as Lsn, lsn);
+    // The first entry may be a computed image, which has no backlink.
+    return [{ index, range: { ...invisible, isKeysOnly: true, limit: 2 } }];
+  });
+  const next = [...open];
+  if (skipping.length === 0) return next;
+  const replies = yield* readRanges(
+    skipping.map(({ range }) => range),
+    { isOfWritten: true },
+  );
+  for (const [at, { index }] of skipping.entries()) {
+    const { search, range } = open[index] as OpenSearch;
+    const oldest = replies[at] as KvEntries;
+    const lt = oldest.hasEnded ? range.lt : after((oldest.at(-1) as KvEntry).key);
+    if (compareKeys(lt, range.lt) >= 0) continue;
+    search.history.push({ ...(search.history.pop() as HistoryRecord), prevLsn: null });
+    next[index] = { search, range: { ...range, lt, limit: 2 + FIRST_ENTRIES } };
+  }
+  return next;
 }
 
 /** Returns the size of a page's first query. A chain whose head is known takes one query, which ends at its image. */

@@ -1,33 +1,55 @@
 /**
  * Limits the number of volumes by the *items*, segments and registers, that a node keeps in memory for itself or for
  * its peers. A full node refuses only the record with which every new volume begins. Existing volumes still get new
- * items, and can be dropped.
+ * items, and can be dropped. Items share their memory with the records that segments hold, and come first.
  */
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import type { Refusal } from '../../../src/messages/refusal.ts';
 import type { RegisterAcceptRequest } from '../../../src/messages/registers.ts';
 import { isNearItemLimit } from '../../../src/messages/status.ts';
 import { decodeName } from '../../../src/register/codec.ts';
+import { ITEM_BYTES, MEMORY_PER_HELD_BYTE } from '../api/limits.ts';
 import { refusal } from '../api/refusals.ts';
 import type { Registers } from '../registers/acceptor.ts';
 import type { NodeContext } from '../segment/context.ts';
+import { SegmentSum } from '../segment/segment-sum.ts';
+import type { SegmentTable } from '../segment/segment-table.ts';
 import type { PeerMemory } from './peer-memory.ts';
 
 const WARNING_INTERVAL_MS = 3_600_000;
+/** A segment's runs and pins count as further items, this many as one, beyond those that any volume may have. */
+const LISTED_PER_ITEM = 12;
+const USUALLY_LISTED = 64;
 
 export class ItemLimit {
   readonly #registers: Registers;
   readonly #memory: PeerMemory;
+  readonly #ofLongLists: SegmentSum;
   #warnAtMs = 0;
 
-  constructor(registers: Registers, memory: PeerMemory) {
+  constructor(registers: Registers, memory: PeerMemory, segments: SegmentTable) {
+    this.#ofLongLists = new SegmentSum(
+      segments,
+      ({ runs, retention }) =>
+        Math.floor(
+          Math.max(0, runs.length + (retention?.pins.length ?? 0) - USUALLY_LISTED) / LISTED_PER_ITEM,
+        ),
+      { seesRecords: false },
+    );
     this.#registers = registers;
     this.#memory = memory;
   }
 
   usage({ segments, limits }: NodeContext): { readonly items: number; readonly maxItems: number } {
-    const items = Math.max(this.#memory.size, this.#registers.size + segments.size);
+    const items = Math.max(this.#memory.size, this.#registers.size + segments.size) + this.#ofLongLists.total;
     return { items, maxItems: limits.maxItems };
+  }
+
+  /** Returns the limit for records that the items leave. */
+  heldLimitBytes(ctx: NodeContext): number {
+    const { nodeHeldBytes, sharedBytes, maxItems } = ctx.limits;
+    const itemsBytes = Math.min(maxItems, this.usage(ctx).items) * ITEM_BYTES;
+    return Math.min(nodeHeldBytes, Math.floor((sharedBytes - itemsBytes) / MEMORY_PER_HELD_BYTE));
   }
 
   onTick(ctx: NodeContext): void {

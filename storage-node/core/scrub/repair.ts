@@ -42,6 +42,7 @@ export function* repairPages(ctx: NodeContext, segment: Segment): Coroutine<void
     const copied = yield* copyFrom(ctx, segment, peer, interval);
     yield* writeStoreDurably([]);
     ctx.persist([segment.suspectPages.settle(copied.first, copied.last)], []);
+    segment.repairs.succeed();
     ctx.cache.clear();
     // Heads that rounds computed while the pages were suspect assumed an empty history.
     segment.chains.heads.dropBetween(copied.first, copied.last);
@@ -54,7 +55,7 @@ export function* repairPages(ctx: NodeContext, segment: Segment): Coroutine<void
       ...interval,
       why: error.message,
     });
-    segment.repairs.pass(ctx.now.monotonicMs + RETRY_PAUSE_MS);
+    segment.repairs.fail(ctx.now.monotonicMs, RETRY_PAUSE_MS);
   }
 }
 

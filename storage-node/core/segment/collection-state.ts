@@ -37,6 +37,8 @@ export class CollectionState {
   retention: RetentionValue | null = null;
   /** The first page that the sweep has not visited, or null if no sweep is due. */
   sweepFrom: PageNumber | null = null;
+  /** The lowest size of the pages since the last fold (pages/fold.ts). */
+  foldedBytes = 0;
   #holds: Holds | null = null;
   #deleted: Map<number, Deleted> | null = null;
 

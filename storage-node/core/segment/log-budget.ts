@@ -50,23 +50,36 @@ export class LogBudget {
     return this.#shareOf(this.#node.limits.nodeLogBytes);
   }
 
+  get totalBytes(): number {
+    return this.#bytes.total;
+  }
+
+  isIdle(segment: Segment): boolean {
+    return this.#idleAtMs(segment) <= this.#node.now.monotonicMs;
+  }
+
   noteRound(segment: Segment): void {
     this.#coalescedAtMs.set(segment, this.#node.now.monotonicMs);
   }
 
-  noteCollected(segment: Segment): void {
+  recount(segment: Segment): void {
     if (this.#node.segments.has(segment)) this.#bytes.recount(segment);
   }
 
   /** Returns when the segment must release the log of its rounds, unless it has another round. It is infinite for never. */
   releaseAtMs(segment: Segment): number {
-    const { limits, startedAtMs } = this.#node;
+    const { limits } = this.#node;
     const { log } = segment;
     const idleShareBytes = this.#shareOf(limits.idleLogBytes);
     if (log.bytes <= idleShareBytes) return Number.POSITIVE_INFINITY;
     const { releasableBytes } = log;
     if (releasableBytes <= Math.max(MIN_RELEASED_BYTES, idleShareBytes)) return Number.POSITIVE_INFINITY;
     if (releasableBytes > this.shareBytes) return 0;
+    return this.#idleAtMs(segment);
+  }
+
+  #idleAtMs(segment: Segment): number {
+    const { limits, startedAtMs } = this.#node;
     return (this.#coalescedAtMs.get(segment) ?? startedAtMs) + limits.logIdleMs;
   }
 

@@ -70,6 +70,10 @@ export class PageCache {
     this.#onLeft = onLeft;
   }
 
+  get sizeBytes(): number {
+    return this.#byUse.size * PAGE_SIZE_BYTES;
+  }
+
   /** Like `get`, but does not update the LRU order, and ignores a page that is leaving. */
   peek(segment: string, page: PageNumber): CachedPage | null {
     const slot = this.#segments.get(segment)?.get(page);

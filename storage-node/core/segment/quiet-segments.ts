@@ -37,6 +37,7 @@ interface Host {
   readonly level: number;
   readonly now: Now;
   readonly isShortOfSpace: boolean;
+  readonly heldLimitBytes: number;
 }
 
 export class QuietSegments {
@@ -143,7 +144,7 @@ export class QuietSegments {
   #endOldest(nowMs: number): void {
     const { limits, isShortOfSpace } = this.#node;
     const isHurried = isShortOfSpace || nowMs - this.#appendedAtMs >= SILENCE_MS;
-    const maxBytes = Math.min(limits.quietBytes, limits.nodeHeldBytes / 2);
+    const maxBytes = Math.min(limits.quietBytes, this.#node.heldLimitBytes / 2);
     let left = Math.max(ENDS_PER_TICK.least, this.#quiet.size * ENDS_PER_TICK.share);
     for (const [segment, { sinceMs }] of this.#quiet) {
       const isDue = left > 0 && (isHurried || nowMs - sinceMs >= limits.quietMs);

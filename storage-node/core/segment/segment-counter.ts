@@ -1,5 +1,6 @@
 /** Finds what a node's totals need without visiting its idle segments. */
 import type { Segment } from './segment.ts';
+import { SegmentSum } from './segment-sum.ts';
 import type { SegmentTable } from './segment-table.ts';
 
 export class SegmentCounter {
@@ -42,4 +43,38 @@ function isNotable(segment: Segment): boolean {
     !segment.suspectPages.isEmpty ||
     segment.held.recordCount > 0
   );
+}
+
+const OF_PAGES = { seesRecords: false };
+
+/** Adds up the size of all pages, and the part of it that is live data. */
+export class PageSpace {
+  readonly #segments: SegmentTable;
+  readonly #all: SegmentSum;
+  readonly #live: SegmentSum;
+
+  constructor(segments: SegmentTable) {
+    this.#segments = segments;
+    this.#all = new SegmentSum(segments, ({ storedPages }) => storedPages.bytes, OF_PAGES);
+    this.#live = new SegmentSum(
+      segments,
+      ({ storedPages, firstPage }) => storedPages.liveBytes(firstPage),
+      OF_PAGES,
+    );
+  }
+
+  get liveBytes(): number {
+    return this.#live.total;
+  }
+
+  get historyBytes(): number {
+    return this.#all.total - this.#live.total;
+  }
+
+  /** Takes in what a background task has changed. */
+  recount(segment: Segment): void {
+    if (!this.#segments.has(segment)) return;
+    this.#all.recount(segment);
+    this.#live.recount(segment);
+  }
 }

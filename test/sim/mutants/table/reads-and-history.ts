@@ -3,7 +3,7 @@ import type { Mutant } from '../mutant.ts';
 
 const READ_REQUESTS = 'storage-node/core/pages/read-requests.ts';
 const PAGE_READ = 'storage-node/core/pages/page-read.ts';
-const COLLECT = 'storage-node/core/pages/collect.ts';
+const NEEDS = 'storage-node/core/pages/needs.ts';
 const FLOOR_WINDOW = 'compute-node/log/write/writer-floor.ts';
 const FLOOR_KEEPER = 'compute-node/log/write/io/floor-keeper.ts';
 const TRACKER = 'src/quorum/volume-tracker.ts';
@@ -11,6 +11,10 @@ const PAGE_CACHE = 'compute-node/engine/worker/vfs/page-cache.ts';
 const VOLUME_FILE = 'compute-node/engine/worker/vfs/volume-file.ts';
 const BATCH_RUN = 'compute-node/engine/batch-run.ts';
 const OUTPUT = 'compute-node/engine/worker/output.ts';
+
+function inLongPast(title: string): Pick<Mutant, 'arena' | 'hint'> {
+  return { arena: 'tests', hint: { file: 'test/unit/storage-node/core/pages/long-past.test.ts', title } };
+}
 
 export const READS_AND_HISTORY: readonly Mutant[] = [
   {
@@ -115,9 +119,9 @@ export const READS_AND_HISTORY: readonly Mutant[] = [
     arena: 'pages',
     edits: [
       {
-        file: COLLECT,
-        find: 'return !kept.some(({ from, to }) => end >= from && start <= to);',
-        replace: 'return true;',
+        file: NEEDS,
+        find: ' && !pinned.overlaps(entry.firstLsn, end);',
+        replace: ';',
       },
     ],
   },
@@ -127,11 +131,31 @@ export const READS_AND_HISTORY: readonly Mutant[] = [
     arena: 'pages',
     edits: [
       {
-        file: COLLECT,
-        find: 'for (const need of needs.oldestOfRuns) keepFrom = Math.min(keepFrom, baseOf(need) ?? keepFrom) as Lsn;',
+        file: NEEDS,
+        find: 'for (const need of this.#oldestOfRuns) keepFrom = Math.min(keepFrom, baseOf(need) ?? keepFrom) as Lsn;',
         replace:
           'keepFrom = Math.min(keepFrom, entries.findLast((entry) => entry.isPermanent)?.firstLsn ?? keepFrom) as Lsn;',
       },
+    ],
+  },
+  {
+    name: 'pinned-branch-taken-as-undone',
+    rule: 'Records are undone only if no pin sees them either.',
+    ...inLongPast('stay if a pin sees them'),
+    edits: [{ file: NEEDS, find: '[...this.#oldestOfRuns, ...this.#pins]', replace: 'this.#oldestOfRuns' }],
+  },
+  {
+    name: 'undone-without-stub',
+    rule: 'Collected undone records leave a stub, whose backlink reveals the loss of the record before them.',
+    ...inLongPast('leave a stub'),
+    edits: [{ file: NEEDS, find: 'return { gone, stubs };', replace: 'return { gone, stubs: [] };' }],
+  },
+  {
+    name: 'folded-image-thinned',
+    rule: 'A fold drops the cached head, which may name the key of its image as one to delete.',
+    ...inLongPast('keep a folded image'),
+    edits: [
+      { file: 'storage-node/core/pages/fold.ts', find: 'segment.chains.heads.drop(page);', replace: '' },
     ],
   },
   {

@@ -1,9 +1,10 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import type { NamedVolume } from '../../../../compute-node/cluster/io/directory.ts';
 import type { ComputeContext } from '../../../../compute-node/timelines/context.ts';
 import { HistoryExpiry } from '../../../../compute-node/timelines/history-expiry/history-expiry.ts';
 import { TaskScheduler } from '../../../../compute-node/timelines/scheduling/scheduler.ts';
 import { silentLogger } from '../../../../src/adapters/logger.ts';
+import { toLsn } from '../../../../src/log/lsn.ts';
 import type { FindCommitRequest } from '../../../../src/messages/history.ts';
 import { decodeRetention, encodeRetention } from '../../../../src/register/codec.ts';
 import { encodeManifest } from '../../../../src/register/manifest-codec.ts';
@@ -16,11 +17,17 @@ const STARTED_MICROS = 1_700_000_000_000_000;
 const VDL = 1_000;
 const stampOf = (lsn: number): number => STARTED_MICROS - (VDL - lsn) * 60_000_000;
 
-function closedVolume({ aheadMs = 0, isHeld = false, laggard = '', settled = VDL } = {}) {
+function closedVolume({ aheadMs = 0, isHeld = false, laggard = '', settled = VDL, hasSpan = false } = {}) {
   const test = new TestVolume();
   const { volume, epoch } = test;
   const base = test.manifest();
-  const manifest = { ...base, runs: base.runs.map((run) => ({ ...run, openedAtMicros: stampOf(0) })) };
+  const span = { afterLsn: toLsn(VDL), lastLsn: toLsn(2 * VDL), afterMicros: stampOf(VDL) };
+  const get = vi.fn();
+  const manifest = {
+    ...base,
+    ...(hasSpan && { span }),
+    runs: base.runs.map((run) => ({ ...run, openedAtMicros: stampOf(0) })),
+  };
   let retention = encodeRetention({ ...test.retention(0), windowMs: HOUR_MS });
   const reported = new Map<string, number>();
   const clientOf = (nodeId: string) => ({
@@ -50,7 +57,7 @@ function closedVolume({ aheadMs = 0, isHeld = false, laggard = '', settled = VDL
       after: () => ({ cancel: () => {} }),
     },
     clients: new Map(TEST_NODES.map(({ nodeId }) => [nodeId, clientOf(nodeId)])),
-    volumes: { withId: () => null, isRead: () => false, findPrimary: async () => (isHeld ? {} : null) },
+    volumes: { get, withId: () => null, isRead: () => false, findPrimary: async () => (isHeld ? {} : null) },
     directory: {
       cluster: { clusterId: 'c', nodes: TEST_NODES },
       listing: {
@@ -83,7 +90,7 @@ function closedVolume({ aheadMs = 0, isHeld = false, laggard = '', settled = VDL
     await new Promise((resolve) => setImmediate(resolve));
     return decodeRetention(retention).floor;
   };
-  return { floorAfter, reported };
+  return { floorAfter, reported, get };
 }
 
 describe('the history of a volume that is not open', () => {
@@ -99,6 +106,18 @@ describe('the history of a volume that is not open', () => {
     const { floorAfter } = closedVolume({ settled: VDL + 500 });
     await floorAfter(1);
     expect(await floorAfter(120)).toBe(VDL);
+  });
+
+  it.each([
+    [{ settled: VDL + 500 }, true],
+    [{ settled: VDL + 500, isHeld: true }, false],
+    [{ settled: 2 * VDL }, false],
+  ])('opens the volume if only a takeover can end its large commit: %j', async (state, isOpened) => {
+    const { floorAfter, get } = closedVolume({ ...state, hasSpan: true });
+    await floorAfter(1);
+    expect(get).not.toHaveBeenCalled();
+    await floorAfter(120);
+    expect(get.mock.calls.length > 0).toBe(isOpened);
   });
 
   it('expires with a clock that is behind once it was watched for a whole window', async () => {

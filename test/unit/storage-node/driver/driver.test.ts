@@ -22,6 +22,7 @@ import type {
   DiskFreeSpace,
   DurableOp,
 } from '../../../../storage-node/core/api/effects.ts';
+import { DEFAULT_CORE_LIMITS } from '../../../../storage-node/core/api/limits.ts';
 import { type Core, StorageNodeDriver } from '../../../../storage-node/driver/driver.ts';
 import { Scheduler } from '../../../../storage-node/driver/jobs/scheduler.ts';
 import { StoreWriter } from '../../../../storage-node/driver/store-writer.ts';
@@ -74,6 +75,7 @@ class SlowStore implements KvStore {
 }
 
 class ScriptedCore implements Core {
+  readonly limits = DEFAULT_CORE_LIMITS;
   isReady = true;
   isIntact = true;
   incarnation = '1.test';

@@ -10,7 +10,8 @@ async function started() {
     node.steps += 1;
     return node.hasWork;
   };
-  addPurger(jobs, [{ step }]);
+  const use = { liveBytes: 0, historyBytes: 0, logBytes: 0, garbageBytes: 0, journalBytes: 0 };
+  addPurger(jobs, [{ step }], () => use);
   await start();
   const stepsAt = async (freeMib: number, afterMs = 2_000): Promise<boolean> => {
     const before = node.steps;
@@ -18,7 +19,7 @@ async function started() {
     await pass(afterMs);
     return node.steps > before;
   };
-  return { jobs, node, stepsAt };
+  return { jobs, node, use, stepsAt };
 }
 
 it('purges only an idle node whose disk is short but has room for a compaction', async () => {
@@ -37,4 +38,23 @@ it('goes on after the shortage until it has finished, or for ten minutes', async
   await stepsAt(300);
   node.hasWork = false;
   expect([await stepsAt(500), await stepsAt(500)]).toEqual([true, false]);
+});
+
+it('purges an idle node with much garbage, and again only once it has more', async () => {
+  const { node, use, stepsAt } = await started();
+  const stepsWith = (liveMib: number, garbageMib: number): Promise<boolean> => {
+    Object.assign(use, { liveBytes: liveMib * MIB, garbageBytes: garbageMib * MIB });
+    return stepsAt(500);
+  };
+  node.hasWork = false;
+  expect([await stepsWith(1, 2), await stepsWith(1_000, 20), await stepsWith(1, 20)]).toEqual([
+    false,
+    false,
+    true,
+  ]);
+  expect([await stepsWith(1, 20), await stepsWith(1, 2), await stepsWith(1, 20)]).toEqual([
+    false,
+    false,
+    true,
+  ]);
 });
