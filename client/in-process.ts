@@ -19,7 +19,7 @@ import { idleTimers } from '../compute-node/session/idle-timers.ts';
 import { splitSettings } from '../compute-node/session/pragma-settings.ts';
 import { Sessions } from '../compute-node/session/sessions.ts';
 import { type MemoryPlan, planMemory } from '../compute-node/memory-plan.ts';
-import { engineLimits, poolLimits } from '../compute-node/server/node-limits.ts';
+import { engineLimits, poolLimits, shortLimits } from '../compute-node/server/node-limits.ts';
 import { ENGINE_WORKER_URL } from '../compute-node/server/start.ts';
 import { containerMemoryBytes } from '../src/adapters/container-memory.ts';
 import { setMemoryAllowance } from '../src/adapters/process-memory.ts';
@@ -108,11 +108,17 @@ async function startNode(config: OpenConfig, volume: string): Promise<ClientNode
   }
 }
 
-function checkThreadOptions({ maxSqlThreads = 1, threadPerVolume = false }: OpenConfig): void {
+function checkThreadOptions({
+  maxSqlThreads = 1,
+  threadPerVolume = false,
+  shortPath = true,
+}: OpenConfig): void {
   if (!Number.isInteger(maxSqlThreads) || maxSqlThreads < 1)
     throw new TidemarkError('BAD_REQUEST', 'maxSqlThreads must be a whole number of at least 1');
   if (typeof threadPerVolume !== 'boolean')
     throw new TidemarkError('BAD_REQUEST', 'threadPerVolume must be true or false');
+  if (typeof shortPath !== 'boolean')
+    throw new TidemarkError('BAD_REQUEST', 'shortPath must be true or false');
 }
 
 function deadlinesIn({ deadlineFactor }: OpenConfig): Deadlines {
@@ -156,6 +162,7 @@ async function joinCluster(
     workerUrl: ENGINE_WORKER_URL,
     engineLimits: engineLimits(config, plan),
     poolLimits: poolLimits(plan),
+    shortLimits: shortLimits(config, plan),
     cacheFiles: cacheFilesOf(config),
     commitTimeoutMs: config.commitTimeoutMs ?? DEFAULT_COMMIT_TIMEOUT_MS,
     deadlines: deadlinesIn(config),

@@ -10,6 +10,7 @@ import type { LogLimits } from './cluster/log-budgets.ts';
 import type { EngineLimits } from './engine/api.ts';
 import type { ModelProvider } from './engine/model-calls.ts';
 import type { PoolLimits } from './engine/pool/limits.ts';
+import type { ShortLimits } from './engine/short-path/limits.ts';
 import type { Regions } from './features/global/link/messages.ts';
 import type { Dial } from './peers/links.ts';
 import type { Deadlines } from '../src/base/deadlines.ts';
@@ -52,6 +53,7 @@ export interface ComputeNodeOptions {
   readonly poolLimits?: Partial<PoolLimits>;
   /** The defaults suit a large machine. */
   readonly logLimits?: LogLimits;
+  readonly shortLimits?: Partial<ShortLimits>;
   /** The node has no cache files if this is absent. */
   readonly cacheFiles?: CacheFileOptions | undefined;
   readonly commitTimeoutMs: number;

@@ -46,6 +46,7 @@ import type { ReplicaSource } from './features/embedded-replicas/api.ts';
 import type { EngineConnection, ImportFile, ImportSource } from './engine/api.ts';
 import type { CacheFiles } from './engine/cache/cache-files.ts';
 import { openImport } from './engine/import-database.ts';
+import type { ShortCounts } from './engine/short-path/short-path.ts';
 import type { PoolStatus } from './engine/pool/thread-pool.ts';
 import type { RunningBatches } from './engine/running-batches.ts';
 import { ScratchSpace } from './engine/scratch/scratch-space.ts';
@@ -242,6 +243,7 @@ export class ComputeNode {
       workerUrl: options.workerUrl,
       limits: options.engineLimits,
       poolLimits: options.poolLimits,
+      shortLimits: options.shortLimits,
       logger,
       settings: directory.settings,
       level: directory.level,
@@ -465,6 +467,11 @@ export class ComputeNode {
       moments: this.#parts.volumes.counts.pointsInTime,
       spare: this.#engines.status.spares,
     };
+  }
+
+  /** Undefined if the short path is off. */
+  get shortPath(): ShortCounts | undefined {
+    return this.#engines.shortPath?.counts;
   }
 
   get sqlThreads(): PoolStatus {

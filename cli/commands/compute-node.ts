@@ -143,6 +143,12 @@ const SETTINGS = {
     help: 'never let two volumes use the same SQL thread and its memory, at 20 MiB for each awake volume; default no',
     parse: yesOrNo(),
   },
+  shortPath: {
+    key: 'shortPath',
+    placeholder: 'yes|no',
+    help: 'run small statements on the main thread, which halves their cost; default yes, unless --thread-per-volume is set',
+    parse: yesOrNo(),
+  },
   metricsVolumes: {
     key: 'metricsVolumes',
     placeholder: 'N',

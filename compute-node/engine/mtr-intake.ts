@@ -22,6 +22,8 @@ interface WaitingMtr {
   readonly cpl: Lsn;
   readonly changes: Uint8Array;
   readonly inLine: number;
+  /** True if the main thread has made it, so that the worker does not count it. */
+  readonly isShort?: boolean;
 }
 
 export class MtrIntake {
@@ -115,7 +117,7 @@ export class MtrIntake {
         return;
       }
       this.#waiting.shift();
-      this.#shared.add('mtrBytesTaken', next.changes.length);
+      if (next.isShort !== true) this.#shared.add('mtrBytesTaken', next.changes.length);
     }
   }
 

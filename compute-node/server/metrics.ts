@@ -117,6 +117,11 @@ export function metricsText(
       'Requests that failed with an unexpected exception; each one is logged.',
       [[{}, requestBugCount()]],
     ),
+    counter(
+      'short_path_batches_total',
+      'Batches that ran on the main thread (outcome taken), and the others by their reason: kind, cold, busy, paused, saturated, unfit, large, miss or error.',
+      Object.entries(node.shortPath ?? {}).map(([outcome, count]) => [{ outcome }, count]),
+    ),
     gauge(
       'cluster_nodes_reachable',
       'Number of reachable storage nodes among the six metadata nodes.',

@@ -6,6 +6,7 @@ import { scaledToMemory } from '../../src/adapters/process-memory.ts';
 import { DEFAULT_COMMIT_TIMEOUT_MS, MAX_SQL_BYTES, MIB } from '../../src/base/limits.ts';
 import type { EngineLimits } from '../engine/api.ts';
 import type { PoolLimits } from '../engine/pool/limits.ts';
+import type { ShortLimits } from '../engine/short-path/limits.ts';
 import type { MemoryPlan, MemorySettings } from '../memory-plan.ts';
 import { DEFAULT_SESSION_LIMITS, type SessionLimits } from '../session/limits.ts';
 import { DEFAULT_HRANA_LIMITS, type HranaLimits } from './transport/limits.ts';
@@ -23,6 +24,8 @@ export interface EngineSettings extends MemorySettings {
   readonly maxConnections?: number;
   readonly maxSockets?: number;
   readonly keepAliveMs?: number;
+  /** If false, small statements run in SQL threads too. */
+  readonly shortPath?: boolean;
 }
 
 export function engineLimits(settings: EngineSettings, plan: MemoryPlan): EngineLimits {
@@ -70,6 +73,11 @@ export function socketLimit({ allowance }: MemoryPlan): number {
 export function sessionLimits({ allowance }: MemoryPlan): SessionLimits {
   const full = DEFAULT_SESSION_LIMITS;
   return { ...full, maxStreams: Math.floor(full.maxStreams * allowance.scale) };
+}
+
+/** Volumes that must not share a thread do not share the main thread either. */
+export function shortLimits({ shortPath = true }: EngineSettings, plan: MemoryPlan): Partial<ShortLimits> {
+  return { memoryBytes: shortPath && !plan.threadPerVolume ? plan.mainThreadSqlBytes : 0 };
 }
 
 export function poolLimits({

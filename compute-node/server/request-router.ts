@@ -78,6 +78,7 @@ export class RequestRouter {
     // The response object already knows that it must omit the body.
     if (request.method === 'HEAD') request.method = 'GET';
     const sentTarget = request.url ?? '/';
+    (request as ServerRequest).sentTarget = sentTarget;
     request.url = normalizeTarget(sentTarget);
     const { volumeHosts } = this.#context;
     const hostVolume =

@@ -28,6 +28,7 @@ import {
   engineLimits,
   hranaLimits,
   poolLimits,
+  shortLimits,
   sessionLimits,
   socketLimit,
 } from './node-limits.ts';
@@ -280,6 +281,7 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
         ...(config.idleSleepMs === undefined ? {} : { idleSleepMs: config.idleSleepMs }),
         keepsLargeCaches: config.idleCloseMs !== undefined,
       },
+      shortLimits: shortLimits(config, plan),
       cacheFiles: isSet(config.cacheDir)
         ? {
             directory: resolve(config.cacheDir),

@@ -3,7 +3,7 @@ import { connect } from 'node:net';
 import { createClient } from '@libsql/client';
 import { afterAll, afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 import { STOP_TIMEOUT_MS } from '../../compute-node/engine/batch-run.ts';
-import { ClientConnection } from '../../compute-node/engine/client-connection.ts';
+import { ClientConnection } from '../../compute-node/engine/volume/client-connection.ts';
 import { startEngineServer } from '../support/clients/engine-server.ts';
 import {
   NO_IDLE_TIMEOUT,

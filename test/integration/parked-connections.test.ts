@@ -155,9 +155,10 @@ it('counts as no connection, and causes no refusal', async () => {
 
 it('keeps a bounded number, for a bounded time', async () => {
   let open = 0;
+  const threadOptions = { readonly: false, role: 'schema' } as const;
   const fill = () => {
     const parked = new ParkedConnections(() => open--);
-    while (parked.park({ id: open, slot: open }, { readonly: false })) open++;
+    while (parked.park({ id: open, slot: open, threadOptions }, { readonly: false })) open++;
   };
   fill();
   expect(open).toBe(MAX_PARKED.volume);

@@ -26,6 +26,15 @@ export class PartLocks {
       this.#await(part, Number.POSITIVE_INFINITY);
   }
 
+  /** Takes the lock, or returns false if a few polls do not find it free. It never sleeps. */
+  tryLock(part: number): boolean {
+    for (let i = 0; i < SPINS; i += 1) {
+      if (Atomics.load(this.#cells, part) !== UNLOCKED) continue;
+      if (Atomics.compareExchange(this.#cells, part, UNLOCKED, LOCKED) === UNLOCKED) return true;
+    }
+    return false;
+  }
+
   unlock(part: number): void {
     if (Atomics.exchange(this.#cells, part, UNLOCKED) === CONTENDED) Atomics.notify(this.#cells, part, 1);
   }
@@ -44,10 +53,7 @@ export class PartLocks {
 
   /** Takes the lock, or returns false if it is not released within `timeoutMs`. */
   #await(part: number, timeoutMs: number): boolean {
-    for (let i = 0; i < SPINS; i += 1) {
-      if (Atomics.load(this.#cells, part) !== UNLOCKED) continue;
-      if (Atomics.compareExchange(this.#cells, part, UNLOCKED, LOCKED) === UNLOCKED) return true;
-    }
+    if (this.tryLock(part)) return true;
     while (Atomics.exchange(this.#cells, part, CONTENDED) !== UNLOCKED) {
       if (Atomics.wait(this.#cells, part, CONTENDED, timeoutMs) === 'timed-out') return false;
     }

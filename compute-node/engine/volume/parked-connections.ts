@@ -9,16 +9,11 @@
  * 3. A parked connection is no use of its volume, and gives way to any connection that needs its place.
  */
 import type { ConnectOptions } from '../api.ts';
+import type { ConnectionPlace } from './client-connection.ts';
 
 const SWEEP_MS = 1_000;
 /** A parked connection is small, because it rarely has a SQLite handle. */
 export const MAX_PARKED = { volume: 128, process: 4_096 };
-
-/** What identifies a connection in the SQL thread. */
-export interface ConnectionPlace {
-  readonly id: number;
-  readonly slot: number;
-}
 
 interface Parked extends ConnectionPlace {
   readonly options: ConnectOptions;
@@ -39,11 +34,11 @@ export class ParkedConnections {
   }
 
   /** Returns false if the caller must disconnect instead. */
-  park({ id, slot }: ConnectionPlace, options: ConnectOptions): boolean {
+  park({ id, slot, threadOptions }: ConnectionPlace, options: ConnectOptions): boolean {
     if (!isOfClient(options)) return false;
     if (this.#parked.length >= MAX_PARKED.volume || ParkedConnections.#total >= MAX_PARKED.process)
       return false;
-    this.#parked.push({ id, slot, options, sweep: ParkedConnections.#sweeps });
+    this.#parked.push({ id, slot, threadOptions, options, sweep: ParkedConnections.#sweeps });
     ParkedConnections.#total += 1;
     ParkedConnections.#watched.add(this);
     ParkedConnections.#timer ??= setInterval(ParkedConnections.#sweep, SWEEP_MS).unref();
@@ -81,6 +76,6 @@ export class ParkedConnections {
 }
 
 /** Tidemark's own connections ignore blocks or limits. */
-function isOfClient({ isInternal, isApplier, isProbe }: ConnectOptions): boolean {
+export function isOfClient({ isInternal, isApplier, isProbe }: ConnectOptions): boolean {
   return !(isInternal || isApplier || isProbe);
 }

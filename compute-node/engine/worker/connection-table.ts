@@ -103,6 +103,13 @@ export class ConnectionTable {
         this.#core.rests.noteUse(connection);
         return;
       }
+      case 'resume': {
+        const connection = this.#connections.get(message.connection);
+        if (connection === undefined) return;
+        this.#core.handles().giveBack(connection);
+        connection.resume(message.state);
+        return;
+      }
       case 'disconnect': {
         const connection = this.#connections.get(message.connection);
         if (connection !== undefined) this.#disconnect(connection);

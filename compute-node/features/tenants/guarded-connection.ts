@@ -16,7 +16,9 @@ import {
   type BatchEvent,
   type BatchResult,
   type EngineConnection,
+  type JsonForm,
   type RunOptions,
+  type ShortResult,
   type SqlError,
   SqlFailure,
   type StatementDescription,
@@ -94,6 +96,18 @@ export class GuardedConnection extends WrappedConnection implements ReadWatcher 
     return this.#guarded(steps, () => this.#outcomeOf(super.run(steps, { ...options, onEvent })), isRelaxed);
   }
 
+  tryShort(steps: readonly Step[], jsonForm: JsonForm | undefined): ShortResult | null {
+    if (this.#ended !== null || this.#closed !== null) return null;
+    const checking = this.#checkToken();
+    if (checking instanceof Promise) {
+      // The request goes the usual way, which waits for the check and reports its failure.
+      checking.catch(() => undefined);
+      return null;
+    }
+    if (this.#blocks.catchUp() !== null || this.#blocks.refusal(this.name, 'read') !== null) return null;
+    return this.tryShortBelow(steps, jsonForm);
+  }
+
   override runScript(sql: string, options: Omit<RunOptions, 'onEvent'>): Promise<BatchResult> {
     return this.#guarded(sql, () => this.#outcomeOf(super.runScript(sql, options)));
   }
@@ -114,7 +128,7 @@ export class GuardedConnection extends WrappedConnection implements ReadWatcher 
   }
 
   async #guarded<T>(request: RequestText, call: () => Promise<T>, isRelaxed = false): Promise<T> {
-    const checking = this.#token?.tokens.check(this.#token.binding);
+    const checking = this.#checkToken();
     if (checking instanceof Promise) await checking;
     const wait = this.#blocks.catchUp();
     if (wait !== null && !(isRelaxed && typeof request !== 'string' && isReadRequest(request))) await wait;
@@ -137,6 +151,10 @@ export class GuardedConnection extends WrappedConnection implements ReadWatcher 
     } finally {
       this.#blocks.watchers.delete(this);
     }
+  }
+
+  #checkToken(): VolumeId | Promise<VolumeId> | undefined {
+    return this.#token?.tokens.check(this.#token.binding);
   }
 
   #outcomeOf(running: Promise<BatchResult>): Promise<BatchResult> {

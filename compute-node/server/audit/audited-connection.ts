@@ -1,5 +1,13 @@
 /** Wraps a client's connection, and writes each statement to the audit log when it has finished. A description runs nothing, and is left out. */
-import type { EngineConnection, BatchEvent, BatchResult, RunOptions, Step } from '../../engine/api.ts';
+import type {
+  EngineConnection,
+  BatchEvent,
+  BatchResult,
+  JsonForm,
+  RunOptions,
+  ShortResult,
+  Step,
+} from '../../engine/api.ts';
 import { statementsIn } from '../../engine/sql/script.ts';
 import { firstWords, verbOf } from '../../engine/sql/words.ts';
 import { reportError } from '../../session/errors.ts';
@@ -60,6 +68,21 @@ class AuditedConnection extends WrappedConnection {
         if (outcome != null) this.#record(actOf(statement.sql), outcome, statement.sql);
       }
     }
+  }
+
+  tryShort(steps: readonly Step[], jsonForm: JsonForm | undefined): ShortResult | null {
+    const result = this.tryShortBelow(steps, jsonForm);
+    const record = (outcome: string): void => {
+      for (const event of result?.events ?? []) {
+        const sql = event.kind === 'step-end' ? steps[event.step]?.statement.sql : undefined;
+        if (sql !== undefined) this.#record(actOf(sql), outcome, sql);
+      }
+    };
+    result?.released.then(
+      (lsn) => lsn === null || record('ok'),
+      (error: unknown) => record(reportError(error).code),
+    );
+    return result;
   }
 
   override async runScript(sql: string, options: Omit<RunOptions, 'onEvent'>): Promise<BatchResult> {

@@ -43,7 +43,7 @@ export async function readJsonBody(
 export async function readBody(request: IncomingMessage, maxBytes: number): Promise<Buffer> {
   const encoding = request.headers['content-encoding']?.trim().toLowerCase() ?? 'identity';
   if (encoding === 'identity' || encoding === '')
-    return arrived(request, maxBytes) ?? receive(request, maxBytes);
+    return arrivedBody(request, maxBytes) ?? receive(request, maxBytes);
   const decompress = Object.hasOwn(DECOMPRESS, encoding) ? DECOMPRESS[encoding] : undefined;
   if (decompress === undefined) {
     throw new HttpError(
@@ -69,7 +69,7 @@ export async function readBody(request: IncomingMessage, maxBytes: number): Prom
 }
 
 /** Returns a body that is already buffered, which spares the events of a stream. Otherwise returns null. */
-function arrived(request: IncomingMessage, maxBytes: number): Buffer | null {
+export function arrivedBody(request: IncomingMessage, maxBytes: number): Buffer | null {
   const bytes = request.readableLength;
   if (!request.complete || request.destroyed || bytes > maxBytes || !reserve(request, bytes)) return null;
   const body: Buffer = request.read(bytes) ?? Buffer.alloc(0);

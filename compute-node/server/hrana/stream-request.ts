@@ -63,6 +63,8 @@ export interface Performed<T> {
   readonly answer: Reply<T>;
   /** The LSN that the result depends on, or NO_LSN if there is none. */
   readonly lsn: Lsn;
+  /** See BatchResult. */
+  readonly isShort?: boolean | undefined;
 }
 
 export async function performStreamRequest<T extends Part>(
@@ -103,7 +105,7 @@ async function performExecute<T extends Part>(
     maxBytes: context.maxResponseBytes,
     stop: () => stream.interrupt(),
   });
-  const { lsn, isAutocommit } = await stream
+  const { lsn, isAutocommit, isShort } = await stream
     .run({
       steps: [{ statement, condition: null }],
       onEvent: collector.onEvent,
@@ -115,7 +117,7 @@ async function performExecute<T extends Part>(
     .catch((error: unknown) => {
       throw failureOf(collector.refusal, error);
     });
-  return { answer: { type: 'execute', result: collector.stmtResult(isAutocommit) }, lsn };
+  return { answer: { type: 'execute', result: collector.stmtResult(isAutocommit) }, lsn, isShort };
 }
 
 async function performBatch<T extends Part>(
@@ -129,7 +131,7 @@ async function performBatch<T extends Part>(
     maxBytes: context.maxResponseBytes,
     stop: () => stopper.abort(),
   });
-  const { lsn, isAutocommit } = await stream
+  const { lsn, isAutocommit, isShort } = await stream
     .run({
       steps,
       onEvent: collector.onEvent,
@@ -142,5 +144,9 @@ async function performBatch<T extends Part>(
     .catch((error: unknown) => {
       throw failureOf(collector.refusal, error);
     });
-  return { answer: { type: 'batch', result: collector.batchResult(steps.length, isAutocommit) }, lsn };
+  return {
+    answer: { type: 'batch', result: collector.batchResult(steps.length, isAutocommit) },
+    lsn,
+    isShort,
+  };
 }

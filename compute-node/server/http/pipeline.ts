@@ -5,6 +5,7 @@
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { type Lsn, NO_LSN } from '../../../src/log/lsn.ts';
+import { STRONG } from '../../session/consistency.ts';
 import { reportError, SessionError } from '../../session/errors.ts';
 import type { StoredSql } from '../../session/stored-sql.ts';
 import type { DecodeContext } from '../hrana/decode-stmt.ts';
@@ -21,10 +22,12 @@ import {
 } from '../hrana/stream-request.ts';
 import type { HranaVersion } from '../hrana/version.ts';
 import { adviseRetry, reply } from '../transport/http-reply.ts';
+import type { ServerRequest } from '../transport/http-request.ts';
 import { releaseWhenTaken } from './account.ts';
 import { consistencyOf } from './consistency.ts';
 import { baseUrlOf, closesTransaction, nativeClientOf, staysInTransaction } from './native-client.ts';
 import { noteIfBug, type ServerContext } from './server-context.ts';
+import { noteRegularClient } from './short-pipeline.ts';
 import { onFreshStream } from './stateless.ts';
 import { noteWholeCall, settingsToKeep } from './stream-end.ts';
 import type { HttpStream } from './streams.ts';
@@ -49,8 +52,9 @@ export async function handlePipeline<T extends Part>(
   request: IncomingMessage,
   response: ServerResponse,
 ): Promise<void> {
-  const bytes = await readBody(request, context.limits.maxRequestBytes);
-  const body = encoding.readPipeline(bytes);
+  const early = (request as ServerRequest).taken;
+  const bytes = early?.bytes ?? (await readBody(request, context.limits.maxRequestBytes));
+  const body = early?.body ?? encoding.readPipeline(bytes);
   const consistency = consistencyOf(request, call, context.defaultConsistency);
   const { maxConditionDepth } = context.limits;
   const decodeFirst = (sqls: StoredSql): StreamRequest | null => {
@@ -85,6 +89,7 @@ export async function handlePipeline<T extends Part>(
     const results: T[] = [];
     let resultBytes = 0;
     let lsn: Lsn = NO_LSN;
+    let isShort = false;
     for (const entry of requests) {
       let result: T;
       try {
@@ -98,6 +103,7 @@ export async function handlePipeline<T extends Part>(
           }),
         );
         if (performed.lsn > lsn) lsn = performed.lsn;
+        isShort ||= performed.isShort === true;
         result = encoding.answered(performed.answer);
       } catch (error) {
         noteIfBug(context, error, 'a pipeline request');
@@ -120,6 +126,8 @@ export async function handlePipeline<T extends Part>(
       baton = context.httpStreams.baton(taken);
       context.httpStreams.rest(taken);
     }
+    if (isShort && closes && body.baton == null && native === null && consistency === STRONG)
+      noteRegularClient(context, { version, encoding }, call, request as ServerRequest);
     const baseUrl = next && baseUrlOf(request, { ...next, baton: closes ? baton : null });
     if (lsn !== NO_LSN) response.setHeader('tidemark-lsn', lsn);
     releaseWhenTaken(context, response, account);

@@ -13,6 +13,13 @@ export const JSON_TYPE = 'application/json';
 /** The shortest pause that the header can state. */
 const RETRY_AFTER_SECONDS = 1;
 
+export const ANY_ORIGIN = [
+  'access-control-allow-origin',
+  '*',
+  'access-control-expose-headers',
+  'tidemark-lsn, retry-after',
+] as const;
+
 export function replyJson(response: ServerResponse, status: number, body: Body): void {
   reply(response, status, JSON_TYPE, body);
 }
@@ -71,11 +78,18 @@ export function hasBody({ headers }: IncomingMessage): boolean {
   return headers['transfer-encoding'] !== undefined || Number(headers['content-length']) > 0;
 }
 
-export function reply(response: ServerResponse, status: number, contentType: string, body: Body): void {
+/** `headers` has names and values in turn, which Node.js writes faster than those of `setHeader`. */
+export function reply(
+  response: ServerResponse,
+  status: number,
+  contentType: string,
+  body: Body,
+  headers: readonly string[] = [],
+): void {
   if (response.headersSent || response.destroyed) return;
   const isWhole = typeof body === 'string' || body instanceof Uint8Array;
   const bytes = isWhole ? Buffer.byteLength(body) : body.pieces.reduce((sum, piece) => sum + piece.length, 0);
-  response.writeHead(status, { 'content-type': contentType, 'content-length': bytes });
+  response.writeHead(status, [...headers, 'content-type', contentType, 'content-length', `${bytes}`]);
   if (isWhole) {
     // ASCII is copied faster as Latin-1.
     response.end(body, bytes === body.length ? 'latin1' : 'utf8');
@@ -100,8 +114,8 @@ export function writeBody(response: ServerResponse, body: Body): boolean {
  * requests. The admin API does not use this, because it is same-origin only.
  */
 export function allowAnyOrigin(response: ServerResponse): void {
-  response.setHeader('access-control-allow-origin', '*');
-  response.setHeader('access-control-expose-headers', 'tidemark-lsn, retry-after');
+  response.setHeader(ANY_ORIGIN[0], ANY_ORIGIN[1]);
+  response.setHeader(ANY_ORIGIN[2], ANY_ORIGIN[3]);
 }
 
 export function replyPreflight(request: IncomingMessage, response: ServerResponse): void {

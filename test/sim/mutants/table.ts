@@ -36,6 +36,7 @@ import { READS_AND_HISTORY } from './table/reads-and-history.ts';
 import { REGISTERS_AND_LEASES } from './table/registers-and-leases.ts';
 import { SEALED_RUN_MUTANTS } from './table/sealed-runs.ts';
 import { QUIET_SEGMENTS } from './table/quiet-segments.ts';
+import { SHORT_PATH_MUTANTS } from './table/short-path.ts';
 import { SLEEP_MUTANTS } from './table/sleep.ts';
 import { SETTING_MUTANTS } from './table/settings.ts';
 import { SPAN_MUTANTS } from './table/spans.ts';
@@ -81,6 +82,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...POOL_MUTANTS,
   ...ERASURE_MUTANTS,
   ...HANDLE_MUTANTS,
+  ...SHORT_PATH_MUTANTS,
   ...SETTING_MUTANTS,
   ...MISS_MUTANTS,
   ...CONCURRENT_MUTANTS,

@@ -47,6 +47,7 @@ export interface TestServerOptions {
   readonly publicUrl?: string;
   readonly token?: string;
   readonly tokens?: Tokens;
+  readonly boundTokens?: HttpServerOptions['boundTokens'];
   readonly audit?: AuditLog;
   readonly admin?: HttpServerOptions['admin'];
   readonly ready?: HttpServerOptions['ready'];
@@ -92,6 +93,7 @@ export async function startTestServer(options: TestServerOptions = {}): Promise<
     ...(options.replicaSource === undefined ? {} : { replicaSource: options.replicaSource }),
     unsafeReplicaTransactions: options.unsafeReplicaTransactions ?? false,
     admin: options.admin ?? null,
+    ...(options.boundTokens === undefined ? {} : { boundTokens: options.boundTokens }),
     ...(options.watchMember === undefined ? {} : { watchMember: options.watchMember }),
     ...(options.acceptPeer === undefined ? {} : { acceptPeer: options.acceptPeer }),
     ...(options.findLabelled === undefined ? {} : { findLabelled: options.findLabelled }),

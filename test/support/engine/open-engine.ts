@@ -1,6 +1,7 @@
 /**
  * Opens engines on real SQL threads. With TIDEMARK_TEST_MOVES=1, a volume gets a new seat, and so a new core, for every
- * batch that finds it at rest. A test that then fails has found state that a move loses.
+ * batch that finds it at rest. A test that then fails has found state that a move loses. With
+ * TIDEMARK_TEST_SHORT_PATH=1, every batch that can runs on the main thread.
  */
 import type { Engine } from '../../../compute-node/engine/api.ts';
 import {
@@ -10,6 +11,7 @@ import {
 import { EngineWorkers } from '../../../compute-node/engine/pool/engine-workers.ts';
 import type { PoolLimits } from '../../../compute-node/engine/pool/limits.ts';
 import { ThreadPool } from '../../../compute-node/engine/pool/thread-pool.ts';
+import { eagerShortPath } from './short-path.ts';
 
 export function startPool(workerUrl: URL, limits: Partial<PoolLimits> = {}): ThreadPool {
   return new ThreadPool(new EngineWorkers(workerUrl, false), {
@@ -49,7 +51,8 @@ export async function openEngine({
   const takeReader = pool.takeReader.bind(pool);
   pool.takeReader = (...args) => (mayTakeReader?.() === false ? null : takeReader(...args));
   await startFirstThread(pool);
-  const engine = openInPool({ ...options, pool });
+  const shortPath = process.env.TIDEMARK_TEST_SHORT_PATH === '1' ? await eagerShortPath() : undefined;
+  const engine = openInPool({ shortPath, ...options, pool });
   const close = engine.close.bind(engine);
   engine.close = (reason) => close(reason).finally(() => void pool.close());
   return engine;

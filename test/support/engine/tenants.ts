@@ -51,7 +51,7 @@ export class Tenants {
 
   /** A new volume gets the table `t`. */
   async open(
-    options: Pick<OpenEngineOptions, 'others' | 'readonlyReason' | 'newCacheFile'> & {
+    options: Pick<OpenEngineOptions, 'others' | 'readonlyReason' | 'newCacheFile' | 'shortPath'> & {
       volume?: MemoryVolume;
       limits?: Partial<EngineLimits>;
     } = {},

@@ -29,6 +29,7 @@ import type { ClusterNode } from '../../../src/register/values.ts';
 import { type RunningStorageNode, startStorageNode } from '../../../storage-node/start.ts';
 import { testLimits } from '../engine/core-harness.ts';
 import { engineWorkerUrl } from '../engine/engine-worker.ts';
+import { EAGER } from '../engine/short-path.ts';
 import { freePort } from '../network/free-port.ts';
 import { TEST_DEADLINE_FACTOR } from './real-cluster.ts';
 
@@ -109,6 +110,7 @@ export class InProcessCluster {
       nodes: this.nodes,
       workerUrl: engineWorkerUrl,
       engineLimits: { ...testLimits, pageCacheBytes: 4 * MIB },
+      shortLimits: process.env.TIDEMARK_TEST_SHORT_PATH === '1' ? EAGER : {},
       commitTimeoutMs: 10_000,
       deadlines,
       maxOpenVolumes: 24,

@@ -5,12 +5,18 @@ import type { ThreadRole } from '../../worker-messages.ts';
 import { MAX_HEAP_BYTES, type Pointer, type SqliteLibrary } from '../sqlite/sqlite-library.ts';
 import { VFS_NAME, type Vfs, type VfsClient } from '../vfs/vfs.ts';
 
+export type HandleThread = ThreadRole | 'main';
+
 /**
  * The size of SQLite's own cache per connection; the main cache is PageCache. A transaction that exceeds it
  * spills into the overlay (but see growing-cache.ts). The writer thread has many connections. A reader thread runs one
  * long read, whose joins and sorts need more, so it has SQLite's default.
  */
-export const SQLITE_CACHE_KIB: Readonly<Record<ThreadRole, number>> = { writer: 512, reader: 2_000 };
+export const SQLITE_CACHE_KIB: Readonly<Record<HandleThread, number>> = {
+  main: 256,
+  writer: 512,
+  reader: 2_000,
+};
 /** SQLite's lookaside pool for small allocations takes 8 KiB per handle instead of 48. */
 const LOOKASIDE_BYTES = 128;
 const LOOKASIDE_SLOTS = 64;
@@ -35,6 +41,7 @@ export interface ConnectionSetup {
   readonly databaseName: string;
   readonly authorizerCallback: Pointer;
   readonly progressCallback: Pointer;
+  readonly progressInstructions?: number;
 }
 
 /**
@@ -42,7 +49,15 @@ export interface ConnectionSetup {
  * holds SQLite's error and must still be closed.
  */
 export function openConnection(
-  { lib, vfs, limits, databaseName, authorizerCallback, progressCallback }: ConnectionSetup,
+  {
+    lib,
+    vfs,
+    limits,
+    databaseName,
+    authorizerCallback,
+    progressCallback,
+    progressInstructions,
+  }: ConnectionSetup,
   client: VfsClient & { readonly id: number; readonly readonly: boolean },
 ): Pointer {
   const { c } = lib;
@@ -61,7 +76,7 @@ export function openConnection(
   c.sqlite3__wasm_db_config_ip(database, DBCONFIG_DQS_DML, 1, 0);
   c.sqlite3__wasm_db_config_ip(database, DBCONFIG_DQS_DDL, 1, 0);
   c.sqlite3_set_authorizer(database, authorizerCallback, client.id);
-  c.sqlite3_progress_handler(database, PROGRESS_OPS, progressCallback, client.id);
+  c.sqlite3_progress_handler(database, progressInstructions ?? PROGRESS_OPS, progressCallback, client.id);
   c.sqlite3_limit(database, LIMIT.length, Math.min(limits.maxRowBytes, MAX_LENGTH_BYTES));
   c.sqlite3_limit(database, LIMIT.sqlLength, Math.min(limits.maxSqlBytes, MAX_LENGTH_BYTES));
   // VACUUM needs one attached database.
@@ -71,10 +86,12 @@ export function openConnection(
 
 /**
  * Returns the settings to execute first on every connection. Journals and sorts leave SQLite's heap only if they are
- * files, and nothing needs a sync: a journal serves only rollbacks (vfs/temp-files.ts).
+ * files, and nothing needs a sync: a journal serves only rollbacks (vfs/temp-files.ts). Those of the main thread
+ * are small.
  */
-export function connectionSettings(thread: ThreadRole): string {
-  return `PRAGMA hard_heap_limit=${MAX_HEAP_BYTES}; PRAGMA page_size=${PAGE_SIZE_BYTES}; PRAGMA journal_mode=TRUNCATE; PRAGMA synchronous=OFF; PRAGMA temp_store=FILE; PRAGMA cache_size=-${SQLITE_CACHE_KIB[thread]}`;
+export function connectionSettings(thread: HandleThread): string {
+  const [journal, temp] = thread === 'main' ? ['MEMORY', 'MEMORY'] : ['TRUNCATE', 'FILE'];
+  return `PRAGMA hard_heap_limit=${MAX_HEAP_BYTES}; PRAGMA page_size=${PAGE_SIZE_BYTES}; PRAGMA journal_mode=${journal}; PRAGMA synchronous=OFF; PRAGMA temp_store=${temp}; PRAGMA cache_size=-${SQLITE_CACHE_KIB[thread]}`;
 }
 
 /** Call it after the functions are defined, because their definitions would occupy the whole pool. */

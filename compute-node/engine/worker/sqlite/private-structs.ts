@@ -3,6 +3,7 @@
  * field by searching for distinctive values, so that another layout fails an assertion instead of giving wrong values.
  */
 import { assert } from '../../../../src/base/assert.ts';
+import { MIB } from '../../../../src/base/limits.ts';
 import type { Changes } from '../../client-memory.ts';
 import type { Pointer, SqliteLibrary } from './sqlite-library.ts';
 
@@ -78,6 +79,43 @@ export class ChangeCounts {
       if (there.last === last && there.total === total) offsets.push(offset);
     }
     return offsets;
+  }
+}
+
+/** An unlikely limit, in bytes, and an upper bound on the size of SQLite's static data. */
+const PROBED_LIMIT = 0x6543_2108;
+const STATIC_BYTES = 2 * MIB;
+
+/**
+ * Sets the hard limit on SQLite's heap, and the soft limit in the field before it. The build does not export the
+ * setter, and the PRAGMA can only lower the limit.
+ */
+export class HeapLimit {
+  readonly #lib: SqliteLibrary;
+  readonly #at: Pointer;
+
+  constructor(lib: SqliteLibrary) {
+    this.#lib = lib;
+    const { c } = lib;
+    lib.withString(':memory:', (name) => c.sqlite3_open_v2(name, lib.out, OPEN_READWRITE_CREATE, 0));
+    const db = lib.pointer(lib.out);
+    lib.withString(`PRAGMA hard_heap_limit=${PROBED_LIMIT}`, (sql) => c.sqlite3_exec(db, sql, 0, 0, 0));
+    c.sqlite3_close_v2(db);
+    const both = Buffer.from(BigInt64Array.of(BigInt(PROBED_LIMIT), BigInt(PROBED_LIMIT)).buffer);
+    const data = lib.heap.subarray(0, STATIC_BYTES);
+    this.#at = data.indexOf(both);
+    assert(
+      this.#at > 0 && data.lastIndexOf(both) === this.#at,
+      'could not locate the heap limit in this build of SQLite',
+    );
+    this.set(0);
+  }
+
+  /** With 0, there is no limit. */
+  set(bytes: number): void {
+    const { view } = this.#lib;
+    view.setUint32(this.#at, bytes, true);
+    view.setUint32(this.#at + INTEGER_BYTES, bytes, true);
   }
 }
 

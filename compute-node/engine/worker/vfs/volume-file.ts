@@ -45,7 +45,7 @@ export const LOCK = { none: 0, shared: 1, reserved: 2, pending: 3, exclusive: 4 
 
 /** The state that all of a thread's files on one volume share. */
 export interface VolumeView {
-  readonly cache: PageCache;
+  readonly cache: Pick<PageCache, 'peek' | 'baseAt' | 'takeFrame' | 'giveFrame'>;
   readonly source: Pick<PageSource, 'read'>;
   /** Returns the CPL of the newest submitted MTR. */
   head(): Lsn;

@@ -3,7 +3,7 @@ import type { Mutant } from '../mutant.ts';
 
 const ENGINE = 'compute-node/engine/volume/engine.ts';
 const PARKED = 'compute-node/engine/volume/parked-connections.ts';
-const CONNECTION = 'compute-node/engine/client-connection.ts';
+const CONNECTION = 'compute-node/engine/volume/client-connection.ts';
 
 type Edit = readonly [file: string, find: string, replace: string];
 

@@ -4,7 +4,7 @@
  */
 import { describe, expect, it } from 'vitest';
 import type { BatchEvent, Step } from '../../../../compute-node/engine/api.ts';
-import { ClientConnection } from '../../../../compute-node/engine/client-connection.ts';
+import { ClientConnection } from '../../../../compute-node/engine/volume/client-connection.ts';
 import { RunningBatches } from '../../../../compute-node/engine/running-batches.ts';
 import type { FromWorker, ToWorker } from '../../../../compute-node/engine/worker-messages.ts';
 import { TidemarkError } from '../../../../src/base/errors.ts';
@@ -25,6 +25,8 @@ class Bench {
     {
       volume: this.volume,
       running: new RunningBatches('main'),
+      short: null,
+      memoryOf: () => null,
       send: (message) => this.sent.push(message),
       nextRun: () => ++this.#lastRun,
       endIfStuck: () => {},
@@ -38,8 +40,7 @@ class Bench {
       park: () => false,
       closed: () => {},
     },
-    1,
-    1,
+    { id: 1, slot: 1, threadOptions: { readonly: false, role: 'schema' } },
     { readonly: false },
   );
 

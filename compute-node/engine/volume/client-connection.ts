@@ -1,11 +1,11 @@
 /**
- * Implements EngineConnection on the main thread. It sends batches to the worker in order and receives their
- * results through BatchRun.
+ * Implements EngineConnection on the main thread. It tries each batch on the short path, and otherwise sends it to the
+ * worker, in order. Either way, BatchRun releases the results. The client's state goes with its batches.
  */
-import { assert } from '../../src/base/assert.ts';
-import { TidemarkError } from '../../src/base/errors.ts';
-import type { Lsn } from '../../src/log/lsn.ts';
-import type { VolumeLog } from '../log/volume-log.ts';
+import { assert } from '../../../src/base/assert.ts';
+import { TidemarkError } from '../../../src/base/errors.ts';
+import { type Lsn, toLsn } from '../../../src/log/lsn.ts';
+import type { VolumeLog } from '../../log/volume-log.ts';
 import {
   type ChangesetOutcome,
   type ChangesetPart,
@@ -13,24 +13,33 @@ import {
   type ConnectOptions,
   type MergeConnection,
   type BatchResult,
+  type JsonForm,
   type RunOptions,
+  type ShortResult,
   SqlFailure,
   type StatementDescription,
   type Step,
-} from './api.ts';
-import type { LargeCommitSource } from './large-commit-source.ts';
-import type { ModelProvider, ModelRequest } from './model-calls.ts';
-import { interrupted, nothingWritten } from './outcome.ts';
-import { type FinishedRun, type OutputMessage, BatchRun } from './batch-run.ts';
-import type { RunningBatch, RunningBatches } from './running-batches.ts';
-import { EVERY_RUN } from './shared-state.ts';
-import { mayReadWriteCounts } from './sql/text.ts';
-import { BatchUse, type StatementMeter } from './statement-use.ts';
-import type { BatchSource, ToWorker } from './worker-messages.ts';
+} from '../api.ts';
+import type { ClientMemory } from '../client-memory.ts';
+import type { LargeCommitSource } from '../large-commit-source.ts';
+import type { ModelProvider, ModelRequest } from '../model-calls.ts';
+import { interrupted, nothingWritten } from '../outcome.ts';
+import { type FinishedRun, type OutputMessage, BatchRun } from '../batch-run.ts';
+import type { RunningBatch, RunningBatches } from '../running-batches.ts';
+import { EVERY_RUN } from '../shared-state.ts';
+import type { Success } from '../short-path/attempt-runner.ts';
+import type { ShortClient, ShortVolume } from '../short-path/short-volume.ts';
+import { mayReadWriteCounts } from '../sql/text.ts';
+import { BatchUse, type StatementMeter } from '../statement-use.ts';
+import type { BatchSource, ConnectionOptions, ToWorker } from '../worker-messages.ts';
 
 export interface ConnectionLink {
   readonly volume: VolumeLog;
   readonly running: RunningBatches;
+  /** Null if all batches of the connection run in a SQL thread. */
+  readonly short: ShortVolume | null;
+  /** Returns the state in which the worker has left a connection, or undefined while it has work. */
+  memoryOf(connection: number): ClientMemory | null | undefined;
   /** Receives statement metrics. If absent, none are collected. */
   readonly meter?: StatementMeter;
   send(message: ToWorker): void;
@@ -58,12 +67,22 @@ export interface ConnectionLink {
   closed(connection: ClientConnection): void;
 }
 
+/** What identifies a connection in the SQL thread. */
+export interface ConnectionPlace {
+  readonly id: number;
+  readonly slot: number;
+  readonly threadOptions: ConnectionOptions;
+}
+
 type Consistency = Pick<RunOptions, 'consistency' | 'minLsn' | 'signal' | 'onReceipt' | 'attendance'>;
 
-export class ClientConnection implements MergeConnection {
+const STRONG: Consistency = { consistency: 'strong' };
+
+export class ClientConnection implements MergeConnection, ShortClient {
   readonly id: number;
   readonly slot: number;
   readonly options: ConnectOptions;
+  readonly threadOptions: ConnectionOptions;
   readonly #link: ConnectionLink;
   /** The unfinished batches in the order sent. The first one is running. */
   readonly #runs = new Map<number, BatchRun>();
@@ -79,6 +98,9 @@ export class ClientConnection implements MergeConnection {
   #hasState = false;
   /** True if the worker must forget the connection's previous client before the next batch. */
   #isRenewed = false;
+  #isSpare = false;
+  /** The client's state, which is null for a new client. It is undefined if the worker has run the last batch. */
+  #memory: ClientMemory | null | undefined = null;
   /** The entry of an open transaction in the list of statements, while it runs nothing. */
   #idle: RunningBatch | null = null;
   /** Set once an operator has ended the idle transaction, and with it the connection. */
@@ -86,7 +108,8 @@ export class ClientConnection implements MergeConnection {
   #closing: Promise<void> | null = null;
   #closed: (() => void) | null = null;
 
-  constructor(link: ConnectionLink, id: number, slot: number, options: ConnectOptions) {
+  constructor(link: ConnectionLink, { id, slot, threadOptions }: ConnectionPlace, options: ConnectOptions) {
+    this.threadOptions = threadOptions;
     this.options = options;
     this.#link = link;
     this.id = id;
@@ -124,7 +147,51 @@ export class ClientConnection implements MergeConnection {
       options,
       options.onEvent,
     );
-    return { lsn, isAutocommit: this.isAutocommit };
+    return { lsn, isAutocommit: this.isAutocommit, isShort: this.#memory != null };
+  }
+
+  tryShort(steps: readonly Step[], jsonForm: JsonForm | undefined): ShortResult | null {
+    const { short, volume, meter } = this.#link;
+    if (short === null || this.hasEnded || this.#closing !== null || this.#link.draining() !== null)
+      return null;
+    const source = { kind: 'steps', steps, jsonForm } as const;
+    const id = this.#link.nextRun();
+    const use = meter?.isMeasuring === true ? new BatchUse(meter, source) : null;
+    const success = short.runEarly(this, id, source);
+    if (success === null) return null;
+    const { events, lsn, seenLsn = lsn } = success.output;
+    let released: ShortResult['released'];
+    if (success.changes === null && lsn <= volume.vdl) {
+      const onConfirmed = (): Lsn => {
+        if (use !== null) for (const event of events) use.note(event);
+        use?.report(source);
+        return toLsn(Math.min(seenLsn, volume.vdl));
+      };
+      released = volume.confirmReadable().then(onConfirmed, () => null);
+    } else {
+      const onFailed = (error: unknown): null => {
+        if (success.changes === null) return null;
+        throw error;
+      };
+      const run = this.#track(id, source, STRONG, ignore, use, () => this.#accept(success));
+      released = run.then((finished) => finished.lsn, onFailed);
+    }
+    return { volume: volume.volume, events, released };
+  }
+
+  becomeSpare(): boolean {
+    this.#isSpare = true;
+    return true;
+  }
+
+  get canBeSpared(): boolean {
+    return this.#isSpare && this.isAtRest;
+  }
+
+  /** Closes a spare connection, whose place a client needs. */
+  giveWay(): void {
+    this.#killed = closedConnection();
+    void this.close();
   }
 
   async runScript(sql: string, options: Omit<RunOptions, 'onEvent'>): Promise<BatchResult> {
@@ -160,6 +227,11 @@ export class ClientConnection implements MergeConnection {
   renew(): void {
     this.#hasState = false;
     this.#isRenewed = true;
+    this.#memory = null;
+  }
+
+  knownMemory(): ClientMemory | null | undefined {
+    return this.#memory === undefined ? this.#link.memoryOf(this.id) : this.#memory;
   }
 
   interrupt(): void {
@@ -289,6 +361,22 @@ export class ClientConnection implements MergeConnection {
     const id = this.#link.nextRun();
     const { meter } = this.#link;
     const use = meter?.isMeasuring === true ? new BatchUse(meter, source) : null;
+    return await this.#track(id, source, options, onEvent, use, () => {
+      if (!this.#runHere(id, source)) this.#runInThread(id, source);
+      options.attendance?.watch(this);
+    });
+  }
+
+  /** Lists the batch, calls `start`, and releases the output. */
+  async #track(
+    id: number,
+    source: BatchSource,
+    options: Consistency,
+    onEvent: RunOptions['onEvent'] | null,
+    use: BatchUse | null,
+    start: () => void,
+  ): Promise<FinishedRun> {
+    const { consistency, signal } = options;
     const run = new BatchRun({
       volume: this.#link.volume,
       isStrong: consistency === 'strong',
@@ -317,11 +405,8 @@ export class ClientConnection implements MergeConnection {
     const listed = this.#link.running.begin(source, run);
     const onAbort = (): void => run.fail(interrupted());
     signal?.addEventListener('abort', onAbort, { once: true });
-    if (this.#isRenewed) this.#link.send({ kind: 'renew', connection: this.id });
-    this.#isRenewed = false;
-    this.#link.send({ kind: 'run', connection: this.id, run: id, source });
-    options.attendance?.watch(this);
     try {
+      start();
       return await run.finished;
     } finally {
       signal?.removeEventListener('abort', onAbort);
@@ -338,6 +423,38 @@ export class ClientConnection implements MergeConnection {
         isUncommitted: run.isUncommitted,
       });
     }
+  }
+
+  #runHere(run: number, source: BatchSource): boolean {
+    const { short } = this.#link;
+    const isFree = this.#runs.size === 1 && this.isAutocommit;
+    const success = short?.run(isFree ? this : null, run, source) ?? null;
+    if (success === null) return false;
+    this.#memory = success.memory;
+    this.#accept(success);
+    return true;
+  }
+
+  #accept({ output, changes }: Success): void {
+    const { short, volume } = this.#link;
+    if (changes !== null) {
+      this.onCommitted(output.run, changes.length);
+      short?.submit(changes);
+    }
+    this.onOutput(output, () => volume.confirmReadable());
+  }
+
+  #runInThread(run: number, source: BatchSource): void {
+    const { id: connection } = this;
+    const memory = this.#memory;
+    if (this.#isRenewed) this.#link.send({ kind: 'renew', connection });
+    if (memory != null) {
+      const state = { connection, memory, hasState: this.#hasState, lost: null };
+      this.#link.send({ kind: 'resume', connection, state });
+    }
+    this.#isRenewed = false;
+    this.#memory = undefined;
+    this.#link.send({ kind: 'run', connection, run, source });
   }
 
   #listIdle(last: BatchSource): void {
@@ -397,6 +514,8 @@ export class ClientConnection implements MergeConnection {
     }
   }
 }
+
+function ignore(): void {}
 
 function readsCounts(source: BatchSource): boolean {
   if (source.kind === 'script') return mayReadWriteCounts(source.sql);

@@ -1,0 +1,47 @@
+/** What the short path has learned about one volume's SQL texts, under one schema. */
+import { KIB } from '../../../src/base/limits.ts';
+import type { Program } from './program-check.ts';
+
+const MAX_DOUBLINGS = 8;
+/** All is forgotten when the texts have this many characters. Each counts as at least the second number. */
+const MAX_CHARACTERS = 128 * KIB;
+const ENTRY_CHARACTERS = 64;
+
+export class KnownText {
+  /** Null if the text must run in a SQL thread, and undefined until it has been checked. */
+  program: Program | null | undefined;
+  /** True if the check has seen what foreign keys add to the program. */
+  hasKeys = false;
+  barredUntilMs = 0;
+  #strikes = 0;
+
+  strike(nowMs: number, barMs: number): void {
+    this.barredUntilMs = nowMs + barMs * 2 ** this.#strikes;
+    this.#strikes = Math.min(MAX_DOUBLINGS, this.#strikes + 1);
+  }
+
+  forgive(): void {
+    this.#strikes = 0;
+  }
+}
+
+export class KnownTexts {
+  readonly #texts = new Map<string, KnownText>();
+  #characters = 0;
+
+  of(sql: string): KnownText {
+    let text = this.#texts.get(sql);
+    if (text === undefined) {
+      if (this.#characters > MAX_CHARACTERS) this.clear();
+      text = new KnownText();
+      this.#texts.set(sql, text);
+      this.#characters += ENTRY_CHARACTERS + sql.length;
+    }
+    return text;
+  }
+
+  clear(): void {
+    this.#texts.clear();
+    this.#characters = 0;
+  }
+}

@@ -1,0 +1,145 @@
+/**
+ * A regular client keeps sending pipelines that need no stream and that take the short path. The server remembers what
+ * its last such request has established: the volume, the caller and a connection. Its next requests with the same head
+ * are then neither routed nor authenticated again (short-pipeline.ts).
+ *
+ * Invariants
+ * 1. A request is taken for a regular client's only if its target, its address and all headers that could matter are
+ *    the same.
+ * 2. A regular client ends with its token's key, its token's lifetime and its connection. The connection itself checks
+ *    a bound token and the volume's block before every batch.
+ */
+import type { IncomingMessage } from 'node:http';
+import { TLSSocket } from 'node:tls';
+import { KIB } from '../../../src/base/limits.ts';
+import type { EngineConnection } from '../../engine/api.ts';
+import type { StreamSettings } from '../../session/stream-settings.ts';
+import type { Auth } from '../access/auth.ts';
+import type { Caller } from '../access/caller.ts';
+import type { HttpEncoding, Part } from '../hrana/encoding.ts';
+import type { HranaVersion } from '../hrana/version.ts';
+
+/** These headers differ between the requests of one client, and decide nothing about a pipeline. */
+const IGNORED =
+  /^(?:content-length|date|traceparent|tracestate|baggage|sentry-trace|b3|x-b3-\w+|x-datadog-[\w-]+|x-request-id|x-amzn-trace-id|x-cloud-trace-context|cf-ray)$/i;
+/** A client becomes regular with its second request in this period, and stays so while it makes one in each. */
+const SWEEP_MS = 1_000;
+const MAX_CLIENTS = 256;
+const MAX_KEY_LENGTH = 4 * KIB;
+
+export interface ClientHead {
+  readonly volume: string;
+  readonly authorization: string | undefined;
+  readonly caller: Caller;
+  readonly version: HranaVersion;
+  readonly encoding: HttpEncoding<Part>;
+  readonly settings: StreamSettings;
+  connect(): Promise<EngineConnection>;
+}
+
+export interface RegularClient extends ClientHead {
+  readonly connection: EngineConnection;
+  /** True if a request has taken the short path since the last sweep. */
+  isUsed: boolean;
+  /** The requests that wait for their commits. */
+  waiting: number;
+}
+
+interface Entry {
+  /** Null until the client has a connection. */
+  client: RegularClient | null;
+  isConnecting: boolean;
+  stopWatching: (() => void) | null;
+}
+
+export class RegularClients {
+  readonly #auth: Pick<Auth, 'checkHeader' | 'nowMs' | 'watchKey'>;
+  readonly #entries = new Map<string, Entry>();
+  #timer: NodeJS.Timeout | null = null;
+  #isClosed = false;
+
+  constructor(auth: Pick<Auth, 'checkHeader' | 'nowMs' | 'watchKey'>) {
+    this.#auth = auth;
+  }
+
+  get isEmpty(): boolean {
+    return this.#entries.size === 0;
+  }
+
+  find(key: string): RegularClient | null {
+    const client = this.#entries.get(key)?.client ?? null;
+    if (client === null) return null;
+    const { expiresAtMs } = client.caller;
+    if (!client.connection.hasEnded && (expiresAtMs === null || this.#auth.nowMs() < expiresAtMs))
+      return client;
+    this.#forget(key);
+    return null;
+  }
+
+  /** Records a request that has come the usual way, and then taken the short path. */
+  note(key: string, head: () => ClientHead): void {
+    const entry = this.#entries.get(key);
+    if (entry !== undefined) {
+      if (!entry.isConnecting) void this.#connect(key, entry, head());
+    } else if (this.#entries.size < MAX_CLIENTS && key.length <= MAX_KEY_LENGTH && !this.#isClosed) {
+      this.#entries.set(key, { client: null, isConnecting: false, stopWatching: null });
+      this.#timer ??= setInterval(() => this.#sweep(), SWEEP_MS).unref();
+    }
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    for (const key of this.#entries.keys()) this.#forget(key);
+  }
+
+  async #connect(key: string, entry: Entry, head: ClientHead): Promise<void> {
+    entry.isConnecting = true;
+    let connection: EngineConnection | null = null;
+    try {
+      const signed = await this.#auth.checkHeader(head.authorization);
+      connection = await head.connect();
+      if (this.#entries.get(key) !== entry || connection.becomeSpare?.() !== true) return;
+      entry.stopWatching = this.#auth.watchKey(signed, () => this.#forget(key));
+      entry.client = { ...head, connection, isUsed: true, waiting: 0 };
+    } catch {
+      // The client's next request goes the usual way, which reports the failure.
+    } finally {
+      if (entry.client === null) await connection?.close().catch(() => undefined);
+    }
+  }
+
+  #sweep(): void {
+    for (const [key, { client }] of this.#entries) {
+      if (client === null || (!client.isUsed && client.waiting === 0)) this.#forget(key);
+      else client.isUsed = false;
+    }
+    if (this.#entries.size > 0) return;
+    clearInterval(this.#timer ?? undefined);
+    this.#timer = null;
+  }
+
+  #forget(key: string): void {
+    const entry = this.#entries.get(key);
+    this.#entries.delete(key);
+    entry?.stopWatching?.();
+    if (entry?.client == null) return;
+    entry.client.isUsed = false;
+    this.release(entry.client, key);
+  }
+
+  /** Closes the connection of a forgotten client once its last request has its result. */
+  release(client: RegularClient, key: string): void {
+    if (client.waiting === 0 && this.#entries.get(key)?.client !== client)
+      client.connection.close().catch(() => undefined);
+  }
+}
+
+/** `target` is the one that the client has sent. */
+export function clientKeyOf(target: string, { rawHeaders, socket }: IncomingMessage): string {
+  let key = `${socket instanceof TLSSocket} ${socket.remoteAddress} ${target}`;
+  for (let i = 0; i < rawHeaders.length; i += 2) {
+    const name = rawHeaders[i] as string;
+    if (!IGNORED.test(name)) key += `\n${name}:${rawHeaders[i + 1]}`;
+  }
+  return key;
+}

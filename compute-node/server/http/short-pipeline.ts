@@ -1,0 +1,170 @@
+/**
+ * Answers a regular client's pipeline without a stream, if it is one `execute` or `batch` that takes the short path.
+ *
+ * Invariant: the only error reported here is that of a commit. Any other request goes the usual way, and has had no
+ * effect until then.
+ */
+import type { ServerResponse } from 'node:http';
+import { TLSSocket } from 'node:tls';
+import { type Lsn, NO_LSN } from '../../../src/log/lsn.ts';
+import { holderOf } from '../../../src/base/fair-shares.ts';
+import type { BatchEvent, Step } from '../../engine/api.ts';
+import { claimsToBePeer } from '../../peers/peer-key.ts';
+import { isExpected, reportError } from '../../session/errors.ts';
+import { StoredSql } from '../../session/stored-sql.ts';
+import { connector } from '../../session/volume-sessions.ts';
+import { ResultCollector } from '../hrana/collect-result.ts';
+import { decodeBatch, decodeStmt } from '../hrana/decode-stmt.ts';
+import type { Part } from '../hrana/encoding.ts';
+import { arrivedBody } from '../hrana/http-body.ts';
+import { asArray, asInt32, asObject, asText, type JsonObject } from '../hrana/json-read.ts';
+import { ANY_ORIGIN, reply } from '../transport/http-reply.ts';
+import type { ServerRequest } from '../transport/http-request.ts';
+import { releaseWhenTaken } from './account.ts';
+import { settingsFor } from './client-settings.ts';
+import { type ClientHead, clientKeyOf, type RegularClient } from './regular-clients.ts';
+import { noteIfBug, type ServerContext } from './server-context.ts';
+import type { VolumeCall } from './volume-call.ts';
+
+/** A longer body has too many steps or too long a value for the short path. */
+const MAX_BODY_BYTES = 32 * 1_024;
+
+interface WholeRequest {
+  readonly type: 'execute' | 'batch';
+  readonly steps: readonly Step[];
+  /** The number of `store_sql` requests before it. */
+  readonly stored: number;
+}
+
+/** Call it for a pipeline that has closed its own stream, and has taken the short path with strong consistency. */
+export function noteRegularClient(
+  context: ServerContext,
+  { version, encoding }: Pick<ClientHead, 'version' | 'encoding'>,
+  call: VolumeCall,
+  request: ServerRequest,
+): void {
+  const { volume, caller, place, settings } = call;
+  const { headers, socket, sentTarget } = request;
+  // The usual way does something for each of these requests: it counts, decompresses, resolves or applies.
+  const isCounted = context.tls !== null && !(socket instanceof TLSSocket);
+  if (isCounted || claimsToBePeer(headers) || headers['content-encoding'] !== undefined) return;
+  if (place !== null || volume.includes('@') || (settings?.size ?? 0) > 0) return;
+  context.regularClients.note(clientKeyOf(sentTarget, request), () => ({
+    volume,
+    authorization: headers.authorization,
+    caller,
+    version,
+    encoding,
+    settings: settingsFor(context, call, caller),
+    connect: connector(context.resolveVolume, volume, {
+      isNearby: false,
+      grants: caller.grants,
+      client: caller,
+    }),
+  }));
+}
+
+/** Returns null, or resolves with false, if the request must go the usual way. */
+export function tryShortPipeline(
+  context: ServerContext,
+  request: ServerRequest,
+  response: ServerResponse,
+): Promise<boolean> | null {
+  const { regularClients } = context;
+  if (regularClients.isEmpty || request.method !== 'POST' || response.destroyed) return null;
+  const key = clientKeyOf(request.url ?? '', request);
+  const client = regularClients.find(key);
+  if (client === null) return null;
+  request.holder = holderOf(client.volume);
+  const whole = readWhole(context, client, request);
+  if (whole === null || client.settings.concerns(whole.steps)) return null;
+  const result = client.connection.tryShort?.(whole.steps, client.encoding.takesJson ? 'list' : undefined);
+  if (result == null) return null;
+  context.sockets.assign(request.socket, request.holder);
+  client.isUsed = true;
+  client.waiting += 1;
+  const finish = (lsn: Lsn | null, failure?: unknown): boolean => {
+    client.waiting -= 1;
+    regularClients.release(client, key);
+    if (lsn !== null)
+      answer(context, client, whole, failure === undefined ? result.events : { failure }, lsn, response);
+    return lsn !== null;
+  };
+  return result.released.then(finish, (failure: unknown) => finish(NO_LSN, failure));
+}
+
+/** Leaves the body in the request, so that the usual way need not parse it again. */
+function readWhole(
+  context: ServerContext,
+  client: RegularClient,
+  request: ServerRequest,
+): WholeRequest | null {
+  const bytes = arrivedBody(request, Math.min(MAX_BODY_BYTES, context.limits.maxRequestBytes));
+  if (bytes === null) return null;
+  request.taken = { bytes, body: null };
+  try {
+    const body = client.encoding.readPipeline(bytes);
+    request.taken = { bytes, body };
+    return body.baton == null ? decodeWhole(context, client, body) : null;
+  } catch (error) {
+    if (isExpected(error)) return null;
+    throw error;
+  }
+}
+
+/** Returns null unless the pipeline is some `store_sql`, one `execute` or `batch`, and `close`. */
+function decodeWhole(
+  context: ServerContext,
+  { version }: RegularClient,
+  body: JsonObject,
+): WholeRequest | null {
+  const requests = asArray(body.requests, 'requests');
+  const stored = requests.length - 2;
+  if (stored < 0 || asObject(requests[stored + 1], 'a request').type !== 'close') return null;
+  const sqls = new StoredSql(context.sessions.limits);
+  for (let i = 0; i < stored; i += 1) {
+    const { type, sql_id: sent, sql } = asObject(requests[i], 'a request');
+    if (type !== 'store_sql' || sqls.has(asInt32(sent, 'sql_id'))) return null;
+    sqls.store(asInt32(sent, 'sql_id'), asText(sql, 'sql'));
+  }
+  const decode = { version, sqls, maxConditionDepth: context.limits.maxConditionDepth };
+  const { type, stmt, batch } = asObject(requests[stored], 'a request');
+  if (type === 'execute')
+    return { type, steps: [{ statement: decodeStmt(stmt, decode), condition: null }], stored };
+  return type === 'batch' ? { type, steps: decodeBatch(batch, decode), stored } : null;
+}
+
+function answer(
+  context: ServerContext,
+  { volume, encoding }: RegularClient,
+  { type, steps, stored }: WholeRequest,
+  outcome: readonly BatchEvent[] | { readonly failure: unknown },
+  lsn: Lsn,
+  response: ServerResponse,
+): void {
+  const account = context.budget.account(volume, response);
+  const results: Part[] = [];
+  for (let i = 0; i < stored; i += 1) results.push(encoding.answered({ type: 'store_sql' }));
+  try {
+    if ('failure' in outcome) throw outcome.failure;
+    const collector = new ResultCollector(encoding, {
+      account,
+      maxBytes: context.limits.maxResponseBytes,
+      stop,
+    });
+    for (const event of outcome) collector.onEvent(event);
+    const result =
+      type === 'execute' ? collector.stmtResult(true) : collector.batchResult(steps.length, true);
+    results.push(encoding.answered({ type, result }));
+  } catch (error) {
+    noteIfBug(context, error, 'a pipeline request');
+    results.push(encoding.failed(reportError(error)));
+  }
+  results.push(encoding.answered({ type: 'close' }));
+  releaseWhenTaken(context, response, account);
+  const headers = lsn === NO_LSN ? ANY_ORIGIN : [...ANY_ORIGIN, 'tidemark-lsn', `${lsn}`];
+  reply(response, 200, encoding.contentType, encoding.pipeline(null, results, lsn), headers);
+}
+
+/** The batch has ended before its result is collected. */
+function stop(): void {}
