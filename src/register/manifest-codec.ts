@@ -148,11 +148,24 @@ function readSpan(element: unknown, what: string): CommitSpan {
   return span;
 }
 
+/** The newest manifest that passed `checkRuns`, by its first packed run. Later versions share that run and most others. */
+const checkedManifests = new WeakMap<Run, ManifestValue>();
+
+/** Returns how many runs after the first were checked in an earlier version, together with their successors. */
+function countChecked({ runs, volume }: ManifestValue): number {
+  const known = runs[1] && checkedManifests.get(runs[1]);
+  if (known?.volume !== volume || known.runs[0]?.id !== runs[0]?.id) return 0;
+  let count = 0;
+  while (count + 2 < runs.length && runs[count + 2] === known.runs[count + 2]) count += 1;
+  return count;
+}
+
 /** Checks the properties of runs that timeline/visibility.ts relies on. */
 function checkRuns(value: ManifestValue, fields: FieldReader): void {
   const { runs, volume } = value;
   let checkedParent: RunId | null = null;
-  for (let index = 0; index < runs.length; index += 1) {
+  const skipped = value.isPacked ? countChecked(value) : 0;
+  for (let index = 0; index < runs.length; index += index === 0 ? 1 + skipped : 1) {
     const run = runs[index] as Run;
     const next = runs[index + 1];
     fields.check(next === undefined || next.id > run.id, 'run ids out of order');
@@ -173,6 +186,7 @@ function checkRuns(value: ManifestValue, fields: FieldReader): void {
       fields.check(run.parent.lsn < run.firstLsn, 'a run starts before its branch point');
     }
   }
+  if (value.isPacked && runs[1] !== undefined) checkedManifests.set(runs[1], value);
 }
 
 function readPg(element: unknown, what: string, nodes: readonly NodeId[]): Omit<PgConfig, 'pg'> {

@@ -10,6 +10,8 @@ type Pin = RetentionValue['pins'][number];
 
 const NO_POINT: ReadPoint = { volume: '' as VolumeId, run: 0 as RunId, lsn: 0 as Lsn };
 const NO_TAILS: readonly Lsn[] = [];
+/** The gap before a run is the allocation limit, which is normally a small multiple of this. */
+const GAP_UNIT = 1_000_000;
 
 /** Only sealed runs without tails are packed. */
 export function isPackable(run: Run): boolean {
@@ -19,7 +21,8 @@ export function isPackable(run: Run): boolean {
 export const PACKED_RUNS = new PackedList<Run>({
   what: 'packed runs',
   toRow: (run, before) => [
-    run.firstLsn - (before?.lastLsn ?? 0),
+    Math.floor(gapBefore(run, before) / GAP_UNIT),
+    gapBefore(run, before) % GAP_UNIT,
     (run.lastLsn as Lsn) - run.firstLsn,
     run.openedAtMicros - (before?.lastCommitTimeMicros ?? 0),
     run.lastCommitTimeMicros - run.openedAtMicros,
@@ -28,7 +31,7 @@ export const PACKED_RUNS = new PackedList<Run>({
     (run.lastLsn as Lsn) - (run.lastCommitLsn ?? (run.lastLsn as Lsn)),
   ],
   fromRow: (row, before) => {
-    const firstLsn = sum(row, before?.lastLsn ?? 0, 1) as Lsn;
+    const firstLsn = sum(row, (before?.lastLsn ?? 0) + 1 + row.number() * GAP_UNIT, 1) as Lsn;
     const lastLsn = sum(row, firstLsn, firstLsn - 1) as Lsn;
     const openedAtMicros = sum(row, before?.lastCommitTimeMicros ?? 0);
     const lastCommitTimeMicros = sum(row, openedAtMicros);
@@ -75,6 +78,10 @@ export const PACKED_PINS = new PackedList<Pin>({
     return { name, point: readPoint(row, before?.point ?? NO_POINT) };
   },
 });
+
+function gapBefore(run: Run, before: Run | null): number {
+  return run.firstLsn - (before?.lastLsn ?? 0) - 1;
+}
 
 function pointRow(point: ReadPoint, before: ReadPoint): readonly (number | string)[] {
   return [point.lsn - before.lsn, point.run - before.run, point.volume === before.volume ? '' : point.volume];

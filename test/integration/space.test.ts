@@ -84,14 +84,22 @@ it.concurrent(
   },
 );
 
-it('frees what a backtrack has undone, without a further commit', SLOW, async () => {
+it('shrinks to twice the live data and 32 MiB after backtracks, without a further commit', SLOW, async () => {
   const stored = await filled('undone');
   await node.timelines.createSnapshot('undone', 'clean', null);
-  await sql(node, 'undone', 'UPDATE big SET b = randomblob(2000000)');
-  await expect.poll(stored, POLLING).toBeGreaterThan(3.7);
-  await node.timelines.backtrack('undone', { kind: 'snapshot', name: 'clean' });
+  for (let i = 0; i < 22; i += 1) {
+    await sql(node, 'undone', 'UPDATE big SET b = randomblob(2000000)');
+    await node.timelines.backtrack('undone', { kind: 'snapshot', name: 'clean' });
+  }
+  const usedMib = async (): Promise<number> => {
+    const { diskBytes, space } = await storage.call('status', { clusterId: '' }, { timeoutMs: 20_000 });
+    return (diskBytes - (space?.journalBytes ?? 0)) / MIB;
+  };
+  const targetMib = 2 * 4 + 32;
+  await expect.poll(usedMib, POLLING).toBeGreaterThan(targetMib);
   await node.timelines.setWindow('undone', 0);
   await expect.poll(stored, POLLING).toBeLessThan(2.2);
+  await expect.poll(usedMib, { ...POLLING, timeout: 180_000 }).toBeLessThan(targetMib);
   expect(await sql(node, 'undone', 'PRAGMA integrity_check')).toEqual([['ok']]);
 });
 

@@ -8,6 +8,7 @@ import { isTidemarkError } from '../../../../src/base/errors.ts';
 import { FieldReader } from '../../../../src/base/field-reader.ts';
 import { NO_EPOCH } from '../../../../src/log/epoch.ts';
 import { type Lsn, type RunId, toLsn, type VolumeId } from '../../../../src/log/lsn.ts';
+import type { Run } from '../../../../src/log/run.ts';
 import { decodeRetention, encodeRetention } from '../../../../src/register/codec.ts';
 import { decodeManifest, encodeManifest } from '../../../../src/register/manifest-codec.ts';
 import { isPackable, PACKED_PINS, PACKED_RUNS } from '../../../../src/register/packed-rows.ts';
@@ -60,10 +61,19 @@ function countNew(items: readonly object[], before: readonly object[]): number {
 it('packs the runs of 5,000 backtracks, and decodes only the newest ones again', () => {
   const manifest = backtracked(5_000);
   const bytes = encodeManifest(manifest);
-  expect(bytes.length).toBeLessThan(5_000 * 15);
+  expect(bytes.length).toBeLessThan(5_000 * 11);
   const { runs } = decodeManifest(bytes);
   expect({ ...manifest, runs }).toEqual(manifest);
   expect(countNew(decodeManifest(encodeManifest(backtracked(5_001))).runs, runs)).toBeLessThan(200);
+});
+
+it('checks the runs that differ from a version that it knows', () => {
+  const manifest = decodeManifest(encodeManifest(backtracked(600)));
+  for (const index of [1, 128, 129, 300, 599]) {
+    const run = manifest.runs[index] as Run;
+    const runs = manifest.runs.with(index, { ...run, parent: { volume, run: run.id, lsn: toLsn(2) } });
+    expect(() => decodeManifest(encodeManifest({ ...manifest, runs }))).toThrow('precedes its parent');
+  }
 });
 
 it('packs the pins of 5,000 snapshots, and decodes only the newest ones again', () => {
