@@ -368,7 +368,7 @@ export class AttemptRunner implements HandleUser {
     const readPoint = (): Lsn => this.givenReadPoint;
     return {
       cache: pages,
-      source: { read: (page, at, reader) => this.#read(page, at, reader) },
+      source: { read: (page, at, reader, frame) => this.#read(page, at, reader, frame) },
       head: () => pages.head,
       readableHead: readPoint,
       vdl: readPoint,
@@ -385,9 +385,9 @@ export class AttemptRunner implements HandleUser {
     };
   }
 
-  #read(page: number, at: Lsn, reader: Reader): Uint8Array {
+  #read(page: number, at: Lsn, reader: Reader, frame?: Uint8Array): Uint8Array {
     const { pages } = this.#volume;
-    const data = this.#sqlite.takePage() ? pages.peek(page, at) : null;
+    const data = this.#sqlite.takePage() ? pages.peek(page, at, frame) : null;
     if (data === null) {
       this.#sqlite.failure ??= 'miss';
       throw GIVEN_UP;

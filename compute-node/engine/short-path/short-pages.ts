@@ -44,7 +44,7 @@ export class ShortPages {
   }
 
   /** Returns the page at read point `at`, or null on a miss. The result is valid until the next call. */
-  peek(page: number, at: number): Uint8Array | null {
+  peek(page: number, at: number, frame: Uint8Array = copy): Uint8Array | null {
     const versions = this.#written.size === 0 ? undefined : this.#written.get(page);
     const version = versions?.findLast(({ lsn }) => lsn <= at);
     if (version !== undefined) {
@@ -52,10 +52,10 @@ export class ShortPages {
       return version.data;
     }
     const shared = this.#shared();
-    const found = shared?.tryRead(page, at, copy) ?? 'nothing';
+    const found = shared?.tryRead(page, at, frame) ?? 'nothing';
     if (shared === null || found === 'nothing') return null;
     this.returnedLsn = shared.returnedLsn;
-    return found === 'zeros' ? ZERO_PAGE : copy;
+    return found === 'zeros' ? ZERO_PAGE : frame;
   }
 
   /** Works like `peek`, but returns null for a page that was never written: storage has no base for its delta. */

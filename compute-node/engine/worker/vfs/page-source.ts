@@ -77,14 +77,14 @@ export class PageSource {
   }
 
   /**
-   * Returns the page at read point `at`. Copy the result before the next read. Throws a TidemarkError on
+   * Returns the page at read point `at`. Copy the result before the next read, unless it is `frame`. Throws a TidemarkError on
    * failure, with code INTERRUPTED if the reader was interrupted.
    */
-  read(page: number, at: Lsn, reader: Reader): Uint8Array {
+  read(page: number, at: Lsn, reader: Reader, frame?: Uint8Array): Uint8Array {
     this.#passMarker(page);
     reader.taken.pages += 1;
     const { fileHits } = this.#cache;
-    const cached = this.#cache.get(page, at);
+    const cached = this.#cache.get(page, at, frame);
     reader.taken.fromFile += this.#cache.fileHits - fileHits;
     const data = cached ?? this.#fetch(page, at, reader);
     reader.noteVersion(this.#cache.returnedLsn);

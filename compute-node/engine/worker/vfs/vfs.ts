@@ -159,16 +159,19 @@ export function installVfs(
     try {
       return run();
     } catch (error) {
-      if (!isTidemarkError(error)) {
-        onBug(error);
-        return code;
-      }
-      volumes.get(file)?.noteFailure(error);
-      if (plain.has(file)) vfs.plainFailure = error;
-      if (error.code === 'INTERRUPTED') return INTERRUPT;
-      if (error.code === 'OVERLOADED' && plain.has(file)) return NOMEM;
-      return error.code === 'TOO_LARGE' ? FULL : code;
+      return codeOf(error, file, code);
     }
+  };
+  const codeOf = (error: unknown, file: Pointer, code: number): number => {
+    if (!isTidemarkError(error)) {
+      onBug(error);
+      return code;
+    }
+    volumes.get(file)?.noteFailure(error);
+    if (plain.has(file)) vfs.plainFailure = error;
+    if (error.code === 'INTERRUPTED') return INTERRUPT;
+    if (error.code === 'OVERLOADED' && plain.has(file)) return NOMEM;
+    return error.code === 'TOO_LARGE' ? FULL : code;
   };
 
   const pragma = (client: VfsClient, argv: Pointer): number => {
@@ -190,15 +193,19 @@ export function installVfs(
       plain.delete(file);
       return OK;
     },
-    xRead: (file: Pointer, into: Pointer, length: number, offset: bigint): number =>
-      guarded(file, IOERR_READ, () => {
+    // A scan calls this for every page, so it creates no closure.
+    xRead: (file: Pointer, into: Pointer, length: number, offset: bigint): number => {
+      try {
         const client = volumes.get(file);
         client?.beforeTransfer();
         // The view stays valid: nothing from here on calls into SQLite, so the heap cannot grow.
         const target = lib.bytes(into, length);
         const complete = (client?.file ?? plainFile(file)).read(target, Number(offset));
         return complete ? OK : IOERR_SHORT_READ;
-      }),
+      } catch (error) {
+        return codeOf(error, file, IOERR_READ);
+      }
+    },
     xWrite: (file: Pointer, from: Pointer, length: number, offset: bigint): number =>
       guarded(file, IOERR_WRITE, () => {
         const client = volumes.get(file);

@@ -183,6 +183,13 @@ export class VolumeFile implements Reader {
       this.#takeReadPoint();
     }
     const sizeBytes = this.sizePages() * PAGE_SIZE_BYTES;
+    const isWholePage = into.length === PAGE_SIZE_BYTES && offset % PAGE_SIZE_BYTES === 0;
+    if (isWholePage && offset > 0 && offset < sizeBytes) {
+      // The caches copy straight into SQLite's memory, if it is aligned for the cache file's checksum.
+      const data = this.#page(offset / PAGE_SIZE_BYTES + 1, into.byteOffset % 4 === 0 ? into : undefined);
+      if (data !== into) into.set(data);
+      return true;
+    }
     const isHeader = offset + into.length <= HEADER_BYTES && sizeBytes > 0;
     if (isHeader && this.#baseSizePages !== null && !this.#overlay.has(1)) {
       into.set(this.#header.subarray(offset, offset + into.length));
@@ -326,11 +333,11 @@ export class VolumeFile implements Reader {
     this.#baseSizePages = null;
   }
 
-  #page(page: number): Uint8Array {
+  #page(page: number, frame?: Uint8Array): Uint8Array {
     const own = this.#overlay.get(page);
     if (own !== null) return own;
     if (page === LOCK_BYTE_PAGE) return ZERO_PAGE;
-    return this.#view.source.read(page, this.#readPoint, this);
+    return this.#view.source.read(page, this.#readPoint, this, frame);
   }
 
   #putOverlay(page: number, bytes: Uint8Array): void {
