@@ -57,6 +57,7 @@ interface PerformContext<T extends Part> {
   readonly account: BufferAccount;
   readonly maxResponseBytes: number;
   readonly beforeStart?: BatchRequest['beforeStart'];
+  readonly spare?: BatchRequest['spare'];
 }
 
 export interface Performed<T> {
@@ -113,6 +114,7 @@ async function performExecute<T extends Part>(
       jsonForm: context.encoding.takesJson ? 'list' : undefined,
       consistency: context.consistency,
       beforeStart: context.beforeStart,
+      spare: context.spare,
     })
     .catch((error: unknown) => {
       throw failureOf(collector.refusal, error);
@@ -140,6 +142,7 @@ async function performBatch<T extends Part>(
       consistency: context.consistency,
       signal: stopper.signal,
       beforeStart: context.beforeStart,
+      spare: context.spare,
     })
     .catch((error: unknown) => {
       throw failureOf(collector.refusal, error);

@@ -24,6 +24,7 @@ import { settingsFor } from '../http/client-settings.ts';
 import { noteIfBug, type ServerContext } from '../http/server-context.ts';
 import { WsCursor } from './cursor.ts';
 import type { WsFlow } from './flow.ts';
+import { SpareConnection } from './spare-connection.ts';
 
 /** How long a lone PRAGMA waits for a close_stream that the client has sent with it, in another packet. */
 const CLOSE_DELAY_MS = 100;
@@ -64,6 +65,7 @@ export class WsRequests<T extends Part> {
   readonly #streams = new Map<number, StreamEntry | null>();
   /** The streams that close after their queued requests. */
   readonly #closing = new Set<SessionStream>();
+  readonly #spare = new SpareConnection();
   readonly #cursors = new Map<number, CursorEntry<T>>();
 
   constructor(options: WsRequestsOptions<T>, flow: WsFlow) {
@@ -133,14 +135,20 @@ export class WsRequests<T extends Part> {
       const isLone = entry.requests === 1 && onlyDisablesForeignKeys(scriptsOf(decoded));
       stream.settings.endsWithCall = isLone ? () => this.#endsWithCall(id, entry) : null;
     }
-    return performStreamRequest(stream, decoded, {
+    const isFirst = entry.requests === 1;
+    const performed = await performStreamRequest(stream, decoded, {
       encoding: this.#options.encoding,
       consistency: this.#currentConsistency(),
       account,
       maxResponseBytes: this.#context.limits.maxResponseBytes,
       // A batch starts only while the client keeps up with the responses.
       beforeStart: () => this.#flow.untilTaken(stream),
+      spare: isFirst ? this.#spare.current : null,
     });
+    // A point in time is read through an engine that a connection would keep open.
+    if (isFirst && performed.isShort === true && !this.#options.volume.includes('@'))
+      this.#spare.noteShort(this.connect);
+    return performed;
   }
 
   /** A client that uses a stream for only one call closes it without waiting for the response. */
@@ -167,7 +175,7 @@ export class WsRequests<T extends Part> {
     const settings = this.client && settingsFor(this.#context, this.#options, this.client, kind);
     const stream = this.#context.sessions.open(this.connect, settings, this.#options.volume);
     this.#streams.set(id, { stream, cursorId: null, requests: 0 });
-    await stream.open();
+    if (isWholeSession || this.#spare.current === null) await stream.open();
     return done('open_stream');
   }
 
@@ -255,6 +263,7 @@ export class WsRequests<T extends Part> {
   endStreams({ hasVanished = false } = {}): void {
     for (const { cursor } of this.#cursors.values()) cursor?.close();
     this.#cursors.clear();
+    this.#spare.close();
     this.#sqls.clear();
     const open = [...this.#streams.values()].flatMap((entry) => entry?.stream ?? []);
     for (const stream of hasVanished ? [...open, ...this.#closing] : open)

@@ -158,6 +158,30 @@ it("serves libSQL's clients in JSON and in Protobuf", async () => {
   expect(await execute(COUNT)).toBe('1');
 });
 
+it('reads over a WebSocket without a connection for each stream', async () => {
+  const client = createClient({ url: `${server.wsUrl}/${name}/`, authToken: token });
+  const count = async () => (await client.execute(COUNT)).rows[0]?.[0];
+  const connects = vi.spyOn(node, 'sessions');
+  const readsWithoutConnecting = async () => {
+    connects.mockClear();
+    await count();
+    return connects.mock.calls.length === 0;
+  };
+  await expect.poll(readsWithoutConnecting, { interval: 5 }).toBe(true);
+  const transaction = await client.transaction('write');
+  await transaction.execute(INSERT);
+  expect([await count(), (await transaction.execute('SELECT last_insert_rowid()')).rows[0]?.[0]]).toEqual([
+    0, 1,
+  ]);
+  await transaction.commit();
+  await node.closeHere(name, new TidemarkError('DEPOSED', 'the volume has moved'));
+  expect(await count()).toBe(1);
+  await expect.poll(readsWithoutConnecting, { interval: 5 }).toBe(true);
+  await node.restrictions.change(name, { blockReads: true });
+  await expect(count()).rejects.toThrow('VOLUME_BLOCKED');
+  client.close();
+});
+
 it('shows no client the counts of another request', async () => {
   await execute(INSERT);
   expect(await execute('SELECT last_insert_rowid() + total_changes()')).toBe('0');
