@@ -33,7 +33,7 @@ const CHECKED_FROM_BYTES = 256 * KIB;
 const MARGIN = 1 / 14;
 /** Memory is short if less than this is left below the ceiling, and less than half of it. */
 const SHORT_BYTES = 256 * MIB;
-/** Memory is lent up to this part of the ceiling, so that the large allocations of others still find room. */
+/** Memory is usually lent up to this part of the ceiling, so that the large allocations of others still find room. */
 const LENT_SHARE = 6 / 7;
 /** The part of V8's limit on the heap that borrowed memory may fill. On a large machine, it comes before the ceiling. */
 const HEAP_SHARE = 1 / 2;
@@ -70,13 +70,13 @@ export function expectGarbage(): void {
 
 /**
  * Reports buffers that pass through this thread. V8 lets 64 MiB of them pile up once they have survived a minor
- * collection, so they are collected sooner while the process is above its ceiling.
+ * collection, so they are collected sooner while the process has no memory to spare.
  */
 export function notePassingBuffers(bytes: number): void {
   passedBytes += bytes;
   if (passedBytes < PASSED_SHARE * allowance.ceilingBytes) return;
   passedBytes = 0;
-  if (process.memoryUsage.rss() > allowance.ceilingBytes) void collectGarbage();
+  if (process.memoryUsage.rss() > LENT_SHARE * allowance.ceilingBytes) void collectGarbage();
 }
 
 /** Returns true if the process can take `bytes` more and stay below its ceiling. */
@@ -88,14 +88,14 @@ export function hasMemoryFor(bytes: number): boolean {
   return process.memoryUsage.rss() + bytes <= ceilingBytes + (bytes <= marginBytes / 4 ? marginBytes : 0);
 }
 
-/** Returns true if the process has memory to lend to something that has used up its own budget. */
-export function hasSpareMemory(): boolean {
+/** Returns true if the process has memory to lend, below `share` of its ceiling, to something that has spent its budget. */
+export function hasSpareMemory(share = LENT_SHARE): boolean {
   const { ceilingBytes } = allowance;
   if (ceilingBytes === Number.POSITIVE_INFINITY) return true;
   expectGarbage();
   const heap = getHeapStatistics();
   return (
-    process.memoryUsage.rss() < LENT_SHARE * ceilingBytes &&
+    process.memoryUsage.rss() < share * ceilingBytes &&
     heap.used_heap_size < HEAP_SHARE * heap.heap_size_limit
   );
 }

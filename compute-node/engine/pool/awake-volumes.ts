@@ -1,4 +1,5 @@
 /** Limits the number of volumes that are awake, and puts idle ones to sleep. */
+import { hasSpareMemory } from '../../../src/adapters/process-memory.ts';
 import { processCacheBudget } from '../cache/cache-budget.ts';
 import type { PoolLimits } from './limits.ts';
 
@@ -78,7 +79,9 @@ export class AwakeVolumes {
       if (nowMs - usedAtMs < idleSleepMs) break;
       if (volume.hasSmallCache || nowMs - usedAtMs >= largeIdleMs) volume.trySleep();
     }
-    if (this.#volumes.size > CANDIDATES && processCacheBudget.hasTooManyCaches) this.#makeRoom(false);
+    // A few caches may borrow their least size.
+    if (processCacheBudget.hasTooManyCaches && (this.#volumes.size > CANDIDATES || !hasSpareMemory()))
+      this.#makeRoom(false);
   }
 
   #moveToEnd(volume: Sleeper): boolean {

@@ -55,12 +55,14 @@ export class MemoryBudget {
 
   /** True if the process has memory for a thread that the node could do without, such as a further reader. */
   get hasRoomForThread(): boolean {
-    return this.#threads < memoryAllowance().maxThreads && hasMemoryFor(UNCOUNTED_BYTES);
+    return this.#threads < memoryAllowance().maxThreads && hasMemoryFor(UNCOUNTED_BYTES) && hasSpareMemory();
   }
 
-  /** True if other threads have taken the place of a further writer thread, and there is no memory to spare for it. */
+  /** True if the process is at its ceiling, or other threads have taken a further writer's place and no memory is spare. */
   get lacksRoomForWriter(): boolean {
-    return this.#threads >= memoryAllowance().maxThreads && !hasSpareMemory();
+    return this.#threads >= memoryAllowance().maxThreads
+      ? !hasSpareMemory()
+      : !hasMemoryFor(FIRST_HEAP_BYTES);
   }
 
   takeSlot(): BudgetSlot {

@@ -5,7 +5,7 @@
  * Each piece carries the highest CPL that it depends on, and whether a later MTR of the batch covers all of
  * it. Uncovered output is a read, which must be confirmed before it is released.
  */
-import { scaledToMemory } from '../../../src/adapters/process-memory.ts';
+import { notePassingBuffers, scaledToMemory } from '../../../src/adapters/process-memory.ts';
 import type { Lsn } from '../../../src/log/lsn.ts';
 import { KIB, MIB, sizeText } from '../../../src/base/limits.ts';
 import type { BatchEvent, JsonForm, SqlValue } from '../api.ts';
@@ -116,6 +116,7 @@ export class Output {
 
   /** Discards the output since `place`, because it will be produced again. Returns the discarded events. */
   returnTo(place: OutputPlace): BatchEvent[] {
+    notePassingBuffers(this.#bytes - place.bytes);
     this.#closeRows();
     this.#bytes = place.bytes;
     this.#isUncovered = place.isUncovered;
@@ -173,6 +174,7 @@ export class Output {
       done,
     });
     this.#undeliveredBytes += bytes;
+    notePassingBuffers(bytes);
     this.#sendings += 1;
     // Before a read is offloaded, the output that precedes the hold is posted.
     if (this.#held !== null) this.#held = { events: 0, bytes: 0 };

@@ -35,6 +35,7 @@ export function limitsOf(config: BackupConfig): BackupLimits {
       keepMs: days * DAY_MS,
       intervalMs,
       verifyMs,
+      pieceBytes: scaledToMemory(defaults.pieceBytes),
       backlogBytes: scaledToMemory(defaults.backlogBytes),
     };
   throw new TidemarkError(

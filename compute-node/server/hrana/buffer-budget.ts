@@ -18,6 +18,8 @@ export const HOLD_STEP_BYTES = 4 * KIB;
 const MAX_CROWD_BYTES = 256 * MIB;
 /** A request is joined, decoded to a text of up to two bytes a character, parsed, and sent to a thread. */
 export const REQUEST_COPIES_TO_COME = 6;
+/** A request that has arrived is refused as late as possible. */
+export const REQUESTS_LENT_SHARE = 1;
 
 /** The response or socket that keeps a message in memory. */
 interface Carrier {
@@ -31,6 +33,8 @@ export class BufferBudget {
   readonly limitBytes: number;
   /** How many more copies of a message the process will make, for which it must have memory. */
   readonly copiesToCome: number;
+  /** The part of the process's ceiling up to which holds may borrow, if it is not the usual one. */
+  readonly lentShare: number | undefined;
   readonly #shares = new Shares<BufferAccount>();
   readonly #holds = new Shares<BufferHold>();
   /** Owners slow down at half of the budget, which leaves room for what is already on its way. */
@@ -38,7 +42,8 @@ export class BufferBudget {
   readonly #untilRoom = new Set<() => void>();
   #refusals = 0;
 
-  constructor(limitBytes: number, copiesToCome = 1) {
+  constructor(limitBytes: number, copiesToCome = 1, lentShare?: number) {
+    this.lentShare = lentShare;
     this.limitBytes = limitBytes;
     this.copiesToCome = copiesToCome;
     this.#crowdBytes = Math.min(limitBytes / 2, MAX_CROWD_BYTES);
@@ -140,7 +145,7 @@ export class BufferHold {
 
   /** True if the budget is spent, and the process has no memory to lend. */
   get isExhausted(): boolean {
-    return this.#budget.isBeyond(2, this.#holder) && !hasSpareMemory();
+    return this.#budget.isBeyond(2, this.#holder) && !hasSpareMemory(this.#budget.lentShare);
   }
 
   /** Like `isExhausted`, for an owner that then refuses or ends its work. */

@@ -4,6 +4,7 @@
  * section 7.8).
  */
 import { IncomingMessage, type ServerResponse } from 'node:http';
+import { notePassingBuffers } from '../../../src/adapters/process-memory.ts';
 import {
   type BufferAccount,
   type BufferBudget,
@@ -23,6 +24,7 @@ export class ServerRequest extends IncomingMessage implements ChargedRequest {
   taken: { readonly bytes: Buffer; readonly body: JsonObject | null } | null = null;
   #memory: { readonly budget: BufferBudget; readonly response: ServerResponse } | null = null;
   #charges: { readonly account: BufferAccount; readonly hold: BufferHold } | null = null;
+  #isRefused = false;
 
   /** Makes `reserve` count the body against `budget` until the response has ended. */
   chargeTo(budget: BufferBudget, response: ServerResponse): void {
@@ -35,7 +37,9 @@ export class ServerRequest extends IncomingMessage implements ChargedRequest {
     // The response to a pipelined request waits for its turn, and a small result has no account.
     const resultBytes = response.socket === null ? COUNTED_FROM_BYTES : 0;
     if (bodyBytes + resultBytes < HOLD_STEP_BYTES) return true;
+    if (this.#isRefused) return false;
     if (this.#charges === null) {
+      notePassingBuffers(bodyBytes);
       this.#charges = { account: budget.account(this.holder, response), hold: budget.hold(this.holder) };
       // A response that still waits behind another one on its socket may not close with the socket.
       const { socket } = this;
@@ -50,6 +54,7 @@ export class ServerRequest extends IncomingMessage implements ChargedRequest {
     const hasAccount = bodyBytes >= COUNTED_FROM_BYTES;
     hold.set(resultBytes + (hasAccount ? 0 : bodyBytes));
     if (hasAccount ? account.grow(bodyBytes) : !hold.refuses()) return true;
+    this.#isRefused = true;
     this.#release();
     return false;
   }

@@ -150,7 +150,7 @@ export class WsConnection<T extends Part> {
       this.#held.push({ data, isBinary });
       return false;
     }
-    if (this.#flow.refuses(data.length)) {
+    if (this.#flow.refuses(data.length) || memory?.grow(data.length) === false) {
       this.#refuseMessage();
       return false;
     }

@@ -3,7 +3,8 @@
  * so the bytes are counted as they arrive on the socket.
  */
 import type { Socket } from 'node:net';
-import type { BufferAccount, BufferBudget } from '../hrana/buffer-budget.ts';
+import { notePassingBuffers } from '../../../src/adapters/process-memory.ts';
+import { type BufferAccount, type BufferBudget, COUNTED_FROM_BYTES } from '../hrana/buffer-budget.ts';
 
 /** The header and the mask of a client's control frame. */
 const CONTROL_HEADER_BYTES = 6;
@@ -18,8 +19,11 @@ export class WsIntake {
     this.#newAccount = () => budget.account(volume, socket);
     this.#account = this.#newAccount();
     const count = (chunk: Buffer): void => {
+      // The chunk may also hold later messages, so a small message must not be charged for it.
+      const isLarge = this.#arrivedBytes >= COUNTED_FROM_BYTES;
       this.#arrivedBytes += chunk.length;
-      if (this.#account.grow(this.#arrivedBytes)) return;
+      notePassingBuffers(chunk.length);
+      if (!isLarge || this.#account.grow(this.#arrivedBytes)) return;
       socket.off('data', count);
       this.#account.release();
       onExhausted();

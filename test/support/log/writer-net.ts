@@ -5,6 +5,7 @@
  */
 import type { TakenOver } from '../../../compute-node/log/take-over/taken-over.ts';
 import type {
+  NodeHardening,
   WriterEffect,
   WriterEvent,
   WriterLimits,
@@ -32,6 +33,7 @@ export const OLD_EPOCH: Epoch = { number: 6, writerId: 'writer6' };
 export const NEWER_EPOCH: Epoch = { number: 8, writerId: 'writer8' };
 
 export interface NetOptions {
+  readonly nodeHardening?: NodeHardening;
   readonly pgPages?: number;
   readonly pgCount?: number;
   readonly lal?: number;
@@ -243,6 +245,7 @@ export class WriterNet {
       cluster: () => clusterValue(options.lal, options.spares),
       crc32: nodeCrc32,
       ...(options.limits === undefined ? {} : { limits: options.limits }),
+      ...(options.nodeHardening === undefined ? {} : { nodeHardening: options.nodeHardening }),
     });
     for (const nodeId of [...NODES, ...(options.spares ?? [])])
       this.nodes.set(nodeId, new PretendedNode(nodeId, takenOver.tails));

@@ -28,6 +28,8 @@ export class Backlog implements KeptLog {
   #durable: State;
   /** The batch that is being uploaded. Dropping it would free nothing. */
   uploading: LogBatch | null = null;
+  /** True if commits were given up, and none has been uploaded since. */
+  isShed = false;
 
   constructor(opening: State, limits: Pick<BackupLimits, 'pieceBytes' | 'backlogBytes'>) {
     this.#limits = limits;
@@ -65,6 +67,7 @@ export class Backlog implements KeptLog {
   }
 
   shed(): number {
+    this.isShed = true;
     this.#batches.length = this.#batches[0] === this.uploading ? 1 : 0;
     this.#open = new StepWriter();
     this.#openFrom = this.#durable;
@@ -97,6 +100,7 @@ export class Backlog implements KeptLog {
   }
 
   done(batch: LogBatch): void {
+    this.isShed = false;
     if (this.#batches[0] === batch) this.#batches.shift();
   }
 

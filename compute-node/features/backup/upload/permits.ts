@@ -1,4 +1,6 @@
 /** Bounds how many backups do one kind of work at once. A backup that waits has neither a timer nor a promise. */
+import { memoryAllowance } from '../../../../src/adapters/process-memory.ts';
+
 export class Permits {
   readonly #count: number;
   readonly #granted = new Set<() => void>();
@@ -31,10 +33,11 @@ export type BackupPermits = Readonly<Record<'uploads' | 'rounds' | 'trials', Per
 
 /** Each upload of commits takes a connection to the store. */
 const MAX_UPLOADS = 128;
-/** A round of maintenance that copies pages holds several megabytes. */
+/** A round of maintenance that copies pages holds several megabytes. A small node runs fewer. */
 export const MAX_ROUNDS = 16;
 
 /** Returns the permits of one compute node. A trial restore takes a thread, and disk space for a whole database. */
 export function backupPermits(): BackupPermits {
-  return { uploads: new Permits(MAX_UPLOADS), rounds: new Permits(MAX_ROUNDS), trials: new Permits(1) };
+  const rounds = new Permits(Math.ceil(MAX_ROUNDS * memoryAllowance().scale));
+  return { uploads: new Permits(MAX_UPLOADS), rounds, trials: new Permits(1) };
 }

@@ -4,6 +4,7 @@
  * commits themselves, else the changed pages, else a new base. Openings alone leave no hole: they are uploaded
  * with the next commit.
  */
+import { notePassingBuffers } from '../../../../src/adapters/process-memory.ts';
 import type { Piece, State } from '../../../../src/backup/piece.ts';
 import { isOnlyReopened, openingOf, openingsAfter, runsAround } from '../../../../src/backup/states.ts';
 import { StepWriter } from '../../../../src/backup/steps.ts';
@@ -106,6 +107,7 @@ async function bridge(epoch: BackupTenure, from: State, to: State): Promise<Piec
       if (steps.add(step).sizeBytes >= context.limits.pieceBytes) break;
     }
   }
+  notePassingBuffers(steps.sizeBytes);
   return reached === from ? null : inventory.archive.putLog({ from, to: reached, level: 0 }, steps.bytes);
 }
 

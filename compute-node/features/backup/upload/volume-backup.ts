@@ -345,8 +345,13 @@ export class VolumeBackup {
       this.#chargeBacklog();
       this.wake(this.#context.limits.roundMs);
     }
-    if (hasHole(epoch)) this.wake();
-    else this.#behindSinceMs = this.#backlog.isEmpty ? null : takenAtMs;
+    if (!hasHole(epoch)) {
+      this.#behindSinceMs = this.#backlog.isEmpty ? null : takenAtMs;
+      return;
+    }
+    this.wake();
+    // Having nothing left to upload is no sign that the store has returned.
+    if (this.#backlog.isShed && this.#shipping.error !== null) throw this.#shipping.error;
   }
 
   async #maintain(): Promise<void> {

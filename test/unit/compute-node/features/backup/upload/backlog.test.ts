@@ -19,3 +19,12 @@ it('drops its oldest commits instead of growing', () => {
 it('keeps one transaction that is larger than its bound, and those around it', () => {
   expect(backlogAfter([100, 4_000, 100]).start.lsn).toBe(0);
 });
+
+it('gives up all commits for the node’s budget, except those that are being uploaded', () => {
+  const backlog = backlogAfter([100, 100, 10]);
+  backlog.uploading = backlog.oldest();
+  expect(backlog.shed()).toBe(backlog.uploading?.steps.length);
+  expect([backlog.start.lsn, backlog.hasHole]).toEqual([0, true]);
+  backlog.uploading = null;
+  expect([backlog.shed(), backlog.start.lsn, backlog.durable.lsn]).toEqual([0, 3, 3]);
+});
