@@ -67,7 +67,7 @@ const COMMANDS: Readonly<Record<string, Command>> = {
   },
   soak: {
     usage: 'soak --minutes M --volumes N',
-    does: 'one cluster under the faults of --hosts and --rate N writes a second: resources must level off',
+    does: 'one cluster under the faults of --hosts and --rate N writes a second: resources must stay within their bounds',
     run: (context, { minutes, volumes, rate }) =>
       runSoak(context, { minutes: minutes ?? 90, volumes: volumes ?? 200, rate: rate ?? 3 }),
   },

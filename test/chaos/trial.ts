@@ -180,11 +180,7 @@ function variety(random: SeededRandom, { cluster, power }: TrialOptions): RealCl
 }
 
 /** Returns a trial's `served` for this load. */
-export function serviceOf(
-  load: Load,
-  signal: AbortSignal,
-  limitMs: number = RECOVERY_LIMIT_MS,
-): (who: 'one' | 'all') => Promise<number | null> {
+export function serviceOf(load: Load, signal: AbortSignal): (who: 'one' | 'all') => Promise<number | null> {
   return async (who) => {
     const startMs = performance.now();
     const before = load.acknowledged();
@@ -194,7 +190,7 @@ export function serviceOf(
       const now = load.acknowledged();
       const tookMs = Math.round(performance.now() - startMs);
       if (who === 'one' ? now.some(isServed) : now.every(isServed)) return tookMs;
-      if (tookMs > limitMs) return null;
+      if (tookMs > RECOVERY_LIMIT_MS) return null;
       await sleep(5, undefined, { signal });
     }
   };

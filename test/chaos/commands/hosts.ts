@@ -74,8 +74,6 @@ type RoundTrial = Pick<Trial, 'stage' | 'random' | 'served' | 'report'> & { reco
 interface RoundOptions {
   /** The round ends none of these processes. At most two of them may be storage nodes. */
   readonly lasting?: readonly ProcessName[];
-  /** The time within which a replaced process must stop. */
-  readonly stopLimitMs?: number;
   /** Waits until empty nodes have their copies, as this compute node sees it. Many volumes need that time. */
   readonly untilCopied?: (compute: ComputeNodeName) => Promise<void>;
 }
@@ -198,7 +196,7 @@ export class Round {
     for (const [node, { ended, logFrom }] of this.#replaced) {
       const hasEnded = await Promise.race([
         ended.then(() => true),
-        sleep(this.#options.stopLimitMs ?? STOP_LIMIT_MS, false, { ref: false }),
+        sleep(STOP_LIMIT_MS, false, { ref: false }),
       ]);
       const abstains = `${node} has been replaced and does not vote`;
       if (hasEnded) await this.#awaitLog(node, `${node} runs twice`, 0);

@@ -1,9 +1,10 @@
 /**
  * `npm run chaos -- soak`: one cluster endures the faults of the chaos on hosts, and repairs, for a long time. Two of its
- * processes never end, and their resources must level off. A failed step is reported at once, and the run goes on.
+ * processes never end. All have small disks and little memory, and must stay within their stated bounds, also while a
+ * storage node is down for a third of the run. A failed step is reported at once, and the run goes on.
  */
 import { randomBytes } from 'node:crypto';
-import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { inParallel } from '../../../bench/many-volumes.ts';
 import type { NodeSummary } from '../../../compute-node/operations/nodes.ts';
@@ -13,36 +14,48 @@ import { readDatabase } from '../../support/sqlite/database-files.ts';
 import { Load } from '../load.ts';
 import { tidemark } from '../operator.ts';
 import { Hosts } from '../places/hosts.ts';
+import { LoopDisks } from '../places/loop-disks.ts';
 import type { CommandContext, Report } from '../report.ts';
 import { Admin } from '../soak/admin.ts';
+import * as bounds from '../soak/bounds.ts';
 import { CONTENT, Customers } from '../soak/customers.ts';
 import { Gauges, mebibytesIn } from '../soak/gauges.ts';
-import { ALL, type ComputeNodeName } from '../stage.ts';
+import { ALL, type ComputeNodeName, isCompute } from '../stage.ts';
 import { runTrial, serviceOf, type Trial } from '../trial.ts';
 import { Round } from './hosts.ts';
 
 const SPARE = 'az1-c';
 const LASTING = ['az3-b', 'compute-1'] as const;
+/** Its zone has no spare, so its peers keep their log for it. */
+const ABSENT = 'az2-b';
+/** One of these is killed in each round of that outage. */
+const OUTAGE_VICTIMS = ['compute-2', 'az1-a', 'az2-a', 'az3-a'] as const;
 /** The rounds of one history. Each history has its own volume, so neither it nor its check grows with the run. */
 const ROUNDS = ['replacement', 'faults', 'repair', 'faults', 'faults', 'faults'] as const;
 /** The volume of one slow history that spans the whole run. */
 const WHOLE_RUN = 'whole-run';
 const WHOLE_RUN_BEAT_MS = 4_000;
 const CUSTOMER_CLIENTS = 8;
-/** Clients must be served, and a replaced process must stop, within this time, even on a busy machine. */
-const PATIENCE_MS = 120_000;
 const CALM_MS = 10_000;
+const OUTAGE_ROUND_MS = 60_000;
+/** The time that space may take to return after the history has expired. */
+const SPACE_RETURNS_MS = 600_000;
 const SAMPLE_MS = 10_000;
 const PROGRESS_MS = 60_000;
 const LARGE_COMMIT_MS = 45_000;
 const TURNOVER_MS = 15_000;
-/** A shorter run is still warming up in its middle third. */
-const MIN_JUDGED_MINUTES = 30;
+/** A shorter run may have no time for a repair. */
+const MIN_REPAIR_MINUTES = 30;
+/** The size of a large commit, and upper estimates of a small transaction's log and of a small volume. */
+const DATA_MIB = { largeCommit: 6, transaction: 1 / 64, volume: 1 / 16 };
 const SETTINGS = {
-  TIDEMARK_WINDOW_MS: '300000',
   TIDEMARK_REPAIR_AFTER: '30s',
   TIDEMARK_ERASE_WITHIN: '10m',
-  TIDEMARK_JOURNAL_BYTES: '16MiB',
+  TIDEMARK_JOURNAL_BYTES: `${bounds.JOURNAL_MIB}MiB`,
+  TIDEMARK_CACHE_DISK_BYTES: `${bounds.CACHE_FILES_MIB}MiB`,
+  TIDEMARK_TEMP_BYTES: `${bounds.SCRATCH_MIB}MiB`,
+  // As in the image.
+  MALLOC_ARENA_MAX: '2',
   TIDEMARK_PAGE_CACHE_BYTES: '1MiB',
   TIDEMARK_TRANSACTION_MEMORY_BYTES: '1MiB',
   TIDEMARK_BACKUP_INTERVAL_MS: '5000',
@@ -57,7 +70,7 @@ interface SoakOptions {
 
 export async function runSoak(context: CommandContext, options: SoakOptions): Promise<Report> {
   if (options.rate <= 0) throw new Error('--rate must be above 0');
-  const missing = await Hosts.missing();
+  const missing = (await Hosts.missing()) ?? bounds.MemoryCaps.missing();
   if (missing !== null)
     return {
       command: 'soak',
@@ -67,6 +80,8 @@ export async function runSoak(context: CommandContext, options: SoakOptions): Pr
       figures: {},
     };
   const hosts = await Hosts.open(true, [...ALL, SPARE]);
+  hosts.loopDisks = new LoopDisks(bounds.DISK_MIB * bounds.MIB);
+  const caps = new bounds.MemoryCaps();
   const violations: string[] = [];
   const onViolation = (violation: string): void => {
     violations.push(violation);
@@ -90,13 +105,15 @@ export async function runSoak(context: CommandContext, options: SoakOptions): Pr
         environment: {
           ...hosts.environment,
           ...SETTINGS,
+          TIDEMARK_WINDOW_MS: String(windowMsOf(options)),
           TIDEMARK_BACKUP: paths.backup,
           TIDEMARK_ENCRYPTION_KEY_FILE: paths.key,
         },
         placeOf: (name) => {
           const place = hosts.placeOf(name as StorageNodeName);
           const cache = ['env', `TIDEMARK_CACHE_DIR=${paths.cacheOf(name)}`];
-          return { ...place, command: [...(place.command ?? []), ...cache] };
+          const cap = caps.commandOf(name, hosts.machineOf(name));
+          return { ...place, command: [...cap, ...(place.command ?? []), ...cache] };
         },
       },
       scenario: async (trial) => {
@@ -110,11 +127,22 @@ export async function runSoak(context: CommandContext, options: SoakOptions): Pr
     onViolation(String(error));
   } finally {
     await hosts.close({ keepsDisks: violations.length > 0 && !context.signal.aborted });
+    for (const name of caps.close()) onViolation(`${name} was killed for lack of memory`);
   }
   for (const violation of violations) context.console.progress(`   VIOLATION ${violation}`);
-  const isJudged = options.minutes >= MIN_JUDGED_MINUTES;
-  const skipped = isJudged ? [] : [`the judgement of growth, which takes ${MIN_JUDGED_MINUTES} minutes`];
-  return { command: 'soak', ...outcome, skipped, violations };
+  return { command: 'soak', ...outcome, skipped: [], violations };
+}
+
+/** The history expires several times even in a short run. */
+function windowMsOf({ minutes }: SoakOptions): number {
+  return Math.round(Math.min(5, minutes / 6) * 60_000);
+}
+
+/** The live data, and what is written within a history window and the minute that its expiry may take. */
+function dataMibOf(options: SoakOptions): number {
+  const { largeCommit, transaction, volume } = DATA_MIB;
+  const mibPerMs = largeCommit / LARGE_COMMIT_MS + (3 * options.rate * transaction) / 1_000;
+  return largeCommit + options.volumes * volume + (windowMsOf(options) + 60_000) * mibPerMs;
 }
 
 type Outcome = Pick<Report, 'summary' | 'figures'>;
@@ -140,6 +168,9 @@ class Soak {
   readonly #checked = new Set(['main']);
   #startMs = performance.now();
   #toldEvents = 0;
+  /** The size of the restored volumes. */
+  #liveBytes = 0;
+  #hasHadOutage = false;
   #isOver = false;
 
   constructor(context: CommandContext, options: SoakOptions, trial: Trial, hosts: Hosts) {
@@ -160,8 +191,9 @@ class Soak {
       name,
       pid: cluster.pid(name),
       folder: folders[i] as string,
+      bounds: i === 0 ? bounds.storageBounds(dataMibOf(this.#options)) : bounds.computeBounds(volumes),
     }));
-    const gauges = new Gauges(watched);
+    const gauges = new Gauges(watched, report);
     this.#say(`seed ${this.#context.seed}; logs in ${cluster.directory}; disks in ${this.#hosts.folder}`);
     await cluster.startSpare(SPARE);
     const added = await tidemark('node', 'add', cluster.listEntry(SPARE), '--url', cluster.url());
@@ -173,11 +205,10 @@ class Soak {
     await this.#endure(gauges);
     for (const { name, pid } of watched)
       if (!cluster.isRunning(name) || cluster.pid(name) !== pid) report(`${name} did not last the whole run`);
-    const { table, growing } = gauges.judge();
-    for (const line of table) this.#context.console.progress(line);
-    if (minutes >= MIN_JUDGED_MINUTES) growing.forEach(report);
-    if (minutes >= MIN_JUDGED_MINUTES && this.#counts.repairs === 0) report('no repair was completed');
+    for (const line of gauges.table()) this.#context.console.progress(line);
+    if (minutes >= MIN_REPAIR_MINUTES && this.#counts.repairs === 0) report('no repair was completed');
     await this.#restoreAll();
+    await this.#step('the return of the space', () => this.#untilSpaceReturns());
     const counts = { ...this.#counts, ...this.#customers.counts, kills: stage.kills };
     return {
       summary: `${volumes} volumes for ${minutes} minutes from seed ${this.#context.seed}; ${textOf(counts)}`,
@@ -202,6 +233,9 @@ class Soak {
       this.#repeat('a sample', SAMPLE_MS, async () => {
         this.#tellEvents();
         const figures = await gauges.sample();
+        // A fault may keep the node from answering.
+        const metrics = await this.#admin.request('GET', `${urls[0]}/metrics`).catch(() => null);
+        if (metrics !== null) bounds.overspent(String(metrics)).forEach(this.#trial.report);
         if (this.#elapsedMs < progressMs) return;
         progressMs += PROGRESS_MS;
         const backup = Math.round(await mebibytesIn(pathsOf(this.#hosts).backup));
@@ -229,6 +263,8 @@ class Soak {
       beatMs: 2_500 / this.#options.rate,
     });
     for (const kind of ROUNDS) {
+      if (!this.#hasHadOutage && this.#elapsedMs >= this.#thirdMs)
+        await this.#step('the outage', () => this.#playOutage(load).finally(() => this.#heal()));
       if (!this.#hasTime) break;
       this.#counts.rounds += 1;
       stage.log(`round ${this.#counts.rounds}: ${kind}`);
@@ -246,17 +282,46 @@ class Soak {
     const { stage, random } = this.#trial;
     const round = this.#counts.rounds;
     const report = (violation: string): void => this.#trial.report(`round ${round}: ${violation}`);
-    const served = serviceOf(load, this.#context.signal, PATIENCE_MS);
+    const served = serviceOf(load, this.#context.signal);
     const recovered = async (): Promise<void> => {
       if ((await served('one')) === null) report('no client could write after the faults had ended');
     };
     if (kind === 'repair') return this.#repair().then(recovered);
     await new Round({ stage, random, served, recovered, report }, this.#hosts, {
       lasting: LASTING,
-      stopLimitMs: PATIENCE_MS,
       untilCopied: (compute) => this.#untilSixCopies(compute),
     }).play(kind === 'replacement');
     if (kind === 'replacement') this.#counts.replacements += 1;
+  }
+
+  /** Keeps one storage node down for a third of the run, while other processes are killed one at a time. */
+  async #playOutage(load: Load): Promise<void> {
+    const { stage, random, report } = this.#trial;
+    const served = serviceOf(load, this.#context.signal);
+    this.#hasHadOutage = true;
+    this.#say(`${ABSENT} is down for a third of the run`);
+    await stage.kill([ABSENT]);
+    for (const endMs = this.#elapsedMs + this.#thirdMs; this.#elapsedMs < endMs; ) {
+      const victim = random.pick(OUTAGE_VICTIMS);
+      await stage.kill([victim]);
+      if ((await served('one')) === null) report(`no client could write without ${ABSENT} and ${victim}`);
+      await stage.start(victim);
+      await stage.sleep(Math.max(0, Math.min(OUTAGE_ROUND_MS, endMs - this.#elapsedMs)));
+    }
+  }
+
+  /** Without further writes, the history expires, and each storage node's directory must shrink to its bound. */
+  async #untilSpaceReturns(): Promise<void> {
+    const { stage } = this.#trial;
+    const boundMib = Math.ceil(bounds.restingDiskMib(this.#liveBytes / bounds.MIB));
+    const nodes = this.#hosts.names.filter((name) => !isCompute(name)) as StorageNodeName[];
+    const endMs = performance.now() + windowMsOf(this.#options) + SPACE_RETURNS_MS;
+    for (; ; await stage.sleep(SAMPLE_MS)) {
+      const sizes = await Promise.all(nodes.map((name) => mebibytesIn(stage.cluster.dataDirectory(name))));
+      const text = `the storage nodes take ${sizes.map(Math.round).join(', ')} MiB, and may take ${boundMib}`;
+      if (Math.max(...sizes) <= boundMib) return this.#say(text);
+      if (performance.now() > endMs) throw new Error(text);
+    }
   }
 
   /** Kills the fullest node of the spare's zone until its copies have moved. It returns as the next spare. */
@@ -358,6 +423,7 @@ class Soak {
       if (!isDone) throw new Error(said);
       if (exported === null) customers.compare(name, 'the backup', readDatabase(file, CONTENT)[0]);
       else if (!exported.equals(readFileSync(file))) throw new Error('the file differs from the export');
+      this.#liveBytes += statSync(file).size;
       rmSync(file);
       this.#counts.restored += 1;
     };
@@ -389,6 +455,10 @@ class Soak {
 
   get #elapsedMs(): number {
     return performance.now() - this.#startMs;
+  }
+
+  get #thirdMs(): number {
+    return (this.#options.minutes * 60_000) / 3;
   }
 
   get #hasTime(): boolean {

@@ -10,6 +10,7 @@ import { signedBy, writeTlsFiles } from '../../support/network/certificates.ts';
 import { canHang, hangingWrites } from '../../support/processes/hanging-writes.ts';
 import type { Place, StorageNodeName } from '../../support/processes/real-cluster.ts';
 import { ALL, isCompute, type ProcessName } from '../stage.ts';
+import type { LoopDisks } from './loop-disks.ts';
 import { Networks } from './networks.ts';
 
 const SPARES = ['spare-1', 'spare-2'];
@@ -25,6 +26,8 @@ export class Hosts {
   readonly environment: Readonly<Record<string, string>>;
   /** A process reads its offset at its start. */
   readonly clockOffsetsMs = new Map<ProcessName, number>();
+  /** Set it before the first start, to give each storage node a small disk of its own. */
+  loopDisks: LoopDisks | null = null;
   readonly folder = mkdtempSync(join(tmpdir(), 'tidemark-hosts-'));
   readonly #machines = new Map<string, string>();
   readonly #spares = [...SPARES];
@@ -69,7 +72,7 @@ export class Hosts {
     ];
     return {
       host: isCompute(name) ? host : `${name}.test`,
-      dataDirectory: this.#diskOf(name),
+      dataDirectory: this.#dataOf(name),
       command: [...command, ...names, 'env', `CLOCK_OFFSET_MS=${this.clockOffsetsMs.get(name) ?? 0}`],
     };
   }
@@ -87,7 +90,10 @@ export class Hosts {
 
   /** Deletes the disks that moves have left behind. Their processes must have ended. */
   removeOldDisks(): void {
-    for (const disk of this.#oldDisks.splice(0)) rmSync(disk, { recursive: true, force: true });
+    for (const disk of this.#oldDisks.splice(0)) {
+      this.loopDisks?.remove(disk);
+      rmSync(disk, { recursive: true, force: true });
+    }
   }
 
   /** Tells the machines of these processes where the storage nodes are now. */
@@ -100,7 +106,7 @@ export class Hosts {
   }
 
   hangDisk(node: StorageNodeName): void {
-    const marker = join(this.#diskOf(node), 'journal/ring.hung');
+    const marker = join(this.#dataOf(node), 'journal/ring.hung');
     writeFileSync(marker, '');
     this.#hung.push(marker);
   }
@@ -114,11 +120,19 @@ export class Hosts {
 
   async close({ keepsDisks }: { readonly keepsDisks: boolean }): Promise<void> {
     await this.networks.close();
+    this.loopDisks?.close();
     if (!keepsDisks) rmSync(this.folder, { recursive: true, force: true });
   }
 
   #diskOf(name: string): string {
     return join(this.folder, `${name}.${this.#disks.get(name) ?? 0}`);
+  }
+
+  #dataOf(name: ProcessName): string {
+    const disk = this.#diskOf(name);
+    if (this.loopDisks === null || isCompute(name)) return disk;
+    this.loopDisks.provide(disk);
+    return join(disk, 'data');
   }
 
   #namesOf(machine: string): string {

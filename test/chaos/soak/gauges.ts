@@ -1,30 +1,32 @@
-/** Samples the memory, open files and disk space of processes from Linux's /proc, and judges their growth. */
+/** Samples the memory, open files and disk space of processes from Linux's /proc, and holds each sample against its bound. */
 import { execFile } from 'node:child_process';
 import { readdir, readFile, stat } from 'node:fs/promises';
-import { growthOf, TOLERANCE } from './growth.ts';
 
 const MIB = 2 ** 20;
-/** The growth in MiB or files that is allowed besides the tolerance, because small figures vary more. */
-const SLACK = 16;
+
+export type Figures = Readonly<Record<'MiB of memory' | 'open files' | 'MiB on disk', number>>;
 
 export interface Watched {
   readonly name: string;
   readonly pid: number;
   readonly folder: string;
+  readonly bounds: Figures;
 }
 
 export class Gauges {
   readonly samples: Record<string, number[]> = {};
   readonly #processes: readonly Watched[];
+  readonly #report: (violation: string) => void;
 
-  constructor(processes: readonly Watched[]) {
+  constructor(processes: readonly Watched[], report: (violation: string) => void) {
+    this.#report = report;
     this.#processes = processes;
   }
 
   /** Returns the new samples as text. */
   async sample(): Promise<string> {
     const texts: string[] = [];
-    for (const { name, pid, folder } of this.#processes) {
+    for (const { name, pid, folder, bounds } of this.#processes) {
       const status = await readFile(`/proc/${pid}/status`, 'utf8');
       const descriptors = await readdir(`/proc/${pid}/fd`);
       const files = await Promise.all(
@@ -35,14 +37,17 @@ export class Gauges {
         (sum, file) => sum + (file?.isFile() && file.nlink === 0 ? file.blocks * 512 : 0),
         0,
       );
-      const figures = {
+      const figures: Figures = {
         'MiB of memory': Math.round(Number(/^VmRSS:\s*(\d+)/m.exec(status)?.[1]) / 1_024),
         'open files': descriptors.length,
         'MiB on disk': Math.round((await mebibytesIn(folder)) + deletedBytes / MIB),
       };
       for (const [unit, value] of Object.entries(figures)) {
-        this.samples[`${name}, ${unit}`] ??= [];
-        this.samples[`${name}, ${unit}`]?.push(value);
+        const samples = this.samples[`${name}, ${unit}`] ?? [];
+        const bound = bounds[unit as keyof Figures];
+        if (value > bound && samples.every((earlier) => earlier <= bound))
+          this.#report(`${name} has ${value} ${unit}, and its bound is ${bound}`);
+        this.samples[`${name}, ${unit}`] = [...samples, value];
       }
       texts.push(
         `${name} ${Object.entries(figures)
@@ -53,19 +58,17 @@ export class Gauges {
     return texts.join('; ');
   }
 
-  /** Returns the lines of a table, and a sentence for each resource that still grows. */
-  judge(): { readonly table: readonly string[]; readonly growing: readonly string[] } {
+  /** Returns the lines of a table. */
+  table(): string[] {
     const row = (name: string, cells: readonly (string | number)[]): string =>
       name.padEnd(28) + cells.map((cell) => String(cell).padStart(8)).join('');
-    const table = [row('median of each third', ['first', 'middle', 'last', 'limit', 'peak'])];
-    const growing: string[] = [];
-    for (const [name, samples] of Object.entries(this.samples)) {
-      const { thirds, limit, levelsOff } = growthOf(samples, SLACK);
-      table.push(row(name, [...thirds, Math.floor(limit), Math.max(...samples)]));
-      if (!levelsOff) growing.push(`${name} does not level off: ${thirds.join(', then ')}`);
-    }
-    table.push(`The limit is the middle third plus ${TOLERANCE * 100}% plus ${SLACK}.`);
-    return { table, growing };
+    const rows = this.#processes.flatMap(({ name, bounds }) =>
+      Object.entries(bounds).map(([unit, bound]) => {
+        const samples = this.samples[`${name}, ${unit}`] ?? [];
+        return row(`${name}, ${unit}`, [samples[0] ?? '', samples.at(-1) ?? '', Math.max(...samples), bound]);
+      }),
+    );
+    return [row('', ['first', 'last', 'peak', 'bound']), ...rows];
   }
 }
 
