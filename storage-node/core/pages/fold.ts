@@ -67,7 +67,7 @@ export function* foldChains(
     if (!isAtRest(segment) || env.freeSpace !== 'enough') return;
     if (long.size > 0) storedBytes += yield* writeImages(env, segment, long);
     from = listed.hasEnded ? null : (((pages.at(-1) ?? from) + 1) as PageNumber);
-    yield* pause({ givesWay: true });
+    if (from !== null) yield* pause({ givesWay: true });
   }
   if (!isAtRest(segment)) return;
   storedPages.load(storedPages.highest, storedBytes);
