@@ -99,7 +99,11 @@ it('shrinks to twice the live data and 32 MiB after backtracks, without a furthe
   await expect.poll(usedMib, POLLING).toBeGreaterThan(targetMib);
   await node.timelines.setWindow('undone', 0);
   await expect.poll(stored, POLLING).toBeLessThan(2.2);
-  await expect.poll(usedMib, { ...POLLING, timeout: 180_000 }).toBeLessThan(targetMib);
+  // The log goes only once the segment is idle.
+  const logBytes = async () =>
+    (await storage.call('status', { clusterId: '' }, { timeoutMs: 20_000 })).space?.logBytes;
+  await expect.poll(logBytes, POLLING).toBeLessThanOrEqual(16 * MIB);
+  await expect.poll(usedMib, POLLING).toBeLessThan(targetMib);
   expect(await sql(node, 'undone', 'PRAGMA integrity_check')).toEqual([['ok']]);
 });
 
