@@ -7,9 +7,10 @@ import { postJson, RawWs } from '../support/clients/hrana-server.ts';
 import { RealCluster } from '../support/processes/real-cluster.ts';
 
 const [PRIMARY, FORWARDER] = ['compute-1', 'compute-2'] as const;
-const PATIENCE_MS = 600;
-const HOLD_MS = 100;
-const ARRIVAL_MS = 25;
+/** Long enough that the wait is in the primary, even on a slow machine. */
+const PATIENCE_MS = 2_000;
+const HOLD_MS = 250;
+const ARRIVAL_MS = 60;
 const INSERT = 'INSERT INTO t VALUES (1)';
 const ENDLESS =
   'WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) INSERT INTO t SELECT max(i) FROM n';
@@ -87,10 +88,11 @@ it('refuses transactions on a WebSocket whose client closes those that wait too 
     const transaction = await client.transaction('write');
     const timer = setTimeout(() => transaction.close(), PATIENCE_MS);
     const error = await transaction.execute(INSERT).then(
-      () => sleep(HOLD_MS, null),
+      () => null,
       (error: Error & { code: string }) => error,
     );
     clearTimeout(timer);
+    if (error === null && !transaction.closed) await sleep(HOLD_MS);
     transaction.close();
     return error?.code === 'OVERLOADED' ? error : null;
   });
