@@ -84,9 +84,12 @@ describe('results', () => {
     const { run, taken } = await start();
     await taken(INSERT);
     await run('DELETE FROM t');
-    await expect(run('INSERT OR FAIL INTO t (id) VALUES (NULL), (5), (5)')).rejects.toThrow('UNIQUE');
-    await taken('SELECT id FROM t');
-    expect(await run('SELECT id FROM t')).toEqual([1n, 5n]);
+    await expect(run('INSERT OR FAIL INTO t VALUES (NULL, random()), (5, 0), (5, 0)')).rejects.toThrow(
+      'UNIQUE',
+    );
+    const inThread = await run("SELECT * FROM t WHERE instr('a', 'a')");
+    await taken('SELECT * FROM t');
+    expect([await run('SELECT * FROM t'), inThread.length]).toEqual([inThread, 4]);
   });
 
   it('writes once if the returned rows are too many', async () => {

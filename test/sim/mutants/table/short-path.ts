@@ -110,7 +110,7 @@ const ROWS: readonly Row[] = [
   [
     'keeps-unsubmitted-pages',
     'A handle whose commit is not submitted is closed.',
-    SAME,
+    rules('leaves no trace'),
     ATTEMPTS,
     'this.#staged !== null || mayHaveLostSchema',
     'mayHaveLostSchema',
@@ -122,14 +122,6 @@ const ROWS: readonly Row[] = [
     ATTEMPTS,
     'if (cookie !== this.#cookie) this.close();',
     '',
-  ],
-  [
-    'handle-of-other-role',
-    'A handle serves only clients of its role.',
-    SAME,
-    ATTEMPTS,
-    'handle.role === role && handle.readonly === readonly',
-    'handle.role.length > 0',
   ],
   [
     'loses-client-state',
@@ -245,10 +237,28 @@ const ROWS: readonly Row[] = [
   ],
 ];
 
-export const SHORT_PATH_MUTANTS: readonly Mutant[] = ROWS.map(([name, rule, hint, file, find, replace]) => ({
-  name: `short-path-${name}`,
-  rule,
-  arena: 'tests',
-  hint,
-  edits: [{ file, find, replace }],
-}));
+export const SHORT_PATH_MUTANTS: readonly Mutant[] = [
+  ...ROWS.map(
+    ([name, rule, hint, file, find, replace]): Mutant => ({
+      name: `short-path-${name}`,
+      rule,
+      arena: 'tests',
+      hint,
+      edits: [{ file, find, replace }],
+    }),
+  ),
+  {
+    name: 'short-path-reader-writes',
+    rule: 'A client that may only read makes no attempt to write, and gets a read-only handle. The mutant removes both.',
+    arena: 'tests',
+    hint: SAME,
+    edits: [
+      { file: VOLUME, find: ' || threadOptions.readonly', replace: '' },
+      {
+        file: ATTEMPTS,
+        find: 'handle.role === role && handle.readonly === readonly',
+        replace: '!handle.readonly',
+      },
+    ],
+  },
+];
