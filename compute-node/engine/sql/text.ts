@@ -51,6 +51,11 @@ export function mayAnalyze(sql: string): boolean {
   return isSameName(tokens[keywordOf(tokens[2]) === '.' ? 3 : 1]?.text ?? '', 'optimize');
 }
 
+/** Returns true for `PRAGMA integrity_check`, `quick_check` and their tables, and for a few other texts. */
+export function mayCheckIntegrity(sql: string): boolean {
+  return /_check/i.test(sql) && /pragma/i.test(sql);
+}
+
 /** Returns true if `sql` only begins or ends a transaction, without reading anything. */
 export function isTransactionKeyword(sql: string): boolean {
   const { effect, mode, isAlone } = transactionStatementOf(sql);

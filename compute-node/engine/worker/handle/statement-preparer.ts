@@ -5,7 +5,7 @@
 import { assert } from '../../../../src/base/assert.ts';
 import type { Lsn } from '../../../../src/log/lsn.ts';
 import type { SqlFailure, SqlRole, SqlValue } from '../../api.ts';
-import { isPragmaQuery, kindOf, mayAnalyze, type StatementKind } from '../../sql/text.ts';
+import { isPragmaQuery, kindOf, mayAnalyze, mayCheckIntegrity, type StatementKind } from '../../sql/text.ts';
 import { isBlank } from '../../sql/words.ts';
 import type { ConnectionFunctions } from '../sqlite/connection-functions.ts';
 import type { PlanMasks } from '../sqlite/private-structs.ts';
@@ -55,6 +55,7 @@ interface OwningHandle extends SchemaEditor {
   readonly file: VolumeFile;
   readonly settings: PragmaSettings;
   readonly seenLsn: Lsn;
+  readonly hasWriteTransaction: boolean;
   readonly functions: ConnectionFunctions | null;
   nextReadPoint(): Lsn;
   dataVersion(): number;
@@ -110,7 +111,8 @@ export class StatementPreparer {
 
   /** Prepares the single statement in `sql`, or takes it from the cache. Release it with `finish`. */
   prepare(sql: string): PreparedStatement {
-    this.#followSchema();
+    // FTS5 checks an index against the segments that it has read last, and would call newer ones corrupt.
+    this.#followSchema(mayCheckIntegrity(sql) && !this.#handle.hasWriteTransaction);
     const kept = this.#statements.take(sql);
     if (kept !== null) return kept;
     const statement = this.prepareAgain(sql);
@@ -287,9 +289,9 @@ export class StatementPreparer {
 
   /**
    * Makes SQLite drop its cached schema if that is incomplete or differs from the schema at the next
-   * statement's read point (schema-versions.ts).
+   * statement's read point (schema-versions.ts). Virtual tables lose what they have cached with it.
    */
-  #followSchema(): void {
+  #followSchema(isForced = false): void {
     if (!this.#hasExtension) this.#addExtension();
     const isReading = this.#handle.file.lock !== LOCK.none;
     const isStale = this.#schema.isStale(isReading, () => this.#handle.nextReadPoint());
@@ -298,7 +300,7 @@ export class StatementPreparer {
     // Only loading the schema shows whether it can do with functions that are new on this connection. Inside a
     // transaction it would not, because a rollback can bring back a definition that clashes with them.
     const hasNewFunctions = this.#handle.isAutocommit && functions?.define() === true;
-    if (!this.#dialect.dumpedTables.takeUpdates() && !isStale && !hasNewFunctions) return;
+    if (!this.#dialect.dumpedTables.takeUpdates() && !isStale && !hasNewFunctions && !isForced) return;
     this.#statements.forgetAll();
     // This takes no lock, even in a transaction, so it does not fix the transaction's read point.
     this.#authorizer.bypass(() => this.#handle.execute('PRAGMA writable_schema=RESET'));
