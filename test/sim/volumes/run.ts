@@ -93,6 +93,7 @@ export class ManyVolumes {
       'cluster',
       encodeCluster({ format: REGISTER_FORMAT, clusterId: TEST_CLUSTER, nodes, draining: [], constants }),
     );
+    this.#wait(TICK_MS);
     this.#forEachVolume((volume) => {
       for (const key of registersOf(volume)) this.#setRegister(key, new TextEncoder().encode(key));
       this.#install(volume);
@@ -163,7 +164,9 @@ export class ManyVolumes {
   }
 
   #setRegister(key: string, value: Uint8Array): void {
-    const body = { clusterId: TEST_CLUSTER, key, ballot: BALLOT, version: 1, value };
+    // The compute node that creates a cluster does not know its id yet.
+    const clusterId = key === 'cluster' ? '' : TEST_CLUSTER;
+    const body = { clusterId, key, ballot: BALLOT, version: 1, value };
     for (const { nodeId } of TEST_NODES)
       this.#cores.send(nodeId, 'registerAccept', body, (reply) =>
         assert.ok(reply?.accepted, reply?.refusal?.message),
