@@ -26,6 +26,7 @@ export interface Job {
 const STEPS_IN_EVERY_RUN = ['install', 'frameworks', 'format', 'lint', 'types', 'blackbox'];
 const OTHER_STEPS = [
   'forced moves',
+  'forced short path',
   'blackbox-regions',
   ...['20.19', '22', '26'].map((version) => `smoke on Node.js ${version}`),
 ];
