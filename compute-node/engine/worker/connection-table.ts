@@ -313,6 +313,7 @@ export class ConnectionTable {
       this.#core.writerLock,
       () => this.#core.nowMs(),
       (message) => {
+        if (message.error === null) this.#core.volume.bypass();
         this.#core.post(message);
         if (message.error === null) return;
         this.#connections.delete(IMPORT_CONNECTION);

@@ -207,6 +207,28 @@ describe.runIf(hasStockSqlite)('import', () => {
     expect(stockQuery(volume.replay(), 'PRAGMA integrity_check')).toBe('ok');
   });
 
+  it('is kept by a write that arrives just after its last page has become durable', async () => {
+    const { engine, connection, volume } = await open();
+    const tables = () => rows(connection, 'SELECT name FROM sqlite_schema ORDER BY name');
+    await rows(connection, 'PRAGMA user_version = 5');
+    const whenDurable = volume.whenDurable.bind(volume);
+    const other = await engine.connect({ readonly: false });
+    let writing: Promise<unknown> | undefined;
+    await importFile(engine, stockFile('a.sqlite', FILL), ({ doneBytes, totalBytes }) => {
+      if (doneBytes !== totalBytes) return;
+      volume.whenDurable = async (lsn) => {
+        await whenDurable(lsn);
+        volume.whenDurable = whenDurable;
+        writing = rows(other, 'CREATE TABLE late (x)');
+        // The thread runs this query after it has prepared the write.
+        await tables();
+      };
+    });
+    await writing;
+    expect(await tables()).toEqual([['late'], ['t'], ['tv']]);
+    expect(stockQuery(volume.replay(), 'SELECT count(*) FROM t')).toBe('5000');
+  });
+
   it('is seen even where all that SQLite compares is the same', async () => {
     const { engine, connection } = await open();
     await rows(connection, 'PRAGMA user_version = 5');
