@@ -30,8 +30,7 @@ export class ChangeCounts {
   constructor(lib: SqliteLibrary) {
     this.#lib = lib;
     const { c } = lib;
-    lib.withString(':memory:', (name) => c.sqlite3_open_v2(name, lib.out, OPEN_READWRITE_CREATE, 0));
-    const db = lib.pointer(lib.out);
+    const db = openProbe(lib);
     const run = (sql: string): number => lib.withString(sql, (at) => c.sqlite3_exec(db, at, 0, 0, 0));
     const insert = (rows: number): number =>
       run(
@@ -97,8 +96,7 @@ export class HeapLimit {
   constructor(lib: SqliteLibrary) {
     this.#lib = lib;
     const { c } = lib;
-    lib.withString(':memory:', (name) => c.sqlite3_open_v2(name, lib.out, OPEN_READWRITE_CREATE, 0));
-    const db = lib.pointer(lib.out);
+    const db = openProbe(lib);
     lib.withString(`PRAGMA hard_heap_limit=${PROBED_LIMIT}`, (sql) => c.sqlite3_exec(db, sql, 0, 0, 0));
     c.sqlite3_close_v2(db);
     const both = Buffer.from(BigInt64Array.of(BigInt(PROBED_LIMIT), BigInt(PROBED_LIMIT)).buffer);
@@ -252,4 +250,10 @@ export class RegisterCounts {
     // The bits of a real number are no count.
     return Number.isSafeInteger(rows) && rows > 0 ? rows : 0;
   }
+}
+
+/** Opens an empty database in memory. The caller must close it. */
+function openProbe(lib: SqliteLibrary): Pointer {
+  lib.withString(':memory:', (name) => lib.c.sqlite3_open_v2(name, lib.out, OPEN_READWRITE_CREATE, 0));
+  return lib.pointer(lib.out);
 }
