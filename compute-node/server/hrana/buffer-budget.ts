@@ -3,7 +3,7 @@
  * one for the results that clients have not received yet.
  *
  * A large message has an account. When the budget is spent, the volume that holds the most loses its largest
- * messages, together with their connections. Small messages and cursors have a hold, which nobody takes away. Its owner
+ * messages, together with their connections. Small messages and cursors have a hold, which the budget never revokes. Its owner
  * slows down while the budget is crowded, and is refused only when the process has no memory to lend either.
  */
 import { hasMemoryFor, hasSpareMemory } from '../../../src/adapters/process-memory.ts';
