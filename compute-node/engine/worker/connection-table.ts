@@ -208,6 +208,8 @@ export class ConnectionTable {
     this.#core.handles().noteBusy(connection);
     const onEnd = (): void => {
       if ((connection.ticket.waitedMs ?? 0) >= MIN_WAIT_MS) this.#noteLateAnswer(connection, next.run);
+      if (connection.lateTicket !== null && !connection.holdsWriterLock())
+        this.#noteTransaction(connection, connection.isClosing || batch.beginsWithRollback);
       connection.execution = null;
       connection.task = null;
       if (connection.givenReadPoint !== null) this.#forget(connection);
@@ -278,7 +280,16 @@ export class ConnectionTable {
   /** A client may leave in the middle of its statement, which then ends before the message about that arrives. */
   #noteLateAnswer(connection: Connection, run: number): void {
     if (this.#core.isInterrupted(connection.slot, run)) this.#noteDeparture(connection);
-    else if (connection.holdsWriterLock()) connection.ticket.answeredAtMs = this.#core.nowMs();
+    else if (connection.holdsWriterLock()) {
+      connection.ticket.answeredAtMs = this.#core.nowMs();
+      connection.lateTicket = connection.ticket;
+    }
+  }
+
+  #noteTransaction(connection: Connection, isRolledBack: boolean): void {
+    if (connection.lateTicket !== null)
+      this.#core.admission.noteTransaction(connection.lateTicket, isRolledBack);
+    connection.lateTicket = null;
   }
 
   #forget(connection: Connection): void {
@@ -289,6 +300,7 @@ export class ConnectionTable {
   }
 
   #finishDisconnect(connection: Connection): void {
+    this.#noteTransaction(connection, true);
     this.#forget(connection);
     this.#core.post({ kind: 'disconnected', connection: connection.id });
   }

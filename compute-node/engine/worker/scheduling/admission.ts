@@ -148,12 +148,19 @@ export class Admission {
     if (this.#overload.sinceMs !== sinceMs) this.#env.onOverload();
   }
 
+  /** Records the end of a transaction whose first write, that of `ticket`, had to wait. */
+  noteTransaction(ticket: Ticket, isRolledBack: boolean): void {
+    const { sinceMs } = this.#overload;
+    this.#overload.noteTransaction(ticket.arrivalMs, this.#env.nowMs(), isRolledBack);
+    if (this.#overload.sinceMs !== sinceMs) this.#env.onOverload();
+  }
+
   /**
    * An HTTP client that gives up just as its BEGIN is answered cannot roll back, and its transaction would block all
    * writes until the ordinary idle timeout. Returns when to roll back the idle transaction of `ticket`, or null.
    */
   absentAtMs({ arrivalMs, answeredAtMs }: Ticket): number | null {
-    if (answeredAtMs === null || !this.isOverloaded) return null;
+    if (answeredAtMs === null || !this.#overload.isProven) return null;
     return this.#overload.isNearDeparture(answeredAtMs - arrivalMs) ? answeredAtMs + ABSENT_CLIENT_MS : null;
   }
 

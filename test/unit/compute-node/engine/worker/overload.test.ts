@@ -14,6 +14,10 @@ interface Habit {
   readonly patienceMs: number;
   /** True if the client's request must still run after it has left. */
   readonly leavesInOrder?: boolean;
+  /** True if the patience is for the whole transaction. */
+  readonly hasDeadline?: boolean;
+  /** How the client ends a transaction. It commits by default. */
+  readonly endsWith?: 'ROLLBACK' | 'disconnect';
 }
 
 interface Client extends Habit {
@@ -93,13 +97,21 @@ class Load {
           : { kind: 'disconnect', connection },
       );
     }
-    if (this.#holder !== null && h.nowMs >= this.#holder.endMs + WRITE_MS) {
-      h.core.accept({ kind: 'disconnect', connection: this.#holder.connection });
-      this.#holder = null;
-    }
+    if (this.#holder !== null) this.#endTransaction(this.#holder);
     const beforeMs = h.nowMs;
     h.core.turn(1);
     if (h.nowMs === beforeMs) h.nowMs += TICK_MS;
+  }
+
+  #endTransaction(holder: Client): void {
+    const { h } = this;
+    const { connection, hasDeadline, endsWith = 'COMMIT' } = holder;
+    const isLate = hasDeadline && h.nowMs >= holder.arrivalMs + holder.patienceMs;
+    if (!isLate && h.nowMs < holder.endMs + WRITE_MS) return;
+    if (isLate) holder.outcome = 'left';
+    if (isLate || endsWith === 'disconnect') h.core.accept({ kind: 'disconnect', connection });
+    else h.startSteps(connection, endsWith);
+    this.#holder = null;
   }
 
   #onDone(run: number): void {
@@ -172,6 +184,41 @@ describe.each(['write', 'transaction'] as const)('an overload of %ss', (kind) =>
     load.drain();
     expect(having('ok', clients)).toEqual(clients);
   });
+});
+
+it.each([3, 10])('serves transactions that have a deadline, at %i times the capacity', async (factor) => {
+  const load = await Load.create();
+  const habit = { ...impatient('transaction'), hasDeadline: true };
+  load.offer(habit, 20 * factor, 3_500);
+  const clients = load.offer(habit, 20 * factor, 2_000);
+  load.offer(habit, 20 * factor, PATIENCE_MS);
+  expect(having('ok', clients).length).toBeGreaterThanOrEqual(30);
+});
+
+it.each(['ROLLBACK', 'disconnect'] as const)(
+  'reorders patient transactions that all end with a %s only once, and fails none',
+  async (endsWith) => {
+    const load = await Load.create();
+    const habit = { ...patient('transaction'), endsWith };
+    const isInOrder = (clients: Client[]) =>
+      clients.every((c, i) => i === 0 || (clients[i - 1] as Client).endMs < c.endMs);
+    const first = [...load.add(habit, 20), ...load.offer(habit, 20, 6_000)];
+    load.drain();
+    const second = [...load.add(habit, 20), ...load.offer(habit, 20, 6_000)];
+    load.drain();
+    expect(having('ok', [...first, ...second])).toEqual([...first, ...second]);
+    expect([isInOrder(first), isInOrder(second)]).toEqual([false, true]);
+  },
+);
+
+it('keeps an idle transaction during a trial', async () => {
+  const load = await Load.create();
+  const { h } = load;
+  load.add({ ...patient('transaction'), endsWith: 'ROLLBACK' }, 12);
+  const silent = h.connect();
+  h.startSteps(silent, 'BEGIN IMMEDIATE');
+  load.offer(null, 0, PATIENCE_MS + 2 * ABSENT_CLIENT_MS);
+  expect(h.errorOf(silent, 'COMMIT')).toBeFalsy();
 });
 
 it('runs a burst of patient writes in order, beside a client that keeps leaving', async () => {
