@@ -5,7 +5,7 @@
  * Invariant: the last part is never released after `abandon`. A commit that was abandoned before that part has
  * certainly not happened, and its client may be told so.
  */
-import { Deposed } from '../../src/base/deposed.ts';
+import { largeCommitAbandoned } from '../../src/base/deposed.ts';
 import type { TidemarkError } from '../../src/base/errors.ts';
 import type { Lsn } from '../../src/log/lsn.ts';
 import type { PageChange } from '../../src/log/record.ts';
@@ -92,11 +92,4 @@ export class LargeCommitSource implements LargeMtr {
       this.#handlers.requestPart();
     });
   }
-}
-
-export function largeCommitAbandoned(cause?: unknown): TidemarkError {
-  return new Deposed('large-commit', 'the volume is reopened, because a large commit was abandoned', {
-    cause,
-    nextStep: 'Retry the request; the volume reopens automatically.',
-  });
 }

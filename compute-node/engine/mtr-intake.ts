@@ -7,11 +7,12 @@
  * 4. A large commit stays first in the queue until its last record is submitted.
  */
 import { assert } from '../../src/base/assert.ts';
+import { largeCommitAbandoned } from '../../src/base/deposed.ts';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import type { Lsn } from '../../src/log/lsn.ts';
 import type { VolumeLog } from '../log/volume-log.ts';
 import type { WriteObstacle } from '../log/write-obstacle.ts';
-import { LargeCommitSource, largeCommitAbandoned } from './large-commit-source.ts';
+import { LargeCommitSource } from './large-commit-source.ts';
 import { unpackChanges } from './mtr-packing.ts';
 import type { SharedState } from './shared-state.ts';
 

@@ -25,3 +25,10 @@ export class Deposed extends TidemarkError {
     this.why = why;
   }
 }
+
+export function largeCommitAbandoned(cause?: unknown): TidemarkError {
+  return new Deposed('large-commit', 'the volume is reopened, because a large commit was abandoned', {
+    cause,
+    nextStep: 'Retry the request; the volume reopens automatically.',
+  });
+}

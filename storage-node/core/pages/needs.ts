@@ -54,7 +54,7 @@ export class Needs {
     // A segment that lacks a pin's run or records cannot yet determine what that pin needs.
     const knowsPins = pins.every(({ run, lsn }) => runById(runs, run) !== null && lsn <= pagesThrough);
     // A run may end with the records of another PG, above everything that this segment has coalesced.
-    const horizon = retention.dropped ? floor : (Math.min(retention.floor, pagesThrough + 1) as Lsn);
+    const horizon = retention.dropped ? floor : (Math.min(retention.floor, reachOf(segment) + 1) as Lsn);
     this.isOnlyPinned = retention.dropped && knowsPins;
     this.#segment = segment;
     this.#floor = floor;
@@ -65,7 +65,9 @@ export class Needs {
     this.#seen = isDecided ? new LsnSet(stretches.filter((stretch) => stretch.volume === volume)) : null;
     this.holds = {
       pins: pins.map(({ lsn }) => lsn).filter((lsn) => lsn < horizon),
-      abandonedThrough: this.isOnlyPinned ? floor : abandonedThrough(runs, horizon),
+      abandonedThrough: this.isOnlyPinned
+        ? floor
+        : (Math.min(abandonedThrough(runs, horizon), pagesThrough) as Lsn),
     };
   }
 
@@ -128,6 +130,16 @@ export class Needs {
       return end < keepFrom && !pinned.overlaps(entry.firstLsn, end);
     };
   }
+}
+
+/**
+ * Returns the LSN up to which the segment has every record that a reader could see. The rest of an unfinished large
+ * commit does not count, because the part that has arrived may have left the disk too full to take it.
+ */
+function reachOf({ runs, pagesThrough }: Segment): Lsn {
+  const run = runs[countLeading(runs, ({ firstLsn }) => firstLsn <= pagesThrough) - 1];
+  const isInSpan = run?.lastCommitLsn !== undefined && run.lastCommitLsn <= pagesThrough;
+  return isInSpan ? (Math.max(pagesThrough, run.lastLsn ?? NO_LSN) as Lsn) : pagesThrough;
 }
 
 function needOf({ runs, volume }: Segment, point: Pick<ReadPoint, 'run' | 'lsn'>): Need {

@@ -171,6 +171,15 @@ export class TestVolume {
     this.branch(vdl, parent);
   }
 
+  /** Takes over as if all records above `before` belonged to an unfinished large commit. */
+  abandonSpan(writerId: string, before: { run: RunId; lsn: Lsn }): void {
+    this.takeOver(writerId, this.lastLsn, before);
+    const marked = (runs: readonly Run[]) =>
+      runs.map((run, at) => (at === runs.length - 2 ? { ...run, lastCommitLsn: before.lsn } : run));
+    this.runs = marked(this.runs);
+    this.listed = marked(this.listed);
+  }
+
   /**
    * Closes the head run at `vdl` and opens the next one from there, or from an older point for a backtrack.
    */

@@ -10,7 +10,7 @@
 import { TidemarkError } from '../../../../src/base/errors.ts';
 import { decodeHistoryRecords } from '../../../../src/log/history-records.ts';
 import type { Lsn } from '../../../../src/log/lsn.ts';
-import { largeCommitAbandoned } from '../../../engine/large-commit-source.ts';
+import { largeCommitAbandoned } from '../../../../src/base/deposed.ts';
 import type { RegionLink } from '../link/link.ts';
 import { type BacktrackTarget, EMPTY_REPLY } from '../link/messages.ts';
 import { globalLsnOf } from '../link/anchors.ts';

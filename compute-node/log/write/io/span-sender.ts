@@ -59,6 +59,13 @@ export class SpanSender {
     return writer.hasWillingQuorum && nowMs - this.#progress.atMs < STALL_TIMEOUTS * timeoutMs;
   }
 
+  /** True if full disks refuse the rest of a span whose last record has been submitted. */
+  get isRefusedForSpace(): boolean {
+    const { writer } = this.#options;
+    if (this.#isSending || writer.vdl >= this.#lastLsn) return false;
+    return [...writer.links].some(({ refusal }) => refusal?.code === 'DISK_FULL');
+  }
+
   async send({ count, highestPage, parts }: LargeMtr): Promise<SubmittedMtr> {
     const { writer, timeoutMs, nowMs, drain, requireRoom, checkIsOpen, submitPart, hurry } = this.#options;
     assert(!this.#isSending, 'another span is being sent');

@@ -145,6 +145,12 @@ export const READS_AND_HISTORY: readonly Mutant[] = [
     edits: [{ file: NEEDS, find: '[...this.#oldestOfRuns, ...this.#pins]', replace: 'this.#oldestOfRuns' }],
   },
   {
+    name: 'partial-span-kept',
+    rule: 'A node that lacks the end of an unfinished large commit still collects the part that it has.',
+    ...inLongPast('of a large commit expire'),
+    edits: [{ file: NEEDS, find: 'reachOf(segment) + 1', replace: 'pagesThrough + 1' }],
+  },
+  {
     name: 'undone-without-stub',
     rule: 'Collected undone records leave a stub, whose backlink reveals the loss of the record before them.',
     ...inLongPast('leave a stub'),

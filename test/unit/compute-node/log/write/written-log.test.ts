@@ -305,6 +305,24 @@ describe('storage nodes that fail', () => {
     await volume.close();
   });
 
+  it('gives up a large commit whose last records full disks refuse', async () => {
+    const { transport, openWriter } = await cluster();
+    const volume = await openWriter('c1', { commitTimeoutMs: 500 });
+    const refusal = { code: 'DISK_FULL', message: 'full', promised: null };
+    const send = transport.cluster.send.bind(transport.cluster);
+    const refused = { scl: 0, incarnation: '', refusal, hydrated: false, configVersion: 0 };
+    transport.cluster.send = (node, method, body, onReply) => {
+      if (method !== 'append') return send(node, method, body, onReply);
+      setImmediate(() => onReply({ ...body, ...refused } as never));
+      return 0;
+    };
+    const deposed = new Promise((resolve) => volume.onDeposed(resolve));
+    const parts = Readable.from([fill(2, 1, 2).changes]);
+    const { cpl } = await volume.submitLarge({ count: 2, highestPage: 2, parts });
+    await expect(volume.whenDurable(cpl)).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' });
+    expect(await deposed).toMatchObject({ why: 'large-commit' });
+  });
+
   it('with four of six gone no strong read is served', async () => {
     const { transport, openWriter } = await cluster();
     const volume = await openWriter('c1');

@@ -96,6 +96,31 @@ describe('undone records', () => {
     expect(read()).toBe('right');
   });
 
+  test('of a large commit expire on a node whose disk is too full for the rest of them', () => {
+    const { cluster, volume, write, expire, read, storedPages, segment } = started();
+    const before = { run: volume.headRun, lsn: volume.lastLsn };
+    const setSpace = (freeSpace: 'short' | 'enough') =>
+      Object.assign(cluster.core(NODE) as object, { freeSpace });
+    write(3, { image: true });
+    setSpace('short');
+    const rest = [5, 6].map((page) => volume.write(page, 3, { image: true }));
+    for (const node of cluster.nodeIds.slice(1)) cluster.ask(node, 'append', volume.append(rest));
+    volume.abandonSpan('w9', before);
+    const floor = ((volume.runs.at(-1)?.firstLsn as number) - 1) as Lsn;
+    for (const node of cluster.nodeIds)
+      cluster.call(node, 'install', volume.install(0, volume.retention(floor)));
+    cluster.advance(3_000);
+    expect(segment().scl).toBe(before.lsn + PAGES.length);
+    expect(storedPages()).toBeLessThan(1.1 * PAGES.length);
+    setSpace('enough');
+    cluster.advance(10_000);
+    expect(segment().scl).toBeGreaterThanOrEqual(before.lsn + PAGES.length + rest.length);
+    expect(storedPages()).toBeLessThan(1.1 * PAGES.length);
+    write(9);
+    expire();
+    expect(read()).toBe('right');
+  });
+
   test('stay below the level whose readers expect the gap', () => {
     const { storedPages, expire } = undone(2, LEVELS.undoneHistory - 1);
     expire();
