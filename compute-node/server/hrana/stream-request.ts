@@ -12,9 +12,12 @@ import type { Part, Reply, ResultEncoding } from './encoding.ts';
 import type { JsonObject } from './json-read.ts';
 import { requireVersion } from './version.ts';
 
-export type StreamRequest =
+type StepsRequest =
   | { readonly kind: 'execute'; readonly statement: Statement }
-  | { readonly kind: 'batch'; readonly steps: readonly Step[] }
+  | { readonly kind: 'batch'; readonly steps: readonly Step[] };
+
+export type StreamRequest =
+  | StepsRequest
   | { readonly kind: 'sequence'; readonly sql: string }
   | { readonly kind: 'describe'; readonly sql: string }
   | { readonly kind: 'get_autocommit' };
@@ -42,6 +45,10 @@ export function decodeStreamRequest(
     default:
       return null;
   }
+}
+
+export function stepsOf(request: StepsRequest): readonly Step[] {
+  return request.kind === 'batch' ? request.steps : [{ statement: request.statement, condition: null }];
 }
 
 /** Returns the SQL texts that the request runs. */
@@ -75,9 +82,8 @@ export async function performStreamRequest<T extends Part>(
 ): Promise<Performed<T>> {
   switch (request.kind) {
     case 'execute':
-      return performExecute(stream, request.statement, context);
     case 'batch':
-      return performBatch(stream, request.steps, context);
+      return performSteps(stream, request, context);
     case 'sequence': {
       const { lsn } = await stream.runScript(request.sql, context.consistency);
       return { answer: { type: 'sequence' }, lsn };
@@ -96,42 +102,18 @@ export async function performStreamRequest<T extends Part>(
   }
 }
 
-async function performExecute<T extends Part>(
+async function performSteps<T extends Part>(
   stream: SessionStream,
-  statement: Statement,
+  request: StepsRequest,
   context: PerformContext<T>,
 ): Promise<Performed<T>> {
+  const steps = stepsOf(request);
+  // An interrupt stops only the running statement. It costs much less than a signal.
+  const stopper = request.kind === 'batch' ? new AbortController() : null;
   const collector = new ResultCollector(context.encoding, {
     account: context.account,
     maxBytes: context.maxResponseBytes,
-    stop: () => stream.interrupt(),
-  });
-  const { lsn, isAutocommit, isShort } = await stream
-    .run({
-      steps: [{ statement, condition: null }],
-      onEvent: collector.onEvent,
-      onRestart: collector.onRestart,
-      jsonForm: context.encoding.takesJson ? 'list' : undefined,
-      consistency: context.consistency,
-      beforeStart: context.beforeStart,
-      spare: context.spare,
-    })
-    .catch((error: unknown) => {
-      throw failureOf(collector.refusal, error);
-    });
-  return { answer: { type: 'execute', result: collector.stmtResult(isAutocommit) }, lsn, isShort };
-}
-
-async function performBatch<T extends Part>(
-  stream: SessionStream,
-  steps: readonly Step[],
-  context: PerformContext<T>,
-): Promise<Performed<T>> {
-  const stopper = new AbortController();
-  const collector = new ResultCollector(context.encoding, {
-    account: context.account,
-    maxBytes: context.maxResponseBytes,
-    stop: () => stopper.abort(),
+    stop: () => (stopper === null ? stream.interrupt() : stopper.abort()),
   });
   const { lsn, isAutocommit, isShort } = await stream
     .run({
@@ -140,16 +122,16 @@ async function performBatch<T extends Part>(
       onRestart: collector.onRestart,
       jsonForm: context.encoding.takesJson ? 'list' : undefined,
       consistency: context.consistency,
-      signal: stopper.signal,
+      signal: stopper?.signal,
       beforeStart: context.beforeStart,
       spare: context.spare,
     })
     .catch((error: unknown) => {
       throw failureOf(collector.refusal, error);
     });
-  return {
-    answer: { type: 'batch', result: collector.batchResult(steps.length, isAutocommit) },
-    lsn,
-    isShort,
-  };
+  const result =
+    request.kind === 'execute'
+      ? collector.stmtResult(isAutocommit)
+      : collector.batchResult(steps.length, isAutocommit);
+  return { answer: { type: request.kind, result }, lsn, isShort };
 }

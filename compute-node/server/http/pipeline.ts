@@ -8,11 +8,10 @@ import { type Lsn, NO_LSN } from '../../../src/log/lsn.ts';
 import { STRONG } from '../../session/consistency.ts';
 import { reportError, SessionError } from '../../session/errors.ts';
 import type { StoredSql } from '../../session/stored-sql.ts';
-import type { DecodeContext } from '../hrana/decode-stmt.ts';
-import type { HttpEncoding, Part, PlainResponse } from '../hrana/encoding.ts';
+import { decodePipeline, type PipelineRequest } from '../hrana/decode-pipeline.ts';
+import type { HttpEncoding, Part } from '../hrana/encoding.ts';
 import { readBody } from '../hrana/http-body.ts';
-import { asArray, asInt32, asObject, asText, type JsonObject } from '../hrana/json-read.ts';
-import { MalformedError, ProtocolError } from '../hrana/protocol-error.ts';
+import { asArray, asObject } from '../hrana/json-read.ts';
 import {
   decodeStreamRequest,
   type Performed,
@@ -33,17 +32,6 @@ import { noteWholeCall, settingsToKeep } from './stream-end.ts';
 import type { HttpStream } from './streams.ts';
 import { endQuietly, takeStream } from './take-stream.ts';
 import type { VolumeCall } from './volume-call.ts';
-
-type PipelineRequest =
-  | { readonly kind: 'perform'; readonly request: StreamRequest }
-  /** The request is already handled, because it needs no database. */
-  | { readonly kind: 'answered'; readonly type: PlainResponse }
-  | { readonly kind: 'refused'; readonly error: SessionError };
-
-interface Pipeline {
-  readonly requests: readonly PipelineRequest[];
-  readonly closes: boolean;
-}
 
 export async function handlePipeline<T extends Part>(
   context: ServerContext,
@@ -153,49 +141,5 @@ async function performEntry<T>(
       if (!taken.stream.isOpen)
         throw new SessionError('STREAM_CLOSED', 'the stream was closed before this request ran');
       return perform(entry.request);
-  }
-}
-
-function decodePipeline(json: unknown, context: DecodeContext): Pipeline {
-  let closes = false;
-  const requests = asArray(json, 'requests').map((entry, i): PipelineRequest => {
-    if (closes) throw new MalformedError(`requests[${i}] follows the request that closes the stream`);
-    const object = asObject(entry, `requests[${i}]`);
-    if (object.type === 'close') {
-      closes = true;
-      return { kind: 'answered', type: 'close' };
-    }
-    try {
-      return decodeEntry(object, context);
-    } catch (error) {
-      if (error instanceof MalformedError) {
-        throw new MalformedError(`requests[${i}]: ${error.message}`, error.nextStep);
-      }
-      // The request is well-formed but cannot run (an unknown sql_id, for example), so only it fails.
-      if (error instanceof SessionError && !(error instanceof ProtocolError))
-        return { kind: 'refused', error };
-      throw error;
-    }
-  });
-  return { requests, closes };
-}
-
-function decodeEntry(object: JsonObject, context: DecodeContext): PipelineRequest {
-  switch (object.type) {
-    case 'store_sql': {
-      const id = asInt32(object.sql_id, 'sql_id');
-      if (context.sqls.has(id)) throw new ProtocolError(`sql_id ${id} is already in use`);
-      context.sqls.store(id, asText(object.sql, 'sql'));
-      return { kind: 'answered', type: 'store_sql' };
-    }
-    case 'close_sql':
-      context.sqls.close(asInt32(object.sql_id, 'sql_id'));
-      return { kind: 'answered', type: 'close_sql' };
-    default: {
-      const request = decodeStreamRequest(object.type, object, context);
-      if (request === null)
-        throw new MalformedError(`${JSON.stringify(object.type)} is not a valid request type`);
-      return { kind: 'perform', request };
-    }
   }
 }

@@ -6,7 +6,7 @@
  * Invariants
  * 1. A request is taken for a regular client's only if its target, its address and all headers that could matter are
  *    the same.
- * 2. A regular client ends with its token's key, its token's lifetime and its connection. The connection itself checks
+ * 2. A regular client ends with its token's key and its token's lifetime. Its connection ends with the engine, and checks
  *    a bound token and the volume's block before every batch.
  */
 import type { IncomingMessage } from 'node:http';
@@ -17,6 +17,7 @@ import type { StreamSettings } from '../../session/stream-settings.ts';
 import type { Auth } from '../access/auth.ts';
 import type { Caller } from '../access/caller.ts';
 import type { HttpEncoding, Part } from '../hrana/encoding.ts';
+import { SpareConnection } from '../hrana/spare-connection.ts';
 import type { HranaVersion } from '../hrana/version.ts';
 
 /** These headers differ between the requests of one client, and decide nothing about a pipeline. */
@@ -37,24 +38,20 @@ export interface ClientHead {
   connect(): Promise<EngineConnection>;
 }
 
-export interface RegularClient extends ClientHead {
-  readonly connection: EngineConnection;
-  /** True if a request has taken the short path since the last sweep. */
+export interface RegularClient {
+  /** What the latest request on the usual way has established. */
+  head: ClientHead;
+  readonly spare: SpareConnection;
+  /** True if a request has taken the short path through `spare` since the last sweep. */
   isUsed: boolean;
   /** The requests that wait for their commits. */
   waiting: number;
-}
-
-interface Entry {
-  /** Null until the client has a connection. */
-  client: RegularClient | null;
-  isConnecting: boolean;
   stopWatching: (() => void) | null;
 }
 
 export class RegularClients {
   readonly #auth: Pick<Auth, 'checkHeader' | 'nowMs' | 'watchKey'>;
-  readonly #entries = new Map<string, Entry>();
+  readonly #clients = new Map<string, RegularClient>();
   #timer: NodeJS.Timeout | null = null;
   #isClosed = false;
 
@@ -63,74 +60,65 @@ export class RegularClients {
   }
 
   get isEmpty(): boolean {
-    return this.#entries.size === 0;
+    return this.#clients.size === 0;
   }
 
   find(key: string): RegularClient | null {
-    const client = this.#entries.get(key)?.client ?? null;
-    if (client === null) return null;
-    const { expiresAtMs } = client.caller;
-    if (!client.connection.hasEnded && (expiresAtMs === null || this.#auth.nowMs() < expiresAtMs))
-      return client;
+    const client = this.#clients.get(key);
+    if (client === undefined) return null;
+    const { expiresAtMs } = client.head.caller;
+    if (expiresAtMs === null || this.#auth.nowMs() < expiresAtMs) return client;
     this.#forget(key);
     return null;
   }
 
   /** Records a request that has come the usual way, and then taken the short path. */
-  note(key: string, head: () => ClientHead): void {
-    const entry = this.#entries.get(key);
-    if (entry !== undefined) {
-      if (!entry.isConnecting) void this.#connect(key, entry, head());
-    } else if (this.#entries.size < MAX_CLIENTS && key.length <= MAX_KEY_LENGTH && !this.#isClosed) {
-      this.#entries.set(key, { client: null, isConnecting: false, stopWatching: null });
-      this.#timer ??= setInterval(() => this.#sweep(), SWEEP_MS).unref();
-    }
+  note(key: string, head: ClientHead): void {
+    const client = this.#clients.get(key) ?? this.#add(key, head);
+    client?.spare.noteShort(async () => {
+      const signed = await this.#auth.checkHeader(head.authorization);
+      client.head = head;
+      client.isUsed = true;
+      if (this.#clients.get(key) === client)
+        client.stopWatching ??= this.#auth.watchKey(signed, () => this.#forget(key));
+      return head.connect();
+    });
+  }
+
+  /** Closes the connection of a forgotten client once its last request has its result. */
+  release(client: RegularClient, key: string): void {
+    if (client.waiting === 0 && this.#clients.get(key) !== client) client.spare.close();
   }
 
   close(): void {
     this.#isClosed = true;
-    for (const key of this.#entries.keys()) this.#forget(key);
+    for (const key of this.#clients.keys()) this.#forget(key);
   }
 
-  async #connect(key: string, entry: Entry, head: ClientHead): Promise<void> {
-    entry.isConnecting = true;
-    let connection: EngineConnection | null = null;
-    try {
-      const signed = await this.#auth.checkHeader(head.authorization);
-      connection = await head.connect();
-      if (this.#entries.get(key) !== entry || connection.becomeSpare?.() !== true) return;
-      entry.stopWatching = this.#auth.watchKey(signed, () => this.#forget(key));
-      entry.client = { ...head, connection, isUsed: true, waiting: 0 };
-    } catch {
-      // The client's next request goes the usual way, which reports the failure.
-    } finally {
-      if (entry.client === null) await connection?.close().catch(() => undefined);
-    }
+  #add(key: string, head: ClientHead): RegularClient | null {
+    if (this.#clients.size >= MAX_CLIENTS || key.length > MAX_KEY_LENGTH || this.#isClosed) return null;
+    const client = { head, spare: new SpareConnection(2), isUsed: false, waiting: 0, stopWatching: null };
+    this.#clients.set(key, client);
+    this.#timer ??= setInterval(() => this.#sweep(), SWEEP_MS).unref();
+    return client;
   }
 
   #sweep(): void {
-    for (const [key, { client }] of this.#entries) {
-      if (client === null || (!client.isUsed && client.waiting === 0)) this.#forget(key);
-      else client.isUsed = false;
+    for (const [key, client] of this.#clients) {
+      if (!client.isUsed && client.waiting === 0) this.#forget(key);
+      client.isUsed = false;
     }
-    if (this.#entries.size > 0) return;
+    if (this.#clients.size > 0) return;
     clearInterval(this.#timer ?? undefined);
     this.#timer = null;
   }
 
   #forget(key: string): void {
-    const entry = this.#entries.get(key);
-    this.#entries.delete(key);
-    entry?.stopWatching?.();
-    if (entry?.client == null) return;
-    entry.client.isUsed = false;
-    this.release(entry.client, key);
-  }
-
-  /** Closes the connection of a forgotten client once its last request has its result. */
-  release(client: RegularClient, key: string): void {
-    if (client.waiting === 0 && this.#entries.get(key)?.client !== client)
-      client.connection.close().catch(() => undefined);
+    const client = this.#clients.get(key);
+    if (client === undefined) return;
+    this.#clients.delete(key);
+    client.stopWatching?.();
+    this.release(client, key);
   }
 }
 

@@ -14,15 +14,16 @@ import { isExpected, reportError } from '../../session/errors.ts';
 import { StoredSql } from '../../session/stored-sql.ts';
 import { connector } from '../../session/volume-sessions.ts';
 import { ResultCollector } from '../hrana/collect-result.ts';
-import { decodeBatch, decodeStmt } from '../hrana/decode-stmt.ts';
+import { decodePipeline, type PipelineRequest } from '../hrana/decode-pipeline.ts';
 import type { Part } from '../hrana/encoding.ts';
 import { arrivedBody } from '../hrana/http-body.ts';
-import { asArray, asInt32, asObject, asText, type JsonObject } from '../hrana/json-read.ts';
+import type { JsonObject } from '../hrana/json-read.ts';
+import { stepsOf } from '../hrana/stream-request.ts';
 import { ANY_ORIGIN, reply } from '../transport/http-reply.ts';
 import type { ServerRequest } from '../transport/http-request.ts';
 import { releaseWhenTaken } from './account.ts';
 import { settingsFor } from './client-settings.ts';
-import { type ClientHead, clientKeyOf, type RegularClient } from './regular-clients.ts';
+import { type ClientHead, clientKeyOf } from './regular-clients.ts';
 import { noteIfBug, type ServerContext } from './server-context.ts';
 import type { VolumeCall } from './volume-call.ts';
 
@@ -32,8 +33,7 @@ const MAX_BODY_BYTES = 32 * 1_024;
 interface WholeRequest {
   readonly type: 'execute' | 'batch';
   readonly steps: readonly Step[];
-  /** The number of `store_sql` requests before it. */
-  readonly stored: number;
+  readonly requests: readonly PipelineRequest[];
 }
 
 /** Call it for a pipeline that has closed its own stream, and has taken the short path with strong consistency. */
@@ -49,7 +49,7 @@ export function noteRegularClient(
   const isCounted = context.tls !== null && !(socket instanceof TLSSocket);
   if (isCounted || claimsToBePeer(headers) || headers['content-encoding'] !== undefined) return;
   if (place !== null || volume.includes('@') || (settings?.size ?? 0) > 0) return;
-  context.regularClients.note(clientKeyOf(sentTarget, request), () => ({
+  context.regularClients.note(clientKeyOf(sentTarget, request), {
     volume,
     authorization: headers.authorization,
     caller,
@@ -61,7 +61,7 @@ export function noteRegularClient(
       grants: caller.grants,
       client: caller,
     }),
-  }));
+  });
 }
 
 /** Returns null, or resolves with false, if the request must go the usual way. */
@@ -74,11 +74,13 @@ export function tryShortPipeline(
   if (regularClients.isEmpty || request.method !== 'POST' || response.destroyed) return null;
   const key = clientKeyOf(request.url ?? '', request);
   const client = regularClients.find(key);
-  if (client === null) return null;
-  request.holder = holderOf(client.volume);
-  const whole = readWhole(context, client, request);
-  if (whole === null || client.settings.concerns(whole.steps)) return null;
-  const result = client.connection.tryShort?.(whole.steps, client.encoding.takesJson ? 'list' : undefined);
+  const connection = client?.spare.current;
+  if (client === null || connection == null) return null;
+  const { head } = client;
+  request.holder = holderOf(head.volume);
+  const whole = readWhole(context, head, request);
+  if (whole === null || head.settings.concerns(whole.steps)) return null;
+  const result = connection.tryShort?.(whole.steps, head.encoding.takesJson ? 'list' : undefined);
   if (result == null) return null;
   context.sockets.assign(request.socket, request.holder);
   client.isUsed = true;
@@ -87,7 +89,7 @@ export function tryShortPipeline(
     client.waiting -= 1;
     regularClients.release(client, key);
     if (lsn !== null)
-      answer(context, client, whole, failure === undefined ? result.events : { failure }, lsn, response);
+      answer(context, head, whole, failure === undefined ? result.events : { failure }, lsn, response);
     return lsn !== null;
   };
   return result.released.then(finish, (failure: unknown) => finish(NO_LSN, failure));
@@ -96,55 +98,45 @@ export function tryShortPipeline(
 /** Leaves the body in the request, so that the usual way need not parse it again. */
 function readWhole(
   context: ServerContext,
-  client: RegularClient,
+  head: ClientHead,
   request: ServerRequest,
 ): WholeRequest | null {
   const bytes = arrivedBody(request, Math.min(MAX_BODY_BYTES, context.limits.maxRequestBytes));
   if (bytes === null) return null;
   request.taken = { bytes, body: null };
   try {
-    const body = client.encoding.readPipeline(bytes);
+    const body = head.encoding.readPipeline(bytes);
     request.taken = { bytes, body };
-    return body.baton == null ? decodeWhole(context, client, body) : null;
+    return body.baton == null ? decodeWhole(context, head, body) : null;
   } catch (error) {
     if (isExpected(error)) return null;
     throw error;
   }
 }
 
-/** Returns null unless the pipeline is some `store_sql`, one `execute` or `batch`, and `close`. */
-function decodeWhole(
-  context: ServerContext,
-  { version }: RegularClient,
-  body: JsonObject,
-): WholeRequest | null {
-  const requests = asArray(body.requests, 'requests');
-  const stored = requests.length - 2;
-  if (stored < 0 || asObject(requests[stored + 1], 'a request').type !== 'close') return null;
+/** Returns null unless the pipeline is one `execute` or `batch`, after requests that need no database, and `close`. */
+function decodeWhole(context: ServerContext, { version }: ClientHead, body: JsonObject): WholeRequest | null {
   const sqls = new StoredSql(context.sessions.limits);
-  for (let i = 0; i < stored; i += 1) {
-    const { type, sql_id: sent, sql } = asObject(requests[i], 'a request');
-    if (type !== 'store_sql' || sqls.has(asInt32(sent, 'sql_id'))) return null;
-    sqls.store(asInt32(sent, 'sql_id'), asText(sql, 'sql'));
-  }
-  const decode = { version, sqls, maxConditionDepth: context.limits.maxConditionDepth };
-  const { type, stmt, batch } = asObject(requests[stored], 'a request');
-  if (type === 'execute')
-    return { type, steps: [{ statement: decodeStmt(stmt, decode), condition: null }], stored };
-  return type === 'batch' ? { type, steps: decodeBatch(batch, decode), stored } : null;
+  const { maxConditionDepth } = context.limits;
+  const { requests, closes } = decodePipeline(body.requests, { version, sqls, maxConditionDepth });
+  const at = requests.findIndex(({ kind }) => kind !== 'answered');
+  const entry = requests[at];
+  if (!closes || at !== requests.length - 2 || entry?.kind !== 'perform') return null;
+  const { request } = entry;
+  if (request.kind !== 'execute' && request.kind !== 'batch') return null;
+  return { type: request.kind, steps: stepsOf(request), requests };
 }
 
 function answer(
   context: ServerContext,
-  { volume, encoding }: RegularClient,
-  { type, steps, stored }: WholeRequest,
+  { volume, encoding }: ClientHead,
+  { type, steps, requests }: WholeRequest,
   outcome: readonly BatchEvent[] | { readonly failure: unknown },
   lsn: Lsn,
   response: ServerResponse,
 ): void {
   const account = context.budget.account(volume, response);
-  const results: Part[] = [];
-  for (let i = 0; i < stored; i += 1) results.push(encoding.answered({ type: 'store_sql' }));
+  let performed: Part;
   try {
     if ('failure' in outcome) throw outcome.failure;
     const collector = new ResultCollector(encoding, {
@@ -155,12 +147,14 @@ function answer(
     for (const event of outcome) collector.onEvent(event);
     const result =
       type === 'execute' ? collector.stmtResult(true) : collector.batchResult(steps.length, true);
-    results.push(encoding.answered({ type, result }));
+    performed = encoding.answered({ type, result });
   } catch (error) {
     noteIfBug(context, error, 'a pipeline request');
-    results.push(encoding.failed(reportError(error)));
+    performed = encoding.failed(reportError(error));
   }
-  results.push(encoding.answered({ type: 'close' }));
+  const results = requests.map((entry) =>
+    entry.kind === 'answered' ? encoding.answered({ type: entry.type }) : performed,
+  );
   releaseWhenTaken(context, response, account);
   const headers = lsn === NO_LSN ? ANY_ORIGIN : [...ANY_ORIGIN, 'tidemark-lsn', `${lsn}`];
   reply(response, 200, encoding.contentType, encoding.pipeline(null, results, lsn), headers);

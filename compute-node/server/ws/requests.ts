@@ -24,10 +24,12 @@ import { settingsFor } from '../http/client-settings.ts';
 import { noteIfBug, type ServerContext } from '../http/server-context.ts';
 import { WsCursor } from './cursor.ts';
 import type { WsFlow } from './flow.ts';
-import { SpareConnection } from './spare-connection.ts';
+import { SpareConnection } from '../hrana/spare-connection.ts';
 
 /** How long a lone PRAGMA waits for a close_stream that the client has sent with it, in another packet. */
 const CLOSE_DELAY_MS = 100;
+/** A WebSocket gets a spare connection once this many of its streams have begun on the short path. */
+const STREAMS_BEFORE_SPARE = 4;
 
 export interface WsRequestsOptions<T extends Part> {
   readonly context: ServerContext;
@@ -65,7 +67,7 @@ export class WsRequests<T extends Part> {
   readonly #streams = new Map<number, StreamEntry | null>();
   /** The streams that close after their queued requests. */
   readonly #closing = new Set<SessionStream>();
-  readonly #spare = new SpareConnection();
+  readonly #spare = new SpareConnection(STREAMS_BEFORE_SPARE);
   readonly #cursors = new Map<number, CursorEntry<T>>();
 
   constructor(options: WsRequestsOptions<T>, flow: WsFlow) {

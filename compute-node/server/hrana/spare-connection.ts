@@ -1,15 +1,18 @@
 /**
- * libSQL's clients open a stream for each statement. Once a WebSocket's streams keep taking the short path, it gets a
- * spare connection. Its new streams then connect only when they must, which a first request that only reads does not.
+ * libSQL's clients open a stream for each statement. A client whose streams keep taking the short path gets a spare
+ * connection, through which its next requests run without a connection of their own. It gives way to any other.
  */
 import type { EngineConnection } from '../../engine/api.ts';
 
-const CONNECTS_AFTER = 4;
-
 export class SpareConnection {
+  readonly #connectsAfter: number;
   #connection: EngineConnection | null = null;
   #shortRequests = 0;
   #isClosed = false;
+
+  constructor(connectsAfter: number) {
+    this.#connectsAfter = connectsAfter;
+  }
 
   /** Null unless there is a connection to the volume's current engine. */
   get current(): EngineConnection | null {
@@ -17,16 +20,16 @@ export class SpareConnection {
     return this.#connection;
   }
 
-  /** Records the first request of a stream that has taken the short path. */
+  /** Records a request that has come the usual way, and then taken the short path. */
   noteShort(connect: () => Promise<EngineConnection>): void {
     this.#shortRequests += 1;
-    if (this.#shortRequests !== CONNECTS_AFTER) return;
+    if (this.#shortRequests !== this.#connectsAfter) return;
     connect().then(
       (connection) => {
         this.#connection = connection;
         if (this.#isClosed || connection.becomeSpare?.() !== true) this.#drop();
       },
-      // The next stream reports the failure.
+      // The client's next request goes the usual way, which reports the failure.
       () => this.#drop(),
     );
   }
