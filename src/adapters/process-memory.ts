@@ -6,6 +6,7 @@
  */
 import { getHeapStatistics } from 'node:v8';
 import { getEnvironmentData, setEnvironmentData } from 'node:worker_threads';
+import { TidemarkError } from '../base/errors.ts';
 import { KIB, MIB } from '../base/limits.ts';
 import { collectGarbage } from './garbage.ts';
 
@@ -39,6 +40,8 @@ const LENT_SHARE = 6 / 7;
 const HEAP_SHARE = 1 / 2;
 /** The resident size is checked whenever buffers of this part of the ceiling have passed. Each is copied several times. */
 const PASSED_SHARE = 1 / 96;
+/** An operation may always gather this much. */
+const GATHERED_BYTES = 4 * MIB;
 const COLLECTION_INTERVAL_MS = 1_000;
 /** The data may still be in use at the first collection after its allocation. */
 const COLLECTIONS = 3;
@@ -46,6 +49,8 @@ const COLLECTIONS = 3;
 let allowance = (getEnvironmentData(KEY) as MemoryAllowance | undefined) ?? UNLIMITED;
 let collectionsLeft = 0;
 let passedBytes = 0;
+/** The last size that `mayGather` has checked. It spares a check for every row. */
+let grantedMib = 0;
 
 export function setMemoryAllowance(next: MemoryAllowance): void {
   allowance = next;
@@ -86,6 +91,22 @@ export function hasMemoryFor(bytes: number): boolean {
   expectGarbage();
   const marginBytes = MARGIN * ceilingBytes;
   return process.memoryUsage.rss() + bytes <= ceilingBytes + (bytes <= marginBytes / 4 ? marginBytes : 0);
+}
+
+/**
+ * Returns whether an operation that gathers data is within its own limit, which suits a large machine. Several of them
+ * could still exhaust the process, so one that has grown beyond GATHERED_BYTES fails with OVERLOADED at the ceiling.
+ */
+export function mayGather(heldBytes: number, limitBytes: number): boolean {
+  if (heldBytes > scaledToMemory(limitBytes)) return false;
+  const heldMib = Math.floor(heldBytes / MIB);
+  if (heldBytes <= GATHERED_BYTES || heldMib === grantedMib) return true;
+  if (!hasMemoryFor(GATHERED_BYTES))
+    throw new TidemarkError('OVERLOADED', `the compute node has no memory beyond this operation's ${heldMib} MiB`, {
+      nextStep: 'Retry when other large diffs, merges or imports have ended.',
+    });
+  grantedMib = heldMib;
+  return true;
 }
 
 /** Returns true if the process has memory to lend, below `share` of its ceiling, to something that has spent its budget. */

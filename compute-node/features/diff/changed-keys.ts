@@ -15,6 +15,7 @@
  * A search from the root decides whether a changed page belongs to a tree (trees.ts).
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
+import { hasMemoryFor } from '../../../src/adapters/process-memory.ts';
 import { MIB } from '../../../src/base/limits.ts';
 import {
   FreePageRemover,
@@ -224,7 +225,8 @@ class Search {
         total += table.heldBytes;
         if (table.heldBytes > (largest?.heldBytes ?? 0)) largest = table;
       }
-      if (total <= maxHeldBytes || largest === undefined) return;
+      const fits = total <= maxHeldBytes && hasMemoryFor(Math.min(total, MIB));
+      if (fits || largest === undefined) return;
       largest.compareAll();
     }
   }

@@ -12,7 +12,7 @@
  * changed columns, and a new record with the changed columns. A table without a primary key is keyed by its
  * rowid, as a first column `_rowid_`, as in a session with SQLITE_SESSION_OBJCONFIG_ROWID.
  */
-import { scaledToMemory } from '../../../src/adapters/process-memory.ts';
+import { mayGather, scaledToMemory } from '../../../src/adapters/process-memory.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { MIB } from '../../../src/base/limits.ts';
 import type { SqlValue } from '../../engine/api.ts';
@@ -119,7 +119,7 @@ export class ChangesetWriter {
 
   #put(bytes: Uint8Array): void {
     this.#bytes += bytes.length;
-    if (this.#bytes <= scaledToMemory(MAX_CHANGESET_BYTES)) {
+    if (mayGather(this.#bytes, MAX_CHANGESET_BYTES)) {
       for (let at = 0; at < bytes.length; ) {
         if (this.#chunkBytes === CHUNK_BYTES) this.#nextChunk();
         const piece = bytes.subarray(at, at + CHUNK_BYTES - this.#chunkBytes);

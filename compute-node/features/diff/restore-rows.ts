@@ -3,7 +3,7 @@
  * by primary key or rowid. Missing rows are inserted, and rows that differ are overwritten only on request.
  * The restore is an ordinary transaction, so triggers fire and keep derived data up to date.
  */
-import { scaledToMemory } from '../../../src/adapters/process-memory.ts';
+import { mayGather, scaledToMemory } from '../../../src/adapters/process-memory.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { MIB } from '../../../src/base/limits.ts';
 import type { Lsn, VolumeId } from '../../../src/log/lsn.ts';
@@ -163,7 +163,7 @@ async function selectRows(
         },
       );
     }
-    if ((count ?? 0) <= MAX_ROWS && (totalBytes ?? 0) <= scaledToMemory(MAX_BYTES))
+    if ((count ?? 0) <= MAX_ROWS && mayGather(totalBytes ?? 0, MAX_BYTES))
       return await queryOne(side, sql);
   } catch (error) {
     if (!(error instanceof SqlFailure)) throw error;

@@ -5,7 +5,7 @@
  * Rows are identified by their primary key, or by rowid if there is none. A row that kept its primary key and
  * only moved to another rowid has not changed.
  */
-import { scaledToMemory } from '../../../src/adapters/process-memory.ts';
+import { mayGather, scaledToMemory } from '../../../src/adapters/process-memory.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { MIB } from '../../../src/base/limits.ts';
 import type { SqlValue } from '../../engine/api.ts';
@@ -147,7 +147,7 @@ class Matcher {
       this.#heldBytes += bytes;
       this.#held.set(name, known);
     }
-    if (this.#heldBytes <= scaledToMemory(MAX_HELD_BYTES)) return;
+    if (mayGather(this.#heldBytes, MAX_HELD_BYTES)) return;
     throw new TidemarkError(
       'TOO_LARGE',
       `more than ${scaledToMemory(MAX_HELD_BYTES) / MIB} MiB of rows of table '${this.#table.name}' differ`,

@@ -3,7 +3,7 @@
  * a write-ahead log, dropping an index) are kept in memory as page patches.
  */
 import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
-import { scaledToMemory } from '../../../../src/adapters/process-memory.ts';
+import { mayGather, scaledToMemory } from '../../../../src/adapters/process-memory.ts';
 import { type ScratchKey, ScratchFile } from '../../../../src/adapters/encryption/scratch-file.ts';
 import { TidemarkError } from '../../../../src/base/errors.ts';
 import { MIB } from '../../../../src/base/limits.ts';
@@ -41,7 +41,7 @@ export class PatchedFile implements PlainFile, Patches {
 
   /** Stores a patch. SQLite always writes whole pages. */
   write(bytes: Uint8Array, offset: number): void {
-    if (this.byOffset.size * bytes.length >= scaledToMemory(MAX_PATCH_BYTES)) {
+    if (!mayGather(this.byOffset.size * bytes.length, MAX_PATCH_BYTES)) {
       throw new TidemarkError(
         'TOO_LARGE',
         `more than ${scaledToMemory(MAX_PATCH_BYTES) / MIB} MiB of the file would have to be modified`,

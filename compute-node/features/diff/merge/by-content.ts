@@ -7,7 +7,7 @@
  * may have been deleted or updated. Otherwise the merge is refused, whatever its policy.
  */
 import { createHash } from 'node:crypto';
-import { scaledToMemory } from '../../../../src/adapters/process-memory.ts';
+import { mayGather, scaledToMemory } from '../../../../src/adapters/process-memory.ts';
 import { TidemarkError } from '../../../../src/base/errors.ts';
 import { MIB, sizeText } from '../../../../src/base/limits.ts';
 import { quoted } from '../../../engine/sql/names.ts';
@@ -143,7 +143,7 @@ export class ContentChanges {
       return;
     this.#edits.add(edit);
     this.#bytes += sizeOf(edit);
-    if (this.#bytes > scaledToMemory(MAX_BYTES)) throw this.#tooLarge();
+    if (!mayGather(this.#bytes, MAX_BYTES)) throw this.#tooLarge();
   }
 
   /** Returns how many more rows of each content the target has than the base. */
@@ -157,7 +157,7 @@ export class ContentChanges {
     const delta = new Map<string, number>();
     for await (const change of changedRows([base, merged], table, 'all')) {
       this.#delta([change], delta);
-      if (delta.size * ROW_BYTES > scaledToMemory(MAX_BYTES)) throw this.#tooLarge();
+      if (!mayGather(delta.size * ROW_BYTES, MAX_BYTES)) throw this.#tooLarge();
     }
     return delta;
   }

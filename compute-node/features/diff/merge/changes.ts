@@ -1,5 +1,5 @@
 /** Collects the source's changes since the merge base, in the shape that the merged tables will have. */
-import { scaledToMemory } from '../../../../src/adapters/process-memory.ts';
+import { mayGather, scaledToMemory } from '../../../../src/adapters/process-memory.ts';
 import { TidemarkError } from '../../../../src/base/errors.ts';
 import { MIB } from '../../../../src/base/limits.ts';
 import type { ConflictPolicy, MergeConnection } from '../../../engine/api.ts';
@@ -74,7 +74,7 @@ export async function collectChanges(
     if (policy !== 'theirs' || change.kind !== 'update' || change.after === null) continue;
     updated.set(rowName(table.name, change.key), { table, change: { ...change, before: null } });
     updatedBytes += sizeOfRow(change.after);
-    if (updatedBytes > scaledToMemory(MAX_UPDATED_BYTES)) throw tooManyUpdates();
+    if (!mayGather(updatedBytes, MAX_UPDATED_BYTES)) throw tooManyUpdates();
   }
   for (const [table, counts] of tables) {
     for (const { before, after } of byContent.get(table.name)?.edits() ?? [])

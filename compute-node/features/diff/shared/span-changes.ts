@@ -1,5 +1,5 @@
 /** Reads what the spans of one side's history (runs.ts) have changed. */
-import { scaledToMemory } from '../../../../src/adapters/process-memory.ts';
+import { mayGather, scaledToMemory } from '../../../../src/adapters/process-memory.ts';
 import { TidemarkError } from '../../../../src/base/errors.ts';
 import { MIB, sizeText } from '../../../../src/base/limits.ts';
 import { isSameName } from '../../../engine/sql/names.ts';
@@ -116,7 +116,7 @@ export class SpanChanges {
   /** Accounts for a key or a row that stays in memory. Throws TOO_LARGE. */
   hold(bytes: number): void {
     this.#heldBytes += bytes + ROW_BYTES;
-    if (this.#heldBytes <= scaledToMemory(MAX_HELD_BYTES)) return;
+    if (mayGather(this.#heldBytes, MAX_HELD_BYTES)) return;
     throw new TidemarkError(
       'TOO_LARGE',
       `the rows that differ around a migration that both sides have run exceed ${sizeText(scaledToMemory(MAX_HELD_BYTES))}`,

@@ -1,12 +1,13 @@
 /** Tests diffs of tables whose schema changed, and of rows with unusual keys. */
 import { isDeepStrictEqual } from 'node:util';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test } from 'vitest';
 import { ChangesetWriter } from '../../../../../compute-node/features/diff/changeset.ts';
 import { type DiffEvent, diff } from '../../../../../compute-node/features/diff/diff.ts';
 import { diffEventToJson } from '../../../../../compute-node/features/diff/json.ts';
 import type { DiffSide, Row } from '../../../../../compute-node/features/diff/side.ts';
 import { ChangesetApplier } from '../../../../../compute-node/engine/worker/handle/apply-changeset.ts';
 import { MemoryFile } from '../../../../../compute-node/engine/worker/vfs/memory-file.ts';
+import { memoryAllowance, setMemoryAllowance } from '../../../../../src/adapters/process-memory.ts';
 import { PlainDatabase, differingPages } from '../../../../support/features/diff-database.ts';
 
 async function eventsOf(
@@ -308,6 +309,23 @@ describe('a changeset', () => {
     expect(writer.leftOut).toBe(2);
     expect(writer.firstLeftOut).toMatchObject({ table: 't' });
     expect(writer.bytes()).toHaveLength(0);
+  });
+
+  test('is refused once it is large, if the node has no memory left', async () => {
+    const write = (events: readonly DiffEvent[]) => (): Uint8Array => {
+      const writer = new ChangesetWriter();
+      for (const event of events) if (event.kind === 'row') writer.add(event.table, event.change);
+      return writer.bytes();
+    };
+    const small = write(await eventsOf(BEFORE, 'UPDATE t SET a = zeroblob(1000000)'));
+    const large = write(await eventsOf(BEFORE, 'UPDATE t SET a = zeroblob(3000000)'));
+    const ample = memoryAllowance();
+    onTestFinished(() => setMemoryAllowance(ample));
+    setMemoryAllowance({ ...ample, ceilingBytes: 1 });
+    expect(small).not.toThrow();
+    expect(large).toThrow(expect.objectContaining({ code: 'OVERLOADED' }));
+    setMemoryAllowance(ample);
+    expect(large).not.toThrow();
   });
 
   test('is complete when values are larger than its buffer', async () => {
