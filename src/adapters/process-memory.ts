@@ -102,9 +102,13 @@ export function mayGather(heldBytes: number, limitBytes: number): boolean {
   const heldMib = Math.floor(heldBytes / MIB);
   if (heldBytes <= GATHERED_BYTES || heldMib === grantedMib) return true;
   if (!hasMemoryFor(GATHERED_BYTES))
-    throw new TidemarkError('OVERLOADED', `the compute node has no memory beyond this operation's ${heldMib} MiB`, {
-      nextStep: 'Retry when other large diffs, merges or imports have ended.',
-    });
+    throw new TidemarkError(
+      'OVERLOADED',
+      `the compute node has no memory beyond this operation's ${heldMib} MiB`,
+      {
+        nextStep: 'Retry when other large diffs, merges or imports have ended.',
+      },
+    );
   grantedMib = heldMib;
   return true;
 }

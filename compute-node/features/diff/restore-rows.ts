@@ -163,8 +163,7 @@ async function selectRows(
         },
       );
     }
-    if ((count ?? 0) <= MAX_ROWS && mayGather(totalBytes ?? 0, MAX_BYTES))
-      return await queryOne(side, sql);
+    if ((count ?? 0) <= MAX_ROWS && mayGather(totalBytes ?? 0, MAX_BYTES)) return await queryOne(side, sql);
   } catch (error) {
     if (!(error instanceof SqlFailure)) throw error;
     throw new TidemarkError('BAD_REQUEST', `the SELECT failed: ${error.message}`, { cause: error });

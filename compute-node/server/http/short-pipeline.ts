@@ -96,11 +96,7 @@ export function tryShortPipeline(
 }
 
 /** Leaves the body in the request, so that the usual way need not parse it again. */
-function readWhole(
-  context: ServerContext,
-  head: ClientHead,
-  request: ServerRequest,
-): WholeRequest | null {
+function readWhole(context: ServerContext, head: ClientHead, request: ServerRequest): WholeRequest | null {
   const bytes = arrivedBody(request, Math.min(MAX_BODY_BYTES, context.limits.maxRequestBytes));
   if (bytes === null) return null;
   request.taken = { bytes, body: null };

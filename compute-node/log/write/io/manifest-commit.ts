@@ -19,7 +19,7 @@ type ManifestOutcome =
   | { readonly kind: 'committed' }
   /** Too few nodes accepted. The value may or may not be committed, and must be proposed again unchanged. */
   | { readonly kind: 'failed' }
-  /** So many nodes have promised a newer epoch that this epoch can no longer commit. */
+  /** So many nodes have promised a newer epoch that only a takeover can commit, for now or for good. */
   | { readonly kind: 'refused'; readonly promised: Epoch };
 
 interface CommitOptions {
@@ -57,7 +57,11 @@ function accept(
     const decide = (): void => {
       if (accepted >= WRITE_QUORUM) resolve({ kind: 'committed' });
       else if (refused >= WRITE_BLOCKING && highest !== null) resolve({ kind: 'refused', promised: highest });
-      else if (accepted + refused + failed === members.length) resolve({ kind: 'failed' });
+      else if (accepted + refused + failed < members.length) return;
+      // A rival that gave up may have left promises on too few nodes to depose anyone, while others are down for good.
+      else if (accepted + refused >= WRITE_QUORUM && highest !== null)
+        resolve({ kind: 'refused', promised: highest });
+      else resolve({ kind: 'failed' });
     };
     const onReply = (reply: RegisterAcceptReply): void => {
       const { promisedBallot } = reply;
