@@ -78,6 +78,21 @@ function stoppedHalfWay(clients: StorageNodeClients): StorageNodeClients {
   return new Map([...clients].map(([node, client]) => [node, stop(client)]));
 }
 
+it.each([
+  [2, 0, 'committed'],
+  [2, 1, 'refused'],
+  [1, 3, 'failed'],
+])("a manifest that meets %i of a rival's promises and %i dead nodes is %s", async (promised, dead, kind) => {
+  const { transport, directory, volume, take, commit } = await world();
+  const taken = await take();
+  const key = registerKey('manifest', volume, taken.registerPlace);
+  const request = { clusterId: directory.cluster.clusterId, key, ballot: { number: 99, writerId: 'rival' } };
+  for (const node of SIX.slice(0, promised))
+    await transport.clients.get(node)?.call('registerPrepare', request, { timeoutMs: 60_000 });
+  for (const node of SIX.slice(promised, promised + dead)) transport.crash(node);
+  expect((await commit(taken)).kind).toBe(kind);
+});
+
 describe('a tombstone', () => {
   it('is distinguished from every other value, and points to the new location', () => {
     const moved = { value: Uint8Array.of(1, 2, 3), place: NEW_PLACE };
