@@ -105,6 +105,7 @@ it('lists every bound of the plan with its figures', async () => {
 const CONSTANTS = {
   'client connections': 'ASSURED_SOCKETS',
   'stored SQL texts': 'maxStoredSqlBytes',
+  'what each diff': 'GATHERED_BYTES',
   'batches that another': 'ASSURED_BATCHES',
   'volumes that wait': 'MAX_WAITING',
   'idle connections': 'MAX_CONNECTIONS',

@@ -100,10 +100,12 @@ describe('proposing the next manifest', () => {
 
   it('is committed by four acceptances, not by three', async () => {
     expect(await commitWith([yes, yes, yes, yes, 'no answer', newer])).toEqual({ kind: 'committed' });
-    expect(await commitWith([yes, yes, yes, 'no answer', 'no answer', newer])).toEqual({ kind: 'failed' });
+    expect(await commitWith([yes, yes, yes, 'no answer', 'no answer', 'no answer'])).toEqual({
+      kind: 'failed',
+    });
   });
 
-  it('is refused permanently when three have promised a newer epoch, not when fewer have', async () => {
+  it('is refused permanently when three have promised a newer epoch, but not if a takeover would fail too', async () => {
     expect(await commitWith([yes, yes, yes, newer, newer, newer])).toEqual({
       kind: 'refused',
       promised: NEWER_EPOCH,
