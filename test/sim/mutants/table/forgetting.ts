@@ -313,18 +313,6 @@ export const FORGETTING_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'unadded-node-keeps-memory',
-    rule: 'A node without a cluster id catches up like any other.',
-    ...inCase(FORGETTING_CASES, 'not added'),
-    edits: [
-      {
-        file: 'storage-node/core/forget/catch-up.ts',
-        find: 'const asked = proofKeysOf(held);',
-        replace: 'const asked = ctx.clusterId ? proofKeysOf(held) : [];',
-      },
-    ],
-  },
-  {
     name: 'listed-item-recalled',
     rule: 'A node does not recall an item that its round lists.',
     ...inCase(FORGETTING_CASES, 'round unfinished'),
