@@ -29,6 +29,9 @@ const WASTED_MS = 8;
 /** The writer thread's commits are repeated here for this long after the last attempt, unless they are large. */
 const FOLLOWED_MS = 1_000;
 const MAX_FOLLOWED_BYTES = 128 * 1_024;
+/** The writer thread runs a crowd's writes as cheaply, and beside the main thread. It then keeps them for a while. */
+export const CROWD_COMMITS = 20;
+const CROWDED_MS = 1_000;
 
 /** See volume/volume-threads.ts. */
 interface VolumeThreads {
@@ -76,6 +79,9 @@ export class ShortVolume implements Guest {
   #askedAtMs = 0;
   /** The batches that `runEarly` has declined. No second attempt is made for that many. */
   #comingAgain = 0;
+  /** The commits of this thread that wait for their quorum. */
+  readonly #pendingCpls: Lsn[] = [];
+  #crowdedUntilMs = 0;
   readonly #isSeen: IsSeen = (_from, through) =>
     !this.#options.threads.writer.isQuiet && through >= this.#options.shared.get('lowestReadPoint');
 
@@ -116,6 +122,7 @@ export class ShortVolume implements Guest {
     const { threads, mayRead } = this.#options;
     if (threads.pages === null || !mayRead()) return this.#decline('cold');
     const nowMs = performance.now();
+    if (plan.writes && nowMs < this.#crowdedUntilMs) return this.#decline('busy');
     const runner = this.runner ?? this.#askForPlace(nowMs);
     if (runner === null) return this.#decline('cold');
     const refusal = runner.refusal(source.steps, plan, nowMs);
@@ -139,6 +146,10 @@ export class ShortVolume implements Guest {
   /** The intake treats the MTR as one of the writer thread's: if the volume refuses it, the engine ends. */
   submit(changes: Uint8Array): void {
     const { intake } = this.#options;
+    if (this.#pendingCpls.push(this.pages.head) >= CROWD_COMMITS) {
+      this.#crowdedUntilMs = performance.now() + CROWDED_MS;
+      this.usedAtMs -= FOLLOWED_MS;
+    }
     intake.take({ cpl: this.pages.head, changes, inLine: 0, isShort: true });
     intake.updateWritable();
   }
@@ -163,6 +174,7 @@ export class ShortVolume implements Guest {
   }
 
   onVdl(vdl: Lsn): void {
+    while ((this.#pendingCpls[0] ?? Number.POSITIVE_INFINITY) <= vdl) this.#pendingCpls.shift();
     if (this.pages.size > 0) this.pages.advance(vdl, this.#isSeen);
   }
 

@@ -3,6 +3,7 @@ import { performance } from 'node:perf_hooks';
 import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest';
 import { AttemptRunner } from '../../../compute-node/engine/short-path/attempt-runner.ts';
 import type { ShortLimits } from '../../../compute-node/engine/short-path/limits.ts';
+import { CROWD_COMMITS } from '../../../compute-node/engine/short-path/short-volume.ts';
 import { sqlSettingsOf } from '../../../src/register/settings.ts';
 import { stepOf } from '../../support/engine/core-harness.ts';
 import { engineWorkerUrl } from '../../support/engine/engine-worker.ts';
@@ -57,6 +58,22 @@ describe('results', () => {
     volume.release();
     expect(await writing).toBe('taken');
     expect(await run(COUNT)).toEqual([(before[0] as bigint) + 1n]);
+  });
+
+  it('leaves the writes of a crowd to the writer thread, and takes them again afterwards', async () => {
+    const { path, volume, other, taken } = await start();
+    await taken(INSERT);
+    volume.hold();
+    const before = path.counts.taken;
+    const writes: Promise<unknown>[] = [];
+    while (writes.length < CROWD_COMMITS + 1) {
+      writes.push(other(INSERT));
+      await until(() => volume.waiting === writes.length);
+    }
+    expect(path.counts.taken - before).toBe(CROWD_COMMITS);
+    volume.release();
+    await Promise.all(writes);
+    await taken(INSERT);
   });
 
   it('releases the same way for a client without a stream', async () => {
