@@ -29,6 +29,8 @@ const MAX_CLIENTS = 256;
 const MAX_KEY_LENGTH = 4 * KIB;
 
 export interface ClientHead {
+  /** The target as the client has sent it. */
+  readonly target: string;
   readonly volume: string;
   readonly authorization: string | undefined;
   readonly caller: Caller;
@@ -52,6 +54,8 @@ export interface RegularClient {
 export class RegularClients {
   readonly #auth: Pick<Auth, 'checkHeader' | 'nowMs' | 'watchKey'>;
   readonly #clients = new Map<string, RegularClient>();
+  /** The targets of the clients. It may have further ones until the next sweep. */
+  #targets = new Set<string>();
   #timer: NodeJS.Timeout | null = null;
   #isClosed = false;
 
@@ -59,8 +63,9 @@ export class RegularClients {
     this.#auth = auth;
   }
 
-  get isEmpty(): boolean {
-    return this.#clients.size === 0;
+  /** Spares the requests of other volumes the cost of their key. */
+  mayHave(target: string): boolean {
+    return this.#targets.has(target);
   }
 
   find(key: string): RegularClient | null {
@@ -99,6 +104,7 @@ export class RegularClients {
     if (this.#clients.size >= MAX_CLIENTS || key.length > MAX_KEY_LENGTH || this.#isClosed) return null;
     const client = { head, spare: new SpareConnection(2), isUsed: false, waiting: 0, stopWatching: null };
     this.#clients.set(key, client);
+    this.#targets.add(head.target);
     this.#timer ??= setInterval(() => this.#sweep(), SWEEP_MS).unref();
     return client;
   }
@@ -108,6 +114,7 @@ export class RegularClients {
       if (!client.isUsed && client.waiting === 0) this.#forget(key);
       client.isUsed = false;
     }
+    this.#targets = new Set([...this.#clients.values()].map(({ head }) => head.target));
     if (this.#clients.size > 0) return;
     clearInterval(this.#timer ?? undefined);
     this.#timer = null;

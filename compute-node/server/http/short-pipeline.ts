@@ -50,6 +50,7 @@ export function noteRegularClient(
   if (isCounted || claimsToBePeer(headers) || headers['content-encoding'] !== undefined) return;
   if (place !== null || volume.includes('@') || (settings?.size ?? 0) > 0) return;
   context.regularClients.note(clientKeyOf(sentTarget, request), {
+    target: sentTarget,
     volume,
     authorization: headers.authorization,
     caller,
@@ -71,7 +72,8 @@ export function tryShortPipeline(
   response: ServerResponse,
 ): Promise<boolean> | null {
   const { regularClients } = context;
-  if (regularClients.isEmpty || request.method !== 'POST' || response.destroyed) return null;
+  if (!regularClients.mayHave(request.url ?? '') || request.method !== 'POST' || response.destroyed)
+    return null;
   const key = clientKeyOf(request.url ?? '', request);
   const client = regularClients.find(key);
   const connection = client?.spare.current;
