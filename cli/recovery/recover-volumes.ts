@@ -28,7 +28,7 @@ import {
 } from '../../compute-node/features/backup/restore/candidates.ts';
 import { readHolders, readLives } from '../../compute-node/features/backup/restore/read-holders.ts';
 import { withoutKeeperSuffix } from '../../compute-node/timelines/keepers.ts';
-import { chooseHistory, isNamed } from '../../src/backup/succession.ts';
+import { chooseHistory, isNamed } from '../../src/backup/choose-cluster.ts';
 import { formatPointInTime } from '../../src/timeline/point-in-time.ts';
 
 /** The name in `selection` is the pattern. */

@@ -87,7 +87,7 @@ export const MAX_CARRIED_TEXTS = 16;
 
 /** What a writer thread has learned about its volume. A field's value is replaced when it changes, never modified. */
 export interface VolumeMemory {
-  /** Reader threads outlive a writer's seat, so the next seat must not use a number for another schema. */
+  /** Reader threads outlive a writer's assignment, so the next assignment must not use a number for another schema. */
   readonly schemaVersion: number;
   /** See MaxSize. */
   readonly maxBytes: number | null;

@@ -8,17 +8,17 @@ import type { FromWorker, PageResponse, ThreadRole, ToWorker } from './worker-me
 
 /** The cells in which a thread shows what it is doing. They only guide the choice of a thread. */
 export const ACTIVITY = {
-  /** A number that differs from claim to claim, or 0 while no seat is claimed. */
+  /** A number that differs from claim to claim, or 0 while no assignment is claimed. */
   claim: 0,
   /** 1 once the claimed volume has waited for something or has done much work. A busy machine does not cause this. */
   isSlow: 1,
-  /** The number of claimed seats. */
+  /** The number of claimed assignments. */
   claims: 2,
   /** A number that differs from turn to turn, or 0 between turns. */
   turn: 3,
-  /** The seat that has the current turn, or had the latest. */
-  seat: 4,
-  /** 1 while claimed seats keep the thread from replacing a wasteful heap. */
+  /** The assignment that has the current turn, or had the latest. */
+  assignment: 4,
+  /** 1 while claimed assignments keep the thread from replacing a wasteful heap. */
   isDraining: 5,
   /** A reader thread's id in the operating system, or 0 if it has none. */
   systemId: 6,
@@ -44,7 +44,7 @@ export interface VolumeSetup {
   readonly level: number;
 }
 
-/** What a volume brings from its earlier seats. */
+/** What a volume brings from its earlier assignments. */
 export interface Restoration {
   /** The messages that have made its settings and connections. */
   readonly messages: readonly ToWorker[];
@@ -52,9 +52,9 @@ export interface Restoration {
   readonly memory: VolumeMemory | null;
 }
 
-export interface SeatSetup {
+export interface AssignmentSetup {
   readonly kind: 'setup';
-  readonly seat: number;
+  readonly assignment: number;
   readonly cell: Int32Array;
   readonly shared: SharedBuffers;
   readonly cache: CacheAccess;
@@ -64,18 +64,18 @@ export interface SeatSetup {
 
 /** These are posted singly and at once, because they hold buffers, or a statement may be waiting for them. */
 export type DirectMessage =
-  | SeatSetup
-  | { readonly kind: 'pages'; readonly seat: number; readonly response: PageResponse }
-  | { readonly kind: 'chunks'; readonly seat: number; readonly update: CacheUpdate };
+  | AssignmentSetup
+  | { readonly kind: 'pages'; readonly assignment: number; readonly response: PageResponse }
+  | { readonly kind: 'chunks'; readonly assignment: number; readonly update: CacheUpdate };
 
 export type ToThread =
   | ToWorker
-  /** The following messages of the post are for this seat. */
-  | { readonly kind: 'to'; readonly seat: number }
-  /** The thread may claim this seat beside others, for the messages that are waiting. */
-  | { readonly kind: 'invite'; readonly seat: number }
-  /** The seat has been revoked or has ended. */
-  | { readonly kind: 'leave'; readonly seat: number };
+  /** The following messages of the post are for this assignment. */
+  | { readonly kind: 'to'; readonly assignment: number }
+  /** The thread may claim this assignment beside others, for the messages that are waiting. */
+  | { readonly kind: 'invite'; readonly assignment: number }
+  /** The assignment has been revoked or has ended. */
+  | { readonly kind: 'leave'; readonly assignment: number };
 
 /** A rest, with the state that has changed since the previous one. */
 export interface Rest {
@@ -84,13 +84,13 @@ export interface Rest {
   readonly memory: VolumeMemory | null;
 }
 
-/** Every post of a thread belongs to one seat, and ends with this. */
-export interface SeatReport {
+/** Every post of a thread belongs to one assignment, and ends with this. */
+export interface AssignmentReport {
   readonly kind: 'from';
-  readonly seat: number;
-  /** The number of the seat's messages that the thread has taken so far. */
+  readonly assignment: number;
+  /** The number of the assignment's messages that the thread has taken so far. */
   readonly taken: number;
   readonly rest: Rest | null;
 }
 
-export type FromThread = FromWorker | SeatReport;
+export type FromThread = FromWorker | AssignmentReport;

@@ -30,7 +30,7 @@ import { onRegisterList, onRegisterScan } from './registers/listing.ts';
 import type { SeatCopy } from './registers/seat-copy.ts';
 import { onPeek } from './peek.ts';
 import type { PeerProbes } from './peer-probes.ts';
-import type { PeerReports } from './peer-reports.ts';
+import type { ComputeReports } from './compute-reports.ts';
 import { onSalvage } from './salvage.ts';
 import { type Scrub, onScrub } from './scrub/scrub.ts';
 import type { NodeRequest, ReplyTo } from './api/effects.ts';
@@ -48,7 +48,7 @@ export interface RequestHandlers {
   readonly exchange: MemoryExchange;
   readonly forgetting: Forgetting;
   readonly scrub: Scrub;
-  readonly reports: PeerReports;
+  readonly reports: ComputeReports;
   readonly probes: PeerProbes;
   readonly seatCopy: SeatCopy;
   readonly itemLimit: ItemLimit;

@@ -28,7 +28,7 @@ import { COMMIT_INDEX } from './api/keys.ts';
 import { refusalOf, refuse } from './api/refusals.ts';
 import { newestCommit } from './pages/commit-index.ts';
 import { listLsns } from './pages/history.ts';
-import { levelsOf, readPages, withoutPageCaching } from './pages/page-read.ts';
+import { pathParts, readPages, withoutPageCaching } from './pages/page-read.ts';
 import { checkRetained } from './pages/read-requests.ts';
 import type { Registers } from './registers/acceptor.ts';
 import type { NodeContext, Request } from './segment/context.ts';
@@ -151,8 +151,8 @@ function* readLayered(ctx: NodeContext, read: LayeredRead): Coroutine<SalvageRep
   const checked = checkLayers(ctx, read);
   const segmentOf = (volume: VolumeId) => checked.find((segment) => segment.volume === volume) ?? null;
   const env = { values: ctx.values, cache: ctx.cache, limits: withoutPageCaching(ctx.limits) };
-  const levels = levelsOf(point, segmentOf, () => undefined);
-  const versions = yield* readPages(env, point, levels, pages, { mayBePacked: true });
+  const parts = pathParts(point, segmentOf, () => undefined);
+  const versions = yield* readPages(env, point, parts, pages, { mayBePacked: true });
   if (checkLayers(ctx, read).some((segment, at) => segment !== checked[at]))
     throw new TidemarkError('NO_SEGMENT', `${point.volume}/${pg} was replaced during the read`);
   return versions;

@@ -11,7 +11,7 @@ import type { VolumeId } from '../../src/log/lsn.ts';
 import type { MoveConditions } from '../adapters/file-collector.ts';
 import type { SegmentTable } from '../core/segment/segment-table.ts';
 import { REST_PER_WORK } from './jobs/pacer.ts';
-import type { Scheduler, Steps } from './jobs/scheduler.ts';
+import type { JobScheduler, Steps } from './jobs/scheduler.ts';
 
 /** A pass waits for this share of the deadline, so that it serves many drops. */
 const WAIT_SHARE = 1 / 4;
@@ -39,11 +39,11 @@ interface EraserOptions {
   readonly logger: Pick<Logger, 'log'>;
 }
 
-export function addEraser(jobs: Scheduler, options: EraserOptions): void {
+export function addEraser(jobs: JobScheduler, options: EraserOptions): void {
   jobs.add(steps(jobs, options), { mayHang: true });
 }
 
-async function* steps(jobs: Scheduler, options: EraserOptions): Steps {
+async function* steps(jobs: JobScheduler, options: EraserOptions): Steps {
   const { withinMs, core, pass, logger } = options;
   // The eraser rests between two steps of a pass, according to its deadline, and never within one.
   const conditions: MoveConditions = { spareBytes: jobs.spareBytes, pause: async () => {} };

@@ -16,7 +16,7 @@ const SLOW_PATIENCE_MS = 10;
 const SILENT_PATIENCE_MS = 120;
 /** A volume that has waited this long behind slow ones moves too. This wait for each existing thread justifies another. */
 const BACKLOG_MS = 40;
-/** A volume gives up its seat in a thread that is held this long, even if it has no other yet. */
+/** A volume gives up its assignment in a thread that is held this long, even if it has no other yet. */
 const STUCK_MS = 1_000;
 const WATCH_MS = 5;
 const MAX_CLOCK_STEP_MS = 8;
@@ -44,13 +44,13 @@ export interface Waiter {
   readonly isInvited: boolean;
   /** Lets the volume's thread claim it beside others. */
   invite(): void;
-  /** Returns true if the volume could take a new seat now. */
+  /** Returns true if the volume could take a new assignment now. */
   prepare(): boolean;
-  /** These three return false, and change nothing, if the volume's thread is using its seat. */
+  /** These three return false, and change nothing, if the volume's thread is using its assignment. */
   moveTo(thread: SqlThread): boolean;
   evict(): boolean;
   refuse(error: TidemarkError): boolean;
-  /** Ends the waiting batches that their clients have cancelled. The volume must have no seat. */
+  /** Ends the waiting batches that their clients have cancelled. The volume must have no assignment. */
   dropCancelled(): void;
 }
 
@@ -117,7 +117,7 @@ export class Dispatcher {
     this.#waiting.delete(waiter);
   }
 
-  refuseUnseated(error: TidemarkError): void {
+  refuseUnassigned(error: TidemarkError): void {
     for (const waiter of this.#waiting.keys()) if (waiter.thread === null) waiter.refuse(error);
   }
 
@@ -127,7 +127,7 @@ export class Dispatcher {
     this.#turns.tick();
     this.#surplus.clear();
     for (const thread of this.#threads.writers)
-      if (thread.load > HIGH_LOAD) this.#surplus.set(thread, Math.ceil(thread.seats * SHED_SHARE));
+      if (thread.load > HIGH_LOAD) this.#surplus.set(thread, Math.ceil(thread.assignments * SHED_SHARE));
   }
 
   /** Starts the watchdog if any volume is waiting. */
@@ -141,10 +141,10 @@ export class Dispatcher {
     this.#clockMs += Math.min(realMs - setAtMs, MAX_CLOCK_STEP_MS);
     this.#lateMs += (realMs - setAtMs - WATCH_MS - this.#lateMs) * SMOOTHING;
     const { writers } = this.#threads;
-    const usable = writers.filter((thread) => thread.takesSeats && !isHeld(thread, this.#clockMs));
+    const usable = writers.filter((thread) => thread.takesAssignments && !isHeld(thread, this.#clockMs));
     const moving = writers.filter((thread) => isMoving(thread, this.#clockMs));
     const growAfterMs = Math.min(SILENT_PATIENCE_MS, BACKLOG_MS * Math.max(1, moving.length));
-    let [unplaced, unseated] = [0, 0];
+    let [unplaced, unassigned] = [0, 0];
     for (const waiter of this.#someWaiters()) {
       const wait = this.#waiting.get(waiter);
       if (wait === undefined) continue;
@@ -153,9 +153,9 @@ export class Dispatcher {
       if (!waiter.isWaiting) this.#waiting.delete(waiter);
       else if (realMs >= wait.deadlineMs) this.#refuseLate(waiter);
       else if (!this.#place(waiter, wait, usable) && waitedMs >= growAfterMs) unplaced += 1;
-      if (waiter.keepsThread && waiter.thread === null) unseated += 1;
+      if (waiter.keepsThread && waiter.thread === null) unassigned += 1;
     }
-    this.#turns.count(unseated);
+    this.#turns.count(unassigned);
     if (unplaced > 0 && !this.#areEnough(moving)) this.#threads.grow(unplaced);
     if (moving.length > 0 || this.#threads.canGrow) this.#progressAtMs = this.#clockMs;
     else if (this.#clockMs - this.#progressAtMs >= SILENT_PATIENCE_MS) {
@@ -236,7 +236,9 @@ export class Dispatcher {
     }
     if (home !== null && nowMs < wait.staysUntilMs && isMoving(home, nowMs)) return true;
     if (!waiter.prepare()) return true;
-    const others = threads.filter((thread) => thread !== home && thread.takesSeats && !isHeld(thread, nowMs));
+    const others = threads.filter(
+      (thread) => thread !== home && thread.takesAssignments && !isHeld(thread, nowMs),
+    );
     // A volume leaves a queue that advances only for a thread that has none.
     const mayQueue = home === null || home.isShared || home.heldMs(nowMs) >= BACKLOG_MS;
     const free = others.filter(
@@ -255,7 +257,7 @@ export class Dispatcher {
     )
       waiter.evict();
     if ((home === null || !isMoving(home, nowMs)) && (waitedMs >= BACKLOG_MS || !waiter.keepsThread)) {
-      // The volume joins a queue, or the threads might serve their seated volumes for ever.
+      // The volume joins a queue, or the threads might serve their assigned volumes for ever.
       const shortest = least(others, ({ reservations }) => reservations.size);
       if (shortest !== undefined) this.#move(waiter, shortest);
     }
@@ -265,7 +267,9 @@ export class Dispatcher {
   /** Uses further cores for volumes whose statements are short but many. */
   #spread(waiter: Waiter, home: SqlThread): void {
     const writers = this.#threads.writers.filter(({ isShared }) => !isShared);
-    const target = writers.find((thread) => thread.takesSeats && thread.load < LOW_LOAD && !thread.isClaimed);
+    const target = writers.find(
+      (thread) => thread.takesAssignments && thread.load < LOW_LOAD && !thread.isClaimed,
+    );
     if (target === undefined) {
       const working = writers.filter((thread) => thread.load >= LOW_LOAD || !thread.isSlow);
       if (working.length < this.#threads.limits.cores) this.#threads.grow(1);
@@ -276,8 +280,8 @@ export class Dispatcher {
   }
 
   #move(waiter: Waiter, target: SqlThread): void {
-    const hadSeat = waiter.thread !== null;
-    if (!waiter.moveTo(target) || !hadSeat) return;
+    const hadAssignment = waiter.thread !== null;
+    if (!waiter.moveTo(target) || !hadAssignment) return;
     this.moves += 1;
     target.neededAtMs = performance.now();
   }
@@ -308,5 +312,5 @@ function isHeld(thread: SqlThread, nowMs: number): boolean {
 
 /** Returns true if the thread gets from one volume to the next. */
 function isMoving(thread: SqlThread, nowMs: number): boolean {
-  return thread.takesSeats && !thread.isShared && thread.heldMs(nowMs) < SILENT_PATIENCE_MS;
+  return thread.takesAssignments && !thread.isShared && thread.heldMs(nowMs) < SILENT_PATIENCE_MS;
 }

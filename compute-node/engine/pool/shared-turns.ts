@@ -34,10 +34,10 @@ export class SharedTurns {
     return this.#threads.mayShare && performance.now() < this.#crowdedUntilMs;
   }
 
-  /** Counts the volumes that keep or want a thread. `unseated` of them have no seat yet. */
-  count(unseated: number): void {
+  /** Counts the volumes that keep or want a thread. `unassigned` of them have no assignment yet. */
+  count(unassigned: number): void {
     const { writers, limits } = this.#threads;
-    let volumes = unseated;
+    let volumes = unassigned;
     let available = limits.maxSqlThreads - 1;
     for (const thread of writers) {
       if (thread.isSettled) available -= 1;
@@ -54,7 +54,7 @@ export class SharedTurns {
       (thread) =>
         takesTurns(thread, nowMs) &&
         !thread.isDraining &&
-        thread.exclusiveSeats.size === 0 &&
+        thread.exclusiveAssignments.size === 0 &&
         !(thread.isSettled && canGrow),
     );
     const shared = suitable.filter(({ isShared }) => isShared);
@@ -78,7 +78,7 @@ export class SharedTurns {
   /** Returns the thread for a volume that can get none of its own, or null if all are stalled. */
   lastResort(home: SqlThread | null, nowMs: number): SqlThread | null {
     const running = this.#threads.writers.filter((thread) => takesTurns(thread, nowMs));
-    const preferred = running.filter(({ exclusiveSeats }) => exclusiveSeats.size === 0);
+    const preferred = running.filter(({ exclusiveAssignments }) => exclusiveAssignments.size === 0);
     const suitable = preferred.length > 0 ? preferred : running;
     const emptiest = least(suitable, ({ claims, guests }) => claims + guests.size);
     if (emptiest === undefined) return null;
@@ -94,7 +94,7 @@ export class SharedTurns {
 }
 
 export function takesTurns(thread: SqlThread, nowMs: number): boolean {
-  return thread.takesSeats && thread.turnMs(nowMs) < STALLED_MS;
+  return thread.takesAssignments && thread.turnMs(nowMs) < STALLED_MS;
 }
 
 /** Returns a thread that could become shared. It is never one that a long batch, an import or a merge keeps. */

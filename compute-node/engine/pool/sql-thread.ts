@@ -1,6 +1,6 @@
 /**
- * The main thread's side of one SQL thread. It posts the messages of all its seats once per event loop iteration, and
- * hands each incoming post to its seat.
+ * The main thread's side of one SQL thread. It posts the messages of all its assignments once per event loop iteration, and
+ * hands each incoming post to its assignment.
  */
 import type { EventLoopUtilization } from 'node:perf_hooks';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -10,12 +10,12 @@ import { type Posted, postMessages, receivedMessages } from '../message-packing.
 import type { FromWorker, ThreadRole, ToWorker } from '../worker-messages.ts';
 import type { StartedThread } from './engine-workers.ts';
 import type { PoolLimits } from './limits.ts';
-import type { Seat } from './seat.ts';
+import type { Assignment } from './assignment.ts';
 import {
   ACTIVITY,
   type DirectMessage,
   type FromThread,
-  type SeatReport,
+  type AssignmentReport,
   type ThreadSetup,
   type ToThread,
 } from '../thread-messages.ts';
@@ -41,23 +41,23 @@ export interface WriterThreads {
 }
 
 export interface Occupant {
-  /** True if the volume is at rest, has no work, and could have another seat at once. */
+  /** True if the volume is at rest, has no work, and could have another assignment at once. */
   isIdle(): boolean;
-  /** Gives up the seat, or returns false if the thread is using it. */
+  /** Gives up the assignment, or returns false if the thread is using it. */
   evict(): boolean;
-  receive(messages: readonly FromWorker[], report: SeatReport): void;
-  /** The thread has stopped while it was using the seat. */
+  receive(messages: readonly FromWorker[], report: AssignmentReport): void;
+  /** The thread has stopped while it was using the assignment. */
   onLost(cause: unknown): void;
 }
 
 export class SqlThread {
   /** Resolves with the cause. */
   readonly exited: Promise<unknown>;
-  /** The seats that have been sent work that is expected to keep the thread, and have not rested since. */
+  /** The assignments that have been sent work that is expected to keep the thread, and have not rested since. */
   readonly reservations = new Set<number>();
   /** Those of them that should have the thread to themselves. */
-  readonly exclusiveSeats = new Set<number>();
-  /** The seats that have been invited to take turns with others, and have not rested since. */
+  readonly exclusiveAssignments = new Set<number>();
+  /** The assignments that have been invited to take turns with others, and have not rested since. */
   readonly guests = new Set<number>();
   /** True while the thread is set aside for volumes that cannot rest (shared-turns.ts). */
   isShared = false;
@@ -75,9 +75,9 @@ export class SqlThread {
   readonly #realClaimAge = new Age();
   #state: 'starting' | 'ready' | 'ending' = 'starting';
   #outbox: ToThread[] = [];
-  #addressedSeat = 0;
-  #lastSeat = 0;
-  #unreleasedSeats = 0;
+  #addressedAssignment = 0;
+  #lastAssignment = 0;
+  #unreleasedAssignments = 0;
   #keptMs = 0;
   #utilization: EventLoopUtilization | undefined;
 
@@ -120,16 +120,16 @@ export class SqlThread {
     lowerThreadPriority(Atomics.load(this.#activity, ACTIVITY.systemId), 'demoted');
   }
 
-  get seats(): number {
+  get assignments(): number {
     return this.#occupants.size;
   }
 
-  get hasHadSeat(): boolean {
-    return this.#lastSeat > 0;
+  get hasHadAssignment(): boolean {
+    return this.#lastAssignment > 0;
   }
 
-  get takesSeats(): boolean {
-    return this.#state === 'ready' && !(this.#isForOneVolume && this.hasHadSeat);
+  get takesAssignments(): boolean {
+    return this.#state === 'ready' && !(this.#isForOneVolume && this.hasHadAssignment);
   }
 
   get isClaimed(): boolean {
@@ -159,11 +159,11 @@ export class SqlThread {
 
   /** True if a volume with a reservation keeps the thread. */
   get isKeptAsExpected(): boolean {
-    return this.isSlow && this.reservations.has(Atomics.load(this.#activity, ACTIVITY.seat));
+    return this.isSlow && this.reservations.has(Atomics.load(this.#activity, ACTIVITY.assignment));
   }
 
   get isIdle(): boolean {
-    if (this.#unreleasedSeats > 0) return false;
+    if (this.#unreleasedAssignments > 0) return false;
     for (const occupant of this.#occupants.values()) if (!occupant.isIdle()) return false;
     return true;
   }
@@ -188,53 +188,58 @@ export class SqlThread {
     this.load = activeMs / Math.max(1, activeMs + now.idle - before.idle);
   }
 
-  /** Returns the new seat's number, which this thread never uses again. */
+  /** Returns the new assignment's number, which this thread never uses again. */
   admit(occupant: Occupant): number {
-    this.#lastSeat += 1;
-    this.#occupants.set(this.#lastSeat, occupant);
-    return this.#lastSeat;
+    this.#lastAssignment += 1;
+    this.#occupants.set(this.#lastAssignment, occupant);
+    return this.#lastAssignment;
   }
 
-  remove(seat: number): void {
-    this.#occupants.delete(seat);
-    this.reservations.delete(seat);
-    this.exclusiveSeats.delete(seat);
-    this.guests.delete(seat);
-    this.#queue({ kind: 'leave', seat });
+  remove(assignment: number): void {
+    this.#occupants.delete(assignment);
+    this.reservations.delete(assignment);
+    this.exclusiveAssignments.delete(assignment);
+    this.guests.delete(assignment);
+    this.#queue({ kind: 'leave', assignment });
     if (this.#isForOneVolume) this.end();
   }
 
-  send(seat: number, message: ToWorker): void {
-    if (seat !== this.#addressedSeat) this.#queue({ kind: 'to', seat });
-    this.#addressedSeat = seat;
+  send(assignment: number, message: ToWorker): void {
+    if (assignment !== this.#addressedAssignment) this.#queue({ kind: 'to', assignment });
+    this.#addressedAssignment = assignment;
     this.#queue(message);
   }
 
-  /** Lets the thread claim the seat beside others, for the messages that have been sent. */
-  invite(seat: number): void {
+  /** Lets the thread claim the assignment beside others, for the messages that have been sent. */
+  invite(assignment: number): void {
     this.isShared = true;
     this.neededAtMs = performance.now();
-    this.guests.add(seat);
-    this.#queue({ kind: 'invite', seat });
+    this.guests.add(assignment);
+    this.#queue({ kind: 'invite', assignment });
   }
 
-  /** Resolves when the thread has given back a seat that ended while in use, or has exited. */
-  async whenReleased(id: number, seat: Seat<ToWorker>, use: 'claimed' | 'tidying'): Promise<void> {
-    this.#unreleasedSeats += 1;
+  /** Resolves when the thread has given back an assignment that ended while in use, or has exited. */
+  async whenReleased(
+    id: number,
+    assignment: Assignment<ToWorker>,
+    use: 'claimed' | 'tidying',
+  ): Promise<void> {
+    this.#unreleasedAssignments += 1;
     const watch = async (): Promise<void> => {
-      for (let stuckMs = 0; !seat.isReleased && this.#state !== 'ending'; ) {
+      for (let stuckMs = 0; !assignment.isReleased && this.#state !== 'ending'; ) {
         await sleep(RELEASE_LOOK_MS, undefined, { ref: false });
         const cell = (index: number): number => Atomics.load(this.#activity, index);
         // Another volume's long statement is no reason to terminate the thread.
-        if (use === 'tidying' || (cell(ACTIVITY.turn) !== 0 && cell(ACTIVITY.seat) === id))
+        if (use === 'tidying' || (cell(ACTIVITY.turn) !== 0 && cell(ACTIVITY.assignment) === id))
           stuckMs += RELEASE_LOOK_MS;
         const isAlone = use === 'claimed' && this.claims <= 1;
-        if (stuckMs >= RELEASE_TIMEOUT_MS[isAlone ? 'alone' : 'shared'] && seat.condemn()) this.terminate();
+        if (stuckMs >= RELEASE_TIMEOUT_MS[isAlone ? 'alone' : 'shared'] && assignment.condemn())
+          this.terminate();
       }
-      if (!seat.isReleased) await this.exited;
+      if (!assignment.isReleased) await this.exited;
     };
     await Promise.race([watch(), this.exited]);
-    this.#unreleasedSeats -= 1;
+    this.#unreleasedAssignments -= 1;
   }
 
   postNow(message: DirectMessage, transfers: readonly Transferable[] = []): void {
@@ -271,15 +276,15 @@ export class SqlThread {
   #flush(): void {
     const messages = this.#outbox;
     this.#outbox = [];
-    this.#addressedSeat = 0;
+    this.#addressedAssignment = 0;
     postMessages(this.#worker, messages);
   }
 
   #receive(messages: readonly FromThread[]): void {
-    const report = messages.at(-1) as SeatReport;
+    const report = messages.at(-1) as AssignmentReport;
     if (this.#isForOneVolume) this.neededAtMs = performance.now();
-    if (report.rest !== null) this.guests.delete(report.seat);
-    this.#occupants.get(report.seat)?.receive(messages.slice(0, -1) as FromWorker[], report);
+    if (report.rest !== null) this.guests.delete(report.assignment);
+    this.#occupants.get(report.assignment)?.receive(messages.slice(0, -1) as FromWorker[], report);
   }
 }
 

@@ -104,7 +104,7 @@ export class ThreadPool implements WriterThreads {
 
   /** Resolves once `count` more volumes could run statements without waiting for a thread to start. */
   async whenReady(count: 1 | 2 = 1): Promise<void> {
-    const free = this.writers.filter((thread) => thread.takesSeats && !thread.isSlow).length;
+    const free = this.writers.filter((thread) => thread.takesAssignments && !thread.isSlow).length;
     if (free < count) await this.#workers.whenReady(count - free);
   }
 
@@ -114,13 +114,13 @@ export class ThreadPool implements WriterThreads {
     const starting = live.filter(({ state }) => state === 'starting').length;
     if (this.#isClosed || starting >= Math.min(volumes, MAX_STARTING) || this.#lacksMemory) return;
     if (live.length >= maxSqlThreads) {
-      const idle = threadPerVolume ? live.filter((thread) => thread.seats > 0 && thread.isIdle) : [];
+      const idle = threadPerVolume ? live.filter((thread) => thread.assignments > 0 && thread.isIdle) : [];
       if (least(idle, ({ neededAtMs }) => neededAtMs)?.evictAll() !== true) return;
     }
     this.#start('writer');
   }
 
-  /** Returns a reader thread without a seat, or null at the limit. `isFirst` means that the volume has none yet. */
+  /** Returns a reader thread without an assignment, or null at the limit. `isFirst` means that the volume has none yet. */
   takeReader(isFirst: boolean, holder = ''): SqlThread | null {
     const live = this.#threads.reader.filter(({ state }) => state !== 'ending');
     const shares = Shares.of(live, (thread) => this.#readerHolders.get(thread) ?? '');
@@ -149,7 +149,7 @@ export class ThreadPool implements WriterThreads {
   tick(nowMs: number): void {
     this.awake.tick(nowMs);
     this.onTick();
-    for (const thread of this.#threads.reader) if (thread.seats === 0 && thread.isIdle) thread.end();
+    for (const thread of this.#threads.reader) if (thread.assignments === 0 && thread.isIdle) thread.end();
     const ready = this.writers.filter(({ state }) => state === 'ready');
     const claimed = ready.filter(({ isClaimed }) => isClaimed).length;
     if (
@@ -159,7 +159,7 @@ export class ThreadPool implements WriterThreads {
       this.#warnedAtMs = nowMs;
       this.#onScarce(this.status);
     }
-    const shared = ready.filter(({ takesSeats }) => takesSeats);
+    const shared = ready.filter(({ takesAssignments }) => takesAssignments);
     for (const thread of shared) {
       thread.measure(nowMs);
       if (thread.load >= NEEDED_LOAD || thread.isSlow) thread.neededAtMs = nowMs;
@@ -197,7 +197,8 @@ export class ThreadPool implements WriterThreads {
       this.#threads[role] = this.#threads[role].filter((other) => other !== thread);
       this.dispatcher.watch();
       // If threads cannot start at all, clients must learn why.
-      if (!thread.hasHadSeat && this.writers.length === 0) this.dispatcher.refuseUnseated(brokenError(cause));
+      if (!thread.hasHadAssignment && this.writers.length === 0)
+        this.dispatcher.refuseUnassigned(brokenError(cause));
     });
     return thread;
   }

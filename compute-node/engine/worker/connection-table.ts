@@ -13,7 +13,7 @@ import { loseTransaction } from './lost-transactions.ts';
 import type { RestTracker } from './rest-tracker.ts';
 import { ABSENT_CLIENT_MS } from './scheduling/admission.ts';
 import { MIN_WAIT_MS } from './scheduling/overload.ts';
-import type { Scheduler } from './scheduling/scheduler.ts';
+import type { BatchScheduler } from './scheduling/scheduler.ts';
 import type { VolumeState } from './volume-state.ts';
 import { endBlockedTransaction, stopIfBlocked } from './write-block.ts';
 
@@ -26,7 +26,7 @@ type ConnectionMessage = Extract<
 
 interface CoreParts extends BatchEnvironment, ConnectionEnvironment {
   readonly volume: VolumeState;
-  readonly scheduler: Scheduler;
+  readonly scheduler: BatchScheduler;
   readonly rests: RestTracker;
   /** The pool changes with the SQLite instance. */
   handles(): HandlePool;

@@ -2,7 +2,7 @@
 import type { FromWorker } from '../worker-messages.ts';
 import type { Connection } from './connection.ts';
 import type { Admission } from './scheduling/admission.ts';
-import type { Scheduler } from './scheduling/scheduler.ts';
+import type { BatchScheduler } from './scheduling/scheduler.ts';
 import type { Host } from './vfs/host.ts';
 import type { VolumeState } from './volume-state.ts';
 
@@ -16,7 +16,7 @@ const SERVE_INTERVAL_MS = 1;
 interface RunnerParts {
   readonly host: Host;
   readonly volume: VolumeState;
-  readonly scheduler: Scheduler;
+  readonly scheduler: BatchScheduler;
   readonly admission: Admission;
   readonly canOffload: boolean;
   hasFailed(): boolean;

@@ -1,12 +1,12 @@
 /**
- * The loop of a SQL thread. The thread has a core for each of its seats, all on one instance of SQLite, and serves one
- * of them until that is at rest. Invited seats take turns with it. The thread takes new messages between turns, without
+ * The loop of a SQL thread. The thread has a core for each of its assignments, all on one instance of SQLite, and serves one
+ * of them until that is at rest. Invited assignments take turns with it. The thread takes new messages between turns, without
  * returning to the event loop.
  *
  * Invariants
- * 1. A seat is claimed beside another only by invitation, because all claimed volumes are lost with the thread.
+ * 1. An assignment is claimed beside another only by invitation, because all claimed volumes are lost with the thread.
  * 2. A volume's output is posted before another volume runs, because that one may never return.
- * 3. Taking posts only sorts them by seat, so it is safe in the middle of a statement.
+ * 3. Taking posts only sorts them by assignment, so it is safe in the middle of a statement.
  * 4. Turns never nest, so what SQLite's instance keeps for a running statement belongs to one volume.
  */
 import { type MessagePort, receiveMessageOnPort } from 'node:worker_threads';
@@ -15,15 +15,15 @@ import {
   ACTIVITY,
   type DirectMessage,
   type FromThread,
-  type SeatReport,
+  type AssignmentReport,
   type ThreadSetup,
   type ToThread,
 } from '../thread-messages.ts';
 import type { SqliteLibrary } from './sqlite/sqlite-library.ts';
 import { failThread } from './thread/fail-thread.ts';
 import type { HeapRenewal } from './thread/heap-renewal.ts';
-import type { ThreadServices } from './thread/seat-host.ts';
-import { SeatedCore } from './seated-core.ts';
+import type { ThreadServices } from './thread/assignment-host.ts';
+import { AssignedCore } from './assigned-core.ts';
 
 /** How often the thread looks for resting volumes whose commits have become durable. */
 const TIDY_INTERVAL_MS = 20;
@@ -38,28 +38,28 @@ export class ThreadLoop implements ThreadServices {
   readonly #heap: HeapRenewal;
   readonly #port: MessagePort;
   readonly #setup: ThreadSetup;
-  readonly #seats = new Map<number, SeatedCore>();
-  /** The unclaimed seats that have messages, in the order of their arrival. */
-  readonly #waiting = new Set<SeatedCore>();
-  readonly #untidy = new Set<SeatedCore>();
-  /** The unclaimed seats that may have SQLite connections, least recently used first. */
-  readonly #warm = new Set<SeatedCore>();
-  readonly #left: SeatedCore[] = [];
-  /** The claimed seats, each with the time at which it needs a turn even without a message. */
-  readonly #claimed = new Map<SeatedCore, number>();
-  /** The claimed and the invited seats that need a turn, in order. */
-  readonly #ready = new Set<SeatedCore>();
-  #running: SeatedCore | null = null;
-  #previous: SeatedCore | null = null;
+  readonly #assignments = new Map<number, AssignedCore>();
+  /** The unclaimed assignments that have messages, in the order of their arrival. */
+  readonly #waiting = new Set<AssignedCore>();
+  readonly #untidy = new Set<AssignedCore>();
+  /** The unclaimed assignments that may have SQLite connections, least recently used first. */
+  readonly #warm = new Set<AssignedCore>();
+  readonly #left: AssignedCore[] = [];
+  /** The claimed assignments, each with the time at which it needs a turn even without a message. */
+  readonly #claimed = new Map<AssignedCore, number>();
+  /** The claimed and the invited assignments that need a turn, in order. */
+  readonly #ready = new Set<AssignedCore>();
+  #running: AssignedCore | null = null;
+  #previous: AssignedCore | null = null;
   #claims = 0;
   #turns = 0;
-  /** No claimed seat's deadline is earlier than this. */
+  /** No claimed assignment's deadline is earlier than this. */
   #dueMs = NEVER;
   /** The time since which another claimed volume has been waiting for the current turn to end. */
   #stalledSinceMs = NEVER;
   #stallLookMs = 0;
   #isSlow = false;
-  /** True once a volume has failed or its seat was condemned. The thread then does nothing more. */
+  /** True once a volume has failed or its assignment was condemned. The thread then does nothing more. */
   #isBroken = false;
   #deadlineTimer: NodeJS.Timeout | undefined;
   #tidyTimer: NodeJS.Timeout | null = null;
@@ -85,7 +85,8 @@ export class ThreadLoop implements ThreadServices {
 
   post(messages: readonly FromThread[]): void {
     // The volume's next request must not find the thread claimed, and take that for a neighbour.
-    if (this.#running !== null && (messages.at(-1) as SeatReport).rest !== null) this.#unclaim(this.#running);
+    if (this.#running !== null && (messages.at(-1) as AssignmentReport).rest !== null)
+      this.#unclaim(this.#running);
     postMessages(this.#port, messages);
   }
 
@@ -103,8 +104,8 @@ export class ThreadLoop implements ThreadServices {
     if (this.#stalledSinceMs === NEVER && nowMs >= this.#stallLookMs) {
       this.#stallLookMs = nowMs + STALL_LOOK_MS;
       this.takePosts();
-      for (const seat of this.#claimed.keys())
-        if (seat !== this.#running && seat.hasWaitingClient) this.#stalledSinceMs = nowMs;
+      for (const assignment of this.#claimed.keys())
+        if (assignment !== this.#running && assignment.hasWaitingClient) this.#stalledSinceMs = nowMs;
     }
     return nowMs - this.#stalledSinceMs >= this.#setup.maxStallMs;
   }
@@ -113,7 +114,7 @@ export class ThreadLoop implements ThreadServices {
   replaceLibrary(lib: SqliteLibrary): boolean {
     if (this.#isBroken) return false;
     for (const { core } of this.#claimed.keys()) if (core?.closeHandles() === false) return false;
-    for (const { core } of this.#seats.values()) core?.replaceLibrary(lib);
+    for (const { core } of this.#assignments.values()) core?.replaceLibrary(lib);
     return true;
   }
 
@@ -122,18 +123,18 @@ export class ThreadLoop implements ThreadServices {
       this.#takeDirect(post);
       return;
     }
-    let addressed: SeatedCore | undefined;
+    let addressed: AssignedCore | undefined;
     for (const message of receivedMessages(post)) {
       if (message.kind === 'to') {
-        addressed = this.#seats.get(message.seat);
+        addressed = this.#assignments.get(message.assignment);
         if (addressed !== undefined)
           (this.#claimed.has(addressed) ? this.#ready : this.#waiting).add(addressed);
       } else if (message.kind === 'invite') {
-        const seat = this.#seats.get(message.seat);
-        if (seat !== undefined && this.#waiting.has(seat)) this.#ready.add(seat);
+        const assignment = this.#assignments.get(message.assignment);
+        if (assignment !== undefined && this.#waiting.has(assignment)) this.#ready.add(assignment);
       } else if (message.kind === 'leave') {
-        this.#left.push(this.#seats.get(message.seat) as SeatedCore);
-        this.#seats.delete(message.seat);
+        this.#left.push(this.#assignments.get(message.assignment) as AssignedCore);
+        this.#assignments.delete(message.assignment);
       } else {
         addressed?.inbox.push(message);
       }
@@ -141,21 +142,21 @@ export class ThreadLoop implements ThreadServices {
   }
 
   #takeDirect(message: DirectMessage): void {
-    const seat = this.#seats.get(message.seat);
-    if (message.kind === 'setup') this.#seats.set(message.seat, new SeatedCore(message, this));
-    else if (message.kind === 'chunks') seat?.cache.apply(message.update);
-    else if (seat !== undefined) {
-      seat.host.pageResponses.push(message.response);
-      (this.#claimed.has(seat) ? this.#ready : this.#untidy).add(seat);
+    const assignment = this.#assignments.get(message.assignment);
+    if (message.kind === 'setup') this.#assignments.set(message.assignment, new AssignedCore(message, this));
+    else if (message.kind === 'chunks') assignment?.cache.apply(message.update);
+    else if (assignment !== undefined) {
+      assignment.host.pageResponses.push(message.response);
+      (this.#claimed.has(assignment) ? this.#ready : this.#untidy).add(assignment);
     }
   }
 
   #pump(): void {
     do {
-      while (this.#left.length > 0 && !this.#isBroken) this.#discard(this.#left.pop() as SeatedCore);
+      while (this.#left.length > 0 && !this.#isBroken) this.#discard(this.#left.pop() as AssignedCore);
       if (this.#dueMs !== NEVER && performance.now() >= this.#dueMs) this.#wakeLate();
-      const seat = this.#next();
-      if (seat !== null) this.#serve(seat);
+      const assignment = this.#next();
+      if (assignment !== null) this.#serve(assignment);
       if (this.#isBroken) return;
       this.takePosts();
     } while (this.#left.length > 0 || this.#queue.size > 0);
@@ -164,23 +165,24 @@ export class ThreadLoop implements ThreadServices {
     this.#tidyLater();
   }
 
-  get #queue(): Set<SeatedCore> {
+  get #queue(): Set<AssignedCore> {
     return this.#claimed.size === 0 ? this.#waiting : this.#ready;
   }
 
-  #next(): SeatedCore | null {
+  #next(): AssignedCore | null {
     if (this.#isBroken) return null;
-    for (const seat of this.#queue) if (this.#claimed.has(seat) || this.#claim(seat)) return seat;
+    for (const assignment of this.#queue)
+      if (this.#claimed.has(assignment) || this.#claim(assignment)) return assignment;
     return null;
   }
 
-  #claim(seat: SeatedCore): boolean {
-    this.#forget(seat);
-    if (seat !== this.#previous) this.#makeWay();
-    if (this.#isBroken || !seat.claim()) return false;
+  #claim(assignment: AssignedCore): boolean {
+    this.#forget(assignment);
+    if (assignment !== this.#previous) this.#makeWay();
+    if (this.#isBroken || !assignment.claim()) return false;
     this.#claims = (this.#claims % ACTIVITY_NUMBERS) + 1;
-    this.#claimed.set(seat, NEVER);
-    this.#previous = seat;
+    this.#claimed.set(assignment, NEVER);
+    this.#previous = assignment;
     Atomics.store(this.#setup.activity, ACTIVITY.claim, this.#claims);
     Atomics.store(this.#setup.activity, ACTIVITY.claims, this.#claimed.size);
     return true;
@@ -189,49 +191,54 @@ export class ThreadLoop implements ThreadServices {
   /** Prepares for a volume that may need much memory, or may never return. */
   #makeWay(): void {
     this.#tidy();
-    for (const seat of this.#warm) {
+    for (const assignment of this.#warm) {
       if (!this.#heap.isCrowded) return;
-      this.#warm.delete(seat);
-      seat.core?.closeHandles();
+      this.#warm.delete(assignment);
+      assignment.core?.closeHandles();
     }
   }
 
-  #serve(seat: SeatedCore): void {
+  #serve(assignment: AssignedCore): void {
     // A steady stream of short batches must not keep a volume from resting while others wait.
-    const takesMessages = this.#waiting.size === 0 || this.#isSlow || seat.core?.hasReady !== true;
+    const takesMessages = this.#waiting.size === 0 || this.#isSlow || assignment.core?.hasReady !== true;
     const { activity, role } = this.#setup;
     this.#turns = (this.#turns % ACTIVITY_NUMBERS) + 1;
-    this.#running = seat;
+    this.#running = assignment;
     this.#stalledSinceMs = NEVER;
-    Atomics.store(activity, ACTIVITY.seat, seat.id);
+    Atomics.store(activity, ACTIVITY.assignment, assignment.id);
     Atomics.store(activity, ACTIVITY.turn, this.#turns);
-    const outcome = seat.turn(this.#heap.library, role, takesMessages);
+    const outcome = assignment.turn(this.#heap.library, role, takesMessages);
     this.#running = null;
-    this.#ready.delete(seat);
+    this.#ready.delete(assignment);
     if (outcome === 'broken') {
       this.#break();
       return;
     }
     Atomics.store(activity, ACTIVITY.turn, 0);
-    if (outcome === 'busy') this.#keep(seat);
-    else if (outcome === 'ended') this.#unclaim(seat);
+    if (outcome === 'busy') this.#keep(assignment);
+    else if (outcome === 'ended') this.#unclaim(assignment);
     if (outcome !== 'rested') return;
-    this.#warm.add(seat);
-    if (seat.core?.isTidy === false || seat.host.pageResponses.length > 0) this.#untidy.add(seat);
-    if (seat.inbox.length > 0) this.#waiting.add(seat);
+    this.#warm.add(assignment);
+    if (assignment.core?.isTidy === false || assignment.host.pageResponses.length > 0)
+      this.#untidy.add(assignment);
+    if (assignment.inbox.length > 0) this.#waiting.add(assignment);
   }
 
-  #keep(seat: SeatedCore): void {
+  #keep(assignment: AssignedCore): void {
     // A deadline can stay in the past while a statement waits for a page.
-    const deadlineMs = Math.max(seat.core?.nextDeadlineMs ?? NEVER, performance.now() + 1);
-    this.#claimed.set(seat, deadlineMs);
+    const deadlineMs = Math.max(assignment.core?.nextDeadlineMs ?? NEVER, performance.now() + 1);
+    this.#claimed.set(assignment, deadlineMs);
     this.#wakeAt(deadlineMs);
-    if (seat.inbox.length > 0 || seat.host.pageResponses.length > 0 || seat.core?.hasReady === true)
-      this.#ready.add(seat);
+    if (
+      assignment.inbox.length > 0 ||
+      assignment.host.pageResponses.length > 0 ||
+      assignment.core?.hasReady === true
+    )
+      this.#ready.add(assignment);
   }
 
-  #unclaim(seat: SeatedCore): void {
-    this.#claimed.delete(seat);
+  #unclaim(assignment: AssignedCore): void {
+    this.#claimed.delete(assignment);
     Atomics.store(this.#setup.activity, ACTIVITY.claims, this.#claimed.size);
     if (this.#claimed.size > 0) return;
     Atomics.store(this.#setup.activity, ACTIVITY.claim, 0);
@@ -254,8 +261,8 @@ export class ThreadLoop implements ThreadServices {
   #wakeLate(): void {
     const nowMs = performance.now();
     this.#dueMs = NEVER;
-    for (const [seat, deadlineMs] of this.#claimed) {
-      if (deadlineMs <= nowMs) this.#ready.add(seat);
+    for (const [assignment, deadlineMs] of this.#claimed) {
+      if (deadlineMs <= nowMs) this.#ready.add(assignment);
       else this.#wakeAt(deadlineMs);
     }
   }
@@ -267,9 +274,9 @@ export class ThreadLoop implements ThreadServices {
   }
 
   #tidy(): void {
-    for (const seat of this.#untidy) {
-      const outcome = this.#isBroken ? 'early' : seat.tidy();
-      if (outcome === 'done') this.#untidy.delete(seat);
+    for (const assignment of this.#untidy) {
+      const outcome = this.#isBroken ? 'early' : assignment.tidy();
+      if (outcome === 'done') this.#untidy.delete(assignment);
       else if (outcome === 'broken') this.#break();
     }
   }
@@ -284,14 +291,15 @@ export class ThreadLoop implements ThreadServices {
     }, TIDY_INTERVAL_MS);
   }
 
-  #discard(seat: SeatedCore): void {
-    if (this.#claimed.has(seat)) this.#serve(seat);
-    if (seat === this.#previous) this.#previous = null;
-    this.#forget(seat);
-    if (!this.#isBroken) seat.close();
+  #discard(assignment: AssignedCore): void {
+    if (this.#claimed.has(assignment)) this.#serve(assignment);
+    if (assignment === this.#previous) this.#previous = null;
+    this.#forget(assignment);
+    if (!this.#isBroken) assignment.close();
   }
 
-  #forget(seat: SeatedCore): void {
-    for (const seats of [this.#waiting, this.#ready, this.#untidy, this.#warm]) seats.delete(seat);
+  #forget(assignment: AssignedCore): void {
+    for (const assignments of [this.#waiting, this.#ready, this.#untidy, this.#warm])
+      assignments.delete(assignment);
   }
 }

@@ -25,7 +25,7 @@ import {
   withRoster,
   isWritable,
 } from './link/state.ts';
-import { isSameTenure, type Rank } from './link/succession.ts';
+import { isSameTenure, type Rank } from './link/tenures.ts';
 import { unpinTargets } from './log/rewind.ts';
 
 export async function detach(link: RegionLink, region: string | null, force: boolean): Promise<Detached> {

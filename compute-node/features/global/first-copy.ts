@@ -28,7 +28,7 @@ import { dataAt } from './link/global-lsns.ts';
 import { modeWith } from './link/mode.ts';
 import { type Copy, firstIdOf, firstRoster, idOf, merged, regionOf } from './link/roster.ts';
 import { firstState } from './link/state.ts';
-import { successionOf } from './link/succession.ts';
+import { successionOf } from './link/tenures.ts';
 
 const FRAME_PAGES = 256;
 

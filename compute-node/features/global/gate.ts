@@ -19,7 +19,7 @@ import type { RegionLink } from './link/link.ts';
 import type { View } from './link/messages.ts';
 import { type CopyId, maxLagOf, regionOf } from './link/roster.ts';
 import { detachCommand, otherCopies } from './link/state.ts';
-import { isSameTenure } from './link/succession.ts';
+import { isSameTenure } from './link/tenures.ts';
 import { requireRepeatable } from './log/backtrack-check.ts';
 
 const FIRST_RESPONSE_MS = 1_000;

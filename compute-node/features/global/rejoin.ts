@@ -29,7 +29,7 @@ import {
   type Succession,
   startAfter,
   successionOf,
-} from './link/succession.ts';
+} from './link/tenures.ts';
 import { abandonForwarded } from './sql/forwarding-engine.ts';
 
 /** Keeps the mode small. The snapshots of older tails stay, but the status no longer lists them. */

@@ -18,7 +18,7 @@ import { dropIfUnused } from './replace-unused.ts';
 import { globalStateOf } from './link/mode.ts';
 import { regionOf } from './link/roster.ts';
 import { isSource, otherCopies } from './link/state.ts';
-import { isInTenure, isSameTenure } from './link/succession.ts';
+import { isInTenure, isSameTenure } from './link/tenures.ts';
 import type { GlobalSupervisor, VolumeParts } from './supervisor.ts';
 import { alreadyChanging, switchOver } from './switchover.ts';
 import { digestsAt } from './verify.ts';

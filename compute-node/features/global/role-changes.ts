@@ -9,7 +9,7 @@ import type { RegionLink } from './link/link.ts';
 import type { View } from './link/messages.ts';
 import { type CopyId, maxLagOf, regionOf } from './link/roster.ts';
 import { detachCommand, type GlobalState, hasTwoRegions, isSource, requireCopyIn } from './link/state.ts';
-import { hasReached, isSameLsn, isSameTenure, lastCommonState, outranks } from './link/succession.ts';
+import { hasReached, isSameLsn, isSameTenure, lastCommonState, outranks } from './link/tenures.ts';
 import { abandonForwarded } from './sql/forwarding-engine.ts';
 import type { GlobalSupervisor } from './supervisor.ts';
 import { alreadyChanging, responseTimeoutMs, switchOver } from './switchover.ts';

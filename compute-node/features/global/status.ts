@@ -5,7 +5,7 @@ import type { RegionLink } from './link/link.ts';
 import { ROLLED_BACK } from './link/messages.ts';
 import { attached, type CopyId, idOf, maxLagOf, regionOf } from './link/roster.ts';
 import { isSource, type Phase } from './link/state.ts';
-import { isInTenure } from './link/succession.ts';
+import { isInTenure } from './link/tenures.ts';
 
 const TRANSITIONS: Partial<Record<Phase, GlobalStatus['state']>> = {
   adding: 'copying',

@@ -26,7 +26,7 @@ import { follow, rejoin } from './rejoin.ts';
 import { advanceKeys } from './sql/advance-keys.ts';
 import { type CopyId, isAttached, maxLagOf } from './link/roster.ts';
 import { type GlobalState, isSource, otherCopies } from './link/state.ts';
-import { isSameTenure, tenuresThrough } from './link/succession.ts';
+import { isSameTenure, tenuresThrough } from './link/tenures.ts';
 
 /** A promotion skips at least this many numbers, so that it outranks the switchovers that its region has missed. */
 const PROMOTION_STEP = 1_000;

@@ -5,7 +5,7 @@ import { notReady } from './link/context.ts';
 import type { RegionLink } from './link/link.ts';
 import type { Contact } from './link/contact.ts';
 import { detachCommand } from './link/state.ts';
-import { isSameTenure } from './link/succession.ts';
+import { isSameTenure } from './link/tenures.ts';
 import type { GlobalSupervisor } from './supervisor.ts';
 
 /** The time that the secondary region gets to take over, once it has the last commit. */

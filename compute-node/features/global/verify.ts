@@ -16,7 +16,7 @@ import { lsnOfState } from './link/global-lsns.ts';
 import { DIGEST_PAGES } from './link/messages.ts';
 import type { CopyId } from './link/roster.ts';
 import { isSource } from './link/state.ts';
-import { hasReached } from './link/succession.ts';
+import { hasReached } from './link/tenures.ts';
 
 const DIGEST_BYTES = 16;
 const MAX_EXAMPLES = 10;

@@ -132,11 +132,7 @@ export class ExtentCollector implements FileCollector {
 
   async #deleteDead(conditions: Conditions): Promise<void> {
     for (const segment of [...this.#options.parts.files.segments.values()]) {
-      if (
-        segment.freedBytes === 0 ||
-        segment.freedBytes <= segment.sizeBytes * COUNT_SHARE[conditions.load()]
-      )
-        continue;
+      if (!segment.mayHaveFreed(COUNT_SHARE[conditions.load()])) continue;
       const dead = await this.#count(segment, conditions);
       await this.#clear(segment, dead, conditions, () => false);
       if (this.#cleared.length >= FILES_PER_FLUSH) await this.#removeCleared();
@@ -148,7 +144,7 @@ export class ExtentCollector implements FileCollector {
   async #count(segment: SegmentFiles, conditions: MoveConditions): Promise<ExtentFile[]> {
     const files = [...segment.files.values()].filter(({ isLost, isRetired }) => !isLost && !isRetired);
     const sizes = files.map(({ sizeBytes }) => sizeBytes);
-    segment.freedBytes = 0;
+    segment.noteCounted();
     // The pointers and rows of the newest appends are on their way.
     await Promise.all(files.map(({ written }) => written));
     await this.#inTurn(async () => undefined);
@@ -214,7 +210,7 @@ export class ExtentCollector implements FileCollector {
       const fits = (await conditions.spareBytes()) - leftBytes >= marginBytes;
       if (!fits || !(await move.copyStep())) {
         if (fits) this.#backOff(file);
-        if (leftBytes < allBytes) file.segment.freedBytes = Number.POSITIVE_INFINITY;
+        if (leftBytes < allBytes) file.segment.noteFreed();
         return false;
       }
       await this.#pause(conditions);

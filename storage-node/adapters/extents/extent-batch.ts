@@ -40,7 +40,7 @@ class MapEdit implements MapId {
     const index = rows.indexFrom(key, start);
     if (index === rows.length || rows.compareKey(index, key, start) !== 0) return false;
     this.#deleted.add(index);
-    this.segment.freedBytes += rows.sizeAt(index);
+    this.segment.noteFreed(rows.sizeAt(index));
     this.isChanged = true;
     return true;
   }
@@ -48,7 +48,7 @@ class MapEdit implements MapId {
   clear(): void {
     this.#deleted.clear();
     this.#rows = PageRows.NONE;
-    this.segment.freedBytes = Number.POSITIVE_INFINITY;
+    this.segment.noteFreed();
     this.isChanged = true;
   }
 

@@ -71,7 +71,7 @@ export class ExtentStore {
       rest = restOf(rest, entries);
     }
     // A crash may have left files, or parts of files, to which nothing points.
-    for (const segment of files.segments.values()) segment.freedBytes = Number.POSITIVE_INFINITY;
+    for (const segment of files.segments.values()) segment.noteFreed();
     return opened;
   }
 
@@ -95,7 +95,7 @@ export class ExtentStore {
       await this.parts.maps.commit([], [this.parts.maps.summaryPut(file, summary)]);
       file.summary = summary;
       file.isLost = false;
-      file.segment.freedBytes = Number.POSITIVE_INFINITY;
+      file.segment.noteFreed();
     }
   }
 
@@ -134,7 +134,7 @@ export class ExtentStore {
     await extent.written;
     known.add(chunk, extent);
     // The bytes are dead unless the core admits them.
-    extent.file.segment.freedBytes += chunk.length;
+    extent.file.segment.noteFreed(chunk.length);
   }
 
   /** Replaces the chunks that are in extents with pointers. The result must be queued for `batch` in the same step. */
@@ -147,7 +147,7 @@ export class ExtentStore {
       if (extent === null || extent.file.segment !== files.segmentOf(op.key)) return op;
       const { file, offset } = extent;
       const sizeBytes = op.value.length;
-      file.segment.freedBytes = Math.max(0, file.segment.freedBytes - sizeBytes);
+      file.segment.noteFreed(-sizeBytes);
       file.segment.chunkBytes.set(trailingLsn(op.key), sizeBytes);
       return { ...op, value: format.encodePointer(op.key, { file: file.number, offset, sizeBytes }) };
     });
@@ -181,7 +181,7 @@ export class ExtentStore {
   #noteDeleted(chunkKey: Uint8Array): void {
     const segment = this.parts.files.segmentOf(chunkKey);
     if (segment === null) return;
-    segment.freedBytes += segment.chunkBytes.get(trailingLsn(chunkKey)) ?? 0;
+    segment.noteFreed(segment.chunkBytes.get(trailingLsn(chunkKey)) ?? 0);
     segment.chunkBytes.delete(trailingLsn(chunkKey));
   }
 

@@ -44,7 +44,7 @@ export class SegmentFiles {
   /** The sizes of the chunks that are known to be in extents, by their keys' LSNs. */
   readonly chunkBytes = new Map<Lsn, number>();
   /** An estimate of the bytes that have died since the collector last counted. It only decides when to count again. */
-  freedBytes = 0;
+  #freedBytes = 0;
 
   constructor(volume: VolumeId, pg: PgIndex) {
     this.volume = volume;
@@ -57,6 +57,20 @@ export class SegmentFiles {
     let bytes = 0;
     for (const { sizeBytes } of this.files.values()) bytes += sizeBytes;
     return bytes;
+  }
+
+  /** Returns whether the dead bytes may exceed this share of the files. */
+  mayHaveFreed(share: number): boolean {
+    return this.#freedBytes > this.sizeBytes * share;
+  }
+
+  /** `bytes` is negative if they turn out to be live. Without it, the amount is unknown. */
+  noteFreed(bytes = Number.POSITIVE_INFINITY): void {
+    this.#freedBytes = Math.max(0, this.#freedBytes + bytes);
+  }
+
+  noteCounted(): void {
+    this.#freedBytes = 0;
   }
 
   fileOf(number: number): ExtentFile {

@@ -6,8 +6,8 @@ import type { Run } from '../../../src/log/run.ts';
 import type { SegmentTable } from '../segment/segment-table.ts';
 import type { Segment } from '../segment/segment.ts';
 import { PageDamage } from './page-damage.ts';
-import { levelsOf } from './page-read.ts';
-import type { Level, PageReadEnv } from './page-search.ts';
+import { pathParts } from './page-read.ts';
+import type { PathPart, PageReadEnv } from './page-search.ts';
 
 export interface CoalesceEnv extends PageReadEnv {
   /** The level at which the node operates (src/level/levels.ts). */
@@ -24,7 +24,7 @@ export function noteDamage(env: CoalesceEnv, error: unknown): void {
   for (const segment of error.segments) env.markPagesSuspect(segment, error.page, error.page, error.message);
 }
 
-export function levels(env: CoalesceEnv, segment: Segment, run: Run, lsn: Lsn): readonly Level[] {
+export function partsAt(env: CoalesceEnv, segment: Segment, run: Run, lsn: Lsn): readonly PathPart[] {
   const point = { volume: segment.volume, run: run.id, lsn };
-  return levelsOf(point, (volume) => env.segments.kept(volume, segment.pg));
+  return pathParts(point, (volume) => env.segments.kept(volume, segment.pg));
 }

@@ -17,7 +17,7 @@ import type { DiskFreeSpace } from '../api/effects.ts';
 import { LAST_PAGE, parsePageKey } from '../api/keys.ts';
 import { labelOf } from '../api/values.ts';
 import type { Segment } from '../segment/segment.ts';
-import { type CoalesceEnv, levels, noteDamage } from './coalesce-env.ts';
+import { type CoalesceEnv, partsAt, noteDamage } from './coalesce-env.ts';
 import { bytesOf, type EntryOutline, readOutlines } from './outlines.ts';
 import { readPages, withoutPageCaching } from './page-read.ts';
 
@@ -97,7 +97,7 @@ function* writeImages(
     for (const { page, lsn, data } of yield* readPages(
       readEnv,
       point,
-      levels(env, segment, run, vdl),
+      partsAt(env, segment, run, vdl),
       pages,
     )) {
       if (lsn !== newestLsns.get(page)) continue;

@@ -5,7 +5,7 @@
 import type { PageNumber } from '../../../src/log/lsn.ts';
 import type { Run } from '../../../src/log/run.ts';
 import { headRun } from '../../../src/timeline/visibility.ts';
-import { type CoalesceEnv, levels, noteDamage } from './coalesce-env.ts';
+import { type CoalesceEnv, partsAt, noteDamage } from './coalesce-env.ts';
 import { readPages } from './page-read.ts';
 import type { Coroutine } from '../api/coroutine.ts';
 import type { Segment } from '../segment/segment.ts';
@@ -26,7 +26,7 @@ export function* refreshHotPages(env: CoalesceEnv, segment: Segment): Coroutine<
   if (toRead.length === 0) return;
   const point = { volume: segment.volume, run: head.id, lsn: segment.settledLsn };
   try {
-    yield* readPages(env, point, levels(env, segment, head, point.lsn), toRead);
+    yield* readPages(env, point, partsAt(env, segment, head, point.lsn), toRead);
   } catch (error) {
     // A page is damaged, or a clone's parent is missing. Reads of these pages will report the error.
     noteDamage(env, error);

@@ -13,7 +13,7 @@ export interface PageReadEnv {
 }
 
 /** One volume's part of the read point's path. */
-export interface Level {
+export interface PathPart {
   readonly segment: Segment;
   readonly path: readonly VisibleStretch[];
   /** Newest LSN that the read point sees of this volume. */
@@ -33,11 +33,11 @@ type PageBase = Pick<CachedPage, 'lsn' | 'data' | 'chainRecords'>;
 
 export interface Search {
   readonly page: PageNumber;
-  /** Index of the level being searched. */
-  level: number;
-  /** The records found at the current level, newest first. */
+  /** Index of the part being searched. */
+  part: number;
+  /** The records found at the current part, newest first. */
   history: HistoryRecord[];
-  /** Visible deltas found so far on all levels, newest first. */
+  /** Visible deltas found so far on all parts, newest first. */
   readonly deltas: HistoryRecord[];
   base: PageBase | null;
   /** True if the read sees the page's newest state, which makes the result worth caching. */

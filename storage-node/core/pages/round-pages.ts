@@ -14,7 +14,7 @@ import type { PageRecord } from '../segment/held-log.ts';
 import type { PageHead } from '../segment/page-memory.ts';
 import type { PageStretch } from '../segment/page-stretch.ts';
 import type { Segment } from '../segment/segment.ts';
-import { type CoalesceEnv, levels, noteDamage } from './coalesce-env.ts';
+import { type CoalesceEnv, partsAt, noteDamage } from './coalesce-env.ts';
 import { readPages, withoutPageCaching } from './page-read.ts';
 import type { PageReadEnv } from './page-search.ts';
 import { NO_HEAD } from './stored-heads.ts';
@@ -110,7 +110,7 @@ export class RoundPages {
   *#make(run: Run, endLsn: Lsn, pages: readonly PageNumber[]): Coroutine<boolean> {
     const point = { volume: this.#segment.volume, run: run.id, lsn: endLsn };
     try {
-      const own = levels(this.#env, this.#segment, run, endLsn);
+      const own = partsAt(this.#env, this.#segment, run, endLsn);
       for (const version of yield* readPages(this.#readEnv, point, own, pages)) {
         if (version.lsn === this.#newestOf(version.page)) this.#made.set(version.page, version.data);
       }

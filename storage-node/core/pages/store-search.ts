@@ -7,7 +7,7 @@ import { type Entries, type Coroutine, readRange, readRanges } from '../api/coro
 import type { NewestRows, StoreRange } from '../api/rows.ts';
 import type { StoredPages } from '../segment/stored-pages.ts';
 import { decodedFor } from './page-damage.ts';
-import type { HistoryRecord, Level, PageReadEnv, Search } from './page-search.ts';
+import type { HistoryRecord, PathPart, PageReadEnv, Search } from './page-search.ts';
 
 /**
  * The number of entries per page in the first query, if the chain's length is unknown, and in later ones. The
@@ -36,13 +36,13 @@ interface OpenSearch {
  */
 export function* searchStore(
   env: PageReadEnv,
-  level: Level,
+  part: PathPart,
   searches: Search[],
   fromLsn: Lsn,
 ): Coroutine<void> {
-  const { keys, storedPages } = level.segment;
+  const { keys, storedPages } = part.segment;
   const alone = areNeighbours(storedPages, searches)
-    ? yield* searchNeighbours(env, level, searches, fromLsn)
+    ? yield* searchNeighbours(env, part, searches, fromLsn)
     : searches;
   let open = alone.map((search): OpenSearch => {
     const { gte, lt } = keys.pageEntries(search.page, NO_LSN, fromLsn);
@@ -53,7 +53,7 @@ export function* searchStore(
         lt,
         reverse: true,
         mayStopAtImage: true,
-        limit: firstEntries(env, level, search.page, fromLsn),
+        limit: firstEntries(env, part, search.page, fromLsn),
       },
     };
   });
@@ -64,11 +64,11 @@ export function* searchStore(
     );
     open = open.flatMap(({ search, range }, index) => {
       const entries = replies[index] as KvEntries;
-      takeEntries(env, level, search, entries, fromLsn);
+      takeEntries(env, part, search, entries, fromLsn);
       const rest = search.base === null ? restOf(range, entries) : null;
       return rest === null ? [] : [{ search, range: { ...rest, limit: MORE_ENTRIES } }];
     });
-    if (open.length > 0) open = yield* skipInvisible(level, open);
+    if (open.length > 0) open = yield* skipInvisible(part, open);
   }
 }
 
@@ -76,7 +76,7 @@ export function* searchStore(
  * Lets the searches that are amid invisible records continue at the oldest of those. Every backtrack adds some, so a read would
  * otherwise slow down with their number. The oldest one's backlink still reveals the loss of the visible record before it.
  */
-function* skipInvisible({ segment, path }: Level, open: readonly OpenSearch[]): Coroutine<OpenSearch[]> {
+function* skipInvisible({ segment, path }: PathPart, open: readonly OpenSearch[]): Coroutine<OpenSearch[]> {
   const { keys, volume } = segment;
   const skipping = open.flatMap(({ search }, index) => {
     const lsn = search.history.at(-1)?.prevLsn ?? NO_LSN;
@@ -104,7 +104,12 @@ function* skipInvisible({ segment, path }: Level, open: readonly OpenSearch[]): 
 }
 
 /** Returns the size of a page's first query. A chain whose head is known takes one query, which ends at its image. */
-function firstEntries({ limits }: PageReadEnv, { segment }: Level, page: PageNumber, fromLsn: Lsn): number {
+function firstEntries(
+  { limits }: PageReadEnv,
+  { segment }: PathPart,
+  page: PageNumber,
+  fromLsn: Lsn,
+): number {
   const head = segment.chains.heads.get(page);
   if (head === null || head.newestLsn > fromLsn) return FIRST_ENTRIES;
   return Math.min(head.chainEntries, limits.storedChainRecords) + 1;
@@ -124,15 +129,15 @@ function areNeighbours(stored: StoredPages, searches: readonly Search[]): boolea
 /** Serves scans with one range over all pages. Returns the searches whose history did not fit into it. */
 function* searchNeighbours(
   env: PageReadEnv,
-  level: Level,
+  part: PathPart,
   searches: Search[],
   fromLsn: Lsn,
 ): Coroutine<Search[]> {
   const [first, last] = [searches[0] as Search, searches[searches.length - 1] as Search];
   const limit = Math.ceil(searches.length * MAX_BETWEEN) * ENTRIES_PER_NEIGHBOUR;
-  const range = { ...level.segment.keys.pagesBetween(first.page, last.page), limit };
-  const entries = yield* readNewestImages(level, range, fromLsn);
-  if (entries.block !== undefined) return takeRows(env, level, searches, entries.block);
+  const range = { ...part.segment.keys.pagesBetween(first.page, last.page), limit };
+  const entries = yield* readNewestImages(part, range, fromLsn);
+  if (entries.block !== undefined) return takeRows(env, part, searches, entries.block);
   const byPage = new Map<PageNumber, KvEntry[]>();
   for (const entry of entries) {
     const { page, lsn } = parsePageKey(entry.key);
@@ -149,13 +154,13 @@ function* searchNeighbours(
       unread.push(search);
       continue;
     }
-    takeEntries(env, level, search, (byPage.get(search.page) ?? []).reverse(), fromLsn);
+    takeEntries(env, part, search, (byPage.get(search.page) ?? []).reverse(), fromLsn);
   }
   return unread;
 }
 
 /** Reads a range of pages. A read at the head leaves out older images, unless it turns out to need one. */
-function* readNewestImages({ segment, path }: Level, range: KvRange, fromLsn: Lsn): Coroutine<NewestRows> {
+function* readNewestImages({ segment, path }: PathPart, range: KvRange, fromLsn: Lsn): Coroutine<NewestRows> {
   if (fromLsn >= segment.coalesced) {
     const newest = { ...range, versionBytes: PAGE_VERSION_BYTES, mayBeBlock: true };
     const entries: NewestRows = yield* readRange(newest, { isOfWritten: true });
@@ -172,7 +177,11 @@ function* readNewestImages({ segment, path }: Level, range: KvRange, fromLsn: Ls
   return yield* readRange(range, { isOfWritten: true });
 }
 
-function seesAllRows({ segment, path }: Omit<Level, 'upToLsn'>, { rows }: RowBlock, fromLsn: Lsn): boolean {
+function seesAllRows(
+  { segment, path }: Omit<PathPart, 'upToLsn'>,
+  { rows }: RowBlock,
+  fromLsn: Lsn,
+): boolean {
   for (let i = 0; i < rows.length; i += 1) {
     const lsn = rows.lsnAt(i);
     if (lsn > fromLsn || !isVisible(path, segment.volume, lsn)) return false;
@@ -183,7 +192,7 @@ function seesAllRows({ segment, path }: Omit<Level, 'upToLsn'>, { rows }: RowBlo
 /** Consumes a block whose rows are all visible, from its end. The searches are in ascending order, and none is left. */
 function takeRows(
   env: PageReadEnv,
-  { segment }: Level,
+  { segment }: PathPart,
   searches: readonly Search[],
   block: RowBlock,
 ): Search[] {
@@ -206,8 +215,8 @@ function takeRows(
 }
 
 /** Consumes `entries`, newest first, until it finds a visible image. */
-function takeEntries(env: PageReadEnv, level: Level, search: Search, entries: Entries, fromLsn: Lsn): void {
-  const { segment } = level;
+function takeEntries(env: PageReadEnv, part: PathPart, search: Search, entries: Entries, fromLsn: Lsn): void {
+  const { segment } = part;
   for (const { key, value } of entries) {
     const { lsn, kind } = parsePageKey(key);
     if (kind === BUNDLE) {
@@ -221,7 +230,7 @@ function takeEntries(env: PageReadEnv, level: Level, search: Search, entries: En
       continue;
     }
     const image = decodedFor(segment, search.page, () => env.values.decodeImage(key, value));
-    if (isVisible(level.path, segment.volume, lsn)) {
+    if (isVisible(part.path, segment.volume, lsn)) {
       search.base = { lsn, data: image.data, chainRecords: 0 };
       return;
     }

@@ -1,6 +1,6 @@
 /** Runs the collectors of the files beside LevelDB. A pass deletes all dead files before it rewrites any other. */
 import type { FileCollector } from '../../adapters/file-collector.ts';
-import type { Scheduler, Steps } from './scheduler.ts';
+import type { JobScheduler, Steps } from './scheduler.ts';
 
 const INTERVAL_MS = 5_000;
 
@@ -12,7 +12,7 @@ export interface FileCollection {
 }
 
 export function addFileCollection(
-  jobs: Scheduler,
+  jobs: JobScheduler,
   { collectors, intervalMs = INTERVAL_MS }: FileCollection,
 ): void {
   let rewriting: FileCollector | null = null;

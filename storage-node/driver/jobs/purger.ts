@@ -8,7 +8,7 @@ import { MIB } from '../../../src/base/limits.ts';
 import type { SpaceUse } from '../../../src/messages/status.ts';
 import type { TablePurge } from '../../adapters/leveldb-files/table-purge.ts';
 import { REST_PER_WORK } from './pacer.ts';
-import type { Scheduler, Steps } from './scheduler.ts';
+import type { JobScheduler, Steps } from './scheduler.ts';
 
 const INTERVAL_MS = 2_000;
 /** A purge ends this long after the shortage at the latest, because new writes keep deleting a little. */
@@ -22,11 +22,11 @@ const GARBAGE_SHARE = 1 / 4;
 /** The list grows when the store is divided. */
 type Purges = readonly Pick<TablePurge, 'step'>[];
 
-export function addPurger(jobs: Scheduler, purges: Purges, readUse: () => SpaceUse): void {
+export function addPurger(jobs: JobScheduler, purges: Purges, readUse: () => SpaceUse): void {
   jobs.add(steps(jobs, purges, readUse));
 }
 
-async function* steps(jobs: Scheduler, purges: Purges, readUse: () => SpaceUse): Steps {
+async function* steps(jobs: JobScheduler, purges: Purges, readUse: () => SpaceUse): Steps {
   /** The least garbage since the last purge. No purge frees the store's overhead. */
   let leftBytes = 0;
   let untilMs = Number.NEGATIVE_INFINITY;

@@ -10,7 +10,7 @@
  */
 import type { KvRange } from '../../../src/env/env.ts';
 import { REST_PER_WORK } from './pacer.ts';
-import type { Scheduler, Steps } from './scheduler.ts';
+import type { JobScheduler, Steps } from './scheduler.ts';
 
 /** This covers 256 GiB of pages. After a load that long, LevelDB has compacted the oldest ranges anyway. */
 const MAX_RANGES = 65_536;
@@ -20,7 +20,7 @@ type Writer = { whileIdle(work: () => Promise<void>): Promise<boolean> };
 
 /** Returns the function that queues ranges. */
 export function addReclaimer(
-  jobs: Scheduler,
+  jobs: JobScheduler,
   reclaim: Reclaim,
   writer: Writer,
 ): (ranges: readonly KvRange[]) => void {

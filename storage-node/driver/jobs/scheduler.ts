@@ -60,7 +60,7 @@ const RESERVED_BYTES = 16 * MIB;
  */
 const ROOM_SHARE = 1 / 12;
 
-export class Scheduler implements Conditions {
+export class JobScheduler implements Conditions {
   readonly idleness = new Idleness();
   readonly #options: SchedulerOptions;
   readonly #jobs: Job[] = [];

@@ -19,7 +19,7 @@ import { TidemarkError } from '../../../src/base/errors.ts';
 import { MIB } from '../../../src/base/limits.ts';
 import type { TableFiles } from '../../adapters/leveldb-files/live-tables.ts';
 import type { UncheckedTables } from '../../adapters/leveldb-files/unchecked-tables.ts';
-import type { Scheduler, Steps } from './scheduler.ts';
+import type { JobScheduler, Steps } from './scheduler.ts';
 
 const INTERVAL_MS = 24 * 3_600_000;
 /** The rate limit is about a tenth of an idle disk's speed, so that foreground work comes first. */
@@ -47,7 +47,7 @@ export class TableScrub implements TableChecks {
   isRunning = false;
   readonly findings: string[] = [];
 
-  constructor(jobs: Scheduler, { tables, unchecked }: ScrubbedFiles, logger: Logger) {
+  constructor(jobs: JobScheduler, { tables, unchecked }: ScrubbedFiles, logger: Logger) {
     if (unchecked.length > 0) jobs.add(checkDeferred(unchecked, logger), { blamesStore: true });
     jobs.add(this.#steps(jobs, tables, logger));
   }
@@ -56,7 +56,7 @@ export class TableScrub implements TableChecks {
     this.isRunning = true;
   }
 
-  async *#steps(jobs: Scheduler, tables: TableFiles, logger: Logger): Steps {
+  async *#steps(jobs: JobScheduler, tables: TableFiles, logger: Logger): Steps {
     for (;;) {
       const dueMs = jobs.nowMs + INTERVAL_MS;
       yield () => this.isRunning || jobs.nowMs >= dueMs;

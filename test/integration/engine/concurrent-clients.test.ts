@@ -15,7 +15,7 @@ import { RawWs, startTestServer } from '../../support/clients/hrana-server.ts';
 import { MemoryVolume } from '../../support/engine/memory-volume.ts';
 
 interface Database {
-  guest: { id: Generated<number>; name: string; seat: number };
+  guest: { id: Generated<number>; name: string; assignment: number };
 }
 
 const engine = await openEngine({
@@ -37,19 +37,19 @@ it.each(['url', 'wsUrl'] as const)(
       await server.close();
     });
     await sql`DROP TABLE IF EXISTS guest`.execute(db);
-    await sql`CREATE TABLE guest (id INTEGER PRIMARY KEY, name, seat)`.execute(db);
-    const takeNextSeat = (name: string, beforeCommit?: () => Promise<void>): Promise<void> =>
+    await sql`CREATE TABLE guest (id INTEGER PRIMARY KEY, name, assignment)`.execute(db);
+    const takeNextAssignment = (name: string, beforeCommit?: () => Promise<void>): Promise<void> =>
       db.transaction().execute(async (trx) => {
         const guests = await trx.selectFrom('guest').select('id').execute();
-        await trx.insertInto('guest').values({ name, seat: guests.length }).returning('id').execute();
+        await trx.insertInto('guest').values({ name, assignment: guests.length }).returning('id').execute();
         await beforeCommit?.();
       });
     // With the writer lock, the inner transaction could never begin.
-    expect(await takeNextSeat('outer', () => takeNextSeat('inner')).catch(isConflict)).toBe(true);
-    await Promise.all(['a', 'b', 'c', 'd'].map((name) => retryOnConflict(() => takeNextSeat(name))));
+    expect(await takeNextAssignment('outer', () => takeNextAssignment('inner')).catch(isConflict)).toBe(true);
+    await Promise.all(['a', 'b', 'c', 'd'].map((name) => retryOnConflict(() => takeNextAssignment(name))));
     const guests = await db.selectFrom('guest').selectAll().execute();
     expect(guests.map(({ name }) => name).sort()).toEqual(['a', 'b', 'c', 'd', 'inner']);
-    expect(guests.map(({ seat }) => seat).sort()).toEqual([0, 1, 2, 3, 4]);
+    expect(guests.map(({ assignment }) => assignment).sort()).toEqual([0, 1, 2, 3, 4]);
   },
 );
 

@@ -126,7 +126,7 @@ describe('results', () => {
     const inThread = "SELECT last_insert_rowid(), instr('a', 'a'), foreign_keys FROM pragma_foreign_keys";
     expect(await run(inThread)).toEqual([70n, 1n, 0n]);
     await run("INSERT INTO t (id) VALUES (80 + instr('a', 'b'))");
-    await tenants.unseat();
+    await tenants.unassignment();
     await taken('SELECT 1');
     expect(await run('SELECT last_insert_rowid()')).toEqual([80n]);
     expect(await other('SELECT last_insert_rowid()')).toEqual([0n]);

@@ -196,7 +196,7 @@ async function compare(seed: number): Promise<void> {
     const index = 1 + random.below(CONNECTIONS - 1);
     if (random.chance(0.3)) await both(index, [stepOf(random.pick(CHANGES))]);
     if (random.chance(0.2)) for (const { connections } of sides) connections[index]?.renew();
-    if (random.chance(0.1)) await tenants.unseat();
+    if (random.chance(0.1)) await tenants.unassignment();
     if (random.chance(0.1)) {
       const settings = { ...sqlSettingsOf({}), foreignKeys: random.chance(0.7) };
       for (const { tenant } of sides) tenant.engine.applySettings(settings);
@@ -204,7 +204,7 @@ async function compare(seed: number): Promise<void> {
     if (random.chance(0.2))
       for (const step of [stepOf('BEGIN IMMEDIATE'), write(random), stepOf('COMMIT'), stepOf('ROLLBACK')])
         await both(index, [step]);
-    // A volume without a seat would wait for the held commits before it gets one.
+    // A volume without an assignment would wait for the held commits before it gets one.
     await both(index, [stepOf('PRAGMA user_version')]);
     // Both threads then build on commits of the other that are not durable.
     if (random.chance(0.6)) for (const { tenant } of sides) tenant.volume.hold();

@@ -25,7 +25,7 @@ export const MOVE_CASES: Readonly<Record<string, (tenants: Tenants) => Promise<v
       [[8n, 2n, 0n], [7n], true],
     );
     connection.renew();
-    await tenants.unseat();
+    await tenants.unassignment();
     same(await run(state), [0n, 0n, 1n]);
     // The second client's state is the one that the thread has last reported.
     await run('PRAGMA busy_timeout = 7');
@@ -33,7 +33,7 @@ export const MOVE_CASES: Readonly<Record<string, (tenants: Tenants) => Promise<v
     await run('PRAGMA busy_timeout = 7');
     connection.renew();
     await run('PRAGMA busy_timeout = 7');
-    await tenants.unseat();
+    await tenants.unassignment();
     same(await run('PRAGMA busy_timeout'), [7n]);
   },
 
@@ -51,7 +51,7 @@ export const MOVE_CASES: Readonly<Record<string, (tenants: Tenants) => Promise<v
   async 'a requested auto_vacuum waits for its VACUUM'(tenants) {
     const { run } = await tenants.open();
     await run('PRAGMA auto_vacuum = FULL');
-    await tenants.unseat();
+    await tenants.unassignment();
     await run('VACUUM');
     same(await run('PRAGMA auto_vacuum'), [1n]);
   },
@@ -59,14 +59,14 @@ export const MOVE_CASES: Readonly<Record<string, (tenants: Tenants) => Promise<v
   async 'a lost transaction stays lost'(tenants) {
     const { run } = await tenants.open({ limits: { transactionTimeoutMs: 50 } });
     await run('BEGIN IMMEDIATE');
-    await tenants.unseat();
+    await tenants.unassignment();
     await rejects(run('INSERT INTO t VALUES (1, 1)'), /TRANSACTION_TIMEOUT/);
   },
 
-  async 'session state keeps its seat'(tenants) {
+  async 'session state keeps its assignment'(tenants) {
     const { run } = await tenants.open();
     await run('CREATE TEMP TABLE own AS SELECT 5');
-    // The reply can arrive before the thread decides whether the seat rests. Another volume's turn comes after that.
+    // The reply can arrive before the thread decides whether the assignment rests. Another volume's turn comes after that.
     await tenants.open();
     for (const thread of tenants.pool.writers) thread.evictAll();
     same(await run('SELECT * FROM own'), [5n]);
@@ -138,13 +138,13 @@ export const MOVE_CASES: Readonly<Record<string, (tenants: Tenants) => Promise<v
     ok(tenants.pool.status.sharedTurns > sharedTurns);
   },
 
-  async 'a new seat waits until the commits are durable'(tenants) {
+  async 'a new assignment waits until the commits are durable'(tenants) {
     const { run, volume, engine } = await tenants.open();
     const other = await engine.connect({ readonly: false });
     volume.hold();
     const first = run('INSERT INTO t VALUES (1, 1)');
     await until(() => volume.waiting > 0);
-    await tenants.unseat();
+    await tenants.unassignment();
     const second = valuesOf(other, 'INSERT INTO t VALUES (2, 2)');
     await Promise.all([first, second, sleep(300).then(() => volume.release())]);
     same(await run('SELECT id FROM t'), [1n, 2n]);
@@ -153,11 +153,11 @@ export const MOVE_CASES: Readonly<Record<string, (tenants: Tenants) => Promise<v
   async 'a reader thread notices a schema change across a move'(tenants) {
     const { run, engine } = await tenants.open();
     await run('CREATE VIEW w AS SELECT 1 AS a');
-    await tenants.unseat();
+    await tenants.unassignment();
     same(await run(`SELECT a, ${SLOW_ONE} FROM w`), [1n, 1n]);
     await run('DROP VIEW w');
     await run('CREATE VIEW w AS SELECT 2 AS a, 3 AS b');
-    await tenants.unseat();
+    await tenants.unassignment();
     same(await run(`SELECT *, ${SLOW_ONE} FROM w UNION ALL SELECT 0, 0, 0`), [2n, 3n, 1n, 0n, 0n, 0n]);
     ok(engine.status().readerThreads > 0);
   },
@@ -173,7 +173,7 @@ export const MOVE_CASES: Readonly<Record<string, (tenants: Tenants) => Promise<v
     await rejects(async () => {
       for (let id = 1; id <= 10; id += 1) {
         await run(`DELETE FROM t WHERE id = ${id}`);
-        await tenants.unseat();
+        await tenants.unassignment();
       }
     }, /maximum size/);
     same(await run('SELECT count(*) FROM t'), [7n]);
@@ -183,7 +183,7 @@ export const MOVE_CASES: Readonly<Record<string, (tenants: Tenants) => Promise<v
     const [a, b] = [await tenants.open(), await tenants.open()];
     a.engine.applySettings({ ...SETTINGS, foreignKeys: false });
     const limited = await b.engine.connect({ readonly: false, role: 'write' });
-    for (const between of [async () => {}, () => tenants.unseat(), () => tenants.sleep()]) {
+    for (const between of [async () => {}, () => tenants.unassignment(), () => tenants.sleep()]) {
       await a.run("INSERT INTO t (v) VALUES (replace(hex(zeroblob(5000)), '00', 'secret'))");
       await between();
       await rejects(valuesOf(limited, 'DROP TABLE t'), /SQLITE_AUTH/);

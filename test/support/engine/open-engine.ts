@@ -1,5 +1,5 @@
 /**
- * Opens engines on real SQL threads. With TIDEMARK_TEST_MOVES=1, a volume gets a new seat, and so a new core, for every
+ * Opens engines on real SQL threads. With TIDEMARK_TEST_MOVES=1, a volume gets a new assignment, and so a new core, for every
  * batch that finds it at rest. A test that then fails has found state that a move loses. With
  * TIDEMARK_TEST_SHORT_PATH=1, every batch that can runs on the main thread.
  */

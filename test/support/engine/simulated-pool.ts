@@ -9,7 +9,7 @@ import { ThreadPool } from '../../../compute-node/engine/pool/thread-pool.ts';
 import { ACTIVITY, type ThreadSetup } from '../../../compute-node/engine/thread-messages.ts';
 
 const START_MS = 250;
-const NEW_SEAT_MS = 3;
+const NEW_ASSIGNMENT_MS = 3;
 
 export interface Batch {
   readonly ms: number;
@@ -46,11 +46,11 @@ class ModelThread {
     const { ms, isSlow, keeps } = volume.batch!;
     this.queue.delete(volume);
     activity[ACTIVITY.turn] = ++this.#turns;
-    activity[ACTIVITY.seat] = volume.seat;
+    activity[ACTIVITY.assignment] = volume.assignment;
     if (!claimed.has(volume)) activity[ACTIVITY.claim] = this.#turns;
     activity[ACTIVITY.claims] = claimed.add(volume).size;
     if (isSlow) activity[ACTIVITY.isSlow] = 1;
-    const tookMs = ms + (volume.hasNewSeat ? NEW_SEAT_MS : 0);
+    const tookMs = ms + (volume.hasNewAssignment ? NEW_ASSIGNMENT_MS : 0);
     await pause(tookMs);
     this.activeMs += tookMs;
     volume.mostCompany = Math.max(volume.mostCompany, claimed.size - 1);
@@ -66,8 +66,8 @@ class ModelThread {
 export class ModelVolume implements Waiter, Occupant {
   readonly name = 'model';
   thread: SqlThread | null = null;
-  seat = 0;
-  hasNewSeat = false;
+  assignment = 0;
+  hasNewAssignment = false;
   batch: Batch | null = null;
   /** The most volumes that were ever claimed beside this one. */
   mostCompany = 0;
@@ -95,7 +95,7 @@ export class ModelVolume implements Waiter, Occupant {
   }
 
   get isInvited(): boolean {
-    return this.thread?.guests.has(this.seat) === true;
+    return this.thread?.guests.has(this.assignment) === true;
   }
 
   /** Resolves with the time until the batch has ended. */
@@ -111,21 +111,25 @@ export class ModelVolume implements Waiter, Occupant {
 
   finish(rests: boolean, error?: Error): void {
     if (rests)
-      for (const seats of [this.thread?.guests, this.thread?.reservations, this.thread?.exclusiveSeats])
-        seats?.delete(this.seat);
-    [this.batch, this.hasNewSeat] = [null, false];
+      for (const assignments of [
+        this.thread?.guests,
+        this.thread?.reservations,
+        this.thread?.exclusiveAssignments,
+      ])
+        assignments?.delete(this.assignment);
+    [this.batch, this.hasNewAssignment] = [null, false];
     this.#world.pool.dispatcher.forget(this);
     this.#settle(error);
   }
 
   invite(): void {
-    this.thread?.invite(this.seat);
+    this.thread?.invite(this.assignment);
     this.#post();
   }
 
   moveTo(thread: SqlThread): boolean {
     if (!this.evict()) return false;
-    [this.thread, this.seat, this.hasNewSeat] = [thread, thread.admit(this), true];
+    [this.thread, this.assignment, this.hasNewAssignment] = [thread, thread.admit(this), true];
     this.#post();
     return true;
   }
@@ -133,7 +137,7 @@ export class ModelVolume implements Waiter, Occupant {
   evict(): boolean {
     if (this.#model?.claimed.has(this)) return false;
     this.#model?.queue.delete(this);
-    this.thread?.remove(this.seat);
+    this.thread?.remove(this.assignment);
     this.thread = null;
     return true;
   }
@@ -151,8 +155,8 @@ export class ModelVolume implements Waiter, Occupant {
   onLost(): void {}
 
   #post(): void {
-    if (this.keepsThread) this.thread?.reservations.add(this.seat);
-    if (this.wantsOwnThread) this.thread?.exclusiveSeats.add(this.seat);
+    if (this.keepsThread) this.thread?.reservations.add(this.assignment);
+    if (this.wantsOwnThread) this.thread?.exclusiveAssignments.add(this.assignment);
     this.#model?.queue.add(this);
     void this.#model?.pump();
   }

@@ -72,8 +72,8 @@ export class Tenants {
     return { volume, engine, connection, ended, run: (sql) => valuesOf(connection, sql) };
   }
 
-  /** Takes every volume's seat in a writer thread away. */
-  unseat(): Promise<unknown> {
+  /** Takes every volume's assignment in a writer thread away. */
+  unassignment(): Promise<unknown> {
     return until(() => this.pool.writers.every((thread) => thread.evictAll()));
   }
 

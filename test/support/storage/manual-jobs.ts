@@ -1,7 +1,7 @@
 /** A storage node's scheduler whose time, disk and load the test controls. */
 import { vi } from 'vitest';
 import { MIB } from '../../../src/base/limits.ts';
-import { Scheduler } from '../../../storage-node/driver/jobs/scheduler.ts';
+import { JobScheduler } from '../../../storage-node/driver/jobs/scheduler.ts';
 import { ManualTimers } from '../manual-timers.ts';
 
 export function manualJobs() {
@@ -14,7 +14,7 @@ export function manualJobs() {
     throw error;
   };
   const [onFatal, onStoreFault] = [vi.fn(fail), vi.fn(fail)];
-  const jobs = new Scheduler({
+  const jobs = new JobScheduler({
     gauges: { disk },
     readSpace,
     clock: { now: () => now },

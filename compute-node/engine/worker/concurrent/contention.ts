@@ -37,7 +37,7 @@ export class Contention {
   readonly #contended = new Map<string, number>();
   readonly #queues = new Map<string, Queue>();
   readonly #claims = new Map<Transcript, Claim>();
-  /** The contended statements that follow the volume to its next seat. */
+  /** The contended statements that follow the volume to its next assignment. */
   newest: TimedTexts = [];
 
   constructor(nowMs: () => number) {

@@ -19,7 +19,7 @@ const LONG_LITERAL_LENGTH = 256;
 export class LongReads {
   /** Each text with its expiry time, oldest first. */
   readonly #texts = new Map<string, number>();
-  /** The texts that follow the volume to its next seat. */
+  /** The texts that follow the volume to its next assignment. */
   newest: TimedTexts = [];
 
   restore(texts: TimedTexts): void {

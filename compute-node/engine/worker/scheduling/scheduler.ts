@@ -38,7 +38,7 @@ export class Task {
 export const TURN: Wait = { kind: 'turn' };
 export const FREE: Wait = { kind: 'free' };
 
-export class Scheduler {
+export class BatchScheduler {
   #ready: Task[] = [];
   #readyAt = 0;
   readonly #waiting = new Set<Task>();

@@ -6,7 +6,7 @@ import {
   preferring,
   type TenantHistory,
   type Viewpoint,
-} from '../../../../src/backup/succession.ts';
+} from '../../../../src/backup/choose-cluster.ts';
 import { TidemarkError } from '../../../../src/base/errors.ts';
 import { formatTime } from '../../../../src/timeline/point-in-time.ts';
 import {

@@ -8,7 +8,7 @@ import type { Archive } from '../archive/archive.ts';
 import { isIndexedOpening } from '../archive/index-objects.ts';
 import { type ArchiveSurvey, isCutOff } from '../archive/volume-archive.ts';
 import type { VolumeId } from '../../../../src/log/lsn.ts';
-import { isNamed, preferring } from '../../../../src/backup/succession.ts';
+import { isNamed, preferring } from '../../../../src/backup/choose-cluster.ts';
 import {
   described,
   describedWithCluster,

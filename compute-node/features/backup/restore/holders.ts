@@ -1,5 +1,5 @@
 /** Finds out whose a name's backups are, and which of them belong to the volume that had the name last. */
-import type { TenantHistory } from '../../../../src/backup/succession.ts';
+import type { TenantHistory } from '../../../../src/backup/choose-cluster.ts';
 import type { VolumeId } from '../../../../src/log/lsn.ts';
 import type { VersionedTenant } from '../archive/tenant-record.ts';
 import type { ArchiveSurvey } from '../archive/volume-archive.ts';

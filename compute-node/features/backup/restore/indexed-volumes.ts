@@ -1,5 +1,5 @@
 /** Finds the volumes that a store should have. Only the backup index still names a backup whose whole folder is gone. */
-import { isNamed } from '../../../../src/backup/succession.ts';
+import { isNamed } from '../../../../src/backup/choose-cluster.ts';
 import type { VolumeId } from '../../../../src/log/lsn.ts';
 import type { Archive } from '../archive/archive.ts';
 import { INDEX_FOLDER, IndexObjects, lastStampOf } from '../archive/index-objects.ts';

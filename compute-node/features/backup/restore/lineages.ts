@@ -12,7 +12,7 @@ import {
   sharedPast,
 } from '../../../../src/backup/lineage.ts';
 import type { Bound } from '../../../../src/backup/catalogue.ts';
-import { isNamed, type Viewpoint } from '../../../../src/backup/succession.ts';
+import { isNamed, type Viewpoint } from '../../../../src/backup/choose-cluster.ts';
 import { TidemarkError } from '../../../../src/base/errors.ts';
 import { formatTime } from '../../../../src/timeline/point-in-time.ts';
 import type { Archive } from '../archive/archive.ts';

@@ -2,7 +2,7 @@
 import { type Tenant, tenantOf, withRevocationsOf } from '../../../../src/register/tenant.ts';
 import type { Ancestry } from '../../../timelines/origin.ts';
 import { type Holder, isSameTenant, livingHolders } from './holders.ts';
-import { precedes } from '../../../../src/backup/succession.ts';
+import { precedes } from '../../../../src/backup/choose-cluster.ts';
 
 export interface VolumeProfile {
   /** Null gives the volume a tenant of its own. */

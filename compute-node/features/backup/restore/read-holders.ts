@@ -1,4 +1,4 @@
-/** Reads a name's backups, and the facts by which src/backup/succession.ts chooses among their clusters. */
+/** Reads a name's backups, and the facts by which src/backup/choose-cluster.ts chooses among their clusters. */
 import { readSteps } from '../../../../src/backup/steps.ts';
 import {
   type ClusterLife,
@@ -6,7 +6,7 @@ import {
   isNamed,
   type TenantHistory,
   type Viewpoint,
-} from '../../../../src/backup/succession.ts';
+} from '../../../../src/backup/choose-cluster.ts';
 import { isTidemarkError } from '../../../../src/base/errors.ts';
 import { tenantFields, tenantOf } from '../../../../src/register/tenant.ts';
 import type { Archive } from '../archive/archive.ts';

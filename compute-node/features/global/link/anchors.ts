@@ -1,5 +1,5 @@
 /**
- * An anchor pairs an LSN of this region with the global LSN (succession.ts) of the same data. Records are copied one
+ * An anchor pairs an LSN of this region with the global LSN (tenures.ts) of the same data. Records are copied one
  * to one, so later LSNs keep the same offset until this region or the one that wrote them opens a run.
  *
  * Invariants
@@ -11,7 +11,7 @@ import { assert } from '../../../../src/base/assert.ts';
 import type { Lsn } from '../../../../src/log/lsn.ts';
 import { lastStateOf, type Run } from '../../../../src/log/run.ts';
 import type { CopyId } from './roster.ts';
-import { type GlobalLsn, UNKNOWN_MICROS } from './succession.ts';
+import { type GlobalLsn, UNKNOWN_MICROS } from './tenures.ts';
 
 /** Keeps the mode small. A backtrack to a state before the oldest anchor makes the copy stale. */
 const MAX_ANCHORS = 1_000;

@@ -1,5 +1,5 @@
 /**
- * Translates between this region's LSNs and global LSNs (succession.ts). The anchors cover the records that came from
+ * Translates between this region's LSNs and global LSNs (tenures.ts). The anchors cover the records that came from
  * other regions. Every other record was written here.
  */
 import { openingOf, runsAround } from '../../../../src/backup/states.ts';
@@ -18,7 +18,7 @@ import {
 } from './anchors.ts';
 import { dataLsnOf, hasShown, isSameData } from './history.ts';
 import type { GlobalState } from './state.ts';
-import { type GlobalLsn, isSameLsn, type StateWithData, UNKNOWN_MICROS } from './succession.ts';
+import { type GlobalLsn, isSameLsn, type StateWithData, UNKNOWN_MICROS } from './tenures.ts';
 
 export interface LocalCopy {
   readonly state: Pick<GlobalState, 'copy' | 'anchors'>;

@@ -5,7 +5,7 @@ import type { Lsn } from '../../../../src/log/lsn.ts';
 import { isSealed, lastStateOf } from '../../../../src/log/run.ts';
 import type { ManifestValue } from '../../../../src/register/values.ts';
 import { headRun, newestVisibleLsn, visiblePath } from '../../../../src/timeline/visibility.ts';
-import { UNKNOWN_MICROS } from './succession.ts';
+import { UNKNOWN_MICROS } from './tenures.ts';
 
 type Runs = Pick<ManifestValue, 'volume' | 'runs'>;
 

@@ -35,7 +35,7 @@ import {
   type Rank,
   type StateWithData,
   type Succession,
-} from './succession.ts';
+} from './tenures.ts';
 import { Tasks } from './tasks.ts';
 import { ReplicatedTenant } from './tenant.ts';
 

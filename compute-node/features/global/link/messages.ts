@@ -14,7 +14,7 @@ import { MAX_EARLIER_TENURES, MAX_MAX_LAG_MS, MAX_REGIONS, MIN_MAX_LAG_MS } from
 import type { Position } from './anchors.ts';
 import type { CopyId } from './roster.ts';
 import { PHASES, type GlobalState } from './state.ts';
-import type { GlobalLsn, StateWithData, Succession, Tenure } from './succession.ts';
+import type { GlobalLsn, StateWithData, Succession, Tenure } from './tenures.ts';
 
 /** The most pages in one request for digests. */
 export const DIGEST_PAGES = 2_048;

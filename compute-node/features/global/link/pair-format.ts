@@ -8,7 +8,7 @@ import type { Anchor } from './anchors.ts';
 import type { PairView, View } from './messages.ts';
 import { type CopyId, firstIdOf, firstRoster, regionOf } from './roster.ts';
 import { type GlobalState, isSource, otherCopies, type Tail } from './state.ts';
-import { UNKNOWN_MICROS } from './succession.ts';
+import { UNKNOWN_MICROS } from './tenures.ts';
 
 export interface PairState
   extends Pick<GlobalState, 'pair' | 'phase' | 'number' | 'promotion' | 'lastOffer' | 'keyGap' | 'stale'> {

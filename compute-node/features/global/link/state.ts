@@ -6,7 +6,7 @@ import { TidemarkError } from '../../../../src/base/errors.ts';
 import type { Lsn } from '../../../../src/log/lsn.ts';
 import type { Anchor } from './anchors.ts';
 import { attached, type CopyId, copyIn, idOf, isAttached, type Roster, regionOf } from './roster.ts';
-import type { Succession } from './succession.ts';
+import type { Succession } from './tenures.ts';
 
 /**
  * - adding: primary, and the first secondary region may not have its copy yet.

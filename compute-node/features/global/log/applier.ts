@@ -15,7 +15,7 @@ import type { RegionLink } from '../link/link.ts';
 import { type BacktrackTarget, EMPTY_REPLY } from '../link/messages.ts';
 import { globalLsnOf } from '../link/anchors.ts';
 import { anchoredAt, lastPosition } from '../link/global-lsns.ts';
-import { type GlobalLsn, UNKNOWN_MICROS } from '../link/succession.ts';
+import { type GlobalLsn, UNKNOWN_MICROS } from '../link/tenures.ts';
 import { ownTargetOf } from './backtrack-check.ts';
 import { CommitSpool } from './commit-spool.ts';
 import { LogPuller } from './puller.ts';

@@ -7,7 +7,7 @@ import type { RegionLink, HeardReply } from '../link/link.ts';
 import type { Pull } from '../link/messages.ts';
 import { isAttached } from '../link/roster.ts';
 import { isSource } from '../link/state.ts';
-import { type GlobalLsn, isInTenure, isSameTenure } from '../link/succession.ts';
+import { type GlobalLsn, isInTenure, isSameTenure } from '../link/tenures.ts';
 import { LogSource, type Pulled } from './source.ts';
 
 /** Between nearby regions, this pause lets a response carry several commits. */

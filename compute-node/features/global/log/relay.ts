@@ -7,7 +7,7 @@ import { covers, globalLsnOf } from '../link/anchors.ts';
 import { closedAnchors, dataAt, ownLsnOf } from '../link/global-lsns.ts';
 import type { RegionLink } from '../link/link.ts';
 import { type Opening, ROLLED_BACK } from '../link/messages.ts';
-import { type GlobalLsn, hasReached, indexOf, type StateWithData, startAfter } from '../link/succession.ts';
+import { type GlobalLsn, hasReached, indexOf, type StateWithData, startAfter } from '../link/tenures.ts';
 
 const NEVER_RECEIVED = 'no other region has the commits that the copy lacks';
 

@@ -24,7 +24,7 @@ import type { RegionLink } from '../link/link.ts';
 import { type Opening, type Pull, type RegionReply, ROLLED_BACK } from '../link/messages.ts';
 import { hasShown, isSameData } from '../link/history.ts';
 import type { CopyId } from '../link/roster.ts';
-import { endOf, type GlobalLsn, indexOf, type StateWithData } from '../link/succession.ts';
+import { endOf, type GlobalLsn, indexOf, type StateWithData } from '../link/tenures.ts';
 import { targetOf } from './backtrack-check.ts';
 import { nextTenure, relayAfter } from './relay.ts';
 

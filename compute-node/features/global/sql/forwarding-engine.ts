@@ -33,7 +33,7 @@ import { FROZEN_TIMEOUT_MS } from '../../../volumes/restricted-engine.ts';
 import { WrappedEngine } from '../../../volumes/wrapped-engine.ts';
 import type { RegionLink } from '../link/link.ts';
 import { translate } from '../link/anchors.ts';
-import { isSameTenure } from '../link/succession.ts';
+import { isSameTenure } from '../link/tenures.ts';
 import { PrimaryRegion } from './primary-region.ts';
 import type { ForwardedConnection, SqlLinks } from './sql-links.ts';
 

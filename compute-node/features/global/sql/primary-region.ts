@@ -5,7 +5,7 @@ import type { Lsn } from '../../../../src/log/lsn.ts';
 import { interrupted } from '../../../engine/outcome.ts';
 import type { RegionLink } from '../link/link.ts';
 import { isSource } from '../link/state.ts';
-import { indexOf, isSameTenure, type Rank } from '../link/succession.ts';
+import { indexOf, isSameTenure, type Rank } from '../link/tenures.ts';
 import type { ForwardedConnection, SqlLinks } from './sql-links.ts';
 
 /** Strong reads that arrive within this time share one request for the primary region's VDL. */

@@ -7,7 +7,7 @@ import { SQL_SILENT_AFTER_MS } from '../link/limits.ts';
 import type { Regions } from '../link/messages.ts';
 import { type CopyId, regionOf } from '../link/roster.ts';
 import type { GlobalState } from '../link/state.ts';
-import type { Rank } from '../link/succession.ts';
+import type { Rank } from '../link/tenures.ts';
 import { linkIdOf } from './link-id.ts';
 
 /** A link is closed once two consecutive checks, at this interval, find it without connections. */

@@ -4,7 +4,7 @@ import type { Tenant } from '../../../../src/register/tenant.ts';
 import type { VolumeDirectory } from '../../../cluster/io/directory.ts';
 import { globalStateOf } from '../link/mode.ts';
 import { type GlobalState, isWritable } from '../link/state.ts';
-import { isSameTenure } from '../link/succession.ts';
+import { isSameTenure } from '../link/tenures.ts';
 
 /**
  * Works like `Tenants.change`, but rejects with WRONG_MODE outside the primary region. `what` continues "the volume

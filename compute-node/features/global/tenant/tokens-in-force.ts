@@ -12,7 +12,7 @@ import type { TokenReport } from '../link/messages.ts';
 import { globalStateOf } from '../link/mode.ts';
 import { regionOf } from '../link/roster.ts';
 import { type GlobalState, isWritable } from '../link/state.ts';
-import { isSameTenure } from '../link/succession.ts';
+import { isSameTenure } from '../link/tenures.ts';
 
 const CALL_TIMEOUT_MS = 5_000;
 

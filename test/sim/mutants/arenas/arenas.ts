@@ -56,8 +56,9 @@ const ARENAS = {
   concurrent: async () => (await import('./concurrent.ts')).concurrent,
   /** Reads on a reader thread while other connections commit. */
   readers: async () => (await import('./readers.ts')).readers,
-  /** Both sides of a seat in a SQL thread, in every order. */
-  seats: async () => fixedCase((await import('../../../support/engine/seat-interleavings.ts')).exploreSeat),
+  /** Both sides of an assignment in a SQL thread, in every order. */
+  assignments: async () =>
+    fixedCase((await import('../../../support/engine/assignment-interleavings.ts')).exploreAssignment),
   /** Statements that run again after a miss, against plain SQLite. */
   reruns: async () => (await import('./reruns.ts')).reruns,
   /** A page cache with its file, whose threads preempt each other. */

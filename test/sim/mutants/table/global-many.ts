@@ -42,7 +42,7 @@ export const MANY_REGION_MUTANTS: readonly Mutant[] = [
     'promotion-keeps-missed-tenures',
     "A promotion's succession ends with the tenure that its copy has reached.",
     { ...THREE, regions: 4, actions: ['double-promotion', 'uneven-outage', 'promote'] },
-    edit('link/succession.ts', '.slice(0, indexOf(succession, fork) + 1)', ''),
+    edit('link/tenures.ts', '.slice(0, indexOf(succession, fork) + 1)', ''),
   ),
   byCase(
     'relays-own-lsns',
@@ -124,7 +124,7 @@ export const MANY_REGION_MUTANTS: readonly Mutant[] = [
     'tie-has-no-winner',
     'The copy ids decide between tenures with the same number.',
     'with one number',
-    edit('link/succession.ts', 'one.primary < other.primary', 'false'),
+    edit('link/tenures.ts', 'one.primary < other.primary', 'false'),
   ),
   byCase(
     'earlier-promotion-wins',

@@ -5,60 +5,68 @@ const MOVE_CASES = 'test/support/engine/move-cases.ts';
 
 export const POOL_MUTANTS: readonly Mutant[] = [
   {
-    name: 'revoked-seat-claimed',
-    rule: 'A thread takes no message of a seat that has been revoked.',
-    arena: 'seats',
+    name: 'revoked-assignment-claimed',
+    rule: 'A thread takes no message of an assignment that has been revoked.',
+    arena: 'assignments',
     edits: [
       {
-        file: 'compute-node/engine/pool/seat.ts',
+        file: 'compute-node/engine/pool/assignment.ts',
         find: 'return this.#change(this.#rest, CLAIMED);',
         replace: 'return this.#change(this.#rest, CLAIMED) || this.#change(REVOKED, CLAIMED);',
       },
     ],
   },
   {
-    name: 'revoked-seat-tidied',
-    rule: 'A core whose seat has been revoked does not write to the page cache.',
-    arena: 'seats',
+    name: 'revoked-assignment-tidied',
+    rule: 'A core whose assignment has been revoked does not write to the page cache.',
+    arena: 'assignments',
     edits: [
       {
-        file: 'compute-node/engine/pool/seat.ts',
+        file: 'compute-node/engine/pool/assignment.ts',
         find: 'return this.#change(this.#rest, TIDYING);',
         replace: 'return this.#change(this.#rest, TIDYING) || true;',
       },
     ],
   },
   {
-    name: 'seat-revoked-before-its-output',
-    rule: 'A seat is revoked only at a rest whose output has arrived.',
-    arena: 'seats',
-    edits: [
-      { file: 'compute-node/engine/pool/seat.ts', find: '(this.#rest + 1) % REST_NUMBERS', replace: '0' },
-    ],
-  },
-  {
-    name: 'ended-seat-rests',
-    rule: 'A seat that has ended is released, and does not rest.',
-    arena: 'seats',
-    edits: [
-      { file: 'compute-node/engine/pool/seat.ts', find: '? this.#rest : null', replace: '? this.#rest : 0' },
-    ],
-  },
-  {
-    name: 'condemned-seat-released',
-    rule: 'A thread that is going to be terminated serves no other volume.',
-    arena: 'seats',
+    name: 'assignment-revoked-before-its-output',
+    rule: 'An assignment is revoked only at a rest whose output has arrived.',
+    arena: 'assignments',
     edits: [
       {
-        file: 'compute-node/engine/pool/seat.ts',
+        file: 'compute-node/engine/pool/assignment.ts',
+        find: '(this.#rest + 1) % REST_NUMBERS',
+        replace: '0',
+      },
+    ],
+  },
+  {
+    name: 'ended-assignment-rests',
+    rule: 'An assignment that has ended is released, and does not rest.',
+    arena: 'assignments',
+    edits: [
+      {
+        file: 'compute-node/engine/pool/assignment.ts',
+        find: '? this.#rest : null',
+        replace: '? this.#rest : 0',
+      },
+    ],
+  },
+  {
+    name: 'condemned-assignment-released',
+    rule: 'A thread that is going to be terminated serves no other volume.',
+    arena: 'assignments',
+    edits: [
+      {
+        file: 'compute-node/engine/pool/assignment.ts',
         find: 'return this.#change(ENDED, REVOKED);',
         replace: 'return this.#change(ENDED, REVOKED) || true;',
       },
     ],
   },
   {
-    name: 'uninvited-seat-claimed',
-    rule: 'A thread claims a seat beside another only by invitation.',
+    name: 'uninvited-assignment-claimed',
+    rule: 'A thread claims an assignment beside another only by invitation.',
     ...inCase(MOVE_CASES, 'by invitation'),
     edits: [
       {
@@ -105,8 +113,8 @@ export const POOL_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'seat-starts-above-vdl',
-    rule: 'A new seat starts only when all commits are durable.',
+    name: 'assignment-starts-above-vdl',
+    rule: 'A new assignment starts only when all commits are durable.',
     ...inCase(MOVE_CASES, 'commits are durable'),
     edits: [
       {
@@ -118,7 +126,7 @@ export const POOL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'schema-number-reused',
-    rule: 'A new seat continues the schema numbers that reader threads know.',
+    rule: 'A new assignment continues the schema numbers that reader threads know.',
     ...inCase(MOVE_CASES, 'schema change'),
     edits: [
       {

@@ -2,7 +2,7 @@
 import type { Mutant } from '../mutant.ts';
 
 const BACKUP = 'compute-node/features/backup';
-const SUCCESSION = 'src/backup/succession.ts';
+const SUCCESSION = 'src/backup/choose-cluster.ts';
 const MODEL = `test/unit/${BACKUP}/restore/histories.test.ts`;
 const CHOICES = `test/unit/${BACKUP}/restore/clusters.test.ts`;
 const WRITES = `test/unit/${BACKUP}/shared-store.test.ts`;

@@ -1,7 +1,7 @@
 /** Tests which long reads get a thread and when, and how long the others wait. */
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import type { OutputMessage } from '../../../../compute-node/engine/batch-run.ts';
-import { ReaderPool, type ReaderSeat } from '../../../../compute-node/engine/volume/reader-pool.ts';
+import { ReaderPool, type ReaderAssignment } from '../../../../compute-node/engine/volume/reader-pool.ts';
 import type {
   FromWorker,
   OffloadedRead,
@@ -64,7 +64,7 @@ function bench(maxThreads = Number.POSITIVE_INFINITY, areSlowToStart = false) {
         end: () => {
           thread.isOver = true;
         },
-      } as unknown as ReaderSeat;
+      } as unknown as ReaderAssignment;
     },
     isInterrupted: ({ run }) => interrupted.has(run),
     onOutput: (message, credit) => {

@@ -24,7 +24,7 @@ import type {
 } from '../../../../storage-node/core/api/effects.ts';
 import { DEFAULT_CORE_LIMITS } from '../../../../storage-node/core/api/limits.ts';
 import { type Core, StorageNodeDriver } from '../../../../storage-node/driver/driver.ts';
-import { Scheduler } from '../../../../storage-node/driver/jobs/scheduler.ts';
+import { JobScheduler } from '../../../../storage-node/driver/jobs/scheduler.ts';
 import { StoreWriter } from '../../../../storage-node/driver/store-writer.ts';
 import { appendRequest } from '../../../contract/transport/transport-suite.ts';
 import {
@@ -97,7 +97,7 @@ interface Rig {
   readonly disk: MemoryJournalDisk;
   readonly journal: Journal;
   readonly driver: StorageNodeDriver;
-  readonly jobs: Scheduler;
+  readonly jobs: JobScheduler;
   readonly replies: number[];
   readonly sent: OutgoingReply[];
   readonly paused: boolean[];
@@ -159,7 +159,7 @@ async function rig(
       return { keys: [], refusal: null };
     },
   } as unknown as StorageNodeClient;
-  const jobs = new Scheduler({
+  const jobs = new JobScheduler({
     gauges,
     clock: nodeClock,
     timers: nodeTimers,

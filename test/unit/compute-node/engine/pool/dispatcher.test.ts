@@ -22,7 +22,7 @@ afterEach(() => {
   vi.useRealTimers();
 });
 
-/** Seats a volume with a statement in a thread that another volume then claims. */
+/** Assignments a volume with a statement in a thread that another volume then claims. */
 async function behindNeighbour(isSlow: boolean, maxSqlThreads = 8) {
   const activities: Int32Array[] = [];
   const take = () => {
@@ -45,28 +45,28 @@ async function behindNeighbour(isSlow: boolean, maxSqlThreads = 8) {
   activity[ACTIVITY.turn] = 1;
   activity[ACTIVITY.isSlow] = Number(isSlow);
   pool.dispatcher.watch();
-  const seatsAfter = async (ms: number): Promise<number[]> => {
+  const assignmentsAfter = async (ms: number): Promise<number[]> => {
     await vi.advanceTimersByTimeAsync(ms);
-    return pool.writers.map(({ seats }) => seats);
+    return pool.writers.map(({ assignments }) => assignments);
   };
-  return { pool, outcome, activity, onScarce, seatsAfter };
+  return { pool, outcome, activity, onScarce, assignmentsAfter };
 }
 
 it('leaves a slow neighbour within 50 ms, and ends the further thread once it is not needed', async () => {
-  const { seatsAfter, activity } = await behindNeighbour(true);
-  expect([await seatsAfter(5), await seatsAfter(45)]).toEqual([[1], [0, 1]]);
+  const { assignmentsAfter, activity } = await behindNeighbour(true);
+  expect([await assignmentsAfter(5), await assignmentsAfter(45)]).toEqual([[1], [0, 1]]);
   activity.fill(0);
-  expect(await seatsAfter(60_000)).toEqual([0]);
+  expect(await assignmentsAfter(60_000)).toEqual([0]);
 });
 
 it('leaves a silent neighbour within 150 ms, but not one that may only be waiting for a core', async () => {
-  const { seatsAfter } = await behindNeighbour(false);
-  expect([await seatsAfter(100), await seatsAfter(50)]).toEqual([[1], [0, 1]]);
+  const { assignmentsAfter } = await behindNeighbour(false);
+  expect([await assignmentsAfter(100), await assignmentsAfter(50)]).toEqual([[1], [0, 1]]);
 });
 
 it('warns, and then takes the work back and refuses it, if all threads are kept', async () => {
-  const { pool, seatsAfter, outcome, onScarce } = await behindNeighbour(true, 1);
-  expect(await seatsAfter(DEFAULT_POOL_LIMITS.maxWaitMs + 10)).toEqual([0]);
+  const { pool, assignmentsAfter, outcome, onScarce } = await behindNeighbour(true, 1);
+  expect(await assignmentsAfter(DEFAULT_POOL_LIMITS.maxWaitMs + 10)).toEqual([0]);
   expect(await outcome).toMatchObject({
     code: 'OVERLOADED',
     nextStep: expect.stringContaining('--max-sql-threads'),
@@ -76,10 +76,13 @@ it('warns, and then takes the work back and refuses it, if all threads are kept'
 });
 
 it('neither moves a volume without a write quorum nor lets it wait for ever', async () => {
-  const { seatsAfter, outcome } = await behindNeighbour(true);
+  const { assignmentsAfter, outcome } = await behindNeighbour(true);
   volume.hold();
   volume.submit({ changes: [{ page: toPageNumber(1), kind: 'image', body: new Uint8Array(4_096) }] });
-  expect([await seatsAfter(5_000), await seatsAfter(DEFAULT_POOL_LIMITS.maxWaitMs)]).toEqual([[1], [0]]);
+  expect([await assignmentsAfter(5_000), await assignmentsAfter(DEFAULT_POOL_LIMITS.maxWaitMs)]).toEqual([
+    [1],
+    [0],
+  ]);
   expect(await outcome).toMatchObject({
     code: 'OVERLOADED',
     message: expect.stringContaining('not durable'),

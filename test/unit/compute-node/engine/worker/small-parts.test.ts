@@ -6,7 +6,7 @@ import { EVERY_RUN, SharedState } from '../../../../../compute-node/engine/share
 import { putU32, u32 } from '../../../../../compute-node/engine/database-file/sqlite-header.ts';
 import { MemoryFile } from '../../../../../compute-node/engine/worker/vfs/memory-file.ts';
 import {
-  Scheduler,
+  BatchScheduler,
   FREE,
   TURN,
   type Wait,
@@ -118,9 +118,9 @@ describe('WriterLock', () => {
   });
 });
 
-describe('Scheduler', () => {
+describe('BatchScheduler', () => {
   it('keeps no task that has ended', async () => {
-    const scheduler = new Scheduler();
+    const scheduler = new BatchScheduler();
     const work = function* (): Generator<Wait, void, Wake> {
       yield TURN;
     };
@@ -132,7 +132,7 @@ describe('Scheduler', () => {
   });
 
   it('runs time slices in turn, wakes waiters, and distinguishes a timeout from a wake-up', () => {
-    const scheduler = new Scheduler();
+    const scheduler = new BatchScheduler();
     const log: string[] = [];
     const worker = function* (name: string): Generator<Wait, void, Wake> {
       log.push(`${name}1`);
@@ -156,7 +156,7 @@ describe('Scheduler', () => {
   });
 
   it('checks waiters that need the current slice to end only once during that slice', () => {
-    const scheduler = new Scheduler();
+    const scheduler = new BatchScheduler();
     const log: string[] = [];
     let isNested = false;
     const long = function* (): Generator<Wait, void, Wake> {

@@ -24,19 +24,19 @@ const FETCHED_BYTES_PER_CHECK = 32 * KIB;
 
 export interface ThreadServices {
   post(messages: readonly FromThread[]): void;
-  /** Sorts the posts that have arrived into their seats. */
+  /** Sorts the posts that have arrived into their assignments. */
   takePosts(): void;
   setSlow(isSlow: boolean): void;
   stallsOthers(nowMs: number): boolean;
 }
 
-export class SeatHost implements Host {
+export class AssignmentHost implements Host {
   readonly pageResponses: PageResponse[] = [];
   /** The number of messages that the core has been given. */
   taken = 0;
-  /** The checks for an interrupt since the seat was claimed. */
+  /** The checks for an interrupt since the assignment was claimed. */
   checks = 0;
-  readonly #seat: number;
+  readonly #assignment: number;
   readonly #thread: ThreadServices;
   readonly #deliver: () => void;
   readonly #shared: SharedState;
@@ -48,8 +48,8 @@ export class SeatHost implements Host {
   isWriting = false;
 
   /** `deliver` gives the core its waiting messages. */
-  constructor(seat: number, shared: SharedState, thread: ThreadServices, deliver: () => void) {
-    this.#seat = seat;
+  constructor(assignment: number, shared: SharedState, thread: ThreadServices, deliver: () => void) {
+    this.#assignment = assignment;
     this.#shared = shared;
     this.#thread = thread;
     this.#deliver = deliver;
@@ -117,7 +117,7 @@ export class SeatHost implements Host {
     const messages = this.#collected;
     this.#collected = [];
     this.#reportedTaken = this.taken;
-    messages.push({ kind: 'from', seat: this.#seat, taken: this.taken, rest });
+    messages.push({ kind: 'from', assignment: this.#assignment, taken: this.taken, rest });
     this.#thread.post(messages);
   }
 

@@ -7,7 +7,7 @@ const KEPT_MS = 15_000;
 const MAX_REPORTS = MAX_REPORTED;
 const MAX_REPORT_CHARS = 24_000;
 
-export class PeerReports {
+export class ComputeReports {
   readonly #reports = new Map<string, { readonly report: PeerReport; readonly atMs: number }>();
 
   /** Stores the report, and returns those of the other compute nodes. */

@@ -1,4 +1,4 @@
-/** Connects a volume to its seat in one thread: it exchanges messages, serves page requests and shares the page cache. */
+/** Connects a volume to its assignment in one thread: it exchanges messages, serves page requests and shares the page cache. */
 import type { TidemarkError } from '../../../src/base/errors.ts';
 import type { VolumeLog } from '../../log/volume-log.ts';
 import type { CacheUpdate, VolumeCache } from '../cache/volume-cache.ts';
@@ -6,14 +6,14 @@ import { brokenError } from '../outcome.ts';
 import { fetchPages } from '../page-service.ts';
 import type { SharedState } from '../shared-state.ts';
 import type { FromWorker, ToWorker } from '../worker-messages.ts';
-import { Seat } from './seat.ts';
+import { Assignment } from './assignment.ts';
 import type { Occupant, SqlThread } from './sql-thread.ts';
-import type { Rest, Restoration, SeatReport, VolumeSetup } from '../thread-messages.ts';
+import type { Rest, Restoration, AssignmentReport, VolumeSetup } from '../thread-messages.ts';
 
 const NOTHING_TO_RESTORE: Restoration = { messages: [], clients: [], memory: null };
 
-/** What any seat needs from its volume's engine. */
-export interface SeatedVolume {
+/** What any assignment needs from its volume's engine. */
+export interface AssignedVolume {
   readonly log: VolumeLog;
   readonly shared: SharedState;
   cache(): VolumeCache;
@@ -24,27 +24,32 @@ export interface SeatedVolume {
   onBroken(reason: TidemarkError): void;
 }
 
-export interface SeatHolder {
+export interface AssignmentHolder {
   isIdle(): boolean;
-  /** The seat is gone, and its thread never takes these messages. */
+  /** The assignment is gone, and its thread never takes these messages. */
   onEvicted(untaken: readonly ToWorker[]): void;
   onTaken?(messages: readonly ToWorker[]): void;
   onRest?(rest: Rest): void;
 }
 
-export class SeatLink implements Occupant {
+export class AssignmentLink implements Occupant {
   readonly thread: SqlThread;
   readonly shared: SharedState;
-  readonly seat = new Seat<ToWorker>();
+  readonly assignment = new Assignment<ToWorker>();
   readonly #id: number;
-  readonly #volume: SeatedVolume;
-  readonly #holder: SeatHolder;
+  readonly #volume: AssignedVolume;
+  readonly #holder: AssignmentHolder;
   readonly #cache: VolumeCache;
   readonly #postUpdate = (update: CacheUpdate): void =>
-    this.thread.postNow({ kind: 'chunks', seat: this.#id, update });
+    this.thread.postNow({ kind: 'chunks', assignment: this.#id, update });
   #isOver = false;
 
-  constructor(thread: SqlThread, volume: SeatedVolume, holder: SeatHolder, restoration = NOTHING_TO_RESTORE) {
+  constructor(
+    thread: SqlThread,
+    volume: AssignedVolume,
+    holder: AssignmentHolder,
+    restoration = NOTHING_TO_RESTORE,
+  ) {
     this.thread = thread;
     this.shared = volume.shared;
     this.#volume = volume;
@@ -53,8 +58,8 @@ export class SeatLink implements Occupant {
     this.#cache = volume.cache();
     thread.postNow({
       kind: 'setup',
-      seat: this.#id,
-      cell: this.seat.cell,
+      assignment: this.#id,
+      cell: this.assignment.cell,
       shared: this.shared.buffers,
       cache: this.#cache.attach(this.#postUpdate),
       volume: volume.setup(),
@@ -66,14 +71,14 @@ export class SeatLink implements Occupant {
     if (this.#isOver) return;
     // A batch must see every commit that was acknowledged before it was called.
     this.shared.vdl = this.#volume.log.vdl;
-    this.seat.add(message);
+    this.assignment.add(message);
     this.thread.send(this.#id, message);
   }
 
   /** Tells other volumes whether this one is expected to keep the thread. */
   setReserved(isReserved: boolean, isExclusive: boolean): void {
-    if (isExclusive) this.thread.exclusiveSeats.add(this.#id);
-    else if (!isReserved) this.thread.exclusiveSeats.delete(this.#id);
+    if (isExclusive) this.thread.exclusiveAssignments.add(this.#id);
+    else if (!isReserved) this.thread.exclusiveAssignments.delete(this.#id);
     if (isReserved) this.thread.reservations.add(this.#id);
     else this.thread.reservations.delete(this.#id);
   }
@@ -91,24 +96,24 @@ export class SeatLink implements Occupant {
   }
 
   evict(): boolean {
-    if (!this.seat.revoke()) return this.#isOver;
+    if (!this.assignment.revoke()) return this.#isOver;
     this.#leave();
-    this.#holder.onEvicted(this.seat.unconfirmed);
+    this.#holder.onEvicted(this.assignment.unconfirmed);
     return true;
   }
 
-  /** Gives up the seat of an engine that has ended. Resolves when the thread no longer touches the page cache. */
+  /** Gives up the assignment of an engine that has ended. Resolves when the thread no longer touches the page cache. */
   async end(): Promise<void> {
     if (this.#isOver) return;
-    const use = this.seat.end();
+    const use = this.assignment.end();
     this.shared.setFlag('closed', 1);
     this.shared.announcePageResponse();
     this.#leave();
-    if (use !== 'free') await this.thread.whenReleased(this.#id, this.seat, use);
+    if (use !== 'free') await this.thread.whenReleased(this.#id, this.assignment, use);
   }
 
-  receive(messages: readonly FromWorker[], { taken, rest }: SeatReport): void {
-    const confirmed = this.seat.confirm(taken);
+  receive(messages: readonly FromWorker[], { taken, rest }: AssignmentReport): void {
+    const confirmed = this.assignment.confirm(taken);
     this.#holder.onTaken?.(confirmed);
     let failure: TidemarkError | null = null;
     for (const message of messages) {
@@ -119,7 +124,7 @@ export class SeatLink implements Occupant {
     this.#volume.onMessages(messages);
     if (failure !== null) this.#volume.onBroken(failure);
     if (rest === null || this.#isOver) return;
-    this.seat.acknowledge(rest.number);
+    this.assignment.acknowledge(rest.number);
     this.#holder.onRest?.(rest);
   }
 
@@ -131,7 +136,7 @@ export class SeatLink implements Occupant {
     const response = await fetchPages(this.#volume.log, request, at, pages);
     if (this.#isOver) return;
     const transfers = response.error === null ? [response.data.buffer] : [];
-    this.thread.postNow({ kind: 'pages', seat: this.#id, response }, transfers);
+    this.thread.postNow({ kind: 'pages', assignment: this.#id, response }, transfers);
     this.shared.announcePageResponse();
   }
 

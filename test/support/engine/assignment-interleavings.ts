@@ -1,15 +1,15 @@
 /**
- * Runs a seat's two sides in every order, without threads. Each step contains at most one atomic operation, so these are
+ * Runs an assignment's two sides in every order, without threads. Each step contains at most one atomic operation, so these are
  * all the orders that two threads can produce. The SQL thread may also stop for good after any step.
  */
-import { Seat, SeatClaim } from '../../../compute-node/engine/pool/seat.ts';
+import { Assignment, AssignmentClaim } from '../../../compute-node/engine/pool/assignment.ts';
 import { assert } from '../../../src/base/assert.ts';
 
 const MESSAGES = 3;
 
 class World {
-  readonly seat = new Seat<number>();
-  readonly claim = new SeatClaim(this.seat.cell);
+  readonly assignment = new Assignment<number>();
+  readonly claim = new AssignmentClaim(this.assignment.cell);
   sent = 0;
   readonly inbox: number[] = [];
   readonly ran: number[] = [];
@@ -19,13 +19,13 @@ class World {
   rest: number | null = null;
   acknowledged = 0;
   isCondemned = false;
-  outcome: 'revoked' | ReturnType<Seat<number>['end']> | null = null;
+  outcome: 'revoked' | ReturnType<Assignment<number>['end']> | null = null;
   resent: readonly number[] = [];
 
   /** Returns the steps that are possible now. */
   steps(): (() => void)[] {
     const condemn = (): void => {
-      this.isCondemned ||= this.seat.condemn();
+      this.isCondemned ||= this.assignment.condemn();
     };
     const afterEnd = this.outcome === 'claimed' || this.outcome === 'tidying' ? [condemn] : [];
     return [...(this.outcome === null ? this.#mainSteps() : afterEnd), ...this.#threadSteps()];
@@ -33,21 +33,22 @@ class World {
 
   #mainSteps(): (() => void)[] {
     const send = (): void => {
-      this.seat.add(this.sent);
+      this.assignment.add(this.sent);
       this.inbox.push(this.sent++);
     };
     const receive = (): void => {
       const { taken, rest } = this.posts.shift()!;
-      this.confirmed.push(...this.seat.confirm(taken));
-      if (rest !== null) this.seat.acknowledge(rest);
+      this.confirmed.push(...this.assignment.confirm(taken));
+      if (rest !== null) this.assignment.acknowledge(rest);
       this.acknowledged = rest ?? this.acknowledged;
     };
     const revoke = (): void => {
-      if (this.seat.revoke()) [this.outcome, this.resent] = ['revoked', this.seat.unconfirmed];
-      else assert(this.thread !== 'idle' || this.posts.length > 0, 'a seat at rest could not be revoked');
+      if (this.assignment.revoke()) [this.outcome, this.resent] = ['revoked', this.assignment.unconfirmed];
+      else
+        assert(this.thread !== 'idle' || this.posts.length > 0, 'an assignment at rest could not be revoked');
     };
     const end = (): void => {
-      this.outcome = this.seat.end();
+      this.outcome = this.assignment.end();
       const isInUse = this.thread === 'claimed' || this.thread === 'ran';
       assert((this.outcome === 'claimed') === isInUse, 'the wrong thread would be terminated');
     };
@@ -83,7 +84,7 @@ class World {
     const nextTurn = step(() => (this.claim.hasEnded ? 'abandoning' : 'claimed'));
     const release = step(() => (this.claim.release() ? 'released' : 'stopped'));
     const hasMessage = this.inbox.length > 0;
-    const hasPostedOutput = this.posts.at(-1)?.rest === null || !this.seat.isAtRest;
+    const hasPostedOutput = this.posts.at(-1)?.rest === null || !this.assignment.isAtRest;
     return {
       idle: [beginTidying, ...(hasMessage ? [claim] : [])],
       claimed: [nextTurn, ...(hasMessage ? [run] : []), ...(hasPostedOutput && !hasMessage ? [rest] : [])],
@@ -104,7 +105,7 @@ class World {
     if (this.isCondemned)
       assert(isTouching || thread === 'stopped', 'a thread that is being terminated went on');
     else if (outcome === 'tidying' || outcome === 'claimed')
-      assert(this.seat.isReleased !== isTouching, 'the release of a seat was misjudged');
+      assert(this.assignment.isReleased !== isTouching, 'the release of an assignment was misjudged');
     if (outcome !== 'revoked') return;
     const all = Array.from({ length: this.sent }, (_, i) => i);
     assert(String([...this.ran, ...this.resent]) === String(all), 'a message was lost or ran twice');
@@ -112,8 +113,11 @@ class World {
   }
 }
 
-/** Returns the number of states and the ways in which the seat was given up. Throws at the first violation. */
-export function exploreSeat(): { readonly states: number; readonly outcomes: ReadonlySet<string | null> } {
+/** Returns the number of states and the ways in which the assignment was given up. Throws at the first violation. */
+export function exploreAssignment(): {
+  readonly states: number;
+  readonly outcomes: ReadonlySet<string | null>;
+} {
   const seen = new Set<string>();
   const outcomes = new Set<string | null>();
   const paths: number[][] = [[]];
@@ -121,7 +125,7 @@ export function exploreSeat(): { readonly states: number; readonly outcomes: Rea
     const world = new World();
     for (const choice of path) world.steps()[choice]!();
     world.check();
-    const key = JSON.stringify([world, world.seat.isAtRest]);
+    const key = JSON.stringify([world, world.assignment.isAtRest]);
     if (seen.has(key)) continue;
     seen.add(key);
     outcomes.add(world.outcome);

@@ -1,13 +1,13 @@
-/** One volume in a SQL thread: its seat, its waiting messages, and its core, which is built at the first claim. */
-import { SeatClaim } from '../pool/seat.ts';
-import type { SeatSetup } from '../thread-messages.ts';
+/** One volume in a SQL thread: its assignment, its waiting messages, and its core, which is built at the first claim. */
+import { AssignmentClaim } from '../pool/assignment.ts';
+import type { AssignmentSetup } from '../thread-messages.ts';
 import { SharedState } from '../shared-state.ts';
 import type { ThreadRole, ToWorker } from '../worker-messages.ts';
 import { EngineCore } from './core.ts';
 import { LongReads } from './scheduling/long-reads.ts';
 import type { SqliteLibrary } from './sqlite/sqlite-library.ts';
 import { type CacheView, openCacheView } from './thread/cache-view.ts';
-import { SeatHost, type ThreadServices } from './thread/seat-host.ts';
+import { AssignmentHost, type ThreadServices } from './thread/assignment-host.ts';
 
 /**
  * Buffered responses are posted after this long, so that the main thread can process them in parallel. Each
@@ -25,25 +25,28 @@ const COUNTERS = [
   'conflicts',
 ] as const;
 
-export class SeatedCore {
+export class AssignedCore {
   readonly id: number;
-  readonly host: SeatHost;
+  readonly host: AssignmentHost;
   readonly cache: CacheView;
   inbox: ToWorker[] = [];
   core: EngineCore | null = null;
-  readonly #setup: Pick<SeatSetup, 'volume' | 'restoration'>;
-  readonly #claim: SeatClaim;
+  readonly #setup: Pick<AssignmentSetup, 'volume' | 'restoration'>;
+  readonly #claim: AssignmentClaim;
   readonly #shared: SharedState;
-  /** The counts that this core has added to those of the volume's earlier seats. */
+  /** The counts that this core has added to those of the volume's earlier assignments. */
   readonly #published: number[] = COUNTERS.map(() => 0);
 
-  constructor({ seat, cell, shared, cache, volume, restoration }: SeatSetup, thread: ThreadServices) {
-    this.id = seat;
+  constructor(
+    { assignment, cell, shared, cache, volume, restoration }: AssignmentSetup,
+    thread: ThreadServices,
+  ) {
+    this.id = assignment;
     this.#setup = { volume, restoration };
-    this.#claim = new SeatClaim(cell);
+    this.#claim = new AssignmentClaim(cell);
     this.#shared = new SharedState(shared);
     this.cache = openCacheView(cache, () => thread.takePosts());
-    this.host = new SeatHost(seat, this.#shared, thread, () => this.#deliver());
+    this.host = new AssignmentHost(assignment, this.#shared, thread, () => this.#deliver());
   }
 
   get hasWaitingClient(): boolean {
@@ -81,7 +84,7 @@ export class SeatedCore {
     return 'rested';
   }
 
-  /** Moves the pages of a volume at rest to its shared cache, where its next seat finds them. */
+  /** Moves the pages of a volume at rest to its shared cache, where its next assignment finds them. */
   tidy(): 'done' | 'early' | 'broken' {
     const { core } = this;
     if (core?.isDurable === false) return 'early';
