@@ -1,11 +1,12 @@
 /** Reads the fields that several register values have. */
 import { FieldReader } from '../base/field-reader.ts';
+import { MAX_ID_CHARS } from '../log/codec.ts';
 import type { Epoch } from '../log/epoch.ts';
 import { type Lsn, NO_LSN, type NodeId, type RunId, type VolumeId } from '../log/lsn.ts';
 import type { ReadPoint } from '../log/run.ts';
 import { COPIES } from '../quorum/quorum.ts';
 
-export const MAX_ID_CHARS = 64;
+export { MAX_ID_CHARS };
 export const MAX_NAME_CHARS = 255;
 export const MAX_PAGE = 0xffff_fffe;
 

@@ -5,9 +5,9 @@
 import { isTidemarkError, TidemarkError } from '../../base/errors.ts';
 import { FieldReader } from '../../base/field-reader.ts';
 import { packStrict, unpackStrict } from '../../base/strict-msgpack.ts';
-import type { Epoch } from '../../log/epoch.ts';
 import type { Lsn, PgIndex, VolumeId } from '../../log/lsn.ts';
 import type { AppendReply, AppendRequest } from '../../messages/log.ts';
+import { readEpoch } from '../../register/fields.ts';
 import { MAX_TEXT_LENGTH, VOLUME_FORM } from './shape.ts';
 import type { Decoded } from './wire.ts';
 
@@ -101,8 +101,4 @@ function readVolume(fields: FieldReader): VolumeId {
   const volume = fields.string('volume', MAX_TEXT_LENGTH);
   fields.check(VOLUME_FORM.test(volume), 'a volume id is invalid');
   return volume as VolumeId;
-}
-
-function readEpoch(fields: FieldReader): Epoch {
-  return { number: fields.int('epoch', 0), writerId: fields.string('writer', MAX_TEXT_LENGTH, 0) };
 }

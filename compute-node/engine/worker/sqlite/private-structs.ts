@@ -143,8 +143,7 @@ export class PlanMasks {
   constructor(lib: SqliteLibrary) {
     this.#lib = lib;
     const { c } = lib;
-    lib.withString(':memory:', (name) => c.sqlite3_open_v2(name, lib.out, OPEN_READWRITE_CREATE, 0));
-    const database = lib.pointer(lib.out);
+    const database = openProbe(lib);
     lib.withString(PROBE, (sql) => c.sqlite3_prepare_v3(database, sql, -1, 0, lib.out, 0));
     const statement = lib.pointer(lib.out);
     const found: number[] = [];
