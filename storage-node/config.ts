@@ -32,7 +32,7 @@ export interface StorageNodeConfig {
   /** This node refuses processes that have another cluster name. */
   readonly clusterName?: string | undefined;
   readonly journalBytes?: number;
-  /** It has no effect: a node reads the value files that it has, and writes no new ones. */
+  /** It has no effect: a node moves the value files that it has into LevelDB. */
   readonly addsValueFiles?: boolean;
   /** The time after which no file has the rows of a deleted volume (default one day). */
   readonly eraseWithinMs?: number;

@@ -117,7 +117,6 @@ async function start(
   const files = await StoreFiles.open({
     ...{ ...common, directory, onProgress },
     isExpected: !journalDisk.isNew,
-    hasValueFiles: () => level >= LEVELS.valueFiles,
   });
   closers.push(() => files.close());
   if (level >= LEVELS.dividedStores) await files.divide();

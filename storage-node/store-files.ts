@@ -1,6 +1,6 @@
 /**
  * Opens the files of a node's store. Each part is checked and repaired before LevelDB opens it
- * (leveldb-files/), and has its own value files (value-files/). The log store is opened only once builds that do not know it refuse the directory.
+ * (leveldb-files/). The log store is opened only once builds that do not know it refuse the directory.
  */
 import { existsSync } from 'node:fs';
 import type { Encryptor } from '../src/adapters/encryption/vault.ts';
@@ -11,20 +11,21 @@ import type { Clock } from '../src/env/env.ts';
 import type { VolumeId } from '../src/log/lsn.ts';
 import type { DataDirectory } from './adapters/data-directory.ts';
 import { EncryptedStore, type FileStore } from './adapters/encrypted-store.ts';
-import type { FileCollector, MoveConditions } from './adapters/file-collector.ts';
 import { LEVEL_DEFAULTS, LevelStore, type LevelStoreOptions } from './adapters/level-store.ts';
 import { type CheckedStore, checkedStore } from './adapters/leveldb-files/checked-store.ts';
 import { ConfirmedStore } from './adapters/leveldb-files/confirmed-store.ts';
 import { LiveTables, type TableFiles } from './adapters/leveldb-files/live-tables.ts';
-import { SuspectRanges } from './adapters/leveldb-files/suspect-ranges.ts';
 import { TableErasure } from './adapters/leveldb-files/table-erasure.ts';
 import { TablePurge } from './adapters/leveldb-files/table-purge.ts';
 import type { UncheckedTables } from './adapters/leveldb-files/unchecked-tables.ts';
-import { recordLostValues, withValueFiles } from './adapters/value-files/file-checks.ts';
-import { SeparatedStore } from './adapters/value-files/separated-store.ts';
+import {
+  hasValueFiles,
+  listsValueFiles,
+  migrateValueFiles,
+  NONE_LOST,
+} from './adapters/value-files/migration.ts';
 import { DividedStore, isDivided } from './driver/divided-store.ts';
 import type { StoreFaults } from './driver/driver.ts';
-import type { ErasurePass } from './driver/eraser.ts';
 import type { DiskThreads } from './adapters/disk-isolation.ts';
 
 /**
@@ -54,8 +55,6 @@ interface StoreFilesOptions {
   readonly hasLargeBuffers?: boolean;
   /** The size of each part's cache of blocks. */
   readonly blockCacheBytes?: number;
-  /** Returns whether the directory's format allows value files. By default, it does not. */
-  readonly hasValueFiles?: () => boolean;
   readonly threads?: DiskThreads;
   readonly logger: Logger;
   readonly clock: Clock;
@@ -67,8 +66,6 @@ interface StoreFilesOptions {
 /** The page store or the log store. */
 interface Part {
   readonly store: FileStore;
-  /** The layer of `store` that has the value files. */
-  readonly separated: SeparatedStore;
   readonly purge: TablePurge;
   readonly erasure: TableErasure;
   readonly checked: CheckedStore;
@@ -77,7 +74,6 @@ interface Part {
 export class StoreFiles {
   readonly store: DividedStore;
   readonly tables: TableFiles;
-  readonly #separated: SeparatedStore[];
   readonly #purges: TablePurge[];
   readonly #erasures: TableErasure[];
   readonly #options: StoreFilesOptions;
@@ -86,16 +82,12 @@ export class StoreFiles {
   #log: FileStore | null = null;
   #division: Promise<void> = Promise.resolve();
 
-  private constructor(
-    options: StoreFilesOptions,
-    { store: pages, separated, purge, erasure, checked }: Part,
-  ) {
+  private constructor(options: StoreFilesOptions, { store: pages, purge, erasure, checked }: Part) {
     const { storePath, logStorePath } = options.directory;
     this.store = new DividedStore(pages);
-    this.#separated = [separated];
     this.#purges = [purge];
     this.#erasures = [erasure];
-    this.tables = withValueFiles(new LiveTables([storePath, logStorePath]), this.#separated);
+    this.tables = new LiveTables([storePath, logStorePath]);
     this.#options = options;
     this.#pages = pages;
     this.#checked = [checked];
@@ -126,13 +118,12 @@ export class StoreFiles {
     }
     const { journalBytes = 0, hasLargeBuffers = true } = this.#options;
     const tuning = hasLargeBuffers && journalBytes >= TUNED_FROM_JOURNAL_BYTES ? LOG_STORE : {};
-    const { store, separated, purge, erasure, checked } = await openPart(
+    const { store, purge, erasure, checked } = await openPart(
       logStorePath,
       { ...this.#options, isExpected },
       tuning,
     );
     this.#log = store;
-    this.#separated.push(separated);
     this.#purges.push(purge);
     this.#erasures.push(erasure);
     this.#checked.push(checked);
@@ -147,31 +138,14 @@ export class StoreFiles {
     return freeBytes >= AMPLE_BYTES || freeBytes >= 2 * (await this.#pages.sizeBytes());
   }
 
-  /** The layers that have the value files. A division adds one to this list. */
-  get separated(): readonly SeparatedStore[] {
-    return this.#separated;
-  }
-
-  get collectors(): readonly FileCollector[] {
-    return this.#separated.map(({ collector }) => collector);
-  }
-
-  /** A division adds one to this list too. */
+  /** A division adds one to this list. */
   get purges(): readonly TablePurge[] {
     return this.#purges;
   }
 
   /** Removes the deleted entries of these volumes from all files of both parts. */
-  async *erase(isGone: (volume: VolumeId) => boolean, conditions: MoveConditions): ErasurePass {
-    let isComplete = true;
+  async *erase(isGone: (volume: VolumeId) => boolean): AsyncGenerator<void> {
     for (const erasure of this.#erasures) yield* erasure.erase(isGone);
-    for (const { values, collector } of this.#separated) {
-      for (const file of [...values.files.sizes.keys()]) {
-        if (!(await collector.erase(file, isGone, conditions))) isComplete = false;
-        yield;
-      }
-    }
-    return isComplete;
   }
 
   /** The deferred checks of both parts. */
@@ -208,22 +182,23 @@ async function openPart(
   options: StoreFilesOptions,
   tuning: LevelStoreOptions = {},
 ): Promise<Part> {
-  const { encryptor, hasValueFiles = () => false, threads, logger } = options;
+  const { encryptor, threads, logger } = options;
   const isCompressed = encryptor === null;
   const cacheBytes = options.blockCacheBytes ?? LEVEL_DEFAULTS.cacheBytes;
-  const checked = await checkedStore(path, options);
+  // The migration reads and writes all over the store, so it cannot rely on unchecked tables.
+  const checked = await checkedStore(
+    path,
+    hasValueFiles(path) ? { ...options, deferAboveBytes: undefined } : options,
+  );
   const tables = await LevelStore.open(path, { isCompressed, threads, cacheBytes, ...tuning });
   const index = checked.unchecked === null ? tables : new ConfirmedStore(tables, checked.unchecked);
   try {
-    const separated = await SeparatedStore.open(index, `${path}.values`, {
-      isEnabled: hasValueFiles,
-      threads,
-    });
-    const lost = await recordLostValues(separated, SuspectRanges.beside(path));
+    // A read through `index` would check tables that are meant to wait.
+    const mayHaveValues = checked.unchecked === null || (await listsValueFiles(tables));
+    const lost = mayHaveValues ? await migrateValueFiles(index, path, options) : NONE_LOST;
     for (const finding of lost.findings) logger.log('warn', 'the store has lost values', { finding });
     return {
-      store: encryptor === null ? separated : new EncryptedStore(separated, encryptor),
-      separated,
+      store: encryptor === null ? index : new EncryptedStore(index, encryptor),
       purge: new TablePurge(tables),
       erasure: new TableErasure(tables),
       checked: {

@@ -6,12 +6,11 @@
  * The entries are read from a copy of both parts of the store, made while the process is briefly stopped.
  * Extents hold no dead space of that kind, so the volume's share of them is what they have grown by.
  */
-import { copyFileSync, existsSync, linkSync, mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { copyFileSync, linkSync, mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import type { KvOp } from '../../src/env/env.ts';
 import type { PgIndex, VolumeId } from '../../src/log/lsn.ts';
 import { LevelStore } from '../../storage-node/adapters/level-store.ts';
-import { SeparatedStore } from '../../storage-node/adapters/value-files/separated-store.ts';
 import { after, parseKey, SegmentKeys } from '../../storage-node/core/api/keys.ts';
 import type { OwnCluster } from '../suite.ts';
 import { fileSizes, STORES } from './storage-use.ts';
@@ -47,8 +46,7 @@ export async function volumeSpace(
       const copy = join(directory, store);
       mkdirSync(copy);
       copyStore(own.pid(nodeId), join(own.directory, 'nodes', nodeId, store), copy);
-      const options = { isEnabled: () => false, isCompressed: true };
-      const source = await SeparatedStore.open(await LevelStore.open(copy), `${copy}.values`, options);
+      const source = await LevelStore.open(copy);
       logBytes += await copyHistory(source, alone, new SegmentKeys(volume, 0 as PgIndex));
       await source.close();
     }
@@ -74,17 +72,13 @@ function copyStore(pid: number, from: string, to: string): void {
       if (name.endsWith('.ldb')) linkSync(join(from, name), join(to, name));
       else if (name !== 'LOCK') copyFileSync(join(from, name), join(to, name));
     }
-    // Value files only grow, and nothing in the copy points to what is added.
-    mkdirSync(`${to}.values`);
-    for (const name of existsSync(`${from}.values`) ? readdirSync(`${from}.values`) : [])
-      linkSync(join(`${from}.values`, name), join(`${to}.values`, name));
   } finally {
     process.kill(pid, 'SIGCONT');
   }
 }
 
 /** Copies everything except the log, and returns the log's size. */
-async function copyHistory(from: SeparatedStore, to: LevelStore, keys: SegmentKeys): Promise<number> {
+async function copyHistory(from: LevelStore, to: LevelStore, keys: SegmentKeys): Promise<number> {
   let logBytes = 0;
   for (const whole of keys.all()) {
     let range = whole;

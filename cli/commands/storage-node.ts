@@ -88,7 +88,7 @@ const SETTINGS = {
   valueFiles: {
     key: 'valueFiles',
     placeholder: 'yes|no',
-    help: 'has no effect since 0.8.0; value files of earlier releases are still read',
+    help: 'has no effect since 0.8.0; a start converts the value files of earlier releases',
     parse: yesOrNo(),
   },
   blockingIo: {

@@ -74,11 +74,11 @@ export interface KvRange {
   readonly lt: Uint8Array;
   /** True if the caller ignores the values. The store may then leave them empty to avoid copying. */
   readonly isKeysOnly?: boolean;
-  /** True if a value's label tells the caller enough. The store may then omit a value that has one. */
-  readonly isLabelEnough?: boolean;
+  /** True if the caller needs only the size of a row or of a permanent image. The store may then omit such values. */
+  readonly isOutlineEnough?: boolean;
   /**
-   * Keys that differ only in this many last bytes are versions of one thing. The store may then omit a value that has a
-   * label, if it returns a later version that has one too. The query must not be reversed.
+   * Keys that differ only in this many last bytes are versions of one thing. The store may then omit such a value, if it
+   * returns a later permanent image. The query must not be reversed.
    */
   readonly versionBytes?: number;
   readonly reverse?: boolean;
@@ -90,9 +90,8 @@ export interface KvRange {
 export interface KvEntry {
   readonly key: Uint8Array;
   readonly value: Uint8Array;
-  /** Describes the value if the store has left it empty because of `isLabelEnough` or `versionBytes`. */
+  /** Describes the value if the store has left it empty because of `isOutlineEnough` or `versionBytes`. */
   readonly omitted?: {
-    readonly label: number;
     readonly sizeBytes: number;
     /** True if the entry is a row of a page map, and so has one record and no key of its own in LevelDB. */
     readonly isRow?: boolean;
@@ -114,11 +113,5 @@ export function kvEntries(entries: KvEntry[], hasEnded: boolean): KvEntries {
 }
 
 export type KvOp =
-  | {
-      readonly type: 'put';
-      readonly key: Uint8Array;
-      readonly value: Uint8Array;
-      /** A number from 1 to 255 that describes the value. A store may keep it, unencrypted, or ignore it. */
-      readonly label?: number;
-    }
+  | { readonly type: 'put'; readonly key: Uint8Array; readonly value: Uint8Array }
   | { readonly type: 'del'; readonly key: Uint8Array };

@@ -12,7 +12,7 @@
  *                                            (leveldb-files/suspect-ranges.ts)
  *     store.unchecked/                       links to tables that are not checked yet, from format 6 on
  *                                            (leveldb-files/table-links.ts)
- *     store.values/                          large values, from format 7 on (value-files/)
+ *     store.values/                          large values of 0.5.0 to 0.7.0, until a start moves them (value-files/)
  *     log-store/, log-store.*                the same for the log, from format 3 on (driver/divided-store.ts)
  *     joined-nodes.txt                       the last list of nodes that --join fetched (cli/process/join.ts)
  *     lock/                                  keeps a second process out (store-lock.ts)

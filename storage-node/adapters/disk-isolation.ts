@@ -15,7 +15,7 @@ export type LimitRead = <Result>(read: () => Promise<Result>) => Promise<Result>
 export interface DiskThreads {
   readonly Level: typeof Level;
   readonly limitRead: LimitRead;
-  /** Whether small reads of value files may block the event loop while they are fast. */
+  /** Whether small reads of extents may block the event loop while they are fast. */
   readonly mayBlock: boolean;
 }
 

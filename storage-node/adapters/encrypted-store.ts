@@ -5,7 +5,7 @@
  * A value that cannot be decrypted is returned empty. No valid value is empty, so readers treat it as
  * damaged.
  */
-import { ENCRYPTION_OVERHEAD_BYTES, type Encryptor } from '../../src/adapters/encryption/vault.ts';
+import type { Encryptor } from '../../src/adapters/encryption/vault.ts';
 import { type KvEntries, type KvEntry, type KvOp, type KvRange, kvEntries } from '../../src/env/env.ts';
 import { restOf } from '../core/api/keys.ts';
 import type { LevelStore } from './level-store.ts';
@@ -53,12 +53,7 @@ export class EncryptedStore implements FileStore {
         limit: limit - entries.length,
         enoughBytes: enoughBytes - bytes,
       });
-      for (const { key, value: stored, omitted } of some) {
-        if (omitted !== undefined) {
-          const sizeBytes = omitted.sizeBytes - ENCRYPTION_OVERHEAD_BYTES;
-          entries.push({ key, value: stored, omitted: { ...omitted, sizeBytes } });
-          continue;
-        }
+      for (const { key, value: stored } of some) {
         const value = this.#encryptor.decrypt(stored, key) ?? DAMAGED;
         entries.push({ key, value });
         bytes += value.length;

@@ -1,17 +1,15 @@
 /** The formats of value files, from level 7 on. */
 
 import { toLsn } from '../../src/log/lsn.ts';
-import { Compression } from '../../storage-node/adapters/value-files/compression.ts';
 import {
   decodeList,
   decodePointer,
   decodeSummary,
-  encodeSummary,
   fileOfSummary,
   summaryKey,
 } from '../../storage-node/adapters/value-files/format.ts';
-import { IMAGE_LABELS } from '../../storage-node/core/api/values.ts';
-import { encodeList, encodePointer, packed } from '../support/storage/value-files.ts';
+import { decompress } from '../../storage-node/adapters/value-files/value-file.ts';
+import { encodeList, encodePointer, encodeSummary, packed } from '../support/storage/value-files.ts';
 import { keys, LSN, PAGE } from './fixed.ts';
 import type { GoldenCase } from './golden-case.ts';
 
@@ -29,7 +27,7 @@ const text = new TextEncoder().encode('high water, low water, '.repeat(20));
 const entries = [lowestKey, highestKey].map((key, i) => ({ key, value: text.subarray(i) }));
 
 export const LEVEL_7_CASES: readonly GoldenCase[] = [
-  ...Object.entries(IMAGE_LABELS).map(([name, label]) => {
+  ...Object.entries({ permanent: 0xa5, thinnable: 0x5a }).map(([name, label]) => {
     const value = { label, file: FILE, offset: 70_000, storedBytes: 1_900, sizeBytes: 4_110 };
     return {
       name: `value-pointer-${name}`,
@@ -49,7 +47,7 @@ export const LEVEL_7_CASES: readonly GoldenCase[] = [
   {
     name: 'value-compressed',
     encode: () => packed(text),
-    decode: (bytes) => new Compression().decompress(bytes, text.length),
+    decode: (bytes) => decompress(bytes, text.length),
     value: text,
   },
 ];

@@ -11,7 +11,6 @@ it('is harmless, or found and repaired, whichever bit of a stopped node is flipp
     'guard-a',
     '.ldb',
     '.log',
-    '.values',
     '.extents',
     'MANIFEST',
     'CURRENT',

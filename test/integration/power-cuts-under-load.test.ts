@@ -17,12 +17,11 @@ import { KIND } from '../../storage-node/core/api/keys.ts';
 import { openJournal } from '../../storage-node/driver/assemble.ts';
 import { StoreFiles } from '../../storage-node/store-files.ts';
 import { quickDirectory } from '../support/storage/power/cuts.ts';
-import { collectFiles, writeValueFiles } from '../support/storage/value-files.ts';
 
 const RING_BYTES = 512 * KIB;
 const CUTS = Number(process.env.TIDEMARK_POWER_CUTS ?? 40);
 const WRITERS = 8;
-/** Each writer overwrites these many keys in turn, so that tables overlap and value files die. */
+/** Each writer overwrites these many keys in turn, so that tables overlap. */
 const KEYS = 20;
 const VALUE_BYTES = 8 * KIB;
 
@@ -34,19 +33,17 @@ function contentOf(n: number, version: number): Buffer {
   return value;
 }
 
-async function openNode(home: string, hasValueFiles: boolean, isExpected: boolean) {
+async function openNode(home: string, isExpected: boolean) {
   const files = await StoreFiles.open({
     directory: { storePath: join(home, 'store'), logStorePath: join(home, 'log-store') },
     encryptor: null,
     isExpected,
-    hasValueFiles: () => hasValueFiles,
     logger: silentLogger,
     clock: nodeClock,
     readSpace: async () => ({ freeBytes: 1e10, totalBytes: 1e10 }),
     onProgress: () => undefined,
   });
   await files.divide();
-  if (hasValueFiles) for (const store of files.separated) writeValueFiles(store);
   const journalDisk = await FileJournalDisk.open(join(home, 'journal'), RING_BYTES);
   const onFatal = (error: Error) => expect.fail(error.message);
   const opened = await openJournal({ store: files.store, journalDisk, crc32, timers: nodeTimers, onFatal });
@@ -73,7 +70,7 @@ function linkFiles(from: string, to: string, pattern: RegExp): void {
 
 /**
  * LevelDB syncs its tables and its MANIFEST, but never a write-ahead log. Its thread runs on during the copy, which
- * is therefore repeated until the MANIFEST has stayed the same. The journal and the value files sync every write.
+ * is therefore repeated until the MANIFEST has stayed the same. The journal syncs every write.
  */
 function copySynced(home: string, image: string): void {
   for (const store of ['store', 'log-store']) {
@@ -85,16 +82,15 @@ function copySynced(home: string, image: string): void {
       linkFiles(from, to, /\.ldb$|^CURRENT$/);
     } while (!manifest.equals(readFileSync(join(from, name))));
     writeFileSync(join(to, name), manifest);
-    linkFiles(`${from}.values`, `${to}.values`, /\.values$/);
   }
   cpSync(join(home, 'journal'), join(image, 'journal'), { recursive: true });
 }
 
-it.each([false, true])('loses no acknowledged write (value files: %s)', async (hasValueFiles) => {
+it('loses no acknowledged write', async () => {
   const root = await quickDirectory();
   onTestFinished(() => rm(root, { recursive: true, force: true }));
   const home = join(root, 'home');
-  const node = await openNode(home, hasValueFiles, false);
+  const node = await openNode(home, false);
   node.journal.replayed();
   const acknowledged = new Map<number, number>();
   const cuts: { image: string; promised: Map<number, number> }[] = [];
@@ -121,17 +117,14 @@ it.each([false, true])('loses no acknowledged write (value files: %s)', async (h
   // Like the collectors, these write past the store writer, so that several batches meet each flush.
   const disturb = async () => {
     const op = { type: 'put', key: keyOf(255), value: new Uint8Array(KIB / 2) } as const;
-    while (cuts.length < CUTS) {
-      await node.files.store.batch([op], { sync: false });
-      await collectFiles(node.files, 'busy');
-    }
+    while (cuts.length < CUTS) await node.files.store.batch([op], { sync: false });
   };
   await Promise.all([...Array.from({ length: WRITERS }, write), disturb()]);
   await node.close();
   expect(writtenBytes / RING_BYTES, 'turns of the ring').toBeGreaterThan(CUTS / 8);
 
   for (const { image, promised } of cuts) {
-    const { files, recovery, close } = await openNode(image, hasValueFiles, true);
+    const { files, recovery, close } = await openNode(image, true);
     const replayed = new Map(recovery.entries.flat().map(({ key, value }) => [key[1], value]));
     const lost: number[] = [];
     for (const [n, version] of promised) {

@@ -63,7 +63,6 @@ class NodeFiles {
         directory,
         encryptor: directory.vault,
         isExpected: !disk.isNew,
-        hasValueFiles: () => directory.format >= LEVELS.valueFiles,
         logger: silentLogger,
         clock: nodeClock,
         readSpace: freeSpaceOf(home),

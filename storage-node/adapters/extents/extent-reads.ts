@@ -16,7 +16,6 @@ import {
   RECORD_HEAD_BYTES,
   type StoreRange,
 } from '../../core/api/rows.ts';
-import { IMAGE_LABELS } from '../../core/api/values.ts';
 import type { ExtentParts } from './parts.ts';
 import type { SegmentFiles } from './segment-files.ts';
 
@@ -156,7 +155,7 @@ function merge(
 async function addValues(
   { files }: ExtentParts,
   segment: SegmentFiles,
-  { isLabelEnough = false, versionBytes }: StoreRange,
+  { isOutlineEnough = false, versionBytes }: StoreRange,
   rows: PageRows,
   shown: readonly (Entry | undefined)[],
 ): Promise<void> {
@@ -168,8 +167,8 @@ async function addValues(
     const entry = shown[i];
     if (entry === undefined) continue;
     const valueBytes = RECORD_HEAD_BYTES + rows.sizeAt(i);
-    if (isLabelEnough || rows.pageAt(i) === imagePage) {
-      entry.omitted = { label: IMAGE_LABELS.permanent, sizeBytes: valueBytes, isRow: true };
+    if (isOutlineEnough || rows.pageAt(i) === imagePage) {
+      entry.omitted = { sizeBytes: valueBytes, isRow: true };
       continue;
     }
     if (versionBytes !== undefined && rows.isImageAt(i)) imagePage = rows.pageAt(i);

@@ -38,7 +38,7 @@ export interface Place {
 
 export interface Pointer extends Place {
   readonly sizeBytes: number;
-  /** The label of the value's put (KvOp), or 0 if it had none. */
+  /** It told the kind of an image, and is no longer used. */
   readonly label: number;
 }
 
@@ -46,7 +46,7 @@ export interface Summary {
   /** The end of the last block whose pointers were written. */
   readonly sizeBytes: number;
   readonly valueBytes: number;
-  /** This is an estimate. It only chooses the files to collect. */
+  /** This is an estimate. It only orders the files, and sizes the room that they need. */
   readonly liveBytes: number;
   /** True if compressing the file would gain little. Only releases up to 0.7.0 look at it. */
   readonly isPacked: boolean;
@@ -77,16 +77,6 @@ export function summaryKey(file: number): Uint8Array {
 
 export function fileOfSummary(key: Uint8Array): number {
   return getUint32(key, SUMMARIES.gte.length);
-}
-
-export function encodeSummary(summary: Summary): Uint8Array {
-  const head = Buffer.alloc(SUMMARY_HEAD_BYTES);
-  head.writeUInt32BE(summary.sizeBytes, 0);
-  head.writeUInt32BE(summary.valueBytes, 4);
-  head.writeUInt32BE(summary.liveBytes, 8);
-  head.writeUInt8(Number(summary.isPacked), 12);
-  head.writeUInt16BE(summary.lowestKey.length, 13);
-  return Buffer.concat([head, summary.lowestKey, summary.highestKey]);
 }
 
 export function decodeSummary(value: Uint8Array): Summary | null {

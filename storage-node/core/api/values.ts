@@ -44,11 +44,8 @@ const IMAGES_PER_BUFFER = 16;
 const IS_RECORD = 1;
 const IS_KEPT = 2;
 
-/** The labels (KvOp) of images. They differ in every bit, so that damage does not turn one into the other. */
-export const IMAGE_LABELS = { permanent: 0xa5, thinnable: 0x5a } as const;
-
-export function labelOf({ isRecord, isKept }: Pick<PageImage, 'isRecord' | 'isKept'>): number {
-  return isRecord || isKept ? IMAGE_LABELS.permanent : IMAGE_LABELS.thinnable;
+export function isPermanent({ isRecord, isKept }: Pick<PageImage, 'isRecord' | 'isKept'>): boolean {
+  return isRecord || isKept;
 }
 
 /** Consecutive delta records of one page that were coalesced together, oldest first. */

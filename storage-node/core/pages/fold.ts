@@ -15,7 +15,6 @@ import { headRun } from '../../../src/timeline/visibility.ts';
 import { type Coroutine, pause, readRange, writeStore } from '../api/coroutine.ts';
 import type { DiskFreeSpace } from '../api/effects.ts';
 import { LAST_PAGE, parsePageKey } from '../api/keys.ts';
-import { labelOf } from '../api/values.ts';
 import type { Segment } from '../segment/segment.ts';
 import { type CoalesceEnv, partsAt, noteDamage } from './coalesce-env.ts';
 import { bytesOf, type EntryOutline, readOutlines } from './outlines.ts';
@@ -104,7 +103,7 @@ function* writeImages(
       const image = { isRecord: false, isKept: true, prevLsn: NO_LSN, sinceKeptBytes: 0, data };
       const key = keys.image(page, lsn);
       const value = env.values.encodeImage(key, image);
-      ops.push({ type: 'put', key, value, label: labelOf(image) });
+      ops.push({ type: 'put', key, value });
       ops.push({ type: 'put', key: keys.garbage(lsn, page), value: NOTHING });
       segment.chains.heads.drop(page);
       bytes += value.length;

@@ -22,7 +22,7 @@ export function* sampleLiveSize({ keys, storedPages, firstPage, coalesced }: Seg
       ...keys.pageEntries(page, NO_LSN, coalesced),
       reverse: true,
       limit: ENTRIES_PER_PAGE,
-      isLabelEnough: true,
+      isOutlineEnough: true,
     };
   });
   let bytes = 0;

@@ -34,7 +34,7 @@ export function* readNeighbours(
     let group = all;
     while (group.length >= MIN_NEIGHBOURS) {
       const [first, last] = [group[0], group.at(-1)] as [PageNumber, PageNumber];
-      const entries = yield* readRange({ ...keys.pagesBetween(first, last), limit, isLabelEnough: true });
+      const entries = yield* readRange({ ...keys.pagesBetween(first, last), limit, isOutlineEnough: true });
       const byPage = new Map<PageNumber, Entries[number][]>(group.map((page) => [page, []]));
       let lastRead = first;
       for (const entry of entries) {

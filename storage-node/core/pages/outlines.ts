@@ -1,10 +1,10 @@
 /** Reads what background work needs to know of a page's entries, without the values that are in files. */
-import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
+import { isTidemarkError } from '../../../src/base/errors.ts';
 import type { KvRange } from '../../../src/env/env.ts';
 import { type Lsn, NO_LSN, type PageNumber } from '../../../src/log/lsn.ts';
 import { type Coroutine, type Entries, type Portion, readPortion, together } from '../api/coroutine.ts';
 import { BUNDLE, parsePageKey } from '../api/keys.ts';
-import { IMAGE_LABELS, labelOf } from '../api/values.ts';
+import { isPermanent } from '../api/values.ts';
 import type { Segment } from '../segment/segment.ts';
 import type { CoalesceEnv } from './coalesce-env.ts';
 import { readNeighbours } from './neighbours.ts';
@@ -20,8 +20,6 @@ export interface EntryOutline {
   readonly firstLsn: Lsn;
   readonly lastLsn: Lsn;
   readonly sizeBytes: number;
-  /** True if the store had only a pointer to read. */
-  readonly isInFile: boolean;
   /** True for a row, whose space returns without a compaction. */
   readonly isRow: boolean;
   readonly isImage: boolean;
@@ -53,7 +51,7 @@ export function* readOutlines(
     }
   };
   function* readAlone(page: PageNumber): Coroutine<void> {
-    let range: KvRange | null = { ...keys.pageEntries(page, NO_LSN, upToLsn), isLabelEnough: true };
+    let range: KvRange | null = { ...keys.pageEntries(page, NO_LSN, upToLsn), isOutlineEnough: true };
     while (range !== null) {
       const { entries, rest }: Portion = yield* readPortion(range, env.limits.collectBatch);
       take(page, entries);
@@ -69,15 +67,11 @@ export function* readOutlines(
 function outlineOf(env: OutlineEnv, { key, value, omitted }: Entries[number]): EntryOutline {
   const { lsn, kind } = parsePageKey(key);
   const sizeBytes = omitted?.sizeBytes ?? value.length;
-  const isInFile = omitted !== undefined;
   const isRow = omitted?.isRow === true;
   if (kind !== BUNDLE) {
-    const label = omitted?.label ?? labelOf(env.values.decodeImage(key, value));
-    const isPermanent = label === IMAGE_LABELS.permanent;
-    if (!isPermanent && label !== IMAGE_LABELS.thinnable)
-      throw new TidemarkError('CORRUPT', 'malformed image label');
-    return { key, firstLsn: lsn, lastLsn: lsn, sizeBytes, isInFile, isRow, isImage: true, isPermanent };
+    const isKept = omitted !== undefined || isPermanent(env.values.decodeImage(key, value));
+    return { key, firstLsn: lsn, lastLsn: lsn, sizeBytes, isRow, isImage: true, isPermanent: isKept };
   }
   const lastLsn = isRow ? lsn : (env.values.decodeBundle(key, value).records.at(-1)?.lsn ?? lsn);
-  return { key, firstLsn: lsn, lastLsn, sizeBytes, isInFile, isRow, isImage: false, isPermanent: false };
+  return { key, firstLsn: lsn, lastLsn, sizeBytes, isRow, isImage: false, isPermanent: false };
 }

@@ -18,7 +18,7 @@ import { runOf } from '../../../src/timeline/visibility.ts';
 import { type Coroutine, type Portion, readPortion } from '../api/coroutine.ts';
 import { after, COMMIT_INDEX, compareKeys } from '../api/keys.ts';
 import { RECORD_HEAD_BYTES, type StoreOp } from '../api/rows.ts';
-import { labelOf, type ValueCodec } from '../api/values.ts';
+import type { ValueCodec } from '../api/values.ts';
 import type { NodeContext } from '../segment/context.ts';
 import type { Segment } from '../segment/segment.ts';
 import { wideMarks } from './wide-marks.ts';
@@ -112,7 +112,6 @@ export class PageBatch {
     if (!this.#isOurs(page) || !isBehind(this.#before, entry))
       throw new TidemarkError('CORRUPT', `page ${page} at ${lsn} is out of order in a page copy`);
     let lastLsn = lsn;
-    let label: number | null = null;
     if (page === COMMIT_INDEX) {
       const commits = this.#values.decodeCommits(key, value);
       if (commits[commits.length - 1]?.lsn !== lsn)
@@ -120,7 +119,6 @@ export class PageBatch {
       for (const commit of commits) this.#admit(commit.lsn);
     } else if (image) {
       const { isRecord, isKept } = this.#values.decodeImage(key, value);
-      label = labelOf({ isRecord, isKept });
       this.#admit(lsn);
       // The page's earlier history may be collectable once the GC horizon passes this image.
       if ((isRecord || isKept) && this.#hasHistory(page))
@@ -132,7 +130,7 @@ export class PageBatch {
       for (const record of records) this.#admit(record.lsn);
       lastLsn = records[records.length - 1]?.lsn ?? lsn;
     }
-    this.ops.push({ type: 'put', key, value: new Uint8Array(value), ...(label !== null && { label }) });
+    this.ops.push({ type: 'put', key, value: new Uint8Array(value) });
     this.bytes += value.length;
     if (page !== COMMIT_INDEX) {
       this.highestPage = Math.max(this.highestPage, page);

@@ -9,7 +9,6 @@ import { isAllZeros } from '../../../src/log/packed-images.ts';
 import type { Run } from '../../../src/log/run.ts';
 import { headRun, isVisible, visiblePath } from '../../../src/timeline/visibility.ts';
 import { type Coroutine, pause } from '../api/coroutine.ts';
-import { labelOf } from '../api/values.ts';
 import type { PageRecord } from '../segment/held-log.ts';
 import type { PageHead } from '../segment/page-memory.ts';
 import type { PageStretch } from '../segment/page-stretch.ts';
@@ -252,7 +251,7 @@ export class RoundPages {
     const { level, values } = this.#env;
     const isZero = level >= LEVELS.zeroPages && image.isRecord && isAllZeros(image.data);
     const value = isZero ? values.encodeZeroImage(key, image.prevLsn) : values.encodeImage(key, image);
-    ops.push({ type: 'put', key, value, label: labelOf(image) });
+    ops.push({ type: 'put', key, value });
     const hasHistory =
       (this.#heads.get(page) ?? NO_HEAD).newestLsn !== NO_LSN || lsn !== this.#pages.get(page)?.firstLsn;
     if (hasHistory && (image.isRecord || image.isKept))

@@ -9,7 +9,6 @@ import { isVisible, visiblePath } from '../../../src/timeline/visibility.ts';
 import { BUNDLE, parsePageKey } from '../api/keys.ts';
 import { type Entries, type Coroutine, readRanges } from '../api/coroutine.ts';
 import { RECORD_HEAD_BYTES } from '../api/rows.ts';
-import { IMAGE_LABELS } from '../api/values.ts';
 import type { PageHead } from '../segment/page-memory.ts';
 import type { Segment } from '../segment/segment.ts';
 import type { CoalesceEnv } from './coalesce-env.ts';
@@ -63,7 +62,7 @@ export function* findHeads(
   const takeWhole = (page: PageNumber, entries: Entries): void => takeHead(page, entries.toReversed(), false);
   yield* readNeighbours(segment.keys, unknown, upToLsn, takeWhole);
   const limit = env.limits.chainRecords + 1;
-  for (const isLabelEnough of [true, false]) {
+  for (const isOutlineEnough of [true, false]) {
     const alone = unknown.filter((page) => !heads.has(page));
     // Query in batches, because each range can return a full image.
     for (let at = 0; at < alone.length; at += limit) {
@@ -73,7 +72,7 @@ export function* findHeads(
           ...segment.keys.pageEntries(page, NO_LSN, upToLsn),
           reverse: true,
           limit,
-          isLabelEnough,
+          isOutlineEnough,
         })),
       );
       for (const [index, entries] of replies.entries())
@@ -85,7 +84,7 @@ export function* findHeads(
 
 /**
  * Computes a head from `entries`, newest first. `isCutOff` means that older entries may exist. Returns null if it
- * needs an image that was omitted. The label of a visible, permanent image says all that it needs.
+ * needs an image that was omitted. An omitted image is permanent, so that is only one that is not visible.
  */
 function headFrom(
   env: CoalesceEnv,
@@ -116,7 +115,7 @@ function headFrom(
       continue;
     }
     if (omitted !== undefined) {
-      if (omitted.label !== IMAGE_LABELS.permanent || !isVisible(path, segment.volume, lsn)) return null;
+      if (!isVisible(path, segment.volume, lsn)) return null;
       newestLsn = Math.max(newestLsn, lsn) as Lsn;
       return { newestLsn, chainRecords, chainEntries: index, sinceKeptBytes, thinnableImageLsn: null };
     }

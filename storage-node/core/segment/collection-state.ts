@@ -11,18 +11,9 @@ const PAGES_PER_RANGE = 1_024;
 /** A range is compacted once this much of it was deleted. */
 const RECLAIM_BYTES = 1 * MIB;
 
-/** A table holds the pointers of about this many ranges. Compacting them one by one would rewrite it each time. */
-const RANGES_OF_POINTERS = 64;
-
 interface PageRange {
   readonly first: PageNumber;
   readonly last: PageNumber;
-}
-
-interface Deleted {
-  readonly bytes: number;
-  /** The part of `bytes` that was in value files. */
-  readonly fileBytes: number;
 }
 
 /** What retains history below the GC horizon, apart from the current pages. */
@@ -40,7 +31,8 @@ export class CollectionState {
   /** The lowest size of the pages since the last fold (pages/fold.ts). */
   foldedBytes = 0;
   #holds: Holds | null = null;
-  #deleted: Map<number, Deleted> | null = null;
+  /** The deleted bytes of each range. */
+  #deleted: Map<number, number> | null = null;
 
   /** True if entries that were deleted since the start may still take disk space. */
   get mayHoldDeleted(): boolean {
@@ -57,30 +49,23 @@ export class CollectionState {
     if (!isSame) this.sweepFrom = 0 as PageNumber;
   }
 
-  noteDeleted(page: PageNumber, bytes: number, fileBytes = 0): void {
+  noteDeleted(page: PageNumber, bytes: number): void {
     const range = Math.floor(page / PAGES_PER_RANGE);
     this.#deleted ??= new Map();
-    const before = this.#deleted.get(range) ?? { bytes: 0, fileBytes: 0 };
-    this.#deleted.set(range, { bytes: before.bytes + bytes, fileBytes: before.fileBytes + fileBytes });
+    this.#deleted.set(range, (this.#deleted.get(range) ?? 0) + bytes);
   }
 
   /** Returns the page ranges that are worth compacting, and forgets them. */
   takeReclaimable(leastBytes = RECLAIM_BYTES): readonly PageRange[] {
     if (this.#deleted === null) return [];
-    const due = [...this.#deleted].filter(([, { bytes }]) => bytes >= leastBytes).sort(([a], [b]) => a - b);
-    const groups: { readonly first: number; last: number; readonly isOfPointers: boolean }[] = [];
-    for (const [range, { bytes, fileBytes }] of due) {
-      this.#deleted.delete(range);
-      const isOfPointers = fileBytes > bytes / 2;
-      const group = groups.at(-1);
-      const isNext = group?.last === range - 1 && range - group.first < RANGES_OF_POINTERS;
-      if (isNext && isOfPointers && group.isOfPointers) group.last = range;
-      else groups.push({ first: range, last: range, isOfPointers });
-    }
+    const due = [...this.#deleted].flatMap(([range, bytes]) => (bytes >= leastBytes ? range : []));
+    for (const range of due) this.#deleted.delete(range);
     if (this.#deleted.size === 0) this.#deleted = null;
-    return groups.map(({ first, last }) => ({
-      first: (first * PAGES_PER_RANGE) as PageNumber,
-      last: ((last + 1) * PAGES_PER_RANGE - 1) as PageNumber,
-    }));
+    return due
+      .sort((a, b) => a - b)
+      .map((range) => ({
+        first: (range * PAGES_PER_RANGE) as PageNumber,
+        last: ((range + 1) * PAGES_PER_RANGE - 1) as PageNumber,
+      }));
   }
 }

@@ -46,7 +46,6 @@ import {
   type StoreOp,
   type StoreRange,
 } from '../api/rows.ts';
-import { labelOf } from '../api/values.ts';
 import { whyDropped } from '../members/drops.ts';
 import { openSegment } from '../members/membership.ts';
 import type { NodeContext, Request } from '../segment/context.ts';
@@ -205,8 +204,7 @@ function imagesOf(
   const image = { isRecord: true, isKept: true, prevLsn: NO_LSN, sinceKeptBytes: 0 };
   const values = ctx.values.encodeImages(keys, image, data);
   bulkLoad.beginWriting(firstPage + count - 1, count * (values[0]?.length ?? 0));
-  const label = labelOf(image);
-  return keys.map((key, i) => ({ type: 'put', key, value: values[i] as Uint8Array, label }));
+  return keys.map((key, i) => ({ type: 'put', key, value: values[i] as Uint8Array }));
 }
 
 /** Flushes the pages, with the progress that startup needs and the commit that points in time resolve to. */

@@ -1,43 +1,22 @@
-/** Runs the collectors of the files beside LevelDB. A pass deletes all dead files before it rewrites any other. */
+/** Runs the collector of the extents' files. A pass deletes all dead files before it rewrites any other. */
 import type { FileCollector } from '../../adapters/file-collector.ts';
 import type { JobScheduler, Steps } from './scheduler.ts';
 
+/** The default pause between two passes. */
 const INTERVAL_MS = 5_000;
-
-export interface FileCollection {
-  /** The list may grow, as it does when the store is divided. */
-  readonly collectors: () => readonly FileCollector[];
-  /** The pause between two passes. */
-  readonly intervalMs?: number;
-}
 
 export function addFileCollection(
   jobs: JobScheduler,
-  { collectors, intervalMs = INTERVAL_MS }: FileCollection,
+  collector: FileCollector,
+  intervalMs = INTERVAL_MS,
 ): void {
-  let rewriting: FileCollector | null = null;
-
-  async function deleteDead(): Promise<void> {
-    for (const collector of collectors()) if (collector !== rewriting) await collector.deleteDead(jobs);
-  }
-
   async function* passes(): Steps {
     for (;;) {
       yield intervalMs;
-      await deleteDead();
-      for (rewriting of collectors()) await rewriting.rewrite(jobs);
-      rewriting = null;
+      await collector.deleteDead(jobs);
+      await collector.rewrite(jobs);
     }
   }
 
-  /** One collector's rewrites can take minutes, and the dead files of the others must not wait for them. */
-  async function* deletions(): Steps {
-    for (;;) {
-      yield intervalMs;
-      if (rewriting !== null) await deleteDead();
-    }
-  }
-
-  jobs.add(passes(), { interrupt: () => Promise.all(collectors().map((collector) => collector.stop())) });
-  jobs.add(deletions());
+  jobs.add(passes(), { interrupt: () => collector.stop() });
 }

@@ -7,7 +7,7 @@
  * counts as damaged only if it still exists and still fails. LevelDB must not keep using it, so the node
  * restarts in place, which repairs the store (start.ts).
  *
- * Value files are in the same list, and fail if they are missing or too short (value-files/file-checks.ts).
+ * Files of extents are in the same list, and fail if they are missing or too short.
  *
  * If the start has deferred the check of the tables, that check comes first, at the same rate.
  *

@@ -1,6 +1,6 @@
 /**
  * An image of a small storage node that was stopped while busy: its real files (journal, hard state, extents, and
- * LevelDB with tables, a write-ahead log and value files), the disks of its five peers at that time, and a record of
+ * LevelDB with tables and a write-ahead log), the disks of its five peers at that time, and a record of
  * everything that it had acknowledged.
  *
  * The node's core runs in an in-memory cluster, and its disk writes are also applied to the real journal and
@@ -22,8 +22,6 @@ import { ExtentStore } from '../../../storage-node/adapters/extents/extent-store
 import { Journal } from '../../../storage-node/adapters/journal.ts';
 import { FileJournalDisk } from '../../../storage-node/adapters/journal-disk.ts';
 import { LevelStore } from '../../../storage-node/adapters/level-store.ts';
-import { writeValueFiles } from '../../support/storage/value-files.ts';
-import { SeparatedStore } from '../../../storage-node/adapters/value-files/separated-store.ts';
 import type { CoreEffect, DurableOp } from '../../../storage-node/core/api/effects.ts';
 import { parseKey } from '../../../storage-node/core/api/keys.ts';
 import type { CoreLimits } from '../../../storage-node/core/api/limits.ts';
@@ -77,11 +75,7 @@ export interface NodeImage {
 /** Once appends have stopped, a hard-state file is replaced at most twice. */
 const COPY_ATTEMPTS = 4;
 
-export function withValues(index: LevelStore, storePath: string): Promise<SeparatedStore> {
-  return SeparatedStore.open(index, `${storePath}.values`, { isEnabled: () => true });
-}
-
-export function withExtents(store: SeparatedStore, disk: FileExtentDisk): Promise<ExtentStore> {
+export function withExtents(store: LevelStore, disk: FileExtentDisk): Promise<ExtentStore> {
   return ExtentStore.open({
     store,
     disk,
@@ -183,9 +177,7 @@ function clusterValue(): Uint8Array {
 /** Applies the effects to the real journal and store, and copies their files while they are open. */
 async function writeFiles(live: string, copy: string, effects: readonly DiskEffect[]): Promise<void> {
   const { journalPath, storePath, extentsPath } = await openDataDirectory(live, NODE);
-  const store = await withValues(await LevelStore.open(storePath, { writeBufferBytes: 64 * KIB }), storePath);
-  // The images of a large batch go to a value file, and the others stay in LevelDB.
-  writeValueFiles(store, { valueBytes: KIB, batchBytes: 8 * KIB });
+  const store = await LevelStore.open(storePath, { writeBufferBytes: 64 * KIB });
   const disk = await FileJournalDisk.open(journalPath, RING_BYTES);
   const failed = (error: Error): void => {
     throw error;

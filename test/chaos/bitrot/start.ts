@@ -15,14 +15,11 @@ import { recoverJournal } from '../../../storage-node/adapters/journal-recovery.
 import { LevelStore } from '../../../storage-node/adapters/level-store.ts';
 import { repairStore } from '../../../storage-node/adapters/leveldb-files/store-repair.ts';
 import { EVERYTHING } from '../../../storage-node/adapters/leveldb-files/store-survey.ts';
-import { SuspectRanges } from '../../../storage-node/adapters/leveldb-files/suspect-ranges.ts';
-import { recordLostValues } from '../../../storage-node/adapters/value-files/file-checks.ts';
-import type { SeparatedStore } from '../../../storage-node/adapters/value-files/separated-store.ts';
 import { after, KIND, LAST_PAGE } from '../../../storage-node/core/api/keys.ts';
 import { isChunkPointer } from '../../../storage-node/core/api/rows.ts';
 import { readMarker } from '../../../storage-node/driver/journal-marker.ts';
 import type { FoundDisk } from '../../support/storage/storage-cluster.ts';
-import { NODE, withExtents, withValues } from './image.ts';
+import { NODE, withExtents } from './image.ts';
 
 type HomeOps = FoundDisk['recovery']['entries'][number];
 
@@ -40,9 +37,8 @@ export async function startFromFiles(directory: string): Promise<Started> {
   const extentDisk = new FileExtentDisk(extentsPath);
   try {
     const repaired = await repairStore(storePath, { isExpected: !disk.isNew });
-    const store = await withValues(await LevelStore.open(storePath), storePath);
+    const store = await LevelStore.open(storePath);
     try {
-      const lost = await recordLostValues(store, SuspectRanges.beside(storePath));
       const state = await recoverJournal(
         { disk, crc32: nodeCrc32, encryptor: null },
         await readMarker(store),
@@ -52,15 +48,10 @@ export async function startFromFiles(directory: string): Promise<Started> {
       const found = {
         entries,
         recovery: { ...state.recovery, entries: journaled },
-        suspectRanges: [
-          ...repaired.suspectRanges,
-          ...lost.suspectRanges,
-          ...extents.losses.map(({ range }) => range),
-        ],
+        suspectRanges: [...repaired.suspectRanges, ...extents.losses.map(({ range }) => range)],
       };
       const findings = [
         ...repaired.findings,
-        ...lost.findings,
         ...state.recovery.findings,
         ...extents.losses.map(({ finding }) => finding),
       ];
@@ -76,7 +67,7 @@ export async function startFromFiles(directory: string): Promise<Started> {
 
 /** Returns the entries that the core would see. A damaged page map makes the node start again. */
 async function readAll(
-  store: SeparatedStore,
+  store: LevelStore,
   disk: FileExtentDisk,
 ): Promise<{ extents: ExtentStore; entries: KvEntry[] }> {
   const extents = await withExtents(store, disk);

@@ -12,14 +12,11 @@ import { SuspectRanges } from '../../../storage-node/adapters/leveldb-files/susp
 import { allOfKind, compareKeys, restOf } from '../../../storage-node/core/api/keys.ts';
 import { StoreFiles } from '../../../storage-node/store-files.ts';
 import type { SeededRandom } from '../../support/seeded-random.ts';
-import { collectFiles } from '../../support/storage/value-files.ts';
 
 /** What a layer adds to the opening of a store. */
 export interface Layer {
   readonly options?: Partial<Parameters<typeof StoreFiles.open>[0]>;
   readonly afterOpening?: (files: StoreFiles) => Promise<void>;
-  /** Runs at every start, when all parts of the store are open. */
-  readonly beforeUse?: (files: StoreFiles) => void;
 }
 
 /** A divided store keeps one of these kinds of keys in each part. */
@@ -96,7 +93,6 @@ export class StackUnderTest {
       });
       this.#files = files;
       if (!this.#isNew) for (const { afterOpening } of this.#layers) await afterOpening?.(files);
-      for (const { beforeUse } of this.#layers) beforeUse?.(files);
     } catch (error) {
       return this.#recoverFrom(error);
     }
@@ -135,11 +131,6 @@ export class StackUnderTest {
     if (damage === null) return;
     if (existsSync(damage.path)) await damage.toggle();
     else this.#forgetDamage();
-  }
-
-  /** Frees the space of dead values in files. Its flushes add tables, so it does nothing while a key is damaged. */
-  async collect(): Promise<void> {
-    if (this.#keyDamage === null) await this.use((files) => collectFiles(files, 'short'));
   }
 
   checkKeys(keys: readonly Uint8Array[]): Promise<void> {

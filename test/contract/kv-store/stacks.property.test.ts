@@ -12,19 +12,12 @@ import { EVERYTHING } from '../../../storage-node/adapters/leveldb-files/store-s
 import { allOfKind } from '../../../storage-node/core/api/keys.ts';
 import { fullRuns } from '../../support/property-runs.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
-import { writeValueFiles } from '../../support/storage/value-files.ts';
 import { KINDS, type Kind, keyOf, type Layer, StackUnderTest } from './stack-under-test.ts';
 
 const LAYERS: Record<string, Layer> = {
   encrypted: { options: { encryptor: Vault.create() } },
   divided: { afterOpening: (files) => files.divide() },
   deferred: { options: { deferAboveBytes: 0 } },
-  separated: {
-    options: { hasValueFiles: () => true },
-    beforeUse: (files) => {
-      for (const store of files.separated) writeValueFiles(store, { valueBytes: 250, valuesPerBlock: 3 });
-    },
-  },
 };
 
 const SEEDS_PER_STACK = fullRuns(2);
@@ -60,7 +53,6 @@ class Scenario {
       this.#stack = await original.copyTo(join(home, `copy-${trial}`));
       await this.#readAroundDamage();
       if (trial === 0) await this.#readLargeValues();
-      if (trial === 1) await this.#readCollected();
       await this.close();
     }
   }
@@ -130,11 +122,6 @@ class Scenario {
         await this.#stack.checkRange(query, Number.POSITIVE_INFINITY);
       }
     }
-  }
-
-  async #readCollected(): Promise<void> {
-    await this.#stack.collect();
-    for (const kind of KINDS) await this.#stack.checkRange(allOfKind(kind));
   }
 
   #compact(from: number, to: number): Promise<void> {

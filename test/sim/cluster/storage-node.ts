@@ -264,7 +264,7 @@ export class SimStorageNode implements Host {
         }),
       ),
       extentLimits: EXTENT_LIMITS,
-      fileCollection: { intervalMs: COLLECTION_INTERVAL_MS },
+      collectionIntervalMs: COLLECTION_INTERVAL_MS,
       // The gauges below say how full the disk is.
       readSpace: async () => ({ freeBytes: 1e9, totalBytes: 1e9 }),
       random: chance,

@@ -12,7 +12,9 @@ import type {
   JournalRecovery,
   KeyRange,
 } from '../../../storage-node/core/api/effects.ts';
-import { areVersions, after, isOfLog } from '../../../storage-node/core/api/keys.ts';
+import { nodeCrc32 } from '../../../src/adapters/crc32.ts';
+import { after, BUNDLE, isOfLog, KIND, parsePageKey } from '../../../storage-node/core/api/keys.ts';
+import { isPermanent, ValueCodec } from '../../../storage-node/core/api/values.ts';
 import {
   type NewestRows,
   RECORD_HEAD_BYTES,
@@ -45,8 +47,20 @@ interface Batch {
   readonly isOfLog: boolean;
 }
 
-/** The labels of stored values. A real store keeps them only for the values in files. */
-const LABELS = new WeakMap<Uint8Array, number>();
+const CODEC = new ValueCodec(nodeCrc32);
+const IS_PERMANENT = new WeakMap<Uint8Array, boolean>();
+
+/** A real store omits only rows. This one omits every permanent image, so that small tests meet omitted values. */
+function mayOmit({ key, value }: KvEntry): boolean {
+  if (key[0] !== KIND.page || value.length === 0 || parsePageKey(key).kind === BUNDLE) return false;
+  try {
+    if (!IS_PERMANENT.has(value)) IS_PERMANENT.set(value, isPermanent(CODEC.decodeImage(key, value)));
+  } catch {
+    return false;
+  }
+  return IS_PERMANENT.get(value) === true;
+}
+
 /** The stored values that stand for rows. */
 const ROWS = new WeakMap<Uint8Array, PageRows>();
 
@@ -205,7 +219,6 @@ export class TestDisk {
     const ofLog = ops.filter(({ key }) => isOfLog(key));
     if (ofLog.length > 0 && ofLog.length < ops.length) throw new Error('a batch of both parts is not atomic');
     this.batches.push({ ops, isWrite, isOfLog: ofLog.length > 0 });
-    for (const op of ops) if (op.type === 'put' && op.label !== undefined) LABELS.set(op.value, op.label);
     applyTo(this.current, ops);
     this.sortedKeys = null;
   }
@@ -224,14 +237,16 @@ export class TestDisk {
       key: bytes(key),
       value: this.current.get(key) as Uint8Array,
     }));
-    const { isLabelEnough = false, versionBytes } = query;
-    const labelled = entries.filter(({ value }) => LABELS.has(value));
-    for (const [at, entry] of labelled.entries()) {
-      const next = labelled[at + 1];
+    const { isOutlineEnough = false, versionBytes } = query;
+    const images = isOutlineEnough || versionBytes !== undefined ? entries.filter(mayOmit) : [];
+    for (const [at, entry] of images.entries()) {
+      const next = images[at + 1];
       const isOlder =
-        versionBytes !== undefined && next !== undefined && areVersions(entry.key, next.key, versionBytes);
-      const omitted = { label: LABELS.get(entry.value), sizeBytes: entry.value.length };
-      if (isLabelEnough || isOlder) Object.assign(entry, { value: new Uint8Array(0), omitted });
+        versionBytes !== undefined &&
+        next !== undefined &&
+        Buffer.compare(entry.key.subarray(0, -versionBytes), next.key.subarray(0, -versionBytes)) === 0;
+      const omitted = { sizeBytes: entry.value.length };
+      if (isOutlineEnough || isOlder) Object.assign(entry, { value: new Uint8Array(0), omitted });
     }
     return entries;
   }

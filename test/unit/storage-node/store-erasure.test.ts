@@ -1,4 +1,4 @@
-/** Erasure from the real LevelDB and from value files. The oracle is a search of all files. */
+/** Erasure from the real LevelDB. The oracle is a search of all files. */
 import { randomBytes } from 'node:crypto';
 import { mkdtemp, readdir, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -11,7 +11,6 @@ import type { Lsn, PageNumber, PgIndex, VolumeId } from '../../../src/log/lsn.ts
 import { SegmentKeys } from '../../../storage-node/core/api/keys.ts';
 import { StoreFiles } from '../../../storage-node/store-files.ts';
 import { filesWith, marked } from '../../support/markers.ts';
-import { writeValueFiles } from '../../support/storage/value-files.ts';
 
 const UNSYNCED = { sync: false };
 const [GONE, KEPT] = [randomBytes(16), randomBytes(16)];
@@ -27,19 +26,17 @@ afterEach(async () => {
   await rm(directory, { recursive: true });
 });
 
-async function open(hasValueFiles = false): Promise<void> {
+async function open(): Promise<void> {
   files = await StoreFiles.open({
     directory: { storePath: join(directory, 'store'), logStorePath: join(directory, 'log-store') },
     encryptor: null,
     isExpected: false,
-    hasValueFiles: () => hasValueFiles,
     logger: silentLogger,
     clock: nodeClock,
     readSpace: freeSpaceOf(directory),
     onProgress: () => {},
   });
   await files.divide();
-  if (hasValueFiles) for (const store of files.separated) writeValueFiles(store, { valuesPerBlock: 8 });
 }
 
 function putsOf(volume: string, pages: number, sizeBytes = 4_000) {
@@ -50,7 +47,7 @@ function putsOf(volume: string, pages: number, sizeBytes = 4_000) {
 }
 type Puts = ReturnType<typeof putsOf>;
 
-/** The `neighbours` are in the same batch, and so in the same value file. */
+/** The `neighbours` are in the same batch. */
 async function write(volume: string, pages: number, neighbours: Puts = []): Promise<Puts> {
   const puts = putsOf(volume, pages);
   await files.store.batch([...puts, ...neighbours], UNSYNCED);
@@ -63,12 +60,10 @@ const remove = (puts: Puts) =>
     UNSYNCED,
   );
 
-async function erase(between = async () => {}, spareBytes = Number.POSITIVE_INFINITY): Promise<boolean> {
-  const steps = files.erase(isGone, { spareBytes: () => spareBytes, pause: async () => {} });
-  for (let count = 0; ; count += 1) {
-    expect(count).toBeLessThan(200);
-    const { done, value } = await steps.next();
-    if (done) return value;
+async function erase(between = async () => {}): Promise<void> {
+  let count = 0;
+  for await (const _ of files.erase(isGone)) {
+    expect(++count).toBeLessThan(200);
     await between();
   }
 }
@@ -82,10 +77,8 @@ it.each([
   ['in a write-ahead log', '.log', 2, false],
   ['in many tables', '.ldb', 40, false],
   ['in tables after a restart', '.ldb', 40, true],
-  ['in value files', '.values', 10, false],
-  ['in value files after a restart', '.values', 10, true],
 ])('erases values %s, and keeps the others', async (_, extension, count, restarts) => {
-  await open(extension === '.values');
+  await open();
   const [kept, gone]: [Puts, Puts] = [[], []];
   for (let i = 0; i < count; i += 1) {
     const stem = (i * 37) % 101;
@@ -94,10 +87,10 @@ it.each([
     gone.push(...doomed);
   }
   await remove(gone);
-  if (restarts) await files.close().then(() => open(extension === '.values'));
+  if (restarts) await files.close().then(open);
   expect((await filesWith(directory, GONE)).join()).toContain(extension);
   let added = 0;
-  expect(await erase(async () => void kept.push(...(await write(`${added++}-new`, 20))))).toBe(true);
+  await erase(async () => void kept.push(...(await write(`${added++}-new`, 20))));
   expect(await filesWith(directory, GONE)).toEqual([]);
   await expectIntact(kept);
 });
@@ -116,18 +109,9 @@ it('erases a table with a single key, and then rewrites nothing', async () => {
   expect(await tables()).toEqual(before);
 });
 
-it.each([false, true])(
-  'loses no live value of a volume that is taken for gone (value files: %s)',
-  async (hasFiles) => {
-    await open(hasFiles);
-    const puts = await write('gone', 5);
-    await erase();
-    await expectIntact(puts);
-  },
-);
-
-it('reports a value file that it has no room to rewrite', async () => {
-  await open(true);
-  await remove(await write('gone', 1, putsOf('stays', 5)));
-  expect(await erase(undefined, 0)).toBe(false);
+it('loses no live value of a volume that is taken for gone', async () => {
+  await open();
+  const puts = await write('gone', 5);
+  await erase();
+  await expectIntact(puts);
 });

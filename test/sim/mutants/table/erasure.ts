@@ -26,30 +26,17 @@ export const ERASURE_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'erasure-spares-value-files',
-    rule: 'An erasure rewrites a value file, however little of it is dead.',
-    arena: 'tests',
-    hint: { file: STORE_TESTS, title: 'in value files after' },
-    edits: [
-      {
-        file: 'storage-node/adapters/value-files/collector.ts',
-        find: '.some(isGone)',
-        replace: '.every(isGone)',
-      },
-    ],
-  },
-  {
     name: 'value-file-deleted-before-flush',
     rule: 'A value file is deleted only when the values that have moved out of it are durable.',
     arena: 'tests',
     hint: {
-      file: 'test/unit/storage-node/adapters/value-files/separated-store.test.ts',
-      title: 'keeps what was flushed',
+      file: 'test/unit/storage-node/adapters/value-files/migration.test.ts',
+      title: 'loses nothing in a power cut',
     },
     edits: [
       {
-        file: 'storage-node/adapters/value-files/value-index.ts',
-        find: 'await this.#index.flush();',
+        file: 'storage-node/adapters/value-files/migration.ts',
+        find: 'await store.flush();',
         replace: '',
       },
     ],
