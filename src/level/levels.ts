@@ -52,8 +52,6 @@ export const LEVELS = {
   manyVolumes: 8,
   /** A volume's settings hold its purpose (src/register/purpose.ts). */
   purposes: 8,
-  /** Calls, reads and heartbeats may share a message to a node that supports this level (src/adapters/grpc/bundles.ts). */
-  bundledCalls: 8,
   /** A name may hold its tenant's tokens and restrictions, which every node must heed (src/register/tenant.ts). */
   tenants: 8,
   /** A deployment may record other names for its standby (src/register/deployment.ts). */
@@ -87,5 +85,7 @@ export const LEVELS = {
 } as const satisfies Readonly<Record<string, number>>;
 
 export const FIRST_LEVEL: number = LEVELS.first;
+/** A peer must support this level, as 0.6.0 does. The data of every level still opens, after all processes have stopped. */
+export const OLDEST_PEER_LEVEL: number = LEVELS.manyVolumes;
 /** The highest level that this build supports. */
 export const HIGHEST_LEVEL: number = Math.max(...Object.values(LEVELS));

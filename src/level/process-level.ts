@@ -8,7 +8,7 @@
  *    older builds.
  */
 import { TidemarkError } from '../base/errors.ts';
-import { FIRST_LEVEL, HIGHEST_LEVEL } from './levels.ts';
+import { FIRST_LEVEL, HIGHEST_LEVEL, OLDEST_PEER_LEVEL } from './levels.ts';
 
 /** A completion callback. It receives null on success and the error otherwise. */
 export type Completion = (why: Error | null) => void;
@@ -96,7 +96,14 @@ export class ProcessLevel implements StreamPeer {
 
   /** Returns an error if `other` is too old to read what this process sends, and null otherwise. */
   whyIncompatible(other: StreamPeer): TidemarkError | null {
-    return other.highest >= this.#inForce ? null : tooOld(other, this.#inForce);
+    if (other.highest < this.#inForce) return tooOld(other, this.#inForce);
+    if (other.highest >= OLDEST_PEER_LEVEL || this.highest < OLDEST_PEER_LEVEL) return null;
+    // The advice is part of the message, because a gRPC status carries nothing else.
+    return new TidemarkError(
+      'WRONG_FORMAT',
+      `${other.who || 'a process'} runs a release before 0.6.0, which cannot work beside ${this.who}. ` +
+        'Stop all processes of the cluster, and then start them with the newer release, which opens their data',
+    );
   }
 
   /** Returns an error if both processes have cluster names, and those differ. It warns once of each such name. */

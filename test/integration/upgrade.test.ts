@@ -11,7 +11,7 @@ import { promisify } from 'node:util';
 import { type Client, createClient } from '@libsql/client';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { HIGHEST_LEVEL, LEVELS } from '../../src/level/levels.ts';
-import { buildChanged, releaseAt } from '../support/processes/changed-build.ts';
+import { ANY_PEER, buildChanged, releaseAt } from '../support/processes/changed-build.ts';
 import { MAIN, RealCluster, STORAGE_NODES, type StorageNodeName } from '../support/processes/real-cluster.ts';
 
 const OLD_LEVEL = LEVELS.tenants - 1;
@@ -29,11 +29,15 @@ afterEach(async () => {
 });
 
 it('a cluster goes from one release to the next process by process, and its level last', async () => {
-  const old = join(await buildChanged(folder, releaseAt(OLD_LEVEL)), 'cli/main.js');
+  const old = join(
+    await buildChanged(await mkdtemp(join(folder, 'old-')), releaseAt(OLD_LEVEL)),
+    'cli/main.js',
+  );
+  const next = join(await buildChanged(await mkdtemp(join(folder, 'next-')), ANY_PEER), 'cli/main.js');
   const upgraded = new Set<string>();
   cluster = await RealCluster.start({
     environment: { TIDEMARK_JOURNAL_BYTES: '8MiB' },
-    releaseOf: (name) => (upgraded.has(name) ? MAIN : old),
+    releaseOf: (name) => (name === 'compute-3' ? MAIN : upgraded.has(name) ? next : old),
   });
   const { directory, url } = { directory: cluster.directory, url: cluster.url() };
   const formats = (nodes: readonly StorageNodeName[] = STORAGE_NODES): Promise<number[]> =>
@@ -59,6 +63,7 @@ it('a cluster goes from one release to the next process by process, and its leve
   let db = createClient({ url });
   await db.execute('CREATE TABLE entry(id INTEGER PRIMARY KEY)');
   await db.execute('CREATE CLONE unopened');
+  await expect(cluster.startCompute('compute-3')).rejects.toThrow(/before 0\.6\.0.*Stop all processes/s);
   const [last, ...others] = STORAGE_NODES;
   // Nodes restart two at a time, so four of six keep accepting writes.
   for (const nodes of [others.slice(0, 2), others.slice(2, 4), others.slice(4)]) {

@@ -10,15 +10,13 @@ import { isTidemarkError } from '../../../src/base/errors.ts';
 import type { Timer, Timers } from '../../../src/env/env.ts';
 import type { ProcessLevel } from '../../../src/level/process-level.ts';
 import type { NodeId } from '../../../src/log/lsn.ts';
-import { READ_QUORUM } from '../../../src/quorum/quorum.ts';
 import { decodeLevel, encodeLevel } from '../../../src/register/codec.ts';
 import { NO_VOLUME } from '../../../src/messages/status.ts';
 import { type LevelReport, reportLevel, type ReportedLevels, requireUnblocked } from '../level-report.ts';
 import type { ClusterView } from './cluster-view.ts';
 import { pause } from './pause.ts';
-import { RegisterMirror } from './listing/register-mirror.ts';
 import type { Registers, StorageNodeClients } from './registers.ts';
-import { acceptorsOf, type RegisterMembers } from '../metadata-nodes.ts';
+import type { RegisterMembers } from '../metadata-nodes.ts';
 import { presentNodes } from '../../../src/register/node-states.ts';
 
 const LEVEL_KEY = 'level';
@@ -65,26 +63,9 @@ export class ClusterLevel {
   async begin({ isRaised }: { readonly isRaised: boolean }): Promise<void> {
     const { level, registers, members } = this.#options;
     if (level.inForce === level.highest) return;
-    const committed = (await this.#mayBeStored()) ? (await registers.read(LEVEL_KEY, members)).value : null;
+    const committed = (await registers.read(LEVEL_KEY, members)).value;
     if (committed !== null) await this.#actAt(decodeLevel(committed));
     if (isRaised) await this.#raiseAutomatically();
-  }
-
-  /** Scans for the register, because storage nodes of the first release refuse to read its key. */
-  async #mayBeStored(): Promise<boolean> {
-    const { clients, registers, view } = this.#options;
-    const { members, stamp } = acceptorsOf(this.#options.members);
-    if (stamp !== undefined) return true;
-    const { clusterId } = view.value;
-    const mirror = new RegisterMirror(
-      { registers, clients, clusterId },
-      { prefix: LEVEL_KEY, onChange: () => {} },
-    );
-    await mirror.refresh(members);
-    return (
-      mirror.newest(LEVEL_KEY) !== null ||
-      members.filter((node) => mirror.isResponding(node)).length < READ_QUORUM
-    );
   }
 
   /** Builds the report from status replies that the caller has just collected. */

@@ -138,9 +138,7 @@ export class HistoryCheck {
     const { clients, directory } = this.#context;
     const request = { clusterId: directory.cluster.clusterId, onlyVolume: manifest.volume };
     const statuses = await readStatuses(clients, nodesOf(manifest), request, CALL_TIMEOUT_MS);
-    // The first release reports all volumes.
-    const isOwn = ({ volume }: SegmentStatus): boolean => volume === manifest.volume;
-    return new Map([...statuses].map(([node, { segments }]) => [node, segments.filter(isOwn)]));
+    return new Map([...statuses].map(([node, { segments }]) => [node, segments]));
   }
 
   get #request(): RequestOptions {

@@ -15,7 +15,7 @@
  */
 import { type ClientDuplexStream, type Metadata, type ServiceError, status } from '@grpc/grpc-js';
 import { TidemarkError } from '../../base/errors.ts';
-import { FIRST_LEVEL, LEVELS } from '../../level/levels.ts';
+import { FIRST_LEVEL } from '../../level/levels.ts';
 import { type ProcessLevel, type StreamPeer, storageNodeName } from '../../level/process-level.ts';
 import { LevelGate, LevelAnnouncer } from '../../level/stream-level.ts';
 import type { NodeId } from '../../log/lsn.ts';
@@ -100,11 +100,7 @@ export class GrpcClientCalls {
     this.#stream ??= this.#open();
     const stream = this.#stream;
     if (stream.node === null && this.#level.inForce > FIRST_LEVEL) stream.unsent.push(request);
-    else if (
-      (stream.node?.highest ?? FIRST_LEVEL) >= LEVELS.bundledCalls &&
-      request.body.length <= MAX_BUNDLED_BYTES
-    )
-      stream.bundler.add(request);
+    else if (stream.node !== null && request.body.length <= MAX_BUNDLED_BYTES) stream.bundler.add(request);
     else {
       stream.bundler.flush();
       stream.write(request);

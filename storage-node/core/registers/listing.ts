@@ -39,7 +39,6 @@ export function onRegisterList(
     );
     return;
   }
-  // A caller of release 0.5.0 sets no limit, and would mistake a page for the whole list.
   const maxKeys = body.maxKeys ? Math.min(body.maxKeys, MAX_KEYS_PER_PAGE) : Number.POSITIVE_INFINITY;
   const keys: string[] = [];
   let hasMore = false;

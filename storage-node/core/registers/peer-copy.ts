@@ -2,9 +2,6 @@
  * Adopts the promises and accepted values of one peer's registers, for a repair (repair.ts) or a new seat (seat-copy.ts).
  * The copy keeps its position, so after a failed call it goes on where it stopped. A peer of release 0.9.0 or later lists
  * its registers in the order of their changes, so a copy that is renewed fetches only what has changed.
- *
- * A peer sends its states in pages. One of release 0.5.0 or earlier shows a promise only to a peek at that key, and
- * cannot page its list, so it is asked for the keys of one short prefix at a time.
  */
 import { TidemarkError, isTidemarkError } from '../../../src/base/errors.ts';
 import { NO_EPOCH } from '../../../src/log/epoch.ts';
@@ -14,17 +11,8 @@ import { type AcceptorState, EMPTY_ACCEPTOR } from '../../../src/register/accept
 import { type Coroutine, callPeer, journaled } from '../api/coroutine.ts';
 import type { DurableOp } from '../api/effects.ts';
 import type { NodeContext } from '../segment/context.ts';
-import { CLUSTER_KEY, type Registers } from './acceptor.ts';
+import type { Registers } from './acceptor.ts';
 
-const FIRST_CHARACTERS = [...'-0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ_abcdefghijklmnopqrstuvwxyz'];
-/** These cover every key that release 0.5.0 accepts. */
-const OLD_PREFIXES: readonly string[] = [
-  CLUSTER_KEY,
-  'level',
-  ...['name', 'volume', 'manifest', 'retention'].flatMap((kind) =>
-    FIRST_CHARACTERS.map((first) => `${kind}/${first}`),
-  ),
-];
 const FROM_START: ScanStamp = { incarnation: '', change: 0 };
 
 export class PeerCopy {
@@ -37,9 +25,6 @@ export class PeerCopy {
   #after = '';
   /** True if states before `#since` were left out, because the peer had no seat. */
   #hasSkipped = false;
-  /** What remains to be listed and peeked at on an older peer. */
-  #prefixes = [...OLD_PREFIXES];
-  #keys: string[] = [];
 
   constructor(peer: NodeId, registers: Registers, isWanted: (key: string) => boolean = () => true) {
     this.#peer = peer;
@@ -53,16 +38,13 @@ export class PeerCopy {
     if (this.#hasSkipped) this.#since = FROM_START;
     this.#hasSkipped = false;
     this.#after = '';
-    this.#prefixes = [...OLD_PREFIXES];
-    this.#keys = [];
   }
 
   /** Copies until the copy is complete or a call fails. */
   *resume(ctx: NodeContext): Coroutine<void> {
     if (this.isComplete) return;
     try {
-      const { hasStates } = yield* this.#list(ctx, CLUSTER_KEY, '');
-      yield* hasStates === true ? this.#copyPages(ctx) : this.#copyKeys(ctx);
+      yield* this.#copyPages(ctx);
       this.isComplete = true;
     } catch (error) {
       if (!isTidemarkError(error, 'UNAVAILABLE')) throw error;
@@ -71,9 +53,7 @@ export class PeerCopy {
 
   *#copyPages(ctx: NodeContext): Coroutine<void> {
     for (;;) {
-      const { states = [], hasStates, hasMore, stamp } = yield* this.#list(ctx, '', this.#after, this.#since);
-      // The peer may have been downgraded between two pages.
-      if (hasStates !== true) throw notServed(this.#peer);
+      const { states = [], hasMore, stamp } = yield* this.#list(ctx);
       const { round } = this.#registers;
       const { members } = ctx.metadata;
       const wanted = states.filter(({ key }) => this.#isWanted(key));
@@ -88,40 +68,19 @@ export class PeerCopy {
     }
   }
 
-  *#copyKeys(ctx: NodeContext): Coroutine<void> {
-    for (;;) {
-      const [key, prefix] = [this.#keys.at(-1), this.#prefixes.at(-1)];
-      if (key !== undefined) {
-        yield* copyRegister(ctx, this.#registers, this.#peer, key);
-        this.#keys.pop();
-      } else if (prefix !== undefined) {
-        const { keys, hasStates } = yield* this.#list(ctx, prefix, '');
-        // The peer was upgraded, and now sends states instead of keys.
-        if (hasStates === true) return yield* this.#copyPages(ctx);
-        this.#keys = [...keys];
-        this.#prefixes.pop();
-      } else return;
-    }
-  }
-
-  *#list(
-    ctx: NodeContext,
-    prefix: string,
-    after: string,
-    since: ScanStamp | null = null,
-  ): Coroutine<RegisterListReply> {
+  *#list(ctx: NodeContext): Coroutine<RegisterListReply> {
     const body = {
       clusterId: ctx.clusterId,
-      prefix,
-      after,
-      since,
+      prefix: '',
+      after: this.#after,
+      since: this.#since,
       withStates: true,
       metadata: ctx.metadata.stamp,
     };
     const reply = yield* callPeer(this.#peer, { method: 'registerList', body });
     if (reply.method !== 'registerList') throw notServed(this.#peer);
     ctx.learnMetadata(reply.body.refusal?.metadata);
-    if (reply.body.refusal !== null) throw notServed(this.#peer);
+    if (reply.body.refusal !== null || reply.body.hasStates !== true) throw notServed(this.#peer);
     return reply.body;
   }
 }

@@ -3,6 +3,7 @@ import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { Client, credentials } from '@grpc/grpc-js';
 import { describe, expect, it } from 'vitest';
 import { GrpcStorageNodeClient } from '../../../src/adapters/grpc/client.ts';
+import { headOf } from '../../../src/adapters/grpc/handshake.ts';
 import {
   type OutgoingReply,
   type ServerHandlers,
@@ -69,9 +70,10 @@ function sendRaw(address: string, method: string, isStream: boolean, bytes: Uint
   const client = new Client(address, credentials.createInsecure());
   const raw = (value: Buffer): Buffer => value;
   const path = `/tidemark.v1.StorageNode/${method}`;
+  const head = headOf(new ProcessLevel({ who: 'a raw client' }));
   return new Promise<number>((resolve) => {
     if (isStream) {
-      const call = client.makeBidiStreamRequest<Buffer, Buffer>(path, raw, raw);
+      const call = client.makeBidiStreamRequest<Buffer, Buffer>(path, raw, raw, head);
       call.on('error', (error: Error & { code?: number }) => resolve(error.code ?? -1));
       call.on('data', () => resolve(0));
       call.write(Buffer.from(bytes));

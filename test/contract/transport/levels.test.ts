@@ -84,10 +84,7 @@ describe('levels between processes', () => {
     },
   );
 
-  it.each([
-    [7, false],
-    [8, true],
-  ])('calls keep their order, and share messages to a node of level %i: %s', async (level, isBundled) => {
+  it('calls keep their order, and share messages', async () => {
     const seen: number[] = [];
     const handlers: ServerHandlers = {
       onRequest: (id, request) => {
@@ -99,7 +96,7 @@ describe('levels between processes', () => {
       },
       onAbandoned: () => {},
     };
-    const server = await StorageNodeServer.listen('127.0.0.1:0', handlers, knows(level, 7, 'node'));
+    const server = await StorageNodeServer.listen('127.0.0.1:0', handlers, knows(8, 7, 'node'));
     opened.push(server);
     const client = connect(server.address, knows(8, 7));
     const bundled = vi.spyOn(Bundler.prototype, 'add');
@@ -120,19 +117,16 @@ describe('levels between processes', () => {
     expect(replies.map(({ refusal }) => refusal?.message)).toEqual(
       versions.map((at) => `${at} ${sizeOf(at)}`),
     );
-    expect(bundled).toHaveBeenCalledTimes(isBundled ? 190 + 200 : 0);
+    expect(bundled).toHaveBeenCalledTimes(190 + 200);
     bundled.mockRestore();
   });
 
-  it.each([
-    [7, 0],
-    [8, 100],
-  ])('each heartbeat gets its reply from a node of level %i, and %i share messages', async (level, count) => {
+  it('heartbeats share messages, and each gets its reply', async () => {
     const handlers: ServerHandlers = {
       onRequest: (id, { method, body }) => server.reply(id, { method, body } as unknown as OutgoingReply),
       onAbandoned: () => {},
     };
-    const server = await StorageNodeServer.listen('127.0.0.1:0', handlers, knows(level, 7, 'node'));
+    const server = await StorageNodeServer.listen('127.0.0.1:0', handlers, knows(8, 7, 'node'));
     opened.push(server);
     const log = new StreamLog<'heartbeat'>();
     const stream = connect(server.address, knows(8, 7)).openStream('heartbeat', log);
@@ -143,7 +137,7 @@ describe('levels between processes', () => {
       stream.send({ clusterId: '', sequence, computeId: 'c', computeUrl: '', volumes: [], reopening: [] });
     await log.until(() => log.replies.length === sequences.length);
     expect(log.replies.map(({ sequence }) => sequence)).toEqual(sequences);
-    expect(bundled).toHaveBeenCalledTimes(count);
+    expect(bundled).toHaveBeenCalledTimes(sequences.length);
     bundled.mockRestore();
   });
 

@@ -25,6 +25,13 @@ export function releaseAt(level: number): Change {
   return { file: 'src/level/levels.js', find: 'Math.max(...Object.values(LEVELS))', replace: String(level) };
 }
 
+/** Lets the build work beside a simulated release of any age. */
+export const ANY_PEER: Change = {
+  file: 'src/level/levels.js',
+  find: 'OLDEST_PEER_LEVEL = LEVELS.manyVolumes',
+  replace: 'OLDEST_PEER_LEVEL = 1',
+};
+
 export function clockAhead(days: number): Change {
   const find = 'Date.now()';
   return { file: 'src/adapters/clock.js', find, replace: `(${find} + ${Math.round(days * 86_400_000)})` };

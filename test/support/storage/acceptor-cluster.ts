@@ -26,8 +26,6 @@ export const SIX = NINE.slice(0, 6);
 export class AcceptorNode {
   registers = new Registers();
   isDown = false;
-  /** A node of release 0.5.0 knows no delta scans. */
-  isOld = false;
   #starts = 0;
 
   restart({ losesDisk = false } = {}): void {
@@ -41,13 +39,10 @@ export class AcceptorNode {
   }
 
   respond(method: string, request: RegisterScanRequest & RegisterAcceptRequest): object {
-    const { registers, isOld } = this;
+    const { registers } = this;
     const { key } = request;
     if (this.isDown || registers.lostOf(key) !== null) throw new TidemarkError('UNAVAILABLE', 'no vote');
-    if (method === 'registerScan') {
-      const page = scan(registers, String(this.#starts), isOld ? { ...request, since: null } : request);
-      return isOld ? { ...page, stamp: null } : page;
-    }
+    if (method === 'registerScan') return scan(registers, String(this.#starts), request);
     const { state, reply } =
       method === 'registerPrepare'
         ? prepare(registers.get(key), request.ballot)

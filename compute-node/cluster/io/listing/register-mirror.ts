@@ -21,8 +21,6 @@ import { acceptorsOf, type RegisterMembers } from '../../metadata-nodes.ts';
 const CALL_TIMEOUT_MS = 2_000;
 /** Two dozen pages can arrive at once, and together must not hold up the main thread's heartbeats. */
 const PAGE_BYTES = 64 * 1024;
-/** A node of release 0.5.0 sorts all its keys for each page. */
-const OLD_PAGE_BYTES = 512 * 1024;
 
 export interface MirrorOptions {
   readonly registers: { read(key: string, members: RegisterMembers): Promise<RegisterContent> };
@@ -234,23 +232,25 @@ export class RegisterMirror {
       for (const { key } of page.entries) listed.add(key);
       const last = page.entries.at(-1);
       if (page.done || last === undefined) break;
-      page = await this.#page(node, source, last.key, stamp === null ? OLD_PAGE_BYTES : PAGE_BYTES);
+      page = await this.#page(node, source, last.key);
     }
     for (const key of this.#entries.keys()) if (!listed.has(key)) this.#note(source, key, null);
     source.stamp = stamp;
   }
 
   /** Requests one page and records its contents. */
-  async #page(
-    node: NodeId,
-    source: Source,
-    after: string,
-    maxBytes = PAGE_BYTES,
-  ): Promise<RegisterScanReply> {
+  async #page(node: NodeId, source: Source, after: string): Promise<RegisterScanReply> {
     const { clients, clusterId } = this.#options;
     const { prefix, isWanted, members = [] } = this.#keys;
     const acceptors = acceptorsOf(members);
-    const request = { clusterId, prefix, after, maxBytes, since: source.stamp, ...acceptors.stamp };
+    const request = {
+      clusterId,
+      prefix,
+      after,
+      maxBytes: PAGE_BYTES,
+      since: source.stamp,
+      ...acceptors.stamp,
+    };
     const page = await clients.get(node)?.call('registerScan', request, { timeoutMs: CALL_TIMEOUT_MS });
     acceptors.onRefusal?.(page?.refusal ?? null);
     if (page?.refusal !== null || this.#sources.get(node) !== source)

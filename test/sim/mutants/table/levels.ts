@@ -25,8 +25,8 @@ export const LEVELS: readonly Mutant[] = [
     edits: [
       {
         file: PROCESS,
-        find: 'return other.highest >= this.#inForce ? null : tooOld(other, this.#inForce);',
-        replace: 'return null;',
+        find: 'if (other.highest < this.#inForce) return tooOld(other, this.#inForce);',
+        replace: '',
       },
     ],
   },

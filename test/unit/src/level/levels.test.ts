@@ -65,6 +65,12 @@ describe('the level of a process', () => {
     expect(level.inForce).toBe(1);
   });
 
+  it('rejects a release before 0.6.0 at any level, and says how to upgrade', () => {
+    const level = new ProcessLevel({ who: 'c' });
+    expect(level.whyIncompatible({ who: 'old', highest: 7 })?.message).toContain('Stop all processes');
+    expect(level.whyIncompatible({ who: 'old', highest: 8 })).toBe(null);
+  });
+
   it('rejects processes that do not support it', () => {
     const level = new ProcessLevel({ who: 'c', highest: 2, inForce: 2 });
     expect(level.whyIncompatible({ who: 'old', highest: FIRST_LEVEL })?.message).toContain(

@@ -40,7 +40,6 @@ describe('cached registers', () => {
           () => node.restart(),
           () => nodes[0]!.restart({ losesDisk: true }),
           () => registers.recall({ ...registers.itemOf(`name/${key}`), acceptedVersion: 2 }),
-          () => Object.assign(node, { isOld: !node.isOld }),
           () => nodes.map((other) => Object.assign(other, { isDown: other === node && !node.isDown })),
           () => committed.delete(key) && nodes.map((other) => other.registers.remove(`name/${key}`)),
         ])();

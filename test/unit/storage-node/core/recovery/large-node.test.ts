@@ -195,21 +195,6 @@ describe('a repair of registers', () => {
     expectRepaired(cluster);
   });
 
-  it('peeks at each key of a peer that sends no pages, and goes on after each failed call', () => {
-    const cluster = damaged();
-    for (const peer of [B, C, D]) {
-      intercept(cluster, peer, (event, step) => {
-        if (event.kind !== 'request' || event.request.method !== 'registerList') return step(event);
-        const { clusterId, prefix } = event.request.body;
-        expect(prefix).not.toBe('');
-        return step({ ...event, request: { method: 'registerList', body: { clusterId, prefix } } });
-      });
-    }
-    failEvery(cluster, 150, 'registerPrepare');
-    cluster.advance(5_000);
-    expectRepaired(cluster);
-  });
-
   it('starts from nothing when the node becomes suspect again', () => {
     const cluster = damaged();
     cluster.advance(1_500);
