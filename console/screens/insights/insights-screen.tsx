@@ -160,7 +160,7 @@ function Statements({ statements, onOpen }: StatementsProps) {
       </p>
     );
   return (
-    <div class="top-statements">
+    <div class="listing top-statements">
       <table>
         <thead>
           <tr>

@@ -83,7 +83,7 @@ export function VolumesScreen({ here }: { readonly here: Place }) {
         </button>
       </div>
       {error !== null && <ErrorNotice error={error} again={again} />}
-      <div class="volume-rows">
+      <div class="listing volume-rows">
         <table aria-label="Volumes">
           <thead>
             <tr>
