@@ -26,7 +26,7 @@ import type { Backups } from './features/backup/backups.ts';
 import type { BackupDestination } from './features/backup/destination.ts';
 import { balancedNode } from './features/balance/balanced-node.ts';
 import { Balancer } from './features/balance/balancer.ts';
-import type { MoveOffer } from './features/balance/plan.ts';
+import type { MoveRequest } from './features/balance/plan.ts';
 import type { NodeBulkLoader } from './bulk-load/bulk-loader.ts';
 import { type DiskCache, historyOf, openDiskCache } from './cache-setup.ts';
 import type { ChangeStreams } from './features/changes/change-streams.ts';
@@ -524,8 +524,8 @@ export class ComputeNode {
   }
 
   /** Responds to another node's balancer. If it returns true, a thread is ready for the volume. */
-  async considerMove(offer: MoveOffer): Promise<boolean> {
-    if (!this.balancer.consider(offer)) return false;
+  async considerMove(request: MoveRequest): Promise<boolean> {
+    if (!this.balancer.consider(request)) return false;
     await this.#parts.volumes.whenReady();
     return true;
   }

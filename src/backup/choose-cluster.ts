@@ -46,7 +46,7 @@ export interface Viewpoint {
   readonly isRecovery?: boolean;
 }
 
-export interface Succession {
+export interface HistoryChoice {
   /** For each tenant, the history that has its present state, or all that may have it. */
   readonly current: readonly TenantHistory[];
   /** Those of them that the name means. If they are of several clusters, the user must choose. */
@@ -62,7 +62,7 @@ const AUTOMATIC_NAME = 'main';
 /** A cluster that is still in use this long after the other one has ended is taken for its successor. */
 const SETTLED_MICROS = DAY_MS * 1_000;
 
-export function chooseHistory(name: string, all: readonly TenantHistory[], view: Viewpoint): Succession {
+export function chooseHistory(name: string, all: readonly TenantHistory[], view: Viewpoint): HistoryChoice {
   const histories = all.toSorted((a, b) => a.begunAtMicros - b.begunAtMicros);
   const ofTenant = (id: string) => histories.filter(({ tenantId }) => tenantId === id);
   const current = [...new Set(histories.map(({ tenantId }) => tenantId))].flatMap((id) =>

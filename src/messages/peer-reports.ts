@@ -24,7 +24,7 @@ export interface PeerReport {
   /** The running compute nodes to which it cannot open a link. */
   readonly unreachedPeers: readonly string[];
   /** The names of the volumes whose primary it is, and for which it has no write quorum. */
-  readonly offeredVolumes: readonly string[];
+  readonly strandedVolumes: readonly string[];
   /** The storage nodes that refuse records of those volumes, and would refuse another primary's too. */
   readonly refusingNodes: readonly NodeId[];
 }

@@ -10,8 +10,8 @@ import type { MeteredEngine } from './load-meter.ts';
 import type { NodeLoad } from './plan.ts';
 
 const LOAD_TIMEOUT_MS = 1_500;
-/** The response to an offer waits until a thread has started. */
-const OFFER_TIMEOUT_MS = 10_000;
+/** The response to a move request waits until a thread has started. */
+const MOVE_REQUEST_TIMEOUT_MS = 10_000;
 /** After this many samples without a use, less than 1% of an engine's smoothed load is left. */
 const IDLE_SAMPLES = 15;
 
@@ -42,10 +42,10 @@ export function balancedNode(
         response.status === 'fulfilled' ? [response.value as NodeLoad] : [],
       );
     },
-    offer: async (to, offer) => {
+    requestMove: async (to, body) => {
       const peer = await peerOf(to);
       if (peer === null) return false;
-      const request = { path: '/-/load', body: offer, credentials, timeoutMs: OFFER_TIMEOUT_MS };
+      const request = { path: '/-/load', body, credentials, timeoutMs: MOVE_REQUEST_TIMEOUT_MS };
       return ((await callComputeNode(peer, request)) as { readonly isAccepted: boolean }).isAccepted;
     },
     move: async (name, to) => {

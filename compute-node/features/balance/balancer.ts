@@ -8,7 +8,14 @@ import type { Clock, Timer, Timers } from '../../../src/env/env.ts';
 import { nameOfIncarnation } from '../../cluster/incarnation.ts';
 import type { FailoverCause } from '../../peers/messages.ts';
 import { LoadMeter, type MeteredEngine } from './load-meter.ts';
-import { acceptsMove, MIN_LOAD, type MoveOffer, type NodeLoad, type PlannedMove, planMoves } from './plan.ts';
+import {
+  acceptsMove,
+  MIN_LOAD,
+  type MoveRequest,
+  type NodeLoad,
+  type PlannedMove,
+  planMoves,
+} from './plan.ts';
 
 export const ROUND_MS = 2_000;
 /** How long a volume stays after a failover. The volumes of a node that has stopped may move on at once. */
@@ -31,7 +38,7 @@ export interface BalancedNode {
   /** Returns the loads of the other nodes that respond. */
   otherLoads(): Promise<readonly NodeLoad[]>;
   /** Returns true if the node `to` accepts the volume, and is ready for it. */
-  offer(to: string, offer: MoveOffer): Promise<boolean>;
+  requestMove(to: string, request: MoveRequest): Promise<boolean>;
   /** Returns false, and changes nothing, if a client would notice more than a pause. */
   move(name: string, to: string): Promise<boolean>;
 }
@@ -99,9 +106,9 @@ export class Balancer {
   }
 
   /** Returns true if this node takes the volume. Its load counts from then on. */
-  consider(offer: MoveOffer): boolean {
-    if (!acceptsMove(this.own, offer)) return false;
-    this.#meter.expect(offer.name, offer.load, this.#nowMs);
+  consider(request: MoveRequest): boolean {
+    if (!acceptsMove(this.own, request)) return false;
+    this.#meter.expect(request.name, request.load, this.#nowMs);
     return true;
   }
 
@@ -156,7 +163,7 @@ export class Balancer {
             .map((volume) => ({ ...volume, wasMoved: this.#recentlyMoved.has(volume.name) }));
     const plan = planMoves({ self: this.own, others, volumes, overloadedRounds: this.#overloadedRounds });
     this.#overloadedRounds = plan.overloadedRounds;
-    // A receiver checks each offer against the earlier ones, so it gets one at a time.
+    // A receiver checks each request against the earlier ones, so it gets one at a time.
     const receivers = new Set(plan.moves.map(({ to }) => to));
     await Promise.all(
       [...receivers].map(async (receiver) => {
@@ -173,10 +180,10 @@ export class Balancer {
   /** Returns false if the receiver should get no more volumes in this round. */
   async #carryOut(move: PlannedMove): Promise<boolean> {
     const { node, logger } = this.#options;
-    const { to, toLoad: _, ...offer } = move;
+    const { to, toLoad: _, ...request } = move;
     const { name } = move;
     try {
-      if (this.#isStopped || !(await node.offer(to, offer))) return false;
+      if (this.#isStopped || !(await node.requestMove(to, request))) return false;
       if (this.#isStopped || !this.#mayMove(name)) return true;
       this.#staying.set(name, this.#nowMs + RETRY_MS);
       if (await node.move(name, to)) this.#record(move);

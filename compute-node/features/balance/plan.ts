@@ -57,14 +57,14 @@ export interface BalanceView {
 }
 
 /** A move as its next primary is asked to accept it. */
-export interface MoveOffer extends VolumeLoad {
+export interface MoveRequest extends VolumeLoad {
   readonly label: string | null;
   /** The giving node's load before the move. */
   readonly fromLoad: number;
   readonly meanLoad: number;
 }
 
-export interface PlannedMove extends MoveOffer {
+export interface PlannedMove extends MoveRequest {
   readonly to: string;
   readonly toLoad: number;
 }
@@ -91,9 +91,9 @@ export function planMoves({ self, others, volumes, overloadedRounds }: BalanceVi
 }
 
 /** Several nodes may have chosen the same receiver, so it checks each move against what it has accepted since. */
-export function acceptsMove(self: NodeLoad, offer: MoveOffer): boolean {
-  const isEligible = self.isBalancing && self.hasRoom && self.label === offer.label;
-  return isEligible && self.load < offer.meanLoad && narrowsGap(offer.load, offer.fromLoad - self.load);
+export function acceptsMove(self: NodeLoad, request: MoveRequest): boolean {
+  const isEligible = self.isBalancing && self.hasRoom && self.label === request.label;
+  return isEligible && self.load < request.meanLoad && narrowsGap(request.load, request.fromLoad - self.load);
 }
 
 function shed(

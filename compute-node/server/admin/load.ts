@@ -13,7 +13,7 @@ export const LOAD_ROUTES = {
     handle: ({ node }) => node.balancer.own,
   }),
   'POST /-/load': route({
-    what: 'offers it a volume, for balancing',
+    what: 'asks it to take a volume, for balancing',
     need: { cluster: 'admin' },
     body: v.object({ name: text, load, label: v.nullable(text), fromLoad: load, meanLoad: load }),
     audit: false,

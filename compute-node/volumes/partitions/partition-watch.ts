@@ -1,6 +1,6 @@
 /**
  * Keeps clients served while compute nodes reach only parts of the cluster. It exchanges reports with the other compute
- * nodes, moves volumes to a node with a write quorum (offers.ts), and withdraws this node from the load balancer if
+ * nodes, moves volumes to a node with a write quorum (stranded.ts), and withdraws this node from the load balancer if
  * another can serve more (readiness.ts). Its requests keep the health of the metadata nodes current, because heartbeats cover only
  * open volumes. A node that is embedded in an application never starts it.
  */
@@ -16,7 +16,7 @@ import type { StorageHealth } from '../../cluster/storage-health.ts';
 import type { PeerLinks } from '../../peers/links.ts';
 import type { Peer } from '../../peers/messages.ts';
 import type { OpenVolumes } from '../open.ts';
-import { NO_OFFER, offerOf, OfferTaker, type OfferTakerOptions } from './offers.ts';
+import { NONE_STRANDED, findStranded, StrandedTaker, type StrandedTakerOptions } from './stranded.ts';
 import { PeerTable } from './peer-table.ts';
 import { preferredPeer } from './readiness.ts';
 
@@ -26,7 +26,7 @@ const EXCHANGE_TIMEOUT_MS = 2_000;
 /** Two reports travel within this time: this node's, which makes an idle peer check its own quorum, and the answer. */
 const ROUND_TRIP_MS = 4_000;
 
-interface PartitionWatchOptions extends OfferTakerOptions {
+interface PartitionWatchOptions extends StrandedTakerOptions {
   readonly self: Peer;
   readonly volumes: Pick<OpenVolumes, 'get' | 'lookup' | 'opened' | 'counts'>;
   readonly peers: Pick<PeerLinks, 'to'>;
@@ -36,7 +36,7 @@ interface PartitionWatchOptions extends OfferTakerOptions {
 export class PartitionWatch {
   readonly #options: PartitionWatchOptions;
   readonly #table: PeerTable;
-  readonly #taker: OfferTaker;
+  readonly #taker: StrandedTaker;
   #own: PeerReport;
   /** Empty unless it has been started. */
   #timers: readonly Timer[] = [];
@@ -49,9 +49,9 @@ export class PartitionWatch {
   constructor(options: PartitionWatchOptions) {
     this.#options = options;
     this.#table = new PeerTable(options);
-    this.#taker = new OfferTaker(options);
+    this.#taker = new StrandedTaker(options);
     const standing = { isReady: true, isPrimary: false, hasWriteQuorum: true, unreachedPeers: [] };
-    this.#own = { ...options.self, sequence: 1, ageMs: 0, ...standing, ...NO_OFFER };
+    this.#own = { ...options.self, sequence: 1, ageMs: 0, ...standing, ...NONE_STRANDED };
   }
 
   start(): void {
@@ -125,11 +125,11 @@ export class PartitionWatch {
 
   /** Returns the nodes that this one may depose as the volume's primary, although they send heartbeats. */
   givingWay(name: string): readonly string[] {
-    const offering = this.#taker.hasAccepted(name)
-      ? this.#table.reports.filter(({ offeredVolumes }) => offeredVolumes.includes(name))
+    const reporting = this.#taker.hasAccepted(name)
+      ? this.#table.reports.filter(({ strandedVolumes }) => strandedVolumes.includes(name))
       : [];
     const withdrawn = canServe(this.#own) ? this.#table.unreached.filter(({ isReady }) => !isReady) : [];
-    return [...offering, ...withdrawn].map(({ computeId }) => computeId);
+    return [...reporting, ...withdrawn].map(({ computeId }) => computeId);
   }
 
   get #health(): StorageHealth {
@@ -159,8 +159,10 @@ export class PartitionWatch {
     const before = this.#own;
     const { reports } = this.#table;
     this.#own = this.#assess(reports);
-    this.#taker.onTick(TICK_MS, reports.filter(isOffering));
-    const isTroubled = [this.#own, ...reports].some((report) => !report.hasWriteQuorum || isOffering(report));
+    this.#taker.onTick(TICK_MS, reports.filter(hasStranded));
+    const isTroubled = [this.#own, ...reports].some(
+      (report) => !report.hasWriteQuorum || hasStranded(report),
+    );
     const { heartbeats, clients } = this.#options.links;
     heartbeats.ping(isTroubled ? clients.keys() : this.#health.silentFor(1));
     const isUrgent = isTroubled || newsOf(before) !== newsOf(this.#own);
@@ -172,10 +174,12 @@ export class PartitionWatch {
     const { heartbeats } = links;
     const silent = this.#health.silentFor(deadlinesOf(timers).stalledMs);
     const answering = this.#seats.filter((node) => !silent.has(node));
-    const mayOffer = silent.size > 0 && reports.length > 0;
+    const mayBeStranded = silent.size > 0 && reports.length > 0;
     const own: PeerReport = {
       ...this.#own,
-      ...(mayOffer ? offerOf(volumes.opened(), silent, heartbeats.shortages.keys()) : NO_OFFER),
+      ...(mayBeStranded
+        ? findStranded(volumes.opened(), silent, heartbeats.shortages.keys())
+        : NONE_STRANDED),
       sequence: this.#own.sequence + 1,
       isPrimary: volumes.counts.volumes > 0,
       hasWriteQuorum: this.hasWriteQuorum,
@@ -226,8 +230,8 @@ function canServe({ isReady, hasWriteQuorum }: PeerReport): boolean {
   return isReady && hasWriteQuorum;
 }
 
-function isOffering({ offeredVolumes }: PeerReport): boolean {
-  return offeredVolumes.length > 0;
+function hasStranded({ strandedVolumes }: PeerReport): boolean {
+  return strandedVolumes.length > 0;
 }
 
 function newsOf(report: PeerReport): string {

@@ -125,7 +125,7 @@ export class BalanceModel {
       isOpen: (name) => volumes.has(name),
       mayMove: (name) => volumes.get(name)?.hasState === false,
       otherLoads: async () => this.nodes.filter((node) => node.id !== id).map(({ balancer }) => balancer.own),
-      offer: async (to, offer) => nodeOf(to).balancer.consider(offer),
+      requestMove: async (to, request) => nodeOf(to).balancer.consider(request),
       move: async (name, to) => {
         const volume = volumes.get(name) as ModelVolume;
         this.moves.push({ volume, from: volume.node, to: nodeOf(to) });

@@ -22,7 +22,7 @@ export interface StoredBackup extends ArchiveSurvey {
   readonly shared?: { readonly untilMicros: number; readonly choices: string };
 }
 
-/** A backup, with its place among those of other clusters: see `Succession`. */
+/** A backup, with its place among those of other clusters: see `HistoryChoice`. */
 export interface Holder extends StoredBackup {
   /** All backups of one tenant in one cluster share this object. */
   readonly history: TenantHistory;

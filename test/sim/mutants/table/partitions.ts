@@ -2,7 +2,7 @@
 import type { LivenessBias } from '../../liveness/run-seed.ts';
 import type { Mutant } from '../mutant.ts';
 
-const OFFERS = 'compute-node/volumes/partitions/offers.ts';
+const STRANDED = 'compute-node/volumes/partitions/stranded.ts';
 const READINESS = 'compute-node/volumes/partitions/readiness.ts';
 const WATCH = 'compute-node/volumes/partitions/partition-watch.ts';
 
@@ -20,7 +20,7 @@ export const PARTITION_MUTANTS: readonly Mutant[] = [
     'primary-without-quorum-stays',
     'A primary without a write quorum gives way to a node that has one.',
     'primary',
-    [OFFERS, 'this.#accepted.add(name);', ''],
+    [STRANDED, 'this.#accepted.add(name);', ''],
   ),
   mutant(
     'hung-disk-counts-as-answering',

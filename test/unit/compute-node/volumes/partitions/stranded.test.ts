@@ -1,10 +1,10 @@
-/** Which volumes a primary offers, and when another node considers them. The simulator tests the moves. */
+/** Which volumes a primary reports as stranded, and when another node considers them. The simulator tests the moves. */
 import { expect, it } from 'vitest';
 import {
-  offerOf,
-  OfferTaker,
-  type OfferTakerOptions,
-} from '../../../../../compute-node/volumes/partitions/offers.ts';
+  findStranded,
+  StrandedTaker,
+  type StrandedTakerOptions,
+} from '../../../../../compute-node/volumes/partitions/stranded.ts';
 import type { OpenedVolume } from '../../../../../compute-node/volumes/registry.ts';
 import type { NodeId } from '../../../../../src/log/lsn.ts';
 import { MAX_REPORTED, type PeerReport } from '../../../../../src/messages/peer-reports.ts';
@@ -19,11 +19,11 @@ function volume(name: string, { writable = true, members = 'abcdef', refusing = 
   return { name, log: { writable, members: { pgs }, status } } as unknown as OpenedVolume;
 }
 
-it('offers only volumes without a write quorum, and those with waiting writes first', () => {
+it('reports only volumes without a write quorum, and those with waiting writes first', () => {
   const idle = Array.from({ length: MAX_REPORTED }, (_, i) => volume(`idle${i}`));
   const opened = [volume('elsewhere', { members: 'bcdefg' }), ...idle, volume('busy', { writable: false })];
-  expect(offerOf(opened, new Set(nodes('ab')), []).offeredVolumes).toEqual([]);
-  expect(offerOf(opened, new Set(nodes('abc')), []).offeredVolumes).toEqual([
+  expect(findStranded(opened, new Set(nodes('ab')), []).strandedVolumes).toEqual([]);
+  expect(findStranded(opened, new Set(nodes('abc')), []).strandedVolumes).toEqual([
     'busy',
     ...idle.slice(0, -1).map(({ name }) => name),
   ]);
@@ -31,8 +31,8 @@ it('offers only volumes without a write quorum, and those with waiting writes fi
 
 it('counts full and refusing nodes against the quorum, and names them', () => {
   const opened = [volume('main', { writable: false, refusing: 'c' })];
-  expect(offerOf(opened, new Set(nodes('a')), nodes('b'))).toEqual({
-    offeredVolumes: ['main'],
+  expect(findStranded(opened, new Set(nodes('a')), nodes('b'))).toEqual({
+    strandedVolumes: ['main'],
     refusingNodes: ['b', 'c'],
   });
 });
@@ -46,15 +46,15 @@ function considers(silent: readonly string[], { refusing = '', full = '' } = {})
     return new Promise(() => {});
   };
   const links = { clients: new Set('abcdef'), heartbeats };
-  const taker = new OfferTaker({ links, volumes: { lookup } } as unknown as OfferTakerOptions);
-  const offer: Partial<PeerReport> = {
+  const taker = new StrandedTaker({ links, volumes: { lookup } } as unknown as StrandedTakerOptions);
+  const report: Partial<PeerReport> = {
     computeId: 'other',
-    offeredVolumes: ['main'],
+    strandedVolumes: ['main'],
     refusingNodes: nodes(refusing),
   };
   for (const ids of silent) {
     heartbeats.health.silentFor = () => new Set(ids);
-    taker.onTick(1_000, [offer as PeerReport]);
+    taker.onTick(1_000, [report as PeerReport]);
   }
   return isConsidered;
 }
@@ -66,7 +66,7 @@ it('leaves the primary time to reconnect after an outage', () => {
   expect(considers(['abc', ...FOUR_ANSWER])).toBe(true);
 });
 
-it('takes no volume that it would offer itself', () => {
+it('takes no volume that it would report itself', () => {
   expect(considers(FOUR_ANSWER, { refusing: 'c' })).toBe(false);
   expect(considers(FOUR_ANSWER, { full: 'c' })).toBe(false);
 });

@@ -1,9 +1,9 @@
 /**
- * A primary offers the volumes for which it has no write quorum, and a compute node that has one takes them over. The
- * primary keeps serving reads until it is deposed, because no other node may be better off.
+ * A volume is stranded if its primary has no write quorum for it. The primary reports that, and a compute node that has a
+ * quorum takes the volume over. The primary keeps serving reads until it is deposed, because no other node may be better off.
  *
  * Invariant: both sides judge storage nodes by their answers to heartbeats, and the taker is the stricter. A node
- * therefore never takes a volume that it would offer, and two nodes do not depose each other in turn.
+ * therefore never takes a volume that it would report, and two nodes do not depose each other in turn.
  */
 import type { Logger } from '../../../src/adapters/logger.ts';
 import { deadlinesOf } from '../../../src/base/deadlines.ts';
@@ -25,40 +25,40 @@ import type { OpenedVolume } from '../registry.ts';
 /** The pause before a node considers the same volume again. */
 const RETRY_MS = 2_000;
 
-export type Offer = Pick<PeerReport, 'offeredVolumes' | 'refusingNodes'>;
-export const NO_OFFER: Offer = { offeredVolumes: [], refusingNodes: [] };
+export type Stranded = Pick<PeerReport, 'strandedVolumes' | 'refusingNodes'>;
+export const NONE_STRANDED: Stranded = { strandedVolumes: [], refusingNodes: [] };
 
 /** Lists the volumes that lack a write quorum without the `silent` nodes. Those with waiting writes come first. */
-export function offerOf(
+export function findStranded(
   opened: readonly OpenedVolume[],
   silent: ReadonlySet<NodeId>,
   full: Iterable<NodeId>,
-): Offer {
-  const offeredVolumes: string[] = [];
+): Stranded {
+  const strandedVolumes: string[] = [];
   const refusing = new Set(full);
   const stalled = opened.filter(({ log }) => !log.writable).slice(0, MAX_REPORTED);
   for (const { log } of stalled)
     for (const { nodeId, refusal } of log.status().nodes)
       if (refusal !== null && refusal.code !== 'OVERLOADED') refusing.add(nodeId as NodeId);
   for (const node of silent) refusing.delete(node);
-  if (silent.size + refusing.size < WRITE_BLOCKING) return NO_OFFER;
-  const offerUnless = (volumes: readonly OpenedVolume[], isUsable: (node: NodeId) => boolean): void => {
+  if (silent.size + refusing.size < WRITE_BLOCKING) return NONE_STRANDED;
+  const listUnless = (volumes: readonly OpenedVolume[], isUsable: (node: NodeId) => boolean): void => {
     for (const { name, log } of volumes) {
-      if (offeredVolumes.length === MAX_REPORTED) return;
-      if (!isWriteQuorum(log.members.pgs, isUsable) && !offeredVolumes.includes(name))
-        offeredVolumes.push(name);
+      if (strandedVolumes.length === MAX_REPORTED) return;
+      if (!isWriteQuorum(log.members.pgs, isUsable) && !strandedVolumes.includes(name))
+        strandedVolumes.push(name);
     }
   };
-  offerUnless(stalled, (node) => !silent.has(node) && !refusing.has(node));
-  offerUnless(opened, (node) => !silent.has(node));
-  return { offeredVolumes, refusingNodes: [...refusing] };
+  listUnless(stalled, (node) => !silent.has(node) && !refusing.has(node));
+  listUnless(opened, (node) => !silent.has(node));
+  return { strandedVolumes, refusingNodes: [...refusing] };
 }
 
 function isWriteQuorum(pgs: readonly PgConfig[], has: (node: NodeId) => boolean): boolean {
   return pgs.every((pg) => QuorumSet.of(pg).isWriteQuorum(has));
 }
 
-export interface OfferTakerOptions {
+export interface StrandedTakerOptions {
   readonly directory: Pick<VolumeDirectory, 'cluster' | 'metadata'>;
   readonly links: Pick<StorageLinks, 'clients' | 'heartbeats'>;
   readonly volumes: Pick<OpenVolumes, 'get' | 'lookup'>;
@@ -66,14 +66,14 @@ export interface OfferTakerOptions {
   readonly logger: Logger;
 }
 
-export class OfferTaker {
-  readonly #options: OfferTakerOptions;
-  /** How long each storage node has answered promptly while volumes were on offer. */
+export class StrandedTaker {
+  readonly #options: StrandedTakerOptions;
+  /** How long each storage node has answered promptly while volumes were stranded. */
   readonly #steadyMs = new Map<NodeId, number>();
   readonly #considered = new Set<string>();
   readonly #accepted = new Set<string>();
 
-  constructor(options: OfferTakerOptions) {
+  constructor(options: StrandedTakerOptions) {
     this.#options = options;
   }
 
@@ -81,9 +81,9 @@ export class OfferTaker {
     return this.#accepted.has(name);
   }
 
-  /** The caller sends a heartbeat to every storage node at each tick that has offers. */
-  onTick(intervalMs: number, offering: readonly PeerReport[]): void {
-    if (offering.length === 0) {
+  /** The caller sends a heartbeat to every storage node at each tick at which volumes are stranded. */
+  onTick(intervalMs: number, reporting: readonly PeerReport[]): void {
+    if (reporting.length === 0) {
       this.#steadyMs.clear();
       return;
     }
@@ -92,15 +92,15 @@ export class OfferTaker {
     const nodes = [...links.clients.keys()];
     for (const node of nodes)
       this.#steadyMs.set(node, late.has(node) ? 0 : (this.#steadyMs.get(node) ?? 0) + intervalMs);
-    for (const report of offering) {
+    for (const report of reporting) {
       if (nodes.filter((node) => this.#isUsable(node, report)).length < WRITE_QUORUM) continue;
-      for (const name of report.offeredVolumes)
+      for (const name of report.strandedVolumes)
         if (!this.#considered.has(name)) void this.#consider(name, report);
     }
   }
 
-  /** After an outage of the whole cluster, the wait lets the primary reconnect too, and end its offer. */
-  #isUsable(node: NodeId, { refusingNodes }: Offer): boolean {
+  /** After an outage of the whole cluster, the wait lets the primary reconnect too, and report them no more. */
+  #isUsable(node: NodeId, { refusingNodes }: Stranded): boolean {
     const { links, timers } = this.#options;
     const isSteady = (this.#steadyMs.get(node) ?? 0) >= deadlinesOf(timers).stalledMs;
     return isSteady && !refusingNodes.includes(node) && !links.heartbeats.shortages.has(node);
