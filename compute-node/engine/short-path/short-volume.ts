@@ -82,6 +82,7 @@ export class ShortVolume implements Guest {
   /** The commits of this thread that wait for their quorum. */
   readonly #pendingCpls: Lsn[] = [];
   #crowdedUntilMs = 0;
+  #followsUntilMs = 0;
   readonly #isSeen: IsSeen = (_from, through) =>
     !this.#options.threads.writer.isQuiet && through >= this.#options.shared.get('lowestReadPoint');
 
@@ -127,7 +128,7 @@ export class ShortVolume implements Guest {
     if (runner === null) return this.#decline('cold');
     const refusal = runner.refusal(source.steps, plan, nowMs);
     if (refusal !== null) return this.#decline(refusal);
-    this.usedAtMs = nowMs;
+    this.#noteUse(nowMs);
     const memory = client.knownMemory();
     if (memory === undefined || !this.#mayRun(plan, client, memory)) return this.#decline('busy');
     if (memory?.pragmas != null || memory?.autoVacuum != null) return this.#decline('kind');
@@ -148,7 +149,7 @@ export class ShortVolume implements Guest {
     const { intake } = this.#options;
     if (this.#pendingCpls.push(this.pages.head) >= CROWD_COMMITS) {
       this.#crowdedUntilMs = performance.now() + CROWDED_MS;
-      this.usedAtMs -= FOLLOWED_MS;
+      this.#followsUntilMs = 0;
     }
     intake.take({ cpl: this.pages.head, changes, inLine: 0, isShort: true });
     intake.updateWritable();
@@ -164,7 +165,7 @@ export class ShortVolume implements Guest {
 
   /** Call it for each commit of the writer thread, before it is submitted. `packed` is null for a large one. */
   onThreadCommit(cpl: Lsn, packed: Uint8Array | null): void {
-    const isWanted = this.runner !== null && performance.now() - this.usedAtMs < FOLLOWED_MS;
+    const isWanted = this.runner !== null && performance.now() < this.#followsUntilMs;
     const isSmall = packed !== null && packed.length <= MAX_FOLLOWED_BYTES && this.#path.hasRoomForPages;
     const changes = isWanted && isSmall ? unpackChanges(packed) : null;
     if (changes !== null && changes.length <= ATTEMPT.pagesRead && this.pages.head + changes.length === cpl)
@@ -188,12 +189,17 @@ export class ShortVolume implements Guest {
     return null;
   }
 
+  #noteUse(nowMs: number): void {
+    this.usedAtMs = nowMs;
+    this.#followsUntilMs = nowMs + FOLLOWED_MS;
+  }
+
   #askForPlace(nowMs: number): AttemptRunner | null {
     if (this.#requests === 0) this.#askedAtMs = nowMs;
     this.#requests += 1;
     if (this.#requests < this.#path.limits.admittedAfter) return null;
     this.#requests = 0;
-    this.usedAtMs = nowMs;
+    this.#noteUse(nowMs);
     this.#path.admit(this, this.#askedAtMs, nowMs);
     return this.runner;
   }

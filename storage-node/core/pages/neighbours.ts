@@ -18,7 +18,7 @@ const ENTRIES_PER_NEIGHBOUR = 4;
 const CONTINUE_FROM_SHARE = 1 / 4;
 
 /**
- * Passes `take` all entries of a page whose keys are at or below `upToLsn`, oldest first, with only the label of an
+ * Passes `take` all entries of a page whose keys are at or below `upToLsn`, oldest first, with only the size of an
  * image that is in a file. Returns the pages that need their own lookup instead, because they have no neighbours or a
  * long history.
  */
