@@ -76,7 +76,7 @@ it('loads many segments with few queries, each with its own pages and log', () =
 });
 
 describe('a recollection of several pages', () => {
-  function restartWithLossKnownTo(peer: NodeId): StorageCluster {
+  function withLongMemoryAt(peer: NodeId): StorageCluster {
     const cluster = new StorageCluster();
     for (const node of cluster.nodeIds) cluster.ask(node, 'install', new TestVolume().install());
     cluster.advance(1_000);
@@ -86,6 +86,11 @@ describe('a recollection of several pages', () => {
       Array.from({ length: 7_000 }, (_, at) => `name/a${at}`),
       NO_EPOCH,
     );
+    return cluster;
+  }
+
+  function restartWithLossKnownTo(peer: NodeId): StorageCluster {
+    const cluster = withLongMemoryAt(peer);
     report(cluster, peer, ['name/z']);
     cluster.restart(A);
     return cluster;
@@ -117,6 +122,23 @@ describe('a recollection of several pages', () => {
     cluster.pump();
     expect(wasSuspectWhenSettled).toBe(true);
     expect(calls, 'the peer sends nothing else meanwhile').toBe(0);
+  });
+
+  it('is awaited only once from a spare, which is asked again while a peer is down', () => {
+    const cluster = withLongMemoryAt(F);
+    cluster.crash(E);
+    cluster.restart(A);
+    let responses = 0;
+    intercept(cluster, A, (event, step) => {
+      const isReply = event.kind === 'peer-reply' && event.reply.method === 'exchangeMemory';
+      const body = (isReply && event.reply.body) || (event.kind === 'request' && event.request.body);
+      const recalls = body && 'recalls' in body ? body.recalls : null;
+      if (recalls?.done && recalls.after !== '') responses += Number(Reflect.set(recalls, 'isPartial', true));
+      return step(event);
+    });
+    cluster.advance(5_000);
+    expect(responses).toBeGreaterThan(1);
+    expect(cluster.core(A)!.whyUnverified(null)).toBeNull();
   });
 
   it('does not count as a response if a pack is unreadable', () => {
