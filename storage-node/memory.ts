@@ -1,5 +1,6 @@
 /** Divides the memory of a storage process among its nodes and their budgets, and keeps its heap small. */
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
+import { collectGarbage } from '../src/adapters/garbage.ts';
 import { expectLiveData, governHeapGrowth } from '../src/adapters/heap-growth.ts';
 import { MIB } from '../src/base/limits.ts';
 import { DEFAULT_EXTENT_LIMITS } from './adapters/extents/parts.ts';
@@ -48,6 +49,13 @@ const ITEMS_HEAP_SHARE = 3 / 4;
 
 /** A start needs about this much heap for each part of the hard state. */
 const PART_HEAP_BYTES = 7 * MIB;
+
+/** Memory is short beyond this share of the process's. Dead buffers may then take that share. */
+const SHORT_SHARE = 2 / 3;
+const DEAD_BUFFERS_SHARE = 1 / 20;
+const BUFFER_CHECK_MS = 500;
+
+let bufferWatch: NodeJS.Timeout | undefined;
 
 /** Returns the smallest memory in which a process with this many storage nodes works. */
 export function minStorageMemoryBytes(nodes: number): number {
@@ -109,4 +117,22 @@ export function keepHeapSmall(): void {
   governHeapGrowth(150);
   // Keep the young generation at its initial size.
   setFlagsFromString('--semi-space-growth-factor=1');
+}
+
+/**
+ * V8 lets 64 MiB of dead buffers pile up before it collects them, which a small process cannot afford. While memory is
+ * short, this collects them sooner. A process has one such watch, which a later call replaces.
+ */
+export function watchBuffers(memoryBytes: number, collect: () => Promise<void> = collectGarbage): void {
+  let lowestBytes = Number.POSITIVE_INFINITY;
+  clearInterval(bufferWatch);
+  bufferWatch = setInterval(() => {
+    const bytes = getHeapStatistics().external_memory;
+    lowestBytes = Math.min(lowestBytes, bytes);
+    if (bytes - lowestBytes < DEAD_BUFFERS_SHARE * memoryBytes) return;
+    if (process.memoryUsage.rss() < SHORT_SHARE * memoryBytes) return;
+    // The next check starts from what is left, so live buffers cause only one collection.
+    lowestBytes = Number.POSITIVE_INFINITY;
+    void collect();
+  }, BUFFER_CHECK_MS).unref();
 }

@@ -1,11 +1,11 @@
 /** The bounds in docs/reference/budgets.md must fit into a storage node's memory together. */
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { GIB, MIB } from '../../../src/base/limits.ts';
 import type { NodeId, RunId } from '../../../src/log/lsn.ts';
 import { DEFAULT_EXTENT_LIMITS } from '../../../storage-node/adapters/extents/parts.ts';
 import { LEVEL_DEFAULTS } from '../../../storage-node/adapters/level-store.ts';
 import { HELD_OVERDRAFT, ITEM_BYTES } from '../../../storage-node/core/api/limits.ts';
-import { minStorageMemoryBytes, planStorageMemory } from '../../../storage-node/memory.ts';
+import { minStorageMemoryBytes, planStorageMemory, watchBuffers } from '../../../storage-node/memory.ts';
 import { LOG_STORE } from '../../../storage-node/store-files.ts';
 import { StorageCluster } from '../../support/storage/storage-cluster.ts';
 import { TestVolume } from '../../support/storage/storage-volume.ts';
@@ -67,3 +67,26 @@ it('bounds the records of many segments that each have a small backlog', () => {
   }
   expect(cluster.core(NODE)?.segments.heldBytes.total).toBeLessThan(100_000 * HELD_OVERDRAFT + 5_000);
 });
+
+it.each([
+  [300, 1],
+  [100, 0],
+])(
+  'with %i of 320 MiB resident, collects %i times for new buffers, although they stay',
+  (residentMib, times) => {
+    vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
+    const rss = vi.spyOn(process.memoryUsage, 'rss').mockReturnValue(residentMib * MIB);
+    onTestFinished(() => {
+      rss.mockRestore();
+      vi.useRealTimers();
+    });
+    const collect = vi.fn(async () => {});
+    watchBuffers(320 * MIB, collect);
+    vi.advanceTimersByTime(2_000);
+    expect(collect).not.toHaveBeenCalled();
+    const buffer = new ArrayBuffer(GIB);
+    vi.advanceTimersByTime(5_000);
+    expect(collect).toHaveBeenCalledTimes(times);
+    expect(buffer.byteLength).toBe(GIB);
+  },
+);
