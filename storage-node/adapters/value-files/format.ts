@@ -1,7 +1,7 @@
 /**
  * The three formats of value files, all big-endian. LevelDB has a *pointer* in place of each value that is in a file:
  *
- *     0 u8 zero     1 u8 unused    2 u32 file     6 u32 offset     10 u32 stored length     14 u32 length
+ *     0 u8 zero     1 u8 label     2 u32 file     6 u32 offset     10 u32 stored length     14 u32 length
  *
  * The two lengths differ if the value is compressed. No value of the core begins with a zero, so pointers and values
  * can be mixed. LevelDB also has a *summary* of each file:
@@ -38,6 +38,8 @@ export interface Place {
 
 export interface Pointer extends Place {
   readonly sizeBytes: number;
+  /** It told the kind of an image, and is no longer used. */
+  readonly label: number;
 }
 
 export interface Summary {
@@ -63,7 +65,8 @@ export function decodePointer(bytes: Uint8Array | undefined): Pointer | null {
   const storedBytes = getUint32(bytes, 10);
   const sizeBytes = getUint32(bytes, 14);
   if (storedBytes === 0 || storedBytes > sizeBytes || sizeBytes > MAX_VALUE_BYTES) return null;
-  return { file: getUint32(bytes, 2), offset: getUint32(bytes, 6), storedBytes, sizeBytes };
+  const label = bytes[1] as number;
+  return { label, file: getUint32(bytes, 2), offset: getUint32(bytes, 6), storedBytes, sizeBytes };
 }
 
 export function summaryKey(file: number): Uint8Array {

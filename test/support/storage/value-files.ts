@@ -34,7 +34,7 @@ export async function addValueFile(
       .map(({ key, value }) => ({ key, value: isPacked ? packed(value) : value, sizeBytes: value.length }));
     append(encodeList(block));
     for (const { key, value, sizeBytes } of block) {
-      const pointer = { file, offset, storedBytes: value.length, sizeBytes };
+      const pointer = { file, offset, storedBytes: value.length, sizeBytes, label: 0 };
       ops.push({ type: 'put', key, value: encodePointer(pointer) });
       append(value);
       valueBytes += value.length;
@@ -57,8 +57,9 @@ export function packed(value: Uint8Array): Uint8Array {
   return compressed.length <= (value.length * 7) / 8 ? compressed : value;
 }
 
-export function encodePointer({ file, offset, storedBytes, sizeBytes }: Pointer): Uint8Array {
+export function encodePointer({ label, file, offset, storedBytes, sizeBytes }: Pointer): Uint8Array {
   const bytes = Buffer.alloc(18);
+  bytes[1] = label;
   for (const [i, field] of [file, offset, storedBytes, sizeBytes].entries())
     bytes.writeUInt32BE(field, 2 + 4 * i);
   return bytes;
