@@ -205,6 +205,11 @@ export const SUITES: Readonly<Record<string, Entry>> = {
     about: '10,000 volumes: load, wakes, idling, migrations and failures, compared with PostgreSQL',
     load: async () => (await import('./suites/tenants.ts')).tenants,
   },
+  spread: {
+    partOf: 'tenants',
+    about: 'selects and updates over up to 1,000 volumes, compared with schemas in PostgreSQL',
+    load: async () => (await import('./tenants/spread.ts')).measureBusyVolumes,
+  },
   shares: {
     partOf: 'tenants',
     about: "a customer's failures and waits while another exhausts each shared resource",

@@ -11,6 +11,7 @@ export interface BenchReport {
   readonly command: string;
   readonly at: string;
   readonly machine: Machine;
+  readonly release: string;
   readonly commit: string | null;
   readonly isQuick: boolean;
   readonly suites: readonly SuiteReport[];

@@ -4,6 +4,7 @@
  */
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { BUILD_VERSION } from '../src/adapters/build-info.ts';
 import { isTidemarkError, messageAlone } from '../src/base/errors.ts';
 import { Ending } from './ending.ts';
 import { htmlPage } from './html/page.ts';
@@ -46,6 +47,7 @@ export async function runSuites(options: RunOptions): Promise<BenchReport> {
     command: options.command,
     at: new Date().toISOString(),
     machine: describeMachine(),
+    release: BUILD_VERSION,
     commit: commitName(),
     isQuick: options.isQuick,
   };

@@ -62,7 +62,7 @@ function tableOf(title: string, measured: readonly Measured[]): Table {
   };
 }
 
-function cpuRatios(ours: Series, theirs: Series): number[] {
+export function cpuRatios(ours: Series, theirs: Series): number[] {
   return ours.turns.map(({ cpuMicros }, i) => cpuMicros / theirs.turns[i]!.cpuMicros);
 }
 

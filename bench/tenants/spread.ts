@@ -11,7 +11,7 @@ import type { SuiteContext, SuiteOutcome } from '../suite.ts';
 import { atLeast, atMost, ratio, type Target } from '../target.ts';
 import { zipf } from '../workloads/skew.ts';
 import { postgresTemplate, ROWS, STATEMENTS } from './template.ts';
-import { CLIENTS, type TenantCluster, tenantName } from './tenant-cluster.ts';
+import { CLIENTS, startTenantCluster, type TenantCluster, tenantName } from './tenant-cluster.ts';
 
 const KINDS = ['select', 'update'] as const;
 const FEW = 16;
@@ -38,9 +38,16 @@ interface SpreadCase {
   readonly rounds: Record<StatementKind, SpreadRate[]>;
 }
 
-type SpreadRate = Readonly<Record<'perSecond' | 'p99Ms' | 'cpuMs', number>>;
+export type SpreadRate = Readonly<Record<'perSecond' | 'p99Ms' | 'cpuMs', number>>;
 
 const below = (count: number): number => Math.floor(Math.random() * count);
+
+export async function measureBusyVolumes(context: SuiteContext): Promise<SuiteOutcome> {
+  const cluster = await startTenantCluster(context, {});
+  await cluster.growTo(BUSY);
+  await useAll(context, cluster);
+  return measureSpread(context, cluster);
+}
 
 export async function measureSpread(context: SuiteContext, cluster: TenantCluster): Promise<SuiteOutcome> {
   const ours = casesOf(tidemark(cluster));

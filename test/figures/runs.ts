@@ -1,0 +1,30 @@
+/** The benchmark runs behind the published figures, and their committed reports. */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import type { BenchReport } from '../../bench/report.ts';
+
+/** The arguments of `tidemark bench` after each suite's name. */
+export const RUNS = {
+  quorum: [],
+  zones: ['--quick'],
+  select: ['--quick'],
+  applications: ['--cases', 'forum,site', '--clients', '16'],
+  writers: ['--quick'],
+  scan: ['--cases', 'statements', '--seconds', '0.6', '--warm-up', '0.2', '--rounds', '5'],
+  spread: ['--quick'],
+} as const satisfies Record<string, readonly string[]>;
+
+export type RunName = keyof typeof RUNS;
+export const RUN_NAMES = Object.keys(RUNS) as RunName[];
+
+export function reportPath(name: RunName): string {
+  return join(import.meta.dirname, 'reports', `${name}.json`);
+}
+
+export function reportOf(name: RunName): BenchReport {
+  return JSON.parse(readFileSync(reportPath(name), 'utf8'));
+}
+
+export function resultsOf<Results>(name: RunName): Results {
+  return reportOf(name).suites[0]?.results as Results;
+}

@@ -1,0 +1,314 @@
+/** Makes the tables of the README and the performance page from the committed reports. */
+import { cpuRatios } from '../../bench/applications/outcome.ts';
+import type { Series } from '../../bench/applications/turns.ts';
+import { findStanding, median, type Standing } from '../../bench/contest.ts';
+import type { Metrics } from '../../bench/load.ts';
+import type { SpreadRate } from '../../bench/tenants/spread.ts';
+import { RUNS, type RunName, reportOf, resultsOf } from './runs.ts';
+
+type Cell = string | number;
+type Rows = readonly (readonly Cell[])[];
+type Standings<Key extends string> = Record<Key, Standing[]>;
+
+interface SpreadCase {
+  readonly system: string;
+  readonly size: number;
+  readonly isSkewed: boolean;
+  readonly rounds: Record<'select' | 'update', SpreadRate[]>;
+}
+
+const [IN_PROCESS, WS, POSTGRES] = ['in process', 'WebSocket', 'PostgreSQL'];
+const [IMMEDIATE, CONCURRENT] = ['Tidemark, BEGIN IMMEDIATE', 'Tidemark, BEGIN CONCURRENT'];
+const [WITH_FILE, IN_MEMORY] = ['with a cache file', 'all in memory'];
+/** Two runs differ by about this factor, so a smaller difference names no winner. */
+const NOISE = 1.15;
+
+const quorum = resultsOf<Standings<'standings' | 'distant'>>('quorum');
+const zones = resultsOf<Standings<'commits' | 'transactions'> & Record<'storageMib' | 'computeMib', number>>(
+  'zones',
+);
+const selects = resultsOf<Standing[]>('select');
+const calls = resultsOf<Record<string, Series[]>>('applications');
+const writers = resultsOf<Standings<'transfers' | 'sysbench' | 'tpcc'>>('writers');
+const { spread } = resultsOf<{ spread: SpreadCase[] }>('spread');
+
+function required<T>(value: T | undefined, what: string): T {
+  if (value === undefined) throw new Error(`the reports lack ${what}; was PostgreSQL installed?`);
+  return value;
+}
+
+function figure(
+  standings: readonly Standing[],
+  name: string,
+  clients: number,
+  metric: keyof Metrics = 'perSecond',
+): number {
+  return required(findStanding(standings, name, clients), `${name} with ${clients} clients`)[metric];
+}
+
+function toPostgres(
+  standings: readonly Standing[],
+  name: string,
+  clients: number,
+  metric?: keyof Metrics,
+): number {
+  return figure(standings, name, clients, metric) / figure(standings, POSTGRES, clients, metric);
+}
+
+function beyondMemory(kind: 'selects' | 'updates'): readonly Standing[] {
+  return required(resultsOf<Standings<string>>('scan')[`${kind} on four times the cache of 256 MiB`], kind);
+}
+
+/** Returns Tidemark's CPU time for a call, and its ratios to PostgreSQL without and with prepared statements. */
+function costOf(name: string): [micros: number, unprepared: number, prepared: number] {
+  const series = required(calls[`${name}, 16 clients`], name);
+  const ours = required(series[0], name);
+  const ratio = (system: string): number =>
+    median(
+      cpuRatios(
+        ours,
+        required(
+          series.find((each) => each.system === system),
+          system,
+        ),
+      ),
+    );
+  return [
+    median(ours.turns.map(({ cpuMicros }) => cpuMicros)),
+    ratio(POSTGRES),
+    ratio(`${POSTGRES}, prepared`),
+  ];
+}
+
+function spreadRate(system: string, size: number, isSkewed: boolean, kind: 'select' | 'update'): number {
+  const found = spread.find((one) => one.system === system && one.size === size && one.isSkewed === isSkewed);
+  return median(
+    required(found, `${system} with ${size} customers`).rounds[kind].map(({ perSecond }) => perSecond),
+  );
+}
+
+function text(cell: Cell): string {
+  if (typeof cell === 'string') return cell;
+  if (!Number.isFinite(cell)) throw new Error('a figure is not a number');
+  return cell >= 100 ? Math.round(cell).toLocaleString('en') : cell.toFixed(cell >= 10 ? 0 : 2);
+}
+
+function table(caption: string, head: readonly string[], rows: Rows): string {
+  const lines = [head, head.map(() => '---'), ...rows].map((row) => `| ${row.map(text).join(' | ')} |`);
+  return `${lines.join('\n')}\n\n${caption}`;
+}
+
+function originOf(run: RunName): string {
+  const { release, machine } = reportOf(run);
+  return `Release ${release} on ${machine.cores} cores of an ${machine.cpu}, with Node.js ${Number.parseInt(machine.node.slice(1), 10)}`;
+}
+
+function tableOf(run: RunName, head: readonly string[], rows: Rows): string {
+  return table(`*${originOf(run)}: \`tidemark bench ${[run, ...RUNS[run]].join(' ')}\`.*`, head, rows);
+}
+
+function verdict(ratio: number, of: 'throughput' | 'median latency' | "servers' CPU time"): string {
+  const gain = of === 'throughput' ? ratio : 1 / ratio;
+  const word = gain > NOISE ? 'faster' : gain < 1 / NOISE ? 'slower' : 'about equal';
+  return `**${word}**: ${ratio >= 10 ? Math.round(ratio) : ratio.toPrecision(2)} times the ${of}`;
+}
+
+function headline(): string {
+  const rate = (ratio: number): string => verdict(ratio, 'throughput');
+  const latency = (standings: readonly Standing[]): string =>
+    verdict(toPostgres(standings, WS, 1, 'p50Ms'), 'median latency');
+  const cpu = (name: string): string => verdict(costOf(name)[1], "servers' CPU time");
+  const customers =
+    spreadRate('Tidemark', 1_000, false, 'select') / spreadRate(POSTGRES, 1_000, false, 'select');
+  return table(
+    `*${originOf('quorum')}.*`,
+    ['workload', 'data', 'Tidemark compared with PostgreSQL'],
+    [
+      ['one-row commits, 64 clients', '1 MB', rate(toPostgres(zones.commits, WS, 64))],
+      ['one-row commits, one client', '1 MB', latency(zones.commits)],
+      ['one-row commits, one client, zones 2 ms apart', '1 MB', latency(quorum.distant)],
+      ['point selects, 32 clients', '1 MB', rate(toPostgres(selects, WS, 32))],
+      [
+        'point selects on four times the memory cache, 32 clients',
+        '1 GB',
+        rate(toPostgres(beyondMemory('selects'), WITH_FILE, 32)),
+      ],
+      ['point selects through `@libsql/client` over HTTP, 16 clients', '200 rows', cpu('site/point')],
+      ["an ORM's nested JSON query, in the same way", '200 rows', cpu('site/document')],
+      [
+        'interactive write transactions, 32 clients 2 ms away',
+        '100,000 rows',
+        rate(toPostgres(writers.sysbench, IMMEDIATE, 32)),
+      ],
+      [
+        'the same with `BEGIN CONCURRENT`',
+        '100,000 rows',
+        rate(toPostgres(writers.sysbench, CONCURRENT, 32)),
+      ],
+      [
+        'point selects over HTTP, with a volume or schema for each customer, 16 clients',
+        '1,000 small databases',
+        rate(customers),
+      ],
+    ],
+  );
+}
+
+function commitsTable(): string {
+  const names = [IN_PROCESS, WS, POSTGRES, 'floor', 'floor over gRPC'];
+  const row = (clients: number, metric?: keyof Metrics): number[] =>
+    names.map((name) => figure(quorum.standings, name, clients, metric));
+  const distant = names.map((name) => findStanding(quorum.distant, name, 1)?.p50Ms ?? 'not measured');
+  return tableOf(
+    'quorum',
+    [
+      'one-row commits',
+      'in process',
+      'over WebSocket',
+      'PostgreSQL',
+      'baseline over TCP',
+      'baseline over gRPC',
+    ],
+    [
+      ['p50 with 1 client, ms', ...row(1, 'p50Ms')],
+      ['the same with zones 2 ms apart', ...distant],
+      ['p99 with 8 clients, ms', ...row(8, 'p99Ms')],
+      ['commits per second with 64 clients', ...row(64)],
+    ],
+  );
+}
+
+function zonesTable(): string {
+  const row = (standings: readonly Standing[], clients: number, metric?: keyof Metrics): number[] =>
+    [IN_PROCESS, WS].map((name) => toPostgres(standings, name, clients, metric));
+  const ratios = tableOf(
+    'zones',
+    ['relative to PostgreSQL', 'in process', 'over WebSocket'],
+    [
+      ['p50 of a one-row commit, 1 client (lower is better)', ...row(zones.commits, 1, 'p50Ms')],
+      ['one-row commits per second, 64 clients', ...row(zones.commits, 64)],
+      ['write-only transactions per second, 32 clients', ...row(zones.transactions, 32)],
+    ],
+  );
+  return `${ratios}\n\nAfter that load, the three idle storage processes take ${text(zones.storageMib)} MiB together, and the compute node takes ${text(zones.computeMib)} MiB.`;
+}
+
+function selectsTable(): string {
+  const client = figure(selects, '@libsql/client', 32) / figure(selects, '@libsql/client, empty server', 32);
+  return tableOf(
+    'select',
+    ['client', 'compared with', 'relative throughput'],
+    [
+      ['in process', POSTGRES, toPostgres(selects, IN_PROCESS, 32)],
+      ['over WebSocket', POSTGRES, toPostgres(selects, WS, 32)],
+      ['`@libsql/client`', 'the same client with a server that does no work', client],
+    ],
+  );
+}
+
+function callsTable(application: string, titles: Record<string, string>): string {
+  return tableOf(
+    'applications',
+    ['call', 'CPU µs', 'relative to PostgreSQL', 'relative to PostgreSQL with prepared statements'],
+    Object.entries(titles).map(([name, title]) => [title, ...costOf(`${application}/${name}`)]),
+  );
+}
+
+function writersTable(): string {
+  const row = (standings: readonly Standing[]): Cell[] => {
+    const { tally } = standings.find(({ contender }) => contender === CONCURRENT) as Standing & {
+      tally: Record<'conflicts' | 'attempts', number>;
+    };
+    const rates = [IMMEDIATE, CONCURRENT, POSTGRES].map((name) => figure(standings, name, 32));
+    return [
+      ...rates,
+      toPostgres(standings, CONCURRENT, 32),
+      `${((100 * tally.conflicts) / tally.attempts).toFixed(1)}%`,
+    ];
+  };
+  return tableOf(
+    'writers',
+    [
+      'transactions per second',
+      'data',
+      '`BEGIN IMMEDIATE`',
+      '`BEGIN CONCURRENT`',
+      POSTGRES,
+      '`BEGIN CONCURRENT` relative to PostgreSQL',
+      'attempts that conflict',
+    ],
+    [
+      ['bank transfers', '10,000 accounts', ...row(writers.transfers)],
+      ['sysbench, write-only', '100,000 rows', ...row(writers.sysbench)],
+      ['TPC-C, scaled down', '4 warehouses of 10,000 items', ...row(writers.tpcc)],
+    ],
+  );
+}
+
+function beyondMemoryTable(): string {
+  const row = (name: string): number[] => [
+    figure(beyondMemory('selects'), name, 32),
+    figure(beyondMemory('updates'), name, 32),
+  ];
+  return tableOf(
+    'scan',
+    ['one-row statements on 1 GB', 'selects per second', 'updates per second'],
+    [
+      ['Tidemark with a cache file', ...row(WITH_FILE)],
+      [POSTGRES, ...row(POSTGRES)],
+      ['Tidemark with a memory cache that holds the whole table', ...row(IN_MEMORY)],
+    ],
+  );
+}
+
+function customersTable(): string {
+  const ours = spread.filter(({ system }) => system === 'Tidemark');
+  return tableOf(
+    'spread',
+    [
+      'customers',
+      'choice of customer',
+      'selects/s',
+      "PostgreSQL's selects/s",
+      'updates/s',
+      "PostgreSQL's updates/s",
+    ],
+    ours.map(({ size, isSkewed }) => [
+      size.toLocaleString('en'),
+      isSkewed ? 'skewed' : 'uniform',
+      ...(['select', 'update'] as const).flatMap((kind) =>
+        ['Tidemark', POSTGRES].map((system) => spreadRate(system, size, isSkewed, kind)),
+      ),
+    ]),
+  );
+}
+
+/** Each page's tables, by the names in its markers. */
+export const TABLES: Record<string, Record<string, string>> = {
+  'README.md': { headline: headline() },
+  'docs/internals/performance.md': {
+    commits: commitsTable(),
+    zones: zonesTable(),
+    selects: selectsTable(),
+    forum: callsTable('forum', {
+      point: 'a point select',
+      '20-rows': 'a select of 20 rows',
+      '1000-rows': 'a select of 1,000 rows',
+      join: "an ORM's join",
+      aggregate: 'a JSON aggregate',
+      '300-texts': 'one of 300 different joins',
+      batch: 'a batch of five reads',
+      insert: 'an insert of 50 rows',
+    }),
+    site: callsTable('site', {
+      point: 'a point select',
+      page: 'a page of 10 to 40 rows',
+      document: 'an article as nested JSON',
+      like: '`LIKE ?` with a prefix',
+      insert: '`INSERT … RETURNING`',
+    }),
+    writers: writersTable(),
+    'beyond-memory': beyondMemoryTable(),
+    customers: customersTable(),
+  },
+};
