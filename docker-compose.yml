@@ -27,7 +27,7 @@
 # Ports are published on 127.0.0.1 only. Settings: see .env.example.
 
 x-storage-node: &storage-node
-  image: tidemark:${TIDEMARK_VERSION:-0.8.0}
+  image: tidemark:${TIDEMARK_VERSION:-0.9.0}
   build: .
   command: ["storage-node"]
   restart: unless-stopped
@@ -71,7 +71,7 @@ x-spare-environment: &spare-environment
 services:
   # Runs once before the other services. No other container sees the CA's key. The certificate lasts ten years, because only this service renews it.
   certs:
-    image: tidemark:${TIDEMARK_VERSION:-0.8.0}
+    image: tidemark:${TIDEMARK_VERSION:-0.9.0}
     build: .
     command: ["certs", "create", "--if-needed", "--dir=/certs", "--ca-key=/data/ca.key", "--days=3650", "--host=compute,compute-2,${TIDEMARK_TLS_HOSTS:-}"]
     volumes: ["certs:/certs", "ca-key:/data"]
@@ -125,7 +125,7 @@ services:
     networks: [az3, backbone]
 
   compute: &compute-node
-    image: tidemark:${TIDEMARK_VERSION:-0.8.0}
+    image: tidemark:${TIDEMARK_VERSION:-0.9.0}
     build: .
     command: ["compute-node"]
     restart: unless-stopped
@@ -187,7 +187,7 @@ services:
     ports: ["127.0.0.1:${TIDEMARK_SECOND_PUBLISHED_PORT:-8081}:8080"]
 
   shell:
-    image: tidemark:${TIDEMARK_VERSION:-0.8.0}
+    image: tidemark:${TIDEMARK_VERSION:-0.9.0}
     command: ["sql", "https://compute:8080"]
     environment:
       TIDEMARK_AUTH_TOKEN: ${TIDEMARK_AUTH_TOKEN:-}
