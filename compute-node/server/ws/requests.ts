@@ -22,6 +22,7 @@ import {
 import { type HranaVersion, requireVersion } from '../hrana/version.ts';
 import { settingsFor } from '../http/client-settings.ts';
 import { noteIfBug, type ServerContext } from '../http/server-context.ts';
+import { nextRound } from '../transport/rounds.ts';
 import { WsCursor } from './cursor.ts';
 import type { WsFlow } from './flow.ts';
 import { SpareConnection } from '../hrana/spare-connection.ts';
@@ -143,14 +144,21 @@ export class WsRequests<T extends Part> {
       consistency: this.#currentConsistency(),
       account,
       maxResponseBytes: this.#context.limits.maxResponseBytes,
-      // A batch starts only while the client keeps up with the responses.
-      beforeStart: () => this.#flow.untilTaken(stream),
+      beforeStart: () => this.#untilStart(stream, isFirst),
       spare: isFirst ? this.#spare.current : null,
     });
     // A point in time is read through an engine that a connection would keep open.
     if (isFirst && performed.isShort === true && !this.#options.volume.includes('@'))
       this.#spare.noteShort(this.connect);
     return performed;
+  }
+
+  /**
+   * A batch starts only while the client keeps up with the responses. One that may take the short path also joins a
+   * round, as a new stream does when it connects. Otherwise each response would wake its client separately.
+   */
+  #untilStart(stream: SessionStream, isFirst: boolean): Promise<void> | null {
+    return this.#flow.untilTaken(stream) ?? (isFirst || stream.hasLiveTransaction ? null : nextRound());
   }
 
   /** A client that uses a stream for only one call closes it without waiting for the response. */
