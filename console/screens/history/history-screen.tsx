@@ -26,7 +26,7 @@ export function HistoryScreen({ here }: { readonly here: Place }) {
   const past = useRequest(() => readPast(volume), [volume], useStore(revision));
   if (past.value === null) {
     return (
-      <div class="history">
+      <div class="centred-column history">
         {past.error === null ? (
           <p class="waiting">Reading the history…</p>
         ) : (
@@ -77,7 +77,7 @@ function VolumePast({ here, past, again }: VolumePastProps) {
   const source = chosen === null ? volume : `${volume}@${chosen.at}`;
   const isInBackup = chosen !== null && isBeforeWindow(past, chosen.micros);
   return (
-    <div class="history">
+    <div class="centred-column history">
       <div class="row wraps">
         <h1 class="fills">
           {chosen === null ? 'Now' : timeText(chosen.micros)}{' '}

@@ -51,7 +51,7 @@ export function InsightsScreen({ here }: { readonly here: Place }) {
   useRepeated(all, AGAIN_MS, selected === null && stamp === null);
   if (all.value === null) {
     return (
-      <div class="insights">
+      <div class="centred-column insights">
         {all.error === null ? (
           <p class="waiting">Reading…</p>
         ) : (
@@ -63,7 +63,7 @@ export function InsightsScreen({ here }: { readonly here: Place }) {
   const { span } = all.value;
   const shown = selected === null ? all : part;
   return (
-    <div class="insights">
+    <div class="centred-column insights">
       <header class="row wraps">
         <h1 class="fills">What {volume} waits for</h1>
         <div class="row" role="group" aria-label="Time range">

@@ -49,7 +49,7 @@ export function VolumesScreen({ here }: { readonly here: Place }) {
   };
   const before = cursors.length * PAGE_ROWS;
   return (
-    <div class="volume-table">
+    <div class="centred-column volume-table">
       <div class="row wraps">
         <h1 class="fills">Volumes</h1>
         <input
