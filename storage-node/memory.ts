@@ -50,8 +50,9 @@ const ITEMS_HEAP_SHARE = 3 / 4;
 /** A start needs about this much heap for each part of the hard state. */
 const PART_HEAP_BYTES = 7 * MIB;
 
-/** Memory is short beyond this share of the process's. Dead buffers may then take that share. */
+/** Memory is short once the resident size exceeds this share of the process's memory. */
 const SHORT_SHARE = 2 / 3;
+/** While memory is short, a collection follows whenever buffers have grown by this share of the process's memory. */
 const DEAD_BUFFERS_SHARE = 1 / 20;
 const BUFFER_CHECK_MS = 500;
 
@@ -121,7 +122,8 @@ export function keepHeapSmall(): void {
 
 /**
  * V8 lets 64 MiB of dead buffers pile up before it collects them, which a small process cannot afford. While memory is
- * short, this collects them sooner. A process has one such watch, which a later call replaces.
+ * short, this collects them sooner. A process has one such watch, which a later call replaces. It polls, unlike a compute
+ * node's `notePassingBuffers`, because gRPC and LevelDB allocate most of a storage node's buffers.
  */
 export function watchBuffers(memoryBytes: number, collect: () => Promise<void> = collectGarbage): void {
   let lowestBytes = Number.POSITIVE_INFINITY;
