@@ -17,6 +17,8 @@ export interface ShortLimits {
   readonly wastedShare: number;
   /** The share of the thread's time that attempts may add, while it has time to spare or no other core has. */
   readonly addedShare: number;
+  /** Attempts end this long after the first one of an event loop turn, so that a loop of them cannot hold the thread. */
+  readonly turnMs: number;
   /** A process loads the second SQLite at this request, so that one with little work saves the memory. */
   readonly loadedAfter: number;
   /** A volume asks for a place at every such request. */
@@ -33,6 +35,7 @@ export const DEFAULT_SHORT_LIMITS: ShortLimits = {
   barMs: 20,
   wastedShare: 0.01,
   addedShare: 0.4,
+  turnMs: 10,
   loadedAfter: 100,
   admittedAfter: 8,
   maxVolumes: 32,

@@ -51,6 +51,8 @@ export class ShortPath {
   #loadsAtMs = 0;
   #requests = 0;
   #attempts = 0;
+  /** The time of the first attempt in this turn of the event loop. */
+  #turnBeganMs: number | null = null;
   #load: { readonly atMs: number; readonly sample: EventLoopUtilization; readonly isSaturated: boolean };
 
   constructor(limits: Partial<ShortLimits>, logger: Logger) {
@@ -121,7 +123,12 @@ export class ShortPath {
 
   /** Returns true if the thread has no time for another attempt. */
   isSaturated(nowMs: number): boolean {
-    const { cores, addedShare } = this.limits;
+    const { cores, addedShare, turnMs } = this.limits;
+    if (this.#turnBeganMs === null) {
+      this.#turnBeganMs = nowMs;
+      setImmediate(this.#endTurn);
+    }
+    if (nowMs - this.#turnBeganMs > turnMs) return true;
     if (cores >= SATURATED.cores && nowMs - this.#load.atMs >= LOAD_PERIOD_MS) {
       const sample = performance.eventLoopUtilization();
       const { utilization } = performance.eventLoopUtilization(sample, this.#load.sample);
@@ -145,6 +152,10 @@ export class ShortPath {
     this.#loading = null;
     this.#loadsAtMs = performance.now() + RELOAD_MS;
   }
+
+  readonly #endTurn = (): void => {
+    this.#turnBeganMs = null;
+  };
 
   #isOverfull(part: number): boolean {
     return (this.#loaded?.sqlite.lib.usedBytes ?? 0) > part * this.limits.memoryBytes * SHARES.handles;

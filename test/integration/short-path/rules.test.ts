@@ -1,5 +1,6 @@
 /** What the main thread leaves to the SQL threads, and how the two stay on one history. */
 import { performance } from 'node:perf_hooks';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest';
 import { AttemptRunner } from '../../../compute-node/engine/short-path/attempt-runner.ts';
 import type { ShortLimits } from '../../../compute-node/engine/short-path/limits.ts';
@@ -321,6 +322,24 @@ describe('shares of the thread', () => {
     slowAttempts(101);
     await outcomeOf(COUNT);
     expect(await outcomeOf(COUNT)).toBe(outcome);
+  });
+
+  it('lets the event loop turn during a loop of quick statements', async () => {
+    const { path, run, taken } = await start({ turnMs: 10 });
+    await taken(COUNT);
+    let nowMs = performance.now();
+    vi.spyOn(performance, 'now').mockImplementation(() => nowMs);
+    await nextTurn();
+    let hasTurned = false;
+    setImmediate(() => {
+      hasTurned = true;
+    });
+    const outcomes: string[] = [];
+    for (; !hasTurned && outcomes.length < 50; nowMs += 4)
+      outcomes.push(await outcomesOf(path.counts, () => run(COUNT)));
+    expect(outcomes.slice(0, 4)).toEqual(['taken', 'taken', 'taken', 'saturated']);
+    expect(hasTurned).toBe(true);
+    await taken(COUNT);
   });
 
   it('gives the place of an idle volume to a busy one', async () => {

@@ -11,6 +11,7 @@ export const EAGER: Partial<ShortLimits> = {
   barMs: 0,
   wastedShare: 1e9,
   addedShare: 1e9,
+  turnMs: NEVER,
   loadedAfter: 0,
   admittedAfter: 1,
   cores: 1,
