@@ -93,7 +93,11 @@ const LEVELS: readonly Level[] = [
     cases: [...EXTENT_CASES, ...METADATA_CASES],
     frozen: '75036ab328da196cd82c9de657f9c462513176442d203ba5e03ec9e2d3093f27',
   },
-  { folder: 'v11', cases: [...LINEAGE_CASES, ...PACKED_CASES], frozen: null },
+  {
+    folder: 'v11',
+    cases: [...LINEAGE_CASES, ...PACKED_CASES],
+    frozen: 'f0bdc04ddc0adb07b55f0d04915563ffb67c28a7080f30d73543736468e23836',
+  },
 ];
 const BYTES_PER_LINE = 32;
 const isUpdating = process.env.UPDATE_GOLDEN === '1';

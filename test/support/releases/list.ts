@@ -12,6 +12,7 @@ export const RELEASES: readonly string[] = [
   'sixth-release', // 0.6.0
   'seventh-release', // 0.7.0
   'eighth-release', // 0.8.0
+  'ninth-release', // 0.9.0
 ];
 
 export type Age = 'newest' | 'earlier';
