@@ -14,8 +14,8 @@ const CLIENT_FACING = [
   'test/integration/{cli,hrana,http,native}-*.test.ts',
   'test/integration/{access,backup,behind-balancer,changes,concurrent-transactions,connection-settings,embedded-replicas,health,migrate,previews,sessions-across-nodes,settings-across-moves}.test.ts',
 ];
-/** This test builds and packs its own checkout. */
-const EXCLUDED = ['test/e2e/package.test.ts', '**/node_modules/**'];
+/** These tests build and pack their own checkout. */
+const EXCLUDED = ['test/e2e/{package,readme}.test.ts', '**/node_modules/**'];
 const TODAYS = [
   'package.json',
   'proto',
