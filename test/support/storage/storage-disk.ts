@@ -127,10 +127,13 @@ export class TestDisk {
 
   query(queries: readonly StoreRange[]): KvEntries[] {
     return queries.map((query) => {
-      const entries = this.range(query);
-      if (query.rows === 'only') return asBlock(entries);
+      if (query.rows === 'only') return asBlock(this.range(query));
+      if (query.mayBeBlock !== true) return this.range(query);
+      // An omitted value would not be recognized as a row.
+      const { versionBytes: _, ...whole } = query;
+      const entries = this.range(whole);
       const isRows = entries.length > 0 && entries.hasEnded && entries.every(({ value }) => ROWS.has(value));
-      return query.mayBeBlock === true && isRows ? asNewestRows(entries) : entries;
+      return isRows ? asNewestRows(entries) : this.range(query);
     });
   }
 
