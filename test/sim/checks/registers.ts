@@ -36,7 +36,8 @@ const MANIFEST_PREFIX = 'manifest/';
 const RETENTION_PREFIX = 'retention/';
 const GROUP_PREFIX = 'retention/clones-';
 /** Registers of other kinds whose keys have the same prefix. */
-const NO_RETENTION = /^retention\/(forgetting$|(clock|merges|replicas|clones|settings|cluster|compute)-)/;
+const NO_RETENTION =
+  /^retention\/(forgetting$|(backup|clock|merges|replicas|clones|settings|cluster|compute)-)/;
 
 interface ManifestListener {
   onManifestChosen(manifest: ManifestValue): void;

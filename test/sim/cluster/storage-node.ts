@@ -334,7 +334,13 @@ export class SimStorageNode implements Host {
       return journal.close();
     };
     const server = new SimServer(driver, (request, reply) => {
-      if (!this.isReplaced) this.#options.onExchange(nodeId, request, reply);
+      if (this.isReplaced) return;
+      try {
+        this.#options.onExchange(nodeId, request, reply);
+      } catch (error) {
+        // The driver would take a check's exception for damaged data, and only restart the node.
+        world.fail(`checking a response of ${nodeId}`, error);
+      }
     });
     this.server = server;
     driver.serve(server);
