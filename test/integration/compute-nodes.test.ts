@@ -80,6 +80,20 @@ describe('the death of a primary', () => {
     const { rows } = await second.execute('SELECT text FROM notes WHERE id = 1001');
     expect(rows[0]?.text).toBe('forwarded');
   });
+
+  it('is only a pause for a request that reaches the next process at its address', async () => {
+    const post = (node: string, path: string, body: object) =>
+      fetch(`${cluster.url(node)}${path}`, { method: 'POST', body: JSON.stringify(body) });
+    await post('compute-1', '/-/volumes', { name: 'orphan' });
+    await post('compute-1', '/orphan/v1/execute', { stmt: { sql: 'CREATE TABLE t (a)' } });
+    await cluster.signal('compute-1', 'SIGKILL');
+    const [snapshot] = await Promise.all([
+      post('compute-2', '/-/volumes/orphan/snapshots', { name: 'after' }),
+      cluster.startCompute('compute-1'),
+    ]);
+    expect([snapshot.status, await snapshot.json()]).toMatchObject([201, { name: 'after' }]);
+    await fetch(`${cluster.url('compute-2')}/-/volumes/orphan`, { method: 'DELETE' });
+  });
 });
 
 describe('a planned failover', () => {

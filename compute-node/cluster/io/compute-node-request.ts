@@ -28,7 +28,7 @@ export interface NodeRequest {
   readonly timeoutMs: number;
 }
 
-/** Returns the response body. Rejects with the peer's error, or with UNAVAILABLE if it does not respond. */
+/** Returns the response body. Rejects with the peer's error, or with UNAVAILABLE if it is not reached. */
 export async function callComputeNode(
   { computeId, url }: Pick<VolumePrimary, 'computeId' | 'url'>,
   { path, body, method, credentials, timeoutMs }: NodeRequest,
@@ -63,6 +63,17 @@ export async function callComputeNode(
     );
   }
   if ((response.statusCode ?? 500) < 300) return reply;
+  // The credentials are valid for one incarnation only. A client must not take this refusal for one of its own token.
+  if (response.statusCode === 401) {
+    throw new TidemarkError(
+      'UNAVAILABLE',
+      `expected compute node ${computeId} at ${url}, but reached another`,
+      {
+        nextStep:
+          'Retry if it has just restarted. Otherwise, start each compute node with --advertise-url set to a URL at which the others can reach it.',
+      },
+    );
+  }
   const { code, message, nextStep } = reply as {
     code: ErrorCode;
     message: string;
@@ -84,7 +95,7 @@ function inTime<T>(wanted: Promise<T>, signal: AbortSignal): Promise<T> {
 
 /**
  * Throws UNAVAILABLE if the request was meant for another compute node. Otherwise this node would forward it
- * to the same address, and so to itself, in an endless loop.
+ * to the same address, and so to itself, in an endless loop. A request with credentials has been refused earlier.
  */
 export function requireRecipient({ headers }: IncomingMessage, computeId: string): void {
   const recipient = headers[RECIPIENT_HEADER];

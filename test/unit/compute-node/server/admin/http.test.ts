@@ -6,6 +6,7 @@ import { adminHandler } from '../../../../../compute-node/server/admin/handler.t
 import { readJson } from '../../../../../compute-node/server/admin/http.ts';
 import type { ImportFile } from '../../../../../compute-node/engine/api.ts';
 import type { ComputeNode } from '../../../../../compute-node/node.ts';
+import { peerHeaders } from '../../../../../compute-node/peers/peer-key.ts';
 import { httpPrimaryAccess } from '../../../../../compute-node/timelines/primary-access.ts';
 import { TidemarkError } from '../../../../../src/base/errors.ts';
 import { parsePointInTime } from '../../../../../src/timeline/point-in-time.ts';
@@ -125,20 +126,19 @@ it("creates no volume for a refused file, and uses the sender's name for the fil
   await server.close();
 });
 
-it('does not answer for another compute node whose address leads here', async () => {
-  const server = await startTestServer({
-    admin: adminHandler(
-      { incarnation: 'c1', timelines: {}, blocks: memoryBlocks() } as ComputeNode,
-      identity,
-    ),
-  });
+it.each([
+  ['the next incarnation', { incarnation: 'c2~00000002', secret: 'ours' }],
+  ['another compute node', { incarnation: 'c1~00000001', secret: 'ours' }],
+  ['a node of another cluster', { incarnation: 'c2~00000001', secret: 'theirs' }],
+])('reports a primary as unavailable if %s has its address', async (_, member) => {
+  const server = await startTestServer({ member });
   const requested = httpPrimaryAccess({
-    headersFor: async () => ({}),
+    headersFor: async (incarnation) => peerHeaders('ours', incarnation),
     agents: new PeerAgents(null),
-  }).backtrack({ computeId: 'c2', url: server.url, ageMs: 0 }, 'main', parsePointInTime('-5m'));
+  }).backtrack({ computeId: 'c2~00000001', url: server.url, ageMs: 0 }, 'main', parsePointInTime('-5m'));
   await expect(requested).rejects.toMatchObject({
     code: 'UNAVAILABLE',
-    message: expect.stringMatching(/expected compute node c2 at .+, but reached compute node c1/),
+    message: expect.stringMatching(/expected compute node c2~00000001 at .+, but reached another/),
     nextStep: expect.stringContaining('--advertise-url'),
   });
   await server.close();
