@@ -5,6 +5,9 @@
  *
  * Every instruction and every listed function takes a time that is at most linear in the size of its values. The
  * heavier a program is, the shorter its values must therefore be.
+ *
+ * Invariant: a lowered limit can make a statement fail, but never changes its result. SQLite reports every value that
+ * exceeds the limit, except a blob literal, for which the instruction Blob yields NULL. Such a program is unfit.
  */
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import type { SqlHandle } from '../worker/handle/sql-handle.ts';
@@ -17,9 +20,12 @@ export interface Program {
   readonly readsClock: boolean;
 }
 
+/** The weight of an instruction, or its kind if its operands matter. */
+type Weight = number | 'call' | 'blob';
+
 const ROW = 100;
 const DONE = 101;
-const COLUMN = { opcode: 1, p4: 5 };
+const COLUMN = { opcode: 1, p1: 2, p4: 5 };
 /** The longest pass over a program, in nanoseconds. */
 const PASS_NS = 800_000;
 /** A loop that calls a function has at least four instructions, and so repeats this often between two looks. */
@@ -65,7 +71,7 @@ const CLOCK_FUNCTIONS: ReadonlySet<string> = new Set(CLOCK.split(' '));
 
 export class ProgramCheck {
   /** The weights by the address of the instruction's name, which is static. */
-  readonly #weights = new Map<Pointer, number | 'call'>();
+  readonly #weights = new Map<Pointer, Weight>();
 
   /** Returns null if the statement must run in a SQL thread. Throws a SqlFailure if it cannot be prepared. */
   check(handle: SqlHandle, sql: string): Program | null {
@@ -76,7 +82,7 @@ export class ProgramCheck {
     );
     if (code !== 0) throw handle.lastError();
     const listing = lib.pointer(lib.out);
-    let [total, heaviest, readsClock] = [0, 0, false];
+    let [total, heaviest, literalBytes, readsClock] = [0, 0, 0, false];
     try {
       for (let status = c.sqlite3_step(listing); status !== DONE; status = c.sqlite3_step(listing)) {
         if (status !== ROW) throw handle.lastError();
@@ -86,6 +92,9 @@ export class ProgramCheck {
           const name = call.slice(0, call.lastIndexOf('('));
           weight = FUNCTIONS.get(name) ?? FUNCTIONS.get(call) ?? Number.POSITIVE_INFINITY;
           readsClock ||= CLOCK_FUNCTIONS.has(name);
+        } else if (weight === 'blob') {
+          weight = COPY_WEIGHT;
+          literalBytes = Math.max(literalBytes, Number(c.sqlite3_column_int64(listing, COLUMN.p1)));
         }
         total += weight;
         heaviest = Math.max(heaviest, weight);
@@ -95,15 +104,16 @@ export class ProgramCheck {
     }
     const valueBytes = Math.min(ATTEMPT.valueBytes, Math.floor(PASS_NS / (total + REPEATS * heaviest)));
     // SQLite does not apply its limit to a value that lies within a page.
-    return valueBytes < PAGE_SIZE_BYTES ? null : { valueBytes, readsClock };
+    return valueBytes < Math.max(PAGE_SIZE_BYTES, literalBytes) ? null : { valueBytes, readsClock };
   }
 
-  #weightOf({ library }: SqlHandle, name: Pointer): number | 'call' {
+  #weightOf({ library }: SqlHandle, name: Pointer): Weight {
     let weight = this.#weights.get(name);
     if (weight === undefined) {
       const opcode = library.string(name) ?? 'Virtual';
       if (name === 0 || VIRTUAL.test(opcode)) return Number.POSITIVE_INFINITY;
-      weight = CALLS.test(opcode) ? 'call' : SCANS.test(opcode) ? SCAN_WEIGHT : COPY_WEIGHT;
+      if (opcode === 'Blob') weight = 'blob';
+      else weight = CALLS.test(opcode) ? 'call' : SCANS.test(opcode) ? SCAN_WEIGHT : COPY_WEIGHT;
       this.#weights.set(name, weight);
     }
     return weight;

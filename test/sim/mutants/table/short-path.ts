@@ -188,6 +188,14 @@ const ROWS: readonly Row[] = [
     'ATTEMPT.valueBytes',
   ],
   [
+    'literal-becomes-null',
+    'A program is unfit if a blob literal in it exceeds its limit.',
+    { file: 'test/integration/short-path/lowered-limits.test.ts', title: 'literal in a view' },
+    CHECK,
+    'Math.max(PAGE_SIZE_BYTES, literalBytes)',
+    'PAGE_SIZE_BYTES',
+  ],
+  [
     'no-deadline',
     'An attempt ends at its deadline.',
     rules('at the deadline'),
