@@ -54,6 +54,11 @@ export async function nodesToJoin(
     );
     return [...saved.filter(({ nodeId }) => isSameMachine && nodeId !== self.nodeId), self];
   }
+  return listForJoining(known, self);
+}
+
+/** Turns a compute node's list of storage nodes into that of a joining node. */
+export function listForJoining(known: readonly NodeSummary[], self: ClusterNode): readonly ClusterNode[] {
   const nodes = known
     .filter(({ nodeId, lost, vacated }) => !(lost && vacated) || nodeId === self.nodeId)
     .toSorted((a, b) => Number(b.bootstrap) - Number(a.bootstrap))

@@ -3,13 +3,15 @@
  *
  * Invariant: the original notices nothing. Its nodes keep running and stay out of quarantine, and its writes continue.
  */
+import { isTidemarkError } from '../../../src/base/errors.ts';
+import type { NodeId } from '../../../src/log/lsn.ts';
 import type { Workload } from '../cluster/client.ts';
 import type { DiskImage, SimStorageNode } from '../cluster/storage-node.ts';
 import { Copy } from './copy.ts';
 import { changeAddress } from './lists.ts';
 import { replaceNode } from './moves.ts';
 import { COPY } from './network.ts';
-import { configsOf, namesOf, type Operator, OUTAGE_MS, RETURN_MS } from './operator.ts';
+import { configsOf, join, namesOf, type Operator, OUTAGE_MS, RETURN_MS } from './operator.ts';
 
 const LOOK_EVERY_MS = 200;
 /** A node tries another address after a second or two. */
@@ -17,6 +19,9 @@ const TEMPTING_MS = 4_000;
 
 export async function runCopy(operator: Operator): Promise<void> {
   const { cluster, chance } = operator;
+  for (let spares = operator.choose('spares', [0, 1, 1, 2]); spares > 0; spares -= 1)
+    await operator.addSpare(chance.pick(operator.seated()).az);
+  await operator.untilHealed();
   const copy = await takeImages(operator);
   const isWhole = copy.nodes.length === operator.living.length && operator.choices.images !== 'staggered';
   const stopWatching = watchOriginal(operator, copy);
@@ -36,8 +41,10 @@ export async function runCopy(operator: Operator): Promise<void> {
     operator.choose('copyGapMs', [0, 500, 3_000]),
   );
   if (compute === 'last') copy.compute.start();
-  if (isWhole && !hasShortLists && compute !== 'none') await expectCopyToWork(operator, copy);
+  const mustWork = isWhole && !hasShortLists && compute !== 'none';
+  if (mustWork) await expectCopyToWork(operator, copy);
   else await operator.pause(TEMPTING_MS);
+  if (operator.choose('copyGrows', [false, true])) await joinCopy(operator, copy, mustWork);
   await MEANWHILE[operator.choose('meanwhile', Object.keys(MEANWHILE) as (keyof typeof MEANWHILE)[])](
     operator,
     copy,
@@ -92,6 +99,23 @@ const MEANWHILE = {
     await operator.untilHealed();
   },
 
+  /** The copy's compute node has the spare's address from its disks, and no running node can speak for either side. */
+  async 'a spare of the original boots first, and empty'(operator: Operator, copy: Copy): Promise<void> {
+    const seated = operator.seated();
+    const spare = operator.living.find((node) => !seated.includes(node));
+    if (spare === undefined) return;
+    const { computes } = operator.cluster;
+    for (const compute of computes) compute.kill();
+    await operator.switchOff(operator.living, 'power cut');
+    copy.mayRecover.add(spare);
+    spare.replaceDisks(null);
+    spare.start();
+    await operator.pause(TEMPTING_MS);
+    for (const machine of [...operator.living, ...computes]) machine.start();
+    await operator.expectWrites(RETURN_MS, 'after a power cut beside a copy');
+    await operator.untilHealed();
+  },
+
   async 'a node of the copy loses its disk'(operator: Operator, copy: Copy): Promise<void> {
     const node = operator.chance.pick(copy.nodes);
     node.replaceDisks(null);
@@ -125,7 +149,7 @@ const MEANWHILE = {
 
 async function takeImages(operator: Operator): Promise<Copy> {
   const { chance, living, cluster } = operator;
-  const count = operator.choose('copiedDisks', ['all', 'all', 'all', 1, 3, 4, 5]);
+  const count = operator.choose('copiedDisks', ['all', 'all', 'all', 1, 3, 4, 5, 6, 6, 6]);
   const nodes = count === 'all' ? living : operator.seated(count);
   const when = operator.choose('images', ['stopped', 'running', 'staggered']);
   const images = new Map<SimStorageNode, DiskImage>();
@@ -143,6 +167,31 @@ async function takeImages(operator: Operator): Promise<Copy> {
   await operator.expectWrites(RETURN_MS, 'after the images were taken');
   await operator.untilHealed();
   return copy;
+}
+
+/** An empty node joins the copy, whose disks have the original's addresses, and takes the place of one of its nodes. */
+async function joinCopy(operator: Operator, copy: Copy, mustWork: boolean): Promise<void> {
+  if (copy.compute.serve === null) return;
+  const { operations } = await copy.compute.parts();
+  const leaving = operator.chance.pick(copy.nodes);
+  const node = copy.addMachine({ ...leaving.config, nodeId: `${leaving.az}-new` as NodeId });
+  let isOver = false;
+  const grow = async (): Promise<void> => {
+    await join(node, operations);
+    node.start();
+    await operator.pause(operator.chance.pick([1_000, TEMPTING_MS]));
+    await operations.add(node.config);
+    for await (const _ of operations.replace(leaving.nodeId, node.nodeId, () => isOver));
+    if (!isOver) operator.count('nodes that joined a copy');
+  };
+  operator.note(`lets ${node.nodeId} join the copy`);
+  const growing = grow().catch((error: unknown) => {
+    if (mustWork || !isTidemarkError(error)) throw error;
+    operator.note(`the copy does not grow: ${error.message}`);
+  });
+  if (mustWork) await operator.within(4 * RETURN_MS, 'staging', 'no node can join a copy', () => growing);
+  else await Promise.race([growing, operator.pause(4 * TEMPTING_MS)]);
+  isOver = true;
 }
 
 /** In a network of its own, the copy starts more often than the original has, and writes more. */

@@ -5,6 +5,7 @@
  * Invariant: no client reads a value that the other side has written since the images were taken.
  */
 import type { NodeId } from '../../../src/log/lsn.ts';
+import type { ClusterNode } from '../../../src/register/values.ts';
 import type { MicroOperation } from '../../checkers/history.ts';
 import { Durability } from '../checks/durability.ts';
 import { Heads } from '../checks/heads.ts';
@@ -21,13 +22,14 @@ const FIRST_ELEMENT = 500_000_000;
 const NO_ORACLE = new Proxy({}, { get: () => () => undefined }) as Oracle;
 
 export class Copy {
-  readonly nodes: readonly SimStorageNode[];
+  readonly nodes: SimStorageNode[] = [];
   readonly compute: SimComputeNode;
   readonly workload: Workload;
   /** The original's nodes that have really lost state since. */
   readonly mayRecover = new Set<SimStorageNode>();
   readonly #cluster: SimCluster;
   readonly #original: Workload;
+  readonly #newMachine: (config: ClusterNode) => SimStorageNode;
   /** The last value that the original's clients had begun to write when the last image was taken. */
   readonly #lastElement: number;
 
@@ -42,16 +44,17 @@ export class Copy {
     this.#cluster = cluster;
     this.#original = cluster.workloads[0] as Workload;
     this.#lastElement = lastElement;
-    this.nodes = [...images].map(([{ config, nodeId }, image]) => {
+    this.#newMachine = (config) => {
+      const machine = prefix + config.nodeId;
       const node = new SimStorageNode({
-        ...{ ...shared, machine: prefix + nodeId, config: { ...config, address: `${prefix}${nodeId}:1` } },
+        ...{ ...shared, machine, config: { ...config, address: `${machine}:1` } },
         ...{ nodes: [], durability: new Durability(), slowestDisk: 1, limits: scenario.limits ?? {} },
         ...{ onExchange: () => {}, onStep: () => {} },
       });
-      node.files = image;
       network.plugIn(node);
       return node;
-    });
+    };
+    for (const [{ config }, image] of images) this.addMachine(config).files = image;
     for (const node of this.nodes) node.listed = configsOf(this.nodes);
     this.compute = new SimComputeNode({
       ...{ ...shared, computeId: `${prefix}compute`, nodes: configsOf(this.nodes), shape: scenario },
@@ -70,6 +73,13 @@ export class Copy {
 
   get machines(): readonly (SimStorageNode | SimComputeNode)[] {
     return [...this.nodes, this.compute];
+  }
+
+  /** Returns a new, empty machine of the copy with this id and zone. */
+  addMachine(config: ClusterNode): SimStorageNode {
+    const node = this.#newMachine(config);
+    this.nodes.push(node);
+    return node;
   }
 
   switchOff(): void {

@@ -26,6 +26,7 @@ const CHANGES: { readonly [M in StorageNodeMethod]?: (reply: Reply<M>) => boolea
   fence: ({ refusal }) => refusal === null,
   install: ({ installed }) => installed,
   forget: ({ refusal }) => refusal === null,
+  exchangeMemory: ({ isCallerUnknown }) => isCallerUnknown !== true,
 };
 
 /** The calls with which a newcomer copies a segment and the metadata. */

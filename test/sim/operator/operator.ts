@@ -1,4 +1,5 @@
 /** The operator's choices, everyday steps and expectations, which the episodes share. */
+import { listForJoining } from '../../../cli/process/join.ts';
 import type { NodeOperations, OperationProgress } from '../../../compute-node/operations/nodes.ts';
 import type { ClusterNode } from '../../../src/register/values.ts';
 import type { Workload } from '../cluster/client.ts';
@@ -60,6 +61,13 @@ export class Operator extends Site {
   updateLists(): void {
     const listed = configsOf(this.living);
     for (const machine of [...this.living, ...this.cluster.computes]) machine.listed = listed;
+  }
+
+  /** Half of the new nodes start with `--join`. */
+  protected override async giveList(node: SimStorageNode): Promise<void> {
+    if (this.choose('sparesJoin', [false, true]))
+      await this.command(`joining ${node.nodeId}`, ({ operations }) => join(node, operations));
+    else await super.giveList(node);
   }
 
   /** Stops the nodes in the given way. */
@@ -144,6 +152,11 @@ export class Operator extends Site {
     if (node.core === null) node.kill();
     else await node.stop();
   }
+}
+
+/** Gives the node the list that `--join` would fetch. */
+export async function join(node: SimStorageNode, operations: NodeOperations): Promise<void> {
+  node.listed = listForJoining(await operations.list(), node.config);
 }
 
 export function configsOf(nodes: readonly SimStorageNode[]): ClusterNode[] {

@@ -94,20 +94,26 @@ export class Site {
     }
   }
 
-  /** Starts an empty node and adds it. Its configuration is that of the first nodes, or lists the living ones. */
+  /** Starts an empty node and adds it. */
   async addSpare(az: string): Promise<SimStorageNode> {
-    const { spares, nodes, scenario } = this.cluster;
+    const { spares, nodes } = this.cluster;
     const at = spares.findIndex((spare) => spare.az === az);
     if (at < 0) throw new Error(`${az} has no more spares`);
     const [node] = spares.splice(at, 1) as [SimStorageNode];
-    const first = nodes.slice(0, scenario.storageNodes);
-    const isOutdated = this.chance.chance(0.5) && first.some((one) => !this.dead.has(one));
-    node.listed = [...(isOutdated ? first : this.living), node].map(({ config }) => config);
+    await this.giveList(node);
     nodes.push(node);
-    this.note(`adds ${node.nodeId}, which lists ${node.listed.map(({ nodeId }) => nodeId)}`);
+    this.note(`adds ${node.nodeId}, which lists ${node.listed?.map(({ nodeId }) => nodeId)}`);
     node.start();
     await this.command(`adding ${node.nodeId}`, ({ operations }) => operations.add(node.config));
     return node;
+  }
+
+  /** A new node's configuration is that of the first nodes, or lists the living ones. */
+  protected async giveList(node: SimStorageNode): Promise<void> {
+    const { nodes, scenario } = this.cluster;
+    const first = nodes.slice(0, scenario.storageNodes);
+    const isOutdated = this.chance.chance(0.5) && first.some((one) => !this.dead.has(one));
+    node.listed = [...(isOutdated ? first : this.living), node].map(({ config }) => config);
   }
 
   /** The machine of a `silent` node responds to nothing. Another refuses connections. */
