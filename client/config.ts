@@ -5,6 +5,8 @@ import type { VolumeOptions } from './types.ts';
 export interface OpenConfig {
   /** The storage nodes of a running cluster, as `az1-a=az1@10.0.0.1:7100,…` or as a list. */
   readonly nodes?: string | readonly StorageNodeAddress[];
+  /** The `--cluster-name` of those storage nodes. The default is `TIDEMARK_CLUSTER_NAME`, or none. */
+  readonly clusterName?: string;
   /**
    * An alternative to `nodes`: the data directory of six local storage nodes, in the layout that
    * `tidemark up` uses. The nodes start on demand and stop with the last application that uses them.

@@ -156,7 +156,8 @@ async function joinCluster(
     computeId,
     advertiseUrl: listener.url,
     nodes,
-    clusterName: shared === null ? process.env.TIDEMARK_CLUSTER_NAME : shared.clusterName,
+    clusterName:
+      shared === null ? (config.clusterName ?? process.env.TIDEMARK_CLUSTER_NAME) : shared.clusterName,
     tls,
     dialBy,
     workerUrl: ENGINE_WORKER_URL,

@@ -29,7 +29,9 @@ export interface StorageNodeConfig {
   readonly tls?: Tls | null;
   /** The nodes of the cluster, this one included. It learns of the others from these. */
   readonly nodes: readonly ClusterNode[];
-  /** This node refuses processes that have another cluster name. */
+  /** True if `nodes` comes from the cluster or from the disk, and not from the operator. */
+  readonly hasJoined?: boolean;
+  /** This node refuses nodes that have another cluster name. No name is a name too. */
   readonly clusterName?: string | undefined;
   readonly journalBytes?: number;
   /** It has no effect: a node moves the value files that it has into LevelDB. */
@@ -114,6 +116,7 @@ export function checkConfig(config: StorageNodeConfig): CheckedConfig {
     keySource: config.keySource ?? null,
     tls: config.tls ?? null,
     nodes: config.nodes,
+    hasJoined: config.hasJoined ?? false,
     clusterName: config.clusterName ?? '',
     journalBytes,
     addsValueFiles: config.addsValueFiles ?? false,

@@ -163,6 +163,7 @@ async function serveOne(
     const running = await startStorageNode({
       ...config,
       dataDir,
+      hasJoined: joinUrl !== undefined,
       ...(settings.advertise === undefined ? {} : { advertise: settings.advertise }),
     });
     if (joinUrl !== undefined)

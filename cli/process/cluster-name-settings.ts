@@ -5,7 +5,7 @@ export const CLUSTER_NAME_SETTINGS = {
   clusterName: {
     key: 'clusterName',
     placeholder: 'NAME',
-    help: 'refuse processes that were given another name, such as those of a copy of this cluster; default: none',
+    help: 'the same for all nodes of a cluster, which refuse those with another name or none, such as those of a copy; default: none',
     parse: text(),
   },
 } as const;

@@ -1,6 +1,9 @@
 /**
  * Lets a new storage node fetch its list of peers from the cluster that it joins, so that the operator need
  * not type it. The node saves the list, because after a restart of everything, the compute nodes wait for the storage nodes.
+ *
+ * The list only says where to look. In a copy of a cluster it has addresses of the original, so the node never presents it as
+ * its configuration, and its peers admit it once `tidemark node add` has recorded it (docs/adr/0019-a-copy-is-another-cluster.md).
  */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -48,11 +51,7 @@ export async function nodesToJoin(
   } catch (error) {
     if (saved === null) throw withoutList(error);
     logger.log('warn', 'could not fetch the list of storage nodes; using that of the last start', { error });
-    // A copy of the disk has another address, and its saved list names the original's peers.
-    const isSameMachine = saved.some(
-      ({ nodeId, address }) => nodeId === self.nodeId && address === self.address,
-    );
-    return [...saved.filter(({ nodeId }) => isSameMachine && nodeId !== self.nodeId), self];
+    return [...saved.filter(({ nodeId }) => nodeId !== self.nodeId), self];
   }
   return listForJoining(known, self);
 }
@@ -62,7 +61,13 @@ export function listForJoining(known: readonly NodeSummary[], self: ClusterNode)
   const nodes = known
     .filter(({ nodeId, lost, vacated }) => !(lost && vacated) || nodeId === self.nodeId)
     .toSorted((a, b) => Number(b.bootstrap) - Number(a.bootstrap))
-    .map(({ nodeId, az, address }): ClusterNode => ({ nodeId, az, address }));
+    .map(
+      ({ nodeId, az, address, usedAddress }): ClusterNode => ({
+        nodeId,
+        az,
+        address: usedAddress ?? address,
+      }),
+    );
   const withSameId = nodes.find(({ nodeId }) => nodeId === self.nodeId);
   if (withSameId === undefined) return [...nodes, self];
   if (withSameId.az === self.az && withSameId.address === self.address) return nodes;

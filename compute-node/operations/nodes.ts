@@ -3,6 +3,7 @@
  * (move-plan.ts). This module repeats its plans until nothing is left, and reports progress.
  */
 import type { Logger } from '../../src/adapters/logger.ts';
+import type { NodeClients } from '../../src/adapters/node-clients.ts';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { LEVELS } from '../../src/level/levels.ts';
 import type { NodeId } from '../../src/log/lsn.ts';
@@ -37,6 +38,8 @@ export interface NodeSummary {
   readonly nodeId: NodeId;
   readonly az: string;
   readonly address: string;
+  /** Present if this compute node uses another address than the recorded one. */
+  readonly usedAddress?: string;
   readonly reachable: boolean;
   /** True if the node gets no new segments and its data is being, or has been, moved away. */
   readonly draining: boolean;
@@ -73,6 +76,7 @@ export type OperationProgress =
 
 export interface OperationsOptions extends SurveyContext, SweepContext {
   readonly connect: (node: ClusterNode) => StorageNodeClient;
+  readonly addresses: Pick<NodeClients, 'declare' | 'routeOf'>;
   readonly logger: Logger;
 }
 
@@ -98,8 +102,10 @@ export class NodeOperations {
     const statuses = await readTotals(this.#options, cluster);
     return cluster.nodes.map((node) => {
       const status = statuses.get(node.nodeId) ?? null;
+      const usedAddress = this.#options.addresses.routeOf(node.nodeId)?.address ?? node.address;
       return {
         ...node,
+        ...(usedAddress !== node.address && { usedAddress }),
         reachable: status !== null,
         draining: cluster.draining.includes(node.nodeId),
         bootstrap: isMetadataNode(cluster, node.nodeId),
@@ -115,13 +121,14 @@ export class NodeOperations {
   }
 
   async add(node: ClusterNode): Promise<void> {
-    const { directory, connect, logger } = this.#options;
+    const { directory, connect, addresses, logger } = this.#options;
     const client = connect(node);
     try {
       await addNode(directory.view, node, client);
     } finally {
       client.close();
     }
+    addresses.declare(node);
     logger.log('info', 'added a storage node', { ...node });
   }
 

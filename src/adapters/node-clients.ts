@@ -8,6 +8,7 @@
  * 2. A node's address is replaced only if the node cannot be used there, and admits this process at the other one. The cluster
  *    register may hold an address that works only for the process that wrote it.
  * 3. The first address, which is the configured one if there is any, is never forgotten.
+ * 4. An address is *listed* only if the operator has given it to this process: in `--nodes`, or with `tidemark node add`.
  */
 import { isTidemarkError, TidemarkError } from '../base/errors.ts';
 import type { Timer, Timers } from '../env/env.ts';
@@ -70,7 +71,7 @@ export type Reach = 'reached' | 'other' | 'silent';
 export class NodeClients {
   readonly clients = new Map<NodeId, StorageNodeClient>();
   readonly #connect: (node: ClusterNode) => StorageNodeClient;
-  readonly #configured: readonly ClusterNode[];
+  readonly #listed = new Map<NodeId, Set<string>>();
   readonly #options: ClientsOptions;
   readonly #known = new Map<NodeId, KnownNode>();
   readonly #listeners = new Set<(client: StorageNodeClient) => void>();
@@ -87,9 +88,8 @@ export class NodeClients {
     options: ClientsOptions,
   ) {
     this.#connect = connect;
-    this.#configured = configured;
     this.#options = options;
-    for (const node of configured) this.#add(node);
+    for (const node of configured) this.declare(node);
   }
 
   /** Calls `listener` for every client that is added or replaced from now on. */
@@ -100,6 +100,13 @@ export class NodeClients {
   /** Calls `listener` for every node that leaves the cluster from now on, before its client is closed. */
   onRemoved(listener: (node: NodeId) => void): void {
     this.#removalListeners.add(listener);
+  }
+
+  /** Takes an address from the operator. */
+  declare(node: ClusterNode): void {
+    const { nodeId, address } = node;
+    this.#listed.set(nodeId, (this.#listed.get(nodeId) ?? new Set<string>()).add(address));
+    this.learn({ clusterId: this.#clusterId, nodes: [node] });
   }
 
   /** Takes new nodes, further addresses and removals from the cluster register. */
@@ -207,7 +214,7 @@ export class NodeClients {
   }
 
   #isListed({ node }: Route): boolean {
-    return this.#configured.some(({ nodeId, address }) => nodeId === node.nodeId && address === node.address);
+    return this.#listed.get(node.nodeId)?.has(node.address) === true;
   }
 
   #announce(client: StorageNodeClient): void {

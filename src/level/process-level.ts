@@ -106,17 +106,18 @@ export class ProcessLevel implements StreamPeer {
     );
   }
 
-  /** Returns an error if both processes have cluster names, and those differ. It warns once of each such name. */
+  /**
+   * Returns an error if two nodes have different cluster names, and warns once of each such name. No name is a name too. A tool,
+   * such as a health check, belongs to no cluster.
+   */
   refuseOtherCluster({ who, clusterName = '' }: StreamPeer): TidemarkError | null {
-    if (clusterName === this.clusterName || clusterName === '' || this.clusterName === '') return null;
-    const message = `${who} belongs to the cluster "${clusterName}", and ${this.who} to "${this.clusterName}", so they do not talk to each other`;
+    if (clusterName === this.clusterName || who.startsWith(TOOL) || this.who.startsWith(TOOL)) return null;
+    const message = `${who} ${nameText(clusterName)}, and ${this.who} ${nameText(this.clusterName)}, so they do not talk to each other`;
     if (!this.#otherNames.has(clusterName) && this.#otherNames.size < MAX_OTHER_NAMES) {
       this.#otherNames.add(clusterName);
       this.#warn?.(message);
     }
-    return new TidemarkError('UNAVAILABLE', message, {
-      nextStep: 'If they are one cluster, give them the same --cluster-name.',
-    });
+    return new OtherClusterError(message);
   }
 
   #keepNext(): void {
@@ -137,6 +138,19 @@ export class ProcessLevel implements StreamPeer {
   }
 }
 
+/** To the protocol, a node of another cluster is unreachable. */
+export class OtherClusterError extends TidemarkError {
+  constructor(message: string) {
+    super('UNAVAILABLE', message, {
+      nextStep: 'If they are one cluster, give them the same --cluster-name (TIDEMARK_CLUSTER_NAME).',
+    });
+  }
+}
+
+function nameText(clusterName: string): string {
+  return clusterName === '' ? 'has no cluster name' : `belongs to the cluster "${clusterName}"`;
+}
+
 function tooOld({ who, highest }: StreamPeer, level: number): TidemarkError {
   return new TidemarkError(
     'WRONG_FORMAT',
@@ -146,6 +160,12 @@ function tooOld({ who, highest }: StreamPeer, level: number): TidemarkError {
 }
 
 const STORAGE_NODE = 'storage node ';
+const TOOL = 'process ';
+
+/** Returns the name of a process that calls storage nodes without being a node. */
+export function toolName(pid: number): string {
+  return TOOL + pid;
+}
 
 /** Returns the name with which a storage node starts every stream. Clients check it, so it must not change. */
 export function storageNodeName(nodeId: string): string {

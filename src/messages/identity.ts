@@ -27,7 +27,7 @@ export interface IdentifyRequest {
   readonly clusterId: '';
   /** The caller's name, for the log. */
   readonly who: string;
-  /** True if the caller's configuration has the address that it has called. Otherwise a record had it. */
+  /** True if the operator has given the caller the address that it has called. Otherwise a record had it. */
   readonly isListed: boolean;
   /** The storage nodes that the caller uses. */
   readonly vouchers: readonly NodeProcess[];

@@ -8,7 +8,8 @@
  * 2. This node follows a peer to another address only on evidence of a move: the old address is silent, and the caller's
  *    configuration or a known peer connects it with this node. An empty disk is no copy, so it need not wait for silence.
  * 3. A process that was seen beside the peer whose id it has is never followed.
- * 4. A compute node is refused if this node's addresses lead to other processes than those that it uses.
+ * 4. A compute node is refused if this node's addresses lead to other processes than those that it uses. If only a record has
+ *    led it here, this node must reach one of them, even if its own disk is empty.
  */
 import type { Logger } from '../../src/adapters/logger.ts';
 import { mayShareCluster, NodeClients, type Reach } from '../../src/adapters/node-clients.ts';
@@ -36,8 +37,10 @@ const MAX_CALLERS = 1_000;
 
 export interface PeersOptions {
   readonly self: ClusterNode;
-  /** The configured nodes, which may include this one. */
+  /** The nodes that the operator has listed, which may include this one. */
   readonly configured: readonly ClusterNode[];
+  /** The nodes that another process or a disk has named. Their addresses are no evidence of a move. */
+  readonly recorded: readonly ClusterNode[];
   readonly connect: (node: ClusterNode) => StorageNodeClient;
   readonly core: { readonly incarnation: string; readonly clusterId: string };
   readonly clock: Clock;
@@ -64,14 +67,16 @@ export class Peers {
 
   /** The first use comes from the running core. Before that, this process has no seed, and no peer could call it back. */
   get #nodes(): NodeClients {
-    const { self, configured, connect, core, timers, logger } = this.#options;
-    this.#connected ??= new NodeClients(connect, this.#others(configured), {
+    if (this.#connected !== null) return this.#connected;
+    const { self, configured, recorded, connect, core, timers, logger } = this.#options;
+    this.#connected = new NodeClients(connect, this.#others(configured), {
       timers,
       logger,
       who: storageNodeName(self.nodeId),
       self: () => ({ ...self, seed: incarnationSeed(core.incarnation), isEmpty: core.clusterId === '' }),
       hasCalled: ({ nodeId, seed }) => this.#olderCallers.get(nodeId) === seed,
     });
+    this.learn('', recorded);
     return this.#connected;
   }
 
@@ -144,7 +149,14 @@ export class Peers {
         ? !this.#doubles.has(seed) && (isListed || (await this.#count(vouchers)).reached > 0)
         : isListed && caller.isEmpty;
     if (mayHaveMoved && (await this.#follow(caller))) return null;
-    const known = this.#nodes.routeOf(nodeId)?.address ?? address;
+    const known = this.#nodes.routeOf(nodeId)?.address;
+    if (known === undefined) {
+      this.#warnOnce(
+        `${nodeId} ${address} new`,
+        `storage node ${nodeId} at ${address} is ignored until \`tidemark node add\` adds it to this cluster`,
+      );
+      return refusal('UNAVAILABLE', `it does not know ${nodeId} yet`);
+    }
     if (reach === 'silent' && !this.#doubles.has(seed)) {
       const why = `cannot reach this process at ${known}, its address for ${nodeId}`;
       this.#warnOnce(
@@ -186,9 +198,7 @@ export class Peers {
       );
       return refusal('WRONG_CLUSTER', 'it belongs to a copy of this cluster, or to its original');
     }
-    // An empty disk is no copy, and may know no running peer before a compute node has named some.
-    const isUnplaced = this.#nodes.clients.size === 0 || (this.#options.core.clusterId === '' && other === 0);
-    if (isListed || reached > 0 || isUnplaced) return null;
+    if (isListed || reached > 0) return null;
     return refusal('UNAVAILABLE', 'it reaches none of the storage nodes that this process uses');
   }
 

@@ -1,5 +1,6 @@
 /** Edits the cluster register's lists of storage nodes and their states. Each change is an idempotent compare-and-set. */
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
+import { OtherClusterError } from '../../../src/level/process-level.ts';
 import { type StorageNodeClient, WrongNodeError } from '../../../src/messages/transport.ts';
 import type { NodeId } from '../../../src/log/lsn.ts';
 import type { ClusterNode, ClusterValue, MetadataPlace } from '../../../src/register/values.ts';
@@ -155,7 +156,7 @@ async function checkResponses(
   const status = await client
     .call('status', { clusterId: '', onlyVolume: NO_VOLUME }, { timeoutMs: STATUS_TIMEOUT_MS })
     .catch((cause: unknown) => {
-      if (isTidemarkError(cause, 'WRONG_FORMAT')) throw cause;
+      if (isTidemarkError(cause, 'WRONG_FORMAT') || cause instanceof OtherClusterError) throw cause;
       if (cause instanceof WrongNodeError) {
         const known = nodes.find((other) => other.nodeId === cause.found);
         throw isAnother(known === undefined ? cause.found : `${known.nodeId} in ${known.az}`);

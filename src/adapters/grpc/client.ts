@@ -9,7 +9,7 @@ import { assert } from '../../base/assert.ts';
 import { isTidemarkError, TidemarkError } from '../../base/errors.ts';
 import { type IdentifyReply, type IdentifyRequest, identityFromStatus } from '../../messages/identity.ts';
 import { NO_VOLUME } from '../../messages/status.ts';
-import { ProcessLevel } from '../../level/process-level.ts';
+import { ProcessLevel, toolName } from '../../level/process-level.ts';
 import type { ClientStream, StorageNodeClient, StreamHandlers } from '../../messages/transport.ts';
 import type { NodeId } from '../../log/lsn.ts';
 import type {
@@ -56,7 +56,7 @@ export class GrpcStorageNodeClient implements StorageNodeClient {
    */
   constructor(
     node: ChannelTarget,
-    level: ProcessLevel = new ProcessLevel({ who: `process ${process.pid}` }),
+    level: ProcessLevel = new ProcessLevel({ who: toolName(process.pid) }),
     tls: Tls | null = null,
     deadlines: Deadlines = DEFAULT_DEADLINES,
   ) {

@@ -4,7 +4,7 @@ import { type AddressInfo, connect, createServer } from 'node:net';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { GrpcStorageNodeClient } from '../../../src/adapters/grpc/client.ts';
 import { type OutgoingReply, StorageNodeServer } from '../../../src/adapters/grpc/server.ts';
-import { ProcessLevel, storageNodeName } from '../../../src/level/process-level.ts';
+import { ProcessLevel, storageNodeName, toolName } from '../../../src/level/process-level.ts';
 import type { NodeId } from '../../../src/log/lsn.ts';
 import { until } from '../../support/until.ts';
 
@@ -65,14 +65,14 @@ it('keeps a stream down until it reaches the right node', async () => {
   await until(() => onUp.mock.calls.length > 0);
 });
 
-async function namedClient(clusterName: string, nodeName: string) {
+async function namedClient(clusterName: string, nodeName: string, who = 'compute node c') {
   const warnings = { node: [] as string[], caller: [] as string[] };
   const port = await startNode('az1-a', {
     clusterName: nodeName,
     warn: (text: string) => warnings.node.push(text),
   });
   const level = new ProcessLevel({
-    who: 'compute node c',
+    who,
     clusterName,
     warn: (text) => warnings.caller.push(text),
   });
@@ -95,9 +95,15 @@ it('refuses a node with another cluster name, and each side warns once', async (
 });
 
 it.each([
-  ['a', 'a'],
   ['', 'a'],
   ['a', ''],
-])('lets the cluster names "%s" and "%s" talk', async (own, other) => {
-  expect((await (await namedClient(own, other)).list()).keys).toEqual(['az1-a']);
+])('keeps the cluster names "%s" and "%s" apart, because no name is a name too', async (own, other) => {
+  await expect((await namedClient(own, other)).list()).rejects.toThrow('has no cluster name');
+});
+
+it.each([
+  ['a node with the same name', 'a', 'compute node c'],
+  ['a tool', '', toolName(1)],
+])('serves %s', async (_what, name, who) => {
+  expect((await (await namedClient(name, 'a', who)).list()).keys).toEqual(['az1-a']);
 });

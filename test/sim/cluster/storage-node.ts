@@ -107,6 +107,8 @@ export class SimStorageNode implements Host {
   isReplaced = false;
   /** If set, the next start has this list, and reaches other nodes only once it has learned their addresses. */
   listed: readonly ClusterNode[] | null = null;
+  /** True if the node starts with `--join`, which has fetched `listed`. */
+  hasJoined = false;
   /** Returns the size and the use of a disk that is not nearly full. */
   space = (): { readonly totalBytes: number; readonly freeBytes: number } => HALF_FULL;
   /** Called when the process is about to end by itself. */
@@ -294,6 +296,7 @@ export class SimStorageNode implements Host {
         },
         noteWritten: () => undefined,
       },
+      hasJoined: this.hasJoined,
       connect: (node) =>
         dial?.(node, process) ??
         new SimClient({

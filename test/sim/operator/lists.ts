@@ -10,6 +10,7 @@ export async function changeAddress(operator: Operator, node: SimStorageNode): P
   operator.note(`${node.nodeId} moves to ${node.config.address}`);
   network.plugIn(node);
   node.listed = configsOf(operator.living);
+  node.hasJoined = false;
   node.start();
   if (chance.chance(0.7))
     await operator.command(`recording ${node.config.address}`, ({ operations }) =>

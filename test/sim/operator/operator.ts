@@ -157,6 +157,7 @@ export class Operator extends Site {
 /** Gives the node the list that `--join` would fetch. */
 export async function join(node: SimStorageNode, operations: NodeOperations): Promise<void> {
   node.listed = listForJoining(await operations.list(), node.config);
+  node.hasJoined = true;
 }
 
 export function configsOf(nodes: readonly SimStorageNode[]): ClusterNode[] {

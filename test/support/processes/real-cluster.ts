@@ -125,9 +125,9 @@ export class RealCluster {
   }
 
   /** Starts a storage node that only its own configuration lists. */
-  async startSpare(name: StorageNodeName): Promise<void> {
+  async startSpare(name: StorageNodeName, environment: Readonly<Record<string, string>> = {}): Promise<void> {
     if (!this.#ports.has(name)) this.#ports.set(name, await freePort());
-    await this.startStorage(name);
+    await this.startStorage(name, environment);
   }
 
   /** Returns NODE=AZ@HOST:PORT. */
@@ -135,13 +135,17 @@ export class RealCluster {
     return `${name}=${azOf(name)}@${this.addressOf(name)}`;
   }
 
-  async startStorage(name: StorageNodeName): Promise<void> {
+  async startStorage(
+    name: StorageNodeName,
+    environment: Readonly<Record<string, string>> = {},
+  ): Promise<void> {
     this.#requireSeparate(name);
     await this.#spawn(name, 'storage-node', {
       TIDEMARK_NODE_ID: name,
       TIDEMARK_AZ: azOf(name),
       TIDEMARK_LISTEN: this.addressOf(name),
       TIDEMARK_DATA_DIR: this.dataDirectory(name),
+      ...environment,
     });
   }
 

@@ -50,6 +50,7 @@ export class AddressNet {
     const peers = new Peers({
       self,
       configured: list.map(nodeAt),
+      recorded: [],
       connect: this.connect,
       core,
       clock: nodeClock,

@@ -18,8 +18,41 @@ export const OPERATOR_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'src/level/process-level.ts',
-        find: "clusterName === this.clusterName || clusterName === ''",
-        replace: "clusterName !== this.clusterName || clusterName === ''",
+        find: 'clusterName === this.clusterName || who',
+        replace: 'clusterName !== this.clusterName || who',
+      },
+    ],
+  },
+  {
+    name: 'unnamed-node-talks-to-all',
+    rule: 'No cluster name is a name too.',
+    arena: 'tests',
+    hint: { file: NAMES, title: 'no name is a name too' },
+    edits: [
+      {
+        file: 'src/level/process-level.ts',
+        find: 'clusterName === this.clusterName || who',
+        replace: 'clusterName === this.clusterName || !clusterName || !this.clusterName || who',
+      },
+    ],
+  },
+  {
+    name: 'joined-list-is-evidence',
+    rule: 'The list that --join has fetched is no evidence of a move.',
+    arena: 'operator',
+    hint: { episodes: ['copy'], spares: 1, copiedDisks: 6, copyCompute: 'last', copyGrows: true },
+    edits: [{ file: 'storage-node/driver/assemble.ts', find: 'parts.hasJoined ?', replace: 'parts.hasJoined === null ?' }],
+  },
+  {
+    name: 'empty-node-admits-by-record',
+    rule: 'An empty node refuses a compute node that only a record has led to it, unless it reaches a voucher.',
+    arena: 'tests',
+    hint: { file: PEERS, title: 'operator has named it' },
+    edits: [
+      {
+        file: PEERS_SOURCE,
+        find: 'if (isListed || reached > 0)',
+        replace: "if (isListed || reached > 0 || this.#options.core.clusterId === '')",
       },
     ],
   },
@@ -110,8 +143,8 @@ export const OPERATOR_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: PEERS_SOURCE,
-        find: 'if (isListed || reached > 0 ||',
-        replace: 'if (isListed || reached >= 0 ||',
+        find: 'if (isListed || reached > 0)',
+        replace: 'if (isListed || reached >= 0)',
       },
     ],
   },

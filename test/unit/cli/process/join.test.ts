@@ -18,7 +18,7 @@ const node = (nodeId: string, bootstrap: boolean) => ({
 const KNOWN = [
   node('az1-c', false),
   node('az1-a', true),
-  node('az1-b', true),
+  { ...node('az1-b', true), usedAddress: 'copy:7100' },
   { ...node('az1-gone', false), lost: true, vacated: true },
 ];
 
@@ -61,12 +61,15 @@ it('reports that the cluster rejected the node', async () => {
   await expect(nodesToJoin(await cluster('wrong'), self('az2-x'), null, silentLogger)).rejects.toThrow();
 });
 
-it('uses the saved list if the compute node provides none, unless the disk has another address, as a copy does', async () => {
-  const target = await cluster('wrong');
-  const listAt = (address: string) =>
-    nodesToJoin(target, self('az2-x', address), [self('az2-x', 'saved:7100'), self('az1-a')], silentLogger);
-  expect(await listAt('saved:7100')).toEqual([self('az1-a'), self('az2-x', 'saved:7100')]);
-  expect(await listAt('copy:7100')).toEqual([self('az2-x', 'copy:7100')]);
+it('uses the saved list if the compute node provides none', async () => {
+  const saved = [self('az2-x', 'saved:7100'), self('az1-a')];
+  const nodes = await nodesToJoin(await cluster('wrong'), self('az2-x'), saved, silentLogger);
+  expect(nodes).toEqual([self('az1-a'), self('az2-x')]);
+});
+
+it('prefers the address that the compute node uses to the recorded one', async () => {
+  const nodes = await nodesToJoin(await cluster('secret'), self('az2-x'), null, silentLogger);
+  expect(nodes).toContainEqual(self('az1-b', 'copy:7100'));
 });
 
 it('names --nodes if it has no saved list and the cluster has no quorum', async () => {

@@ -177,6 +177,7 @@ async function rig(
     peers: new Peers({
       self: { nodeId: 'az1-a' as NodeId, az: 'az1', address: 'a' },
       configured: [{ nodeId: peer.nodeId, az: 'az1', address: 'b' }],
+      recorded: [],
       connect: () => peer,
       core: { incarnation: '1.a', clusterId: '' },
       clock: nodeClock,

@@ -153,6 +153,16 @@ describe('a compute node', () => {
     expect([await compute.uses('a'), await compute.uses('b')]).toEqual(['a-copy', null]);
   });
 
+  it('uses an empty node that reaches none of its nodes only if the operator has named it', async () => {
+    net.start('empty', 'live/e', ['gone/a', 'live/e'], [], '');
+    const compute = net.compute(LIVE.slice(0, 1), ['live/e']);
+    await wait();
+    expect(await compute.uses('e')).toBeNull();
+    compute.nodes.declare(nodeAt('live/e'));
+    await wait();
+    expect(await compute.uses('e')).toBe('empty');
+  });
+
   it('leaves out a node of the original that is still in its list', async () => {
     for (const id of ['a', 'b', 'c']) startCopy(id);
     const compute = net.compute([...COPY.slice(0, 3), 'live/d'], LIVE);
