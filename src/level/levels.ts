@@ -85,7 +85,10 @@ export const LEVELS = {
 } as const satisfies Readonly<Record<string, number>>;
 
 export const FIRST_LEVEL: number = LEVELS.first;
-/** A peer must support this level, as 0.6.0 does. The data of every level still opens, after all processes have stopped. */
-export const OLDEST_PEER_LEVEL: number = LEVELS.manyVolumes;
+/**
+ * Every process begins at this level, and a peer must support it. It is the highest level of the previous release. The
+ * data of every lower level still opens.
+ */
+export const OLDEST_PEER_LEVEL: number = 11;
 /** The highest level that this build supports. */
-export const HIGHEST_LEVEL: number = Math.max(...Object.values(LEVELS));
+export const HIGHEST_LEVEL: number = 11;

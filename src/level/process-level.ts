@@ -3,12 +3,12 @@
  * at that level could not read.
  *
  * Invariants
- * 1. The level only rises, and never exceeds the highest level that this build supports.
+ * 1. The level begins at OLDEST_PEER_LEVEL or above, only rises, and never exceeds the highest level that this build supports.
  * 2. A level takes effect only after `keep` has persisted it. By then a storage node's data directory rejects
  *    older builds.
  */
 import { TidemarkError } from '../base/errors.ts';
-import { FIRST_LEVEL, HIGHEST_LEVEL, OLDEST_PEER_LEVEL } from './levels.ts';
+import { HIGHEST_LEVEL, OLDEST_PEER_LEVEL } from './levels.ts';
 
 /** A completion callback. It receives null on success and the error otherwise. */
 export type Completion = (why: Error | null) => void;
@@ -58,7 +58,7 @@ export class ProcessLevel implements StreamPeer {
     who,
     clusterName = '',
     warn,
-    inForce = FIRST_LEVEL,
+    inForce = OLDEST_PEER_LEVEL,
     highest = HIGHEST_LEVEL,
     keep,
   }: ProcessLevelOptions) {
@@ -96,14 +96,17 @@ export class ProcessLevel implements StreamPeer {
 
   /** Returns an error if `other` is too old to read what this process sends, and null otherwise. */
   whyIncompatible(other: StreamPeer): TidemarkError | null {
+    if (other.highest < OLDEST_PEER_LEVEL) {
+      // The advice is part of the message, because a gRPC status carries nothing else.
+      return new TidemarkError(
+        'WRONG_FORMAT',
+        `${other.who || 'a process'} runs a release before 0.9.0, which cannot work beside ${this.who}. ` +
+          'Stop all processes of all regions, and then start them with the newer release, which opens their data. ' +
+          'For a rolling upgrade, go to 0.9.0 first, and run `tidemark upgrade` there',
+      );
+    }
     if (other.highest < this.#inForce) return tooOld(other, this.#inForce);
-    if (other.highest >= OLDEST_PEER_LEVEL || this.highest < OLDEST_PEER_LEVEL) return null;
-    // The advice is part of the message, because a gRPC status carries nothing else.
-    return new TidemarkError(
-      'WRONG_FORMAT',
-      `${other.who || 'a process'} runs a release before 0.6.0, which cannot work beside ${this.who}. ` +
-        'Stop all processes of the cluster, and then start them with the newer release, which opens their data',
-    );
+    return null;
   }
 
   /**

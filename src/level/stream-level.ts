@@ -1,26 +1,26 @@
 /**
- * Propagates levels over one stream between two processes. After its level rises, the sender sets the
- * transport field `level` in its next message. The receiver delivers messages in order, and holds each one
+ * Propagates levels over one stream between two processes. The sender sets the transport field `level`
+ * in its first message, and in the first after each rise. The receiver delivers messages in order, and holds each one
  * until it operates at the level at which that message was sent. So a process that holds data of some level
  * also operates at that level, and a storage node's data directory records it.
  */
-import { FIRST_LEVEL } from './levels.ts';
 import type { ProcessLevel } from './process-level.ts';
 
 /** Announces the sender's level on the outgoing side of a stream. */
 export class LevelAnnouncer {
   readonly #level: ProcessLevel;
-  #completion = FIRST_LEVEL;
+  /** The first message always has the level, because a process of 0.9.0 may begin at level 1. */
+  #announced = 0;
 
   constructor(level: ProcessLevel) {
     this.#level = level;
   }
 
-  /** Returns the message to send, with `level` added if the level rose since the previous message. */
+  /** Returns the message to send, with `level` added if it is the first or the level has risen. */
   levelled<Message extends object>(message: Message): Message {
     const { inForce } = this.#level;
-    if (inForce === this.#completion) return message;
-    this.#completion = inForce;
+    if (inForce === this.#announced) return message;
+    this.#announced = inForce;
     return { ...message, level: inForce };
   }
 }

@@ -30,7 +30,7 @@ import type { MasterKeys } from '../../src/adapters/encryption/master-keys.ts';
 import { Vault } from '../../src/adapters/encryption/vault.ts';
 import { fileError } from '../../src/adapters/file-errors.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
-import { FIRST_LEVEL, HIGHEST_LEVEL } from '../../src/level/levels.ts';
+import { HIGHEST_LEVEL, OLDEST_PEER_LEVEL } from '../../src/level/levels.ts';
 import type { NodeId } from '../../src/log/lsn.ts';
 import { KEY_FILES, openVault, writeKey } from './directory-keys.ts';
 
@@ -77,7 +77,7 @@ export async function openDataDirectory(
   nodeId: NodeId,
   { highest = HIGHEST_LEVEL, keys = null }: DirectoryOptions = {},
 ): Promise<DataDirectory> {
-  let format: number = FIRST_LEVEL;
+  let format: number = OLDEST_PEER_LEVEL;
   let vault: Vault | null;
   try {
     await makeDirectory(path);
@@ -197,7 +197,7 @@ async function claim(path: string, nodeId: NodeId, keys: MasterKeys | null): Pro
   }
   const vault = keys === null ? null : Vault.create();
   if (vault !== null && keys !== null) await writeKey(path, vault, keys);
-  await raiseFormat({ path, nodeId, vault }, FIRST_LEVEL);
+  await raiseFormat({ path, nodeId, vault }, OLDEST_PEER_LEVEL);
   return vault;
 }
 

@@ -1,20 +1,19 @@
 /**
- * Upgrades a running cluster process by process, and then runs `tidemark upgrade`. The old release is
- * today's build with a lower level. Nothing of the new level may reach a disk before every process supports
+ * Upgrades a running cluster process by process, and then runs `tidemark upgrade`. The next release is
+ * today's build with one more level. Nothing of the new level may reach a disk before every process supports
  * it, and no older process can access it afterwards.
  */
 import { execFile } from 'node:child_process';
-import { mkdtemp, readFile, readdir, rm } from 'node:fs/promises';
+import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { type Client, createClient } from '@libsql/client';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { HIGHEST_LEVEL, LEVELS } from '../../src/level/levels.ts';
-import { ANY_PEER, buildChanged, releaseAt } from '../support/processes/changed-build.ts';
+import { HIGHEST_LEVEL as OLD_LEVEL, OLDEST_PEER_LEVEL } from '../../src/level/levels.ts';
+import { buildChanged, NEXT_LEVEL, NEXT_RELEASE, releaseAt } from '../support/processes/changed-build.ts';
 import { MAIN, RealCluster, STORAGE_NODES, type StorageNodeName } from '../support/processes/real-cluster.ts';
 
-const OLD_LEVEL = LEVELS.tenants - 1;
 const run = promisify(execFile);
 let folder = '';
 let cluster: RealCluster | null = null;
@@ -29,15 +28,14 @@ afterEach(async () => {
 });
 
 it('a cluster goes from one release to the next process by process, and its level last', async () => {
-  const old = join(
-    await buildChanged(await mkdtemp(join(folder, 'old-')), releaseAt(OLD_LEVEL)),
-    'cli/main.js',
-  );
-  const next = join(await buildChanged(await mkdtemp(join(folder, 'next-')), ANY_PEER), 'cli/main.js');
+  const build = async (...changes: Parameters<typeof buildChanged>[1][]): Promise<string> =>
+    join(await buildChanged(await mkdtemp(join(folder, 'release-')), ...changes), 'cli/main.js');
+  const tooOld = await build(...releaseAt(OLDEST_PEER_LEVEL - 1));
+  const next = await build(NEXT_RELEASE);
   const upgraded = new Set<string>();
   cluster = await RealCluster.start({
     environment: { TIDEMARK_JOURNAL_BYTES: '8MiB' },
-    releaseOf: (name) => (name === 'compute-3' ? MAIN : upgraded.has(name) ? next : old),
+    releaseOf: (name) => (name === 'compute-3' ? tooOld : upgraded.has(name) ? next : MAIN),
   });
   const { directory, url } = { directory: cluster.directory, url: cluster.url() };
   const formats = (nodes: readonly StorageNodeName[] = STORAGE_NODES): Promise<number[]> =>
@@ -50,20 +48,11 @@ it('a cluster goes from one release to the next process by process, and its leve
     else await cluster?.startStorage(name as StorageNodeName);
   };
 
-  const get = async (path: string) => (await fetch(url + path)).json();
-  const block = async () => {
-    const request = {
-      method: 'PUT',
-      headers: { 'content-type': 'application/json' },
-      body: '{"blockWrites":true}',
-    };
-    return (await fetch(`${url}/-/volumes/main/restrictions`, request)).json();
-  };
-
   let db = createClient({ url });
   await db.execute('CREATE TABLE entry(id INTEGER PRIMARY KEY)');
-  await db.execute('CREATE CLONE unopened');
-  await expect(cluster.startCompute('compute-3')).rejects.toThrow(/before 0\.6\.0.*Stop all processes/s);
+  await expect(cluster.startCompute('compute-3')).rejects.toThrow(
+    /before 0\.9\.0.*Stop all processes of all regions.*`tidemark upgrade`/s,
+  );
   const [last, ...others] = STORAGE_NODES;
   // Nodes restart two at a time, so four of six keep accepting writes.
   for (const nodes of [others.slice(0, 2), others.slice(2, 4), others.slice(4)]) {
@@ -84,35 +73,19 @@ it('a cluster goes from one release to the next process by process, and its leve
   expect(await formats()).toEqual(STORAGE_NODES.map(() => OLD_LEVEL));
   db.close();
   db = createClient({ url });
-  for (const refusal of [await block(), await get('/-/usage')])
-    expect(refusal).toMatchObject({ code: 'NOT_UPGRADED' });
   const writing = writeDuring(db, upgrade('--yes'));
-  expect((await writing).stdout).toContain(`is now at level ${HIGHEST_LEVEL};`);
-  expect(await formats()).toEqual(STORAGE_NODES.map(() => HIGHEST_LEVEL));
-  // The directories were upgraded while the nodes ran.
-  for (const node of STORAGE_NODES) expect(await readdir(join(directory, node))).toContain('log-store');
-  expect((await run(process.execPath, [old, 'status', '--url', url])).stdout).toContain(
-    `level ${HIGHEST_LEVEL}`,
+  expect((await writing).stdout).toContain(`is now at level ${NEXT_LEVEL};`);
+  expect(await formats()).toEqual(STORAGE_NODES.map(() => NEXT_LEVEL));
+  expect((await run(process.execPath, [MAIN, 'status', '--url', url])).stdout).toContain(
+    `level ${NEXT_LEVEL}`,
   );
-
-  // The old volumes get blocks, usage and sizes without a restart.
-  await block();
-  await expect(db.execute('DELETE FROM entry')).rejects.toMatchObject({ code: 'VOLUME_BLOCKED' });
-  await expect
-    .poll(() => get('/-/volumes?limit=2'))
-    .toMatchObject({
-      volumes: [
-        { name: 'main', lastUsedAtMs: expect.any(Number) },
-        { name: 'unopened', storageBytes: 8_192 },
-      ],
-    });
 
   // A new disk learns the level before anything is copied to it.
   await cluster.signal(last, 'SIGTERM');
   await rm(join(directory, last), { recursive: true });
   await cluster.startStorage(last);
   // The two copies of the format are written one after the other, so they can differ for a moment.
-  await expect.poll(() => formatOf(join(directory, last))).toBe(HIGHEST_LEVEL);
+  await expect.poll(() => formatOf(join(directory, last))).toBe(NEXT_LEVEL);
 
   // A downgrade is now refused, for disks and for processes without one.
   upgraded.clear();
@@ -122,7 +95,7 @@ it('a cluster goes from one release to the next process by process, and its leve
   );
   await expect(cluster.startCompute('compute-2')).rejects.toThrow(
     new RegExp(
-      `this cluster is at level ${HIGHEST_LEVEL}, but compute node compute-2 supports only level ${OLD_LEVEL}`,
+      `this cluster is at level ${NEXT_LEVEL}, but compute node compute-2 supports only level ${OLD_LEVEL}`,
     ),
   );
   const { rows } = await db.execute('SELECT count(*) AS n, max(id) AS last FROM entry');

@@ -10,12 +10,10 @@
  *    new stream.
  * 3. A stream that does not come up in time is cancelled, with everything written to it. A frozen peer
  *    accepts connections but reads nothing, and must not wake up to a backlog of abandoned calls.
- * 4. A process above the first level sends nothing until the node has announced support for that level
- *    (src/level).
+ * 4. Nothing is sent until the node has announced support for this process's level (src/level).
  */
 import { type ClientDuplexStream, type Metadata, type ServiceError, status } from '@grpc/grpc-js';
 import { TidemarkError } from '../../base/errors.ts';
-import { FIRST_LEVEL } from '../../level/levels.ts';
 import { type ProcessLevel, type StreamPeer, storageNodeName } from '../../level/process-level.ts';
 import { LevelGate, LevelAnnouncer } from '../../level/stream-level.ts';
 import type { NodeId } from '../../log/lsn.ts';
@@ -99,8 +97,8 @@ export class GrpcClientCalls {
   #send(request: CallRequest): void {
     this.#stream ??= this.#open();
     const stream = this.#stream;
-    if (stream.node === null && this.#level.inForce > FIRST_LEVEL) stream.unsent.push(request);
-    else if (stream.node !== null && request.body.length <= MAX_BUNDLED_BYTES) stream.bundler.add(request);
+    if (stream.node === null) stream.unsent.push(request);
+    else if (request.body.length <= MAX_BUNDLED_BYTES) stream.bundler.add(request);
     else {
       stream.bundler.flush();
       stream.write(request);

@@ -1,9 +1,8 @@
 /**
  * At the start of every stream, both processes send their name, their highest supported level and their cluster name as
- * metadata. A release that sends no level supports only the first level.
+ * metadata. A peer that sends no level counts as too old.
  */
 import { Metadata } from '@grpc/grpc-js';
-import { FIRST_LEVEL } from '../../level/levels.ts';
 import type { StreamPeer } from '../../level/process-level.ts';
 
 const WHO_KEY = 'tidemark-process';
@@ -25,7 +24,7 @@ export function streamPeerOf(metadata: Metadata, unnamed: string): StreamPeer {
   const highest = Number(textOf(metadata, LEVEL_KEY));
   return {
     who: who === '' ? unnamed : who,
-    highest: Number.isSafeInteger(highest) && highest > FIRST_LEVEL ? highest : FIRST_LEVEL,
+    highest: Number.isSafeInteger(highest) ? highest : 0,
     clusterName: decoded(textOf(metadata, CLUSTER_KEY)),
   };
 }

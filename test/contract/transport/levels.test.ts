@@ -16,8 +16,8 @@ import type { NodeId, VolumeId } from '../../../src/log/lsn.ts';
 import type { AppendRequest } from '../../../src/messages/log.ts';
 import { appendReply, appendRequest, StreamLog } from './transport-suite.ts';
 
-const FIRST = 1;
-const NEXT = 2;
+const FIRST = 11;
+const NEXT = 12;
 const OPTIONS = { timeoutMs: 5_000 };
 const LIST = { clusterId: '', prefix: '' };
 
@@ -54,35 +54,28 @@ describe('levels between processes', () => {
   const knows = (highest: number, inForce = FIRST, who = 'compute node c') =>
     new ProcessLevel({ who, highest, inForce });
 
-  it.each([
-    [5, false],
-    [6, true],
-    [9, true],
-  ])(
-    'appends of several volumes keep their order, and at level %i share messages: %s',
-    async (level, isBundled) => {
-      const handlers: ServerHandlers = {
-        onRequest: (id, { body }) =>
-          server.reply(id, { method: 'append', body: appendReply((body as AppendRequest).vdl) }),
-        onAbandoned: () => {},
-      };
-      const server = await StorageNodeServer.listen('127.0.0.1:0', handlers, knows(9, level, 'node'));
-      opened.push(server);
-      const log = new StreamLog<'append'>();
-      const stream = connect(server.address, knows(9, level)).openStream('append', log);
-      await log.until(log.has('up'));
-      const bundled = vi.spyOn(Bundler.prototype, 'add');
-      const lsns = Array.from({ length: 300 }, (_, i) => i + 1);
-      for (const lsn of lsns) {
-        const boxcar = new Uint8Array(lsn % 100 === 50 ? 20_000 : 100);
-        stream.send({ ...appendRequest(lsn, boxcar), volume: `volume-${lsn % 3}` as VolumeId });
-      }
-      await log.until(() => log.replies.length === lsns.length);
-      expect(log.replies).toMatchObject(lsns.map((lsn) => appendReply(lsn)));
-      expect(bundled.mock.calls.length > lsns.length).toBe(isBundled);
-      bundled.mockRestore();
-    },
-  );
+  it('appends of several volumes keep their order, and share messages', async () => {
+    const handlers: ServerHandlers = {
+      onRequest: (id, { body }) =>
+        server.reply(id, { method: 'append', body: appendReply((body as AppendRequest).vdl) }),
+      onAbandoned: () => {},
+    };
+    const server = await StorageNodeServer.listen('127.0.0.1:0', handlers, knows(FIRST, FIRST, 'node'));
+    opened.push(server);
+    const log = new StreamLog<'append'>();
+    const stream = connect(server.address, knows(FIRST)).openStream('append', log);
+    await log.until(log.has('up'));
+    const bundled = vi.spyOn(Bundler.prototype, 'add');
+    const lsns = Array.from({ length: 300 }, (_, i) => i + 1);
+    for (const lsn of lsns) {
+      const boxcar = new Uint8Array(lsn % 100 === 50 ? 20_000 : 100);
+      stream.send({ ...appendRequest(lsn, boxcar), volume: `volume-${lsn % 3}` as VolumeId });
+    }
+    await log.until(() => log.replies.length === lsns.length);
+    expect(log.replies).toMatchObject(lsns.map((lsn) => appendReply(lsn)));
+    expect(bundled.mock.calls.length).toBeGreaterThan(lsns.length);
+    bundled.mockRestore();
+  });
 
   it('calls keep their order, and share messages', async () => {
     const seen: number[] = [];
@@ -96,9 +89,9 @@ describe('levels between processes', () => {
       },
       onAbandoned: () => {},
     };
-    const server = await StorageNodeServer.listen('127.0.0.1:0', handlers, knows(8, 7, 'node'));
+    const server = await StorageNodeServer.listen('127.0.0.1:0', handlers, knows(FIRST, FIRST, 'node'));
     opened.push(server);
-    const client = connect(server.address, knows(8, 7));
+    const client = connect(server.address, knows(FIRST));
     const bundled = vi.spyOn(Bundler.prototype, 'add');
     const versions = Array.from({ length: 200 }, (_, i) => i);
     // The large values together would exceed the size limit of a message.
@@ -126,10 +119,10 @@ describe('levels between processes', () => {
       onRequest: (id, { method, body }) => server.reply(id, { method, body } as unknown as OutgoingReply),
       onAbandoned: () => {},
     };
-    const server = await StorageNodeServer.listen('127.0.0.1:0', handlers, knows(8, 7, 'node'));
+    const server = await StorageNodeServer.listen('127.0.0.1:0', handlers, knows(FIRST, FIRST, 'node'));
     opened.push(server);
     const log = new StreamLog<'heartbeat'>();
-    const stream = connect(server.address, knows(8, 7)).openStream('heartbeat', log);
+    const stream = connect(server.address, knows(FIRST)).openStream('heartbeat', log);
     await log.until(log.has('up'));
     const bundled = vi.spyOn(Bundler.prototype, 'add');
     const sequences = Array.from({ length: 100 }, (_, i) => i + 1);
@@ -147,9 +140,9 @@ describe('levels between processes', () => {
       onRequest: (id) => server.reply(id, { method: 'registerList', body }),
       onAbandoned: () => {},
     };
-    const server = await StorageNodeServer.listen('127.0.0.1:0', handlers, knows(8, 8, 'node'));
+    const server = await StorageNodeServer.listen('127.0.0.1:0', handlers, knows(FIRST, FIRST, 'node'));
     opened.push(server);
-    const client = connect(server.address, knows(8, 8));
+    const client = connect(server.address, knows(FIRST));
     const calls = Array.from({ length: 12 }, () => client.call('registerList', LIST, { timeoutMs: 60_000 }));
     for (const { keys } of await Promise.all(calls)) expect(keys).toHaveLength(100);
   });
@@ -202,7 +195,7 @@ describe('levels between processes', () => {
     await expect(requested).rejects.toSatisfy(
       (error) =>
         isTidemarkError(error, 'WRONG_FORMAT') &&
-        error.message.includes('compute node c supports only level 1') &&
+        error.message.includes('compute node c supports only level 11') &&
         error.nextStep !== undefined,
     );
     expect(seen).toEqual([]);
@@ -213,7 +206,7 @@ describe('levels between processes', () => {
     const client = connect(server.address, knows(NEXT, NEXT));
     await expect(client.call('registerList', LIST, OPTIONS)).rejects.toSatisfy(
       (error) =>
-        isTidemarkError(error, 'WRONG_FORMAT') && error.message.includes('node supports only level 1'),
+        isTidemarkError(error, 'WRONG_FORMAT') && error.message.includes('node supports only level 11'),
     );
     const log = new StreamLog<'append'>();
     const stream = client.openStream('append', log);

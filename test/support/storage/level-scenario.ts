@@ -4,7 +4,7 @@
  * supports the level, and only a disk whose format rejects builds that do not.
  */
 import { reportLevel, type ReportedLevels } from '../../../compute-node/cluster/level-report.ts';
-import { FIRST_LEVEL } from '../../../src/level/levels.ts';
+import { OLDEST_PEER_LEVEL } from '../../../src/level/levels.ts';
 import { ProcessLevel, type Completion } from '../../../src/level/process-level.ts';
 import { LevelGate, LevelAnnouncer } from '../../../src/level/stream-level.ts';
 import type { NodeId } from '../../../src/log/lsn.ts';
@@ -12,7 +12,7 @@ import { SeededRandom } from '../seeded-random.ts';
 
 const STORAGE = ['a', 'b', 'c', 'd', 'e', 'f'];
 const COMPUTE = ['x', 'y', 'z'];
-const NEWEST_RELEASE = 4;
+const NEWEST_RELEASE = OLDEST_PEER_LEVEL + 3;
 
 interface Message {
   /** The level at which the message was encoded. */
@@ -44,19 +44,19 @@ export class LevelScenario {
   /** The violations that were found. */
   readonly faults: string[] = [];
   raised = 0;
-  /** The number of messages above the first level that arrived. */
+  /** The number of messages above the lowest level that arrived. */
   arrived = 0;
   readonly #random: SeededRandom;
   readonly #processes: readonly Process[];
   #streams: (readonly [End, End])[] = [];
-  #release = 1;
+  #release = OLDEST_PEER_LEVEL;
 
   constructor(seed: number) {
     this.#random = new SeededRandom(seed);
     this.#processes = [...STORAGE, ...COMPUTE].map((id) => ({
       id,
       hasDisk: STORAGE.includes(id),
-      format: FIRST_LEVEL,
+      format: OLDEST_PEER_LEVEL,
       level: null,
       keyManager: null,
     }));
@@ -80,13 +80,15 @@ export class LevelScenario {
     if (process.keyManager !== null && this.#random.chance(0.5)) process.format = process.keyManager.format;
     process.keyManager = null;
     this.#streams = this.#streams.filter((ends) => ends.every(({ owner }) => owner !== process));
-    const highest = this.#random.chance(0.8) ? this.#release : 1 + this.#random.below(this.#release);
+    const highest = this.#random.chance(0.8)
+      ? this.#release
+      : OLDEST_PEER_LEVEL + this.#random.below(this.#release - OLDEST_PEER_LEVEL + 1);
     process.level = null;
     if (process.format > highest) return;
     const level = new ProcessLevel({
       who: process.id,
       highest,
-      inForce: process.hasDisk ? process.format : FIRST_LEVEL,
+      inForce: process.hasDisk ? process.format : OLDEST_PEER_LEVEL,
       ...(process.hasDisk
         ? {
             keep: (format: number, then: Completion) => {
@@ -141,7 +143,7 @@ export class LevelScenario {
       [one, other],
       [other, one],
     ] as const) {
-      const writtenAt = from.owner.level?.inForce ?? FIRST_LEVEL;
+      const writtenAt = from.owner.level?.inForce ?? OLDEST_PEER_LEVEL;
       to.coming.push(from.announcer.levelled({ writtenAt }));
       if (this.#random.chance(0.7)) for (const message of to.coming.splice(0)) to.gate.take(message);
     }
@@ -149,7 +151,7 @@ export class LevelScenario {
 
   #take({ id, level, hasDisk, format }: Process, { writtenAt }: Message): void {
     if (level === null) return;
-    if (writtenAt > FIRST_LEVEL) this.arrived += 1;
+    if (writtenAt > OLDEST_PEER_LEVEL) this.arrived += 1;
     if (writtenAt > level.highest)
       this.faults.push(`${id} knows ${level.highest} and got bytes of ${writtenAt}`);
     if (hasDisk && writtenAt > format)

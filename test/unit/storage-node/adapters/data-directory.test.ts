@@ -10,7 +10,7 @@ import { openDataDirectory, raiseFormat } from '../../../../storage-node/adapter
 
 const NODE = 'az1-a' as NodeId;
 const COPIES = ['tidemark.json', 'tidemark.copy.json'] as const;
-const [FIRST, NEXT] = [1, 2];
+const [FIRST, NEXT] = [11, 12];
 
 describe('the data directory of a storage node', () => {
   let path = '';
@@ -24,10 +24,10 @@ describe('the data directory of a storage node', () => {
     Promise.all(COPIES.map(async (name) => (JSON.parse(await text(name)) as { format: unknown }).format));
 
   /**
-   * Returns how the first release treats the directory. It uses the first copy with a valid checksum, and
+   * Returns how the previous release treats the directory. It uses the first copy with a valid checksum, and
    * opens only its own format. If no copy is valid, it advises the operator to empty the directory.
    */
-  async function firstRelease(): Promise<'opens' | 'refuses' | 'calls it damaged'> {
+  async function previousRelease(): Promise<'opens' | 'refuses' | 'calls it damaged'> {
     for (const name of COPIES) {
       try {
         const { format, nodeId, crc32: sum } = JSON.parse(await text(name)) as Record<string, unknown>;
@@ -39,19 +39,19 @@ describe('the data directory of a storage node', () => {
     return 'calls it damaged';
   }
 
-  it('is made in the first format, and opens again', async () => {
+  it('is made in the format of the previous release, and opens again', async () => {
     expect((await openDataDirectory(path, NODE)).format).toBe(FIRST);
     expect((await openDataDirectory(path, NODE)).format).toBe(FIRST);
-    expect([await formats(), await firstRelease()]).toEqual([[FIRST, FIRST], 'opens']);
+    expect([await formats(), await previousRelease()]).toEqual([[FIRST, FIRST], 'opens']);
   });
 
   it('is refused by older builds once its format is raised', async () => {
     await raiseFormat(await openDataDirectory(path, NODE), NEXT);
-    expect([await formats(), await firstRelease()]).toEqual([[NEXT, NEXT], 'refuses']);
+    expect([await formats(), await previousRelease()]).toEqual([[NEXT, NEXT], 'refuses']);
     await expect(openDataDirectory(path, NODE, { highest: FIRST })).rejects.toSatisfy(
       (error) =>
         isTidemarkError(error, 'WRONG_FORMAT') &&
-        error.message.endsWith('has format 2; this build supports formats up to 1') &&
+        error.message.endsWith('has format 12; this build supports formats up to 11') &&
         error.nextStep !== undefined,
     );
     expect((await openDataDirectory(path, NODE, { highest: NEXT })).format).toBe(NEXT);
@@ -61,7 +61,7 @@ describe('the data directory of a storage node', () => {
     await raiseFormat(await openDataDirectory(path, NODE), NEXT);
     for (const name of COPIES) {
       await writeFile(join(path, name), '{"format":1,"nod');
-      expect(await firstRelease(), name).toBe('refuses');
+      expect(await previousRelease(), name).toBe('refuses');
       expect((await openDataDirectory(path, NODE, { highest: NEXT })).format, name).toBe(NEXT);
       expect(await formats(), name).toEqual([NEXT, NEXT]);
     }
@@ -73,7 +73,7 @@ describe('the data directory of a storage node', () => {
     const obstacle = join(path, `${COPIES[1]}.new`);
     await mkdir(obstacle);
     await expect(raiseFormat(directory, NEXT)).rejects.toThrow();
-    expect([await formats(), await firstRelease()]).toEqual([[NEXT, FIRST], 'refuses']);
+    expect([await formats(), await previousRelease()]).toEqual([[NEXT, FIRST], 'refuses']);
     await rm(obstacle, { recursive: true });
     expect((await openDataDirectory(path, NODE, { highest: NEXT })).format).toBe(NEXT);
     expect(await formats()).toEqual([NEXT, NEXT]);
@@ -88,7 +88,7 @@ describe('the data directory of a storage node', () => {
     });
     await writeFile(join(path, COPIES[0]), 'gone');
     await writeFile(join(path, COPIES[1]), old);
-    expect(await firstRelease()).toBe('opens');
+    expect(await previousRelease()).toBe('opens');
     expect((await openDataDirectory(path, NODE, { highest: NEXT })).format).toBe(FIRST);
     expect(await formats()).toEqual([FIRST, FIRST]);
   });

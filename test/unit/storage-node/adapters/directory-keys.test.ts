@@ -39,12 +39,12 @@ describe('an encrypted data directory', () => {
 
   it('records in both copies a format that older builds refuse, before anything is encrypted', async () => {
     const directory = await openDataDirectory(path, NODE, { keys: OLD });
-    expect([directory.format, await formats()]).toEqual([1, [1_001, 1_001]]);
-    await raiseFormat(directory, 3);
-    expect(await formats()).toEqual([1_003, 1_003]);
-    const again = await openDataDirectory(path, NODE, { keys: OLD });
-    expect([again.format, again.vault !== null]).toEqual([3, true]);
-    await expect(openDataDirectory(path, NODE, { highest: 2, keys: OLD })).rejects.toThrow(/format 3/);
+    expect([directory.format, await formats()]).toEqual([11, [1_011, 1_011]]);
+    await raiseFormat(directory, 12);
+    expect(await formats()).toEqual([1_012, 1_012]);
+    const again = await openDataDirectory(path, NODE, { keys: OLD, highest: 12 });
+    expect([again.format, again.vault !== null]).toEqual([12, true]);
+    await expect(openDataDirectory(path, NODE, { keys: OLD })).rejects.toThrow(/format 12/);
   });
 
   it('is refused without its key, or with another, and nothing in it is written to', async () => {
@@ -65,13 +65,13 @@ describe('an encrypted data directory', () => {
     expect(await everything()).toEqual(before);
     const again = await openDataDirectory(path, NODE, { keys: BOTH });
     expect(again.vault!.decrypt(sealed)).toEqual(Buffer.from('value'));
-    expect(await formats()).toEqual([1_001, 1_001]);
+    expect(await formats()).toEqual([1_011, 1_011]);
   });
 
   it('stays as it was made, whatever is given later', async () => {
     expect((await openDataDirectory(path, NODE)).vault).toBeNull();
     expect((await openDataDirectory(path, NODE, { keys: OLD })).vault).toBeNull();
-    expect(await formats()).toEqual([1, 1]);
+    expect(await formats()).toEqual([11, 11]);
   });
 
   it('is recreated with a new key if its creation was interrupted', async () => {
