@@ -1,10 +1,9 @@
 /** Renders the output of `tidemark global`. */
-import {
-  type Detached,
-  type GlobalStatus,
-  type SecondaryStatus,
-  secondariesOf,
-  type Verified,
+import type {
+  Detached,
+  GlobalStatus,
+  SecondaryStatus,
+  Verified,
 } from '../../compute-node/features/global/api.ts';
 import { formatDuration } from '../terminal/progress.ts';
 import type { Style } from '../terminal/style.ts';
@@ -16,7 +15,7 @@ export function primaryRegionOf({ role, region, otherRegion }: GlobalStatus): st
 
 export function globalText(statuses: readonly GlobalStatus[], style: Style): string {
   const rows = statuses.flatMap((status) =>
-    secondariesOf(status).map((secondary) => {
+    status.secondaries.map((secondary) => {
       const { state, lagMs, lastContactMs, maxLagMs, isMaxLagEnforced } = secondary;
       const regions = [primaryRegionOf(status), secondary.region];
       return [
@@ -38,10 +37,10 @@ export function globalText(statuses: readonly GlobalStatus[], style: Style): str
 }
 
 function notesText(status: GlobalStatus, style: Style): string {
-  const { name, tail, tails = tail === null ? [] : [tail] } = status;
-  const notes = secondariesOf(status).flatMap((secondary) => {
+  const { name, tails } = status;
+  const notes = status.secondaries.flatMap((secondary) => {
     const { region, state, problem, isBlocked } = secondary;
-    const subject = secondariesOf(status).length > 1 ? `${name} in region '${region}'` : name;
+    const subject = status.secondaries.length > 1 ? `${name} in region '${region}'` : name;
     return [
       isBlocked && style.red(`${name} accepts no writes until region '${region}' has caught up (--max-lag).`),
       problem !== null && style.yellow(`${subject}: ${problem}.`),
@@ -63,7 +62,7 @@ function staleText(
 ): string {
   const { name } = status;
   const primary = primaryRegionOf(status);
-  const option = secondariesOf(status).length > 1 ? ` --region ${copy}` : '';
+  const option = status.secondaries.length > 1 ? ` --region ${copy}` : '';
   const resume = `run \`tidemark global detach ${name}${option}\`, drop the copy in region '${copy}', and add the region again`;
   if (!isDiverged)
     return `To resume, ${resume}. The drop also removes that copy's snapshots, such as an unmerged tail.`;
@@ -89,7 +88,7 @@ function tailText(
 }
 
 export function verifiedText(verified: Verified): string {
-  const { name, regions = [] } = verified;
+  const { name, regions } = verified;
   const lines =
     regions.length > 1
       ? regions.map(
@@ -103,7 +102,7 @@ export function verifiedText(verified: Verified): string {
   return `${lines.join('\n')}\n`;
 }
 
-function comparisonText({ name, lsn, pages, differingPages, examples }: Verified): string {
+function comparisonText({ name, lsn, pages, differingPages, examples }: Omit<Verified, 'regions'>): string {
   const total = pages.toLocaleString('en');
   if (differingPages === 0) return `Both regions have the same ${total} pages of ${name}, at lsn:${lsn}.`;
   return `${differingPages.toLocaleString('en')} of the ${total} pages of ${name} differ at lsn:${lsn}, such as ${examples.join(', ')}.`;

@@ -4,7 +4,7 @@ import type { SegmentStatus } from '../../src/messages/status.ts';
 import { blockText } from '../../src/register/restrictions-text.ts';
 import { stampLeadMicros } from '../../src/timeline/clock-skew.ts';
 import type { VolumeBackupStatus } from '../features/backup/status.ts';
-import { type GlobalStatus, secondariesOf } from '../features/global/api.ts';
+import type { GlobalStatus } from '../features/global/api.ts';
 import type { VolumeLogStatus } from '../log/volume-log.ts';
 import type { VolumeSummary } from '../features/tenants/list/volume-list.ts';
 import type { OpenedVolume } from '../volumes/registry.ts';
@@ -71,7 +71,7 @@ export function backupConcerns({ name, state, lagMs, error, backup }: VolumeBack
 
 export function regionConcerns(status: GlobalStatus): Concern[] {
   const { name } = status;
-  return secondariesOf(status).flatMap(({ region, state, isBlocked, lagMs }): Concern[] => {
+  return status.secondaries.flatMap(({ region, state, isBlocked, lagMs }): Concern[] => {
     if (isBlocked) return [{ name, kind: 'failing', text: `the --max-lag of region ${region} stops writes` }];
     if (state === 'stale' || state === 'disconnected')
       return [{ name, kind: 'unhealthy', text: `region ${region} is ${state}` }];

@@ -5,7 +5,7 @@ import type { RedundancyReport, VolumeRedundancy } from '../../src/quorum/redund
 import type { VolumeBackup } from '../features/backup/upload/volume-backup.ts';
 import { nameOfIncarnation } from '../cluster/incarnation.ts';
 import type { CacheFilesStatus } from '../engine/cache/cache-files.ts';
-import { type GlobalStatus, secondariesOf } from '../features/global/api.ts';
+import type { GlobalStatus } from '../features/global/api.ts';
 import type { ComputeNode } from '../node.ts';
 import type { PartitionWatch } from '../volumes/partitions/partition-watch.ts';
 import { highest, type Summed } from '../monitoring/volume-series.ts';
@@ -51,7 +51,7 @@ export function metricsText(
   const globals = highest(node.global.held, series.limit, urgencyOf);
   const perGlobal = (pick: (status: GlobalStatus) => number): readonly Sample[] =>
     globals.flatMap((status) =>
-      secondariesOf(status).map((secondary): Sample => {
+      status.secondaries.map((secondary): Sample => {
         const { name, region, otherRegion } = status;
         const other = secondary.region === region ? otherRegion : secondary.region;
         return [{ volume: name, region, other_region: other }, pick({ ...status, ...secondary })];
@@ -407,7 +407,7 @@ export function metricsText(
 
 /** Ranks a global volume by its lag, and above all others if it is blocked or does not replicate. */
 function urgencyOf(status: GlobalStatus): number {
-  const lagsMs = secondariesOf(status).map(({ state, isBlocked, lagMs }) =>
+  const lagsMs = status.secondaries.map(({ state, isBlocked, lagMs }) =>
     isBlocked || state !== 'replicating' ? Number.MAX_SAFE_INTEGER : lagMs,
   );
   return Math.max(0, ...lagsMs);

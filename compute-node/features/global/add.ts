@@ -3,7 +3,6 @@
  * here until its copy exists: the copy's own views then bring it into every roster, so a failed attempt leaves no trace.
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
-import { LEVELS } from '../../../src/level/levels.ts';
 import { modeRefusal } from '../../../src/register/mode.ts';
 import { volumeDropped } from '../../log/write/writer-errors.ts';
 import { modeOf } from '../../volumes/modes.ts';
@@ -11,7 +10,7 @@ import type { OpenedVolume } from '../../volumes/registry.ts';
 import type { AddRequest, PageObserver } from './api.ts';
 import { requireRoom } from './capacity.ts';
 import { nameTaken, sendCopy } from './first-copy.ts';
-import { allowsManyRegions, type GlobalContext, notReady, unknownRegion, wallMsOf } from './link/context.ts';
+import { type GlobalContext, notReady, requireUpgraded, unknownRegion, wallMsOf } from './link/context.ts';
 import { MAX_REGIONS, STEP_TIMEOUT_MS } from './link/limits.ts';
 import type { RegionLink } from './link/link.ts';
 import { globalStateOf, modeWith } from './link/mode.ts';
@@ -79,15 +78,13 @@ async function makeGlobal(
   const mode = modeOf(opened);
   if (mode.kind !== 'writable' || mode.manager !== null)
     throw modeRefusal(name, mode, 'get a secondary region');
-  directory.settings.requireModes();
   await requireRoom(context, name);
-  const level = await prepare(context, name, to, []);
+  await prepare(context, name, to, []);
   const state = firstState({
     pair: random.id(PAIR_ID_CHARS),
     copy: firstIdOf(region),
     primary: firstIdOf(region),
     roster: firstRoster([region, to], maxLagMs),
-    hasPairFormat: !allowsManyRegions(context, level),
     phase: 'adding',
     anchors: [],
   });
@@ -119,47 +116,28 @@ async function admit(link: RegionLink, { to, maxLagMs }: AddRequest): Promise<Co
     throw new TidemarkError('BAD_REQUEST', `a volume can have at most ${MAX_REGIONS - 1} secondary regions`, {
       nextStep: `Remove one with \`${detachCommand(name, state, null)}\`.`,
     });
-  await leavePairFormat(link);
   await link.survey(contacts, { kind: 'introduce', region: to });
-  const level = await prepare(
+  await prepare(
     context,
     name,
     to,
     contacts.map(({ region }) => region),
   );
-  if (!allowsManyRegions(context, level)) throw notUpgraded(to);
   return newCopy(link.state.roster, to, maxLagMs, wallMsOf(context));
 }
 
-async function leavePairFormat(link: RegionLink): Promise<void> {
-  const [other] = link.contacts;
-  if (!link.state.hasPairFormat || other === undefined) return;
-  link.context.directory.settings.requireLevel(LEVELS.manyRegions, 'a third region');
-  const { view } = await link.callCopy(other, { kind: 'exchange' });
-  if (!allowsManyRegions(link.context, view.level)) throw notUpgraded(other.region);
-  await link.update(() => ({ hasPairFormat: false }));
-}
-
-/** Frees the volume's name in the region `to`, and returns the level of its cluster. */
+/** Frees the volume's name in the region `to`. */
 async function prepare(
   { regions, incarnation }: GlobalContext,
   name: string,
   to: string,
   others: readonly string[],
-): Promise<number> {
+): Promise<void> {
   const question = { kind: 'prepare', from: regions.own as string, others } as const;
   const request = { to, view: null, question, sender: incarnation };
   const { hasVolume, level } = await regions.call(name, request, STEP_TIMEOUT_MS);
+  requireUpgraded(to, level);
   if (hasVolume) throw nameTaken(name, to);
-  return level ?? LEVELS.modes;
-}
-
-function notUpgraded(region: string): TidemarkError {
-  return new TidemarkError(
-    'UNSUPPORTED',
-    `a third region needs level ${LEVELS.manyRegions} in every region, and region '${region}' is below it`,
-    { nextStep: 'Finish the upgrade of that cluster, and retry.' },
-  );
 }
 
 function isServing(link: RegionLink, { to, maxLagMs }: AddRequest): boolean {

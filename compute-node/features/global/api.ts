@@ -51,21 +51,14 @@ export interface GlobalStatus extends SecondaryStatus {
   readonly role: 'primary' | 'secondary';
   /** The primary region, or in that region the secondary region that the inherited fields describe. */
   readonly otherRegion: string;
-  /** Compute nodes before 0.5.0 do not send it. */
-  readonly secondaries?: readonly SecondaryStatus[];
-  /** Every tail of the region that responds, from the oldest on. Compute nodes before 0.5.0 do not send it. */
-  readonly tails?: readonly NonNullable<SecondaryStatus['tail']>[];
-}
-
-/** Returns every secondary region, also from the status of an older compute node. */
-export function secondariesOf(status: GlobalStatus): readonly SecondaryStatus[] {
-  const { secondaries, role, otherRegion } = status;
-  return secondaries ?? [role === 'primary' ? { ...status, region: otherRegion, tail: null } : status];
+  readonly secondaries: readonly SecondaryStatus[];
+  /** Every tail of the region that responds, from the oldest on. */
+  readonly tails: readonly NonNullable<SecondaryStatus['tail']>[];
 }
 
 export interface Promoted extends GlobalStatus {
-  /** Each names a region that may still accept writes. Compute nodes before 0.5.0 do not send them. */
-  readonly warnings?: readonly string[];
+  /** Each names a region that may still accept writes. */
+  readonly warnings: readonly string[];
 }
 
 export interface AddRequest {
@@ -106,8 +99,7 @@ export interface RegionComparison {
 /** The inherited fields are those of the comparison with the most differing pages. */
 export interface Verified extends Omit<RegionComparison, 'region'> {
   readonly name: string;
-  /** Compute nodes before 0.5.0 do not send it. */
-  readonly regions?: readonly RegionComparison[];
+  readonly regions: readonly RegionComparison[];
 }
 
 export interface Detached {

@@ -9,7 +9,6 @@
  */
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
-import { LEVELS } from '../../../src/level/levels.ts';
 import { BULK_LOADED_LSN } from '../../../src/register/bulk-loaded.ts';
 import { DEFAULT_MODE } from '../../../src/register/mode.ts';
 import type { BulkLoad } from '../../bulk-load/api.ts';
@@ -20,13 +19,13 @@ import type { PageProgress } from './api.ts';
 import { requireRoom } from './capacity.ts';
 import { type GlobalContext, requireAddressee, requireAddresses } from './link/context.ts';
 import type { RegionLink } from './link/link.ts';
-import { dataLsnOf, headState } from './link/history.ts';
+import { headState } from './link/history.ts';
 import { logReaderOf } from './log/source.ts';
-import type { CopyFrame } from './link/messages.ts';
+import { type CopyFrame, FILLERS } from './link/messages.ts';
 import { positionAt } from './link/anchors.ts';
 import { dataAt } from './link/global-lsns.ts';
 import { modeWith } from './link/mode.ts';
-import { type Copy, firstIdOf, firstRoster, idOf, merged, regionOf } from './link/roster.ts';
+import { type Copy, idOf, merged, regionOf } from './link/roster.ts';
 import { firstState } from './link/state.ts';
 import { successionOf } from './link/tenures.ts';
 
@@ -52,17 +51,16 @@ export async function sendCopy(
   };
   const { manifest } = log.past;
   const header: Header = {
+    ...FILLERS.header,
     ...settings,
     kind: 'header',
     to: to.region,
     from: regionOf(state.copy),
     pair: state.pair,
     state: headState(manifest, lsn),
-    dataLsn: dataLsnOf(manifest, lsn),
     lal: directory.cluster.constants.lal,
     windowMs: (await readRetention(directory.registers, namedOf(log))).windowMs,
-    maxLagMs: to.maxLagMs,
-    ...(state.hasPairFormat ? null : { joining }),
+    joining,
   };
   const source = await RetainedState.open(context, log, lsn, 'first copy');
   async function* frames(): AsyncGenerator<CopyFrame> {
@@ -154,32 +152,19 @@ export function nameTaken(name: string, region: string): TidemarkError {
 
 async function beginLoad(context: GlobalContext, name: string, header: Header): Promise<BulkLoad> {
   const { directory, regions, modes, bulkLoader } = context;
-  const { to, from, pair, state, dataLsn, maxLagMs, foreignKeys, windowMs, joining } = header;
+  const { to, from, pair, state, foreignKeys, windowMs, joining } = header;
   requireAddressee(regions, to);
   requireAddresses(regions, [from]);
-  directory.settings.requireModes();
-  if (joining !== undefined) directory.settings.requireLevel(LEVELS.manyRegions, 'a third region');
   if (header.lal !== directory.cluster.constants.lal)
     throw new TidemarkError('UNSUPPORTED', 'the two clusters have different LSN allocation limits');
-  const { data, ...roles } = joining ?? {
-    copy: firstIdOf(to),
-    primary: firstIdOf(from),
-    roster: firstRoster([from, to], maxLagMs),
-    data: { ...state, copy: firstIdOf(from), lsn: dataLsn },
-  };
+  const { data, ...roles } = joining;
   // Both LSNs show the same data. `data` needs an anchor too, because a backtrack's target is sent as its last
   // visible record.
   const anchors = [data, { ...state, copy: roles.primary }].map((other) => ({
     ...positionAt(BULK_LOADED_LSN, other),
     length: 0,
   }));
-  const first = firstState({
-    ...roles,
-    pair,
-    hasPairFormat: joining === undefined,
-    phase: 'secondary',
-    anchors,
-  });
+  const first = firstState({ ...roles, pair, phase: 'secondary', anchors });
   return bulkLoader.open(name, {
     foreignKeys,
     windowMs,

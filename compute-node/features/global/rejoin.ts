@@ -101,8 +101,7 @@ function findFork(link: RegionLink, demoted: GlobalState): Fork | null {
   if (common === null || own === null) return null;
   const index = indexOf(demoted, common);
   const next = common.lsn === endOf(demoted, index)?.lsn ? startAfter(demoted, index) : common;
-  // Only rolled-back disks leave a pair in an earlier tenure, and its format cannot record that.
-  return demoted.hasPairFormat && next.copy !== demoted.primary ? null : { own, next };
+  return { own, next };
 }
 
 function endsAt({ log }: RegionLink, lsn: Lsn): boolean {

@@ -1,6 +1,5 @@
 /** Handles the other regions' requests, at the volume's primary. */
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
-import { LEVELS } from '../../../src/level/levels.ts';
 import { requireRoom } from './capacity.ts';
 import { respondToDetach } from './detach.ts';
 import { type GlobalContext, requireAddressee, requireAddresses } from './link/context.ts';
@@ -41,9 +40,9 @@ export async function respond(
   try {
     if (vouchFor !== undefined) return await supervisor.senders.vouch(name, vouchFor);
     if (question.kind === 'prepare') {
-      requireAddresses(context.regions, [question.from, ...(question.others ?? [])]);
+      requireAddresses(context.regions, [question.from, ...question.others]);
       await supervisor.senders.admit(name, question.from, request.sender ?? '');
-      return { ...(await prepare(context, supervisor, name, question)), level };
+      return { ...(await prepare(context, supervisor, name, question.from)), level };
     }
     if (question.kind === 'tokens')
       return { ...EMPTY_REPLY, tokens: await reportTokens(context, name, question) };
@@ -73,7 +72,7 @@ async function admitSender(
   parts: VolumeParts | null,
   { view, sender }: RegionRequest,
 ): Promise<void> {
-  if (parts === null || view?.pair !== parts.link.state.pair || !('copy' in view)) return;
+  if (parts === null || view?.pair !== parts.link.state.pair) return;
   await senders.admit(parts.link.name, regionOf(view.copy), sender ?? '');
 }
 
@@ -81,10 +80,8 @@ async function prepare(
   context: GlobalContext,
   supervisor: GlobalSupervisor,
   name: string,
-  { from, others = [] }: Extract<Question, { kind: 'prepare' }>,
+  from: string,
 ): Promise<RegionReply> {
-  context.directory.settings.requireModes();
-  if (others.length > 0) context.directory.settings.requireLevel(LEVELS.manyRegions, 'a third region');
   await requireRoom(context, name);
   const own = context.regions.own as string;
   const freeName = async (): Promise<RegionReply> => {
@@ -119,7 +116,7 @@ async function handle(
   } else if (question.kind === 'introduce') {
     requireAddresses(link.context.regions, [question.region]);
   } else if (question.kind === 'switchover' && isAgreed && isSource(state.phase)) {
-    const to = question.copy ?? sender.copy;
+    const to = question.copy;
     if (!otherCopies(state).includes(to)) throw alreadyChanging(link.name);
     await switchOver(supervisor, link, link.contact(to));
     return {
@@ -128,7 +125,7 @@ async function handle(
     };
   } else if (question.kind === 'detach') {
     const view = await link.view(sender.copy, sender, { isLast: true });
-    await respondToDetach(link, sender, question.copy ?? sender.copy);
+    await respondToDetach(link, sender, question.copy);
     return { ...reply, view };
   }
   return { ...reply, view: await link.view(sender.copy, sender) };
@@ -138,7 +135,7 @@ async function pull({ link, sources }: VolumeParts, sender: View, question: Pull
   const { after } = question;
   const source = sources.get(sender.copy) ?? new LogSource(link, sender.copy);
   sources.set(sender.copy, source);
-  if (isInTenure(link.state, { copy: link.state.primary, ...after }))
+  if (isInTenure(link.state, after))
     await source.waitBeyond(after.lsn, sender.position?.other === after.lsn ? PULL_WAIT_MS : CONFIRM_WAIT_MS);
   link.requireOpen();
   return { ...EMPTY_REPLY, ...(await source.read(question)) };

@@ -56,12 +56,7 @@ async function offer(link: RegionLink, to: Contact): Promise<void> {
   const { name, log } = link;
   const { vdl } = log;
   const ready = link.context.volumes.whenReady();
-  const { view } = await link.callCopy(to, { kind: 'exchange' });
-  if (view.tenant == null && link.tenant.isInUse)
-    throw notReady(
-      `region '${to.region}' cannot keep the bound tokens and blocks of volume '${name}'`,
-      'Nothing was changed. Finish the upgrade of that region first.',
-    );
+  await link.callCopy(to, { kind: 'exchange' });
   const hasCaughtUp = (): boolean =>
     link.state.keyGap === 0 && (link.agreedView(to)?.position?.other ?? -1) >= vdl;
   // The volume is not frozen yet, so clients continue during this wait.

@@ -59,5 +59,8 @@ function decode<T>(json: Buffer, bytes: Uint8Array, schema: v.GenericSchema<unkn
 }
 
 function malformed(): TidemarkError {
-  return new TidemarkError('BAD_REQUEST', 'a message from another region is incomplete or malformed');
+  return new TidemarkError('BAD_REQUEST', 'a message from another region is incomplete or malformed', {
+    nextStep:
+      'Check that every region runs this release or the previous one, and has run `tidemark upgrade`.',
+  });
 }

@@ -60,17 +60,7 @@ export class RegionFaults implements RegionWatcher {
   onState(region: Region, before: GlobalState | null): void {
     const after = region.state;
     const changed = (
-      [
-        'primary',
-        'roster',
-        'hasPairFormat',
-        'tails',
-        'stale',
-        'keyGap',
-        'armed',
-        'lastOffer',
-        'anchors',
-      ] as const
+      ['primary', 'roster', 'tails', 'stale', 'keyGap', 'armed', 'lastOffer', 'anchors'] as const
     ).find((field) => JSON.stringify(before?.[field]) !== JSON.stringify(after?.[field]));
     const [from, to] = [before?.phase ?? 'none', after?.phase ?? 'none'];
     if (from !== to) this.#aim(region, `${from} -> ${to}`, 1);

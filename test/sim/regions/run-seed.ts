@@ -203,7 +203,6 @@ function drawScenario(world: World, wanted?: number): RegionScenario {
   const drawn = chance.pick([2, 3, 4]);
   const regions = wanted ?? drawn;
   const actions = regions === 2 ? ACTIONS : ACTIONS_OF_MANY;
-  const upgradeAtMs = chance.chance(0.2) ? chance.between(1_000, regions === 2 ? 2 * CHAOS_MS : 5_000) : 0;
   const limits = chance.pick([[null], [null], [1_000], [null, 1_000]]);
   return {
     regions,
@@ -211,8 +210,7 @@ function drawScenario(world: World, wanted?: number): RegionScenario {
       ? [...actions, 'detach']
       : chance.some(actions, chance.integer(4, actions.length)),
     maxLagsMs: NAMES.slice(1).map(() => chance.pick(limits)),
-    upgradeAtMs,
-    isAddedLate: upgradeAtMs > 0 || chance.chance(0.2),
+    isAddedLate: chance.chance(0.35),
     skewMs: chance.pick([0, 3_600_000]),
     windowMs: chance.chance(0.1) ? 1_500 : LONG_WINDOW_MS,
     distanceMs: chance.pick([1, 10, 25]),

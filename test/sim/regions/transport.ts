@@ -12,7 +12,6 @@ import type {
 import type { FromPrimary, PeerChannel, ToPrimary } from '../../../compute-node/peers/messages.ts';
 import { KEPT_CODES } from '../../../compute-node/server/regions/http-regions.ts';
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
-import { pairReply, pairRequest } from '../../support/features/pair-messages.ts';
 import type { SimComputeNode } from '../cluster/compute-node.ts';
 import { dialPeer } from '../cluster/dial.ts';
 import { exchangeBetween } from '../cluster/exchange.ts';
@@ -78,8 +77,6 @@ function computeAt({ cluster }: Caller['region'], url: string): SimComputeNode {
 export interface TransportShape {
   /** The fraction of requests between the regions that arrive again later. */
   readonly repeats: number;
-  /** Until this time, the messages are those of release 0.4.0. */
-  readonly upgradeAtMs: number;
 }
 
 /** The simulated counterpart of server/regions/http-regions.ts. */
@@ -107,12 +104,8 @@ export class SimRegions implements Regions {
   }
 
   call(name: string, message: RegionRequest, timeoutMs: number, signal?: AbortSignal): Promise<RegionReply> {
-    const isOld = this.#process.world.nowMs < this.#shape.upgradeAtMs;
     const send = (caller: Caller): Promise<RegionReply> =>
-      requestAtPrimary(caller, async (compute) => {
-        const reply = await (await compute.global()).respond(name, isOld ? pairRequest(message) : message);
-        return isOld ? pairReply(reply) : reply;
-      });
+      requestAtPrimary(caller, async (compute) => (await compute.global()).respond(name, message));
     return new Promise((resolve, reject) => {
       const abort = (): void => reject(new TidemarkError('INTERRUPTED', 'the request was cancelled'));
       signal?.addEventListener('abort', abort);

@@ -12,6 +12,7 @@ import { nodeTimers } from '../../../src/adapters/timers.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { DEFAULT_WINDOW_MS } from '../../../src/base/limits.ts';
 import { toLsn } from '../../../src/log/lsn.ts';
+import { NO_RESTRICTIONS } from '../../../src/register/tenant.ts';
 import { leanNode, read as readPage, write as writePage } from '../compute/lean-node.ts';
 import { MemoryEngine } from '../engine/memory-engine.ts';
 import { TEST_NODES } from '../storage/storage-cluster.ts';
@@ -176,11 +177,17 @@ export async function viewOf({ state, directory }: Region): Promise<View> {
     position: null,
     end: null,
     tail: null,
-    isArmed: false,
+    stalled: null,
     isCurrent: false,
     lagMs: 0,
   };
-  return { ...(await state()), ...live, settings, level: directory.level.inForce };
+  return {
+    ...(await state()),
+    ...live,
+    settings,
+    tenant: { ...NO_RESTRICTIONS, tokens: null },
+    level: directory.level.inForce,
+  };
 }
 
 export async function twoRegions(secondLal = 1_000) {

@@ -28,7 +28,7 @@ export interface Position {
 export interface Anchor extends Position {
   /** The number of records that follow in both regions, or null if they continue to the end of the run of `own`. */
   readonly length: number | null;
-  /** This region's last record that is visible at `own`. The first copy and releases before 0.5.0 have none. */
+  /** This region's last record that is visible at `own`. The first copy and old stored anchors have none. */
   readonly dataLsn?: Lsn;
 }
 

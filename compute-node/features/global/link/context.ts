@@ -1,6 +1,6 @@
 /** The dependencies that the parts of a global database share. */
 import { TidemarkError } from '../../../../src/base/errors.ts';
-import { LEVELS } from '../../../../src/level/levels.ts';
+import { OLDEST_PEER_LEVEL } from '../../../../src/level/levels.ts';
 import type { BulkLoader } from '../../../bulk-load/api.ts';
 import type { NamedVolume } from '../../../cluster/io/directory.ts';
 import type { ScratchSpace } from '../../../engine/scratch/scratch-space.ts';
@@ -54,9 +54,15 @@ export function requireAddresses({ peers }: Regions, regions: readonly string[])
   if (unknown !== undefined) throw unknownRegion(unknown, 'BAD_REQUEST');
 }
 
-/** Returns true if this cluster, and another at `level`, can both leave the pair format. */
-export function allowsManyRegions({ directory }: GlobalContext, level: number): boolean {
-  return Math.min(directory.level.inForce, level) >= LEVELS.manyRegions;
+/** Throws UNSUPPORTED if a region's cluster is at a level that this release no longer runs beside. */
+export function requireUpgraded(region: string, level: number | undefined): void {
+  if (level === undefined || level < OLDEST_PEER_LEVEL) throw notUpgraded(region);
+}
+
+export function notUpgraded(region: string): TidemarkError {
+  return new TidemarkError('UNSUPPORTED', `region '${region}' is below level ${OLDEST_PEER_LEVEL}`, {
+    nextStep: 'Start all its processes with release 0.9.0 or a newer one, and run `tidemark upgrade` there.',
+  });
 }
 
 export function wallMsOf({ clock }: GlobalContext): number {

@@ -17,13 +17,12 @@ import { type ModeChangeOptions, modeOf } from '../../../volumes/modes.ts';
 import type { OpenedVolume } from '../../../volumes/registry.ts';
 import { globalLsnOf, type Position } from './anchors.ts';
 import { Contact } from './contact.ts';
-import { allowsManyRegions, type GlobalContext } from './context.ts';
+import { type GlobalContext, requireUpgraded } from './context.ts';
 import { dataAt, lastPosition, lastReceived } from './global-lsns.ts';
 import { headState } from './history.ts';
-import { MAX_REASON_CHARS, type PairView, type Question, type RegionReply, type View } from './messages.ts';
+import { FILLERS, MAX_REASON_CHARS, type Question, type RegionReply, type View } from './messages.ts';
 import { globalStateOf, modeWith } from './mode.ts';
-import { fromPairView } from './pair-format.ts';
-import { type CopyId, isAttached, merged } from './roster.ts';
+import { type CopyId, isAttached, merged, regionOf } from './roster.ts';
 import { ReplicatedSettings } from './settings.ts';
 import { detachCommand, type GlobalState, isSource, otherCopies, withRoster } from './state.ts';
 import {
@@ -192,10 +191,10 @@ export class RegionLink extends Tasks {
     const { pair, copy, roster, phase, number, primary, promotion, lastOffer, offeredTo, armed, stale } =
       state;
     const view = {
+      ...FILLERS.view,
       ...{ pair, copy, roster, phase, number, primary, promotion, lastOffer, offeredTo, armed, stale },
       ...{ position, stalled, lagMs, tail, settings, tenant },
       earlier: theirs !== null && isSameTenure(theirs, state) ? null : state.earlier,
-      isArmed: armed.length > 0,
       level: this.context.directory.level.inForce,
       lsn: log.vdl,
       end: this.newest,
@@ -206,11 +205,10 @@ export class RegionLink extends Tasks {
   }
 
   /** Records a view, and returns it. Returns null if its sender is not a copy of this volume. */
-  hear(sent: View | PairView | null): View | null {
+  hear(view: View | null): View | null {
     const { state } = this;
-    if (sent?.pair !== state.pair) return null;
-    const view = 'copy' in sent ? sent : fromPairView(sent, state);
-    if (view === null || !this.#counts(view)) return null;
+    if (view?.pair !== state.pair || !this.#counts(view)) return null;
+    requireUpgraded(regionOf(view.copy), view.level);
     const contact = this.contact(view.copy);
     if (contact.view !== null && outranks(contact.view, view)) return view;
     if (outranks(view, this.successor ?? state) && outranks(view, contact.view ?? state)) this.retryNow();
@@ -223,13 +221,10 @@ export class RegionLink extends Tasks {
     return view;
   }
 
-  /** Adds what a view says about the roster and the format. Returns `state` itself if that is nothing new. */
+  /** Adds what a view says about the roster. Returns `state` itself if that is nothing new. */
   informed(state: GlobalState, view: View): GlobalState {
-    if (state.hasPairFormat && !allowsManyRegions(this.context, view.level)) return state;
     const roster = merged(state.roster, view.roster);
-    return roster === state.roster && !state.hasPairFormat
-      ? state
-      : { ...withRoster(state, roster), hasPairFormat: false };
+    return roster === state.roster ? state : withRoster(state, roster);
   }
 
   /** The response has no view if the region no longer has that copy, or has detached this one. */

@@ -1,7 +1,6 @@
 /**
  * The messages between regions. Each request and response carries the sender's view, so a region learns of a
- * promotion from any message. All requests can be repeated, and may arrive late or out of order. Releases before
- * 0.5.0 neither send nor read the optional fields, unless a comment says otherwise.
+ * promotion from any message. All requests can be repeated, and may arrive late or out of order.
  */
 import * as v from 'valibot';
 import type { State } from '../../../../src/backup/piece.ts';
@@ -23,23 +22,24 @@ export const MAX_REASON_CHARS = 1_000;
 export const ROLLED_BACK =
   'the primary region never had the state of the copy; its disks may have been rolled back';
 
-/** The part of a view that releases before 0.5.0 send and read. */
-export interface PairView
-  extends Pick<GlobalState, 'pair' | 'phase' | 'number' | 'promotion' | 'lastOffer' | 'stale'> {
-  readonly isArmed: boolean;
-  /** The reason why a secondary region keeps failing to follow, or null. Release 0.4.0 sends it too. */
-  readonly stalled?: string | null;
+/** Release 0.9.0 refuses these messages without these fields, but uses none of their values. */
+export const FILLERS = {
+  view: { isArmed: false },
+  target: { yours: null },
+  header: { dataLsn: 0, maxLagMs: null },
+} as const;
+
+/** What a region has durably committed, as confirmed by its volume's current primary. */
+export interface View
+  extends Pick<GlobalState, 'pair' | 'phase' | 'number' | 'promotion' | 'lastOffer' | 'stale'>,
+    Pick<GlobalState, 'copy' | 'primary' | 'roster' | 'offeredTo' | 'armed'> {
+  /** The reason why a secondary region keeps failing to follow, or null. */
+  readonly stalled: string | null;
   /** The sender's VDL. */
   readonly lsn: Lsn;
   /** The newest durable state of a secondary region that follows in the current tenure. Otherwise null. */
   readonly position: Omit<Position, 'copy'> | null;
   readonly settings: SqlSettings;
-}
-
-/** What a region has durably committed, as confirmed by its volume's current primary. */
-export interface View
-  extends PairView,
-    Pick<GlobalState, 'copy' | 'primary' | 'roster' | 'offeredTo' | 'armed'> {
   /** Null if the receiver is known to have the same succession. */
   readonly earlier: readonly Tenure[] | null;
   /** The level of the sender's cluster. */
@@ -51,8 +51,7 @@ export interface View
   /** A secondary region's lag, as far as it knows. */
   readonly lagMs: number;
   readonly tail: { readonly snapshot: string; readonly base: string | null } | null;
-  /** A cluster below level 8 sends none. */
-  readonly tenant?: SharedTenant | null;
+  readonly tenant: SharedTenant;
 }
 
 export type SharedTenant = Pick<Tenant, 'tokens' | 'blockReads' | 'blockWrites' | 'blockReason'>;
@@ -65,31 +64,28 @@ export type TokenReport = Pick<GlobalState, 'phase' | 'number' | 'primary' | 'of
 export interface BacktrackTarget {
   /** Its LSN in the sender's log. */
   readonly lsn: Lsn;
-  /** For releases before 0.5.0: its LSN in the receiver's log, if it was written there. */
-  readonly yours: Lsn | null;
-  readonly data?: GlobalLsn;
+  readonly data: GlobalLsn;
 }
 
 /** Requests the log after a state. If there is none yet, the receiver waits briefly for a commit. */
 export interface Pull {
   readonly kind: 'pull';
-  readonly after: State & { readonly copy?: CopyId };
+  readonly after: GlobalLsn;
   /** The last record that is visible in the sender's copy. */
-  readonly data?: GlobalLsn;
+  readonly data: GlobalLsn;
 }
 
 export type Question =
   | { readonly kind: 'exchange' }
-  /** Without `copy`, the subject is the sender. */
-  | { readonly kind: 'switchover' | 'detach'; readonly copy?: CopyId }
+  | { readonly kind: 'switchover' | 'detach'; readonly copy: CopyId }
   /**
    * Checks that the name is free for a first copy, and that the receiver has the addresses of the regions. The
    * receiver drops a volume that was never written to.
    */
-  | { readonly kind: 'prepare'; readonly from: string; readonly others?: readonly string[] }
+  | { readonly kind: 'prepare'; readonly from: string; readonly others: readonly string[] }
   /** Checks that the receiver has the address of a region that is about to be added. */
   | { readonly kind: 'introduce'; readonly region: string }
-  /** Requests a TokenReport from a copy. It needs no view, and any compute node from release 0.6.0 on responds. */
+  /** Requests a TokenReport from a copy. It needs no view, and any compute node responds. */
   | { readonly kind: 'tokens'; readonly pair: string; readonly copy: CopyId }
   | Pull
   /** Checks that a secondary region could repeat a backtrack. */
@@ -100,9 +96,9 @@ export interface RegionRequest {
   /** The region that the sender wants to reach. */
   readonly to: string;
   /** Null before the volume is global. */
-  readonly view: View | PairView | null;
+  readonly view: View | null;
   readonly question: Question;
-  /** The sender's incarnation (senders.ts). Releases up to 0.8.0 neither send nor read it, nor `vouchFor`. */
+  /** The sender's incarnation (senders.ts). A request that has no effect needs none. */
   readonly sender?: string;
   /** Asks only whether the receiver's region has this sender. */
   readonly vouchFor?: string;
@@ -118,7 +114,7 @@ export interface Opening extends State {
 
 export interface RegionReply {
   /** Null if the volume is missing, or does not count the sender's copy as one of its own. */
-  readonly view: View | PairView | null;
+  readonly view: View | null;
   /** In the response to `prepare`, the level of the cluster. */
   readonly level?: number;
   /** The response to `tokens`. */
@@ -150,13 +146,9 @@ export type CopyFrame =
       readonly from: string;
       readonly pair: string;
       readonly state: State;
-      /** The LSN of the last record that is visible in `state`. */
-      readonly dataLsn: Lsn;
       readonly lal: number;
       readonly windowMs: number;
-      readonly maxLagMs: number | null;
-      /** Absent in the pair format. */
-      readonly joining?: Succession & Pick<GlobalState, 'copy' | 'roster'> & { readonly data: GlobalLsn };
+      readonly joining: Succession & Pick<GlobalState, 'copy' | 'roster'> & { readonly data: GlobalLsn };
     })
   | { readonly kind: 'pages'; readonly pages: readonly PageNumber[]; readonly bytes: Uint8Array }
   | { readonly kind: 'end' };
@@ -194,9 +186,8 @@ const copy = v.pipe(
   v.transform((value) => value as CopyId),
 );
 const globalLsn = v.object({ ...state.entries, copy });
-const data = v.exactOptional(globalLsn);
-const target = v.object({ lsn, yours: v.nullable(lsn), data });
-const promotion = v.nullable(v.object({ fork: state, start: state, data }));
+const target = v.object({ lsn, data: globalLsn });
+const promotion = v.nullable(v.object({ fork: state, start: state, data: v.exactOptional(globalLsn) }));
 const tenure = v.object({ number: count, primary: copy, promotion });
 const earlier = v.pipe(v.array(tenure), v.maxLength(MAX_EARLIER_TENURES));
 const maxLagMs = v.nullable(v.pipe(count, v.minValue(MIN_MAX_LAG_MS), v.maxValue(MAX_MAX_LAG_MS)));
@@ -212,8 +203,7 @@ const roster = v.array(
 const settings = {
   foreignKeys: v.boolean(),
   concurrentTransactions: v.boolean(),
-  // Older releases send none.
-  maxBytes: v.nullish(v.pipe(count, v.minValue(1)), null),
+  maxBytes: v.nullable(v.pipe(count, v.minValue(1))),
 };
 const page = v.pipe(
   count,
@@ -233,38 +223,31 @@ const tokenReport = v.object({
   tokens,
 });
 
-const pairView = {
-  pair: word,
-  phase: v.picklist(PHASES),
-  number: count,
-  promotion,
-  lastOffer: count,
-  isArmed: v.boolean(),
-  stale: reason,
-  stalled: v.optional(reason, null),
-  lsn,
-  position: v.nullable(v.object({ own: lsn, other: lsn, micros: count })),
-  settings: v.object(settings),
-};
 const view = v.nullable(
-  v.union([
-    v.object({
-      ...pairView,
-      copy,
-      primary: copy,
-      roster,
-      offeredTo: v.nullable(copy),
-      armed: v.array(copy),
-      earlier: v.nullable(earlier),
-      level: count,
-      end: v.nullable(v.object({ ...globalLsn.entries, data: globalLsn })),
-      isCurrent: v.boolean(),
-      lagMs: count,
-      tail: v.nullable(v.object({ snapshot: word, base: v.nullable(word) })),
-      tenant: v.exactOptional(v.nullable(tenant)),
-    }),
-    v.strictObject(pairView),
-  ]),
+  v.object({
+    pair: word,
+    phase: v.picklist(PHASES),
+    number: count,
+    promotion,
+    lastOffer: count,
+    stale: reason,
+    stalled: reason,
+    lsn,
+    position: v.nullable(v.object({ own: lsn, other: lsn, micros: count })),
+    settings: v.object(settings),
+    copy,
+    primary: copy,
+    roster,
+    offeredTo: v.nullable(copy),
+    armed: v.array(copy),
+    earlier: v.nullable(earlier),
+    level: count,
+    end: v.nullable(v.object({ ...globalLsn.entries, data: globalLsn })),
+    isCurrent: v.boolean(),
+    lagMs: count,
+    tail: v.nullable(v.object({ snapshot: word, base: v.nullable(word) })),
+    tenant,
+  }),
 );
 
 export const REGION_REQUEST: v.GenericSchema<unknown, RegionRequest> = v.object({
@@ -274,15 +257,11 @@ export const REGION_REQUEST: v.GenericSchema<unknown, RegionRequest> = v.object(
   vouchFor: incarnation,
   question: v.variant('kind', [
     v.object({ kind: v.literal('exchange') }),
-    v.object({ kind: v.picklist(['switchover', 'detach']), copy: v.exactOptional(copy) }),
-    v.object({ kind: v.literal('prepare'), from: word, others: v.exactOptional(v.array(word)) }),
+    v.object({ kind: v.picklist(['switchover', 'detach']), copy }),
+    v.object({ kind: v.literal('prepare'), from: word, others: v.array(word) }),
     v.object({ kind: v.literal('introduce'), region: word }),
     v.object({ kind: v.literal('tokens'), pair: word, copy }),
-    v.object({
-      kind: v.literal('pull'),
-      after: v.object({ ...state.entries, copy: v.exactOptional(copy) }),
-      data,
-    }),
+    v.object({ kind: v.literal('pull'), after: globalLsn, data: globalLsn }),
     v.object({ kind: v.literal('backtrack'), target }),
     v.object({ kind: v.literal('digest'), lsn, pages }),
   ]),
@@ -308,11 +287,9 @@ export const COPY_FRAME: v.GenericSchema<unknown, CopyFrame> = v.union([
     from: word,
     pair: word,
     state,
-    dataLsn: lsn,
     lal: count,
     windowMs: v.pipe(count, v.maxValue(MAX_WINDOW_MS)),
-    maxLagMs,
-    joining: v.exactOptional(v.object({ ...tenure.entries, earlier, copy, roster, data: globalLsn })),
+    joining: v.object({ ...tenure.entries, earlier, copy, roster, data: globalLsn }),
     ...settings,
   }),
   v.pipe(

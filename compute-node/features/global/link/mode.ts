@@ -1,7 +1,7 @@
 /** Keeps the state of a global volume (state.ts) in the volume's mode. */
 import type { ModeKind, VolumeMode } from '../../../../src/register/mode.ts';
 import type { NextMode } from '../../../volumes/modes.ts';
-import { fromPairState, type PairState, toPairState } from './pair-format.ts';
+import { fromPairState, type PairState } from './old-pair-state.ts';
 import { regionOf } from './roster.ts';
 import { detachCommand, type GlobalState, otherCopies, type Phase, regionsText } from './state.ts';
 
@@ -47,6 +47,6 @@ export function modeWith(name: string, { features }: VolumeMode, state: GlobalSt
   return {
     kind: KINDS[phase],
     manager: { role: roles[phase], nextStep },
-    features: { ...otherFeatures, global: state.hasPairFormat ? toPairState(state) : state },
+    features: { ...otherFeatures, global: state },
   };
 }

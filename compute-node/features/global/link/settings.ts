@@ -1,5 +1,4 @@
 /** The settings of a global volume. Views carry them, and a secondary region stores those of the primary region. */
-import { LEVELS } from '../../../../src/level/levels.ts';
 import type { VolumeId } from '../../../../src/log/lsn.ts';
 import { areSameSettings, type SqlSettings, sqlSettingsOf } from '../../../../src/register/settings.ts';
 import type { GlobalContext } from './context.ts';
@@ -28,24 +27,16 @@ export class ReplicatedSettings {
   }
 
   areEqualTo(settings: SqlSettings): boolean {
-    return this.#cached !== null && areSameSettings(this.#cached.value, this.#storable(settings));
+    return this.#cached !== null && areSameSettings(this.#cached.value, settings);
   }
 
-  async store(settings: SqlSettings): Promise<void> {
+  async store(value: SqlSettings): Promise<void> {
     const context = this.#context;
-    const value = this.#storable(settings);
     await this.read();
     if (this.areEqualTo(value)) return;
     await context.directory.settings.change(this.#volume, value);
     await context.followSettings(this.#name);
     for (const listener of context.listeners) listener.onChanged?.(this.#name);
     this.#cached = { value, atMs: context.clock.now().monotonicMs };
-  }
-
-  /** The primary region may be at a higher level than this one. */
-  #storable(settings: SqlSettings): SqlSettings {
-    return this.#context.directory.level.inForce >= LEVELS.maxSize
-      ? settings
-      : { ...settings, maxBytes: null };
   }
 }

@@ -35,8 +35,6 @@ export interface GlobalState extends Succession {
   /** This region's copy. */
   readonly copy: CopyId;
   readonly roster: Roster;
-  /** True while a release before 0.5.0 may have to read the state, or may run the other region. */
-  readonly hasPairFormat: boolean;
   readonly phase: Phase;
   /** In the phase `demoted`, the succession that the volume's data still follows. Otherwise null. */
   readonly former: Succession | null;
@@ -66,7 +64,7 @@ export function isWritable(phase: Phase): boolean {
 }
 
 export function firstState(
-  fields: Pick<GlobalState, 'pair' | 'copy' | 'primary' | 'roster' | 'hasPairFormat' | 'phase' | 'anchors'> &
+  fields: Pick<GlobalState, 'pair' | 'copy' | 'primary' | 'roster' | 'phase' | 'anchors'> &
     Partial<Succession>,
 ): GlobalState {
   return {

@@ -10,7 +10,6 @@
  *    process that stalled while it stored an older state cannot undo that.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { LEVELS } from '../../../../src/level/levels.ts';
 import { type Tenant, TOKEN_IDENTITY_CHARS, tenantOf } from '../../../../src/register/tenant.ts';
 import { KeyedMutex } from '../../../cluster/io/keyed-mutex.ts';
 import type { AdministeredLog } from '../../../log/volume-log.ts';
@@ -31,15 +30,8 @@ export class ReplicatedTenant {
     this.#log = log;
   }
 
-  /** True if the tenant has something that a region of an older release would lose. */
-  get isInUse(): boolean {
-    const { tokens, blockReads, blockWrites } = this.#known;
-    return tokens !== null || blockReads || blockWrites;
-  }
-
-  /** Returns null if this cluster's level has no tenants. With `isLast`, the cache is not used. */
-  async read(isLast: boolean): Promise<SharedTenant | null> {
-    if (!this.#isStorable) return null;
+  /** With `isLast`, the cache is not used. */
+  async read(isLast: boolean): Promise<SharedTenant> {
     const { context, name, nowMs } = this.#link;
     const { tenants } = context.directory;
     if (isLast || this.#readAtMs === null || (nowMs - this.#readAtMs >= MAX_AGE_MS && !tenants.isFresh())) {
@@ -55,13 +47,11 @@ export class ReplicatedTenant {
   }
 
   /** Returns true if `store` has nothing to do. */
-  has(shared: SharedTenant | null | undefined): boolean {
-    if (shared == null || !this.#isStorable) return true;
+  has(shared: SharedTenant): boolean {
     return this.#readAtMs !== null && isDeepStrictEqual(following(this.#known, shared), this.#known);
   }
 
-  async store(shared: SharedTenant | null | undefined): Promise<void> {
-    if (shared == null) return;
+  async store(shared: SharedTenant): Promise<void> {
     const { context, name } = this.#link;
     await this.#mutex.take('', async () => {
       await this.read(true);
@@ -77,7 +67,6 @@ export class ReplicatedTenant {
 
   /** Ends all bound tokens in this region, and then runs `becomeWritable` (invariant 3). */
   withNewIdentity(becomeWritable: () => Promise<void>): Promise<void> {
-    if (!this.#isStorable) return becomeWritable();
     const { context, name } = this.#link;
     const newTokens = () => ({ identity: context.random.id(TOKEN_IDENTITY_CHARS), generation: 0 });
     const tokens = newTokens();
@@ -103,10 +92,6 @@ export class ReplicatedTenant {
 
   get #known(): Tenant {
     return this.#link.context.directory.tenants.known(this.#link.name) ?? tenantOf(this.#log);
-  }
-
-  get #isStorable(): boolean {
-    return this.#link.context.directory.level.inForce >= LEVELS.tenants;
   }
 }
 

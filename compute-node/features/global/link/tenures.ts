@@ -31,7 +31,7 @@ export interface Promotion {
   readonly fork: State;
   /** The first state of the new primary region. */
   readonly start: State;
-  /** The last record that is visible in both. Releases before 0.5.0 do not record it. */
+  /** The last record that is visible in both. An old stored state lacks it (old-pair-state.ts). */
   readonly data?: GlobalLsn;
 }
 

@@ -14,9 +14,8 @@ import { largeCommitAbandoned } from '../../../../src/base/deposed.ts';
 import type { RegionLink } from '../link/link.ts';
 import { type BacktrackTarget, EMPTY_REPLY } from '../link/messages.ts';
 import { globalLsnOf } from '../link/anchors.ts';
-import { anchoredAt, lastPosition } from '../link/global-lsns.ts';
+import { anchoredAt, lastPosition, lsnShowing } from '../link/global-lsns.ts';
 import { type GlobalLsn, UNKNOWN_MICROS } from '../link/tenures.ts';
-import { ownTargetOf } from './backtrack-check.ts';
 import { CommitSpool } from './commit-spool.ts';
 import { LogPuller } from './puller.ts';
 import { pinSameData, showPosition } from './rewind.ts';
@@ -52,8 +51,8 @@ export class LogApplier {
     let received = after;
     for (const record of decodeHistoryRecords(bytes)) {
       if (record.lsn !== received.lsn + 1) {
-        // The gap separates the parts of a merged run. Older releases expect the time of an earlier part.
-        if (!link.state.hasPairFormat) received = { ...received, micros: UNKNOWN_MICROS };
+        // The gap separates the parts of a merged run.
+        received = { ...received, micros: UNKNOWN_MICROS };
         await this.#skipTo({ ...received, lsn: (record.lsn - 1) as Lsn });
       }
       received = { ...received, lsn: record.lsn };
@@ -118,7 +117,7 @@ export class LogApplier {
   async #backtrack(opening: GlobalLsn, target: BacktrackTarget): Promise<void> {
     const link = this.#link;
     await link.log.whenDurable(link.log.headLsn);
-    const own = ownTargetOf(link, target);
+    const own = lsnShowing(link, target.data);
     if (own === link.log.vdl) return this.#skipTo(opening);
     const missing = 'the primary region was backtracked to a point in time that the copy does not have';
     const pinned = own === null ? null : await pinSameData(link, own);

@@ -7,30 +7,18 @@ import type { Lsn } from '../../../../src/log/lsn.ts';
 import { isRetained } from '../../../../src/timeline/retained.ts';
 import { pointOf } from '../../../timelines/retained-state.ts';
 import { namedOf, readRetention } from '../../../cluster/io/volume-registers.ts';
-import { translate } from '../link/anchors.ts';
 import type { Contact } from '../link/contact.ts';
-import { closedAnchors, dataAt, lsnShowing, lsnsWithDataOf } from '../link/global-lsns.ts';
+import { dataAt, lsnShowing, lsnsWithDataOf } from '../link/global-lsns.ts';
 import { notReady } from '../link/context.ts';
 import { dataLsnOf, isSameData } from '../link/history.ts';
 import type { RegionLink } from '../link/link.ts';
-import type { BacktrackTarget } from '../link/messages.ts';
+import { type BacktrackTarget, FILLERS } from '../link/messages.ts';
 import { maxLagOf } from '../link/roster.ts';
 import { detachCommand } from '../link/state.ts';
 
 /** Describes the state at `lsn` as a backtrack target for the secondary regions. */
 export function targetOf(link: RegionLink, lsn: Lsn): BacktrackTarget {
-  const data = dataAt(link, lsn);
-  return {
-    lsn: dataLsnOf(link.log.past.manifest, lsn),
-    yours: data.copy === link.state.copy ? null : data.lsn,
-    data,
-  };
-}
-
-/** Returns this secondary region's LSN for a target, or null if it never had that data. */
-export function ownTargetOf(link: RegionLink, { lsn, yours, data }: BacktrackTarget): Lsn | null {
-  if (data !== undefined) return lsnShowing(link, data);
-  return translate(closedAnchors(link), link.state.primary, lsn) ?? yours;
+  return { ...FILLERS.target, lsn: dataLsnOf(link.log.past.manifest, lsn), data: dataAt(link, lsn) };
 }
 
 /** Rejects with GLOBAL_NOT_READY if a backtrack to `lsn` would stop this primary region. */
@@ -64,7 +52,7 @@ export async function whyNotRepeatable(link: RegionLink, target: BacktrackTarget
   if (position === null) return state.stale ?? 'it is not following';
   // The copy has not passed the target yet, and will reach it before it repeats the backtrack.
   if (target.lsn >= position.other) return null;
-  const own = ownTargetOf(link, target);
+  const own = lsnShowing(link, target.data);
   if (own === null) return 'its copy begins after that point in time';
   const { manifest } = log.past;
   const isKept =

@@ -6,7 +6,7 @@ import type { Lsn } from '../../../../src/log/lsn.ts';
 import { covers, globalLsnOf } from '../link/anchors.ts';
 import { closedAnchors, dataAt, ownLsnOf } from '../link/global-lsns.ts';
 import type { RegionLink } from '../link/link.ts';
-import { type Opening, ROLLED_BACK } from '../link/messages.ts';
+import { FILLERS, type Opening, ROLLED_BACK } from '../link/messages.ts';
 import { type GlobalLsn, hasReached, indexOf, type StateWithData, startAfter } from '../link/tenures.ts';
 
 const NEVER_RECEIVED = 'no other region has the commits that the copy lacks';
@@ -50,5 +50,5 @@ export function nextTenure({ state }: RegionLink, fork: StateWithData): Opening 
 
 /** Any of the skipped empty runs may have begun with a backtrack, so the opening names its data. */
 function openingWith(start: GlobalLsn, data: GlobalLsn): Opening {
-  return { ...start, backtrack: { lsn: data.lsn, yours: null, data } };
+  return { ...start, backtrack: { ...FILLERS.target, lsn: data.lsn, data } };
 }

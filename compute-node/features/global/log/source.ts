@@ -58,15 +58,14 @@ export class LogSource {
     await this.#link.until(() => log.vdl !== lsn, timeoutMs).finally(leave);
   }
 
-  async read(pull: Pull): Promise<Pulled> {
+  async read({ after, data }: Pull): Promise<Pulled> {
     const { state } = this.#link;
-    const after = { copy: state.primary, ...pull.after };
     const index = indexOf(state, after);
     const fork = endOf(state, index);
     try {
       if (index >= 0 && after.copy === state.copy) return await this.#written(after, fork);
       if (fork === null) return { gone: ROLLED_BACK };
-      return await this.#received({ ...after, data: pull.data ?? after }, fork);
+      return await this.#received({ ...after, data }, fork);
     } catch (error) {
       if (!isTidemarkError(error, 'GONE')) throw error;
       return { gone: "the commits that the copy lacks have left the primary region's history window" };

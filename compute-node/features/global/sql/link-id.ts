@@ -6,7 +6,7 @@ import { type CopyId, firstIdOf, regionOf } from '../link/roster.ts';
 import { type GlobalState, otherCopies } from '../link/state.ts';
 
 export function linkIdOf(pair: string, from: CopyId, to: CopyId): string {
-  // Releases before 0.5.0 know only the first two copies, and use the pair id alone.
+  // The first two copies use the pair id alone.
   return [from, to].every((copy) => copy === firstIdOf(regionOf(copy))) ? pair : `${pair}:${from}:${to}`;
 }
 

@@ -161,17 +161,9 @@ export const COPIES_OUTSIDE_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: `${GLOBAL}/link/senders.ts`,
-        find: "if (sender === '') return EMPTY_REPLY;",
-        replace: 'if (region) return EMPTY_REPLY;',
+        find: 'if (!isTidemarkError(error)) throw error;',
+        replace: 'if (region) return { ...EMPTY_REPLY, isOwn: true };',
       },
-    ],
-  },
-  {
-    name: 'region-hears-an-old-copy',
-    rule: 'A region at level 11 vouches for no compute node of an earlier release.',
-    ...inRegions('admits release'),
-    edits: [
-      { file: `${GLOBAL}/link/senders.ts`, find: 'directory.level.inForce < LEVELS.copies', replace: 'true' },
     ],
   },
 ];

@@ -54,7 +54,7 @@ export const MANY_REGION_MUTANTS: readonly Mutant[] = [
     'relay-hides-backtrack',
     'A relayed opening names its data.',
     'catches up on a backtrack',
-    edit('log/relay.ts', '{ lsn: data.lsn, yours: null, data }', 'null'),
+    edit('log/relay.ts', '{ ...FILLERS.target, lsn: data.lsn, data }', 'null'),
   ),
   byCase(
     'relays-beyond-fork',
@@ -229,12 +229,6 @@ export const MANY_REGION_MUTANTS: readonly Mutant[] = [
     'The primary region of three is not detached without force.',
     'detached from any region',
     edit('detach.ts', 'named !== state.primary', 'true'),
-  ),
-  byCase(
-    'leaves-pair-format-early',
-    'A pair keeps the older format until both clusters are at level 7.',
-    'format of older releases',
-    edit('link/context.ts', 'Math.min(directory.level.inForce, level)', 'directory.level.inForce'),
   ),
   byCase(
     'keys-without-blocks',

@@ -6,7 +6,6 @@ type Bias = Partial<RegionScenario>;
 
 const USUAL: Bias = {
   regions: 2,
-  upgradeAtMs: 0,
   isAddedLate: false,
   writes: 0.5,
   namesake: 'none',

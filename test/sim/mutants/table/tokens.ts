@@ -158,7 +158,7 @@ export const TOKEN_MUTANTS: readonly Mutant[] = [
     'switchover-loses-revocation',
     'A secondary region stores every change of the tenant.',
     'a switchover keeps',
-    ['features/global/steps.ts', '!link.tenant.has(view.tenant)', '!link.tenant.isInUse'],
+    ['features/global/steps.ts', '!link.tenant.has(view.tenant)', 'true'],
   ),
   mutant('changed-in-secondary', 'Only the primary region changes tokens.', 'a switchover keeps', [
     'features/global/tenant/change.ts',
@@ -206,10 +206,4 @@ export const TOKEN_MUTANTS: readonly Mutant[] = [
     'isWritable(planned.phase) && ',
     '',
   ]),
-  mutant(
-    'moves-to-older-region',
-    'The target of a switchover must store tenants.',
-    'below the level of tenants',
-    ['features/global/switchover.ts', 'view.tenant == null', 'false'],
-  ),
 ];

@@ -87,7 +87,7 @@ export const FOLLOWING: Cases = {
     isolate(us);
     await assert.rejects(promote(eu), /'asia' has commits .* that this region lacks/);
     assert.match(
-      (await promote(eu, true)).warnings!.join(),
+      (await promote(eu, true)).warnings.join(),
       /^Region 'eu' has no --max-lag, so region 'us' may/,
     );
     await replicate(eu, 3, asia);
@@ -98,7 +98,7 @@ export const FOLLOWING: Cases = {
     const { us, eu, asia } = await regionsOf(['us', 'eu', 'asia']);
     isolate(us);
     const heal = isolate(asia);
-    assert.match((await promote(eu)).warnings!.join(), /'asia' did not respond/);
+    assert.match((await promote(eu)).warnings.join(), /'asia' did not respond/);
     heal();
     await assert.rejects(promote(asia), /'eu' has become the primary region/);
   },

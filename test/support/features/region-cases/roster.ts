@@ -1,10 +1,10 @@
 /** Adding and detaching regions, and the limit of each. */
 import assert from 'node:assert/strict';
+import { EMPTY_REPLY } from '../../../../compute-node/features/global/link/messages.ts';
 import { firstIdOf, idOf, newCopy } from '../../../../compute-node/features/global/link/roster.ts';
 import { linkIdOf } from '../../../../compute-node/features/global/sql/link-id.ts';
 import { TidemarkError } from '../../../../src/base/errors.ts';
 import { isolate, type Region, read, separate, UNOBSERVED, viewOf, write } from '../memory-regions.ts';
-import { pairReply, pairRequest } from '../pair-messages.ts';
 import {
   add,
   assertEqualPages,
@@ -19,7 +19,7 @@ import {
 import { closeVolume } from '../../compute/close-volume.ts';
 
 const secondariesIn = async ({ global }: Region) =>
-  (await global.status('main')).secondaries!.map(({ region }) => region);
+  (await global.status('main')).secondaries.map(({ region }) => region);
 const isOpen = async ({ open }: Region) => (await open()).gate?.isOpen === true;
 
 /** Returns the response of `to` to the present view of `from`, even if the network is cut. */
@@ -57,31 +57,6 @@ export const ROSTER: Cases = {
     us.regions.upload = () => Promise.reject(new TidemarkError('UNAVAILABLE', 'cut'));
     await assert.rejects(add(us, 'asia'), /cut/);
     assert.deepEqual(await us.state(), before);
-  },
-
-  async 'a pair keeps the format of older releases until both regions are upgraded'() {
-    const { us, eu, asia } = await regionsOf(['us', 'eu', 'asia'], []);
-    let isOld = true;
-    for (const { regions } of [us, eu]) {
-      const { call } = regions;
-      regions.call = async (name, request, ...rest) =>
-        isOld && request.to !== 'asia'
-          ? pairReply(await call(name, pairRequest(request), ...rest))
-          : call(name, request, ...rest);
-    }
-    await add(us, 'eu');
-    await us.global.switchover('main', 'eu');
-    await assert.rejects(add(eu, 'asia'), /region 'us' is below it/);
-    assert.equal(
-      Object.keys((await eu.open()).mode!.features.global!)
-        .sort()
-        .join(' '),
-      'anchors isArmed keyGap lastOffer maxLagMs number otherRegion pair phase promotion region stale tail',
-    );
-    isOld = false;
-    await add(eu, 'asia');
-    await eu.global.switchover('main', 'asia');
-    await replicate(asia, 2, us, eu);
   },
 
   async 'a region is detached from any region, with the latest settings, and the others continue'() {
@@ -182,9 +157,12 @@ export const ROSTER: Cases = {
     const known = await viewOf(eu);
     const added = newCopy(known.roster, 'asia', null, 1);
     const view = { ...known, copy: idOf(added), roster: [...known.roster, added] };
-    us.regions.call = () => Promise.reject(new TidemarkError('UNAVAILABLE', 'cut'));
-    const reply = await us.global.respond('main', { to: 'us', view, question: { kind: 'exchange' } });
-    assert.equal(Reflect.get(reply.view!, 'isCurrent'), false);
+    us.regions.call = async (_, { vouchFor }) => {
+      if (vouchFor === 'added') return { ...EMPTY_REPLY, isOwn: true };
+      throw new TidemarkError('UNAVAILABLE', 'cut');
+    };
+    const request = { to: 'us', view, sender: 'added', question: { kind: 'exchange' } } as const;
+    assert.equal((await us.global.respond('main', request)).view?.isCurrent, false);
   },
 
   async 'a region does not commit a detach without the tenure that came with it'() {

@@ -2,13 +2,7 @@
 import assert from 'node:assert/strict';
 import * as v from 'valibot';
 import { BoundTokens } from '../../../../compute-node/features/tenants/tokens/bound-tokens.ts';
-import { LEVELS } from '../../../../src/level/levels.ts';
-import {
-  NO_RESTRICTIONS,
-  TENANT_TERM_MS,
-  type Tenant,
-  TOKEN_IDENTITY_CHARS,
-} from '../../../../src/register/tenant.ts';
+import { NO_RESTRICTIONS, TENANT_TERM_MS } from '../../../../src/register/tenant.ts';
 import { REGION_REPLY, REGION_REQUEST } from '../../../../compute-node/features/global/link/messages.ts';
 import { ReplicatedTenant } from '../../../../compute-node/features/global/link/tenant.ts';
 import { Tasks } from '../../../../compute-node/features/global/link/tasks.ts';
@@ -150,22 +144,6 @@ export const REGIONS: Cases = {
       await when(async () => (await us.state())?.phase !== 'offering');
       assert.equal(await verdictOf(tokens, binding), 'UNAUTHORIZED');
     }
-  },
-
-  async 'a region below the level of tenants takes over no volume with tokens or blocks'() {
-    const { us, eu, add } = await twoRegions();
-    Object.defineProperty(eu.directory.level, 'inForce', { value: LEVELS.tenants - 1 });
-    await add();
-    const store = (fields: Partial<Tenant>) =>
-      us.directory.tenants.change('main', ({ id }) => ({ id, ...NO_RESTRICTIONS, tokens: null, ...fields }));
-    const tokens = { identity: 'a'.repeat(TOKEN_IDENTITY_CHARS), generation: 0 };
-    for (const fields of [{ blockReads: true }, { blockWrites: true }, { tokens }]) {
-      await store(fields);
-      await assert.rejects(us.global.switchover('main', 'eu'), /cannot keep the bound tokens and blocks/);
-      assert.equal((await us.state()).phase, 'primary');
-    }
-    await store({});
-    await us.global.switchover('main', 'eu');
   },
 
   async 'a change that a switchover has overtaken has an unknown outcome'() {

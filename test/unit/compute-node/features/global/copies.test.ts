@@ -1,6 +1,7 @@
 /** A cluster from images of one region's disks is started with that region's addresses of the others. */
 import { afterEach, expect, it, vi } from 'vitest';
 import { linkIdOf } from '../../../../../compute-node/features/global/sql/link-id.ts';
+import { OLDEST_PEER_LEVEL } from '../../../../../src/level/levels.ts';
 import {
   closeRegions,
   cut,
@@ -96,11 +97,17 @@ it('refuses a copy while its original is unreachable, and a new compute node onl
   await expect(dial(copy, us)).rejects.toThrow(MAY_BE_COPY);
 });
 
-it('admits release 0.8.0 until its region is upgraded', async () => {
-  const { us, eu, copy } = await copyOf('eu');
-  await expect(exchange(copy, us, null)).rejects.toThrow(MAY_BE_COPY);
-  await expect(dial(copy, us, '')).rejects.toThrow(MAY_BE_COPY);
-  vi.spyOn(eu.directory.level, 'inForce', 'get').mockReturnValue(10);
-  expect((await exchange(eu, us, null)).view).not.toBeNull();
-  expect(await dial(eu, us, '')).toBeNull();
+it('refuses a region that names no sender or is below the oldest level, and says how to upgrade it', async () => {
+  const { us, eu, expectUndisturbed } = await copyOf('eu');
+  const refusal = { code: 'UNSUPPORTED', nextStep: expect.stringContaining('tidemark upgrade') };
+  await expect(exchange(eu, us, null)).rejects.toMatchObject(refusal);
+  await expect(dial(eu, us, '')).rejects.toMatchObject(refusal);
+  const level = vi.spyOn(eu.directory.level, 'inForce', 'get').mockReturnValue(OLDEST_PEER_LEVEL - 1);
+  await expect(exchange(eu, us)).rejects.toMatchObject(refusal);
+  await us.directory.createVolume('test', {});
+  await expect(us.global.add('test', { to: 'eu', maxLagMs: null }, UNOBSERVED)).rejects.toMatchObject(
+    refusal,
+  );
+  level.mockRestore();
+  await expectUndisturbed();
 });

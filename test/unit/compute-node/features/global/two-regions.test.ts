@@ -2,7 +2,7 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { headState } from '../../../../../compute-node/features/global/link/history.ts';
 import type { RegionLink } from '../../../../../compute-node/features/global/link/link.ts';
-import type { View } from '../../../../../compute-node/features/global/link/messages.ts';
+import type { Pull, View } from '../../../../../compute-node/features/global/link/messages.ts';
 import type { GlobalState } from '../../../../../compute-node/features/global/link/state.ts';
 import { firstIdOf } from '../../../../../compute-node/features/global/link/roster.ts';
 import { LogSource, logReaderOf } from '../../../../../compute-node/features/global/log/source.ts';
@@ -14,6 +14,7 @@ import { Drops } from '../../../../../compute-node/timelines/drops.ts';
 import { pinPoint } from '../../../../../compute-node/timelines/pins/pins.ts';
 import { pointOf, RetainedState } from '../../../../../compute-node/timelines/retained-state.ts';
 import { rewind } from '../../../../../compute-node/timelines/rewind.ts';
+import type { State } from '../../../../../src/backup/piece.ts';
 import { DEFAULT_DEADLINES } from '../../../../../src/base/deadlines.ts';
 import { TidemarkError } from '../../../../../src/base/errors.ts';
 import { decodeHistoryRecords } from '../../../../../src/log/history-records.ts';
@@ -35,6 +36,11 @@ import { untilTruthy } from '../../../../support/until.ts';
 import { closeVolume } from '../../../../support/compute/close-volume.ts';
 
 const [US, EU] = [firstIdOf('us'), firstIdOf('eu')];
+
+function pullAfter(state: State): Pull {
+  const after = { ...state, copy: US };
+  return { kind: 'pull', after, data: after };
+}
 
 afterEach(async () => {
   vi.restoreAllMocks();
@@ -111,7 +117,7 @@ describe("the primary region's GC horizon", () => {
     const state = { copy: US, primary: US, earlier: [] };
     const source = new LogSource({ log, state, context: us.context } as unknown as RegionLink, EU);
     for (const applied of [0, 0, 1, 0, 1, 2, 2])
-      await source.read({ kind: 'pull', after: headState(log.past.manifest, toLsn(first + applied)) });
+      await source.read(pullAfter(headState(log.past.manifest, toLsn(first + applied))));
     expect(held.map((lsn) => lsn - first)).toEqual([0, 1, 2, 2]);
   });
 
@@ -222,7 +228,7 @@ describe('a pair of regions', () => {
   it('ignores the requests of another pair', async () => {
     const { us, add, ask } = await twoRegions();
     await add();
-    await ask({ kind: 'detach' }, { pair: 'another' });
+    await ask({ kind: 'detach', copy: firstIdOf('eu') }, { pair: 'another' });
     expect(await us.state()).toMatchObject({ phase: 'primary' });
   });
 
@@ -239,8 +245,8 @@ describe('a pair of regions', () => {
     const { log } = await us.open();
     const { lsn, micros } = headState(log.past.manifest, log.vdl);
     await write(us, 2, 1);
-    expect((await ask({ kind: 'pull', after: { lsn, micros } })).gone).toBeNull();
-    expect((await ask({ kind: 'pull', after: { lsn, micros: micros + 1 } })).gone).toMatch(/never had/);
+    expect((await ask(pullAfter({ lsn, micros }))).gone).toBeNull();
+    expect((await ask(pullAfter({ lsn, micros: micros + 1 }))).gone).toMatch(/never had/);
   });
 
   it('sends no log to a region with another promotion number', async () => {
@@ -250,7 +256,7 @@ describe('a pair of regions', () => {
     const after = headState(log.past.manifest, log.vdl);
     await write(us, 2, 1);
     const recordsFor = async (number: number) =>
-      decodeHistoryRecords((await ask({ kind: 'pull', after }, { number })).bytes).length;
+      decodeHistoryRecords((await ask(pullAfter(after), { number })).bytes).length;
     expect([await recordsFor(0), await recordsFor(1)]).toEqual([0, 1]);
   });
 
