@@ -10,7 +10,13 @@ import { type Event, eventsOf } from './history.ts';
 import { runRegions } from './regions/run.ts';
 import { run } from './run.ts';
 
-const USAGE = 'usage: npm run blackbox -- [--seed N] [--seconds S] [--runs R] [--regions] [--verbose]';
+const USAGE = `usage: npm run blackbox -- [OPTIONS]
+  --seed N      fixes the choices of the operator and the clients, but not their timing
+  --seconds S   a run lasts at least this long (60), and until the operator has performed each action once
+  --runs R      the number of runs, with consecutive seeds
+  --regions     uses two regions, each behind nginx
+  --verbose     also counts the errors that clients got
+It needs nginx. A run that fails keeps its history, logs and data, and prints where they are.`;
 const MAX_SHOWN_VIOLATIONS = 15;
 
 function tally(names: readonly string[]): string {
@@ -41,8 +47,13 @@ const { values } = parseArgs({
     runs: { type: 'string', default: '1' },
     regions: { type: 'boolean', default: false },
     verbose: { type: 'boolean', default: false },
+    help: { type: 'boolean', default: false },
   },
 });
+if (values.help) {
+  console.log(USAGE);
+  process.exit(0);
+}
 if (![values.seed, values.seconds, values.runs].every((text) => /^\d+$/.test(text))) refuse(USAGE);
 if (!isNginxInstalled()) refuse('The black-box test needs nginx. On Debian: apt-get install nginx');
 // Every child process ends when this one does.

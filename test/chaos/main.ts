@@ -47,6 +47,8 @@ interface Flags {
 interface Command {
   readonly usage: string;
   readonly does: string;
+  /** What the machine must have. */
+  readonly needs?: string;
   readonly run: (context: CommandContext, numbers: Numbers, flags: Flags) => Promise<Report>;
 }
 
@@ -54,12 +56,14 @@ const COMMANDS: Readonly<Record<string, Command>> = {
   mayhem: {
     usage: '--kills N --powercuts N',
     does: 'random SIGKILLs, SIGSTOPs and power cuts under load, until there were that many',
+    needs: 'root, ext4 on a loop device and perl for power cuts',
     run: (context, { kills, powercuts }) =>
       runMayhem(context, { kills: kills ?? (powercuts === null ? 50 : 0), powerCuts: powercuts ?? 0 }),
   },
   hosts: {
     usage: '--hosts --rounds N | --minutes M',
     does: 'lost packets, hung disks, wrong clocks and replaced machines, with and without TLS',
+    needs: 'root, iproute2 and a C compiler',
     run: (context, { rounds, minutes }) =>
       minutes === null
         ? runHosts(context, rounds ?? 12)
@@ -68,17 +72,20 @@ const COMMANDS: Readonly<Record<string, Command>> = {
   soak: {
     usage: 'soak --minutes M --volumes N',
     does: 'one cluster under the faults of --hosts and --rate N writes a second: resources must stay within their bounds',
+    needs: 'root, iproute2, a C compiler, cgroups and loop devices',
     run: (context, { minutes, volumes, rate }) =>
       runSoak(context, { minutes: minutes ?? 90, volumes: volumes ?? 200, rate: rate ?? 3 }),
   },
   zombie: {
     usage: 'zombie --rounds N',
     does: 'deposed writers and planned failovers: no stale read, no lost write',
+    needs: 'root and iproute2 for a writer that cannot receive',
     run: (context, { rounds }) => runZombies(context, rounds ?? 8),
   },
   'cut-off': {
     usage: 'cut-off --rounds N',
     does: 'live primaries that are cut off: time until another writes; no stale read, nothing lost',
+    needs: 'root and iproute2',
     run: (context, { rounds }) => runCutOff(context, rounds ?? 10),
   },
   reads: {
@@ -89,11 +96,13 @@ const COMMANDS: Readonly<Record<string, Command>> = {
   az: {
     usage: 'az --rounds N',
     does: 'a zone goes away, then one more node: how long clients wait, at each step',
+    needs: 'root and iproute2 to unplug a zone',
     run: (context, { rounds }) => runZones(context, rounds ?? 6),
   },
   network: {
     usage: 'network --rounds N',
     does: 'links unplugged and routes cut, in one or both directions',
+    needs: 'root and iproute2',
     run: (context, { rounds }) => runNetwork(context, rounds ?? 8),
   },
   members: {
@@ -136,6 +145,7 @@ const COMMANDS: Readonly<Record<string, Command>> = {
   disks: {
     usage: 'disks --rounds N',
     does: 'disks that are full, disks whose writes and syncs fail',
+    needs: 'root for full disks, and strace for failing ones',
     run: (context, { rounds }) => runDisks(context, rounds ?? 7),
   },
   bitrot: {
@@ -146,16 +156,25 @@ const COMMANDS: Readonly<Record<string, Command>> = {
   slow: {
     usage: 'slow --nodes N --minutes M',
     does: 'commits and memory under full load with N nodes stopped, then crawling',
+    needs: 'Linux',
     run: (context, { nodes, minutes }) => runSlow(context, nodes ?? 2, minutes ?? 1),
   },
 };
 
 function usage(): string {
-  const lines = Object.values(COMMANDS).map(({ usage, does }) => `  ${usage.padEnd(32)} ${does}`);
+  const lines = Object.values(COMMANDS).flatMap(({ usage, does, needs }) => [
+    `  ${usage.padEnd(32)} ${does}`,
+    ...(needs === undefined ? [] : [`${' '.repeat(35)}needs ${needs}`]),
+  ]);
   return [
     'npm run chaos -- …',
     ...lines,
-    'Options of all commands: --seed N  --json FILE  --verbose (print the events of every trial)',
+    'Options of all commands:',
+    '  --seed N      the same faults in the same order, but not the same timing',
+    '  --json FILE   writes the details',
+    '  --verbose     prints the events of every trial',
+    'What cannot run on this machine is skipped, and named in capitals. A trial that breaks a rule keeps the data',
+    'and logs of every process, and prints their path. Ctrl-C leaves no process, mount or namespace behind.',
     '',
   ].join('\n');
 }
@@ -186,7 +205,11 @@ async function main(): Promise<number> {
   if (values.hosts) positionals.push('hosts');
   const isEmpty = positionals.length === 0 && values.kills === undefined && values.powercuts === undefined;
   const command = COMMANDS[positionals[0] ?? 'mayhem'];
-  if (values.help || isEmpty || command === undefined || positionals.length > 1) {
+  if (values.help) {
+    process.stdout.write(usage());
+    return 0;
+  }
+  if (isEmpty || command === undefined || positionals.length > 1) {
     process.stderr.write(usage());
     return 2;
   }

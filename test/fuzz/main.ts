@@ -1,10 +1,14 @@
-/**
- * `npm run fuzz -- --inputs N [--seed S] [--target NAME] [--at NUMBER] [--json FILE]`. Prints one line per
- * target and a summary, and exits non-zero on any finding.
- */
+/** `npm run fuzz` prints one line per target and a summary, and exits with 1 on any finding. */
 import { writeFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 import { fuzz, TARGETS, type TargetReport } from './run.ts';
+
+const USAGE = `usage: npm run fuzz -- [OPTIONS]
+  --inputs N      the number of inputs; 100,000 by default
+  --seed S        1 by default
+  --target NAME   only one of: ${TARGETS.map(({ name }) => name).join(', ')}
+  --at NUMBER     with --seed and --target, repeats the input of one finding
+  --json FILE     writes the reports and the findings`;
 
 const { values } = parseArgs({
   options: {
@@ -13,8 +17,13 @@ const { values } = parseArgs({
     target: { type: 'string' },
     at: { type: 'string' },
     json: { type: 'string' },
+    help: { type: 'boolean', default: false },
   },
 });
+if (values.help) {
+  console.log(USAGE);
+  process.exit(0);
+}
 if (values.target !== undefined && !TARGETS.some(({ name }) => name === values.target)) {
   console.error(`there is no target ${values.target}: ${TARGETS.map(({ name }) => name).join(', ')}`);
   process.exit(2);

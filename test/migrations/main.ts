@@ -1,11 +1,26 @@
-/**
- * `npm run migrations -- --seeds N [--from S] [--only DRIVER]`. Prints the counts and the reasons for refusals,
- * and exits with 1 if a seed is wrong or too many are refused. A run of one seed also prints a refusal's SQL.
- */
+/** `npm run migrations` compares each way to migrate with plain SQLite, and prints the counts and the reasons for refusals. */
 import { parseArgs } from 'node:util';
 import { DRIVERS } from './drivers.ts';
 import { describeVerdict, MAX_REFUSED_SHARE, Tally } from './verdict.ts';
 
+const USAGE = `usage: npm run migrations -- [--seeds N] [--from S] [--only ${Object.keys(DRIVERS).join('|')}]
+A run of one seed prints its SQL if the seed is not right.
+
+Each driver is one way to migrate:
+  migrate   runs the folder reader and the applier while connections break, commits or responses are lost,
+            or a second command cuts in; the journal must then have each migration once
+  online    also writes between the replay and the switch, and passes no option
+  merge     may refuse a migration that changes rows, if it names \`tidemark migrate\`
+  deploy    switches, rolls back and switches again; with the right maps, no warning excuses a difference
+
+A seed is:
+  right     if the result equals plain SQLite's, at once or after following a refusal's advice,
+            and repeating a merge or migrate changes nothing
+  warned    if the result differs, with a warning
+  refused   if Tidemark still refused, and changed nothing
+  wrong     otherwise, and if migrate refused
+
+The exit code is 1 if a seed is wrong, or if over ${MAX_REFUSED_SHARE * 100}% of those that change no rows are refused or warned.`;
 const PROGRESS_INTERVAL_SEEDS = 100;
 /** Further wrong seeds get one line each. */
 const MAX_DESCRIBED = 3;
@@ -15,14 +30,17 @@ const { values } = parseArgs({
     seeds: { type: 'string', default: '200' },
     from: { type: 'string', default: '1' },
     only: { type: 'string' },
+    help: { type: 'boolean', default: false },
   },
 });
+if (values.help) {
+  console.log(USAGE);
+  process.exit(0);
+}
 const [seeds, from] = [Number(values.seeds), Number(values.from)];
 const drivers = Object.entries(DRIVERS).filter(([name]) => name === (values.only ?? name));
 if (drivers.length === 0 || !Number.isSafeInteger(from) || !Number.isSafeInteger(seeds) || seeds < 1) {
-  console.error(
-    `Usage: npm run migrations -- --seeds N [--from S] [--only ${Object.keys(DRIVERS).join('|')}]`,
-  );
+  console.error(USAGE);
   process.exit(2);
 }
 

@@ -11,8 +11,29 @@ import { PARTS } from './parts.ts';
 import { type FinishedRound, type Round, search } from './search.ts';
 
 const NAMES = PARTS.map(({ name }) => name);
-const USAGE = `usage: npm run search -- [--minutes N] [--only PART,…] [--from SEED]\nparts: ${NAMES.join(', ')}`;
 const LOGS = 'build/search/logs';
+const USAGE = `usage: npm run search -- [--minutes N] [--only PART,…] [--from SEED]
+parts: ${NAMES.join(', ')}
+
+The parts share the time equally, in rounds, and the last round may end a few minutes late. The search ends
+with the command that repeats each failed round, and keeps that round's output in ${LOGS}.
+
+These variables give single tests other seeds or more work:
+  SEED                              the seed of the samples
+  TIDEMARK_PROPERTY_SEED            the seed of the property tests
+  TIDEMARK_PROPERTY_SCALE           a factor for the number of their cases
+  TIDEMARK_POWER_CUTS               the power cuts of power-cuts-under-load.test.ts
+  TIDEMARK_TEST_CUSTOMERS           the customers of tenants/platform.test.ts; 60 by default
+  TIDEMARK_TEST_MEMORY_MIB=384,160  the limits of memory-cap.test.ts; 512 MiB each by default
+  TIDEMARK_TEST_MEMORY_LOAD         a factor for its data
+These set a number of seeds:
+  TIDEMARK_COPY_SEEDS               local copies
+  TIDEMARK_RERUN_SEEDS              reruns after a miss
+  TIDEMARK_CACHE_SEEDS              cache files
+  TIDEMARK_MERGE_SEEDS              the bases of merges
+  TIDEMARK_FATE_SEEDS               replaced rows in deployments
+  HISTORY_SEEDS                     restores after drills, losses, resets and drops
+  SALVAGE_SEEDS                     salvaged histories`;
 /** New seeds are above those of the fixed samples, and stay within 31 bits. */
 const [MIN_SEED, MAX_SEED] = [1_000_000, 1_000_000_000];
 const SHOWN_LINES = 25;
@@ -29,8 +50,13 @@ function readOptions(): { minutes: number; only: readonly string[]; firstSeed: n
         minutes: { type: 'string', default: '60' },
         only: { type: 'string', multiple: true, default: NAMES },
         from: { type: 'string', default: String(randomInt(MIN_SEED, MAX_SEED)) },
+        help: { type: 'boolean', default: false },
       },
     });
+    if (values.help) {
+      console.log(USAGE);
+      process.exit(0);
+    }
     const only = values.only.flatMap((names) => names.split(','));
     return { minutes: Number(values.minutes), only, firstSeed: Number(values.from) };
   } catch {

@@ -1,22 +1,4 @@
-/**
- * `npm run sim`: runs seeds, in two processes, and reports the results. Ends with one line, and with exit
- * code 1 if anything was violated.
- *
- *     -- --seeds N [--from S] [--json FILE] [--workers W]     many seeds
- *     -- --seed S [--trace]                                   one seed, with a trace of its events
- *     -- determinism --seeds N [--from S]                     each seed twice; events must match
- *     -- … --more KIND=TIMES,…                                draws those faults TIMES as often
- *     -- coverage [--seeds N] [--from S]                      how often each kind of fault occurred
- *     -- liveness [--seeds N] [--from S] [--trace]            faults that last for ever (cli/story.ts)
- *     -- regions [--seeds N] [--from S] [--trace]             several regions (cli/story.ts)
- *     -- deployments [--seeds N] [--from S] [--trace]         a deployment (cli/story.ts)
- *     -- names [--seeds N] [--from S] [--trace]               a name that is used again (cli/story.ts)
- *     -- repair [--seeds N] [--from S] [--trace]              storage nodes that die for good (cli/story.ts)
- *     -- operator [--seeds N] [--from S] [--trace]            copies, failed mounts, addresses and moves (cli/story.ts)
- *     -- clones [--count N] [--drop-all]                      many clones of one template (clones/)
- *     -- volumes [--count N]                                  very many volumes (volumes/run.ts)
- *     -- mutants [--only NAME…] [--changed] [--update]        removes rules one by one (mutants/run.ts)
- */
+/** `npm run sim` runs seeds and reports the results. cli/usage.ts lists the modes and options. */
 import { writeFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 import { formatCoverage, formatFailure, formatSummary, type Totals, totalsOf } from './cli/report.ts';
@@ -24,6 +6,7 @@ import { SeedPool } from './cli/seed-pool.ts';
 import { inMacrotask } from './cli/macrotask.ts';
 import { biasOf, minimise } from './cli/minimise.ts';
 import { runStory } from './cli/story.ts';
+import { USAGE } from './cli/usage.ts';
 import { runClones } from './clones/many-clones.ts';
 import { runDeploymentSeed } from './deployments/run-seed.ts';
 import { FAULT_KINDS, type FaultWeights } from './faults/plan.ts';
@@ -52,6 +35,10 @@ interface Options {
 }
 
 async function main(args: readonly string[]): Promise<boolean> {
+  if (args.includes('--help')) {
+    console.log(USAGE);
+    return true;
+  }
   if (args[0] === 'mutants') return runMutants(args.slice(1));
   if (args[0] === 'clones') return runClones(args.slice(1));
   if (args[0] === 'volumes') return runVolumes(args.slice(1));
@@ -91,9 +78,7 @@ async function main(args: readonly string[]): Promise<boolean> {
     case 'determinism':
       return twice(options);
     default:
-      throw new Error(
-        `unknown mode '${mode}'. Use one of: determinism, coverage, liveness, regions, deployments, names, repair, operator, clones, volumes, mutants, --seeds N, --seed S`,
-      );
+      throw new Error(`unknown mode '${mode}'. --help lists the modes.`);
   }
 }
 

@@ -2,7 +2,8 @@
  * `npm run chaos -- rollback --rounds N`: one or two nodes restart with their disks of seconds ago, as after
  * a restore from an old snapshot. The quorum then depends on them immediately: all nodes restart, other nodes
  * are down, or a new writer takes over. The rollback must be detected before their first vote, and they must
- * soon be repaired.
+ * soon be repaired. In the hardest round, four nodes agree on an outdated state, so without peer memory it
+ * loses acknowledged transactions at once.
  */
 import { execFile } from 'node:child_process';
 import { mkdir, rm } from 'node:fs/promises';

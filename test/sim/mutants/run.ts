@@ -1,13 +1,4 @@
-/**
- * `npm run sim -- mutants`: fails unless every chosen mutant is caught.
- *
- *     --only NAME…          these mutants, in this order
- *     --changed             those without a stored catch, or whose files have changed since it
- *     --sample-s S          as many as cost S seconds, changed ones first (sample.ts)
- *     --update              stores the catches in catches.txt
- *     --seeds N --from S    the seeds to try after the stored one; 1 to 200 by default
- *     --jobs N              the number of processes
- */
+/** `npm run sim -- mutants` fails unless every chosen mutant is caught. cli/usage.ts lists the options. */
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
