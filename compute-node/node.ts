@@ -198,6 +198,7 @@ export class ComputeNode {
         directory.close();
         throw error;
       });
+      await directory.level.recordLowest();
       const self = { ...options, memoryBytes: options.engineLimits.cacheMemoryBytes };
       const diskCache =
         options.cacheFiles === undefined
@@ -246,7 +247,6 @@ export class ComputeNode {
       shortLimits: options.shortLimits,
       logger,
       settings: directory.settings,
-      level: directory.level,
       models: options.models,
       cacheFileOf: (volume, current, isNeeded) =>
         isNeeded || this.cacheFiles?.hasFileOf(volume)
@@ -369,8 +369,8 @@ export class ComputeNode {
    * Rejects with NOT_A_DATABASE, CORRUPT or UNSUPPORTED.
    */
   openImport(file: ImportFile): Promise<ImportSource> {
-    const { level, tempDirectory } = this;
-    return openImport({ ...file, level: level.inForce, tempDirectory }, this.#options.workerUrl);
+    const { tempDirectory } = this;
+    return openImport({ ...file, tempDirectory }, this.#options.workerUrl);
   }
 
   get directory(): VolumeDirectory {

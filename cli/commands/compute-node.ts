@@ -196,7 +196,7 @@ const SETTINGS = {
   maxTransactionBytes: {
     key: 'maxTransactionBytes',
     placeholder: 'BYTES',
-    help: 'maximum size of a transaction; by default only --temp-bytes limits it (256MiB below level 6)',
+    help: 'maximum size of a transaction; by default only --temp-bytes limits it',
     parse: byteCount(),
   },
   transactionMemoryBytes: {

@@ -35,13 +35,8 @@ export interface BulkLoadSettings extends SettingsChange {
 
 export interface BulkLoader {
   /**
-   * False until `tidemark upgrade` has confirmed that every process in the cluster supports bulk loads. Until
-   * then, new volumes are loaded through the log.
-   */
-  readonly isPossible: boolean;
-  /**
    * Starts a bulk load under a name that must not exist. Until `finish`, the volume is invisible and the name
-   * is not reserved. Rejects with BAD_NAME, VOLUME_EXISTS, NOT_UPGRADED or NO_QUORUM.
+   * is not reserved. Rejects with BAD_NAME, VOLUME_EXISTS or NO_QUORUM.
    */
   open(name: string, settings?: BulkLoadSettings): Promise<BulkLoad>;
 }

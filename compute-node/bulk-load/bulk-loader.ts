@@ -11,10 +11,8 @@
  */
 import type { Logger } from '../../src/adapters/logger.ts';
 import type { Crc32 } from '../../src/base/crc32.ts';
-import { TidemarkError } from '../../src/base/errors.ts';
 import { DEFAULT_WINDOW_MS } from '../../src/base/limits.ts';
 import type { Clock, Random, Timers } from '../../src/env/env.ts';
-import { LEVELS } from '../../src/level/levels.ts';
 import type { VolumeId } from '../../src/log/lsn.ts';
 import { encodeRetention } from '../../src/register/codec.ts';
 import { placeOf } from '../../src/register/place.ts';
@@ -63,14 +61,9 @@ export class NodeBulkLoader implements BulkLoader {
     this.#options = options;
   }
 
-  get isPossible(): boolean {
-    return this.#options.directory.level.inForce >= LEVELS.filling;
-  }
-
   async open(name: string, settings: BulkLoadSettings = {}): Promise<BulkLoad> {
     const { directory, random, clock, timers, keepaliveMs = KEEPALIVE_MS } = this.#options;
     checkVolumeName(name);
-    if (!this.isPossible) throw notUpgraded();
     if (settings.isUnnamed !== true && (await directory.lookup(name)) !== null) throw volumeExists(name);
     const { nodes } = await directory.view.refresh();
     const named: NamedVolume = {
@@ -115,14 +108,4 @@ export class NodeBulkLoader implements BulkLoader {
   async close(): Promise<void> {
     await Promise.all([...this.#open].map((bulkLoad) => bulkLoad.abort()));
   }
-}
-
-function notUpgraded(): TidemarkError {
-  return new TidemarkError(
-    'NOT_UPGRADED',
-    'bulk load is not available: a process in the cluster may run a release that does not support it',
-    {
-      nextStep: 'Upgrade every process to this release, then run `tidemark upgrade` to enable its features.',
-    },
-  );
 }

@@ -25,7 +25,6 @@ export interface Stretch {
   readonly firstPage: PageNumber;
   readonly lastPage: PageNumber;
   readonly digest: number;
-  readonly isOfRows?: boolean;
 }
 
 export class CopyLoader {
@@ -108,13 +107,18 @@ export class CopyLoader {
     { digest, ...range }: Stretch,
   ): Promise<void> {
     const { firstPage, lastPage } = range;
-    return this.#attempt('checkFilling', { ...request, ...range }, CHECK_TIMEOUT_MS, (reply) => {
-      if (reply.digest === digest) return;
-      throw new TidemarkError(
-        'CORRUPT',
-        `pages ${firstPage} to ${lastPage} on storage node ${this.#node} differ from the pages that were sent`,
-      );
-    });
+    return this.#attempt(
+      'checkFilling',
+      { ...request, ...range, isOfRows: true },
+      CHECK_TIMEOUT_MS,
+      (reply) => {
+        if (reply.digest === digest) return;
+        throw new TidemarkError(
+          'CORRUPT',
+          `pages ${firstPage} to ${lastPage} on storage node ${this.#node} differ from the pages that were sent`,
+        );
+      },
+    );
   }
 
   /** Sends one request. A TidemarkError is recorded as the copy's failure instead of being thrown. */

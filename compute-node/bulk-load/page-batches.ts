@@ -1,13 +1,11 @@
 /**
  * Turns the pages of one protection group into the messages of a bulk load, and computes the digests that its storage
- * nodes must return. From level `extents` on, each page is packed and checksummed here, once for all six copies.
+ * nodes must return. Each page is packed and checksummed here, once for all six copies.
  */
 import { nodeImages } from '../../src/adapters/snappy.ts';
 import type { Crc32 } from '../../src/base/crc32.ts';
 import { KIB, PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
-import { LEVELS } from '../../src/level/levels.ts';
 import { NO_LSN, type PageNumber } from '../../src/log/lsn.ts';
-import { digestWith } from '../../src/log/page-digest.ts';
 import { blockOf, digestWithRow, PageRows, ROW_BYTES, rowSeed } from '../../src/log/page-rows.ts';
 import { BULK_LOADED_LSN } from '../../src/register/bulk-loaded.ts';
 import type { RequestOf, Stretch } from './copy-loader.ts';
@@ -29,14 +27,12 @@ type GrowingStretch = { -readonly [Field in keyof Stretch]: Stretch[Field] };
 export class PageBatches {
   readonly #seed: number;
   readonly #crc32: Crc32;
-  readonly #level: number;
   /** Only the last stretch can still grow. */
   readonly #stretches: GrowingStretch[] = [];
 
-  constructor({ volume, pg }: RequestOf<'beginFilling'>, crc32: Crc32, level: number) {
+  constructor({ volume, pg }: RequestOf<'beginFilling'>, crc32: Crc32) {
     this.#seed = rowSeed(volume, pg);
     this.#crc32 = crc32;
-    this.#level = level;
   }
 
   get unchecked(): readonly Stretch[] {
@@ -45,19 +41,11 @@ export class PageBatches {
 
   /** Removes and returns the stretches that can be checked once the batches so far are stored. */
   takeWhole(): readonly Stretch[] {
-    return this.#level < LEVELS.earlyChecks ? [] : this.#stretches.splice(0, this.#stretches.length - 1);
+    return this.#stretches.splice(0, this.#stretches.length - 1);
   }
 
   /** Yields the batches of consecutive pages. They share no memory with `data`. */
   *of(firstPage: PageNumber, data: Uint8Array): Generator<Batch> {
-    if (this.#level < LEVELS.extents) {
-      for (let at = 0; at < data.length; at += MAX_BATCH_BYTES)
-        yield this.#plain(
-          (firstPage + at / PAGE_SIZE_BYTES) as PageNumber,
-          data.slice(at, at + MAX_BATCH_BYTES),
-        );
-      return;
-    }
     let [page, sizeBytes] = [firstPage, 0];
     let images: Uint8Array[] = [];
     for (let at = 0; at < data.length; at += PAGE_SIZE_BYTES) {
@@ -70,15 +58,6 @@ export class PageBatches {
       sizeBytes += ROW_BYTES + image.length;
     }
     yield this.#asRows(page, images);
-  }
-
-  #plain(firstPage: PageNumber, data: Uint8Array): Batch {
-    for (let at = 0; at < data.length; at += PAGE_SIZE_BYTES) {
-      const page = (firstPage + at / PAGE_SIZE_BYTES) as PageNumber;
-      const stretch = this.#stretchWith(page);
-      stretch.digest = digestWith(this.#crc32, stretch.digest, page, data.subarray(at, at + PAGE_SIZE_BYTES));
-    }
-    return { firstPage, data };
   }
 
   #asRows(firstPage: PageNumber, images: readonly Uint8Array[]): Batch {
@@ -97,7 +76,7 @@ export class PageBatches {
   #stretchWith(page: PageNumber): GrowingStretch {
     let stretch = this.#stretches.at(-1);
     if (stretch === undefined || page - stretch.firstPage >= STRETCH_PAGES) {
-      stretch = { firstPage: page, lastPage: page, digest: 0, isOfRows: this.#level >= LEVELS.extents };
+      stretch = { firstPage: page, lastPage: page, digest: 0 };
       this.#stretches.push(stretch);
     }
     stretch.lastPage = page;

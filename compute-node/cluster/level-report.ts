@@ -1,6 +1,5 @@
 /** Computes how far the cluster's level can be raised, from the levels that its processes report. */
 import { TidemarkError } from '../../src/base/errors.ts';
-import { FIRST_LEVEL } from '../../src/level/levels.ts';
 import type { ProcessLevel } from '../../src/level/process-level.ts';
 import type { NodeId } from '../../src/log/lsn.ts';
 import type { StatusReply } from '../../src/messages/status.ts';
@@ -40,13 +39,13 @@ export function reportLevel(
     const levels = reported.get(nodeId) ?? null;
     if (levels === null) {
       if (isOutOfService(cluster, nodeId) || highest === inForce) continue;
-      possible = FIRST_LEVEL;
+      possible = inForce;
       hindrances.add(`storage node ${nodeId} does not respond`);
       continue;
     }
-    limit(`storage node ${nodeId} (version ${levels.version})`, knownLevel(levels.highestLevel));
+    limit(`storage node ${nodeId} (version ${levels.version})`, levels.highestLevel);
     for (const { name, host, highestLevel } of levels.olderProcesses) {
-      limit(name === '' ? `a process on ${host}` : `${name} on ${host}`, knownLevel(highestLevel));
+      limit(`${name} on ${host}`, highestLevel);
     }
   }
   return { level: inForce, highest, possible: Math.max(inForce, possible), hindrances: [...hindrances] };
@@ -58,9 +57,4 @@ export function requireUnblocked({ level, possible, highest, hindrances }: Level
   throw new TidemarkError('NOT_UPGRADED', `the cluster stays at level ${level}: ${hindrances.join('; ')}`, {
     nextStep: 'Restart every process with the new release, then retry.',
   });
-}
-
-/** A release that reports no level supports only the first. */
-function knownLevel(reported: number): number {
-  return Math.max(FIRST_LEVEL, reported);
 }

@@ -192,7 +192,7 @@ export function adoptHeader(page1: Uint8Array, pages: number, present: PresentHe
 }
 
 async function check(
-  { path, scratch = null, name, isPartial = false, level }: ImportFile,
+  { path, scratch = null, name, isPartial = false }: ImportFile,
   shape: SqliteFileShape,
   convertTo: CheckSetup['convertTo'],
   workerUrl: URL,
@@ -204,7 +204,6 @@ async function check(
     convertTo,
     isReadWhole: shape.sizeBytes <= MAX_CHECKED_BYTES,
     isPartial,
-    ...(level === undefined ? {} : { level }),
   };
   avoidWasmInliningBug();
   const worker = processMemoryBudget.startWorker(workerUrl, setup);

@@ -41,7 +41,6 @@ export interface VolumeSetup {
   readonly readonlyReason: string | null;
   readonly isWrittenElsewhere: boolean;
   readonly enforcesForeignKeys: boolean;
-  readonly level: number;
 }
 
 /** What a volume brings from its earlier assignments. */

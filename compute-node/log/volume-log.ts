@@ -67,7 +67,7 @@ export interface VolumeLog {
   submit(mtr: Mtr, inLine?: number): SubmittedMtr;
 
   /**
-   * Sends an MTR of any size inside a span (src/log/span.ts), which needs level 6. Resolves when its last record
+   * Sends an MTR of any size inside a span (src/log/span.ts). Resolves when its last record
    * is submitted. Until then `headLsn` does not move, and `submit` throws OVERLOADED. If it rejects, the MTR
    * will never be durable, and the caller must close the log.
    */

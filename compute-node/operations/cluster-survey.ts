@@ -1,6 +1,5 @@
 /** Collects the facts for the planner of moves (move-plan.ts), from the storage nodes' statuses and the cached listing. */
 import type { Clock, Random, Timers } from '../../src/env/env.ts';
-import { LEVELS } from '../../src/level/levels.ts';
 import type { NodeId, VolumeId } from '../../src/log/lsn.ts';
 import { totalsOf } from '../../src/messages/segment-totals.ts';
 import type { SegmentStatus } from '../../src/messages/status.ts';
@@ -119,7 +118,7 @@ export async function surveyCluster(context: SurveyContext): Promise<ClusterSurv
   return {
     cluster,
     nodes: nodeFactsOf(cluster, statuses),
-    metadata: directory.level.inForce < LEVELS.selfRepair ? null : directory.metadata.members,
+    metadata: directory.metadata.members,
     volumes,
     unproven: all.filter(([, { volume }]) => !proven.has(volume)).map(([label]) => label),
     hydrating,

@@ -10,7 +10,6 @@
 import type { Logger } from '../../src/adapters/logger.ts';
 import { isTidemarkError } from '../../src/base/errors.ts';
 import type { Timer } from '../../src/env/env.ts';
-import { LEVELS } from '../../src/level/levels.ts';
 import type { NodeId, VolumeId } from '../../src/log/lsn.ts';
 import { WRITE_QUORUM } from '../../src/quorum/quorum.ts';
 import { isLost, isVacated } from '../../src/register/node-states.ts';
@@ -96,7 +95,7 @@ export class Healer {
   }
 
   async #onTick(): Promise<void> {
-    if (this.#isChecking || this.#options.directory.level.inForce < LEVELS.selfRepair) return;
+    if (this.#isChecking) return;
     this.#isChecking = true;
     await this.#attempt('could not check the storage nodes', () => this.#check());
     this.#isChecking = false;

@@ -6,7 +6,6 @@
  * Invariant: a move is decided only on the place whose other seats were just seen to vote, and to have been copied.
  */
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
-import { LEVELS } from '../../src/level/levels.ts';
 import type { NodeId } from '../../src/log/lsn.ts';
 import { NO_VOLUME, type StatusReply } from '../../src/messages/status.ts';
 import { mayVote } from '../../src/messages/voting.ts';
@@ -78,8 +77,7 @@ async function placeIfLearned(
   // With two seats copying and two absent, neither of the first two would have its three sources.
   const copying = staying.find((seat) => isCopying(seat, statuses.get(seat.nodeId)));
   if (copying !== undefined && awaitsOthers) throw notCopied(copying.nodeId);
-  const canLearn = learner.highestLevel >= LEVELS.seatLearners;
-  if (canLearn && (learner.learnedSeats ?? 0) < NEEDED_SEATS) throw notCopied(to);
+  if ((learner.learnedSeats ?? 0) < NEEDED_SEATS) throw notCopied(to);
   return place;
 }
 

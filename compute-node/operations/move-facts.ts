@@ -36,8 +36,8 @@ export interface VolumeCopies {
 
 export interface ClusterFacts {
   readonly nodes: readonly NodeFacts[];
-  /** The metadata nodes, or null if the cluster's level does not let them change. */
-  readonly metadata: readonly NodeId[] | null;
+  /** The metadata nodes. */
+  readonly metadata: readonly NodeId[];
   readonly volumes: readonly VolumeCopies[];
 }
 
@@ -98,7 +98,7 @@ export interface MovePlan {
 /** Returns true if anything of the cluster is on the node, or is being copied to it. */
 export function isInUse({ metadata, volumes }: ClusterFacts, node: NodeId): boolean {
   return (
-    metadata?.includes(node) === true ||
+    metadata.includes(node) ||
     volumes.some(
       ({ groups, registers }) => registers.includes(node) || groups.some((group) => isKeptBy(group, node)),
     )

@@ -92,7 +92,6 @@ class Planner {
 
   #metadataMove(): Move | null {
     const { metadata } = this.#facts;
-    if (metadata === null) return null;
     const hasQuorumWithout = (from: NodeId): boolean =>
       this.#room.copiesOf(metadata.filter((node) => node !== from)) >= WRITE_QUORUM;
     return this.#move(metadata, 'metadata', hasQuorumWithout);

@@ -5,7 +5,6 @@
 import type { Logger } from '../../src/adapters/logger.ts';
 import type { NodeClients } from '../../src/adapters/node-clients.ts';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
-import { LEVELS } from '../../src/level/levels.ts';
 import type { NodeId } from '../../src/log/lsn.ts';
 import { totalsOf } from '../../src/messages/segment-totals.ts';
 import type { StorageNodeClient } from '../../src/messages/transport.ts';
@@ -172,7 +171,6 @@ export class NodeOperations {
     const cluster = await directory.view.refresh();
     if (cluster.removed?.some((node) => node.nodeId === nodeId)) return false;
     zoneOf(cluster.nodes, nodeId);
-    if (directory.level.inForce < LEVELS.selfRepair) throw notUpgraded(nodeId);
     let survey = requireUnused(await this.#survey(() => false), nodeId);
     if (!isVacated(cluster, nodeId)) {
       if (!isOutOfService(cluster, nodeId)) await markDraining(directory.view, nodeId, true);
@@ -206,7 +204,7 @@ export class NodeOperations {
       const obstacle = plan.obstacles.find(({ segments, registers }) => segments + registers > 0);
       if (isIdle && obstacle !== undefined) throw noPlace(obstacle, survey.cluster);
       if (isIdle && unsettledMs <= 0 && (await clearOfDropped(this.#options, survey, node))) {
-        if (survey.metadata !== null && !isInUse(survey, node)) await this.#vacate(survey, node, isAbandoned);
+        if (!isInUse(survey, node)) await this.#vacate(survey, node, isAbandoned);
         break;
       }
       for await (const progress of this.#carryOut(survey, plan, isAbandoned)) {
@@ -278,12 +276,9 @@ export class NodeOperations {
   }
 
   #notes(nodeId: NodeId, segmentsLeft: number): readonly string[] {
-    const { cluster, level } = this.#options.directory;
-    const canMove = level.inForce >= LEVELS.selfRepair;
+    const { cluster } = this.#options.directory;
     if (isMetadataNode(cluster, nodeId)) {
-      const remedy = canMove
-        ? `Add a storage node to ${zoneOf(cluster.nodes, nodeId)}, and check that the others respond`
-        : 'Run `tidemark upgrade`';
+      const remedy = `Add a storage node to ${zoneOf(cluster.nodes, nodeId)}, and check that the others respond`;
       return [
         `${nodeId} still keeps a copy of the cluster's metadata: leave it running.`,
         `${remedy}. Then run this command again.${orCancel(cluster, nodeId)}`,
@@ -295,27 +290,19 @@ export class NodeOperations {
         'If they remain, run this command again.',
       ];
     }
-    const removal = canMove ? [`To take it off the list, run \`tidemark node remove ${nodeId}\`.`] : [];
-    return [`${nodeId} can be shut down.`, ...removal];
+    return [
+      `${nodeId} can be shut down.`,
+      `To take it off the list, run \`tidemark node remove ${nodeId}\`.`,
+    ];
   }
 }
 
 function requireUnused(survey: ClusterSurvey, node: NodeId): ClusterSurvey {
   if (!isInUse(survey, node)) return survey;
-  const what = survey.metadata?.includes(node) ? "a copy of the cluster's metadata" : 'copies of volumes';
+  const what = survey.metadata.includes(node) ? "a copy of the cluster's metadata" : 'copies of volumes';
   throw new TidemarkError('BAD_REQUEST', `${node} cannot be removed, because it still keeps ${what}`, {
     nextStep: `Run \`tidemark node drain ${node}\` first. That also works if the node is dead.`,
   });
-}
-
-function notUpgraded(node: NodeId): TidemarkError {
-  return new TidemarkError(
-    'NOT_UPGRADED',
-    `${node} can be removed only at level ${LEVELS.selfRepair} or higher`,
-    {
-      nextStep: 'Restart every process with this release, and run `tidemark upgrade`.',
-    },
-  );
 }
 
 function noPlace({ node, az, cause }: Obstacle, cluster: ClusterValue): TidemarkError {

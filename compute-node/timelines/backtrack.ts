@@ -82,7 +82,7 @@ export class Backtracks {
     const { registers } = directory;
     const resolved = await this.#resolver.resolve(name, to);
     const { named, manifest, point, committedAtMicros } = resolved;
-    requireSameTenant(directory, first, named);
+    requireSameTenant(first, named);
     checkManifestSize(name, manifest);
     const mode = await this.#context.readMode?.(named.volume);
     if (mode !== undefined) requireWritable(name, mode, 'be backtracked');

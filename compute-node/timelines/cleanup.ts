@@ -15,7 +15,6 @@
  * 4. The name is freed only once the volume is fenced: no primary can have a write quorum or a read lease any more.
  */
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
-import { LEVELS } from '../../src/level/levels.ts';
 import type { Lsn, NodeId, VolumeId } from '../../src/log/lsn.ts';
 import { decodeRetention, encodeRetention } from '../../src/register/codec.ts';
 import { decodeManifest } from '../../src/register/manifest-codec.ts';
@@ -128,8 +127,8 @@ export class Cleanup {
 
   /** A draining or lost node may never return. If it does, it deletes the volumes that were forgotten meanwhile. */
   #mustAwait(nodes: readonly NodeId[]): boolean {
-    const { cluster, level } = this.#context.directory;
-    return nodes.some((node) => level.inForce < LEVELS.manyVolumes || !isOutOfService(cluster, node));
+    const { cluster } = this.#context.directory;
+    return nodes.some((node) => !isOutOfService(cluster, node));
   }
 
   /** Marks the volume as dropped for good, which also makes every later takeover fail. */

@@ -12,7 +12,6 @@
  */
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import type { Random } from '../../src/env/env.ts';
-import { LEVELS } from '../../src/level/levels.ts';
 import type { Epoch } from '../../src/log/epoch.ts';
 import { type NodeId, toRunId, type VolumeId } from '../../src/log/lsn.ts';
 import type { ReadPoint } from '../../src/log/run.ts';
@@ -111,7 +110,6 @@ export async function cloneAt(options: CloneOptions, from: ResolvedPoint, name: 
   const { context, expiresInMs, purpose, snapshot, isUnnamed = false } = options;
   const { directory, random } = context;
   const limit = options.maxBytes === undefined ? {} : { maxBytes: options.maxBytes };
-  directory.settings.refuseUnsupported(limit);
   const settings = directory.settings.read(from.named.volume);
   const firstMode = settings.then(({ maxBytes = null }) =>
     firstModeOf(options, { maxBytes, windowMs: from.retention.windowMs }),
@@ -169,8 +167,7 @@ export async function cloneAt(options: CloneOptions, from: ResolvedPoint, name: 
 
 function firstModeOf(options: CloneOptions, ofParent: VolumeLimits): VolumeMode | undefined {
   const { context, mode, maxBytes, expiresInMs: lifetimeMs, isUnnamed } = options;
-  if (mode !== undefined || isUnnamed === true || context.directory.level.inForce < LEVELS.previews)
-    return mode;
+  if (mode !== undefined || isUnnamed === true) return mode;
   const inherited = maxBytes === undefined ? ofParent : { windowMs: ofParent.windowMs };
   if (lifetimeMs !== undefined) return modeWithOrigin(context, { lifetimeMs, inherited });
   return { ...STORED_DEFAULT_MODE, features: { origin: { inherited } } };

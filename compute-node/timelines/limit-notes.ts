@@ -1,6 +1,5 @@
 /** Keeps, in a volume's mode, what later operations must know about the setting of a limit. */
 import { isTidemarkError } from '../../src/base/errors.ts';
-import { LEVELS } from '../../src/level/levels.ts';
 import type { SizeAtLimit } from '../../src/register/settings.ts';
 import type { NamedVolume } from '../cluster/io/directory.ts';
 import type { ComputeContext } from './context.ts';
@@ -27,7 +26,7 @@ export async function noteSizeAtLimit(
   named: NamedVolume,
   maxBytes: number | null,
 ): Promise<void> {
-  if (maxBytes === null || readSize === undefined || directory.level.inForce < LEVELS.maxSize) return;
+  if (maxBytes === null || readSize === undefined) return;
   const stored = await directory.settings.read(named.volume);
   // A job that sets the same limit every day must not raise the bound.
   if (stored.maxBytes === maxBytes) return;

@@ -3,25 +3,18 @@
  * customer may take the name, so every later lookup of the name goes through here.
  */
 import { TidemarkError } from '../../src/base/errors.ts';
-import { LEVELS } from '../../src/level/levels.ts';
 import { isOfTenant, tenantOf } from '../../src/register/tenant.ts';
 import type { NamedVolume, VolumeDirectory } from '../cluster/io/directory.ts';
 
 /** Returns `now` if it is `earlier`, or its successor by a reset or a switch. Throws VOLUME_DROPPED otherwise. */
-export function requireSameTenant(
-  { level }: Pick<VolumeDirectory, 'level'>,
-  earlier: NamedVolume,
-  now: NamedVolume | null,
-): NamedVolume {
+export function requireSameTenant(earlier: NamedVolume, now: NamedVolume | null): NamedVolume {
   if (now === null) throw droppedWhileWaiting(earlier.name);
   if (now.volume === earlier.volume || isOfTenant(now, tenantOf(earlier).id)) return now;
-  // Below this level, a name does not store its tenant when it moves.
-  if (level.inForce < LEVELS.tenants && now.move !== undefined) return now;
   throw droppedWhileWaiting(earlier.name);
 }
 
 export async function lookUpAgain(directory: VolumeDirectory, earlier: NamedVolume): Promise<NamedVolume> {
-  return requireSameTenant(directory, earlier, await directory.lookup(earlier.name));
+  return requireSameTenant(earlier, await directory.lookup(earlier.name));
 }
 
 export function droppedWhileWaiting(name: string): TidemarkError {

@@ -59,10 +59,9 @@ export class VolumeModes {
     next: NextMode,
     { mustDrain = false }: ModeChangeOptions = {},
   ): Promise<OpenedVolume> {
-    const { volumes, directory } = this.#options;
+    const { volumes } = this.#options;
     const { name, log } = opened;
     const { drainMs } = deadlinesOf(this.#options.timers);
-    directory.settings.requireModes();
     const find = async (): Promise<NamedVolume> => {
       const named = await volumes.lookup(name);
       if (named.volume !== log.volume) throw modeChanged(name);
@@ -86,7 +85,6 @@ export class VolumeModes {
 
   /** Commits new fields without a takeover. The kind stays, and clients notice nothing. Rejects as `change`. */
   update(opened: OpenedVolume, next: Partial<Omit<NextMode, 'kind'>>): Promise<void> {
-    this.#options.directory.settings.requireModes();
     return this.#ifCurrent(opened, 'update', async (guard) => {
       opened.mode = await this.#commit(guard, opened, { ...modeOf(opened), ...next });
     });

@@ -18,15 +18,7 @@ export interface FailedNode {
   readonly nodeId: string;
   readonly az: string;
   /** `started` means that the node is lost. The values from `off` on name the reason why no repair will start. */
-  readonly repair:
-    | 'started'
-    | 'waiting'
-    | 'unconfirmed'
-    | 'off'
-    | 'not-upgraded'
-    | 'no-quorum'
-    | 'zone-outage'
-    | 'hung-disk';
+  readonly repair: 'started' | 'waiting' | 'unconfirmed' | 'off' | 'no-quorum' | 'zone-outage' | 'hung-disk';
   /** It is null unless the repair is `waiting`. */
   readonly startsInMs: number | null;
 }
@@ -117,7 +109,6 @@ export function failedNodeText(
     waiting: `${silent} Its repair starts in ${durationText(startsInMs ?? 0)}.`,
     unconfirmed: `${silent} Its repair starts once most storage nodes have failed to reach it for as long.`,
     off: `${silent} This compute node starts no repair, because --repair-after is never.`,
-    'not-upgraded': `${silent} No repair starts below level 10: see \`tidemark upgrade\`.`,
     'no-quorum': `${silent} No repair starts without a quorum.`,
     'zone-outage': `${silent} No repair starts while all of ${az} is down.`,
     'hung-disk': `The disk of ${nodeId} is hung. No repair starts while the node responds: stop it, or replace it.`,

@@ -10,7 +10,6 @@ import { silentLogger } from '../../src/adapters/logger.ts';
 import { nodeTimers } from '../../src/adapters/timers.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { InProcessCluster, sql } from '../support/processes/in-process-cluster.ts';
-import { until } from '../support/until.ts';
 
 const HOUR_MS = 3_600_000;
 let cluster: InProcessCluster;
@@ -21,8 +20,7 @@ beforeAll(async () => {
   // The tests decide when to sweep, so the node gets no timers for it or for its other periodic cleanups.
   const { every } = nodeTimers;
   vi.spyOn(nodeTimers, 'every').mockImplementation((ms, run) => every(ms, ms >= 30_000 ? () => {} : run));
-  node = await cluster.openCompute('c1', silentLogger, { isLevelRaised: true });
-  await until(() => node.level.inForce >= 6);
+  node = await cluster.openCompute('c1', silentLogger);
   await node.createVolume('parent');
   await sql(node, 'parent', 'CREATE TABLE t AS SELECT 42 AS n');
 });
@@ -142,12 +140,6 @@ it('frees the name of a clone that has been through a deployment', async () => {
   await node.deployments.finish('deployed', false);
   await sweepLater();
   expect(await exists('deployed')).toBe(false);
-});
-
-it('is refused below level 6', async () => {
-  vi.spyOn(node.level, 'inForce', 'get').mockReturnValue(5);
-  await expect(clone('parent', 'early', HOUR_MS)).rejects.toMatchObject({ code: 'UNSUPPORTED' });
-  expect(await exists('early')).toBe(false);
 });
 
 it('refuses settings while a switchover has frozen the volume, also if that happens during the change', async () => {

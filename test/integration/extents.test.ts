@@ -10,10 +10,8 @@ import type { ComputeNode } from '../../compute-node/node.ts';
 import { loadDatabase } from '../../compute-node/server/loading/load-volume.ts';
 import { silentLogger } from '../../src/adapters/logger.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
-import { LEVELS } from '../../src/level/levels.ts';
 import type { NodeId } from '../../src/log/lsn.ts';
 import { InProcessCluster, sql } from '../support/processes/in-process-cluster.ts';
-import { until } from '../support/until.ts';
 
 const [DAMAGED, SHORT, LOST, WIPED] = ['az1-a', 'az2-a', 'az3-a', 'az1-b'] as [
   NodeId,
@@ -53,8 +51,7 @@ beforeAll(async () => {
     WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 4000)
     INSERT INTO event SELECT i, hex(randomblob(50)), printf('%.300c', 'n') FROM n`);
   cluster = await InProcessCluster.start({ pgPages: 1_024 });
-  node = await cluster.openCompute('c1', silentLogger, { isLevelRaised: true });
-  await until(() => node.level.inForce >= LEVELS.extents);
+  node = await cluster.openCompute('c1', silentLogger);
 });
 
 afterAll(async () => {

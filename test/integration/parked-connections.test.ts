@@ -7,7 +7,6 @@ import type { Binding } from '../../src/access/binding.ts';
 import type { Role } from '../../src/access/roles.ts';
 import { silentLogger } from '../../src/adapters/logger.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
-import { HIGHEST_LEVEL } from '../../src/level/levels.ts';
 import { testLimits } from '../support/engine/core-harness.ts';
 import { InProcessCluster } from '../support/processes/in-process-cluster.ts';
 import { valuesOf } from '../support/engine/tenants.ts';
@@ -45,8 +44,7 @@ const stream = (...statements: string[]) => use(connect(), ...statements);
 beforeAll(async () => {
   cluster = await InProcessCluster.start();
   const engineLimits = { ...testLimits, maxConnections: MAX_CONNECTIONS };
-  node = await cluster.openCompute('c1', silentLogger, { isLevelRaised: true, engineLimits });
-  await until(() => node.level.inForce === HIGHEST_LEVEL);
+  node = await cluster.openCompute('c1', silentLogger, { engineLimits });
 });
 afterAll(() => cluster?.destroy());
 

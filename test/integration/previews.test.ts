@@ -19,8 +19,6 @@ import { VolumeModes } from '../../compute-node/volumes/modes.ts';
 import { VolumeOpener } from '../../compute-node/volumes/opener.ts';
 import { silentLogger } from '../../src/adapters/logger.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
-import { LEVELS } from '../../src/level/levels.ts';
-import { ProcessLevel } from '../../src/level/process-level.ts';
 import { parsePointInTime, splitPointInTime } from '../../src/timeline/point-in-time.ts';
 import { testLimits } from '../support/engine/core-harness.ts';
 import {
@@ -29,7 +27,6 @@ import {
   runOn,
   sql,
 } from '../support/processes/in-process-cluster.ts';
-import { until } from '../support/until.ts';
 
 const HOUR_MS = 3_600_000;
 const MASK = "UPDATE t SET v = 'masked'";
@@ -43,9 +40,8 @@ beforeAll(async () => {
   cluster = await InProcessCluster.start();
   tempDirectory = await mkdtemp(join(tmpdir(), 'tidemark-previews-'));
   const engineLimits = { ...testLimits, tempDirectory };
-  node = await cluster.openCompute('c1', silentLogger, { isLevelRaised: true, engineLimits });
+  node = await cluster.openCompute('c1', silentLogger, { engineLimits });
   heir = await cluster.openMortal(node, 10_000);
-  await until(() => node.level.inForce >= LEVELS.previews);
   await create('main');
 });
 afterAll(async () => {
@@ -253,12 +249,6 @@ it('does not replace a volume whose deployment begins meanwhile', async () => {
   await reset('main', 'deployed');
   before(VolumeSettingsRegisters.prototype, 'swapMode', () => node.deployments.create('deployed'));
   await expect(reset('main', 'deployed')).rejects.toMatchObject({ code: 'WRONG_MODE' });
-});
-
-it('refuses resets and masks while a node of an earlier release may run', async () => {
-  vi.spyOn(ProcessLevel.prototype, 'inForce', 'get').mockReturnValue(6);
-  for (const choices of [{}, { reset: false, mask: MASK }])
-    await expect(reset('main', 'early', choices)).rejects.toThrow('needs level 7');
 });
 
 it('renews an expiry, which does not end a volume that has a kept snapshot', async () => {

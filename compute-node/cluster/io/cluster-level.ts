@@ -2,12 +2,13 @@
  * Manages the cluster's level (src/level/levels.ts), which is committed in its own register. This process
  * adopts the committed level as soon as it learns it, and so does every process that it talks to.
  *
- * The register is raised only to a level that every storage node, and every process connected to one, has
- * reported that it supports. It is never lowered.
+ * Above the level at which every process begins, the register is raised only to a level that every storage node,
+ * and every process connected to one, has reported that it supports. It is never lowered.
  */
 import type { Logger } from '../../../src/adapters/logger.ts';
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import type { Timer, Timers } from '../../../src/env/env.ts';
+import { OLDEST_PEER_LEVEL } from '../../../src/level/levels.ts';
 import type { ProcessLevel } from '../../../src/level/process-level.ts';
 import type { NodeId } from '../../../src/log/lsn.ts';
 import { decodeLevel, encodeLevel } from '../../../src/register/codec.ts';
@@ -51,21 +52,28 @@ export class ClusterLevel {
     return this.#options.level.inForce;
   }
 
-  /** Calls `listener` whenever the level rises. Returns an unsubscribe function. */
-  onRisen(listener: () => void): () => void {
-    return this.#options.level.onRisen(listener);
-  }
-
   /**
    * Adopts the committed level. If `isRaised` is set, also raises it whenever possible. Rejects with
    * WRONG_FORMAT if this build is too old.
    */
   async begin({ isRaised }: { readonly isRaised: boolean }): Promise<void> {
-    const { level, registers, members } = this.#options;
+    const { level } = this.#options;
     if (level.inForce === level.highest) return;
-    const committed = (await registers.read(LEVEL_KEY, members)).value;
-    if (committed !== null) await this.#actAt(decodeLevel(committed));
+    await this.#actAt(await this.#committed());
     if (isRaised) await this.#raiseAutomatically();
+  }
+
+  /**
+   * Raises the register of a new or older cluster to the level at which every process begins. Nothing waits for that
+   * value, so a cluster that cannot store it still starts, and the next start tries again.
+   */
+  async recordLowest(): Promise<void> {
+    try {
+      if ((await this.#committed()) < OLDEST_PEER_LEVEL) await this.#commit(OLDEST_PEER_LEVEL);
+    } catch (error) {
+      if (!isTidemarkError(error)) throw error;
+      this.#options.logger.log('debug', 'could not record the cluster level', { error });
+    }
   }
 
   /** Builds the report from status replies that the caller has just collected. */
@@ -119,6 +127,13 @@ export class ClusterLevel {
       if (!isTidemarkError(error)) throw error;
       return null;
     }
+  }
+
+  /** Returns 0 if the register is empty. */
+  async #committed(): Promise<number> {
+    const { registers, members } = this.#options;
+    const { value } = await registers.read(LEVEL_KEY, members);
+    return value === null ? 0 : decodeLevel(value);
   }
 
   async #commit(level: number): Promise<void> {

@@ -1,12 +1,3 @@
-/**
- * Reads registers of the metadata nodes with one call to each node, which concurrent readers share. A peek is only a
- * shortcut: if it proves nothing, the caller reads the register in the ordinary way (registers.ts).
- *
- * Invariants
- * 1. A reader gets only replies to calls that were sent after it asked, so it never joins a round in flight.
- * 2. Content counts only if four acceptors agree on it.
- */
-import { LEVELS } from '../../../src/level/levels.ts';
 import {
   MAX_PEEKS,
   type PeekReply,
@@ -29,7 +20,6 @@ interface CombinedPeeksOptions {
   readonly clients: StorageNodeClients;
   readonly clusterId: string;
   readonly members: RegisterMembers;
-  readonly level: { readonly inForce: number };
 }
 
 interface Peeked {
@@ -69,7 +59,6 @@ export class CombinedPeeks {
   }
 
   #peek(keys: readonly string[], names: readonly string[]): Promise<Peeked | null> {
-    if (this.#options.level.inForce < LEVELS.combinedPeeks) return Promise.resolve(null);
     return new Promise((resolve) => {
       this.#waiting.push({ keys, names, resolve });
       if (!this.#isRunning) void this.#run();

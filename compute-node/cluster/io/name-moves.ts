@@ -1,17 +1,3 @@
-/**
- * Gives names to volumes, moves them between the two volumes of a deployment or a reset, and takes them away.
- *
- * Invariants
- * 1. Every write is conditional on the volume that the name leads to, or is reserved for.
- * 2. Every write carries the number of its switch, and never replaces a later one. Otherwise a process that
- *    stalled during a switch could repeat it after the rollback.
- * 3. A drop reads the name and then the mode, and a manager commits the mode and then claims the name. So either
- *    the drop sees the manager, or only one of `claim` and `drop` succeeds.
- * 4. The tenant stays with the name, and never moves with a volume.
- * 5. A dropped volume's name stays reserved for it until the volume is fenced (timelines/cleanup.ts). Below the level
- *    that has reservations, the name leads to the volume until then.
- */
-import { LEVELS } from '../../../src/level/levels.ts';
 import type { VolumeId } from '../../../src/log/lsn.ts';
 import { decodeName, encodeName } from '../../../src/register/codec.ts';
 import { NAME_PREFIX } from '../../../src/register/forgetting.ts';
@@ -21,13 +7,12 @@ import type { NamedVolume, VolumeRecordsOptions } from './volume-records.ts';
 import type { NameTable } from './listing/name-table.ts';
 import { acceptorsOf } from '../metadata-nodes.ts';
 
-/** The generation of a drop's reservation. It is later than every switch, so earlier releases heed it too. */
+/** The generation of a drop's reservation. It is later than every switch. */
 const DROP_GENERATION = 2 ** 31 - 1;
 
 type NameChange = (current: NameValue) => NameValue | null;
 
 interface NameMovesOptions extends VolumeRecordsOptions {
-  readonly level: { readonly inForce: number };
   readonly table: NameTable;
 }
 
@@ -77,7 +62,7 @@ export class NameMoves {
     const isAsRead = ({ volume, move }: NameValue): boolean =>
       volume === named.volume && move?.generation === named.move?.generation;
     const value = await this.change(named.name, (current) =>
-      isAsRead(current) && !isProtected(current) ? this.#asDropped(current, named.volume) : null,
+      isAsRead(current) && !isProtected(current) ? asDropped(current, named.volume) : null,
     );
     if (value.volume === named.volume && isProtected(value)) throw volumeProtected(named.name);
     return droppedIn(value) !== null || !isLater(value, named.move?.generation ?? -1);
@@ -120,7 +105,7 @@ export class NameMoves {
       const isExpected =
         current.volume === from && (from !== null || current.move?.reservedFor === to.volume);
       return isExpected && !isLater(current, generation)
-        ? { ...to, tenant: this.#tenantToKeep(current), move: { generation, reservedFor: null } }
+        ? { ...to, tenant: tenantToKeep(current), move: { generation, reservedFor: null } }
         : null;
     });
     if (dropsFrom && value.volume === from && isProtected(value)) throw volumeProtected(to.name);
@@ -133,7 +118,7 @@ export class NameMoves {
     const isKept = (value: NameValue): boolean =>
       value.volume === volume && isProtected(value) && !despiteProtection;
     const value = await this.change(name, (current) =>
-      holderOf(current) === volume && !isKept(current) ? this.#asDropped(current, volume) : null,
+      holderOf(current) === volume && !isKept(current) ? asDropped(current, volume) : null,
     );
     if (isKept(value)) throw volumeProtected(name);
     return holderOf(value) === volume;
@@ -148,11 +133,6 @@ export class NameMoves {
     );
   }
 
-  #asDropped(current: NameValue, volume: VolumeId): NameValue | null {
-    if (this.#options.level.inForce < LEVELS.deployments && current.move === undefined) return null;
-    return { ...current, volume: null, move: { generation: DROP_GENERATION, reservedFor: volume } };
-  }
-
   /** Repeats a change that has met an unfinished drop. Only a deployment keeps the same drop from finishing. */
   async #changeAfterDrop(name: string, change: NameChange, after?: Promise<unknown>): Promise<NameValue> {
     for (let finished: VolumeId | null = null; ; ) {
@@ -162,13 +142,6 @@ export class NameMoves {
       await this.finishDrop(dropped);
       finished = dropped.volume;
     }
-  }
-
-  /** The default tenant has the id of the name's volume, so it must be stored when that volume changes. */
-  #tenantToKeep({ volume, tenant }: NameValue): Tenant | undefined {
-    return volume === null || this.#options.level.inForce < LEVELS.tenants
-      ? tenant
-      : tenantOf({ volume, tenant });
   }
 
   /** Runs a compare-and-set, and enters its result in the table. */
@@ -213,4 +186,13 @@ function isProtected({ tenant }: NameValue): boolean {
 
 function isLater({ move }: NameValue, generation: number): boolean {
   return move !== undefined && move.generation > generation;
+}
+
+function asDropped(current: NameValue, volume: VolumeId): NameValue {
+  return { ...current, volume: null, move: { generation: DROP_GENERATION, reservedFor: volume } };
+}
+
+/** The default tenant has the id of the name's volume, so it must be stored when that volume changes. */
+function tenantToKeep({ volume, tenant }: NameValue): Tenant | undefined {
+  return volume === null ? tenant : tenantOf({ volume, tenant });
 }

@@ -358,7 +358,7 @@ function failIfFull(end: ProposerEnd, problems: ReadonlyMap<NodeId, TidemarkErro
   if (full === undefined) return;
   throw new TidemarkError('TOO_MANY_VOLUMES', `the cluster cannot take another volume: ${full.message}`, {
     nextStep:
-      'Drop volumes, or give the storage nodes more memory. To free the room of dropped volumes, keep one compute node running for 75 minutes at level 8 or higher.',
+      'Drop volumes, or give the storage nodes more memory. To free the room of dropped volumes, keep one compute node running for 75 minutes.',
   });
 }
 

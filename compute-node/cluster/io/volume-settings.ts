@@ -8,7 +8,6 @@
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { KIB } from '../../../src/base/limits.ts';
-import { LEVELS } from '../../../src/level/levels.ts';
 import type { VolumeId } from '../../../src/log/lsn.ts';
 import { decodeSettings, encodeSettings } from '../../../src/register/codec.ts';
 import { DEFAULT_MODE, modeIdOf, STORED_DEFAULT_MODE, type VolumeMode } from '../../../src/register/mode.ts';
@@ -25,20 +24,18 @@ const MAX_FEATURES_CHARS = 256 * KIB;
 export class VolumeSettingsRegisters {
   readonly cached: CachedRegisters<SettingsValue>;
   readonly #options: VolumeRecordsOptions;
-  readonly #level: { readonly inForce: number };
   readonly #peeks: CombinedPeeks | undefined;
 
-  constructor(options: VolumeRecordsOptions, level: { readonly inForce: number }, peeks?: CombinedPeeks) {
+  constructor(options: VolumeRecordsOptions, peeks?: CombinedPeeks) {
     this.#peeks = peeks;
     this.#options = options;
     this.cached = new CachedRegisters(options, SETTINGS_PREFIX, (bytes) => decodeSettings(bytes));
-    this.#level = level;
   }
 
   /** Writes the first settings of a volume whose id the caller has just generated. */
   async create(volume: VolumeId, settings: Omit<SettingsValue, 'format' | 'volume'>): Promise<void> {
     const { registers, members } = this.#options;
-    const purpose = this.#level.inForce >= LEVELS.purposes ? (settings.purpose ?? 'user') : undefined;
+    const purpose = settings.purpose ?? 'user';
     const value = encodeSettings({ ...settings, purpose, format: REGISTER_FORMAT, volume });
     await registers.create(SETTINGS_PREFIX + volume, members, value);
   }
@@ -52,7 +49,6 @@ export class VolumeSettingsRegisters {
   }
 
   async change(volume: VolumeId, change: SettingsChange): Promise<SettingsValue> {
-    this.refuseUnsupported(change);
     const { registers, members } = this.#options;
     const { content } = await registers.change(SETTINGS_PREFIX + volume, members, (bytes) => {
       const current = bytes === null ? ofFirstRelease(volume) : decodeSettings(bytes);
@@ -76,7 +72,6 @@ export class VolumeSettingsRegisters {
     next: VolumeMode,
     change: SettingsChange = {},
   ): Promise<boolean> {
-    this.requireModes();
     if (JSON.stringify(next.features).length > MAX_FEATURES_CHARS)
       throw new TidemarkError('TOO_LARGE', `a volume's mode is limited to ${MAX_FEATURES_CHARS} characters`);
     const { registers, members } = this.#options;
@@ -102,31 +97,6 @@ export class VolumeSettingsRegisters {
         mode: { ...mode, features: { ...mode.features, ...notesFor(mode.features) } },
       });
     });
-  }
-
-  /** Throws UNSUPPORTED while a compute node of an older release, which cannot read a mode, may be running. */
-  requireModes(): void {
-    this.requireLevel(LEVELS.modes, 'this operation');
-  }
-
-  /** Throws if a compute node of an older release may still have to read these settings. */
-  refuseUnsupported({ concurrentTransactions, maxBytes }: SettingsChange): void {
-    if (concurrentTransactions === true)
-      this.requireLevel(LEVELS.concurrentSetting, 'the setting for concurrent transactions');
-    if (maxBytes != null) this.requireLevel(LEVELS.maxSize, 'a maximum size');
-  }
-
-  /** Throws UNSUPPORTED if the cluster is below `level`, which `what` needs. */
-  requireLevel(level: number, what: string): void {
-    const { inForce } = this.#level;
-    if (inForce >= level) return;
-    throw new TidemarkError(
-      'UNSUPPORTED',
-      `${what} needs level ${level}, and the cluster is at level ${inForce}`,
-      {
-        nextStep: 'Update all nodes, then run `tidemark upgrade`.',
-      },
-    );
   }
 
   /** Returns the settings as of the cache's last refresh. */

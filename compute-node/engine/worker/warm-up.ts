@@ -3,7 +3,6 @@
  * exists only here, so that SQLite and the engine are already compiled when a volume arrives from a stalled thread.
  */
 import { MIB } from '../../../src/base/limits.ts';
-import { FIRST_LEVEL } from '../../../src/level/levels.ts';
 import { NO_LSN } from '../../../src/log/lsn.ts';
 import type { EngineLimits } from '../api.ts';
 import type { FromWorker, PageResponse } from '../worker-messages.ts';
@@ -47,8 +46,6 @@ export function warmUp(lib: SqliteLibrary): number {
     databaseName: 'warm-up',
     readonlyReason: null,
     enforcesForeignKeys: true,
-    // The instance would keep the extensions of a higher level, which the cluster may not have.
-    level: FIRST_LEVEL,
   });
   const steps = STATEMENTS.map((sql) => ({
     statement: { sql, args: [], namedArgs: [], wantRows: true },

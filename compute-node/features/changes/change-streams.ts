@@ -1,7 +1,6 @@
 /** Opens the change streams of a compute node (docs/internals/changes.md). */
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import { Shares } from '../../../src/base/fair-shares.ts';
-import { LEVELS } from '../../../src/level/levels.ts';
 import type { VolumeId } from '../../../src/log/lsn.ts';
 import type { PointInTime } from '../../../src/timeline/point-in-time.ts';
 import { retryUntilDeadline } from '../../cluster/io/retry.ts';
@@ -153,7 +152,6 @@ export class ChangeStreams {
       });
     }
     const from = options.from === undefined ? null : parseStart(options.from);
-    this.#requireLevel();
     const isSnapshot = options.snapshot === true;
     const atPoint =
       from !== null && 'kind' in from ? cursorAt(await this.#resolve(name, from), isSnapshot) : null;
@@ -289,13 +287,6 @@ export class ChangeStreams {
     if (end.watchers.size > 0) return;
     end.close();
     if (this.#ends.get(volume) === end) this.#ends.delete(volume);
-  }
-
-  #requireLevel(): void {
-    if (this.#context.directory.level.inForce >= LEVELS.pullHistory) return;
-    throw new TidemarkError('UNSUPPORTED', `change streams need cluster level ${LEVELS.pullHistory}`, {
-      nextStep: 'Update all nodes to this release, then run `tidemark upgrade`.',
-    });
   }
 
   #historyOptions(): HistoryOptions {

@@ -31,7 +31,6 @@ export async function create(
 ): Promise<LiveMember> {
   const { directory, volumes, modes, timelines, random } = context;
   const { name, log } = live;
-  directory.settings.requireModes();
   const mode = modeOf(live);
   if (mode.manager !== null || mode.kind !== 'writable') throw modeRefusal(name, mode, 'begin a deployment');
   if (deploymentOf(mode) !== null)

@@ -4,7 +4,6 @@
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { VOLUME_NAME_PATTERN } from '../../../src/base/limits.ts';
-import { LEVELS } from '../../../src/level/levels.ts';
 import { type LiveMember, spareName, standbyName } from '../../../src/register/deployment.ts';
 import { checkVolumeName } from '../../cluster/io/directory.ts';
 import { newVolumeId } from '../../timelines/clone.ts';
@@ -19,13 +18,11 @@ export async function chooseNames(
   allowsSpareNames: boolean,
 ): Promise<Pick<LiveMember, 'spareNames'>> {
   const green = standbyName({ name }, 'green');
-  if (allowsSpareNames && directory.level.inForce >= LEVELS.standbyNames) {
+  if (allowsSpareNames) {
     const isFree = VOLUME_NAME_PATTERN.test(green) && (await directory.lookup(green)) === null;
     return { spareNames: isFree ? {} : { green: spareName(name, 'green', newVolumeId(random)) } };
   }
-  // A caller that counts on spare names should not learn only at the switch that there are none.
-  for (const needed of allowsSpareNames ? [green, standbyName({ name }, 'blue')] : [green])
-    if ((await directory.lookup(needed)) !== null) throw nameTaken(needed);
+  if ((await directory.lookup(green)) !== null) throw nameTaken(green);
   return {};
 }
 
@@ -51,7 +48,8 @@ function nameTaken(name: string): TidemarkError {
     'VOLUME_EXISTS',
     `volume '${name}' already exists, and the deployment needs its name`,
     {
-      nextStep: `A deployment that \`deploy create --spare-names\` or \`migrate --online\` begins uses another name, from level ${LEVELS.standbyNames} on (\`tidemark upgrade\`).`,
+      nextStep:
+        'A deployment that `deploy create --spare-names` or `migrate --online` begins uses another name.',
     },
   );
 }

@@ -34,8 +34,6 @@ export interface ReplicaSource {
   /** Returns the volume's primary if that is another compute node that serves replicas, otherwise null. */
   primaryElsewhere(name: string): Promise<NodeAddress | null>;
   enforcesForeignKeys(name: string): Promise<boolean>;
-  /** Throws NOT_UPGRADED while the cluster's level does not allow replicas to write. */
-  requireLevel(): void;
   readonly clients: Pick<ClientRegister, 'find' | 'replace' | 'noteRollback'>;
   /** Closes the connections to a volume that have nothing to lose. The protocol server sets it. */
   closeIdleConnections: (name: string) => Promise<void>;

@@ -1,6 +1,3 @@
-/** Implements ReplicaSource for the volumes that this compute node can reach. */
-import { TidemarkError } from '../../../src/base/errors.ts';
-import { LEVELS } from '../../../src/level/levels.ts';
 import type { ComputeNodes } from '../../cluster/io/compute-nodes.ts';
 import type { ComputeContext } from '../../timelines/context.ts';
 import type { TimelinesOnNode } from '../../timelines/timelines.ts';
@@ -42,7 +39,7 @@ export class ReplicaSourceOnNode implements ReplicaSource {
   }
 
   async primaryElsewhere(name: string): Promise<NodeAddress | null> {
-    if (this.isPrimary(name) || !this.#isLevelReached) return null;
+    if (this.isPrimary(name)) return null;
     const { volumes } = this.#context;
     const primary = await volumes.primaryElsewhere(await volumes.lookup(name));
     return primary === null ? null : { incarnation: primary.computeId, url: primary.url };
@@ -52,23 +49,10 @@ export class ReplicaSourceOnNode implements ReplicaSource {
     return (await this.#timelines.settings(name)).foreignKeys;
   }
 
-  requireLevel(): void {
-    if (this.#isLevelReached) return;
-    throw new TidemarkError(
-      'NOT_UPGRADED',
-      `embedded replicas can write only when the cluster is at level ${LEVELS.embeddedReplicas}`,
-      { nextStep: 'Finish the upgrade with `tidemark upgrade`.' },
-    );
-  }
-
   async *#whileUnblocked<T>(name: string, chunks: AsyncIterable<T>): AsyncGenerator<T> {
     for await (const chunk of chunks) {
       await this.#context.blocks?.require(name, 'read');
       yield chunk;
     }
-  }
-
-  get #isLevelReached(): boolean {
-    return this.#context.directory.level.inForce >= LEVELS.embeddedReplicas;
   }
 }

@@ -115,8 +115,7 @@ export class MaskedCopies {
       const path = join(folder.path, 'original.sqlite');
       const original = { path, ...(await this.#export(from, path, watch)) };
       const masked = { path: join(folder.path, 'masked.sqlite'), key: newScratchKey() };
-      const level = directory.level.inForce;
-      const setup = { kind: 'mask', original, masked, sql, foreignKeys, level, scratchLimits } as const;
+      const setup = { kind: 'mask', original, masked, sql, foreignKeys, scratchLimits } as const;
       const { pages, warnings } = await this.#mask(setup, watch);
       if (maxBytes != null && pages * PAGE_SIZE_BYTES > Math.max(maxBytes, original.sizeBytes)) {
         throw new TidemarkError(

@@ -3,7 +3,6 @@
  * which no client can reach and which the sweep (timelines/sweep.ts) removes after a crash. It gets the name last.
  */
 import { isTidemarkError } from '../../../src/base/errors.ts';
-import { LEVELS } from '../../../src/level/levels.ts';
 import type { Lsn, VolumeId } from '../../../src/log/lsn.ts';
 import { BULK_LOADED_LSN } from '../../../src/register/bulk-loaded.ts';
 import { DEFAULT_MODE } from '../../../src/register/mode.ts';
@@ -76,7 +75,6 @@ export class Previews {
     const { directory, volumes } = this.#context;
     checkVolumeName(name);
     refuseCycle(source, name);
-    directory.settings.requireLevel(LEVELS.previews, 'a reset or a mask');
     // A masked copy may take hours, and so may the wait for another one.
     const [firstSource, first] = await Promise.all([directory.lookup(source.name), directory.lookup(name)]);
     const attempt = (): Promise<Preview> =>
@@ -156,7 +154,7 @@ export class Previews {
     const found = await directory.lookup(name);
     if (found === null) return null;
     if (!reset) throw volumeExists(name);
-    if (first !== null) requireSameTenant(directory, first, found);
+    if (first !== null) requireSameTenant(first, found);
     // Only a rival reset may have taken a name that was free.
     else if (originOf(await this.#context.readMode?.(found.volume)).isResettable !== true)
       throw volumeExists(name);

@@ -58,7 +58,7 @@ interface FenceContext {
   readonly epoch: Epoch;
   readonly calls: Calls;
   /** The register that the fences of the first PG peek at. */
-  readonly peekKey?: string | undefined;
+  readonly peekKey: string;
   readonly onDeposed: (promised: Epoch, by: NodeId) => void;
 }
 
@@ -122,7 +122,6 @@ export class Fencing {
    * Once any four segments have promised, the others are not awaited: they may be dead.
    */
   peeksOf(acceptors: readonly NodeId[]): readonly RegisterPrepareReply[] | null {
-    if (this.#context.peekKey === undefined) return [];
     const segments = this.segmentsOf(0);
     const asked = segments.filter(({ node }) => acceptors.includes(node));
     const promises = asked.flatMap(({ promise }) => promise ?? []);

@@ -23,7 +23,6 @@ import { DEFAULT_WINDOW_MS, MAX_REGISTER_BYTES } from '../../../src/base/limits.
 import type { Crc32 } from '../../../src/base/crc32.ts';
 import type { Now } from '../../../src/env/env.ts';
 import { type Epoch, compareEpochs, formatEpoch } from '../../../src/log/epoch.ts';
-import { HIGHEST_LEVEL, LEVELS } from '../../../src/level/levels.ts';
 import { type Lsn, NO_LSN, type NodeId, type PgIndex, type VolumeId, toLsn } from '../../../src/log/lsn.ts';
 import { decodeRetention } from '../../../src/register/codec.ts';
 import { decodeManifest, encodeManifest } from '../../../src/register/manifest-codec.ts';
@@ -62,8 +61,6 @@ export interface TakeOverOptions {
   readonly crc32: Crc32;
   /** How long the takeover waits for storage nodes before it gives up. */
   readonly timeoutMs: number;
-  /** The cluster's level. The default is the highest level. */
-  readonly level?: number;
   /** The compute node that takes over. Storage nodes report it to rivals until its first heartbeat. */
   readonly openerId?: string;
   /** The number of closed runs to leave unsealed (seal.ts). */
@@ -118,7 +115,7 @@ export class TakeOver {
       epoch: options.epoch,
       crc32: options.crc32,
       calls: this.#calls,
-      peekKey: this.#level < LEVELS.combinedPeeks ? undefined : registerKey('retention', volume, place),
+      peekKey: registerKey('retention', volume, place),
       onDeposed: (promised: Epoch, by: string) => this.#onDeposed(promised, by),
     };
     this.#register = new ManifestRegister(this.#context, volume, place);
@@ -237,20 +234,15 @@ export class TakeOver {
 
   #propose(manifest: ManifestValue): void {
     const value = encodeManifest(manifest);
-    if (value.length > MAX_REGISTER_BYTES) throw tooManyRuns(this.#options.name.name, this.#level);
+    if (value.length > MAX_REGISTER_BYTES) throw tooManyRuns(this.#options.name.name);
     this.#register.propose(value);
-  }
-
-  get #level(): number {
-    return this.#options.level ?? HIGHEST_LEVEL;
   }
 
   #withOldRunsSealed(manifest: ManifestValue, retention: RetentionValue): ManifestValue {
     const { keptRuns = KEPT_RUNS } = this.#options;
-    if (this.#level < LEVELS.sealedRuns) return manifest;
     const sealableLsn = (pg: PgIndex, node: NodeId): Lsn => this.#fencing?.sealableLsn(pg, node) ?? NO_LSN;
     const sealed = withOldRunsSealed(manifest, { retention, keptRuns, sealableLsn });
-    const isLong = sealed.runs.length >= PACKED_FROM_ITEMS && this.#level >= LEVELS.packedLists;
+    const isLong = sealed.runs.length >= PACKED_FROM_ITEMS;
     return isLong ? { ...sealed, isPacked: true } : sealed;
   }
 
@@ -398,15 +390,13 @@ function checkKept(
   );
 }
 
-function tooManyRuns(name: string, level: number): TidemarkError {
+function tooManyRuns(name: string): TidemarkError {
   return new TidemarkError(
     'TOO_LARGE',
     `volume '${name}' has been opened so many times that its manifest is full`,
     {
       nextStep:
-        level < LEVELS.sealedRuns
-          ? 'Run `tidemark upgrade`: the next level removes old runs from the manifest.'
-          : 'Start the storage nodes that are down; old runs are removed from the manifest once those nodes have coalesced their log.',
+        'Start the storage nodes that are down; old runs are removed from the manifest once those nodes have coalesced their log.',
     },
   );
 }

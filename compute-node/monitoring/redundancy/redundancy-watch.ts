@@ -9,7 +9,6 @@
 import { within } from '../../../src/adapters/within.ts';
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import type { Clock, Timers } from '../../../src/env/env.ts';
-import { LEVELS } from '../../../src/level/levels.ts';
 import type { NodeId } from '../../../src/log/lsn.ts';
 import { totalsOf } from '../../../src/messages/segment-totals.ts';
 import type { StatusReply } from '../../../src/messages/status.ts';
@@ -50,7 +49,7 @@ const NOTHING_MISSING: VolumeRedundancy = {
 type Responses = ReadonlyMap<NodeId, StatusReply>;
 
 export interface RedundancySources {
-  readonly directory: Pick<VolumeDirectory, 'cluster' | 'metadata' | 'level'>;
+  readonly directory: Pick<VolumeDirectory, 'cluster' | 'metadata'>;
   readonly healer: Pick<Healer, 'watch' | 'repairAfterMs'> | null;
   /** Surveys the cluster without waiting for any other nodes than these. */
   readonly survey: (responding: readonly NodeId[]) => Promise<CountedSurvey>;
@@ -104,7 +103,7 @@ export class RedundancyWatch {
 
   #failureOf({ nodeId, az }: ClusterNode, responses: Responses, hasQuorum: boolean): FailedNode | null {
     const { directory, healer } = this.#sources;
-    const { cluster, level } = directory;
+    const { cluster } = directory;
     const failure = (repair: FailedNode['repair'], startsInMs: number | null = null): FailedNode => ({
       nodeId,
       az,
@@ -117,7 +116,6 @@ export class RedundancyWatch {
     if (!cluster.nodes.some((other) => other.az === az && responses.has(other.nodeId)))
       return failure('zone-outage');
     if (!hasQuorum) return failure('no-quorum');
-    if (level.inForce < LEVELS.selfRepair) return failure('not-upgraded');
     if (healer === null) return failure('off');
     const leftMs = healer.watch.msUntilLost(nodeId, this.#nowMs) ?? healer.repairAfterMs;
     return leftMs > 0 ? failure('waiting', Math.ceil(leftMs)) : failure('unconfirmed');

@@ -13,7 +13,6 @@ import { nodeTimers } from '../../../src/adapters/timers.ts';
 import { within } from '../../../src/adapters/within.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { MAX_WINDOW_MS } from '../../../src/base/limits.ts';
-import { LEVELS } from '../../../src/level/levels.ts';
 import { MAX_BLOCK_REASON_CHARS } from '../../../src/register/tenant.ts';
 import { checkVolumeName } from '../../cluster/io/directory.ts';
 import { parsePointInTime } from '../../../src/timeline/point-in-time.ts';
@@ -273,7 +272,6 @@ async function receiveRestored(
   { node, name, search, request }: RouteContext,
   response: ServerResponse,
 ): Promise<void> {
-  node.directory.settings.requireLevel(LEVELS.tenants, 'a recovery of tenants');
   const restored = parseBody(RESTORED, jsonOf(search.get('volume'))) as RestoredVolume;
   const existing = await refuseUnlessEmpty(node, name, search);
   await withUpload(request, node.tempDirectory, async (source) => {

@@ -3,7 +3,7 @@
  * users write them (src/timeline/point-in-time.ts), and `source` is VOLUME or VOLUME@WHEN.
  */
 import * as v from 'valibot';
-import { STORED_PURPOSES, unstatedPurpose } from '../../../src/register/purpose.ts';
+import { STORED_PURPOSES } from '../../../src/register/purpose.ts';
 import { parsePointInTime, splitPointInTime } from '../../../src/timeline/point-in-time.ts';
 import type { MaskObserver, MaskProgress } from '../../features/previews/masked-copies.ts';
 import type { Preview } from '../../features/previews/previews.ts';
@@ -46,7 +46,7 @@ export const TIMELINE_ROUTES = {
         throw bad(`a clone with the purpose "${purpose}" needs "expiresInMs", and cannot have "reset"`);
       if (maxBytes !== undefined) requireVolume(context.client, 'admin', name);
       if (reset) return makePreview(context);
-      const choices = { expiresInMs, maxBytes, purpose: purpose ?? unstatedPurpose(name, expiresInMs) };
+      const choices = { expiresInMs, maxBytes, purpose: purpose ?? 'user' };
       const { node } = context;
       const create = (): Promise<Clone> => node.timelines.clone(splitPointInTime(source), name, choices);
       const clone = await (choices.purpose === 'user' ? createUnlessOwn({ node, name }, create) : create());

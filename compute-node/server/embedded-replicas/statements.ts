@@ -78,7 +78,6 @@ export async function handleExecute(call: ReplicaCall, connections: ClientConnec
   const { context, response } = call;
   const { clientId, steps } = readExecute(call.message, context.limits.maxConditionDepth);
   requireCurrentState(call);
-  call.source.requireLevel();
   checkTransaction(call, steps);
   const lastUse = connections.lateStatements.checkSocket(call, clientId, steps);
   await routeRequest(call, connections, { clientId, mayWrite: !isReadOnly(call.caller) }, async (client) => {

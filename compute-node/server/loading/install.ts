@@ -6,7 +6,6 @@
  */
 import { nodeRandom } from '../../../src/adapters/random.ts';
 import { readLineageId } from '../../features/backup/lineage/register.ts';
-import { LEVELS } from '../../../src/level/levels.ts';
 import type { VolumeId } from '../../../src/log/lsn.ts';
 import { type StoredSettings, sqlSettingsOf } from '../../../src/register/settings.ts';
 import { tenantOf, withRevocationsOf } from '../../../src/register/tenant.ts';
@@ -42,10 +41,8 @@ export interface NameState {
   readonly droppedTenantId: VolumeId | null;
 }
 
-/** Rejects with UNSUPPORTED if the cluster cannot store tenants. */
 export async function readNameState(node: ComputeNode, name: string): Promise<NameState> {
   const { directory } = node;
-  directory.settings.requireLevel(LEVELS.tenants, 'a recovery of tenants');
   const named = await directory.lookup(name);
   return {
     clusterId: await readLineageId(directory),
@@ -66,7 +63,7 @@ export async function installRestored(
   const { name, existing } = target;
   const { foreignKeys, profile } = restored;
   const { tenant, windowMs, origin } = profile;
-  if (existing !== null || node.level.inForce < LEVELS.tenants) {
+  if (existing !== null) {
     const { volume } = await loadDatabase(node, { ...target, foreignKeys }, source, onProgress);
     const loaded = await requireNamed(node, name, volume);
     const { notes } = await restoreSettings({ ...restored, notes: [] as readonly string[] }, (settings) =>
@@ -95,7 +92,7 @@ async function adoptOrigin(
   { name, volume }: NamedVolume,
   { origin }: VolumeProfile,
 ): Promise<readonly string[]> {
-  if (origin.first === undefined || node.level.inForce < LEVELS.tenants) return [];
+  if (origin.first === undefined) return [];
   const opened = await node.volume(name);
   const { features } = modeOf(opened);
   if (opened.log.volume !== volume || Object.keys(features).length > 0)
@@ -114,14 +111,13 @@ async function adoptTenant(
 ): Promise<readonly string[]> {
   const { tenant, windowMs } = profile;
   if (tenant === null) return [];
-  const loss = 'the id, bound tokens, blocks and protection are not restored, because';
-  if (node.level.inForce < LEVELS.tenants) return [`${loss} the cluster is below level ${LEVELS.tenants}`];
   const { name, volume } = loaded;
   if (windowMs !== undefined) await node.timelines.setWindow(loaded, windowMs);
   const named = await node.directory.names.change(name, (current) =>
     current.volume === volume && current.tenant === undefined ? { ...current, tenant } : null,
   );
-  if (named.tenant?.id !== tenant.id) return [`${loss} the target has its own`];
+  if (named.tenant?.id !== tenant.id)
+    return ['the id, bound tokens, blocks and protection are not restored, because the target has its own'];
   // The tenant of the empty volume was no customer, and so is not listed as a dropped one.
   if (tenantOf(loaded).id !== tenant.id) node.usage.mark(loaded, PURPOSE_MARKS.auxiliary);
   return [];

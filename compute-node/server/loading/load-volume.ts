@@ -28,7 +28,7 @@ interface Loaded {
   readonly lsn: number;
 }
 
-/** Loads the database by bulk load if possible, and otherwise through the log. */
+/** Loads the database by bulk load, or through the log if the volume exists or the database has no pages. */
 export async function loadDatabase(
   node: ComputeNode,
   into: LoadedInto,
@@ -37,7 +37,7 @@ export async function loadDatabase(
 ): Promise<Loaded> {
   const { name, existing, foreignKeys, first, signal } = into;
   if (existing !== null) return loadThroughLog(node, existing, into, source, onProgress);
-  if (!node.bulkLoader.isPossible || source.pages === 0) {
+  if (source.pages === 0) {
     const created = await requireNamed(node, name, (await node.createVolume(name)).volume);
     return loadThroughLog(node, created, into, source, onProgress).catch((error: unknown) => {
       throw withEmptyVolume(error, name);

@@ -420,7 +420,7 @@ export const ERRORS: Readonly<Record<ErrorCode | SessionErrorCode | EngineSqlCod
     status: 507,
     meaning: 'The storage nodes have no memory for another volume. Existing volumes keep working.',
     advice:
-      'Drop volumes, or give the storage nodes more memory. To free the room of dropped volumes, keep one compute node running for 75 minutes at level 8 or higher.',
+      'Drop volumes, or give the storage nodes more memory. To free the room of dropped volumes, keep one compute node running for 75 minutes.',
   },
   DISK_FULL: {
     status: 507,

@@ -151,7 +151,6 @@ export const TURSO_ROUTES: Readonly<Record<string, RouteDeclaration>> = {
         blockReason: body.block_reason,
         deleteProtection: body.delete_protection,
       };
-      // The restrictions come first, because they need a higher level than the size limit.
       await callAdmin(context, 'PUT /-/volumes/NAME/restrictions', { body: restrictions });
       // A block waits for all compute nodes.
       if (named !== null) await lookUpAgain(node.directory, named);

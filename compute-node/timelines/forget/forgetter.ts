@@ -8,7 +8,6 @@
  * 3. A name stays while it is reserved, or while an embedded replica must still learn that its transaction is lost.
  */
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
-import { LEVELS } from '../../../src/level/levels.ts';
 import type { VolumeId } from '../../../src/log/lsn.ts';
 import { sameBytes } from '../../../src/register/bytes.ts';
 import { decodeName } from '../../../src/register/codec.ts';
@@ -105,7 +104,6 @@ export class Forgetter {
 
   async #forgetDue(isStopped: () => boolean): Promise<void> {
     const nowMs = this.#nowMs;
-    if (this.#context.directory.level.inForce < LEVELS.manyVolumes) return;
     const due = await this.#unreferenced([...this.#waiting].filter(([, { dueMs }]) => dueMs <= nowMs));
     if (due.length === 0 && !this.#isUnsettled) return;
     this.#isUnsettled = true;

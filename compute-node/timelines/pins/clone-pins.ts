@@ -10,7 +10,6 @@
  */
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import type { Clock, Random } from '../../../src/env/env.ts';
-import { LEVELS } from '../../../src/level/levels.ts';
 import type { VolumeId } from '../../../src/log/lsn.ts';
 import type { ReadPoint } from '../../../src/log/run.ts';
 import type { ManifestValue, RetentionValue } from '../../../src/register/values.ts';
@@ -112,7 +111,6 @@ export class ClonePins {
   }
 
   #isShared({ pins }: RetentionValue, same: readonly Pin[]): boolean {
-    if (this.#context.directory.level.inForce < LEVELS.manyVolumes) return false;
     const { minPins, minSamePins } = this.#limits;
     return same.some(isGroupPin) || (same.length >= minSamePins && pins.filter(isClonePin).length >= minPins);
   }

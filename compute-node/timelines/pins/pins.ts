@@ -35,7 +35,7 @@ export const PIN_SPACE_BYTES = MAX_REGISTER_BYTES - 24 * KIB;
 /** Clone groups may go further. The rest is for a backtrack's pin, a higher GC horizon and a move's tombstone. */
 const GROUP_SPACE_BYTES = MAX_REGISTER_BYTES - 2 * KIB;
 export const PIN_SPACE_ADVICE =
-  'Drop snapshots or clones of the volume, and make new clones from one snapshot. Clones of the same state share their pins from level 8 on: see `tidemark upgrade`.';
+  'Drop snapshots or clones of the volume, and make new clones from one snapshot. Clones of the same state share their pins.';
 
 export const groupPin = (group: VolumeId): string => GROUP_PREFIX + group;
 export const clonePin = (child: string): string => CLONE_PREFIX + child;

@@ -1,11 +1,9 @@
-/** Vectors in the built SQL threads: the compiled kernel, reader threads, a rising level, and dumps. */
+/** Vectors in the built SQL threads: the compiled kernel, reader threads, and dumps. */
 import { afterEach, expect, it } from 'vitest';
 import { writeDump } from '../../../compute-node/features/dump/dump.ts';
 import { type DumpSource, query } from '../../../compute-node/features/dump/sql-client.ts';
 import type { Engine } from '../../../compute-node/engine/api.ts';
 import { type TestEngineOptions, openEngine } from '../../support/engine/open-engine.ts';
-import { LEVELS } from '../../../src/level/levels.ts';
-import { ProcessLevel } from '../../../src/level/process-level.ts';
 import { stepOf, testLimits } from '../../support/engine/core-harness.ts';
 import { engineWorkerUrl } from '../../support/engine/engine-worker.ts';
 import { MemoryVolume } from '../../support/engine/memory-volume.ts';
@@ -37,24 +35,19 @@ async function open(options: Partial<TestEngineOptions> = {}) {
   return { source, values: async (sql: string) => (await query(source, sql)).flat() };
 }
 
-it('reaches the writer thread and a running reader thread when the level rises', async () => {
-  const level = new ProcessLevel({ who: 'compute node', inForce: LEVELS.vectors - 1 });
+it('reaches the writer thread and a reader thread', async () => {
   let readers = 0;
   const { values } = await open({
-    level,
     mayTakeReader: () => {
       readers += 1;
       return true;
     },
   });
   await values('CREATE TABLE t (id INTEGER PRIMARY KEY, v F16_BLOB(2))');
-  expect(await values(`SELECT ${SLOW_TWO}`)).toEqual([2n]);
-  expect(readers).toBeGreaterThan(0);
-  await expect(values(ROWS)).rejects.toThrow('no such function: vector16');
-  level.rise(LEVELS.vectors, () => {});
   await values(ROWS);
   await values('CREATE INDEX near ON t (libsql_vector_idx(v))');
   expect(await values(search(SLOW_TWO))).toEqual([3n, 2n]);
+  expect(readers).toBeGreaterThan(0);
 });
 
 it('loads its own dump, with the same schema', async () => {

@@ -11,13 +11,11 @@ import { boundClaimsOf } from '../../../compute-node/server/access/claims.ts';
 import { AuditLog } from '../../../compute-node/server/audit/audit-log.ts';
 import { silentLogger } from '../../../src/adapters/logger.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
-import { HIGHEST_LEVEL } from '../../../src/level/levels.ts';
 import { postJson, startTestServer, type TestServer } from '../../support/clients/hrana-server.ts';
 import { ed25519, inSeconds, pemOf, sign, TokenMaker } from '../../support/clients/token-maker.ts';
 import { testLimits } from '../../support/engine/core-harness.ts';
 import { EAGER } from '../../support/engine/short-path.ts';
 import { InProcessCluster, sql } from '../../support/processes/in-process-cluster.ts';
-import { until } from '../../support/until.ts';
 
 const MAX_CONNECTIONS = 4;
 const INSERT = 'INSERT INTO t VALUES (NULL)';
@@ -64,11 +62,9 @@ beforeAll(async () => {
   ]);
   const engineLimits = { ...testLimits, maxConnections: MAX_CONNECTIONS };
   node = await cluster.openCompute('c1', silentLogger, {
-    isLevelRaised: true,
     engineLimits,
     shortLimits: EAGER,
   });
-  await until(() => node.level.inForce === HIGHEST_LEVEL);
   audit = await AuditLog.open({
     path: join(folder, 'audit'),
     maxFileBytes: 1e9,

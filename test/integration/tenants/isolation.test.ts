@@ -8,7 +8,6 @@ import { type AccessClient, ANONYMOUS_CLIENT } from '../../../compute-node/serve
 import { adminHandler } from '../../../compute-node/server/admin/handler.ts';
 import { readAnyCall } from '../../../compute-node/server/turso/call.ts';
 import { silentLogger } from '../../../src/adapters/logger.ts';
-import { HIGHEST_LEVEL } from '../../../src/level/levels.ts';
 import { testLimits } from '../../support/engine/core-harness.ts';
 import { InProcessCluster, runOn, sql } from '../../support/processes/in-process-cluster.ts';
 import { until } from '../../support/until.ts';
@@ -23,8 +22,7 @@ let server: Server;
 beforeAll(async () => {
   cluster = await InProcessCluster.start();
   const engineLimits = { ...testLimits, busyTimeoutMs: 600_000, statementTimeoutMs: 0 };
-  node = await cluster.openCompute('c1', silentLogger, { isLevelRaised: true, engineLimits });
-  await until(() => node.level.inForce === HIGHEST_LEVEL);
+  node = await cluster.openCompute('c1', silentLogger, { engineLimits });
   const tokenIssuer = { issue: async () => ({ token: 'issued' }) } as never;
   const handle = adminHandler(
     node,

@@ -4,10 +4,8 @@ import type { ComputeNode } from '../../../compute-node/node.ts';
 import { silentLogger } from '../../../src/adapters/logger.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { KIB, MIB } from '../../../src/base/limits.ts';
-import { LEVELS } from '../../../src/level/levels.ts';
 import { splitPointInTime } from '../../../src/timeline/point-in-time.ts';
 import { InProcessCluster, sql } from '../../support/processes/in-process-cluster.ts';
-import { until } from '../../support/until.ts';
 
 const HOUR_MS = 3_600_000;
 let cluster: InProcessCluster;
@@ -15,8 +13,7 @@ let node: ComputeNode;
 
 beforeAll(async () => {
   cluster = await InProcessCluster.start();
-  node = await cluster.openCompute('c1', silentLogger, { isLevelRaised: true });
-  await until(() => node.level.inForce >= LEVELS.tenants);
+  node = await cluster.openCompute('c1', silentLogger);
   await node.createVolume('production');
   await sql(node, 'production', 'CREATE TABLE t(x)');
 });

@@ -9,7 +9,7 @@ import type { Topology } from '../../../compute-node/monitoring/topology.ts';
 import type { ClusterReport, VolumePage } from '../../../compute-node/server/admin/api.ts';
 import type { TreePage } from '../../../compute-node/timelines/volume-tree.ts';
 import { MAIN, RealCluster } from '../../support/processes/real-cluster.ts';
-import { eventually, until } from '../../support/until.ts';
+import { eventually } from '../../support/until.ts';
 
 const ADMIN = 'a-token-for-tests';
 let folder: string;
@@ -51,7 +51,6 @@ beforeAll(async () => {
   };
   cluster = await RealCluster.start({ separate: [], environment });
   await cluster.startCompute('compute-2');
-  await until(async () => (await get<{ level: number }>('level')).level >= 8);
   await sql('main', 'CREATE TABLE t (b)');
   for (let i = 0; i < 10; i += 1) await clone(`t-${i}`);
   await sql('t-1', 'INSERT INTO t VALUES (1)');
@@ -128,9 +127,8 @@ it('knows what each volume is for, whatever its name', async () => {
   await clone('p-a', { purpose: 'scratch', expiresInMs: 3_600_000 });
   await clone('p-b', { source: 'p-a', expiresInMs: 3_600_000 });
   await clone('p-rehearsal-00000000');
-  // This is the request of a dry run of release 0.5.0.
   await clone('p-rehearsal-11111111', { expiresInMs: 3 * 3_600_000 });
   await expect(clone('p-c', { purpose: 'scratch' })).rejects.toThrow('expiresInMs');
   const { volumes } = await get('volumes?pattern=p-*');
-  expect(volumes.map(({ purpose }) => purpose)).toEqual(['scratch', 'user', 'user', 'rehearsal']);
+  expect(volumes.map(({ purpose }) => purpose)).toEqual(['scratch', 'user', 'user', 'user']);
 });

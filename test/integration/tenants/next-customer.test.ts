@@ -9,10 +9,8 @@ import { loadDatabase, refuseUnlessEmpty } from '../../../compute-node/server/lo
 import { PointInTimeResolver } from '../../../compute-node/timelines/point-in-time-resolver.ts';
 import { silentLogger } from '../../../src/adapters/logger.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
-import { LEVELS } from '../../../src/level/levels.ts';
 import { splitPointInTime } from '../../../src/timeline/point-in-time.ts';
 import { InProcessCluster, sql } from '../../support/processes/in-process-cluster.ts';
-import { until } from '../../support/until.ts';
 
 const DROPPED = { code: 'VOLUME_DROPPED' };
 const MASK = "UPDATE t SET v = 'masked'";
@@ -23,8 +21,7 @@ let source: ImportSource;
 
 beforeAll(async () => {
   cluster = await InProcessCluster.start();
-  node = await cluster.openCompute('c1', silentLogger, { isLevelRaised: true });
-  await until(() => node.level.inForce >= LEVELS.tenants);
+  node = await cluster.openCompute('c1', silentLogger);
   await node.createVolume('template');
   await sql(node, 'template', "CREATE TABLE t AS SELECT 'original' AS v");
   const chunks = [];
@@ -98,10 +95,10 @@ it('imports into a target that was only reset meanwhile, unless the client has g
 
 it.each([true, false])(
   'refuses an import into a free name that was taken (bulk load: %s)',
-  async (isPossible) => {
-    vi.spyOn(node.bulkLoader, 'isPossible', 'get').mockReturnValue(isPossible);
-    const target = { ...(await emptyTarget(`taken-${isPossible}`)), existing: null };
-    await expect(loadDatabase(node, target, source, () => {})).rejects.toMatchObject({
+  async (hasPages) => {
+    const target = { ...(await emptyTarget(`taken-${hasPages}`)), existing: null };
+    const pages = hasPages ? source.pages : 0;
+    await expect(loadDatabase(node, target, { ...source, pages }, () => {})).rejects.toMatchObject({
       code: 'VOLUME_EXISTS',
     });
     expect(await tables(target.name)).toEqual([]);

@@ -485,13 +485,10 @@ export const FORGETTING_CASES: Readonly<Record<string, () => Promise<void>>> = {
     assert.deepEqual(await stage.traces('replicas-'), []);
   }),
 
-  'waits for level 8 and for the grace period': staged(async (stage) => {
+  'waits for the grace period': staged(async (stage) => {
     const gone = await dropped(stage, 'gone');
     const { context, timelines, forgetter } = stage.parts;
     await timelines.sweep();
-    const { cluster, records, listing, settings, registers, view } = context.directory;
-    const directory = { cluster, records, listing, settings, registers, view, level: { inForce: 7 } };
-    await new Forgetter({ ...context, directory } as typeof context, REPLICA_REGISTERS, 0).run();
     stage.first.process.wallSkewMs += 7_200_000;
     await forgetter.run();
     stage.first.process.wallSkewMs -= 7_200_000;

@@ -3,7 +3,6 @@ import { equal, ok, rejects } from 'node:assert/strict';
 import type { VolumeLog } from '../../../compute-node/log/volume-log.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { DEFAULT_LEASE_TERM_MS } from '../../../src/base/limits.ts';
-import { LEVELS } from '../../../src/level/levels.ts';
 import type { StorageNodeMethod } from '../../../src/messages/methods.ts';
 import { TENANT_TERM_MS } from '../../../src/register/tenant.ts';
 import { drop } from '../clones/cases.ts';
@@ -60,35 +59,29 @@ async function timed({ process }: LeanNode, work: Promise<unknown>): Promise<num
   return process.now().monotonicMs - sinceMs;
 }
 
-function stallsAtEachStep(level?: number) {
-  return async (cluster: LeanCluster): Promise<void> => {
-    const { primary, dropper, heir, serve } = await stage(cluster);
-    if (level !== undefined)
-      Object.defineProperty(dropper.context.directory.level, 'inForce', { value: level });
-    for (let writes = 0; writes <= 24; writes += 3) {
-      const name = `${NAME}-${writes}`;
-      const old = await serve(name);
-      dropper.gate.allowedWrites = writes;
-      const dropping = drop(dropper, name);
-      await cluster.pause(20);
-      if (await heir.catalog.has(name)) await drop(heir, name);
-      await heir.catalog.create(name);
-      await isFenced(old);
-      await close(primary, name);
-      equal(await read(primary, name), undefined);
-      await write(primary, name, 2);
-      dropper.gate.open();
-      await dropping;
-      await close(primary, name);
-      equal(await read(heir, name), 2);
-    }
-  };
+async function stallsAtEachStep(cluster: LeanCluster): Promise<void> {
+  const { primary, dropper, heir, serve } = await stage(cluster);
+  for (let writes = 0; writes <= 24; writes += 3) {
+    const name = `${NAME}-${writes}`;
+    const old = await serve(name);
+    dropper.gate.allowedWrites = writes;
+    const dropping = drop(dropper, name);
+    await cluster.pause(20);
+    if (await heir.catalog.has(name)) await drop(heir, name);
+    await heir.catalog.create(name);
+    await isFenced(old);
+    await close(primary, name);
+    equal(await read(primary, name), undefined);
+    await write(primary, name, 2);
+    dropper.gate.open();
+    await dropping;
+    await close(primary, name);
+    equal(await read(heir, name), 2);
+  }
 }
 
 export const NAME_CASES: Readonly<Record<string, (cluster: LeanCluster) => Promise<void>>> = {
-  'a creation fences the previous volume, wherever its drop has stalled': stallsAtEachStep(),
-
-  'below the level of reservations, the name stays until the fence': stallsAtEachStep(LEVELS.deployments - 1),
+  'a creation fences the previous volume, wherever its drop has stalled': stallsAtEachStep,
 
   async 'a repeated drop finishes an interrupted one'(cluster) {
     const { dropper, heir, serve } = await stage(cluster);

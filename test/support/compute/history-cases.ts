@@ -83,7 +83,6 @@ export const HISTORY_CASES: Readonly<Record<string, () => Promise<void>>> = {
     const options = {
       registers: { change },
       members: NODES,
-      level: { inForce: 8 },
       table: { learn: () => {} },
     };
     const names = new NameMoves(options as unknown as ConstructorParameters<typeof NameMoves>[0]);

@@ -32,7 +32,6 @@ import type {
 } from '../../../compute-node/engine/worker-messages.ts';
 import { assert } from '../../../src/base/assert.ts';
 import { KIB, MIB } from '../../../src/base/limits.ts';
-import { HIGHEST_LEVEL } from '../../../src/level/levels.ts';
 import { toPageNumber } from '../../../src/log/lsn.ts';
 import type { PageChange } from '../../../src/log/record.ts';
 import type { SqlSettings } from '../../../src/register/settings.ts';
@@ -127,7 +126,6 @@ export class CoreHarness {
     volume: MemoryVolume,
     limits: EngineLimits,
     longReads: LongReads | undefined,
-    level: number,
     file: FileBuffers | null,
   ) {
     this.volume = volume;
@@ -164,7 +162,6 @@ export class CoreHarness {
         databaseName: 'test',
         readonlyReason: null,
         enforcesForeignKeys: true,
-        level,
         pages: this.pages,
         ...(longReads === undefined ? {} : { longReads }),
       });
@@ -198,7 +195,6 @@ export class CoreHarness {
       readonly volume?: MemoryVolume;
       /** If absent, there is no reader thread for long reads. */
       readonly longReads?: LongReads;
-      readonly level?: number;
       readonly file?: FileBuffers | null;
       /** An instance to share with other cores. */
       readonly lib?: SqliteLibrary;
@@ -215,7 +211,6 @@ export class CoreHarness {
       options.volume ?? new MemoryVolume(),
       limits,
       options.longReads,
-      options.level ?? HIGHEST_LEVEL,
       options.file ?? null,
     );
   }

@@ -7,7 +7,6 @@ import { expect, onTestFinished } from 'vitest';
 import { openPages } from '../../../compute-node/engine/import-database.ts';
 import { maskDatabase } from '../../../compute-node/engine/worker/mask/mask-database.ts';
 import { newScratchKey, receiveScratch } from '../../../src/adapters/encryption/scratch-file.ts';
-import { HIGHEST_LEVEL } from '../../../src/level/levels.ts';
 
 export const numbers = (count: number) =>
   `WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < ${count})`;
@@ -28,7 +27,6 @@ export async function mask(schema: string, sql: string, removedValuesBytes?: num
     masked,
     sql,
     foreignKeys: true,
-    level: HIGHEST_LEVEL,
     scratchLimits,
   } as const;
   const result = await maskDatabase(setup, null, removedValuesBytes);

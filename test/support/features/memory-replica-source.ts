@@ -39,7 +39,6 @@ export function memoryReplicaSource(
     isPrimary: () => true,
     primaryElsewhere: async () => null,
     enforcesForeignKeys: async () => true,
-    requireLevel: () => {},
     clients: registers.clients,
     closeIdleConnections: async () => {},
     ...own,

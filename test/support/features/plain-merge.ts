@@ -20,12 +20,11 @@ import { setDefensive } from '../../../compute-node/engine/worker/handle/open-co
 import { SqliteLibrary } from '../../../compute-node/engine/worker/sqlite/sqlite-library.ts';
 import { enableVectors } from '../../../compute-node/engine/worker/vectors/extension.ts';
 import { MemoryFile } from '../../../compute-node/engine/worker/vfs/memory-file.ts';
-import { LEVELS } from '../../../src/level/levels.ts';
 import { differingPages, PlainDatabase, type Snapshot } from './diff-database.ts';
 import { historyOf, pagesOf } from './schema-history.ts';
 
 const lib = await SqliteLibrary.load();
-enableVectors(lib, LEVELS.vectors);
+enableVectors(lib);
 const applier = new ChangesetApplier(lib);
 const DBCONFIG_DQS = [1013, 1014];
 const CODES: Readonly<Record<number, string>> = { 1: 'SQLITE_ERROR', 19: 'SQLITE_CONSTRAINT' };

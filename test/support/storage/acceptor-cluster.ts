@@ -98,7 +98,7 @@ export class AcceptorCluster {
       ...this.options,
       nodes: () => NINE,
       records: new VolumeRecords(this.options).cached,
-      settings: new VolumeSettingsRegisters(this.options, { inForce: 1 }).cached,
+      settings: new VolumeSettingsRegisters(this.options).cached,
       skewedPeriods: new SkewedPeriodRegisters(this.options).cached,
     });
   }

@@ -46,7 +46,7 @@ function bulkLoad(level: number) {
   const cluster = new StorageCluster({ level });
   const of = { clusterId: TEST_CLUSTER, volume: VOLUME, pg: PG, epoch: { number: 1, writerId: 'filler' } };
   cluster.ask(NODE, 'beginFilling', of);
-  const batches = new PageBatches(of, nodeCrc32, LEVELS.extents);
+  const batches = new PageBatches(of, nodeCrc32);
   const [batch] = batches.of(1 as PageNumber, new Uint8Array(PAGES.length * PAGE_SIZE_BYTES).fill(7));
   const [stretch] = batches.unchecked;
   assert(batch?.rows !== undefined && stretch !== undefined);
@@ -55,8 +55,13 @@ function bulkLoad(level: number) {
     block: batch.rows,
     send: (rows: Uint8Array) => cluster.ask(NODE, 'fillPages', { ...of, ...batch, rows }).refusal?.code,
     isWhole: () =>
-      cluster.ask(NODE, 'checkFilling', { ...of, ...range, committedAtMicros: 1, isEarly: true }).digest ===
-      digest,
+      cluster.ask(NODE, 'checkFilling', {
+        ...of,
+        ...range,
+        isOfRows: true,
+        committedAtMicros: 1,
+        isEarly: true,
+      }).digest === digest,
   };
 }
 

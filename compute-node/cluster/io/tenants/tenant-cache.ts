@@ -7,7 +7,6 @@
  */
 import { isTidemarkError } from '../../../../src/base/errors.ts';
 import type { Clock } from '../../../../src/env/env.ts';
-import { LEVELS } from '../../../../src/level/levels.ts';
 import type { NodeId } from '../../../../src/log/lsn.ts';
 import type { HeartbeatReply } from '../../../../src/messages/heartbeats.ts';
 import { WRITE_QUORUM } from '../../../../src/quorum/quorum.ts';
@@ -25,7 +24,6 @@ export interface TenantOptions {
   readonly table: NameTable;
   readonly members: RegisterMembers;
   readonly clock: Clock;
-  readonly level: { readonly inForce: number };
 }
 
 export class TenantCache {
@@ -94,8 +92,7 @@ export class TenantCache {
 
   /** The wall clock also counts the time for which the machine was suspended. */
   #ageMs(): number {
-    const { clock, level } = this.#options;
-    if (level.inForce < LEVELS.tenants) return 0;
+    const { clock } = this.#options;
     if (this.#confirmedAt === null) return Number.POSITIVE_INFINITY;
     const now = clock.now();
     return Math.max(

@@ -1,7 +1,6 @@
 /** Reads and changes the tenants (src/register/tenant.ts) in the names' registers. */
 import { TidemarkError } from '../../../../src/base/errors.ts';
 import { RESERVED_VOLUME_NAMES, VOLUME_NAME_PATTERN } from '../../../../src/base/limits.ts';
-import { LEVELS } from '../../../../src/level/levels.ts';
 import { readTenant, type Tenant, tenantFields, tenantOf } from '../../../../src/register/tenant.ts';
 import type { NamedVolume, NameValue } from '../../../../src/register/values.ts';
 import { TenantCache, type TenantOptions } from './tenant-cache.ts';
@@ -30,11 +29,10 @@ export class Tenants extends TenantCache {
 
   /**
    * Runs a compare-and-set. `change` returns null to keep the state, and may see its own result after a retry. It is
-   * never applied to the name's next tenant. Rejects with VOLUME_NOT_FOUND, NOT_UPGRADED, or what `change` throws.
+   * never applied to the name's next tenant. Rejects with VOLUME_NOT_FOUND, or what `change` throws.
    */
   async change(name: string, change: (tenant: Tenant) => Tenant | null): Promise<Tenant> {
-    const { names, level } = this.#options;
-    if (level.inForce < LEVELS.tenants) throw notUpgraded();
+    const { names } = this.#options;
     // A change of a name that never existed would also leave a tombstone behind.
     const first = await this.read(name);
     if (first === null) throw noTenant(name);
@@ -66,12 +64,4 @@ function noTenant(name: string): TidemarkError {
   return new TidemarkError('VOLUME_NOT_FOUND', `volume '${name.slice(0, 80)}' does not exist`, {
     nextStep: 'List the volumes with `tidemark volumes`.',
   });
-}
-
-function notUpgraded(): TidemarkError {
-  return new TidemarkError(
-    'NOT_UPGRADED',
-    `bound tokens, blocks and protection require the cluster to be at level ${LEVELS.tenants}`,
-    { nextStep: 'Upgrade every node, and then run `tidemark upgrade`.' },
-  );
 }

@@ -9,7 +9,6 @@ import { missingModelsAdvice } from '../../model-calls.ts';
 import { missingSqleanAdvice } from '../sqlean/extension.ts';
 import { CODE_IO, CODE_NO_MEMORY, failure, noMemory } from '../sqlite/sql-errors.ts';
 import type { Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
-import { missingVectorsAdvice } from '../vectors/extension.ts';
 import type { Vfs } from '../vfs/vfs.ts';
 import { type Denial, roleFailure } from './policy.ts';
 
@@ -82,10 +81,7 @@ export class FailureReasons {
     if (base === CODE_READONLY && this.#role === 'read') return roleFailure('write', this.#role);
     const offset = c.sqlite3_error_offset(database);
     const message = this.#lib.string(c.sqlite3_errmsg(database)) ?? code;
-    const advice =
-      missingVectorsAdvice(this.#lib, message) ??
-      missingSqleanAdvice(this.#lib, message) ??
-      missingModelsAdvice(message);
+    const advice = missingSqleanAdvice(this.#lib, message) ?? missingModelsAdvice(message);
     return failure(code, message, {
       ...(advice === null ? {} : { nextStep: advice }),
       ...extendedCode,

@@ -16,7 +16,7 @@ import {
   resultSql,
   UNKNOWN_PRAGMA,
 } from '../sqlite/pragmas.ts';
-import { failure, noMemory } from '../sqlite/sql-errors.ts';
+import { failure } from '../sqlite/sql-errors.ts';
 import type { Pointer } from '../sqlite/sqlite-library.ts';
 import { PreparedStatement } from '../sqlite/statement.ts';
 import { LOCK, type VolumeFile } from '../vfs/volume-file.ts';
@@ -95,7 +95,6 @@ export class StatementPreparer {
   readonly #dialect: Dialect;
   /** The engine's result for the PRAGMA that was prepared most recently. */
   #pragmaResult: PragmaResult | null = null;
-  #hasExtension = false;
 
   constructor(env: PreparerEnvironment, handle: OwningHandle, parts: SharedParts) {
     this.#env = env;
@@ -292,7 +291,6 @@ export class StatementPreparer {
    * statement's read point (schema-versions.ts). Virtual tables lose what they have cached with it.
    */
   #followSchema(isForced = false): void {
-    if (!this.#hasExtension) this.#addExtension();
     const isReading = this.#handle.file.lock !== LOCK.none;
     const isStale = this.#schema.isStale(isReading, () => this.#handle.nextReadPoint());
     const { functions } = this.#handle;
@@ -305,13 +303,5 @@ export class StatementPreparer {
     // This takes no lock, even in a transaction, so it does not fix the transaction's read point.
     this.#authorizer.bypass(() => this.#handle.execute('PRAGMA writable_schema=RESET'));
     this.#schema.forgotten(isReading);
-  }
-
-  /** The extension can appear while the handle is open, when the cluster's level rises. */
-  #addExtension(): void {
-    const { lib } = this.#env;
-    if (lib.extension === null) return;
-    if (!lib.extension.addTo(this.#handle.database)) throw noMemory(lib);
-    this.#hasExtension = true;
   }
 }

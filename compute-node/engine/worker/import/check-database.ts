@@ -5,7 +5,6 @@
  */
 import { isTidemarkError } from '../../../../src/base/errors.ts';
 import { PAGE_SIZE_BYTES } from '../../../../src/base/limits.ts';
-import { HIGHEST_LEVEL } from '../../../../src/level/levels.ts';
 import { SqlFailure, type SqlValue } from '../../api.ts';
 import type { Patches } from '../../database-file/patches.ts';
 import { quoted } from '../../sql/names.ts';
@@ -62,17 +61,14 @@ export async function checkDatabase(
   setup: CheckSetup,
   share: MemoryShare | null = null,
 ): Promise<CheckResult> {
-  return (await loadChecker(setup.level, share))(setup);
+  return (await loadChecker(share))(setup);
 }
 
 /** Loads an instance of SQLite that can check many files. */
-export async function loadChecker(
-  level: number = HIGHEST_LEVEL,
-  share: MemoryShare | null = null,
-): Promise<DatabaseChecker> {
+export async function loadChecker(share: MemoryShare | null = null): Promise<DatabaseChecker> {
   const lib = await SqliteLibrary.load(null, share);
-  enableVectors(lib, level);
-  enableSqlean(lib, level);
+  enableVectors(lib);
+  enableSqlean(lib);
   const bugs: unknown[] = [];
   const vfs = installVfs(lib, (error) => bugs.push(error));
   return (setup) => {
@@ -203,7 +199,7 @@ class Check {
 
   #rebuildVectors(db: PlainDatabase): readonly string[] {
     try {
-      return this.#lib.extension === null ? [] : rebuildVectorIndexes(db);
+      return rebuildVectorIndexes(db);
     } catch (error) {
       if (!isAboutFile(error)) throw error;
       throw new Refused('CORRUPT', `has a vector index that cannot be rebuilt: ${error.message}`, RECOVER);

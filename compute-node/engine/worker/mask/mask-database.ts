@@ -53,8 +53,8 @@ export async function maskDatabase(
   removedValuesBytes: number = scaledToMemory(REMOVED_VALUES_BYTES),
 ): Promise<MaskResult> {
   const lib = await SqliteLibrary.load(null, share);
-  enableVectors(lib, setup.level);
-  enableSqlean(lib, setup.level);
+  enableVectors(lib);
+  enableSqlean(lib);
   const bugs: unknown[] = [];
   const tempFiles = new TempFiles(lib, new ScratchSpace(setup.scratchLimits, share?.slot), TEMP_MEMORY_BYTES);
   const vfs = installVfs(
@@ -108,7 +108,7 @@ class Masking {
       const trace = this.#connected(file, (db) => this.#runMask(db));
       // The second connection has none of the mask's settings and temporary objects.
       const warnings = this.#connected(file, (db) => {
-        const notes = this.#lib.extension === null ? [] : rebuildVectorIndexes(db);
+        const notes = rebuildVectorIndexes(db);
         const warnings = [...notes, ...scrubDerivedData(db)];
         db.functions.retrying(() => {
           this.#vfs.expectPlain(target);

@@ -2,13 +2,10 @@
  * Adds SQLean's functions (docs/reference/functions.md) to the connections of one SQLite instance.
  *
  * Invariants
- * 1. A schema can use any of these functions, and earlier releases could not write to such a database. So none
- *    exists below `LEVELS.sqlean`.
- * 2. No name is one that SQLite or Tidemark already defines, because an index may hold that function's results.
- * 3. A schema that SQLite can load without the functions stays readable (sqlite/connection-functions.ts).
+ * 1. No name is one that SQLite or Tidemark already defines, because an index may hold that function's results.
+ * 2. A schema that SQLite can load without the functions stays readable (sqlite/connection-functions.ts).
  */
 import { isTidemarkError } from '../../../../src/base/errors.ts';
-import { LEVELS } from '../../../../src/level/levels.ts';
 import { foldName } from '../../sql/names.ts';
 import { CODE_NO_MEMORY, noMemory, rethrowTrap } from '../sqlite/sql-errors.ts';
 import type { Pointer, RemovableExtension, SqliteLibrary } from '../sqlite/sqlite-library.ts';
@@ -35,17 +32,15 @@ const STEPS_PER_CHECK = 5_000;
 const INTERRUPTED = new Error('interrupted');
 const MISSING = /(?:no such|unknown) (?:function|table): (?:main\.)?(\w+)(?:\(\))?$/;
 
-/** Makes the functions available to the connections of `lib` if the cluster's level allows it. */
-export function enableSqlean(lib: SqliteLibrary, level: number): void {
-  if (level >= LEVELS.sqlean) lib.sqlean ??= new SqleanExtension(lib);
+/** Makes the functions available to the connections of `lib`. */
+export function enableSqlean(lib: SqliteLibrary): void {
+  lib.sqlean ??= new SqleanExtension(lib);
 }
 
 /** Returns the next step for SQLite's error message if it reports that one of the functions is missing. */
 export function missingSqleanAdvice(lib: SqliteLibrary, message: string): string | null {
-  if (!isSqleanName(foldName(MISSING.exec(message)?.[1] ?? ''))) return null;
-  return lib.sqlean !== null
-    ? "SQLean's functions are off while a table or an index calls another function with one of their names. Drop or rewrite that definition."
-    : `SQLean's functions need level ${LEVELS.sqlean}. Once every process runs this release, run \`tidemark upgrade\`.`;
+  if (lib.sqlean === null || !isSqleanName(foldName(MISSING.exec(message)?.[1] ?? ''))) return null;
+  return "SQLean's functions are off while a table or an index calls another function with one of their names. Drop or rewrite that definition.";
 }
 
 class SqleanExtension implements RemovableExtension {

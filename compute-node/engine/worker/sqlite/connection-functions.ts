@@ -1,6 +1,5 @@
 /**
- * Tracks whether a connection has SQLean's functions (sqlean/extension.ts). They can appear while it is open, when the
- * cluster's level rises.
+ * Tracks whether a connection has SQLean's functions (sqlean/extension.ts).
  *
  * An imported schema may call an application's function that has one of their names, but other arguments or
  * properties. SQLite loads such a schema only while the name is unknown, so the functions are then withdrawn.

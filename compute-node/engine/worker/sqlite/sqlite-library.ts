@@ -193,7 +193,7 @@ export class SqliteLibrary {
   readonly freeFunction: Pointer;
   /** What every connection of this instance must register. It is set at most once. */
   extension: Extension | null = null;
-  /** SQLean's functions, once the cluster's level allows them. */
+  /** SQLean's functions, or null in an instance that runs without them. */
   sqlean: RemovableExtension | null = null;
   /** The part of the heap that surplus statements take (handle/statement-budget.ts). `share` does not count it. */
   surplusBytes = 0;

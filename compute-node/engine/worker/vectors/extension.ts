@@ -1,12 +1,3 @@
-/**
- * Adds libSQL's vector SQL to the connections of one SQLite instance.
- *
- * Invariants
- * 1. A schema can use any of these functions, and earlier releases could not write to such a database. So
- *    none exists below `LEVELS.vectors`, and from then on all exist on every connection.
- * 2. A thread that never calls a vector function never loads the kernel.
- */
-import { LEVELS } from '../../../../src/level/levels.ts';
 import type { Extension, Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
 import type { TableFunction } from '../sqlite/table-function.ts';
 import { conversionTo, distance, extraction, indexExpression } from './functions.ts';
@@ -23,8 +14,6 @@ const INNOCUOUS = 0x20_0000;
 const PURE = UTF8 | DETERMINISTIC | INNOCUOUS;
 const INTERNAL = UTF8 | DIRECT_ONLY;
 const ANY_COUNT = -1;
-const MISSING =
-  /^(?:no such|unknown) (?:function|table): (?:libsql_vector_idx|vector(?:32|64|b?16|8|1bit|_extract|_distance_cos|_distance_l2|_top_k)?)(?:\(\))?$/i;
 
 type KernelFunction = 'sqlCosine' | 'sqlL2' | 'sqlIsCandidate';
 type Definition = readonly [name: string, count: number, flags: number, body: SqlFunction | KernelFunction];
@@ -44,15 +33,9 @@ interface FunctionTable {
   grow(count: number, target: unknown): Pointer;
 }
 
-/** Makes vectors available to the connections of `lib` if the cluster's level allows it. */
-export function enableVectors(lib: SqliteLibrary, level: number): void {
-  if (level >= LEVELS.vectors) lib.extension ??= new VectorExtension(lib);
-}
-
-/** Returns the next step for SQLite's error message if it reports that vectors are missing, otherwise null. */
-export function missingVectorsAdvice(lib: SqliteLibrary, message: string): string | null {
-  if (lib.extension !== null || !MISSING.test(message)) return null;
-  return `Vectors need level ${LEVELS.vectors}. Once every process runs this release, run \`tidemark upgrade\`.`;
+/** Makes vectors available to the connections of `lib`. */
+export function enableVectors(lib: SqliteLibrary): void {
+  lib.extension ??= new VectorExtension(lib);
 }
 
 class VectorExtension implements Extension, SearchEnvironment {

@@ -12,7 +12,7 @@ import { type IndexEntry, IndexObjects, MAX_INDEX_OBJECTS } from '../archive/ind
 import type { BackupLabel } from '../archive/label.ts';
 import { isLater, isSound, isWithdrawal, type Seen } from '../archive/seen.ts';
 import { BackgroundTask } from '../upload/background-task.ts';
-import { type BackupContext, hasIndex } from '../upload/context.ts';
+import type { BackupContext } from '../upload/context.ts';
 
 /** Encoding this many entries holds up the main thread for a few milliseconds. */
 const ENTRIES_PER_OBJECT = 500;
@@ -53,7 +53,7 @@ export class BackupIndex {
     const before = this.get(volume);
     if (isWithdrawal(before) && !isSound(seen)) return;
     this.#entries.set(volume, seen);
-    if (!hasIndex(this.#context) || !isSound(seen)) return;
+    if (!isSound(seen)) return;
     if (before !== null && isSound(before) && !isLater(seen, before)) return;
     this.#unsaved.add(volume);
     this.#saving.within(
@@ -88,7 +88,6 @@ export class BackupIndex {
 
   /** Reads what other nodes have stored, at most once between two calls of `outdate`. It ignores a store's errors. */
   async load(): Promise<void> {
-    if (!hasIndex(this.#context)) return;
     this.#loading ??= this.#load().catch(ignoreStoreError);
     await this.#loading;
   }

@@ -15,7 +15,7 @@ import { verificationDueMicros } from '../archive/label.ts';
 import { isWithdrawal, newestOf, type Seen, seenIn } from '../archive/seen.ts';
 import { passesSpotCheck } from '../archive/spot-check.ts';
 import type { ArchiveSurvey, VolumeArchive } from '../archive/volume-archive.ts';
-import { type BackupContext, hasIndex } from '../upload/context.ts';
+import type { BackupContext } from '../upload/context.ts';
 import { deleteExpiredParts } from '../upload/maintenance.ts';
 import type { VolumeBackup } from '../upload/volume-backup.ts';
 import { listedFacts, readFacts } from '../upload/volume-facts.ts';
@@ -101,7 +101,6 @@ export class RestingBackup {
 
   /** Implements `BackupSupervisor.recall`. */
   async recall({ log }: VolumeBackup): Promise<Seen | null> {
-    if (!hasIndex(this.#context)) return null;
     const proven = (): Seen | null => {
       const { seen } = this;
       const isIdle = this.#untilTrialMs() > 0 && !this.#isTrimOverdue();
@@ -164,7 +163,7 @@ export class RestingBackup {
       return null;
     if (!this.isComplete && !reachesHeadRun(seen, manifest)) return null;
     if (this.isComplete || held !== null) return this.#untilTrialMs() > 0 ? 'nothing' : 'maintenance';
-    return hasIndex(this.#context) ? 'takeover' : null;
+    return 'takeover';
   }
 
   async #survey({ backupsNamed }: Outlook): Promise<ArchiveSurvey | null> {

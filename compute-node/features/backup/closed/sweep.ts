@@ -11,7 +11,7 @@ import { drain } from '../../../cluster/io/listing/refreshing.ts';
 import { namedOf } from '../../../cluster/io/volume-registers.ts';
 import type { OpenVolumes } from '../../../volumes/open.ts';
 import { isLater, newestOf, type Seen, seenIn } from '../archive/seen.ts';
-import { type BackupContext, hasIndex } from '../upload/context.ts';
+import type { BackupContext } from '../upload/context.ts';
 import type { BackupInventory } from '../upload/inventory.ts';
 import { backupPermits } from '../upload/permits.ts';
 import type { BackupSupervisor, VolumeBackup } from '../upload/volume-backup.ts';
@@ -105,8 +105,9 @@ export class BackupSweep implements BackupSupervisor {
     // After the store was emptied, only other nodes may remember the backup of an earlier run.
     const hasEarlierRun = log.past.manifest.runs.slice(0, -1).some((run) => run.openedAtMicros > 0);
     const hasLoss = (newest?.lsn ?? -1) < knownLsn || (newest === null && hasEarlierRun);
-    if (hasLoss) this.exclusions.doubt(log.name);
-    if (hasLoss && hasIndex(this.#options)) await this.index.withdraw(log.volume, nextLabel);
+    if (!hasLoss) return;
+    this.exclusions.doubt(log.name);
+    await this.index.withdraw(log.volume, nextLabel);
   }
 
   onActive(held: VolumeBackup): void {

@@ -20,7 +20,6 @@ import {
 import { isCopyOf } from '../../../../src/adapters/cluster-names.ts';
 import { isTidemarkError, TidemarkError } from '../../../../src/base/errors.ts';
 import type { ObjectStore } from '../../../../src/env/object-store.ts';
-import { LEVELS } from '../../../../src/level/levels.ts';
 import { coalesced } from '../../../cluster/io/listing/refreshing.ts';
 import { Archive } from '../archive/archive.ts';
 import { Footprints } from '../archive/footprints.ts';
@@ -112,7 +111,6 @@ export class OwnLineage implements BackupLineage {
   }
 
   async leave(generation: number, sinceMicros: number): Promise<void> {
-    if (!this.#hasLevel) return;
     this.#diverged = { number: lineageOfGeneration(generation), sinceMicros };
     await this.look();
     if (this.owns(generation))
@@ -137,28 +135,13 @@ export class OwnLineage implements BackupLineage {
     return new Footprints(this.#context.archive, this.#context.directory.cluster.clusterId);
   }
 
-  get #hasLevel(): boolean {
-    return this.#context.directory.level.inForce >= LEVELS.backupLineages;
-  }
-
   async #look(): Promise<void> {
-    const { archive, directory } = this.#context;
     const nowMs = this.#nowMs();
     const footprints = await this.#objects.list();
-    // Another node of this cluster may have learned of the level first.
-    if (this.#hasLevel || (footprints.length > 0 && (await readLineage(directory)).sequence > 0)) {
-      // The last commits must still reach the store after the storage nodes are lost.
-      await this.#follow(footprints).catch((error: unknown) => {
-        if (!isTidemarkError(error) || this.#own === null) throw error;
-      });
-    } else if (footprints.length > 0) {
-      this.#lookedAtMs = null;
-      throw new TidemarkError(
-        'IN_USE',
-        `a copy of this cluster with a higher level also backs up to ${archive.store.url}, so this backup waits`,
-        { nextStep: 'Run `tidemark upgrade` here, or give this cluster another --backup.' },
-      );
-    }
+    // The last commits must still reach the store after the storage nodes are lost.
+    await this.#follow(footprints).catch((error: unknown) => {
+      if (!isTidemarkError(error) || this.#own === null) throw error;
+    });
     this.#lookedAtMs = nowMs;
     this.#hasLooked = true;
   }

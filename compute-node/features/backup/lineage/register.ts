@@ -7,7 +7,6 @@ import type { VolumeDirectory } from '../../../cluster/io/directory.ts';
 
 const KEY = 'retention/backup-lineage';
 const MAX_TEXT_CHARS = 65_536;
-/** From level 11 on. */
 const LINEAGE: Format = { what: 'backup lineage', tag: 0x1f, version: 1 };
 
 export async function readLineage({ registers, metadata }: VolumeDirectory): Promise<LineageValue> {

@@ -13,7 +13,7 @@ const LOSSES: Readonly<Record<LaterSetting, string>> = {
 
 /**
  * Applies those of the original's settings that differ from the defaults. The data is complete by now, so a
- * refusal, as by a cluster at a lower level, becomes a note. An older release ignores a field in `change`.
+ * refusal becomes a note.
  */
 export async function restoreSettings<Restored extends SettingsChange & Pick<RebuiltState, 'notes'>>(
   rebuilt: Restored,
@@ -23,16 +23,14 @@ export async function restoreSettings<Restored extends SettingsChange & Pick<Reb
   const notes = [...rebuilt.notes];
   for (const [name, loss] of Object.entries(LOSSES) as [LaterSetting, string][]) {
     if (original[name] === defaults[name]) continue;
-    let why = 'this compute node has no such setting';
     try {
       // A limit that the target already has was set for it on purpose.
       if (name === 'maxBytes' && (await change({})).maxBytes != null) continue;
-      if ((await change({ [name]: original[name] }))[name] === original[name]) continue;
+      await change({ [name]: original[name] });
     } catch (error) {
       if (!isTidemarkError(error)) throw error;
-      why = error.message;
+      notes.push(`${loss} (${error.message}); use \`tidemark volumes set\``);
     }
-    notes.push(`${loss} (${why}); use \`tidemark volumes set\``);
   }
   return { ...rebuilt, notes };
 }

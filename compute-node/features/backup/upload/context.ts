@@ -3,7 +3,6 @@ import type { Logger } from '../../../../src/adapters/logger.ts';
 import type { BackupLimits } from '../../../../src/backup/limits.ts';
 import type { Crc32 } from '../../../../src/base/crc32.ts';
 import type { Clock, Random, Timers } from '../../../../src/env/env.ts';
-import { LEVELS } from '../../../../src/level/levels.ts';
 import type { VolumeDirectory } from '../../../cluster/io/directory.ts';
 import type { StorageNodeClients } from '../../../cluster/io/registers.ts';
 import type { StorageLinks } from '../../../cluster/io/storage-links.ts';
@@ -29,7 +28,7 @@ export interface BackupLineage {
   confirm(): Promise<void>;
   /** Works like `Archive.named`, without the backups of other lineages. */
   backupsNamed(name: string): Promise<readonly VolumeArchive[]>;
-  /** Begins a new lineage, because other disks have continued a backup of that generation. It needs level 11. */
+  /** Begins a new lineage, because other disks have continued a backup of that generation. */
   leave(generation: number, sinceMicros: number): Promise<void>;
 }
 
@@ -54,9 +53,4 @@ export interface BackupContext {
   readonly random: Random;
   readonly crc32: Crc32;
   readonly logger: Logger;
-}
-
-/** Compute nodes of release 0.5.0 do not read the backup index, and expect a piece and a label for every opening. */
-export function hasIndex({ directory }: BackupContext): boolean {
-  return directory.level.inForce >= LEVELS.manyVolumes;
 }

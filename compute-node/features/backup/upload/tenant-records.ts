@@ -12,7 +12,7 @@ import type { VolumeArchive } from '../archive/volume-archive.ts';
 import { readIsTemporary } from './exclusions.ts';
 import { BackgroundTask } from './background-task.ts';
 import type { BackupContext } from './context.ts';
-import { backupNameOf, recordsTenants } from './volume-facts.ts';
+import { backupNameOf } from './volume-facts.ts';
 import { originOf } from '../../../timelines/origin.ts';
 
 class RecordQueue {
@@ -61,16 +61,15 @@ export class TenantRecords {
   constructor(context: BackupContext, isIncluded: (name: string) => boolean) {
     const { directory } = context;
     const store = this.#store.bind(this);
-    const isWanted = (name: string): boolean => recordsTenants(directory) && isIncluded(name);
     this.#context = context;
     this.#changed = new RecordQueue(context, 'backing up tokens, blocks and drops', store);
     this.#created = new RecordQueue(context, 'noting new volumes in the backup', store);
     directory.onNamed((named) => {
-      if (isWanted(named.name)) this.#created.add(named);
+      if (isIncluded(named.name)) this.#created.add(named);
     });
     directory.listing.names.onChange((name, named, before) => {
       // A node that starts sees every name for the first time.
-      if (before === null || !isWanted(name) || (named !== null && stateOf(named) === stateOf(before)))
+      if (before === null || !isIncluded(name) || (named !== null && stateOf(named) === stateOf(before)))
         return;
       this.#changed.add(before);
       if (named !== null) this.#changed.add(named);

@@ -19,7 +19,7 @@ import type { ArchiveSurvey } from '../archive/volume-archive.ts';
 import { Backlog } from './backlog.ts';
 import { BackgroundTask } from './background-task.ts';
 import type { BackupPermits } from './permits.ts';
-import { type BackupContext, hasIndex } from './context.ts';
+import type { BackupContext } from './context.ts';
 import { BackupInventory } from './inventory.ts';
 import { type BackupTenure, hasHole, lacksOnlyOpenings, repair, withOpenings } from './repair.ts';
 import { type CopyProgress, PageCopies } from './page-copies.ts';
@@ -36,7 +36,7 @@ import {
 import { namedOf } from '../../../cluster/io/volume-registers.ts';
 import { originsIn, readAncestry } from '../../../timelines/origin.ts';
 import type { Exclusions } from './exclusions.ts';
-import { readFacts, recordsTenants } from './volume-facts.ts';
+import { readFacts } from './volume-facts.ts';
 
 const LOOK_MS = 20;
 
@@ -297,7 +297,7 @@ export class VolumeBackup {
         // The cluster has begun a new lineage meanwhile.
         if (this.#opening !== opening) return this.#open();
         const copies = new PageCopies(context, log, inventory.archive);
-        const wantsOpenings = (): boolean => this.#wantsOpenings || !hasIndex(context);
+        const wantsOpenings = (): boolean => this.#wantsOpenings;
         this.#epoch = { context, log, backlog: this.#backlog, inventory, copies, wantsOpenings };
         return this.#epoch;
       },
@@ -447,7 +447,7 @@ export class VolumeBackup {
     // A full store accepts nothing until something is deleted. The later call reports any error from this.
     if (this.error !== null) await deleteExpired(epoch, facts, damaged).catch(() => undefined);
     await this.#supervisor.beforeRelabel(this, inventory);
-    const lacksAncestry = recordsTenants(directory) && inventory.label.ancestry === undefined;
+    const lacksAncestry = inventory.label.ancestry === undefined;
     const ancestry = lacksAncestry && { ancestry: await readAncestry(originsIn(directory), this.log.volume) };
     await inventory.relabel({ ...facts, ...ancestry });
     if (hasHole(epoch)) this.#behindSinceMs ??= this.#nowMs();
@@ -484,7 +484,7 @@ export class VolumeBackup {
     const run = { opening: this.#runOpening, isFinished: true };
     // The next primary may still recover commits that were submitted but never acknowledged.
     if (headLsn !== this.#backlog.durable.lsn) return null;
-    if (this.#isResting && this.#seen !== null && hasIndex(this.#context)) return { ...this.#seen, run };
+    if (this.#isResting && this.#seen !== null) return { ...this.#seen, run };
     if (epoch === null || !wasAtRest || this.#completeRound === 0) return null;
     if (!this.#has(headLsn) || missingSnapshots(epoch).length > 0) return null;
     try {

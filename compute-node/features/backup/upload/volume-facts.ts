@@ -11,7 +11,6 @@ import { volumeDropped } from '../../../log/write/writer-errors.ts';
 import { readRetention } from '../../../cluster/io/volume-registers.ts';
 import { isSnapshotPin } from '../../../timelines/pins/pins.ts';
 import type { BackupLabel, VolumeFacts } from '../archive/label.ts';
-import { LEVELS } from '../../../../src/level/levels.ts';
 import { tenantOf } from '../../../../src/register/tenant.ts';
 import { originOf } from '../../../timelines/origin.ts';
 
@@ -41,11 +40,6 @@ export function listedFacts(directory: VolumeDirectory, volume: VolumeId): Volum
   };
 }
 
-/** A compute node of an earlier release would carry an outdated tenant over to its own labels. */
-export function recordsTenants({ level }: VolumeDirectory): boolean {
-  return level.inForce >= LEVELS.tenantRecords;
-}
-
 /** The table of names may be behind, which does no harm, because a restore takes the highest version. */
 function tenantFacts(
   directory: VolumeDirectory,
@@ -53,7 +47,6 @@ function tenantFacts(
   retention: RetentionValue,
   settings: SettingsValue,
 ): Partial<VolumeFacts> {
-  if (!recordsTenants(directory)) return {};
   const { names } = directory.listing;
   const named = names.get(backupNameOf(name, settings.mode));
   return {
@@ -64,7 +57,7 @@ function tenantFacts(
   };
 }
 
-/** Returns the facts from level 9 on that do not depend on the name. */
+/** Returns the facts that do not depend on the name. */
 export function lifeFacts(
   { windowMs, expiresAtMicros }: RetentionValue,
   { volume, mode }: SettingsValue,

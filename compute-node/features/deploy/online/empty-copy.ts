@@ -20,7 +20,6 @@ import { PlainDatabase } from '../../../engine/worker/sqlite/plain-database.ts';
 import { type Pointer, SqliteLibrary } from '../../../engine/worker/sqlite/sqlite-library.ts';
 import { enableVectors } from '../../../engine/worker/vectors/extension.ts';
 import { mayCreateVectorIndex } from '../../../engine/worker/vectors/index-definition.ts';
-import { LEVELS } from '../../../../src/level/levels.ts';
 
 /** Selects what `EmptyCopy.open` needs, in an order in which the objects can be created. */
 export const SCHEMA_QUERY = `SELECT name, sql FROM sqlite_schema
@@ -72,8 +71,8 @@ let recorded: Access[] | null = null;
 
 async function load(): Promise<{ readonly lib: SqliteLibrary; readonly authorizer: Pointer }> {
   const lib = await SqliteLibrary.load();
-  enableVectors(lib, LEVELS.vectors);
-  enableSqlean(lib, LEVELS.sqlean);
+  enableVectors(lib);
+  enableSqlean(lib);
   const authorizer = lib.callback('i(pipppp)', (_: Pointer, action: number, ...texts: Pointer[]) => {
     const kind = KINDS[action];
     if (kind === undefined || recorded === null) return 0;

@@ -20,7 +20,7 @@ export class TenantRestrictions {
     return { name, ...changed(tenantOf(await this.#context.volumes.lookup(name)), {}) };
   }
 
-  /** Resolves when every compute node obeys. Rejects with VOLUME_NOT_FOUND, NOT_UPGRADED or WRONG_MODE. */
+  /** Resolves when every compute node obeys. Rejects with VOLUME_NOT_FOUND or WRONG_MODE. */
   async change(name: string, change: Partial<Restrictions>): Promise<VolumeRestrictions> {
     const { directory, volumes, timers, logger } = this.#context;
     const concernsBlocks = [change.blockReads, change.blockWrites, change.blockReason].some(

@@ -20,7 +20,7 @@ export class BoundTokens {
     this.#watches = new TokenWatches(context, this.#checks);
   }
 
-  /** Returns the binding for a new token. Rejects with VOLUME_NOT_FOUND, NOT_UPGRADED or WRONG_MODE. */
+  /** Returns the binding for a new token. Rejects with VOLUME_NOT_FOUND or WRONG_MODE. */
   async bind(name: string): Promise<Binding> {
     const { directory, random } = this.#context;
     const first = { identity: random.id(TOKEN_IDENTITY_CHARS), generation: 0 };

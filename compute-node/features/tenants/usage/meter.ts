@@ -25,7 +25,6 @@ export interface UsageMeterOptions {
   readonly store: UsageStore;
   /** Returns the tenant for which `volume` has just served the name, or null if there is none. Never rejects. */
   readonly identify: (name: string, volume: VolumeId | null) => Promise<VolumeId | null>;
-  readonly isEnabled: () => boolean;
   readonly clock: Clock;
   readonly timers: Timers;
   readonly random: Random;
@@ -100,7 +99,7 @@ export class UsageMeter {
     if (known?.volume === volume && known.hour === hour) {
       known.counts = addCounts(known.counts, counts);
       known.lastUsedAtMs = lastUsedAtMs;
-    } else if (this.#options.isEnabled()) {
+    } else {
       const tally = {
         name,
         volume,
@@ -117,7 +116,6 @@ export class UsageMeter {
 
   /** Notes that the tenant's size may have changed. The next flush calls the last `measure` that was given. */
   noteSize({ name, tenantId }: TenantKey, measure: DueSize['measure']): void {
-    if (!this.#options.isEnabled()) return;
     const hour = hourOf(this.#nowMs());
     this.#laneOf(name).sizes.set(name, { name, tenantId, hour, measure, attempts: 0 });
     this.#schedule();
@@ -125,7 +123,6 @@ export class UsageMeter {
 
   /** Records that the tenant existed until now, with this size if it is known. */
   record(tenant: TenantKey, size: MeasuredSize | null, purposeMark?: number): void {
-    if (!this.#options.isEnabled()) return;
     this.#laneOf(tenant.name).outbox.add({ ...sizeRow(tenant, hourOf(this.#nowMs()), size), purposeMark });
     this.#schedule();
   }

@@ -1,7 +1,6 @@
-/** Counts and reports what each tenant uses (docs/operation/usage.md). It is off below level 8. */
+/** Counts and reports what each tenant uses (docs/operation/usage.md). */
 import { deadlinesOf } from '../../../../src/base/deadlines.ts';
 import { isTidemarkError, TidemarkError } from '../../../../src/base/errors.ts';
-import { LEVELS } from '../../../../src/level/levels.ts';
 import type { VolumeId } from '../../../../src/log/lsn.ts';
 import { PURPOSE_MARKS } from '../../../../src/register/purpose.ts';
 import type { ComputeNodes } from '../../../cluster/io/compute-nodes.ts';
@@ -86,7 +85,6 @@ export class NodeUsage {
       ...context,
       store: this.#store,
       identify: (name, volume) => identifyTenant(context, name, volume),
-      isEnabled: () => this.#isEnabled,
     });
     this.#sizes = new DatabaseSizes(context);
     watchSizes(context, this.#meter, this.#sizes);
@@ -124,10 +122,9 @@ export class NodeUsage {
     return this.#meter.flush(name);
   }
 
-  /** Reports on the name's tenant, or on an earlier one. Rejects with VOLUME_NOT_FOUND, NOT_UPGRADED or NO_QUORUM. */
+  /** Reports on the name's tenant, or on an earlier one. Rejects with VOLUME_NOT_FOUND or NO_QUORUM. */
   async report(name: string, range: UsageRange, tenantId: VolumeId | null = null): Promise<UsageReport> {
     const { directory, volumes } = this.#context;
-    if (!this.#isEnabled) throw notUpgraded();
     const [named, completeness] = await Promise.all([
       tenantId === null ? volumes.lookup(name) : directory.lookup(name),
       this.#everywhere.run(name, REPORT_WAIT_MS),
@@ -146,7 +143,6 @@ export class NodeUsage {
   async page(request: UsagePageRequest): Promise<UsagePage> {
     const { range, after, limit } = request;
     const { directory } = this.#context;
-    if (!this.#isEnabled) throw notUpgraded();
     const listed = await listWithPurposes(directory);
     const head = { ...periodOf(range), ...(await this.#everywhere.run(null, REPORT_WAIT_MS)) };
     const firstInbox = after === null ? 0 : inboxOf(after);
@@ -172,7 +168,6 @@ export class NodeUsage {
    */
   async summaries(wanted?: readonly NamedVolume[]): Promise<(named: NamedVolume) => UsageSummary> {
     const month = parseRange(null, null, this.#nowMs);
-    if (!this.#isEnabled) return () => summaryOf(month, undefined);
     await this.#everywhere.run(null, SUMMARY_WAIT_MS);
     const names = wanted && new Set(wanted.map(({ name }) => name));
     const isWanted = (name: string): boolean => names?.has(name) ?? true;
@@ -264,23 +259,9 @@ export class NodeUsage {
     isLate = true;
   }
 
-  get #isEnabled(): boolean {
-    return this.#context.directory.level.inForce >= LEVELS.tenants;
-  }
-
   get #nowMs(): number {
     return this.#context.clock.now().wallMicros / 1_000;
   }
-}
-
-function notUpgraded(): TidemarkError {
-  return new TidemarkError(
-    'NOT_UPGRADED',
-    `usage is counted only in a cluster at level ${LEVELS.tenants} or higher`,
-    {
-      nextStep: 'Upgrade every node, and then run `tidemark upgrade`.',
-    },
-  );
 }
 
 function noSuchTenant(name: string): TidemarkError {

@@ -98,7 +98,6 @@ export interface TakeOverVolumeOptions {
   readonly logger: Logger;
   readonly timeoutMs?: number;
   /** See TakeOverOptions. */
-  readonly level?: number;
   readonly keptRuns?: number;
 }
 
@@ -296,7 +295,6 @@ function runAttempt(options: Options, epoch: Epoch, deadlineMs: number): Promise
     openAboveLsn: options.openAboveLsn,
     crc32,
     timeoutMs: deadlineMs - clock.now().monotonicMs,
-    ...(options.level === undefined ? {} : { level: options.level }),
     ...(options.keptRuns === undefined ? {} : { keptRuns: options.keptRuns }),
   });
   return new Promise((resolve, reject) => {

@@ -80,7 +80,7 @@ class Try {
 
   run(): string | null {
     const calls = new Calls();
-    const context = { clusterId: 'c', epoch: epoch(2), calls, onDeposed: () => {} };
+    const context = { clusterId: 'c', epoch: epoch(2), calls, peekKey: 'retention/v', onDeposed: () => {} };
     const fencing = new Fencing(context, this.#manifest);
     fencing.decide();
     for (let requested = calls.takeOutgoing(); requested.length > 0; requested = calls.takeOutgoing())

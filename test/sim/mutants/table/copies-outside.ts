@@ -30,7 +30,11 @@ export const COPIES_OUTSIDE_MUTANTS: readonly Mutant[] = [
     rule: "A cluster that finds other disks' commits in its backup begins a new lineage.",
     ...inCopies('before its footprints'),
     edits: [
-      { file: OWN_LINEAGE, find: 'if (!this.#hasLevel) return;', replace: 'if (this.#hasLevel) return;' },
+      {
+        file: OWN_LINEAGE,
+        find: 'this.#diverged = { number: lineageOf',
+        replace: 'if (generation >= 0) return; this.#diverged = { number: lineageOf',
+      },
     ],
   },
   {
@@ -50,12 +54,6 @@ export const COPIES_OUTSIDE_MUTANTS: readonly Mutant[] = [
         replace: 'store.delete(key)',
       },
     ],
-  },
-  {
-    name: 'old-copy-backs-up',
-    rule: 'A cluster below level 11 leaves a store with footprints alone.',
-    ...inCopies('before an upgrade'),
-    edits: [{ file: OWN_LINEAGE, find: 'else if (footprints.length > 0)', replace: 'else if (false)' }],
   },
   {
     name: 'backup-expires-a-shared-past',

@@ -301,18 +301,6 @@ export const FORGETTING_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'forgets-below-level',
-    rule: 'Nothing is forgotten below level 8.',
-    ...inCase(FORGETTING_CASES, 'level 8'),
-    edits: [
-      {
-        file: 'compute-node/timelines/forget/forgetter.ts',
-        find: 'level.inForce < LEVELS.manyVolumes',
-        replace: 'level.inForce < 0',
-      },
-    ],
-  },
-  {
     name: 'listed-item-recalled',
     rule: 'A node does not recall an item that its round lists.',
     ...inCase(FORGETTING_CASES, 'round unfinished'),
@@ -344,7 +332,7 @@ export const FORGETTING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'drop-awaits-draining-node',
-    rule: 'From level 8 on, a drop does not wait for a draining node.',
+    rule: 'A drop does not wait for a draining node.',
     ...inCase(FORGETTING_CASES, 'ends a drop'),
     edits: [
       {

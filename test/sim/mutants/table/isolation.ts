@@ -49,13 +49,13 @@ export const ISOLATION_MUTANTS: readonly Mutant[] = [
     'mask-replaces-next-customer',
     'A masked copy replaces only the tenant for which it began.',
     [NEXT_CUSTOMER, 'took a used name'],
-    ['features/previews/previews.ts', 'requireSameTenant(directory, first, found)', 'void 0'],
+    ['features/previews/previews.ts', 'requireSameTenant(first, found)', 'void 0'],
   ),
   mutant(
     'backtrack-follows-name',
     'A backtrack stays with the tenant for which it began.',
     [NEXT_CUSTOMER, 'not backtrack'],
-    ['timelines/backtrack.ts', 'requireSameTenant(directory, first, named);', ''],
+    ['timelines/backtrack.ts', 'requireSameTenant(first, named);', ''],
   ),
   mutant(
     'revoked-restore-commits',

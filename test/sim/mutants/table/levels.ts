@@ -16,7 +16,7 @@ export const LEVELS: readonly Mutant[] = [
     name: 'level-raised-past-a-silent-node',
     rule: 'The level is not raised while a storage node does not respond, because it may run any release.',
     arena: 'levels',
-    edits: [{ file: REPORT, find: 'possible = FIRST_LEVEL;', replace: '' }],
+    edits: [{ file: REPORT, find: 'possible = inForce;', replace: '' }],
   },
   {
     name: 'older-process-spoken-to',

@@ -148,7 +148,7 @@ export const METADATA_SEAT_MUTANTS: readonly Mutant[] = [
     name: 'seat-moves-before-copy',
     rule: 'A seat is given away only once its taker has copied the metadata as a learner.',
     ...inCase(LEARNERS, 'stays with its holder'),
-    edits: [{ file: MOVER, find: 'if (canLearn && ', replace: 'if (false && ' }],
+    edits: [{ file: MOVER, find: '(learner.learnedSeats ?? 0) < NEEDED_SEATS', replace: 'false' }],
   },
   {
     name: 'two-seats-copy-at-once',

@@ -11,13 +11,6 @@ const TESTS = 'test/unit/compute-node/cluster/combined-peeks.test.ts';
 
 export const PEEK_MUTANTS: readonly Mutant[] = [
   {
-    name: 'peek-below-its-level',
-    rule: 'No combined peek is sent below its level.',
-    arena: 'tests',
-    hint: { file: TESTS, title: 'below its level' },
-    edits: [{ file: READER, find: 'this.#options.level.inForce < LEVELS.combinedPeeks', replace: 'false' }],
-  },
-  {
     name: 'peek-joins-round-in-flight',
     rule: 'A reader gets only replies to calls that were sent after it asked.',
     arena: 'tests',

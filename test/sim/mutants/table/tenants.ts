@@ -61,7 +61,7 @@ export const TENANT_MUTANTS: readonly Mutant[] = [
     name: 'tenant-moves-with-volume',
     rule: 'A reset, a switch and a rollback keep the tenant of the name.',
     ...inCase(TENANT_CASES, 'stays with a name'),
-    edits: [{ file: NAMES, find: 'tenant: this.#tenantToKeep(current), ', replace: '' }],
+    edits: [{ file: NAMES, find: 'tenant: tenantToKeep(current), ', replace: '' }],
   },
   {
     name: 'reservation-inherits-tenant',

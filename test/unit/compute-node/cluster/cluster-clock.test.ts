@@ -117,8 +117,7 @@ it('logs each wrong clock once, and its correction', async () => {
 
 it('gives a clone its whole lifetime while one zone is behind and another is down', async () => {
   const { clock, clients } = start(0, [-DAY_MS, -DAY_MS, 0, 0, 'down', 'down']);
-  const directory = { settings: { requireLevel: () => {} } };
-  const context = { clock, clients, timers, directory } as unknown as ComputeContext;
+  const context = { clock, clients, timers } as unknown as ComputeContext;
   const named = { registerMembers: voters } as unknown as NamedVolume;
   expect(await expiryAfter(context, named, 5)).toBe((START_MS + 5) * 1_000);
 });

@@ -1,7 +1,11 @@
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { ClusterLevel, type ClusterLevelOptions } from '../../../../compute-node/cluster/io/cluster-level.ts';
 import { nodeTimers } from '../../../../src/adapters/timers.ts';
+import { silentLogger } from '../../../../src/adapters/logger.ts';
 import { TidemarkError } from '../../../../src/base/errors.ts';
+import { OLDEST_PEER_LEVEL } from '../../../../src/level/levels.ts';
+import { ProcessLevel } from '../../../../src/level/process-level.ts';
+import { decodeLevel, encodeLevel } from '../../../../src/register/codec.ts';
 
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());
@@ -34,4 +38,33 @@ it('reports a storage node that stays unreachable', async () => {
     possible: 4,
     hindrances: ['storage node a does not respond'],
   });
+});
+
+/** Returns the register's level after a start that found `stored` in it. */
+async function levelAfterStart(stored: number | null, isWritable = true): Promise<number | null> {
+  let value = stored === null ? null : encodeLevel(stored);
+  const registers = {
+    read: async () => ({ value }),
+    change: async (
+      _key: string,
+      _members: unknown,
+      next: (bytes: Uint8Array | null) => Uint8Array | null,
+    ) => {
+      if (!isWritable) throw new TidemarkError('DISK_FULL', 'the disks are full');
+      value = next(value) ?? value;
+      return { content: { value } };
+    },
+  };
+  const options = { level: new ProcessLevel({ who: 'compute node' }), registers, logger: silentLogger };
+  await new ClusterLevel(options as unknown as ClusterLevelOptions).recordLowest();
+  return value && decodeLevel(value);
+}
+
+it.each([null, 3, OLDEST_PEER_LEVEL - 1])('records the lowest level over %s', async (stored) => {
+  expect(await levelAfterStart(stored)).toBe(OLDEST_PEER_LEVEL);
+});
+
+it('keeps a higher level, and starts even if it cannot record the lowest', async () => {
+  expect(await levelAfterStart(OLDEST_PEER_LEVEL + 1)).toBe(OLDEST_PEER_LEVEL + 1);
+  expect(await levelAfterStart(3, false)).toBe(3);
 });

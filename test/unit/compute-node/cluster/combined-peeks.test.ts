@@ -1,6 +1,5 @@
 /** Combined peeks, and the calls that they save a takeover, over real storage-node cores. */
 import { expect, it, onTestFinished } from 'vitest';
-import { CombinedPeeks } from '../../../../compute-node/cluster/io/combined-peeks.ts';
 import { openDirectory } from '../../../../compute-node/cluster/io/directory.ts';
 import { surveyFrom } from '../../../../compute-node/cluster/io/primary-survey.ts';
 import { StorageLinks } from '../../../../compute-node/cluster/io/storage-links.ts';
@@ -17,7 +16,6 @@ import { silentLogger } from '../../../../src/adapters/logger.ts';
 import { nodeRandom } from '../../../../src/adapters/random.ts';
 import { nodeTimers } from '../../../../src/adapters/timers.ts';
 import { TidemarkError } from '../../../../src/base/errors.ts';
-import { LEVELS } from '../../../../src/level/levels.ts';
 import type { VolumeId } from '../../../../src/log/lsn.ts';
 import { MAX_PEEKS } from '../../../../src/messages/peek.ts';
 import type { StorageNodeClient } from '../../../../src/messages/transport.ts';
@@ -108,17 +106,6 @@ it('opens a volume with four writes and two peeks, which concurrent openings sha
   const { peek, ...others } = await callsOf(() => Promise.all(names.map((name) => volumes.get(name))));
   expect(others).toEqual(writes(6 * names.length));
   expect(peek).toBeLessThanOrEqual(3 * names.length);
-});
-
-it('sends nothing below its level', async () => {
-  const { clients, clusterId, callsOf } = await start();
-  const peeks = new CombinedPeeks({
-    clients,
-    clusterId,
-    members,
-    level: { inForce: LEVELS.combinedPeeks - 1 },
-  });
-  expect(await callsOf(async () => expect(await peeks.register(KEY)).toBeNull())).toEqual({});
 });
 
 it('shows a reader what was committed while an earlier round was in flight', async () => {

@@ -36,17 +36,13 @@ describe('the highest level that a cluster can reach', () => {
     });
   });
 
-  it('is 1 with a release that reports no level', () => {
-    expect(report([reported(0), reported(3), reported(3)])).toMatchObject({ possible: 1 });
-  });
-
   it('is limited by every process that connects to a storage node', () => {
-    const old = { name: '', host: '10.0.0.7', highestLevel: 0 };
+    const old = { name: 'compute node c1', host: '10.0.0.7', highestLevel: 1 };
     const named = { name: 'compute node c2', host: '10.0.0.8', highestLevel: 2 };
     expect(report([reported(3), reported(3, [old, named]), reported(3, [old])])).toMatchObject({
       possible: 1,
       hindrances: [
-        'a process on 10.0.0.7 supports only level 1',
+        'compute node c1 on 10.0.0.7 supports only level 1',
         'compute node c2 on 10.0.0.8 supports only level 2',
       ],
     });

@@ -1,5 +1,5 @@
 /** The settings of volumes, over real storage-node cores in memory. */
-import { afterEach, describe, expect, it, vi } from 'vitest';
+import { afterEach, describe, expect, it } from 'vitest';
 import { openDirectory, type VolumeDirectory } from '../../../../compute-node/cluster/io/directory.ts';
 import type { VolumeId } from '../../../../src/log/lsn.ts';
 import { nodeClock } from '../../../../src/adapters/clock.ts';
@@ -35,7 +35,7 @@ function network(): MemoryTransport {
 }
 
 describe('the settings of a volume', () => {
-  it('include concurrent transactions only from level 5 on', async () => {
+  it('include concurrent transactions', async () => {
     const directory = await directoryOver(network());
     const { volume } = await directory.createVolume('main', { concurrentTransactions: true });
     await directory.settings.change(volume, { foreignKeys: false });
@@ -43,20 +43,13 @@ describe('the settings of a volume', () => {
       foreignKeys: false,
       concurrentTransactions: true,
     });
-    vi.spyOn(directory.level, 'inForce', 'get').mockReturnValue(4);
-    const on = { concurrentTransactions: true };
-    await expect(directory.settings.change(volume, on)).rejects.toMatchObject({ code: 'UNSUPPORTED' });
-    await expect(directory.createVolume('other', on)).rejects.toMatchObject({ code: 'UNSUPPORTED' });
   });
 
-  it('include a maximum size only from level 6 on, and can lose it at any level', async () => {
+  it('include a maximum size, and can lose it', async () => {
     const directory = await directoryOver(network());
     const limit = { maxBytes: 2 ** 40 };
     const { volume } = await directory.createVolume('main', limit);
     expect(await directory.settings.change(volume, { foreignKeys: false })).toMatchObject(limit);
-    vi.spyOn(directory.level, 'inForce', 'get').mockReturnValue(5);
-    await expect(directory.settings.change(volume, limit)).rejects.toMatchObject({ code: 'UNSUPPORTED' });
-    await expect(directory.createVolume('other', limit)).rejects.toMatchObject({ code: 'UNSUPPORTED' });
     expect(await directory.settings.change(volume, { maxBytes: null })).not.toHaveProperty('maxBytes');
   });
 

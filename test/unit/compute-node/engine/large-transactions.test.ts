@@ -130,10 +130,7 @@ describe('a transaction that leaves memory', () => {
     expect(h.rows(c, TOTAL)).toEqual(before);
   });
 
-  it('stays in memory below level 6, and obeys an explicit limit at every level', async () => {
-    const old = await CoreHarness.create({ limits: SPILLING, level: 5 });
-    old.ok(old.connect(), TABLE, fill(3_000));
-    expect(old.largeCommits).toBe(0);
+  it('obeys an explicit limit', async () => {
     const { h, c, before } = await withEvents({ maxTransactionBytes: 800 * KIB });
     expect(h.errorOf(c, 'UPDATE event SET amount = amount + 1')?.message).toContain('200 pages');
     expect(h.rows(c, TOTAL)).toEqual(before);

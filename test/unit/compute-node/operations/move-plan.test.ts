@@ -42,7 +42,7 @@ function factsOf(states: States, volumes: readonly Volume[], metadata?: string):
   const names = new Set([...ids(`${SIX} x1 x2 y1 y2 z1 z2`), ...Object.keys(states)]);
   const usual = { isUp: true, isLost: false, isDraining: false, hasReturned: false, segments: 0, disk: null };
   const nodes = [...names].map((id) => ({ nodeId: id as NodeId, az: id.charAt(0), ...usual, ...states[id] }));
-  return { nodes, volumes, metadata: metadata === undefined ? null : ids(metadata) };
+  return { nodes, volumes, metadata: metadata === undefined ? [] : ids(metadata) };
 }
 
 /** Returns one text for the seat, for each wave and for each obstacle. */

@@ -19,7 +19,7 @@ it.each([
     directory: {
       cluster,
       view,
-      level: { inForce: 9 },
+      metadata: { members: TEST_NODES.map(({ nodeId }) => nodeId) },
       listing,
       list: async () => [],
       records: { list: async () => [] },

@@ -1,10 +1,6 @@
 /** Clones share pins without ever losing one, and neither a clone nor a drop costs more among many. */
 import { describe, expect, it, vi } from 'vitest';
-import {
-  changeRetention,
-  isGroupPin,
-  PIN_SPACE_BYTES,
-} from '../../../../compute-node/timelines/pins/pins.ts';
+import { changeRetention, PIN_SPACE_BYTES } from '../../../../compute-node/timelines/pins/pins.ts';
 import { silentLogger } from '../../../../src/adapters/logger.ts';
 import type { NodeId } from '../../../../src/log/lsn.ts';
 import {
@@ -65,17 +61,15 @@ describe('clone groups', { timeout: 60_000 }, () => {
       expect(await pinsOf(node)).toHaveLength(3);
     }));
 
-  it('are not created below level 8, and relieve a parent that has reached its limit there', () =>
+  it('relieve a parent whose clones have a pin each, up to its limit', () =>
     withCluster(async (cluster) => {
       const log = vi.fn();
       const node = await cluster.startNode({}, { ...silentLogger, log });
-      const { level, registers } = node.context.directory;
-      const inForce = vi.spyOn(level, 'inForce', 'get').mockReturnValue(7);
-      await makeTemplate(node, names(18));
-      expect((await pinsOf(node)).filter(isGroupPin)).toEqual([]);
+      const { registers } = node.context.directory;
+      await makeTemplate(node, []);
       const { named, point } = await node.timelines.resolve('template', null);
-      // Each of these pins takes 250 bytes.
-      const more = names(PIN_SPACE_BYTES / 250, 'clone:').map((name) => ({
+      // Each of these pins takes 249 bytes.
+      const more = names(PIN_SPACE_BYTES / 249 + 1, 'clone:').map((name) => ({
         name: name.padEnd(228, 'x'),
         point,
       }));
@@ -84,9 +78,7 @@ describe('clone groups', { timeout: 60_000 }, () => {
       expect(node.timelines.pinSpace.uses).toEqual([{ name: 'template', ratio: expect.closeTo(1, 1) }]);
       expect(log).toHaveBeenCalledWith('warn', expect.stringContaining('limit of pins'), expect.anything());
       const refusal = { code: 'TOO_LARGE', message: expect.stringContaining('limit of pins') };
-      await expect(clone(node, 'late')).rejects.toMatchObject(refusal);
       await expect(node.timelines.createSnapshot('template', 'late', null)).rejects.toMatchObject(refusal);
-      inForce.mockRestore();
       await clone(node, 'late');
     }));
 });

@@ -173,24 +173,6 @@ describe('a copy', () => {
     expect(production.id).toMatch(/_0$/);
     await expectWhole(scene, production, earlyMs);
   });
-
-  it('from before an upgrade waits for its own', async () => {
-    const scene = new CopyScene();
-    const production = await scene.start();
-    const images = production.cluster.storage.images();
-    await production.write('idle', 2);
-    await production.stop();
-    const before = [...scene.store.objects.keys()];
-    const copy = await scene.start(images);
-    const level = vi.spyOn(copy.node.context.directory.level, 'inForce', 'get').mockReturnValue(10);
-    await copy.write('idle', 9);
-    await scene.pass(60_000);
-    expect([...scene.store.objects.keys()]).toEqual(before);
-    expect(copy.node.backups!.of('idle')?.error?.nextStep).toContain('tidemark upgrade');
-    level.mockRestore();
-    await scene.pass(60_000);
-    expect(await scene.restore('idle', { fromCluster: copy.id })).toMatchObject({ byte: 9 });
-  });
 });
 
 describe('a cluster without a copy', () => {

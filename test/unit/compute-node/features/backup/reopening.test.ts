@@ -180,18 +180,6 @@ it('reports an unreachable store without waking the resting backups', async () =
   expect([backups?.failingCount, backups?.of('open')?.error]).toEqual([0, null]);
 });
 
-it('leaves the piece and the finished label that release 0.5.0 expects, below level 8', async () => {
-  const { node, reopen, pass, requests, survey } = await scene(1);
-  vi.spyOn(node.context.directory.level, 'inForce', 'get').mockReturnValue(7);
-  requests.length = 0;
-  const { epoch, vdl } = await reopen();
-  await pass(30_000);
-  await node.close('open');
-  await pass(90_000);
-  expect((await survey()).label).toMatchObject({ epoch: epoch.number, checkedLsn: vdl, isFinished: true });
-  expect(requests.filter((key) => key.startsWith('v1/index'))).toEqual([]);
-});
-
 it.each([
   { lost: 'v1/', nodeCount: 2 },
   { lost: '/open/', nodeCount: 1 },

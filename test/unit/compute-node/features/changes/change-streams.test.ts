@@ -19,7 +19,6 @@ import { CommitReader } from '../../../../../compute-node/log/read/io/commit-rea
 import { nodeClock } from '../../../../../src/adapters/clock.ts';
 import { nodeTimers } from '../../../../../src/adapters/timers.ts';
 import { TidemarkError } from '../../../../../src/base/errors.ts';
-import { LEVELS } from '../../../../../src/level/levels.ts';
 import type { Lsn } from '../../../../../src/log/lsn.ts';
 import { encodeRetention } from '../../../../../src/register/codec.ts';
 import type { PointInTime } from '../../../../../src/timeline/point-in-time.ts';
@@ -30,7 +29,6 @@ import { memoryBlocks } from '../../../../support/features/memory-blocks.ts';
 let streams: ChangeStreams;
 let floor: number;
 let dropped: boolean;
-let level: { inForce: number };
 /** The cursor at which each decoder was started. */
 let starts: string[];
 
@@ -45,7 +43,6 @@ beforeEach(() => {
   }
   floor = 0;
   dropped = false;
-  level = { inForce: LEVELS.pullHistory };
   starts = [];
   const resolve = async (name: string, at: PointInTime | null) => {
     const lsn = at?.kind === 'lsn' ? at.lsn : volume.lastLsn;
@@ -76,7 +73,6 @@ beforeEach(() => {
   streams = new ChangeStreams({
     timelines: { resolve },
     directory: {
-      level,
       records: { read: async () => ({ volume: volume.volume, registerMembers: [] }) },
       registers: {
         readVolume: async () => ({
@@ -152,11 +148,6 @@ test('one token gets at most half of the streams, and the volume with the most l
   await expect(open('c')).rejects.toThrow('32 change streams');
   await streams.open('other', { subject: 'c' });
   await expect(open('b')).rejects.toThrow('32 change streams');
-});
-
-test('a cluster that has not been upgraded refuses streams', async () => {
-  level.inForce -= 1;
-  await expect(streams.open('main')).rejects.toMatchObject({ code: 'UNSUPPORTED' });
 });
 
 test('the route ends a stream with an error line when its token expires', async () => {

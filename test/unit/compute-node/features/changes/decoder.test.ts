@@ -10,7 +10,6 @@ import { parseLines } from '../../../../../compute-node/features/changes/format/
 import { BtreePage } from '../../../../../compute-node/engine/database-file/btree-page.ts';
 import { enableVectors } from '../../../../../compute-node/engine/worker/vectors/extension.ts';
 import { KIB } from '../../../../../src/base/limits.ts';
-import { LEVELS } from '../../../../../src/level/levels.ts';
 import { MemoryChanges } from '../../../../support/features/memory-changes.ts';
 import { testScratch } from '../../../../support/engine/test-scratch.ts';
 
@@ -390,7 +389,7 @@ describe('records', () => {
 
   test('a vector index is a schema change and adds no rows, although the decoder has no vector functions', () => {
     const { lib, db } = volume.database;
-    enableVectors(lib, LEVELS.vectors);
+    enableVectors(lib);
     lib.extension?.addTo(db);
     const fill = `INSERT INTO t SELECT vector(json_array(n, 1)) FROM ${series(500)}`;
     volume.commit(`CREATE TABLE t (v F32_BLOB(2)); ${fill}`);

@@ -1,6 +1,5 @@
 import { expect, it, onTestFinished } from 'vitest';
 import { enableVectors } from '../../../../../compute-node/engine/worker/vectors/extension.ts';
-import { LEVELS } from '../../../../../src/level/levels.ts';
 import { Branches } from '../../../../support/features/plain-merge.ts';
 
 it('merges a new vector index together with the rows that the source has corrected for it', async () => {
@@ -10,7 +9,7 @@ it('merges a new vector index together with the rows that the source has correct
   });
   onTestFinished(() => branches.close());
   const { source, target } = branches;
-  enableVectors(source.lib, LEVELS.vectors);
+  enableVectors(source.lib);
   for (const { lib, db } of [source, target]) lib.extension?.addTo(db);
   source.run(`UPDATE t SET v = vector('[0,1]'); CREATE INDEX near ON t (libsql_vector_idx(v, 'dims=2'))`);
   target.run(`INSERT INTO t VALUES (2, vector('[1,0]'))`);

@@ -29,7 +29,7 @@ function isBelieved(node: NodeId, installed: ManifestValue | null): boolean {
 /** `entryCount` is the number of records that the node announces with its promise. */
 function fenced(node: NodeId, installed: ManifestValue | null, entryCount: number) {
   const calls = new Calls();
-  const context = { clusterId: 'c', epoch: epoch(2), calls, onDeposed: () => {} };
+  const context = { clusterId: 'c', epoch: epoch(2), calls, peekKey: 'retention/v', onDeposed: () => {} };
   const fencing = new Fencing(context, inConfig(4));
   fencing.decide();
   const requested = calls.takeOutgoing().find((call) => call.node === node);

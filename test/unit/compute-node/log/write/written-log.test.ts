@@ -17,7 +17,6 @@ import { nodeCrc32 } from '../../../../../src/adapters/crc32.ts';
 import { silentLogger } from '../../../../../src/adapters/logger.ts';
 import { nodeRandom } from '../../../../../src/adapters/random.ts';
 import type { Clock } from '../../../../../src/env/env.ts';
-import { LEVELS } from '../../../../../src/level/levels.ts';
 import type { Lsn, NodeId, PageNumber } from '../../../../../src/log/lsn.ts';
 import type { Mtr } from '../../../../../src/log/record.ts';
 import { TEST_NODES } from '../../../../support/storage/storage-cluster.ts';
@@ -37,7 +36,7 @@ interface Setting {
   readonly windowMs?: number;
 }
 
-type Links = { links?: StorageLinks; volumeName?: string; level?: { inForce: number } };
+type Links = { links?: StorageLinks; volumeName?: string };
 
 async function cluster(setting: Setting = {}) {
   const transport = new MemoryTransport();
@@ -125,17 +124,14 @@ async function readByte(volume: VolumeLog, at: Lsn, n: number): Promise<number |
 }
 
 describe('an open volume', () => {
-  it.each([
-    [LEVELS.packedImages - 1, false],
-    [LEVELS.packedImages, true],
-  ])('packs the images of a bulk commit only from their level on (%i)', async (inForce, isPacked) => {
+  it('packs the images of a bulk commit', async () => {
     const { transport, openWriter } = await cluster();
-    const volume = await openWriter('c1', { level: { inForce } });
+    const volume = await openWriter('c1');
     const pages = Array.from({ length: 20 }, (_, i) => i + 1);
     expect(await readByte(volume, await commit(volume, fill(7, ...pages)), 20)).toBe(7);
     const values = NODES.flatMap((node) => [...transport.cluster.disk(node).entries()]);
     const bytes = values.reduce((sum, [, value]) => sum + value.length, 0);
-    expect(bytes < 4 * pages.length * 4096).toBe(isPacked);
+    expect(bytes).toBeLessThan(4 * pages.length * 4096);
   });
 
   it('commits, and reads every page as of every LSN, over a reopening too', async () => {

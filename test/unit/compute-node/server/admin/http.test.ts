@@ -64,7 +64,6 @@ it('lets an upload take as long as its bytes keep coming, and no other request',
   let named: object | null = null;
   const node = {
     directory: { lookup: async () => named },
-    bulkLoader: { isPossible: false },
     runningOperations: new RunningOperations(nodeClock, 'test'),
     createVolume: async () => {
       named = created;
@@ -72,7 +71,7 @@ it('lets an upload take as long as its bytes keep coming, and no other request',
     },
     openImport: async ({ scratch }: ImportFile) => {
       received.push(scratch?.sizeBytes ?? 0);
-      return { pages: 1, notes: [], close: async () => {} };
+      return { pages: 0, notes: [], close: async () => {} };
     },
     volume: async () => ({ log: created, engine: { importDatabase: async () => ({ pages: 1, lsn: 1 }) } }),
   };

@@ -8,7 +8,6 @@ import type { CheckSetup } from '../../../../../../compute-node/engine/worker-me
 import { checkDatabase } from '../../../../../../compute-node/engine/worker/import/check-database.ts';
 import { decryptSectors, newScratchKey } from '../../../../../../src/adapters/encryption/scratch-file.ts';
 import { PAGE_SIZE_BYTES } from '../../../../../../src/base/limits.ts';
-import { LEVELS } from '../../../../../../src/level/levels.ts';
 import { toPageNumber } from '../../../../../../src/log/lsn.ts';
 import { CoreHarness } from '../../../../../support/engine/core-harness.ts';
 import { readDatabase, writeDatabase } from '../../../../../support/sqlite/database-files.ts';
@@ -92,16 +91,6 @@ describe("libSQL's vector indexes", () => {
     const { path, notes } = await check(writeDatabase(newPath(), script));
     expect(notes).toEqual([expect.stringMatching(/^index bits of table t was skipped: .*l2 distance/)]);
     expect(readDatabase(path, 'SELECT name FROM sqlite_schema')).toEqual([['t']]);
-  });
-
-  it('are skipped below the level of vectors', async () => {
-    const { path, notes } = await check(writeDatabase(newPath(), SONGS), { level: LEVELS.vectors - 1 });
-    expect(notes).toEqual(
-      ['near', 'some'].map(
-        (name) => `index ${name} of table song was skipped: unknown function: libsql_vector_idx`,
-      ),
-    );
-    expect(readDatabase(path, 'SELECT name FROM sqlite_schema')).toEqual([['song']]);
   });
 });
 

@@ -9,7 +9,6 @@ import { checkDatabase } from '../../../../../../compute-node/engine/worker/impo
 import { DEFINITIONS, sqleanCallsIn } from '../../../../../../compute-node/engine/worker/sqlean/catalog.ts';
 import { newScratchKey } from '../../../../../../src/adapters/encryption/scratch-file.ts';
 import { MIB } from '../../../../../../src/base/limits.ts';
-import { LEVELS } from '../../../../../../src/level/levels.ts';
 import { CoreHarness } from '../../../../../support/engine/core-harness.ts';
 import { writeDatabase } from '../../../../../support/sqlite/database-files.ts';
 import { connectedToFile } from '../../../../../support/engine/imported-file.ts';
@@ -45,19 +44,6 @@ describe('a schema', () => {
     expect(h.errorOf(a, 'CREATE INDEX bad ON person (name || uuid())')?.message).toContain(
       'non-deterministic',
     );
-  });
-
-  it('has them only from their level on, also on open connections', async () => {
-    const { h, a } = await connected({ level: LEVELS.sqlean - 1 });
-    h.ok(a, 'CREATE TABLE t (id DEFAULT (uuid4()))');
-    for (const sql of [
-      'INSERT INTO t DEFAULT VALUES',
-      'CREATE INDEX i ON t (md5(id))',
-      'SELECT * FROM stats_seq(1)',
-    ])
-      expect(h.errorOf(a, sql)?.nextStep).toContain('tidemark upgrade');
-    h.core.accept({ kind: 'level', level: LEVELS.sqlean });
-    expect(h.rows(a, 'INSERT INTO t DEFAULT VALUES RETURNING id')).toEqual([[uuidOf(4)]]);
   });
 
   it('can have, and drop, its own generate_series', async () => {
@@ -115,11 +101,11 @@ describe("an application's own function with one of the names", () => {
        PRAGMA writable_schema = ON; UPDATE sqlite_schema SET sql = replace(sql, 'upper', '${own}')`,
     );
 
-  async function imported(definitions: string, own: string, level: number = LEVELS.sqlean) {
+  async function imported(definitions: string, own: string) {
     const filePath = fileOf(definitions, own);
-    const result = await checkDatabase({ ...CHECK, filePath, level, convertTo: null });
+    const result = await checkDatabase({ ...CHECK, filePath, convertTo: null });
     if (result.kind !== 'fits') throw new Error(result.why);
-    return { notes: result.notes, ...(await connectedToFile(readFileSync(filePath), result, { level })) };
+    return { notes: result.notes, ...(await connectedToFile(readFileSync(filePath), result)) };
   }
 
   it.each([
@@ -127,18 +113,15 @@ describe("an application's own function with one of the names", () => {
     ['uuid7', 'CREATE TABLE t (a); CREATE UNIQUE INDEX i ON t (upper(a))'],
     ['variance', 'CREATE TABLE t (a CHECK (upper(a) > 0))'],
   ])('leaves the volume usable: %s', async (own, definitions) => {
-    for (const level of [LEVELS.sqlean - 1, LEVELS.sqlean]) {
-      const { h, a, b } = await imported(definitions, own, level);
-      expect(h.rows(a, 'SELECT count(*) FROM other')).toEqual([[0n]]);
-      h.core.accept({ kind: 'level', level: LEVELS.sqlean });
-      h.ok(a, 'INSERT INTO other VALUES (1)', 'CREATE TABLE more (a)', 'DROP TABLE more');
-      expect(h.rows(b, 'SELECT a FROM t')).toEqual([['x'], ['y']]);
-      expect(h.errorOf(a, 'SELECT md5(a) FROM t')?.nextStep).toContain('one of their names');
-      h.ok(a, 'BEGIN', 'DROP TABLE t', 'SELECT a FROM other', 'ROLLBACK');
-      h.ok(a, 'SELECT a FROM other');
-      h.ok(a, 'DROP TABLE t', 'SELECT md5(a) FROM other');
-      h.ok(b, 'SELECT md5(a) FROM other');
-    }
+    const { h, a, b } = await imported(definitions, own);
+    expect(h.rows(a, 'SELECT count(*) FROM other')).toEqual([[0n]]);
+    h.ok(a, 'INSERT INTO other VALUES (1)', 'CREATE TABLE more (a)', 'DROP TABLE more');
+    expect(h.rows(b, 'SELECT a FROM t')).toEqual([['x'], ['y']]);
+    expect(h.errorOf(a, 'SELECT md5(a) FROM t')?.nextStep).toContain('one of their names');
+    h.ok(a, 'BEGIN', 'DROP TABLE t', 'SELECT a FROM other', 'ROLLBACK');
+    h.ok(a, 'SELECT a FROM other');
+    h.ok(a, 'DROP TABLE t', 'SELECT md5(a) FROM other');
+    h.ok(b, 'SELECT md5(a) FROM other');
   });
 
   it('has its index rebuilt by an import, only if the results differ', async () => {

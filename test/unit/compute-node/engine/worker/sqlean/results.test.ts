@@ -4,7 +4,6 @@ import { DEFINITIONS, isSqleanName } from '../../../../../../compute-node/engine
 import { enableSqlean } from '../../../../../../compute-node/engine/worker/sqlean/extension.ts';
 import { PlainDatabase } from '../../../../../../compute-node/engine/worker/sqlite/plain-database.ts';
 import { SqliteLibrary } from '../../../../../../compute-node/engine/worker/sqlite/sqlite-library.ts';
-import { LEVELS } from '../../../../../../src/level/levels.ts';
 import { scaledRuns } from '../../../../../support/property-runs.ts';
 import { SeededRandom } from '../../../../../support/seeded-random.ts';
 import { openSqlean, type SqleanDatabase } from '../../../../../support/sqlite/sqlean.ts';
@@ -19,7 +18,7 @@ beforeAll(async () => {
   earlierNames = PlainDatabase.open(lib, ':memory:')
     .query('SELECT name FROM pragma_function_list')
     .map(String);
-  enableSqlean(lib, LEVELS.sqlean);
+  enableSqlean(lib);
   ours = PlainDatabase.open(lib, ':memory:');
   theirs = await openSqlean();
 });

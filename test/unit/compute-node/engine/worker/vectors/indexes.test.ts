@@ -1,8 +1,7 @@
-/** Vector indexes in the schema: creating them, changing their tables, transactions and the level. */
+/** Vector indexes in the schema: creating them, changing their tables, and transactions. */
 import Database from 'libsql';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { SqliteLibrary } from '../../../../../../compute-node/engine/worker/sqlite/sqlite-library.ts';
-import { LEVELS } from '../../../../../../src/level/levels.ts';
 import { CoreHarness } from '../../../../../support/engine/core-harness.ts';
 
 const SCHEMA = `
@@ -268,24 +267,5 @@ describe('a vector index', () => {
     expect(h.core.replaceLibrary(await SqliteLibrary.load())).toBe(true);
     h.ok(c, "INSERT INTO t (id, v) VALUES (5, vector('[1,3]'))");
     expect(nearest()).toEqual([3n, 5n, 2n, 1n]);
-  });
-});
-
-describe('below the level of vectors', () => {
-  it('no schema can use them, until the level rises under an open connection', async () => {
-    h = await CoreHarness.create({ level: LEVELS.vectors - 1 });
-    c = h.connect();
-    h.ok(c, 'CREATE TABLE t (v F32_BLOB(2))', "INSERT INTO t VALUES (x'0000803f0000803f')");
-    const statements = [
-      'CREATE INDEX near ON t (libsql_vector_idx(v))',
-      "CREATE TABLE checked (v CHECK (vector_extract(v) <> ''))",
-      "SELECT * FROM vector_top_k('near', '[1,1]', 1)",
-    ];
-    for (const sql of statements) expect(h.errorOf(c, sql)?.nextStep, sql).toContain('tidemark upgrade');
-    const alter = "ALTER TABLE t ALTER COLUMN v TO v F32_BLOB(2) CHECK (vector_extract(v) <> '')";
-    expect(h.errorOf(c, alter)?.message).toContain('no such function');
-    h.core.accept({ kind: 'level', level: LEVELS.vectors });
-    h.ok(c, ...statements, alter);
-    expect(nearest()).toEqual([1n]);
   });
 });

@@ -30,10 +30,7 @@ it('restores a maximum size, unless the target has its own', async () => {
   expect(change).toHaveBeenLastCalledWith({});
 });
 
-it('adds a note if the cluster refuses or ignores the setting', async () => {
-  const refuse = () => Promise.reject(new TidemarkError('UNSUPPORTED', 'it needs level 5'));
-  expect((await restoreSettings(REBUILT, refuse)).notes).toEqual([expect.stringContaining('needs level 5')]);
-  expect((await restoreSettings(REBUILT, async () => ({}))).notes).toEqual([
-    expect.stringContaining('has no such setting'),
-  ]);
+it('adds a note if the cluster refuses the setting', async () => {
+  const refuse = () => Promise.reject(new TidemarkError('NO_QUORUM', 'too few nodes'));
+  expect((await restoreSettings(REBUILT, refuse)).notes).toEqual([expect.stringContaining('too few nodes')]);
 });

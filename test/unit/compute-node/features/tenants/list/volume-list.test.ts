@@ -15,10 +15,10 @@ import { DEFAULT_MODE } from '../../../../../../src/register/mode.ts';
 import type { SettingsValue } from '../../../../../../src/register/values.ts';
 import { AcceptorCluster, NINE } from '../../../../../support/storage/acceptor-cluster.ts';
 
-function setUp(inForce = 8) {
+function setUp() {
   const cluster = new AcceptorCluster();
   const { options } = cluster;
-  const settings = new VolumeSettingsRegisters(options, { inForce });
+  const settings = new VolumeSettingsRegisters(options);
   const listing = new VolumeListing({
     ...options,
     nodes: () => NINE,
@@ -94,11 +94,8 @@ it.each<[string, string, Partial<SettingsValue>, boolean]>([
   expect(await page('limit=1', { purpose: 'user' })).toEqual(purpose === 'user' ? [1, name] : [0]);
 });
 
-it.each([
-  [7, undefined],
-  [8, 'replay'],
-])('at level %i stores the purpose %s, which a change of settings keeps', async (level, purpose) => {
-  const { settings } = setUp(level);
+it('stores the purpose, which a change of settings keeps', async () => {
+  const { settings } = setUp();
   await settings.create('v' as VolumeId, { foreignKeys: true, purpose: 'replay' });
-  expect((await settings.change('v' as VolumeId, { maxBytes: 2 ** 20 })).purpose).toBe(purpose);
+  expect((await settings.change('v' as VolumeId, { maxBytes: 2 ** 20 })).purpose).toBe('replay');
 });

@@ -1,5 +1,5 @@
 /** A compute node's usage on storage cores in virtual time, with scripted connections in place of SQL. */
-import { beforeEach, describe, expect, it, vi } from 'vitest';
+import { beforeEach, describe, expect, it } from 'vitest';
 import {
   type EngineConnection,
   NOTHING_DONE,
@@ -203,17 +203,6 @@ describe('on a cluster', () => {
     const pages = [await page(1, null)];
     while (pages.at(-1)!.next !== null) pages.push(await page(1, pages.at(-1)!.next));
     expect(pages.flatMap((one) => one.volumes)).toEqual(volumes);
-  });
-
-  it('is off below level 8', async () => {
-    await rowsOf('a');
-    vi.spyOn(node.context.directory.level, 'inForce', 'get').mockReturnValue(7);
-    cluster.calls.length = 0;
-    await resize('b', 2);
-    await read('b', 1);
-    await expect(report('b')).rejects.toMatchObject({ code: 'NOT_UPGRADED' });
-    expect([await pagesOf('b'), await cluster.finish(usage.stop())]).toEqual([null, true]);
-    expect(cluster.calls.join()).not.toContain('usage/');
   });
 
   it('names a silent node, waits for it only once, and notices its return', async () => {
