@@ -31,6 +31,7 @@ const KNOWN_OPTIONS: Readonly<Record<keyof MigrateOptions, true>> = {
     allowChanged: true,
     allowOutOfOrder: true,
     allowUnclear: true,
+    encoding: true,
     ignore: true,
     resolve: true,
     foreignKeys: true,

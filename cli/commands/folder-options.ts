@@ -10,6 +10,7 @@ export function addFolderOptions(command: Command): Command {
       new Option('--format <TOOL>', 'tool whose folder it is; recognized by default').choices(FORMAT_NAMES),
     )
     .option('--journal <TABLE>', "journal table, if it is not the tool's default")
+    .option('--encoding <NAME>', 'encoding of all files that have no byte-order mark, if it is not UTF-8')
     .addOption(
       new Option(
         '--foreign-keys <MODE>',

@@ -21,7 +21,7 @@ export function addShellOptions(command: Command): Command {
     .option('--separator <TEXT>', 'field separator for list and csv mode, and for .import')
     .option(
       '--encoding <NAME>',
-      'encoding of stdin and of files for .read and .import, if it is not UTF-8 or UTF-16: windows-1252, cp850, …',
+      'encoding of stdin and of files for .read and .import, if it is not UTF-8: windows-1252, utf-16le, …',
     )
     .option('--history <FILE>', 'history file (TIDEMARK_HISTORY; default ~/.tidemark_history; "" for none)');
 }

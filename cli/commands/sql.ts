@@ -11,7 +11,7 @@ import { unescapeBlanks } from '../shell/import/options.ts';
 import { MODES, type Mode } from '../shell/render/renderer.ts';
 import { Shell } from '../shell/shell.ts';
 import type { Dialect, Settings } from '../shell/state.ts';
-import { type Encoding, encodingNamed } from '../../client/text/encodings.ts';
+import { encodingNamed } from '../../client/text/text-reader.ts';
 import { streamScript } from '../../client/text/text-file.ts';
 import { collect } from './repeated-option.ts';
 import { addShellOptions, type ShellFlags } from './shell-options.ts';
@@ -227,7 +227,7 @@ async function openShell(
   return shell;
 }
 
-function encodingOf({ encoding }: ShellFlags): Encoding | null {
+function encodingOf({ encoding }: ShellFlags): string | null {
   return encoding === undefined ? null : encodingNamed(encoding);
 }
 

@@ -29,6 +29,7 @@ interface CloneFlags extends TimelineFlags {
   readonly expiresIn?: string;
   readonly reset?: boolean;
   readonly mask?: string;
+  readonly encoding?: string;
 }
 
 /** The mask is a field of a request whose body may have 64 KiB. */
@@ -48,6 +49,7 @@ export function addTimelineCommands(program: Command, context: CliContext): void
     )
     .option('--reset', 'if NEW exists and was made from SOURCE, replace it under the same URL')
     .option('--mask <FILE>', 'make a full copy instead, and run this SQL on it before any client can connect')
+    .option('--encoding <NAME>', "encoding of the mask's file, if it is not UTF-8")
     .option('--json', 'print JSON')
     .action((source: string, name: string, flags: CloneFlags) => clone(source, name, flags, context));
 
@@ -129,7 +131,11 @@ async function clone(source: string, name: string, flags: CloneFlags, context: C
   const body = { source, name, expiresInMs };
   const made: Clone & Partial<Preview> =
     flags.mask !== undefined
-      ? await maskedClone(client, { ...body, reset: flags.reset, mask: await readMask(flags.mask) }, context)
+      ? await maskedClone(
+          client,
+          { ...body, reset: flags.reset, mask: await readMask(flags.mask, flags.encoding ?? null) },
+          context,
+        )
       : await (flags.reset === true
           ? client.reset(body)
           : client.clone(source, name, expiresInMs ?? undefined));
@@ -153,9 +159,9 @@ async function clone(source: string, name: string, flags: CloneFlags, context: C
   for (const warning of made.warnings ?? []) context.stderr.write(`Warning: ${printableLine(warning)}\n`);
 }
 
-async function readMask(path: string): Promise<string> {
+async function readMask(path: string, encoding: string | null): Promise<string> {
   let sql = '';
-  for await (const text of readScript(path, null)) {
+  for await (const text of readScript(path, encoding)) {
     sql += text;
     if (Buffer.byteLength(JSON.stringify(sql)) <= MAX_MASK_BYTES) continue;
     throw new TidemarkError(

@@ -10,7 +10,7 @@ import { statementsText } from '../reports/statements-report.ts';
 import { renderStatus } from '../reports/status-report.ts';
 import { renderVolumes } from '../reports/timelines-report.ts';
 import { displayWidth, padEnd, printable, printableLine } from '../terminal/width.ts';
-import { encodingNamed } from '../../client/text/encodings.ts';
+import { encodingNamed } from '../../client/text/text-reader.ts';
 import { dump } from '../../compute-node/features/dump/dump.ts';
 import { runImport } from './import-command.ts';
 import { IMPORT_USAGE, unescapeBlanks } from './import/options.ts';

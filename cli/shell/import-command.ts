@@ -4,7 +4,6 @@
  */
 import { TidemarkError } from '../../src/base/errors.ts';
 import { ProgressBar } from '../terminal/progress.ts';
-import { UnknownEncodingError } from '../../client/text/text-reader.ts';
 import type { ShellState } from './state.ts';
 import { type ImportResult, importRows } from './import/load.ts';
 import { IMPORT_USAGE, type ImportWords, parseImport } from './import/options.ts';
@@ -20,9 +19,8 @@ export async function runImport(shell: ShellState, args: readonly string[]): Pro
     try {
       result = await importOnce(shell, words);
     } catch (error) {
-      const choices = choicesOf(error);
-      if (shell.ask === null || choices.length === 0) throw error;
-      const choice = await askWhich(shell, (error as Error).message, choices);
+      if (shell.ask === null || !(error instanceof ImportQuestion) || error.choices.length === 0) throw error;
+      const choice = await askWhich(shell, error.message, error.choices);
       if (choice === null) return shell.note('Nothing was imported.\n');
       words = { ...words, options: { ...words.options, ...choice.options } };
       startedMs = performance.now();
@@ -67,13 +65,4 @@ async function askWhich(shell: ShellState, what: string, choices: readonly Choic
   const range = choices.length === 1 ? '1' : `1–${choices.length}`;
   const answer = await shell.ask?.(`Choose an option [${range}, or Enter to cancel] `);
   return choices[Number(answer) - 1] ?? null;
-}
-
-function choicesOf(error: unknown): readonly Choice[] {
-  if (error instanceof ImportQuestion) return error.choices;
-  if (!(error instanceof UnknownEncodingError)) return [];
-  return error.readings.map(({ encoding, word }) => ({
-    label: `${encoding.name}: ${word}`,
-    options: { encoding },
-  }));
 }

@@ -13,7 +13,6 @@ import type { SqlClient } from '../../compute-node/features/dump/sql-client.ts';
 import { AdminClient } from '../../client/remote/admin.ts';
 import type { Target } from '../../client/remote/target.ts';
 import { printable } from '../terminal/width.ts';
-import type { Encoding } from '../../client/text/encodings.ts';
 import { readScript } from '../../client/text/text-file.ts';
 import { type WatchedBatch, watchWrite } from './write-progress.ts';
 import { DOT_COMMANDS } from './dot-commands.ts';
@@ -96,7 +95,7 @@ export class Shell implements ShellState {
     }
   }
 
-  readFile(path: string, encoding: Encoding | null): Promise<boolean> {
+  readFile(path: string, encoding: string | null): Promise<boolean> {
     return this.runScript(readScript(path, encoding), path);
   }
 

@@ -2,7 +2,6 @@
 import type { SqlClient } from '../../compute-node/features/dump/sql-client.ts';
 import type { Target } from '../../client/remote/target.ts';
 import type { Style } from '../terminal/style.ts';
-import type { Encoding } from '../../client/text/encodings.ts';
 import type { SchemaNames } from './import/schema.ts';
 import type { Mode, Write } from './render/renderer.ts';
 
@@ -16,8 +15,8 @@ export interface Settings {
   /** The separator that `.import` tries first, or null if the user has not set one. */
   fileSeparator: string | null;
   timer: boolean;
-  /** The encoding of input files, or null to detect it. */
-  encoding: Encoding | null;
+  /** The encoding of input files that have no byte-order mark, or null for UTF-8. */
+  encoding: string | null;
   /** Whether scripts stop at their first error. */
   bail: boolean;
 }
@@ -91,6 +90,6 @@ export interface ShellState {
   isSchemaStale: boolean;
   note(text: string): Promise<void>;
   open(target: Target): Promise<void>;
-  readFile(path: string, encoding: Encoding | null): Promise<boolean>;
+  readFile(path: string, encoding: string | null): Promise<boolean>;
   setSeparator(text: string): void;
 }

@@ -6,6 +6,8 @@ export interface FolderOptions {
   readonly format?: FormatName | undefined;
   /** The name of the journal table, if the tool was told to use another than its default. */
   readonly journal?: string | undefined;
+  /** The encoding of all files that have no byte-order mark. The default is UTF-8. */
+  readonly encoding?: string | undefined;
   /** Files and subfolders that are not migrations. `*` stands for any text. */
   readonly ignore?: readonly string[] | undefined;
   /** Migrations that run as they are, although a comment, their order or a similar file makes them unclear. */

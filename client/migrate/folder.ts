@@ -1,4 +1,5 @@
 /** Reads a folder of migrations, and recognizes the tool that wrote it. */
+import { encodingNamed } from '../text/text-reader.ts';
 import { type Account, accountFor } from './accounting.ts';
 import type { FolderOptions } from './api.ts';
 import type { FormatName } from './formats/api.ts';
@@ -35,7 +36,8 @@ export interface MigrationFolder extends Account {
 }
 
 export async function readFolder(path: string, options: FolderOptions = {}): Promise<MigrationFolder> {
-  const listing = await list(path, [options.ignore ?? []].flat());
+  const encoding = options.encoding === undefined ? null : encodingNamed(options.encoding);
+  const listing = await list(path, [options.ignore ?? []].flat(), encoding);
   const broken = listing.unreadable.find((one) => /^(?:v?\d|meta\b)|\.sql$/i.test(one));
   if (broken !== undefined)
     throw badRequest(

@@ -16,7 +16,11 @@ export interface FullListing extends Listing {
 }
 
 /** `ignore` has paths in the folder or from the working directory, in which `*` stands for any text. */
-export async function list(folder: string, ignore: readonly string[]): Promise<FullListing> {
+export async function list(
+  folder: string,
+  ignore: readonly string[],
+  encoding: string | null,
+): Promise<FullListing> {
   const patterns = ignore
     .flatMap((path) => [resolve(folder, path), resolve(path)])
     .map((path) => relative(folder, path).replaceAll(sep, '/'))
@@ -48,7 +52,7 @@ export async function list(folder: string, ignore: readonly string[]): Promise<F
   });
   const files = new Map<string, SourceFile>();
   const file = (path: string): SourceFile => {
-    if (!files.has(path)) files.set(path, new SourceFile(join(folder, path)));
+    if (!files.has(path)) files.set(path, new SourceFile(join(folder, path), encoding));
     return files.get(path) as SourceFile;
   };
   return { paths, subfolders, unreadable, file, isIgnored };

@@ -2,19 +2,18 @@
 import { createReadStream, fstatSync, readFileSync, type Stats } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { TidemarkError } from '../../src/base/errors.ts';
-import type { Encoding } from './encodings.ts';
 import { decodePieces, type ReadText, TextReader, type TextSource } from './text-reader.ts';
 
 const CHUNK_BYTES = 256 * 1024;
 
 /** Returns a function that reads the file's text from its beginning. */
 export function textOfFile(path: string): ReadText {
-  return (encoding) => decodePieces(fileBytes(path), { name: path, path, encoding, takesEncoding: true });
+  return (encoding) => decodePieces(fileBytes(path), { name: path, encoding, takesEncoding: true });
 }
 
 /** Reads a script. A regular file is validated first, so that none of it runs if it cannot be decoded. */
-export async function* readScript(path: string, encoding: Encoding | null): AsyncGenerator<string> {
-  const source: TextSource = { name: path, path, encoding, takesEncoding: true };
+export async function* readScript(path: string, encoding: string | null): AsyncGenerator<string> {
+  const source: TextSource = { name: path, encoding, takesEncoding: true };
   const isFile = await stat(path).then(
     (found) => found.isFile(),
     () => false,
@@ -26,9 +25,9 @@ export async function* readScript(path: string, encoding: Encoding | null): Asyn
 /** Reads a script from standard input and yields text as soon as it arrives. */
 export async function* streamScript(
   stream: AsyncIterable<Uint8Array | string> & { readonly fd?: unknown },
-  encoding: Encoding | null,
+  encoding: string | null,
 ): AsyncGenerator<string> {
-  const source: TextSource = { name: 'standard input', path: null, encoding, takesEncoding: true };
+  const source: TextSource = { name: 'standard input', encoding, takesEncoding: true };
   // A redirected file can be validated first too, because positional reads do not move its offset.
   if (typeof stream.fd === 'number' && fstatSync(stream.fd).isFile()) {
     await check(createReadStream('', { fd: stream.fd, autoClose: false, start: 0 }), source);
@@ -38,7 +37,7 @@ export async function* streamScript(
 
 /** Reads a small file, such as a settings file, in one piece. */
 export function readWholeText(path: string): string {
-  const reader = new TextReader({ name: path, path, encoding: null, takesEncoding: false });
+  const reader = new TextReader({ name: path, encoding: null, takesEncoding: false });
   return reader.push(readFileSync(path)) + reader.end();
 }
 

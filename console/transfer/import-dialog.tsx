@@ -1,8 +1,8 @@
 /** Imports a CSV or JSON file into a table, or a SQLite file as a new volume. */
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { ImportOptions } from '../../cli/shell/import/options.ts';
-import { type Choice, ImportQuestion } from '../../cli/shell/import/question.ts';
-import { UnknownEncodingError } from '../../client/text/text-reader.ts';
+import { ImportQuestion } from '../../cli/shell/import/question.ts';
+import { COMMON_ENCODINGS } from '../../client/text/text-reader.ts';
 import { isSameName } from '../../compute-node/engine/sql/names.ts';
 import { notifyCommit } from '../actions/committed.ts';
 import { Dialog } from '../design/dialog.tsx';
@@ -127,7 +127,7 @@ export function ImportDialog({ volume }: { readonly volume: string }) {
       </Dialog>
     );
   }
-  const choices = choicesOf(error);
+  const choices = error instanceof ImportQuestion ? error.choices : [];
   const hint = isDatabase
     ? 'The file becomes a new volume.'
     : existing === undefined
@@ -220,15 +220,6 @@ export function ImportDialog({ volume }: { readonly volume: string }) {
   );
 }
 
-function choicesOf(error: unknown): readonly Choice[] {
-  if (error instanceof ImportQuestion) return error.choices;
-  if (!(error instanceof UnknownEncodingError)) return [];
-  return error.readings.map(({ encoding, word }) => ({
-    label: `${encoding.name}: ${word}`,
-    options: { encoding },
-  }));
-}
-
 const SEPARATORS = {
   '': 'Detect',
   ',': 'Comma',
@@ -262,6 +253,23 @@ function OptionFields({ options, onChange }: OptionFieldsProps) {
             ))}
           </select>
         </label>
+        <label class="labelled">
+          Encoding (--encoding)
+          <input
+            class="field"
+            list="import-encodings"
+            placeholder="utf-8"
+            autocomplete="off"
+            spellcheck={false}
+            value={options.encoding ?? ''}
+            onInput={(event) => onChange({ ...options, encoding: event.currentTarget.value || null })}
+          />
+        </label>
+        <datalist id="import-encodings">
+          {COMMON_ENCODINGS.map((name) => (
+            <option key={name} value={name} />
+          ))}
+        </datalist>
         <label class="row">
           <input
             type="checkbox"

@@ -50,7 +50,7 @@ interface ImportedRows {
   readonly notes: readonly string[];
 }
 
-/** Throws ImportQuestion or UnknownEncodingError if the user must decide how to read the file. */
+/** Throws ImportQuestion if the user must decide how to read the file. */
 export async function importRows({
   file,
   volume,
@@ -61,7 +61,7 @@ export async function importRows({
 }: RowImport): Promise<ImportedRows> {
   const path = file.name;
   const read: ReadText = (encoding) =>
-    decodePieces(chunksOf(file, signal), { name: path, path, encoding, takesEncoding: true });
+    decodePieces(chunksOf(file, signal), { name: path, encoding, takesEncoding: true });
   // The stream is closed during the check, which may take longer than an idle stream is kept.
   const session = new ImportSession(volume);
   const existing = await tableColumns(session, table).finally(() => session.close());

@@ -37,7 +37,6 @@ describe('a script', () => {
   it.each([
     ['utf-8 with a mark', Buffer.from(`\ufeff${SCRIPT}`)],
     ['utf-16', Buffer.from(`\ufeff${SCRIPT}`, 'utf16le')],
-    ['utf-16 without a mark', Buffer.from(SCRIPT, 'utf16le')],
     ['utf-16, the other way round', Buffer.from(`\ufeff${SCRIPT}`, 'utf16le').swap16()],
     ['with line ends of Windows', Buffer.from(SCRIPT.replaceAll('\n', '\r\n'))],
     ['with line ends of old Macs', Buffer.from(SCRIPT.replaceAll('\n', '\r'))],
@@ -54,15 +53,22 @@ describe('a script', () => {
     );
     const { ok, err } = await here.script(`.read ${path}`);
     expect(ok).toBe(false);
-    expect(err).toContain('line 40002 has the byte F6, in windows-1252 it reads "Jörg"');
+    expect(err).toContain('old.sql is not UTF-8 text (see line 40002)');
     expect((await here.script('.tables')).out).toBe('');
     expect((await here.script(`.read ${path} --encoding cp1252\nselect * from t;`)).out).toBe('Jörg\n');
+  });
+
+  it('in UTF-16 without a byte-order mark is read only once it is named', async () => {
+    const path = file('unmarked.sql', Buffer.from(SCRIPT, 'utf16le'));
+    expect((await here.script(`.read ${path}`)).err).toContain('--encoding utf-16le');
+    const { out } = await here.script(`.read ${path} --encoding utf-16le\nselect * from town;`);
+    expect(out).toBe('done\nZürich\n東京\n');
   });
 
   it('that was redirected is also checked before any of it runs', async () => {
     const path = file('stdin.sql', Buffer.from(`${'select 1;\n'.repeat(50_000)}-- \xfc`, 'latin1'));
     const pieces = streamScript(createReadStream('', { fd: openSync(path, 'r') }), null);
-    await expect(pieces.next()).rejects.toThrow('standard input is not UTF-8 text: line 50001');
+    await expect(pieces.next()).rejects.toThrow('standard input is not UTF-8 text (see line 50001)');
   });
 
   it('may not hold a NUL, at which SQL would end', async () => {

@@ -9,7 +9,7 @@ export function optionsText(options: Partial<ImportOptions>): string {
   if (options.header != null) words.push(options.header ? '--header' : '--no-header');
   if (options.skip !== undefined) words.push(`--skip ${options.skip}`);
   if (options.skipUnknown === true) words.push('--skip-unknown');
-  if (options.encoding != null) words.push(`--encoding ${options.encoding.name}`);
+  if (options.encoding != null) words.push(`--encoding ${options.encoding}`);
   if (options.decimal != null) words.push(`--decimal ${options.decimal}`);
   if (options.numbers != null) words.push(options.numbers ? '--numbers' : '--no-numbers');
   if (options.blobs != null)

@@ -1,6 +1,6 @@
 /** The options of `.import`. The user gives them as flags or by answering a question about the file. */
 import { TidemarkError } from '../../../src/base/errors.ts';
-import { type Encoding, encodingNamed } from '../../../client/text/encodings.ts';
+import { encodingNamed } from '../../../client/text/text-reader.ts';
 import { fileOf, parseOptions } from '../../text/words.ts';
 
 export type Format = 'csv' | 'json';
@@ -16,7 +16,7 @@ export interface ImportOptions {
   readonly skip: number;
   /** Whether to skip columns that the table does not have. */
   readonly skipUnknown: boolean;
-  readonly encoding: Encoding | null;
+  readonly encoding: string | null;
   /** The decimal mark. 12,50 is a number only if the user has chosen the comma. */
   readonly decimal: ',' | '.' | null;
   /** Whether 12.50 in a new table becomes the number 12.5. If null, it stays text, with a warning. */
@@ -56,7 +56,7 @@ export interface ImportWords {
 }
 
 /** Parses the arguments of `.import`. Returns null if they do not match its usage. */
-export function parseImport(args: readonly string[], encoding: Encoding | null): ImportWords | null {
+export function parseImport(args: readonly string[], encoding: string | null): ImportWords | null {
   const parsed = parseOptions(args, KNOWN);
   const table = parsed?.words.at(-1);
   const path = fileOf(parsed?.words.slice(0, -1) ?? []);

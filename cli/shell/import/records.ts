@@ -2,7 +2,6 @@
 import type { SqlValue } from '../../../compute-node/engine/api.ts';
 import { JsonNumber } from '../../../compute-node/server/hrana/exact-json.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
-import type { Encoding } from '../../../client/text/encodings.ts';
 import type { ReadText } from '../../../client/text/text-reader.ts';
 import { CsvParser } from './csv.ts';
 import { JsonRowParser } from './json.ts';
@@ -28,7 +27,7 @@ interface RowPiece {
 export async function* readRows(
   read: ReadText,
   layout: Layout,
-  encoding: Encoding | null,
+  encoding: string | null,
 ): AsyncGenerator<RowPiece> {
   const parser = layout.kind === 'json' ? jsonRows() : tableRows(layout);
   for await (const { text, doneBytes } of read(encoding)) yield { rows: parser.push(text), doneBytes };

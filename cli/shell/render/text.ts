@@ -82,9 +82,9 @@ export class CsvRenderer extends RowByRow {
     return `${parts.join(this.#separator)}\n`;
   }
 
-  /** Quotes a field that contains any common separator, so that readers can detect the one in use. */
+  /** Quotes a field that contains any common separator, so that readers can detect the one in use, or a NUL. */
   #field(text: string): string {
-    const isPlain = text !== '' && !/[",;\t|\r\n]|^\s|\s$/.test(text) && !text.includes(this.#separator);
+    const isPlain = text !== '' && !/[",;\t|\r\n\0]|^\s|\s$/.test(text) && !text.includes(this.#separator);
     return isPlain ? text : `"${text.replaceAll('"', '""')}"`;
   }
 }

@@ -1,6 +1,7 @@
 /** A migration's file: its text, its lines and its checksum. It is read once, when it is first needed. */
 import { createHash } from 'node:crypto';
 import { closeSync, openSync, readFileSync, readSync } from 'node:fs';
+import { legacyHookDecode } from '@exodus/bytes/encoding.js';
 import { fileError } from '../../../src/adapters/file-errors.ts';
 import { TextReader } from '../../text/text-reader.ts';
 
@@ -9,20 +10,21 @@ const HEAD_BYTES = 65_536;
 
 export class SourceFile {
   readonly path: string;
+  readonly #encoding: string | null;
   #bytes: Uint8Array | undefined;
   #text: string | undefined;
   #checksum: string | undefined;
   #fingerprint: string | undefined;
 
-  constructor(path: string) {
+  constructor(path: string, encoding: string | null) {
     this.path = path;
+    this.#encoding = encoding;
   }
 
   /** The text with Unix line ends, so that a checkout on Windows gives the same schema and rows. */
   get text(): string {
     if (this.#text === undefined) {
-      const { path } = this;
-      const reader = new TextReader({ name: path, path, encoding: null, takesEncoding: false });
+      const reader = new TextReader({ name: this.path, encoding: this.#encoding, takesEncoding: true });
       const text = reader.push(this.#read()) + reader.end();
       // Where line ends are mixed, a carriage return may be part of a value.
       const isMixed = /(?<!\r)\n/.test(text);
@@ -34,7 +36,7 @@ export class SourceFile {
   /** The text of a file that need not run, and so may have any encoding. It is empty if the file cannot be read. */
   get lenientText(): string {
     try {
-      return decodeLeniently(this.#read());
+      return this.#decodeLeniently(this.#read());
     } catch {
       return '';
     }
@@ -46,7 +48,7 @@ export class SourceFile {
     let descriptor: number | undefined;
     try {
       descriptor = openSync(this.path, 'r');
-      return decodeLeniently(bytes.subarray(0, readSync(descriptor, bytes)));
+      return this.#decodeLeniently(bytes.subarray(0, readSync(descriptor, bytes)));
     } catch {
       return '';
     } finally {
@@ -77,6 +79,13 @@ export class SourceFile {
     return texts.some((text) => matches(sha256(text)) || matches(sha256(`\ufeff${text}`)));
   }
 
+  /** Without its NULs, UTF-16 that has no byte-order mark still shows its keywords, so it is not overlooked. */
+  #decodeLeniently(bytes: Uint8Array): string {
+    return legacyHookDecode(bytes, this.#encoding ?? 'utf-8')
+      .replaceAll('\0', '')
+      .replace(/\r\n?/g, '\n');
+  }
+
   #read(): Uint8Array {
     try {
       this.#bytes ??= readFileSync(this.path);
@@ -85,13 +94,6 @@ export class SourceFile {
     }
     return this.#bytes;
   }
-}
-
-function decodeLeniently(bytes: Uint8Array): string {
-  const [first, second] = bytes;
-  const encoding =
-    first === 0xff || second === 0 ? 'utf-16le' : first === 0xfe || first === 0 ? 'utf-16be' : 'utf-8';
-  return new TextDecoder(encoding).decode(bytes).replace(/\r\n?/g, '\n');
 }
 
 export function sha256(content: Uint8Array | string): string {

@@ -101,6 +101,7 @@ describe('a stray', () => {
   it.each([
     [PLAIN, '004_s.slq', step(4)],
     [PLAIN, '004_s.txt', Buffer.from(`\ufeff${step(4)}`, 'utf16le')],
+    [PLAIN, '004_s.txt', Buffer.from(step(4), 'utf16le')],
     [PLAIN, '004_s.php', '<?php'],
     [PLAIN, '004_s/up.sql', step(4)],
     [PLAIN, '003_drill_down.sql', step(4)],

@@ -1,4 +1,5 @@
 /** Which files of a folder are migrations, in which order they run, and which of their statements. */
+import { createHash } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
 import { findMigration, readFolder } from '../../../../client/migrate/folder.ts';
 import { scriptOf } from '../../../../client/migrate/script.ts';
@@ -75,6 +76,20 @@ describe('a file', () => {
     expect((await plain(saved)).statements).toEqual([
       { sql: "CREATE TABLE a(x DEFAULT 'é\n')", line: 2 },
       { sql: 'SELECT 1', line: 5 },
+    ]);
+  });
+
+  it.each([
+    ['windows-1252', Buffer.from(TEXT, 'latin1')],
+    ['utf-16le', Buffer.from(TEXT, 'utf16le')],
+  ])('in %s needs --encoding, and has the checksum of its bytes', async (encoding, saved) => {
+    await expect(plain(saved)).rejects.toMatchObject({
+      message: expect.stringContaining('1_a.sql'),
+      nextStep: expect.stringContaining('--encoding'),
+    });
+    const { migrations } = await readFolder(folderWith({ '1_a.sql': saved }), { encoding });
+    expect(migrations.map(({ file }) => [file.text, file.checksum])).toEqual([
+      [TEXT, createHash('sha256').update(saved).digest('hex')],
     ]);
   });
 
