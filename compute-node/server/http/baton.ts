@@ -11,9 +11,7 @@
  *   stream (8 bytes) · turn (8 bytes) · incarnation, line feed, URL ·
  *   HMAC-SHA256 of all that and the subject (32 bytes)
  */
-import { timingSafeEqual } from 'node:crypto';
-import { hmac } from '@noble/hashes/hmac.js';
-import { sha256 } from '@noble/hashes/sha2.js';
+import { createHmac, timingSafeEqual } from 'node:crypto';
 import { SessionError } from '../../session/errors.ts';
 import { type ClusterMember, keyFor } from '../peers/member.ts';
 
@@ -31,12 +29,11 @@ export interface BatonClaim {
 }
 
 export class Batons {
-  /** OpenSSL takes longer to set up an HMAC than JavaScript takes to copy this one and finish it. */
-  readonly #keyed: ReturnType<typeof hmac.create>;
+  readonly #key: Uint8Array;
   readonly #home: Buffer;
 
   constructor(member: ClusterMember) {
-    this.#keyed = hmac.create(sha256, keyFor(member, 'batons'));
+    this.#key = keyFor(member, 'batons');
     this.#home = Buffer.from(`${member.incarnation}\n${member.url}`);
   }
 
@@ -69,7 +66,7 @@ export class Batons {
   }
 
   #mac(payload: Uint8Array, subject: string): Uint8Array {
-    return this.#keyed.clone().update(payload).update(Buffer.from(subject)).digest();
+    return createHmac('sha256', this.#key).update(payload).update(subject).digest();
   }
 }
 
