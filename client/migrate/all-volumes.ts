@@ -2,6 +2,7 @@
  * Runs a job for each volume. The volumes are changed one at a time and in order until one has succeeded, so that a
  * faulty migration meets only one. The others read their journals meanwhile.
  */
+import pLimit from 'p-limit';
 import { isTidemarkError } from '../../src/base/errors.ts';
 import { type Target, withVolume } from '../remote/target.ts';
 import type { MigrateResult, MigrationFailure, RunOptions, VolumeResult } from './api.ts';
@@ -61,16 +62,16 @@ export async function migrateAll(
     done += 1;
     options.onProgress?.({ kind: 'volume', result, done, total: results.length });
   };
-  const worker = async (): Promise<void> => {
-    while (!isStopped && next < results.length) {
-      const running = runOne(results[next++] as VolumeResult, earlier);
-      earlier = Promise.allSettled([earlier, running]).then(() => {});
-      await running;
-    }
+  const start = async (result: VolumeResult): Promise<void> => {
+    if (isStopped) return;
+    const running = runOne(result, earlier);
+    earlier = Promise.allSettled([earlier, running]).then(() => {});
+    await running;
   };
 
-  while (!isStopped && next < results.length) {
-    await Promise.all(Array.from({ length: Math.min(jobs, results.length - next) }, worker));
+  while (next < results.length) {
+    await pLimit(jobs).map(results.slice(next), start);
+    next = results.length;
     if (isStopped || patterns.length === 0 || options.status || options.dryRun) break;
     // Tenants may have been created meanwhile, by an application that still has the older folder.
     const known = new Set(results.map(({ volume }) => volume));

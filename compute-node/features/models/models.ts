@@ -4,6 +4,7 @@
  * cancelled. A request is never retried, so each input is sent once.
  */
 import { setMaxListeners } from 'node:events';
+import pLimit, { type LimitFunction } from 'p-limit';
 import { covers, matchesVolume, type Role } from '../../../src/access/roles.ts';
 import type { Logger } from '../../../src/adapters/logger.ts';
 import { KIB, sizeText } from '../../../src/base/limits.ts';
@@ -18,7 +19,6 @@ import {
 } from '../../engine/model-calls.ts';
 import { keyOf, loadDeclarations, type ModelDeclaration } from './declarations.ts';
 import { complete, EndpointFailure, embed } from './endpoint.ts';
-import { RequestSlots } from './request-slots.ts';
 
 /** OpenAI allows 300,000 tokens per request, and a token is at least one byte. */
 const MAX_GROUP_BYTES = 256 * KIB;
@@ -28,7 +28,7 @@ const MAX_WAITING_BYTES = 4 * MAX_MODEL_BYTES;
 
 interface Model {
   readonly declaration: ModelDeclaration;
-  readonly slots: RequestSlots;
+  readonly slots: LimitFunction;
 }
 
 /** The inputs of one HTTP request, with their positions among the statement's inputs. */
@@ -66,7 +66,7 @@ class Models implements ModelProvider {
   constructor(declarations: readonly ModelDeclaration[], logger: Logger) {
     this.#models = declarations.map((declaration) => ({
       declaration,
-      slots: new RequestSlots(declaration.concurrency),
+      slots: pLimit(declaration.concurrency),
     }));
     this.#logger = logger;
   }
@@ -147,7 +147,7 @@ async function callModel({ declaration, slots }: Model, round: Round): Promise<v
     // A statement queues no more requests than can run, so a large one does not delay others until its end.
     const remaining = groups.values();
     const sendRemaining = async (): Promise<void> => {
-      for (const group of remaining) await slots.run(() => send(group), signal);
+      for (const group of remaining) await inSlot(slots, () => send(group), signal);
     };
     await Promise.all(Array.from({ length: Math.min(concurrency, groups.length) }, sendRemaining));
   } catch (error) {
@@ -155,6 +155,26 @@ async function callModel({ declaration, slots }: Model, round: Round): Promise<v
   } finally {
     clearTimeout(timer);
   }
+}
+
+/** Runs a request in its turn. If the signal aborts before that, it rejects at once, and the queue lets go of the inputs. */
+function inSlot(
+  slots: LimitFunction,
+  request: (() => Promise<void>) | null,
+  signal: AbortSignal,
+): Promise<void> {
+  signal.throwIfAborted();
+  return new Promise((resolve, reject) => {
+    const leave = (): void => {
+      request = null;
+      reject(signal.reason);
+    };
+    signal.addEventListener('abort', leave);
+    slots(() => {
+      signal.removeEventListener('abort', leave);
+      return request?.();
+    }).then(resolve, reject);
+  });
 }
 
 function groupsOf({ name, dimensions, batchSize }: ModelDeclaration, inputs: readonly ModelInput[]): Group[] {
