@@ -16,7 +16,7 @@ import type { SettingStatement } from './pragma-settings.ts';
 /** Long enough to copy a large table between the PRAGMA and the DROP TABLE. */
 const REMEMBER_MS = 10 * 60_000;
 /** Beyond this many lost PRAGMAs, the oldest is forgotten. */
-const MAX_REMEMBERED = 10_000;
+export const MAX_LOST_SETTINGS = 10_000;
 const ACTION = /^(?:CASCADE|SET)/;
 
 export type RebuildStep = 'off' | 'on' | 'create' | 'copy' | 'alter' | 'drop' | 'write';
@@ -103,9 +103,8 @@ export class RebuildGuard {
   }
 
   #set(stage: Stage, untilMs: number): void {
-    this.#lost.delete(this.#key);
-    if (stage !== 'none') this.#lost.set(this.#key, { stage, untilMs });
-    if (this.#lost.size > MAX_REMEMBERED) this.#lost.delete(this.#lost.keys().next().value as string);
+    if (stage === 'none') this.#lost.delete(this.#key);
+    else this.#lost.set(this.#key, { stage, untilMs });
   }
 }
 

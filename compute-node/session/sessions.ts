@@ -1,6 +1,7 @@
 /**
  * Tracks all streams of the process, across protocols and volumes, to share them fairly and close them.
  */
+import { BoundedMap } from '../../src/base/bounded-map.ts';
 import { type Logger, limitedLogger, silentLogger } from '../../src/adapters/logger.ts';
 import { holderOf, Shares } from '../../src/base/fair-shares.ts';
 import type { EngineConnection } from '../engine/api.ts';
@@ -8,7 +9,7 @@ import { SessionError } from './errors.ts';
 import type { SessionLimits } from './limits.ts';
 import type { IdleTimers } from './idle-timers.ts';
 import { SessionStream } from './session-stream.ts';
-import type { LostSettings } from './rebuild-guard.ts';
+import { type LostSettings, MAX_LOST_SETTINGS } from './rebuild-guard.ts';
 import type { StoredSqlTotal } from './stored-sql.ts';
 import type { StreamSettings } from './stream-settings.ts';
 
@@ -21,7 +22,7 @@ const MAX_WARNINGS = 20;
 export class Sessions {
   readonly limits: SessionLimits;
   readonly timers: IdleTimers;
-  readonly lostSettings: LostSettings = new Map();
+  readonly lostSettings: LostSettings = new BoundedMap(MAX_LOST_SETTINGS);
   readonly storedSql: StoredSqlTotal = { bytes: 0 };
   /** The log for the mistakes of clients. */
   readonly warnings: Pick<Logger, 'log'>;

@@ -3,6 +3,7 @@
  * time or LSN always resolves to the same point. The caller must check that the volume still has its name.
  * If the history is collected meanwhile, reads fail with GONE.
  */
+import { BoundedMap } from '../../src/base/bounded-map.ts';
 import type { Clock } from '../../src/env/env.ts';
 import { formatPointInTime, type PointInTime } from '../../src/timeline/point-in-time.ts';
 import type { NamedVolume } from '../cluster/io/directory.ts';
@@ -19,7 +20,7 @@ interface RecentPointInTime {
 export class RecentPointsInTime {
   readonly #clock: Clock;
   /** The entries, oldest first. */
-  readonly #entries = new Map<string, RecentPointInTime>();
+  readonly #entries = new BoundedMap<string, RecentPointInTime>(MAX_ENTRIES);
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -32,11 +33,7 @@ export class RecentPointsInTime {
 
   note(pointInTime: PointInTime, resolved: ResolvedPoint): void {
     if (!isFixed(pointInTime)) return;
-    const key = keyOf(resolved.named, pointInTime);
-    this.#entries.delete(key);
-    this.#entries.set(key, { resolved, untilMs: this.#nowMs() + AGE_MS });
-    const oldest = this.#entries.keys().next();
-    if (this.#entries.size > MAX_ENTRIES && oldest.done !== true) this.#entries.delete(oldest.value);
+    this.#entries.set(keyOf(resolved.named, pointInTime), { resolved, untilMs: this.#nowMs() + AGE_MS });
   }
 
   #nowMs(): number {

@@ -4,6 +4,7 @@
  * A takeover reads the mode only after it has won the epoch, so the first one is given up afterwards. Later
  * attempts read the mode first, and so do not disturb the takeover of a node that is eligible.
  */
+import { BoundedMap } from '../../src/base/bounded-map.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import type { VolumeId } from '../../src/log/lsn.ts';
 import type { VolumeMode } from '../../src/register/mode.ts';
@@ -32,7 +33,7 @@ export class Eligibility {
   /** Null if this node can serve every mode. */
   rule: EligibilityRule | null = null;
   readonly #options: EligibilityOptions;
-  readonly #refused = new Set<VolumeId>();
+  readonly #refused = new BoundedMap<VolumeId, true>(MAX_REMEMBERED_REFUSALS);
 
   constructor(options: EligibilityOptions) {
     this.#options = options;
@@ -47,9 +48,7 @@ export class Eligibility {
     const refusal = this.rule?.(name, mode) ?? null;
     this.#refused.delete(volume);
     if (refusal === null) return;
-    this.#refused.add(volume);
-    if (this.#refused.size > MAX_REMEMBERED_REFUSALS)
-      this.#refused.delete(this.#refused.values().next().value!);
+    this.#refused.set(volume, true);
     throw refusal;
   }
 

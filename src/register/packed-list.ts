@@ -5,6 +5,7 @@
  * The rows form independent blocks. A process remembers the full blocks that it has seen, so it encodes and decodes only the
  * new ones, and all versions of a value share their items.
  */
+import { BoundedMap } from '../base/bounded-map.ts';
 import { FieldReader } from '../base/field-reader.ts';
 import { packStrict, unpackStrict } from '../base/strict-msgpack.ts';
 import { sameBytes } from './bytes.ts';
@@ -40,7 +41,7 @@ interface Block<Item> {
 
 export class PackedList<Item extends object> {
   readonly #format: RowFormat<Item>;
-  readonly #byBytes = new Map<string, Block<Item>>();
+  readonly #byBytes = new BoundedMap<string, Block<Item>>(MAX_KNOWN_BLOCKS);
   readonly #byFirstItem = new WeakMap<Item, Block<Item>>();
 
   constructor(format: RowFormat<Item>) {
@@ -71,11 +72,8 @@ export class PackedList<Item extends object> {
   }
 
   #remember(key: string, block: Block<Item>): void {
-    this.#byBytes.delete(key);
     this.#byBytes.set(key, block);
     this.#byFirstItem.set(block.items[0] as Item, block);
-    if (this.#byBytes.size > MAX_KNOWN_BLOCKS)
-      this.#byBytes.delete(this.#byBytes.keys().next().value as string);
   }
 
   #encode(items: readonly Item[]): Uint8Array {

@@ -3,6 +3,7 @@
  * mostly run the same statements, and each miss blocks a thread. Only page numbers pass between volumes.
  */
 import { createHash } from 'node:crypto';
+import { BoundedMap } from '../../../src/base/bounded-map.ts';
 import { HEADER_BYTES } from '../database-file/sqlite-header.ts';
 
 const MAX_SCHEMAS = 64;
@@ -10,7 +11,7 @@ const MAX_SCHEMAS = 64;
 const MAX_PAGES = 8;
 
 /** Oldest first. */
-const bySchema = new Map<string, LikelyPages>();
+const bySchema = new BoundedMap<string, LikelyPages>(MAX_SCHEMAS);
 
 export class LikelyPages {
   /** Newest first. */
@@ -20,10 +21,7 @@ export class LikelyPages {
   static of(firstPage: Uint8Array): LikelyPages {
     const key = createHash('sha256').update(firstPage.subarray(HEADER_BYTES)).digest('base64');
     const likely = bySchema.get(key) ?? new LikelyPages();
-    bySchema.delete(key);
     bySchema.set(key, likely);
-    const [oldest = key] = bySchema.keys();
-    if (bySchema.size > MAX_SCHEMAS) bySchema.delete(oldest);
     return likely;
   }
 

@@ -11,6 +11,7 @@
  *    the client's register, so this sign survives a change of primary. It ends with the keep-alive time: by
  *    then the server has closed the sockets from before the rollback, and an idle client needs a new one.
  */
+import { BoundedMap } from '../../../src/base/bounded-map.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { digestOf, type Rollback } from '../../features/embedded-replicas/client-register.ts';
 import type { Step } from '../../engine/api.ts';
@@ -44,13 +45,13 @@ interface ClientHistory {
 export class LateStatements {
   #requests = 0;
   /** The number of the last request on each socket. */
-  readonly #sockets = new Map<string, number>();
-  readonly #clients = new Map<string, ClientHistory>();
+  readonly #sockets = new BoundedMap<string, number>(MAX_REMEMBERED);
+  readonly #clients = new BoundedMap<string, ClientHistory>(MAX_REMEMBERED);
 
   /** Call this for every request that is not an `Execute`. */
   noteRequest({ socketId }: ReplicaCall): void {
     this.#requests += 1;
-    if (socketId !== null) remember(this.#sockets, socketId, this.#requests);
+    if (socketId !== null) this.#sockets.set(socketId, this.#requests);
   }
 
   /**
@@ -138,19 +139,13 @@ export class LateStatements {
       known: null,
       doubted: null,
     };
-    remember(this.#clients, key, history);
+    this.#clients.set(key, history);
     return history;
   }
 }
 
 function isRollback(steps: readonly Step[]): boolean {
   return transactionEffect(steps[0]?.statement.sql ?? '') === 'rollback';
-}
-
-function remember<Value>(map: Map<string, Value>, key: string, value: Value): void {
-  map.delete(key);
-  map.set(key, value);
-  if (map.size > MAX_REMEMBERED) map.delete(map.keys().next().value as string);
 }
 
 export function lateStatement(): TidemarkError {

@@ -6,6 +6,7 @@
  * ROLLBACK, or a read or BEGIN after its baton was refused. The new stream then refuses writes until the
  * client has ended its lost transaction.
  */
+import { BoundedMap } from '../../../src/base/bounded-map.ts';
 import { SessionError } from '../../session/errors.ts';
 import { transactionEffect } from '../../engine/sql/transaction-statement.ts';
 import { onlyReads } from '../../session/transaction-effect.ts';
@@ -37,7 +38,7 @@ export interface Replacement {
 export class BatonRecovery {
   readonly #streamIdleMs: number;
   /** The batons that this node has refused, oldest first. */
-  readonly #refused = new Set<bigint>();
+  readonly #refused = new BoundedMap<bigint, true>(MAX_REMEMBERED_STREAMS);
 
   constructor(streamIdleMs: number) {
     this.#streamIdleMs = streamIdleMs;
@@ -56,7 +57,7 @@ export class BatonRecovery {
     if (!mustRefuse && (!hadTransaction || acceptsLoss(first, isReported)))
       return { hadTransaction, isReported };
     if (loss === 'ended') throw invalidBaton();
-    addBounded(this.#refused, baton);
+    this.#refused.set(baton, true);
     if (loss === 'unknown') throw invalidBaton();
     if (loss === 'missed-response') throw batonReused();
     throw loss === 'expired' ? streamExpired(this.#streamIdleMs) : streamLost();
@@ -74,11 +75,6 @@ function firstSqlOf(request: StreamRequest): string | undefined {
   if (request.kind === 'execute') return request.statement.sql;
   if (request.kind === 'batch') return request.steps[0]?.statement.sql;
   return request.kind === 'get_autocommit' ? undefined : request.sql;
-}
-
-export function addBounded(ids: Set<bigint>, id: bigint): void {
-  ids.add(id);
-  if (ids.size > MAX_REMEMBERED_STREAMS) ids.delete(ids.values().next().value as bigint);
 }
 
 export function batonReused(): SessionError {

@@ -8,6 +8,7 @@
  */
 import dns, { type LookupAddress } from 'node:dns';
 import type { LookupFunction } from 'node:net';
+import { BoundedMap } from '../../base/bounded-map.ts';
 
 /** This leaves most of the shortest connect timeout for the connection. A later response serves the next attempt. */
 const SLOW_LOOKUP_MS = 250;
@@ -15,7 +16,7 @@ const SLOW_LOOKUP_MS = 250;
 const MAX_NAMES = 1_024;
 
 const running = new Map<string, Promise<LookupAddress[]>>();
-const lastAddresses = new Map<string, LookupAddress[]>();
+const lastAddresses = new BoundedMap<string, LookupAddress[]>(MAX_NAMES);
 
 export function addressesOf(host: string): Promise<LookupAddress[]> {
   const found = running.get(host) ?? lookUp(host);
@@ -43,7 +44,6 @@ function lookUp(host: string): Promise<LookupAddress[]> {
       const addresses = error === null ? found : fallback;
       if (addresses === undefined) return reject(error);
       lastAddresses.set(host, addresses);
-      if (lastAddresses.size > MAX_NAMES) lastAddresses.delete(lastAddresses.keys().next().value as string);
       resolve(addresses);
     });
   });

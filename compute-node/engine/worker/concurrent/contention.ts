@@ -9,6 +9,7 @@
  * 4. A transaction that has reserved a rowid or read the clock takes no turn. On the newest state it could be
  *    overtaken, and its later changes would have no earlier run to be compared with (overtaking.ts).
  */
+import { BoundedMap } from '../../../../src/base/bounded-map.ts';
 import type { SqlValue, Statement } from '../../api.ts';
 import { MAX_CARRIED_TEXTS, type TimedTexts } from '../../client-memory.ts';
 import type { Transcript } from './transcript.ts';
@@ -34,7 +35,7 @@ interface Queue {
 export class Contention {
   readonly #nowMs: () => number;
   /** Maps SQL texts to the time of their last conflict, oldest first. */
-  readonly #contended = new Map<string, number>();
+  readonly #contended = new BoundedMap<string, number>(MAX_CONTENDED);
   readonly #queues = new Map<string, Queue>();
   readonly #claims = new Map<Transcript, Claim>();
   /** The contended statements that follow the volume to its next assignment. */
@@ -53,11 +54,8 @@ export class Contention {
   noteConflict({ statements }: Transcript, index: number): void {
     const sql = statements.slice(index).find(({ changes }) => changes.size > 0)?.request.sql;
     if (sql === undefined || sql.length > MAX_SQL_CHARS) return;
-    this.#contended.delete(sql);
     this.#contended.set(sql, this.#nowMs());
     this.newest = [...this.#contended].slice(-MAX_CARRIED_TEXTS);
-    const [oldest = ''] = this.#contended.keys();
-    if (this.#contended.size > MAX_CONTENDED) this.#contended.delete(oldest);
   }
 
   needsTurn(transcript: Transcript, { sql }: Statement): boolean {

@@ -3,6 +3,7 @@
  * the next time. Exceeding the limit in the writer thread is weak evidence: the statement may have waited for
  * a CPU, or been the first of its kind.
  */
+import { BoundedMap } from '../../../../src/base/bounded-map.ts';
 import { MAX_CARRIED_TEXTS, type TimedTexts } from '../../client-memory.ts';
 
 /** Twice the time after which a read is offloaded (TIMEOUT_MS in connection.ts). */
@@ -18,7 +19,7 @@ const LONG_LITERAL_LENGTH = 256;
 
 export class LongReads {
   /** Each text with its expiry time, oldest first. */
-  readonly #texts = new Map<string, number>();
+  readonly #texts = new BoundedMap<string, number>(MAX_TEXTS);
   /** The texts that follow the volume to its next assignment. */
   newest: TimedTexts = [];
 
@@ -44,8 +45,6 @@ export class LongReads {
     if (tookMs < LONG_MS || text.length > MAX_TEXT_LENGTH) return;
     this.#texts.set(text, nowMs + CACHED_MS);
     this.newest = [...this.#texts].slice(-MAX_CARRIED_TEXTS);
-    const oldest = this.#texts.keys().next();
-    if (this.#texts.size > MAX_TEXTS && oldest.done !== true) this.#texts.delete(oldest.value);
   }
 }
 

@@ -7,6 +7,7 @@
  * 2. Buffered messages are flushed before the thread blocks, so that no response or MTR waits for a page.
  * 3. A failed fetch returns an error, never an older page.
  */
+import { BoundedMap } from '../../../../src/base/bounded-map.ts';
 import { isTidemarkError, TidemarkError } from '../../../../src/base/errors.ts';
 import { type Lsn, toLsn } from '../../../../src/log/lsn.ts';
 import { PAGE_SIZE_BYTES } from '../../../../src/base/limits.ts';
@@ -63,7 +64,7 @@ export class PageSource {
   /** Maps each page in flight to its request. */
   readonly #pending = new Map<number, PageRequest>();
   /** Maps a window's first page to a function that prefetches the next window, oldest first. */
-  readonly #markers = new Map<number, () => void>();
+  readonly #markers = new BoundedMap<number, () => void>(MAX_MARKERS);
   /** The misses of this time slice, which have not been sent yet. */
   #group: { readonly request: PageRequest; readonly at: Lsn } | null = null;
   /** The latest request on which the thread has blocked. */
@@ -240,8 +241,6 @@ export class PageSource {
       if (pages.length === 0) continue;
       // A later reader may have another read point; its reads are checked against that one.
       this.#markers.set(pages[0] as number, () => this.#prefetch(plan, at, reader));
-      const oldest = this.#markers.keys().next();
-      if (this.#markers.size > MAX_MARKERS && oldest.done !== true) this.#markers.delete(oldest.value);
       this.#request(pages, at);
       return;
     }

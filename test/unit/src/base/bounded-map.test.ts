@@ -1,0 +1,12 @@
+import { expect, it } from 'vitest';
+import { BoundedMap } from '../../../../src/base/bounded-map.ts';
+
+it('forgets the entry that was set longest ago, even if it was read since', () => {
+  const map = new BoundedMap<string, number>(2).set('a', 1).set('b', 2).set('a', 3);
+  expect(map.get('b')).toBe(2);
+  map.set('c', 4);
+  expect([...map]).toEqual([
+    ['a', 3],
+    ['c', 4],
+  ]);
+});
