@@ -56,7 +56,6 @@ x-storage-environment: &storage-environment
   TIDEMARK_LISTEN: 0.0.0.0:7100
   TIDEMARK_DATA_DIR: /data
   TIDEMARK_JOURNAL_BYTES: ${TIDEMARK_JOURNAL_BYTES:-67108864}
-  TIDEMARK_VALUE_FILES: ${TIDEMARK_VALUE_FILES:-}
   TIDEMARK_NODES: &nodes az1-a=az1@az1-a:7100,az1-b=az1@az1-b:7100,az2-a=az2@az2-a:7100,az2-b=az2@az2-b:7100,az3-a=az3@az3-a:7100,az3-b=az3@az3-b:7100
 
 x-spare-node: &spare-node

@@ -34,8 +34,6 @@ export interface StorageNodeConfig {
   /** This node refuses nodes that have another cluster name. No name is a name too. */
   readonly clusterName?: string | undefined;
   readonly journalBytes?: number;
-  /** It has no effect: a node moves the value files that it has into LevelDB. */
-  readonly addsValueFiles?: boolean;
   /** The time after which no file has the rows of a deleted volume (default one day). */
   readonly eraseWithinMs?: number;
   /** The memory of the whole process. The default is that of the container or the machine. */
@@ -119,7 +117,6 @@ export function checkConfig(config: StorageNodeConfig): CheckedConfig {
     hasJoined: config.hasJoined ?? false,
     clusterName: config.clusterName ?? '',
     journalBytes,
-    addsValueFiles: config.addsValueFiles ?? false,
     eraseWithinMs: config.eraseWithinMs ?? DEFAULT_ERASE_WITHIN_MS,
     deferChecksAboveBytes: config.deferChecksAboveBytes ?? DEFER_CHECKS_ABOVE_BYTES,
     memoryBytes: config.memoryBytes ?? containerMemoryBytes(),

@@ -236,7 +236,7 @@ function storageMetricsText(readings: readonly NodeReading[], tls: Tls | null = 
     ),
     gauge(
       'storage_last_scrub_seconds',
-      'End of the last full scrub, as Unix time; 0 if none has finished (below level 6, since startup).',
+      'End of the last full scrub, as Unix time; 0 if none has finished.',
       perNode(({ lastScrubMicros }) => lastScrubMicros / MICROS_PER_SECOND),
     ),
   ]);

@@ -14,7 +14,6 @@ import { nodeSnappy } from '../src/adapters/snappy.ts';
 import { nodeTimers } from '../src/adapters/timers.ts';
 import { isTidemarkError, TidemarkError } from '../src/base/errors.ts';
 import { DEFAULT_LEASE_TERM_MS, MIB } from '../src/base/limits.ts';
-import { LEVELS } from '../src/level/levels.ts';
 import type { SalvageReply, SalvageRequest } from '../src/messages/salvage.ts';
 import type { StorageNodeClient } from '../src/messages/transport.ts';
 import type { ClusterNode } from '../src/register/values.ts';
@@ -103,7 +102,7 @@ async function start(
   { onProgress }: StoppedNodeOptions,
   closers: Closers,
 ): Promise<StoppedNode['ask']> {
-  const { nodeId, format: level, vault: encryptor } = directory;
+  const { nodeId, vault: encryptor } = directory;
   const journalDisk = await FileJournalDisk.open(directory.journalPath, NEW_JOURNAL_BYTES);
   closers.push(() => journalDisk.close());
   const extentDisk = new FileExtentDisk(directory.extentsPath);
@@ -119,7 +118,6 @@ async function start(
     isExpected: !journalDisk.isNew,
   });
   closers.push(() => files.close());
-  if (level >= LEVELS.dividedStores) await files.divide();
 
   const waiting = new Map<number, { resolve(reply: SalvageReply): void; reject(why: Error): void }>();
   let failure: Error | null = null;
@@ -131,7 +129,7 @@ async function start(
   const { driver, jobs, journal, recovery } = await assembleNode({
     ...{ ...common, journalDisk, extentDisk },
     node: {
-      ...{ nodeId, level, az: '', peers: [], leaseTermMs: DEFAULT_LEASE_TERM_MS },
+      ...{ nodeId, az: '', peers: [], leaseTermMs: DEFAULT_LEASE_TERM_MS },
       ...{ crc32: nodeCrc32, snappy: nodeSnappy, buildVersion: BUILD_VERSION },
     },
     store: files.store,

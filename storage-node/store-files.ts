@@ -1,12 +1,12 @@
 /**
  * Opens the files of a node's store. Each part is checked and repaired before LevelDB opens it
- * (leveldb-files/). The log store is opened only once builds that do not know it refuse the directory.
+ * (leveldb-files/), and converted if it has an old format (old-formats/).
  */
 import { existsSync } from 'node:fs';
 import type { Encryptor } from '../src/adapters/encryption/vault.ts';
 import type { ReadFreeSpace } from '../src/adapters/free-space.ts';
 import type { Logger } from '../src/adapters/logger.ts';
-import { GIB, MIB } from '../src/base/limits.ts';
+import { MIB } from '../src/base/limits.ts';
 import type { Clock } from '../src/env/env.ts';
 import type { VolumeId } from '../src/log/lsn.ts';
 import type { DataDirectory } from './adapters/data-directory.ts';
@@ -23,10 +23,11 @@ import {
   listsValueFiles,
   migrateValueFiles,
   NONE_LOST,
-} from './adapters/value-files/migration.ts';
-import { DividedStore, isDivided } from './driver/divided-store.ts';
+} from './old-formats/value-files/migration.ts';
+import { DividedStore } from './driver/divided-store.ts';
 import type { StoreFaults } from './driver/driver.ts';
 import type { DiskThreads } from './adapters/disk-isolation.ts';
+import { divideStore, isDivided, requireRoomToDivide } from './old-formats/undivided-store.ts';
 
 /**
  * The log is deleted soon after it is written, so compressing it is wasted work. LevelDB merges every four flushed
@@ -38,8 +39,6 @@ export const LOG_STORE = {
 } as const satisfies LevelStoreOptions;
 /** A smaller journal flushes the log before such a buffer is full, so the tuning would only cost memory. */
 const TUNED_FROM_JOURNAL_BYTES = 32 * MIB;
-/** No node keeps this much log, unless a peer was down for a long time while its volumes were busy. */
-const AMPLE_BYTES = 2 * GIB;
 
 interface StoreFilesOptions {
   readonly directory: Pick<DataDirectory, 'storePath' | 'logStorePath'>;
@@ -74,105 +73,67 @@ interface Part {
 export class StoreFiles {
   readonly store: DividedStore;
   readonly tables: TableFiles;
-  readonly #purges: TablePurge[];
-  readonly #erasures: TableErasure[];
-  readonly #options: StoreFilesOptions;
-  readonly #pages: FileStore;
-  readonly #checked: CheckedStore[];
-  #log: FileStore | null = null;
-  #division: Promise<void> = Promise.resolve();
+  readonly #parts: readonly Part[];
 
-  private constructor(options: StoreFilesOptions, { store: pages, purge, erasure, checked }: Part) {
-    const { storePath, logStorePath } = options.directory;
-    this.store = new DividedStore(pages);
-    this.#purges = [purge];
-    this.#erasures = [erasure];
+  private constructor({ storePath, logStorePath }: StoreFilesOptions['directory'], pages: Part, log: Part) {
+    this.store = new DividedStore(pages.store, log.store);
     this.tables = new LiveTables([storePath, logStorePath]);
-    this.#options = options;
-    this.#pages = pages;
-    this.#checked = [checked];
+    this.#parts = [pages, log];
   }
 
+  /** Rejects with DISK_FULL if there is no room for a conversion. */
   static async open(options: StoreFilesOptions): Promise<StoreFiles> {
-    return new StoreFiles(options, await openPart(options.directory.storePath, options));
-  }
-
-  /** Divides the store (DividedStore.divide). If the disk lacks the space, a later start tries again. */
-  divide(): Promise<void> {
-    this.#division = this.#division.then(() => this.#divide());
-    return this.#division;
-  }
-
-  async #divide(): Promise<void> {
-    if (this.#log !== null) return;
-    const { logStorePath } = this.#options.directory;
-    const isExpected = await isDivided(this.#pages);
-    // A division that has begun must be finished, or the data already copied would become stale.
-    const isBegun = isExpected || existsSync(logStorePath);
-    if (!isBegun && !(await this.#hasSpaceForCopy())) {
-      this.#options.logger.log(
-        'warn',
-        'the log stays in the page store: the disk has too little free space to copy it',
-      );
-      return;
+    const { directory, journalBytes = 0, hasLargeBuffers = true } = options;
+    const pages = await openPart(directory.storePath, options);
+    let log: Part | null = null;
+    try {
+      const isExpected = await isDivided(pages.store);
+      // A division that has begun has already taken some of its room.
+      if (!isExpected && !existsSync(directory.logStorePath))
+        await requireRoomToDivide(pages.store, directory.storePath, options.readSpace);
+      const tuning = hasLargeBuffers && journalBytes >= TUNED_FROM_JOURNAL_BYTES ? LOG_STORE : {};
+      log = await openPart(directory.logStorePath, { ...options, isExpected }, tuning);
+      await divideStore(pages.store, log.store, options);
+      return new StoreFiles(directory, pages, log);
+    } catch (error) {
+      await Promise.allSettled([log?.store.close(), pages.store.close()]);
+      throw error;
     }
-    const { journalBytes = 0, hasLargeBuffers = true } = this.#options;
-    const tuning = hasLargeBuffers && journalBytes >= TUNED_FROM_JOURNAL_BYTES ? LOG_STORE : {};
-    const { store, purge, erasure, checked } = await openPart(
-      logStorePath,
-      { ...this.#options, isExpected },
-      tuning,
-    );
-    this.#log = store;
-    this.#purges.push(purge);
-    this.#erasures.push(erasure);
-    this.#checked.push(checked);
-    await this.store.divide(this.#log);
   }
 
-  /** Checks for space to write the log twice, as write-ahead log and tables. The store's size bounds it. */
-  async #hasSpaceForCopy(): Promise<boolean> {
-    const space = await this.#options.readSpace().catch(() => null);
-    if (space === null) return true;
-    const { freeBytes } = space;
-    return freeBytes >= AMPLE_BYTES || freeBytes >= 2 * (await this.#pages.sizeBytes());
-  }
-
-  /** A division adds one to this list. */
   get purges(): readonly TablePurge[] {
-    return this.#purges;
+    return this.#parts.map(({ purge }) => purge);
   }
 
   /** Removes the deleted entries of these volumes from all files of both parts. */
   async *erase(isGone: (volume: VolumeId) => boolean): AsyncGenerator<void> {
-    for (const erasure of this.#erasures) yield* erasure.erase(isGone);
+    for (const { erasure } of this.#parts) yield* erasure.erase(isGone);
   }
 
   /** The deferred checks of both parts. */
   get unchecked(): readonly UncheckedTables[] {
-    return this.#checked.flatMap(({ unchecked }) => unchecked ?? []);
+    return this.#parts.flatMap(({ checked }) => checked.unchecked ?? []);
   }
 
   /** The faults found so far in both parts. */
   get faults(): StoreFaults {
     return {
-      findings: this.#checked.flatMap(({ findings }) => findings),
-      suspectRanges: this.#checked.flatMap(({ suspectRanges }) => suspectRanges),
+      findings: this.#parts.flatMap(({ checked }) => checked.findings),
+      suspectRanges: this.#parts.flatMap(({ checked }) => checked.suspectRanges),
       settle: () => {
-        for (const checked of this.#checked) checked.settle();
+        for (const { checked } of this.#parts) checked.settle();
       },
     };
   }
 
   async sizeBytes(): Promise<number> {
-    return (await this.#pages.sizeBytes()) + ((await this.#log?.sizeBytes()) ?? 0);
+    let sizeBytes = 0;
+    for (const { store } of this.#parts) sizeBytes += await store.sizeBytes();
+    return sizeBytes;
   }
 
-  async close(): Promise<void> {
-    // Wait for a running division, or the store it opens would stay open. Its caller handles its failure.
-    await this.#division.catch(() => undefined);
-    await this.#log?.close();
-    await this.#pages.close();
+  close(): Promise<void> {
+    return this.store.close();
   }
 }
 

@@ -85,12 +85,6 @@ const SETTINGS = {
     help: 'size of the journal ring; default 64MiB',
     parse: byteCount(),
   },
-  valueFiles: {
-    key: 'valueFiles',
-    placeholder: 'yes|no',
-    help: 'has no effect since 0.8.0; a start converts the value files of earlier releases',
-    parse: yesOrNo(),
-  },
   blockingIo: {
     key: 'blockingIo',
     placeholder: 'yes|no',

@@ -38,7 +38,7 @@ export const LEVELS = {
   expiry: 6,
   /** Several appends may share a message (src/adapters/grpc/bundles.ts). */
   bundles: 6,
-  /** Stores may have had large values in files beside LevelDB (storage-node/adapters/value-files). */
+  /** Stores may have had large values in files beside LevelDB (storage-node/old-formats/value-files). */
   valueFiles: 7,
   /** A bulk load may read its pages back before its end (compute-node/bulk-load/group-loader.ts). */
   earlyChecks: 7,

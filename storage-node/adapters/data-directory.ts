@@ -1,19 +1,20 @@
 /**
  * The data directory of one storage node:
  *
- *     tidemark.json, tidemark.copy.json      the owner: {"format": 1, "nodeId": "az1-a", "crc32": …}
+ *     tidemark.json, tidemark.copy.json      the owner: {"format": 11, "nodeId": "az1-a", "crc32": …}
  *     encryption.json, encryption.copy.json  the key of an encrypted directory (directory-keys.ts)
  *     journal/ring                           the preallocated ring of journal entries (journal-entry.ts)
  *     journal/guard-a, journal/guard-b       the hard state (hard-state.ts)
- *     journal/guard-a.ID, journal/guard-b.ID its parts, from format 8 on (hard-state-parts.ts)
+ *     journal/guard-a.ID, journal/guard-b.ID its parts (hard-state-parts.ts)
  *     store/                                 LevelDB (level-store.ts)
  *     store.new, store.damaged               present during a repair (leveldb-files/store-repair.ts)
  *     store.doubts                           keys that may have lost their newest value
  *                                            (leveldb-files/suspect-ranges.ts)
- *     store.unchecked/                       links to tables that are not checked yet, from format 6 on
+ *     store.unchecked/                       links to tables that are not checked yet
  *                                            (leveldb-files/table-links.ts)
- *     store.values/                          large values of 0.5.0 to 0.7.0, until a start moves them (value-files/)
- *     log-store/, log-store.*                the same for the log, from format 3 on (driver/divided-store.ts)
+ *     store.values/                          large values of 0.5.0 to 0.7.0, until a start moves them
+ *                                            (old-formats/value-files/)
+ *     log-store/, log-store.*                the same for the log (driver/divided-store.ts)
  *     joined-nodes.txt                       the last list of nodes that --join fetched (cli/process/join.ts)
  *     lock/                                  keeps a second process out (store-lock.ts)
  *

@@ -107,13 +107,12 @@ export class HardStateCheckpoints {
     for (const { key, value } of ops) this.#recent.set(key, value);
   }
 
-  /** Writes a checkpoint. Without `mayAddParts`, the hard-state files keep all changes, however many. */
-  async write(header: Omit<HardStateGeneration, 'values'>, mayAddParts: boolean): Promise<void> {
+  async write(header: Omit<HardStateGeneration, 'values'>): Promise<void> {
     const { disk, crc32, encryptor } = this.#files;
     const idBefore = this.#lastId;
     const values = new Map<string, Uint8Array>();
     const deletedKeys: string[] = [];
-    const isMoving = mayAddParts && exceeds(this.#recent, this.#partBytes * RECENT_SHARE);
+    const isMoving = exceeds(this.#recent, this.#partBytes * RECENT_SHARE);
     if (isMoving) {
       const changes = this.#recent;
       this.#recent = new Map();

@@ -13,7 +13,8 @@ import {
   putPayload,
 } from '../../storage-node/adapters/journal-entry.ts';
 import { decodeHardState, encodeHardState } from '../../storage-node/adapters/hard-state.ts';
-import { decodeItem, encodeItem } from '../../storage-node/core/registers/memory-items.ts';
+import { decodeSeparateItem } from '../../storage-node/core/old-formats/separate-peer-keys.ts';
+import { encodeSeparateItem } from '../support/storage/old-formats.ts';
 import type { DurableOp } from '../../storage-node/core/api/effects.ts';
 import { HARD_STATE, segmentHardStateKey } from '../../storage-node/core/api/keys.ts';
 import { decodeEpoch, decodeLsns, encodeEpoch, encodeLsns } from '../../storage-node/core/api/values.ts';
@@ -92,14 +93,14 @@ export function hardStateCases(): GoldenCase[] {
     { name: 'guard-marks', encode: () => encodeLsns(...lsns.map(toLsn)), decode: decodeLsns, value: lsns },
     {
       name: 'guard-peer-segment',
-      encode: () => encodeItem(segmentItem),
-      decode: (bytes) => decodeItem({ kind: 'segment', volume: VOLUME, pg: PG }, bytes),
+      encode: () => encodeSeparateItem(segmentItem),
+      decode: (bytes) => decodeSeparateItem({ kind: 'segment', volume: VOLUME, pg: PG }, bytes),
       value: segmentItem,
     },
     {
       name: 'guard-peer-register',
-      encode: () => encodeItem(registerItem),
-      decode: (bytes) => decodeItem({ kind: 'register', key: 'name/main' }, bytes),
+      encode: () => encodeSeparateItem(registerItem),
+      decode: (bytes) => decodeSeparateItem({ kind: 'register', key: 'name/main' }, bytes),
       value: registerItem,
     },
     {

@@ -7,8 +7,8 @@ import {
   decodeSummary,
   fileOfSummary,
   summaryKey,
-} from '../../storage-node/adapters/value-files/format.ts';
-import { decompress } from '../../storage-node/adapters/value-files/value-file.ts';
+} from '../../storage-node/old-formats/value-files/format.ts';
+import { decompress } from '../../storage-node/old-formats/value-files/value-file.ts';
 import { encodeList, encodePointer, encodeSummary, packed } from '../support/storage/value-files.ts';
 import { keys, LSN, PAGE } from './fixed.ts';
 import type { GoldenCase } from './golden-case.ts';

@@ -43,7 +43,6 @@ async function openNode(home: string, isExpected: boolean) {
     readSpace: async () => ({ freeBytes: 1e10, totalBytes: 1e10 }),
     onProgress: () => undefined,
   });
-  await files.divide();
   const journalDisk = await FileJournalDisk.open(join(home, 'journal'), RING_BYTES);
   const onFatal = (error: Error) => expect.fail(error.message);
   const opened = await openJournal({ store: files.store, journalDisk, crc32, timers: nodeTimers, onFatal });

@@ -1,6 +1,6 @@
 /**
- * Tests a storage node's directory, journal and store from the first start on, including a store that is
- * divided during writes. At every step the power is cut, or the process is killed and its successor continues
+ * Tests a storage node's directory, journal and store from the first start on, including the division of a
+ * store that an earlier release left. At every step the power is cut, or the process is killed and its successor continues
  * with what the kernel has. What remains never counts as damage, and has all that was acknowledged.
  */
 import { rm } from 'node:fs/promises';
@@ -11,19 +11,17 @@ import { nodeCrc32 } from '../../src/adapters/crc32.ts';
 import { freeSpaceOf } from '../../src/adapters/free-space.ts';
 import { silentLogger } from '../../src/adapters/logger.ts';
 import { nodeTimers } from '../../src/adapters/timers.ts';
-import { LEVELS } from '../../src/level/levels.ts';
 import type { NodeId } from '../../src/log/lsn.ts';
-import {
-  type DataDirectory,
-  openDataDirectory,
-  raiseFormat,
-} from '../../storage-node/adapters/data-directory.ts';
+import { openDataDirectory } from '../../storage-node/adapters/data-directory.ts';
 import { FileJournalDisk, SECTOR_BYTES } from '../../storage-node/adapters/journal-disk.ts';
+import { LevelStore } from '../../storage-node/adapters/level-store.ts';
+import { checkedStore } from '../../storage-node/adapters/leveldb-files/checked-store.ts';
 import type { DurableOp } from '../../storage-node/core/api/effects.ts';
 import { KIND } from '../../storage-node/core/api/keys.ts';
-import { type OpenedJournal, openJournal } from '../../storage-node/driver/assemble.ts';
-import { homeOps } from '../../storage-node/driver/driver.ts';
+import { type NodeStore, type OpenedJournal, openJournal } from '../../storage-node/driver/assemble.ts';
+import { homeOps, type StoreFaults } from '../../storage-node/driver/driver.ts';
 import { StoreFiles } from '../../storage-node/store-files.ts';
+import { undivided } from '../support/storage/old-formats.ts';
 import { cutPowerAtEach, pointsInTimeIn, quickDirectory, writeImage } from '../support/storage/power/cuts.ts';
 import { DiskWitness } from '../support/storage/power/disk-witness.ts';
 import { type DiskImage, type DiskStep, VolatileDisk } from '../support/storage/power/volatile-disk.ts';
@@ -34,7 +32,6 @@ const OPTIONS = { stores: ['store', 'log-store'] };
 const RING_BYTES = 16 * SECTOR_BYTES;
 
 const VALUE_BYTES = 3_000;
-const DIVIDED_AFTER = 5;
 
 let root = '';
 beforeAll(async () => {
@@ -42,24 +39,36 @@ beforeAll(async () => {
 });
 afterAll(() => rm(root, { recursive: true, force: true }));
 
+type Files = Pick<StoreFiles, 'close'> & {
+  readonly store: NodeStore;
+  readonly faults: Pick<StoreFaults, 'findings' | 'suspectRanges'>;
+};
+
+/** Opens the store as the first release did. */
+async function openUndivided(options: Parameters<typeof StoreFiles.open>[0]): Promise<Files> {
+  const { storePath } = options.directory;
+  const faults = await checkedStore(storePath, options);
+  const pages = await LevelStore.open(storePath);
+  return { store: undivided(pages), faults, close: () => pages.close() };
+}
+
 /** A storage node without its core. Its data is a sequence of consecutive numbers. */
 class NodeFiles {
   /** The problems that a start found. */
   readonly complaints: readonly string[];
   readonly #disk: FileJournalDisk;
-  readonly #directory: DataDirectory & { format: number };
-  readonly #files: StoreFiles;
+  readonly #files: Files;
   readonly #opened: OpenedJournal;
   /** Rejects when the disk refuses something. */
   readonly #failure: Promise<never>;
 
   /** Starts the node as start.ts does. Rejects when the disk refuses something. */
-  static async start(home: string, { mayBlock = true } = {}): Promise<NodeFiles> {
-    const directory = { ...(await openDataDirectory(home, NODE)) };
+  static async start(home: string, { mayBlock = true, isOld = false } = {}): Promise<NodeFiles> {
+    const directory = await openDataDirectory(home, NODE);
     const disk = await FileJournalDisk.open(directory.journalPath, RING_BYTES, { mayBlock });
-    let files: StoreFiles | null = null;
+    let files: Files | null = null;
     try {
-      files = await StoreFiles.open({
+      files = await (isOld ? openUndivided : StoreFiles.open)({
         directory,
         encryptor: directory.vault,
         isExpected: !disk.isNew,
@@ -68,7 +77,6 @@ class NodeFiles {
         readSpace: freeSpaceOf(home),
         onProgress: () => undefined,
       });
-      if (directory.format >= LEVELS.dividedStores) await files.divide();
       let fail: (error: Error) => void = () => undefined;
       const failure = new Promise<never>((_, reject) => {
         fail = reject;
@@ -88,7 +96,7 @@ class NodeFiles {
         ...suspectRanges.map(() => 'suspect keys'),
         ...opened.recovery.findings,
       ];
-      return new NodeFiles({ complaints, directory, disk, files, opened, failure });
+      return new NodeFiles({ complaints, disk, files, opened, failure });
     } catch (error) {
       await disk.close();
       await files?.close();
@@ -99,14 +107,12 @@ class NodeFiles {
   private constructor(parts: {
     readonly complaints: readonly string[];
     readonly disk: FileJournalDisk;
-    readonly directory: DataDirectory;
-    readonly files: StoreFiles;
+    readonly files: Files;
     readonly opened: OpenedJournal;
     readonly failure: Promise<never>;
   }) {
     this.complaints = parts.complaints;
     this.#disk = parts.disk;
-    this.#directory = parts.directory;
     this.#files = parts.files;
     this.#opened = parts.opened;
     this.#failure = parts.failure;
@@ -125,18 +131,6 @@ class NodeFiles {
     let all = 0;
     while (homes.has(all + 1)) all += 1;
     return Math.min(all, hardState.get('newest')?.[0] ?? 0);
-  }
-
-  /**
-   * Divides the store, as when the cluster's level rises. Resolves when that is done,
-   * and rejects if it never will be.
-   */
-  async divide(): Promise<void> {
-    await raiseFormat(this.#directory, LEVELS.valueFiles);
-    this.#directory.format = LEVELS.valueFiles;
-    const { storeWriter } = this.#opened;
-    storeWriter.between(() => this.#files.divide());
-    await Promise.race([storeWriter.written(), this.#failure]);
   }
 
   replayed(): void {
@@ -180,15 +174,16 @@ interface Acknowledged {
   readonly number: number;
 }
 
-/** Runs two starts and some writes, or as many as the disk allows. The second start writes in a thread. */
+/** Runs three starts and some writes, or as many as the disk allows. The last start writes in a thread. */
 async function live(home: string, witness: DiskWitness): Promise<readonly Acknowledged[]> {
   const acknowledged: Acknowledged[] = [{ from: 0, number: 0 }];
   let number = 0;
-  for (const { writes, isClosed, mayBlock } of [
-    { writes: 8, isClosed: true, mayBlock: true },
+  for (const { writes, isClosed, ...options } of [
+    { writes: 5, isClosed: true, isOld: true },
+    { writes: 3, isClosed: true },
     { writes: 2, isClosed: false, mayBlock: false },
   ]) {
-    const node = await NodeFiles.start(home, { mayBlock }).catch(() => null);
+    const node = await NodeFiles.start(home, options).catch(() => null);
     if (node === null) return acknowledged;
     try {
       node.replayed();
@@ -196,7 +191,6 @@ async function live(home: string, witness: DiskWitness): Promise<readonly Acknow
         number += 1;
         await node.write(number);
         acknowledged.push({ from: witness.steps.length, number });
-        if (number === DIVIDED_AFTER) await node.divide();
       }
       if (isClosed) await node.close();
     } catch {

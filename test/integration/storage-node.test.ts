@@ -13,13 +13,12 @@ import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { nodeCrc32 } from '../../src/adapters/crc32.ts';
 import { GrpcStorageNodeClient } from '../../src/adapters/grpc/client.ts';
 import { createLogger, silentLogger } from '../../src/adapters/logger.ts';
-import { HIGHEST_LEVEL, LEVELS } from '../../src/level/levels.ts';
+import { HIGHEST_LEVEL } from '../../src/level/levels.ts';
 import { formatNodeList } from '../../src/register/node-list.ts';
 import type { Lsn, NodeId } from '../../src/log/lsn.ts';
 import type { AppendReply } from '../../src/messages/log.ts';
 import type { ReadPagesReply } from '../../src/messages/pages.ts';
 import type { StatusReply } from '../../src/messages/status.ts';
-import { raiseFormat } from '../../storage-node/adapters/data-directory.ts';
 import { LevelStore } from '../../storage-node/adapters/level-store.ts';
 import { surveyStore } from '../../storage-node/adapters/leveldb-files/store-survey.ts';
 import { type RunningStorageNode, startStorageNode } from '../../storage-node/start.ts';
@@ -238,8 +237,6 @@ describe('a storage node process', () => {
     const { scl } = await appendMany(first.client, volume, { rounds: 50, width: 8 });
     const before = await statusOf(first.client);
     await first.kill('SIGTERM');
-    // The level was not raised, so the previous release must find everything where it expects it.
-    expect(await readdir(dataDir)).not.toContain('log-store');
     // Not even the ring is needed then.
     await writeFile(join(dataDir, 'journal', 'ring'), Buffer.alloc(JOURNAL_BYTES));
     const second = await NodeProcess.start(dataDir);
@@ -272,8 +269,6 @@ describe('startStorageNode', () => {
 
   it.each(['store', 'log-store'])('repairs a large %s in place after its start', async (part) => {
     const dataDir = await temporaryDirectory();
-    await (await start({ dataDir })).close();
-    await raiseFormat({ path: dataDir, nodeId: SELF.nodeId, vault: null }, LEVELS.deferredChecks);
     await (await start({ dataDir })).close();
     // No read of the start comes near the middle of these tables.
     const store = await LevelStore.open(join(dataDir, part));

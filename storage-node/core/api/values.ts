@@ -29,7 +29,7 @@ import { decodeRecordEntry, encodeRecordEntry, isRecordEntry } from './rows.ts';
 
 const BUNDLE_FORMAT: Format = { what: 'page bundle', tag: 0x41, version: 1 };
 const IMAGE_FORMAT: Format = { what: 'page image', tag: 0x42, version: 1 };
-/** An all-zero image, stored without its bytes. It is written from level `zeroPages` on. */
+/** An all-zero image, stored without its bytes. */
 const ZERO_IMAGE_FORMAT: Format = { ...IMAGE_FORMAT, version: 2 };
 const PROGRESS_FORMAT: Format = { what: 'segment progress', tag: 0x43, version: 1 };
 const ROUND_FORMAT: Format = { what: 'coalescing round', tag: 0x44, version: 1 };
@@ -194,31 +194,6 @@ export class ValueCodec {
   /** Encodes an image record of an all-zero page. */
   encodeZeroImage(key: Uint8Array, prevLsn: Lsn): Uint8Array {
     return encodeEnvelope(ZERO_IMAGE_FORMAT, [prevLsn], this.#boundTo(key));
-  }
-
-  /**
-   * Like `encodeImage`, for many pages that differ only in their contents. It uses one buffer for all and
-   * copies nothing twice. `data` holds one page per key.
-   */
-  encodeImages(
-    keys: readonly Uint8Array[],
-    image: Omit<PageImage, 'data'>,
-    data: Uint8Array,
-  ): readonly Uint8Array[] {
-    const [firstKey] = keys;
-    if (firstKey === undefined) return [];
-    const pattern = this.encodeImage(firstKey, { ...image, data: data.subarray(0, PAGE_SIZE_BYTES) });
-    const sizeBytes = pattern.length;
-    const headBytes = sizeBytes - PAGE_SIZE_BYTES;
-    const head = pattern.subarray(0, headBytes);
-    const all = new Uint8Array(keys.length * sizeBytes);
-    return keys.map((key, i) => {
-      const value = all.subarray(i * sizeBytes, (i + 1) * sizeBytes);
-      value.set(head);
-      value.set(data.subarray(i * PAGE_SIZE_BYTES, (i + 1) * PAGE_SIZE_BYTES), headBytes);
-      checksumInPlace(IMAGE_FORMAT, value, this.#boundTo(key));
-      return value;
-    });
   }
 
   /** Returns the body of a block's row. `seed` is that of its segment. Throws CORRUPT. */

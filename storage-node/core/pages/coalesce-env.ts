@@ -10,8 +10,6 @@ import { pathParts } from './page-read.ts';
 import type { PathPart, PageReadEnv } from './page-search.ts';
 
 export interface CoalesceEnv extends PageReadEnv {
-  /** The level at which the node operates (src/level/levels.ts). */
-  readonly level: number;
   readonly crc32: Crc32;
   readonly segments: Pick<SegmentTable, 'kept'>;
   markPagesSuspect(segment: Segment, first: PageNumber, last: PageNumber, why: string): void;

@@ -65,10 +65,9 @@ export function onFindCommit(ctx: NodeContext, { to, body }: Request<'findCommit
 
 function* respond(ctx: NodeContext, segment: Segment, { to, body }: Request<'findCommit'>): Coroutine<void> {
   try {
-    const { firstLsn, lastLsn } = checkedRun(segment, body);
+    const { lastLsn } = checkedRun(segment, body);
     const bounds = {
-      // The first release does not send `fromLsn`, and it never merges runs.
-      fromLsn: body.fromLsn === NO_LSN ? firstLsn : body.fromLsn,
+      fromLsn: body.fromLsn,
       throughLsn: Math.min(body.throughLsn, lastLsn ?? body.throughLsn) as Lsn,
       throughMicros: body.throughMicros,
     };

@@ -45,8 +45,8 @@ export class Needs {
   /** All that the needs see. It is null if undone entries must stay. */
   readonly #seen: LsnSet | null;
 
-  /** `floor` is the GC horizon, capped at the coalesced LSN. Older releases cannot read past a stub. */
-  constructor(segment: Segment, retention: RetentionValue, floor: Lsn, mayLeaveStubs: boolean) {
+  /** `floor` is the GC horizon, capped at the coalesced LSN. */
+  constructor(segment: Segment, retention: RetentionValue, floor: Lsn) {
     const { runs, volume, pagesThrough } = segment;
     const points = retention.pins.map(({ point }) => point).filter((point) => point.volume === volume);
     // The clones of a template pin the same point.
@@ -61,7 +61,7 @@ export class Needs {
     this.#oldestOfRuns = this.isOnlyPinned ? [] : oldestReadPoints(segment, horizon);
     this.#pins = pins.map((point) => needOf(segment, point));
     const stretches = [...this.#oldestOfRuns, ...this.#pins].flatMap(({ path }) => path);
-    const isDecided = mayLeaveStubs && (knowsPins || !retention.dropped);
+    const isDecided = knowsPins || !retention.dropped;
     this.#seen = isDecided ? new LsnSet(stretches.filter((stretch) => stretch.volume === volume)) : null;
     this.holds = {
       pins: pins.map(({ lsn }) => lsn).filter((lsn) => lsn < horizon),

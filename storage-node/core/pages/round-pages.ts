@@ -3,7 +3,6 @@
  * afterwards.
  */
 import type { KvOp } from '../../../src/env/env.ts';
-import { LEVELS } from '../../../src/level/levels.ts';
 import { type Lsn, NO_LSN, type PageNumber } from '../../../src/log/lsn.ts';
 import { isAllZeros } from '../../../src/log/packed-images.ts';
 import type { Run } from '../../../src/log/run.ts';
@@ -248,8 +247,8 @@ export class RoundPages {
   ): void {
     const { keys } = this.#segment;
     const key = keys.image(page, lsn);
-    const { level, values } = this.#env;
-    const isZero = level >= LEVELS.zeroPages && image.isRecord && isAllZeros(image.data);
+    const { values } = this.#env;
+    const isZero = image.isRecord && isAllZeros(image.data);
     const value = isZero ? values.encodeZeroImage(key, image.prevLsn) : values.encodeImage(key, image);
     ops.push({ type: 'put', key, value });
     const hasHistory =

@@ -8,7 +8,6 @@
  * Invariant: after the round, neither a cached head nor a cached version of a page is older than its row.
  */
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
-import { LEVELS } from '../../../src/level/levels.ts';
 import { type Lsn, NO_LSN, type PageNumber } from '../../../src/log/lsn.ts';
 import type { PackedRecords } from '../../../src/log/packed-records.ts';
 import { PageRows, rowSeed } from '../../../src/log/page-rows.ts';
@@ -54,7 +53,7 @@ export class RoundRows {
     const { limits } = env;
     const { pieces, run } = round;
     // A round that is redone must first replace its leftovers, page by page.
-    if (env.level < LEVELS.extents || segment.coalesced < segment.log.lostThrough) return RoundRows.NONE;
+    if (segment.coalesced < segment.log.lostThrough) return RoundRows.NONE;
     const areBulk = pieces.map(({ records }) => isBulk(records, limits));
     if (!areBulk.includes(true)) return RoundRows.NONE;
     const candidates = candidatesOf(round, areBulk, limits);

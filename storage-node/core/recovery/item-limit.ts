@@ -58,7 +58,7 @@ export class ItemLimit {
     ctx.log('warn', 'this node has memory for few further volumes, and refuses new ones at its limit', {
       ...this.usage(ctx),
       nextStep:
-        'Drop volumes, or give the storage nodes more memory. To free the room of dropped volumes, keep one compute node running for 75 minutes at level 8 or higher.',
+        'Drop volumes, or give the storage nodes more memory. To free the room of dropped volumes, keep one compute node running for 75 minutes.',
     });
   }
 

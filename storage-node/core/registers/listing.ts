@@ -53,7 +53,7 @@ export function onRegisterList(
 function listStates(
   registers: Registers,
   incarnation: string,
-  { prefix, after = '', since }: RegisterListRequest,
+  { prefix, since }: RegisterListRequest,
 ): RegisterListReply {
   const states: RegisterState[] = [];
   let bytes = 0;
@@ -68,16 +68,11 @@ function listStates(
     states.push({ key, promised, acceptedBallot, acceptedVersion, value });
     return true;
   };
+  // A storage node of 0.9.0 requires `hasStates`.
   const page = { keys: [], states, hasStates: true, refusal: null };
-
-  if (since == null) {
-    for (const key of registers.keysAfter(prefix, after))
-      if (!addIfRoom(key)) return { ...page, hasMore: true };
-    return { ...page, hasMore: false };
-  }
   // Loading a register counts as a change, so the changes after 0 cover all of them.
   const { changes } = registers;
-  for (const { key, number } of changes.after(since.incarnation === incarnation ? since.change : 0))
+  for (const { key, number } of changes.after(since?.incarnation === incarnation ? since.change : 0))
     if (key.startsWith(prefix) && registers.states().has(key) && !addIfRoom(key))
       return { ...page, hasMore: true, stamp: { incarnation, change: number - 1 } };
   return { ...page, hasMore: false, stamp: { incarnation, change: changes.newest } };

@@ -7,7 +7,6 @@
  * manifest the higher watermark wins, and otherwise the one under the newer manifest does.
  */
 import { FieldReader } from '../../../src/base/field-reader.ts';
-import { packStrict, unpackStrict } from '../../../src/base/strict-msgpack.ts';
 import { type Epoch, NO_EPOCH, compareEpochs } from '../../../src/log/epoch.ts';
 import type { Lsn } from '../../../src/log/lsn.ts';
 import type { MemoryRegister, MemorySegment } from '../../../src/messages/memory.ts';
@@ -70,10 +69,6 @@ export function sameItem(a: MemoryItem, b: MemoryItem): boolean {
   return !exceeds(a, b) && !exceeds(b, a);
 }
 
-export function encodeItem(item: MemoryItem): Uint8Array {
-  return packStrict(itemFields(item));
-}
-
 export function itemFields(item: MemoryItem): readonly unknown[] {
   return item.kind === 'segment'
     ? [item.watermark, ...packed(item.promised), item.installed === null ? null : packed(item.installed)]
@@ -85,10 +80,6 @@ export function itemFields(item: MemoryItem): readonly unknown[] {
 }
 
 /** Decodes the item that `blank` identifies. Throws CORRUPT if it is malformed. */
-export function decodeItem(blank: ItemSubject, bytes: Uint8Array): MemoryItem {
-  return readItem(blank, new FieldReader('peer memory item', unpackStrict(bytes)));
-}
-
 export function readItem(blank: ItemSubject, fields: FieldReader): MemoryItem {
   const number = fields.int('number', 0);
   const promised = readEpoch(fields);

@@ -1,6 +1,6 @@
 /**
  * Adopts the promises and accepted values of one peer's registers, for a repair (repair.ts) or a new seat (seat-copy.ts).
- * The copy keeps its position, so after a failed call it goes on where it stopped. A peer of release 0.9.0 or later lists
+ * The copy keeps its position, so after a failed call it goes on where it stopped. The peer lists
  * its registers in the order of their changes, so a copy that is renewed fetches only what has changed.
  */
 import { TidemarkError, isTidemarkError } from '../../../src/base/errors.ts';
@@ -20,9 +20,8 @@ export class PeerCopy {
   readonly #peer: NodeId;
   readonly #registers: Registers;
   readonly #isWanted: (key: string) => boolean;
-  /** The last change of the adopted pages, and their last key if the peer is too old to tell that. */
+  /** The last change of the adopted pages. */
   #since = FROM_START;
-  #after = '';
   /** True if states before `#since` were left out, because the peer had no seat. */
   #hasSkipped = false;
 
@@ -37,7 +36,6 @@ export class PeerCopy {
     this.isComplete = false;
     if (this.#hasSkipped) this.#since = FROM_START;
     this.#hasSkipped = false;
-    this.#after = '';
   }
 
   /** Copies until the copy is complete or a call fails. */
@@ -61,8 +59,7 @@ export class PeerCopy {
       this.#hasSkipped ||= current.length < wanted.length;
       const ops = current.flatMap((state) => adopt(this.#registers, state.key, state));
       ctx.persist(ops, []);
-      if (stamp != null) this.#since = stamp;
-      else this.#after = states.at(-1)?.key ?? this.#after;
+      this.#since = stamp ?? this.#since;
       if (hasMore !== true) return;
       yield* journaled();
     }
@@ -72,7 +69,6 @@ export class PeerCopy {
     const body = {
       clusterId: ctx.clusterId,
       prefix: '',
-      after: this.#after,
       since: this.#since,
       withStates: true,
       metadata: ctx.metadata.stamp,
@@ -80,7 +76,7 @@ export class PeerCopy {
     const reply = yield* callPeer(this.#peer, { method: 'registerList', body });
     if (reply.method !== 'registerList') throw notServed(this.#peer);
     ctx.learnMetadata(reply.body.refusal?.metadata);
-    if (reply.body.refusal !== null || reply.body.hasStates !== true) throw notServed(this.#peer);
+    if (reply.body.refusal !== null) throw notServed(this.#peer);
     return reply.body;
   }
 }

@@ -4,14 +4,13 @@
  * number stands in for its watermark meanwhile (recovery/progress-number.ts).
  *
  * Invariants
- * 1. Only a writer's appends and VDLs go unannounced, and only from level `quietSegments` on.
+ * 1. Only a writer's appends and VDLs go unannounced.
  * 2. They are announced as soon as a peer may need them: when the writer falls silent, or cannot reach that peer.
  * 3. Records that stay above the VDL are announced too. Only their watermark can restore them after a rollback.
  * 4. A segment whose quiet has ended has its round before it is quiet again.
  * 5. No copy of pages waits for a deferred round.
  */
 import type { Now } from '../../../src/env/env.ts';
-import { LEVELS } from '../../../src/level/levels.ts';
 import type { Lsn, NodeId } from '../../../src/log/lsn.ts';
 import type { Leases } from '../api/leases.ts';
 import type { CoreLimits } from '../api/limits.ts';
@@ -34,7 +33,6 @@ interface Host {
   readonly peerNodes: PeerNodes;
   readonly leases: Leases;
   readonly limits: CoreLimits;
-  readonly level: number;
   readonly now: Now;
   readonly isShortOfSpace: boolean;
   readonly heldLimitBytes: number;
@@ -76,13 +74,13 @@ export class QuietSegments {
 
   /** Takes the place of `onChange` after the writer has sent a VDL, and perhaps a boxcar of this size. */
   onProgress(segment: Segment, boxcarBytes = 0): void {
-    const { segments, level, now } = this.#node;
+    const { segments, now } = this.#node;
     const atMs = now.monotonicMs;
     if (boxcarBytes > 0) this.#appendedAtMs = atMs;
     if (segment.scl <= segment.vdl) this.#unsettled.delete(segment);
     else if (!this.#unsettled.has(segment)) this.#unsettled.set(segment, { scl: segment.scl, atMs });
     const isQuiet = this.#keepQuiet(segment, boxcarBytes);
-    if (!isQuiet || level < LEVELS.quietSegments || !isHealthy(segment)) {
+    if (!isQuiet || !isHealthy(segment)) {
       segment.onChange(segment);
       return;
     }
@@ -166,9 +164,8 @@ export class QuietSegments {
 
   /** The writer may have acknowledged these records, and died before it could send the VDL. */
   #orphan(segment: Segment): void {
-    const { leases, level } = this.#node;
     this.#unsettled.delete(segment);
-    if (level >= LEVELS.quietSegments && leases.primaryOf(segment.volume) !== null) segment.markOrphaned();
+    if (this.#node.leases.primaryOf(segment.volume) !== null) segment.markOrphaned();
   }
 
   #checkWriters(nowMs: number): void {

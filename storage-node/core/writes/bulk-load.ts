@@ -5,10 +5,10 @@
  * or deleted with a volume that never got its name.
  *
  * 1. *Begin.* The hard state marks the segment as incomplete.
- * 2. *Pages.* Each page is sent once, in page order.
+ * 2. *Pages.* Each page is sent once, in page order, in a block of rows.
  * 3. *Check.* The pages are flushed, and read back range by range. The loader compares them with what it sent,
  *    which also reveals missing pages. All but the last ranges may be read back while the load goes on. Pages
- *    that come as rows are verified on arrival, so only their checksums are read back.
+ *    are verified on arrival, so only their checksums are read back.
  * 4. *Install.* The volume's first manifest is committed and installed. The segment is now complete, like one
  *    that was created empty (take-over.ts).
  *
@@ -19,12 +19,10 @@
  * 3. Nothing is copied from peers while a load may still write.
  */
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
-import { MIB, PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
-import type { KvOp, KvRange } from '../../../src/env/env.ts';
-import { LEVELS } from '../../../src/level/levels.ts';
+import { MIB } from '../../../src/base/limits.ts';
+import type { KvRange } from '../../../src/env/env.ts';
 import { type Epoch, sameEpoch } from '../../../src/log/epoch.ts';
 import { NO_LSN, type PageNumber } from '../../../src/log/lsn.ts';
-import { digestWith } from '../../../src/log/page-digest.ts';
 import { digestWithRow, rowSeed, rowsOfBlock, verifyBlock } from '../../../src/log/page-rows.ts';
 import type { CheckFillingRequest, FillPagesRequest } from '../../../src/messages/bulk-load.ts';
 import type { Refusal } from '../../../src/messages/refusal.ts';
@@ -86,10 +84,8 @@ export function onFillPages(ctx: NodeContext, { to, body }: Request<'fillPages'>
 
 function opsOf(ctx: NodeContext, segment: Segment, body: FillPagesRequest): readonly StoreOp[] | Refusal {
   if (segment.bulkLoad.isClosed) return refusal('BAD_REQUEST', `${segment.name} already has all its pages`);
-  if (body.rows === undefined || body.rows.length === 0)
-    return whyNotWhole(body) ?? imagesOf(ctx, segment, body);
   try {
-    return [rowsOf(ctx, segment, body.rows)];
+    return [rowsOf(ctx, segment, body.rows ?? new Uint8Array(0))];
   } catch (error) {
     if (!isTidemarkError(error)) throw error;
     return refusalOf(error);
@@ -98,7 +94,6 @@ function opsOf(ctx: NodeContext, segment: Segment, body: FillPagesRequest): read
 
 function rowsOf(ctx: NodeContext, segment: Segment, block: Uint8Array): RowsPut {
   const { volume, pg, keys, storedPages, bulkLoad } = segment;
-  if (ctx.level < LEVELS.extents) throw new TidemarkError('NOT_UPGRADED', 'this node cannot store rows yet');
   const rows = verifyBlock(block, rowSeed(volume, pg), ctx.crc32);
   for (let i = 0; i < rows.length; i += 1) {
     const page = rows.pageAt(i);
@@ -179,34 +174,6 @@ function whyNoSpace(ctx: NodeContext): Refusal | null {
     : refusal('DISK_FULL', `the disk of storage node ${ctx.options.nodeId} is nearly full`);
 }
 
-function whyNotWhole({ firstPage, data }: FillPagesRequest): Refusal | null {
-  const count = data.length / PAGE_SIZE_BYTES;
-  const areWhole = count >= 1 && Number.isInteger(count) && firstPage >= 1;
-  if (areWhole && firstPage + count - 1 <= LAST_PAGE) return null;
-  return refusal(
-    'BAD_REQUEST',
-    `${data.length} bytes starting at page ${firstPage} are not a valid range of pages`,
-  );
-}
-
-function imagesOf(
-  ctx: NodeContext,
-  segment: Segment,
-  { firstPage, data }: FillPagesRequest,
-): readonly KvOp[] {
-  const { storedPages, bulkLoad } = segment;
-  const count = data.length / PAGE_SIZE_BYTES;
-  const keys = Array.from({ length: count }, (_, i) => {
-    const page = (firstPage + i) as PageNumber;
-    storedPages.add(page);
-    return segment.keys.image(page, BULK_LOADED_LSN);
-  });
-  const image = { isRecord: true, isKept: true, prevLsn: NO_LSN, sinceKeptBytes: 0 };
-  const values = ctx.values.encodeImages(keys, image, data);
-  bulkLoad.beginWriting(firstPage + count - 1, count * (values[0]?.length ?? 0));
-  return keys.map((key, i) => ({ type: 'put', key, value: values[i] as Uint8Array }));
-}
-
 /** Flushes the pages, with the progress that startup needs and the commit that points in time resolve to. */
 function* flush(
   ctx: NodeContext,
@@ -237,10 +204,10 @@ function* flush(
 function* digestOfStored(
   ctx: NodeContext,
   { keys, name }: Segment,
-  { firstPage, lastPage, isOfRows = false }: CheckFillingRequest,
+  { firstPage, lastPage }: CheckFillingRequest,
 ): Coroutine<number> {
   const range = keys.pagesBetween(firstPage as PageNumber, lastPage as PageNumber);
-  let digest = isOfRows ? yield* digestOfRows(range) : 0;
+  let digest = yield* digestOfRows(range);
   // The store keeps a few rows as ordinary entries.
   let rest: StoreRange | null = { ...range, rows: 'none' };
   while (rest !== null) {
@@ -249,9 +216,7 @@ function* digestOfStored(
       const { page, lsn, kind } = parsePageKey(key);
       if (lsn !== BULK_LOADED_LSN || kind !== IMAGE)
         throw new TidemarkError('CORRUPT', `${name} has an unexpected record ${lsn} of page ${page}`);
-      digest = isOfRows
-        ? digestWithRow(digest, decodeRecordEntry(key, value, ctx.crc32).checksum)
-        : digestWith(ctx.crc32, digest, page, ctx.values.decodeImage(key, value).data);
+      digest = digestWithRow(digest, decodeRecordEntry(key, value, ctx.crc32).checksum);
     }
     rest = portion.rest;
   }

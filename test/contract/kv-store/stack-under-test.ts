@@ -16,7 +16,6 @@ import type { SeededRandom } from '../../support/seeded-random.ts';
 /** What a layer adds to the opening of a store. */
 export interface Layer {
   readonly options?: Partial<Parameters<typeof StoreFiles.open>[0]>;
-  readonly afterOpening?: (files: StoreFiles) => Promise<void>;
 }
 
 /** A divided store keeps one of these kinds of keys in each part. */
@@ -75,7 +74,6 @@ export class StackUnderTest {
     return copy;
   }
 
-  /** The first start leaves out `afterOpening`, so that the second finds data as an upgraded node does. */
   async restart(): Promise<void> {
     await this.close();
     await this.#expectNewTable();
@@ -92,7 +90,6 @@ export class StackUnderTest {
         ...Object.assign({}, ...this.#layers.map(({ options }) => options)),
       });
       this.#files = files;
-      if (!this.#isNew) for (const { afterOpening } of this.#layers) await afterOpening?.(files);
     } catch (error) {
       return this.#recoverFrom(error);
     }

@@ -16,7 +16,6 @@ import { KINDS, type Kind, keyOf, type Layer, StackUnderTest } from './stack-und
 
 const LAYERS: Record<string, Layer> = {
   encrypted: { options: { encryptor: Vault.create() } },
-  divided: { afterOpening: (files) => files.divide() },
   deferred: { options: { deferAboveBytes: 0 } },
 };
 

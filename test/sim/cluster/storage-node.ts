@@ -60,7 +60,6 @@ const EXTENT_LIMITS: ExtentLimits = {
 };
 const HALF_FULL = { totalBytes: 1e9, freeBytes: 5e8 };
 const COLLECTION_INTERVAL_MS = 600;
-const LATEST_DIVISION_MS = 15_000;
 /** The time that a process manager takes to restart the node. */
 const RESTART_AFTER_FATAL_MS = 700;
 
@@ -89,8 +88,6 @@ export interface DiskImage {
   /** The page store and the log store. In a power cut, each may lose what it has not synced. */
   readonly stores: readonly [KvFiles, KvFiles];
   readonly extents: ExtentDirectory;
-  /** The time at which the store is divided at the latest. It stands in for the directory's format. */
-  readonly dividedFromMs: number;
 }
 
 export class SimStorageNode implements Host {
@@ -138,14 +135,11 @@ export class SimStorageNode implements Host {
     return new SimStorageNode({ ...this.#options, machine: `${this.nodeId} (new)` });
   }
 
-  /** Half of all stores are divided from their first start, and the others at a random later time. */
   #blankDisks(): DiskImage {
-    const sinceMs = this.#chance.chance(0.5) ? 0 : this.#chance.below(LATEST_DIVISION_MS);
     return {
       journal: new JournalFiles(RING_BYTES),
       stores: [new KvFiles(), new KvFiles()],
       extents: new ExtentDirectory(),
-      dividedFromMs: this.#options.world.nowMs + sinceMs,
     };
   }
 
@@ -187,12 +181,12 @@ export class SimStorageNode implements Host {
 
   /** Copies the disks as a later start would find them. */
   image(): DiskImage {
-    const { journal, stores, dividedFromMs } = this.files;
+    const { journal, stores } = this.files;
     const copies = [stores[0].copy(), stores[1].copy()] as const;
     for (const store of copies) store.losePower(this.#chance.below(store.unsynced.length + 1));
     const extents = this.files.extents.copy();
     extents.tear(() => this.#chance.next());
-    return { journal: journal.copy(), stores: copies, extents, dividedFromMs };
+    return { journal: journal.copy(), stores: copies, extents };
   }
 
   /** Kills the node and replaces its disks with `image`, or with blank disks if `image` is null. */
@@ -231,7 +225,7 @@ export class SimStorageNode implements Host {
     const space = (): ReturnType<SimStorageNode['space']> => this.space();
     const chance = this.#chance;
     const incarnation = process.incarnation;
-    const { stores, extents, dividedFromMs } = this.files;
+    const { stores, extents } = this.files;
     const onDurable = (ops: readonly KvOp[]): void => durability.onStoreSynced(nodeId, ops, extents);
     this.checkExtents();
     for (const files of stores) {
@@ -244,9 +238,8 @@ export class SimStorageNode implements Host {
       SimKv,
       SimKv,
     ];
-    const store = new DividedStore(pages);
-    if (world.nowMs >= dividedFromMs) await store.divide(log);
-    const { core, driver, journal, storeWriter, recovery } = await assembleNode({
+    const store = new DividedStore(pages, log);
+    const { core, driver, journal, recovery } = await assembleNode({
       node: {
         nodeId,
         az: config.az,
@@ -348,11 +341,6 @@ export class SimStorageNode implements Host {
     this.server = server;
     driver.serve(server);
     driver.start(recovery, chance.id(12));
-    if (world.nowMs < dividedFromMs) {
-      process.later(dividedFromMs - world.nowMs, 'divides its store', () =>
-        storeWriter.between(() => store.divide(log)),
-      );
-    }
   }
 
   /** After a disk or data error, the process ends and is restarted. Any other error is a bug. */

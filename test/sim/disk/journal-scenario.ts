@@ -1,7 +1,7 @@
 /**
  * Tests the journal and its store on simulated disks. Groups of ops are written until the node is killed,
- * loses power or has a disk failure, sometimes after the disk was damaged. The store starts undivided and is
- * divided at a random time. Every recovery must find all acknowledged data or report damage, and must not
+ * loses power or has a disk failure, sometimes after the disk was damaged. The store may start undivided, and is
+ * then divided at a random start. Every recovery must find all acknowledged data or report damage, and must not
  * report a write that was merely in flight as damage.
  *
  * Damage is limited to what the design promises to detect: one place at a time, and never the newest entry
@@ -13,6 +13,9 @@ import { openJournal, type OpenedJournal } from '../../../storage-node/driver/as
 import { DividedStore } from '../../../storage-node/driver/divided-store.ts';
 import { homeOps } from '../../../storage-node/driver/driver.ts';
 import { nodeCrc32 } from '../../../src/adapters/crc32.ts';
+import { silentLogger } from '../../../src/adapters/logger.ts';
+import { divideStore } from '../../../storage-node/old-formats/undivided-store.ts';
+import { undivided } from '../../support/storage/old-formats.ts';
 import { SimProcess } from '../world/process.ts';
 import type { Chance } from '../world/random.ts';
 import { World } from '../world/world.ts';
@@ -42,9 +45,8 @@ export class JournalScenario {
   readonly #logFiles = new KvFiles();
   readonly #ledger: JournalLedger;
   #wasDamaged = false;
-  /** Stands in for the directory's format. */
-  #isDivisionDue = false;
-  #divide: () => Promise<void> = async () => undefined;
+  /** False while the node runs a release that keeps the log in the page store. */
+  #isUpgraded = false;
 
   constructor(seed: number) {
     this.#world = new World(seed);
@@ -58,6 +60,8 @@ export class JournalScenario {
   /** Runs several incarnations of a node on the same disks, and stops early if the journal reports damage. */
   run(): void {
     for (let scenario = 0; scenario < SCENARIOS; scenario += 1) {
+      this.#isUpgraded ||= this.#chance.chance(0.5);
+      if (this.#chance.chance(0.2)) this.#interruptStart();
       const opened = this.#start();
       if (opened === null || !this.#judge(opened)) break;
       this.#work(opened);
@@ -68,7 +72,17 @@ export class JournalScenario {
     if (violation !== null) this.faults.push(`${violation.rule}: ${violation.message}`);
   }
 
-  #start(): OpenedJournal | null {
+  /** Crashes at a random step of a division. */
+  #interruptStart(): void {
+    if (!this.#isUpgraded) return;
+    const { pages, log } = this.#begin();
+    const fail = (error: unknown): void => this.#world.fail('in the division', error);
+    this.#act(() => void divideStore(pages, log, { logger: silentLogger }).catch(fail));
+    this.#pass(this.#chance.heavyTailed(5, 200));
+    this.#crash();
+  }
+
+  #begin() {
     this.#disk.slowness = this.#chance.between(1, 8);
     this.#process.begin();
     for (const files of this.#storeFiles) files.flush(() => undefined);
@@ -78,17 +92,21 @@ export class JournalScenario {
       state: this.#disk,
       onDurable: () => undefined,
     };
+    const pages = new SimKv({ ...parts, files: this.#pagesFiles });
+    return { parts, pages, log: new SimKv({ ...parts, files: this.#logFiles }) };
+  }
+
+  #start(): OpenedJournal | null {
+    const { parts, pages, log } = this.#begin();
     const fail = (error: unknown): void => {
       if (!this.#disk.failsWrites) this.#world.fail('in the journal', error);
     };
     let opened: OpenedJournal | null = null;
-    const store = new DividedStore(new SimKv({ ...parts, files: this.#pagesFiles }));
-    this.#divide = () => store.divide(new SimKv({ ...parts, files: this.#logFiles }));
+    const store = this.#isUpgraded ? new DividedStore(pages, log) : undivided(pages);
     this.#act(() => {
-      (this.#isDivisionDue ? this.#divide() : Promise.resolve())
+      (this.#isUpgraded ? divideStore(pages, log, { logger: silentLogger }) : Promise.resolve())
         .then(() =>
           openJournal({
-            mayAddParts: () => true,
             store,
             journalDisk: new SimJournalDisk({ ...parts, files: this.#journalFiles }),
             crc32: nodeCrc32,
@@ -127,12 +145,7 @@ export class JournalScenario {
   #work(opened: OpenedJournal): void {
     const persists = this.#chance.below(MAX_PERSISTS);
     const replayedAfter = this.#chance.below(10);
-    const dividedAfter = this.#isDivisionDue ? -1 : this.#chance.below(2 * MAX_PERSISTS);
     for (let count = 0; count < persists; count += 1) {
-      if (count === dividedAfter) {
-        this.#isDivisionDue = true;
-        this.#act(() => opened.storeWriter.between(this.#divide));
-      }
       if (count === replayedAfter) this.#act(() => opened.journal.replayed());
       this.#persistNext(opened);
       if (this.#chance.chance(0.7)) this.#pass(this.#chance.heavyTailed(0.5, 100));

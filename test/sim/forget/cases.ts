@@ -413,7 +413,7 @@ export const FORGETTING_CASES: Readonly<Record<string, () => Promise<void>>> = {
     await stage.forgotten(gone);
     node.kill();
     const { key, value } = entries.find((entry) => parseKey(entry.key)?.kind === 'manifest')!;
-    const store = node.files.stores[stage.cluster.world.nowMs < node.files.dividedFromMs ? 0 : 1];
+    const store = node.files.stores[1];
     store.apply([{ type: 'put', key, value }]);
     store.sync();
     store.suspectRanges = [{ gte: key, lt: Uint8Array.of(...key, 0) }];

@@ -23,7 +23,6 @@ interface Reply {
 
 interface Responses {
   readonly encryptionKey?: string | null;
-  readonly hasValueFiles?: boolean;
   /** The rows of `last_words` that were acknowledged before the power cut. */
   readonly lastWords: readonly number[];
   /** The results for points in time that only the volume's window retains. */
@@ -59,9 +58,8 @@ function addTests(fixture: string, build: ShiftedBuild): void {
   it('opens intact, accepts writes, and opens again', async () => {
     unpack(join(fixture, 'data.tar.br'), folder);
     const text = readFileSync(join(fixture, 'answers.json'), 'utf8');
-    const { kept, passing, lastWords, encryptionKey, hasValueFiles } = JSON.parse(text) as Responses;
+    const { kept, passing, lastWords, encryptionKey } = JSON.parse(text) as Responses;
     vi.stubEnv('TIDEMARK_ENCRYPTION_KEY', encryptionKey ?? undefined);
-    vi.stubEnv('TIDEMARK_VALUE_FILES', hasValueFiles ? 'yes' : undefined);
     const readAll = async (): Promise<void> => {
       for (const { volume, sql, rows } of kept)
         expect(await request(volume, sql), `${volume}: ${sql}`).toEqual(rows);
@@ -91,7 +89,6 @@ function addTests(fixture: string, build: ShiftedBuild): void {
     await request('ledger', "BACKTRACK ledger TO 'undone'");
 
     // The setting of value files is accepted, and changes nothing.
-    vi.stubEnv('TIDEMARK_VALUE_FILES', undefined);
     await open();
     const [ledger, others] = [
       kept.filter(({ volume }) => volume === 'ledger'),

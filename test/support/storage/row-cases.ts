@@ -42,8 +42,8 @@ function opened(options: ClusterOptions = {}) {
   return { cluster, volume, commit, check, stored };
 }
 
-function bulkLoad(level: number) {
-  const cluster = new StorageCluster({ level });
+function bulkLoad() {
+  const cluster = new StorageCluster();
   const of = { clusterId: TEST_CLUSTER, volume: VOLUME, pg: PG, epoch: { number: 1, writerId: 'filler' } };
   cluster.ask(NODE, 'beginFilling', of);
   const batches = new PageBatches(of, nodeCrc32);
@@ -66,15 +66,12 @@ function bulkLoad(level: number) {
 }
 
 export const ROW_CASES: Readonly<Record<string, () => void | Promise<void>>> = {
-  'makes rows of a bulk write, but only from their level on': () => {
-    const counts = [LEVELS.extents - 1, LEVELS.extents].map((level) => {
-      const { volume, commit, check, stored } = opened({ level });
-      commit(bulkCommit(volume, 1, true));
-      commit([volume.write(1, 2)]);
-      check();
-      return stored().filter(([, value]) => isRecordEntry(value)).length;
-    });
-    assert.deepEqual(counts, [0, PAGES.length]);
+  'makes rows of a bulk write': () => {
+    const { volume, commit, check, stored } = opened();
+    commit(bulkCommit(volume, 1, true));
+    commit([volume.write(1, 2)]);
+    check();
+    assert.equal(stored().filter(([, value]) => isRecordEntry(value)).length, PAGES.length);
   },
 
   'reads every point of a history in which rows and small commits alternate': () => {
@@ -147,14 +144,9 @@ export const ROW_CASES: Readonly<Record<string, () => void | Promise<void>>> = {
   },
 
   'takes no damaged block in a bulk load, and shows which rows it has': () => {
-    const { block, send, isWhole } = bulkLoad(LEVELS.extents);
+    const { block, send, isWhole } = bulkLoad();
     assert.deepEqual([send(block.with(-1, 255)), isWhole()], ['CORRUPT', false]);
     assert.deepEqual([send(block), isWhole()], [undefined, true]);
-  },
-
-  'takes no block below the level of extents': () => {
-    const { block, send } = bulkLoad(LEVELS.extents - 1);
-    assert.equal(send(block), 'NOT_UPGRADED');
   },
 
   'delays only the volume whose extent is being written, and keeps its order': async () => {

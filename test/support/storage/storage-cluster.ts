@@ -31,8 +31,6 @@ export interface ClusterOptions {
   readonly chance?: () => number;
   readonly limits?: Partial<CoreLimits>;
   readonly leaseTermMs?: number;
-  /** The level that the nodes use. Defaults to the highest. */
-  readonly level?: number;
   readonly ringEntries?: number;
   readonly nodes?: readonly ClusterNode[];
   /** The nodes that every node knows from the start. Defaults to all. */
@@ -306,7 +304,6 @@ export class StorageCluster {
       limits,
       crc32: nodeCrc32,
       buildVersion: 'test',
-      level: this.options.level,
     });
     if (this.options.needsCreation !== true) node.core.whyNoMember = () => null;
     const incarnationSeed = `${node.nodeId}.${node.starts}`;

@@ -10,7 +10,7 @@ import {
   type Pointer,
   type Summary,
   summaryKey,
-} from '../../../storage-node/adapters/value-files/format.ts';
+} from '../../../storage-node/old-formats/value-files/format.ts';
 import { compareKeys } from '../../../storage-node/core/api/keys.ts';
 
 /** Puts the entries into the file with this number, and their pointers and its summary into the store. */

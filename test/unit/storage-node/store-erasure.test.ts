@@ -36,7 +36,6 @@ async function open(): Promise<void> {
     readSpace: freeSpaceOf(directory),
     onProgress: () => {},
   });
-  await files.divide();
 }
 
 function putsOf(volume: string, pages: number, sizeBytes = 4_000) {

@@ -30,12 +30,12 @@ export const ERASURE_MUTANTS: readonly Mutant[] = [
     rule: 'A value file is deleted only when the values that have moved out of it are durable.',
     arena: 'tests',
     hint: {
-      file: 'test/unit/storage-node/adapters/value-files/migration.test.ts',
+      file: 'test/unit/storage-node/old-formats/value-files/migration.test.ts',
       title: 'loses nothing in a power cut',
     },
     edits: [
       {
-        file: 'storage-node/adapters/value-files/migration.ts',
+        file: 'storage-node/old-formats/value-files/migration.ts',
         find: 'await store.flush();',
         replace: '',
       },

@@ -110,11 +110,6 @@ export const QUIET_SEGMENTS: readonly Mutant[] = [
     ' || !isHealthy(segment)) {',
     ') {',
   ]),
-  mutant('quiet-below-its-level', 'Below level 9, peers get every watermark.', 'level rises under load', [
-    QUIET,
-    ' || level < LEVELS.quietSegments',
-    '',
-  ]),
   mutant(
     'quiet-without-end',
     'A segment of a busy node is quiet for a limited time.',
@@ -149,11 +144,6 @@ export const QUIET_SEGMENTS: readonly Mutant[] = [
     ],
     LEASE_CASES,
   ),
-  mutant('notice-to-an-older-node', 'Only a node that takes notices gets them.', 'level rises under load', [
-    'compute-node/cluster/heartbeat-session.ts',
-    'reply.takesNotices === true',
-    'true',
-  ]),
   mutant('backlogs-coalesce-at-once', 'The backlogs from before a restart take turns.', 'a few at a time', [
     `${CORE}/recovery/recovery.ts`,
     'ctx.quiet.onLoaded(segment)',

@@ -6,20 +6,6 @@ const ROUND_ROWS = 'storage-node/core/pages/round-rows.ts';
 
 export const ROW_MUTANTS: readonly Mutant[] = [
   {
-    name: 'rows-below-their-level',
-    rule: 'A round makes no rows below the level of extents.',
-    ...inCase(CASES, 'only from their level'),
-    edits: [{ file: ROUND_ROWS, find: 'env.level < LEVELS.extents || ', replace: '' }],
-  },
-  {
-    name: 'block-below-its-level',
-    rule: 'A bulk load takes no rows below the level of extents.',
-    ...inCase(CASES, 'takes no block below'),
-    edits: [
-      { file: 'storage-node/core/writes/bulk-load.ts', find: 'ctx.level < LEVELS.extents', replace: 'false' },
-    ],
-  },
-  {
     name: 'head-older-than-row',
     rule: 'The cached head of a page is dropped when the page gets a row.',
     ...inCase(CASES, 'alternate'),

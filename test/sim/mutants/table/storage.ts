@@ -174,15 +174,15 @@ export const STORAGE: readonly Mutant[] = [
     name: 'pages-flushed-in-place-of-the-log',
     rule: 'The part of the store that has the log is flushed before ring space is reused.',
     arena: 'journal',
-    edits: [
-      { file: DIVIDED_STORE, find: '(this.#log ?? this.#pages).flush()', replace: 'this.#pages.flush()' },
-    ],
+    edits: [{ file: DIVIDED_STORE, find: 'return this.#log.flush()', replace: 'return this.#pages.flush()' }],
   },
   {
     name: 'store-divided-before-its-copy-is-durable',
     rule: 'Data that moves to another part of the store is flushed there before the original is deleted.',
     arena: 'journal',
-    edits: [{ file: DIVIDED_STORE, find: '    await log.flush();\n', replace: '' }],
+    edits: [
+      { file: 'storage-node/old-formats/undivided-store.ts', find: '    await log.flush();\n', replace: '' },
+    ],
   },
   {
     name: 'log-collected-before-its-rounds-are-flushed',

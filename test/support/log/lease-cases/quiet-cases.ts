@@ -1,6 +1,5 @@
 /** Fixed cases of quiet segments and VDL notices. They are unit tests, and the arena of their mutants. */
 import assert from 'node:assert/strict';
-import { LEVELS } from '../../../../src/level/levels.ts';
 import type { Lsn, NodeId, PageNumber, PgIndex } from '../../../../src/log/lsn.ts';
 import { RoundWatch } from '../../../../storage-node/core/recovery/round-watch.ts';
 import type { Registers } from '../../../../storage-node/core/registers/acceptor.ts';
@@ -54,10 +53,6 @@ function suspects(rig: LeaseRig): NodeId[] {
 
 function entriesTo(rig: LeaseRig, to: NodeId): number {
   return rig.heartbeats.filter(({ node, request }) => node === to && request.volumes.length > 0).length;
-}
-
-function setLevel(rig: LeaseRig, level: number): void {
-  for (const node of NODES) rig.core(node).level = level;
 }
 
 /** Rolls disks back by a few commits, of which the peers have had no summary. */
@@ -238,25 +233,6 @@ export const QUIET_CASES: Readonly<Record<string, (rig: LeaseRig) => Promise<voi
     const { vdl } = rig.log;
     await commitFor(rig, 3_000);
     assert.ok(segmentAt(rig, FIRST).scl >= vdl);
-  },
-
-  async 'notices and progress numbers begin when the level rises under load'(rig) {
-    setLevel(rig, LEVELS.quietSegments - 1);
-    await rig.measure(200);
-    await commitFor(rig, 2_000);
-    assert.ok(rig.heartbeats.every(({ request }) => !request.notices?.length));
-    assert.ok(segmentAt(rig, FIRST).peers.sclOf(SECOND) > 0);
-    const { hardState } = rig.storage
-      .disk(FIRST)
-      .copy()
-      .crash({ chance: () => 0 });
-    assert.deepEqual(
-      [...hardState.keys()].filter((key) => key.includes('progress')),
-      [],
-    );
-    setLevel(rig, LEVELS.quietSegments);
-    await rollBack(rig, [FIRST]);
-    assert.ok(rig.heartbeats.some(({ request }) => request.notices?.length));
   },
 
   async 'a notice counts only from the promised and installed epoch'(rig) {

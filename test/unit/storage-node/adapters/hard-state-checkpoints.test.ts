@@ -15,7 +15,7 @@ import {
 type Changes = Readonly<Record<string, string | null>>;
 const EMPTY = emptyImage(32 * SECTOR_BYTES);
 
-async function open(image: JournalImage, encryptor: Vault | null = null, mayAddParts = true) {
+async function open(image: JournalImage, encryptor: Vault | null = null) {
   const disk = new MemoryJournalDisk(image);
   const { journal, recovery } = await Journal.open({
     disk,
@@ -25,7 +25,6 @@ async function open(image: JournalImage, encryptor: Vault | null = null, mayAddP
     flushStore: async () => undefined,
     onFatal: (error) => expect.unreachable(error.message),
     idleMs: Number.POSITIVE_INFINITY,
-    mayAddParts: () => mayAddParts,
   });
   journal.replayed();
   const state = Object.fromEntries(
@@ -63,7 +62,9 @@ describe.each([
   it('survives a power cut before each write, from its first parts to their retirement', async () => {
     let acknowledged = keys(0, 100, 'secret');
     let pending: Changes = {};
-    const old = await (await open(EMPTY, vault, false)).closeWith(acknowledged);
+    // Beside a large ring, these keys get no parts, as with the releases that knew none.
+    const { guards } = await (await open(emptyImage(4_096 * SECTOR_BYTES), vault)).closeWith(acknowledged);
+    const old = { ...EMPTY, guards };
     expect(partsOf(old)).toEqual([]);
     const { disk, write } = await open(old, vault);
     const cuts: { image: JournalImage; states: Changes[] }[] = [];

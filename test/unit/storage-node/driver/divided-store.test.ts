@@ -1,8 +1,11 @@
-import { expect, test, vi } from 'vitest';
+import { expect, test } from 'vitest';
+import { silentLogger } from '../../../../src/adapters/logger.ts';
 import type { KvOp } from '../../../../src/env/env.ts';
 import type { PgIndex, VolumeId } from '../../../../src/log/lsn.ts';
 import { SegmentKeys, allOfKind } from '../../../../storage-node/core/api/keys.ts';
-import { DividedStore, isDivided } from '../../../../storage-node/driver/divided-store.ts';
+import { DividedStore } from '../../../../storage-node/driver/divided-store.ts';
+import { MARKER_KEY, readMarker } from '../../../../storage-node/driver/journal-marker.ts';
+import { divideStore, isDivided } from '../../../../storage-node/old-formats/undivided-store.ts';
 import { MemoryKv } from '../../../support/storage/memory-kv.ts';
 
 class Part extends MemoryKv {
@@ -20,21 +23,21 @@ const ofPages = [keys.image(3 as never, 7 as never), keys.progress, keys.round(7
 
 async function written() {
   const [pages, log] = [new Part(), new Part()];
-  const store = new DividedStore(pages);
-  await store.batch(
+  await pages.batch(
     [...ofLog, ...ofPages].map((key) => put(key)),
     { sync: false },
   );
-  return { pages, log, store };
+  const divide = () => divideStore(pages, log, { logger: silentLogger });
+  return { pages, log, store: new DividedStore(pages, log), divide };
 }
 
 const found = async (part: Part, wanted: readonly Uint8Array[]) =>
   (await part.getMany(wanted)).map((value) => value?.[0]);
 
-test('a store is one database until it is divided, and then the log is separate and reads are unchanged', async () => {
-  const { pages, log, store } = await written();
+test('a division makes the log separate, and leaves reads unchanged', async () => {
+  const { pages, log, store, divide } = await written();
   expect(await found(pages, [...ofLog, ...ofPages])).toEqual([1, 1, 1, 1, 1, 1]);
-  await store.divide(log);
+  await divide();
   expect(await found(log, [...ofLog, ...ofPages])).toEqual([1, 1, 1, undefined, undefined, undefined]);
   expect(await found(pages, [...ofLog, ...ofPages])).toEqual([undefined, undefined, undefined, 1, 1, 1]);
 
@@ -46,7 +49,7 @@ test('a store is one database until it is divided, and then the log is separate 
 });
 
 test('an interrupted division is redone, and a completed one leaves both parts alone', async () => {
-  const { pages, log, store } = await written();
+  const { pages, log, divide } = await written();
   // The copy is complete, but the original was only partly deleted.
   await log.batch(
     ofLog.map((key) => put(key)),
@@ -54,29 +57,32 @@ test('an interrupted division is redone, and a completed one leaves both parts a
   );
   await pages.batch([{ type: 'del', key: keys.manifest }], { sync: false });
   expect(await isDivided(pages)).toBe(false);
-  await store.divide(log);
+  await divide();
   expect(await isDivided(pages)).toBe(true);
   expect(await found(log, ofLog)).toEqual([1, 1, 1]);
 
   const { flushes } = log;
-  await new DividedStore(pages).divide(log);
+  await divide();
   expect(log.flushes).toBe(flushes);
   expect(await found(log, ofLog)).toEqual([1, 1, 1]);
 });
 
 test('a range that needs both parts is refused', async () => {
-  const { log, store } = await written();
+  const { store } = await written();
   const range = { gte: keys.round(7 as never), lt: keys.progress };
-  expect(await store.range(range)).toHaveLength(5);
-  await store.divide(log);
   await expect(store.range(range)).rejects.toThrow('within one of the two stores');
 });
 
-test('a range that a division overtakes still has its entries', async () => {
-  const { pages, log, store } = await written();
-  vi.spyOn(pages, 'range').mockImplementationOnce(async (query) => {
-    await store.divide(log);
-    return pages.rangeNow(query);
-  });
-  expect(await store.range(allOfKind('chunk'))).toHaveLength(1);
+test("the journal's marker in the page store counts until the log store has one", async () => {
+  const { pages, store, divide } = await written();
+  const marker = (sequence: number): KvOp[] => [
+    { type: 'put', key: MARKER_KEY, value: new Uint8Array(8).with(7, sequence) },
+  ];
+  await divide();
+  await pages.batch(marker(5), { sync: false });
+  await divide();
+  expect(await readMarker(store)).toBe(5);
+  await store.batch(marker(6), { sync: false });
+  await divide();
+  expect(await readMarker(store)).toBe(6);
 });

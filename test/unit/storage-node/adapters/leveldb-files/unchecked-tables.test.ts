@@ -101,7 +101,8 @@ test('a small store is checked before it opens', async () => {
 test('a read checks only the tables near its keys, and the pass checks the rest', async () => {
   const { store, unchecked } = await open();
   const linked = await linkedTables();
-  expect(linked).toBeGreaterThanOrEqual(TABLES);
+  // The start has read one table, to learn whether the store is divided.
+  expect(linked).toBe(TABLES - 1);
   expect(await store.get(keyOf(35))).toEqual(values[35]);
   expect(await linkedTables()).toBe(linked - 1);
   expect(await store.range({ ...ALL, limit: 2 })).toHaveLength(2);
@@ -221,16 +222,13 @@ test('a table of the wrong size is found at the start', async () => {
 test('the log store opens unchecked too, and returns no damaged chunk', async () => {
   const key = Uint8Array.of(KIND.chunk, 1);
   const first = await open();
-  await first.divide();
   await first.store.batch([{ type: 'put', key, value: values[DAMAGED_KEY]! }], { sync: false });
   await first.store.flush();
   await close();
   await damage(join(home, 'log-store'));
   const second = await open();
-  await second.divide();
   expect(second.unchecked).toHaveLength(2);
   await expect(second.store.get(key)).rejects.toMatchObject(CORRUPT);
   const third = await open();
-  await third.divide();
   expect(third.faults.findings).toHaveLength(1);
 });

@@ -1,7 +1,6 @@
 import { describe, expect, test, vi } from 'vitest';
 import { MIB } from '../../../../../src/base/limits.ts';
 import type { KvEntry } from '../../../../../src/env/env.ts';
-import { LEVELS } from '../../../../../src/level/levels.ts';
 import type { Lsn, NodeId, RunId } from '../../../../../src/log/lsn.ts';
 import type { CoreEffect } from '../../../../../storage-node/core/api/effects.ts';
 import {
@@ -240,11 +239,8 @@ describe('garbage collection', () => {
     expect([range?.gte[0], cluster.reclaimed.length]).toEqual([KIND.page, 1]);
   });
 
-  test.each([
-    [LEVELS.zeroPages - 1, true],
-    [LEVELS.zeroPages, false],
-  ])('leaves of an erased page, at level %d, an image that a delta can follow', (level, hasBytes) => {
-    const cluster = new StorageCluster({ limits: LIMITS, nodes: TEST_NODES.slice(0, 1), level });
+  test('leaves of an erased page an image without bytes that a delta can follow', () => {
+    const cluster = new StorageCluster({ limits: LIMITS, nodes: TEST_NODES.slice(0, 1) });
     const volume = new TestVolume('vol00000', { pgPages: 4 });
     const append = (made: TestRecord) => {
       cluster.ask(NODE, 'append', volume.append([made], { vdl: volume.lastLsn }));
@@ -257,7 +253,7 @@ describe('garbage collection', () => {
     cluster.ask(NODE, 'install', volume.install(0, volume.retention(3)));
     cluster.advance(1_000);
     const stored = [...cluster.disk(NODE).entries()].filter(([key]) => key[0] === KIND.page);
-    expect(stored.map(([, value]) => value.length > 4_096)).toEqual([hasBytes, false]);
+    expect(stored.map(([, value]) => value.length > 4_096)).toEqual([false, false]);
     const at = { volume: volume.volume, run: volume.headRun, lsn: volume.lastLsn };
     const [page] = cluster.ask(NODE, 'readPages', volume.readPages([1], at)).pages;
     expect(Buffer.from(page?.data ?? [])).toEqual(Buffer.from(volume.replay(at, 1) ?? [1]));

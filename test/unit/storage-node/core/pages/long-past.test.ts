@@ -2,7 +2,6 @@
 import { describe, expect, test, vi } from 'vitest';
 import { PAGE_SIZE_BYTES } from '../../../../../src/base/limits.ts';
 import type { KvEntry } from '../../../../../src/env/env.ts';
-import { LEVELS } from '../../../../../src/level/levels.ts';
 import type { Lsn, NodeId, PgIndex } from '../../../../../src/log/lsn.ts';
 import { KIND, parsePageKey } from '../../../../../storage-node/core/api/keys.ts';
 import type { CoreLimits } from '../../../../../storage-node/core/api/limits.ts';
@@ -14,7 +13,7 @@ const NODE = 'az1-a' as NodeId;
 const PAGES = [1, 2, 3, 4];
 
 /** Returns a volume whose pages have an image and a delta in separate entries. */
-function started(options: { readonly level?: number; readonly limits?: Partial<CoreLimits> } = {}) {
+function started(options: { readonly limits?: Partial<CoreLimits> } = {}) {
   const limits = { roundAgeMs: 50, collectIntervalMs: 100, logIdleMs: 1_000, ...options.limits };
   const cluster = new StorageCluster({ ...options, limits });
   const volume = new TestVolume('vol00000', { pgPages: 8 });
@@ -77,8 +76,8 @@ function started(options: { readonly level?: number; readonly limits?: Partial<C
 }
 
 describe('undone records', () => {
-  function undone(times: number, level?: number) {
-    const rig = started(level === undefined ? {} : { level });
+  function undone(times: number) {
+    const rig = started();
     for (let fill = 0; fill < times; fill += 1) {
       rig.write(fill, { image: true });
       rig.backtrack();
@@ -119,12 +118,6 @@ describe('undone records', () => {
     write(9);
     expire();
     expect(read()).toBe('right');
-  });
-
-  test('stay below the level whose readers expect the gap', () => {
-    const { storedPages, expire } = undone(2, LEVELS.undoneHistory - 1);
-    expire();
-    expect(storedPages()).toBeGreaterThan(3 * PAGES.length);
   });
 
   test('stay if a pin sees them', () => {

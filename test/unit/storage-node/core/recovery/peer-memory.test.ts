@@ -1,7 +1,6 @@
 /** Tests how peer memory is kept, stored and paged. peers-memory.test.ts has what a cluster does with it. */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { LEVELS } from '../../../../../src/level/levels.ts';
 import type { Lsn, NodeId, PgIndex, VolumeId } from '../../../../../src/log/lsn.ts';
 import type { DurableOp } from '../../../../../storage-node/core/api/effects.ts';
 import { ItemUnpacker, packItems } from '../../../../../storage-node/core/recovery/packed-items.ts';
@@ -11,10 +10,10 @@ import {
   type MemoryItem,
   merged,
 } from '../../../../../storage-node/core/registers/memory-items.ts';
+import { encodeSeparateItem } from '../../../../support/storage/old-formats.ts';
 
 const NODES = ['a', 'b', 'c'] as NodeId[];
 const [A, B] = NODES as [NodeId, NodeId];
-const SHARED = LEVELS.manyVolumes;
 
 function item(id: number, promise = 1, heldAt = 1, position = 1): MemoryItem {
   const promised = { number: promise, writerId: 'w' };
@@ -49,18 +48,18 @@ function recalled(memory: PeerMemory, node: NodeId): Record<string, MemoryItem> 
   }
 }
 
-it('remembers what a plain map per peer does, through restarts and an upgrade', () => {
+it('remembers what a plain map per peer does, through restarts', () => {
   const step = fc.record({
     act: fc.constantFrom('take', 'take', 'take', 'take', 'write', 'restart', 'forget'),
     node: fc.constantFrom(...NODES),
     reported: fc.tuple(fc.nat(1), fc.nat(2), fc.nat(2), fc.nat(1)).map((fields) => item(...fields)),
   });
   fc.assert(
-    fc.property(fc.array(step, { minLength: 30, maxLength: 60 }), fc.nat(60), (steps, upgradeAt) => {
+    fc.property(fc.array(step, { minLength: 30, maxLength: 60 }), (steps) => {
       const stored = new HardState();
       let memory = stored.restart();
       const model = new Map(NODES.map((node) => [node, {} as Record<string, MemoryItem>]));
-      for (const [at, { act, node, reported }] of steps.entries()) {
+      for (const { act, node, reported } of steps) {
         const [name, own] = [itemName(reported), model.get(node)!];
         if (act === 'take') {
           memory.take(node, '1.x', [reported]);
@@ -68,7 +67,7 @@ it('remembers what a plain map per peer does, through restarts and an upgrade', 
         } else if (act === 'forget') {
           stored.persist(memory.forget(name));
           for (const ofNode of model.values()) delete ofNode[name];
-        } else memory.write({ level: at < upgradeAt ? SHARED - 1 : SHARED, persist: stored.persist });
+        } else memory.write({ persist: stored.persist });
         if (act === 'restart') memory = stored.restart();
         expect(NODES.map((each) => recalled(memory, each))).toEqual([...model.values()]);
       }
@@ -77,19 +76,19 @@ it('remembers what a plain map per peer does, through restarts and an upgrade', 
   );
 });
 
-it('converts its keys at the new level, in steps that each survive a crash', () => {
+it('converts separate keys, in steps that each survive a crash', () => {
   const stored = new HardState();
+  for (const node of [A, B])
+    for (const one of items(1_100)) stored.set(`peer/${node}/${itemName(one)}`, encodeSeparateItem(one));
   const memory = stored.restart();
-  for (const node of [A, B]) memory.take(node, '1.x', items(1_100));
-  while (memory.write({ level: SHARED - 1, persist: stored.persist }));
-  expect([...stored.keys()].filter((key) => !key.startsWith('peer/'))).toEqual([]);
+  expect(Object.keys(recalled(memory, B))).toHaveLength(1_100);
   const persist = (ops: readonly DurableOp[]) => {
     stored.persist(ops);
     expect(recalled(stored.restart(), B)).toEqual(recalled(memory, B));
   };
   let steps = 0;
-  while (stored.restart().write({ level: SHARED, persist })) steps += 1;
-  expect([steps, stored.size]).toEqual([2, 2 + 1_100]);
+  while (stored.restart().write({ persist })) steps += 1;
+  expect([steps, stored.size]).toEqual([2, 1_100]);
 });
 
 it('recalls more than 100,000 items, and a single one that lies beyond pages of other peers', () => {

@@ -9,9 +9,9 @@ const PAGES = 640;
 const MINUTE_MS = 60_000;
 
 /** The node's first scrub is due after five minutes. It has ten steps for the pages, and each takes 20 seconds. */
-function opened(level?: number) {
+function opened() {
   const limits = { scrubIntervalMs: 30 * MINUTE_MS, scrubStepMs: 20_000 };
-  const cluster = new StorageCluster({ limits, ...(level === undefined ? {} : { level }) });
+  const cluster = new StorageCluster({ limits });
   const volume = new TestVolume('vol00000', { pgPages: PAGES });
   const install = volume.install();
   const records = [volume.write(1, 1), volume.write(PAGES, 2)];
@@ -47,14 +47,6 @@ test("an operator's scrub covers all pages, even if a resumed one is running", (
   expect(scrub().running).toBe(true);
   expect(scrub().totalPages).toBeLessThan(totalPages);
   expect(scrub(true)).toMatchObject({ totalPages, checkedPages: 0 });
-});
-
-test('nothing is saved below level 6', () => {
-  const { cluster, scrub, restartAfter } = opened(5);
-  scrub(true);
-  restartAfter(2);
-  cluster.advance(MINUTE_MS + 5_000);
-  expect(scrub().running).toBe(false);
 });
 
 test('an automatic scrub spreads many segments over half its period, and gives way to an operator', () => {

@@ -52,8 +52,7 @@ describe('suspect keys of the store', () => {
   const other = new SegmentKeys('vol00000' as VolumeId, 3 as PgIndex);
 
   test('name the pages whose entries lie between them', () => {
-    const between = (from: Uint8Array, to: Uint8Array) =>
-      keys.pagesIn({ gte: from, lt: to }, false)[0] ?? null;
+    const between = (from: Uint8Array, to: Uint8Array) => keys.pagesIn({ gte: from, lt: to })[0] ?? null;
     expect(between(keys.bundle(page(5), 7 as never), keys.image(page(9), 1 as never))).toEqual({
       first: 5,
       last: 9,
@@ -68,8 +67,8 @@ describe('suspect keys of the store', () => {
 
   test('name all pages of the page maps between them', () => {
     const map = (number: number) => Uint8Array.of(KIND.map, ...keys.progress.subarray(1), 0, 0, 0, number);
-    expect(keys.pagesIn({ gte: map(2), lt: map(3) }, true)).toEqual([{ first: 128, last: 255 }]);
-    expect(other.pagesIn({ gte: map(2), lt: map(3) }, true)).toEqual([]);
+    expect(keys.pagesIn({ gte: map(2), lt: map(3) })).toEqual([{ first: 128, last: 255 }]);
+    expect(other.pagesIn({ gte: map(2), lt: map(3) })).toEqual([]);
   });
 
   test('touch what lies between them', () => {

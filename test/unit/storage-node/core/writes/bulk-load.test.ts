@@ -5,8 +5,16 @@ import { describe, expect, test } from 'vitest';
 import { nodeCrc32 } from '../../../../../src/adapters/crc32.ts';
 import { PAGE_SIZE_BYTES } from '../../../../../src/base/limits.ts';
 import type { Epoch } from '../../../../../src/log/epoch.ts';
-import type { Lsn, NodeId, PageNumber, PgIndex, RunId, VolumeId } from '../../../../../src/log/lsn.ts';
-import { digestWith } from '../../../../../src/log/page-digest.ts';
+import {
+  type Lsn,
+  NO_LSN,
+  type NodeId,
+  type PageNumber,
+  type PgIndex,
+  type RunId,
+  type VolumeId,
+} from '../../../../../src/log/lsn.ts';
+import { blockOf, digestWithRow, PageRows, rowSeed, rowsOfBlock } from '../../../../../src/log/page-rows.ts';
 import { encodeRetention } from '../../../../../src/register/codec.ts';
 import { encodeManifest } from '../../../../../src/register/manifest-codec.ts';
 import { BULK_LOADED_CONFIG_VERSION, BULK_LOADED_LSN } from '../../../../../src/register/bulk-loaded.ts';
@@ -43,16 +51,29 @@ function pageBytes(first: number, count: number): Uint8Array {
   return bytes;
 }
 
+function blockOfPages(first: number, count: number): Uint8Array {
+  const table = PageRows.allocate(count);
+  for (let i = 0; i < count; i += 1)
+    table.put(i, (first + i) as PageNumber, BULK_LOADED_LSN, true, NO_LSN, PAGE_SIZE_BYTES);
+  const { bytes, rows } = blockOf(table, (i) => pageBytes(first + i, 1));
+  for (let i = 0; i < count; i += 1) rows.addChecksum(i, bytes, rowSeed(VOLUME, PG), nodeCrc32);
+  return bytes;
+}
+
 const expectedDigest = Array.from({ length: PAGES }, (_, i) => i + 1).reduce(
-  (digest, page) => digestWith(nodeCrc32, digest, page as PageNumber, pageBytes(page, 1)),
+  (digest, page) => digestWithRow(digest, rowsOfBlock(blockOfPages(page, 1)).checksumAt(0)),
   0,
 );
 
 function setUp() {
   const cluster = new StorageCluster({ limits: { gossipIntervalMs: 50, gossipQuietIntervalMs: 100 } });
   const send = (node: NodeId, firstPage: number, count: number) => {
-    const data = pageBytes(firstPage, count);
-    const pages = { ...of, firstPage: firstPage as PageNumber, data };
+    const pages = {
+      ...of,
+      firstPage: firstPage as PageNumber,
+      data: new Uint8Array(0),
+      rows: blockOfPages(firstPage, count),
+    };
     return cluster.ask(node, 'fillPages', pages).refusal;
   };
   const check = (node: NodeId) =>
@@ -141,7 +162,7 @@ describe('a bulk-loaded segment', () => {
     expect(cluster.ask(node, 'beginFilling', of).refusal?.code).toBe('BAD_REQUEST');
     expect(send(node, 1, 5)).toBe(null);
     expect(send(node, 0, 5)?.code).toBe('BAD_REQUEST');
-    expect(send(node, 8, 0)?.code).toBe('BAD_REQUEST');
+    expect(send(node, 8, 0)?.code).toBe('CORRUPT');
     expect(check(node).refusal).toBe(null);
     expect(send(node, 6, 5)?.code).toBe('BAD_REQUEST');
   });

@@ -9,8 +9,8 @@ import { silentLogger } from '../../../../../src/adapters/logger.ts';
 import { loadSnappy } from '../../../../../src/adapters/snappy.ts';
 import type { KvOp } from '../../../../../src/env/env.ts';
 import { LevelStore } from '../../../../../storage-node/adapters/level-store.ts';
-import { SUMMARIES, summaryKey } from '../../../../../storage-node/adapters/value-files/format.ts';
-import { decompress, ValueFile } from '../../../../../storage-node/adapters/value-files/value-file.ts';
+import { SUMMARIES, summaryKey } from '../../../../../storage-node/old-formats/value-files/format.ts';
+import { decompress, ValueFile } from '../../../../../storage-node/old-formats/value-files/value-file.ts';
 import { after, allOfKind, KIND } from '../../../../../storage-node/core/api/keys.ts';
 import { StoreFiles } from '../../../../../storage-node/store-files.ts';
 import { cutPowerAtEach, quickDirectory, writeImage } from '../../../../support/storage/power/cuts.ts';
@@ -143,11 +143,15 @@ it('says how much room it needs, and continues once it has that', async () => {
 
 it('loses nothing in a power cut', async () => {
   await prepare();
-  const { steps, from } = await DiskWitness.watch(home, { stores: ['store'] }, async (witness) => {
-    const from = witness.steps.length;
-    await start();
-    return { steps: witness.steps, from };
-  });
+  const { steps, from } = await DiskWitness.watch(
+    home,
+    { stores: ['store', 'log-store'] },
+    async (witness) => {
+      const from = witness.steps.length;
+      await start();
+      return { steps: witness.steps, from };
+    },
+  );
   const directory = join(root, 'left');
   await cutPowerAtEach(steps, { from, phaseOf: () => 0 }, async (image) => {
     await writeImage(image, directory);

@@ -17,10 +17,10 @@ import { MIB } from '../../../src/base/limits.ts';
 import type { KvOp, KvRange } from '../../../src/env/env.ts';
 import type { KeyRange } from '../../core/api/effects.ts';
 import { after, allOfKind, compareKeys, restOf } from '../../core/api/keys.ts';
-import { SHARED_THREADS } from '../disk-isolation.ts';
-import type { FileStore } from '../encrypted-store.ts';
-import { FileReader } from '../file-reader.ts';
-import { SuspectRanges } from '../leveldb-files/suspect-ranges.ts';
+import { SHARED_THREADS } from '../../adapters/disk-isolation.ts';
+import type { FileStore } from '../../adapters/encrypted-store.ts';
+import { FileReader } from '../../adapters/file-reader.ts';
+import { SuspectRanges } from '../../adapters/leveldb-files/suspect-ranges.ts';
 import {
   decodePointer,
   decodeSummary,

@@ -1,9 +1,9 @@
 /** Reads one value file (format.ts). Lost bytes are read as zeros, which fail the values' own checksums. */
 import { nodeSnappy } from '../../../src/adapters/snappy.ts';
 import type { Snappy } from '../../../src/base/snappy.ts';
-import type { FileReader } from '../file-reader.ts';
-import { SECTOR_BYTES } from '../journal-disk.ts';
-import { ByteReader } from '../leveldb-files/byte-reader.ts';
+import type { FileReader } from '../../adapters/file-reader.ts';
+import { SECTOR_BYTES } from '../../adapters/journal-disk.ts';
+import { ByteReader } from '../../adapters/leveldb-files/byte-reader.ts';
 import { decodeList, LIST_HEAD_BYTES, listBytesOf, type Pointer } from './format.ts';
 
 export class ValueFile {
