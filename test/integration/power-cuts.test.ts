@@ -5,7 +5,7 @@
  */
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import { nodeClock } from '../../src/adapters/clock.ts';
 import { nodeCrc32 } from '../../src/adapters/crc32.ts';
 import { freeSpaceOf } from '../../src/adapters/free-space.ts';
@@ -212,7 +212,12 @@ async function lived(): Promise<{
 }> {
   const home = await emptyHome();
   return DiskWitness.watch(home, OPTIONS, async (witness) => {
-    const acknowledged = await live(home, witness);
+    // A division takes no steps but LevelDB's, so the witness would otherwise not see their order.
+    const { flush } = LevelStore.prototype;
+    const spy = vi.spyOn(LevelStore.prototype, 'flush').mockImplementation(function (this: LevelStore) {
+      return flush.call(this).then(() => witness.look());
+    });
+    const acknowledged = await live(home, witness).finally(() => spy.mockRestore());
     expect(acknowledged.at(-1)?.number).toBe(10);
     const numberAt = (taken: number): number =>
       acknowledged.findLast(({ from }) => from <= taken)?.number ?? 0;
