@@ -125,11 +125,6 @@ export class OpenDisks {
           client.call('salvage', request, { timeoutMs: READ_TIMEOUT_MS }),
         );
       } catch (error) {
-        if (isTidemarkError(error, 'UNSUPPORTED'))
-          throw new TidemarkError(
-            'UNSUPPORTED',
-            'it runs a release before 0.9.0, so only --data can read it',
-          );
         if (isTidemarkError(error, 'UNAVAILABLE') || isTidemarkError(error, 'TIMEOUT')) failure = error;
         throw error;
       }

@@ -1,5 +1,6 @@
 /** Writes one volume to the store: for each of its histories, a base copy, the snapshots and a label. */
-import { ofFirstRelease, SETTINGS_PREFIX } from '../../compute-node/cluster/io/volume-settings.ts';
+import { SETTINGS_PREFIX } from '../../compute-node/cluster/io/volume-settings.ts';
+import { settingsWithoutRegister } from '../../compute-node/cluster/old-formats.ts';
 import type { Archive } from '../../compute-node/features/backup/archive/archive.ts';
 import type { BackupLabel } from '../../compute-node/features/backup/archive/label.ts';
 import type { VolumeArchive } from '../../compute-node/features/backup/archive/volume-archive.ts';
@@ -204,7 +205,7 @@ function asOneOfSeveral(outcome: Salvaged, { copies }: VolumeHistory): Salvaged 
 }
 
 function settingsOf(survey: Survey, volume: VolumeId): SettingsValue {
-  return survey.register(SETTINGS_PREFIX + volume, decodeSettings)?.value ?? ofFirstRelease(volume);
+  return survey.register(SETTINGS_PREFIX + volume, decodeSettings)?.value ?? settingsWithoutRegister(volume);
 }
 
 /** The register has a new snapshot before the segments do, unless its value on these disks is outdated. */

@@ -19,7 +19,6 @@ interface KeeperEndpoint {
   readonly port: number;
   readonly token: string;
   readonly nodes: readonly ClusterNode[];
-  /** Releases up to 0.8.0 record none. */
   readonly clusterName?: string | undefined;
 }
 

@@ -7,7 +7,6 @@ import { linkSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:
 import { join } from 'node:path';
 import { clusterNameOf, identityOf } from '../../src/adapters/cluster-names.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
-import { runsAnotherDirectory } from './directory-identity.ts';
 
 const LOCK_FILE = 'up.lock';
 
@@ -17,7 +16,7 @@ export interface Owner {
   readonly startedAt: string | null;
   /** True for a keeper (keeper.ts), and false for a process that runs its own cluster. */
   readonly isForPrograms: boolean;
-  /** The identity of the directory, and the name of its cluster. Releases up to 0.8.0 record neither. */
+  /** The identity of the directory, and the name of its cluster. A lock file from before 0.9.0 has neither. */
   readonly directory?: string | undefined;
   readonly clusterName?: string | undefined;
 }
@@ -108,8 +107,9 @@ function readOwner(path: string): Owner | null {
   }
 }
 
+/** A lock that names no directory may be the original. */
 function holds(owner: Owner, directory: string): boolean {
-  return isAlive(owner) && !runsAnotherDirectory(owner, directory);
+  return isAlive(owner) && (owner.directory === undefined || owner.directory === identityOf(directory));
 }
 
 function isAlive(owner: Owner): boolean {

@@ -34,7 +34,7 @@ interface SharedDirectoryOptions {
 
 interface DirectoryCluster {
   readonly nodes: readonly ClusterNode[];
-  /** It is undefined if a release up to 0.8.0 runs the storage nodes. */
+  /** The name in the lock file (lock.ts). */
   readonly clusterName: string | undefined;
 }
 

@@ -42,9 +42,9 @@ export interface PrimaryAccess {
     to: PointInTime,
     options?: BacktrackOptions,
   ): Promise<Backtracked>;
-  /** Rejects IN_USE if the volume has connections. A node of release 0.5.0 ignores the id. */
+  /** Rejects IN_USE if the volume has connections. */
   drop(primary: VolumePrimary, name: string, volume: VolumeId): Promise<void>;
-  /** Notifies the primary that the volume with this id was dropped. A node of release 0.5.0 rejects. */
+  /** Notifies the primary that the volume with this id was dropped. */
   closeDropped(primary: VolumePrimary, name: string, volume: VolumeId): Promise<void>;
   /** Notifies the primary that the volume's settings have changed. */
   followSettings(primary: VolumePrimary, name: string): Promise<void>;

@@ -33,15 +33,8 @@ export interface FollowRules {
   readonly seeded?: Readonly<Record<string, number>>;
   /** Why blue cannot follow green, or null if it can. */
   readonly rollbackObstacle: string | null;
-  /** With this field, `own` lists `ONLINE_MARK`. */
   readonly online?: OnlineRules;
 }
-
-/**
- * Releases up to 0.5.0 ignore `FollowRules.online`. They refuse or halt at an own table that green lacks, and print
- * its name, so this entry keeps them from following or switching without those rules.
- */
-export const ONLINE_MARK = '(this online migration needs compute nodes newer than 0.5.0)';
 
 /** What an online migration's SQL means for blue's later writes. */
 export interface OnlineRules {

@@ -24,16 +24,8 @@ export type Purpose = (typeof PURPOSES)[number];
  */
 export const PURPOSE_MARKS = { auxiliary: 1, adopted: 2 } as const;
 
-const OLDER_REHEARSAL_LIFETIME_MS = 3 * 3_600_000;
-
-/** Only for volumes and compute nodes from before level 8, which record no purpose. */
+/** Only for volumes from before level 8, which store no purpose. */
 export function purposeByName(name: string): StoredPurpose {
   if (/-rehearsal-[0-9a-f]{8}$/.test(name)) return 'rehearsal';
   return /-replay-[0-9a-f]{8}$/.test(name) ? 'replay' : 'user';
-}
-
-/** Returns the purpose of a clone whose request states none, as the dry runs of release 0.5.0 do not. */
-export function unstatedPurpose(name: string, expiresInMs: number | undefined): StoredPurpose {
-  const isRehearsal = expiresInMs === OLDER_REHEARSAL_LIFETIME_MS && purposeByName(name) === 'rehearsal';
-  return isRehearsal ? 'rehearsal' : 'user';
 }

@@ -12,7 +12,6 @@ import type { DeploymentStatus } from '../../../compute-node/features/deploy/api
 import { type Analysis, analyze, whileUnwritten } from '../../../compute-node/features/deploy/online/api.ts';
 import { isTidemarkError, messageAlone, TidemarkError } from '../../../src/base/errors.ts';
 import { hasCodeIn, MIGRATION_RETRIES } from '../../../src/base/retry-codes.ts';
-import { ONLINE_MARK } from '../../../src/register/deployment.ts';
 import type { ApplyOptions, FollowOptions, OnlineOutcome } from '../api.ts';
 import { applyPending } from '../apply-pending.ts';
 import { delayAfter, MAX_ATTEMPTS } from '../backoff.ts';
@@ -189,15 +188,7 @@ class OnlineRun {
     if (found !== null) await discard(deployment, found, this.#hooks);
     this.#hooks.onActivity?.('creating green');
     this.#replayed = null;
-    const status = await deployment.create(this.#label);
-    if (status.label === undefined) {
-      await deployment.abandon(undefined);
-      throw refusal(
-        'the primary of the volume runs a release that cannot verify by replay',
-        'Upgrade the compute nodes.',
-      );
-    }
-    return status;
+    return deployment.create(this.#label);
   }
 
   async #migrateAndFollow(green: string): Promise<void> {
@@ -258,12 +249,7 @@ class OnlineRun {
           'DEPLOYMENT_NOT_READY',
           `another command has changed the deployment: ${messageAlone(failure.message, failure.nextStep)}`,
         )
-      : failure.message.includes(ONLINE_MARK)
-        ? refusal(
-            'the primary of the volume runs a release that cannot follow this migration',
-            'Upgrade the compute nodes, or run the command without --online.',
-          )
-        : failure;
+      : failure;
     if (status !== undefined && status?.label !== this.#label) throw error;
     const mayPass =
       MIGRATION_RETRIES.has(error.code) || ['IN_USE', 'DEPLOYMENT_NOT_READY'].includes(error.code);

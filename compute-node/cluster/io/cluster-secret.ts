@@ -9,7 +9,6 @@ import { decodeSecret, encodeSecret } from '../../../src/register/codec.ts';
 import type { Registers } from './registers.ts';
 import type { RegisterMembers } from '../metadata-nodes.ts';
 
-/** The key has a form that storage nodes of the first release accept (volume-settings.ts). */
 const KEY = 'retention/cluster-secret';
 /** Each character carries 5 bits. */
 const SECRET_CHARS = 52;

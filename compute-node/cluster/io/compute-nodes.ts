@@ -15,7 +15,6 @@ import { withinDeadline } from './pause.ts';
 import type { Registers } from './registers.ts';
 import type { RegisterMembers } from '../metadata-nodes.ts';
 
-/** The key has a form that storage nodes of the first release accept (volume-settings.ts). */
 const KEY = 'retention/compute-nodes';
 const ENTER_INTERVAL_MS = 60_000;
 /** An entry expires if it is not renewed for this long. */

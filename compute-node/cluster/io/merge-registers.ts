@@ -1,6 +1,5 @@
 /**
- * Stores the merges into each volume (src/register/merges.ts), in a register next to its settings. Earlier releases
- * store the register but never read it.
+ * Stores the merges into each volume (src/register/merges.ts), in a register next to its settings.
  */
 import type { VolumeId } from '../../../src/log/lsn.ts';
 import {

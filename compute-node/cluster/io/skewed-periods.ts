@@ -1,7 +1,6 @@
 /**
  * Stores the periods in which a wrong clock stamped a volume's commits (src/timeline/clock-skew.ts), in a
- * register next to its settings. Most volumes have none. Earlier releases store the register but never read
- * it.
+ * register next to its settings. Most volumes have none.
  */
 import type { VolumeId } from '../../../src/log/lsn.ts';
 import { decodeSkewedPeriods, encodeSkewedPeriods } from '../../../src/register/codec.ts';

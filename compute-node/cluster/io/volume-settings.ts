@@ -1,10 +1,7 @@
 /**
  * Stores the settings that apply to every client of a volume, in a register next to its record
  * (volume-records.ts). Settings other than the mode and the purpose carry over to clones. They become unreachable when
- * the volume is dropped. Volumes created by the first release have no such register.
- *
- * The keys have a form that storage nodes of the first release accept. With any other form, such a node would
- * get no response when it compares its registers with its peers' after damage, and would never vote again.
+ * the volume is dropped.
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { KIB } from '../../../src/base/limits.ts';
@@ -13,6 +10,7 @@ import { decodeSettings, encodeSettings } from '../../../src/register/codec.ts';
 import { DEFAULT_MODE, modeIdOf, STORED_DEFAULT_MODE, type VolumeMode } from '../../../src/register/mode.ts';
 import type { SettingsChange } from '../../../src/register/settings.ts';
 import { REGISTER_FORMAT, type SettingsValue } from '../../../src/register/values.ts';
+import { settingsWithoutRegister } from '../old-formats.ts';
 import type { CombinedPeeks } from './combined-peeks.ts';
 import { CachedRegisters } from './listing/cached-registers.ts';
 import type { VolumeRecordsOptions } from './volume-records.ts';
@@ -45,16 +43,16 @@ export class VolumeSettingsRegisters {
     const { value } =
       (await this.#peeks?.register(SETTINGS_PREFIX + volume)) ??
       (await registers.read(SETTINGS_PREFIX + volume, members));
-    return value === null ? ofFirstRelease(volume) : decodeSettings(value);
+    return value === null ? settingsWithoutRegister(volume) : decodeSettings(value);
   }
 
   async change(volume: VolumeId, change: SettingsChange): Promise<SettingsValue> {
     const { registers, members } = this.#options;
     const { content } = await registers.change(SETTINGS_PREFIX + volume, members, (bytes) => {
-      const current = bytes === null ? ofFirstRelease(volume) : decodeSettings(bytes);
+      const current = bytes === null ? settingsWithoutRegister(volume) : decodeSettings(bytes);
       return encodeSettings({ ...current, ...change });
     });
-    return content.value === null ? ofFirstRelease(volume) : decodeSettings(content.value);
+    return content.value === null ? settingsWithoutRegister(volume) : decodeSettings(content.value);
   }
 
   /** Reads the stored mode. Only a primary can know that it is in effect (volumes/modes.ts). */
@@ -76,7 +74,7 @@ export class VolumeSettingsRegisters {
       throw new TidemarkError('TOO_LARGE', `a volume's mode is limited to ${MAX_FEATURES_CHARS} characters`);
     const { registers, members } = this.#options;
     const { content } = await registers.change(SETTINGS_PREFIX + volume, members, (bytes) => {
-      const current = bytes === null ? ofFirstRelease(volume) : decodeSettings(bytes);
+      const current = bytes === null ? settingsWithoutRegister(volume) : decodeSettings(bytes);
       if (modeIdOf(current.mode) !== modeIdOf(expected)) return null;
       return encodeSettings({ ...current, ...change, mode: next });
     });
@@ -90,7 +88,7 @@ export class VolumeSettingsRegisters {
   async annotate(volume: VolumeId, notesFor: (features: VolumeMode['features']) => object): Promise<void> {
     const { registers, members } = this.#options;
     await registers.change(SETTINGS_PREFIX + volume, members, (bytes) => {
-      const current = bytes === null ? ofFirstRelease(volume) : decodeSettings(bytes);
+      const current = bytes === null ? settingsWithoutRegister(volume) : decodeSettings(bytes);
       const mode = current.mode ?? STORED_DEFAULT_MODE;
       return encodeSettings({
         ...current,
@@ -101,13 +99,6 @@ export class VolumeSettingsRegisters {
 
   /** Returns the settings as of the cache's last refresh. */
   listed(volume: VolumeId): SettingsValue {
-    return this.cached.get(volume) ?? ofFirstRelease(volume);
+    return this.cached.get(volume) ?? settingsWithoutRegister(volume);
   }
-}
-
-/**
- * Returns the settings of a first-release volume. It enforced no foreign keys, and its rows may rely on that.
- */
-export function ofFirstRelease(volume: VolumeId): SettingsValue {
-  return { format: REGISTER_FORMAT, volume, foreignKeys: false };
 }

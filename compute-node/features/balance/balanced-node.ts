@@ -34,7 +34,6 @@ export function balancedNode(
     openCount: () => volumes.counts.volumes + volumes.counts.pointsInTime,
     isOpen: (name) => volumes.stateOf(name).volume !== null,
     mayMove: (name) => volumes.mayMove(name),
-    // A node of an older release has no such route, and so takes no part.
     otherLoads: async () => {
       const request = { path: '/-/load', body: null, credentials, timeoutMs: LOAD_TIMEOUT_MS };
       const responses = await computeNodes.requestFromOthers(request);

@@ -214,7 +214,7 @@ export class Deployments {
       try {
         if (obstacle === null) {
           const problems = await this.#problems(name, watch);
-          // Rules from release 0.3.0 may wrongly say that a rollback keeps writes. The session has corrected them.
+          // The session's rules count, because it may have corrected the stored ones (old-formats/stored-rules.ts).
           obstacle = await this.#requireFollowLoop(name).betweenSteps(
             async (_, __, session) => session.rollbackObstacle,
           );

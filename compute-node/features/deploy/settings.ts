@@ -37,7 +37,7 @@ export async function carrySettings(
   successor: NamedVolume,
 ): Promise<CarriedSettings> {
   const { startSettings } = liveOf(frozen) as LiveMember;
-  // An older release recorded fewer settings.
+  // A stored deployment may lack some settings, which then had their defaults.
   const atStart = { ...startSettings, ...sqlSettingsOf(startSettings) };
   const [now, own] = await Promise.all([
     readSettings(context, namedOf(frozen.log)),

@@ -173,7 +173,6 @@ export function digestOf(text: string): string {
   return createHash('sha256').update(text).digest('base64url').slice(0, 22);
 }
 
-/** The key has a form that storage nodes of the first release accept (cluster/io/volume-settings.ts). */
 function keyOf(name: string, client: string): string {
   return keyPrefixOf(name) + (client.charCodeAt(0) % REGISTERS_PER_NAME);
 }

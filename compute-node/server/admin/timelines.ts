@@ -54,7 +54,7 @@ export const TIMELINE_ROUTES = {
       return { ...clone, from, startLsn: from.point.lsn, wasReset: false, warnings: [] };
     },
   }),
-  // A mask has its own route, because an older release would ignore the field and clone the original values.
+  // A mask has its own route, so that a misspelled field cannot clone the original values.
   'POST /-/masked-clones': route({
     what: 'creates a masked copy, or [resets](../guides/previews.md#roles) one',
     need: { body: { source: 'read', name: 'branch' } },

@@ -4,8 +4,7 @@
  * it, so any of them can route the request and no one else can forge it. A baton is valid for one request,
  * and only for the subject that received it.
  *
- * The top bit of the turn says that the stream had nothing to lose. Older releases never set it, but still
- * route such a baton.
+ * The top bit of the turn says that the stream had nothing to lose.
  *
  * The layout, which is encoded in base64url:
  *   stream (8 bytes) · turn (8 bytes) · incarnation, line feed, URL ·

@@ -200,7 +200,7 @@ export const ERRORS: Readonly<Record<ErrorCode | SessionErrorCode | EngineSqlCod
   },
   NOT_UPGRADED: {
     status: 409,
-    meaning: "A process in the cluster runs an older release, or the cluster's level is too low.",
+    meaning: 'The level cannot be raised, because a process runs an older release or does not respond.',
     advice: 'Upgrade all processes first. The message names the remaining ones. Then run `tidemark upgrade`.',
   },
   NO_PLACE: {

@@ -10,7 +10,7 @@
  * 4. The connection ends when its token expires, unless the client has presented a newer one with the same
  *    subject and rights. It also ends when the key that signed the token is removed, or a bound token ends.
  * 5. The first hello fixes the connection's rights. With `max_role`, they are at most that role on the
- *    connection's volume, and none on others. The response confirms it, because older releases ignore it.
+ *    connection's volume, and none on others. The response confirms it, because other Hrana servers ignore it.
  */
 import type { Socket } from 'node:net';
 import { WebSocket } from 'ws';

@@ -154,7 +154,7 @@ export class PlannedFailovers {
       others.filter(
         ({ incarnation }) => id === null || incarnation === id || nameOfIncarnation(incarnation) === id,
       );
-    const wanted = to === null || called(to).length > 0 ? called(to) : called(currentNameOf(to));
+    const wanted = to === null || called(to).length > 0 ? called(to) : called(nameInUp(to));
     let failure: unknown = null;
     for (const { incarnation, url } of wanted) {
       try {
@@ -292,7 +292,7 @@ export class PlannedFailovers {
   }
 }
 
-/** `tidemark up` names its compute nodes compute, compute-2, …; earlier releases named them local, local-2, …. */
-function currentNameOf(id: string): string {
-  return id.replace(/^local(?=$|-\d+$)|^compute-1$/, 'compute');
+/** `tidemark up` names its compute nodes compute, compute-2, …, so users also try compute-1. */
+function nameInUp(id: string): string {
+  return id === 'compute-1' ? 'compute' : id;
 }

@@ -287,7 +287,7 @@ export class RoutedConnection implements EngineConnection {
         }
         batch.output?.discard();
         if (attempt > 1) await this.#locator.rest();
-        // Older releases send outdated hints. After one hint, only a node that names itself is believed.
+        // A hint may be outdated. After one hint, only a node that names itself is believed.
         const hint = error instanceof BatchNotStarted ? error.next : null;
         const isSameNode = hint !== null && hint.computeId === this.#locator.primaryOf(this.#name)?.computeId;
         this.#leavePrimary(connection, attempt === 1 || isSameNode ? hint : null);

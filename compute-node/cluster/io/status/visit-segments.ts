@@ -13,7 +13,6 @@ export async function visitSegments(
 ): Promise<boolean> {
   const only = request.onlyVolume === undefined ? request.onlyVolumes : [request.onlyVolume];
   if (only?.length === 0) return true;
-  const wanted = only && new Set(only);
   for (const pages = new StatusPages(); !pages.isComplete; ) {
     const page = await client
       ?.call('status', { ...request, ...pages.next }, { timeoutMs })
@@ -22,8 +21,7 @@ export async function visitSegments(
         return undefined;
       });
     if (page === undefined || !pages.accept(page)) return false;
-    // An older release may ignore the choice of volumes.
-    for (const segment of page.segments) if (wanted?.has(segment.volume) ?? true) visit(segment);
+    for (const segment of page.segments) visit(segment);
   }
   return true;
 }

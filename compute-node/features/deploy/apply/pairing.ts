@@ -1,6 +1,6 @@
 /**
  * Decides which of the rows that one commit removed from a table and added to it are the same row, if
- * the commit carries no fates for the table: a VACUUM, a backtrack, or a commit of release 0.4.0.
+ * the commit carries no fates for the table: a VACUUM, a backtrack, or a commit that release 0.4.0 stored.
  *
  * Only the states before and after the commit are known, so a row is identified by its primary key, or by its rowid
  * if it has no key. The exceptions:

@@ -5,12 +5,7 @@
  */
 import { TidemarkError } from '../../../../src/base/errors.ts';
 import { isJournalTable } from '../../../../src/base/journal-tables.ts';
-import {
-  ONLINE_MARK,
-  type OnlineRules,
-  type Recipe,
-  type UnprovenStatement,
-} from '../../../../src/register/deployment.ts';
+import type { OnlineRules, Recipe, UnprovenStatement } from '../../../../src/register/deployment.ts';
 import { foldName, isSameName } from '../../../engine/sql/names.ts';
 import { hasKeyword } from '../../../engine/sql/syntax.ts';
 import type { FollowRequest } from '../api.ts';
@@ -66,7 +61,7 @@ export class RequestBuilder {
       ...this.#lists,
       maps: Object.fromEntries(this.#maps),
       mapsBack: Object.fromEntries(this.#mapsBack),
-      ...(needsRules && { online, own: [...this.#lists.own, ONLINE_MARK] }),
+      ...(needsRules && { online }),
     };
   }
 

@@ -2,14 +2,10 @@
  * Derives from two schemas and the rules how the standby (the target) follows the live volume (the source). Each
  * followed table is a row-by-row function of one source table. Anything else is refused with the reason.
  */
-import {
-  type FollowRules,
-  ONLINE_MARK,
-  type Side,
-  type UnprovenStatement,
-} from '../../../../src/register/deployment.ts';
+import type { FollowRules, Side, UnprovenStatement } from '../../../../src/register/deployment.ts';
 import { isJournalTable } from '../../../../src/base/journal-tables.ts';
 import type { TableShape } from '../../diff/schema.ts';
+import { ONLINE_MARK } from '../old-formats/online-mark.ts';
 import { isSameName } from '../../../engine/sql/names.ts';
 import { type GuardedKey, guardedKeys } from './guarded-keys.ts';
 import { type PlannedIndex, planIndexes, storedRows } from './indexes.ts';

@@ -1,6 +1,5 @@
 /**
- * Turns what is known about renamed and dropped columns into maps. Later steps then need only the maps, which a
- * compute node of release 0.3.0 can also apply.
+ * Turns what is known about renamed and dropped columns into maps. Later steps then need only the maps.
  */
 import type { MigratedTable } from '../../../../src/register/deployment.ts';
 import { type Fate, openQuestion } from '../../diff/identity/identify.ts';

@@ -123,7 +123,7 @@ export function recallMigration(
       columnNames(old).map((column) => {
         const declaration = own.find((one) => one.column === column);
         if (declaration !== undefined) return [column, [declaration.fate]];
-        // Release 0.3.0 stored no evidence, so a missing column may have become any new one.
+        // Stored rules may have no evidence, and then a missing column may have become any new one.
         const byName = hasName(columnNames(now), column) ? [column] : [null, ...added];
         const possible = (known?.columns.find(([name]) => name === column)?.[1] ?? byName).filter(
           (fate) => !isTaken(fate),

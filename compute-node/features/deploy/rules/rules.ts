@@ -1,20 +1,13 @@
 /** Checks, for `follow`, that green can follow blue and whether blue can follow green, and derives the rules. */
-import { isTidemarkError, TidemarkError } from '../../../../src/base/errors.ts';
+import { TidemarkError } from '../../../../src/base/errors.ts';
 import { isJournalTable } from '../../../../src/base/journal-tables.ts';
 import { KIB, sizeText } from '../../../../src/base/limits.ts';
-import { type FollowRules, ONLINE_MARK, otherSide, type Side } from '../../../../src/register/deployment.ts';
+import type { FollowRules, Side } from '../../../../src/register/deployment.ts';
 import type { Declarations } from '../../diff/identity/declarations.ts';
-import { findTable, inspect, type SideSchema, userTables, virtualTables } from '../plan/inspect.ts';
-import { Mapper } from '../plan/mapper.ts';
-import { InvalidMap, parseMap } from '../plan/maps.ts';
-import {
-  type ApplyPlan,
-  makePlan,
-  type PlanRequest,
-  type PlanRules,
-  planOrdinaryTables,
-  planShadowTables,
-} from '../plan/plan.ts';
+import { upgradeRules } from '../old-formats/stored-rules.ts';
+import { findTable, inspect, userTables } from '../plan/inspect.ts';
+import { parseMap } from '../plan/maps.ts';
+import { type PlanRequest, planOrdinaryTables, planShadowTables } from '../plan/plan.ts';
 import { type Connectable, cannotFollow, hasName } from '../plan/sql.ts';
 import { planTable } from '../plan/table-plan.ts';
 import { refuseStaleData } from '../plan/triggers.ts';
@@ -24,21 +17,15 @@ import type { FollowPlan, FollowRequest } from './follow.ts';
 import { refuseStaleIndexes } from './index-inputs.ts';
 import { examineMigration, type Migration, type MigrationStates, recallMigration } from './migration.ts';
 import { refuseFilledTables, refuseMovedData, refuseRenamedColumns } from './moved-data.ts';
+import { type CompletedRules, completeRules, planning, sharedIndexes, withMapper } from './planning.ts';
 import { seededRows } from './seeded-rows.ts';
-import { requireWayBack } from './way-back.ts';
 
 /** The rules are stored in the volume's mode, which must keep room for the record of its switches. */
 const MAX_RULES_BYTES = 128 * KIB;
 
-export interface CheckedRules {
-  readonly rules: FollowRules;
+export interface CheckedRules extends CompletedRules {
   readonly plan: FollowPlan;
-  readonly forward: ApplyPlan;
-  /** The error whose text the rules store as `rollbackObstacle`. */
-  readonly obstacle: TidemarkError | null;
 }
-
-type Schemas = Readonly<Record<Side, SideSchema>>;
 
 /** For the first `follow`. Throws UNSUPPORTED if green cannot follow, or if a given reverse map is invalid. */
 export async function checkRules(
@@ -69,22 +56,6 @@ export async function recheckRules(
   return deriveRules(engines.green, migration, request);
 }
 
-/** Completes rules that release 0.3.0 stored, and checks again whether a rollback keeps writes. */
-export async function upgradeRules(
-  engine: Connectable,
-  schemas: Schemas,
-  rules: FollowRules,
-): Promise<FollowRules> {
-  if (rules.divergedIndexes !== undefined) return rules;
-  const complete = await completeRules(
-    engine,
-    schemas,
-    { ...rules, divergedIndexes: [] },
-    Object.keys(rules.mapsBack),
-  );
-  return { ...complete.rules, rollbackObstacle: rules.rollbackObstacle ?? complete.rules.rollbackObstacle };
-}
-
 async function deriveRules(
   engine: Connectable,
   migration: Migration,
@@ -93,8 +64,7 @@ async function deriveRules(
   const { blue, green } = migration;
   const journals = await withMapper(engine, (mapper) => ownJournals(migration, asked, mapper));
   const { online } = asked;
-  const mark = online === undefined || asked.own.includes(ONLINE_MARK) ? [] : [ONLINE_MARK];
-  const request = { ...asked, own: [...asked.own, ...journals, ...mark] };
+  const request = { ...asked, own: [...asked.own, ...journals] };
   for (const [table, sql] of Object.entries(request.mapsBack)) parseMap(table, sql);
   const maps = mapsWithRenames(blue, green, migration.tables, request);
   const given = {
@@ -157,72 +127,6 @@ async function ownJournals(
     if (!isSame) own.push(target.name);
   }
   return own;
-}
-
-/**
- * Plans both directions. If either plan does not copy an index's shadow tables, the index counts as diverged in
- * both, and they are planned again.
- */
-async function completeRules(
-  engine: Connectable,
-  schemas: Schemas,
-  given: PlanRules,
-  userMapsBack: readonly string[],
-): Promise<Omit<CheckedRules, 'plan'>> {
-  const planFor = (side: Side, rules: PlanRules): Promise<ApplyPlan> =>
-    planning(engine, schemas, side, rules, makePlan);
-  const shared = sharedIndexes(schemas, given.own);
-  for (let divergedIndexes = given.divergedIndexes ?? []; ; ) {
-    const rules = { ...given, divergedIndexes, own: [...given.own, ...divergedIndexes] };
-    const forward = await planFor('green', rules);
-    const plans = [forward];
-    let obstacle: TidemarkError | null = null;
-    try {
-      const back = await planFor('blue', rules);
-      plans.push(back);
-      const known = rules.online?.rollbackObstacle;
-      if (known != null) throw cannotFollow(known.message, known.nextStep);
-      requireWayBack(forward, back, userMapsBack);
-    } catch (error) {
-      // An invalid map fails `follow`. Otherwise a typo in `--map-back` would silently make rollbacks lose writes.
-      if (!isTidemarkError(error, 'UNSUPPORTED') || error instanceof InvalidMap) throw error;
-      obstacle = error;
-    }
-    const rollbackObstacle = obstacle && `${obstacle.message}. ${obstacle.nextStep}`;
-    const maintained = plans.flatMap(({ indexes }) =>
-      indexes.filter(({ follows }) => follows !== 'shadow-tables').map(({ name }) => name),
-    );
-    const more = shared.filter((name) => hasName(maintained, name) && !divergedIndexes.includes(name));
-    if (more.length === 0) return { rules: { ...rules, rollbackObstacle }, forward, obstacle };
-    divergedIndexes = [...divergedIndexes, ...more];
-  }
-}
-
-function sharedIndexes({ blue, green }: Schemas, own: readonly string[]): readonly string[] {
-  const ofBlue = virtualTables(blue).map(({ name }) => name);
-  return virtualTables(green)
-    .map(({ name }) => name)
-    .filter((name) => hasName(ofBlue, name) && !hasName(own, name));
-}
-
-function planning<T>(
-  engine: Connectable,
-  schemas: Schemas,
-  targetSide: Side,
-  rules: PlanRules,
-  work: (request: PlanRequest) => Promise<T>,
-): Promise<T> {
-  const [source, target] = [schemas[otherSide(targetSide)], schemas[targetSide]];
-  return withMapper(engine, (mapper) => work({ source, target, targetSide, rules, mapper }));
-}
-
-async function withMapper<T>(engine: Connectable, work: (mapper: Mapper) => Promise<T>): Promise<T> {
-  const mapper = await Mapper.open(engine);
-  try {
-    return await work(mapper);
-  } finally {
-    await mapper.close();
-  }
 }
 
 function declarationsOf({ renames = [], drops = [] }: FollowRequest): Declarations {

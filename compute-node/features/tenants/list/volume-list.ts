@@ -1,6 +1,6 @@
 /**
  * The paged list of volumes. It comes from the cached listing and the usage summaries, so it opens no volume. It
- * reads from segments only to measure the volumes that have no size yet, such as those of an older release.
+ * reads from segments only to measure the volumes that have no size yet.
  */
 import { type PageEnd, type PageRequest, pageOf, type VolumeOrder } from '../../../../src/access/paging.ts';
 import type { VolumeId } from '../../../../src/log/lsn.ts';

@@ -233,7 +233,7 @@ export class NodeUsage {
       );
   }
 
-  /** Measures the volumes that have no size, such as those of an older release, for as long as the time allows. */
+  /** Measures the volumes that have no size yet, for as long as the time allows. */
   async #addMissingSizes(
     volumes: readonly NamedVolume[],
     rows: Map<string, UsageRow>,

@@ -11,6 +11,7 @@ const CONTINUING_CASES = 'test/support/features/deployment-cases/continuing.ts';
 const VOLATILE = 'compute-node/features/diff/volatile.ts';
 const MAPPER = 'compute-node/features/deploy/plan/mapper.ts';
 const RULES = 'compute-node/features/deploy/rules/rules.ts';
+const PLANNING = 'compute-node/features/deploy/rules/planning.ts';
 const APPLIER = 'compute-node/features/deploy/apply/applier.ts';
 const WRITER = 'compute-node/features/deploy/apply/row-writer.ts';
 const STEP = 'compute-node/features/deploy/apply/step.ts';
@@ -57,7 +58,7 @@ export const DEPLOYMENT_APPLY_MUTANTS: readonly Mutant[] = [
     name: 'rollback-promised-without-a-way-back',
     rule: 'A rollback is promised to keep writes only if every row and value returns to blue.',
     ...inCase(PLANNING_CASES, 'split in two'),
-    edits: [{ file: RULES, find: 'requireWayBack(forward, back, userMapsBack);', replace: '' }],
+    edits: [{ file: PLANNING, find: 'requireWayBack(forward, back, userMapsBack);', replace: '' }],
   },
   {
     name: 'rowids-of-a-rebuilt-table-trusted',

@@ -3,7 +3,7 @@ import { expect, it, vi } from 'vitest';
 import { readFolder } from '../../../../client/migrate/folder.ts';
 import { migrateOnline, type OnlineOptions } from '../../../../client/migrate/online/online.ts';
 import { TidemarkError } from '../../../../src/base/errors.ts';
-import { ONLINE_MARK } from '../../../../src/register/deployment.ts';
+import { ONLINE_MARK } from '../../../../compute-node/features/deploy/old-formats/online-mark.ts';
 import { contentsOf, differences, withoutJournals } from '../../../migrations/contents.ts';
 import { folderWith } from '../../../support/features/migration-folder.ts';
 import { databaseFrom } from '../../../support/features/plain-merge.ts';
@@ -424,14 +424,20 @@ it('refuses an invalid map and a false declaration before any work', async () =>
   expect((await refusal({ drops: ['post.user'] })).message).toMatch('contradicts');
 });
 
-it('keeps its rules from an older release, a plain `follow` and a switch without a replay', async () => {
+it('keeps its rules from a plain `follow` and a switch without a replay', async () => {
   const { volume, refusal } = await prepare('UPDATE user SET price = 1');
-  const follow = vi.spyOn(volume, 'follow');
   volume.verify = () => volume.deployment!.verify();
   expect((await refusal()).message).toMatch('has not been verified by replay');
-  expect(follow.mock.calls[0]?.[0].own).toContain(ONLINE_MARK);
-  expect(volume.deployment?.rules?.own).toContain(ONLINE_MARK);
   await expect(volume.deployment?.follow()).rejects.toThrow('maps cannot replace');
+});
+
+it('follows by rules that have the mark of release 0.9.0', async () => {
+  const { volume, refusal } = await prepare('UPDATE user SET price = 1');
+  const follow = volume.follow.bind(volume);
+  volume.follow = (request, ...rest) => follow({ ...request, own: [...request.own, ONLINE_MARK] }, ...rest);
+  volume.verify = () => volume.deployment!.verify();
+  expect((await refusal()).message).toMatch('has not been verified by replay');
+  expect(volume.deployment?.rules?.own).toContain(ONLINE_MARK);
 });
 
 it('leaves a deployment alone that another command began', async () => {

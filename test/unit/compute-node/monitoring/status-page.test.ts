@@ -44,7 +44,11 @@ async function statusOf(query: string, { isAttention = true, isDown = false } = 
   const call = async (_: string, request: StatusRequest) => {
     if (isDown) throw new TidemarkError('UNAVAILABLE', 'down');
     calls.push(request);
-    return { refusal: null, segments: [{ volume: 'id3', pg: 0, hydrated: true, quarantined: true }] };
+    const segments = [{ volume: 'id3', pg: 0, hydrated: true, quarantined: true }];
+    return {
+      refusal: null,
+      segments: segments.filter(({ volume }) => request.onlyVolumes?.some((id) => id === volume) ?? true),
+    };
   };
   const list = () => (isDown ? new Promise<never>(() => {}) : Promise.resolve(ALL));
   const nodes = [...'abcdef'].map((nodeId) => ({ nodeId }));
@@ -106,7 +110,6 @@ it('asks each storage node only for its totals and the segments of the page', as
     ...Array(6).fill(true),
     ...Array(6).fill(['id0', 'id1']),
   ]);
-  // These nodes ignore the choice, like those of release 0.5.0.
   expect(nodes[0]?.status?.segments).toEqual([]);
   expect((await statusOf('pattern=none')).calls).toHaveLength(6);
 });
