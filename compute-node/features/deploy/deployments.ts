@@ -214,7 +214,7 @@ export class Deployments {
       try {
         if (obstacle === null) {
           const problems = await this.#problems(name, watch);
-          // The session's rules count, because it may have corrected the stored ones (old-formats/stored-rules.ts).
+          // The session's rules count, because it may have corrected the stored ones (rules/old-rules.ts).
           obstacle = await this.#requireFollowLoop(name).betweenSteps(
             async (_, __, session) => session.rollbackObstacle,
           );

@@ -12,7 +12,7 @@ import { inspect } from './plan/inspect.ts';
 import { Mapper } from './plan/mapper.ts';
 import { type ApplyPlan, makePlan } from './plan/plan.ts';
 import type { Connectable } from './plan/sql.ts';
-import { upgradeRules } from './old-formats/stored-rules.ts';
+import { upgradeRules } from './rules/old-rules.ts';
 import { type SpillOptions, SpillPool } from './spill/spill-pool.ts';
 
 export interface SessionOptions {

@@ -5,7 +5,7 @@
 import type { FollowRules, Side, UnprovenStatement } from '../../../../src/register/deployment.ts';
 import { isJournalTable } from '../../../../src/base/journal-tables.ts';
 import type { TableShape } from '../../diff/schema.ts';
-import { ONLINE_MARK } from '../old-formats/online-mark.ts';
+import { ONLINE_MARK } from './old-online-mark.ts';
 import { isSameName } from '../../../engine/sql/names.ts';
 import { type GuardedKey, guardedKeys } from './guarded-keys.ts';
 import { type PlannedIndex, planIndexes, storedRows } from './indexes.ts';

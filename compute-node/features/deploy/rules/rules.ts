@@ -4,7 +4,7 @@ import { isJournalTable } from '../../../../src/base/journal-tables.ts';
 import { KIB, sizeText } from '../../../../src/base/limits.ts';
 import type { FollowRules, Side } from '../../../../src/register/deployment.ts';
 import type { Declarations } from '../../diff/identity/declarations.ts';
-import { upgradeRules } from '../old-formats/stored-rules.ts';
+import { upgradeRules } from './old-rules.ts';
 import { findTable, inspect, userTables } from '../plan/inspect.ts';
 import { parseMap } from '../plan/maps.ts';
 import { type PlanRequest, planOrdinaryTables, planShadowTables } from '../plan/plan.ts';

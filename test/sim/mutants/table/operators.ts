@@ -64,7 +64,7 @@ export const OPERATOR_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'client/local-cluster/lock.ts',
-        find: ' && !runsAnotherDirectory(owner, directory)',
+        find: ' && (owner.directory === undefined || owner.directory === identityOf(directory))',
         replace: '',
       },
     ],

@@ -3,7 +3,7 @@ import { expect, it, vi } from 'vitest';
 import { readFolder } from '../../../../client/migrate/folder.ts';
 import { migrateOnline, type OnlineOptions } from '../../../../client/migrate/online/online.ts';
 import { TidemarkError } from '../../../../src/base/errors.ts';
-import { ONLINE_MARK } from '../../../../compute-node/features/deploy/old-formats/online-mark.ts';
+import { ONLINE_MARK } from '../../../../compute-node/features/deploy/plan/old-online-mark.ts';
 import { contentsOf, differences, withoutJournals } from '../../../migrations/contents.ts';
 import { folderWith } from '../../../support/features/migration-folder.ts';
 import { databaseFrom } from '../../../support/features/plain-merge.ts';

@@ -1,7 +1,7 @@
 /** Converts the rules that release 0.3.0 stored, which do not list the diverged indexes. */
 import type { FollowRules } from '../../../../src/register/deployment.ts';
 import type { Connectable } from '../plan/sql.ts';
-import { completeRules, type Schemas } from '../rules/planning.ts';
+import { completeRules, type Schemas } from './planning.ts';
 
 /** Completes such rules, and checks again whether a rollback keeps writes. */
 export async function upgradeRules(
