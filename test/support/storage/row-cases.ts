@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict';
 import { nodeCrc32 } from '../../../src/adapters/crc32.ts';
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
-import { LEVELS } from '../../../src/level/levels.ts';
 import { type Lsn, NO_LSN, type NodeId, type PageNumber, type VolumeId } from '../../../src/log/lsn.ts';
 import { PageBatches } from '../../../compute-node/bulk-load/page-batches.ts';
 import { parseKey, parsePageKey } from '../../../storage-node/core/api/keys.ts';
