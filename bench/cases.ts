@@ -4,7 +4,7 @@ import { TidemarkError } from '../src/base/errors.ts';
 /** Keeps the order of `all`. */
 export function chooseByName<T extends { readonly name: string }>(
   all: readonly T[],
-  wanted: readonly string[] | null,
+  wanted: readonly string[] | undefined,
 ): readonly T[] {
   const named = (entry: string): T[] => {
     const found = all.filter(({ name }) => name === entry || name.split('/').includes(entry));

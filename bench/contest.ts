@@ -52,8 +52,6 @@ const LABELS: Readonly<Record<string, string>> = {
   'in process': 'Tidemark, in process',
   WebSocket: 'Tidemark, WebSocket',
   HTTP: 'Tidemark, HTTP',
-  'as usual': 'Normal coalescing',
-  'put off': 'Deferred coalescing',
   '@libsql/client': 'Tidemark, @libsql/client',
 };
 
@@ -165,17 +163,6 @@ export function median(values: readonly number[]): number {
 export function spreadText(values: readonly number[], format: (value: number) => string): string {
   const range = values.length === 1 ? '' : ` (${format(Math.min(...values))}–${format(Math.max(...values))})`;
   return `${format(median(values))}${range}`;
-}
-
-/** Returns the results for one kind of operation. Contenders that never ran it are omitted. */
-export function placingsIn(kind: string, standings: readonly Standing[]): Placing[] {
-  return standings.flatMap(({ contender, clients, rounds }) => {
-    const found = rounds.flatMap(({ kinds }) => kinds[kind] ?? []);
-    if (found.length === 0) return [];
-    // A round without this operation counts as zero throughput, but provides no latency.
-    const perSecond = median(rounds.map(({ kinds }) => kinds[kind]?.perSecond ?? 0));
-    return [{ contender, clients, median: { ...mediansOf(found), perSecond } }];
-  });
 }
 
 export function findStanding(

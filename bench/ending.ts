@@ -6,10 +6,6 @@ export class Ending {
     this.#steps.push(step);
   }
 
-  addLast(step: () => Promise<void> | void): void {
-    this.#steps.unshift(step);
-  }
-
   /** Runs all steps, and then throws the first failure. */
   async run(): Promise<void> {
     let failure: unknown = null;

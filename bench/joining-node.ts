@@ -1,12 +1,9 @@
-/** A node that a suite adds to its running cluster, and removes again as Kubernetes would. */
+/** A compute node that a suite adds to its running cluster, and removes again as Kubernetes would. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { COMPUTE_NODE_ARGS } from '../client/local-cluster/cluster.ts';
-import type { NodeId } from '../src/log/lsn.ts';
 import { formatNodeList } from '../src/register/node-list.ts';
-import type { ClusterNode } from '../src/register/values.ts';
 import type { OwnCluster, SuiteContext } from './suite.ts';
 
 export interface JoiningNode {
@@ -28,42 +25,10 @@ export async function joinComputeNode(
     '--port=0',
     `--nodes=${formatNodeList(nodes)}`,
   ];
-  const { ready, stop } = await startNode<{ url: string }>(context, [
-    ...command,
-    '--log-level=warn',
-    ...args,
-  ]);
-  return { url: ready.url, stop };
-}
-
-/** Starts a spare storage node in the zone. The caller adds it to the cluster. */
-export async function joinStorageNode(
-  context: SuiteContext,
-  own: OwnCluster,
-  az: string,
-): Promise<ClusterNode> {
-  const nodeId = `${az}-spare` as NodeId;
-  const { ready } = await startNode<{ address: string }>(context, [
-    own.commandPath,
-    'storage-node',
-    `--join=${own.computeUrls[0]}`,
-    `--node-id=${nodeId}`,
-    `--az=${az}`,
-    '--listen=127.0.0.1:0',
-    `--data=${join(context.scratch, nodeId)}`,
-    '--log-level=error',
-  ]);
-  return { nodeId, az, address: ready.address };
-}
-
-async function startNode<Ready>(
-  context: SuiteContext,
-  args: readonly string[],
-): Promise<{ readonly ready: Ready; readonly stop: () => Promise<void> }> {
   // The cluster has no TLS, even if the environment configures certificates.
   const env = Object.entries(process.env).filter(([name]) => !/^TIDEMARK_(TLS|HTTPS)_/.test(name));
   // The IPC channel makes the child exit when this process ends.
-  const child = spawn(process.execPath, args, {
+  const child = spawn(process.execPath, [...command, '--log-level=warn', ...args], {
     stdio: ['ignore', 'pipe', 'inherit', 'ipc'],
     env: { ...Object.fromEntries(env), TIDEMARK_CACHE_DIR: context.scratch },
   });
@@ -74,6 +39,6 @@ async function startNode<Ready>(
   };
   context.closeLater(stop);
   for await (const line of createInterface({ input: child.stdout! }))
-    if (line.includes('"ready":true')) return { ready: JSON.parse(line) as Ready, stop };
+    if (line.includes('"ready":true')) return { url: (JSON.parse(line) as { url: string }).url, stop };
   throw new Error('a joining node exited before it was ready');
 }

@@ -5,8 +5,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Histogram } from './histogram.ts';
 
-/** Runs one operation. In a mixed workload, it resolves to the operation's kind. */
-export type Operation = () => Promise<void> | Promise<string>;
+export type Operation = () => Promise<void>;
 
 export interface Metrics {
   readonly perSecond: number;
@@ -24,8 +23,6 @@ export interface LoadResult extends Metrics {
   /** The count including operations in the warm-up and those that ended late. */
   readonly allOperations: number;
   readonly meanMs: number;
-  /** The results for each kind of operation that was counted. */
-  readonly kinds: Readonly<Record<string, Metrics>>;
 }
 
 export interface LoadOptions {
@@ -42,21 +39,16 @@ export async function runLoad(options: LoadOptions): Promise<LoadResult> {
   const measureFromMs = startedMs + options.warmUpMs;
   const untilMs = measureFromMs + options.durationMs;
   const histogram = new Histogram();
-  const kinds = new Map<string, Histogram>();
   let allOperations = 0;
   const client = async (operate: Operation): Promise<void> => {
     for (;;) {
       const beginMs = performance.now();
       if (beginMs >= untilMs) return;
-      const kind = await operate();
+      await operate();
       const endMs = performance.now();
       allOperations += 1;
       if (endMs < measureFromMs || endMs > untilMs) continue;
       histogram.recordMs(endMs - beginMs);
-      if (typeof kind !== 'string') continue;
-      const ofKind = kinds.get(kind) ?? new Histogram();
-      kinds.set(kind, ofKind);
-      ofKind.recordMs(endMs - beginMs);
     }
   };
   await Promise.all(options.operations.map(client));
@@ -67,14 +59,7 @@ export async function runLoad(options: LoadOptions): Promise<LoadResult> {
     seconds,
     operations: histogram.count,
     allOperations,
-    ...metricsOf(histogram, seconds),
     meanMs: histogram.meanMs,
-    kinds: Object.fromEntries([...kinds].map(([kind, ofKind]) => [kind, metricsOf(ofKind, seconds)])),
-  };
-}
-
-function metricsOf(histogram: Histogram, seconds: number): Metrics {
-  return {
     perSecond: histogram.count / seconds,
     p50Ms: histogram.percentileMs(0.5),
     p95Ms: histogram.percentileMs(0.95),
@@ -102,19 +87,4 @@ export async function atRate<Client>(
       }
     }),
   );
-}
-
-/** Repeats each operation until `work` has ended. */
-export async function whileRepeating<T>(
-  operations: readonly Operation[],
-  work: () => Promise<T>,
-): Promise<T> {
-  let isOver = false;
-  const repeat = async (operate: Operation): Promise<void> => {
-    while (!isOver) await operate();
-  };
-  const working = work().finally(() => {
-    isOver = true;
-  });
-  return (await Promise.all([working, ...operations.map(repeat)]))[0];
 }

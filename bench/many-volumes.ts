@@ -1,4 +1,5 @@
-/** Helps the suites that use a thousand volumes. */
+/** Sends requests to many volumes, without keeping a connection to each. */
+import pLimit from 'p-limit';
 import { WsConnection, type WsTarget } from './drivers/ws.ts';
 
 /** Runs one statement on a new connection, and returns the first value of its result. */
@@ -7,20 +8,15 @@ export async function request(target: WsTarget, sql: string): Promise<unknown> {
   return (await connection.execute(sql).finally(() => connection.close()))[0]?.[0]?.value;
 }
 
+/** Runs `work` for the numbers from `from` to `to` - 1. */
 export async function inParallel(
   atOnce: number,
   from: number,
   to: number,
   work: (i: number) => Promise<unknown>,
 ): Promise<void> {
-  let next = from;
-  await Promise.all(
-    Array.from({ length: atOnce }, async () => {
-      while (next < to) {
-        const i = next;
-        next += 1;
-        await work(i);
-      }
-    }),
+  await pLimit(atOnce).map(
+    Array.from({ length: to - from }, (_, i) => from + i),
+    (i) => work(i),
   );
 }

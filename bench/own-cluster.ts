@@ -1,30 +1,24 @@
-/**
- * Starts a cluster for a suite that inspects or disrupts it. If --url was given, throws UNSUPPORTED with
- * `why` as the message.
- */
+/** Starts clusters for the suites that configure, inspect or disrupt them, and so cannot use the one at --url. */
+import { DEFAULT_STORAGE_PROCESSES } from '../client/local-cluster/storage-processes.ts';
 import { TidemarkError } from '../src/base/errors.ts';
+import { AdminDriver } from './drivers/admin.ts';
 import type { WsTarget } from './drivers/ws.ts';
 import type { ClusterOptions, OwnCluster, SuiteContext } from './suite.ts';
 
+/** As in `tidemark up`, the two storage nodes of a zone share a process. */
+export const LIKE_UP: ClusterOptions = { storageProcesses: DEFAULT_STORAGE_PROCESSES };
+
+/** With --url, it throws UNSUPPORTED with `why` as the message. */
 export async function ownCluster(
   context: SuiteContext,
   why: string,
-  options: Omit<ClusterOptions, 'withoutCompute'> = {},
-): Promise<{ readonly own: OwnCluster; readonly target: WsTarget }> {
-  const { own, target } = await context.cluster(options);
-  if (own === null || target === null) throw notOurs(why);
-  return { own, target };
-}
-
-/** Like `ownCluster`, but for a suite that starts its own compute node. */
-export async function ownStorageNodes(
-  context: SuiteContext,
-  why: string,
-  options: Pick<ClusterOptions, 'isApart' | 'storageProcesses'> = {},
-): Promise<OwnCluster> {
-  const { own } = await context.cluster({ ...options, withoutCompute: true });
+  options: ClusterOptions = {},
+): Promise<{ readonly own: OwnCluster; readonly target: WsTarget; readonly admin: AdminDriver }> {
+  const { own, target } = await context.startCluster(options);
   if (own === null) throw notOurs(why);
-  return own;
+  const admin = new AdminDriver(target);
+  context.closeLater(() => admin.close());
+  return { own, target, admin };
 }
 
 export function notOurs(why: string): TidemarkError {

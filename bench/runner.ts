@@ -2,7 +2,8 @@
  * Runs suites in sequence and reports their results. Each suite has its own context, and everything that it
  * started is stopped when it ends. A failed suite appears in the report, and the others still run.
  */
-import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { BUILD_VERSION } from '../src/adapters/build-info.ts';
 import { isTidemarkError, messageAlone } from '../src/base/errors.ts';
@@ -18,20 +19,35 @@ import {
   outcomeText,
   type SuiteReport,
 } from './report.ts';
-import { type BenchHost, Stage } from './stage.ts';
-import type { DescribedSuite, LoadSettings, ShortLoad, SuiteContext, SuiteOutcome } from './suite.ts';
+import type {
+  BenchCluster,
+  ClusterOptions,
+  LoadSettings,
+  ShortLoad,
+  Suite,
+  SuiteChoices,
+  SuiteContext,
+  SuiteOutcome,
+} from './suite.ts';
+
+/** Starts clusters. The `bench` command implements this. */
+export interface BenchHost {
+  cluster(directory: string, options: ClusterOptions): Promise<StartedCluster>;
+}
+
+export interface StartedCluster extends BenchCluster {
+  stop(): Promise<void>;
+}
 
 export interface RunOptions {
-  readonly suites: readonly DescribedSuite[];
+  readonly suites: readonly Suite[];
   readonly isQuick: boolean;
   readonly load: LoadSettings;
   readonly shortLoad?: ShortLoad | null;
   readonly isChecked?: boolean;
   readonly peers: SuiteContext['peers'];
-  readonly beside: SuiteContext['beside'];
   readonly zoneDelayMs?: number;
-  readonly cases?: SuiteContext['cases'];
-  readonly megabytes?: SuiteContext['megabytes'];
+  readonly choices?: SuiteChoices;
   /** The command line as the user typed it. */
   readonly command: string;
   /** Writes the next part of the report. */
@@ -53,15 +69,9 @@ export async function runSuites(options: RunOptions): Promise<BenchReport> {
   };
   options.write(headText(head));
   const suites: SuiteReport[] = [];
-  const shared = options.isQuick ? new Stage(options.host, true) : null;
-  try {
-    for (const suite of options.suites) {
-      options.write(`\n${suite.name}: ${suite.about}\n\n`);
-      suites.push(await runSuite(suite, options, shared));
-    }
-  } finally {
-    // A failed cleanup does not invalidate the results.
-    await shared?.end().catch((error: Error) => options.say(`The cleanup failed: ${error.message}`));
+  for (const suite of options.suites) {
+    options.write(`\n${suite.name}: ${suite.about}\n\n`);
+    suites.push(await runSuite(suite, options));
   }
   const report: BenchReport = { ...head, suites };
   if (options.reportDirectory !== null) savePage(options.reportDirectory, report);
@@ -69,17 +79,10 @@ export async function runSuites(options: RunOptions): Promise<BenchReport> {
   return report;
 }
 
-async function runSuite(
-  suite: DescribedSuite,
-  options: RunOptions,
-  shared: Stage | null,
-): Promise<SuiteReport> {
+async function runSuite(suite: Suite, options: RunOptions): Promise<SuiteReport> {
   const startedMs = performance.now();
-  const stage = shared ?? new Stage(options.host, false);
-  const scratch = join(stage.directory, suite.name);
-  mkdirSync(scratch);
   const ending = new Ending();
-  if (shared === null) ending.addLast(() => stage.end());
+  const directory = temporaryDirectory(ending);
   const outcomes: SuiteOutcome[] = [];
   const found = (outcome: SuiteOutcome): void => {
     outcomes.push(outcome);
@@ -87,7 +90,7 @@ async function runSuite(
   };
   let failure: string | null = null;
   try {
-    found(await suite.run({ ...contextFor(options, stage, scratch, ending), found }));
+    found(await suite.run({ ...contextFor(options, directory, ending), found }));
   } catch (error) {
     failure = failureText(error);
   }
@@ -120,34 +123,52 @@ function failureText(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
 
-function contextFor(
-  options: RunOptions,
-  stage: Stage,
-  scratch: string,
-  ending: Ending,
-): Omit<SuiteContext, 'found'> {
-  const { isQuick, load, shortLoad = null, peers, beside, zoneDelayMs = 0, cases = null, say } = options;
+/** The directory is removed at the ending, or when the process exits before that. */
+function temporaryDirectory(ending: Ending): string {
+  const directory = mkdtempSync(join(tmpdir(), 'tidemark-bench-'));
+  // A process that was just killed may still be writing there.
+  const remove = (): void => rmSync(directory, { recursive: true, force: true, maxRetries: 5 });
+  process.once('exit', remove);
+  ending.add(() => {
+    process.removeListener('exit', remove);
+    remove();
+  });
+  return directory;
+}
+
+function contextFor(options: RunOptions, directory: string, ending: Ending): Omit<SuiteContext, 'found'> {
+  const { isQuick, load, shortLoad = null, peers, zoneDelayMs = 0, say, host } = options;
+  const scratch = join(directory, 'scratch');
+  mkdirSync(scratch);
+  let clusters = 0;
+  const start = (shape: ClusterOptions): Promise<StartedCluster> =>
+    host.cluster(join(directory, `cluster${clusters++}`), shape);
+  const startCluster = async (shape: ClusterOptions): Promise<BenchCluster> => {
+    const cluster = await start(shape);
+    ending.add(() => cluster.stop());
+    return cluster;
+  };
+  const kept = new Map<string, Promise<unknown>>();
+  const keep = <T>(name: string, make: () => Promise<T>): Promise<T> => {
+    if (!kept.has(name)) kept.set(name, make());
+    return kept.get(name) as Promise<T>;
+  };
   return {
+    ...options.choices,
     isQuick,
     load,
     shortLoad,
     isChecked: options.isChecked === true,
     scratch,
     peers,
-    beside,
     zoneDelayMs,
-    cases,
-    megabytes: options.megabytes ?? null,
     say,
+    keep,
     closeLater: (close) => ending.add(close),
-    cluster: async (shape = {}) => {
-      if (shape.isApart !== true) return stage.cluster(shape);
-      const cluster = await stage.clusterApart(shape);
-      ending.add(() => cluster.stop());
-      return cluster;
-    },
+    cluster: () => keep('cluster', () => startCluster({})),
+    startCluster,
     withCluster: async (shape, work) => {
-      const cluster = await stage.clusterApart(shape);
+      const cluster = await start(shape);
       try {
         return await work(cluster);
       } finally {
@@ -155,8 +176,6 @@ function contextFor(
         if (cluster.own !== null) rmSync(cluster.own.directory, { recursive: true, force: true });
       }
     },
-    keep: (name, make) =>
-      stage.keep(name, () => make({ say, closeLater: (close) => stage.ending.add(close) })),
   };
 }
 

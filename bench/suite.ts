@@ -9,12 +9,20 @@ import type { Target } from './target.ts';
 
 export interface Suite {
   readonly name: string;
+  /** One line, for the list of suites and for headings. */
+  readonly about: string;
+  /** The options of `npm run bench` that apply to this suite but not to all. */
+  readonly takes?: readonly (keyof SuiteChoices)[];
   run(context: SuiteContext): Promise<SuiteOutcome>;
 }
 
-export interface DescribedSuite extends Suite {
-  /** The one-line description in registry.ts, for the help and for headings. */
-  readonly about: string;
+/** The options that only `npm run bench` has. */
+export interface SuiteChoices {
+  readonly cases?: readonly string[];
+  /** The size of the data. */
+  readonly megabytes?: number;
+  /** A built checkout of another release to compare with. */
+  readonly beside?: string;
 }
 
 export interface SuiteOutcome {
@@ -52,10 +60,8 @@ export interface ChartSeries {
   readonly points: readonly (readonly [x: number, y: number])[];
 }
 
-export interface SuiteContext {
-  /**
-   * Selects short phases, small tables and only what targets need, so a whole run takes about ten minutes.
-   */
+export interface SuiteContext extends SuiteChoices {
+  /** Selects short phases, small tables and only what targets need. */
   readonly isQuick: boolean;
   readonly load: LoadSettings;
   /** Replaces `load` in a suite that has a two-minute form. Null with --quick or --full. */
@@ -71,28 +77,24 @@ export interface SuiteContext {
    * must be an object, whose fields are merged into the suite's results.
    */
   found(outcome: SuiteOutcome): void;
-  /** Starts the cluster on first use. With --quick, all suites share it (stage.ts). */
-  cluster(options?: ClusterOptions): Promise<BenchCluster>;
+  /** Returns the suite's default cluster, which starts on first use. */
+  cluster(): Promise<BenchCluster>;
+  /** Starts a separate cluster, which stops when the suite ends. */
+  startCluster(options: ClusterOptions): Promise<BenchCluster>;
   /** Runs `work` on a separate cluster, and then stops the cluster and deletes its data. */
   withCluster<T>(options: ClusterOptions, work: (cluster: BenchCluster) => Promise<T>): Promise<T>;
-  /** Registers a cleanup step. Steps run in reverse order when the suite ends, before the cluster stops. */
+  /** Registers a cleanup step. Steps run in reverse order when the suite ends. */
   closeLater(close: () => Promise<void> | void): void;
-  /** Creates a named resource on first use, and keeps it as long as the cluster. */
-  keep<T>(name: string, make: (lasting: Lasting) => Promise<T>): Promise<T>;
+  /** Calls `make` once for each name, and caches the result until the suite ends. */
+  keep<T>(name: string, make: () => Promise<T>): Promise<T>;
   /** Whether to skip PostgreSQL, etcd and dqlite, measure those that are installed, or install them first. */
   readonly peers: 'none' | 'present' | 'install';
-  /** A built checkout of another release to compare with, or null. */
-  readonly beside: string | null;
   /** The round trip between zones that the suite `quorum` adds, or 0. */
   readonly zoneDelayMs: number;
-  /** The cases to run in a suite that has cases, or null for all. */
-  readonly cases: readonly string[] | null;
-  /** The size of the data in the suite `large` and its parts, or null for their defaults. */
-  readonly megabytes: number | null;
 }
 
-/** The context for resources that outlive a suite. */
-export type Lasting = Pick<SuiteContext, 'closeLater' | 'say'>;
+/** The part of the context that starting a resource needs. */
+export type SuiteScope = Pick<SuiteContext, 'closeLater' | 'say'>;
 
 export interface LoadSettings {
   /** The numbers of concurrent clients, or null for the suite's defaults. */
@@ -109,22 +111,18 @@ export interface ShortLoad extends LoadSettings {
 }
 
 export interface ClusterOptions {
-  /** Starts only storage nodes, for a suite that has its own compute node. */
-  readonly withoutCompute?: boolean;
-  /** The number of compute nodes in a separate cluster. The default is one. */
+  /** The number of compute nodes. The default is one. */
   readonly computeNodes?: number;
-  /** The number of storage processes in a separate cluster. The default is one per storage node. */
+  /** The number of storage processes. The default is one per storage node. */
   readonly storageProcesses?: number;
-  /** Extra environment variables for every process of a separate cluster. */
+  /** Extra environment variables for every process. */
   readonly env?: Readonly<Record<string, string>>;
   /** Extra flags for the compute node. */
   readonly computeArgs?: readonly string[];
-  /** Returns the addresses at which the compute nodes of a separate cluster reach its storage nodes. */
+  /** Returns the addresses at which the compute nodes reach the storage nodes. */
   readonly routeTo?: (nodes: readonly ClusterNode[]) => Promise<readonly ClusterNode[]>;
-  /** A built checkout of another release, which runs a separate cluster in place of this one. */
-  readonly release?: string | null;
-  /** Starts a separate cluster, which is never shared and stops when the suite ends. */
-  readonly isApart?: boolean;
+  /** A built checkout of another release, which runs the cluster in place of this one. */
+  readonly release?: string;
 }
 
 /**
@@ -132,8 +130,8 @@ export interface ClusterOptions {
  * only the address is known.
  */
 export interface BenchCluster {
-  /** The volume `main` on the compute node, or null if there is no compute node. */
-  readonly target: WsTarget | null;
+  /** The volume `main` on the first compute node. */
+  readonly target: WsTarget;
   /** Access to the processes, or null for an external cluster. */
   readonly own: OwnCluster | null;
 }

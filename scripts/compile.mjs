@@ -55,7 +55,8 @@ export async function build({ ifChanged }) {
     process.exitCode = 1;
     return;
   }
-  const sources = digestOf([...SETTINGS, ...compiledFolders(), 'proto']);
+  // Of `bench`, the compiler takes only what `tidemark bench` imports, and the child processes that CONFIG lists.
+  const sources = digestOf([...SETTINGS, ...compiledFolders(), 'bench', 'proto']);
   const page =
     missing === null
       ? digestOf(['scripts/console.mjs', 'package-lock.json', ...CONSOLE_SOURCES])

@@ -15,8 +15,7 @@ export interface Case {
   readonly client: 'light HTTP' | 'light WebSocket' | '@libsql/client';
   readonly volumes: number;
   readonly warmUpCalls: number;
-  /** The target for the CPU time per call, relative to release 0.6.0. */
-  readonly mostOfRelease?: number;
+  /** The target for the CPU time per call, relative to PostgreSQL without prepared statements. */
   readonly mostOfPostgres?: number;
   /** Returns a call with new values. */
   next(): Call;

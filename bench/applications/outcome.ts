@@ -5,7 +5,6 @@ import type { SuiteOutcome, Table } from '../suite.ts';
 import { atMost, type Target } from '../target.ts';
 import type { Case } from './application.ts';
 import { POSTGRES } from './postgres.ts';
-import { THEIRS } from './tidemark.ts';
 import { type Series, type Turn, USUAL_CLIENTS } from './turns.ts';
 
 const CALLS_FOR_P99 = 1_000;
@@ -67,15 +66,9 @@ export function cpuRatios(ours: Series, theirs: Series): number[] {
 }
 
 function targetsOf({ what, series }: Measured): Target[] {
-  const against = (name: string, label: string, wanted: number | undefined): Target[] => {
-    if (wanted === undefined) return [];
-    const theirs = series.find(({ system }) => system === name);
-    const found = theirs === undefined ? Number.NaN : median(cpuRatios(series[0]!, theirs));
-    const title = `${what.name}: CPU time relative to ${label}`;
-    return [atMost(title, wanted, '×', Number.isFinite(found) ? found : null)];
-  };
-  return [
-    ...against(THEIRS, '--beside (a target for 0.6.0)', what.mostOfRelease),
-    ...against(POSTGRES, 'PostgreSQL, unprepared', what.mostOfPostgres),
-  ];
+  if (what.mostOfPostgres === undefined) return [];
+  const theirs = series.find(({ system }) => system === POSTGRES);
+  const found = theirs === undefined ? Number.NaN : median(cpuRatios(series[0]!, theirs));
+  const title = `${what.name}: CPU time relative to PostgreSQL, unprepared`;
+  return [atMost(title, what.mostOfPostgres, '×', Number.isFinite(found) ? found : null)];
 }

@@ -95,15 +95,13 @@ function like(): Call {
   return callOf(LIKE, [`article-${99 + anyId(ARTICLES / SLUGS_PER_PREFIX)}%`], SLUGS_PER_PREFIX);
 }
 
-type Targets = Readonly<Record<'point' | 'page' | 'document' | 'like', number>>;
-
-function casesOf(group: string, volumes: number, most: Targets): Case[] {
+function casesOf(group: string, volumes: number): Case[] {
   const usual = { client: '@libsql/client', volumes, warmUpCalls: 2_000 } as const;
   return [
-    { ...usual, name: `${group}/point`, next: point, mostOfRelease: most.point },
-    { ...usual, name: `${group}/page`, next: page, mostOfRelease: most.page },
-    { ...usual, name: `${group}/document`, next: document, warmUpCalls: 1_200, mostOfRelease: most.document },
-    { ...usual, name: `${group}/like`, next: like, mostOfRelease: most.like },
+    { ...usual, name: `${group}/point`, next: point },
+    { ...usual, name: `${group}/page`, next: page },
+    { ...usual, name: `${group}/document`, next: document, warmUpCalls: 1_200 },
+    { ...usual, name: `${group}/like`, next: like },
     { ...usual, name: `${group}/insert`, next: insert, warmUpCalls: 800 },
   ];
 }
@@ -112,8 +110,5 @@ export const SITE: Application = {
   title: `A content site in one volume and in ${CUSTOMERS}, through @libsql/client with bound tokens`,
   schema: SCHEMA,
   hasTokens: true,
-  cases: [
-    ...casesOf('site', 1, { point: 0.75, page: 0.65, document: 0.4, like: 0.85 }),
-    ...casesOf(`${CUSTOMERS}-sites`, CUSTOMERS, { point: 0.6, page: 0.6, document: 0.45, like: 0.7 }),
-  ],
+  cases: [...casesOf('site', 1), ...casesOf(`${CUSTOMERS}-sites`, CUSTOMERS)],
 };

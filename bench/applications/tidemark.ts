@@ -13,19 +13,19 @@ import { type Application, type Caller, type Case, type System, times } from './
 import { lightHttpCaller, lightWsCallers } from './light-client.ts';
 import { realCaller } from './real-client.ts';
 
-export const OURS = 'this release';
-export const THEIRS = 'other release';
+const OURS = 'this release';
+const THEIRS = 'other release';
 
 const ZONES = 3;
 const CALLERS_PER_WEBSOCKET = 4;
 const CLONES_AT_ONCE = 8;
 const TEMPLATE = 'template';
 
-/** `release` is a built checkout, or null for this one. */
+/** `release` is a built checkout, or undefined for this one. */
 export function withTidemark<T>(
   context: SuiteContext,
   { schema, hasTokens }: Application,
-  release: string | null,
+  release: string | undefined,
   work: (system: System) => Promise<T>,
 ): Promise<T> {
   const authToken = hasTokens ? randomUUID() : null;
@@ -34,7 +34,7 @@ export function withTidemark<T>(
     TIDEMARK_TOKEN_SIGNING_KEY: hasTokens ? writeSigningKey(context.scratch) : '',
   };
   return context.withCluster({ release, env, storageProcesses: ZONES }, async ({ own, target }) => {
-    if (own === null || target === null) throw notOurs('this suite reads the CPU time of the servers');
+    if (own === null) throw notOurs('this suite reads the CPU time of the servers');
     const asAdmin = (volume: string): WsTarget => ({ ...target, volume, authToken });
     const admin = new AdminDriver(asAdmin(target.volume));
     const asApplication = async (volume: string): Promise<WsTarget> => {
@@ -64,7 +64,7 @@ export function withTidemark<T>(
       await admin.json('POST', '/-/clones', { source: target.volume, name: TEMPLATE });
       const main = await asApplication(target.volume);
       return await work({
-        name: release === null ? OURS : THEIRS,
+        name: release === undefined ? OURS : THEIRS,
         turnShare: 1,
         sqlPids: own.computePids,
         storagePids: own.storagePids,

@@ -10,25 +10,16 @@ export const COALESCED_MS = 3_000;
 const POLL_MS = 5;
 const WAIT_TIMEOUT_MS = 300_000;
 
-/** Reads a stream, and resumes it from its cursor when the connection breaks. */
 export class Consumer {
   lsn = 0;
   cursor: string | undefined;
   #response: IncomingMessage | null = null;
-  #isClosed = false;
   #failure: Error | null = null;
 
-  /** `onEvent` gets every event, and null when the events since the last cursor must be discarded. */
-  constructor(target: WsTarget, query: string, onEvent: (event: ChangeEvent | null) => void = () => {}) {
-    void (async () => {
-      while (!this.#isClosed && this.#failure === null) {
-        await this.#read(target, this.cursor === undefined ? query : `from=${this.cursor}`, onEvent).catch(
-          () => {},
-        );
-        onEvent(null);
-        await sleep(50);
-      }
-    })();
+  constructor(target: WsTarget, query: string, onEvent: (event: ChangeEvent) => void = () => {}) {
+    this.#read(target, query, onEvent).catch((error: Error) => {
+      this.#failure = error;
+    });
   }
 
   async until(isReached: () => boolean): Promise<this> {
@@ -44,18 +35,20 @@ export class Consumer {
   }
 
   close(): void {
-    this.#isClosed = true;
     this.#response?.destroy();
   }
 
-  async #read(target: WsTarget, query: string, onEvent: (event: ChangeEvent) => void): Promise<void> {
-    this.#response = await requestChanges(target, query);
-    if (this.#isClosed) return this.close();
+  async #read(
+    { httpOrigin, volume }: WsTarget,
+    query: string,
+    onEvent: (event: ChangeEvent) => void,
+  ): Promise<void> {
+    const url = `${httpOrigin}/-/volumes/${volume}/changes?${query}`;
+    this.#response = (await once(get(url, { agent: false }), 'response'))[0] as IncomingMessage;
     let rest = '';
     for await (const chunk of this.#response.setEncoding('utf8')) {
       const lines = (rest + chunk).split('\n');
-      if ((this.#response.statusCode ?? 0) < 500 && this.#response.statusCode !== 200)
-        this.#failure = new Error(chunk);
+      if (this.#response.statusCode !== 200) throw new Error(chunk);
       rest = lines.pop() ?? '';
       for (const line of lines) {
         const event = JSON.parse(line) as ChangeEvent;
@@ -66,17 +59,6 @@ export class Consumer {
       }
     }
   }
-}
-
-export async function requestChanges(
-  { httpOrigin, volume }: WsTarget,
-  query: string,
-): Promise<IncomingMessage> {
-  const [response] = await once(
-    get(`${httpOrigin}/-/volumes/${volume}/changes?${query}`, { agent: false }),
-    'response',
-  );
-  return (response as IncomingMessage).on('error', () => {});
 }
 
 /** Returns the position of the volume's newest commit. */

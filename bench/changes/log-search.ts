@@ -1,24 +1,27 @@
 /** Measures how long `tidemark log` takes to find one DELETE, which is the oldest of many commits. */
 import { execFile } from 'node:child_process';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import type { LogLine } from '../../compute-node/features/changes/log/entries.ts';
 import { median } from '../contest.ts';
 import { AdminDriver } from '../drivers/admin.ts';
 import type { WsTarget } from '../drivers/ws.ts';
+import { inParallel } from '../many-volumes.ts';
 import type { SuiteContext, SuiteOutcome } from '../suite.ts';
+import { atMost } from '../target.ts';
 import { COALESCED_MS } from './consumer.ts';
 
-/** This path is relative to dist/bench/changes. */
-const COMMAND = fileURLToPath(new URL('../../cli/main.js', import.meta.url));
 const VOLUME = 'logged';
 const COMMITS = 5_000;
 const ROWS = 10_000;
 const WRITERS = 16;
 const SEARCHES = 4;
 
-export async function measureLogSearch(context: SuiteContext, target: WsTarget): Promise<SuiteOutcome> {
+export async function measureLogSearch(
+  context: SuiteContext,
+  target: WsTarget,
+  commandPath: string,
+): Promise<SuiteOutcome> {
   const among = `one DELETE among ${COMMITS.toLocaleString('en')} commits`;
   context.say(`Searching the log for ${among}…`);
   const admin = new AdminDriver(target);
@@ -26,7 +29,7 @@ export async function measureLogSearch(context: SuiteContext, target: WsTarget):
   await writeHistory(admin);
   await sleep(COALESCED_MS);
   const seconds: number[] = [];
-  for (let search = 0; search < SEARCHES; search += 1) seconds.push(await searchSeconds(target));
+  for (let search = 0; search < SEARCHES; search += 1) seconds.push(await searchSeconds(target, commandPath));
   const [first = 0, ...later] = seconds;
   return {
     tables: [
@@ -37,7 +40,7 @@ export async function measureLogSearch(context: SuiteContext, target: WsTarget):
         note: 'The time includes starting the command. Every other commit updates one row of the same table.',
       },
     ],
-    targets: [{ name: `time to find ${among}`, wanted: 3, is: 'at-most', unit: 's', found: first }],
+    targets: [atMost(`time to find ${among}`, 3, 's', first)],
     results: { logSearchSeconds: seconds },
   };
 }
@@ -52,19 +55,16 @@ async function writeHistory(admin: AdminDriver): Promise<void> {
      INSERT INTO t SELECT id, 0, printf('%0100d', id) FROM s`,
   );
   await execute(`DELETE FROM t WHERE id = ${ROWS}`);
-  let started = 1;
-  const write = async (): Promise<void> => {
-    while (started++ < COMMITS)
-      await execute(`UPDATE t SET n = n + 1 WHERE id = ${Math.floor(Math.random() * ROWS)}`);
-  };
-  await Promise.all(Array.from({ length: WRITERS }, write));
+  await inParallel(WRITERS, 1, COMMITS, () =>
+    execute(`UPDATE t SET n = n + 1 WHERE id = ${Math.floor(Math.random() * ROWS)}`),
+  );
 }
 
 /** Throws unless the command searched every commit and listed only the DELETE. */
-async function searchSeconds({ httpOrigin }: WsTarget): Promise<number> {
+async function searchSeconds({ httpOrigin }: WsTarget, commandPath: string): Promise<number> {
   const args = ['log', VOLUME, '--table', 't', '--kind', 'delete', '--json', '--url', httpOrigin];
   const startedMs = performance.now();
-  const { stdout } = await promisify(execFile)(process.execPath, [COMMAND, ...args]);
+  const { stdout } = await promisify(execFile)(process.execPath, [commandPath, ...args]);
   const seconds = (performance.now() - startedMs) / 1_000;
   const [found, end] = stdout.split('\n', 2).map((line) => JSON.parse(line || 'null') as LogLine | null);
   const isFound = found?.kind === 'commit' && found.summary === 't: 1 deleted';

@@ -8,8 +8,6 @@ export interface BenchChild<Ready> {
   readonly ready: Ready;
   readonly pid: number;
   tell(message: object): void;
-  /** Sends a message, and resolves with the child's next one. */
-  ask<Response>(message: object): Promise<Response>;
   stop(): Promise<void>;
 }
 
@@ -23,15 +21,10 @@ export async function startChild<Ready>(module: string, args: readonly string[])
     throw new Error(`${module} exited (${code ?? signal}) before it responded`);
   });
   ended.catch(() => undefined);
-  const next = async <T>(): Promise<T> => (await Promise.race([once(child, 'message'), ended]))[0] as T;
   return {
-    ready: await next<Ready>(),
+    ready: (await Promise.race([once(child, 'message'), ended]))[0] as Ready,
     pid: child.pid!,
     tell: (message) => void child.send(message),
-    ask: (message) => {
-      child.send(message);
-      return next();
-    },
     stop: async () => {
       if (child.exitCode !== null || child.signalCode !== null) return;
       const gone = once(child, 'exit');

@@ -2,11 +2,12 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { WsConnection, type WsTarget } from '../drivers/ws.ts';
 import { Histogram } from '../histogram.ts';
+import { TABLE } from '../imported-table.ts';
 import { atRate } from '../load.ts';
 import { payload } from '../workloads/rows.ts';
-import { type MigratedVolume, TABLE } from './volume.ts';
+import type { MigratedVolume } from './volume.ts';
 
-export const PACED_WRITERS = 16;
+const PACED_WRITERS = 16;
 export const COMMITS_PER_SECOND = 1_000;
 const POLL_MS = 20;
 
@@ -15,9 +16,8 @@ export async function measureLag(
   volume: MigratedVolume,
   copy: WsTarget,
   durationMs: number,
-  perSecond: number = COMMITS_PER_SECOND,
 ): Promise<Histogram> {
-  const total = (perSecond * durationMs) / 1_000;
+  const total = (COMMITS_PER_SECOND * durationMs) / 1_000;
   const open = Array.from({ length: PACED_WRITERS }, () => WsConnection.open(volume.target));
   const [reader, ...writers] = await Promise.all([WsConnection.open(copy), ...open]);
   const acknowledgedAtMs: number[] = [];
@@ -35,7 +35,7 @@ export async function measureLag(
       }
     }
   };
-  await Promise.all([atRate(writers, perSecond, total, write), poll()]).finally(() => {
+  await Promise.all([atRate(writers, COMMITS_PER_SECOND, total, write), poll()]).finally(() => {
     for (const connection of [reader, ...writers]) connection.close();
   });
   const lag = new Histogram();

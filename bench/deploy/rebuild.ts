@@ -1,4 +1,4 @@
-/** Rebuilds a table while clients write to it: in a deployment, and optionally in place for comparison. */
+/** Rebuilds a table while clients write to it: in a deployment, and in place for comparison. */
 import { AdminFailure } from '../drivers/admin.ts';
 import type { SuiteContext, SuiteOutcome } from '../suite.ts';
 import { atMost } from '../target.ts';
@@ -10,7 +10,7 @@ const MAX_REFUSED_SWITCHES = 10;
 export async function measureRebuild(
   context: SuiteContext,
   urls: readonly string[],
-  { deployed, inPlace }: { readonly deployed: MigratedVolume; readonly inPlace?: MigratedVolume },
+  { deployed, inPlace }: { readonly deployed: MigratedVolume; readonly inPlace: MigratedVolume },
 ): Promise<SuiteOutcome> {
   const byStep: { readonly step: string; readonly pauseMs: number; readonly tookMs: number }[] = [];
   const failures: string[] = [];
@@ -42,11 +42,8 @@ export async function measureRebuild(
       },
       finish: () => deployed.command('/finish'),
     }),
+    await run('in place', inPlace, { 'in place': () => inPlace.execute(REBUILD.statements) }),
   ];
-  if (inPlace !== undefined)
-    migrations.push(
-      await run('in place', inPlace, { 'in place': () => inPlace.execute(REBUILD.statements) }),
-    );
   const steps = byStep.map(
     ({ step, pauseMs, tookMs }) => `${step} ${pauseMs.toFixed(0)} of ${tookMs.toFixed(0)} ms`,
   );

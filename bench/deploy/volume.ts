@@ -1,15 +1,10 @@
 /** A volume with one large table, and the commands that migrate it. */
-import { rm } from 'node:fs/promises';
-import { join } from 'node:path';
 import type { Comparison, DeploymentStatus } from '../../compute-node/features/deploy/api.ts';
-import { PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
 import type { Side } from '../../src/register/deployment.ts';
 import { AdminDriver } from '../drivers/admin.ts';
 import { WsConnection, type WsTarget } from '../drivers/ws.ts';
+import { importTable, TABLE } from '../imported-table.ts';
 import type { SuiteContext } from '../suite.ts';
-import { writeDatabaseFile } from '../workloads/database-file.ts';
-
-export const TABLE = 'items';
 
 export interface Migration {
   readonly statements: readonly string[];
@@ -45,13 +40,9 @@ export class MigratedVolume {
   readonly #admin: AdminDriver;
 
   static async import(context: SuiteContext, target: WsTarget, megabytes: number): Promise<MigratedVolume> {
-    context.say(`Importing ${megabytes} MB into ${target.volume}…`);
-    const path = join(context.scratch, `${target.volume}.sqlite`);
-    const { rows } = await writeDatabaseFile(path, TABLE, Math.ceil((megabytes * 1e6) / PAGE_SIZE_BYTES));
+    const { rows } = await importTable(context, target, megabytes);
     const admin = new AdminDriver(target);
     context.closeLater(() => admin.close());
-    await admin.importFile(target.volume, path);
-    await rm(path);
     const volume = new MigratedVolume(target, megabytes, rows, admin);
     // The first request makes this compute node the primary.
     await volume.execute(['SELECT 1']);
@@ -100,10 +91,6 @@ export class MigratedVolume {
 
   async moveTo(side: Side): Promise<void> {
     await this.command(side === 'green' ? '/switch' : '/rollback');
-  }
-
-  async failOver(to: string): Promise<void> {
-    await this.#admin.json('POST', `/-/volumes/${this.target.volume}/failover`, { to });
   }
 
   status(): Promise<DeploymentStatus> {

@@ -1,8 +1,9 @@
 /** Clients at every compute node that write single statements, and note how long they had to wait. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { WsConnection } from '../drivers/ws.ts';
+import { TABLE } from '../imported-table.ts';
 import { anyId, payload } from '../workloads/rows.ts';
-import { type MigratedVolume, TABLE } from './volume.ts';
+import type { MigratedVolume } from './volume.ts';
 
 export const WRITERS_PER_NODE = 2;
 export const REST_MS = 20;

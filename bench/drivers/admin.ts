@@ -2,7 +2,6 @@
  * The parts of the admin API that benchmarks use: JSON requests, line-delimited responses, and the transfer of
  * database files.
  */
-import { createHash } from 'node:crypto';
 import { createReadStream, createWriteStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import type { Agent, IncomingMessage } from 'node:http';
@@ -82,13 +81,6 @@ export class AdminDriver {
     });
     const last = parseLines<{ readonly done?: boolean }>(text).at(-1);
     if (last?.done !== true) throw new TidemarkError('UNAVAILABLE', `the import into ${volume} ended early`);
-  }
-
-  /** Downloads a volume as a database file, and returns the file's SHA-256. */
-  async fileDigest(volume: string): Promise<string> {
-    const hash = createHash('sha256');
-    for await (const chunk of await this.#download(volume)) hash.update(chunk as Buffer);
-    return hash.digest('hex');
   }
 
   async exportFile(volume: string, filePath: string): Promise<void> {

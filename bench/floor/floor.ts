@@ -11,7 +11,7 @@ import { Client, credentials } from '@grpc/grpc-js';
 import { CLIENT_OPTIONS } from '../../src/adapters/grpc/channel-options.ts';
 import { startChild } from '../children/child.ts';
 import type { Contender } from '../contest.ts';
-import type { Lasting, SuiteContext } from '../suite.ts';
+import type { SuiteScope, SuiteContext } from '../suite.ts';
 import type { Delays } from '../zones/delays.ts';
 import { NEAR_COPIES } from '../zones/distant-zones.ts';
 import {
@@ -53,13 +53,13 @@ export async function floorContenders(context: SuiteContext, delays?: Delays): P
   return contenders;
 }
 
-function openTcp(port: number, context: Lasting): ByteStream {
+function openTcp(port: number, context: SuiteScope): ByteStream {
   const socket = connect({ port, host: '127.0.0.1', noDelay: true });
   context.closeLater(() => void socket.destroy());
   return socket;
 }
 
-function openGrpc(port: number, context: Lasting): ByteStream {
+function openGrpc(port: number, context: SuiteScope): ByteStream {
   const client = new Client(`127.0.0.1:${port}`, credentials.createInsecure(), CLIENT_OPTIONS);
   const call = client.makeBidiStreamRequest(APPEND.path, APPEND.requestSerialize, APPEND.responseDeserialize);
   context.closeLater(() => {

@@ -1,20 +1,18 @@
 /** Clusters with a long round trip between them, and the commands of their global volumes. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { DEFAULT_STORAGE_PROCESSES } from '../../client/local-cluster/storage-processes.ts';
 import type { GlobalStatus, Verified } from '../../compute-node/features/global/api.ts';
-import { AdminDriver } from '../drivers/admin.ts';
+import type { AdminDriver } from '../drivers/admin.ts';
 import type { WsTarget } from '../drivers/ws.ts';
-import { ownCluster } from '../own-cluster.ts';
-import type { OwnCluster, SuiteContext } from '../suite.ts';
+import { LIKE_UP, ownCluster } from '../own-cluster.ts';
+import type { SuiteContext } from '../suite.ts';
 import { LongDistance } from './long-distance.ts';
 
-export const ROUND_TRIP_MS = 80;
+const ROUND_TRIP_MS = 80;
 const POLL_MS = 20;
 const SETTLE_TIMEOUT_MS = 60_000;
 
 export interface Region {
   readonly name: string;
-  readonly own: OwnCluster;
   readonly target: WsTarget;
   readonly admin: AdminDriver;
   /** The network into the region. */
@@ -34,15 +32,12 @@ export async function startRegions<const Names extends readonly string[]>(
     const peers = places
       .filter((peer) => peer.name !== name)
       .map((peer) => `${peer.name}=${peer.network.url}`);
-    const { own, target } = await ownCluster(context, 'this suite needs clusters of its own', {
-      isApart: true,
-      storageProcesses: DEFAULT_STORAGE_PROCESSES,
+    const { target, admin } = await ownCluster(context, 'this suite needs clusters of its own', {
+      ...LIKE_UP,
       computeArgs: [`--region=${name}`, `--peer-region=${peers.join()}`],
     });
     network.ports = [Number(new URL(target.httpOrigin).port)];
-    const admin = new AdminDriver(target);
-    context.closeLater(() => admin.close());
-    regions.push({ name, own, target, admin, network });
+    regions.push({ name, target, admin, network });
   }
   return regions as { [Index in keyof Names]: Region };
 }

@@ -11,7 +11,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { freePorts } from '../../client/local-cluster/ports.ts';
 import { PostgresConnection, PostgresError } from '../drivers/postgres.ts';
-import type { Lasting, SuiteContext } from '../suite.ts';
+import type { SuiteScope, SuiteContext } from '../suite.ts';
 import type { Arg, Mode, Row, SqlClient, SqlRunner, SqlStatement, SqlWay } from '../ways/way.ts';
 import type { Delays } from '../zones/delays.ts';
 import { endWithBenchmark, removeWithBenchmark } from './left-behind.ts';
@@ -38,14 +38,13 @@ interface PostgresWay extends SqlWay {
   readonly port: number;
   /** The primary and then the standbys, each of which has child processes. */
   readonly pids: readonly number[];
-  readonly group: PostgresGroup;
   /** Connects to one of the standbys, for reads. */
   connectToStandby(): Promise<SqlClient>;
 }
 
 /**
  * Returns null if PostgreSQL is not installed. With `route`, the standbys reach the primary indirectly. Servers with
- * a route or another size of cache are not shared with other suites.
+ * a route or another size of cache are started anew, and the others once for each suite.
  */
 export async function postgresWay(
   context: SuiteContext,
@@ -58,19 +57,18 @@ export async function postgresWay(
     context.say('Skipping PostgreSQL, which is not installed (--peers install installs it).');
     return null;
   }
-  const start = (lasting: Lasting): Promise<PostgresGroup> => {
-    lasting.say(`Starting PostgreSQL and ${STANDBYS} standbys…`);
-    return PostgresGroup.start(folder, lasting, cacheMib, route);
+  const start = (): Promise<PostgresGroup> => {
+    context.say(`Starting PostgreSQL and ${STANDBYS} standbys…`);
+    return PostgresGroup.start(folder, context, cacheMib, route);
   };
   const isShared = route === undefined && cacheMib === SHARED_BUFFERS_MIB;
-  const group = await (isShared ? context.keep('PostgreSQL', start) : start(context));
+  const group = await (isShared ? context.keep('PostgreSQL', start) : start());
   return {
     name: 'PostgreSQL',
     port: group.port,
     get pids() {
       return group.pids;
     },
-    group,
     connect: async () => new PostgresClient(await PostgresConnection.open(group.port)),
     connectToStandby: async () => new PostgresClient(await PostgresConnection.open(group.standbyPorts[0]!)),
     close: async () => {},
@@ -107,7 +105,7 @@ export class PostgresGroup {
 
   static async start(
     folder: string,
-    context: Lasting,
+    context: SuiteScope,
     cacheMib: number,
     route?: ReplicationRoute,
   ): Promise<PostgresGroup> {
@@ -221,7 +219,7 @@ class Server {
   readonly #spawn: () => ChildProcess;
   #child: ChildProcess | null = null;
 
-  constructor(folder: string, user: User | null, data: string, port: number, context: Lasting) {
+  constructor(folder: string, user: User | null, data: string, port: number, context: SuiteScope) {
     this.data = data;
     this.port = port;
     this.#spawn = () => spawn(join(folder, 'postgres'), ['-D', data], { stdio: 'ignore', ...user });

@@ -1,29 +1,29 @@
-/** A volume of events and their customers, which has about 1 GB at 8 million events, and the same data in plain SQLite. */
+/** A volume of events and their customers, and the same data in plain SQLite. */
 import { rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { AdminDriver } from '../drivers/admin.ts';
 import type { WsTarget } from '../drivers/ws.ts';
-import { openPlain, type PlainDatabase } from '../large/plain-sqlite.ts';
+import { openPlain, type PlainDatabase } from '../plain-sqlite.ts';
 import type { SuiteContext } from '../suite.ts';
 
 const EVENTS_PER_CUSTOMER = 40;
+const EVENTS_PER_MB = 8_000;
+const MEGABYTES = { quick: 100, full: 1_000 };
 
-export interface EventsFile {
+interface EventsFile {
   readonly plain: PlainDatabase;
   readonly sizeBytes: number;
+  readonly events: number;
   /** The rows of both tables. */
   readonly rows: number;
 }
 
 /** Writes a SQLite file, and imports it as the target's volume. */
-export async function importEvents(
-  context: SuiteContext,
-  target: WsTarget,
-  events: number,
-): Promise<EventsFile> {
+export async function importEvents(context: SuiteContext, target: WsTarget): Promise<EventsFile> {
+  const events = EVENTS_PER_MB * (context.megabytes ?? MEGABYTES[context.isQuick ? 'quick' : 'full']);
   const path = join(context.scratch, `${target.volume}.sqlite`);
   context.say(`Writing a file with ${events.toLocaleString('en')} events…`);
-  const plain = await openPlain(path);
+  const plain = openPlain(path);
   context.closeLater(() => {
     plain.close();
     rmSync(path);
@@ -32,7 +32,7 @@ export async function importEvents(
   context.say('Importing it…');
   const admin = new AdminDriver(target);
   await admin.importFile(target.volume, path).finally(() => admin.close());
-  return { plain, sizeBytes: statSync(path).size, rows: events + events / EVENTS_PER_CUSTOMER };
+  return { plain, events, sizeBytes: statSync(path).size, rows: events + events / EVENTS_PER_CUSTOMER };
 }
 
 function fill(db: PlainDatabase, events: number): void {

@@ -1,17 +1,15 @@
 /** Runs reports on a volume that is much larger than the memory cache, from storage and from the cache file, beside plain SQLite on the same file. */
-import { DEFAULT_STORAGE_PROCESSES } from '../../client/local-cluster/storage-processes.ts';
 import { MIB } from '../../src/base/limits.ts';
 import { median } from '../contest.ts';
 import { WsConnection } from '../drivers/ws.ts';
-import { restartStorage } from '../large/restart.ts';
-import { ownCluster } from '../own-cluster.ts';
+import { LIKE_UP, ownCluster } from '../own-cluster.ts';
+import { valueIn } from '../plain-sqlite.ts';
 import { untilAtRest } from '../process-io.ts';
 import type { SuiteContext, SuiteOutcome } from '../suite.ts';
 import { atMost, ratio, type Target } from '../target.ts';
 import { importEvents } from './events.ts';
 
-const FULL = { events: 8_000_000, cacheBytes: 64 * MIB };
-const QUICK = { events: 800_000, cacheBytes: 8 * MIB };
+const CACHE_MIB = { quick: 8, full: 64 };
 const VOLUME = 'scanned';
 /** The target of the first query while the cache file is empty, relative to SQLite. */
 const MOST_AFTER_START = 5;
@@ -33,23 +31,21 @@ const QUERIES = [
   {
     name: 'index range of 20,000 scattered rows',
     most: 5,
-    sql: `SELECT sum(amount) || '' FROM event INDEXED BY event_customer WHERE customer BETWEEN 1001 AND 1500`,
+    sql: `SELECT total(amount) || '' FROM event INDEXED BY event_customer WHERE customer BETWEEN 1001 AND 1500`,
   },
 ] as const;
 
 export async function measureQueries(context: SuiteContext): Promise<SuiteOutcome> {
-  const { events, cacheBytes } = context.isQuick ? QUICK : FULL;
+  const cacheBytes = CACHE_MIB[context.isQuick ? 'quick' : 'full'] * MIB;
   const { own, target } = await ownCluster(context, 'this suite cannot restart a cluster at --url', {
-    isApart: true,
-    storageProcesses: DEFAULT_STORAGE_PROCESSES,
+    ...LIKE_UP,
     computeArgs: [`--page-cache-bytes=${cacheBytes}`, `--temp-dir=${context.scratch}`],
   });
-  const { plain, sizeBytes } = await importEvents(context, { ...target, volume: VOLUME }, events);
+  const { plain, sizeBytes } = await importEvents(context, { ...target, volume: VOLUME });
 
   context.say('Restarting the cluster…');
   await untilAtRest(own.storagePids);
-  await restartStorage(own);
-  await own.restartCompute();
+  await own.restart();
   const timings = QUERIES.map((query) => ({ ...query, oursMs: [] as number[], plainMs: [] as number[] }));
   // The first round fills the cache file.
   for (let round = 0; round <= context.load.rounds; round += 1) {
@@ -60,7 +56,7 @@ export async function measureQueries(context: SuiteContext): Promise<SuiteOutcom
       const startMs = performance.now();
       const found = (await client.execute(sql).finally(() => client.close()))[0]?.[0]?.value;
       const middleMs = performance.now();
-      const [expected] = Object.values(plain.prepare(sql).get() ?? {});
+      const expected = valueIn(plain, sql);
       oursMs.push(middleMs - startMs);
       plainMs.push(performance.now() - middleMs);
       if (found !== expected) throw new Error(`${name} gave ${found}, and ${expected} in plain SQLite`);

@@ -9,20 +9,16 @@ import { execFile } from 'node:child_process';
 import { statSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { DEFAULT_STORAGE_PROCESSES } from '../../client/local-cluster/storage-processes.ts';
-import { TidemarkError } from '../../src/base/errors.ts';
 import { MIB } from '../../src/base/limits.ts';
 import { median } from '../contest.ts';
 import { WsConnection } from '../drivers/ws.ts';
-import type { PlainDatabase } from '../large/plain-sqlite.ts';
-import { installAdvice, isInstalled } from '../optional-package.ts';
-import { ownCluster } from '../own-cluster.ts';
+import { LIKE_UP, ownCluster } from '../own-cluster.ts';
+import { type PlainDatabase, valueIn } from '../plain-sqlite.ts';
 import { cpuTimeMs, processPeakBytes, untilAtRest } from '../process-io.ts';
 import { importEvents } from '../scan/events.ts';
 import type { Suite } from '../suite.ts';
-import { atMost, ratio, type Target } from '../target.ts';
+import { atLeast, atMost, ratio, type Target } from '../target.ts';
 
-const DUCKDB = '@duckdb/node-api';
 const VOLUME = 'analyzed';
 const COMMITS = 1_000;
 const MEMORY_POLL_MS = 100;
@@ -51,17 +47,15 @@ interface Comparison extends Run {
 
 export const analytics: Suite = {
   name: 'analytics',
+  about: 'tidemark analyze on 1 GB: the first load, reports beside SQLite, and a run after 1,000 commits',
+  takes: ['megabytes'],
   run: async (context) => {
-    if (!isInstalled(DUCKDB))
-      throw new TidemarkError('UNSUPPORTED', 'this suite needs DuckDB', { nextStep: installAdvice(DUCKDB) });
-    const options = { isApart: true, storageProcesses: DEFAULT_STORAGE_PROCESSES };
     const { own, target } = await ownCluster(
       context,
       'this suite would write 1 GB to the cluster at --url',
-      options,
+      LIKE_UP,
     );
-    const events = context.isQuick ? 800_000 : 8_000_000;
-    const { plain, sizeBytes, rows } = await importEvents(context, { ...target, volume: VOLUME }, events);
+    const { plain, events, sizeBytes, rows } = await importEvents(context, { ...target, volume: VOLUME });
     const copy = join(context.scratch, 'copy.duckdb');
     const command = [own.commandPath, 'analyze', VOLUME, '--url', target.httpOrigin, '--copy', copy];
     const pids = [...own.storagePids, own.pid('compute')];
@@ -96,8 +90,7 @@ export const analytics: Suite = {
       updates.push(await compare(GROUP_BY));
     }
 
-    const middle = <T>(runs: readonly T[], pick: (run: T) => number): number =>
-      median(runs.map(pick)) ?? Number.NaN;
+    const middle = <T>(runs: readonly T[], pick: (run: T) => number): number => median(runs.map(pick));
     const compared = [
       ...reports.map(({ name, runs }) => ({
         name,
@@ -137,16 +130,10 @@ export const analytics: Suite = {
         ...compared.map(
           ({ name, oursMs, plainMs }, index): Target =>
             index < QUERIES.length
-              ? {
-                  name: `${name}, times faster than SQLite`,
-                  wanted: 20,
-                  is: 'at-least',
-                  unit: '×',
-                  found: ratio(plainMs, oursMs),
-                }
+              ? atLeast(`${name}, times faster than SQLite`, 20, '×', ratio(plainMs, oursMs))
               : atMost(`${name}, relative to SQLite's query`, 0.5, '×', ratio(oursMs, plainMs)),
         ),
-        { name: 'first load', wanted: 100_000, is: 'at-least', unit: 'rows/s', found: rowsPerSecond },
+        atLeast('first load', 100_000, 'rows/s', rowsPerSecond),
         atMost('peak memory of the first load', 1_024, 'MiB', peakMib),
       ],
       results: { load, computeMs, storageMs, copyBytes, reports, updates },
@@ -191,7 +178,7 @@ async function analyze(command: readonly string[], sql: string): Promise<Run> {
 
 function timeInPlain(plain: PlainDatabase, sql: string, found: string): number {
   const startedMs = performance.now();
-  const [expected] = Object.values(plain.prepare(sql).get() ?? {});
+  const expected = valueIn(plain, sql);
   if (found !== expected) throw new Error(`the copy gave ${found}, and plain SQLite gave ${expected}`);
   return performance.now() - startedMs;
 }

@@ -14,7 +14,6 @@ import { SITE } from '../applications/site.ts';
 import { withTidemark } from '../applications/tidemark.ts';
 import { requireEqualRows, takeTurns, USUAL_CLIENTS, warmUp } from '../applications/turns.ts';
 import { chooseByName } from '../cases.ts';
-import { installAdvice, isInstalled } from '../optional-package.ts';
 import type { Suite, SuiteContext } from '../suite.ts';
 
 const APPLICATIONS = [FORUM, SITE];
@@ -26,15 +25,20 @@ const FIRST_CALLS = { cluster: 12_000, realClient: 1_500 };
 
 export const applications: Suite = {
   name: 'applications',
+  about: "the servers' CPU time for the statements of ORMs, on one volume and on 200, beside PostgreSQL",
+  takes: ['cases', 'beside'],
   run: async (context) => {
-    const chosen = chooseCases(context);
+    const chosen = chooseByName(
+      APPLICATIONS.flatMap(({ cases }) => cases),
+      context.cases,
+    );
     for (const application of APPLICATIONS) {
       const cases = application.cases.filter((each) => chosen.includes(each));
       if (cases.length === 0) continue;
       const measure = (...releases: System[]): Promise<void> =>
         measureCases(context, application, cases, releases);
-      await withTidemark(context, application, null, (ours) =>
-        context.beside === null
+      await withTidemark(context, application, undefined, (ours) =>
+        context.beside === undefined
           ? measure(ours)
           : withTidemark(context, application, context.beside, (theirs) => measure(ours, theirs)),
       );
@@ -42,14 +46,6 @@ export const applications: Suite = {
     return { tables: [], targets: [], results: {} };
   },
 };
-
-function chooseCases({ cases: wanted, say }: SuiteContext): readonly Case[] {
-  const all = APPLICATIONS.flatMap(({ cases }) => cases);
-  const chosen = chooseByName(all, wanted);
-  if (isInstalled(REAL_CLIENT)) return chosen;
-  say(`Skipping the cases of ${REAL_CLIENT}, which is not installed. ${installAdvice(REAL_CLIENT)}`);
-  return chosen.filter(({ client }) => client !== REAL_CLIENT);
-}
 
 async function measureCases(
   context: SuiteContext,

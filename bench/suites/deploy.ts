@@ -1,24 +1,21 @@
 /**
- * Measures a blue/green deployment: its cost to writers, green's lag, the switch, and its safety.
+ * Measures a blue/green deployment: its cost to writers, green's lag, the switch, and the rebuild of a table.
  *
  * During switches and rebuilds, two clients at each of two compute nodes write single statements, and a pause
  * is the longest that one of them waited. The commit rate and the lag are those of a 10 MB table that green
- * has rebuilt and follows through a map. The large volume only gains a column; the suite `drills` rebuilds
- * one.
+ * has rebuilt and follows through a map. The large volume only gains a column.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { DEFAULT_STORAGE_PROCESSES } from '../../client/local-cluster/storage-processes.ts';
 import { measure, median } from '../contest.ts';
-import { measureKills } from '../deploy/kills.ts';
 import { measureLag } from '../deploy/lag.ts';
 import { measureRebuild } from '../deploy/rebuild.ts';
-import { ADD_COLUMN, MigratedVolume, REBUILD, TABLE } from '../deploy/volume.ts';
+import { ADD_COLUMN, MigratedVolume, REBUILD } from '../deploy/volume.ts';
 import { REST_MS, WRITERS_PER_NODE, Writers } from '../deploy/writers.ts';
-import { AdminDriver } from '../drivers/admin.ts';
 import { Histogram } from '../histogram.ts';
-import { ownCluster } from '../own-cluster.ts';
+import { TABLE } from '../imported-table.ts';
+import { LIKE_UP, ownCluster } from '../own-cluster.ts';
 import type { Suite, SuiteContext, SuiteOutcome } from '../suite.ts';
-import { atMost } from '../target.ts';
+import { atLeast, atMost } from '../target.ts';
 import { contenderOf } from '../ways/crew.ts';
 import { wsWay } from '../ways/ws.ts';
 import { updates } from '../workloads/update.ts';
@@ -35,15 +32,22 @@ type Form = typeof FULL;
 
 export const deploy: Suite = {
   name: 'deploy',
+  about:
+    "a blue/green deployment's cost to writers, its lag, the pause of a switch, and the rebuild of a table",
+  takes: ['megabytes'],
   run: async (context) => {
-    const { own, target } = await ownCluster(context, 'this suite needs two compute nodes of its own', {
-      isApart: true,
-      computeNodes: 2,
-      storageProcesses: DEFAULT_STORAGE_PROCESSES,
-    });
-    const form = context.isQuick ? QUICK : FULL;
-    const imported = (volume: string, megabytes: number): Promise<MigratedVolume> =>
-      MigratedVolume.import(context, { ...target, volume }, megabytes);
+    const { own, target, admin } = await ownCluster(
+      context,
+      'this suite needs two compute nodes of its own',
+      { ...LIKE_UP, computeNodes: 2 },
+    );
+    const { megabytes } = context;
+    const form = {
+      ...(context.isQuick ? QUICK : FULL),
+      ...(megabytes && { largeMb: megabytes, rebuiltMb: megabytes }),
+    };
+    const imported = (volume: string, size: number): Promise<MigratedVolume> =>
+      MigratedVolume.import(context, { ...target, volume }, size);
     const large = await imported('large', form.largeMb);
     const small = await imported('small', SMALL_MB);
     const [alone, followed] = [await imported('alone', SMALL_MB), await imported('followed', SMALL_MB)];
@@ -54,8 +58,6 @@ export const deploy: Suite = {
       await volume.deploy(ADD_COLUMN);
       await volume.verify();
     }
-    const admin = new AdminDriver(target);
-    context.closeLater(() => admin.close());
     const settle = (): Promise<void> => {
       context.say('Waiting for the storage nodes to coalesce…');
       return admin.settled();
@@ -66,8 +68,7 @@ export const deploy: Suite = {
     await settle();
     context.found(await measureFollowing(context, form, alone, followed));
     await settle();
-    context.found(await measureRebuild(context, own.computeUrls, { deployed, inPlace }));
-    return measureKills(context, own, await imported('killed', 1));
+    return measureRebuild(context, own.computeUrls, { deployed, inPlace });
   },
 };
 
@@ -174,20 +175,13 @@ async function measureFollowing(
       },
     ],
     targets: [
-      {
-        name: "blue's commit rate while green follows, relative to none",
-        wanted: 0.7,
-        is: 'at-least',
-        unit: '×',
-        found: median(rounds.map((round) => round.followed / round.alone)),
-      },
-      {
-        name: 'lag at 1,000 commits/s, p99',
-        wanted: 1_000,
-        is: 'at-most',
-        unit: 'ms',
-        found: lag.percentileMs(0.99),
-      },
+      atLeast(
+        "blue's commit rate while green follows, relative to none",
+        0.7,
+        '×',
+        median(rounds.map((round) => round.followed / round.alone)),
+      ),
+      atMost('lag at 1,000 commits/s, p99', 1_000, 'ms', lag.percentileMs(0.99)),
     ],
     results: { rounds, lagP50Ms: lag.percentileMs(0.5), lagP99Ms: lag.percentileMs(0.99) },
   };

@@ -4,14 +4,14 @@
  * first read after it resumes is not stale.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { DEFAULT_STORAGE_PROCESSES } from '../../client/local-cluster/storage-processes.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
-import { COMPUTE_NAMES, primaryOf, untilBothRespond } from '../compute-pair.ts';
 import { AdminDriver } from '../drivers/admin.ts';
 import { WsConnection, type WsTarget } from '../drivers/ws.ts';
 import { Histogram } from '../histogram.ts';
-import { ownCluster } from '../own-cluster.ts';
-import type { OwnCluster, Suite } from '../suite.ts';
+import { request } from '../many-volumes.ts';
+import { LIKE_UP, ownCluster } from '../own-cluster.ts';
+import type { OwnCluster, Suite, SuiteOutcome } from '../suite.ts';
+import { atMost } from '../target.ts';
 
 type Way = 'killed' | 'frozen' | 'planned';
 
@@ -21,6 +21,8 @@ const WAYS: Readonly<Record<Way, { readonly title: string; readonly quick: numbe
     frozen: { title: 'primary frozen', quick: 2, full: 10 },
     planned: { title: 'planned failover', quick: 8, full: 30 },
   };
+/** The names of the processes, in the order of `computeUrls`. */
+const COMPUTE_NAMES = ['compute', 'compute-2'] as const;
 const NEWEST = 'SELECT coalesce(max(id), 0) FROM written';
 
 interface Found {
@@ -30,19 +32,14 @@ interface Found {
 
 export const failover: Suite = {
   name: 'failover',
+  about: 'the write pause during a failover, for clients of other compute nodes',
   run: async (context) => {
     const { own, target } = await ownCluster(
       context,
       'this suite cannot kill the compute nodes of a cluster at --url',
-      {
-        isApart: true,
-        computeNodes: 2,
-        storageProcesses: DEFAULT_STORAGE_PROCESSES,
-      },
+      { ...LIKE_UP, computeNodes: 2 },
     );
-    const setUp = await WsConnection.open(target);
-    await setUp.execute('CREATE TABLE written (id INTEGER PRIMARY KEY)');
-    setUp.close();
+    await request(target, 'CREATE TABLE written (id INTEGER PRIMARY KEY)');
     const acknowledged = new Set<number>();
     let lastId = 0;
     let staleReads = 0;
@@ -101,6 +98,35 @@ export const failover: Suite = {
   },
 };
 
+/** Returns the primary's index among the compute nodes. */
+async function primaryOf(own: OwnCluster, target: WsTarget): Promise<number> {
+  for (;;) {
+    for (const [i, httpOrigin] of own.computeUrls.entries()) {
+      const { volumes } = await new AdminDriver({ ...target, httpOrigin })
+        .json<{ volumes: { name: string; role: string }[] }>('GET', '/-/topology?own=true')
+        .catch(() => ({ volumes: [] }));
+      if (volumes.some(({ name, role }) => name === target.volume && role === 'holder')) return i;
+    }
+    await request(target, 'SELECT 1');
+    await sleep(50);
+  }
+}
+
+/** Restarts a killed compute node, and waits until both are ready. */
+async function untilBothRespond(own: OwnCluster): Promise<void> {
+  own.reviveCompute();
+  for (const url of own.computeUrls) {
+    for (;;) {
+      const isReady = await fetch(`${url}/readyz`, { signal: AbortSignal.timeout(1_000) }).then(
+        ({ ok }) => ok,
+        () => false,
+      );
+      if (isReady) break;
+      await sleep(100);
+    }
+  }
+}
+
 function nothing(): Found {
   return { pauses: new Histogram(), failed: 0 };
 }
@@ -131,7 +157,7 @@ function outcome(
   lost: number,
   staleReads: number,
   written: number,
-): Awaited<ReturnType<Suite['run']>> {
+): SuiteOutcome {
   const { killed, frozen, planned } = found;
   const ms = ({ pauses }: Found, share: number): number => pauses.percentileMs(share);
   return {
@@ -150,43 +176,13 @@ function outcome(
       },
     ],
     targets: [
-      {
-        name: 'write pause after the primary is killed, p50',
-        wanted: 800,
-        is: 'at-most',
-        unit: 'ms',
-        found: ms(killed, 0.5),
-      },
-      {
-        name: 'write pause after the primary is killed, p99',
-        wanted: 2_000,
-        is: 'at-most',
-        unit: 'ms',
-        found: ms(killed, 0.99),
-      },
-      {
-        name: 'write pause after the primary freezes, p99',
-        wanted: 4_000,
-        is: 'at-most',
-        unit: 'ms',
-        found: ms(frozen, 0.99),
-      },
-      { name: 'planned failover: pause', wanted: 150, is: 'at-most', unit: 'ms', found: ms(planned, 0.5) },
-      {
-        name: 'planned failover: failed requests',
-        wanted: 0,
-        is: 'at-most',
-        unit: '',
-        found: planned.failed,
-      },
-      { name: 'acknowledged writes lost', wanted: 0, is: 'at-most', unit: '', found: lost },
-      {
-        name: 'stale reads at a frozen primary after it resumes',
-        wanted: 0,
-        is: 'at-most',
-        unit: '',
-        found: staleReads,
-      },
+      atMost('write pause after the primary is killed, p50', 800, 'ms', ms(killed, 0.5)),
+      atMost('write pause after the primary is killed, p99', 2_000, 'ms', ms(killed, 0.99)),
+      atMost('write pause after the primary freezes, p99', 4_000, 'ms', ms(frozen, 0.99)),
+      atMost('planned failover: pause', 150, 'ms', ms(planned, 0.5)),
+      atMost('planned failover: failed requests', 0, '', planned.failed),
+      atMost('acknowledged writes lost', 0, '', lost),
+      atMost('stale reads at a frozen primary after it resumes', 0, '', staleReads),
     ],
     results: {
       pauses: Object.fromEntries(

@@ -2,11 +2,10 @@
  * Measures the work per redo record and per acknowledgement on one core, with tinybench. The effect of a code
  * change shows here first.
  */
-import { TidemarkError } from '../../src/base/errors.ts';
+import { Bench } from 'tinybench';
 import { logTasks } from '../micro/log-tasks.ts';
 import { quorumTasks } from '../micro/quorum-tasks.ts';
 import type { MicroResult, MicroTask } from '../micro/task.ts';
-import { installAdvice, isInstalled } from '../optional-package.ts';
 import type { Suite } from '../suite.ts';
 
 const QUICK_MS = 100;
@@ -14,12 +13,8 @@ const FULL_MS = 300;
 
 export const micro: Suite = {
   name: 'micro',
+  about: 'the work per redo record and per acknowledgement, on one core',
   run: async ({ isQuick, say }) => {
-    if (!isInstalled('tinybench')) {
-      throw new TidemarkError('UNSUPPORTED', 'this suite needs the package tinybench', {
-        nextStep: installAdvice('tinybench'),
-      });
-    }
     const results: MicroResult[] = [];
     for (const task of [...logTasks(), ...quorumTasks()]) {
       say(`${task.name}…`);
@@ -52,7 +47,6 @@ export const micro: Suite = {
 };
 
 async function measureTask(task: MicroTask, timeMs: number): Promise<MicroResult> {
-  const { Bench } = await import('tinybench');
   const bench = new Bench({ time: timeMs, warmupTime: timeMs / 3 });
   bench.add(task.name, () => {
     task.run();

@@ -40,6 +40,8 @@ interface Point extends Counts {
 
 export const overload: Suite = {
   name: 'overload',
+  about: 'successes when a volume is offered up to ten times the writes that it can run',
+  takes: ['cases'],
   run: async (context) => {
     const ways = await openWays(context, ['HTTP', 'WebSocket']);
     const cases = ways.flatMap((way) =>

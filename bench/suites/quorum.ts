@@ -74,6 +74,7 @@ const SHORT_NOTE =
 
 export const quorum: Suite = {
   name: 'quorum',
+  about: 'write-quorum latency: one-row commits, each synced to disk on four of six storage nodes',
   run: async (given) => {
     const { shortLoad, isQuick, zoneDelayMs, say } = given;
     const deadlineMs = shortLoad?.isTimeLimited === true ? performance.now() + ROUNDS_END_MS : Infinity;
@@ -89,11 +90,11 @@ export const quorum: Suite = {
     // The delay stays off until its own rounds, because the proxy takes CPU time while it holds data.
     const distantDelays = new Delays();
     const distantContenders =
-      own === null || target === null || isQuick || delays !== undefined
+      own === null || isQuick || delays !== undefined
         ? []
         : await openDistantContenders(context, { own, target }, distantDelays, WORKLOAD);
     const everyone = [...contenders, ...distantContenders.map(renamedAsDistant)];
-    // With --quick, the shared cluster is already warm.
+    // With --quick, `openWays` has already warmed Tidemark up.
     const warmUps = isQuick ? [] : await warmUp(everyone, clients, { load, say }, deadlineMs - ROUNDS_MS);
     const hasBreakdown = own !== null && !isQuick;
     const afterwardsMs = hasBreakdown ? commitTimeMs(load, clients) : 0;

@@ -4,7 +4,6 @@
  */
 import { startChild } from '../children/child.ts';
 import { type Contender, contest, findStanding, standingsCharts, standingsTable } from '../contest.ts';
-import { isInstalled } from '../optional-package.ts';
 import { openSqlPeers } from '../peers/open.ts';
 import type { Suite, SuiteContext } from '../suite.ts';
 import { ratio } from '../target.ts';
@@ -24,13 +23,14 @@ const workload = selects(TABLE, ROWS);
 
 export const select: Suite = {
   name: 'select',
+  about: 'point selects of cached rows',
   run: async (context) => {
     const names = context.isQuick ? (['in process', 'WebSocket', '@libsql/client'] as const) : WAYS;
     const ways = [...(await openWays(context, names)), ...(await openSqlPeers(context))];
     for (const way of ways) await prepareWorkload(workload, way);
-    const empty = isInstalled('@libsql/client') ? [await emptyServer(context)] : [];
+    const empty = await emptyServer(context);
     const standings = await contest({
-      contenders: [...ways.map((way) => workloadContender(workload, way)), ...empty],
+      contenders: [...ways.map((way) => workloadContender(workload, way)), empty],
       clients: context.load.clients ?? (context.isQuick ? [32] : [1, 8, 32, 64, 256]),
       load: context.load,
       say: context.say,

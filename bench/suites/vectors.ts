@@ -3,14 +3,13 @@
  * libSQL's own index is approximate and slow to build, so searches are compared with its exact scan, and its
  * index is built over a sample of the rows.
  */
-import { TidemarkError } from '../../src/base/errors.ts';
 import { MIB, PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
 import { median } from '../contest.ts';
 import { WsConnection } from '../drivers/ws.ts';
-import { installAdvice, isInstalled } from '../optional-package.ts';
+import { openPlain } from '../plain-sqlite.ts';
 import { untilAtRest } from '../process-io.ts';
 import type { Suite, SuiteContext } from '../suite.ts';
-import { ratio } from '../target.ts';
+import { atLeast, atMost, ratio } from '../target.ts';
 
 const DIMENSIONS = 384;
 const K = 10;
@@ -43,11 +42,12 @@ interface Build {
 
 export const vectors: Suite = {
   name: 'vectors',
+  about: 'searching and building a vector index, beside the libsql package',
   run: async (context) => {
     const size = context.isQuick ? QUICK : FULL;
     const ours = await measureTidemark(context, size);
-    const theirs = isInstalled('libsql') ? await measureLibsql(context, size) : null;
-    const recall = recallOf(ours.search, theirs?.scan ?? ours.scan);
+    const theirs = await measureLibsql(context, size);
+    const recall = recallOf(ours.search, theirs.scan);
     const row = (name: string, searchMs: string, scan: Searches, build: Build): string[] => [
       name,
       searchMs,
@@ -64,34 +64,25 @@ export const vectors: Suite = {
           head: ['', 'vector_top_k ms', 'scan ms', 'indexed rows', 'build µs/row', 'index MiB', 'table MiB'],
           rows: [
             row('Tidemark', ours.search.medianMs.toFixed(1), ours.scan, ours.build),
-            ...(theirs === null ? [] : [row('libSQL', '', theirs.scan, theirs.build)]),
+            row('libSQL', '', theirs.scan, theirs.build),
           ],
-          ...(theirs === null ? { note: `libSQL was not measured. ${installAdvice('libsql')}` } : {}),
         },
       ],
       targets: [
-        {
-          name: `top ${K}, to libSQL's exact scan`,
-          wanted: 0.6,
-          is: 'at-most',
-          unit: '×',
-          found: ratio(ours.search.medianMs, theirs?.scan.medianMs),
-        },
-        { name: `recall of the top ${K}`, wanted: 1, is: 'at-least', unit: '', found: recall },
-        {
-          name: "speed of building the index, to libSQL's",
-          wanted: 50,
-          is: 'at-least',
-          unit: '×',
-          found: ratio(theirs?.build.msPerRow, ours.build.msPerRow),
-        },
-        {
-          name: "index size, to the table's",
-          wanted: 0.3,
-          is: 'at-most',
-          unit: '×',
-          found: ratio(ours.build.indexBytes, ours.build.tableBytes),
-        },
+        atMost(
+          `top ${K}, to libSQL's exact scan`,
+          0.6,
+          '×',
+          ratio(ours.search.medianMs, theirs.scan.medianMs),
+        ),
+        atLeast(`recall of the top ${K}`, 1, '', recall),
+        atLeast(
+          "speed of building the index, to libSQL's",
+          50,
+          '×',
+          ratio(theirs.build.msPerRow, ours.build.msPerRow),
+        ),
+        atMost("index size, to the table's", 0.3, '×', ratio(ours.build.indexBytes, ours.build.tableBytes)),
       ],
       results: { tidemark: ours, libsql: theirs, recall },
     };
@@ -103,7 +94,6 @@ async function measureTidemark(
   size: Size,
 ): Promise<{ build: Build; search: Searches; scan: Searches }> {
   const { own, target } = await context.cluster();
-  if (target === null) throw new TidemarkError('INTERNAL', 'the cluster has no compute node');
   const connection = await WsConnection.open(target);
   context.closeLater(() => connection.close());
   const run: Run = async (sql) => (await connection.execute(sql)).map((row) => Number(row[0]?.value));
@@ -125,8 +115,7 @@ async function measureTidemark(
 }
 
 async function measureLibsql(context: SuiteContext, size: Size): Promise<{ build: Build; scan: Searches }> {
-  const { default: Database } = await import('libsql');
-  const database = new Database(':memory:');
+  const database = openPlain(':memory:');
   context.closeLater(() => void database.close());
   const run: Run = async (sql) => {
     if (sql.startsWith('SELECT')) return (database.prepare(sql).raw().all() as number[][]).flat();

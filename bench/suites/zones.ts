@@ -3,14 +3,13 @@
  * share a process. It compares one-row updates and write-only transactions with PostgreSQL, and then measures
  * memory. Other suites use one process per node, as the other systems do.
  */
-import { DEFAULT_STORAGE_PROCESSES } from '../../client/local-cluster/storage-processes.ts';
 import { MIB } from '../../src/base/limits.ts';
 import { contest, findStanding, type Standing, standingsTable, warmUp } from '../contest.ts';
-import { ownCluster } from '../own-cluster.ts';
+import { LIKE_UP, ownCluster } from '../own-cluster.ts';
 import { openSqlPeers } from '../peers/open.ts';
 import { processMemoryBytes, untilAtRest } from '../process-io.ts';
 import type { OwnCluster, Suite, SuiteOutcome } from '../suite.ts';
-import { ratio } from '../target.ts';
+import { atLeast, atMost, ratio } from '../target.ts';
 import { inProcessWay } from '../ways/in-process.ts';
 import type { SqlWay } from '../ways/way.ts';
 import { wsWay } from '../ways/ws.ts';
@@ -24,10 +23,10 @@ const WRITERS = 32;
 
 export const zones: Suite = {
   name: 'zones',
+  about: 'updates and write-only transactions with one storage process per zone, compared with PostgreSQL',
   run: async (context) => {
     const why = 'this suite cannot choose the process layout of a cluster at --url';
-    const options = { isApart: true, storageProcesses: DEFAULT_STORAGE_PROCESSES };
-    const { own, target } = await ownCluster(context, why, options);
+    const { own, target } = await ownCluster(context, why, LIKE_UP);
     const ours: readonly SqlWay[] = [await inProcessWay(own.nodes), await wsWay(target)];
     for (const way of ours) context.closeLater(() => way.close());
     const ways = [...ours, ...(await openSqlPeers(context))];
@@ -69,13 +68,12 @@ function memoryOf(own: OwnCluster): SuiteOutcome {
       },
     ],
     targets: [
-      {
-        name: 'one process per zone: memory of the storage processes when idle after load',
-        wanted: 500,
-        is: 'at-most',
-        unit: 'MiB',
-        found: storageMib,
-      },
+      atMost(
+        'one process per zone: memory of the storage processes when idle after load',
+        500,
+        'MiB',
+        storageMib,
+      ),
     ],
     results: { storageMib, computeMib },
   };
@@ -95,34 +93,30 @@ function compared(commits: readonly Standing[], transactions: readonly Standing[
       ),
     ],
     targets: [
-      {
-        name: 'one process per zone: commit p50 at 1 client in process, relative to PostgreSQL',
-        wanted: 1.3,
-        is: 'at-most',
-        unit: '×',
-        found: p50('in process'),
-      },
-      {
-        name: 'one process per zone: commit p50 at 1 client over WebSocket, relative to PostgreSQL',
-        wanted: 1.9,
-        is: 'at-most',
-        unit: '×',
-        found: p50('WebSocket'),
-      },
-      {
-        name: 'one process per zone: updates at 64 clients in process, relative to PostgreSQL',
-        wanted: 3,
-        is: 'at-least',
-        unit: '×',
-        found: ratio(at('in process', 64)?.perSecond, at('PostgreSQL', 64)?.perSecond),
-      },
-      {
-        name: 'one process per zone: write-only transactions as one batch over WebSocket, 32 clients, relative to PostgreSQL',
-        wanted: 1,
-        is: 'at-least',
-        unit: '×',
-        found: ratio(written('WebSocket'), written('PostgreSQL')),
-      },
+      atMost(
+        'one process per zone: commit p50 at 1 client in process, relative to PostgreSQL',
+        1.3,
+        '×',
+        p50('in process'),
+      ),
+      atMost(
+        'one process per zone: commit p50 at 1 client over WebSocket, relative to PostgreSQL',
+        1.9,
+        '×',
+        p50('WebSocket'),
+      ),
+      atLeast(
+        'one process per zone: updates at 64 clients in process, relative to PostgreSQL',
+        3,
+        '×',
+        ratio(at('in process', 64)?.perSecond, at('PostgreSQL', 64)?.perSecond),
+      ),
+      atLeast(
+        'one process per zone: write-only transactions as one batch over WebSocket, 32 clients, relative to PostgreSQL',
+        1,
+        '×',
+        ratio(written('WebSocket'), written('PostgreSQL')),
+      ),
     ],
     results: { commits, transactions },
   };

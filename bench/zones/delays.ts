@@ -1,7 +1,7 @@
 /** Controls delay proxies (children/delay-proxy.ts). Each direction is delayed by half of the round trip. */
 import type { ClusterNode } from '../../src/register/values.ts';
 import { type BenchChild, startChild } from '../children/child.ts';
-import type { Lasting } from '../suite.ts';
+import type { SuiteScope } from '../suite.ts';
 
 export class Delays {
   readonly #proxies: BenchChild<{ readonly ports: readonly number[] }>[] = [];
@@ -12,7 +12,7 @@ export class Delays {
   }
 
   /** Resolves to the ports that lead to `ports` with a delay. */
-  async before(ports: readonly number[], context: Lasting): Promise<readonly number[]> {
+  async before(ports: readonly number[], context: SuiteScope): Promise<readonly number[]> {
     const proxy = await startChild<{ ports: readonly number[] }>('children/delay-proxy', ports.map(String));
     context.closeLater(() => proxy.stop());
     this.#proxies.push(proxy);
@@ -21,7 +21,7 @@ export class Delays {
   }
 
   /** Resolves to the same local storage nodes, with addresses that lead to them with a delay. */
-  async beforeNodes(nodes: readonly ClusterNode[], context: Lasting): Promise<readonly ClusterNode[]> {
+  async beforeNodes(nodes: readonly ClusterNode[], context: SuiteScope): Promise<readonly ClusterNode[]> {
     const ports = await this.before(
       nodes.map(({ address }) => Number(address.split(':').at(-1))),
       context,

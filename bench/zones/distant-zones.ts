@@ -4,7 +4,7 @@
  */
 import type { ClusterNode } from '../../src/register/values.ts';
 import { ownCluster } from '../own-cluster.ts';
-import type { Lasting, SuiteContext } from '../suite.ts';
+import type { SuiteScope, SuiteContext } from '../suite.ts';
 import type { Delays } from './delays.ts';
 
 export const NEAR_COPIES = 2;
@@ -13,23 +13,22 @@ export const NEAR_COPIES = 2;
 export async function routeAcrossZones(
   direct: readonly ClusterNode[],
   delays: Delays,
-  context: Lasting,
+  context: SuiteScope,
 ): Promise<readonly ClusterNode[]> {
   const isNear = ({ az }: ClusterNode): boolean => az === direct[0]?.az;
   const distant = direct.filter((node) => !isNear(node));
   return [...direct.filter(isNear), ...(await delays.beforeNodes(distant, context))];
 }
 
-/** Returns a context whose cluster has distant zones. It shares nothing with other suites. */
+/** Returns a context whose cluster has distant zones. */
 export async function withDistantZones(context: SuiteContext, delays: Delays): Promise<SuiteContext> {
   let nodes: readonly ClusterNode[] = [];
   const { own, target } = await ownCluster(context, '--zone-delay works only with local storage nodes', {
-    isApart: true,
     routeTo: async (direct) => {
       nodes = await routeAcrossZones(direct, delays, context);
       return nodes;
     },
   });
   const cluster = { target, own: { ...own, nodes } };
-  return { ...context, cluster: async () => cluster, keep: (_name, make) => make(context) };
+  return { ...context, cluster: async () => cluster };
 }

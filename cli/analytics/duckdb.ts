@@ -1,7 +1,7 @@
 /** Loads DuckDB, which is an optional dependency, and opens its databases. */
 import { createRequire } from 'node:module';
 import type * as DuckDb from '@duckdb/node-api';
-import { installAdvice, isInstalled } from '../../bench/optional-package.ts';
+import { installAdvice, isInstalled } from '../optional-package.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 
 const PACKAGE = '@duckdb/node-api';

@@ -1,14 +1,20 @@
 /**
- * `tidemark bench [SUITE…]` measures a cluster. Each suite gets a new cluster of real processes unless --url
- * names one. The measurements are in bench/; this file has the flags and starts the clusters.
+ * `tidemark bench` measures the write-quorum latency of a new cluster of real processes, or of the one at --url.
+ * The measurements are in bench/; this file has the flags and starts the clusters, also for `npm run bench`.
  */
 import { rmSync } from 'node:fs';
-import { join, resolve } from 'node:path';
+import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { Command } from 'commander';
-import { loadSuites, SUITE_NAMES, SUITES } from '../../bench/registry.ts';
-import type { BenchHost, StartedCluster } from '../../bench/stage.ts';
-import type { ClusterOptions, LoadSettings, ShortLoad, Suite, SuiteContext } from '../../bench/suite.ts';
+import type { BenchHost, StartedCluster } from '../../bench/runner.ts';
+import type {
+  ClusterOptions,
+  LoadSettings,
+  ShortLoad,
+  Suite,
+  SuiteChoices,
+  SuiteContext,
+} from '../../bench/suite.ts';
 import { LocalCluster } from '../../client/local-cluster/cluster.ts';
 import { MIN_STORAGE_NODES } from '../../client/local-cluster/layout.ts';
 import { parseTarget } from '../../client/remote/target.ts';
@@ -19,10 +25,8 @@ import type { CliContext } from '../terminal/context.ts';
 import { EXIT_FAILURE, EXIT_INTERRUPTED } from '../terminal/exit.ts';
 import { locate } from '../../client/remote/locate.ts';
 
-interface BenchFlags {
+export interface BenchFlags {
   readonly only?: string;
-  readonly cases?: string;
-  readonly megabytes?: string;
   readonly quick?: boolean;
   readonly full?: boolean;
   readonly seconds?: string;
@@ -37,49 +41,53 @@ interface BenchFlags {
   readonly report?: string;
   readonly check?: boolean;
   readonly peers: string;
-  readonly beside?: string;
 }
 
 const MIN_SECONDS = 0.05;
 /** A lease must survive several round trips. */
 const MAX_ZONE_DELAY_MS = 50;
-const SUITES_WITH_CASES: readonly string[] = [
-  'applications',
-  'commits',
-  'large',
-  'storage',
-  'scan',
-  'overload',
-  'timeline',
-];
+const OTHER_SUITES =
+  'The other benchmarks are for developers: run `npm run bench` in a checkout of Tidemark.';
 const QUICK: Defaults = { durationMs: 1_000, warmUpMs: 300, rounds: 3 };
 const SHORT: Defaults = { durationMs: 600, warmUpMs: 100, rounds: 3 };
 const FULL: Defaults = { durationMs: 5_000, warmUpMs: 1_000, rounds: 3 };
 type Defaults = Pick<LoadSettings, 'durationMs' | 'warmUpMs' | 'rounds'>;
 
+/** The parts of the process that a benchmark uses. */
+type BenchCliContext = Pick<
+  CliContext,
+  'stdout' | 'stderr' | 'env' | 'commandPath' | 'errorStyle' | 'setExitCode'
+>;
+
 export function addBenchCommand(program: Command, context: CliContext): void {
-  program
-    .command('bench')
+  addBenchOptions(program.command('bench'))
     .description(
-      'Benchmark a temporary cluster, or the one at --url. `bench quorum` takes up to two minutes.',
+      'Measure the write-quorum latency of a temporary cluster, or of the one at --url, within two minutes.',
     )
-    .argument('[suites...]', 'any of the suites below; default: all')
+    .argument('[suites...]', 'only quorum, which is the default')
+    .showHelpAfterError(`(see --help)\n${OTHER_SUITES}`)
+    .action(async (names: string[], flags: BenchFlags) => {
+      const other = suiteNames(names, flags).find((name) => name !== 'quorum');
+      if (other !== undefined) {
+        throw new TidemarkError('BAD_REQUEST', `this command has no benchmark '${other}', only quorum`, {
+          nextStep: OTHER_SUITES,
+        });
+      }
+      const { quorum } = await import('../../bench/suites/quorum.ts');
+      await runBench([quorum], flags, context, { command: ['tidemark', ...process.argv.slice(2)].join(' ') });
+    });
+}
+
+export function addBenchOptions(command: Command): Command {
+  return command
     .option('--only <LIST>', 'suites to run, separated by commas')
-    .option(
-      '--cases <LIST>',
-      'cases of the suite applications, commits, large, storage, scan, overload or timeline, such as forum/join,site or rows/import,churn',
-    )
-    .option('--megabytes <N>', 'size of the data in the suite large and its parts')
-    .option('--quick', 'use short phases; with no suite named, check the main targets in about 15 minutes')
+    .option('--quick', 'use short phases, and leave out what no target needs')
     .option('--full', 'run quorum with long phases, more clients and every contender, in about 15 minutes')
     .option('--clients <LIST>', 'numbers of concurrent clients, such as 1,8,64')
     .option('--seconds <N>', 'seconds in each measured phase')
     .option('--warm-up <N>', 'unmeasured seconds before each phase')
     .option('--rounds <N>', 'turns for each contender; figures are medians of the rounds')
-    .option(
-      '--storage-processes <N>',
-      'as for `tidemark up`; default: 6, because some suites stop single nodes',
-    )
+    .option('--storage-processes <N>', 'as for `tidemark up`; default: 6, one for each storage node')
     .option('--zone-delay <MS>', 'round trip between zones, such as 1, for every system (quorum suite)')
     .option('--url <URL>', 'measure this compute node instead')
     .option('--auth-token <TOKEN>', 'token for --url (TIDEMARK_AUTH_TOKEN)')
@@ -88,47 +96,26 @@ export function addBenchCommand(program: Command, context: CliContext): void {
       'compare with PostgreSQL, etcd and dqlite: none, present (those installed) or install',
       'present',
     )
-    .option(
-      '--beside <DIR>',
-      'compare with a built checkout of another release (suites applications, commits, large, readers, release, scan, storage and tenants)',
-    )
     .option('--json <FILE>', 'write all results to this file')
     .option('--report <DIR>', 'write an HTML report with charts to this directory')
-    .option('--check', 'exit with code 1 when a target is missed')
-    .addHelpText('after', ({ command }) => suitesHelp(command))
-    .action((suites: string[], flags: BenchFlags) => runBench(suites, flags, context));
+    .option('--check', 'exit with code 1 when a target is missed');
 }
 
-function suitesHelp(command: Command): string {
-  const help = command.createHelp();
-  const width = Math.max(...SUITE_NAMES.map((name) => name.length));
-  const itemsOf = (suite: string | undefined, indent: string): string[] =>
-    Object.entries(SUITES)
-      .filter(([, { partOf }]) => partOf === suite)
-      .flatMap(([name, { about }]) => [
-        help.formatItem(indent + name, width, about, help),
-        ...itemsOf(name, '  '),
-      ]);
-  return `\nSuites, with the parts that you can run by their own names:\n${itemsOf(undefined, '').join('\n')}`;
+export function suiteNames(names: readonly string[], { only = '' }: BenchFlags): readonly string[] {
+  return [...names, ...only.split(',').filter((name) => name !== '')];
 }
 
-async function runBench(names: readonly string[], flags: BenchFlags, context: CliContext): Promise<void> {
+/** `command` is the command line, for the report. */
+export async function runBench(
+  suites: readonly Suite[],
+  flags: BenchFlags,
+  context: BenchCliContext,
+  { command, choices = {} }: { readonly command: string; readonly choices?: SuiteChoices },
+): Promise<void> {
   if (flags.quick === true && flags.full === true) {
     throw new TidemarkError('BAD_REQUEST', '--quick and --full cannot be used together');
   }
-  const only = (flags.only ?? '').split(',').filter((name) => name !== '');
-  const suites = await loadSuites([...names, ...only], flags.quick === true);
   const zoneDelayMs = flags.zoneDelay === undefined ? 0 : zoneDelay(flags.zoneDelay, suites);
-  if (flags.cases !== undefined && suites.some(({ name }) => !SUITES_WITH_CASES.includes(name))) {
-    throw new TidemarkError(
-      'BAD_REQUEST',
-      '--cases applies only to the suites applications, commits, large, storage, scan, overload and timeline',
-      {
-        nextStep: `Name one of them, as in \`tidemark bench applications --cases ${flags.cases}\`.`,
-      },
-    );
-  }
-  const megabytes = flags.megabytes === undefined ? null : dataSize(flags.megabytes, suites);
   const [{ runSuites }, { hasFailure, hasShortfall, saveReport }] = await Promise.all([
     import('../../bench/runner.ts'),
     import('../../bench/report.ts'),
@@ -148,11 +135,9 @@ async function runBench(names: readonly string[], flags: BenchFlags, context: Cl
       shortLoad: shortLoad(flags),
       isChecked: flags.check === true,
       peers: peersOf(flags.peers),
-      beside: flags.beside === undefined ? null : resolve(flags.beside),
       zoneDelayMs,
-      cases: flags.cases?.split(',') ?? null,
-      megabytes,
-      command: ['tidemark', ...process.argv.slice(2)].join(' '),
+      choices,
+      command,
       write: (text) => void context.stdout.write(text),
       // Progress goes to stderr, because stdout carries the report.
       say: (text) => void context.stderr.write(`${context.errorStyle.dim(text)}\n`),
@@ -172,10 +157,10 @@ async function runBench(names: readonly string[], flags: BenchFlags, context: Cl
 /** Starts clusters of real processes on this machine, or returns the one at --url. */
 class CommandHost implements BenchHost {
   readonly #flags: BenchFlags;
-  readonly #context: CliContext;
+  readonly #context: BenchCliContext;
   readonly #running = new Set<LocalCluster>();
 
-  constructor(flags: BenchFlags, context: CliContext) {
+  constructor(flags: BenchFlags, context: BenchCliContext) {
     this.#flags = flags;
     this.#context = context;
   }
@@ -191,7 +176,7 @@ class CommandHost implements BenchHost {
         nextStep: 'Give the address of a compute node, because benchmarks create their own volumes.',
       });
     }
-    const { Cluster, commandPath } = await releaseAt(options.release ?? null, context);
+    const { Cluster, commandPath } = await releaseAt(options.release, context);
     let cluster!: LocalCluster;
     const start = (port: number): Promise<LocalCluster> =>
       Cluster.start(
@@ -203,11 +188,10 @@ class CommandHost implements BenchHost {
           storageProcesses:
             flags.storageProcesses === undefined
               ? (options.storageProcesses ?? MIN_STORAGE_NODES)
-              : number(flags.storageProcesses, '--storage-processes'),
+              : positiveNumber(flags.storageProcesses, '--storage-processes'),
           commandPath,
           // TLS is off unless the suite enables it, even if the environment configures certificates.
           env: { ...context.env, ...tlsVariables({}), ...options.env },
-          withoutCompute: options.withoutCompute === true,
           computeNodes: options.computeNodes,
           computeArgs: options.computeArgs ?? [],
           routeTo: options.routeTo,
@@ -229,7 +213,7 @@ class CommandHost implements BenchHost {
     };
     await start(0);
     return {
-      target: options.withoutCompute === true ? null : parseTarget(cluster.url, token),
+      target: parseTarget(cluster.url, token),
       own: {
         nodes: cluster.nodes,
         directory,
@@ -262,10 +246,10 @@ class CommandHost implements BenchHost {
 
 /** Another release starts its processes with its own code, because their flags differ between releases. */
 async function releaseAt(
-  root: string | null,
-  context: CliContext,
+  root: string | undefined,
+  context: BenchCliContext,
 ): Promise<{ readonly Cluster: typeof LocalCluster; readonly commandPath: string }> {
-  if (root === null) return { Cluster: LocalCluster, commandPath: context.commandPath };
+  if (root === undefined) return { Cluster: LocalCluster, commandPath: context.commandPath };
   const module = await import(pathToFileURL(join(root, 'dist/client/local-cluster/cluster.js')).href);
   return { Cluster: module.LocalCluster, commandPath: join(root, 'dist/cli/main.js') };
 }
@@ -286,14 +270,6 @@ function zoneDelay(text: string, suites: readonly Suite[]): number {
   if (suites.every(({ name }) => name === 'quorum')) return value;
   throw new TidemarkError('BAD_REQUEST', '--zone-delay applies only to the suite quorum', {
     nextStep: `Run \`tidemark bench quorum --zone-delay ${text}\`.`,
-  });
-}
-
-function dataSize(text: string, suites: readonly Suite[]): number {
-  const megabytes = number(text, '--megabytes');
-  if (suites.every(({ name }) => name === 'large' || SUITES[name]?.partOf === 'large')) return megabytes;
-  throw new TidemarkError('BAD_REQUEST', '--megabytes applies only to the suite large and its parts', {
-    nextStep: `Name one of them, as in \`tidemark bench storage --megabytes ${text}\`.`,
   });
 }
 
@@ -323,12 +299,12 @@ function loadSettings(flags: BenchFlags, defaults: Defaults): LoadSettings {
     durationMs:
       flags.seconds === undefined ? defaults.durationMs : seconds(flags.seconds, '--seconds', MIN_SECONDS),
     warmUpMs: flags.warmUp === undefined ? defaults.warmUpMs : seconds(flags.warmUp, '--warm-up'),
-    rounds: flags.rounds === undefined ? defaults.rounds : number(flags.rounds, '--rounds'),
+    rounds: flags.rounds === undefined ? defaults.rounds : positiveNumber(flags.rounds, '--rounds'),
   };
 }
 
 function clientList(text: string): readonly number[] {
-  return text.split(',').map((part) => number(part.trim(), '--clients'));
+  return text.split(',').map((part) => positiveNumber(part.trim(), '--clients'));
 }
 
 function seconds(text: string, flag: string, least = 0): number {
@@ -342,7 +318,7 @@ function seconds(text: string, flag: string, least = 0): number {
   return value * 1_000;
 }
 
-function number(text: string, flag: string): number {
+export function positiveNumber(text: string, flag: string): number {
   try {
     return wholeNumber(1, 10_000_000)(text);
   } catch (cause) {

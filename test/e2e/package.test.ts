@@ -36,6 +36,23 @@ it('packs the command, the module, its types, the console and the protocol defin
   expect(paths.filter((path) => /^dist\/\.|\.ts$/.test(path) && !path.endsWith('.d.ts'))).toEqual([]);
 });
 
+it('packs of the benchmarks only what the quorum benchmark needs', () => {
+  const needed = new Set(
+    ['suites/quorum', 'runner', 'floor/node', 'children/delay-proxy'].map((name) => `bench/${name}`),
+  );
+  for (const module of needed) {
+    for (const [, path = ''] of readFileSync(join(ROOT, `${module}.ts`), 'utf8').matchAll(
+      /from '(\.[^']*)\.ts'/g,
+    )) {
+      const imported = join(module, '..', path);
+      if (imported.startsWith('bench/')) needed.add(imported);
+    }
+  }
+  const packed = paths.filter((path) => path.includes('bench/') && !path.endsWith('.map'));
+  expect(packed.sort()).toEqual([...needed].map((module) => `dist/${module}.js`).sort());
+  expect(packed.filter((path) => path.includes('/suites/'))).toEqual(['dist/bench/suites/quorum.js']);
+});
+
 it('needs DuckDB and the MCP SDK only for their commands, which say how to install them', ({
   onTestFinished,
 }) => {

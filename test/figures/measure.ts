@@ -2,7 +2,7 @@
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { RUN_NAMES, RUNS, type RunName, reportPath } from './runs.ts';
+import { commandOf, RUN_NAMES, RUNS, type RunName, reportPath } from './runs.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
 /** A report says whether the checkout had changes, so none is replaced before the last run has ended. */
@@ -25,7 +25,7 @@ if (failed.length > 0)
   throw new Error(`Some runs failed. Repeat them: node test/figures/measure.ts ${failed.join(' ')}`);
 
 function measure(name: RunName): boolean {
-  const words = ['dist/cli/main.js', 'bench', name, ...RUNS[name], '--json', `${STAGE}/${name}.json`];
+  const words = [...commandOf(name).args, '--json', `${STAGE}/${name}.json`];
   return spawnSync(process.execPath, words, { cwd: ROOT, stdio: 'inherit' }).status === 0;
 }
 

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { BenchReport } from '../../bench/report.ts';
 
-/** The arguments of `tidemark bench` after each suite's name. */
+/** The arguments after each suite's name. */
 export const RUNS = {
   quorum: [],
   zones: ['--quick'],
@@ -16,6 +16,14 @@ export const RUNS = {
 
 export type RunName = keyof typeof RUNS;
 export const RUN_NAMES = Object.keys(RUNS) as RunName[];
+
+/** Returns the command that a reader can repeat, and the arguments with which Node.js runs it in a built checkout. */
+export function commandOf(name: RunName): { readonly text: string; readonly args: readonly string[] } {
+  const own = [name, ...RUNS[name]];
+  return name === 'quorum'
+    ? { text: `tidemark bench ${own.join(' ')}`, args: ['dist/cli/main.js', 'bench', ...own] }
+    : { text: `npm run bench -- ${own.join(' ')}`, args: ['scripts/bench.mjs', ...own] };
+}
 
 export function reportPath(name: RunName): string {
   return join(import.meta.dirname, 'reports', `${name}.json`);

@@ -3,8 +3,8 @@ import { cpuRatios } from '../../bench/applications/outcome.ts';
 import type { Series } from '../../bench/applications/turns.ts';
 import { findStanding, median, type Standing } from '../../bench/contest.ts';
 import type { Metrics } from '../../bench/load.ts';
-import type { SpreadRate } from '../../bench/tenants/spread.ts';
-import { RUNS, type RunName, reportOf, resultsOf } from './runs.ts';
+import type { SpreadRate } from '../../bench/suites/spread.ts';
+import { commandOf, type RunName, reportOf, resultsOf } from './runs.ts';
 
 type Cell = string | number;
 type Rows = readonly (readonly Cell[])[];
@@ -104,7 +104,7 @@ function originOf(run: RunName): string {
 }
 
 function tableOf(run: RunName, head: readonly string[], rows: Rows): string {
-  return table(`*${originOf(run)}: \`tidemark bench ${[run, ...RUNS[run]].join(' ')}\`.*`, head, rows);
+  return table(`*${originOf(run)}: \`${commandOf(run).text}\`.*`, head, rows);
 }
 
 function verdict(ratio: number, of: 'throughput' | 'median latency' | "servers' CPU time"): string {

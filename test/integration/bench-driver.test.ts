@@ -1,15 +1,16 @@
 /** Tests the benchmarks' own clients, and the benchmarks that use them, against an in-memory engine. */
 import { execFile } from 'node:child_process';
-import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { contest } from '../../bench/contest.ts';
 import { WsConnection, type WsTarget } from '../../bench/drivers/ws.ts';
-import { loadSuites, SUITE_NAMES } from '../../bench/registry.ts';
+import { SUITES } from '../../bench/registry.ts';
 import { hasShortfall, outcomeText, summaryLine } from '../../bench/report.ts';
 import { type RunOptions, runSuites } from '../../bench/runner.ts';
-import type { DescribedSuite, Suite } from '../../bench/suite.ts';
+import type { Suite } from '../../bench/suite.ts';
+import { quorum } from '../../bench/suites/quorum.ts';
 import { httpWay } from '../../bench/ways/http.ts';
 import { libsqlWay } from '../../bench/ways/libsql.ts';
 import { wsWay } from '../../bench/ways/ws.ts';
@@ -91,13 +92,17 @@ describe.each(['ws', 'http', 'libsql'] as const)('access by %s', (name) => {
   });
 });
 
+const WAYS = ['WebSocket', 'HTTP', '@libsql/client'].map((way) => `Tidemark, ${way}`);
+const rowsOf = (contenders: readonly string[]): string[] =>
+  ['1', '3'].flatMap((clients) => contenders.map((name) => `${name} ${clients}`));
+
 describe('the harness', () => {
   const load = { clients: [1, 3], durationMs: 100, warmUpMs: 30, rounds: 2 };
   /** The limit of the warm-up of `quorum` grows with `warmUpMs`. */
   const barelyWarm = { ...load, warmUpMs: 2 };
   let written = '';
   let stopped = 0;
-  const run = (suites: readonly DescribedSuite[], more: Partial<RunOptions> = {}) => {
+  const run = (suites: readonly Suite[], more: Partial<RunOptions> = {}) => {
     written = '';
     stopped = 0;
     return runSuites({
@@ -105,7 +110,6 @@ describe('the harness', () => {
       isQuick: true,
       load,
       peers: 'none',
-      beside: null,
       command: 'tidemark bench',
       write: (text) => {
         written += text;
@@ -125,32 +129,20 @@ describe('the harness', () => {
     });
   };
 
-  it('measures updates and selects through every interface', async () => {
-    const report = await run(await loadSuites(['select', 'quorum'], false), {
-      isQuick: false,
-      load: barelyWarm,
-    });
-    expect(report.suites.map(({ suite, failure }) => [suite, failure])).toEqual([
-      ['quorum', null],
-      ['select', null],
-    ]);
-    expect(stopped).toBe(2);
-    const [commits, selects] = report.suites;
-    const ways = ['WebSocket', 'HTTP', '@libsql/client'].map((way) => `Tidemark, ${way}`);
-    for (const [{ tables, charts }, contenders] of [
-      [commits!, [...ways, 'Baseline, TCP', 'Baseline, gRPC']],
-      [selects!, [...ways, '@libsql/client, empty server']],
-    ] as const) {
-      expect(tables[0]!.rows.map(([contender, clients]) => `${contender} ${clients}`)).toEqual(
-        ['1', '3'].flatMap((clients) => contenders.map((name) => `${name} ${clients}`)),
-      );
-      expect(charts![0]!.series[0]!.points.map(([clients]) => clients)).toEqual([1, 3]);
-    }
+  it('measures updates through every interface', async () => {
+    const { tables, charts, failure } = (await run([quorum], { isQuick: false, load: barelyWarm }))
+      .suites[0]!;
+    expect(failure).toBeNull();
+    expect(stopped).toBe(1);
+    expect(tables[0]!.rows.map(([contender, clients]) => `${contender} ${clients}`)).toEqual(
+      rowsOf([...WAYS, 'Baseline, TCP', 'Baseline, gRPC']),
+    );
+    expect(charts![0]!.series[0]!.points.map(([clients]) => clients)).toEqual([1, 3]);
   });
 
   it('prints one table and a summary for the default quorum run, and keeps the details in the report', async () => {
     const shortLoad = { ...barelyWarm, clients: null, rounds: 1, isTimeLimited: false };
-    const report = await run(await loadSuites(['quorum'], false), { isQuick: false, shortLoad });
+    const report = await run([quorum], { isQuick: false, shortLoad });
     const { tables, results, summary = [], failure } = report.suites[0]!;
     expect(failure).toBeNull();
     expect(tables[0]!.head.slice(1, 5)).toEqual(['clients', 'p50 ms', 'p99 ms', 'p99.9 ms']);
@@ -176,7 +168,7 @@ describe('the harness', () => {
 
   it('judges the default quorum run only with --check', async () => {
     const shortLoad = { ...barelyWarm, clients: [1], rounds: 1, isTimeLimited: false };
-    await run(await loadSuites(['quorum'], false), { isQuick: false, shortLoad, isChecked: true });
+    await run([quorum], { isQuick: false, shortLoad, isChecked: true });
     expect(written).toContain("Tidemark's throughput at 64 clients in process was not compared with etcd's.");
   });
 
@@ -227,63 +219,44 @@ describe('the harness', () => {
     expect(hasShortfall({ ...report, suites: [met] })).toBe(false);
   });
 
-  it('runs all suites on one shared setup in quick mode, and on one each otherwise', async () => {
+  it('gives each suite its own cluster and resources, and ends them in reverse order', async () => {
     const events: string[] = [];
-    const suite = (name: string): DescribedSuite => ({
+    const suite = (name: string): Suite => ({
       name,
       about: 'a test',
       run: async (context) => {
-        await context.cluster();
-        const kept = await context.keep('a peer', async ({ closeLater }) => {
-          events.push('started');
-          closeLater(() => void events.push(`ended, ${stopped} clusters stopped`));
-          return name;
-        });
-        context.closeLater(() => void events.push(`${name} with ${kept}'s`));
+        const peer = () =>
+          context.keep('a peer', async () => {
+            events.push(`started for ${name}`);
+            context.closeLater(() => void events.push(`ended, ${stopped} clusters stopped`));
+          });
+        for (const start of [context.cluster, context.cluster, peer, peer]) await start();
         return { tables: [], targets: [], results: null };
       },
     });
-    const suites = [suite('first'), suite('second')];
-    await run(suites);
+    await run([suite('first'), suite('second')]);
     expect(events).toEqual([
-      'started',
-      "first with first's",
-      "second with first's",
+      'started for first',
       'ended, 0 clusters stopped',
-    ]);
-    expect(stopped).toBe(1);
-    events.length = 0;
-    await run(suites, { isQuick: false });
-    expect(events).toEqual([
-      'started',
-      "first with first's",
-      'ended, 0 clusters stopped',
-      'started',
-      "second with second's",
+      'started for second',
       'ended, 1 clusters stopped',
     ]);
     expect(stopped).toBe(2);
   });
 
-  it('needs a cluster of its own for a cold scan, and for a page cache of another size', async () => {
-    const report = await run(await loadSuites(['growth', 'scan'], false));
-    const [growth, scan] = report.suites;
-    expect(growth!.failure).toContain('cannot set the page cache size of a cluster at --url');
-    expect(scan!.failure).toContain('a cold scan needs a compute node that it can restart');
-  });
-
-  it('knows its suites by name', async () => {
-    expect((await loadSuites([], false)).map(({ name }) => name)).toEqual(SUITE_NAMES);
-    const quick = (await loadSuites([], true)).map(({ name }) => name);
-    expect(quick).toContain('quorum');
-    expect(quick).not.toContain('memory');
-    expect(() => loadSuites(['qorum'], false)).toThrow(/there is no benchmark 'qorum'/);
+  it('does not run the suites that need their own cluster on the one at --url', async () => {
+    const others = ['quorum', 'overload', 'select', 'vectors', 'start', 'micro'];
+    const report = await run(
+      SUITES.filter(({ name }) => !others.includes(name)),
+      { choices: { megabytes: 1 } },
+    );
+    expect(report.suites.filter(({ failure }) => !failure?.includes('Omit --url'))).toEqual([]);
   });
 
   it('writes a self-contained page', async () => {
     const directory = mkdtempSync(join(tmpdir(), 'tidemark-test-'));
     const named = '<b>&"name"';
-    const suite: DescribedSuite = {
+    const suite: Suite = {
       name: 'drawn',
       about: 'a test',
       run: async () => ({
@@ -322,28 +295,68 @@ describe('the harness', () => {
   });
 });
 
-describe('the command', () => {
-  const bench = (...args: string[]) =>
-    new Promise<{ code: unknown; output: string }>((resolve) => {
-      const main = join(import.meta.dirname, '../../dist/cli/main.js');
-      execFile(process.execPath, [main, 'bench', ...args, '--url', server.url], (error, stdout, stderr) =>
-        resolve({ code: error?.code, output: stdout + stderr }),
-      );
-    });
+/** Runs a script of this checkout against the test server. */
+function command(script: string, ...args: string[]): Promise<{ code: unknown; output: string }> {
+  const words = [join(import.meta.dirname, '../..', script), ...args, '--url', `${server.url}/dev`];
+  return new Promise((resolve) => {
+    execFile(process.execPath, [...words, '--auth-token', 'secret'], (error, stdout, stderr) =>
+      resolve({ code: error?.code ?? 0, output: stdout + stderr }),
+    );
+  });
+}
+
+const TINY = ['--seconds', '0.1', '--warm-up', '0', '--rounds', '1', '--peers', 'none'];
+
+describe('tidemark bench', () => {
+  const bench = (...args: string[]) => command('dist/cli/main.js', 'bench', ...args);
+
+  it.each([[[]], [['quorum']]])('measures the write quorum with the arguments %j', async (names) => {
+    const { code, output } = await bench(...names, ...TINY, '--clients', '1');
+    expect(output).toContain('Write-quorum latency');
+    expect(output).toContain('Baseline, gRPC');
+    expect(code).toBe(0);
+  });
 
   it.each([
-    [['quorum', '--zone-delay', '1ms'], '"1ms" is not a number of milliseconds from 0 to 50'],
-    [['select', '--zone-delay', '1'], '--zone-delay applies only to the suite quorum'],
-    [['select', '--cases', 'point'], '--cases applies only to the suites applications, commits'],
-    [['scan', '--cases', 'report'], "there is no case 'report'"],
-    [['timeline', '--cases', 'clones'], "there is no case 'clones'"],
-    [['select', '--megabytes', '5'], '--megabytes applies only to the suite large and its parts'],
-    [['storage', '--megabytes', '0'], '--megabytes: '],
-    [['large', '--cases', 'rows/imprt'], "there is no case 'rows/imprt'"],
-    [['largest', '--megabytes', '10000000'], 'free, but needs'],
-    [['commits', '--cases', 'many'], 'this suite stops and kills servers'],
-    [['applications', '--cases', 'point,pont'], "there is no case 'pont'"],
+    [['select'], 'run `npm run bench` in a checkout'],
+    [['--only', 'quorum,select'], "no benchmark 'select'"],
+    [['storage', '--cases', 'rows'], 'run `npm run bench` in a checkout'],
+    [['--zone-delay', '1ms'], '"1ms" is not a number of milliseconds from 0 to 50'],
     [['quorum', '--zone-delay', '1'], '--zone-delay works only with local storage nodes'],
+  ])('refuses %j', async (args, message) => {
+    const { code, output } = await bench(...args);
+    expect(code).toBeGreaterThan(0);
+    expect(output).toContain(message);
+  });
+});
+
+describe('npm run bench', () => {
+  const bench = (...args: string[]) => command('scripts/bench.mjs', ...args);
+
+  it('lists every suite if none is named', async () => {
+    const { code, output } = await bench();
+    const files = readdirSync(join(import.meta.dirname, '../../bench/suites'));
+    const listed = output.split('Suites:')[1]?.match(/(?<=^ {2})[\w-]+/gm) ?? [];
+    expect(listed.map((name) => `${name}.ts`).sort()).toEqual(files.sort());
+    expect(code).toBe(0);
+  });
+
+  it('measures selects through every interface', async () => {
+    const { code, output } = await bench('select', ...TINY, '--clients', '1,3');
+    const rows = [...output.matchAll(/^ {2}(\S.*?) {2,}([13]) /gm)].map(
+      ([, name, clients]) => `${name} ${clients}`,
+    );
+    expect(rows).toEqual(rowsOf([...WAYS, '@libsql/client, empty server']));
+    expect(code).toBe(0);
+  });
+
+  it.each([
+    [['qorum'], "there is no benchmark 'qorum'"],
+    [['select', '--zone-delay', '1'], '--zone-delay applies only to the suite quorum'],
+    [['scan', 'select', '--cases', 'point'], '--cases does not apply to the suite select'],
+    [['scan', '--cases', 'report'], "there is no case 'report'"],
+    [['bulk', '--megabytes', '0'], '--megabytes: '],
+    [['bulk', '--megabytes', '10000000'], 'free, but needs'],
   ])('refuses %j', async (args, message) => {
     const { code, output } = await bench(...args);
     expect(code).toBeGreaterThan(0);
@@ -353,7 +366,7 @@ describe('the command', () => {
   it('exits with code 1 and a message, without a stack trace, when a suite fails', async () => {
     const { code, output } = await bench('scan');
     expect(code).toBe(1);
-    expect(output).toMatch(/FAILED: a cold scan needs .*\. Omit --url/);
+    expect(output).toMatch(/FAILED: this suite cannot restart .*\. Omit --url/);
     expect(output).not.toMatch(/^\s+at /m);
   });
 });

@@ -31,18 +31,13 @@ const TRANSACTIONS: Readonly<Record<TransactionKind, Transaction>> = {
 export const KINDS = Object.keys(TRANSACTIONS) as readonly TransactionKind[];
 const SHARES = KINDS.map((kind) => [kind, TRANSACTIONS[kind].share] as const);
 
-/** Each operation resolves to its transaction type. */
 export function tpcc(scale: Scale): CheckedWorkload {
   return {
     name: 'TPC-C',
     prepare: (client) => fillTpcc(client, scale),
     operation: (client, index) => {
       const terminal = terminalOf(scale, index);
-      return async () => {
-        const kind = pickByShare(SHARES);
-        await perform(client, kind, terminal);
-        return kind;
-      };
+      return () => perform(client, pickByShare(SHARES), terminal);
     },
     findViolations: findBreaches,
   };

@@ -8,7 +8,6 @@ import { lightHttpCaller, lightWsCallers } from '../../../bench/applications/lig
 import { outcomeOf } from '../../../bench/applications/outcome.ts';
 import { realCaller } from '../../../bench/applications/real-client.ts';
 import { SITE } from '../../../bench/applications/site.ts';
-import { OURS, THEIRS } from '../../../bench/applications/tidemark.ts';
 import { requireEqualRows, type Series, takeTurns, warmUp } from '../../../bench/applications/turns.ts';
 import type { WsTarget } from '../../../bench/drivers/ws.ts';
 import { startTestServer, type TestServer } from '../../support/clients/hrana-server.ts';
@@ -129,8 +128,10 @@ describe('the turns', () => {
       const turns = micros.map((cpuMicros) => ({ ...parts, cpuMicros }));
       return { system: name, turns, calls: 1, p50Ms: 1, p99Ms: 1 };
     };
-    const series = [seriesOf(OURS, [50, 90, 80]), seriesOf(THEIRS, [100, 100, 200])];
-    const { tables, targets } = outcomeOf('', [{ what: POINT, clients: 16, series }]);
+    const series = [seriesOf('this release', [50, 90, 80]), seriesOf('PostgreSQL', [100, 100, 200])];
+    const { tables, targets } = outcomeOf('', [
+      { what: { ...POINT, mostOfPostgres: 0.65 }, clients: 16, series },
+    ]);
     expect(tables[0]!.rows[1]).toContain('0.50 (0.40–0.90)');
     expect(targets).toMatchObject([{ wanted: 0.65, found: 0.5 }]);
   });

@@ -1,6 +1,5 @@
-/** Tests a closed-loop load with several kinds of operations, on a fake clock. */
-import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { placingsIn, type Standing } from '../../../bench/contest.ts';
+/** Tests a closed-loop load on a fake clock. */
+import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { type LoadOptions, type LoadResult, runLoad } from '../../../bench/load.ts';
 
 beforeEach(() => void vi.useFakeTimers({ toFake: ['setTimeout', 'performance'] }));
@@ -14,29 +13,10 @@ async function run(options: LoadOptions): Promise<LoadResult> {
   return found;
 }
 
-describe('load', () => {
-  it('counts each kind by itself, and all together, after the warm-up', async () => {
-    let turns = 0;
-    // Four iterations take 10 ms.
-    const operation = async (): Promise<string> => {
-      const isSlow = turns++ % 4 === 0;
-      await pause(isSlow ? 7 : 1);
-      return isSlow ? 'slow' : 'fast';
-    };
-    const found = await run({ operations: [operation], warmUpMs: 95, durationMs: 1_000 });
-    const { slow, fast } = found.kinds;
-    expect(Object.keys(found.kinds).sort()).toEqual(['fast', 'slow']);
-    expect([slow!.perSecond, slow!.maxMs]).toEqual([100, 7]);
-    expect([fast!.perSecond, fast!.maxMs]).toEqual([300, 1]);
-    expect([found.perSecond, found.maxMs]).toEqual([400, 7]);
-
-    const standing: Standing = { contender: 'a', clients: 1, rounds: [found, found], median: found };
-    expect(placingsIn('slow', [standing])).toEqual([{ contender: 'a', clients: 1, median: slow }]);
-    expect(placingsIn('unheard of', [standing])).toEqual([]);
-  });
-
-  it('reports no kinds if the operations name none', async () => {
-    const found = await run({ operations: [() => pause(1)], warmUpMs: 0, durationMs: 30 });
-    expect(found.kinds).toEqual({});
-  });
+it('counts the operations between the warm-up and the end', async () => {
+  let turns = 0;
+  // Four operations take 10 ms.
+  const operation = (): Promise<void> => pause(turns++ % 4 === 0 ? 7 : 1);
+  const found = await run({ operations: [operation], warmUpMs: 95, durationMs: 1_000 });
+  expect(found).toMatchObject({ perSecond: 400, maxMs: 7, allOperations: 437 });
 });

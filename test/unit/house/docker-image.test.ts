@@ -10,7 +10,7 @@ const read = (file: string): string => readFileSync(resolve(import.meta.dirname,
 const { include } = JSON.parse(read('tsconfig.build.json')) as { readonly include: readonly string[] };
 
 it('gives the image every folder that the build reads', () => {
-  const needed = [...include, 'console', 'proto', 'scripts'];
+  const needed = [...include, 'bench', 'console', 'proto', 'scripts'];
   const allowed = read('.dockerignore').split('\n');
   const copied = [...read('Dockerfile').matchAll(/^COPY (?!--)(.+) \S+$/gm)].flatMap(([, from = '']) =>
     from.split(' '),

@@ -17,12 +17,12 @@ it.each(Object.entries(TABLES))('%s has the tables of the reports', async (page,
 });
 
 it.each(RUN_NAMES)(
-  'the report of %s is from its command, this minor release and the same machine',
+  'the report of %s is from its arguments, this minor release and the same machine',
   (name) => {
     const { command, release, machine } = reportOf(name);
     const { cpu, cores, node } = reportOf('quorum').machine;
     const minorOf = (version: string) => version.split('.').slice(0, 2);
-    expect(command.replace(/ --json .*/, '')).toBe(['tidemark bench', name, ...RUNS[name]].join(' '));
+    expect(/ bench (?:-- )?(.*) --json /.exec(command)?.[1]).toBe([name, ...RUNS[name]].join(' '));
     expect(minorOf(release)).toEqual(minorOf(BUILD_VERSION));
     expect(machine).toMatchObject({ cpu, cores, node });
   },

@@ -10,7 +10,7 @@ function standing(contender: string, clients: number, ...roundsMs: number[]): St
     const perSecond = ms === 0 ? 0 : (clients * 1_000) / ms;
     const latencies = { p50Ms: ms, p95Ms: ms, p99Ms: ms, p999Ms: ms, maxMs: ms, meanMs: ms };
     const counts = { operations: perSecond, allOperations: perSecond, perSecond };
-    return { clients, seconds: 1, kinds: {}, ...counts, ...latencies };
+    return { clients, seconds: 1, ...counts, ...latencies };
   });
   return { contender, clients, rounds, median: rounds[0]! };
 }

@@ -43,7 +43,7 @@ describe('the tables at the start', () => {
 describe('the transactions', () => {
   it('leave the data consistent, in the mix and each kind alone', async () => {
     const operations = [0, 1, 2, 3].map((index) => tpcc(SCALE).operation(client, index));
-    for (let i = 0; i < 400; i++) expect(KINDS).toContain(await operations[i % 4]!());
+    for (let i = 0; i < 400; i++) await operations[i % 4]!();
     expect(await findBreaches(client)).toEqual([]);
     for (const kind of KINDS) {
       for (let index = 0; index < 20; index++) await perform(client, kind, terminalOf(SCALE, index));
