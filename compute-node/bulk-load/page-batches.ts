@@ -19,9 +19,8 @@ export const MAX_BATCH_BYTES = 768 * KIB;
 const MAX_BLOCK_BYTES = 960 * KIB;
 /** A storage node reads back these 16 MiB in a fraction of a second. */
 const STRETCH_PAGES = 4_096;
-const NOTHING = new Uint8Array(0);
 
-type Batch = Pick<RequestOf<'fillPages'>, 'firstPage' | 'data' | 'rows'>;
+type Batch = Pick<RequestOf<'fillPages'>, 'rows'>;
 type GrowingStretch = { -readonly [Field in keyof Stretch]: Stretch[Field] };
 
 export class PageBatches {
@@ -70,7 +69,7 @@ export class PageBatches {
       const stretch = this.#stretchWith(rows.pageAt(i));
       stretch.digest = digestWithRow(stretch.digest, rows.checksumAt(i));
     }
-    return { firstPage, data: NOTHING, rows: bytes };
+    return { rows: bytes };
   }
 
   #stretchWith(page: PageNumber): GrowingStretch {

@@ -17,7 +17,7 @@ interface ProcessLevelOptions {
   /** The process's name in messages, for example `storage node az1-a`. */
   readonly who: string;
   readonly clusterName?: string | undefined;
-  /** Receives one message for each other cluster name that this process meets. */
+  /** Receives one message for each other cluster name that this process meets, and one for releases that are too old. */
   readonly warn?: (message: string) => void;
   readonly inForce?: number;
   readonly highest?: number;
@@ -53,6 +53,7 @@ export class ProcessLevel implements StreamPeer {
   #inForce: number;
   #waiting: Waiting[] = [];
   #isKeeping = false;
+  #hasMetOldRelease = false;
 
   constructor({
     who,
@@ -96,15 +97,7 @@ export class ProcessLevel implements StreamPeer {
 
   /** Returns an error if `other` is too old to read what this process sends, and null otherwise. */
   whyIncompatible(other: StreamPeer): TidemarkError | null {
-    if (other.highest < OLDEST_PEER_LEVEL) {
-      // The advice is part of the message, because a gRPC status carries nothing else.
-      return new TidemarkError(
-        'WRONG_FORMAT',
-        `${other.who || 'a process'} runs a release before 0.9.0, which cannot work beside ${this.who}. ` +
-          'Stop all processes of all regions, and then start them with the newer release, which opens their data. ' +
-          'For a rolling upgrade, go to 0.9.0 first, and run `tidemark upgrade` there',
-      );
-    }
+    if (other.highest < OLDEST_PEER_LEVEL) return this.#refuseOldRelease(other);
     if (other.highest < this.#inForce) return tooOld(other, this.#inForce);
     return null;
   }
@@ -121,6 +114,18 @@ export class ProcessLevel implements StreamPeer {
       this.#warn?.(message);
     }
     return new OtherClusterError(message);
+  }
+
+  /** Warns once, because a storage node has no client to tell. */
+  #refuseOldRelease({ who }: StreamPeer): TidemarkError {
+    // The advice is part of the message, because a gRPC status carries nothing else.
+    const message =
+      `${who || 'a process'} runs a release before 0.9.0, which cannot work beside ${this.who}. ` +
+      'Stop all processes of all regions, and then start them with the newer release, which opens their data. ' +
+      'For a rolling upgrade, go to 0.9.0 first, and run `tidemark upgrade` there';
+    if (!this.#hasMetOldRelease) this.#warn?.(message);
+    this.#hasMetOldRelease = true;
+    return new TidemarkError('WRONG_FORMAT', message);
   }
 
   #keepNext(): void {

@@ -3,7 +3,7 @@
  * how those pages appear in the volume's history.
  */
 import type { Epoch } from '../log/epoch.ts';
-import type { PageNumber, PgIndex, VolumeId } from '../log/lsn.ts';
+import type { PgIndex, VolumeId } from '../log/lsn.ts';
 import type { Refusal } from './refusal.ts';
 
 interface BulkLoadRequestBase {
@@ -23,11 +23,8 @@ export interface BeginFillingReply {
 
 /** The node responds once the pages are stored. Requests may be reordered; the check finds missing pages. */
 export interface FillPagesRequest extends BulkLoadRequestBase {
-  readonly firstPage: PageNumber;
-  /** Whole pages, concatenated. */
-  readonly data: Uint8Array;
-  /** From level `extents` on, the pages as a block of rows (src/log/page-rows.ts). `data` is then empty. */
-  readonly rows?: Uint8Array;
+  /** The pages as a block of rows (src/log/page-rows.ts). */
+  readonly rows: Uint8Array;
 }
 
 export interface FillPagesReply {
@@ -41,14 +38,14 @@ export interface CheckFillingRequest extends BulkLoadRequestBase {
   /** The first page of the range to read back, or 0 to read none. */
   readonly firstPage: number;
   readonly lastPage: number;
-  /** True if the node only reads the range back, and the load goes on. It needs the level `earlyChecks`. */
+  /** True if the node only reads the range back, and the load goes on. */
   readonly isEarly?: boolean;
-  /** True if the pages were sent as rows. The node verified them on arrival, and reads back only their checksums. */
+  /** Always true. Without it, a storage node of 0.9.0 computes another digest. */
   readonly isOfRows?: boolean;
 }
 
 export interface CheckFillingReply {
-  /** The digest of the pages in the range (src/log/page-digest.ts). */
+  /** The digest of the stored rows in the range (`digestWithRow`). */
   readonly digest: number;
   readonly refusal: Refusal | null;
 }

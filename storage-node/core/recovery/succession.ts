@@ -62,9 +62,8 @@ export class Succession {
 
   /** Returns whether the caller has been replaced, and notes that for its successor. */
   noteIfReplaced(ctx: NodeContext, request: ExchangeMemoryRequest): boolean {
-    const { nodeId, incarnation, isReplaced } = request;
-    const isStarting = !isRemembered(request) && isReplaced !== true;
-    if (isStarting || !this.#memory.isOutdated(nodeId, incarnation)) return false;
+    const { nodeId, incarnation } = request;
+    if (!isRemembered(request) || !this.#memory.isOutdated(nodeId, incarnation)) return false;
     if (!this.hasRunningPredecessor(ctx, nodeId, ''))
       ctx.log('warn', 'the id of a storage node runs twice: switch off the machine that was replaced', {
         peer: nodeId,

@@ -85,7 +85,7 @@ export function onFillPages(ctx: NodeContext, { to, body }: Request<'fillPages'>
 function opsOf(ctx: NodeContext, segment: Segment, body: FillPagesRequest): readonly StoreOp[] | Refusal {
   if (segment.bulkLoad.isClosed) return refusal('BAD_REQUEST', `${segment.name} already has all its pages`);
   try {
-    return [rowsOf(ctx, segment, body.rows ?? new Uint8Array(0))];
+    return [rowsOf(ctx, segment, body.rows)];
   } catch (error) {
     if (!isTidemarkError(error)) throw error;
     return refusalOf(error);

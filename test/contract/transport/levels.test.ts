@@ -201,6 +201,35 @@ describe('levels between processes', () => {
     expect(seen).toEqual([]);
   });
 
+  it('a release before 0.9.0 is refused in both directions, with the upgrade step and one warning', async () => {
+    const step = /release before 0\.9\.0.*Stop all processes of all regions.*`tidemark upgrade`/;
+    const warnings: string[] = [];
+    const own = new ProcessLevel({ who: 'node', warn: (message) => warnings.push(message) });
+    const old = knows(FIRST - 1, FIRST - 1, 'old');
+    // An old release has no objection to a newer one.
+    vi.spyOn(old, 'whyIncompatible').mockReturnValue(null);
+    for (const [callee, caller] of [
+      [own, old],
+      [old, own],
+    ] as const) {
+      const { server, seen } = await startNode(callee);
+      await expect(connect(server.address, caller).call('registerList', LIST, OPTIONS)).rejects.toThrow(step);
+      expect(seen).toEqual([]);
+    }
+    expect(warnings).toEqual([expect.stringMatching(step)]);
+  });
+
+  it('a process of 0.9.0 that is below level 11 rises before it takes a message', async () => {
+    const { server, seen } = await startNode(knows(FIRST, FIRST - 1, 'node'));
+    await connect(server.address, knows(FIRST)).call('registerList', LIST, OPTIONS);
+    expect(seen).toEqual([`registerList at ${FIRST}`]);
+
+    const restarted = knows(FIRST, 1);
+    const { server: today } = await startNode(knows(FIRST, FIRST, 'node'));
+    await connect(today.address, restarted).call('registerList', LIST, OPTIONS);
+    expect(restarted.inForce).toBe(FIRST);
+  });
+
   it('an older node receives nothing from a process at a higher level', async () => {
     const { server, seen } = await startNode(knows(FIRST, FIRST, 'node'));
     const client = connect(server.address, knows(NEXT, NEXT));

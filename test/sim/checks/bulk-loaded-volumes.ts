@@ -7,7 +7,6 @@ import { nodeImages } from '../../../src/adapters/snappy.ts';
 import type { KvOp } from '../../../src/env/env.ts';
 import type { Epoch } from '../../../src/log/epoch.ts';
 import { type NodeId, type PageNumber, pgOfPage, type VolumeId } from '../../../src/log/lsn.ts';
-import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import { rowsOfBlock } from '../../../src/log/page-rows.ts';
 import { WRITE_QUORUM } from '../../../src/quorum/quorum.ts';
 import { BULK_LOADED_LSN } from '../../../src/register/bulk-loaded.ts';
@@ -44,11 +43,9 @@ export class BulkLoadedVolumes {
 
   onExchange(request: IncomingRequest, reply: OutgoingReply): void {
     if (request.method === 'fillPages' && reply.method === 'fillPages' && reply.body.refusal === null) {
-      const { volume, firstPage, data, rows: block = data.subarray(0, 0) } = request.body;
+      const { volume, rows: block } = request.body;
       const pages = this.#sent.get(volume) ?? new Map<PageNumber, Uint8Array>();
       this.#sent.set(volume, pages);
-      for (let at = 0; at < data.length; at += PAGE_SIZE_BYTES)
-        pages.set((firstPage + at / PAGE_SIZE_BYTES) as PageNumber, data.slice(at, at + PAGE_SIZE_BYTES));
       const rows = rowsOfBlock(block);
       for (let i = 0; i < rows.length; i += 1)
         pages.set(rows.pageAt(i), nodeImages.unpack(rows.bodyAt(i, block)));

@@ -88,7 +88,6 @@ function addTests(fixture: string, build: ShiftedBuild): void {
     await request('again', "UPDATE city SET name = 'changed' WHERE id <= 300");
     await request('ledger', "BACKTRACK ledger TO 'undone'");
 
-    // The setting of value files is accepted, and changes nothing.
     await open();
     const [ledger, others] = [
       kept.filter(({ volume }) => volume === 'ledger'),

@@ -48,11 +48,11 @@ function bulkLoad() {
   const batches = new PageBatches(of, nodeCrc32);
   const [batch] = batches.of(1 as PageNumber, new Uint8Array(PAGES.length * PAGE_SIZE_BYTES).fill(7));
   const [stretch] = batches.unchecked;
-  assert(batch?.rows !== undefined && stretch !== undefined);
+  assert(batch !== undefined && stretch !== undefined);
   const { digest, ...range } = stretch;
   return {
     block: batch.rows,
-    send: (rows: Uint8Array) => cluster.ask(NODE, 'fillPages', { ...of, ...batch, rows }).refusal?.code,
+    send: (rows: Uint8Array) => cluster.ask(NODE, 'fillPages', { ...of, rows }).refusal?.code,
     isWhole: () =>
       cluster.ask(NODE, 'checkFilling', {
         ...of,

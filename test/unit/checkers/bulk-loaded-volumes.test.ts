@@ -1,8 +1,17 @@
 import { expect, it } from 'vitest';
 import type { IncomingRequest, OutgoingReply } from '../../../src/adapters/grpc/server.ts';
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
+import { NO_LSN, type PageNumber } from '../../../src/log/lsn.ts';
+import { blockOf, PageRows } from '../../../src/log/page-rows.ts';
+import { BULK_LOADED_LSN } from '../../../src/register/bulk-loaded.ts';
 import { World } from '../../sim/world/world.ts';
 import { BulkLoadedVolumes } from '../../sim/checks/bulk-loaded-volumes.ts';
+
+function blockWith(page: number): Uint8Array {
+  const table = PageRows.allocate(1);
+  table.put(0, page as PageNumber, BULK_LOADED_LSN, true, NO_LSN, PAGE_SIZE_BYTES);
+  return blockOf(table, () => new Uint8Array(PAGE_SIZE_BYTES)).bytes;
+}
 
 it('reports pages that reach one protection group after the check of another has begun', () => {
   const reports: number[][] = [];
@@ -11,8 +20,8 @@ it('reports pages that reach one protection group after the check of another has
     volumes.onExchange(
       {
         method,
-        body: { volume: 'v', pg, firstPage, data: new Uint8Array(PAGE_SIZE_BYTES) },
-      } as IncomingRequest,
+        body: { volume: 'v', pg, firstPage, rows: blockWith(firstPage) },
+      } as unknown as IncomingRequest,
       { method, body: { refusal: null } } as OutgoingReply,
     );
   exchange('fillPages', 0, 1);

@@ -6,7 +6,7 @@ import { PageBatches } from '../../../../compute-node/bulk-load/page-batches.ts'
 import { nodeCrc32 } from '../../../../src/adapters/crc32.ts';
 import { PAGE_SIZE_BYTES } from '../../../../src/base/limits.ts';
 import type { PageNumber } from '../../../../src/log/lsn.ts';
-import { digestWithRow, PageRows, rowSeed, verifyBlock } from '../../../../src/log/page-rows.ts';
+import { digestWithRow, rowSeed, verifyBlock } from '../../../../src/log/page-rows.ts';
 import type { StorageNodeClient } from '../../../../src/messages/transport.ts';
 import { TEST_NODES } from '../../../support/storage/storage-cluster.ts';
 
@@ -25,8 +25,7 @@ async function load(losers: number, lostPage = 0) {
       let digest = 0;
       if (method === 'fillPages') {
         await setImmediate();
-        const rows =
-          block === undefined ? PageRows.NONE : verifyBlock(block, rowSeed(OF.volume, OF.pg), nodeCrc32);
+        const rows = verifyBlock(block, rowSeed(OF.volume, OF.pg), nodeCrc32);
         for (let i = 0; i < rows.length; i += 1)
           stored.set(rows.pageAt(i), (before) => digestWithRow(before, rows.checksumAt(i)));
         if (n < losers) stored.delete(lostPage);

@@ -70,8 +70,7 @@ function setUp() {
   const send = (node: NodeId, firstPage: number, count: number) => {
     const pages = {
       ...of,
-      firstPage: firstPage as PageNumber,
-      data: new Uint8Array(0),
+
       rows: blockOfPages(firstPage, count),
     };
     return cluster.ask(node, 'fillPages', pages).refusal;
