@@ -4,7 +4,6 @@
  */
 import { TidemarkError } from '../../src/base/errors.ts';
 import { VOLUME_NAME_PATTERN } from '../../src/base/limits.ts';
-import { PACKED_FROM_ITEMS } from '../../src/register/packed-list.ts';
 import { type PointInTime, parsePointInTime } from '../../src/timeline/point-in-time.ts';
 import { SNAPSHOT_PIN_PREFIX } from '../../src/timeline/resolve-point-in-time.ts';
 import type { NamedVolume } from '../cluster/io/directory.ts';
@@ -48,10 +47,9 @@ export class Snapshots {
       throw exists(volume, snapshot);
     await this.#resolver.announce(resolved);
     const pin: Pin = { name: pinName, point };
-    const { pins } = await changeRetention(registers, named, (value) => {
-      const isLong = value.pins.length >= PACKED_FROM_ITEMS;
-      return withPin(named, manifest.runs, isLong ? { ...value, isPacked: true } : value, pin);
-    });
+    const { pins } = await changeRetention(registers, named, (value) =>
+      withPin(named, manifest.runs, value, pin),
+    );
     const kept = pins.findLast(({ name }) => name === pin.name);
     if (kept === undefined || !samePoint(kept.point, point)) throw exists(volume, snapshot);
     await confirmChange(this.#context, named);

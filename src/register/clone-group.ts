@@ -6,7 +6,6 @@ import type { VolumeId } from '../log/lsn.ts';
 import { REGISTER_FORMAT } from './values.ts';
 import { readId } from './fields.ts';
 
-/** From level 8 on. */
 const CLONE_GROUP: Format = { what: 'clone group', tag: 0x1b, version: REGISTER_FORMAT };
 
 export function encodeCloneGroup(clones: readonly VolumeId[]): Uint8Array {

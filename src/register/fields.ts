@@ -33,3 +33,7 @@ export function areDistinct(values: readonly string[]): boolean {
 export function areMembers(nodes: readonly NodeId[]): boolean {
   return nodes.length === COPIES && areDistinct(nodes);
 }
+
+export function readTime(element: unknown, what: string): number {
+  return new FieldReader(what, [element]).int('time', 0);
+}

@@ -1,6 +1,7 @@
 /**
  * Encodes a volume's manifest, under the invariants of codec.ts. A manifest lists each node id once in a table and
- * refers to it by index, so even thousands of PGs stay far below the message size limit.
+ * refers to it by index, so even thousands of PGs stay far below the message size limit. The sealed runs that follow
+ * the first are packed (packed-list.ts).
  *
  * Decoding also checks the structure that readers rely on: runs ascend and do not overlap, parents precede children,
  * PGs are dense, and each has six distinct members.
@@ -14,24 +15,21 @@ import { isSealed, type ReadPoint, type Run } from '../log/run.ts';
 import type { CommitSpan } from '../log/span.ts';
 import { COPIES } from '../quorum/quorum.ts';
 import { areMembers, MAX_ID_CHARS, MAX_PAGE, readEpoch, readId, readPointFields } from './fields.ts';
+import { upgradeManifest } from './old-formats/added-fields.ts';
+import { openOldValue } from './old-formats/envelope.ts';
 import { isPackable, PACKED_RUNS } from './packed-rows.ts';
 import { type ManifestValue, type PgConfig, REGISTER_FORMAT } from './values.ts';
 
-const MANIFEST: Format = { what: 'manifest', tag: 0x12, version: REGISTER_FORMAT };
-/** From level 6 on. It is written only with a span, or with a run that closed inside one. */
-const MANIFEST_V2: Format = { ...MANIFEST, version: 2 };
-/** From level 11 on. It is written only for a volume that has had many runs, and packs those that follow the first. */
-const MANIFEST_V3: Format = { ...MANIFEST, version: 3 };
+const MANIFEST: Format = { what: 'manifest', tag: 0x12, version: 3 };
 
 export function encodeManifest(value: ManifestValue): Uint8Array {
   const nodes = [...new Set(value.pgs.flatMap((pg) => [...pg.members, ...(pg.proposed ?? [])]))].sort();
   const indexOf = new Map(nodes.map((node, index) => [node, index]));
-  const { span, runs, isPacked = false } = value;
-  const plainFrom = isPacked ? runs.findIndex((run, index) => index > 0 && !isPackable(run)) : 1;
+  const { span, runs } = value;
+  const plainFrom = runs.findIndex((run, index) => index > 0 && !isPackable(run));
   const plain = plainFrom < 0 ? runs.slice(0, 1) : runs.slice(0, 1).concat(runs.slice(plainFrom));
-  const isV2 = isPacked || span !== undefined || runs.some((run) => run.lastCommitLsn !== undefined);
   return encodeEnvelope(
-    isPacked ? MANIFEST_V3 : isV2 ? MANIFEST_V2 : MANIFEST,
+    MANIFEST,
     [
       value.volume,
       value.epoch.number,
@@ -44,30 +42,29 @@ export function encodeManifest(value: ManifestValue): Uint8Array {
         members.map((node) => indexOf.get(node)),
         proposed === null ? null : proposed.map((node) => indexOf.get(node)),
       ]),
-      plain.map((run) => (isV2 ? [...runFields(run), run.lastCommitLsn ?? null] : runFields(run))),
+      plain.map(runFields),
       value.inheritedPgs,
-      ...(isV2 ? [span === undefined ? null : [span.afterLsn, span.lastLsn, span.afterMicros]] : []),
-      ...(isPacked ? [PACKED_RUNS.pack(runs.slice(1, plainFrom < 0 ? runs.length : plainFrom))] : []),
+      span === undefined ? null : [span.afterLsn, span.lastLsn, span.afterMicros],
+      PACKED_RUNS.pack(runs.slice(1, plainFrom < 0 ? runs.length : plainFrom)),
     ],
     softCrc32,
   );
 }
 
 export function decodeManifest(bytes: Uint8Array): ManifestValue {
-  const format = [MANIFEST_V2, MANIFEST_V3].find(({ version }) => version === bytes[0]) ?? MANIFEST;
-  const isV2 = format !== MANIFEST;
-  const fields = new FieldReader(MANIFEST.what, openEnvelope(format, bytes, softCrc32));
+  const old = openOldValue(MANIFEST, bytes);
+  const fields = new FieldReader(MANIFEST.what, old ? upgradeManifest(old) : openEnvelope(MANIFEST, bytes, softCrc32));
   const volume = fields.string('volume', MAX_ID_CHARS) as VolumeId;
   const epoch = readEpoch(fields);
   const pageSizeBytes = fields.int('page size', 512, 65_536);
   const pgPages = fields.int('PG pages', 1, MAX_PAGE);
   const nodes = fields.list('node', readId) as NodeId[];
   const pgs = fields.list('PG', (element, what) => readPg(element, what, nodes));
-  const plain = fields.list('run', (element, what) => readRun(element, what, isV2));
+  const plain = fields.list('run', readRun);
   const inheritedPgs = fields.int('inherited PGs', 0);
-  const span = isV2 ? fields.nullable('span', readSpan) : null;
+  const span = fields.nullable('span', readSpan);
   const runs =
-    format === MANIFEST_V3 ? plain.slice(0, 1).concat(PACKED_RUNS.read(fields), plain.slice(1)) : plain;
+    plain.slice(0, 1).concat(PACKED_RUNS.read(fields), plain.slice(1));
   fields.end();
   fields.check(pgs.length > 0, 'no PG');
   fields.check(plain.length > 0, 'no run');
@@ -82,7 +79,6 @@ export function decodeManifest(bytes: Uint8Array): ManifestValue {
     inheritedPgs,
     runs,
     ...(span === null ? {} : { span }),
-    ...(format === MANIFEST_V3 && { isPacked: true }),
   };
   checkRuns(value, fields);
   const head = runs.at(-1);
@@ -104,10 +100,11 @@ function runFields(run: Run): unknown[] {
     run.closingTails,
     run.openedAtMicros,
     run.lastCommitTimeMicros,
+    run.lastCommitLsn ?? null,
   ];
 }
 
-function readRun(element: unknown, what: string, isV2: boolean): Run {
+function readRun(element: unknown, what: string): Run {
   const fields = new FieldReader(what, element);
   const run: Run = {
     id: fields.int('id', 0) as RunId,
@@ -121,7 +118,7 @@ function readRun(element: unknown, what: string, isV2: boolean): Run {
     openedAtMicros: fields.int('opening time', 0),
     lastCommitTimeMicros: fields.int('last commit time', 0),
   };
-  const lastCommitLsn = isV2 ? fields.nullable('last commit', readLsn) : null;
+  const lastCommitLsn = fields.nullable('last commit', readLsn);
   fields.end();
   fields.check(
     (run.lastLsn === null) === (run.closingTails === null),
@@ -164,7 +161,7 @@ function countChecked({ runs, volume }: ManifestValue): number {
 function checkRuns(value: ManifestValue, fields: FieldReader): void {
   const { runs, volume } = value;
   let checkedParent: RunId | null = null;
-  const skipped = value.isPacked ? countChecked(value) : 0;
+  const skipped = countChecked(value);
   for (let index = 0; index < runs.length; index += index === 0 ? 1 + skipped : 1) {
     const run = runs[index] as Run;
     const next = runs[index + 1];
@@ -186,7 +183,7 @@ function checkRuns(value: ManifestValue, fields: FieldReader): void {
       fields.check(run.parent.lsn < run.firstLsn, 'a run starts before its branch point');
     }
   }
-  if (value.isPacked && runs[1] !== undefined) checkedManifests.set(runs[1], value);
+  if (runs[1] !== undefined && isPackable(runs[1])) checkedManifests.set(runs[1], value);
 }
 
 function readPg(element: unknown, what: string, nodes: readonly NodeId[]): Omit<PgConfig, 'pg'> {

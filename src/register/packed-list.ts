@@ -1,5 +1,5 @@
 /**
- * Packs a long list of a register value, so that a change at its end costs little more than in a short list. Each item becomes a
+ * Packs a list of a register value, so that a change at the end of a long list costs little more than in a short one. Each item becomes a
  * row of differences from the item before it: a mask of the fields that are not 0 or empty and of the negative ones, and then
  * those fields without their signs.
  * The rows form independent blocks. A process remembers the full blocks that it has seen, so it encodes and decodes only the
@@ -10,8 +10,6 @@ import { FieldReader } from '../base/field-reader.ts';
 import { packStrict, unpackStrict } from '../base/strict-msgpack.ts';
 import { sameBytes } from './bytes.ts';
 
-/** A list is packed from this length on. */
-export const PACKED_FROM_ITEMS = 64;
 const BLOCK_ITEMS = 128;
 /** A field's bit for a negative number lies this far above its bit for presence. */
 const SIGN_SHIFT = 12;

@@ -27,10 +27,10 @@ type SettingName = keyof SqlSettings;
 /** The settings that a user changes or chooses. The others keep their value. */
 export type SettingsChange = Partial<SqlSettings>;
 
-/** The settings as any release may have stored or sent them. The first had only `foreignKeys`. */
+/** The settings as they are stored. The oldest format has only `foreignKeys`. */
 export type StoredSettings = SettingsChange & Pick<SqlSettings, 'foreignKeys'>;
 
-/** The settings of a new volume. A setting that an older release did not store has its default too. */
+/** The settings of a new volume. A setting that an old format lacks has its default too. */
 const DEFAULTS: SqlSettings = { foreignKeys: true, concurrentTransactions: false, maxBytes: null };
 
 const NAMES = Object.keys(DEFAULTS) as readonly SettingName[];

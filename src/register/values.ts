@@ -34,7 +34,7 @@ export interface MetadataPlace {
   readonly seats: readonly Seat[];
 }
 
-/** The optional fields need level 10, and an empty list is absent. */
+/** An empty list is absent. */
 export interface ClusterValue {
   readonly format: typeof REGISTER_FORMAT;
   readonly clusterId: string;
@@ -112,8 +112,6 @@ export interface ManifestValue {
   readonly runs: readonly Run[];
   /** The newest span that the head run's writer declared, finished or not. A takeover removes it. */
   readonly span?: CommitSpan;
-  /** True if the sealed runs are stored as a packed list (packed-list.ts). */
-  readonly isPacked?: true;
 }
 
 /** The entry that a compute node registers for itself in the cluster's list. */
@@ -133,7 +131,7 @@ export interface SettingsValue extends StoredSettings {
   readonly volume: VolumeId;
   /** Absent if the mode was never changed. */
   readonly mode?: VolumeMode;
-  /** Absent if the volume was created below level 8. */
+  /** Absent in old formats (old-formats/settings.ts). */
   readonly purpose?: StoredPurpose;
 }
 
@@ -149,8 +147,6 @@ export interface RetentionValue {
   readonly expiresAtMicros?: number;
   /** The clone group that this clone joined, or tried to join, when it was created. It never changes. */
   readonly cloneGroup?: VolumeId;
-  /** True if the pins are stored as a packed list (packed-list.ts). */
-  readonly isPacked?: true;
 }
 
 /** A period stamped by a wrong clock. Times strictly between the bounds may resolve to the wrong state. */

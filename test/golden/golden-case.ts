@@ -1,6 +1,7 @@
 export interface GoldenCase {
   readonly name: string;
-  readonly encode: () => Uint8Array;
+  /** Absent for an old format that is only read. */
+  readonly encode?: () => Uint8Array;
   readonly decode: (bytes: Uint8Array) => unknown;
   /** What decoding the file must give. */
   readonly value: unknown;

@@ -1,6 +1,7 @@
 /**
  * Checks the bytes of one value of every format, with a folder for each level that added formats
- * (src/level/levels.ts). Today's code must decode them to the same values, and encode the same bytes.
+ * (src/level/levels.ts). Today's code must decode them to the same values, and encode the same bytes
+ * if it still writes that format.
  *
  * The files of a released level are frozen: their folder's digest is recorded here, and nothing regenerates
  * them. Such a level's formats stay readable forever, and a new layout needs a new level. Files of an
@@ -139,14 +140,18 @@ function normal(value: unknown): unknown {
 describe.each(LEVELS.map((level) => [level.folder, level] as const))('%s', (folder, { cases, frozen }) => {
   it.each(cases.map((golden) => [golden.name, golden] as const))('%s', (name, golden) => {
     const file = pathOf(folder, `${name}.hex`);
-    const written = golden.encode();
-    if (isUpdating && (!existsSync(file) || readFileSync(file, 'utf8') !== toText(written))) {
+    const written = golden.encode?.();
+    if (
+      isUpdating &&
+      written !== undefined &&
+      (!existsSync(file) || readFileSync(file, 'utf8') !== toText(written))
+    ) {
       if (frozen !== null) throw new Error(whyFrozen(folder));
       writeFileSync(file, toText(written));
     }
     const stored = fromText(readFileSync(file, 'utf8'));
     expect(normal(golden.decode(stored)), 'what is read').toEqual(normal(golden.value));
-    expect(toText(written), 'what is written').toBe(toText(stored));
+    if (written !== undefined) expect(toText(written), 'what is written').toBe(toText(stored));
   });
 
   it('has a case for every file', () => {

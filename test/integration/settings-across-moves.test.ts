@@ -14,7 +14,7 @@ const HOUR_MS = 3_600_000;
 /** A field that is added to either stored value must get a row in the table, or be named here. */
 type Setting = Exclude<
   keyof SqlSettings | keyof RetentionValue,
-  'format' | 'volume' | 'floor' | 'dropped' | 'pins' | 'cloneGroup' | 'isPacked'
+  'format' | 'volume' | 'floor' | 'dropped' | 'pins' | 'cloneGroup'
 >;
 /** The fields of a listed volume that are not settings. */
 const FACTS = [

@@ -4,12 +4,10 @@ import { runInNewContext } from 'node:vm';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { spaceSection } from '../../cli/reports/space-report.ts';
 import { PLAIN } from '../../cli/terminal/style.ts';
-import { readManifest, readRetention } from '../../compute-node/cluster/io/volume-registers.ts';
 import type { ComputeNode } from '../../compute-node/node.ts';
 import { GrpcStorageNodeClient } from '../../src/adapters/grpc/client.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { MIB } from '../../src/base/limits.ts';
-import { PACKED_FROM_ITEMS } from '../../src/register/packed-list.ts';
 import type { ClusterNode } from '../../src/register/values.ts';
 import { InProcessCluster, sql } from '../support/processes/in-process-cluster.ts';
 
@@ -107,13 +105,13 @@ it('shrinks to twice the live data and 32 MiB after backtracks, without a furthe
   expect(await sql(node, 'undone', 'PRAGMA integrity_check')).toEqual([['ok']]);
 });
 
-it('keeps nothing of earlier openings in memory, and packs many runs and pins', SLOW, async () => {
+it('keeps nothing of earlier openings in memory', SLOW, async () => {
   setFlagsFromString('--expose-gc');
   const collectGarbage: () => void = runInNewContext('gc');
   await node.createVolume('suite');
   await sql(node, 'suite', 'CREATE TABLE t (v)');
   const logs: WeakRef<object>[] = [];
-  for (let i = 0; i <= PACKED_FROM_ITEMS; i += 1) {
+  for (let i = 0; i <= 64; i += 1) {
     await node.timelines.createSnapshot('suite', `s${i}`, null);
     await sql(node, 'suite', 'INSERT INTO t VALUES (1)');
     logs.push(new WeakRef((await node.volume('suite')).log));
@@ -124,10 +122,6 @@ it('keeps nothing of earlier openings in memory, and packs many runs and pins', 
     return logs.filter((log) => log.deref() !== undefined).length;
   };
   await expect.poll(countKept, { interval: 1_000 }).toBeLessThan(10);
-  const named = await node.directory.lookup('suite');
-  const { registers } = node.directory;
-  const values = named && [await readManifest(registers, named), await readRetention(registers, named)];
-  expect(values?.map(({ isPacked }) => isPacked)).toEqual([true, true]);
   expect(await sql(node, 'suite', 'SELECT count(*) FROM t')).toEqual([[0n]]);
 });
 

@@ -26,7 +26,6 @@ import { type Epoch, compareEpochs, formatEpoch } from '../../../src/log/epoch.t
 import { type Lsn, NO_LSN, type NodeId, type PgIndex, type VolumeId, toLsn } from '../../../src/log/lsn.ts';
 import { decodeRetention } from '../../../src/register/codec.ts';
 import { decodeManifest, encodeManifest } from '../../../src/register/manifest-codec.ts';
-import { PACKED_FROM_ITEMS } from '../../../src/register/packed-list.ts';
 import { placeOf, registerKey } from '../../../src/register/place.ts';
 import {
   type ClusterValue,
@@ -241,9 +240,7 @@ export class TakeOver {
   #withOldRunsSealed(manifest: ManifestValue, retention: RetentionValue): ManifestValue {
     const { keptRuns = KEPT_RUNS } = this.#options;
     const sealableLsn = (pg: PgIndex, node: NodeId): Lsn => this.#fencing?.sealableLsn(pg, node) ?? NO_LSN;
-    const sealed = withOldRunsSealed(manifest, { retention, keptRuns, sealableLsn });
-    const isLong = sealed.runs.length >= PACKED_FROM_ITEMS;
-    return isLong ? { ...sealed, isPacked: true } : sealed;
+    return withOldRunsSealed(manifest, { retention, keptRuns, sealableLsn });
   }
 
   /**

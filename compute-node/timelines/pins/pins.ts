@@ -96,9 +96,8 @@ export async function replaceBacktrackPin(
   });
 }
 
-/** Returns the size of the value without packing, so that packing does not raise the number of pins that nodes keep in memory. */
+/** Returns the size of the pins without packing, so that packing does not raise the number of pins that nodes keep in memory. */
 export function pinSpaceOf(value: RetentionValue): number {
-  if (!value.isPacked) return encodeRetention(value).length;
   const sizeOf = (number: number): number =>
     number < 2 ** 7 ? 1 : number < 2 ** 16 ? 3 : number < 2 ** 32 ? 5 : 9;
   let bytes = 0;

@@ -193,7 +193,7 @@ export function transportSuite(name: string, start: (response: Reply) => Promise
             session: 2,
             previous: 3,
             recalled: [VOLUME],
-            names: { lastChange: 7, hasTenants: true },
+            names: { lastChange: 7 },
           };
         return { requestId: 11, pages: [page], scl: 9 as Lsn, refusal: null } satisfies ReadPagesReply;
       });
@@ -234,7 +234,7 @@ export function transportSuite(name: string, start: (response: Reply) => Promise
         session: 2,
         previous: 3,
         recalled: [VOLUME],
-        names: { lastChange: 7, hasTenants: true },
+        names: { lastChange: 7 },
       });
     });
 
@@ -266,7 +266,7 @@ export function transportSuite(name: string, start: (response: Reply) => Promise
               session: 2,
               previous: 3,
               recalled: [VOLUME],
-              names: { lastChange: 7, hasTenants: true },
+              names: { lastChange: 7 },
             },
       );
       const log = new StreamLog<'append'>();

@@ -2,7 +2,6 @@
 import { inCase, type Mutant } from '../mutant.ts';
 
 const TENANT_CASES = 'test/support/log/lease-cases/tenant-cases.ts';
-const ACCEPTOR = 'storage-node/core/registers/acceptor.ts';
 const CACHE = 'compute-node/cluster/io/tenants/tenant-cache.ts';
 const REGISTERS = 'compute-node/cluster/io/listing/cached-registers.ts';
 const HEARTBEATS = 'compute-node/cluster/io/heartbeats.ts';
@@ -14,12 +13,6 @@ export const TENANT_MUTANTS: readonly Mutant[] = [
     rule: 'A heartbeat reply with a newer change of a name confirms nothing.',
     ...inCase(TENANT_CASES, 'learns every change'),
     edits: [{ file: CACHE, find: ' && stamp.change >= names.lastChange', replace: '' }],
-  },
-  {
-    name: 'first-tenant-not-announced',
-    rule: 'A storage node reports that a name has stored a tenant.',
-    ...inCase(TENANT_CASES, 'first stored tenant'),
-    edits: [{ file: ACCEPTOR, find: ' || hasTenant(this.get(key).value)', replace: '' }],
   },
   {
     name: 'tombstone-has-a-tenant',

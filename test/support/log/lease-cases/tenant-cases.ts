@@ -90,16 +90,6 @@ export const TENANT_CASES: Readonly<Record<string, (rig: LeaseRig) => Promise<vo
     assert(here.tenants.known('main')?.blockReads);
   },
 
-  async 'heartbeats tell a node of release 0.6.0 of the first stored tenant'(rig) {
-    const { here, there } = await twoNodes(rig);
-    const reported = new Set<unknown>();
-    here.tenants.onHeartbeat = (_node, _sentAt, { names }) => void reported.add(names?.hasTenants);
-    await rig.pass(TENANT_TERM_MS);
-    await change(rig, there, { blockReads: true });
-    await rig.pass(TENANT_TERM_MS);
-    assert.deepEqual([...reported], [false, true]);
-  },
-
   async 'a late lookup does not bring back an older state'(rig) {
     const { here } = await twoNodes(rig);
     await change(rig, here, { tokens: { identity: 'x', generation: 1 } });

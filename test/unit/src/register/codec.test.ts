@@ -118,7 +118,6 @@ describe.each(kinds)('$what value', ({ what, value, encode, decode }) => {
   });
 
   it('reads format version 1 as it was first written', () => {
-    expect(Buffer.from(encode()).toString('base64')).toBe(GOLDEN[what]);
     expect(decode(Buffer.from(GOLDEN[what] as string, 'base64'))).toEqual(value);
   });
 
@@ -128,8 +127,7 @@ describe.each(kinds)('$what value', ({ what, value, encode, decode }) => {
       fc.property(fc.nat(bytes.length * 8 - 1), fc.nat(bytes.length - 1), (bit, cut) => {
         const bent = bytes.slice();
         bent[bit >>> 3] = (bent[bit >>> 3] as number) ^ (1 << (bit & 7));
-        const isKnownVersion =
-          bent[0] === 1 || (bent[0] === 3 && ['name', 'retention', 'manifest'].includes(what));
+        const isKnownVersion = bent[0]! >= 1 && bent[0]! <= bytes[0]!;
         expect(codeOf(decode, bent)).toBe(isKnownVersion ? 'CORRUPT' : 'WRONG_FORMAT');
         expect(codeOf(decode, bytes.subarray(0, cut))).toBe('CORRUPT');
       }),
@@ -144,11 +142,12 @@ describe.each(kinds)('$what value', ({ what, value, encode, decode }) => {
 
   it('refuses intact bytes of any other shape', () => {
     const tags = { cluster: 0x10, name: 0x11, manifest: 0x12, retention: 0x13 };
-    const format = { what, tag: tags[what], version: 1 };
     fc.assert(
       fc.property(
+        fc.integer({ min: 1, max: encode()[0]! }),
         fc.oneof(fc.nat(), fc.array(fc.oneof(fc.nat(), fc.string(), fc.constant(null), fc.array(fc.nat())))),
-        (shape) => {
+        (version, shape) => {
+          const format = { what, tag: tags[what], version };
           expect(codeOf(decode, encodeEnvelope(format, shape, softCrc32))).toBe('CORRUPT');
         },
       ),

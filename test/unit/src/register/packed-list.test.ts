@@ -5,6 +5,7 @@ import { nextManifest, originManifest } from '../../../../compute-node/cluster/m
 import { withOldRunsSealed } from '../../../../compute-node/log/take-over/seal.ts';
 import { pinSpaceOf } from '../../../../compute-node/timelines/pins/pins.ts';
 import { isTidemarkError } from '../../../../src/base/errors.ts';
+import { packStrict } from '../../../../src/base/strict-msgpack.ts';
 import { FieldReader } from '../../../../src/base/field-reader.ts';
 import { NO_EPOCH } from '../../../../src/log/epoch.ts';
 import { type Lsn, type RunId, toLsn, type VolumeId } from '../../../../src/log/lsn.ts';
@@ -42,7 +43,7 @@ function backtracked(times: number): ManifestValue {
     });
   }
   const sealing = { retention: EMPTY, keptRuns: 16, sealableLsn: () => Number.MAX_SAFE_INTEGER as Lsn };
-  return { ...withOldRunsSealed(manifest, sealing), isPacked: true };
+  return withOldRunsSealed(manifest, sealing);
 }
 
 function withSnapshots(count: number): RetentionValue {
@@ -50,7 +51,7 @@ function withSnapshots(count: number): RetentionValue {
     name: `snapshot:after-${i}`,
     point: { volume, run: 0 as RunId, lsn: toLsn(300 + 3 * i) },
   }));
-  return { ...EMPTY, pins, isPacked: true };
+  return { ...EMPTY, pins };
 }
 
 function countNew(items: readonly object[], before: readonly object[]): number {
@@ -77,13 +78,18 @@ it('checks the runs that differ from a version that it knows', () => {
 });
 
 it('packs the pins of 5,000 snapshots, and decodes only the newest ones again', () => {
-  const { isPacked: _, ...plain } = withSnapshots(5_000);
+  const plain = withSnapshots(5_000).pins.map(({ name, point }) => [
+    name,
+    point.volume,
+    point.run,
+    point.lsn,
+  ]);
   const bytes = encodeRetention(withSnapshots(5_000));
   expect(bytes.length).toBeLessThan(5_000 * 7);
   const value = decodeRetention(bytes);
   expect(value).toEqual(withSnapshots(5_000));
   expect(countNew(decodeRetention(encodeRetention(withSnapshots(5_001))).pins, value.pins)).toBeLessThan(200);
-  expect(pinSpaceOf(value) / pinSpaceOf(plain)).toBeCloseTo(1, 2);
+  expect(pinSpaceOf(value) / packStrict(plain).length).toBeCloseTo(1, 2);
 });
 
 it('encodes any change of a list whose blocks it remembers', () => {
