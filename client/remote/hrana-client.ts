@@ -307,13 +307,13 @@ function toColumn(column: HranaColumn): Column {
 
 function toSqlError(error: HranaError): SqlError {
   const offset = error.offset ?? null;
-  const output = messageAlone(error.message, error.next_step);
+  const output = messageAlone(error.message, error.nextStep);
   return {
     code: error.code ?? 'SQLITE_ERROR',
     extendedCode: error.extended_code ?? null,
     message: offset === null ? output : output.replace(` (at offset ${offset})`, ''),
     offset,
-    nextStep: error.next_step ?? undefined,
+    nextStep: error.nextStep,
   };
 }
 

@@ -18,7 +18,7 @@ export interface HranaError {
   /** This field and the next two are Tidemark extensions that other servers omit. */
   readonly extended_code?: string | null;
   readonly offset?: number | null;
-  readonly next_step?: string | null;
+  readonly nextStep?: string;
 }
 
 /** The error for a request that the server responded to with `response_error`. */
@@ -87,7 +87,7 @@ export class HranaSocket {
     throw new TidemarkError(
       'UNSUPPORTED',
       `the compute node at ${target.httpOrigin} cannot limit a connection to the role '${maxRole}', so no SQL was sent`,
-      { nextStep: 'Update the compute node to Tidemark 0.5.0 or later.' },
+      { nextStep: 'Check that the URL points to a Tidemark compute node.' },
     );
   }
 
@@ -224,8 +224,8 @@ export function refusalFromHttp(status: number, body: string, where: string): Ti
 }
 
 /** Converts a Hrana error to a TidemarkError. `code` is the fallback if the server sent none. */
-export function toError(error: HranaError & { readonly nextStep?: string }, code: ErrorCode): TidemarkError {
-  const nextStep = error.nextStep ?? error.next_step ?? undefined;
+export function toError(error: HranaError, code: ErrorCode): TidemarkError {
+  const { nextStep } = error;
   return new TidemarkError((error.code ?? code) as ErrorCode, messageAlone(error.message, nextStep), {
     ...(nextStep === undefined ? {} : { nextStep }),
   });

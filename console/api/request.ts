@@ -28,7 +28,7 @@ export class ApiError extends Error {
   readonly offset: number | null;
 
   constructor(status: number, body: ErrorBody) {
-    const nextStep = body.nextStep ?? body.next_step ?? null;
+    const nextStep = body.nextStep ?? null;
     super(withoutNextStep(body.message ?? `the compute node responded with status ${status}`, nextStep));
     this.name = 'ApiError';
     this.status = status;
@@ -46,7 +46,6 @@ export interface ErrorBody {
   readonly code?: string;
   readonly extended_code?: string;
   readonly nextStep?: string;
-  readonly next_step?: string;
   readonly offset?: number;
 }
 

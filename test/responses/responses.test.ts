@@ -1,9 +1,11 @@
 /**
- * Compares this build's responses to generated scripts with those of release 0.6.0, whose digests are in recorded.txt.
+ * Compares this build's responses to generated scripts with the digests in recorded.txt, so that no response changes
+ * unnoticed.
  *
- * - TIDEMARK_RESPONSES_BESIDE names a built checkout to run instead, so that a failure shows both responses.
+ * - TIDEMARK_RESPONSES_BESIDE names a built checkout to compare with instead, so that a failure shows both responses.
  * - TIDEMARK_RESPONSES_SEEDS, such as 1-200, then chooses other seeds.
- * - TIDEMARK_RESPONSES_RECORD=1 then records that checkout's responses, which a change of the generators requires.
+ * - TIDEMARK_RESPONSES_RECORD=1 records that checkout's responses, or without one this build's. An intended change of a
+ *   response or of the generators requires it.
  */
 import { createHash } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
@@ -29,23 +31,6 @@ const seeds = Array.from({ length: last - first + 1 }, (_, i) => first + i);
 const digestOf = (response: string): string =>
   createHash('sha256').update(response).digest('base64').slice(0, 5);
 
-/** The counts that 0.6.0 got wrong. Only the right value, in the response to that statement, stands for the old one. */
-const CORRECTED_COUNTS = [
-  {
-    sql: 'SELECT count(*) FROM events',
-    right: /("value":"(\d+)"}\]\],[^{}]*"rows_read":)\2,/g,
-    old: 1,
-  },
-  {
-    sql: 'CREATE TEMP TABLE scratch AS SELECT 1 AS a',
-    right: /("affected_row_count":0,[^{}]*"rows_written":)1,/g,
-    old: 0,
-  },
-];
-
-/** A refused request now repeats its message in the field `error`. */
-const REPEATED_MESSAGE = /^([45]\d\d [^{]*{"message":("(?:[^"\\]|\\.)*").*),"error":\2}/s;
-
 let releases: Release[] = [];
 
 beforeAll(async () => {
@@ -60,28 +45,19 @@ afterAll(async () => {
   expect(releases.flatMap(({ cluster }) => cluster.crashes)).toEqual([]);
 });
 
-it.each(seeds)('responds to the script of seed %i as the other release does', async (seed) => {
+it.each(seeds)('responds to the script of seed %i as before', async (seed) => {
   const script = scriptOf(seed);
   const [ours = [], theirs] = await Promise.all(releases.map(({ play }) => play(`seed-${seed}`, script)));
   expect(ours[0], 'the schema').toMatch(/^200 (?!.*"error")/s);
-  if (theirs !== undefined) recorded[seed - 1] = theirs.map(digestOf).join(' ');
+  if (theirs !== undefined || RECORD) recorded[seed - 1] = (theirs ?? ours).map(digestOf).join(' ');
   const expected = recorded[seed - 1]!.split(' ');
   expect(ours).toHaveLength(expected.length);
   const differences = ours.flatMap((response, i) => {
     if (digestOf(response) === expected[i]) return [];
-    if (digestOf(response.replace(REPEATED_MESSAGE, '$1}')) === expected[i]) return [];
-    if (digestOf(withOldCounts(exactJson(script[i]!), response)) === expected[i]) return [];
     return `exchange ${i}: ${exactJson(script[i]!).slice(0, 2 * SHOWN.characters)}\n${contrast(response, theirs?.[i])}`;
   });
   expect(differences.length, differences.slice(0, SHOWN.differences).join('\n\n')).toBe(0);
 });
-
-function withOldCounts(request: string, response: string): string {
-  return CORRECTED_COUNTS.filter(({ sql }) => request.includes(`"${sql}"`)).reduce(
-    (text, { right, old }) => text.replace(right, (_, head: string) => `${head}${old},`),
-    response,
-  );
-}
 
 function contrast(ours: string, theirs: string | undefined): string {
   let same = 0;

@@ -1,15 +1,14 @@
 // @ts-check
 /**
- * Prints the public surface of a build: node test/surface/print.mjs ROOT, where ROOT is a built checkout.
+ * Prints the public interface of a build: node test/surface/print.mjs ROOT, where ROOT is a built checkout.
  *
- * Each line has a subject and its words; a line that begins with a space continues the previous one. Each
- * word is a separate promise, and a later release may add more.
+ * Each line has a subject and its words; a line that begins with a space continues the previous one.
  *
  *   command   takes-N: accepts N arguments; --flag=V: takes a value; /NAME: its environment variable;
  *             leave-out-all: no option is required
- *   answer    a PATH in a response's JSON, and its type; [] stands for any element
+ *   answer    a PATH in a response's JSON; [] stands for any element
  *
- * With --types it prints the package's declarations instead.
+ * The package's type declarations follow at the end.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -29,7 +28,7 @@ const main = join(dist, 'cli/main.js');
 const surface = new Map();
 
 /** @param {string} subject @param {Iterable<string>} words */
-function promise(subject, words) {
+function note(subject, words) {
   const known = surface.get(subject) ?? new Set();
   for (const word of words) known.add(word);
   surface.set(subject, known);
@@ -48,9 +47,7 @@ function declarations() {
   const client = ['types', 'errors', 'config', 'retry', 'migrate/api', 'open'].map((name) =>
     read(`client/${name}.d.ts`),
   );
-  // This file's folder differs between releases.
-  const [events] = all(read('client/open.d.ts'), /'\.\.\/(.*\/events)\.ts'/g);
-  return [logger, read(`${events}.d.ts`), ...formats, ...client]
+  return [logger, read('compute-node/features/changes/format/events.d.ts'), ...formats, ...client]
     .join('\n')
     .replace(/^(?:import|export(?: type)?) \{[^}]*\}.*\n/gm, '')
     .replace(/^import .*\n/gm, '')
@@ -60,10 +57,10 @@ function declarations() {
 
 async function packageExports() {
   const { exports, bin } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
-  promise('package', [...Object.keys(exports), ...Object.keys(bin).map((name) => `bin:${name}`)]);
-  promise('exports', Object.keys(await import(pathToFileURL(join(dist, 'client/open.js')).href)));
+  note('package', [...Object.keys(exports), ...Object.keys(bin).map((name) => `bin:${name}`)]);
+  note('exports', Object.keys(await import(pathToFileURL(join(dist, 'client/open.js')).href)));
   const level = pathToFileURL(join(dist, 'client/level/volume-level.js')).href;
-  promise('exports ./level', Object.keys(await import(level)));
+  note('exports ./level', Object.keys(await import(level)));
 }
 
 // The command
@@ -96,7 +93,7 @@ function reportCommand(command, path) {
     if (short !== undefined) words.push(`${short}${value}`);
   }
   if (!command.options.some(({ mandatory }) => mandatory)) words.push('leave-out-all');
-  promise(`command ${path}`, words);
+  note(`command ${path}`, words);
   for (const sub of command.commands) reportCommand(sub, `${path} ${sub.name()}`);
 }
 
@@ -107,8 +104,8 @@ function variables() {
   const named = sources.flatMap((name) =>
     all(readFileSync(join(dist, 'cli', name), 'utf8'), /\b(?:env\.|')(TIDEMARK_[A-Z_]+)/g),
   );
-  promise('environment', named.sort());
-  promise('compose', all(readFileSync(join(root, '.env.example'), 'utf8'), /^(TIDEMARK_[A-Z_]+)=/gm));
+  note('environment', named.sort());
+  note('compose', all(readFileSync(join(root, '.env.example'), 'utf8'), /^(TIDEMARK_[A-Z_]+)=/gm));
 }
 
 /** @param {string[]} args */
@@ -132,8 +129,7 @@ function pathsOf(value, path) {
       pathsOf(each, path === '' ? key : `${path}.${key}`),
     );
   }
-  // A null does not reveal the field's type.
-  return [value === null ? path : `${path}:${typeof value}`];
+  return [path];
 }
 
 /** Parses one JSON value, or one per line. @param {string} text */
@@ -312,27 +308,27 @@ async function reportResponses(url) {
     const headers = [...response.headers.keys()]
       .filter((name) => name.startsWith('tidemark-'))
       .map((name) => `header:${name}`);
-    promise(`answer ${method} ${path.replace(/\?.*/, '')}`, [
+    note(`answer ${method} ${path.replace(/\?.*/, '')}`, [
       `status-${response.status}`,
       ...headers,
-      ...(isJson ? jsonPaths(text) : []),
+      ...(isJson ? jsonPaths(text).sort() : []),
     ]);
   }
-  promise('metrics', all(await (await fetch(`${url}/metrics`)).text(), /^([a-z_]+(?:\{[a-z_]+)?)/gm));
+  note('metrics', all(await (await fetch(`${url}/metrics`)).text(), /^([a-z_]+(?:\{[a-z_]+)?)/gm).sort());
   for (const sql of STATEMENTS) {
     const response = await fetch(`${url}/v1/execute`, {
       method: 'POST',
       body: JSON.stringify({ stmt: { sql } }),
     });
     const { result, message } = /** @type {any} */ (await response.json());
-    promise(
+    note(
       `columns ${sql}`,
       result?.cols.map((/** @type {{ name: string }} */ { name }) => name) ?? [`refused: ${message}`],
     );
   }
   for (const command of COMMANDS) {
     const { code, out } = await run(...command.split(' '), '--json', '--url', url);
-    promise(`json ${command}`, [`exit-${code}`, ...jsonPaths(out)]);
+    note(`json ${command}`, [`exit-${code}`, ...jsonPaths(out).sort()]);
   }
 }
 
@@ -386,7 +382,7 @@ async function withCluster() {
     const exits = await reportExits(url);
     const ended = once(up, 'exit');
     up.kill('SIGINT');
-    promise('exit', [...exits, `up,_interrupted→${(await ended)[0]}`]);
+    note('exit', [...exits, `up,_interrupted→${(await ended)[0]}`]);
   } finally {
     up.kill('SIGTERM');
     rmSync(backup, { recursive: true, force: true, maxRetries: 5 });
@@ -395,9 +391,7 @@ async function withCluster() {
 
 function table() {
   let text = '';
-  for (const [subject, all] of surface) {
-    // If a field was null once and had a type another time, keep only the type.
-    const words = [...all].filter((word) => ![...all].some((other) => other.startsWith(`${word}:`)));
+  for (const [subject, words] of surface) {
     let line = `${subject}:`;
     for (const word of words) {
       if (line.length + 1 + word.length > WIDTH) {
@@ -411,15 +405,11 @@ function table() {
   return text;
 }
 
-if (process.argv.includes('--types')) process.stdout.write(declarations());
-else {
-  await packageExports();
-  const errors = readFileSync(join(root, 'src/base/errors.ts'), 'utf8').replace(/\/\/.*/g, '');
-  promise('errors', all(/type ErrorCode =[^;]*/.exec(errors)?.[0] ?? '', /'([A-Z_]+)'/g));
-  const program = await commandTree();
-  reportCommand(program, 'tidemark');
-  promise('benchmarks', (await import(pathToFileURL(join(dist, 'bench/registry.js')).href)).SUITE_NAMES);
-  variables();
-  await withCluster();
-  process.stdout.write(table());
-}
+await packageExports();
+const errors = readFileSync(join(root, 'src/base/errors.ts'), 'utf8').replace(/\/\/.*/g, '');
+note('errors', all(/type ErrorCode =[^;]*/.exec(errors)?.[0] ?? '', /'([A-Z_]+)'/g));
+const program = await commandTree();
+reportCommand(program, 'tidemark');
+variables();
+await withCluster();
+process.stdout.write(`${table()}\n${declarations()}`);

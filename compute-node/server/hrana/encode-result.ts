@@ -19,13 +19,12 @@ export function encodeStmtResult(columns: string, rows: Text, end: StepEnd): Tex
   return text`{"cols":${columns},"rows":[${rows}],${encodeStepEnd(end)}}`;
 }
 
-/** The error object of every response. The next step appears under two names, since clients use both. */
+/** The error object of every response. */
 export interface HranaErrorBody {
   readonly message: string;
   readonly code: string;
   readonly extended_code?: string;
   readonly offset?: number;
-  readonly next_step?: string;
   readonly nextStep?: string;
 }
 
@@ -36,7 +35,7 @@ export function errorBody(error: ErrorReport): HranaErrorBody {
     code,
     ...(extendedCode === null ? {} : { extended_code: extendedCode }),
     ...(offset === null ? {} : { offset }),
-    ...(nextStep === null ? {} : { next_step: nextStep, nextStep }),
+    ...(nextStep === null ? {} : { nextStep }),
   };
 }
 

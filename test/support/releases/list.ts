@@ -1,9 +1,9 @@
-/** Lists the releases whose data and interfaces must keep working. */
+/** Lists the releases whose data must keep opening. */
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 
-/** The oldest comes first. Each has a list of its name in test/surface, and folders in test/fixtures. */
-export const RELEASES: readonly string[] = [
+/** The oldest comes first. Each has folders of its name in test/fixtures. */
+const RELEASES: readonly string[] = [
   'first-release', // 0.1.0
   'second-release', // 0.2.0
   'third-release', // 0.3.0

@@ -243,7 +243,6 @@ describe('results', () => {
       message: 'near "x" (at offset 4); look',
       code: 'SQLITE_ERROR',
       offset: 4,
-      next_step: 'look',
       nextStep: 'look',
     });
   });
