@@ -6,7 +6,6 @@ import { tryRebuild } from '../../compute-node/features/backup/restore/rebuild.t
 import { TidemarkError } from '../../src/base/errors.ts';
 import { AdminClient } from '../../client/remote/admin.ts';
 import { BackupClient } from '../../client/remote/backups.ts';
-import { ignoredByOlderRelease } from '../../client/remote/timelines.ts';
 import { checkVolume, DEFAULT_VOLUME, type Target } from '../../client/remote/target.ts';
 import { backupListText, backupStatusText, gapLines } from '../reports/backup-report.ts';
 import type { CliContext } from '../terminal/context.ts';
@@ -50,8 +49,6 @@ export function addBackupCommand(program: Command, context: CliContext): void {
     .action(async (flags: BackupFlags & PageFlags & { readonly pattern?: string }) => {
       const { pattern, limit, after } = flags;
       const status = await (await clientOf(flags, context)).status({ pattern, limit, after });
-      if ((pattern ?? limit ?? after) !== undefined && status.total === undefined)
-        throw ignoredByOlderRelease('this compute node has only the backup status of all volumes');
       stdout.write(
         flags.json === true
           ? json(status)

@@ -98,7 +98,6 @@ export function addDeployCommand(program: Command, context: CliContext): void {
     async (admin, name, flags) => {
       const body = {
         ...followRequestOf(flags),
-        // A compute node of release 0.4.0 does not know this field.
         ...(flags.seeded !== undefined && { seeded: [...flags.seeded] }),
       };
       let plan: FollowPlan | null = null;

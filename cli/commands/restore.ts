@@ -20,6 +20,7 @@ import { AdminClient } from '../../client/remote/admin.ts';
 import { BackupClient, sentBackup } from '../../client/remote/backups.ts';
 import { checkVolume } from '../../client/remote/target.ts';
 import { TimelinesClient } from '../../client/remote/timelines.ts';
+import { listVolumes } from '../../client/remote/volume-pages.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { formatDuration, ProgressBar } from '../terminal/progress.ts';
 import { printable, printableJson } from '../terminal/width.ts';
@@ -167,9 +168,7 @@ async function toVolume(
     },
   );
   const own = await client.status().catch(() => null);
-  // A compute node that does not report its cluster would ignore the choice of one.
-  if (own?.url === url && (selection.fromCluster === undefined || own.clusterId !== undefined))
-    return client.restore(selection, volume, restore.isChecked, onProgress);
+  if (own?.url === url) return client.restore(selection, volume, restore.isChecked, onProgress);
   const masters = await mastersOf(flags, context);
   const viewed = { ...selection, ownCluster: clusterId ?? own?.clusterId };
   const isOwnName = volume === selection.name;
@@ -200,12 +199,10 @@ async function toVolume(
   );
 }
 
-/** Needs only a role on the volume. Returns null if the name is free, and undefined if an older release lists no tenants. */
-async function listedTenantId(admin: AdminClient, name: string): Promise<string | null | undefined> {
-  const { volumes } = await admin.call('GET /-/volumes', { query: { pattern: name, limit: 1 } });
-  const listed = volumes.find((volume) => volume.name === name);
-  if (listed === undefined) return null;
-  return 'tenantId' in listed ? String(listed.tenantId) : undefined;
+/** Needs only a role on the volume. Returns null if the name is free. */
+async function listedTenantId(admin: AdminClient, name: string): Promise<string | null> {
+  const { volumes } = await listVolumes(admin, { pattern: name, limit: 1 });
+  return volumes.find((volume) => volume.name === name)?.tenantId ?? null;
 }
 
 async function recoverAll(

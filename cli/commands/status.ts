@@ -6,7 +6,6 @@ import { VOLUME_NAME_PATTERN } from '../../src/base/limits.ts';
 import type { ClusterReport } from '../../compute-node/server/admin/api.ts';
 import { AdminClient } from '../../client/remote/admin.ts';
 import { ATTENTION_QUERY, MAX_SHOWN_VOLUMES, statusOverview } from '../../client/remote/status-overview.ts';
-import { ignoredByOlderRelease } from '../../client/remote/timelines.ts';
 import { type CliContext, paced } from '../terminal/context.ts';
 import { backupHeading, backupStatusText } from '../reports/backup-report.ts';
 import { globalText } from '../reports/global-report.ts';
@@ -104,15 +103,13 @@ async function requestStatus(
     return admin.call('GET /-/status', { query: { pattern, limit: MAX_SHOWN_VOLUMES } });
   }
   const defaults = attention === true ? ATTENTION_QUERY : { limit: MAX_SHOWN_VOLUMES };
-  const report = await admin.call('GET /-/status', {
+  return admin.call('GET /-/status', {
     query: { ...defaults, limit: limit ?? defaults.limit, pattern, after },
   });
-  if (report.total === undefined) throw ignoredByOlderRelease('this compute node has only the whole status');
-  return report;
 }
 
 function only(report: ClusterReport, pattern: string): ClusterReport {
-  const { volumes, backup, statements = [] } = report;
+  const { volumes, backup, statements } = report;
   const isWanted = ({ name }: { readonly name: string }): boolean => matchesVolume(pattern, name);
   return {
     ...report,

@@ -4,7 +4,7 @@
  */
 import type { Command } from 'commander';
 import { checkVolume, DEFAULT_URL, type Target } from '../../client/remote/target.ts';
-import { ignoredByOlderRelease, TimelinesClient } from '../../client/remote/timelines.ts';
+import { TimelinesClient } from '../../client/remote/timelines.ts';
 import { readScript } from '../../client/text/text-file.ts';
 import type { Preview } from '../../compute-node/features/previews/previews.ts';
 import type { Clone } from '../../compute-node/timelines/api.ts';
@@ -140,10 +140,6 @@ async function clone(source: string, name: string, flags: CloneFlags, context: C
           ? client.reset(body)
           : client.clone(source, name, expiresInMs ?? undefined));
   const { from, expiresAtMicros } = made;
-  if (expiresInMs != null && expiresAtMicros === undefined)
-    throw ignoredByOlderRelease(
-      `volume ${name} was created without an expiry, which this compute node does not support`,
-    );
   const [kind, sharing] =
     flags.mask === undefined
       ? ['a clone', `shares unchanged data with ${from.name}`]

@@ -51,9 +51,8 @@ async function showUsage(context: CliContext, pattern: string | undefined, flags
     const page = await client.call('GET /-/usage', { query });
     tenants.push(...page.volumes);
     for (const node of page.missingNodes) missing.add(node);
-    // An older compute node sends neither of these fields.
-    omitted += page.omittedTenants ?? 0;
-    if (page.coversPattern === false && after === undefined)
+    omitted += page.omittedTenants;
+    if (!page.coversPattern && after === undefined)
       context.stderr.write('note: this lists only the volumes that your token may read\n');
     // The month may end between two pages.
     ({ from, to } = page);

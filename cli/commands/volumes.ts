@@ -6,7 +6,7 @@ import { PURPOSES } from '../../src/register/purpose.ts';
 import type { SettingsChange } from '../../src/register/settings.ts';
 import { AdminClient } from '../../client/remote/admin.ts';
 import { checkVolume } from '../../client/remote/target.ts';
-import { ignoredByOlderRelease, TimelinesClient } from '../../client/remote/timelines.ts';
+import { TimelinesClient } from '../../client/remote/timelines.ts';
 import { listVolumes } from '../../client/remote/volume-pages.ts';
 import { byteCount } from '../process/settings.ts';
 import { type CliContext, paced } from '../terminal/context.ts';
@@ -62,17 +62,12 @@ export function addVolumesCommand(program: Command, context: CliContext): void {
     .action(async (name: string, flags: SettingsFlags) => {
       checkVolume(name);
       const target = await locate(targetOf(flags, context));
-      const maxBytes = maxBytesOf(flags);
       const created = await new AdminClient(target).createVolume(
         name,
         flags.foreignKeys !== 'off',
         isOn(flags.concurrentTransactions),
-        maxBytes,
+        maxBytesOf(flags),
       );
-      if (maxBytes != null && (await new TimelinesClient(target).settings(name)).maxBytes !== maxBytes)
-        throw ignoredByOlderRelease(
-          `volume ${name} was created without a maximum size, which this compute node does not support`,
-        );
       context.stdout.write(
         flags.json === true
           ? `${JSON.stringify(created)}\n`
@@ -105,10 +100,6 @@ export function addVolumesCommand(program: Command, context: CliContext): void {
       const settings = await (lines.length === 0
         ? client.settings(name)
         : client.changeSettings(name, change));
-      if (change.concurrentTransactions === true && !settings.concurrentTransactions)
-        throw ignoredByOlderRelease('this compute node has no setting for concurrent transactions');
-      if (change.maxBytes != null && settings.maxBytes !== change.maxBytes)
-        throw ignoredByOlderRelease('this compute node has no setting for a maximum size');
       if (expiry !== null) lines.push(expiryText(expiry.expiresAtMicros));
       context.stdout.write(
         flags.json === true
@@ -126,10 +117,9 @@ async function listText(pattern: string | undefined, flags: ListFlags, context: 
   if (Object.values(query).every((value) => value === undefined)) {
     const volumes = await new TimelinesClient(target).volumes();
     if (json === true) return `${JSON.stringify({ volumes }, null, 2)}\n`;
-    return renderVolumes(volumes, context.style, (await listVolumes(admin, { restricted: true }))?.volumes);
+    return renderVolumes(volumes, context.style, (await listVolumes(admin, { restricted: true })).volumes);
   }
   const page = await listVolumes(admin, query);
-  if (page === null) throw ignoredByOlderRelease('this compute node cannot filter, sort or page its volumes');
   if (json === true) return `${printableJson(page, 2)}\n`;
   return volumeListText(page.volumes, context.style) + nextPageText(page, page.volumes.length);
 }

@@ -12,7 +12,7 @@ import { randomBytes } from 'node:crypto';
 import { AdminClient } from '../../client/remote/admin.ts';
 import { HranaSqlClient } from '../../client/remote/hrana-client.ts';
 import { checkVolume, type Target } from '../../client/remote/target.ts';
-import { ignoredByOlderRelease, TimelinesClient } from '../../client/remote/timelines.ts';
+import { TimelinesClient } from '../../client/remote/timelines.ts';
 import { query } from '../../compute-node/features/dump/sql-client.ts';
 import type { Clone, VolumeNode } from '../../compute-node/timelines/api.ts';
 import { matchesVolume, type Role } from '../../src/access/roles.ts';
@@ -118,7 +118,7 @@ export class Sandbox {
 
   async #createClone(volume: string, at: string | undefined, signal: AbortSignal): Promise<Clone> {
     const { target, cloneLifetimeMs, clonePrefix } = this.#options;
-    // This refuses an older compute node, at which the clone would be of no use.
+    // This refuses a server that cannot limit the role, at which the clone would be of no use.
     await this.read(volume, at, signal, async () => undefined);
     if (
       this.#clones.size >= MAX_CLONES &&
@@ -131,10 +131,6 @@ export class Sandbox {
     const name = cloneName(clonePrefix);
     const source = at === undefined ? volume : `${volume}@${at}`;
     const clone = await new TimelinesClient(target).clone(source, name, cloneLifetimeMs, 'scratch');
-    if (clone.expiresAtMicros === undefined)
-      throw ignoredByOlderRelease(
-        `volume ${name} was created without an expiry, so it is not writable and should be dropped`,
-      );
     this.#clones.set(name, clone.volume);
     return clone;
   }

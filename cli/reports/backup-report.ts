@@ -20,7 +20,7 @@ export function backupHeading(status: BackupStatus, style: Style): string {
   return `${style.bold('Backup')} ${printable(url)}   ${keepMs / DAY_MS} days   ${encryption}\n${copiesText(status, style)}`;
 }
 
-function copiesText({ clusterId = '', otherLineages = [] }: BackupStatus, style: Style): string {
+function copiesText({ clusterId, otherLineages = [] }: BackupStatus, style: Style): string {
   if (otherLineages.length === 0) return '';
   const others = otherLineages.map(({ id, seenAtMicros }) => `${id}, last at ${second(seenAtMicros)}`);
   const warning = `Other copies of this cluster's disks have used this store: ${printable(others.join('; '))}.`;

@@ -16,8 +16,7 @@ export function planText(
   { tables, recognized, triggers, warnings, rollback }: FollowPlan,
   style: Style,
 ): string {
-  // A compute node of release 0.3.0 does not send these.
-  const found = (recognized ?? []).map((line) => `Recognized: ${line}.\n`).join('');
+  const found = recognized.map((line) => `Recognized: ${line}.\n`).join('');
   const rows = tables.map((table) => [table.table, table.kind, detailOf(table)]);
   const fired =
     triggers.length === 0 ? '' : `Triggers that fire while green follows: ${triggers.join(', ')}.\n`;
@@ -27,9 +26,8 @@ export function planText(
   return `${tableText(['table', 'plan', ''], rows, new Set(), style)}${found}${fired}${back}${warningsText(warnings, style)}`;
 }
 
-/** A compute node of release 0.4.0 sends no warnings. */
-function warningsText(warnings: readonly string[] | undefined, style: Style): string {
-  return (warnings ?? []).map((warning) => `${style.yellow('Warning')}: ${warning}.\n`).join('');
+function warningsText(warnings: readonly string[], style: Style): string {
+  return warnings.map((warning) => `${style.yellow('Warning')}: ${warning}.\n`).join('');
 }
 
 function detailOf({ table, kind, source, defaulted, isMaintained }: PlannedTable): string {

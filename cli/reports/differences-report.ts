@@ -128,10 +128,10 @@ export function mergeText(
   ]
     .concat(
       merge.numbers.map((number) => `  ${numberText(number)}\n`),
-      (merge.migrations ?? []).map((line) => `Recognized: ${printableLine(line)}\n`),
+      merge.migrations.map((line) => `Recognized: ${printableLine(line)}\n`),
       merge.conflictCount === 0 ? [] : [`Conflicts with ${into}:\n`, ...conflicts],
-      (merge.warnings ?? []).map((warning) => `${style.yellow('Warning:')} ${printableLine(warning)}\n`),
-      merge.applied && merge.isRecorded !== true && merge.fromLsn !== undefined && !from.includes('@')
+      merge.warnings.map((warning) => `${style.yellow('Warning:')} ${printableLine(warning)}\n`),
+      merge.applied && !merge.isRecorded && !from.includes('@')
         ? dim(
             `To merge later changes of ${printableLine(from)}, add --base ${printableLine(from)}@lsn:${merge.fromLsn}.\n`,
           )
@@ -224,8 +224,7 @@ export function restoreText(restore: RestoreJson, isDryRun: boolean, { green, re
       : `, ${plural(unchanged, 'row')} already as ${unchanged === 1 ? 'it was' : 'they were'}`;
   if (restore.found === 0) return 'The SELECT found no rows at that point in time.\n';
   const done = `${plural(inserted, 'row')} inserted, ${overwritten} overwritten in ${table}${there}`;
-  // A compute node of an earlier release does not send the field.
-  const omitted = (restore.omittedColumns ?? []).map(printableLine).join(', ');
+  const omitted = restore.omittedColumns.map(printableLine).join(', ');
   const note =
     omitted === '' ? '' : `Not restored, because ${table} no longer has these columns: ${omitted}.\n`;
   if (restore.applied) return green(`${done} (LSN ${restore.lsn}).\n`) + note;

@@ -11,23 +11,22 @@ export function insightsText({ statements }: InsightsReport, limit: number, styl
   if (statements.length === 0) return 'No statements ran in that period.\n';
   const all = statements.reduce((sum, { totalMs }) => sum + totalMs, 0);
   const hasConflicts = statements.some(({ conflicts }) => conflicts > 0);
-  const hasMisses = statements.some(
-    ({ pagesFromFile = 0, pagesFetched }) => pagesFromFile + pagesFetched > 0,
-  );
-  const rows = statements.slice(0, limit).map((statement) => [
-    all === 0 ? '' : `${Math.round((100 * statement.totalMs) / all)} %`,
-    String(statement.calls),
-    timeText(statement.p50Ms),
-    timeText(statement.p99Ms),
-    String(statement.rowsRead),
-    String(statement.pagesRead),
-    // A compute node of an older release has no cache file.
-    ...(hasMisses ? [String(statement.pagesFromFile ?? 0), String(statement.pagesFetched)] : []),
-    ...(hasConflicts ? [String(statement.conflicts)] : []),
-    waitsText(statement),
-    statement.volume,
-    lineOf(statement.sql),
-  ]);
+  const hasMisses = statements.some(({ pagesFromFile, pagesFetched }) => pagesFromFile + pagesFetched > 0);
+  const rows = statements
+    .slice(0, limit)
+    .map((statement) => [
+      all === 0 ? '' : `${Math.round((100 * statement.totalMs) / all)} %`,
+      String(statement.calls),
+      timeText(statement.p50Ms),
+      timeText(statement.p99Ms),
+      String(statement.rowsRead),
+      String(statement.pagesRead),
+      ...(hasMisses ? [String(statement.pagesFromFile), String(statement.pagesFetched)] : []),
+      ...(hasConflicts ? [String(statement.conflicts)] : []),
+      waitsText(statement),
+      statement.volume,
+      lineOf(statement.sql),
+    ]);
   const head = ['time', 'calls', 'p50', 'p99', 'rows read', 'pages read'];
   if (hasMisses) head.push('from file', 'from storage');
   if (hasConflicts) head.push('conflicts');

@@ -47,7 +47,7 @@ export function renderStatus(received: ClusterReport, style: Style): string {
       fullNodes(report, style) +
       unusedKeys(report, style),
     ...spaceSection(report.nodes, style),
-    ...(report.redundancy === undefined ? [] : [redundancySection(report.redundancy, report.url, style)]),
+    redundancySection(report.redundancy, report.url, style),
     style.bold('Volumes'),
     isSummary(report) ? summaryText(report) : volumesText(report, style),
     ...(report.isComplete === false
@@ -66,8 +66,7 @@ function reachableText({ nodes: all, redundancy }: ClusterReport, style: Style):
   const sound = reachable - hung;
   const text = `${reachable} of ${nodes.length} storage nodes reachable${hung === 0 ? '' : `, ${hung} with a hung disk`}`;
   if (sound === nodes.length) return style.green(text);
-  if (redundancy !== undefined && redundancy.state !== 'complete')
-    return redundancyColor(redundancy, style)(text);
+  if (redundancy.state !== 'complete') return redundancyColor(redundancy, style)(text);
   return (sound >= 4 ? style.yellow : style.red)(text);
 }
 
@@ -76,7 +75,7 @@ export function isSummary({ attention, total }: ClusterReport): boolean {
   return attention !== undefined && total !== undefined;
 }
 
-function summaryText({ attention, total, computeNodes = [], isComplete }: ClusterReport): string {
+function summaryText({ attention, total, computeNodes, isComplete }: ClusterReport): string {
   const isKnown = isComplete !== false && computeNodes.every(({ reachable }) => reachable);
   const open = computeNodes.reduce((sum, { counts }) => sum + (counts?.holder ?? 0), 0);
   const kinds = Object.entries(attention?.counts ?? {}).map(([kind, count]) => `${count} ${kind}`);
@@ -98,14 +97,13 @@ function concerns({ attention }: ClusterReport, style: Style): readonly string[]
 }
 
 /** Every compute node measures the storage nodes. The first one's figures are the newest. */
-function clockWarnings({ computeNodes = [] }: ClusterReport, style: Style): readonly string[] {
+function clockWarnings({ computeNodes }: ClusterReport, style: Style): readonly string[] {
   return computeNodes
     .flatMap(({ clocks = [] }, i) => clocks.filter(({ kind }) => i === 0 || kind === 'compute'))
     .flatMap(({ warning }) => (warning === null ? [] : style.yellow(`Warning: ${warning}. Synchronize it.`)));
 }
 
 function levelText({ level: levels }: ClusterReport, style: Style): string {
-  if (levels === undefined) return '';
   const { level, possible } = levels;
   const next =
     possible > level ? style.yellow(` (all processes support level ${possible}: see tidemark upgrade)`) : '';
@@ -123,7 +121,7 @@ function encryptionText({ nodes }: ClusterReport, style: Style): string {
 }
 
 /** Returns the table of compute nodes, or nothing if there is only one. */
-function computeNodes({ computeNodes: nodes = [] }: ClusterReport, style: Style): readonly string[] {
+function computeNodes({ computeNodes: nodes }: ClusterReport, style: Style): readonly string[] {
   if (nodes.length < 2) return [];
   const newest = new Map(
     nodes.flatMap(({ volumes }) =>
@@ -160,7 +158,7 @@ function computeStateText({ reachable, unreachedPeers, withdrawal }: TopologyNod
 }
 
 /** Returns the table of the latest moves that balanced the load, or nothing if there were none. */
-function balancingMoves({ computeNodes: nodes = [] }: ClusterReport, style: Style): readonly string[] {
+function balancingMoves({ computeNodes: nodes }: ClusterReport, style: Style): readonly string[] {
   const moves = nodes.flatMap(({ computeId: from, balance }) =>
     (balance?.moves ?? []).map((move) => ({ ...move, from })),
   );
@@ -296,7 +294,7 @@ interface VolumeFacts {
 }
 
 function volumesText(
-  { volumes, nodes, windows, computeNodes = [], total, isComplete }: ClusterReport,
+  { volumes, nodes, windows, computeNodes, total, isComplete }: ClusterReport,
   style: Style,
 ): string {
   if (volumes.length === 0 && isComplete === false) return '  unknown\n';
@@ -348,8 +346,7 @@ function volumeText(volume: VolumeReport, facts: VolumeFacts, style: Style): str
       `read lease ${status.hasReadLease ? style.green('held') : style.yellow('not held')}`,
   ];
   if (engine !== null && !facts.isBrief) {
-    // A compute node of an older release has no cache file.
-    const { bytes, limitBytes, hits, misses, fileHits = 0, fileBytes = 0 } = engine.pageCache;
+    const { bytes, limitBytes, hits, misses, fileHits, fileBytes } = engine.pageCache;
     const shareOf = (count: number): string =>
       hits + misses === 0 ? '' : ` (${((100 * count) / (hits + misses)).toFixed(1)} % hits)`;
     const file =

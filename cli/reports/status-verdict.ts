@@ -21,7 +21,7 @@ function outageOf({ nodes: all, redundancy, volumes }: ClusterReport): string | 
   const sound = nodes.filter(({ reachable, status }) => reachable && !status?.diskHungMs).length;
   if (sound < WRITE_QUORUM)
     return `Writes have stopped: they need four storage nodes, and only ${sound} of ${nodes.length} can take them`;
-  const fewest = Math.min(redundancy?.metadataCopies ?? sound, redundancy?.volumes?.fewestCopies ?? sound);
+  const fewest = Math.min(redundancy.metadataCopies, redundancy.volumes?.fewestCopies ?? sound);
   if (fewest < WRITE_QUORUM)
     return `Some writes have stopped: they need four copies, and some data has only ${fewest}`;
   const blocked = volumes.filter(({ status }) => status?.obstacle != null).map(({ name }) => name);
@@ -29,7 +29,7 @@ function outageOf({ nodes: all, redundancy, volumes }: ClusterReport): string | 
 }
 
 function problemsOf(report: ClusterReport, troubled: readonly string[]): readonly string[] {
-  const { nodes, redundancy, volumes, computeNodes = [], backup, attention, authWarnings = [] } = report;
+  const { nodes, redundancy, volumes, computeNodes, backup, attention, authWarnings = [] } = report;
   const storage = nodes.filter(
     ({ nodeId, status }) =>
       troubled.includes(nodeId) || (status !== null && (isNearItemLimit(status) || status.isKeyUnused)),
@@ -42,7 +42,7 @@ function problemsOf(report: ClusterReport, troubled: readonly string[]): readonl
   const hasWrongClock =
     computeNodes.some(({ clocks = [] }) => clocks.some(({ warning }) => warning !== null)) ||
     volumes.some(({ status }) => status?.stampsAheadMs !== undefined);
-  const isCounted = redundancy?.volumes !== null;
+  const isCounted = redundancy.volumes !== null;
   return [
     storage.length > 0 &&
       `check ${named(
@@ -54,7 +54,7 @@ function problemsOf(report: ClusterReport, troubled: readonly string[]): readonl
         'compute node',
         compute.map(({ computeId }) => computeId),
       )}`,
-    (redundancy?.state ?? 'complete') !== 'complete' &&
+    redundancy.state !== 'complete' &&
       (isCounted ? 'some data has fewer than six copies' : 'its copies have not been counted yet'),
     failing.length > 0 &&
       `the backup of ${named(

@@ -1,11 +1,8 @@
 /** Resolves names and patterns to volumes. */
 import { isVolumePattern, matchesVolume } from '../../src/access/roles.ts';
-import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
-import { mayBeStandby } from '../../src/register/deployment.ts';
-import { purposeByName } from '../../src/register/purpose.ts';
+import { TidemarkError } from '../../src/base/errors.ts';
 import { AdminClient } from './admin.ts';
 import { checkVolume, type Target } from './target.ts';
-import { TimelinesClient } from './timelines.ts';
 import { listVolumes } from './volume-pages.ts';
 
 const IN_NUMERIC_ORDER = new Intl.Collator('en', { numeric: true }).compare;
@@ -36,18 +33,8 @@ export async function matchingVolumes(
   if (patterns.length === 0) return [];
   const query = { purpose: 'user', pattern: patterns.length === 1 ? patterns[0] : undefined };
   const listed = await listVolumes(new AdminClient(target), query);
-  return (listed?.volumes.map(({ name }) => name) ?? (await userVolumesOfOlderRelease(target)))
+  return listed.volumes
+    .map(({ name }) => name)
     .filter((name) => patterns.some((pattern) => matchesVolume(pattern, name)))
     .sort(IN_NUMERIC_ORDER);
-}
-
-async function userVolumesOfOlderRelease(target: Target): Promise<readonly string[]> {
-  const names = new Set((await new AdminClient(target).volumes()).map(({ name }) => name));
-  for (const name of [...names].filter(mayBeStandby)) {
-    const settings = await new TimelinesClient(target).settings(name).catch((error: unknown) => {
-      if (!isTidemarkError(error, 'VOLUME_NOT_FOUND')) throw error;
-    });
-    if (settings === undefined || (settings.deployment ?? 'live') !== 'live') names.delete(name);
-  }
-  return [...names].filter((name) => purposeByName(name) === 'user');
 }

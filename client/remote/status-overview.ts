@@ -12,10 +12,9 @@ export const ATTENTION_QUERY = { attention: true, order: 'urgency', limit: 20 } 
 export async function statusOverview(admin: AdminClient): Promise<ClusterReport> {
   const report = await admin.call('GET /-/status', { query: ATTENTION_QUERY });
   const { attention, isComplete, nodes } = report;
-  // Releases up to 0.5.0 always send the whole status.
-  if (attention === undefined || attention.volumes > MAX_SHOWN_VOLUMES) return report;
+  if ((attention?.volumes ?? 0) > MAX_SHOWN_VOLUMES) return report;
   if (!isComplete && nodes.some(({ status }) => (status?.totals?.segments ?? 0) > MAX_SHOWN_SEGMENTS))
     return report;
-  // The whole status may list the volumes from a cache, and up to release 0.7.0 it does not say whether it is complete.
+  // The whole status may list the volumes from a cache, so the page decides whether the list is complete.
   return { ...(await admin.status()), attention, ...(isComplete === false && { isComplete }) };
 }

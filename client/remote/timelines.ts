@@ -18,13 +18,6 @@ import type { Target } from './target.ts';
 /** A change may first have to take over the volume and wait for a quorum. */
 const CHANGE_TIMEOUT_MS = 60_000;
 
-/** Returns the error for a field that the response lacks. */
-export function ignoredByOlderRelease(message: string): TidemarkError {
-  return new TidemarkError('UNSUPPORTED', message, {
-    nextStep: 'Update all nodes, then run `tidemark upgrade`.',
-  });
-}
-
 export class TimelinesClient {
   readonly #admin: AdminClient;
 

@@ -5,17 +5,13 @@ import type { AdminClient } from './admin.ts';
 
 export type VolumeQuery = PageQuery & { readonly purpose?: string | undefined; readonly restricted?: true };
 
-/**
- * Returns one page if the query has a limit, and otherwise joins all that remain. Returns null if the compute node
- * has no pages, as up to release 0.5.0.
- */
-export async function listVolumes(admin: AdminClient, query: VolumeQuery): Promise<VolumePage | null> {
+/** Returns one page if the query has a limit, and otherwise joins all that remain. */
+export async function listVolumes(admin: AdminClient, query: VolumeQuery): Promise<VolumePage> {
   // A volume whose size or usage changes meanwhile can be on two pages.
   const volumes = new Map<string, VolumePage['volumes'][number]>();
   for (let { after } = query; ; ) {
     const limit = query.limit ?? MAX_PAGE_ENTRIES;
-    const page = await admin.call('GET /-/volumes', { query: { ...query, limit, after } });
-    if (!('next' in page)) return null;
+    const page = (await admin.call('GET /-/volumes', { query: { ...query, limit, after } })) as VolumePage;
     for (const volume of page.volumes) volumes.set(volume.name, volume);
     if (page.next === null || query.limit !== undefined) return { ...page, volumes: [...volumes.values()] };
     after = page.next;

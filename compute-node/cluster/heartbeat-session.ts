@@ -47,7 +47,6 @@ export class StandingLease {
 export class HeartbeatSession {
   readonly number: number;
   isOpen = true;
-  takesNotices = false;
   /** The newest heartbeat whose reply has counted. */
   renewal: SentHeartbeat | null = null;
   #lastSequence = 0;
@@ -91,7 +90,6 @@ export class HeartbeatSession {
       if (grant.stands === true) this.#leases.set(grant.volume, new StandingLease(grant, this));
     }
     this.renewal = sent;
-    this.takesNotices = reply.takesNotices === true;
     return true;
   }
 

@@ -31,9 +31,9 @@ export interface OwnTopology {
   readonly url: string;
   readonly label: string | null;
   readonly volumes: readonly VolumeAtNode[];
-  /** Absent for an older release, and for a node that does not respond. */
+  /** Absent for a node that does not respond. */
   readonly balance?: BalanceStatus;
-  /** The node's own clock and those of the storage nodes. Absent in the same cases. */
+  /** The node's own clock and those of the storage nodes. Absent in the same case. */
   readonly clocks?: readonly ClockOffset[];
   /** The running compute nodes that this one cannot reach. Absent if there are none. */
   readonly unreachedPeers?: readonly string[];
@@ -110,7 +110,7 @@ export function ownPage(own: OwnTopology, page: PageRequest): OwnTopology {
   return { ...narrowedTo(own, new Set(names), page.pattern), next };
 }
 
-/** Joins the nodes' own pages. A node of release 0.5.0 has sent all its volumes instead. */
+/** Joins the nodes' own pages. */
 export function joinedPage(all: readonly TopologyNode[], page: PageRequest): Topology {
   const { names, next } = pageOfNames(all.flatMap(namesOf), page);
   const hasMore = next !== null || all.some((node) => node.next != null);

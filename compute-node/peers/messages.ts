@@ -27,7 +27,7 @@ export interface Peer {
 
 /** What a name meant to the node that resolved it. The primary reads the name again if its own volume differs. */
 export interface Destination {
-  /** Release 0.6.0 neither sends nor checks it. */
+  /** Absent if the node has not resolved the name. */
   readonly volumeId?: VolumeId | undefined;
   /** The tenant of a bound token, which reaches no volume of another. */
   readonly tenant?: VolumeId | undefined;
@@ -94,7 +94,7 @@ export type ToPrimary =
   | { readonly kind: 'taken'; readonly connection: number; readonly run: number; readonly events: number }
   /** Cancels the rest of the batch. */
   | { readonly kind: 'stop'; readonly connection: number; readonly run: number }
-  /** The client no longer waits for its batches (engine/attendance.ts). Older releases ignore it. */
+  /** The client no longer waits for its batches (engine/attendance.ts). */
   | { readonly kind: 'unattended'; readonly connection: number; readonly isAbandoned: boolean }
   /** Interrupts the running statement. */
   | { readonly kind: 'interrupt'; readonly connection: number }
@@ -106,13 +106,13 @@ export type ToPrimary =
   | { readonly kind: 'read-point'; readonly feed: number; readonly lsn: Lsn }
   /** Requests the current VDL. */
   | { readonly kind: 'ask-newest'; readonly feed: number; readonly question: number }
-  /** Requests that the receiver take the volume over as soon as the sender has released it. Older releases send no cause. */
+  /** Requests that the receiver take the volume over as soon as the sender has released it. */
   | {
       readonly kind: 'take';
       readonly question: number;
       readonly volume: string;
       readonly from: string;
-      readonly cause?: FailoverCause;
+      readonly cause: FailoverCause;
     }
   | { readonly kind: 'alive' };
 
@@ -131,7 +131,7 @@ export type FromPrimary =
       readonly connection: number;
       readonly run: number;
       readonly end: BatchEnd;
-      /** Absent if the batch did not run, and from release 0.5.0. */
+      /** Absent if the batch did not run. */
       readonly receipt?: BatchReceipt | undefined;
       readonly state: ConnectionState;
     }
@@ -140,7 +140,7 @@ export type FromPrimary =
   | {
       readonly kind: 'disconnected';
       readonly connection: number;
-      /** Those of the batches that the closing has stopped. Older releases neither send nor read them. */
+      /** Those of the batches that the closing has stopped. Absent if there are none. */
       readonly receipts?: readonly { readonly run: number; readonly receipt: BatchReceipt }[];
     }
   /** The sender has abandoned the connection and will not report the outcome of its batches. */

@@ -339,12 +339,7 @@ export class ServedLink {
     following?.feed.remove(following.replica);
   }
 
-  async #take({
-    question,
-    volume,
-    from,
-    cause = 'operator',
-  }: Extract<ToPrimary, { kind: 'take' }>): Promise<void> {
+  async #take({ question, volume, from, cause }: Extract<ToPrimary, { kind: 'take' }>): Promise<void> {
     let error: unknown = null;
     try {
       this.#options.onArrival?.(volume, cause);

@@ -83,11 +83,7 @@ export const admin = {
   deployment: (volume: string) => call('GET /-/deployments/NAME', { names: [volume] }, SOON_MS),
   liveStatus: (volume: string) => call('GET /-/pulse', { query: { volume } }, SOON_MS),
   tree: (pattern?: string) => call('GET /-/tree', { query: { sizes: false, pattern } }, SOON_MS),
-  async volumes(query: PageQuery): Promise<VolumePage> {
-    const page = await call('GET /-/volumes', { query }, SOON_MS);
-    if ('next' in page) return page;
-    throw new Error('A compute node of an older release responded. Update all compute nodes.');
-  },
+  volumes: (query: PageQuery) => call('GET /-/volumes', { query }, SOON_MS) as Promise<VolumePage>,
   topology: (pattern: string) =>
     call('GET /-/topology', { query: { pattern } }, SOON_MS) as Promise<Topology>,
   statements: async () => (await call('GET /-/statements', {}, SOON_MS)).statements,

@@ -10,7 +10,7 @@ export interface CrashVector {
   readonly incarnations: Map<NodeId, string>;
 }
 
-/** A reply has no vector while its node is starting, or if the node runs a release before 0.8.0. */
+/** A reply has no vector while its node is starting. */
 export interface Vote {
   readonly crashVector?: Uint8Array;
 }

@@ -62,7 +62,7 @@ export interface PullPagesRequest {
 
 export interface PullPagesReply {
   readonly entries: readonly PageEntry[];
-  /** From level `extents` on, a block of the rows that lie among and around the entries (src/log/page-rows.ts). */
+  /** A block of the rows that lie among and around the entries (src/log/page-rows.ts). */
   readonly rows?: Uint8Array;
   /** The position to continue from, or null if the copy is complete. */
   readonly cursor: PageCursor | null;

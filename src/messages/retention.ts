@@ -12,7 +12,7 @@ export interface TellRetentionRequest {
 export interface TellRetentionReply {
   /** The number of the volume's segments that this node still stores. */
   readonly segments: number;
-  /** True if no read lease that this node has granted for the volume still holds. Release 0.6.0 never says so. */
+  /** True if no read lease that this node has granted for the volume still holds. */
   readonly isUnleased?: boolean;
   readonly refusal: Refusal | null;
 }

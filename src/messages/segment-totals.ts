@@ -1,7 +1,7 @@
 /** Adds up the segments of a storage node. */
 import type { SegmentStatus, SegmentTotals, StatusReply } from './status.ts';
 
-/** Returns the totals of a reply to a request with `onlyTotals`, which older releases answer with a list. */
+/** Returns the totals of a reply to a request with `onlyTotals`, and otherwise those of its list. */
 export function totalsOf({ totals, segments }: StatusReply): SegmentTotals {
   return totals ?? addUp(segments);
 }

@@ -72,7 +72,10 @@ export function encodeCluster(value: ClusterValue): Uint8Array {
 
 export function decodeCluster(bytes: Uint8Array): ClusterValue {
   const old = openOldValue(CLUSTER, bytes);
-  const fields = new FieldReader(CLUSTER.what, old ? upgradeCluster(old) : openEnvelope(CLUSTER, bytes, softCrc32));
+  const fields = new FieldReader(
+    CLUSTER.what,
+    old ? upgradeCluster(old) : openEnvelope(CLUSTER, bytes, softCrc32),
+  );
   const value: ClusterValue = {
     format: REGISTER_FORMAT,
     clusterId: fields.string('cluster id', MAX_ID_CHARS),
@@ -146,7 +149,14 @@ export function decodeRetention(bytes: Uint8Array): RetentionValue {
 
 /** Settings that were stored without a purpose become those of a user's volume. */
 export function encodeSettings(value: SettingsValue): Uint8Array {
-  const { volume, foreignKeys, concurrentTransactions = false, maxBytes = null, mode, purpose = 'user' } = value;
+  const {
+    volume,
+    foreignKeys,
+    concurrentTransactions = false,
+    maxBytes = null,
+    mode,
+    purpose = 'user',
+  } = value;
   const storedMode = mode === undefined ? null : modeFields(mode);
   const fields = [volume, foreignKeys, concurrentTransactions, maxBytes, storedMode, purpose];
   return encodeEnvelope(SETTINGS, fields, softCrc32);

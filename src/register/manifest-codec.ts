@@ -53,7 +53,10 @@ export function encodeManifest(value: ManifestValue): Uint8Array {
 
 export function decodeManifest(bytes: Uint8Array): ManifestValue {
   const old = openOldValue(MANIFEST, bytes);
-  const fields = new FieldReader(MANIFEST.what, old ? upgradeManifest(old) : openEnvelope(MANIFEST, bytes, softCrc32));
+  const fields = new FieldReader(
+    MANIFEST.what,
+    old ? upgradeManifest(old) : openEnvelope(MANIFEST, bytes, softCrc32),
+  );
   const volume = fields.string('volume', MAX_ID_CHARS) as VolumeId;
   const epoch = readEpoch(fields);
   const pageSizeBytes = fields.int('page size', 512, 65_536);
@@ -63,8 +66,7 @@ export function decodeManifest(bytes: Uint8Array): ManifestValue {
   const plain = fields.list('run', readRun);
   const inheritedPgs = fields.int('inherited PGs', 0);
   const span = fields.nullable('span', readSpan);
-  const runs =
-    plain.slice(0, 1).concat(PACKED_RUNS.read(fields), plain.slice(1));
+  const runs = plain.slice(0, 1).concat(PACKED_RUNS.read(fields), plain.slice(1));
   fields.end();
   fields.check(pgs.length > 0, 'no PG');
   fields.check(plain.length > 0, 'no run');

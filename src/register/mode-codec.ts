@@ -34,4 +34,3 @@ export function readModeFields(fields: FieldReader): VolumeMode {
   fields.check(typeof features === 'object' && features !== null, 'the features are not a JSON object');
   return { id, kind, manager, features: features as VolumeMode['features'] };
 }
-

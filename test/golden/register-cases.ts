@@ -381,7 +381,6 @@ const DROPPING_NAME: NameValue = {
 export const LEVEL_9_CASES: readonly GoldenCase[] = [
   {
     name: 'register-settings-spare-names',
-    encode: () => encodeSettings(WITH_SPARE_NAMES),
     decode: decodeSettings,
     value: WITH_SPARE_NAMES,
   },

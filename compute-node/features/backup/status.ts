@@ -25,8 +25,7 @@ export interface VolumeBackupStatus {
 
 export interface BackupStatus {
   readonly url: string;
-  /** Releases up to 0.7.0 leave it out. */
-  readonly clusterId?: string;
+  readonly clusterId: string;
   /** Absent if there is none. */
   readonly otherLineages?: readonly OtherLineage[];
   readonly keepMs: number;

@@ -80,8 +80,7 @@ export class Totals implements Sums {
   }
 
   addTotals(others: TotalsJson): void {
-    // A compute node of an older release does not send every sum.
-    for (const name of SUMMED) this[name] += others[name] ?? 0;
+    for (const name of SUMMED) this[name] += others[name];
     for (const [i, count] of others.buckets.entries()) if (i < BUCKETS) this.#buckets[i]! += count;
   }
 

@@ -101,13 +101,7 @@ export interface ConflictJson extends Omit<MergeOutcome['conflicts'][number], 'k
   readonly theirs: RowJson | null;
 }
 
-export interface MergeJson
-  extends Omit<MergeOutcome, 'conflicts' | 'numbers' | 'warnings' | 'migrations' | 'fromLsn' | 'isRecorded'> {
-  /** A compute node of an earlier release does not send these four fields. */
-  readonly isRecorded?: boolean;
-  readonly fromLsn?: number;
-  readonly warnings?: readonly string[];
-  readonly migrations?: readonly string[];
+export interface MergeJson extends Omit<MergeOutcome, 'conflicts' | 'numbers'> {
   readonly numbers: readonly NumberJson[];
   readonly conflicts: readonly ConflictJson[];
 }

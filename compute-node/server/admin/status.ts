@@ -25,8 +25,8 @@ const WINDOW_TIMEOUT_MS = 1_500;
 const MAX_WINDOWS = 64;
 
 export interface LiveStatusReport extends LiveStatus {
-  /** True if all storage nodes have the same host in their addresses. Releases up to 0.8.0 omit this field. */
-  readonly isOnOneHost?: boolean;
+  /** True if all storage nodes have the same host in their addresses. */
+  readonly isOnOneHost: boolean;
 }
 
 export const STATUS_ROUTES = {
@@ -83,7 +83,7 @@ export interface NodeReport {
   readonly address: string;
   readonly reachable: boolean;
   readonly error?: string | null;
-  /** The node's startup progress. A compute node of an older release omits this field. */
+  /** The node's startup progress. */
   readonly starting?: StartProgress | null;
   readonly status: StatusReply | null;
   /** See NodeSummary. */
@@ -103,20 +103,18 @@ type PageFields = Partial<Pick<StatusPage, 'next' | 'total' | 'isComplete' | 'at
 
 export interface ClusterReport extends Omit<Identity, 'tokenIssuer'>, PageFields {
   readonly clusterId: string;
-  /** The cluster's compatibility level. Releases without levels omit this field. */
-  readonly level?: LevelReport;
+  /** The cluster's compatibility level. */
+  readonly level: LevelReport;
   readonly nodes: readonly NodeReport[];
-  /** Releases up to 0.7.0 omit this field. */
-  readonly redundancy?: RedundancyReport;
+  readonly redundancy: RedundancyReport;
   readonly volumes: readonly VolumeReport[];
   /** The history windows of the compute node's most recently used volumes, where they could be read. */
   readonly windows: Readonly<Record<string, HistoryWindow>>;
-  /** The cluster's compute nodes. Releases that support only one omit this field. */
-  readonly computeNodes?: readonly TopologyNode[];
+  readonly computeNodes: readonly TopologyNode[];
   /** The backup status, or null or absent if backups are off. */
   readonly backup?: BackupStatus | null;
-  /** The running statements, oldest first. A compute node of an older release omits this field. */
-  readonly statements?: readonly RunningStatement[];
+  /** The running statements, oldest first. */
+  readonly statements: readonly RunningStatement[];
 }
 
 async function clusterReport({ node, identity }: RouteContext): Promise<ClusterReport> {

@@ -9,7 +9,7 @@ export function Regions({ statuses }: { readonly statuses: readonly GlobalStatus
       <h2>Regions</h2>
       <ul class="lines">
         {statuses.flatMap((status) =>
-          linesOf(status).map((secondary) => (
+          status.secondaries.map((secondary) => (
             <li key={`${status.name} ${secondary.region}`}>
               <b class={`state ${toneOf(secondary)}`}>{status.name}</b>
               <span>{rolesText(status, secondary)}</span>
@@ -30,15 +30,6 @@ export function Regions({ statuses }: { readonly statuses: readonly GlobalStatus
           ))}
       </ul>
     </section>
-  );
-}
-
-/** During an upgrade, the status may come from a compute node that knows only one secondary region. */
-function linesOf(status: GlobalStatus): readonly SecondaryStatus[] {
-  return (
-    status.secondaries ?? [
-      status.role === 'primary' ? { ...status, region: status.otherRegion, tail: null } : status,
-    ]
   );
 }
 

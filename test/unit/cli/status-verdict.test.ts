@@ -18,6 +18,11 @@ const redundancy = (metadataCopies: number) => ({
   failedNodes: [],
   vacatedNodes: [],
 });
+const REST = {
+  level: { level: 11, possible: 11 },
+  redundancy: { ...redundancy(6), state: 'complete' },
+  computeNodes: [],
+};
 const blocked = { vdl: 1, epoch: {}, nodes: [], obstacle: { why: 'the disks are full' } };
 
 it.each([
@@ -33,6 +38,6 @@ it.each([
   [{ attention: { counts: { failing: 1 } } }, /--attention/],
   [{ isComplete: false, authWarnings: ['no keys'] }, /cannot be listed; there is a warning/],
 ])('begins the status with a verdict: %#', (more, verdict) => {
-  const report = { uptimeMs: 1, nodes: nodes(), volumes: [], windows: {}, ...more };
+  const report = { uptimeMs: 1, nodes: nodes(), volumes: [], windows: {}, ...REST, ...more };
   expect(renderStatus(report as unknown as ClusterReport, PLAIN).split('\n')[0]).toMatch(verdict);
 });

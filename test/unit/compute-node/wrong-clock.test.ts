@@ -74,7 +74,9 @@ it('names the wrong clocks in the status and the metrics', async () => {
     node.monitor.topology(),
   ]);
   expect(
-    renderStatus({ ...identity, ...status, computeNodes }, PLAIN).match(/the clock of .* ahead/g),
+    renderStatus({ ...identity, ...status, computeNodes, statements: [] }, PLAIN).match(
+      /the clock of .* ahead/g,
+    ),
   ).toEqual([
     'the clock of compute node c1 is 365.0 days ahead',
     'the clock of storage node az1-a is 400.0 days ahead',

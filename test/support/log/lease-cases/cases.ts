@@ -130,9 +130,14 @@ export const LEASE_CASES: Readonly<Record<string, (rig: LeaseRig) => Promise<voi
 
   async 'a refused entry ends the renewals'(rig) {
     rig.answer = (node, request) => {
-      const volumes = request.volumes.map((entry) => ({ ...entry, epoch: RIVAL }));
-      const reply = rig.deliver(node, { ...request, volumes });
-      return reply && { ...reply, takesNotices: false };
+      const noticed = (request.notices ?? []).map((notice) => ({
+        ...notice,
+        release: false,
+        keep: false,
+        retention: new Uint8Array(0),
+      }));
+      const volumes = [...request.volumes, ...noticed].map((entry) => ({ ...entry, epoch: RIVAL }));
+      return rig.deliver(node, { ...request, volumes, notices: [] });
     };
     await rig.pass(100);
     await rig.commit();

@@ -47,6 +47,10 @@ log (rowid)
 });
 
 const MERGE: MergeJson = {
+  fromLsn: 9 as Lsn,
+  isRecorded: true,
+  migrations: [],
+  warnings: [],
   applied: false,
   policy: 'abort',
   base: { volume: 'main', lsn: 8 as Lsn },

@@ -17,8 +17,17 @@ const merge = {
     { ...conflict, ours: [NAME], theirs: [1] },
     { ...conflict, parent: NAME },
   ],
+  migrations: [],
+  warnings: [],
 } as unknown as MergeJson;
-const restore = { table: NAME, found: 1, different: 1, keyColumns: [NAME], differentKeys: [[NAME]] };
+const restore = {
+  table: NAME,
+  found: 1,
+  different: 1,
+  keyColumns: [NAME],
+  differentKeys: [[NAME]],
+  omittedColumns: [],
+};
 
 function progressLine(): string {
   let text = '';

@@ -16,16 +16,3 @@ it('follows the pages, and trusts the purposes of the compute node', async () =>
   );
   expect(await selectVolumes({} as Target, ['t-*'])).toEqual(['t-9', 't-10', 't-replay-0123abcd']);
 });
-
-it('uses names and settings with a compute node of release 0.5.0', async () => {
-  const all = listOf('main', 't-1', 't-1-green', 't-old', 't-replay-0123abcd', 't-rehearsal-0123abcd');
-  vi.spyOn(AdminClient.prototype, 'call').mockImplementation(
-    async (route, request) =>
-      (route === 'GET /-/volumes'
-        ? all
-        : request?.names?.[0] === 't-1-green'
-          ? { deployment: 'draft' }
-          : {}) as never,
-  );
-  expect(await selectVolumes({} as Target, ['t-*'])).toEqual(['t-1', 't-old']);
-});

@@ -39,6 +39,7 @@ async function seriesWith(count: number): Promise<readonly string[]> {
         region: 'eu',
         otherRegion: 'us',
         state: 'replicating',
+        secondaries: [{ region: 'eu', state: 'replicating', lagMs }],
       })),
     },
   };

@@ -58,7 +58,9 @@ async function statusOf(query: string, { isAttention = true, isDown = false } = 
       [openedWith('v7', { writable: false, status: () => ({ obstacle: { why: 'the disks are full' } }) })],
       0,
     ),
-    global: [{ name: 'v6', region: 'eu', state: 'disconnected' } as GlobalStatus],
+    global: [
+      { name: 'v6', secondaries: [{ region: 'eu', state: 'disconnected' }] } as unknown as GlobalStatus,
+    ],
   };
   const sources = {
     directory: {
@@ -78,7 +80,7 @@ async function statusOf(query: string, { isAttention = true, isDown = false } = 
     { ...statusOfClosed('v8', 'complete'), lagMs: 59_000 },
     statusOfClosed('v5', 'failing', null, new TidemarkError('UNAVAILABLE', 'no store')),
   ];
-  const backupsOf = async () => ({ url: '', keepMs: 0, masterKey: null, volumes });
+  const backupsOf = async () => ({ url: '', keepMs: 0, clusterId: 'c', masterKey: null, volumes });
   return {
     calls,
     ...(await readStatusPage(sources, {

@@ -137,7 +137,10 @@ describe.each(kinds)('$what value', ({ what, value, encode, decode }) => {
 
   it('is never mistaken for another kind', () => {
     for (const other of kinds)
-      if (other.what !== what) expect(codeOf(other.decode, encode())).toBe('CORRUPT');
+      if (other.what !== what) {
+        const isKnownVersion = encode()[0]! <= other.encode()[0]!;
+        expect(codeOf(other.decode, encode())).toBe(isKnownVersion ? 'CORRUPT' : 'WRONG_FORMAT');
+      }
   });
 
   it('refuses intact bytes of any other shape', () => {

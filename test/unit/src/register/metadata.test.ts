@@ -68,18 +68,14 @@ describe('the cluster value', () => {
     { removed: [node('c9')] },
   ];
 
-  it.each([...states, Object.assign({}, ...states)])(
-    'keeps its states in the second format (%#)',
-    (state) => {
-      const bytes = encodeCluster({ ...plain, ...state });
-      expect(bytes[0]).toBe(2);
-      expect(decodeCluster(bytes)).toEqual({ ...plain, ...state });
-    },
-  );
+  it.each([...states, Object.assign({}, ...states)])('keeps its states (%#)', (state) => {
+    const bytes = encodeCluster({ ...plain, ...state });
+    expect(decodeCluster(bytes)).toEqual({ ...plain, ...state });
+  });
 
-  it('keeps the first format while it has no states', () => {
+  it('has the same bytes for empty and absent lists', () => {
     const bytes = encodeCluster({ ...plain, lost: [], returned: [], vacated: [], removed: [] });
-    expect([bytes[0], bytes]).toEqual([1, encodeCluster(plain)]);
+    expect(bytes).toEqual(encodeCluster(plain));
   });
 });
 

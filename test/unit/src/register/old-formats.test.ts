@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { softCrc32 } from '../../../../src/base/crc32.ts';
 import { encodeEnvelope, openEnvelope } from '../../../../src/base/envelope.ts';
-import type { NodeId, PgIndex } from '../../../../src/log/lsn.ts';
+import { NO_LSN, type NodeId, type PgIndex, toRunId } from '../../../../src/log/lsn.ts';
 import * as codec from '../../../../src/register/codec.ts';
 import { decodeManifest, encodeManifest } from '../../../../src/register/manifest-codec.ts';
 import type { RetentionValue } from '../../../../src/register/values.ts';
@@ -58,9 +58,8 @@ function retentionV1({ volume, floor, windowMs, dropped, pins }: RetentionValue)
 it('lets segments install one manifest and retention in either version, and gossip across them', () => {
   const cluster = new StorageCluster();
   const volume = new TestVolume();
-  const retention = volume.retention(0, [
-    { name: 'snapshot:s', point: { volume: volume.volume, run: 0, lsn: 0 } },
-  ] as never);
+  const point = { volume: volume.volume, run: toRunId(0), lsn: NO_LSN };
+  const retention = volume.retention(0, [{ name: 'snapshot:s', point }]);
   const newest = volume.install(0, retention);
   const oldest = { ...newest, manifest: manifestV1(newest.manifest), retention: retentionV1(retention) };
   for (const [index, node] of cluster.nodeIds.entries())
