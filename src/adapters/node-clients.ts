@@ -61,8 +61,6 @@ export interface ClientsOptions {
   readonly who: string;
   /** Describes this process, if it is a storage node. */
   readonly self?: () => CallingNode;
-  /** Returns whether this process of an older release has called. It cannot say otherwise that it knows this one. */
-  readonly hasCalled?: (process: NodeProcess) => boolean;
 }
 
 /** Where this process's address for a node leads: to the process in question, to another one, or nowhere. */
@@ -301,7 +299,7 @@ export class NodeClients {
 
   /** Returns null if the process at the address admits this one. If it has done so before, it need only respond. */
   async #ask(route: Route, wasAdmitted: boolean): Promise<TidemarkError | null> {
-    const { who, self, hasCalled } = this.#options;
+    const { who, self } = this.#options;
     const { nodeId, address } = route.node;
     const isListed = this.#isListed(route);
     try {
@@ -315,7 +313,7 @@ export class NodeClients {
           : [],
       );
       const caller = self?.() ?? null;
-      const { seed, refusal } = await this.#identify(route, {
+      const { refusal } = await this.#identify(route, {
         clusterId: '',
         who,
         isListed,
@@ -323,7 +321,6 @@ export class NodeClients {
         caller,
       });
       if (refusal === null) return null;
-      if (hasCalled?.({ nodeId, seed }) === true) return null;
       const message = `the storage node ${nodeId} at ${address} is not used: ${refusal.message}`;
       if (refusal.code !== 'WRONG_CLUSTER') return new TidemarkError('UNAVAILABLE', message);
       const error = new StrangerError(message);

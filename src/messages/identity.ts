@@ -3,11 +3,8 @@
  * tells the two apart. Before a process uses an address, it asks which process is there, and whether that one belongs with
  * the processes that the caller knows (docs/adr/0019-a-copy-is-another-cluster.md).
  */
-import { incarnationCounter, incarnationSeed } from '../log/incarnation.ts';
 import type { NodeId } from '../log/lsn.ts';
-import { decodeCrashVector } from './crash-vector.ts';
 import type { Refusal } from './refusal.ts';
-import type { StatusReply } from './status.ts';
 
 /** One run of a storage node. Every start chooses a new random seed, which no copy of the disk has. */
 export interface NodeProcess {
@@ -51,23 +48,3 @@ export const WHO_IS_THERE: IdentifyRequest = {
   vouchers: [],
   caller: null,
 };
-
-/**
- * Stands in for the reply of a release before 0.9.0, which calls no voucher. Its crash vector has the processes that have
- * called it, and those of a copy never have.
- */
-export function identityFromStatus(
-  { incarnation, clusterId, crashVector }: StatusReply & { readonly crashVector?: Uint8Array },
-  { isListed, vouchers }: IdentifyRequest,
-): IdentifyReply {
-  const heard = decodeCrashVector(crashVector ?? new Uint8Array(0)).incarnations;
-  const isKnown = vouchers.some(({ nodeId, seed }) => incarnationSeed(heard.get(nodeId) ?? '') === seed);
-  const message =
-    'it runs an older release, and has heard from none of the storage nodes that this process uses. Upgrade it, or add it to the list of nodes';
-  return {
-    seed: incarnationSeed(incarnation),
-    clusterId,
-    hasIncarnation: incarnationCounter(incarnation) > 0,
-    refusal: isListed || isKnown ? null : { code: 'UNAVAILABLE', message, promised: null },
-  };
-}

@@ -57,8 +57,6 @@ export class Peers {
   readonly #doubles = new Set<string>();
   /** When such a process that lists this node last called, by its id. */
   readonly #doubleCalledAtMs = new Map<NodeId, number>();
-  /** The seed of each peer's last call, if that peer runs a release before 0.9.0. */
-  readonly #olderCallers = new Map<NodeId, string>();
   readonly #warned = new Set<string>();
 
   constructor(options: PeersOptions) {
@@ -74,7 +72,6 @@ export class Peers {
       logger,
       who: storageNodeName(self.nodeId),
       self: () => ({ ...self, seed: incarnationSeed(core.incarnation), isEmpty: core.clusterId === '' }),
-      hasCalled: ({ nodeId, seed }) => this.#olderCallers.get(nodeId) === seed,
     });
     this.learn('', recorded);
     return this.#connected;
@@ -114,11 +111,9 @@ export class Peers {
     return { method: request.method, body: first.isCallerUnknown === true ? await exchange() : first };
   }
 
-  /** Applies invariant 1. A release before 0.9.0 cannot ask to be admitted, and level 11 shuts it out. */
-  mayHear({ nodeId, incarnation, identifies }: ExchangeMemoryRequest): boolean {
+  /** Applies invariant 1. */
+  mayHear({ nodeId, incarnation }: ExchangeMemoryRequest): boolean {
     const seed = incarnationSeed(incarnation);
-    if (identifies !== true && this.#nodes.routeOf(nodeId) !== null) this.#olderCallers.set(nodeId, seed);
-    if (identifies !== true) return true;
     const { present = '', previous = '' } = this.#heard.get(nodeId) ?? {};
     if (this.#nodes.routeOf(nodeId)?.seed !== seed)
       return incarnationCounter(incarnation) > 0 && (incarnation === present || incarnation === previous);

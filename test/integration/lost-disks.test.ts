@@ -5,7 +5,7 @@ import type { ComputeNode } from '../../compute-node/node.ts';
 import { GrpcStorageNodeClient } from '../../src/adapters/grpc/client.ts';
 import { createLogger } from '../../src/adapters/logger.ts';
 import { NO_EPOCH } from '../../src/log/epoch.ts';
-import { incarnationCounter } from '../../src/log/incarnation.ts';
+import { incarnationCounter, incarnationSeed } from '../../src/log/incarnation.ts';
 import type { NodeId } from '../../src/log/lsn.ts';
 import { InProcessCluster, sql } from '../support/processes/in-process-cluster.ts';
 
@@ -49,7 +49,8 @@ async function remembers(keeper: NodeId, nodeId: NodeId): Promise<boolean> {
   const question = {
     clusterId: '',
     nodeId,
-    incarnation: '',
+    // The keeper hears only that process, so this repeats the question with which it has started.
+    incarnation: `0.${incarnationSeed((await statusOf(nodeId)).incarnation)}`,
     segments: [],
     registers: [],
     asks: { after: '' },

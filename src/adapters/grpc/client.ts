@@ -6,9 +6,7 @@
  * The client never retries. A malformed reply fails with CORRUPT and never reaches the caller.
  */
 import { assert } from '../../base/assert.ts';
-import { isTidemarkError, TidemarkError } from '../../base/errors.ts';
-import { type IdentifyReply, type IdentifyRequest, identityFromStatus } from '../../messages/identity.ts';
-import { NO_VOLUME } from '../../messages/status.ts';
+import { TidemarkError } from '../../base/errors.ts';
 import { ProcessLevel, toolName } from '../../level/process-level.ts';
 import type { ClientStream, StorageNodeClient, StreamHandlers } from '../../messages/transport.ts';
 import type { NodeId } from '../../log/lsn.ts';
@@ -77,10 +75,7 @@ export class GrpcStorageNodeClient implements StorageNodeClient {
   ): Promise<StorageNodeMethods[M]['reply']> {
     if (this.#isClosed) throw this.#closedError();
     const timeoutMs = options.timeoutMs * this.#deadlines.factor;
-    const calling = this.#connection(method).calls.call(method, request, timeoutMs);
-    const reply = await (method === 'identify'
-      ? calling.catch((error: unknown) => this.#identifyOlder(error, request as IdentifyRequest, options))
-      : calling);
+    const reply = await this.#connection(method).calls.call(method, request, timeoutMs);
     if (reply instanceof TidemarkError) throw this.#malformed(method, reply);
     return reply as StorageNodeMethods[M]['reply'];
   }
@@ -107,18 +102,6 @@ export class GrpcStorageNodeClient implements StorageNodeClient {
       connection?.calls.close();
       connection?.channel.close();
     }
-  }
-
-  async #identifyOlder(
-    error: unknown,
-    request: IdentifyRequest,
-    options: { readonly timeoutMs: number },
-  ): Promise<IdentifyReply> {
-    if (!isTidemarkError(error, 'UNSUPPORTED')) throw error;
-    return identityFromStatus(
-      await this.call('status', { clusterId: '', onlyVolume: NO_VOLUME }, options),
-      request,
-    );
   }
 
   #onLevelRisen(): void {

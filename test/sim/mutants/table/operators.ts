@@ -77,8 +77,8 @@ export const OPERATOR_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: PEERS_SOURCE,
-        find: 'if (identifies !== true) return true;',
-        replace: 'if (identifies !== undefined) return true;',
+        find: 'if (this.#nodes.routeOf(nodeId)?.seed !== seed)',
+        replace: 'if (seed === "")',
       },
     ],
   },
@@ -154,19 +154,6 @@ export const OPERATOR_MUTANTS: readonly Mutant[] = [
     arena: 'tests',
     hint: { file: PEERS, title: 'still in its list' },
     edits: [{ file: PEERS_SOURCE, find: 'if (other > reached) {', replace: 'if (other < 0) {' }],
-  },
-  {
-    name: 'older-stranger-used',
-    rule: 'A node of an older release must have heard from a voucher.',
-    arena: 'tests',
-    hint: { file: PEERS, title: 'older release' },
-    edits: [
-      {
-        file: 'src/messages/identity.ts',
-        find: 'isListed || isKnown ?',
-        replace: 'isListed || isKnown || heard.size === 0 ?',
-      },
-    ],
   },
   {
     name: 'empty-node-remembered',

@@ -1,8 +1,5 @@
 /** Which processes talk to each other. The operator's simulator runs the same rules with whole nodes. */
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { encodeCrashVector } from '../../../../src/messages/crash-vector.ts';
-import { identityFromStatus, WHO_IS_THERE } from '../../../../src/messages/identity.ts';
-import type { StatusReply } from '../../../../src/messages/status.ts';
 import { AddressNet, type NetProcess, nodeAt } from '../../../support/storage/address-net.ts';
 
 const IDS = ['a', 'b', 'c', 'd'];
@@ -169,18 +166,4 @@ describe('a compute node', () => {
     await wait();
     expect(await Promise.all(IDS.map(compute.uses))).toEqual(['a-copy', 'b-copy', 'c-copy', null]);
   });
-});
-
-it('a node of an older release is used at a recorded address only if it has heard from a voucher', () => {
-  const crashVector = encodeCrashVector('ours', [
-    ['a', '4.live'],
-    ['b', '7.own'],
-  ]);
-  const status = { incarnation: '7.own', clusterId: 'ours', crashVector } as unknown as StatusReply;
-  const isUsed = (seed: string, isListed: boolean) =>
-    identityFromStatus(status, { ...WHO_IS_THERE, isListed, vouchers: [{ ...nodeAt('x/a'), seed }] })
-      .refusal === null;
-  expect([isUsed('live', false), isUsed('copy', false), isUsed('copy', true)]).toEqual([true, false, true]);
-  const spare = { ...status, crashVector: encodeCrashVector('ours', []) };
-  expect(identityFromStatus(spare, { ...WHO_IS_THERE, isListed: false }).refusal).not.toBeNull();
 });
