@@ -7,6 +7,7 @@
 import type { DeploymentScenario } from '../deployments/run-seed.ts';
 import type { LivenessBias } from '../liveness/run-seed.ts';
 import type { RegionScenario } from '../regions/run-seed.ts';
+import type { OperatorBias } from '../operator/run-seed.ts';
 import type { RepairBias } from '../repair/run-seed.ts';
 import type { SeedOptions } from '../run-seed.ts';
 import type { ArenaName } from './arenas/arenas.ts';
@@ -34,6 +35,8 @@ export interface Mutant {
     | SeedBias
     | Partial<LivenessBias>
     | Partial<RepairBias>
+    | (Partial<OperatorBias> &
+        Partial<Record<'spares' | 'copiedDisks' | 'copyCompute' | 'copyGrows', unknown>>)
     | Partial<RegionScenario>
     | Partial<DeploymentScenario>
     | { readonly title: string; readonly file: string };
