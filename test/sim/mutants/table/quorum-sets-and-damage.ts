@@ -12,6 +12,19 @@ function inWriterTest(title: string): Pick<Mutant, 'arena' | 'hint'> {
 
 export const QUORUM_SETS_AND_DAMAGE: readonly Mutant[] = [
   {
+    name: 'needed-segment-left-behind',
+    rule: 'A writer stops sending to a segment only if four others of its PG are ahead of it.',
+    arena: 'tests',
+    hint: { file: 'test/unit/compute-node/log/write/log-budgets.test.ts', title: 'lacks its quorum' },
+    edits: [
+      {
+        file: 'compute-node/log/write/writer-pg.ts',
+        find: 'return quorum.isWriteQuorum((node) => ahead.some((other) => other.nodeId === node));',
+        replace: 'return true;',
+      },
+    ],
+  },
+  {
     name: 'newcomer-blocks-quorum',
     rule: 'A newcomer that is copying is in no quorum, so any two nodes may be down meanwhile.',
     ...inWriterTest('by four of the old six'),

@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest';
 import { LogBudgets } from '../../../../../compute-node/cluster/log-budgets.ts';
 import { LogCharges } from '../../../../../compute-node/log/write/io/log-charges.ts';
+import type { NodeId } from '../../../../../src/log/lsn.ts';
 import { mtrOf, NODES, WriterNet } from '../../../../support/log/writer-net.ts';
 
 const PRESENT = NODES.slice(0, 5);
@@ -46,14 +47,22 @@ it('keeps the log for an absent node within one budget, and delays no commit', (
 });
 
 it('gives up no record that lacks its quorum', () => {
-  for (const { net, charges, commit, deliver } of setUp(1).writers) {
-    commit(PRESENT);
-    commit(NODES.slice(0, 3));
-    charges.shed();
-    expect(net.writer.vdl).toBeLessThan(net.writer.headLsn);
-    deliver(PRESENT);
-    expect(net.writer.vdl).toBe(net.writer.headLsn);
-  }
+  const { budgets } = setUp(0);
+  const net = new WriterNet({ pgCount: 2 });
+  const charges = new LogCharges(net.writer, budgets);
+  const [slow] = NODES.slice(5) as [NodeId];
+  net.upAll();
+  net.step({ kind: 'node-full', node: slow });
+  // The slow node lacks a record of each PG. The first has its quorum, and the second needs that node for it.
+  const durableLsn = net.commit(1);
+  net.deliverAll(PRESENT);
+  const waitingLsn = net.commit(9);
+  net.deliverAll(NODES.slice(0, 3));
+  expect(net.writer.laggingBytes).toBeGreaterThan(0);
+  expect([charges.shed(), net.writer.vdl]).toEqual([0, durableLsn]);
+  net.step({ kind: 'node-drained', node: slow });
+  net.deliverAll([slow]);
+  expect(net.writer.vdl).toBe(waitingLsn);
 });
 
 it('holds back the writers with commits in flight while the node has too many', () => {
