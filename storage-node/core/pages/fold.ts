@@ -8,9 +8,10 @@
  *    computed one that had its key.
  * 2. An image lies at the end of an entry, or it would hide the rest of a bundle from a reader on another branch.
  */
+import { assert } from '../../../src/base/assert.ts';
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import type { KvEntries, KvOp, KvRange } from '../../../src/env/env.ts';
-import { type Lsn, NO_LSN, type PageNumber } from '../../../src/log/lsn.ts';
+import { NO_LSN, type PageNumber } from '../../../src/log/lsn.ts';
 import { headRun } from '../../../src/timeline/visibility.ts';
 import { type Coroutine, pause, readRange, writeStore } from '../api/coroutine.ts';
 import type { DiskFreeSpace } from '../api/effects.ts';
@@ -55,13 +56,12 @@ export function* foldChains(
     };
     const listed: KvEntries = yield* readRange(range);
     const pages: PageNumber[] = [...new Set(listed.map(({ key }) => parsePageKey(key).page))];
-    const long = new Map<PageNumber, Lsn>();
+    const long = new Map<PageNumber, readonly EntryOutline[]>();
     const pinnedLsn = (segment.retention?.pins ?? []).reduce((lsn, { point }) => Math.max(lsn, point.lsn), 0);
     for (const [page, entries] of yield* readOutlines(env, segment, pages, segment.coalesced)) {
       storedBytes += bytesOf(entries);
       const chain = chainOf(entries, pinnedLsn);
-      if (bytesOf(chain) <= LONG_CHAIN_BYTES) continue;
-      long.set(page, chain.reduce<number>((lsn, { lastLsn }) => Math.max(lsn, lastLsn), NO_LSN) as Lsn);
+      if (bytesOf(chain) > LONG_CHAIN_BYTES) long.set(page, chain);
     }
     if (!isAtRest(segment) || env.freeSpace !== 'enough') return;
     if (long.size > 0) storedBytes += yield* writeImages(env, segment, long);
@@ -79,11 +79,15 @@ function chainOf(entries: readonly EntryOutline[], pinnedLsn: number): readonly 
   return entries.slice(Math.max(0, base)).filter(({ firstLsn }) => firstLsn > pinnedLsn);
 }
 
+function endOf(chain: readonly EntryOutline[]): number {
+  return chain.reduce<number>((lsn, { lastLsn }) => Math.max(lsn, lastLsn), NO_LSN);
+}
+
 /** Writes an image of each page whose newest record the head sees. Returns their size. */
 function* writeImages(
   env: CoalesceEnv,
   segment: Segment,
-  newestLsns: ReadonlyMap<PageNumber, Lsn>,
+  chains: ReadonlyMap<PageNumber, readonly EntryOutline[]>,
 ): Coroutine<number> {
   const { keys, volume, vdl, runs } = segment;
   const run = headRun(runs);
@@ -92,14 +96,19 @@ function* writeImages(
   let bytes = 0;
   try {
     const point = { volume, run: run.id, lsn: vdl };
-    const pages = [...newestLsns.keys()];
+    const pages = [...chains.keys()];
     for (const { page, lsn, data } of yield* readPages(
       readEnv,
       point,
       partsAt(env, segment, run, vdl),
       pages,
     )) {
-      if (lsn !== newestLsns.get(page)) continue;
+      const chain = chains.get(page) ?? [];
+      if (lsn !== endOf(chain)) continue;
+      assert(
+        chain.some(({ lastLsn }) => lastLsn === lsn),
+        'a folded image must lie at the end of an entry',
+      );
       const image = { isRecord: false, isKept: true, prevLsn: NO_LSN, sinceKeptBytes: 0, data };
       const key = keys.image(page, lsn);
       const value = env.values.encodeImage(key, image);
@@ -112,6 +121,7 @@ function* writeImages(
     noteDamage(env, error);
     throw error;
   }
+  assert(segment.work.isRunning('coalescing'), 'a fold must run in place of a round');
   yield* writeStore(ops);
   segment.storedPages.grow(bytes);
   // The next pass takes the new marks, although the horizon has not moved.

@@ -9,7 +9,13 @@
  * Among these lie *undone* entries, which no retained read point sees: those of a backtrack or of an unfinished large
  * commit. They go too, although no newer image has replaced them. The first of each series leaves a *stub*, a bundle without
  * data. Its backlink still reveals the loss of the record before it.
+ *
+ * Invariants. They hold whatever entries a damaged store returns, and are asserted.
+ * 1. No entry that reaches the GC horizon goes.
+ * 2. The *base* of each run and pin stays: the newest permanent image that its read point sees.
+ * 3. So does every entry that the head sees above its base.
  */
+import { assert } from '../../../src/base/assert.ts';
 import { countLeading } from '../../../src/base/bisect.ts';
 import { type Lsn, NO_LSN } from '../../../src/log/lsn.ts';
 import type { ReadPoint, Run } from '../../../src/log/run.ts';
@@ -55,6 +61,7 @@ export class Needs {
     const knowsPins = pins.every(({ run, lsn }) => runById(runs, run) !== null && lsn <= pagesThrough);
     // A run may end with the records of another PG, above everything that this segment has coalesced.
     const horizon = retention.dropped ? floor : (Math.min(retention.floor, reachOf(segment) + 1) as Lsn);
+    assert(floor <= retention.floor, 'collection must stay below the committed GC horizon');
     this.isOnlyPinned = retention.dropped && knowsPins;
     this.#segment = segment;
     this.#floor = floor;
@@ -77,7 +84,8 @@ export class Needs {
 
   /** Takes all of a page's entries below the horizon, oldest first. Returns those to delete, and the stubs to write. */
   judge(entries: readonly EntryOutline[]): { readonly gone: EntryOutline[]; readonly stubs: Stub[] } {
-    const isReplaced = this.#replacedAmong(entries);
+    const bases = new Map<Need, Lsn>();
+    const isReplaced = this.#replacedAmong(entries, bases);
     const gone: EntryOutline[] = [];
     const stubs: Stub[] = [];
     /** The end of the newest entry that stays, until a stub links to it. */
@@ -98,21 +106,40 @@ export class Needs {
         unlinkedLsn = null;
       }
     }
+    this.#check(gone, bases);
     return { gone, stubs };
+  }
+
+  #check(gone: readonly EntryOutline[], bases: ReadonlyMap<Need, Lsn>): void {
+    const baseLsns = new Set(bases.values());
+    const head = this.#oldestOfRuns.at(-1);
+    const headBase = (head && bases.get(head)) ?? Number.POSITIVE_INFINITY;
+    for (const { firstLsn, lastLsn, isPermanent } of gone) {
+      assert(lastLsn < this.#floor, 'collection must keep an entry that reaches the GC horizon');
+      assert(!isPermanent || !baseLsns.has(firstLsn), 'collection must keep the base of each run and pin');
+      assert(
+        lastLsn <= headBase || !this.isSeenByHead(firstLsn),
+        'collection must keep what the head sees above its base',
+      );
+    }
   }
 
   #isUndone({ firstLsn, lastLsn }: EntryOutline): boolean {
     return lastLsn < this.#floor && this.#seen?.overlaps(firstLsn, lastLsn) === false;
   }
 
-  #replacedAmong(entries: readonly EntryOutline[]): (entry: EntryOutline) => boolean {
+  /** Adds the LSN of each base that it finds to `bases`. */
+  #replacedAmong(entries: readonly EntryOutline[], bases: Map<Need, Lsn>): (entry: EntryOutline) => boolean {
     const { volume } = this.#segment;
     const images = entries.filter(({ isPermanent }) => isPermanent);
     const baseOf = (need: Need): Lsn | null => {
       const image = images.findLast(
         ({ firstLsn }) => firstLsn <= need.lsn && isVisible(need.path, volume, firstLsn),
       );
-      if (image !== undefined) return image.firstLsn;
+      if (image !== undefined) {
+        bases.set(need, image.firstLsn);
+        return image.firstLsn;
+      }
       return need.path.some((stretch) => stretch.volume !== volume) ? NO_LSN : null;
     };
     // A run without an image below the GC horizon needs nothing below it.

@@ -4,6 +4,8 @@ import type { Mutant } from '../mutant.ts';
 const READ_REQUESTS = 'storage-node/core/pages/read-requests.ts';
 const PAGE_READ = 'storage-node/core/pages/page-read.ts';
 const NEEDS = 'storage-node/core/pages/needs.ts';
+const COLLECT = 'storage-node/core/pages/collect.ts';
+const FOLD = 'storage-node/core/pages/fold.ts';
 const FLOOR_WINDOW = 'compute-node/log/write/writer-floor.ts';
 const FLOOR_KEEPER = 'compute-node/log/write/io/floor-keeper.ts';
 const TRACKER = 'src/quorum/volume-tracker.ts';
@@ -12,8 +14,8 @@ const VOLUME_FILE = 'compute-node/engine/worker/vfs/volume-file.ts';
 const BATCH_RUN = 'compute-node/engine/batch-run.ts';
 const OUTPUT = 'compute-node/engine/worker/output.ts';
 
-function inLongPast(title: string): Pick<Mutant, 'arena' | 'hint'> {
-  return { arena: 'tests', hint: { file: 'test/unit/storage-node/core/pages/long-past.test.ts', title } };
+function inPagesTest(name: string, title: string): Pick<Mutant, 'arena' | 'hint'> {
+  return { arena: 'tests', hint: { file: `test/unit/storage-node/core/pages/${name}.test.ts`, title } };
 }
 
 export const READS_AND_HISTORY: readonly Mutant[] = [
@@ -141,28 +143,111 @@ export const READS_AND_HISTORY: readonly Mutant[] = [
   {
     name: 'pinned-branch-taken-as-undone',
     rule: 'Records are undone only if no pin sees them either.',
-    ...inLongPast('stay if a pin sees them'),
+    ...inPagesTest('long-past', 'stay if a pin sees them'),
     edits: [{ file: NEEDS, find: '[...this.#oldestOfRuns, ...this.#pins]', replace: 'this.#oldestOfRuns' }],
   },
   {
     name: 'partial-span-kept',
     rule: 'A node that lacks the end of an unfinished large commit still collects the part that it has.',
-    ...inLongPast('of a large commit expire'),
+    ...inPagesTest('long-past', 'of a large commit expire'),
     edits: [{ file: NEEDS, find: 'reachOf(segment) + 1', replace: 'pagesThrough + 1' }],
   },
   {
     name: 'undone-without-stub',
     rule: 'Collected undone records leave a stub, whose backlink reveals the loss of the record before them.',
-    ...inLongPast('leave a stub'),
+    ...inPagesTest('long-past', 'leave a stub'),
     edits: [{ file: NEEDS, find: 'return { gone, stubs };', replace: 'return { gone, stubs: [] };' }],
   },
   {
     name: 'folded-image-thinned',
     rule: 'A fold drops the cached head, which may name the key of its image as one to delete.',
-    ...inLongPast('keep a folded image'),
+    ...inPagesTest('long-past', 'keep a folded image'),
+    edits: [{ file: FOLD, find: 'segment.chains.heads.drop(page);', replace: '' }],
+  },
+  {
+    name: 'fold-within-a-bundle',
+    rule: 'A folded image lies at the end of an entry, or it would hide the rest of a bundle.',
+    ...inPagesTest('long-past', 'ends within a bundle'),
+    edits: [{ file: FOLD, find: 'if (lsn !== endOf(chain)) continue;', replace: '' }],
+  },
+  {
+    name: 'fold-beside-a-round',
+    rule: 'A fold runs in place of a round, which could otherwise delete its image.',
+    ...inPagesTest('long-past', 'are folded once'),
     edits: [
-      { file: 'storage-node/core/pages/fold.ts', find: 'segment.chains.heads.drop(page);', replace: '' },
+      {
+        file: 'storage-node/core/background/segment-tasks.ts',
+        find: "'coalescing', this.#folding(segment)",
+        replace: "'sampling', this.#folding(segment)",
+      },
     ],
+  },
+  {
+    name: 'collection-above-the-horizon',
+    rule: 'Collection stays below the committed GC horizon.',
+    ...inPagesTest('collect', 'deletes page history below'),
+    edits: [
+      {
+        file: COLLECT,
+        find: 'Math.min(segment.floor, segment.coalesced + 1) as Lsn',
+        replace: '(segment.coalesced + 1) as Lsn',
+      },
+    ],
+  },
+  {
+    name: 'bundle-across-the-horizon-collected',
+    rule: 'An undone bundle stays while it reaches the GC horizon. Two lines ensure that, and the mutant removes both.',
+    ...inPagesTest('long-past', 'reaches the GC horizon'),
+    edits: [
+      { file: NEEDS, find: 'return lastLsn < this.#floor && ', replace: 'return ' },
+      {
+        file: NEEDS,
+        find: ' || isRetained(runs, { floor, pins: [] }, { volume, run: id, lsn: lastLsn })',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'deltas-of-the-head-collected',
+    rule: 'Collection keeps the records between a page’s base and the GC horizon.',
+    ...inPagesTest('long-past', 'expire although'),
+    edits: [
+      {
+        file: NEEDS,
+        find: 'return end < keepFrom &&',
+        replace: 'return (end < keepFrom || !entry.isImage) &&',
+      },
+    ],
+  },
+  {
+    name: 'log-of-remembered-rounds-collected',
+    rule: 'The log reaches back to the start of the remembered rounds.',
+    ...inPagesTest('collect', 'what a lost round would need'),
+    edits: [
+      {
+        file: 'storage-node/core/pages/flush.ts',
+        find: 'neededFrom: log.neededFrom',
+        replace: 'neededFrom: coalesced',
+      },
+    ],
+  },
+  {
+    name: 'round-above-the-vdl',
+    rule: 'A round takes only records at or below the VDL.',
+    ...inPagesTest('coalesce', 'above the VDL'),
+    edits: [
+      {
+        file: 'storage-node/core/pages/coalesce.ts',
+        find: '    segment.settledLsn,\n',
+        replace: '    segment.scl,\n',
+      },
+    ],
+  },
+  {
+    name: 'round-across-runs',
+    rule: 'A round lies in one run.',
+    ...inPagesTest('long-past', 'do not pile up'),
+    edits: [{ file: 'storage-node/core/segment/held-log.ts', find: 'pieceRun !== run || ', replace: '' }],
   },
   {
     name: 'floor-raised-around-a-pin',

@@ -28,6 +28,18 @@ function opened(options: ConstructorParameters<typeof StorageCluster>[0]) {
 }
 
 describe('coalescing', () => {
+  test('leaves the records above the VDL in the log', () => {
+    const images: PageNumber[] = [];
+    const { cluster, volume, append } = opened({
+      limits: { roundAgeMs: 50 },
+      onDisk: (_node, effect) => void images.push(...imagesIn(effect)),
+    });
+    append([volume.write(1, 1, { image: true })]);
+    cluster.ask(NODE, 'append', volume.append([volume.write(2, 1, { image: true })]));
+    cluster.advance(1_000);
+    expect(images).toEqual([1]);
+  });
+
   test('reaches every closed volume of a node whose segments take turns', () => {
     let images = 0;
     const cluster = new StorageCluster({

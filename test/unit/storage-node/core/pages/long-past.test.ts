@@ -30,8 +30,8 @@ function started(options: { readonly limits?: Partial<CoreLimits> } = {}) {
   write(1, { image: true });
   write(2);
   const clean = { run: volume.headRun, lsn: volume.lastLsn };
-  const backtrack = (): void => {
-    volume.takeOver(`w${volume.epoch.number + 1}`, volume.lastLsn, clean);
+  const backtrack = (to = clean): void => {
+    volume.takeOver(`w${volume.epoch.number + 1}`, volume.lastLsn, to);
     install();
   };
   const expire = (pins: Parameters<TestVolume['retention']>[1] = []): void => {
@@ -120,6 +120,18 @@ describe('undone records', () => {
     expect(read()).toBe('right');
   });
 
+  test('stay while their bundle reaches the GC horizon', () => {
+    const { cluster, volume, append, backtrack, read } = started();
+    // The image leaves a garbage mark, so that collection examines the page.
+    append([volume.write(1, 2, { image: true })]);
+    append([3, 4].map((fill) => volume.write(1, fill)));
+    const horizon = { run: volume.headRun, lsn: volume.lastLsn };
+    backtrack();
+    cluster.call(NODE, 'install', volume.install(0, volume.retention(horizon.lsn)));
+    cluster.advance(3_000);
+    expect([read(horizon), read()]).toEqual(['right', 'right']);
+  });
+
   test('stay if a pin sees them', () => {
     const { volume, write, backtrack, expire, read, storedPages } = undone(2);
     write(7, { image: true });
@@ -182,6 +194,20 @@ describe('the chains of an idle segment', () => {
     const { space } = cluster.ask(NODE, 'status', { clusterId: '' });
     expect(space?.liveBytes).toBe(5 * PAGE_SIZE_BYTES);
     expect(space?.historyBytes).toBeLessThan(PAGE_SIZE_BYTES);
+  });
+
+  test('are not folded where a backtrack ends within a bundle', () => {
+    const { volume, append, backtrack, expire, read, storedPages } = started();
+    const records = [3, 4, 5].flatMap((fill) =>
+      PAGES.map((page) => volume.write(page, fill, { offset: 0, length: 3_000 })),
+    );
+    const within = { run: volume.headRun, lsn: (volume.lastLsn - PAGES.length) as Lsn };
+    append(records);
+    backtrack(within);
+    append([volume.write(5, 1, { image: true })]);
+    expire();
+    expect(storedPages()).toBeGreaterThan(3 * PAGES.length);
+    expect(read()).toBe('right');
   });
 
   test('keep a folded image that has the key of a computed one', () => {
