@@ -1,14 +1,14 @@
 /**
- * Defines the bulk load ("filling") that imports and restores use. A new volume's pages bypass the log and
+ * Defines the bulk load that imports and restores use. A new volume's pages bypass the log and
  * are written once to each disk, in page form. The caller supplies a whole database in page order, and the
  * volume appears atomically at the end or not at all.
  *
- *     const filling = await filler.open('shop', { committedAtMicros });
+ *     const load = await loader.open('shop', { committedAtMicros });
  *     try {
- *       for (…) await filling.write(firstPage, bytes);
- *       await filling.finish(pageCount);
+ *       for (…) await load.write(firstPage, bytes);
+ *       await load.finish(pageCount);
  *     } catch (error) {
- *       await filling.abort();
+ *       await load.abort();
  *       throw error;
  *     }
  */

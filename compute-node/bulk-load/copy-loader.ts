@@ -17,7 +17,7 @@ const PAGES_TIMEOUT_MS = 30_000;
 /** The first check request waits until all received pages are flushed. */
 const CHECK_TIMEOUT_MS = 120_000;
 
-type BulkLoadMethod = 'beginFilling' | 'fillPages' | 'checkFilling' | 'install';
+type BulkLoadMethod = 'beginBulkLoad' | 'loadPages' | 'checkBulkLoad' | 'install';
 export type RequestOf<M extends BulkLoadMethod> = StorageNodeMethods[M]['request'];
 
 /** A range of pages that is read back and verified in one request. */
@@ -30,7 +30,7 @@ export interface Stretch {
 export class CopyLoader {
   readonly #node: NodeId;
   readonly #client: StorageNodeClient | undefined;
-  readonly #of: RequestOf<'beginFilling'>;
+  readonly #of: RequestOf<'beginBulkLoad'>;
   readonly #maxCallMs: number;
   readonly #inFlight = new Set<Promise<void>>();
   #failure: TidemarkError | null = null;
@@ -39,7 +39,7 @@ export class CopyLoader {
   constructor(
     node: NodeId,
     client: StorageNodeClient | undefined,
-    of: RequestOf<'beginFilling'>,
+    of: RequestOf<'beginBulkLoad'>,
     maxCallMs = CHECK_TIMEOUT_MS,
   ) {
     this.#node = node;
@@ -54,13 +54,13 @@ export class CopyLoader {
   }
 
   begin(): Promise<void> {
-    return this.#attempt('beginFilling', this.#of, BEGIN_TIMEOUT_MS);
+    return this.#attempt('beginBulkLoad', this.#of, BEGIN_TIMEOUT_MS);
   }
 
   /** Sends a batch without waiting. All copies get the same object, so that it is serialized only once. */
-  send(batch: RequestOf<'fillPages'>): void {
+  send(batch: RequestOf<'loadPages'>): void {
     if (this.#failure !== null) return;
-    this.#track(this.#attempt('fillPages', batch, PAGES_TIMEOUT_MS));
+    this.#track(this.#attempt('loadPages', batch, PAGES_TIMEOUT_MS));
   }
 
   /** Verifies a stretch once its batches are stored, without waiting. The node then still has them in its file cache. */
@@ -103,12 +103,12 @@ export class CopyLoader {
   }
 
   #check(
-    request: Omit<RequestOf<'checkFilling'>, 'firstPage' | 'lastPage'>,
+    request: Omit<RequestOf<'checkBulkLoad'>, 'firstPage' | 'lastPage'>,
     { digest, ...range }: Stretch,
   ): Promise<void> {
     const { firstPage, lastPage } = range;
     return this.#attempt(
-      'checkFilling',
+      'checkBulkLoad',
       { ...request, ...range, isOfRows: true },
       CHECK_TIMEOUT_MS,
       (reply) => {

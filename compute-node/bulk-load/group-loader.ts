@@ -9,11 +9,11 @@ import type { CopyLoader, RequestOf } from './copy-loader.ts';
 import type { PageBatches } from './page-batches.ts';
 
 export class GroupLoader {
-  readonly #of: RequestOf<'beginFilling'>;
+  readonly #of: RequestOf<'beginBulkLoad'>;
   readonly #copies: ReadonlyMap<NodeId, CopyLoader>;
   readonly #batches: PageBatches;
 
-  constructor(of: RequestOf<'beginFilling'>, copies: ReadonlyMap<NodeId, CopyLoader>, batches: PageBatches) {
+  constructor(of: RequestOf<'beginBulkLoad'>, copies: ReadonlyMap<NodeId, CopyLoader>, batches: PageBatches) {
     this.#of = of;
     this.#copies = copies;
     this.#batches = batches;

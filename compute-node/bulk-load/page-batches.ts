@@ -20,7 +20,7 @@ const MAX_BLOCK_BYTES = 960 * KIB;
 /** A storage node reads back these 16 MiB in a fraction of a second. */
 const STRETCH_PAGES = 4_096;
 
-type Batch = Pick<RequestOf<'fillPages'>, 'rows'>;
+type Batch = Pick<RequestOf<'loadPages'>, 'rows'>;
 type GrowingStretch = { -readonly [Field in keyof Stretch]: Stretch[Field] };
 
 export class PageBatches {
@@ -29,7 +29,7 @@ export class PageBatches {
   /** Only the last stretch can still grow. */
   readonly #stretches: GrowingStretch[] = [];
 
-  constructor({ volume, pg }: RequestOf<'beginFilling'>, crc32: Crc32) {
+  constructor({ volume, pg }: RequestOf<'beginBulkLoad'>, crc32: Crc32) {
     this.#seed = rowSeed(volume, pg);
     this.#crc32 = crc32;
   }

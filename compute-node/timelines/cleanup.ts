@@ -22,7 +22,7 @@ import { placeOf } from '../../src/register/place.ts';
 import { REGISTER_FORMAT, type RetentionValue } from '../../src/register/values.ts';
 import type { NamedVolume } from '../cluster/io/directory.ts';
 import { COPIES, WRITE_QUORUM } from '../../src/quorum/quorum.ts';
-import type { TellRetentionReply } from '../../src/messages/retention.ts';
+import type { ReportRetentionReply } from '../../src/messages/retention.ts';
 import { pause } from '../cluster/io/pause.ts';
 import { readManifest } from '../cluster/io/volume-registers.ts';
 import { releaseAbandoned, releaseClone } from './pins/release.ts';
@@ -70,7 +70,7 @@ export class Cleanup {
     if (holdsName) await volumes.endDropped(named);
     for (const listener of this.#context.listeners) listener.onGone?.((volume) => volume === named.volume);
     const retention = await this.#markDropped(named);
-    const replies = new Map<NodeId, TellRetentionReply>();
+    const replies = new Map<NodeId, ReportRetentionReply>();
     const nodes = await this.#notify(retention, this.#allNodes(), round, replies);
     if (holdsName) {
       await this.#awaitFence(named, replies);
@@ -98,7 +98,7 @@ export class Cleanup {
   }
 
   /** See invariant 4. A node that has replied grants nothing more, but its last lease may still hold. */
-  async #awaitFence(named: NamedVolume, replies: ReadonlyMap<NodeId, TellRetentionReply>): Promise<void> {
+  async #awaitFence(named: NamedVolume, replies: ReadonlyMap<NodeId, ReportRetentionReply>): Promise<void> {
     const { directory, timers } = this.#context;
     let sets = [this.#allNodes()];
     const isQuorum = (counts: (node: NodeId) => boolean | undefined): boolean =>
@@ -146,7 +146,7 @@ export class Cleanup {
     value: RetentionValue,
     nodes: readonly NodeId[],
     round?: SweepRound,
-    replies = new Map<NodeId, TellRetentionReply>(),
+    replies = new Map<NodeId, ReportRetentionReply>(),
   ): Promise<readonly NodeId[]> {
     const { clients, directory } = this.#context;
     const called = nodes.filter(
@@ -160,7 +160,9 @@ export class Cleanup {
     };
     const calls = called.map(async (node) => {
       try {
-        const reply = await clients.get(node)?.call('tellRetention', request, { timeoutMs: CALL_TIMEOUT_MS });
+        const reply = await clients
+          .get(node)
+          ?.call('reportRetention', request, { timeoutMs: CALL_TIMEOUT_MS });
         if (reply?.refusal !== null) round?.silent.add(node);
         else replies.set(node, reply);
       } catch (error) {

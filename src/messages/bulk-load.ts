@@ -15,24 +15,24 @@ interface BulkLoadRequestBase {
 }
 
 /** The node responds once it has durably marked the segment as incomplete. */
-export type BeginFillingRequest = BulkLoadRequestBase;
+export type BeginBulkLoadRequest = BulkLoadRequestBase;
 
-export interface BeginFillingReply {
+export interface BeginBulkLoadReply {
   readonly refusal: Refusal | null;
 }
 
 /** The node responds once the pages are stored. Requests may be reordered; the check finds missing pages. */
-export interface FillPagesRequest extends BulkLoadRequestBase {
+export interface LoadPagesRequest extends BulkLoadRequestBase {
   /** The pages as a block of rows (src/log/page-rows.ts). */
   readonly rows: Uint8Array;
 }
 
-export interface FillPagesReply {
+export interface LoadPagesReply {
   readonly refusal: Refusal | null;
 }
 
 /** The first such request that is not early ends the load. The node responds once all received pages are durable. */
-export interface CheckFillingRequest extends BulkLoadRequestBase {
+export interface CheckBulkLoadRequest extends BulkLoadRequestBase {
   /** The commit time to record for the loaded pages. */
   readonly committedAtMicros: number;
   /** The first page of the range to read back, or 0 to read none. */
@@ -44,7 +44,7 @@ export interface CheckFillingRequest extends BulkLoadRequestBase {
   readonly isOfRows?: boolean;
 }
 
-export interface CheckFillingReply {
+export interface CheckBulkLoadReply {
   /** The digest of the stored rows in the range (`digestWithRow`). */
   readonly digest: number;
   readonly refusal: Refusal | null;

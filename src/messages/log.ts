@@ -51,5 +51,5 @@ export interface PullRecordsReply {
   readonly manifest: Uint8Array;
   readonly refusal: Refusal | null;
   readonly promisedEpoch: Epoch | null;
-  readonly lastingLsn: Lsn;
+  readonly flushedLsn: Lsn;
 }

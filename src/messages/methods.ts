@@ -5,12 +5,12 @@
  * methods.
  */
 import type {
-  BeginFillingReply,
-  BeginFillingRequest,
-  CheckFillingReply,
-  CheckFillingRequest,
-  FillPagesReply,
-  FillPagesRequest,
+  BeginBulkLoadReply,
+  BeginBulkLoadRequest,
+  CheckBulkLoadReply,
+  CheckBulkLoadRequest,
+  LoadPagesReply,
+  LoadPagesRequest,
 } from './bulk-load.ts';
 import type { HeartbeatReply, HeartbeatRequest } from './heartbeats.ts';
 import type {
@@ -43,7 +43,12 @@ import type {
   RegisterScanReply,
   RegisterScanRequest,
 } from './registers.ts';
-import type { ForgetReply, ForgetRequest, TellRetentionReply, TellRetentionRequest } from './retention.ts';
+import type {
+  ForgetReply,
+  ForgetRequest,
+  ReportRetentionReply,
+  ReportRetentionRequest,
+} from './retention.ts';
 import type { SalvageReply, SalvageRequest } from './salvage.ts';
 import type { ScrubReply, ScrubRequest } from './scrub.ts';
 import type { StatusReply, StatusRequest } from './status.ts';
@@ -79,12 +84,12 @@ export interface StorageNodeMethods {
   pullHistory: { request: PullHistoryRequest; reply: PullHistoryReply };
   pullPages: { request: PullPagesRequest; reply: PullPagesReply };
   digestPages: { request: DigestPagesRequest; reply: DigestPagesReply };
-  beginFilling: { request: BeginFillingRequest; reply: BeginFillingReply };
-  fillPages: { request: FillPagesRequest; reply: FillPagesReply };
-  checkFilling: { request: CheckFillingRequest; reply: CheckFillingReply };
+  beginBulkLoad: { request: BeginBulkLoadRequest; reply: BeginBulkLoadReply };
+  loadPages: { request: LoadPagesRequest; reply: LoadPagesReply };
+  checkBulkLoad: { request: CheckBulkLoadRequest; reply: CheckBulkLoadReply };
   salvage: { request: SalvageRequest; reply: SalvageReply };
   scrub: { request: ScrubRequest; reply: ScrubReply };
-  tellRetention: { request: TellRetentionRequest; reply: TellRetentionReply };
+  reportRetention: { request: ReportRetentionRequest; reply: ReportRetentionReply };
   forget: { request: ForgetRequest; reply: ForgetReply };
   identify: { request: IdentifyRequest; reply: IdentifyReply };
   status: { request: StatusRequest; reply: StatusReply };
@@ -106,7 +111,7 @@ export const VOTING_METHODS: ReadonlySet<StorageNodeMethod> = new Set([
   'fence',
   'inventory',
   'install',
-  'tellRetention',
+  'reportRetention',
   'forget',
   'status',
 ]);

@@ -3,13 +3,13 @@ import type { VolumeId } from '../log/lsn.ts';
 import type { Refusal } from './refusal.ts';
 
 /** The retention value must already be committed. */
-export interface TellRetentionRequest {
+export interface ReportRetentionRequest {
   readonly clusterId: string;
   readonly volume: VolumeId;
   readonly retention: Uint8Array;
 }
 
-export interface TellRetentionReply {
+export interface ReportRetentionReply {
   /** The number of the volume's segments that this node still stores. */
   readonly segments: number;
   /** True if no read lease that this node has granted for the volume still holds. */

@@ -24,12 +24,12 @@ export interface FollowRules {
   readonly rebuilt: readonly string[];
   /**
    * The virtual tables of both sides whose shadow tables differ, and so are not copied. They are also listed in
-   * `own`, which makes release 0.3.0 halt rather than copy them. That release stores neither this field nor the next.
+   * `own`. Rules from release 0.3.0 have neither this field nor the next.
    */
   readonly divergedIndexes?: readonly string[];
   /** What the migration did to the tables that both sides have, for a repeated `follow`. */
   readonly migrated?: readonly MigratedTable[];
-  /** How many rows the migration added to tables that follow, by green's table. Release 0.4.0 ignores this field. */
+  /** How many rows the migration added to tables that follow, by green's table. */
   readonly seeded?: Readonly<Record<string, number>>;
   /** Why blue cannot follow green, or null if it can. */
   readonly rollbackObstacle: string | null;
@@ -115,7 +115,7 @@ export interface VerificationRecord {
     readonly greenLsn: Lsn;
     readonly blueLsn?: Lsn;
   };
-  /** The state of blue for which a replay has passed. Release 0.5.0 stores neither this nor `blueLsn`. */
+  /** The state of blue for which a replay has passed. A value from release 0.5.0 has neither this nor `blueLsn`. */
   readonly replayedLsn?: Lsn;
 }
 

@@ -1,7 +1,7 @@
 /** A volume's purpose tells a user's own volumes from those that Tidemark creates for its work. */
 
 /**
- * From level 8 on, a new volume's settings hold one of these.
+ * A volume's settings hold one of these.
  * - user: a user's own volume, clone or preview.
  * - rehearsal: the clone on which a migration's dry run works.
  * - replay: the clone with which a deployment is verified.

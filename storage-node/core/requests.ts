@@ -4,8 +4,8 @@ import { incarnationCounter, incarnationSeed } from '../../src/log/incarnation.t
 import type { Refusal } from '../../src/messages/refusal.ts';
 import { firstSeats, isMetadataKey } from '../../src/register/metadata.ts';
 import { onAppend } from './writes/append.ts';
-import { onTellRetention } from './members/drops.ts';
-import { onBeginFilling, onCheckFilling, onFillPages } from './writes/bulk-load.ts';
+import { onReportRetention } from './members/drops.ts';
+import { onBeginBulkLoad, onCheckBulkLoad, onLoadPages } from './writes/bulk-load.ts';
 import { onPullRecords } from './members/gossip.ts';
 import { onHeartbeat } from './writes/heartbeats.ts';
 import { onFence, onInstall, onInventory } from './writes/take-over.ts';
@@ -140,14 +140,14 @@ export function serve(
     case 'digestPages':
       onDigestPages(ctx, { to, body: request.body });
       return;
-    case 'beginFilling':
-      ctx.run(unlessForgotten(ctx, to, request, () => onBeginFilling(ctx, { to, body: request.body })));
+    case 'beginBulkLoad':
+      ctx.run(unlessForgotten(ctx, to, request, () => onBeginBulkLoad(ctx, { to, body: request.body })));
       return;
-    case 'fillPages':
-      onFillPages(ctx, { to, body: request.body });
+    case 'loadPages':
+      onLoadPages(ctx, { to, body: request.body });
       return;
-    case 'checkFilling':
-      onCheckFilling(ctx, { to, body: request.body });
+    case 'checkBulkLoad':
+      onCheckBulkLoad(ctx, { to, body: request.body });
       return;
     case 'salvage':
       ctx.run(onSalvage(ctx, registers, { to, body: request.body }));
@@ -155,8 +155,8 @@ export function serve(
     case 'scrub':
       onScrub(ctx, scrub, { to, body: request.body });
       return;
-    case 'tellRetention':
-      onTellRetention(ctx, { to, body: request.body });
+    case 'reportRetention':
+      onReportRetention(ctx, { to, body: request.body });
       return;
     case 'forget':
       ctx.run(forgetting.onForget({ to, body: request.body }));
@@ -221,7 +221,7 @@ function whyUnseated(ctx: NodeContext, request: NodeRequest): Refusal | null {
 function* unlessForgotten(
   ctx: NodeContext,
   to: ReplyTo,
-  request: Extract<NodeRequest, { method: 'fence' | 'install' | 'beginFilling' }>,
+  request: Extract<NodeRequest, { method: 'fence' | 'install' | 'beginBulkLoad' }>,
   handle: () => void,
 ): Coroutine<void> {
   const because = yield* ctx.whyForgotten(request.body.volume);
@@ -262,7 +262,7 @@ function whyForeign(ctx: NodeContext, registers: Registers, request: NodeRequest
     const isDurable =
       request.method === 'fence' ||
       request.method === 'install' ||
-      request.method === 'beginFilling' ||
+      request.method === 'beginBulkLoad' ||
       request.method === 'registerAccept';
     if (isDurable) ctx.persist(joinCluster(ctx, registers, clusterId), []);
     return null;

@@ -224,7 +224,11 @@ it.for([
   const dropAll = async (): Promise<void> => {
     for (const { volume, scl } of loads) {
       const retention = encodeRetention({ ...volume.retention(scl), dropped: true });
-      await client.call('tellRetention', { clusterId: TEST_CLUSTER, volume: volume.volume, retention }, call);
+      await client.call(
+        'reportRetention',
+        { clusterId: TEST_CLUSTER, volume: volume.volume, retention },
+        call,
+      );
     }
     client.close();
   };

@@ -197,7 +197,7 @@ function requestStatus(
 
 function withoutHeartbeatsOf(computeIds: readonly string[], reply: StatusReply): StatusReply {
   const segments = reply.segments.map((segment) =>
-    computeIds.includes(segment.holderId) ? { ...segment, holderId: '' } : segment,
+    computeIds.includes(segment.primaryId) ? { ...segment, primaryId: '' } : segment,
   );
   return { ...reply, segments };
 }
@@ -213,23 +213,25 @@ export function summarizeSurvey(
   replies: readonly SurveyReport[],
   silentMs = DEFAULT_DEADLINES.silentMs,
 ): VolumeSurvey {
-  const hasRecentHeartbeat = ({ holderId, holderAgeMs }: SegmentStatus): boolean =>
-    holderId !== '' && holderAgeMs < silentMs;
+  const hasRecentHeartbeat = ({ primaryId, primaryAgeMs }: SegmentStatus): boolean =>
+    primaryId !== '' && primaryAgeMs < silentMs;
   const segmentsOf = (reply: SurveyReport): readonly SegmentStatus[] =>
     reply.segments.filter((segment) => segment.volume === volume);
   const segments = replies.flatMap(segmentsOf);
   const [newest] = segments
-    .filter(({ holderId }) => holderId !== '')
-    .sort((a, b) => a.holderAgeMs - b.holderAgeMs);
+    .filter(({ primaryId }) => primaryId !== '')
+    .sort((a, b) => a.primaryAgeMs - b.primaryAgeMs);
   const hasHeartbeat = (reply: SurveyReport): boolean =>
-    segmentsOf(reply).some((segment) => hasRecentHeartbeat(segment) && segment.holderId === newest?.holderId);
+    segmentsOf(reply).some(
+      (segment) => hasRecentHeartbeat(segment) && segment.primaryId === newest?.primaryId,
+    );
   // A node that has just started does not count, because the primary may not have reconnected to it yet.
   const withoutHeartbeat = replies.filter((reply) => reply.uptimeMs >= silentMs && !hasHeartbeat(reply));
   const isCutOff = requested - withoutHeartbeat.length < READ_QUORUM;
   const lastHeard =
     newest === undefined
       ? null
-      : { computeId: newest.holderId, url: newest.holderUrl, ageMs: newest.holderAgeMs };
+      : { computeId: newest.primaryId, url: newest.primaryUrl, ageMs: newest.primaryAgeMs };
   const highestEpochNumber = Math.max(0, ...segments.map(epochNumber));
   // The first takeover of a volume has the number 2.
   const installedNumber = Math.max(1, ...segments.map(({ installedEpoch }) => installedEpoch?.number ?? 0));

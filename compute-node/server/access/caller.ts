@@ -30,7 +30,7 @@ export interface Caller extends AccessClient {
 /** The client of a server that requires no token. */
 export const ANONYMOUS_CLIENT: AccessClient = {
   subject: '',
-  name: 'anybody',
+  name: 'anonymous',
   grants: EVERYTHING,
   expiresAtMs: null,
 };

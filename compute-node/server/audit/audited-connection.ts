@@ -27,7 +27,7 @@ const MAX_TEXT_LENGTH = 4_096;
 export function auditing(resolve: ResolveVolume, log: AuditLog): ResolveVolume {
   return async (name, connectOptions) => {
     const sessions = await resolve(name, connectOptions);
-    const { name: client = 'anybody', from = null } = connectOptions.client ?? {};
+    const { name: client = 'anonymous', from = null } = connectOptions.client ?? {};
     const who = { client, from, volumes: [sessions.name] };
     return {
       ...sessions,

@@ -128,7 +128,7 @@ export class HistoryCheck {
       const members = reports.get(node)?.filter(({ isBase }) => !isBase) ?? [];
       if (members.length === 0) return true;
       if (!members.every((segment) => hasInstalled(segment, manifest))) return false;
-      const reply = await clients.get(node)?.call('tellRetention', request, { timeoutMs: CALL_TIMEOUT_MS });
+      const reply = await clients.get(node)?.call('reportRetention', request, { timeoutMs: CALL_TIMEOUT_MS });
       return reply?.refusal === null;
     });
     return (await Promise.allSettled(sent)).every((result) => result.status === 'fulfilled' && result.value);

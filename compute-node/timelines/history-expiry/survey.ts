@@ -40,13 +40,13 @@ export async function survey(
       { settled: NO_LSN, lowestFloor: Number.POSITIVE_INFINITY, isOpen: false, isLive: false },
     ]),
   );
-  const note = ({ volume, vdl, floor, isBase, holderId, holderAgeMs }: SegmentStatus): void => {
+  const note = ({ volume, vdl, floor, isBase, primaryId, primaryAgeMs }: SegmentStatus): void => {
     const found = volumes.get(volume);
     if (found === undefined || isBase) return;
     found.settled = Math.max(found.settled, vdl) as Lsn;
     found.lowestFloor = Math.min(found.lowestFloor, floor);
-    found.isOpen ||= holderId !== '' && holderAgeMs < SILENCE_MS;
-    found.isLive ||= holderId !== '' && holderAgeMs < DEFAULT_DEADLINES.silentMs;
+    found.isOpen ||= primaryId !== '' && primaryAgeMs < SILENCE_MS;
+    found.isLive ||= primaryId !== '' && primaryAgeMs < DEFAULT_DEADLINES.silentMs;
   };
   const requests =
     wanted.length * SEGMENTS_PER_CALL > total

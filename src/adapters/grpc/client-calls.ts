@@ -220,7 +220,7 @@ const SHARED_BODIES = new WeakMap<object, Buffer>();
 
 function serialized(method: UnaryMethod, request: object): Buffer {
   const { requestSerialize } = methodDefinition(method);
-  if (method !== 'fillPages') return requestSerialize(request);
+  if (method !== 'loadPages') return requestSerialize(request);
   const known = SHARED_BODIES.get(request);
   if (known !== undefined) return known;
   const body = requestSerialize(request);

@@ -27,7 +27,7 @@ const BULK_METHODS: ReadonlySet<StorageNodeMethod> = new Set([
   'readPages',
   'pullRecords',
   'pullPages',
-  'fillPages',
+  'loadPages',
 ]);
 
 interface Connection {

@@ -22,7 +22,7 @@ import { compileShapes, type MessageDescriptor, type ShapeCheck } from './shape.
 export const PROTO_PATH = fileURLToPath(new URL('../../../proto/tidemark.proto', import.meta.url));
 const SERVICE = 'tidemark.v1.StorageNode';
 
-/** Maps each method to its name in the proto, and says whether it is a bidirectional stream. */
+/** Maps each method to its name in the proto, and says whether it is a bidirectional stream. The names are sent, so they stay when a method is renamed. */
 export const WIRE_METHODS: Readonly<
   Record<StorageNodeMethod, { readonly name: string; readonly isStream: boolean }>
 > = {
@@ -44,13 +44,13 @@ export const WIRE_METHODS: Readonly<
   pullHistory: { name: 'PullHistory', isStream: false },
   pullPages: { name: 'PullPages', isStream: false },
   digestPages: { name: 'DigestPages', isStream: false },
-  beginFilling: { name: 'BeginFilling', isStream: false },
-  fillPages: { name: 'FillPages', isStream: false },
-  checkFilling: { name: 'CheckFilling', isStream: false },
+  beginBulkLoad: { name: 'BeginFilling', isStream: false },
+  loadPages: { name: 'FillPages', isStream: false },
+  checkBulkLoad: { name: 'CheckFilling', isStream: false },
   salvage: { name: 'Salvage', isStream: false },
   scrub: { name: 'Scrub', isStream: false },
   forget: { name: 'Forget', isStream: false },
-  tellRetention: { name: 'TellRetention', isStream: false },
+  reportRetention: { name: 'TellRetention', isStream: false },
   identify: { name: 'Identify', isStream: false },
   status: { name: 'Status', isStream: false },
 };

@@ -150,7 +150,7 @@ export function refuse(request: NodeRequest, because: Refusal, self: Refuser): N
           manifest: EMPTY,
           refusal: because,
           promisedEpoch: because.promised,
-          lastingLsn: NO_LSN,
+          flushedLsn: NO_LSN,
         },
       };
     case 'pullPages':
@@ -178,10 +178,10 @@ export function refuse(request: NodeRequest, because: Refusal, self: Refuser): N
       return { method, body: { records: new Uint8Array(0), throughLsn: NO_LSN, refusal: because } };
     case 'digestPages':
       return { method, body: { digest: 0, refusal: because } };
-    case 'beginFilling':
-    case 'fillPages':
+    case 'beginBulkLoad':
+    case 'loadPages':
       return { method, body: { refusal: because } };
-    case 'checkFilling':
+    case 'checkBulkLoad':
       return { method, body: { digest: 0, refusal: because } };
     case 'salvage':
       return { method, body: { ...EMPTY_SALVAGE_REPLY, refusal: because } };
@@ -189,7 +189,7 @@ export function refuse(request: NodeRequest, because: Refusal, self: Refuser): N
       return { method, body: { ...NO_SCRUB, refusal: because } };
     case 'forget':
       return { method, body: { round: new Uint8Array(0), refusal: because } };
-    case 'tellRetention':
+    case 'reportRetention':
       return { method, body: { segments: 0, refusal: because } };
     case 'status':
       return {

@@ -1,6 +1,6 @@
 /**
  * Handles dropped volumes. The retention register records a drop permanently, and the volume is never written
- * again. No writer's heartbeat will announce the drop, so compute nodes send `tellRetention` until no storage
+ * again. No writer's heartbeat will announce the drop, so compute nodes send `reportRetention` until no storage
  * node has any of the volume left.
  *
  * While clones depend on a dropped volume, its segments stay for their pins and accept no new records. They
@@ -48,13 +48,13 @@ export function movesDropped(retention: Uint8Array): boolean {
   }
 }
 
-export function onTellRetention(ctx: NodeContext, { to, body }: Request<'tellRetention'>): void {
+export function onReportRetention(ctx: NodeContext, { to, body }: Request<'reportRetention'>): void {
   let retention: RetentionValue;
   try {
     retention = decodeRetention(body.retention);
   } catch (error) {
     if (!isTidemarkError(error)) throw error;
-    ctx.reply(to, refuse({ method: 'tellRetention', body }, refusalOf(error), ctx));
+    ctx.reply(to, refuse({ method: 'reportRetention', body }, refusalOf(error), ctx));
     return;
   }
   if (retention.volume !== body.volume) {
@@ -62,7 +62,7 @@ export function onTellRetention(ctx: NodeContext, { to, body }: Request<'tellRet
       'BAD_REQUEST',
       `received a retention value of ${retention.volume} for volume ${body.volume}`,
     );
-    ctx.reply(to, refuse({ method: 'tellRetention', body }, because, ctx));
+    ctx.reply(to, refuse({ method: 'reportRetention', body }, because, ctx));
     return;
   }
   const bytes = new Uint8Array(body.retention);
@@ -78,7 +78,7 @@ export function onTellRetention(ctx: NodeContext, { to, body }: Request<'tellRet
   const kept = ctx.segments.knownOf(body.volume).filter(({ left }) => left === null || left.isBase);
   const isUnleased = ctx.leases.heldUntilMs(body.volume, NO_EPOCH) <= monotonicMs;
   const reply = {
-    method: 'tellRetention',
+    method: 'reportRetention',
     body: { segments: kept.length, isUnleased, refusal: null },
   } as const;
   ctx.persist([], [{ to, reply }]);

@@ -1,5 +1,5 @@
 /**
- * Bulk load ("filling") of a new volume's segment by the volume's creator. Each page is written once,
+ * Bulk load of a new volume's segment by the volume's creator. Each page is written once,
  * directly in page form, at the volume's first LSN (src/register/bulk-loaded.ts) and without a log. During the
  * load the segment is a newcomer without history. After any failure it is therefore hydrated from its peers,
  * or deleted with a volume that never got its name.
@@ -24,7 +24,7 @@ import type { KvRange } from '../../../src/env/env.ts';
 import { type Epoch, sameEpoch } from '../../../src/log/epoch.ts';
 import { NO_LSN, type PageNumber } from '../../../src/log/lsn.ts';
 import { digestWithRow, rowSeed, rowsOfBlock, verifyBlock } from '../../../src/log/page-rows.ts';
-import type { CheckFillingRequest, FillPagesRequest } from '../../../src/messages/bulk-load.ts';
+import type { CheckBulkLoadRequest, LoadPagesRequest } from '../../../src/messages/bulk-load.ts';
 import type { Refusal } from '../../../src/messages/refusal.ts';
 import { BULK_LOADED_CONFIG_VERSION, BULK_LOADED_LSN } from '../../../src/register/bulk-loaded.ts';
 import {
@@ -53,7 +53,7 @@ import type { Segment } from '../segment/segment.ts';
 const PAGES_PER_QUERY = 256;
 const ROWS_PER_QUERY = 8_192;
 
-export function onBeginFilling(ctx: NodeContext, { to, body }: Request<'beginFilling'>): void {
+export function onBeginBulkLoad(ctx: NodeContext, { to, body }: Request<'beginBulkLoad'>): void {
   const { volume, pg, epoch } = body;
   const known = ctx.segments.known(volume, pg);
   const because =
@@ -64,7 +64,7 @@ export function onBeginFilling(ctx: NodeContext, { to, body }: Request<'beginFil
       ? null
       : refusal('BAD_REQUEST', `${known.name} already exists on this node and cannot be bulk-loaded`));
   if (because !== null) {
-    ctx.reply(to, refuse({ method: 'beginFilling', body }, because, ctx));
+    ctx.reply(to, refuse({ method: 'beginBulkLoad', body }, because, ctx));
     return;
   }
   const ops: DurableOp[] = [];
@@ -72,17 +72,17 @@ export function onBeginFilling(ctx: NodeContext, { to, body }: Request<'beginFil
   ops.push(...segment.promise(epoch));
   segment.bulkLoad.begin(epoch);
   ctx.log('info', 'started bulk-loading a segment', { segment: segment.name });
-  ctx.persist(ops, [{ to, reply: { method: 'beginFilling', body: { refusal: null } } }]);
+  ctx.persist(ops, [{ to, reply: { method: 'beginBulkLoad', body: { refusal: null } } }]);
 }
 
-export function onFillPages(ctx: NodeContext, { to, body }: Request<'fillPages'>): void {
+export function onLoadPages(ctx: NodeContext, { to, body }: Request<'loadPages'>): void {
   const segment = beingBulkLoaded(ctx, body);
   const ops = 'code' in segment ? segment : (whyNoSpace(ctx) ?? opsOf(ctx, segment, body));
-  if ('code' in ops) ctx.reply(to, refuse({ method: 'fillPages', body }, ops, ctx));
+  if ('code' in ops) ctx.reply(to, refuse({ method: 'loadPages', body }, ops, ctx));
   else ctx.run(write(ctx, segment as Segment, ops, { to, body }));
 }
 
-function opsOf(ctx: NodeContext, segment: Segment, body: FillPagesRequest): readonly StoreOp[] | Refusal {
+function opsOf(ctx: NodeContext, segment: Segment, body: LoadPagesRequest): readonly StoreOp[] | Refusal {
   if (segment.bulkLoad.isClosed) return refusal('BAD_REQUEST', `${segment.name} already has all its pages`);
   try {
     return [rowsOf(ctx, segment, body.rows)];
@@ -109,30 +109,30 @@ function* write(
   ctx: NodeContext,
   { bulkLoad }: Segment,
   ops: readonly StoreOp[],
-  { to }: Request<'fillPages'>,
+  { to }: Request<'loadPages'>,
 ): Coroutine<void> {
   yield* writeStore(ops);
   bulkLoad.endWriting();
-  ctx.reply(to, { method: 'fillPages', body: { refusal: null } });
+  ctx.reply(to, { method: 'loadPages', body: { refusal: null } });
 }
 
-export function onCheckFilling(ctx: NodeContext, { to, body }: Request<'checkFilling'>): void {
+export function onCheckBulkLoad(ctx: NodeContext, { to, body }: Request<'checkBulkLoad'>): void {
   const segment = beingBulkLoaded(ctx, body);
-  if ('code' in segment) ctx.reply(to, refuse({ method: 'checkFilling', body }, segment, ctx));
+  if ('code' in segment) ctx.reply(to, refuse({ method: 'checkBulkLoad', body }, segment, ctx));
   else ctx.run(check(ctx, segment, { to, body }));
 }
 
-function* check(ctx: NodeContext, segment: Segment, { to, body }: Request<'checkFilling'>): Coroutine<void> {
+function* check(ctx: NodeContext, segment: Segment, { to, body }: Request<'checkBulkLoad'>): Coroutine<void> {
   try {
     if (body.isEarly !== true) {
       segment.bulkLoad.close();
       if (!segment.bulkLoad.isFlushed) yield* flush(ctx, segment, body);
     }
     const digest = body.firstPage === 0 ? 0 : yield* digestOfStored(ctx, segment, body);
-    ctx.reply(to, { method: 'checkFilling', body: { digest, refusal: null } });
+    ctx.reply(to, { method: 'checkBulkLoad', body: { digest, refusal: null } });
   } catch (error) {
     if (!isTidemarkError(error)) throw error;
-    ctx.reply(to, refuse({ method: 'checkFilling', body }, refusalOf(error), ctx));
+    ctx.reply(to, refuse({ method: 'checkBulkLoad', body }, refusalOf(error), ctx));
   }
 }
 
@@ -157,7 +157,7 @@ export function endBulkLoad(ctx: NodeContext, segment: Segment, epoch: Epoch): r
 /** Returns the segment being loaded, or the reason to refuse the request. */
 function beingBulkLoaded(
   ctx: NodeContext,
-  { volume, pg, epoch }: Pick<FillPagesRequest, 'volume' | 'pg' | 'epoch'>,
+  { volume, pg, epoch }: Pick<LoadPagesRequest, 'volume' | 'pg' | 'epoch'>,
 ): Segment | Refusal {
   const segment = ctx.segments.get(volume, pg);
   const because = ctx.whyUnverified(segment) ?? whyDropped(ctx, volume);
@@ -178,7 +178,7 @@ function whyNoSpace(ctx: NodeContext): Refusal | null {
 function* flush(
   ctx: NodeContext,
   segment: Segment,
-  { committedAtMicros }: CheckFillingRequest,
+  { committedAtMicros }: CheckBulkLoadRequest,
 ): Coroutine<void> {
   const { keys, bulkLoad } = segment;
   const commitsKey = keys.commits(BULK_LOADED_LSN);
@@ -204,7 +204,7 @@ function* flush(
 function* digestOfStored(
   ctx: NodeContext,
   { keys, name }: Segment,
-  { firstPage, lastPage }: CheckFillingRequest,
+  { firstPage, lastPage }: CheckBulkLoadRequest,
 ): Coroutine<number> {
   const range = keys.pagesBetween(firstPage as PageNumber, lastPage as PageNumber);
   let digest = yield* digestOfRows(range);

@@ -42,7 +42,7 @@ export class BulkLoadedVolumes {
   }
 
   onExchange(request: IncomingRequest, reply: OutgoingReply): void {
-    if (request.method === 'fillPages' && reply.method === 'fillPages' && reply.body.refusal === null) {
+    if (request.method === 'loadPages' && reply.method === 'loadPages' && reply.body.refusal === null) {
       const { volume, rows: block } = request.body;
       const pages = this.#sent.get(volume) ?? new Map<PageNumber, Uint8Array>();
       this.#sent.set(volume, pages);
@@ -50,7 +50,7 @@ export class BulkLoadedVolumes {
       for (let i = 0; i < rows.length; i += 1)
         pages.set(rows.pageAt(i), nodeImages.unpack(rows.bodyAt(i, block)));
     }
-    if (request.method === 'checkFilling') {
+    if (request.method === 'checkBulkLoad') {
       const { volume, pg, epoch, committedAtMicros } = request.body;
       if (this.#reported.has(`${volume}/${pg}`)) return;
       this.#reported.add(`${volume}/${pg}`);

@@ -113,7 +113,8 @@ export const NAME_CASES: Readonly<Record<string, (cluster: LeanCluster) => Promi
     const old = await serve();
     for (const client of [...dropper.context.clients.values()].slice(3)) {
       const call = client.call.bind(client);
-      client.call = (method, ...rest) => (method === 'tellRetention' ? unreachable() : call(method, ...rest));
+      client.call = (method, ...rest) =>
+        method === 'reportRetention' ? unreachable() : call(method, ...rest);
     }
     await rejects(drop(dropper, NAME), { code: 'NO_QUORUM' });
     await rejects(dropper.catalog.create(NAME), { code: 'NO_QUORUM' });

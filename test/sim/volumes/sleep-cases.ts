@@ -61,7 +61,7 @@ class IdleCluster extends StorageCluster {
 
   tell(nodes: readonly NodeId[], value: RetentionValue): void {
     const body = { clusterId: TEST_CLUSTER, volume: value.volume, retention: encodeRetention(value) };
-    for (const node of nodes) this.ask(node, 'tellRetention', body);
+    for (const node of nodes) this.ask(node, 'reportRetention', body);
   }
 
   isolateFirst(): void {

@@ -44,7 +44,7 @@ function opened(options: ClusterOptions = {}) {
 function bulkLoad() {
   const cluster = new StorageCluster();
   const of = { clusterId: TEST_CLUSTER, volume: VOLUME, pg: PG, epoch: { number: 1, writerId: 'filler' } };
-  cluster.ask(NODE, 'beginFilling', of);
+  cluster.ask(NODE, 'beginBulkLoad', of);
   const batches = new PageBatches(of, nodeCrc32);
   const [batch] = batches.of(1 as PageNumber, new Uint8Array(PAGES.length * PAGE_SIZE_BYTES).fill(7));
   const [stretch] = batches.unchecked;
@@ -52,9 +52,9 @@ function bulkLoad() {
   const { digest, ...range } = stretch;
   return {
     block: batch.rows,
-    send: (rows: Uint8Array) => cluster.ask(NODE, 'fillPages', { ...of, rows }).refusal?.code,
+    send: (rows: Uint8Array) => cluster.ask(NODE, 'loadPages', { ...of, rows }).refusal?.code,
     isWhole: () =>
-      cluster.ask(NODE, 'checkFilling', {
+      cluster.ask(NODE, 'checkBulkLoad', {
         ...of,
         ...range,
         isOfRows: true,

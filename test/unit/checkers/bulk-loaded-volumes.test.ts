@@ -16,7 +16,7 @@ function blockWith(page: number): Uint8Array {
 it('reports pages that reach one protection group after the check of another has begun', () => {
   const reports: number[][] = [];
   const volumes = new BulkLoadedVolumes(new World(1, null), ({ pages }) => reports.push([...pages.keys()]));
-  const exchange = (method: 'fillPages' | 'checkFilling', pg: number, firstPage: number): void =>
+  const exchange = (method: 'loadPages' | 'checkBulkLoad', pg: number, firstPage: number): void =>
     volumes.onExchange(
       {
         method,
@@ -24,11 +24,11 @@ it('reports pages that reach one protection group after the check of another has
       } as unknown as IncomingRequest,
       { method, body: { refusal: null } } as OutgoingReply,
     );
-  exchange('fillPages', 0, 1);
-  exchange('checkFilling', 0, 0);
-  exchange('fillPages', 1, 4);
-  exchange('checkFilling', 1, 0);
+  exchange('loadPages', 0, 1);
+  exchange('checkBulkLoad', 0, 0);
+  exchange('loadPages', 1, 4);
+  exchange('checkBulkLoad', 1, 0);
   // A straggler's check may end after the volume has been written to, and must not reset the oracle.
-  exchange('checkFilling', 0, 1);
+  exchange('checkBulkLoad', 0, 1);
   expect(reports).toEqual([[1], [1, 4]]);
 });

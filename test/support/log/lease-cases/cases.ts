@@ -204,7 +204,7 @@ export const LEASE_CASES: Readonly<Record<string, (rig: LeaseRig) => Promise<voi
       dropped: true,
       pins: [{ name: 'p', point }],
     });
-    rig.storage.ask(FIRST, 'tellRetention', { clusterId: rig.links.clusterId, volume, retention });
+    rig.storage.ask(FIRST, 'reportRetention', { clusterId: rig.links.clusterId, volume, retention });
     await rig.pass(110);
     assert(!rig.log.writable, 'the log is still open');
   },

@@ -10,7 +10,7 @@ import { digestWithRow, rowSeed, verifyBlock } from '../../../../src/log/page-ro
 import type { StorageNodeClient } from '../../../../src/messages/transport.ts';
 import { TEST_NODES } from '../../../support/storage/storage-cluster.ts';
 
-const OF = { volume: 'v', pg: 0 } as RequestOf<'beginFilling'>;
+const OF = { volume: 'v', pg: 0 } as RequestOf<'beginBulkLoad'>;
 const BATCH_PAGES = 1_000;
 const PAGES = 9 * BATCH_PAGES;
 const DATA = new Uint8Array(BATCH_PAGES * PAGE_SIZE_BYTES);
@@ -20,10 +20,10 @@ async function load(losers: number, lostPage = 0) {
   const checks: string[] = [];
   const copies = TEST_NODES.map(({ nodeId }, n) => {
     const stored = new Map<number, (before: number) => number>();
-    const call = async (method: string, request: RequestOf<'checkFilling'> & RequestOf<'fillPages'>) => {
+    const call = async (method: string, request: RequestOf<'checkBulkLoad'> & RequestOf<'loadPages'>) => {
       const { firstPage, lastPage, isEarly, rows: block } = request;
       let digest = 0;
-      if (method === 'fillPages') {
+      if (method === 'loadPages') {
         await setImmediate();
         const rows = verifyBlock(block, rowSeed(OF.volume, OF.pg), nodeCrc32);
         for (let i = 0; i < rows.length; i += 1)

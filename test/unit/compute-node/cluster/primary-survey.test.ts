@@ -12,19 +12,19 @@ const FRESH_MS = 100;
 const OLD_MS = 1_600;
 
 interface Seen {
-  readonly holderId?: string;
+  readonly primaryId?: string;
   readonly ageMs?: number;
   readonly uptimeMs?: number;
 }
 
-function reply({ holderId = '', ageMs = 0, uptimeMs = 60_000 }: Seen): StatusReply {
+function reply({ primaryId = '', ageMs = 0, uptimeMs = 60_000 }: Seen): StatusReply {
   const segment = {
     volume: VOLUME,
     promisedEpoch: { number: 7, writerId: 'w' },
     installedEpoch: null,
-    holderId,
-    holderUrl: `http://${holderId}`,
-    holderAgeMs: ageMs,
+    primaryId,
+    primaryUrl: `http://${primaryId}`,
+    primaryAgeMs: ageMs,
   };
   return { uptimeMs, segments: [segment] } as unknown as StatusReply;
 }
@@ -33,8 +33,8 @@ function primaryBy(...seen: readonly Seen[]): string | null {
   return summarizeSurvey(VOLUME, 6, seen.map(reply)).primary?.computeId ?? null;
 }
 
-const hears: Seen = { holderId: 'a', ageMs: FRESH_MS };
-const deaf: Seen = { holderId: 'a', ageMs: OLD_MS };
+const hears: Seen = { primaryId: 'a', ageMs: FRESH_MS };
+const deaf: Seen = { primaryId: 'a', ageMs: OLD_MS };
 
 describe('the live primary of a volume', () => {
   it('is the one whose heartbeats arrive', () => {
@@ -50,7 +50,7 @@ describe('the live primary of a volume', () => {
   });
 
   it('is the one heard last, when two are heard', () => {
-    expect(primaryBy({ holderId: 'b', ageMs: 300 }, hears, hears, hears)).toBe('a');
+    expect(primaryBy({ primaryId: 'b', ageMs: 300 }, hears, hears, hears)).toBe('a');
   });
 
   it('stays the primary while three nodes may hear it, counting those that did not respond', () => {

@@ -32,7 +32,7 @@ function closedVolume({ aheadMs = 0, isHeld = false, laggard = '', settled = VDL
   const reported = new Map<string, number>();
   const clientOf = (nodeId: string) => ({
     call: async (method: string, request: FindCommitRequest & { readonly retention: Uint8Array }) => {
-      if (method === 'tellRetention') reported.set(nodeId, decodeRetention(request.retention).floor);
+      if (method === 'reportRetention') reported.set(nodeId, decodeRetention(request.retention).floor);
       const installedEpoch = nodeId === laggard ? { ...epoch, number: 0 } : epoch;
       const lsn = Math.min(VDL, Math.floor((request.throughMicros - stampOf(0)) / 60_000_000));
       const segments = [{ volume, vdl: settled, installedEpoch, isBase: false }];

@@ -32,7 +32,7 @@ function setUp() {
     dropped: true,
   });
   const notify = (node: NodeId, value: RetentionValue) =>
-    cluster.ask(node, 'tellRetention', {
+    cluster.ask(node, 'reportRetention', {
       clusterId: TEST_CLUSTER,
       volume: volume.volume,
       retention: encodeRetention(value),
@@ -227,7 +227,7 @@ describe('a dropped volume', () => {
     for (const { nodeId } of TEST_NODES.slice(1)) {
       cluster.ask(nodeId, 'install', other.install());
       const retention = encodeRetention({ ...dropped(), volume: other.volume });
-      cluster.ask(nodeId, 'tellRetention', { clusterId: TEST_CLUSTER, volume: other.volume, retention });
+      cluster.ask(nodeId, 'reportRetention', { clusterId: TEST_CLUSTER, volume: other.volume, retention });
     }
     notify(A, volume.retention(0));
     cluster.restart(A, { loseDurableEntries: 1 });

@@ -73,13 +73,13 @@ function setUp() {
 
       rows: blockOfPages(firstPage, count),
     };
-    return cluster.ask(node, 'fillPages', pages).refusal;
+    return cluster.ask(node, 'loadPages', pages).refusal;
   };
   const check = (node: NodeId) =>
-    cluster.ask(node, 'checkFilling', { ...of, committedAtMicros: 77, firstPage: 1, lastPage: PAGES });
+    cluster.ask(node, 'checkBulkLoad', { ...of, committedAtMicros: 77, firstPage: 1, lastPage: PAGES });
   const fill = (nodes: readonly NodeId[]) => {
     for (const node of nodes) {
-      expect(cluster.ask(node, 'beginFilling', of).refusal).toBe(null);
+      expect(cluster.ask(node, 'beginBulkLoad', of).refusal).toBe(null);
       expect(send(node, 26, 15)).toBe(null);
       expect(send(node, 1, 25)).toBe(null);
       expect(check(node)).toEqual({ digest: expectedDigest, refusal: null });
@@ -131,11 +131,11 @@ describe('a bulk-loaded segment', () => {
   test('takes more pages after an early check, which does not make it complete', () => {
     const { cluster, send, install } = setUp();
     const early = { ...of, committedAtMicros: 0, firstPage: 1, lastPage: PAGES, isEarly: true };
-    cluster.ask(LATE, 'beginFilling', of);
+    cluster.ask(LATE, 'beginBulkLoad', of);
     send(LATE, 1, 25);
-    expect(cluster.ask(LATE, 'checkFilling', early).digest).not.toBe(expectedDigest);
+    expect(cluster.ask(LATE, 'checkBulkLoad', early).digest).not.toBe(expectedDigest);
     expect(send(LATE, 26, 15)).toBe(null);
-    expect(cluster.ask(LATE, 'checkFilling', early)).toEqual({ digest: expectedDigest, refusal: null });
+    expect(cluster.ask(LATE, 'checkBulkLoad', early)).toEqual({ digest: expectedDigest, refusal: null });
     expect(install(LATE).hydrated).toBe(false);
   });
 
@@ -157,8 +157,8 @@ describe('a bulk-loaded segment', () => {
     const { cluster, send, check } = setUp();
     const [node] = SIX as [NodeId];
     expect(send(node, 1, 5)?.code).toBe('NO_SEGMENT');
-    cluster.ask(node, 'beginFilling', of);
-    expect(cluster.ask(node, 'beginFilling', of).refusal?.code).toBe('BAD_REQUEST');
+    cluster.ask(node, 'beginBulkLoad', of);
+    expect(cluster.ask(node, 'beginBulkLoad', of).refusal?.code).toBe('BAD_REQUEST');
     expect(send(node, 1, 5)).toBe(null);
     expect(send(node, 0, 5)?.code).toBe('BAD_REQUEST');
     expect(send(node, 8, 0)?.code).toBe('CORRUPT');
@@ -169,7 +169,7 @@ describe('a bulk-loaded segment', () => {
   test('is not complete when its node was restarted in the middle, or before the install', () => {
     const { cluster, fill, send, install, fence } = setUp();
     const [middle, end] = SIX as [NodeId, NodeId];
-    cluster.ask(middle, 'beginFilling', of);
+    cluster.ask(middle, 'beginBulkLoad', of);
     expect(send(middle, 1, 25)).toBe(null);
     cluster.restart(middle);
     cluster.advance(500);
@@ -186,7 +186,7 @@ describe('a bulk-loaded segment', () => {
   test('is not complete without the check', () => {
     const { cluster, send, install } = setUp();
     const [node] = SIX as [NodeId];
-    cluster.ask(node, 'beginFilling', of);
+    cluster.ask(node, 'beginBulkLoad', of);
     expect(send(node, 1, PAGES)).toBe(null);
     expect(install(node)).toMatchObject({ refusal: null, hydrated: false });
   });
@@ -223,11 +223,11 @@ describe('a bulk-loaded segment', () => {
       dropped: true,
     });
     const reported = { clusterId: TEST_CLUSTER, volume: VOLUME, retention: dropped };
-    expect(cluster.ask(node, 'tellRetention', reported)).toMatchObject({ segments: 0 });
+    expect(cluster.ask(node, 'reportRetention', reported)).toMatchObject({ segments: 0 });
     cluster.advance(2_000);
     const all = { gte: new Uint8Array([0]), lt: new Uint8Array([255]) };
     expect(cluster.disk(node).query([all])[0]).toHaveLength(0);
     expect(send(node, PAGES + 1, 1)?.code).toBe('VOLUME_DROPPED');
-    expect(cluster.ask(node, 'beginFilling', of).refusal?.code).toBe('VOLUME_DROPPED');
+    expect(cluster.ask(node, 'beginBulkLoad', of).refusal?.code).toBe('VOLUME_DROPPED');
   });
 });
