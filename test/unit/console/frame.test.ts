@@ -29,11 +29,11 @@ describe('the sentence about a volume', () => {
     [['az1-a', 'az1-b', 'az2-a'], 'Only 3 of 6 nodes are reachable: reads continue, writes wait'],
     [['az1-a', 'az1-b', 'az2-a', 'az2-b'], 'Only 2 of 6 nodes are reachable: writes and uncached reads wait'],
   ])('with %j gone', (down, text) => {
-    expect(healthOf({ nodes: nodes(down), obstacle: null }).text).toBe(text);
+    expect(healthOf({ nodes: nodes(down), isOnOneHost: false, obstacle: null }).text).toBe(text);
   });
 
   it('is unknown while the primary may be an unreachable peer', () => {
-    const health = healthOf({ nodes: nodes([]), obstacle: null, unreachedPeers: ['compute-2'] });
+    const health = healthOf({ nodes: nodes([]), isOnOneHost: false, obstacle: null, unreachedPeers: ['compute-2'] });
     expect(health).toMatchObject({ kind: 'worn', text: expect.stringMatching(/unknown.*compute-2/) });
   });
 });

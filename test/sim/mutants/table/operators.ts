@@ -41,7 +41,13 @@ export const OPERATOR_MUTANTS: readonly Mutant[] = [
     rule: 'The list that --join has fetched is no evidence of a move.',
     arena: 'operator',
     hint: { episodes: ['copy'], spares: 1, copiedDisks: 6, copyCompute: 'last', copyGrows: true },
-    edits: [{ file: 'storage-node/driver/assemble.ts', find: 'parts.hasJoined ?', replace: 'parts.hasJoined === null ?' }],
+    edits: [
+      {
+        file: 'storage-node/driver/assemble.ts',
+        find: 'parts.hasJoined ?',
+        replace: 'parts.hasJoined === null ?',
+      },
+    ],
   },
   {
     name: 'empty-node-admits-by-record',
