@@ -19,7 +19,7 @@ export class PeerNode {
   isReachable = true;
   /** True once this generation has summarized every segment that it shares with this node. */
   hasReportedAll = false;
-  /** True if no summaries arrive, because the peer runs an older release or cannot call this node. */
+  /** True if no summaries arrive, because the peer cannot call this node. */
   isPolled = false;
   /** The peer's incarnation that has stored this node's incarnation, or null (recovery/succession.ts). */
   sponsor: string | null = null;
@@ -49,19 +49,17 @@ export class PeerNode {
     this.#noteIncarnation(incarnation, nowMs);
     this.#sequence = sequence;
     this.#awaitedSinceMs = null;
-    this.isPolled = sequence === 0;
+    this.isPolled = false;
     this.hasReportedAll ||= reportedAllTo === incarnationSeed(ownIncarnation);
     return true;
   }
 
   noteReply(reply: ExchangeMemoryReply, clusterId: string, nowMs: number): void {
-    const { incarnation, summarizes, sharesNothing = false, crashVector } = reply;
+    const { incarnation, sharesNothing = false } = reply;
     this.#noteIncarnation(incarnation, nowMs);
-    // Releases before 0.8.0 send no vector.
-    const isMember = crashVector === undefined || clusterId !== '';
-    this.#isIntact = incarnationCounter(incarnation) > 0 && isMember && reply.isRecovering !== true;
+    this.#isIntact = incarnationCounter(incarnation) > 0 && clusterId !== '' && reply.isRecovering !== true;
     if (this.#awaitedSinceMs === null || sharesNothing || this.#isStarting) this.#awaitedSinceMs = nowMs;
-    this.isPolled = summarizes !== true || nowMs - this.#awaitedSinceMs > ONE_WAY_AFTER_MS;
+    this.isPolled = nowMs - this.#awaitedSinceMs > ONE_WAY_AFTER_MS;
     this.hasReportedAll ||= sharesNothing;
   }
 

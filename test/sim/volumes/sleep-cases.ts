@@ -5,9 +5,7 @@ import { unpackBoxcar } from '../../../src/log/codec.ts';
 import type { Lsn, NodeId, PageNumber, PgIndex } from '../../../src/log/lsn.ts';
 import { encodeRetention } from '../../../src/register/codec.ts';
 import type { RetentionValue } from '../../../src/register/values.ts';
-import type { CoreEffect, CoreEvent } from '../../../storage-node/core/api/effects.ts';
 import type { CoreLimits } from '../../../storage-node/core/api/limits.ts';
-import type { StorageNodeCore } from '../../../storage-node/core/node.ts';
 import { InstalledManifest } from '../../../storage-node/core/segment/installed-manifest.ts';
 import type { Segment } from '../../../storage-node/core/segment/segment.ts';
 import { StorageCluster, TEST_CLUSTER, TEST_NODES } from '../../support/storage/storage-cluster.ts';
@@ -76,24 +74,6 @@ class IdleCluster extends StorageCluster {
       for (const segment of core.segments.all()) assert.equal(core.whyNeglected(segment), null);
     }
   }
-}
-
-/** Makes the node send and receive only the fields that release 0.5.0 knows. */
-function withoutSummaries(core: StorageNodeCore): void {
-  const strip = (carrier: CoreEvent | CoreEffect): void => {
-    if (carrier.kind === 'persist') carrier.whenDurable.forEach(strip);
-    const message = 'request' in carrier ? carrier.request : 'reply' in carrier ? carrier.reply : null;
-    if (message?.method !== 'exchangeMemory') return;
-    for (const field of ['summaries', 'sequence', 'reportedAllTo', 'summarizes', 'sharesNothing'])
-      Reflect.deleteProperty(message.body, field);
-  };
-  const step = core.step.bind(core);
-  core.step = (event, now) => {
-    strip(event);
-    const effects = step(event, now);
-    effects.forEach(strip);
-    return effects;
-  };
 }
 
 function keepsGhostOut(openRun: (volume: TestVolume, vdl: Lsn) => void): void {
@@ -252,26 +232,6 @@ export const SLEEP_CASES: Readonly<Record<string, () => void>> = {
     cluster.disk(FIRST).put(before[0]!.key, before[0]!.value.toReversed());
     cluster.rest();
     assert.deepEqual(stored(), before);
-  },
-
-  'segments poll a peer of release 0.5.0, less and less often, and sleep once it is upgraded'() {
-    const cluster = new IdleCluster();
-    const created = new TestVolume('vol00001');
-    for (const node of OTHERS) {
-      cluster.restart(node);
-      withoutSummaries(cluster.core(node)!);
-    }
-    cluster.advance(90_000);
-    const { pulls } = cluster;
-    cluster.advance(10_000);
-    assert.ok(cluster.pulls - pulls <= SIX.length);
-    cluster.install(OTHERS, created);
-    for (const volume of [cluster.volume, created]) cluster.write(OTHERS, volume);
-    cluster.advance(15_000);
-    for (const volume of [cluster.volume, created])
-      assert.equal(cluster.segment(FIRST, volume).scl, volume.lastLsn);
-    for (const node of OTHERS) cluster.restart(node);
-    cluster.rest();
   },
 
   'the audit makes up for a forgotten wake-up'() {

@@ -33,7 +33,12 @@ describe('the sentence about a volume', () => {
   });
 
   it('is unknown while the primary may be an unreachable peer', () => {
-    const health = healthOf({ nodes: nodes([]), isOnOneHost: false, obstacle: null, unreachedPeers: ['compute-2'] });
+    const health = healthOf({
+      nodes: nodes([]),
+      isOnOneHost: false,
+      obstacle: null,
+      unreachedPeers: ['compute-2'],
+    });
     expect(health).toMatchObject({ kind: 'worn', text: expect.stringMatching(/unknown.*compute-2/) });
   });
 });

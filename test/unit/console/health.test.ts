@@ -25,7 +25,10 @@ it('finds no quorum in spare nodes', () => {
     lagRecords: 0,
     ackLatencyMs: null,
   }));
-  expect(healthOf({ nodes, isOnOneHost: false, obstacle: null })).toMatchObject({ kind: 'stopped', hasQuorum: false });
+  expect(healthOf({ nodes, isOnOneHost: false, obstacle: null })).toMatchObject({
+    kind: 'stopped',
+    hasQuorum: false,
+  });
 });
 
 it.each(['abcdef', 'abcdefghi'])('promises no zone failure to nodes %s on one machine', (ids) => {
