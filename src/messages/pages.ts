@@ -71,6 +71,8 @@ export interface PullPagesReply {
   readonly manifest: Uint8Array;
   /** The retention value that the source's garbage collection uses, or empty if it has none. */
   readonly retention: Uint8Array;
+  /** True if an image above `throughLsn` may have replaced records that the reply therefore lacks. */
+  readonly isOvertaken?: boolean;
   readonly refusal: Refusal | null;
 }
 

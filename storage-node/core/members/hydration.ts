@@ -7,7 +7,7 @@
  *    coalesced LSN), page by page from a cursor (page-copies.ts). The batch that advances the cursor also
  *    replaces the local entries that it passes, so nothing is deleted before its replacement arrives. The
  *    source can change at any cursor, and a restart resumes from the last one. The next reply is fetched while one is
- *    being stored.
+ *    being stored. If the sources have collected their history beyond `throughLsn`, the copy starts again.
  * 2. *Rebase.* The pages are flushed, and the log continues from `throughLsn`.
  * 3. *Catch up.* As after damage, gossip runs until the segment holds everything that three intact members
  *    held when asked after the copy, and it adopts their highest promise. Only then is it hydrated: its
@@ -83,9 +83,13 @@ export function* copyPages(ctx: NodeContext, segment: Segment, hydration: Hydrat
     const fields = { segment: segment.name, code: error.code, why: error.message };
     // A busy source is no fault, and its turn comes soon.
     if (error.code === 'OVERLOADED') sources.succeed();
-    if (sources.fail(ctx.now.monotonicMs, ctx.limits.copyRetryMs))
-      ctx.log('warn', 'no peer has supplied the pages of a segment; will retry less often', fields);
-    else ctx.log('info', 'trying another source of pages', fields);
+    if (error.code === 'GONE') hydration.noteOvertaken();
+    if (!sources.fail(ctx.now.monotonicMs, ctx.limits.copyRetryMs))
+      ctx.log('info', 'trying another source of pages', fields);
+    else if (hydration.isOvertaken) {
+      ctx.log('warn', 'no peer has the history at which a copy of pages began; starting it again', fields);
+      hydration.startOver();
+    } else ctx.log('warn', 'no peer has supplied the pages of a segment; will retry less often', fields);
   } finally {
     ctx.copies.in -= 1;
   }
@@ -139,6 +143,7 @@ function* copyNext(
     throw new TidemarkError(reply.refusal.code, `${source}: ${reply.refusal.message}`);
   learnFromSource(ctx, segment, source, reply);
   if (segment.hydration !== hydration) return null;
+  requireWhole(segment, source, reply);
   const manifest = segment.manifest?.value;
   if (manifest === undefined) throw new TidemarkError('BEHIND', `${segment.name} has no manifest yet`);
   settleThrough(segment, hydration, reply.throughLsn);
@@ -186,6 +191,12 @@ export function learnFromSource(
     ops.push(...segment.learnRetention(retention, new Uint8Array(reply.retention)));
   }
   if (ops.length > 0) ctx.persist(ops, []);
+}
+
+/** Throws GONE if the log could not continue on the reply's pages. A base takes no log, and needs only what is pinned. */
+export function requireWhole(segment: Segment, source: NodeId, reply: PullPagesReply): void {
+  if (reply.isOvertaken === true && segment.isInForce)
+    throw new TidemarkError('GONE', `${source} has collected its history beyond ${reply.throughLsn}`);
 }
 
 /** Fixes the LSN of the copy as reported by the first source. The local data must not be newer. */
@@ -242,6 +253,7 @@ function* flush(
 function switchToCopy(ctx: NodeContext, segment: Segment, hydration: Hydration): void {
   const { throughLsn, highestPage } = hydration.progress;
   ctx.cache.dropSegment(segment.name);
+  segment.collection.forgetCopies();
   ctx.persist(segment.rebase(throughLsn, highestPage), []);
   keepBases(ctx);
   ctx.log('info', 'copied all pages', {

@@ -1,6 +1,6 @@
 /**
- * The source's side of `pullPages`, which sends raw page entries for hydration (hydration.ts) and repair. It
- * keeps no state between requests. A cursor describes what the requester has, so the requester can switch
+ * The source's side of `pullPages`, which sends raw page entries for hydration (hydration.ts) and repair. A
+ * cursor describes what the requester has, so the requester can switch
  * sources at any time.
  *
  * This works because two stored copies of a page differ only in their bundle boundaries and materialized
@@ -10,6 +10,10 @@
  * remove only what no pin and no read point at or above the GC horizon needs. Every reply carries that
  * horizon, and the requester adopts it before it serves anything.
  *
+ * Once the horizon has passed `throughLsn`, an image above that LSN may replace records below it. A copy would have neither,
+ * and the log would continue on a page that lacks records. The source therefore pauses its collection while a copy goes on.
+ * If it is too late for that, the reply says so.
+ *
  * Rows travel in one block beside the ordinary entries, and both end at the reply's cursor.
  *
  * The commit index (commit-index.ts) follows the last page, under a page number that no real page has.
@@ -18,6 +22,7 @@
  * 1. A source must be intact and have coalesced through `throughLsn`. While it redoes lost rounds, it is not
  *    a source until they are finished.
  * 2. Every entry sent has passed its checksum. Damage ends the reply and is never propagated.
+ * 3. A reply without `isOvertaken` has all that later records build on.
  */
 import type { Crc32 } from '../../../src/base/crc32.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
@@ -27,6 +32,7 @@ import type { PageCursor, PageEntry, PullPagesRequest } from '../../../src/messa
 import type { NodeContext, Request } from '../segment/context.ts';
 import type { KeyRange } from '../api/effects.ts';
 import { BUNDLE, COMMIT_INDEX, IMAGE, type SegmentKeys, after, parsePageKey } from '../api/keys.ts';
+import { collectableFloor } from './collect.ts';
 import { PageDamage, decodedFor } from './page-damage.ts';
 import { type Entries, type Coroutine, readRange } from '../api/coroutine.ts';
 import { refusal, refusalOf, refuse } from '../api/refusals.ts';
@@ -73,6 +79,8 @@ function* respond(ctx: NodeContext, segment: Segment, { to, body }: Request<'pul
     const throughLsn = checkSource(segment, body.throughLsn, range);
     learnBranchPoint(segment, body.atLeastLsn);
     checkSource(segment, body.atLeastLsn, range);
+    if (!isOvertaken(ctx, segment, throughLsn))
+      segment.collection.keepForCopy(throughLsn, ctx.now.monotonicMs + ctx.limits.absentAfterMs);
     const copy = new Copy(ctx, segment, throughLsn, Math.min(body.maxBytes, MAX_REPLY_BYTES));
     const { repairs } = segment.suspectPages;
     const cursor = yield* copy.read(range, body.cursor);
@@ -87,6 +95,7 @@ function* respond(ctx: NodeContext, segment: Segment, { to, body }: Request<'pul
         ...(copy.block !== null && { rows: copy.block }),
         cursor,
         throughLsn,
+        ...(isOvertaken(ctx, segment, throughLsn) && { isOvertaken: true }),
         highestPage: segment.storedPages.highest,
         manifest: segment.manifest?.bytes ?? EMPTY,
         retention: segment.retentionValue,
@@ -100,6 +109,12 @@ function* respond(ctx: NodeContext, segment: Segment, { to, body }: Request<'pul
   } finally {
     ctx.copies.out -= 1;
   }
+}
+
+/** Returns whether an image above `throughLsn` may have replaced history. */
+function isOvertaken({ now }: NodeContext, segment: Segment, throughLsn: Lsn): boolean {
+  const isKept = segment.collection.isCopiedBelow(throughLsn + 1, now.monotonicMs);
+  return !isKept && collectableFloor(segment) > throughLsn + 1;
 }
 
 /**

@@ -12,13 +12,13 @@
  *    are durable.
  * 2. The copy ends exactly at `coalesced`. Later records are in memory here.
  * 3. The peer's retention value is adopted with the copy, so any history that the peer lacks lies below a GC
- *    horizon that is known here.
+ *    horizon that is known here. If the peer has collected beyond `coalesced`, the repair waits for later rounds.
  */
 import { TidemarkError, isTidemarkError } from '../../../src/base/errors.ts';
 import { NO_LSN, type NodeId, type PageNumber } from '../../../src/log/lsn.ts';
 import type { PageCursor, PullPagesReply } from '../../../src/messages/pages.ts';
 import type { NodeContext } from '../segment/context.ts';
-import { learnFromSource, sourcesOf } from '../members/hydration.ts';
+import { learnFromSource, requireWhole, sourcesOf } from '../members/hydration.ts';
 import { type CopyScope, PageBatch } from '../pages/page-batch.ts';
 import type { PageInterval } from '../segment/suspect-pages.ts';
 import { type Coroutine, callPeer, writeStore, writeStoreDurably } from '../api/coroutine.ts';
@@ -44,6 +44,7 @@ export function* repairPages(ctx: NodeContext, segment: Segment): Coroutine<void
     ctx.persist([segment.suspectPages.settle(copied.first, copied.last)], []);
     segment.repairs.succeed();
     ctx.cache.clear();
+    segment.collection.forgetCopies();
     // Heads that rounds computed while the pages were suspect assumed an empty history.
     segment.chains.heads.dropBetween(copied.first, copied.last);
     ctx.log('info', 'repaired suspect pages from a peer', { segment: segment.name, peer, ...copied });
@@ -82,6 +83,7 @@ function* copyFrom(
     const reply: PullPagesReply =
       scope.throughLsn === NO_LSN ? NOTHING : yield* pull(ctx, segment, peer, scope, cursor);
     learnFromSource(ctx, segment, peer, reply);
+    requireWhole(segment, peer, reply);
     const manifest = segment.manifest?.value;
     if (manifest === undefined) throw new TidemarkError('BEHIND', `${segment.name} no longer has a manifest`);
     const batch = new PageBatch(ctx, segment, manifest, scope, cursor);

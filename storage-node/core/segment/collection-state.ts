@@ -33,6 +33,26 @@ export class CollectionState {
   #holds: Holds | null = null;
   /** The deleted bytes of each range. */
   #deleted: Map<number, number> | null = null;
+  /** The LSNs through which peers are copying pages, each with the time until which the next request is awaited. */
+  #copies: Map<Lsn, number> | null = null;
+
+  /** Returns whether a copy of pages still needs the history at an LSN below `lsn`, which then must not be collected. */
+  isCopiedBelow(lsn: number, nowMs: number): boolean {
+    if (this.#copies === null) return false;
+    for (const [throughLsn, untilMs] of this.#copies) if (untilMs <= nowMs) this.#copies.delete(throughLsn);
+    return [...this.#copies.keys()].some((throughLsn) => throughLsn < lsn);
+  }
+
+  /** Keeps the history up to `throughLsn` whole, which it must still be. */
+  keepForCopy(throughLsn: Lsn, untilMs: number): void {
+    this.#copies ??= new Map();
+    this.#copies.set(throughLsn, untilMs);
+  }
+
+  /** Called when pages came from a peer, which may have collected more. */
+  forgetCopies(): void {
+    this.#copies = null;
+  }
 
   /** True if entries that were deleted since the start may still take disk space. */
   get mayHoldDeleted(): boolean {

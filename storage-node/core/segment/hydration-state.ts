@@ -23,6 +23,7 @@ export class Hydration {
   #pagesAtSource = 0;
   #isCopied = false;
   #isComplete = false;
+  #isOvertaken = false;
   #startedAtMs: number | null = null;
   /** The time at which the bytes copied so far are within the rate limit. */
   #throttledUntilMs = 0;
@@ -63,6 +64,10 @@ export class Hydration {
   get isComplete(): boolean {
     return this.#isComplete;
   }
+  /** True if, since the last progress, a source has lacked the history at `throughLsn`. */
+  get isOvertaken(): boolean {
+    return this.#isOvertaken;
+  }
   /** When this process first worked on the hydration. */
   get startedAtMs(): number | null {
     return this.#startedAtMs;
@@ -97,6 +102,17 @@ export class Hydration {
   moveTo(copied: Copied, pagesAtSource: number): void {
     this.#copied = copied;
     this.#pagesAtSource = pagesAtSource;
+    this.#isOvertaken = false;
+  }
+
+  noteOvertaken(): void {
+    this.#isOvertaken = true;
+  }
+
+  /** Makes the next source fix a new LSN. Its first reply also replaces the stored progress. */
+  startOver(): void {
+    this.moveTo({ cursor: null, highestPage: 0, copiedBytes: 0 }, this.#pagesAtSource);
+    this.sources.succeed();
   }
 
   /** Charges copied bytes to the rate limiter, which delays the next request accordingly. */

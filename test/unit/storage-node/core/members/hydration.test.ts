@@ -88,6 +88,63 @@ function propose(made: ReturnType<typeof grown>): void {
   made.install();
 }
 
+describe('a GC horizon that passes the LSN of a copy', () => {
+  const STARTED_AGAIN = 'no peer has the history at which a copy of pages began; starting it again';
+
+  /** Writes enough for a kept image of every page, and lets it replace the history. */
+  function overtake({ cluster, volume, write, raise }: ReturnType<typeof grown>, nodes: readonly NodeId[]) {
+    for (let round = 0; round < 10; round += 1) write(12, nodes);
+    cluster.advance(300);
+    raise(volume.lastLsn, [], nodes);
+    cluster.advance(500);
+  }
+
+  function copying() {
+    const made = grown({ limits: { copyBytesPerSecond: 20_000 } });
+    propose(made);
+    made.cluster.advance(250);
+    expect(made.segment(NEW)?.hydration?.cursor).toMatchObject({ page: 1 });
+    return made;
+  }
+
+  test('waits for the copy, and is collected afterwards', () => {
+    const made = copying();
+    const { cluster, volume, segment } = made;
+    overtake(made, made.hosts());
+    cluster.advance(15_000);
+    expect([made.read(NEW, volume.lastLsn), made.logged(STARTED_AGAIN)]).toEqual(['right', 0]);
+    cluster.advance(60_000);
+    for (const node of made.hosts()) expect(segment(node)?.collected).toBe(volume.lastLsn - 1);
+  });
+
+  test('makes the copy start again if the source has forgotten it', () => {
+    const made = copying();
+    const { cluster, volume } = made;
+    cluster.crash(NEW);
+    for (const node of volume.members) {
+      cluster.restart(node);
+      cluster.advance(500);
+    }
+    overtake(made, volume.members);
+    cluster.restart(NEW);
+    cluster.advance(20_000);
+    expect([made.read(NEW, volume.lastLsn), made.logged(STARTED_AGAIN)]).toEqual(['right', 1]);
+  });
+
+  test('delays the repair of a page until the segment has caught up', () => {
+    const made = grown();
+    const { cluster, volume, segment } = made;
+    const others = volume.members.filter((node) => node !== OLD);
+    for (const node of others) cluster.cut(OLD, node);
+    overtake(made, others);
+    const keys = new SegmentKeys(volume.volume, PG);
+    cluster.heal();
+    cluster.restart(OLD, { suspectRanges: [keys.pagesBetween(1 as PageNumber, PAGES as PageNumber)] });
+    cluster.advance(10_000);
+    expect([made.read(OLD, volume.lastLsn), segment(OLD)?.suspectPages.isEmpty]).toEqual(['right', true]);
+  });
+});
+
 describe('a newcomer', () => {
   test('copies pages, follows the log, and only then counts', () => {
     const made = grown();
