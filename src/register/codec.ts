@@ -1,7 +1,7 @@
 /**
  * Encodes register values as arrays of fields, in the order of values.ts, inside the envelope of
  * base/envelope.ts. Manifests are in manifest-codec.ts. Only the newest version of each format is written,
- * and old-formats/ reads the others.
+ * and the files old-*.ts read the others.
  *
  * Invariants
  * 1. Encoding is deterministic: equal values give equal bytes. Acceptors compare bytes to distinguish a
@@ -26,10 +26,10 @@ import {
 import { PACKED_PINS } from './packed-rows.ts';
 import { nodeFields, placeFields, readClusterNode, readPlace } from './metadata.ts';
 import { modeFields, readMode } from './mode-codec.ts';
-import { upgradeCluster, upgradeName } from './old-formats/added-fields.ts';
-import { openOldValue } from './old-formats/envelope.ts';
-import { readOldRetention } from './old-formats/retention.ts';
-import { readOldSettings } from './old-formats/settings.ts';
+import { upgradeCluster, upgradeName } from './old-fields.ts';
+import { openOldValue } from './old-envelope.ts';
+import { readOldRetention } from './old-retention.ts';
+import { readOldSettings } from './old-settings.ts';
 import { STORED_PURPOSES } from './purpose.ts';
 import { readTenant, tenantFields } from './tenant.ts';
 import {

@@ -15,8 +15,8 @@ import { isSealed, type ReadPoint, type Run } from '../log/run.ts';
 import type { CommitSpan } from '../log/span.ts';
 import { COPIES } from '../quorum/quorum.ts';
 import { areMembers, MAX_ID_CHARS, MAX_PAGE, readEpoch, readId, readPointFields } from './fields.ts';
-import { upgradeManifest } from './old-formats/added-fields.ts';
-import { openOldValue } from './old-formats/envelope.ts';
+import { upgradeManifest } from './old-fields.ts';
+import { openOldValue } from './old-envelope.ts';
 import { isPackable, PACKED_RUNS } from './packed-rows.ts';
 import { type ManifestValue, type PgConfig, REGISTER_FORMAT } from './values.ts';
 

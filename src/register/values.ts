@@ -131,7 +131,7 @@ export interface SettingsValue extends StoredSettings {
   readonly volume: VolumeId;
   /** Absent if the mode was never changed. */
   readonly mode?: VolumeMode;
-  /** Absent in old formats (old-formats/settings.ts). */
+  /** Absent in old formats (old-settings.ts). */
   readonly purpose?: StoredPurpose;
 }
 

@@ -171,8 +171,8 @@ export const METADATA_SEAT_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'storage-node/core/registers/listing.ts',
-        find: 'since.incarnation === incarnation ? since.change : 0',
-        replace: 'since.change',
+        find: 'since?.incarnation === incarnation ? since.change : 0',
+        replace: 'since?.change ?? 0',
       },
     ],
   },

@@ -5,10 +5,14 @@ beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());
 
 describe.each(['configured', 'learned'])('a %s address', (kind) => {
-  /** `clusters` has the cluster id of the node that responds at each address. */
+  /** `clusters` has the cluster id of the node that responds at each address. It admits every caller. */
   function rig(clusters: Record<string, string>) {
     const net = new AddressNet();
-    const start = (place: string, clusterId: string) => net.start(place, `${place}/a`, [], [], clusterId);
+    const start = (place: string, clusterId: string) => {
+      const process = net.start(place, `${place}/a`, [], [], clusterId);
+      vi.spyOn(process.peers, 'judge').mockResolvedValue(null);
+      return process;
+    };
     const running = Object.entries(clusters).map(([place, clusterId]) => start(place, clusterId));
     const { nodes, ...compute } = net.compute(kind === 'configured' ? ['own/a'] : []);
     const learn = (place: string): void => compute.learn([`${place}/a`]);

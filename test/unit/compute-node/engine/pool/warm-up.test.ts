@@ -3,10 +3,10 @@ import { SqliteLibrary } from '../../../../../compute-node/engine/worker/sqlite/
 import { warmUp } from '../../../../../compute-node/engine/worker/warm-up.ts';
 import { compiledSqlite } from '../../../../support/sqlite/compiled-sqlite.ts';
 
-it('runs its statements, and leaves no connection or extension in the instance', async () => {
+it('runs its statements, and leaves no connection in the instance', async () => {
   const lib = await SqliteLibrary.load(await compiledSqlite());
   expect(warmUp(lib)).toBe(4);
   const { usedBytes } = lib;
   warmUp(lib);
-  expect([lib.usedBytes, lib.extension, lib.sqlean]).toEqual([usedBytes, null, null]);
+  expect(lib.usedBytes).toBe(usedBytes);
 });

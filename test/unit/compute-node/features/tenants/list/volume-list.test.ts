@@ -9,6 +9,8 @@ import {
   VolumeList,
 } from '../../../../../../compute-node/features/tenants/list/volume-list.ts';
 import { readPageRequest, VOLUME_ORDERS } from '../../../../../../src/access/paging.ts';
+import { softCrc32 } from '../../../../../../src/base/crc32.ts';
+import { encodeEnvelope } from '../../../../../../src/base/envelope.ts';
 import { NO_LSN, type VolumeId } from '../../../../../../src/log/lsn.ts';
 import { encodeRetention, encodeSettings } from '../../../../../../src/register/codec.ts';
 import { DEFAULT_MODE } from '../../../../../../src/register/mode.ts';
@@ -84,10 +86,12 @@ it.each<[string, string, Partial<SettingsValue>, boolean]>([
 ])('gives %s the purpose %s (case %#)', async (name, purpose, stored, expires) => {
   const { cluster, list, page } = setUp();
   const first = { format: 1, volume: cluster.addVolume(name).volume } as const;
-  cluster.put(
-    `retention/settings-${first.volume}`,
-    encodeSettings({ ...first, foreignKeys: true, ...stored }),
-  );
+  // The first version of the format has no purpose.
+  const settings =
+    Object.keys(stored).length === 0
+      ? encodeEnvelope({ what: 'settings', tag: 0x16, version: 1 }, [first.volume, true], softCrc32)
+      : encodeSettings({ ...first, foreignKeys: true, ...stored });
+  cluster.put(`retention/settings-${first.volume}`, settings);
   const retention = { ...first, floor: NO_LSN, windowMs: 0, dropped: false, pins: [], expiresAtMicros: 1 };
   if (expires) cluster.put(`retention/${first.volume}`, encodeRetention(retention));
   expect(await list.all()).toMatchObject([{ purpose }]);

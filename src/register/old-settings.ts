@@ -2,12 +2,12 @@
  * Reads versions 1 to 4 of a volume's settings, which have no purpose. Version 2 adds concurrent transactions, and
  * version 3 the fields of a mode. Version 4 has a maximum size in their place, and then the mode or null.
  */
-import { FieldReader } from '../../base/field-reader.ts';
-import type { VolumeId } from '../../log/lsn.ts';
-import { MAX_ID_CHARS } from '../fields.ts';
-import { readMode, readModeFields } from '../mode-codec.ts';
-import { REGISTER_FORMAT, type SettingsValue } from '../values.ts';
-import type { OldValue } from './envelope.ts';
+import { FieldReader } from '../base/field-reader.ts';
+import type { VolumeId } from '../log/lsn.ts';
+import { MAX_ID_CHARS } from './fields.ts';
+import { readMode, readModeFields } from './mode-codec.ts';
+import { REGISTER_FORMAT, type SettingsValue } from './values.ts';
+import type { OldValue } from './old-envelope.ts';
 
 export function readOldSettings({ version, fields: stored }: OldValue): SettingsValue {
   const fields = new FieldReader('volume settings', stored);

@@ -1,7 +1,7 @@
 /** Opens a register value that has an earlier version of its format. */
-import { softCrc32 } from '../../base/crc32.ts';
-import { type Format, openEnvelope } from '../../base/envelope.ts';
-import { TidemarkError } from '../../base/errors.ts';
+import { softCrc32 } from '../base/crc32.ts';
+import { type Format, openEnvelope } from '../base/envelope.ts';
+import { TidemarkError } from '../base/errors.ts';
 
 export interface OldValue {
   readonly version: number;

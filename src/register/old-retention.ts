@@ -2,11 +2,11 @@
  * Reads versions 1 to 3 of a retention value, whose pins are not packed. Version 2 adds an expiry, and version 3 has
  * the expiry or null, and then a clone group.
  */
-import { FieldReader } from '../../base/field-reader.ts';
-import { type Lsn, NO_LSN, type VolumeId } from '../../log/lsn.ts';
-import { areDistinct, MAX_ID_CHARS, MAX_NAME_CHARS, readPointFields, readTime } from '../fields.ts';
-import { REGISTER_FORMAT, type RetentionValue } from '../values.ts';
-import type { OldValue } from './envelope.ts';
+import { FieldReader } from '../base/field-reader.ts';
+import { type Lsn, NO_LSN, type VolumeId } from '../log/lsn.ts';
+import { areDistinct, MAX_ID_CHARS, MAX_NAME_CHARS, readPointFields, readTime } from './fields.ts';
+import { REGISTER_FORMAT, type RetentionValue } from './values.ts';
+import type { OldValue } from './old-envelope.ts';
 
 export function readOldRetention({ version, fields: stored }: OldValue): RetentionValue {
   const fields = new FieldReader('retention value', stored);

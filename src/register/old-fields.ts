@@ -1,5 +1,5 @@
 /** Converts the fields of old cluster values, names and manifests to today's. The codecs then check them as usual. */
-import type { OldValue } from './envelope.ts';
+import type { OldValue } from './old-envelope.ts';
 
 /** Version 1 has no place of the metadata, and none of the four lists of nodes. */
 export function upgradeCluster({ fields }: OldValue): readonly unknown[] {
