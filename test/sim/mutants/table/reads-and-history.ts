@@ -18,6 +18,10 @@ function inPagesTest(name: string, title: string): Pick<Mutant, 'arena' | 'hint'
   return { arena: 'tests', hint: { file: `test/unit/storage-node/core/pages/${name}.test.ts`, title } };
 }
 
+function inHydrationTest(title: string): Pick<Mutant, 'arena' | 'hint'> {
+  return { arena: 'tests', hint: { file: 'test/unit/storage-node/core/members/hydration.test.ts', title } };
+}
+
 export const READS_AND_HISTORY: readonly Mutant[] = [
   {
     name: 'read-from-lagging-segment',
@@ -228,6 +232,36 @@ export const READS_AND_HISTORY: readonly Mutant[] = [
         file: 'storage-node/core/pages/flush.ts',
         find: 'neededFrom: log.neededFrom',
         replace: 'neededFrom: coalesced',
+      },
+    ],
+  },
+  {
+    name: 'collection-overtakes-a-copy',
+    rule: 'While a peer copies pages through some LSN, no image above that LSN replaces history.',
+    ...inHydrationTest('waits for the copy'),
+    edits: [{ file: COLLECT, find: ' && !isCopied)', replace: ')' }],
+  },
+  {
+    name: 'overtaken-copy-used',
+    rule: 'A newcomer takes no pages from a source that has collected beyond the LSN of its copy.',
+    ...inHydrationTest('start again if the source has forgotten'),
+    edits: [
+      {
+        file: 'storage-node/core/members/hydration.ts',
+        find: '  requireWhole(segment, source, reply);\n',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'overtaken-repair-used',
+    rule: 'A repair takes no pages from a source that has collected beyond the LSN of its copy.',
+    ...inHydrationTest('delays the repair'),
+    edits: [
+      {
+        file: 'storage-node/core/scrub/repair.ts',
+        find: '    requireWhole(segment, peer, reply);\n',
+        replace: '',
       },
     ],
   },

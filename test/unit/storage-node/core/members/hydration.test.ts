@@ -123,7 +123,7 @@ describe('a GC horizon that passes the LSN of a copy', () => {
     cluster.crash(NEW);
     for (const node of volume.members) {
       cluster.restart(node);
-      cluster.advance(500);
+      cluster.advance(5_000);
     }
     overtake(made, volume.members);
     cluster.restart(NEW);
@@ -140,7 +140,11 @@ describe('a GC horizon that passes the LSN of a copy', () => {
     const keys = new SegmentKeys(volume.volume, PG);
     cluster.heal();
     cluster.restart(OLD, { suspectRanges: [keys.pagesBetween(1 as PageNumber, PAGES as PageNumber)] });
-    cluster.advance(10_000);
+    for (let step = 0; step < 500; step += 1) {
+      cluster.advance(20);
+      // It may refuse, but never return a wrong page.
+      made.read(OLD, volume.lastLsn);
+    }
     expect([made.read(OLD, volume.lastLsn), segment(OLD)?.suspectPages.isEmpty]).toEqual(['right', true]);
   });
 });
