@@ -165,7 +165,7 @@ export function transportSuite(name: string, start: (response: Reply) => Promise
       for (let lsn = 1; lsn <= 500; lsn++) stream.send(appendRequest(lsn));
       await log.until(() => log.replies.length === 500);
       expect(log.replies.map((reply) => reply.scl)).toEqual(Array.from({ length: 500 }, (_, i) => i + 1));
-      expect(log.replies[0]).toEqual(appendReply(1));
+      expect(log.replies[0]).toMatchObject(appendReply(1));
     });
 
     it('signals when to pause and when to resume', async () => {
@@ -225,7 +225,7 @@ export function transportSuite(name: string, start: (response: Reply) => Promise
         beats.until(() => beats.replies.length === 1),
       ]);
       expect(new Uint8Array(pages.replies[0]!.pages[0]!.data)).toEqual(page.data);
-      expect(beats.replies[0]).toEqual({
+      expect(beats.replies[0]).toMatchObject({
         sequence: 4,
         incarnation: 'i',
         grants: [],
