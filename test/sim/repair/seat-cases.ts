@@ -124,6 +124,8 @@ export const SEAT_CASES: Readonly<Record<string, () => Promise<void>>> = {
       assert(before !== undefined);
       const reunite = site.separate([taker], stage.nodes);
       await beginMove(old, taker);
+      // The storage nodes learn of a move with the next request.
+      await stage.directory.view.refresh();
       await stage.pause(1_000);
       assert((names.get(old.nodeId)?.lastChange ?? 0) > before);
       assert.equal(names.get(taker.nodeId), null);
@@ -193,6 +195,8 @@ export const SEAT_CASES: Readonly<Record<string, () => Promise<void>>> = {
       stage.nodes.push(third);
       third.start();
       await site.command('adding it', ({ operations }) => operations.add(third.config));
+      // It admits the other compute nodes once it has reached its peers.
+      await stage.pause(3_000);
       await move(second, third);
       await hasValue(third);
     },
