@@ -9,6 +9,7 @@ import { join, resolve } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { LocalCluster } from '../../client/local-cluster/cluster.ts';
 import type { Client, OpenConfig } from '../../client/open.ts';
+import { clusterNameOf } from '../../src/adapters/cluster-names.ts';
 import { builtPackage } from '../support/clients/client-target.ts';
 import { eventually } from '../support/until.ts';
 
@@ -66,7 +67,8 @@ function runningNodes() {
   const { nodes } = JSON.parse(readFileSync(join(directory, 'cluster.json'), 'utf8')) as {
     nodes: readonly { nodeId: string; az: string; port: number }[];
   };
-  return nodes.map(({ nodeId, az, port }) => ({ nodeId, az, address: `127.0.0.1:${port}` }));
+  const list = nodes.map(({ nodeId, az, port }) => ({ nodeId, az, address: `127.0.0.1:${port}` }));
+  return { nodes: list, clusterName: clusterNameOf(directory) };
 }
 
 describe('a volume in the process of its user', () => {
@@ -111,7 +113,7 @@ describe('a volume in the process of its user', () => {
     const db = await open({ directory, storageProcesses: 1 });
     await expect(open({ directory, nodes: 'x' })).rejects.toMatchObject({ code: 'BAD_REQUEST' });
     await expect(open({ nodes: 'x' })).rejects.toMatchObject({ code: 'BAD_REQUEST' });
-    await expect(open({ nodes: runningNodes(), volume: 'nowhere' })).rejects.toMatchObject({
+    await expect(open({ ...runningNodes(), volume: 'nowhere' })).rejects.toMatchObject({
       name: 'LibsqlError',
       code: 'VOLUME_NOT_FOUND',
     });
@@ -131,7 +133,7 @@ describe('a volume in the process of its user', () => {
     const ends = await Promise.all([program(writing), program(writing)]);
     expect(ends).toEqual(ends.map(() => ({ code: 0, out: '20\n', err: '' })));
     expect((await db.execute('SELECT count(*) AS n FROM shared')).rows[0]?.n).toBe(40);
-    const beside = await open({ nodes: runningNodes() });
+    const beside = await open(runningNodes());
     await beside.execute("INSERT INTO shared (by) VALUES ('beside')");
     // The volume's primary closes, and the other application continues.
     await db.close();

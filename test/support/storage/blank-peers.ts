@@ -7,9 +7,11 @@ import { StorageNodeServer } from '../../../src/adapters/grpc/server.ts';
 import { ProcessLevel } from '../../../src/level/process-level.ts';
 import { incarnationCounter } from '../../../src/log/incarnation.ts';
 import type { NodeId } from '../../../src/log/lsn.ts';
+import { encodeCrashVector } from '../../../src/messages/crash-vector.ts';
 import type { ClusterNode } from '../../../src/register/values.ts';
 import { refusal, refuse } from '../../../storage-node/core/api/refusals.ts';
 import { until } from '../until.ts';
+import { TEST_CLUSTER } from './storage-cluster.ts';
 
 /**
  * A starting node holds requests for a quarter of a second, and then refuses them until its peers have responded.
@@ -20,6 +22,7 @@ const RESPONSE_DELAY_MS = 600;
 const ADMITS = { seed: 'blank', clusterId: '', hasIncarnation: true, refusal: null };
 const REMEMBERS_NOTHING = {
   incarnation: '1.blank',
+  crashVector: encodeCrashVector(TEST_CLUSTER, []),
   asks: null,
   recalls: { incarnation: '', segments: [], registers: [], after: '', through: '', done: true },
   refusal: null,
