@@ -45,6 +45,8 @@ function serveStatus(status: object): Promise<string> {
   const idle = { version: '1', uptimeMs: 1, diskBytes: 1, memoryBytes: 1, segments: [], lastScrubMicros: 0 };
   const report = {
     ...{ computeId: 'c\u001b[2J', version: '1', url: 'there', uptimeMs: 1, clusterId: 'x', windows: {} },
+    ...{ level: { level: 11, possible: 11 }, computeNodes: [], statements: [] },
+    redundancy: { state: 'unknown', metadataCopies: 6, volumes: null, failedNodes: [], vacatedNodes: [] },
     nodes: [{ ...node, status: { ...idle, ...status } }],
     volumes: ['main', 'shop'].map((name) => ({ name, open: false, status: null, engine: null })),
   };

@@ -60,7 +60,7 @@ describe('a script', () => {
 
   it('in UTF-16 without a byte-order mark is read only once it is named', async () => {
     const path = file('unmarked.sql', Buffer.from(SCRIPT, 'utf16le'));
-    expect((await here.script(`.read ${path}`)).err).toContain('--encoding utf-16le');
+    expect((await here.script(`.read ${path}`)).err).toMatch(/--encoding.*utf-16le/);
     const { out } = await here.script(`.read ${path} --encoding utf-16le\nselect * from town;`);
     expect(out).toBe('done\nZürich\n東京\n');
   });
