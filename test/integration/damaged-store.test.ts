@@ -53,8 +53,9 @@ async function scrub(...args: readonly string[]): Promise<readonly NodeScrub[]> 
   return last.nodes;
 }
 
+/** The rows are too young to have been coalesced, so they are in the log store. */
 async function tablesOf(node: StorageNodeName): Promise<readonly string[]> {
-  const store = join(real.dataDirectory(node), 'store');
+  const store = join(real.dataDirectory(node), 'log-store');
   const names = await readdir(store);
   return names.filter((name) => name.endsWith('.ldb')).map((name) => join(store, name));
 }
