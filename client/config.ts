@@ -72,8 +72,13 @@ export interface OpenConfig {
    * TIDEMARK_DEADLINE_FACTOR, or 1. It also applies to the storage nodes that this call starts.
    */
   readonly deadlineFactor?: number;
-  /** Enables continuous backup. Any master key comes from the same variables as the storage nodes' key. */
+  /**
+   * Enables continuous backup for the cluster. The default is the cluster's. Any master key comes from the same
+   * variables as the storage nodes' key.
+   */
   readonly backup?: OpenBackup;
+  /** Works like `--override-protection`. The default is TIDEMARK_OVERRIDE_PROTECTION. */
+  readonly overrideProtection?: readonly ('tokens' | 'backup' | 'encryption')[];
   /** The models for `model_embed()` and `model_complete()` by name, or the path of a JSON file with them. */
   readonly models?: string | Readonly<Record<string, OpenModel>>;
   /** The logger. By default, nothing is logged. */
@@ -126,9 +131,9 @@ export interface OpenModel {
 export interface OpenBackup {
   /** The backup location: a directory or `s3://BUCKET/PREFIX`. */
   readonly url: string;
-  /** How long every point in time stays restorable. Default 35. */
+  /** How long every point in time stays restorable. Default: the cluster's, at first 35. */
   readonly days?: number;
-  /** Names and patterns of the volumes to back up. Default: all. */
+  /** Names and patterns of the volumes to back up. Default: the cluster's, at first all. */
   readonly volumes?: readonly string[];
   /** How long commits gather for one upload. Default 500. */
   readonly intervalMs?: number;

@@ -32,6 +32,10 @@ import { awaited, becomeGuest } from '../src/adapters/guest.ts';
 import { silentLogger } from '../src/adapters/logger.ts';
 import { TidemarkError } from '../src/base/errors.ts';
 import { DEFAULT_COMMIT_TIMEOUT_MS, DEFAULT_PG_PAGES, DEFAULT_WINDOW_MS, MIB } from '../src/base/limits.ts';
+import { refuseMistypedVariables } from '../src/base/variables.ts';
+import { type ProtectionName, parseProtectionNames } from '../src/register/protections.ts';
+import { limitsOf } from '../compute-node/features/backup/config.ts';
+import { type Member, KeptMember } from './kept-member.ts';
 import { formatNodeList, parseNodeList } from '../src/register/node-list.ts';
 import type { ClusterNode } from '../src/register/values.ts';
 import { awaitedClient } from './awaited-client.ts';
@@ -87,6 +91,8 @@ async function startNode(config: OpenConfig, volume: string): Promise<ClientNode
     });
   }
   checkThreadOptions(config);
+  refuseMistypedVariables(process.env);
+  if (config.backup != null) limitsOf({ ...config.backup, keySource: null });
   const { factor } = deadlinesIn(config);
   const tlsOptions = config.tls === undefined ? null : tlsOptionsOf(config.tls);
   const tls = tlsOptions === null ? null : await Tls.open(tlsOptions, config.logger ?? silentLogger);
@@ -98,7 +104,12 @@ async function startNode(config: OpenConfig, volume: string): Promise<ClientNode
       directory: config.directory ?? DEFAULT_DIRECTORY,
       storageProcesses: config.storageProcesses,
       commandPath: COMMAND_PATH,
-      env: { ...process.env, ...storageTlsVariables(tlsOptions), TIDEMARK_DEADLINE_FACTOR: String(factor) },
+      env: {
+        ...process.env,
+        ...storageTlsVariables(tlsOptions),
+        TIDEMARK_DEADLINE_FACTOR: String(factor),
+        TIDEMARK_OVERRIDE_PROTECTION: overriddenIn(config).join(),
+      },
     });
     return await joinCluster(config, volume, shared.nodes, shared, tls);
   } catch (error) {
@@ -125,6 +136,11 @@ function deadlinesIn({ deadlineFactor }: OpenConfig): Deadlines {
   return scaledDeadlines(deadlineFactor ?? Number(process.env.TIDEMARK_DEADLINE_FACTOR || 1));
 }
 
+function overriddenIn({ overrideProtection }: OpenConfig): readonly ProtectionName[] {
+  const list = String(overrideProtection ?? process.env.TIDEMARK_OVERRIDE_PROTECTION ?? '');
+  return list === '' ? [] : parseProtectionNames(list);
+}
+
 function tlsOptionsOf(given: OpenTls): TlsOptions {
   const { cert, key, clusterCa, allowPlain = 'no' } = { ...given };
   if (![cert, key, clusterCa].every((path) => typeof path === 'string' && path !== '')) {
@@ -142,6 +158,39 @@ async function joinCluster(
   shared: SharedDirectory | null,
   tls: Tls | null,
 ): Promise<ClientNode> {
+  const sessions = new Sessions(DEFAULT_SESSION_LIMITS, idleTimers, config.logger);
+  const computeId = config.computeId ?? freshComputeId();
+  const kept = await KeptMember.start(sessions, (isRestart) =>
+    startMember(config, volume, { nodes, shared, tls, computeId, isRestart }),
+  );
+  return {
+    sessions,
+    resolveVolume: async (name) => (await kept.node()).sessions(name),
+    changes: { open: async (name, options) => (await kept.node()).changes.open(name, options) },
+    createVolume: async (name, options) => void (await (await kept.node()).createVolume(name, options)),
+    close: async () => {
+      await kept.close();
+      tls?.close();
+      await shared?.leave();
+    },
+  };
+}
+
+interface MemberOptions {
+  readonly nodes: readonly ClusterNode[];
+  readonly shared: SharedDirectory | null;
+  readonly tls: Tls | null;
+  readonly computeId: string;
+  readonly isRestart: boolean;
+}
+
+async function startMember(
+  config: OpenConfig,
+  volume: string,
+  { nodes, shared, tls, computeId, isRestart }: MemberOptions,
+): Promise<Member> {
+  const keySource = keySourceIn(process.env);
+  const overridden = overriddenIn(config);
   // Most programs declare no models, so they do not load that code.
   const modelCode =
     config.models === undefined ? null : await import('../compute-node/features/models/models.ts');
@@ -149,7 +198,6 @@ async function joinCluster(
   const listener = await listenForPeers(nodes[0]?.address ?? '', tls);
   const warning = plainWarning(new URL(listener.url).hostname, tls);
   if (warning !== null) config.logger?.log('warn', warning);
-  const computeId = config.computeId ?? freshComputeId();
   const plan = planFor(config);
   setMemoryAllowance(plan.allowance);
   const node = await ComputeNode.open({
@@ -171,7 +219,8 @@ async function joinCluster(
     logLimits: plan.logLimits,
     pgPages: DEFAULT_PG_PAGES,
     windowMs: DEFAULT_WINDOW_MS,
-    backup: config.backup && { ...config.backup, keySource: keySourceIn(process.env) },
+    backup: { ...config.backup, keySource },
+    protections: { overridden, isRestart },
     models,
     // The storage nodes of a shared directory all start together, with this release.
     isLevelRaised: shared !== null,
@@ -192,6 +241,9 @@ async function joinCluster(
     );
   });
   try {
+    // Another process may have started the directory's storage nodes without the key.
+    const needsEncryption = shared !== null && keySource !== null && !overridden.includes('encryption');
+    if (needsEncryption && (await node.protections.isStoragePlain())) throw notEncrypted(config);
     const isMade = volume === DEFAULT_VOLUME || config.create === true;
     if (isMade) await node.ensureVolume(volume);
   } catch (error) {
@@ -201,23 +253,30 @@ async function joinCluster(
   }
   const lastUploads = node.backup === null ? null : uploadBeforeExit(node.backup.volumes);
   const cancelLastFlush = flushBeforeExit(node.usage);
-  const sessions = new Sessions(DEFAULT_SESSION_LIMITS, idleTimers, config.logger);
+  const { problem } = node.protections;
+  // The application's log may go unread.
+  if (problem !== null) process.emitWarning(problem, 'TidemarkWarning');
   return {
-    sessions,
-    resolveVolume: (name) => node.sessions(name),
-    changes: node.changes,
-    createVolume: async (name, options) => void (await node.createVolume(name, options)),
+    node,
     close: async () => {
       cancelLastFlush();
-      await sessions.closeAll();
       await lastUploads?.();
       await node.leave();
       await node.close();
       listener.close();
-      tls?.close();
-      await shared?.leave();
     },
   };
+}
+
+function notEncrypted({ directory = DEFAULT_DIRECTORY }: OpenConfig): TidemarkError {
+  return new TidemarkError(
+    'WRONG_KEY',
+    `a master key is set, but ${directory} was created without encryption`,
+    {
+      nextStep:
+        'Stop the processes that use it, and run `tidemark up` there with the key, which says how to convert it.',
+    },
+  );
 }
 
 function cacheFilesOf({ cacheDir, cacheDiskBytes, computeId }: OpenConfig): CacheFileOptions | undefined {

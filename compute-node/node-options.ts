@@ -4,7 +4,8 @@ import type { Tls } from '../src/adapters/tls/tls.ts';
 import type { ProcessLevel } from '../src/level/process-level.ts';
 import type { StorageNodeClient } from '../src/messages/transport.ts';
 import type { ClusterNode } from '../src/register/values.ts';
-import type { BackupConfig } from './features/backup/config.ts';
+import type { BackupSettings } from './features/backup/config.ts';
+import type { ProtectionSettings } from './features/protections/cluster-protections.ts';
 import type { CacheFileOptions } from './cache-setup.ts';
 import type { LogLimits } from './cluster/log-budgets.ts';
 import type { EngineLimits } from './engine/api.ts';
@@ -76,8 +77,8 @@ export interface ComputeNodeOptions {
    * use the data after that.
    */
   readonly isLevelRaised?: boolean;
-  /** Backups are disabled if this is absent. */
-  readonly backup?: BackupConfig;
+  readonly backup?: BackupSettings;
+  readonly protections?: ProtectionSettings;
   /** The models that SQL can call. Absent if none is declared. */
   readonly models?: ModelProvider | undefined;
   /** Reaches the other regions of global databases. Absent if there are none. */

@@ -38,7 +38,7 @@ import { isOfTenant, type Tenant, tenantOf } from '../src/register/tenant.ts';
 import { openDirectory, type VolumeDirectory } from './cluster/io/directory.ts';
 import { NodeClients } from '../src/adapters/node-clients.ts';
 import { withCurrentVotes } from './cluster/io/votes/current-votes.ts';
-import type { LogBudgets } from './cluster/log-budgets.ts';
+import { type LogBudgets, withBacklog } from './cluster/log-budgets.ts';
 import { MetadataNodes } from './cluster/metadata-nodes.ts';
 import type { Deployments } from './features/deploy/deployments.ts';
 import { Differences } from './features/diff/differences.ts';
@@ -66,6 +66,7 @@ import type { MembersAccess } from './operations/segment-mover.ts';
 import type { LinkAcceptor } from './peers/link-acceptor.ts';
 import { PeerUnreachable } from './peers/links.ts';
 import { peerHeaders } from './peers/peer-key.ts';
+import { ClusterProtections } from './features/protections/cluster-protections.ts';
 import type { Previews } from './features/previews/previews.ts';
 import { VolumeList } from './features/tenants/list/volume-list.ts';
 import { readPurpose } from './features/tenants/purpose.ts';
@@ -136,23 +137,17 @@ export class ComputeNode {
   readonly tokens: BoundTokens;
   /** Serves libSQL's embedded replicas. */
   readonly replicaSource: ReplicaSource;
+  /** The node's owner must act when it is `outdated`. */
+  readonly protections: ClusterProtections;
   /** The backup state, or null if backups are disabled. */
   readonly backup: { readonly destination: BackupDestination; readonly volumes: Backups } | null;
 
   /**
    * Connects to the storage nodes and joins their cluster, creating it on first use. Rejects with NO_QUORUM
-   * or WRONG_CLUSTER.
+   * or WRONG_CLUSTER, and as `ClusterProtections.settle` does.
    */
   static async open(options: ComputeNodeOptions): Promise<ComputeNode> {
     await prepareTempDirectory(options.engineLimits.tempDirectory, options.logger);
-    const destination =
-      options.backup === undefined
-        ? null
-        : await (await import('./features/backup/destination.ts')).BackupDestination.open(
-            options.backup,
-            options.engineLimits.tempDirectory,
-            options.logger,
-          );
     const level = new ProcessLevel({
       who: `compute node ${options.computeId}`,
       clusterName: options.clusterName,
@@ -183,8 +178,10 @@ export class ComputeNode {
       logger: options.logger,
     };
     metadata.onNodes((found) => nodes.learn(found));
+    let directory: VolumeDirectory | null = null;
+    let protections: ClusterProtections | null = null;
     try {
-      const directory = await openDirectory({
+      directory = await openDirectory({
         ...environment,
         clients: nodes.clients,
         nodes: options.nodes,
@@ -194,9 +191,14 @@ export class ComputeNode {
         isLevelRaised: options.isLevelRaised === true,
       });
       nodes.learn(directory.cluster);
-      await clock.confirm().catch((error: unknown) => {
-        directory.close();
-        throw error;
+      await clock.confirm();
+      protections = await ClusterProtections.settle({
+        ...options,
+        ...options.protections,
+        directory,
+        clients: nodes.clients,
+        tempDirectory: options.engineLimits.tempDirectory,
+        timers,
       });
       await directory.level.recordLowest();
       const self = { ...options, memoryBytes: options.engineLimits.cacheMemoryBytes };
@@ -204,11 +206,13 @@ export class ComputeNode {
         options.cacheFiles === undefined
           ? null
           : await openDiskCache(options.cacheFiles, self, { clients: nodes.clients, directory });
-      return new ComputeNode(options, nodes, directory, connect, destination, diskCache, environment);
+      return new ComputeNode(options, nodes, directory, connect, protections, diskCache, environment);
     } catch (error) {
+      await protections?.close();
+      protections?.destination?.close();
+      directory?.close();
       clock.close();
       nodes.close();
-      destination?.close();
       throw error;
     }
   }
@@ -218,10 +222,12 @@ export class ComputeNode {
     nodes: NodeClients,
     directory: VolumeDirectory,
     connect: (node: ClusterNode) => StorageNodeClient,
-    destination: BackupDestination | null,
+    protections: ClusterProtections,
     diskCache: DiskCache | null,
     environment: NodeEnvironment & { readonly clock: ClusterClock },
   ) {
+    const { destination } = protections;
+    this.protections = protections;
     this.clock = environment.clock;
     this.#options = options;
     this.#nodes = nodes;
@@ -265,7 +271,7 @@ export class ComputeNode {
     this.scratchFiles = new ScratchSpace(options.engineLimits, mainThreadSlot);
     const parts = assembleNode({
       incarnation: computeId,
-      settings: options,
+      settings: destination === null ? options : { ...options, logLimits: withBacklog(options.logLimits) },
       environment,
       directory,
       transports: {
@@ -327,6 +333,7 @@ export class ComputeNode {
       clock: this.clock,
       metricsVolumes: options.metricsVolumes,
       globalVolumes: () => this.global.held,
+      protections,
     });
     this.volumeList = new VolumeList(directory, (wanted) => this.usage.summaries(wanted));
     this.#eraser = new PageEraser(context, parts.timelines.scheduler);
@@ -550,6 +557,7 @@ export class ComputeNode {
     await this.backup?.volumes.stop(LAST_UPLOADS_MS);
     await this.#parts.volumes.close();
     await this.backup?.volumes.finish(LAST_UPLOADS_MS);
+    await this.protections.close();
     this.backup?.destination.close();
     this.tokens.close();
     this.global.close();

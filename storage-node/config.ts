@@ -25,6 +25,8 @@ export interface StorageNodeConfig {
   readonly dataDir: string;
   /** The source of master keys, if any. They encrypt a new data directory and open an encrypted one. */
   readonly keySource?: KeySource | null;
+  /** If true, the node does not store clear text while it has a master key, nor begin to while a peer encrypts. */
+  readonly refusesClearText?: boolean;
   /** Mutual TLS for incoming connections and for peers. If it is absent, connections are unencrypted. */
   readonly tls?: Tls | null;
   /** The nodes of the cluster, this one included. It learns of the others from these. */
@@ -112,6 +114,7 @@ export function checkConfig(config: StorageNodeConfig): CheckedConfig {
     advertise: config.advertise ?? null,
     dataDir: config.dataDir,
     keySource: config.keySource ?? null,
+    refusesClearText: config.refusesClearText ?? false,
     tls: config.tls ?? null,
     nodes: config.nodes,
     hasJoined: config.hasJoined ?? false,

@@ -10,6 +10,7 @@ import { keySourceOf } from '../../src/adapters/encryption/key-source.ts';
 import { governHeapGrowth, limitThreadHeaps, V8_DECIDES } from '../../src/adapters/heap-growth.ts';
 import { listenForAllEnd, parentMessage } from '../../client/local-cluster/notices.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
+import { refuseMistypedVariables } from '../../src/base/variables.ts';
 import { parseNodeList } from '../../src/register/node-list.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { AUTH_SETTINGS } from '../process/auth-settings.ts';
@@ -17,6 +18,7 @@ import { BACKUP_SETTINGS, backupConfigOf } from '../process/backup-settings.ts';
 import { CACHE_SETTINGS, defaultCacheDirectory } from '../process/cache-settings.ts';
 import { LOG_SETTINGS, loggerOf } from '../process/log-settings.ts';
 import { MODEL_SETTINGS } from '../process/model-settings.ts';
+import { PROTECTION_SETTINGS } from '../process/protection-settings.ts';
 import { REGION_SETTINGS } from '../process/region-settings.ts';
 import { REPAIR_SETTINGS } from '../process/repair-settings.ts';
 import { serve } from '../process/serve.ts';
@@ -287,6 +289,7 @@ const SETTINGS = {
   ...REGION_SETTINGS,
   ...MODEL_SETTINGS,
   ...BACKUP_SETTINGS,
+  ...PROTECTION_SETTINGS,
   ...LOG_SETTINGS,
 } as const;
 
@@ -296,6 +299,7 @@ export function addComputeNodeCommand(program: Command, context: CliContext): vo
     .description('Run a compute node. Prints one line of JSON when ready, and logs to stderr.');
   addFlags(command, SETTINGS);
   command.action(async (flags: Record<string, unknown>) => {
+    refuseMistypedVariables(context.env);
     const { logLevel, logFormat, nodes, computeId, host, port, ...rest } = resolveSettings(
       SETTINGS,
       flags,
@@ -321,15 +325,16 @@ export function addComputeNodeCommand(program: Command, context: CliContext): vo
         tls: await openTls(rest, logger),
         logger,
       };
-      const { startComputeNode } = await import('../../compute-node/server/start.ts');
+      const { runComputeNode } = await import('../../compute-node/server/run.ts');
       const doAllEnd = listenForAllEnd(context.env);
       await parentMessage(context.env);
       limitThreadHeaps();
-      const running = await startComputeNode(config);
+      const { url, backupUrl, problem, failed, close } = await runComputeNode(config);
       governHeapGrowth(V8_DECIDES);
       return {
-        ready: { ready: true, kind: 'compute-node', url: running.url },
-        close: () => running.close({ handsOver: !doAllEnd() }),
+        ready: { ready: true, kind: 'compute-node', url, backup: backupUrl, warning: problem },
+        failed,
+        close: () => close({ handsOver: !doAllEnd() }),
       };
     });
   });

@@ -77,6 +77,7 @@ export function addKeysCommand(program: Command, context: CliContext): void {
     refuseUnlessAllRespond(nodes);
     refuseUnrelatedCluster(report, known, file);
     refuseWhileNeeded(nodes, id);
+    refuseUnlessBackupIsOpen(report);
     if (backup != null) await new BackupClient(admin).retireKeys(id, known.ids);
     await replace(file, text, `${lineOfNewest(text)}\n`);
     print(
@@ -117,6 +118,19 @@ function refuseWhileNeeded(nodes: readonly NodeReport[], newest: string): void {
     `an older master key is still needed by ${behind.map(({ nodeId }) => nodeId).join(', ')}`,
     {
       nextStep: `Give these nodes master key ${newest} as their first key. Nodes that get their keys from a command need a restart.`,
+    },
+  );
+}
+
+/** Only a compute node that uses the cluster's store can give it the new key. */
+function refuseUnlessBackupIsOpen({ protections, backup, computeNodes: [own] }: ClusterReport): void {
+  const recorded = protections?.backup?.url;
+  if (recorded === undefined || recorded === backup?.url) return;
+  throw new TidemarkError(
+    'IN_USE',
+    `the backup in ${recorded} may still need an older master key, and this compute node does not use it`,
+    {
+      nextStep: `No key was removed. ${own?.protectionProblem ? `The reason: ${own.protectionProblem}` : 'Retry shortly.'}`,
     },
   );
 }

@@ -8,6 +8,7 @@ import type { Logger } from '../../src/adapters/logger.ts';
 import type { Tls } from '../../src/adapters/tls/tls.ts';
 import { scaledDeadlines } from '../../src/base/deadlines.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
+import { refuseMistypedVariables } from '../../src/base/variables.ts';
 import type { NodeId } from '../../src/log/lsn.ts';
 import { parseAz, parseHostPort, parseNodeId, parseNodeList } from '../../src/register/node-list.ts';
 import type { ClusterNode } from '../../src/register/values.ts';
@@ -19,6 +20,7 @@ import { ENCRYPTION_SETTINGS } from '../process/encryption-settings.ts';
 import { ERASURE_SETTINGS } from '../process/erasure-settings.ts';
 import { LOG_SETTINGS, loggerOf } from '../process/log-settings.ts';
 import { MEMORY_SETTINGS } from '../process/memory-settings.ts';
+import { PROTECTION_SETTINGS } from '../process/protection-settings.ts';
 import { type Served, serve } from '../process/serve.ts';
 import {
   addFlags,
@@ -103,6 +105,7 @@ const SETTINGS = {
   ...DEADLINE_SETTINGS,
   ...TLS_SETTINGS,
   ...ENCRYPTION_SETTINGS,
+  ...PROTECTION_SETTINGS,
   ...LOG_SETTINGS,
 } as const;
 
@@ -119,6 +122,7 @@ export function addStorageNodeCommand(program: Command, context: CliContext): vo
     );
   addFlags(command, SETTINGS);
   command.action(async (flags: Record<string, unknown>) => {
+    refuseMistypedVariables(context.env);
     const settings = resolveSettings(SETTINGS, flags, context.env);
     const [nodeId, ...others] = required(settings.nodeId, SETTINGS.nodeId) as [NodeId, ...NodeId[]];
     const logger = loggerOf(settings);
@@ -259,6 +263,7 @@ function configOf(
     nodes,
     clusterName: settings.clusterName,
     keySource: keySourceOf(settings),
+    refusesClearText: settings.overrideProtection?.includes('encryption') !== true,
     tls: settings.tls,
     mayBlock: settings.blockingIo ?? settings.nodeId?.length === 1,
     deadlines: scaledDeadlines(settings.deadlineFactor),

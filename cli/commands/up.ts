@@ -5,6 +5,7 @@ import { makeTempFolder, removeAbandonedFolders } from '../../compute-node/engin
 import { MEMORY_SETTINGS } from '../process/memory-settings.ts';
 import type { Command } from 'commander';
 import { TidemarkError } from '../../src/base/errors.ts';
+import { refuseMistypedVariables } from '../../src/base/variables.ts';
 import { DEFAULT_VOLUME, parseTarget } from '../../client/remote/target.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { EXIT_INTERRUPTED, EXIT_OK, errorBody } from '../terminal/exit.ts';
@@ -19,7 +20,8 @@ import { MODEL_SETTINGS } from '../process/model-settings.ts';
 import { REGION_SETTINGS, regionVariables } from '../process/region-settings.ts';
 import { REPAIR_SETTINGS, repairVariables } from '../process/repair-settings.ts';
 import { checkRegions } from '../../compute-node/server/regions/config.ts';
-import { addSharedFlags, resolveSharedSettings, wholeNumber } from '../process/settings.ts';
+import { PROTECTION_SETTINGS } from '../process/protection-settings.ts';
+import { addSharedFlags, flagValue, resolveSharedSettings, wholeNumber } from '../process/settings.ts';
 import { ClusterNotices } from '../reports/cluster-notices.ts';
 import { unusedKeyWarning } from '../reports/encryption-report.ts';
 import { KEY_FILES } from '../../storage-node/adapters/directory-keys.ts';
@@ -90,6 +92,8 @@ export function addUpCommand(program: Command, context: CliContext): void {
     )
     .option('--backup <URL>', `${BACKUP_SETTINGS.backup.help} (TIDEMARK_BACKUP)`)
     .option('--sql', 'open the SQL shell');
+  for (const option of command.options) if (option.required) option.argParser(flagValue(command));
+  addSharedFlags(command, PROTECTION_SETTINGS);
   addSharedFlags(command, ADDRESS_SETTINGS);
   addSharedFlags(command, MEMORY_SETTINGS);
   addSharedFlags(command, DEADLINE_SETTINGS);
@@ -104,6 +108,7 @@ export function addUpCommand(program: Command, context: CliContext): void {
 }
 
 async function up(flags: UpFlags, context: CliContext): Promise<void> {
+  refuseMistypedVariables(context.env);
   const port =
     parsed('--port', flags.port ?? context.env.TIDEMARK_PORT, wholeNumber(0, 65_535)) ?? DEFAULT_PORT;
   const storageNodes = parsed(
@@ -125,6 +130,7 @@ async function up(flags: UpFlags, context: CliContext): Promise<void> {
     });
   }
   const { publicUrl = '', volumeDomain = '' } = resolveSharedSettings(ADDRESS_SETTINGS, flags, context.env);
+  const { overrideProtection = [] } = resolveSharedSettings(PROTECTION_SETTINGS, flags, context.env);
   const { memoryBytes } = resolveSharedSettings(MEMORY_SETTINGS, flags, context.env);
   const { deadlineFactor } = resolveSharedSettings(DEADLINE_SETTINGS, flags, context.env);
   const { eraseWithin } = resolveSharedSettings(ERASURE_SETTINGS, flags, context.env);
@@ -180,6 +186,7 @@ async function up(flags: UpFlags, context: CliContext): Promise<void> {
             ...regionVariables(regions),
             ...repairVariables(repairAfter),
             TIDEMARK_BACKUP: backup,
+            TIDEMARK_OVERRIDE_PROTECTION: overrideProtection.join(),
             TIDEMARK_PUBLIC_URL: publicUrl,
             TIDEMARK_VOLUME_DOMAIN: volumeDomain,
             TIDEMARK_MODELS: models,
@@ -214,7 +221,7 @@ async function up(flags: UpFlags, context: CliContext): Promise<void> {
       auth.authToken ?? null,
       tls === null ? undefined : pinnedAgent(tls),
     );
-    if (backup !== '')
+    if (reporter.hasBackup)
       context.stderr.write(await (await import('./backup.ts')).firstBackupText(target, context));
     if (flags.sql !== true) {
       await stop.requested;
@@ -278,6 +285,8 @@ const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
 
 /** Prints the progress and events of `up`. On a terminal, startup progress updates a single line. */
 class Reporter {
+  hasBackup = false;
+  readonly #warnings = new Set<string>();
   readonly #output: CliContext['stdout'];
   readonly #context: CliContext;
   readonly #startedMs = performance.now();
@@ -317,6 +326,8 @@ class Reporter {
         if (event.ready === event.total) this.#progress('Starting the compute node', false);
         return;
       case 'compute-node-ready':
+        this.hasBackup ||= event.backup !== undefined;
+        if (event.warning !== undefined) this.#warn(`Warning: ${printable(event.warning)}`);
         return;
       case 'notice':
         this.#notices.take(event.nodeId, event.notice);
@@ -347,7 +358,13 @@ class Reporter {
     const folder = join(this.#directory, 'nodes');
     const plain = this.#nodeIds.filter((id) => !KEY_FILES.some((name) => existsSync(join(folder, id, name))));
     const warning = unusedKeyWarning(plain, folder);
-    if (warning === null) return;
+    if (warning !== null) this.#warn(warning);
+  }
+
+  /** Each compute node reports the same. */
+  #warn(warning: string): void {
+    if (this.#warnings.has(warning)) return;
+    this.#warnings.add(warning);
     this.#clearLine();
     this.#context.stderr.write(`${this.#context.errorStyle.yellow(warning)}\n`);
   }

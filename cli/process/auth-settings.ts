@@ -1,5 +1,9 @@
 /** Settings that decide which tokens a compute node accepts. `tidemark up` passes them to its compute nodes. */
-import { keySetWarning, requireKeysForClaims } from '../../compute-node/server/access/expected-claims.ts';
+import {
+  keySetWarning,
+  requireAudience,
+  requireKeysForClaims,
+} from '../../compute-node/server/access/expected-claims.ts';
 import { isKeySet } from '../../compute-node/server/access/key-source.ts';
 import { readSigningKey } from '../../compute-node/server/access/signing-key.ts';
 import { type Settings, text, variableOf } from './settings.ts';
@@ -47,5 +51,7 @@ export function authVariables(settings: Settings<typeof AUTH_SETTINGS>): Readonl
 export async function checkAuthSettings(settings: Settings<typeof AUTH_SETTINGS>): Promise<string | null> {
   requireKeysForClaims(settings);
   if (settings.tokenSigningKey) await readSigningKey(settings.tokenSigningKey, '--token-signing-key');
-  return settings.authKeys && (await isKeySet(settings.authKeys)) ? keySetWarning(settings) : null;
+  if (!settings.authKeys || !(await isKeySet(settings.authKeys))) return null;
+  requireAudience(settings);
+  return keySetWarning(settings);
 }

@@ -1,5 +1,5 @@
 /** Settings that control where and how compute nodes write backups. */
-import type { BackupConfig } from '../../compute-node/features/backup/config.ts';
+import type { BackupSettings } from '../../compute-node/features/backup/config.ts';
 import { isVolumePattern } from '../../src/access/roles.ts';
 import { parseLocation } from '../../src/adapters/object-store/location.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
@@ -13,19 +13,19 @@ export const BACKUP_SETTINGS = {
   backup: {
     key: 'backup',
     placeholder: 'URL',
-    help: 'back up continuously to a directory or to s3://BUCKET/PREFIX',
+    help: "back up continuously to a directory or to s3://BUCKET/PREFIX; default: the cluster's store",
     parse: (value: string) => parseLocation(value).url,
   },
   backupDays: {
     key: 'backupDays',
     placeholder: 'N',
-    help: 'days for which every point in time stays restorable; default 35',
+    help: "days for which every point in time stays restorable; default: the cluster's, at first 35",
     parse: wholeNumber(1),
   },
   backupVolumes: {
     key: 'backupVolumes',
     placeholder: 'LIST',
-    help: 'volumes to back up, such as main,app-*; default all',
+    help: "volumes to back up, such as main,app-*; default: the cluster's, at first all",
     parse: patterns,
   },
   backupIntervalMs: {
@@ -47,9 +47,8 @@ export const BACKUP_SETTINGS = {
   },
 } as const;
 
-/** Returns the backup configuration, or undefined if backups are off. Throws BAD_REQUEST. */
-export function backupConfigOf(settings: Settings<typeof BACKUP_SETTINGS>): BackupConfig | undefined {
-  if (settings.backup === undefined) return undefined;
+/** Throws BAD_REQUEST. */
+export function backupConfigOf(settings: Settings<typeof BACKUP_SETTINGS>): BackupSettings {
   return {
     url: settings.backup,
     days: settings.backupDays,

@@ -16,6 +16,8 @@ const SAME_SIGNAL_MS = 500;
 
 export interface Served {
   readonly ready: Extract<ReadyLine, { ready: true }>;
+  /** Resolves with the reason if the service has stopped by itself. */
+  readonly failed?: Promise<unknown>;
   close(): Promise<void>;
 }
 
@@ -62,6 +64,10 @@ export async function serve(
   isServing = true;
   await writeOut(formatReadyLine(served.ready));
   logger.log('info', 'ready', served.ready);
+  void served.failed?.then((error) => {
+    logger.log('error', 'cannot go on serving', { error });
+    forceExit(EXIT_FAILURE);
+  });
   await stopped;
   logger.log('info', 'stopping', { reason: stopReason });
   const timeoutMs = CLOSE_PROCESS_TIMEOUT_MS * deadlineFactor;

@@ -2,7 +2,7 @@
  * Resolves the settings of long-running processes. Flags override environment variables, which override the
  * JSON file. One list of definitions generates the flags, variable names, file keys and help text.
  */
-import type { Command } from 'commander';
+import { type Command, InvalidArgumentError } from 'commander';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { GIB, KIB, MIB } from '../../src/base/limits.ts';
 import { readWholeText } from '../../client/text/text-file.ts';
@@ -85,6 +85,15 @@ export type Settings<D extends Definitions> = {
   readonly [K in keyof D]?: D[K] extends SettingDefinition<infer T> ? T : never;
 };
 
+/** Returns a parser that refuses what a shell makes of an unset variable: an empty value, or the next flag. */
+export function flagValue(command: Command): (value: string) => string {
+  return (value) => {
+    const isFlag = command.options.some(({ long }) => long === value.split('=')[0]);
+    if (value.trim() !== '' && !isFlag) return value;
+    throw new InvalidArgumentError('Its value is missing, perhaps because a shell variable is not set.');
+  };
+}
+
 /** Adds a flag for each setting, but no `--config`, for commands that share some of the node settings. */
 export function addSharedFlags(command: Command, definitions: Definitions): void {
   for (const definition of Object.values(definitions)) {
@@ -92,7 +101,7 @@ export function addSharedFlags(command: Command, definitions: Definitions): void
       `--${flagOf(definition)} <${definition.placeholder}>`,
       `${definition.help} (${variableOf(definition)})`,
       (value: string, earlier?: string) =>
-        definition.isRepeatable && earlier ? `${earlier},${value}` : value,
+        (definition.isRepeatable && earlier ? `${earlier},` : '') + flagValue(command)(value),
     );
   }
 }
@@ -111,6 +120,7 @@ export function addFlags(command: Command, definitions: Definitions): void {
   command.option(
     '--config <FILE>',
     'JSON file of settings; each key is a variable name in camelCase without its prefix, such as logLevel (TIDEMARK_CONFIG)',
+    flagValue(command),
   );
 }
 
@@ -133,6 +143,7 @@ export function resolveSettings<D extends Definitions>(
     const [source, value] = sources.find(([, given]) => given !== undefined) ?? [];
     if (source === undefined || value === undefined) continue;
     try {
+      if (value === null || value === '') throw new TidemarkError('BAD_REQUEST', 'the value is empty');
       settings[name] = definition.parse(textOf(value));
     } catch (cause) {
       if (!(cause instanceof TidemarkError)) throw cause;

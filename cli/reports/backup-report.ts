@@ -46,7 +46,7 @@ export function backupStatusText(status: BackupStatus, style: Style): string {
     ...volumes.flatMap(({ backup }) => (backup === null ? [] : problems(backup, style))),
     ...new Set(errors),
     isWaiting
-      ? '  Volumes wait in a queue. If one keeps waiting, its primary is running without --backup.\n'
+      ? '  Volumes wait in a queue. If one keeps waiting, `tidemark status` shows whether its primary can use the store.\n'
       : '',
   ].join('');
 }

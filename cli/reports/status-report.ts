@@ -12,6 +12,7 @@ import { formatDuration } from '../terminal/progress.ts';
 import { PLAIN, type Style } from '../terminal/style.ts';
 import { printableFields } from '../terminal/width.ts';
 import { unusedKeyWarning } from './encryption-report.ts';
+import { plainNodesOf, protectionLines } from './protections-report.ts';
 import { redundancyColor, redundancySection } from './redundancy-report.ts';
 import { spaceSection } from './space-report.ts';
 import { verdictText } from './status-verdict.ts';
@@ -36,6 +37,7 @@ export function renderStatus(received: ClusterReport, style: Style): string {
     '',
     `${style.bold('cluster')} ${report.clusterId}   ${reachableText(report, style)}${levelText(report, style)}${encryptionText(report, style)}`,
     `${style.bold('compute node')} ${report.computeId}   ${report.url}   version ${report.version}   up ${formatDuration(report.uptimeMs)}`,
+    ...protectionLines(report, style),
     ...(report.authWarnings ?? []).map((warning) => style.yellow(`Warning: ${warning}`)),
     ...clockWarnings(report, style),
     '',
@@ -264,9 +266,8 @@ function fullNodes({ nodes }: ClusterReport, style: Style): string {
   return full.length === 0 ? '' : `  ${style.yellow(warning)}\n`;
 }
 
-function unusedKeys({ nodes }: ClusterReport, style: Style): string {
-  const plain = nodes.filter(({ status }) => status?.isKeyUnused === true).map(({ nodeId }) => nodeId);
-  const warning = unusedKeyWarning(plain, null);
+function unusedKeys(report: ClusterReport, style: Style): string {
+  const warning = unusedKeyWarning(plainNodesOf(report), null);
   return warning === null ? '' : `  ${style.yellow(warning)}\n`;
 }
 

@@ -3,6 +3,7 @@ import type { ClusterReport } from '../../compute-node/server/admin/api.ts';
 import { isNearItemLimit } from '../../src/messages/status.ts';
 import { WRITE_QUORUM } from '../../src/quorum/quorum.ts';
 import type { Style } from '../terminal/style.ts';
+import { plainNodesOf } from './protections-report.ts';
 
 const MAX_NAMED = 3;
 const LIST = new Intl.ListFormat('en-GB');
@@ -31,14 +32,19 @@ function outageOf({ nodes: all, redundancy, volumes }: ClusterReport): string | 
 function problemsOf(report: ClusterReport, troubled: readonly string[]): readonly string[] {
   const { nodes, redundancy, volumes, computeNodes, backup, attention, authWarnings = [] } = report;
   const storage = nodes.filter(
-    ({ nodeId, status }) =>
-      troubled.includes(nodeId) || (status !== null && (isNearItemLimit(status) || status.isKeyUnused)),
+    ({ nodeId, status }) => troubled.includes(nodeId) || (status !== null && isNearItemLimit(status)),
+  );
+  const plain = plainNodesOf(report);
+  const unprotected = computeNodes.flatMap(({ computeId, protectionProblem }) =>
+    protectionProblem ? computeId : [],
   );
   const compute = computeNodes.filter(
     ({ reachable, withdrawal, unreachedPeers }) =>
       !reachable || withdrawal !== undefined || unreachedPeers !== undefined,
   );
-  const failing = backup?.volumes.filter(({ state }) => state === 'failing') ?? [];
+  const failing = (backup?.volumes ?? []).filter(
+    (volume) => volume.state === 'failing' || volume.backup?.verified?.problem != null,
+  );
   const hasWrongClock =
     computeNodes.some(({ clocks = [] }) => clocks.some(({ warning }) => warning !== null)) ||
     volumes.some(({ status }) => status?.stampsAheadMs !== undefined);
@@ -61,6 +67,8 @@ function problemsOf(report: ClusterReport, troubled: readonly string[]): readonl
         'volume',
         failing.map(({ name }) => name),
       )} fails`,
+    plain.length > 0 && `the data of ${named('storage node', plain)} is not encrypted`,
+    unprotected.length > 0 && `a protection is missing on ${named('compute node', unprotected)}`,
     Object.values(attention?.counts ?? {}).some((count) => count > 0) &&
       '`tidemark status --attention` lists volumes',
     report.isComplete === false && 'its volumes cannot be listed',

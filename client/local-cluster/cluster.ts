@@ -17,7 +17,7 @@ import { checkDirectory, type Layout, prepareLayout } from './layout.ts';
 import { type DirectoryLock, lockDirectory } from './lock.ts';
 import type { NodeNotice, Notice } from './notices.ts';
 import { waitForFreePort } from './ports.ts';
-import type { ReadyLine } from './ready-line.ts';
+import type { ReadyCompute, ReadyLine } from './ready-line.ts';
 import { defaultStorageProcesses, type MemoryShares, shareMemory } from './memory-shares.ts';
 import { type StorageProcess, storageProcesses } from './storage-processes.ts';
 import { Supervisor, type SupervisorEvent } from './supervisor.ts';
@@ -71,7 +71,7 @@ export type LocalClusterEvent =
       readonly ready: number;
       readonly total: number;
     }
-  | { readonly kind: 'compute-node-ready'; readonly url: string }
+  | ({ readonly kind: 'compute-node-ready' } & ReadyCompute)
   | { readonly kind: 'notice'; readonly nodeId: string; readonly notice: Notice }
   | SupervisorEvent;
 
@@ -265,7 +265,7 @@ export class LocalCluster {
         args: spec.args.map((arg) => (arg === '--port=0' ? `--port=${chosen}` : arg)),
       });
     }
-    this.#options.onEvent({ kind: 'compute-node-ready', url: ready.url });
+    this.#options.onEvent({ ...ready, kind: 'compute-node-ready' });
   }
 
   #storageSpec({ name, nodes }: StorageProcess): ChildSpec {

@@ -17,6 +17,12 @@ export const DEFAULT_LOG_LIMITS: LogLimits = {
   backlogBytes: 256 * MIB,
 };
 
+/** A node that gets its backup from the cluster has planned no backlog, which then shares the log for lagging nodes. */
+export function withBacklog(limits: LogLimits = DEFAULT_LOG_LIMITS): LogLimits {
+  const halfBytes = Math.floor(limits.laggingBytes / 2);
+  return limits.backlogBytes > 0 ? limits : { ...limits, laggingBytes: halfBytes, backlogBytes: halfBytes };
+}
+
 /** A full budget is emptied to this share, so that its holders are not sorted for every commit. */
 const SHED_TO_SHARE = 3 / 4;
 

@@ -45,6 +45,7 @@ interface MonitorOptions {
   readonly healer: Healer | null;
   readonly metricsVolumes: number | undefined;
   readonly globalVolumes: () => readonly GlobalStatus[];
+  readonly protections: { readonly problem: string | null };
 }
 
 interface WithRedundancy {
@@ -129,7 +130,7 @@ export class Monitor {
   }
 
   ownTopology({ page, hasConcerns }: TopologyRequest): OwnTopology {
-    const { self, volumes, replicas, balancer, clock, partitions } = this.#options;
+    const { self, volumes, replicas, balancer, clock, partitions, protections } = this.#options;
     const opened = volumes.opened();
     const asPrimary = opened.map(({ name, log }) => ({ name, role: 'holder' as const, vdl: log.vdl }));
     const asReplica = replicas.logs().map(({ name, vdl }) => ({
@@ -144,6 +145,7 @@ export class Monitor {
       balance: balancer.status,
       ...this.#unreached(),
       ...(partitions.withdrawal !== null && { withdrawal: partitions.withdrawal }),
+      ...(protections.problem !== null && { protectionProblem: protections.problem }),
       clocks: clock.offsets,
       ...(global.length === 0 ? {} : { global }),
       ...(hasConcerns && { concerns: concernsOfLogs(opened, clock.now().wallMicros) }),

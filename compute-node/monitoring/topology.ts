@@ -39,6 +39,8 @@ export interface OwnTopology {
   readonly unreachedPeers?: readonly string[];
   /** Why the node has left its clients to another, if it has. */
   readonly withdrawal?: string;
+  /** What the operator must do, if the node does not give the cluster a protection that it has recorded. */
+  readonly protectionProblem?: string;
   /** The global volumes whose primary is this node. Absent if there are none. */
   readonly global?: readonly GlobalStatus[];
   /** In a page: the number of the node's volumes that match the pattern, by role. */

@@ -13,13 +13,14 @@ import {
   DEFAULT_WINDOW_MS,
   MIB,
 } from '../../src/base/limits.ts';
+import type { ProtectionName } from '../../src/register/protections.ts';
 import type { ClusterNode } from '../../src/register/values.ts';
 import { AuditLog } from './audit/audit-log.ts';
-import { type ExpectedClaims, requireKeysForClaims } from './access/expected-claims.ts';
-import { KeySource } from './access/key-source.ts';
+import { type ExpectedClaims, requireAudience, requireKeysForClaims } from './access/expected-claims.ts';
+import { isKeySet, KeySource } from './access/key-source.ts';
 import { Tokens } from './access/tokens.ts';
 import { adminHandler } from './admin/handler.ts';
-import type { BackupConfig } from '../features/backup/config.ts';
+import type { BackupSettings } from '../features/backup/config.ts';
 import { memoryWarning, planMemory } from '../memory-plan.ts';
 import type { DefaultConsistencies } from './http/consistency.ts';
 import { startHttpServer } from './http-server.ts';
@@ -121,8 +122,11 @@ export interface ComputeNodeConfig extends EngineSettings, ExpectedClaims, Regio
   readonly repairAfter?: number | null;
   /** See `isLevelRaised` in ComputeNodeOptions. */
   readonly autoUpgrade?: boolean;
-  /** Backups are disabled if this is absent. */
-  readonly backup?: BackupConfig;
+  readonly backup?: BackupSettings;
+  /** See `overridden` in ProtectionSettings. */
+  readonly overrideProtection?: readonly ProtectionName[];
+  /** See ProtectionSettings. */
+  readonly isRestart?: boolean;
   /** The declarations of the models that SQL can call: the path of a JSON file, or JSON text. */
   readonly models?: string;
   readonly logger: Logger;
@@ -130,10 +134,11 @@ export interface ComputeNodeConfig extends EngineSettings, ExpectedClaims, Regio
 
 export interface RunningComputeNode {
   readonly url: string;
+  readonly port: number;
   /** The node itself, for applications that embed it. */
   readonly node: ComputeNode;
   /** Stops the node. With `handsOver` (the default), its volumes first fail over to other nodes, if any. */
-  close(how?: { readonly handsOver?: boolean }): Promise<void>;
+  close(how?: { readonly handsOver?: boolean; readonly waitsForClients?: boolean }): Promise<void>;
 }
 
 /** Where the build puts the engine's worker, beside this module. */
@@ -153,7 +158,9 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
   const publicUrl = isSet(config.publicUrl) ? parsePublicUrl(config.publicUrl, volumeDomain) : null;
   warnIfPlain(config);
   requireKeysForClaims(config);
-  const plan = planMemory(config.memoryBytes ?? containerMemoryBytes(), config);
+  if (isSet(config.authKeys) && (await isKeySet(config.authKeys))) requireAudience(config);
+  const backup = config.backup?.url === undefined ? undefined : config.backup;
+  const plan = planMemory(config.memoryBytes ?? containerMemoryBytes(), { ...config, backup });
   setMemoryAllowance(plan.allowance);
   const shortage = memoryWarning(plan);
   if (shortage !== null) logger.log('warn', shortage);
@@ -302,6 +309,18 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
       ...(config.slowStatementMs ? { slowStatementMs: config.slowStatementMs } : {}),
       repairAfterMs: config.repairAfter === undefined ? DEFAULT_REPAIR_AFTER_MS : config.repairAfter,
       backup: config.backup,
+      protections: {
+        tokens:
+          tokens === null && !isSet(config.authToken)
+            ? null
+            : {
+                areSigned: tokens !== null,
+                audience: config.authAudience ?? '',
+                issuer: config.authIssuer ?? '',
+              },
+        overridden: config.overrideProtection,
+        isRestart: config.isRestart === true,
+      },
       models,
       regions,
       isBalanced: config.balance === true,
@@ -349,8 +368,9 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
   }
   return {
     url: server.url,
+    port: server.port,
     node: ready,
-    close: async ({ handsOver = true } = {}) => {
+    close: async ({ handsOver = true, waitsForClients = true } = {}) => {
       isReady = false;
       partitions?.stop();
       waitsFor = 'closing';
@@ -361,7 +381,7 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
         // The transactions still open run on other compute nodes, or on a primary that has no successor.
         await sessions.drain(Math.min(ready.deadlines.drainMs, leftMs()));
       }
-      await server.close(leftMs());
+      await server.close(waitsForClients ? leftMs() : 0);
       await ready.close();
       keySource?.close();
       await audit?.close();

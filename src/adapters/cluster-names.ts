@@ -14,6 +14,15 @@ export function clusterNameOf(directory: string): string {
   return `${realpathSync(directory)} (${identityOf(directory)})`;
 }
 
+/** Returns the directory after which a cluster is named, or null if it has another name. */
+export function directoryIn(
+  clusterName: string,
+): Readonly<Record<'path' | 'device' | 'inode', string>> | null {
+  const [, path, identity = ''] = DIRECTORY_NAME.exec(clusterName) ?? [];
+  const [device = '', inode = ''] = identity.split(':');
+  return path === undefined ? null : { path, device, inode };
+}
+
 /**
  * Returns true if disks that last ran under the name `former` are a copy. A directory's name also changes when it is
  * moved, but then the former directory is gone.

@@ -28,6 +28,7 @@ import {
 } from './register-cases.ts';
 import { METADATA_CASES } from './metadata-cases.ts';
 import { LINEAGE_CASES } from './lineage-cases.ts';
+import { PROTECTION_CASES } from './protection-cases.ts';
 import { level5Cases } from './store-cases.ts';
 import { LEVEL_7_CASES } from './value-file-cases.ts';
 import { TRAIN_CASES } from './train-cases.ts';
@@ -99,6 +100,7 @@ const LEVELS: readonly Level[] = [
     cases: [...LINEAGE_CASES, ...PACKED_CASES],
     frozen: 'f0bdc04ddc0adb07b55f0d04915563ffb67c28a7080f30d73543736468e23836',
   },
+  { folder: 'any-level', cases: PROTECTION_CASES, frozen: null },
 ];
 const BYTES_PER_LINE = 32;
 const isUpdating = process.env.UPDATE_GOLDEN === '1';

@@ -184,7 +184,12 @@ it(
     expect(await tidemark('backup', 'verify')).toBe('main: restored and checked\n');
 
     const nodes = STORAGE_NODES.map((node) => real.listEntry(node)).join();
-    await runProgram({ nodes, volume: 'own', create: true, backup: { url: store, volumes: ['own'] } });
+    await runProgram({
+      nodes,
+      volume: 'own',
+      create: true,
+      backup: { url: store, volumes: ['main', 'd*', 'own'] },
+    });
     await tidemark('restore', store, 'own', '--file', 'own.db');
     expect(await sql('own.db', 'SELECT a FROM t')).toEqual([7]);
 
@@ -237,8 +242,9 @@ it(
     await rename(store, `${store}-gone`);
     await caughtUp('main');
     const nodes = STORAGE_NODES.map((node) => real.listEntry(node)).join();
-    const output = await runProgram({ nodes, volume: 'own', create: true, backup: { url: 'clear' } });
-    expect(output).toMatch(/backup of 'own' is missing the latest commits: the storage nodes are encrypted/);
+    await expect(
+      runProgram({ nodes, backup: { url: 'clear' }, overrideProtection: ['backup'] }),
+    ).rejects.toThrow(/no master key for the backup/);
     expect(await readdir(folder)).not.toContain('clear');
     await tidemark('keys', 'rotate', 'key');
     await expect

@@ -20,6 +20,9 @@ export interface BackupConfig {
   readonly keySource: KeySource | null;
 }
 
+/** A node's own settings. It takes the store, the days and the volumes that it lacks from the cluster. */
+export type BackupSettings = Omit<BackupConfig, 'url'> & { readonly url?: string | undefined };
+
 /**
  * Throws BAD_REQUEST for invalid settings. Applications pass them unchecked, and a mistake must not expire a
  * backup.

@@ -122,6 +122,11 @@ export class Tokens {
     let found = await this.#verify(token);
     if (found === null && (await this.#source.hasNewer())) found = await this.#verify(token);
     if (found === null) throw refused('the token was not signed by any of the configured keys');
+    // A file of keys may have become a key set since the start.
+    if (found.key.isShared && !this.#expected.authAudience)
+      throw refused(
+        'the token was signed by a key of a key set, and the compute node has no --auth-audience',
+      );
     // An issuer, like the publisher of a key set, signs for other applications as well.
     const isShared = found.key.isShared || Boolean(this.#expected.authIssuer);
     const client = clientOf(found.payload, isShared, digest);

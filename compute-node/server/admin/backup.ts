@@ -292,9 +292,11 @@ function jsonOf(parameter: string | null): JsonObject {
   }
 }
 
-function backupOf({ backup }: ComputeNode): NonNullable<ComputeNode['backup']> {
+function backupOf({ backup, protections }: ComputeNode): NonNullable<ComputeNode['backup']> {
   if (backup !== null) return backup;
   throw new TidemarkError('NO_BACKUP', 'backups are not enabled on this compute node', {
-    nextStep: 'Start every compute node, or `tidemark up`, with --backup DIRECTORY or --backup s3://BUCKET.',
+    nextStep:
+      protections.problem ??
+      'Start a compute node, or `tidemark up`, with --backup DIRECTORY or --backup s3://BUCKET.',
   });
 }

@@ -6,6 +6,7 @@ import { within } from '../../../src/adapters/within.ts';
 import type { Timers } from '../../../src/env/env.ts';
 import type { StatusReply } from '../../../src/messages/status.ts';
 import type { RedundancyReport } from '../../../src/quorum/redundancy.ts';
+import type { Protections, RecordedBackup } from '../../../src/register/protections.ts';
 import type { BackupStatus } from '../../features/backup/status.ts';
 import type { LevelReport } from '../../cluster/level-report.ts';
 import type { EngineStatus } from '../../engine/api.ts';
@@ -98,6 +99,17 @@ export interface VolumeReport {
   readonly engine: EngineStatus | null;
 }
 
+export interface ProtectionsReport {
+  readonly requiresTokens: boolean;
+  readonly backup: Pick<RecordedBackup, 'url' | 'keepMs' | 'volumes'> | null;
+  readonly isEncrypted: boolean;
+}
+
+function protectionsReport({ tokens, backup, isEncrypted }: Protections): ProtectionsReport {
+  const shown = backup && { url: backup.url, keepMs: backup.keepMs, volumes: backup.volumes };
+  return { requiresTokens: tokens !== null, backup: shown, isEncrypted };
+}
+
 /** The fields that only a page of the status has. */
 type PageFields = Partial<Pick<StatusPage, 'next' | 'total' | 'isComplete' | 'attention'>>;
 
@@ -111,6 +123,8 @@ export interface ClusterReport extends Omit<Identity, 'tokenIssuer'>, PageFields
   /** The history windows of the compute node's most recently used volumes, where they could be read. */
   readonly windows: Readonly<Record<string, HistoryWindow>>;
   readonly computeNodes: readonly TopologyNode[];
+  /** What the cluster has recorded. Absent if the compute node runs the previous release. */
+  readonly protections?: ProtectionsReport;
   /** The backup status, or null or absent if backups are off. */
   readonly backup?: BackupStatus | null;
   /** The running statements, oldest first. */
@@ -131,6 +145,7 @@ async function clusterReport({ node, identity }: RouteContext): Promise<ClusterR
     ...status,
     computeNodes,
     windows,
+    protections: protectionsReport(node.protections.record),
     backup,
     statements: runningStatements(node.running),
   };
@@ -150,7 +165,8 @@ async function clusterPage(
   const open = isAttention ? [] : status.volumes.filter(({ open }) => open).map(({ name }) => name);
   const windows = await windowsOf(node.timelines, open.slice(0, MAX_WINDOWS), nodeTimers);
   const { tokenIssuer: _, ...shown } = identity;
-  return { ...shown, ...status, windows, statements: runningStatements(node.running) };
+  const protections = protectionsReport(node.protections.record);
+  return { ...shown, ...status, windows, protections, statements: runningStatements(node.running) };
 }
 
 /**

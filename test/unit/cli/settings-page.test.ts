@@ -26,6 +26,7 @@ import {
   sizeText,
   VOLUME_NAME_PATTERN,
 } from '../../../src/base/limits.ts';
+import { VARIABLES } from '../../../src/base/variables.ts';
 import { DEFAULT_JOURNAL_BYTES } from '../../../storage-node/adapters/journal.ts';
 
 const root = resolve(import.meta.dirname, '../../..');
@@ -63,7 +64,7 @@ function rowsOf(command: Command, others?: Command): string[] {
 
 /** The sections for a compute node's flags. Each flag belongs to exactly one. */
 const COMPUTE_GROUPS: Readonly<Record<string, string>> = {
-  'Essential settings': 'nodes host port advertise-url public-url backup config',
+  'Essential settings': 'nodes host port advertise-url public-url backup override-protection config',
   'Tokens and the audit log':
     'auth-token auth-keys auth-audience auth-issuer token-signing-key allow-origin audit-log audit-log-bytes audit-statements',
   TLS: 'tls-cert tls-key cluster-ca allow-plain https-cert https-key',
@@ -213,6 +214,10 @@ it('has every option of `open`', () => {
   const names = [...members.matchAll(/^ {2}readonly (\w+)\??:/gm)].map(([, name]) => `\`${name}\``);
   expect(names.length).toBeGreaterThan(10);
   expect(tableOf('`open()` in your program').map(firstCell)).toEqual(names);
+});
+
+it('has exactly the variables that src/base/variables.ts lists', () => {
+  expect([...new Set(page.match(/TIDEMARK_[A-Z_]+/g))].sort()).toEqual(VARIABLES.toSorted());
 });
 
 it('has every variable that the product reads', () => {

@@ -35,6 +35,11 @@ it.each([
   [{ volumes: [{ name: 'shop', status: blocked, engine: null }] }, /^Writes to volume shop are blocked/],
   [{ computeNodes: [{ computeId: 'c2', reachable: false, volumes: [] }] }, /check compute node c2/],
   [{ backup: { volumes: [{ name: 'shop', state: 'failing' }] } }, /the backup of volume shop fails/],
+  [{ backup: { volumes: [{ name: 'shop', backup: { verified: { problem: 'damaged' } } }] } }, /shop fails/],
+  [
+    { computeNodes: [{ computeId: 'c2', reachable: true, volumes: [], protectionProblem: 'no store' }] },
+    /a protection is missing on compute node c2/,
+  ],
   [{ attention: { counts: { failing: 1 } } }, /--attention/],
   [{ isComplete: false, authWarnings: ['no keys'] }, /cannot be listed; there is a warning/],
 ])('begins the status with a verdict: %#', (more, verdict) => {

@@ -2,6 +2,7 @@
 import type { BackupShape } from '../../checks/backups.ts';
 import type { Mutant, SeedBias } from '../mutant.ts';
 import { COPIES_OUTSIDE_MUTANTS } from './copies-outside.ts';
+import { PROTECTION_MUTANTS } from './protections.ts';
 import { SHARED_STORE_MUTANTS } from './shared-stores.ts';
 
 const RETAINED_STATE = 'compute-node/timelines/retained-state.ts';
@@ -65,6 +66,7 @@ function ofTenants(
 export const BACKUP_MUTANTS: readonly Mutant[] = [
   ...SHARED_STORE_MUTANTS,
   ...COPIES_OUTSIDE_MUTANTS,
+  ...PROTECTION_MUTANTS,
   ofTenants(
     'revocation-waits-for-a-label',
     'A revocation, a block or a drop reaches the backup without the primary.',

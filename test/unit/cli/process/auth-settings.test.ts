@@ -14,9 +14,10 @@ it('passes flags and variables to the compute nodes, and flags take precedence',
   });
 });
 
-it('warns of a key set without audience and issuer, and refuses those without keys', async () => {
+it('refuses a key set without an audience, and an audience without keys', async () => {
   const authKeys = 'https://login.example/jwks.json';
-  expect(await checkAuthSettings({ authKeys })).toContain('--auth-audience and --auth-issuer');
+  await expect(checkAuthSettings({ authKeys, authIssuer: 'ops' })).rejects.toThrow('needs --auth-audience');
+  expect(await checkAuthSettings({ authKeys, authAudience: 'db' })).toContain('--auth-issuer');
   expect(await checkAuthSettings({ authKeys, authAudience: 'db', authIssuer: 'ops' })).toBeNull();
   await expect(checkAuthSettings({ authAudience: 'db' })).rejects.toMatchObject({ code: 'BAD_REQUEST' });
 });

@@ -210,9 +210,9 @@ describe('keys', () => {
     (await KeySource.open(url, silentLogger)).close();
     isDown = false;
     const source = await KeySource.open(url, silentLogger);
-    const tokens = await Tokens.open(source);
+    const tokens = await Tokens.open(source, { authAudience: 'db' });
     const grantsBy = async (payload: JWTPayload, kid = 'one') =>
-      (await tokens.check(await sign(keys, payload, { kid }))).grants;
+      (await tokens.check(await sign(keys, { ...payload, aud: 'db' }, { kid }))).grants;
     expect(await grantsBy({ sub: 'any user of that provider' })).toEqual([]);
     expect(await grantsBy({ id: 'main', a: 'ro' })).toEqual([{ volumes: 'main', role: 'read' }]);
     await expect(grantsBy({ id: 'main' }, 'two')).rejects.toThrow('not signed by any of the configured keys');
@@ -248,12 +248,14 @@ describe('a token for another application', () => {
     expect(await grantsBy({ sub: 'ann' })).toEqual([{ volumes: '*', role: 'schema' }]);
   });
 
-  it('is warned of where a key set is trusted without both settings', async () => {
+  it('is refused if a key set has no audience, and warned of without an issuer', async () => {
     const path = `${maker.path}.json`;
     await writeFile(path, JSON.stringify({ keys: [maker.keys.publicKey.export({ format: 'jwk' })] }));
     const source = await KeySource.open(path, silentLogger);
     const warningsWith = async (claims: object) => (await Tokens.open(source, claims)).warnings.join();
-    expect(await warningsWith({})).toContain('Set --auth-audience and --auth-issuer');
+    const token = await sign(maker.keys, { a: 'rw' });
+    await expect((await Tokens.open(source)).check(token)).rejects.toThrow('no --auth-audience');
+    expect(await warningsWith({})).toContain('refused until you set --auth-audience');
     expect(await warningsWith({ authAudience: 'tidemark' })).toContain('Set --auth-issuer');
     expect(await warningsWith(expected)).toBe('');
     expect(maker.tokens.warnings).toEqual([]);
