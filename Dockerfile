@@ -15,7 +15,7 @@ WORKDIR /app
 COPY --from=build /app/package.json ./
 COPY --from=build /app/node_modules node_modules
 COPY --from=build /app/dist dist
-RUN mkdir /data /certs /backups /scratch && chown 1000:1000 /data /certs /backups /scratch
+RUN mkdir /data /certs /backups /scratch /audit && chown 1000:1000 /data /certs /backups /scratch /audit
 # Mount a volume at /data. The image declares none, because every container without a mount would leave an anonymous volume behind.
 USER 1000:1000
 ENTRYPOINT ["node", "dist/cli/main.js"]

@@ -46,12 +46,15 @@ x-storage-environment: &storage-environment
 x-compute-environment: &compute-environment
   <<: *tls-environment
   TIDEMARK_ALLOW_PLAIN: clients
+  TIDEMARK_INSECURE: "yes"
   TIDEMARK_COMPUTE_ID: compute-1
   TIDEMARK_HOST: 0.0.0.0
   TIDEMARK_PORT: "8080"
   TIDEMARK_TEMP_DIR: /scratch
   TIDEMARK_CACHE_DIR: /scratch
 
+x-us-name: &us-name ${COMPOSE_PROJECT_NAME:-tidemark}-us
+x-eu-name: &eu-name ${COMPOSE_PROJECT_NAME:-tidemark}-eu
 x-us-nodes: &us-nodes az1-a=az1@us-az1-a:7100,az1-b=az1@us-az1-b:7100,az2-a=az2@us-az2-a:7100,az2-b=az2@us-az2-b:7100,az3-a=az3@us-az3-a:7100,az3-b=az3@us-az3-b:7100
 x-eu-nodes: &eu-nodes az1-a=az1@eu-az1-a:7100,az1-b=az1@eu-az1-b:7100,az2-a=az2@eu-az2-a:7100,az2-b=az2@eu-az2-b:7100,az3-a=az3@eu-az3-a:7100,az3-b=az3@eu-az3-b:7100
 
@@ -66,38 +69,39 @@ services:
 
   us-az1-a:
     <<: *storage-node
-    environment: { <<: *storage-environment, TIDEMARK_NODES: *us-nodes, TIDEMARK_NODE_ID: az1-a, TIDEMARK_AZ: az1 }
+    environment: { <<: *storage-environment, TIDEMARK_CLUSTER_NAME: *us-name, TIDEMARK_NODES: *us-nodes, TIDEMARK_NODE_ID: az1-a, TIDEMARK_AZ: az1 }
     volumes: ["us-az1-a:/data", "certs:/certs:ro"]
     networks: [us]
   us-az1-b:
     <<: *storage-node
-    environment: { <<: *storage-environment, TIDEMARK_NODES: *us-nodes, TIDEMARK_NODE_ID: az1-b, TIDEMARK_AZ: az1 }
+    environment: { <<: *storage-environment, TIDEMARK_CLUSTER_NAME: *us-name, TIDEMARK_NODES: *us-nodes, TIDEMARK_NODE_ID: az1-b, TIDEMARK_AZ: az1 }
     volumes: ["us-az1-b:/data", "certs:/certs:ro"]
     networks: [us]
   us-az2-a:
     <<: *storage-node
-    environment: { <<: *storage-environment, TIDEMARK_NODES: *us-nodes, TIDEMARK_NODE_ID: az2-a, TIDEMARK_AZ: az2 }
+    environment: { <<: *storage-environment, TIDEMARK_CLUSTER_NAME: *us-name, TIDEMARK_NODES: *us-nodes, TIDEMARK_NODE_ID: az2-a, TIDEMARK_AZ: az2 }
     volumes: ["us-az2-a:/data", "certs:/certs:ro"]
     networks: [us]
   us-az2-b:
     <<: *storage-node
-    environment: { <<: *storage-environment, TIDEMARK_NODES: *us-nodes, TIDEMARK_NODE_ID: az2-b, TIDEMARK_AZ: az2 }
+    environment: { <<: *storage-environment, TIDEMARK_CLUSTER_NAME: *us-name, TIDEMARK_NODES: *us-nodes, TIDEMARK_NODE_ID: az2-b, TIDEMARK_AZ: az2 }
     volumes: ["us-az2-b:/data", "certs:/certs:ro"]
     networks: [us]
   us-az3-a:
     <<: *storage-node
-    environment: { <<: *storage-environment, TIDEMARK_NODES: *us-nodes, TIDEMARK_NODE_ID: az3-a, TIDEMARK_AZ: az3 }
+    environment: { <<: *storage-environment, TIDEMARK_CLUSTER_NAME: *us-name, TIDEMARK_NODES: *us-nodes, TIDEMARK_NODE_ID: az3-a, TIDEMARK_AZ: az3 }
     volumes: ["us-az3-a:/data", "certs:/certs:ro"]
     networks: [us]
   us-az3-b:
     <<: *storage-node
-    environment: { <<: *storage-environment, TIDEMARK_NODES: *us-nodes, TIDEMARK_NODE_ID: az3-b, TIDEMARK_AZ: az3 }
+    environment: { <<: *storage-environment, TIDEMARK_CLUSTER_NAME: *us-name, TIDEMARK_NODES: *us-nodes, TIDEMARK_NODE_ID: az3-b, TIDEMARK_AZ: az3 }
     volumes: ["us-az3-b:/data", "certs:/certs:ro"]
     networks: [us]
   us:
     <<: *compute-node
     environment:
       <<: *compute-environment
+      TIDEMARK_CLUSTER_NAME: *us-name
       TIDEMARK_NODES: *us-nodes
       TIDEMARK_ADVERTISE_URL: http://us:8080
       TIDEMARK_REGION: us
@@ -108,38 +112,39 @@ services:
 
   eu-az1-a:
     <<: *storage-node
-    environment: { <<: *storage-environment, TIDEMARK_NODES: *eu-nodes, TIDEMARK_NODE_ID: az1-a, TIDEMARK_AZ: az1 }
+    environment: { <<: *storage-environment, TIDEMARK_CLUSTER_NAME: *eu-name, TIDEMARK_NODES: *eu-nodes, TIDEMARK_NODE_ID: az1-a, TIDEMARK_AZ: az1 }
     volumes: ["eu-az1-a:/data", "certs:/certs:ro"]
     networks: [eu]
   eu-az1-b:
     <<: *storage-node
-    environment: { <<: *storage-environment, TIDEMARK_NODES: *eu-nodes, TIDEMARK_NODE_ID: az1-b, TIDEMARK_AZ: az1 }
+    environment: { <<: *storage-environment, TIDEMARK_CLUSTER_NAME: *eu-name, TIDEMARK_NODES: *eu-nodes, TIDEMARK_NODE_ID: az1-b, TIDEMARK_AZ: az1 }
     volumes: ["eu-az1-b:/data", "certs:/certs:ro"]
     networks: [eu]
   eu-az2-a:
     <<: *storage-node
-    environment: { <<: *storage-environment, TIDEMARK_NODES: *eu-nodes, TIDEMARK_NODE_ID: az2-a, TIDEMARK_AZ: az2 }
+    environment: { <<: *storage-environment, TIDEMARK_CLUSTER_NAME: *eu-name, TIDEMARK_NODES: *eu-nodes, TIDEMARK_NODE_ID: az2-a, TIDEMARK_AZ: az2 }
     volumes: ["eu-az2-a:/data", "certs:/certs:ro"]
     networks: [eu]
   eu-az2-b:
     <<: *storage-node
-    environment: { <<: *storage-environment, TIDEMARK_NODES: *eu-nodes, TIDEMARK_NODE_ID: az2-b, TIDEMARK_AZ: az2 }
+    environment: { <<: *storage-environment, TIDEMARK_CLUSTER_NAME: *eu-name, TIDEMARK_NODES: *eu-nodes, TIDEMARK_NODE_ID: az2-b, TIDEMARK_AZ: az2 }
     volumes: ["eu-az2-b:/data", "certs:/certs:ro"]
     networks: [eu]
   eu-az3-a:
     <<: *storage-node
-    environment: { <<: *storage-environment, TIDEMARK_NODES: *eu-nodes, TIDEMARK_NODE_ID: az3-a, TIDEMARK_AZ: az3 }
+    environment: { <<: *storage-environment, TIDEMARK_CLUSTER_NAME: *eu-name, TIDEMARK_NODES: *eu-nodes, TIDEMARK_NODE_ID: az3-a, TIDEMARK_AZ: az3 }
     volumes: ["eu-az3-a:/data", "certs:/certs:ro"]
     networks: [eu]
   eu-az3-b:
     <<: *storage-node
-    environment: { <<: *storage-environment, TIDEMARK_NODES: *eu-nodes, TIDEMARK_NODE_ID: az3-b, TIDEMARK_AZ: az3 }
+    environment: { <<: *storage-environment, TIDEMARK_CLUSTER_NAME: *eu-name, TIDEMARK_NODES: *eu-nodes, TIDEMARK_NODE_ID: az3-b, TIDEMARK_AZ: az3 }
     volumes: ["eu-az3-b:/data", "certs:/certs:ro"]
     networks: [eu]
   eu:
     <<: *compute-node
     environment:
       <<: *compute-environment
+      TIDEMARK_CLUSTER_NAME: *eu-name
       TIDEMARK_NODES: *eu-nodes
       TIDEMARK_ADVERTISE_URL: http://eu:8080
       TIDEMARK_REGION: eu

@@ -19,12 +19,12 @@
 #
 # (`tidemark_` comes from the name of this folder.)
 #
-# TLS: the processes use mutual TLS, with a certificate that the service `certs` creates at the first start. The same ports serve https:// and
-# wss://. Plain connections are accepted too, unless .env sets TIDEMARK_ALLOW_PLAIN=no. To get the CA certificate for clients, run
+# TLS: the processes require mutual TLS of each other, with a certificate that the service `certs` creates at the first start. Clients can use
+# https:// and wss://, and plain connections too, unless .env sets TIDEMARK_ALLOW_PLAIN=no. To get the CA certificate for clients, run
 #
 #   docker compose exec -T compute cat /certs/ca.crt > ca.crt
 #
-# Ports are published on 127.0.0.1 only. Settings: see .env.example.
+# Ports are published on 127.0.0.1 only, and need no token until .env sets one. Settings: see .env.example.
 
 x-storage-node: &storage-node
   image: tidemark:${TIDEMARK_VERSION:-0.9.0}
@@ -45,14 +45,19 @@ x-storage-node: &storage-node
   depends_on:
     certs: { condition: service_completed_successfully }
 
-x-tls-environment: &tls-environment
+x-cluster-environment: &cluster-environment
+  # The project's name also selects the Docker volumes, so a second project is another cluster.
+  TIDEMARK_CLUSTER_NAME: ${TIDEMARK_CLUSTER_NAME:-${COMPOSE_PROJECT_NAME:-tidemark}}
+  TIDEMARK_ENCRYPTION_KEY_FILE: ${TIDEMARK_ENCRYPTION_KEY_FILE:-}
+  TIDEMARK_ENCRYPTION_KEY: ${TIDEMARK_ENCRYPTION_KEY:-}
   TIDEMARK_TLS_CERT: /certs/node.crt
   TIDEMARK_TLS_KEY: /certs/node.key
   TIDEMARK_CLUSTER_CA: /certs/ca.crt
-  TIDEMARK_ALLOW_PLAIN: ${TIDEMARK_ALLOW_PLAIN:-all}
+
+x-secrets: &secrets ${TIDEMARK_SECRETS_FOLDER:-no-secrets}:/secrets:ro
 
 x-storage-environment: &storage-environment
-  <<: *tls-environment
+  <<: *cluster-environment
   TIDEMARK_LISTEN: 0.0.0.0:7100
   TIDEMARK_DATA_DIR: /data
   TIDEMARK_JOURNAL_BYTES: ${TIDEMARK_JOURNAL_BYTES:-67108864}
@@ -79,48 +84,48 @@ services:
   az1-a:
     <<: *storage-node
     environment: { <<: *storage-environment, TIDEMARK_NODE_ID: az1-a, TIDEMARK_AZ: az1 }
-    volumes: ["az1-a:/data", "certs:/certs:ro"]
+    volumes: ["az1-a:/data", "certs:/certs:ro", *secrets]
     networks: [az1, backbone]
   az1-b:
     <<: *storage-node
     environment: { <<: *storage-environment, TIDEMARK_NODE_ID: az1-b, TIDEMARK_AZ: az1 }
-    volumes: ["az1-b:/data", "certs:/certs:ro"]
+    volumes: ["az1-b:/data", "certs:/certs:ro", *secrets]
     networks: [az1, backbone]
   az2-a:
     <<: *storage-node
     environment: { <<: *storage-environment, TIDEMARK_NODE_ID: az2-a, TIDEMARK_AZ: az2 }
-    volumes: ["az2-a:/data", "certs:/certs:ro"]
+    volumes: ["az2-a:/data", "certs:/certs:ro", *secrets]
     networks: [az2, backbone]
   az2-b:
     <<: *storage-node
     environment: { <<: *storage-environment, TIDEMARK_NODE_ID: az2-b, TIDEMARK_AZ: az2 }
-    volumes: ["az2-b:/data", "certs:/certs:ro"]
+    volumes: ["az2-b:/data", "certs:/certs:ro", *secrets]
     networks: [az2, backbone]
   az3-a:
     <<: *storage-node
     environment: { <<: *storage-environment, TIDEMARK_NODE_ID: az3-a, TIDEMARK_AZ: az3 }
-    volumes: ["az3-a:/data", "certs:/certs:ro"]
+    volumes: ["az3-a:/data", "certs:/certs:ro", *secrets]
     networks: [az3, backbone]
   az3-b:
     <<: *storage-node
     environment: { <<: *storage-environment, TIDEMARK_NODE_ID: az3-b, TIDEMARK_AZ: az3 }
-    volumes: ["az3-b:/data", "certs:/certs:ro"]
+    volumes: ["az3-b:/data", "certs:/certs:ro", *secrets]
     networks: [az3, backbone]
 
   az1-c:
     <<: *spare-node
     environment: { <<: *spare-environment, TIDEMARK_NODE_ID: az1-c, TIDEMARK_AZ: az1 }
-    volumes: ["az1-c:/data", "certs:/certs:ro"]
+    volumes: ["az1-c:/data", "certs:/certs:ro", *secrets]
     networks: [az1, backbone]
   az2-c:
     <<: *spare-node
     environment: { <<: *spare-environment, TIDEMARK_NODE_ID: az2-c, TIDEMARK_AZ: az2 }
-    volumes: ["az2-c:/data", "certs:/certs:ro"]
+    volumes: ["az2-c:/data", "certs:/certs:ro", *secrets]
     networks: [az2, backbone]
   az3-c:
     <<: *spare-node
     environment: { <<: *spare-environment, TIDEMARK_NODE_ID: az3-c, TIDEMARK_AZ: az3 }
-    volumes: ["az3-c:/data", "certs:/certs:ro"]
+    volumes: ["az3-c:/data", "certs:/certs:ro", *secrets]
     networks: [az3, backbone]
 
   compute: &compute-node
@@ -131,7 +136,7 @@ services:
     init: true
     stop_grace_period: 30s
     environment: &compute-environment
-      <<: *tls-environment
+      <<: *cluster-environment
       # The size of V8's young generation, in MiB. With thousands of clients, most objects in a smaller one are still in use when it is collected.
       NODE_OPTIONS: --max-semi-space-size=32
       TIDEMARK_COMPUTE_ID: compute-1
@@ -139,6 +144,9 @@ services:
       TIDEMARK_ADVERTISE_URL: http://compute:8080
       TIDEMARK_HOST: 0.0.0.0
       TIDEMARK_PORT: "8080"
+      # Lets the node start without tokens, because only this machine reaches it. Remove this line before you publish the port elsewhere.
+      TIDEMARK_INSECURE: "yes"
+      TIDEMARK_ALLOW_PLAIN: ${TIDEMARK_ALLOW_PLAIN:-clients}
       TIDEMARK_PAGE_CACHE_BYTES: ${TIDEMARK_PAGE_CACHE_BYTES:-}
       TIDEMARK_CACHE_MEMORY_BYTES: ${TIDEMARK_CACHE_MEMORY_BYTES:-}
       TIDEMARK_BALANCE: ${TIDEMARK_BALANCE:-}
@@ -149,6 +157,11 @@ services:
       TIDEMARK_CACHE_DIR: /scratch
       TIDEMARK_CACHE_DISK_BYTES: ${TIDEMARK_CACHE_DISK_BYTES:-}
       TIDEMARK_AUTH_TOKEN: ${TIDEMARK_AUTH_TOKEN:-}
+      TIDEMARK_AUTH_KEYS: ${TIDEMARK_AUTH_KEYS:-}
+      TIDEMARK_AUTH_AUDIENCE: ${TIDEMARK_AUTH_AUDIENCE:-}
+      TIDEMARK_AUTH_ISSUER: ${TIDEMARK_AUTH_ISSUER:-}
+      TIDEMARK_AUDIT_LOG: ${TIDEMARK_AUDIT_LOG:-}
+      TIDEMARK_AUDIT_STATEMENTS: ${TIDEMARK_AUDIT_STATEMENTS:-}
       TIDEMARK_PUBLIC_URL: ${TIDEMARK_PUBLIC_URL:-}
       TIDEMARK_VOLUME_DOMAIN: ${TIDEMARK_VOLUME_DOMAIN:-}
       TIDEMARK_TOKEN_SIGNING_KEY: ${TIDEMARK_TOKEN_SIGNING_KEY:-}
@@ -159,7 +172,7 @@ services:
       AWS_ACCESS_KEY_ID: ${AWS_ACCESS_KEY_ID:-}
       AWS_SECRET_ACCESS_KEY: ${AWS_SECRET_ACCESS_KEY:-}
     ports: ["127.0.0.1:${TIDEMARK_PUBLISHED_PORT:-8080}:8080"]
-    volumes: ["certs:/certs:ro", "backups:/backups", "scratch:/scratch"]
+    volumes: ["certs:/certs:ro", *secrets, "backups:/backups", "scratch:/scratch", "audit-1:/audit"]
     networks: [backbone]
     healthcheck:
       test: ["CMD", "bash", "-c", "exec 3<>/dev/tcp/127.0.0.1/8080 && printf 'GET /readyz HTTP/1.0\\r\\n\\r\\n' >&3 && grep -q ' 200 ' <&3"]
@@ -184,6 +197,7 @@ services:
       TIDEMARK_COMPUTE_ID: compute-2
       TIDEMARK_ADVERTISE_URL: http://compute-2:8080
     ports: ["127.0.0.1:${TIDEMARK_SECOND_PUBLISHED_PORT:-8081}:8080"]
+    volumes: ["certs:/certs:ro", *secrets, "backups:/backups", "scratch:/scratch", "audit-2:/audit"]
 
   shell:
     image: tidemark:${TIDEMARK_VERSION:-0.9.0}
@@ -193,7 +207,7 @@ services:
       # For other commands: docker compose run --rm shell status
       TIDEMARK_URL: https://compute:8080
       NODE_EXTRA_CA_CERTS: /certs/ca.crt
-    volumes: ["certs:/certs:ro"]
+    volumes: ["certs:/certs:ro", *secrets]
     profiles: ["shell"]
     stdin_open: true
     tty: true
@@ -204,6 +218,9 @@ volumes:
   ca-key:
   backups:
   scratch:
+  audit-1:
+  audit-2:
+  no-secrets:
   az1-a:
   az1-b:
   az2-a:

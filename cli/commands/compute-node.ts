@@ -16,6 +16,7 @@ import type { CliContext } from '../terminal/context.ts';
 import { AUTH_SETTINGS } from '../process/auth-settings.ts';
 import { BACKUP_SETTINGS, backupConfigOf } from '../process/backup-settings.ts';
 import { CACHE_SETTINGS, defaultCacheDirectory } from '../process/cache-settings.ts';
+import { EXPOSURE_SETTINGS, refuseOpenCompute } from '../process/exposure-settings.ts';
 import { LOG_SETTINGS, loggerOf } from '../process/log-settings.ts';
 import { MODEL_SETTINGS } from '../process/model-settings.ts';
 import { PROTECTION_SETTINGS } from '../process/protection-settings.ts';
@@ -83,6 +84,7 @@ const SETTINGS = {
   ...TLS_SETTINGS,
   ...HTTPS_SETTINGS,
   ...AUTH_SETTINGS,
+  ...EXPOSURE_SETTINGS,
   auditLog: {
     key: 'auditLog',
     placeholder: 'FILE',
@@ -313,6 +315,7 @@ export function addComputeNodeCommand(program: Command, context: CliContext): vo
       ...(logFormat === undefined ? {} : { logFormat }),
     }).with({ computeId: id });
     await serve('compute-node', logger, rest, async () => {
+      await refuseOpenCompute(host ?? DEFAULT_HOST, rest);
       const config: ComputeNodeConfig = {
         ...rest,
         computeId: id,

@@ -18,6 +18,7 @@ import { CLUSTER_NAME_SETTINGS } from '../process/cluster-name-settings.ts';
 import { DEADLINE_SETTINGS } from '../process/deadline-settings.ts';
 import { ENCRYPTION_SETTINGS } from '../process/encryption-settings.ts';
 import { ERASURE_SETTINGS } from '../process/erasure-settings.ts';
+import { EXPOSURE_SETTINGS, refuseOpenStorage } from '../process/exposure-settings.ts';
 import { LOG_SETTINGS, loggerOf } from '../process/log-settings.ts';
 import { MEMORY_SETTINGS } from '../process/memory-settings.ts';
 import { PROTECTION_SETTINGS } from '../process/protection-settings.ts';
@@ -104,6 +105,7 @@ const SETTINGS = {
   ...CLUSTER_NAME_SETTINGS,
   ...DEADLINE_SETTINGS,
   ...TLS_SETTINGS,
+  ...EXPOSURE_SETTINGS,
   ...ENCRYPTION_SETTINGS,
   ...PROTECTION_SETTINGS,
   ...LOG_SETTINGS,
@@ -153,6 +155,7 @@ async function serveOne(
     joinUrl === undefined
       ? required(settings.nodes, SETTINGS.nodes)
       : await requestNodes(joinUrl, nodeId, settings, logger, context);
+  await refuseIfOpen([nodeId], settings, nodes);
   const { startStorageNode } = await import('../../storage-node/start.ts');
   const { serveWithMetrics } = await import('../process/storage-metrics.ts');
   return serveWithMetrics(settings, nodes, [nodeId], async () => {
@@ -211,6 +214,7 @@ async function serveSeveral(
   if (unlisted !== undefined) {
     throw new TidemarkError('BAD_REQUEST', `storage node ${unlisted} is not in the node list`);
   }
+  await refuseIfOpen(nodeIds, settings, nodes);
   const dataDir = required(settings.dataDir, SETTINGS.dataDir);
   const [{ startStorageNode }, { hostStorageNodes }, { serveWithMetrics }] = await Promise.all([
     import('../../storage-node/start.ts'),
@@ -249,6 +253,21 @@ async function serveSeveral(
   });
 }
 
+function listenAddressOf(nodeId: NodeId, settings: StorageNodeSettings, nodes: readonly ClusterNode[]): string {
+  return required(settings.listen ?? nodes.find((node) => node.nodeId === nodeId)?.address, SETTINGS.listen);
+}
+
+async function refuseIfOpen(
+  nodeIds: readonly NodeId[],
+  settings: StorageNodeSettings,
+  nodes: readonly ClusterNode[],
+): Promise<void> {
+  for (const nodeId of nodeIds) {
+    const { host } = parseHostPort(listenAddressOf(nodeId, settings, nodes), { allowPortZero: true });
+    await refuseOpenStorage(host, settings);
+  }
+}
+
 function configOf(
   nodeId: NodeId,
   settings: StorageNodeSettings,
@@ -259,7 +278,7 @@ function configOf(
   return {
     nodeId,
     az: settings.az ?? self?.az ?? '',
-    listen: required(settings.listen ?? self?.address, SETTINGS.listen),
+    listen: listenAddressOf(nodeId, settings, nodes),
     nodes,
     clusterName: settings.clusterName,
     keySource: keySourceOf(settings),

@@ -34,6 +34,7 @@ import { HTTPS_SETTINGS, openTls, TLS_SETTINGS, tlsVariables } from '../process/
 import { printable } from '../terminal/width.ts';
 import { DEADLINE_SETTINGS } from '../process/deadline-settings.ts';
 import { ERASURE_SETTINGS } from '../process/erasure-settings.ts';
+import { EXPOSURE_SETTINGS, refuseOpenCompute } from '../process/exposure-settings.ts';
 import { ADDRESS_SETTINGS } from '../process/address-settings.ts';
 import {
   formatVolumeDomain,
@@ -102,6 +103,7 @@ export function addUpCommand(program: Command, context: CliContext): void {
   addSharedFlags(command, CACHE_SETTINGS);
   addSharedFlags(command, AUTH_SETTINGS);
   addSharedFlags(command, SHARED_SETTINGS);
+  addSharedFlags(command, EXPOSURE_SETTINGS);
   addSharedFlags(command, MODEL_SETTINGS);
   addSharedFlags(command, REGION_SETTINGS);
   addShellOptions(command).action((flags: UpFlags) => up(flags, context));
@@ -140,6 +142,8 @@ async function up(flags: UpFlags, context: CliContext): Promise<void> {
   const tls = await openTls(tlsSettings, silentLogger);
   const auth = resolveSharedSettings(AUTH_SETTINGS, flags, context.env);
   const regions = resolveSharedSettings(REGION_SETTINGS, flags, context.env);
+  const { insecure = false } = resolveSharedSettings(EXPOSURE_SETTINGS, flags, context.env);
+  await refuseOpenCompute(flags.host, { ...auth, insecure });
   for (const warning of [
     plainWarning(flags.host, tls),
     await checkAuthSettings(auth),
@@ -190,6 +194,7 @@ async function up(flags: UpFlags, context: CliContext): Promise<void> {
             TIDEMARK_PUBLIC_URL: publicUrl,
             TIDEMARK_VOLUME_DOMAIN: volumeDomain,
             TIDEMARK_MODELS: models,
+            TIDEMARK_INSECURE: String(insecure),
             ...(cacheDir === undefined ? {} : { TIDEMARK_CACHE_DIR: cacheDir }),
             ...(cacheDiskBytes === undefined ? {} : { TIDEMARK_CACHE_DISK_BYTES: String(cacheDiskBytes) }),
             ...(eraseWithin === undefined

@@ -6,6 +6,7 @@
 import { mkdirSync, rmSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { containerMemoryBytes } from '../../src/adapters/container-memory.ts';
+import { makePrivate } from '../../src/adapters/durable-files.ts';
 import { fileError, isFileError } from '../../src/adapters/file-errors.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { CLOSE_PROCESS_TIMEOUT_MS, GIB } from '../../src/base/limits.ts';
@@ -116,6 +117,7 @@ export class LocalCluster {
   ): Promise<LocalCluster> {
     checkDirectory(directory);
     mkdirSync(directory, { recursive: true });
+    await makePrivate(directory);
     const lock =
       options.isForPrograms === true ? lockDirectory(directory, true) : await takeDirectory(directory);
     try {

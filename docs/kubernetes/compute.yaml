@@ -13,6 +13,10 @@ spec:
       enableServiceLinks: false
       topologySpreadConstraints:
         - maxSkew: 1
+          topologyKey: topology.kubernetes.io/zone
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector: { matchLabels: { app: tidemark-compute } }
+        - maxSkew: 1
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: ScheduleAnyway
           labelSelector: { matchLabels: { app: tidemark-compute } }
@@ -24,6 +28,8 @@ spec:
           env:
             - { name: POD_IP, valueFrom: { fieldRef: { fieldPath: status.podIP } } }
             - { name: TIDEMARK_COMPUTE_ID, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
+            - { name: TIDEMARK_CLUSTER_NAME, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
+            - { name: TIDEMARK_AUTH_TOKEN, valueFrom: { secretKeyRef: { name: tidemark-token, key: token } } }
             - { name: TIDEMARK_HOST, value: "0.0.0.0" }
             # This must be the pod's own address, because other compute nodes forward requests to it.
             - { name: TIDEMARK_ADVERTISE_URL, value: "https://$(POD_IP):8080" }

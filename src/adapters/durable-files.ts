@@ -5,7 +5,7 @@
  * sync is never retried: Linux marks the pages that it could not write as clean, so the next sync would
  * succeed without them.
  */
-import { mkdir, open, rename, rm, truncate } from 'node:fs/promises';
+import { chmod, mkdir, open, rename, rm, stat, truncate } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 
 /** Replaces `path` atomically: even after a power failure, it holds either the old or the new content. */
@@ -60,6 +60,14 @@ export async function makeDirectory(path: string): Promise<void> {
     await sync(dirname(at));
     if (at === top) return;
   }
+}
+
+/**
+ * Closes a directory that everyone may enter to all but its owner. One that only a group may enter is the operator's
+ * choice. A mount point that belongs to another user, or a file system without modes, stays as it is.
+ */
+export async function makePrivate(path: string): Promise<void> {
+  if (((await stat(path)).mode & 0o007) !== 0) await chmod(path, 0o700).catch(throwIfBroken);
 }
 
 /**

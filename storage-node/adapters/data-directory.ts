@@ -26,7 +26,7 @@ import { existsSync } from 'node:fs';
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { nodeCrc32 } from '../../src/adapters/crc32.ts';
-import { makeDirectory, replaceFile } from '../../src/adapters/durable-files.ts';
+import { makeDirectory, makePrivate, replaceFile } from '../../src/adapters/durable-files.ts';
 import type { MasterKeys } from '../../src/adapters/encryption/master-keys.ts';
 import { Vault } from '../../src/adapters/encryption/vault.ts';
 import { fileError } from '../../src/adapters/file-errors.ts';
@@ -92,6 +92,7 @@ export async function openDataDirectory(
       vault = identity.format > ENCRYPTED ? await openVault(path, keys) : null;
       await repairIdentity(path, copies);
     }
+    await makePrivate(path);
   } catch (cause) {
     if (cause instanceof TidemarkError) throw cause;
     throw fileError('cannot use the data directory', path, cause);

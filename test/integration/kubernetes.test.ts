@@ -1,4 +1,4 @@
-/** Submits the manifests of docs/kubernetes to a real API server. No pod runs, because there are no machines. */
+/** Submits the manifests of docs/kubernetes to a real API server and scheduler. No pod runs, because there are no machines. */
 import { type ChildProcess, execFile, spawn, spawnSync } from 'node:child_process';
 import { generateKeyPairSync } from 'node:crypto';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
@@ -14,7 +14,7 @@ const TOKEN = 'token-of-this-test';
 // Continuous integration has installed the programs, so their absence fails there.
 const isSkipped =
   process.env.CI !== 'true' &&
-  ['etcd', 'kube-apiserver', 'kubectl'].some((name) => spawnSync(name, ['--help']).error);
+  ['etcd', 'kube-apiserver', 'kube-scheduler', 'kubectl'].some((name) => spawnSync(name, ['--help']).error);
 
 describe.skipIf(isSkipped)(
   'Kubernetes (skipped where etcd, kube-apiserver or kubectl is not installed)',
@@ -66,9 +66,20 @@ describe.skipIf(isSkipped)(
         'service-account-key-file': 'key.pem',
         'service-account-signing-key-file': 'key.pem',
         'service-cluster-ip-range': '10.0.0.0/24',
+        // No controller creates service accounts, or finds that a machine is ready.
+        'disable-admission-plugins': 'ServiceAccount,TaintNodesByCondition',
       });
       await eventually(() => kubectl('get', '--raw=/readyz'), { interval: 1_000 });
       await kubectl('create', 'namespace', 'tidemark');
+      const cluster = { server: `https://127.0.0.1:${port}`, 'certificate-authority': 'certs/apiserver.crt' };
+      const config = {
+        clusters: [{ name: 'test', cluster }],
+        users: [{ name: 'test', user: { token: TOKEN } }],
+        contexts: [{ name: 'test', context: { cluster: 'test', user: 'test' } }],
+        'current-context': 'test',
+      };
+      await writeFile(join(directory, 'config.json'), JSON.stringify(config));
+      start('kube-scheduler', { kubeconfig: 'config.json', 'leader-elect': 'false', 'secure-port': 0 });
     });
 
     afterAll(async () => {
@@ -89,6 +100,62 @@ describe.skipIf(isSkipped)(
       await kubectl('apply', '-k', MANIFESTS);
       const path = '{.spec.replicas} {.spec.template.spec.containers[0].resources.requests.cpu}';
       expect((await kubectl('get', target.stdout, `-o=jsonpath=${path}`)).stdout).toBe('5 1');
+    });
+
+    /** Stands in for the controller: creates the pods of the StatefulSets, without their disks. */
+    async function createStoragePods(manifests: string): Promise<void> {
+      await kubectl('delete', 'pods', '--all', '--force');
+      await kubectl('apply', '--validate=strict', '-k', manifests);
+      const { items } = JSON.parse((await kubectl('get', 'statefulsets', '-o=json')).stdout) as {
+        items: { metadata: { name: string }; spec: { template: { metadata: object; spec: object } } }[];
+      };
+      const volumes = ['data', 'certs'].map((name) => ({ name, emptyDir: {} }));
+      await create(
+        items.flatMap(({ metadata: { name }, spec: { template } }) =>
+          [0, 1].map((number) => ({
+            kind: 'Pod',
+            metadata: { ...template.metadata, name: `${name}-${number}` },
+            spec: { ...template.spec, volumes },
+          })),
+        ),
+      );
+    }
+
+    async function addMachines(zone: string, count: number): Promise<void> {
+      const machines = Array.from({ length: count }, (_, number) => `${zone}-${number}`);
+      await create(
+        machines.map((name) => ({
+          kind: 'Node',
+          metadata: { name, labels: { 'topology.kubernetes.io/zone': zone, 'kubernetes.io/hostname': name } },
+          status: { allocatable: { cpu: '8', memory: '32Gi', pods: '100' } },
+        })),
+      );
+    }
+
+    async function create(objects: readonly object[]): Promise<void> {
+      const items = objects.map((object) => ({ apiVersion: 'v1', ...object }));
+      await writeFile(join(directory, 'list.json'), JSON.stringify({ apiVersion: 'v1', kind: 'List', items }));
+      await kubectl('create', '-f', 'list.json');
+    }
+
+    /** Returns the real zone of each pod in the order of their names, or '-' if the scheduler has refused it. */
+    async function zonesOfPods(): Promise<string> {
+      const each = '{.spec.nodeName}{.status.conditions[0].reason}';
+      const { stdout } = await kubectl('get', 'pods', `-o=jsonpath={range .items[*]}${each} {end}`);
+      return stdout.replace(/-\d /g, '').replaceAll('Unschedulable ', '-');
+    }
+
+    it('gives each pair of storage pods a zone of its own, except in a trial', async () => {
+      const placed = (pattern: RegExp) =>
+        eventually(async () => expect(await zonesOfPods()).toMatch(pattern), { interval: 500 });
+      await addMachines('a', 6);
+      await createStoragePods(`${MANIFESTS}-trial`);
+      await placed(/^a{6}$/);
+      await createStoragePods(MANIFESTS);
+      await placed(/^(?=.{6}$)(--)*aa(--)*$/);
+      await addMachines('b', 2);
+      await addMachines('c', 2);
+      await placed(/^(\w)\1(?!\1)(\w)\2(?!\1|\2)(\w)\3$/);
     });
   },
 );

@@ -1,7 +1,7 @@
 resources: [../storage]
 nameSuffix: "2"
 labels: [{ pairs: { zone: az2 }, includeSelectors: true }]
-# With real zones:
+# To choose the real zone yourself:
 # patches:
 #   - target: { kind: StatefulSet }
 #     patch: |

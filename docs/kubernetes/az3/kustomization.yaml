@@ -1,7 +1,7 @@
 resources: [../storage]
 nameSuffix: "3"
 labels: [{ pairs: { zone: az3 }, includeSelectors: true }]
-# With real zones:
+# To choose the real zone yourself:
 # patches:
 #   - target: { kind: StatefulSet }
 #     patch: |

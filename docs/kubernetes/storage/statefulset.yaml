@@ -13,6 +13,18 @@ spec:
     spec:
       terminationGracePeriodSeconds: 30
       enableServiceLinks: false
+      # The two pods with one `zone` label share a real zone, and no other storage pod runs there. With fewer than three zones, pods stay pending.
+      affinity:
+        podAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: topology.kubernetes.io/zone
+              labelSelector: { matchExpressions: [{ key: app, operator: In, values: [tidemark-storage] }] }
+              matchLabelKeys: [zone]
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: topology.kubernetes.io/zone
+              labelSelector: { matchExpressions: [{ key: app, operator: In, values: [tidemark-storage] }] }
+              mismatchLabelKeys: [zone]
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
@@ -27,6 +39,8 @@ spec:
           envFrom: [{ configMapRef: { name: tidemark } }]
           env:
             - { name: TIDEMARK_NODE_ID, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
+            # A copy of the cluster in another namespace then has another name, and cannot reach this one.
+            - { name: TIDEMARK_CLUSTER_NAME, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
             - { name: TIDEMARK_LISTEN, value: "0.0.0.0:7100" }
             - { name: TIDEMARK_DATA_DIR, value: /data }
             # The pod has no memory limit, so that the kernel can cache its files. The node plans with the request.

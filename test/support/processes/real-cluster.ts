@@ -273,6 +273,7 @@ export class RealCluster {
         ...DEFAULT_ENVIRONMENT,
         TIDEMARK_DEADLINE_FACTOR: String(this.#options.deadlineFactor ?? TEST_DEADLINE_FACTOR),
         TIDEMARK_NODES: nodes,
+        ...(this.#placeOf(name).host !== undefined && { TIDEMARK_INSECURE: 'yes' }),
         ...environment,
         ...this.#options.environment,
       },

@@ -67,7 +67,7 @@ const COMPUTE_GROUPS: Readonly<Record<string, string>> = {
   'Essential settings': 'nodes host port advertise-url public-url backup override-protection config',
   'Tokens and the audit log':
     'auth-token auth-keys auth-audience auth-issuer token-signing-key allow-origin audit-log audit-log-bytes audit-statements',
-  TLS: 'tls-cert tls-key cluster-ca allow-plain https-cert https-key',
+  TLS: 'tls-cert tls-key cluster-ca allow-plain https-cert https-key insecure',
   'Backups and their encryption':
     'backup-days backup-volumes backup-interval-ms backup-verify-ms encryption-key-file encryption-key-command encryption-key',
   'Memory and disk space':
