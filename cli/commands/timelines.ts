@@ -25,6 +25,12 @@ interface TimelineFlags extends TargetFlags {
   readonly json?: boolean;
 }
 
+interface DropFlags extends TimelineFlags {
+  readonly yes?: boolean;
+  readonly force?: boolean;
+  readonly skipBackup?: boolean;
+}
+
 interface CloneFlags extends TimelineFlags {
   readonly expiresIn?: string;
   readonly reset?: boolean;
@@ -61,19 +67,21 @@ export function addTimelineCommands(program: Command, context: CliContext): void
     .argument('<VOLUME>')
     .option('--yes', 'skip the confirmation prompt')
     .option('--force', 'drop the volume even if it is in use, and end its sessions')
+    .option('--skip-backup', 'drop the volume even if its backup lacks the latest commits')
     .option('--json', 'print JSON')
     .action(
-      async (name: string, flags: TimelineFlags & { readonly yes?: boolean; readonly force?: boolean }) => {
+      async (name: string, flags: DropFlags) => {
         checkVolume(name);
         const target = await locate(targetOf(flags, context));
+        const risk = flags.skipBackup ? 'Its backup may lack the latest commits' : 'Only a backup can restore it';
         if (
           flags.yes !== true &&
-          !(await isConfirmed(context, `Drop volume ${name}? Only a backup can restore it.`))
+          !(await isConfirmed(context, `Drop volume ${name}? ${risk}.`))
         ) {
           context.stdout.write('Nothing was dropped.\n');
           return;
         }
-        const dropped = await new TimelinesClient(target).drop(name, flags.force === true);
+        const dropped = await new TimelinesClient(target).drop(name, flags.force === true, flags.skipBackup);
         print(context, flags, dropped, `Dropped volume ${dropped.name}.\n`);
       },
     );

@@ -66,8 +66,9 @@ export class TimelinesClient {
     return this.#change('PUT /-/volumes/NAME/expiry', { names: [volume], body: { expiresInMs } });
   }
 
-  drop(volume: string, force: boolean): Promise<ResponseOf<'DELETE /-/volumes/NAME'>> {
-    return this.#change('DELETE /-/volumes/NAME', { names: [volume], query: force ? { force } : {} });
+  drop(volume: string, force: boolean, skipBackup = false): Promise<ResponseOf<'DELETE /-/volumes/NAME'>> {
+    const query = { ...(force && { force }), ...(skipBackup && { 'skip-backup': true }) };
+    return this.#change('DELETE /-/volumes/NAME', { names: [volume], query });
   }
 
   backtrack(volume: string, to: string, force = false): Promise<Backtracked> {

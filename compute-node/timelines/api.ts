@@ -55,6 +55,8 @@ export interface Clone {
 export interface DropOptions {
   /** Drops the volume even if it has connections. */
   readonly force?: boolean;
+  /** Drops the volume even if its backup lacks commits. */
+  readonly skipBackup?: boolean;
   /** Drops the volume only if it has this id, so that a delayed request cannot drop the name's next volume. */
   readonly volume?: string | undefined;
 }

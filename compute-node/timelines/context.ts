@@ -24,10 +24,11 @@ export interface VolumeListener {
   onGone?(isDropped: (volume: VolumeId) => boolean): void;
 }
 
-/** The steps of a drop that wait for the backup service. None of them rejects or takes long. */
+/** The steps of a drop that wait for the backup service. None of them takes long. */
 export interface BackupHooks {
   /** Returns true once the volume's backup has all its commits, or false if it does not get there. */
   catchUpAnywhere(name: string): Promise<boolean>;
+  /** Rejects with BACKUP_BEHIND unless the backup gets all the volume's commits. No other step rejects. */
   beforeDrop(name: string): Promise<void>;
   /** `backupName` is given for the standby of a deployment. */
   afterDrop(name: string, backupName?: string): Promise<void>;

@@ -43,7 +43,7 @@ export class Drops {
     this.#sweep = new Sweep(context, this.#cleanup, orphanAgeMs);
   }
 
-  async drop(name: string, { force = false, volume }: DropOptions = {}): Promise<{ name: string }> {
+  async drop(name: string, { force = false, skipBackup = false, volume }: DropOptions = {}): Promise<{ name: string }> {
     const { backups, directory, logger, volumes } = this.#context;
     const named = (await directory.lookup(name)) ?? directory.names.dropping(name);
     if (named === null) throw volumeNotFound(name);
@@ -57,11 +57,11 @@ export class Drops {
     if (mode !== undefined && (mode.kind !== 'writable' || mode.manager !== null))
       throw modeRefusal(name, mode, 'be dropped');
     if (directory.names.dropping(name) === null) {
-      if (!force && (await this.#dropAtPrimary(named))) {
+      if (!force && (await this.#dropAtPrimary(named, skipBackup))) {
         await volumes.endDropped(named);
         return { name };
       }
-      await backups?.beforeDrop(name);
+      if (!skipBackup) await backups?.beforeDrop(name);
     }
     if (!(await directory.names.drop(named))) {
       throw new TidemarkError('WRONG_MODE', `volume '${name}' changed its mode while it was being dropped`, {
@@ -84,6 +84,7 @@ export class Drops {
 
   /**
    * Drops the volume if it has expired by `nowMicros`, unless it is protected, has clones or snapshots, or is managed.
+   * Rejects with BACKUP_BEHIND while its backup lacks commits.
    * The mark comes before the name's removal here (clone-expiry.ts), and the next call finishes what a crash leaves.
    */
   async expire(named: NamedVolume, nowMicros: number): Promise<void> {
@@ -100,19 +101,14 @@ export class Drops {
       const settings = { mode: await directory.settings.readMode(volume) };
       if (!lifetimeOf({ settings, retention, isProtected }).expires) return;
       if ((await keptSnapshots(this.#context, named)).length > 0) return;
-      const isBackedUp = (await backups?.catchUpAnywhere(name)) ?? true;
+      await backups?.beforeDrop(name);
       // Several nodes may get here at once. Only the one that makes the mark reports the drop.
       let isMarkedHere = false;
       retention = await changeRetention(directory.registers, named, (current) => {
         isMarkedHere = isDue(current) && current.expiresAtMicros === judgedMicros;
         return isMarkedHere ? { ...current, floor: END_OF_HISTORY, dropped: true, pins: [] } : null;
       });
-      if (isMarkedHere)
-        logger.log(isBackedUp ? 'info' : 'warn', 'dropped a clone that has expired', {
-          name,
-          volume,
-          isBackedUp: backups && isBackedUp,
-        });
+      if (isMarkedHere) logger.log('info', 'dropped a clone that has expired', { name, volume });
     }
     if (!retention.dropped) return;
     await this.#closeAtPrimary(named);
@@ -156,7 +152,7 @@ export class Drops {
    * Forwards the drop to the primary, because only it knows the volume's connections. Returns true if another
    * node has dropped the volume, and false if this node must. Rejects with IN_USE.
    */
-  async #dropAtPrimary(named: NamedVolume): Promise<boolean> {
+  async #dropAtPrimary(named: NamedVolume, skipBackup: boolean): Promise<boolean> {
     const { name } = named;
     const { volumes, primaries } = this.#context;
     let requested: VolumePrimary | null = null;
@@ -172,7 +168,7 @@ export class Drops {
         const primary = await volumes.primaryElsewhere(named);
         if (primary === null) return false;
         requested = primary;
-        await primaries.drop(primary, name, named.volume);
+        await primaries.drop(primary, name, named.volume, skipBackup);
         return true;
       });
     } catch (error) {

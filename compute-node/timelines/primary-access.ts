@@ -43,7 +43,7 @@ export interface PrimaryAccess {
     options?: BacktrackOptions,
   ): Promise<Backtracked>;
   /** Rejects IN_USE if the volume has connections. */
-  drop(primary: VolumePrimary, name: string, volume: VolumeId): Promise<void>;
+  drop(primary: VolumePrimary, name: string, volume: VolumeId, skipBackup: boolean): Promise<void>;
   /** Notifies the primary that the volume with this id was dropped. */
   closeDropped(primary: VolumePrimary, name: string, volume: VolumeId): Promise<void>;
   /** Notifies the primary that the volume's settings have changed. */
@@ -72,8 +72,9 @@ export function httpPrimaryAccess(credentials: Credentials): PrimaryAccess {
       const body = { ...options, to: formatPointInTime(to) };
       return call(primary, `${pathOf(name)}/backtrack`, body, BACKTRACK_TIMEOUT_MS);
     },
-    async drop(primary, name, volume) {
-      const request = { path: `${pathOf(name)}?volume=${volume}`, body: null, timeoutMs: DROP_TIMEOUT_MS };
+    async drop(primary, name, volume, skipBackup) {
+      const path = `${pathOf(name)}?volume=${volume}${skipBackup ? '&skip-backup=true' : ''}`;
+      const request = { path, body: null, timeoutMs: DROP_TIMEOUT_MS };
       await callComputeNode(primary, { ...request, method: 'DELETE', credentials });
     },
     closeDropped: (primary, name, volume) =>

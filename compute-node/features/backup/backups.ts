@@ -32,6 +32,9 @@ export interface BackupsOptions extends Omit<SweepOptions, 'retention' | 'lineag
   readonly primaries: PrimaryAccess;
 }
 
+/** A drop waits this many times `timeoutMs` for a backup that is not failing, such as a new clone's first copy. */
+const MAX_DROP_WAITS = 6;
+
 export class Backups implements VolumeWatcher, BackupHooks {
   readonly lineage: OwnLineage;
   readonly #options: BackupsOptions & BackupContext;
@@ -141,9 +144,15 @@ export class Backups implements VolumeWatcher, BackupHooks {
   }
 
   async beforeDrop(name: string): Promise<void> {
-    if (await this.catchUpAnywhere(name)) return;
-    this.#options.logger.log('warn', 'dropping a volume whose backup is missing the latest commits', {
-      name,
+    for (let wait = 0; wait < MAX_DROP_WAITS; wait += 1) {
+      if (await this.catchUpAnywhere(name)) return;
+      if (this.#held.get(name)?.error !== null) break;
+    }
+    if (await this.#hadAllCommits(name)) return;
+    const why = (this.#held.get(name)?.error ?? this.#sweep.storeError)?.message ?? 'the upload has not finished';
+    throw new TidemarkError('BACKUP_BEHIND', `the backup of '${name}' lacks its latest commits: ${why}`, {
+      nextStep:
+        'Nothing was dropped. Retry when `tidemark backup status` shows it as up to date. To give those commits up, run `tidemark drop` with --skip-backup.',
     });
   }
 
@@ -245,6 +254,16 @@ export class Backups implements VolumeWatcher, BackupHooks {
     for (const held of this.#held.values()) held.beginAgain();
     this.#sweep.beginAgain();
     this.#sweeping.within(0);
+  }
+
+  /** Judges by what the store has confirmed earlier, because it may not respond now. */
+  async #hadAllCommits(name: string): Promise<boolean> {
+    const { directory, volumes } = this.#options;
+    const held = this.#held.get(name);
+    if (held !== undefined) return held.hasAllCommits();
+    const named = await volumes.lookup(name);
+    const seen = this.#sweep.index.get(named.volume);
+    return seen !== null && hasAll(directory, named, seen);
   }
 
   async #markDropped(name: string, backupName: string): Promise<void> {

@@ -262,6 +262,8 @@ export class Deployments {
           `Clone those that you need (\`tidemark clone ${dropped}@SNAPSHOT NEW\`), then add --force.`,
         );
       }
+      // A standby that has never been live has no commits of clients.
+      if (isNamed && member.hasSwitched) await this.#context.backups?.beforeDrop(dropped);
       await updateLive(this.#context, live, { phase: 'finishing' });
       await this.#supervisor.settle(name);
       return { name, live: member.side, dropped };

@@ -63,7 +63,7 @@ async function drop(context: DeployContext, standby: NamedVolume): Promise<void>
   const { directory, modes, timelines, backups } = context;
   const { name, volume } = standby;
   // If green was dropped before it followed, another volume may have its name by now.
-  if (await isNamed(context, standby)) await backups?.beforeDrop(name);
+  if (await isNamed(context, standby)) await backups?.catchUpAnywhere(name);
   await directory.names.release(name, volume);
   const mode = await directory.settings.readMode(volume);
   if (deploymentOf(mode) !== null) await modes.swap(standby, mode, withMember(mode, 'following', null));

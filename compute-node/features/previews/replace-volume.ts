@@ -94,8 +94,8 @@ export async function moveName(
   const generation = (named.move?.generation ?? 0) + 1;
   await modes.update(opened, { features: { ...modeOf(opened).features, resetGeneration: generation } });
   const announced = modeOf(opened);
-  await backups?.beforeDrop(name);
   try {
+    await backups?.beforeDrop(name);
     await check();
     // A node that took the volume over before the announcement has not read it.
     await opened.log.confirmReadable();

@@ -66,6 +66,7 @@ export const VOLUME_ROUTES = {
     handle: async ({ node, name, search }) => {
       const dropped = await node.timelines.drop(name, {
         force: search.get('force') === 'true',
+        skipBackup: search.get('skip-backup') === 'true',
         volume: search.get('volume') ?? undefined,
       });
       await node.timelines.dropLeftoverCopies();

@@ -208,6 +208,11 @@ export const ERRORS: Readonly<Record<ErrorCode | SessionErrorCode | EngineSqlCod
     meaning: 'No storage node in the zone can accept the segment.',
     advice: 'Add a storage node with `tidemark node add`.',
   },
+  BACKUP_BEHIND: {
+    status: 409,
+    meaning: 'The volume was not dropped or replaced, because its backup lacks commits.',
+    advice: 'Retry when the backup is up to date, or drop the volume with `--skip-backup`.',
+  },
   IN_USE: {
     status: 409,
     meaning: 'Another process is using the port or data directory, or the volume to drop has connections.',

@@ -184,6 +184,12 @@ export class VolumeBackup {
     return this.copying !== null || ((isRunning || isQueued) && this.error === null);
   }
 
+  /** Returns true if every durable commit has been uploaded, and no other primary has made any. */
+  async hasAllCommits(): Promise<boolean> {
+    await this.log.confirmReadable();
+    return this.#behindSinceMs === null;
+  }
+
   /** Starts a round of maintenance within `delayMs`. */
   wake(delayMs = 0): void {
     this.#isWoken = true;

@@ -222,7 +222,7 @@ export const BACKUP_MUTANTS: readonly Mutant[] = [
         workload: { clients: 4, pauseMs: 20, writes: 1 },
       },
     ),
-    ['compute-node/timelines/drops.ts', 'await backups?.beforeDrop(name);', ''],
+    ['compute-node/timelines/drops.ts', 'if (!skipBackup) await backups?.beforeDrop(name);', ''],
     [
       `${UPLOAD}/volume-backup.ts`,
       'this.#maintaining.stop();',

@@ -1,0 +1,67 @@
+/** A volume is not dropped before its backup has its commits. */
+import { expect, it, vi } from 'vitest';
+import { Drops } from '../../../../../compute-node/timelines/drops.ts';
+import { TidemarkError } from '../../../../../src/base/errors.ts';
+import { backedUp } from '../../../../support/features/backed-up-cluster.ts';
+
+const BEHIND = { code: 'BACKUP_BEHIND', nextStep: expect.stringContaining('--skip-backup') };
+const SOURCE = { name: 'open', pointInTime: null };
+
+async function scene() {
+  const parts = await backedUp(1);
+  const { cluster, node, store } = parts;
+  return {
+    ...parts,
+    drop: (name: string, skipBackup = false) =>
+      cluster.finish(node.timelines.drop(name, { force: true, skipBackup })),
+    exists: async (name: string) => (await cluster.finish(node.context.directory.lookup(name))) !== null,
+    /** Returns the function that ends the outage. */
+    cutStore: () => {
+      const spies = (['put', 'get', 'list', 'delete'] as const).map((method) =>
+        vi.spyOn(store, method).mockRejectedValue(new TidemarkError('IO_ERROR', 'the share is away')),
+      );
+      return () => {
+        for (const spy of spies) spy.mockRestore();
+      };
+    },
+  };
+}
+
+it.each(['open', 'closed'])('refuses a drop until the store has the last commit (%s)', async (name) => {
+  const { node, drop, cutStore, pass, restored } = await scene();
+  const reconnect = cutStore();
+  await node.write(name, 8);
+  if (name === 'closed') await node.close(name);
+  await pass(60_000);
+  await expect(drop(name)).rejects.toMatchObject({ ...BEHIND, message: expect.stringContaining('is away') });
+  reconnect();
+  await drop(name);
+  expect(await restored(name)).toBe(8);
+});
+
+it('drops without the store what it already has, and the rest on request', async () => {
+  const { node, drop, exists, cutStore } = await scene();
+  cutStore();
+  await node.write('new', 8);
+  for (const name of ['open', 'closed']) await drop(name);
+  await drop('new', true);
+  for (const name of ['open', 'closed', 'new']) expect(await exists(name)).toBe(false);
+});
+
+it('lets a reset and an expiry wait for the store too', async () => {
+  const { cluster, node, exists, cutStore, pass, restored } = await scene();
+  const clone = await cluster.finish(node.timelines.clone(SOURCE, 'open-preview', { expiresInMs: 3_600_000 }));
+  const reconnect = cutStore();
+  await node.write('open-preview', 8);
+  const reset = node.previews.make(SOURCE, 'open-preview', { reset: true, requireAdmin: () => {} });
+  await expect(cluster.finish(reset)).rejects.toMatchObject(BEHIND);
+  const { directory } = node.context;
+  const named = (await cluster.finish(directory.lookup('open-preview')))!;
+  expect(named.volume).toBe(clone.volume);
+  const expire = () => cluster.finish(new Drops(node.context).expire(named, Number.MAX_SAFE_INTEGER));
+  await expect(expire()).rejects.toMatchObject(BEHIND);
+  reconnect();
+  await pass(60_000);
+  await expire();
+  expect([await exists('open-preview'), await restored('open-preview')]).toEqual([false, 8]);
+});
