@@ -30,7 +30,7 @@ export interface BackupLimits {
   readonly restMs: number;
   /** The interval between scans for volumes that have no primary and whose backup is behind. */
   readonly sweepMs: number;
-  /** The interval between footprints, and between signs of life in a store that another cluster has used. It may be infinite. */
+  /** The interval between footprints during uploads, and between signs of life in a store that another cluster uses. It may be infinite. */
   readonly lifeMs: number;
   /** The delay before a retry. */
   readonly retryMs: number;

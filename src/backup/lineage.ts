@@ -37,7 +37,7 @@ export interface LineageValue extends Omit<Footprint, 'keepMs'> {
 export const MIN_LINEAGE = 100_000;
 export const MAX_LINEAGE = 999_999;
 /** The store keeps far fewer footprints, so an older one is left over from a failed deletion. */
-const REMEMBERED_TOKENS = 64;
+export const REMEMBERED_TOKENS = 64;
 const NAME = /^(\d+)_(\d+)_(\d+)_(\d+)_(\d+)_(\d+)_([0-9a-z]+)$/;
 const SUFFIX = /_[1-9]\d{5}$/;
 
@@ -47,8 +47,13 @@ export const NO_FOOTPRINT: LineageValue = {
 };
 
 export function footprintName(footprint: Footprint): string {
-  const { number, parent, partedAtMicros, sequence, atMicros, keepMs, token } = footprint;
-  return [number, parent, partedAtMicros, sortable(sequence), atMicros, Math.ceil(keepMs), token].join('_');
+  const { sequence, atMicros, keepMs, token } = footprint;
+  return [footprintStem(footprint, sequence), atMicros, Math.ceil(keepMs), token].join('_');
+}
+
+/** Names sort by lineage, and within one by sequence. The stem sorts just before the footprints with that sequence. */
+export function footprintStem({ number, parent, partedAtMicros }: Lineage, sequence: number): string {
+  return [number, parent, partedAtMicros, sortable(sequence)].join('_');
 }
 
 export function parseFootprint(name: string): Footprint | null {

@@ -14,8 +14,11 @@ export interface ObjectStore {
   put(key: string, bytes: Uint8Array): Promise<void>;
   /** Returns the object, or null if it does not exist. */
   get(key: string): Promise<Uint8Array | null>;
-  /** Lists a folder's direct children. A stale listing may miss new objects or include deleted ones. */
-  list(folder: string): Promise<FolderListing>;
+  /**
+   * Lists a folder's direct children. A stale listing may miss new objects or include deleted ones. The store may skip the
+   * names up to `after`: a bucket with versioning otherwise passes over every object that was ever deleted there.
+   */
+  list(folder: string, after?: string): Promise<FolderListing>;
   /** Deletes the object. Deleting a missing object succeeds. */
   delete(key: string): Promise<void>;
   close(): void;

@@ -48,7 +48,10 @@ export class Backups implements VolumeWatcher, BackupHooks {
   readonly #showingLife: BackgroundTask;
 
   constructor(options: BackupsOptions) {
-    this.lineage = new OwnLineage(options, () => this.#beginAgain());
+    this.lineage = new OwnLineage(options, {
+      onChanged: () => this.#beginAgain(),
+      onUpload: () => this.#showingLife.within(options.limits.lifeMs),
+    });
     const own = { ...options, archive: this.lineage.archive, lineage: this.lineage };
     this.#clock = new RetentionClock(own);
     this.#options = { ...own, retention: this.#clock };
@@ -64,7 +67,7 @@ export class Backups implements VolumeWatcher, BackupHooks {
       async () => {
         await this.lineage.look();
         await this.#clock.showLife();
-        this.#showingLife.within(options.limits.lifeMs);
+        this.#showingLife.within(this.#clock.hasCompany ? options.limits.lifeMs : this.lineage.pauseMs);
       },
     );
     this.#showingLife.within(options.limits.lifeMs);

@@ -13,6 +13,9 @@ type Context = Pick<BackupContext, 'archive' | 'clock' | 'limits' | 'logger'> & 
   readonly lineage: Pick<BackupContext['lineage'], 'id' | 'confirm' | 'maxHorizonMicros'>;
 };
 
+/** A running cluster stores a reading every `surveyMs`. After this many without one, it counts as stopped. */
+const SILENT_SURVEYS = 2;
+
 export class RetentionClock {
   /** The time between the last stored reading and this node's first. */
   downtimeMs = 0;
@@ -21,9 +24,19 @@ export class RetentionClock {
   #readings: readonly ClockReading[] | null = null;
   #readAtMs: number | null = null;
   #savedAtMs = Number.NEGATIVE_INFINITY;
+  #deletedName: string | undefined;
+  /** The name of each other cluster's newest reading, and when this node last found a new one. */
+  readonly #othersNewest = new Map<string, string>();
+  #othersRanAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(context: Context) {
     this.#context = context;
+  }
+
+  /** True if another cluster may be running with the same store. */
+  get hasCompany(): boolean {
+    const { clock, limits } = this.#context;
+    return clock.now().monotonicMs < this.#othersRanAtMs + SILENT_SURVEYS * limits.surveyMs;
   }
 
   /** Takes a reading and returns the timestamp up to which data has expired. Rejects on a store error. */
@@ -58,11 +71,18 @@ export class RetentionClock {
     return Math.min(expiryHorizon(readings, keepMicros), lineage.maxHorizonMicros);
   }
 
-  /** Stores a reading if another cluster has used the store, so that a restore can tell a drill from a successor. */
+  /** Stores a reading while another cluster uses the store, so that a restore can tell a drill from a successor. */
   async showLife(): Promise<void> {
-    const { archive, limits, lineage } = this.#context;
+    const { archive, clock, limits, lineage } = this.#context;
     if (!Number.isFinite(limits.lifeMs)) return;
-    if ((await clustersWithClocks(archive)).every((clusterId) => clusterId === lineage.id)) return;
+    for (const other of (await clustersWithClocks(archive)).filter((id) => id !== lineage.id)) {
+      const known = this.#othersNewest.get(other);
+      const [newest = known] = await clockNames(archive, other, known);
+      if (newest === undefined || newest === known) continue;
+      this.#othersNewest.set(other, newest);
+      this.#othersRanAtMs = clock.now().monotonicMs;
+    }
+    if (!this.hasCompany) return;
     this.#savedAtMs = Number.NEGATIVE_INFINITY;
     await this.horizon();
   }
@@ -78,9 +98,10 @@ export class RetentionClock {
     const name = `${sortable(readings.at(-1)?.elapsedMicros ?? 0)}_${await codec.hash(stored)}`;
     await putChecked(store, `${this.#folder}/${name}`, stored);
     // Keep one other object, for a node that has just listed it.
-    const others = (await clockNames(this.#context.archive, this.#context.lineage.id)).filter(
+    const others = (await clockNames(this.#context.archive, this.#context.lineage.id, this.#deletedName)).filter(
       (other) => other !== name,
     );
     for (const old of others.slice(1)) await store.delete(`${this.#folder}/${old}`);
+    this.#deletedName = others[1] ?? this.#deletedName;
   }
 }

@@ -37,6 +37,12 @@ const NEXT_STEPS: Readonly<Record<string, string>> = {
   NoSuchBucket: 'Create the bucket, or check its name.',
 };
 
+interface KeyRange {
+  readonly prefix: string;
+  /** The key after which the listing begins. */
+  readonly start: string | undefined;
+}
+
 interface ListingPage {
   readonly keys: readonly string[];
   readonly prefixes: readonly string[];
@@ -93,10 +99,11 @@ export class S3Store implements ObjectStore {
     });
   }
 
-  async list(folder: string): Promise<FolderListing> {
+  async list(folder: string, after?: string): Promise<FolderListing> {
     const { Key: prefix } = this.#object(`${folder}/`);
+    const range = { prefix, start: after === undefined ? undefined : prefix + after };
     // Some stores answer ListObjectsV2 as if it were the first version, which has no continuation tokens.
-    const listing = (await this.#listAll(prefix, 2)) ?? (await this.#listAll(prefix, 1));
+    const listing = (await this.#listAll(range, 2)) ?? (await this.#listAll(range, 1));
     if (listing !== null) return listing;
     throw new TidemarkError(
       'UNAVAILABLE',
@@ -121,13 +128,14 @@ export class S3Store implements ObjectStore {
   }
 
   /** Lists all pages. Returns null if the store truncated the listing and gave no way to continue it. */
-  async #listAll(prefix: string, version: 1 | 2): Promise<FolderListing | null> {
+  async #listAll(range: KeyRange, version: 1 | 2): Promise<FolderListing | null> {
+    const { prefix } = range;
     const objects = new Set<string>();
     const folders = new Set<string>();
     const cursors = new Set<string>();
     let cursor: string | undefined;
     for (;;) {
-      const page = await this.#listPage(prefix, version, cursor);
+      const page = await this.#listPage(range, version, cursor);
       for (const key of page.keys) objects.add(key.slice(prefix.length));
       for (const key of page.prefixes) folders.add(key.slice(prefix.length, -1));
       if (!page.isTruncated) return { objects: [...objects], folders: [...folders] };
@@ -137,12 +145,12 @@ export class S3Store implements ObjectStore {
     }
   }
 
-  async #listPage(Prefix: string, version: 1 | 2, cursor: string | undefined): Promise<ListingPage> {
+  async #listPage({ prefix: Prefix, start }: KeyRange, version: 1 | 2, cursor: string | undefined): Promise<ListingPage> {
     const input = { Bucket: this.#bucket, Prefix, Delimiter: '/' };
     const page = await this.#call<ListObjectsOutput & ListObjectsV2Output>('read', (limit) =>
       version === 2
-        ? this.#client.send(new ListObjectsV2Command({ ...input, ContinuationToken: cursor }), limit)
-        : this.#client.send(new ListObjectsCommand({ ...input, Marker: cursor }), limit),
+        ? this.#client.send(new ListObjectsV2Command({ ...input, StartAfter: start, ContinuationToken: cursor }), limit)
+        : this.#client.send(new ListObjectsCommand({ ...input, Marker: cursor ?? start }), limit),
     );
     const keys = (page.Contents ?? []).map(({ Key = '' }) => Key);
     const prefixes = (page.CommonPrefixes ?? []).map(({ Prefix: key = '' }) => key);

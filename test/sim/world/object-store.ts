@@ -57,9 +57,9 @@ export class SimObjectStore {
           else if (this.#chance.chance(0.5)) await content.put(key, this.damaged(bytes));
         }),
       get: (key) => call(() => content.get(key)),
-      list: (folder) =>
+      list: (folder, after) =>
         call(async () => {
-          const { objects, folders } = await content.list(folder);
+          const { objects, folders } = await content.list(folder, after);
           const isReported = (): boolean => !isNow('forgetful', 0.3);
           return { objects: objects.filter(isReported), folders: folders.filter(isReported) };
         }),

@@ -25,7 +25,7 @@ export async function backedUp(nodeCount: number) {
     url: store.url,
     put: (key, bytes) => counted(key).put(key, bytes),
     get: (key) => counted(key).get(key),
-    list: (key) => counted(key).list(key),
+    list: (key, after) => counted(key).list(key, after),
     delete: (key) => counted(key).delete(key),
     close: () => {},
   };

@@ -19,11 +19,11 @@ export class MemoryObjectStore implements ObjectStore {
     return this.objects.get(key) ?? null;
   }
 
-  async list(folder: string): Promise<FolderListing> {
+  async list(folder: string, after = ''): Promise<FolderListing> {
     const objects: string[] = [];
     const folders = new Set<string>();
     for (const key of this.objects.keys()) {
-      if (!key.startsWith(`${folder}/`)) continue;
+      if (!key.startsWith(`${folder}/`) || key <= `${folder}/${after}`) continue;
       const [name = '', below] = key.slice(folder.length + 1).split('/');
       if (below === undefined) objects.push(name);
       else folders.add(name);

@@ -1,5 +1,5 @@
 /** Reads and writes the footprints of a cluster and its copies (src/backup/lineage.ts). One contains only the cluster name. */
-import { type Footprint, footprintName, parseFootprint } from '../../../../src/backup/lineage.ts';
+import { type Footprint, footprintName, footprintStem, type Lineage, MIN_LINEAGE, parseFootprint } from '../../../../src/backup/lineage.ts';
 import { isTidemarkError } from '../../../../src/base/errors.ts';
 import type { Archive } from './archive.ts';
 
@@ -12,9 +12,19 @@ export class Footprints {
     this.#folder = `v1/footprints/${clusterId}`;
   }
 
-  async list(): Promise<readonly Footprint[]> {
-    const { objects } = await this.#archive.store.list(this.#folder);
+  async list(after?: string): Promise<readonly Footprint[]> {
+    const { objects } = await this.#archive.store.list(this.#folder, after);
     return objects.flatMap((name) => parseFootprint(name) ?? []);
+  }
+
+  /** Lists the lineage's footprints from `sequence` on, and those of all lineages with higher numbers. */
+  async listFrom(lineage: Lineage, sequence: number): Promise<readonly Footprint[]> {
+    const listed = await this.list(footprintStem(lineage, sequence));
+    return listed.filter(({ number }) => number >= lineage.number);
+  }
+
+  async hasLaterLineages(): Promise<boolean> {
+    return (await this.list(String(MIN_LINEAGE))).some(({ number }) => number !== 0);
   }
 
   async put(footprint: Footprint, clusterName: string): Promise<void> {

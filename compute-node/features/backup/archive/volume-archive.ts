@@ -60,6 +60,7 @@ export class VolumeArchive {
   readonly #store: ObjectStore;
   readonly #codec: ObjectCodec;
   readonly #root: string;
+  #deletedLabel: string | undefined;
   #ownLabel: string | null = null;
   /** The key of a failed upload, which may exist in the store but was not read back. */
   #suspectKey: string | null = null;
@@ -156,7 +157,13 @@ export class VolumeArchive {
     const stem = `${sortable(label.epoch)}_${sortable(label.sequence)}`;
     this.#ownLabel = await this.#put('labels', stem, Buffer.from(JSON.stringify(label)));
     // Errors are ignored, so that backups work with a store that refuses deletions.
-    await this.#delete('labels', (await this.#labelNames()).slice(KEPT_LABELS)).catch(() => undefined);
+    const old = (await this.#labelNames(this.#deletedLabel)).slice(KEPT_LABELS);
+    await this.#delete('labels', old).then(
+      () => {
+        this.#deletedLabel = old[0] ?? this.#deletedLabel;
+      },
+      () => undefined,
+    );
   }
 
   /** Returns true if the label that this node relies on is gone. One request detects an emptied or replaced store. */
@@ -237,8 +244,8 @@ export class VolumeArchive {
   }
 
   /** Returns the names of the labels, newest first. */
-  async #labelNames(): Promise<readonly string[]> {
-    const { objects } = await this.#list('labels');
+  async #labelNames(after?: string): Promise<readonly string[]> {
+    const { objects } = await this.#list('labels', after);
     return objects
       .filter((name) => LABEL_NAME.test(name))
       .sort()
@@ -280,8 +287,8 @@ export class VolumeArchive {
     return JSON.parse(new TextDecoder().decode(await this.#get(folder, name))) as T;
   }
 
-  #list(folder: string): ReturnType<ObjectStore['list']> {
-    return this.#store.list(`${this.#root}/${folder}`);
+  #list(folder: string, after?: string): ReturnType<ObjectStore['list']> {
+    return this.#store.list(`${this.#root}/${folder}`, after);
   }
 
   async #clear(folder: string): Promise<void> {

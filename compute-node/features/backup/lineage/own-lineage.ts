@@ -15,6 +15,7 @@ import {
   MAX_LINEAGE,
   MIN_LINEAGE,
   newestFootprints,
+  REMEMBERED_TOKENS,
   withFootprint,
 } from '../../../../src/backup/lineage.ts';
 import { isCopyOf } from '../../../../src/adapters/cluster-names.ts';
@@ -29,6 +30,10 @@ import { changeLineage, readLineage } from './register.ts';
 
 /** A look is repeated after `lifeMs`, and uploads wait for the next one after this many times as long. */
 const VALID_PERIODS = 3;
+/** Without uploads, a node looks only after this many times `lifeMs`, because stores charge for each request. */
+const IDLE_LOOK_PERIODS = 6;
+/** An idle cluster leaves a footprint after this many. */
+const IDLE_FOOTPRINT_PERIODS = 60;
 const TOKEN_CHARS = 8;
 /** The footprint before the newest stays, in case a listing misses that one. */
 const KEPT_FOOTPRINTS = 2;
@@ -47,27 +52,35 @@ export interface OtherLineage {
   readonly seenAtMicros: number;
 }
 
+interface LineageListener {
+  /** The node must begin all its backups again. */
+  onChanged(): void;
+  /** The next look is due sooner. */
+  onUpload(): void;
+}
+
 export class OwnLineage implements BackupLineage {
   /** The archive for everything that the node uploads or deletes. */
   readonly archive: Archive;
   /** Looks at the footprints, and leaves one if that is due. */
   readonly look: () => Promise<void> = coalesced(() => this.#look());
   readonly #context: Context;
-  readonly #onChanged: () => void;
+  readonly #listener: LineageListener;
   readonly #announced = new Set<number>();
   #own: LineageValue | null = null;
   #footprints: readonly Footprint[] = [];
   #lookedAtMs: number | null = null;
+  #listedAllAtMs = Number.NEGATIVE_INFINITY;
+  #uploadedAtMicros = Number.NEGATIVE_INFINITY;
   #hasLooked = false;
   #confirming: Promise<void> | null = null;
   #isFootprintDue = true;
   /** Set if a backup of this lineage has states that its volume never had. */
   #diverged: { readonly number: number; readonly sinceMicros: number } | null = null;
 
-  /** `onChanged` is called when the node must begin all its backups again. */
-  constructor(context: Context, onChanged: () => void) {
+  constructor(context: Context, listener: LineageListener) {
     this.#context = context;
-    this.#onChanged = onChanged;
+    this.#listener = listener;
     this.archive = new Archive(this.#guarded(context.archive.store), context.archive.codec);
   }
 
@@ -90,6 +103,12 @@ export class OwnLineage implements BackupLineage {
   /** A copy may have the first lineage, and a shorter retention period than its original. */
   get maxHorizonMicros(): number {
     return horizonForOthers(this.#footprints, this.#number, this.#context.clock.now().wallMicros);
+  }
+
+  /** The pause before the next look. */
+  get pauseMs(): number {
+    const isIdle = this.#own !== null && this.#uploadedAtMicros < this.#own.atMicros;
+    return this.#context.limits.lifeMs * (isIdle ? IDLE_LOOK_PERIODS : 1);
   }
 
   owns(generation: number): boolean {
@@ -137,13 +156,29 @@ export class OwnLineage implements BackupLineage {
 
   async #look(): Promise<void> {
     const nowMs = this.#nowMs();
-    const footprints = await this.#objects.list();
+    const footprints = await this.#list();
     // The last commits must still reach the store after the storage nodes are lost.
     await this.#follow(footprints).catch((error: unknown) => {
       if (!isTidemarkError(error) || this.#own === null) throw error;
     });
     this.#lookedAtMs = nowMs;
     this.#hasLooked = true;
+  }
+
+  /** Skips the footprints that were deleted before the last look, so that a bucket with versioning does not slow down. */
+  async #list(): Promise<readonly Footprint[]> {
+    const { directory, limits } = this.#context;
+    const own = this.#own ?? (await readLineage(directory));
+    if (own.number !== 0 && this.#nowMs() >= this.#listedAllAtMs + limits.surveyMs) {
+      const all = await this.#objects.list();
+      this.#listedAllAtMs = this.#nowMs();
+      return all;
+    }
+    const known = this.#footprints.filter(({ number }) => number === own.number);
+    const oldest = known.reduce((least, { sequence }) => Math.min(least, sequence), own.sequence);
+    const from = known.length > 0 ? oldest : Math.max(0, own.sequence - REMEMBERED_TOKENS);
+    const listed = await this.#objects.listFrom(own, from);
+    return [...this.#footprints.filter(({ number }) => number < own.number), ...listed];
   }
 
   async #follow(footprints: readonly Footprint[]): Promise<void> {
@@ -176,7 +211,8 @@ export class OwnLineage implements BackupLineage {
   #isDue({ number, atMicros }: LineageValue, footprints: readonly Footprint[]): boolean {
     const { clock, limits } = this.#context;
     const count = footprints.filter((one) => one.number === number).length;
-    const pauseMs = count > MAX_FOOTPRINTS ? limits.surveyMs : limits.lifeMs / 2;
+    const periods = this.#uploadedAtMicros < atMicros ? IDLE_FOOTPRINT_PERIODS : 0.5;
+    const pauseMs = count > MAX_FOOTPRINTS ? limits.surveyMs : periods * limits.lifeMs;
     return this.#isFootprintDue || Math.abs(clock.now().wallMicros - atMicros) >= pauseMs * 1_000;
   }
 
@@ -192,7 +228,7 @@ export class OwnLineage implements BackupLineage {
     const before = this.#number;
     this.#own = own;
     this.#footprints = footprints;
-    if (this.#hasLooked && own.number !== before) this.#onChanged();
+    if (this.#hasLooked && own.number !== before) this.#listener.onChanged();
     for (const { number } of this.#others.filter((other) => !this.#announced.has(other.number))) {
       this.#announced.add(number);
       const message =
@@ -222,17 +258,23 @@ export class OwnLineage implements BackupLineage {
     const requireOwn = async (key: string): Promise<void> => {
       await this.confirm();
       const [, kind, idOrName, backup = ''] = key.split('/');
+      if (kind === 'volumes') this.#noteUpload();
       if (kind === 'volumes' ? this.owns(Number(backup.split('.')[1])) : idOrName === this.id) return;
       throw new TidemarkError('UNAVAILABLE', `${key} now belongs to another copy of this cluster`);
     };
     return {
       url: store.url,
       get: (key) => store.get(key),
-      list: (folder) => store.list(folder),
+      list: (folder, after) => store.list(folder, after),
       put: (key, bytes) => requireOwn(key).then(() => store.put(key, bytes)),
       delete: (key) => requireOwn(key).then(() => store.delete(key)),
       close: () => store.close(),
     };
+  }
+
+  #noteUpload(): void {
+    this.#uploadedAtMicros = this.#context.clock.now().wallMicros;
+    this.#listener.onUpload();
   }
 
   #exactId(number: number): string {

@@ -182,7 +182,8 @@ describe('a cluster without a copy', () => {
     const moved = await scene.start(production.cluster.storage.images(), { clusterName: 'first name' });
     await moved.write('busy', 3);
     moved.node.kill();
-    await moved.start();
+    // At this pace, even an idle cluster leaves more footprints than it remembers.
+    await moved.start({ lifeMs: 100 });
     for (const method of ['put', 'delete'] as const) {
       const refusal = vi
         .spyOn(scene.store, method)
