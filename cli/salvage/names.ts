@@ -1,6 +1,6 @@
 /**
  * Decides which volumes still exist, and under which name and tenant. One disk's knowledge of a drop outweighs all others,
- * because a drop is never undone. A volume that may have been dropped is *doubtful*: the store gets its rows, but marks
+ * because a drop is never undone (but see other-histories.ts). A volume that may have been dropped is *doubtful*: the store gets its rows, but marks
  * it as dropped, so that only a restore that asks for it brings it back.
  */
 import { droppedIn, holderOf } from '../../compute-node/cluster/io/name-moves.ts';

@@ -4,6 +4,7 @@ import { readAhead } from '../../compute-node/features/backup/archive/read-ahead
 import { TidemarkError } from '../../src/base/errors.ts';
 import type { Disk, UnreadDisk } from './disk.ts';
 import { findVolumes, hasMetadataQuorum } from './names.ts';
+import { findKeptVolumes } from './other-histories.ts';
 import { PageSources } from './page-sources.ts';
 import type { SalvageOutcome } from './report.ts';
 import { Survey } from './survey.ts';
@@ -51,15 +52,20 @@ export async function salvage(options: SalvageOptions): Promise<SalvageResult> {
     onProgress?.({ what, unit: 'rows', done, total });
   const survey = await Survey.of(disks, (done) => count('Listing the disks', done, disks.length));
   const unread = [...(options.unread ?? []), ...survey.unread];
-  const found = findVolumes(survey);
+  const together = findVolumes(survey);
+  const kept = await findKeptVolumes(survey, together);
+  const found = [
+    ...together.filter(({ volume }) => !kept.has(volume)),
+    ...[...kept.values()].map((each) => each.found),
+  ].sort((a, b) => (a.name < b.name ? -1 : 1));
   if (found.length === 0) throw nothingFound(survey, unread);
 
   await archive.codec.prepare();
   const bytes = { what: 'Copying volumes', unit: 'bytes' as const, done: 0, total: 0 };
-  const context: CopyContext = {
-    survey,
+  const newContext = (from: Survey): CopyContext => ({
+    survey: from,
     archive,
-    sources: new PageSources(survey, {
+    sources: new PageSources(from, {
       haveStoppedTogether,
       onProgress: (done, total) => count('Comparing the records of several PGs', done, total),
     }),
@@ -68,8 +74,14 @@ export async function salvage(options: SalvageOptions): Promise<SalvageResult> {
       bytes.done += done;
       onProgress?.(bytes);
     },
-  };
-  const copies = found.map((volume) => new VolumeCopy(context, volume));
+  });
+  const contexts = new Map<Survey, CopyContext>();
+  const copies = found.map((volume) => {
+    const from = kept.get(volume.volume)?.survey ?? survey;
+    const context = contexts.get(from) ?? newContext(from);
+    contexts.set(from, context);
+    return new VolumeCopy(context, volume);
+  });
   let announced = 0;
   for await (const _ of readAhead(copies, (copy) => copy.announce()))
     count('Listing the volumes', ++announced, copies.length);

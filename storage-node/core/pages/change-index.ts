@@ -207,6 +207,6 @@ function* fromPages(
     range = rest;
   }
   if (!segment.suspectPages.isEmpty)
-    throw new TidemarkError('QUARANTINED', `pages of ${segment.name} are being repaired from its peers`);
+    throw new TidemarkError('QUARANTINED', `pages of ${segment.name} are damaged on this disk`);
   return pages;
 }

@@ -91,7 +91,7 @@ function checkedRun(segment: Segment, { run: runId, requiredScl, throughLsn }: F
   if (segment.suspectPages.covers(COMMIT_INDEX)) {
     throw new TidemarkError(
       'QUARANTINED',
-      `the commits of ${segment.name} are being repaired from its peers`,
+      `the commits of ${segment.name} are damaged on this disk`,
     );
   }
   if (segment.scl < requiredScl && !(requiredScl <= throughLsn && segment.holdsThrough(throughLsn))) {

@@ -60,6 +60,7 @@ export class VolumeArchive {
   readonly #store: ObjectStore;
   readonly #codec: ObjectCodec;
   readonly #root: string;
+  /** The newest label that this node has deleted. Its later listings begin there. */
   #deletedLabel: string | undefined;
   #ownLabel: string | null = null;
   /** The key of a failed upload, which may exist in the store but was not read back. */

@@ -243,6 +243,13 @@ export const SALVAGE_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
+    name: 'salvage-heeds-a-copys-drop',
+    rule: 'A drop counts only within its own history.',
+    arena: 'tests',
+    hint: { file: 'test/unit/cli/salvage/states.test.ts', title: 'only the copy has dropped' },
+    edits: [{ file: 'cli/salvage/other-histories.ts', find: 'living === null', replace: 'living !== undefined' }],
+  },
+  {
     name: 'salvage-revives-a-dropped-segment',
     rule: "A segment's knowledge of a drop counts.",
     arena: 'tests',

@@ -13,7 +13,7 @@ import {
   SalvageRig,
   startImage,
 } from '../../../support/features/salvage-rig.ts';
-import { salvaged } from '../../../support/features/salvaged-store.ts';
+import { type SalvagedStore, salvaged } from '../../../support/features/salvaged-store.ts';
 
 const [A, B, C, D] = NODE_IDS as [NodeId, NodeId, NodeId, NodeId];
 const PG_0 = toPgIndex(0);
@@ -241,6 +241,32 @@ describe('a cluster and its copy', () => {
       true,
     ]);
     await expect(store.restore('main')).rejects.toThrow(/several volumes/);
+  });
+
+  it.each([
+    ['has written another volume', 'salvaged'],
+    ['has done nothing else', 'doubtful'],
+  ])('keep a volume that only the copy has dropped, if that %s', async (_, state) => {
+    const original = await begun();
+    await original.commit('shop', NO_FILE, FIRST);
+    await original.pass(3_000);
+    const copy = await SalvageRig.start(2, original.cluster.storage.images());
+    if (state === 'salvaged') await copy.commit('main', FIRST, both(FIRST, 99));
+    await copy.finish(copy.node.timelines.drop('shop', { force: true }));
+    await copy.pass(3_000);
+    for (const name of ['main', 'shop']) await original.commit(name, FIRST, SECOND);
+    await original.pass(3_000);
+    const shopIn = ({ volumes }: SalvagedStore) => volumes.filter(({ name }) => name === 'shop');
+    const store = await salvaged([...original.disks([A, B, C]), ...copy.disks([A, B, C])]);
+    expect(shopIn(store)).toMatchObject([{ state, notes: [expect.stringContaining('copy')] }]);
+    expect((await store.restore('shop')).equals(SECOND)).toBe(true);
+
+    // A disk that has merely missed the original's own drop does not bring the volume back.
+    const behind = original.disks([D]);
+    await original.finish(original.node.timelines.drop('shop', { force: true }));
+    await original.pass(3_000);
+    const later = await salvaged([...behind, ...original.disks([A, B, C]), ...copy.disks([A, B, C])]);
+    expect(shopIn(later).map((each) => each.state)).not.toContain('salvaged');
   });
 
   it("give the original's rows if only its register has the copy's manifest", async () => {
