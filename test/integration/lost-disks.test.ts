@@ -117,14 +117,8 @@ it('never silently continues without the last commit after four disks are lost',
   const empty = [...LOST, CURRENT];
   await cluster.loseDisk(CURRENT);
   await start(empty);
-  const lines: string[] = [];
   await expect.poll(() => Promise.all(empty.map(refusalOf)), POLLING).toEqual(empty.map(() => undefined));
-  node = await cluster.openCompute(
-    'c1',
-    createLogger({ level: 'warn', write: (line) => void lines.push(line) }),
-  );
-  expect(lines.join()).toMatch(/created a new, empty cluster.*az3-a/);
-  await cluster.closeCompute(node);
+  await expect(cluster.openCompute('c1')).rejects.toThrow(/only when all listed nodes respond.*az3-a/);
   await Promise.all(empty.map((id) => cluster.loseDisk(id)));
 
   await start([...BEHIND, ...empty]);

@@ -6,7 +6,6 @@ import type { Logger } from '../../../src/adapters/logger.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { DEFAULT_LAL, DEFAULT_LEASE_TERM_MS, DEFAULT_PG_PAGES } from '../../../src/base/limits.ts';
 import type { Clock, Random, Timers } from '../../../src/env/env.ts';
-import type { NodeId } from '../../../src/log/lsn.ts';
 import { decodeCluster, encodeCluster } from '../../../src/register/codec.ts';
 import type { RegisterContent } from '../../../src/register/proposer.ts';
 import { type ClusterNode, type ClusterValue, REGISTER_FORMAT } from '../../../src/register/values.ts';
@@ -51,10 +50,9 @@ export async function joinCluster(options: JoinOptions, members: MetadataNodes):
   let content = await registers.read(CLUSTER_KEY, members);
   let isNew = false;
   if (content.value === null) {
-    const silent = await refuseIfAlreadyMember(options).catch(async (error: unknown) => {
+    await refuseIfAlreadyMember(options).catch(async (error: unknown) => {
       // Another compute node may have created the cluster since the register was read.
       if ((await registers.read(CLUSTER_KEY, members)).value === null) throw error;
-      return [];
     });
     const made = await registers.change(CLUSTER_KEY, members, (current) =>
       current === null ? encodeCluster(newCluster(options)) : null,
@@ -62,12 +60,6 @@ export async function joinCluster(options: JoinOptions, members: MetadataNodes):
     content = made.content;
     isNew = made.changed;
     if (made.changed) options.logger.log('info', 'created the cluster', { nodes: options.nodes.length });
-    if (made.changed && silent.length > 0) {
-      options.logger.log('warn', 'created a new, empty cluster although some storage nodes did not respond', {
-        silent,
-        nextStep: 'If they belong to an earlier cluster, stop now: its volumes are not part of this one.',
-      });
-    }
   }
   const known = read(content);
   refuseIfOther(known, options.nodes);
@@ -139,9 +131,9 @@ function newCluster({ nodes, random, settings }: JoinOptions): ClusterValue {
 
 /**
  * Throws WRONG_CLUSTER if a node already belongs to a cluster although the register is empty, which means
- * that the wrong nodes are configured. Returns the nodes that did not respond.
+ * that the wrong nodes are configured.
  */
-async function refuseIfAlreadyMember({ clients, nodes }: JoinOptions): Promise<readonly NodeId[]> {
+async function refuseIfAlreadyMember({ clients, nodes }: JoinOptions): Promise<void> {
   const responses = await requestStatuses(clients, nodes);
   for (const response of responses) {
     if (response.status === 'rejected' || response.value === undefined || response.value.clusterId === '')
@@ -150,7 +142,6 @@ async function refuseIfAlreadyMember({ clients, nodes }: JoinOptions): Promise<r
       `storage node ${response.value.nodeId} belongs to cluster ${response.value.clusterId}, which is unknown to the first six nodes`,
     );
   }
-  return nodes.filter((_, index) => responses[index]?.status === 'rejected').map(({ nodeId }) => nodeId);
 }
 
 /** Throws WRONG_CLUSTER unless all configured nodes belong to this cluster, or once did. The configuration may omit any. */

@@ -1,8 +1,8 @@
 /**
  * Finds the nodes that keep the cluster's metadata, from any storage node of the configuration that responds.
  *
- * Invariant: a process proposes only to nodes that one of the cluster has named, or to a configured six of which four have
- * no cluster yet. A ballot that it won on any other six could overrule a committed value.
+ * Invariant: a process proposes only to nodes that one of the cluster has named, or to a configured six if no configured
+ * node has a cluster yet. A ballot that it won on any other six could overrule a committed value.
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
 import type { Clock, Timers } from '../../../src/env/env.ts';
@@ -13,7 +13,6 @@ import { decodeCluster } from '../../../src/register/codec.ts';
 import type { ClusterNode } from '../../../src/register/values.ts';
 import type { MetadataNodes } from '../metadata-nodes.ts';
 import { bootstrapSix, hasRoomForSix } from '../placement.ts';
-import { pause } from './pause.ts';
 import { noQuorum, type StorageNodeClients } from './registers.ts';
 import { retryUntilDeadline } from './retry.ts';
 
@@ -21,8 +20,6 @@ export const CLUSTER_KEY = 'cluster';
 const CALL_TIMEOUT_MS = 2_000;
 const DEFAULT_TIMEOUT_MS = 10_000;
 const PAUSE_MS = 100;
-/** After a power cut, the machines that still have their disks may boot later than those whose mounts failed. */
-const SILENT_NODES_WAIT_MS = 10_000;
 
 export interface SearchOptions {
   readonly clients: StorageNodeClients;
@@ -38,17 +35,10 @@ export async function findMetadata(options: SearchOptions, metadata: MetadataNod
   const shouldRetry = (error: unknown): boolean =>
     error instanceof TidemarkError && error.code === 'NO_QUORUM';
   const policy = { timeoutMs: options.timeoutMs ?? DEFAULT_TIMEOUT_MS, pauseMs: PAUSE_MS, shouldRetry };
-  let untilMs: number | null = null;
-  while (!(await retryUntilDeadline(options, policy, () => askAll(options, metadata)))) {
-    const nowMs = options.clock.now().monotonicMs;
-    untilMs ??= nowMs + SILENT_NODES_WAIT_MS;
-    if (nowMs >= untilMs) return;
-    await pause(options.timers, PAUSE_MS);
-  }
+  await retryUntilDeadline(options, policy, () => askAll(options, metadata));
 }
 
-/** Resolves to false if enough nodes for a new cluster are empty, but others are silent. */
-async function askAll(options: SearchOptions, metadata: MetadataNodes): Promise<boolean> {
+async function askAll(options: SearchOptions, metadata: MetadataNodes): Promise<void> {
   const { nodes } = options;
   const guessed = hasRoomForSix(nodes) ? bootstrapSix(nodes) : [];
   const empty: NodeId[] = [];
@@ -62,13 +52,26 @@ async function askAll(options: SearchOptions, metadata: MetadataNodes): Promise<
     });
     Promise.all(calls).then(() => resolve(false), reject);
   });
-  if (isFound) return true;
-  if (guessed.filter((node) => empty.includes(node)).length >= WRITE_QUORUM) return problems.size === 0;
+  if (isFound) return;
+  if (guessed.filter((node) => empty.includes(node)).length >= WRITE_QUORUM) {
+    if (problems.size === 0) return;
+    throw notAllEmpty(empty.length, problems);
+  }
   const unlike = [...problems.values()].filter(({ code }) => code === 'WRONG_FORMAT');
   if (unlike[0] !== undefined && unlike.length >= Math.min(WRITE_BLOCKING, nodes.length)) throw unlike[0];
   if (problems.size === 0) bootstrapSix(nodes);
   const message = `only ${empty.length} of ${nodes.length} responded`;
   throw noQuorum(CLUSTER_KEY, { message }, problems);
+}
+
+/** The empty nodes may have started without their disks, and the silent ones then have the cluster. */
+function notAllEmpty(emptyCount: number, problems: ReadonlyMap<NodeId, TidemarkError>): TidemarkError {
+  const why = [...problems].map(([node, { message }]) => (message.includes(node) ? message : `${node}: ${message}`));
+  return new TidemarkError(
+    'NO_QUORUM',
+    `${emptyCount} storage nodes are empty, but a cluster is created only when all listed nodes respond: ${why.join('; ')}`,
+    { nextStep: 'Start the others. If this cluster is not new, check that the empty nodes have their disks mounted.' },
+  );
 }
 
 async function ask(

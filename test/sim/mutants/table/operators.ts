@@ -238,14 +238,14 @@ export const OPERATOR_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'cluster-created-beside-silent-nodes',
-    rule: 'A compute node waits for silent nodes before it creates a cluster.',
+    rule: 'A compute node creates a cluster only when every listed node has responded.',
     arena: 'tests',
     hint: { file: CREATION, title: 'boot late' },
     edits: [
       {
         file: 'compute-node/cluster/io/find-metadata.ts',
-        find: 'return problems.size === 0;',
-        replace: 'return true;',
+        find: 'throw notAllEmpty(empty.length, problems);',
+        replace: 'return;',
       },
     ],
   },
