@@ -121,12 +121,7 @@ export class NodeOperations {
 
   async add(node: ClusterNode): Promise<void> {
     const { directory, connect, addresses, logger } = this.#options;
-    const client = connect(node);
-    try {
-      await addNode(directory.view, node, client);
-    } finally {
-      client.close();
-    }
+    await addNode(directory.view, node, connect);
     addresses.declare(node);
     logger.log('info', 'added a storage node', { ...node });
   }

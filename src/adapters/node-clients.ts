@@ -31,6 +31,8 @@ const CHECK_MS = 1_000;
 const CALL_TIMEOUT_MS = 2_000;
 /** A voucher that is slower than this is named as it was last seen. */
 const VOUCHER_WAIT_MS = 250;
+/** A node that still does not admit this process after this many checks is named in the log. */
+const LOGGED_DEFERRAL = 10;
 /** Every visitor may bring another address. */
 const MAX_ADDRESSES = 4;
 
@@ -76,6 +78,8 @@ export class NodeClients {
   readonly #removalListeners = new Set<(node: NodeId) => void>();
   /** The addresses that the log has named as a stranger's. */
   readonly #named = new Set<string>();
+  /** How often in a row the node at each address has not admitted this process yet. */
+  readonly #deferrals = new Map<string, number>();
   #vouchers: Promise<readonly Route[]> | null = null;
   #clusterId = '';
   #isClosed = false;
@@ -320,9 +324,12 @@ export class NodeClients {
         vouchers,
         caller,
       });
-      if (refusal === null) return null;
+      if (refusal === null) {
+        this.#deferrals.delete(address);
+        return null;
+      }
       const message = `the storage node ${nodeId} at ${address} is not used: ${refusal.message}`;
-      if (refusal.code !== 'WRONG_CLUSTER') return new TidemarkError('UNAVAILABLE', message);
+      if (refusal.code !== 'WRONG_CLUSTER') return this.#deferred(address, message);
       const error = new StrangerError(message);
       if (!this.#named.has(address)) this.#options.logger.log('warn', message, { nextStep: error.nextStep });
       this.#named.add(address);
@@ -331,6 +338,18 @@ export class NodeClients {
       if (!isTidemarkError(error)) throw error;
       return error;
     }
+  }
+
+  /** Such a refusal is normal while nodes start. If it lasts, only this process's log may be read. */
+  #deferred(address: string, message: string): TidemarkError {
+    const count = (this.#deferrals.get(address) ?? 0) + 1;
+    this.#deferrals.set(address, count);
+    if (count === LOGGED_DEFERRAL) {
+      const nextStep =
+        'Check that the storage nodes reach each other at their addresses, and run `tidemark node add` for one that is new or has moved.';
+      this.#options.logger.log('warn', message, { nextStep });
+    }
+    return new TidemarkError('UNAVAILABLE', message);
   }
 
   /** Returns the admitted nodes, or a compute node's configured ones while there is none. Only nodes with incarnations count. */

@@ -194,7 +194,10 @@ export class Peers {
       return refusal('WRONG_CLUSTER', 'it belongs to a copy of this cluster, or to its original');
     }
     if (isListed || reached > 0) return null;
-    return refusal('UNAVAILABLE', 'it reaches none of the storage nodes that this process uses');
+    return refusal(
+      'UNAVAILABLE',
+      'it reaches none of the storage nodes that this process uses. If they have moved, restart it with --join or their new addresses',
+    );
   }
 
   /** Counts where this node's addresses for the vouchers lead. It ends as soon as most have been reached. */

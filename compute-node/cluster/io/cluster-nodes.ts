@@ -4,7 +4,7 @@ import { OtherClusterError } from '../../../src/level/process-level.ts';
 import { type StorageNodeClient, WrongNodeError } from '../../../src/messages/transport.ts';
 import type { NodeId } from '../../../src/log/lsn.ts';
 import type { ClusterNode, ClusterValue, MetadataPlace } from '../../../src/register/values.ts';
-import { NO_VOLUME } from '../../../src/messages/status.ts';
+import { NO_VOLUME, type StatusReply } from '../../../src/messages/status.ts';
 import { isLost, isOutOfService, isVacated } from '../../../src/register/node-states.ts';
 import { bootstrapSix, sameNodes, zoneOf } from '../placement.ts';
 import type { ClusterView } from './cluster-view.ts';
@@ -13,6 +13,8 @@ const STATUS_TIMEOUT_MS = 2_000;
 /** A node that was lost counts as having returned for this long. */
 const RETURNED_MICROS = 3_600_000_000;
 
+type Connect = (node: ClusterNode) => StorageNodeClient;
+
 /**
  * Adds a running node, or returns a draining, lost or removed one to service. Rejects with UNAVAILABLE (no response),
  * WRONG_CLUSTER or BAD_REQUEST (another node responds at the address, or the id or address is taken).
@@ -20,11 +22,14 @@ const RETURNED_MICROS = 3_600_000_000;
 export async function addNode(
   view: ClusterView,
   node: ClusterNode,
-  client: StorageNodeClient,
+  connect: Connect,
 ): Promise<ClusterValue> {
-  await checkResponses(view.value, node, client);
-  return view.change((cluster) => {
+  await checkResponses(view.value, node, connect);
+  const displaced = await findDisplaced(view.value, node, connect);
+  return view.change((before) => {
+    const cluster = { ...before, nodes: displaced.reduce((all, one) => all.map(replacedBy(one)), before.nodes) };
     checkIsFree(cluster, node);
+    for (const one of displaced) checkIsFree({ ...cluster, nodes: cluster.nodes.map(replacedBy(node)) }, one);
     const known = cluster.nodes.find(({ nodeId }) => nodeId === node.nodeId);
     const isSame = known?.address === node.address && !isOutOfService(cluster, node.nodeId);
     if (isSame) return null;
@@ -144,18 +149,50 @@ function withoutStates(cluster: ClusterValue, node: NodeId): ClusterValue {
   };
 }
 
+/**
+ * If nodes have exchanged addresses, none can be recorded before the others. Returns those others with their new addresses,
+ * which are found by asking who responds at the address that each one has left.
+ */
+async function findDisplaced(cluster: ClusterValue, node: ClusterNode, connect: Connect): Promise<readonly ClusterNode[]> {
+  const recorded = (id: string | null) => cluster.nodes.find(({ nodeId }) => nodeId === id);
+  const displaced: ClusterNode[] = [];
+  let last = recorded(node.nodeId);
+  if (!cluster.nodes.some((other) => other.address === node.address && other !== last)) return [];
+  while (last !== undefined && displaced.length < cluster.nodes.length) {
+    const found = await statusOf(last, connect).then(
+      () => null,
+      (error: unknown) => (error instanceof WrongNodeError ? error.found : null),
+    );
+    const next = recorded(found);
+    if (next === undefined) break;
+    const moved = { ...next, address: last.address };
+    await checkResponses(cluster, moved, connect);
+    displaced.push(moved);
+    if (next.address === node.address) return displaced;
+    last = next;
+  }
+  return [];
+}
+
+async function statusOf(node: ClusterNode, connect: Connect): Promise<StatusReply> {
+  const client = connect(node);
+  try {
+    return await client.call('status', { clusterId: '', onlyVolume: NO_VOLUME }, { timeoutMs: STATUS_TIMEOUT_MS });
+  } finally {
+    client.close();
+  }
+}
+
 async function checkResponses(
   { clusterId, nodes }: ClusterValue,
   { nodeId, az, address }: ClusterNode,
-  client: StorageNodeClient,
+  connect: Connect,
 ): Promise<void> {
   const isAnother = (found: string): TidemarkError =>
     new TidemarkError('BAD_REQUEST', `the storage node at ${address} is ${found}`, {
       nextStep: 'Specify the node id and zone that the node was started with.',
     });
-  const status = await client
-    .call('status', { clusterId: '', onlyVolume: NO_VOLUME }, { timeoutMs: STATUS_TIMEOUT_MS })
-    .catch((cause: unknown) => {
+  const status = await statusOf({ nodeId, az, address }, connect).catch((cause: unknown) => {
       if (isTidemarkError(cause, 'WRONG_FORMAT') || cause instanceof OtherClusterError) throw cause;
       if (cause instanceof WrongNodeError) {
         const known = nodes.find((other) => other.nodeId === cause.found);
@@ -184,7 +221,7 @@ function checkIsFree(cluster: ClusterValue, { nodeId, az, address }: ClusterNode
   const sameAddress = cluster.nodes.find((known) => known.address === address && known.nodeId !== nodeId);
   if (sameAddress !== undefined) {
     throw new TidemarkError('BAD_REQUEST', `${address} is the address of ${sameAddress.nodeId}`, {
-      nextStep: 'Give every storage node a unique address.',
+      nextStep: `If ${sameAddress.nodeId} has moved, add it with its new address first. If it is gone, drain and remove it.`,
     });
   }
 }

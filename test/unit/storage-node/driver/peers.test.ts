@@ -95,6 +95,16 @@ describe('a storage node that has moved', () => {
     ]);
   });
 
+  it('says so in its own log if its peers cannot call it back', async () => {
+    net.stop(a);
+    const hidden = net.start('hidden', 'new/a', ['new/a', 'live/b'], []);
+    net.routes.delete('new/a');
+    await wait();
+    expect(hidden.log).toEqual([]);
+    await vi.advanceTimersByTimeAsync(30_000);
+    expect(hidden.log).toEqual([expect.stringContaining('cannot reach this process at live/a')]);
+  });
+
   it('is not followed into another cluster', async () => {
     net.stop(a);
     net.start('foreign', 'new/a', ['new/a', 'live/b'], [], 'theirs');
@@ -158,6 +168,20 @@ describe('a compute node', () => {
     compute.nodes.declare(nodeAt('live/e'));
     await wait();
     expect(await compute.uses('e')).toBe('empty');
+  });
+
+  it('names the remedy for a node that runs on while all its peers move', async () => {
+    const moved = ['new/a', 'new/b', 'new/c'];
+    for (const process of [a, b, c]) net.stop(process);
+    for (const address of moved) net.start(address, address, moved, LIVE);
+    const compute = net.compute(moved, LIVE);
+    await vi.advanceTimersByTimeAsync(30_000);
+    expect(await compute.uses('d')).toBeNull();
+    expect(compute.log).toEqual([expect.stringContaining('restart it')]);
+    net.stop(d);
+    const restarted = net.start('restarted', 'live/d', [], [...moved, 'live/d']);
+    await wait();
+    expect([await compute.uses('d'), await restarted.report('a')]).toEqual(['restarted', 'new/a']);
   });
 
   it('leaves out a node of the original that is still in its list', async () => {
