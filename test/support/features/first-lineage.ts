@@ -10,6 +10,7 @@ export function firstLineage(archive: Pick<Archive, 'named'>, id = 'c'): BackupL
     owns: () => true,
     confirm: async () => {},
     backupsNamed: (name) => archive.named(name),
+    deleteAbandoned: async () => {},
     leave: async () => {},
   };
 }

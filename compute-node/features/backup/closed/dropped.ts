@@ -9,6 +9,7 @@ import { keptSnapshots } from '../../../timelines/keepers.ts';
 import type { BackupLabel } from '../archive/label.ts';
 import { lastInCluster } from '../restore/holders.ts';
 import { arrivalMicros, readBackups } from '../restore/read-holders.ts';
+import { deleteAbandonedCopies } from './abandoned-copies.ts';
 import type { BackupIndex } from './backup-index.ts';
 
 export interface DropContext extends BackupContext {
@@ -25,7 +26,7 @@ export interface Remaining {
 const NOTHING: Remaining = { expiresAtMicros: Number.POSITIVE_INFINITY, isSettled: true };
 const UNSETTLED: Remaining = { ...NOTHING, isSettled: false };
 
-/** Handles the backups with this name. Never touches other clusters' backups. */
+/** Handles the backups with this name. Only abandoned-copies.ts touches those of other clusters. */
 export async function maintainDropped(context: DropContext, name: string): Promise<Remaining> {
   const backups = await context.lineage.backupsNamed(name);
   // The lookup must follow the listing, because a volume gets its name before it gets a backup.
@@ -81,12 +82,12 @@ async function maintainOne(
   const lastMicros = Math.max(label.droppedAtMicros, catalogue.newest?.micros ?? 0);
   if (lastMicros > horizonMicros) return { expiresAtMicros: lastMicros, isSettled: true };
   if (await hasKeptSnapshot(context, backup.place.name, label)) return UNSETTLED;
-  await deleteExpired(context, backup);
+  const remaining = await deleteExpired(context, backup);
   logger.log('info', 'the backup of a dropped volume has expired', {
     name: backup.place.name,
     id: backup.id,
   });
-  return NOTHING;
+  return remaining;
 }
 
 /** Marks and expires the tenant record of a volume that lost its name before its first upload. */
@@ -97,10 +98,8 @@ async function clearUnbegun(context: BackupContext, backup: VolumeArchive): Prom
   if (record?.clusterId !== context.lineage.id) return UNSETTLED;
   const mayGetNameBack = await isDeployed(context, backup);
   if (mayGetNameBack) return UNSETTLED;
-  if (record.isDropped && record.atMicros <= (await context.retention.horizon())) {
-    await deleteExpired(context, backup);
-    return NOTHING;
-  }
+  if (record.isDropped && record.atMicros <= (await context.retention.horizon()))
+    return deleteExpired(context, backup);
   if (record.isDropped) return { expiresAtMicros: record.atMicros, isSettled: true };
   await context.archive.codec.prepare();
   await backup.putRecord({ ...record, atMicros: context.clock.now().wallMicros, isDropped: true }, []);
@@ -111,18 +110,22 @@ async function clearUnbegun(context: BackupContext, backup: VolumeArchive): Prom
  * Another cluster's backup of the same tenant may never expire. The records of the tenant's first and last volume then
  * stay, to show which cluster had the tenant first, and to keep the next recovery from reviving it.
  */
-async function deleteExpired({ archive, lineage }: BackupContext, backup: VolumeArchive): Promise<void> {
+async function deleteExpired(context: BackupContext, backup: VolumeArchive): Promise<Remaining> {
+  const { archive, lineage } = context;
+  const deleteAll = (keepsRecord = false): Promise<Remaining> =>
+    backup.deleteAll({ keepsRecord }).then(() => NOTHING);
   const clusterId = lineage.id;
   const all = await readBackups(archive, backup.place.name).catch((error: unknown) => {
     if (!isTidemarkError(error, 'WRONG_KEY')) throw error;
     return null;
   });
-  if (all === null) return backup.deleteAll({ keepsRecord: true });
+  if (all === null) return deleteAll(true);
   const own = all.find((one) => one.archive.id === backup.id);
   const same = all.filter(({ tenantId }) => tenantId === own?.tenantId);
-  if (own?.tenant == null || same.every((one) => one.clusterId === clusterId)) return backup.deleteAll();
+  if (own?.tenant == null || same.every((one) => one.clusterId === clusterId)) return deleteAll();
   const isFirst = same.every((one) => one.clusterId !== clusterId || one.begunAtMicros >= own.begunAtMicros);
-  if (!isFirst && !lastInCluster(same).includes(own)) return backup.deleteAll();
+  const isLast = lastInCluster(same).includes(own);
+  if (!isFirst && !isLast) return deleteAll();
   const { version, state } = own.tenant;
   const times = { begunAtMicros: arrivalMicros(own), atMicros: own.droppedAtMicros ?? own.recordedAtMicros };
   await archive.codec.prepare();
@@ -130,7 +133,10 @@ async function deleteExpired({ archive, lineage }: BackupContext, backup: Volume
     { clusterId, version, state, isDropped: true, ...times },
     await backup.recordNames(),
   );
-  await backup.deleteAll({ keepsRecord: true });
+  // A reset or a switch also ends a volume, but its tenant lives on.
+  const isGone = isLast && same.every((one) => one.clusterId !== clusterId || one.droppedAtMicros !== null);
+  const expiresAtMicros = isGone ? await deleteAbandonedCopies(context, times.atMicros, same) : NOTHING.expiresAtMicros;
+  return { ...(await deleteAll(true)), expiresAtMicros };
 }
 
 /** A keeper is not backed up while the backup of the replaced volume has its snapshot. */

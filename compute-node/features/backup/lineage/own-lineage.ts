@@ -24,7 +24,7 @@ import type { ObjectStore } from '../../../../src/env/object-store.ts';
 import { coalesced } from '../../../cluster/io/listing/refreshing.ts';
 import { Archive } from '../archive/archive.ts';
 import { Footprints } from '../archive/footprints.ts';
-import type { VolumeArchive } from '../archive/volume-archive.ts';
+import type { ArchivePlace, VolumeArchive } from '../archive/volume-archive.ts';
 import type { BackupContext, BackupLineage } from '../upload/context.ts';
 import { changeLineage, readLineage } from './register.ts';
 
@@ -127,6 +127,11 @@ export class OwnLineage implements BackupLineage {
   async backupsNamed(name: string): Promise<readonly VolumeArchive[]> {
     await this.confirm();
     return (await this.archive.named(name)).filter(({ place }) => this.owns(place.generation));
+  }
+
+  async deleteAbandoned(place: ArchivePlace): Promise<void> {
+    await this.confirm();
+    await this.#context.archive.at(place).deleteAll({ keepsRecord: true });
   }
 
   async leave(generation: number, sinceMicros: number): Promise<void> {

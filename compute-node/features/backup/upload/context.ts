@@ -28,6 +28,8 @@ export interface BackupLineage {
   confirm(): Promise<void>;
   /** Works like `Archive.named`, without the backups of other lineages. */
   backupsNamed(name: string): Promise<readonly VolumeArchive[]>;
+  /** Deletes all but the tenant record of another cluster's backup. Nothing else changes such a backup. */
+  deleteAbandoned(place: ArchivePlace): Promise<void>;
   /** Begins a new lineage, because other disks have continued a backup of that generation. */
   leave(generation: number, sinceMicros: number): Promise<void>;
 }

@@ -86,6 +86,22 @@ export const COPIES_OUTSIDE_MUTANTS: readonly Mutant[] = [
     edits: [{ file: RESTORE, find: 'asOf(limited, untilMicros)', replace: 'limited' }],
   },
   {
+    name: 'erasure-reaches-a-running-cluster',
+    rule: "An expired drop deletes another cluster's backup only if that cluster has not run since.",
+    arena: 'tests',
+    hint: { file: `test/unit/${BACKUP}/shared-store.test.ts`, title: 'a drill ran after' },
+    edits: [
+      { file: `${BACKUP}/closed/abandoned-copies.ts`, find: 'Math.max(ranAtMicros, writtenAtMicros) >= droppedAtMicros', replace: 'false' },
+    ],
+  },
+  {
+    name: 'drop-outruns-the-backup',
+    rule: 'A volume is not dropped while its backup lacks commits.',
+    arena: 'tests',
+    hint: { file: `test/unit/${BACKUP}/drops.test.ts`, title: 'refuses a drop' },
+    edits: [{ file: `${BACKUP}/backups.ts`, find: 'if (await this.#hadAllCommits(name)) return;', replace: "if (name !== '') return;" }],
+  },
+  {
     name: 'copy-retires-the-originals-key',
     rule: 'No lineage retires a master key that another has used recently.',
     arena: 'tests',

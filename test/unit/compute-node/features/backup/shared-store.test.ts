@@ -4,6 +4,7 @@ import { expect, it } from 'vitest';
 import { Archive } from '../../../../../compute-node/features/backup/archive/archive.ts';
 import { objectCodec } from '../../../../../compute-node/features/backup/archive/codec.ts';
 import { DataKeys } from '../../../../../compute-node/features/backup/archive/data-keys.ts';
+import { livingHolders } from '../../../../../compute-node/features/backup/restore/holders.ts';
 import { readHolders, readLives } from '../../../../../compute-node/features/backup/restore/read-holders.ts';
 import { RetentionClock } from '../../../../../compute-node/features/backup/retention-clock.ts';
 import { refuseKeysOfOthers } from '../../../../../compute-node/features/backup/shared-keys.ts';
@@ -17,7 +18,7 @@ import { SharedStore } from '../../../../support/features/shared-store.ts';
 
 const SOURCE = { name: 'open', pointInTime: null };
 
-it("shows that it runs, leaves another cluster's objects alone, and remembers an erasure", async () => {
+it.each(['had ended before', 'ran after'])('shows that it runs, and remembers an erasure that a drill %s', async (end) => {
   const { cluster, node, store, archive, pass } = await backedUp(1);
   const { directory } = node.context;
   const { clusterId } = directory.cluster;
@@ -36,16 +37,25 @@ it("shows that it runs, leaves another cluster's objects alone, and remembers an
   const own = async () => (await readHolders(archive, 'closed')).find((one) => one.clusterId === clusterId)!;
   const { begunAtMicros } = await own();
   await cluster.finish(node.timelines.drop('closed', { force: true }));
-  await pass(6 * WEEK_MS);
+  if (end === 'ran after') {
+    other.nowMicros = Math.ceil(cluster.storage.nowMs / 60_000) * 60_000_000;
+    await other.showLife('drill');
+    for (const [key, bytes] of other.store.objects) store.objects.set(key, bytes);
+  }
+  await pass(4 * WEEK_MS);
+  const missing = () => [...other.store.objects.keys()].filter((key) => !store.objects.has(key));
+  expect(missing()).toEqual([]);
+  await pass(2 * WEEK_MS);
   expect(await own()).toMatchObject({
     label: null,
     isCurrent: true,
     begunAtMicros,
     tenant: { state: { tokens } },
   });
-  expect([...store.objects.keys()].filter((key) => key.includes('drill'))).toEqual([
-    ...other.store.objects.keys(),
-  ]);
+  const rows = [...other.store.objects.keys()].filter((key) => /closed\/.*\/(pieces|parts|labels)\//.test(key));
+  expect(rows).not.toEqual([]);
+  expect(missing()).toEqual(end === 'ran after' ? [] : rows);
+  if (end !== 'ran after') expect(livingHolders(await readHolders(archive, 'closed'))).toEqual([]);
 });
 
 it.each([false, true])('backs up a keeper whose snapshot the store lacks (restart: %s)', async (restarts) => {
