@@ -110,6 +110,8 @@ describe.skipIf(!hasS3Server)('a bucket (skipped where SeaweedFS is not installe
     for (let at = 0; at < names.length; at += 10)
       await Promise.all(names.slice(at, at + 10).map((name) => store.put(`a/${name}`, BYTE)));
     expect(new Set((await store.list('a')).objects)).toEqual(new Set(names));
+    const later = names.filter((name) => name > '10');
+    expect(new Set((await store.list('a', '10')).objects)).toEqual(new Set(later));
   });
 
   it('says what to do about a bucket that is not there, and about wrong credentials', async () => {

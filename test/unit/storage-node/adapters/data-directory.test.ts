@@ -1,4 +1,4 @@
-import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { chmod, mkdir, mkdtemp, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
@@ -38,6 +38,18 @@ describe('the data directory of a storage node', () => {
     }
     return 'calls it damaged';
   }
+
+  it.skipIf(process.platform === 'win32')('is closed to other users, but not to a chosen group', async () => {
+    for (const [before, after] of [
+      [0o755, 0o700],
+      [0o755, 0o700],
+      [0o750, 0o750],
+    ] as const) {
+      await chmod(path, before);
+      await openDataDirectory(path, NODE);
+      expect((await stat(path)).mode & 0o777).toBe(after);
+    }
+  });
 
   it('is made in the format of the previous release, and opens again', async () => {
     expect((await openDataDirectory(path, NODE)).format).toBe(FIRST);
