@@ -253,7 +253,11 @@ async function serveSeveral(
   });
 }
 
-function listenAddressOf(nodeId: NodeId, settings: StorageNodeSettings, nodes: readonly ClusterNode[]): string {
+function listenAddressOf(
+  nodeId: NodeId,
+  settings: StorageNodeSettings,
+  nodes: readonly ClusterNode[],
+): string {
   return required(settings.listen ?? nodes.find((node) => node.nodeId === nodeId)?.address, SETTINGS.listen);
 }
 

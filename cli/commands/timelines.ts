@@ -69,22 +69,19 @@ export function addTimelineCommands(program: Command, context: CliContext): void
     .option('--force', 'drop the volume even if it is in use, and end its sessions')
     .option('--skip-backup', 'drop the volume even if its backup lacks the latest commits')
     .option('--json', 'print JSON')
-    .action(
-      async (name: string, flags: DropFlags) => {
-        checkVolume(name);
-        const target = await locate(targetOf(flags, context));
-        const risk = flags.skipBackup ? 'Its backup may lack the latest commits' : 'Only a backup can restore it';
-        if (
-          flags.yes !== true &&
-          !(await isConfirmed(context, `Drop volume ${name}? ${risk}.`))
-        ) {
-          context.stdout.write('Nothing was dropped.\n');
-          return;
-        }
-        const dropped = await new TimelinesClient(target).drop(name, flags.force === true, flags.skipBackup);
-        print(context, flags, dropped, `Dropped volume ${dropped.name}.\n`);
-      },
-    );
+    .action(async (name: string, flags: DropFlags) => {
+      checkVolume(name);
+      const target = await locate(targetOf(flags, context));
+      const risk = flags.skipBackup
+        ? 'Its backup may lack the latest commits'
+        : 'Only a backup can restore it';
+      if (flags.yes !== true && !(await isConfirmed(context, `Drop volume ${name}? ${risk}.`))) {
+        context.stdout.write('Nothing was dropped.\n');
+        return;
+      }
+      const dropped = await new TimelinesClient(target).drop(name, flags.force === true, flags.skipBackup);
+      print(context, flags, dropped, `Dropped volume ${dropped.name}.\n`);
+    });
 
   addTargetOptions(
     program

@@ -49,6 +49,8 @@ function openError(host: string, lack: string, remedy: string): TidemarkError {
   return new TidemarkError(
     'BAD_REQUEST',
     `this node ${lack}, so anyone who reaches it at ${host} could read and change every volume`,
-    { nextStep: `${remedy}. If you trust the whole network, pass --insecure yes, or set TIDEMARK_INSECURE=yes.` },
+    {
+      nextStep: `${remedy}. If you trust the whole network, pass --insecure yes, or set TIDEMARK_INSECURE=yes.`,
+    },
   );
 }

@@ -53,7 +53,10 @@ export async function findKeptVolumes(
       ? `a copy of the cluster ran on some disks, and only one side has dropped or replaced it; this is from ${disks}`
       : `it was dropped or replaced, but not on ${disks}, which are older images or those of a copy`;
     const standing = isProven ? 'living' : 'doubtful';
-    kept.set(volume, { ...living, found: { ...living.found, standing, notes: [...living.found.notes, note] } });
+    kept.set(volume, {
+      ...living,
+      found: { ...living.found, standing, notes: [...living.found.notes, note] },
+    });
   }
   return kept;
 }

@@ -43,7 +43,10 @@ export class Drops {
     this.#sweep = new Sweep(context, this.#cleanup, orphanAgeMs);
   }
 
-  async drop(name: string, { force = false, skipBackup = false, volume }: DropOptions = {}): Promise<{ name: string }> {
+  async drop(
+    name: string,
+    { force = false, skipBackup = false, volume }: DropOptions = {},
+  ): Promise<{ name: string }> {
     const { backups, directory, logger, volumes } = this.#context;
     const named = (await directory.lookup(name)) ?? directory.names.dropping(name);
     if (named === null) throw volumeNotFound(name);

@@ -134,7 +134,10 @@ describe.skipIf(isSkipped)(
 
     async function create(objects: readonly object[]): Promise<void> {
       const items = objects.map((object) => ({ apiVersion: 'v1', ...object }));
-      await writeFile(join(directory, 'list.json'), JSON.stringify({ apiVersion: 'v1', kind: 'List', items }));
+      await writeFile(
+        join(directory, 'list.json'),
+        JSON.stringify({ apiVersion: 'v1', kind: 'List', items }),
+      );
       await kubectl('create', '-f', 'list.json');
     }
 

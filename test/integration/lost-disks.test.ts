@@ -3,7 +3,6 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import type { ComputeNode } from '../../compute-node/node.ts';
 import { GrpcStorageNodeClient } from '../../src/adapters/grpc/client.ts';
-import { createLogger } from '../../src/adapters/logger.ts';
 import { NO_EPOCH } from '../../src/log/epoch.ts';
 import { incarnationCounter, incarnationSeed } from '../../src/log/incarnation.ts';
 import type { NodeId } from '../../src/log/lsn.ts';

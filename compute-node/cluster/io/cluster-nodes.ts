@@ -19,15 +19,14 @@ type Connect = (node: ClusterNode) => StorageNodeClient;
  * Adds a running node, or returns a draining, lost or removed one to service. Rejects with UNAVAILABLE (no response),
  * WRONG_CLUSTER or BAD_REQUEST (another node responds at the address, or the id or address is taken).
  */
-export async function addNode(
-  view: ClusterView,
-  node: ClusterNode,
-  connect: Connect,
-): Promise<ClusterValue> {
+export async function addNode(view: ClusterView, node: ClusterNode, connect: Connect): Promise<ClusterValue> {
   await checkResponses(view.value, node, connect);
   const displaced = await findDisplaced(view.value, node, connect);
   return view.change((before) => {
-    const cluster = { ...before, nodes: displaced.reduce((all, one) => all.map(replacedBy(one)), before.nodes) };
+    const cluster = {
+      ...before,
+      nodes: displaced.reduce((all, one) => all.map(replacedBy(one)), before.nodes),
+    };
     checkIsFree(cluster, node);
     for (const one of displaced) checkIsFree({ ...cluster, nodes: cluster.nodes.map(replacedBy(node)) }, one);
     const known = cluster.nodes.find(({ nodeId }) => nodeId === node.nodeId);
@@ -153,7 +152,11 @@ function withoutStates(cluster: ClusterValue, node: NodeId): ClusterValue {
  * If nodes have exchanged addresses, none can be recorded before the others. Returns those others with their new addresses,
  * which are found by asking who responds at the address that each one has left.
  */
-async function findDisplaced(cluster: ClusterValue, node: ClusterNode, connect: Connect): Promise<readonly ClusterNode[]> {
+async function findDisplaced(
+  cluster: ClusterValue,
+  node: ClusterNode,
+  connect: Connect,
+): Promise<readonly ClusterNode[]> {
   const recorded = (id: string | null) => cluster.nodes.find(({ nodeId }) => nodeId === id);
   const displaced: ClusterNode[] = [];
   let last = recorded(node.nodeId);
@@ -177,7 +180,11 @@ async function findDisplaced(cluster: ClusterValue, node: ClusterNode, connect: 
 async function statusOf(node: ClusterNode, connect: Connect): Promise<StatusReply> {
   const client = connect(node);
   try {
-    return await client.call('status', { clusterId: '', onlyVolume: NO_VOLUME }, { timeoutMs: STATUS_TIMEOUT_MS });
+    return await client.call(
+      'status',
+      { clusterId: '', onlyVolume: NO_VOLUME },
+      { timeoutMs: STATUS_TIMEOUT_MS },
+    );
   } finally {
     client.close();
   }
@@ -193,16 +200,16 @@ async function checkResponses(
       nextStep: 'Specify the node id and zone that the node was started with.',
     });
   const status = await statusOf({ nodeId, az, address }, connect).catch((cause: unknown) => {
-      if (isTidemarkError(cause, 'WRONG_FORMAT') || cause instanceof OtherClusterError) throw cause;
-      if (cause instanceof WrongNodeError) {
-        const known = nodes.find((other) => other.nodeId === cause.found);
-        throw isAnother(known === undefined ? cause.found : `${known.nodeId} in ${known.az}`);
-      }
-      throw new TidemarkError('UNAVAILABLE', `no storage node responds at ${address}`, {
-        nextStep: `Start it first: tidemark storage-node --node-id ${nodeId} --az ${az} …, then add it.`,
-        cause,
-      });
+    if (isTidemarkError(cause, 'WRONG_FORMAT') || cause instanceof OtherClusterError) throw cause;
+    if (cause instanceof WrongNodeError) {
+      const known = nodes.find((other) => other.nodeId === cause.found);
+      throw isAnother(known === undefined ? cause.found : `${known.nodeId} in ${known.az}`);
+    }
+    throw new TidemarkError('UNAVAILABLE', `no storage node responds at ${address}`, {
+      nextStep: `Start it first: tidemark storage-node --node-id ${nodeId} --az ${az} …, then add it.`,
+      cause,
     });
+  });
   if (status.nodeId !== nodeId || status.az !== az) throw isAnother(`${status.nodeId} in ${status.az}`);
   if (status.clusterId !== '' && status.clusterId !== clusterId) {
     throw new TidemarkError('WRONG_CLUSTER', `${nodeId} belongs to cluster ${status.clusterId}`, {

@@ -66,11 +66,16 @@ async function askAll(options: SearchOptions, metadata: MetadataNodes): Promise<
 
 /** The empty nodes may have started without their disks, and the silent ones then have the cluster. */
 function notAllEmpty(emptyCount: number, problems: ReadonlyMap<NodeId, TidemarkError>): TidemarkError {
-  const why = [...problems].map(([node, { message }]) => (message.includes(node) ? message : `${node}: ${message}`));
+  const why = [...problems].map(([node, { message }]) =>
+    message.includes(node) ? message : `${node}: ${message}`,
+  );
   return new TidemarkError(
     'NO_QUORUM',
     `${emptyCount} storage nodes are empty, but a cluster is created only when all listed nodes respond: ${why.join('; ')}`,
-    { nextStep: 'Start the others. If this cluster is not new, check that the empty nodes have their disks mounted.' },
+    {
+      nextStep:
+        'Start the others. If this cluster is not new, check that the empty nodes have their disks mounted.',
+    },
   );
 }
 

@@ -152,7 +152,8 @@ export class Backups implements VolumeWatcher, BackupHooks {
       if (this.#held.get(name)?.error !== null) break;
     }
     if (await this.#hadAllCommits(name)) return;
-    const why = (this.#held.get(name)?.error ?? this.#sweep.storeError)?.message ?? 'the upload has not finished';
+    const why =
+      (this.#held.get(name)?.error ?? this.#sweep.storeError)?.message ?? 'the upload has not finished';
     throw new TidemarkError('BACKUP_BEHIND', `the backup of '${name}' lacks its latest commits: ${why}`, {
       nextStep:
         'Nothing was dropped. Retry when `tidemark backup status` shows it as up to date. To give those commits up, run `tidemark drop` with --skip-backup.',

@@ -98,9 +98,9 @@ export class RetentionClock {
     const name = `${sortable(readings.at(-1)?.elapsedMicros ?? 0)}_${await codec.hash(stored)}`;
     await putChecked(store, `${this.#folder}/${name}`, stored);
     // Keep one other object, for a node that has just listed it.
-    const others = (await clockNames(this.#context.archive, this.#context.lineage.id, this.#deletedName)).filter(
-      (other) => other !== name,
-    );
+    const others = (
+      await clockNames(this.#context.archive, this.#context.lineage.id, this.#deletedName)
+    ).filter((other) => other !== name);
     for (const old of others.slice(1)) await store.delete(`${this.#folder}/${old}`);
     this.#deletedName = others[1] ?? this.#deletedName;
   }

@@ -145,11 +145,18 @@ export class S3Store implements ObjectStore {
     }
   }
 
-  async #listPage({ prefix: Prefix, start }: KeyRange, version: 1 | 2, cursor: string | undefined): Promise<ListingPage> {
+  async #listPage(
+    { prefix: Prefix, start }: KeyRange,
+    version: 1 | 2,
+    cursor: string | undefined,
+  ): Promise<ListingPage> {
     const input = { Bucket: this.#bucket, Prefix, Delimiter: '/' };
     const page = await this.#call<ListObjectsOutput & ListObjectsV2Output>('read', (limit) =>
       version === 2
-        ? this.#client.send(new ListObjectsV2Command({ ...input, StartAfter: start, ContinuationToken: cursor }), limit)
+        ? this.#client.send(
+            new ListObjectsV2Command({ ...input, StartAfter: start, ContinuationToken: cursor }),
+            limit,
+          )
         : this.#client.send(new ListObjectsCommand({ ...input, Marker: cursor ?? start }), limit),
     );
     const keys = (page.Contents ?? []).map(({ Key = '' }) => Key);

@@ -89,10 +89,7 @@ function checkedRun(segment: Segment, { run: runId, requiredScl, throughLsn }: F
     throw new TidemarkError('QUARANTINED', `${segment.name} is in quarantine and may be missing data`);
   }
   if (segment.suspectPages.covers(COMMIT_INDEX)) {
-    throw new TidemarkError(
-      'QUARANTINED',
-      `the commits of ${segment.name} are damaged on this disk`,
-    );
+    throw new TidemarkError('QUARANTINED', `the commits of ${segment.name} are damaged on this disk`);
   }
   if (segment.scl < requiredScl && !(requiredScl <= throughLsn && segment.holdsThrough(throughLsn))) {
     throw new TidemarkError(

@@ -19,7 +19,11 @@ export async function clustersWithClocks({ store }: Archive): Promise<readonly s
 }
 
 /** Returns the names of the cluster's objects, newest first. */
-export async function clockNames({ store }: Archive, clusterId: string, after?: string): Promise<readonly string[]> {
+export async function clockNames(
+  { store }: Archive,
+  clusterId: string,
+  after?: string,
+): Promise<readonly string[]> {
   const { objects } = await store.list(`${CLOCKS_FOLDER}/${clusterId}`, after);
   return objects
     .filter((name) => NAME.test(name))

@@ -1,5 +1,12 @@
 /** Reads and writes the footprints of a cluster and its copies (src/backup/lineage.ts). One contains only the cluster name. */
-import { type Footprint, footprintName, footprintStem, type Lineage, MIN_LINEAGE, parseFootprint } from '../../../../src/backup/lineage.ts';
+import {
+  type Footprint,
+  footprintName,
+  footprintStem,
+  type Lineage,
+  MIN_LINEAGE,
+  parseFootprint,
+} from '../../../../src/backup/lineage.ts';
 import { isTidemarkError } from '../../../../src/base/errors.ts';
 import type { Archive } from './archive.ts';
 

@@ -32,7 +32,11 @@ export async function deleteAbandonedCopies(
     }
     const { place, id } = backup.archive;
     await lineage.deleteAbandoned(place);
-    logger.log('info', "deleted a dropped volume from a stopped cluster's backup", { name: place.name, id, clusterId });
+    logger.log('info', "deleted a dropped volume from a stopped cluster's backup", {
+      name: place.name,
+      id,
+      clusterId,
+    });
   }
   return nextMicros;
 }

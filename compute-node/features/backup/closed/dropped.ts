@@ -135,7 +135,9 @@ async function deleteExpired(context: BackupContext, backup: VolumeArchive): Pro
   );
   // A reset or a switch also ends a volume, but its tenant lives on.
   const isGone = isLast && same.every((one) => one.clusterId !== clusterId || one.droppedAtMicros !== null);
-  const expiresAtMicros = isGone ? await deleteAbandonedCopies(context, times.atMicros, same) : NOTHING.expiresAtMicros;
+  const expiresAtMicros = isGone
+    ? await deleteAbandonedCopies(context, times.atMicros, same)
+    : NOTHING.expiresAtMicros;
   return { ...(await deleteAll(true)), expiresAtMicros };
 }
 

@@ -34,7 +34,8 @@ export async function withinLineage(
   for (const clusterId of new Set(backups.flatMap((backup) => clusterOf(backup) ?? []))) {
     const related = backups.filter((backup) => clusterOf(backup) === clusterId);
     const footprints = new Footprints(archive, clusterId);
-    if (related.every((backup) => lineageOf(backup) === 0) && !(await footprints.hasLaterLineages())) continue;
+    if (related.every((backup) => lineageOf(backup) === 0) && !(await footprints.hasLaterLineages()))
+      continue;
     const lineages = newestFootprints(await footprints.list());
     const numbers = [...new Set([...lineages.keys(), ...related.map(lineageOf)])].sort((a, b) => a - b);
     if (numbers.length === 1) continue;

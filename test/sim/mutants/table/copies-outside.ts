@@ -91,7 +91,11 @@ export const COPIES_OUTSIDE_MUTANTS: readonly Mutant[] = [
     arena: 'tests',
     hint: { file: `test/unit/${BACKUP}/shared-store.test.ts`, title: 'a drill ran after' },
     edits: [
-      { file: `${BACKUP}/closed/abandoned-copies.ts`, find: 'Math.max(ranAtMicros, writtenAtMicros) >= droppedAtMicros', replace: 'false' },
+      {
+        file: `${BACKUP}/closed/abandoned-copies.ts`,
+        find: 'Math.max(ranAtMicros, writtenAtMicros) >= droppedAtMicros',
+        replace: 'false',
+      },
     ],
   },
   {
@@ -99,7 +103,13 @@ export const COPIES_OUTSIDE_MUTANTS: readonly Mutant[] = [
     rule: 'A volume is not dropped while its backup lacks commits.',
     arena: 'tests',
     hint: { file: `test/unit/${BACKUP}/drops.test.ts`, title: 'refuses a drop' },
-    edits: [{ file: `${BACKUP}/backups.ts`, find: 'if (await this.#hadAllCommits(name)) return;', replace: "if (name !== '') return;" }],
+    edits: [
+      {
+        file: `${BACKUP}/backups.ts`,
+        find: 'if (await this.#hadAllCommits(name)) return;',
+        replace: "if (name !== '') return;",
+      },
+    ],
   },
   {
     name: 'copy-retires-the-originals-key',

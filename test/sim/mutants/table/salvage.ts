@@ -247,7 +247,9 @@ export const SALVAGE_MUTANTS: readonly Mutant[] = [
     rule: 'A drop counts only within its own history.',
     arena: 'tests',
     hint: { file: 'test/unit/cli/salvage/states.test.ts', title: 'only the copy has dropped' },
-    edits: [{ file: 'cli/salvage/other-histories.ts', find: 'living === null', replace: 'living !== undefined' }],
+    edits: [
+      { file: 'cli/salvage/other-histories.ts', find: 'living === null', replace: 'living !== undefined' },
+    ],
   },
   {
     name: 'salvage-revives-a-dropped-segment',

@@ -50,7 +50,9 @@ it('drops without the store what it already has, and the rest on request', async
 
 it('lets a reset and an expiry wait for the store too', async () => {
   const { cluster, node, exists, cutStore, pass, restored } = await scene();
-  const clone = await cluster.finish(node.timelines.clone(SOURCE, 'open-preview', { expiresInMs: 3_600_000 }));
+  const clone = await cluster.finish(
+    node.timelines.clone(SOURCE, 'open-preview', { expiresInMs: 3_600_000 }),
+  );
   const reconnect = cutStore();
   await node.write('open-preview', 8);
   const reset = node.previews.make(SOURCE, 'open-preview', { reset: true, requireAdmin: () => {} });

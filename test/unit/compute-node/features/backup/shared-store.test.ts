@@ -18,45 +18,51 @@ import { SharedStore } from '../../../../support/features/shared-store.ts';
 
 const SOURCE = { name: 'open', pointInTime: null };
 
-it.each(['had ended before', 'ran after'])('shows that it runs, and remembers an erasure that a drill %s', async (end) => {
-  const { cluster, node, store, archive, pass } = await backedUp(1);
-  const { directory } = node.context;
-  const { clusterId } = directory.cluster;
-  const tokens = { identity: 'identity', generation: 1 };
-  const tenant = await cluster.finish(directory.tenants.change('closed', (old) => ({ ...old, tokens })));
-  const other = new SharedStore();
-  await other.drop(await other.begin('drill', 'open'));
-  await other.begin('drill', 'unbegun', { upload: 'nothing' });
-  other.nowMicros = Math.ceil(cluster.storage.nowMs / 60_000) * 60_000_000;
-  await other.begin('drill', 'closed', { tenant });
-  await other.showLife('drill');
-  for (const [key, bytes] of other.store.objects) store.objects.set(key, bytes);
-  await pass(240_000);
-  expect((await readLives(archive)).get(clusterId)?.aliveAtMicros).toBeGreaterThan(other.nowMicros);
-
-  const own = async () => (await readHolders(archive, 'closed')).find((one) => one.clusterId === clusterId)!;
-  const { begunAtMicros } = await own();
-  await cluster.finish(node.timelines.drop('closed', { force: true }));
-  if (end === 'ran after') {
+it.each(['had ended before', 'ran after'])(
+  'shows that it runs, and remembers an erasure that a drill %s',
+  async (end) => {
+    const { cluster, node, store, archive, pass } = await backedUp(1);
+    const { directory } = node.context;
+    const { clusterId } = directory.cluster;
+    const tokens = { identity: 'identity', generation: 1 };
+    const tenant = await cluster.finish(directory.tenants.change('closed', (old) => ({ ...old, tokens })));
+    const other = new SharedStore();
+    await other.drop(await other.begin('drill', 'open'));
+    await other.begin('drill', 'unbegun', { upload: 'nothing' });
     other.nowMicros = Math.ceil(cluster.storage.nowMs / 60_000) * 60_000_000;
+    await other.begin('drill', 'closed', { tenant });
     await other.showLife('drill');
     for (const [key, bytes] of other.store.objects) store.objects.set(key, bytes);
-  }
-  await pass(4 * WEEK_MS);
-  const missing = () => [...other.store.objects.keys()].filter((key) => !store.objects.has(key));
-  expect(missing()).toEqual([]);
-  await pass(2 * WEEK_MS);
-  expect(await own()).toMatchObject({
-    label: null,
-    isCurrent: true,
-    begunAtMicros,
-    tenant: { state: { tokens } },
-  });
-  const rows = [...other.store.objects.keys()].filter((key) => /closed\/.*\/(pieces|parts|labels)\//.test(key));
-  expect(rows).not.toEqual([]);
-  expect(missing()).toEqual(end === 'ran after' ? [] : rows);
-  if (end !== 'ran after') expect(livingHolders(await readHolders(archive, 'closed'))).toEqual([]);
-});
+    await pass(240_000);
+    expect((await readLives(archive)).get(clusterId)?.aliveAtMicros).toBeGreaterThan(other.nowMicros);
+
+    const own = async () =>
+      (await readHolders(archive, 'closed')).find((one) => one.clusterId === clusterId)!;
+    const { begunAtMicros } = await own();
+    await cluster.finish(node.timelines.drop('closed', { force: true }));
+    if (end === 'ran after') {
+      other.nowMicros = Math.ceil(cluster.storage.nowMs / 60_000) * 60_000_000;
+      await other.showLife('drill');
+      for (const [key, bytes] of other.store.objects) store.objects.set(key, bytes);
+    }
+    await pass(4 * WEEK_MS);
+    const missing = () => [...other.store.objects.keys()].filter((key) => !store.objects.has(key));
+    expect(missing()).toEqual([]);
+    await pass(2 * WEEK_MS);
+    expect(await own()).toMatchObject({
+      label: null,
+      isCurrent: true,
+      begunAtMicros,
+      tenant: { state: { tokens } },
+    });
+    const rows = [...other.store.objects.keys()].filter((key) =>
+      /closed\/.*\/(pieces|parts|labels)\//.test(key),
+    );
+    expect(rows).not.toEqual([]);
+    expect(missing()).toEqual(end === 'ran after' ? [] : rows);
+    if (end !== 'ran after') expect(livingHolders(await readHolders(archive, 'closed'))).toEqual([]);
+  },
+);
 
 it.each([false, true])('backs up a keeper whose snapshot the store lacks (restart: %s)', async (restarts) => {
   const { cluster, node, store, archive, pass, start, stop, restoredAt } = await backedUp(1);
