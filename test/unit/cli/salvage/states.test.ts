@@ -255,6 +255,7 @@ describe('a cluster and its copy', () => {
     await copy.finish(copy.node.timelines.drop('shop', { force: true }));
     await copy.pass(3_000);
     for (const name of ['main', 'shop']) await original.commit(name, FIRST, SECOND);
+    await original.commit('main', SECOND, near(SECOND, 2));
     await original.pass(3_000);
     const shopIn = ({ volumes }: SalvagedStore) => volumes.filter(({ name }) => name === 'shop');
     const store = await salvaged([...original.disks([A, B, C]), ...copy.disks([A, B, C])]);
