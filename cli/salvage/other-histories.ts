@@ -6,9 +6,9 @@
  * still be of a cluster and its copy, so a volume that only one of them has dropped is doubtful.
  */
 import type { VolumeId } from '../../src/log/lsn.ts';
-import { historiesOf } from './histories.ts';
+import { historiesOf, type VolumeHistory } from './histories.ts';
 import { type FoundVolume, findVolumes } from './names.ts';
-import { Survey, type SurveyedDisk } from './survey.ts';
+import { type SegmentCopy, Survey, type SurveyedDisk } from './survey.ts';
 
 export interface KeptVolume {
   readonly found: FoundVolume;
@@ -82,10 +82,18 @@ class Views {
 }
 
 function splitsOf({ volumes }: Survey): readonly Sides[] {
-  return [...volumes.values()]
-    .map(({ copies }) => historiesOf(copies, null))
-    .filter((histories) => histories.length > 1)
-    .map((histories) => histories.map(({ copies }) => new Set(copies.map(({ disk }) => disk))));
+  return [...volumes.values()].flatMap(({ copies }) => {
+    const histories = historiesOf(copies, null);
+    return histories.length > 1 ? [histories.map((history) => sideOf(history, copies))] : [];
+  });
+}
+
+/** A segment that was not written since the parting is in both histories, so all of a disk's segments must fit. */
+function sideOf(history: VolumeHistory, all: readonly SegmentCopy[]): ReadonlySet<SurveyedDisk> {
+  const side = new Set(history.copies.map(({ disk }) => disk));
+  for (const { disk, pg, isReadable } of all)
+    if (isReadable && !history.copies.some((copy) => copy.disk === disk && copy.pg === pg)) side.delete(disk);
+  return side;
 }
 
 function areApart(sides: Sides, one: SurveyedDisk, other: SurveyedDisk): boolean {

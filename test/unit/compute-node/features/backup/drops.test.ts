@@ -50,20 +50,20 @@ it('drops without the store what it already has, and the rest on request', async
 
 it('lets a reset and an expiry wait for the store too', async () => {
   const { cluster, node, exists, cutStore, pass, restored } = await scene();
-  const clone = await cluster.finish(
-    node.timelines.clone(SOURCE, 'open-preview', { expiresInMs: 3_600_000 }),
-  );
+  const { directory } = node.context;
+  const { volume } = await cluster.finish(node.timelines.clone(SOURCE, 'open-preview'));
+  await cluster.finish(node.timelines.clone(SOURCE, 'open-expiring', { expiresInMs: 3_600_000 }));
   const reconnect = cutStore();
-  await node.write('open-preview', 8);
+  for (const name of ['open-preview', 'open-expiring']) await node.write(name, 8);
   const reset = node.previews.make(SOURCE, 'open-preview', { reset: true, requireAdmin: () => {} });
   await expect(cluster.finish(reset)).rejects.toMatchObject(BEHIND);
-  const { directory } = node.context;
-  const named = (await cluster.finish(directory.lookup('open-preview')))!;
-  expect(named.volume).toBe(clone.volume);
+  expect(await cluster.finish(directory.lookup('open-preview'))).toMatchObject({ volume });
+
+  const named = (await cluster.finish(directory.lookup('open-expiring')))!;
   const expire = () => cluster.finish(new Drops(node.context).expire(named, Number.MAX_SAFE_INTEGER));
   await expect(expire()).rejects.toMatchObject(BEHIND);
   reconnect();
   await pass(60_000);
   await expire();
-  expect([await exists('open-preview'), await restored('open-preview')]).toEqual([false, 8]);
+  expect([await exists('open-expiring'), await restored('open-expiring')]).toEqual([false, 8]);
 });
