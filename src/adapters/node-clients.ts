@@ -324,10 +324,8 @@ export class NodeClients {
         vouchers,
         caller,
       });
-      if (refusal === null) {
-        this.#deferrals.delete(address);
-        return null;
-      }
+      if (refusal?.code !== 'UNAVAILABLE') this.#deferrals.delete(address);
+      if (refusal === null) return null;
       const message = `the storage node ${nodeId} at ${address} is not used: ${refusal.message}`;
       if (refusal.code !== 'WRONG_CLUSTER') return this.#deferred(address, message);
       const error = new StrangerError(message);
