@@ -48,6 +48,7 @@ x-storage-node: &storage-node
 x-cluster-environment: &cluster-environment
   # The project's name also selects the Docker volumes, so a second project is another cluster.
   TIDEMARK_CLUSTER_NAME: ${TIDEMARK_CLUSTER_NAME:-${COMPOSE_PROJECT_NAME:-tidemark}}
+  TIDEMARK_OVERRIDE_PROTECTION: ${TIDEMARK_OVERRIDE_PROTECTION:-}
   TIDEMARK_ENCRYPTION_KEY_FILE: ${TIDEMARK_ENCRYPTION_KEY_FILE:-}
   TIDEMARK_ENCRYPTION_KEY: ${TIDEMARK_ENCRYPTION_KEY:-}
   TIDEMARK_TLS_CERT: /certs/node.crt
