@@ -62,7 +62,7 @@ export async function applyPending(
     sent = null;
     const { after, notices } = scriptOf(folder.format, migration);
     for (const notice of notices) onNotice(notice);
-    await runStatements(connection, migration, after, onNotice).catch((error: unknown) => {
+    await runStatements(connection, migration, after).catch((error: unknown) => {
       if (!isTidemarkError(error)) throw error;
       onNotice(`${migration.name} is applied, but its VACUUM failed: ${error.message}`);
     });

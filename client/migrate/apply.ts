@@ -24,7 +24,6 @@ import { type MigrationScript, type MigrationStatement, scriptOf } from './scrip
 import { linesBetween } from './formats/source-file.ts';
 import { tryBothOrders, watchRows } from './trials.ts';
 import { upEffectsOf } from './twins.ts';
-import { mayBeRefused, probeOf, runWithUnknownColumns } from './unknown-columns.ts';
 
 export interface ApplyHooks {
   /** Runs under the writer lock, before anything is changed. */
@@ -34,13 +33,9 @@ export interface ApplyHooks {
   readonly onNotice: (text: string) => void;
 }
 
-type Step = MigrationStatement & { readonly isProbe?: boolean };
-
-/** These limit one request, which probes may double. */
+/** These limit one request. */
 const MAX_BATCH_STATEMENTS = 500;
 const MAX_BATCH_CHARS = 1_000_000;
-/** A file may write thousands of strings in double quotes, and each note costs several requests. */
-const MAX_NOTED_STATEMENTS = 20;
 
 /** With the setting `concurrent_transactions`, BEGIN IMMEDIATE would not take the writer lock. */
 const BEGIN = 'BEGIN EXCLUSIVE';
@@ -59,7 +54,7 @@ export async function applyMigration(
   const script = scriptOf(folder.format, migration);
   const file = migration.file.path;
   const isEnforced = (script.foreignKeys ?? options.foreignKeys) === 'on';
-  await runStatements(connection, migration, script.before, hooks.onNotice);
+  await runStatements(connection, migration, script.before);
   const [[[volumeEnforces] = []] = []] = await queryAll(forSmallResults(connection), [
     'PRAGMA foreign_keys',
     `PRAGMA foreign_keys = ${isEnforced ? 'ON' : 'OFF'}`,
@@ -84,7 +79,7 @@ export async function applyMigration(
   const newDanglingKeys = await watchDanglingKeys(connection, script.statements);
   await runAll(connection, creation(folder, state));
   for (const part of partsOf(script)) {
-    await check.watch(part, (statements) => runStatements(connection, migration, statements, hooks.onNotice));
+    await check.watch(part, (statements) => runStatements(connection, migration, statements));
     const { added, mismatched } = await check.compare();
     if (added[0] !== undefined) throw violationError(file, added[0], script.foreignKeys === 'off');
     for (const table of mismatched)
@@ -134,35 +129,19 @@ export async function runStatements(
   connection: SqlConnection,
   migration: Migration,
   statements: readonly MigrationStatement[],
-  onNotice: (text: string) => void,
 ): Promise<void> {
-  /** Returns the statement before which the batch has stopped, because its probe has failed. */
-  const run = async (batch: readonly Step[]): Promise<MigrationStatement | undefined> => {
-    try {
-      return void (await runAll(connection, batch));
-    } catch (error) {
-      if (!(error instanceof FailedStatement)) throw error;
-      if (batch[error.step]?.isProbe && /^SQLITE_ERROR/.test(error.code)) return batch[error.step + 1];
-      throw inFile(error, migration.file.path, lineOf(error, batch));
-    }
-  };
-  for (let [at, stops, limit] = [0, 0, MAX_BATCH_STATEMENTS]; at < statements.length; ) {
-    const [start, batch]: [number, Step[]] = [at, []];
-    for (let chars = 0; at < Math.min(start + limit, statements.length); at++) {
-      const statement = statements[at] as MigrationStatement;
+  for (let at = 0; at < statements.length; ) {
+    const batch: MigrationStatement[] = [];
+    let chars = 0;
+    for (const statement of statements.slice(at, at + MAX_BATCH_STATEMENTS)) {
       chars += statement.sql.length;
-      if (at > start && chars > MAX_BATCH_CHARS) break;
-      const probe =
-        stops < MAX_NOTED_STATEMENTS || mayBeRefused(statement.sql) ? probeOf(statement.sql) : null;
-      batch.push(...(probe === null ? [] : [{ ...statement, sql: probe, isProbe: true }]), statement);
+      if (batch.length > 0 && chars > MAX_BATCH_CHARS) break;
+      batch.push(statement);
     }
-    const stopped = await run(batch);
-    // The rest of a stopped batch was sent in vain, and the next statement is likely to stop too.
-    limit = stopped ? 1 : Math.min(2 * limit, MAX_BATCH_STATEMENTS);
-    if (stopped === undefined) continue;
-    await runWithUnknownColumns(connection, migration, stopped, () => run([stopped]), onNotice);
-    at = statements.indexOf(stopped, start) + 1;
-    stops += 1;
+    await runAll(connection, batch).catch((error: unknown) => {
+      throw error instanceof FailedStatement ? inFile(error, migration.file.path, lineOf(error, batch)) : error;
+    });
+    at += batch.length;
   }
 }
 

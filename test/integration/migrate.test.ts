@@ -147,19 +147,15 @@ it('stops at the first volume that fails, unless it is told to keep going', asyn
   });
 });
 
-it('names a quoted column that is missing, and refuses where its name would fill rows', async () => {
-  await createTenants('quoted-empty', 'quoted-full');
-  await list('quoted-empty', 'DELETE FROM n');
-  const sql = `CREATE TABLE "m"("x" CHECK ("x" > 0), "gone"); INSERT INTO m SELECT "x", "gone" FROM "n";
-    CREATE INDEX "i" ON "m"("x")`;
+it('fails at a quoted column that is missing, also in a dry run', async () => {
+  await createTenants('quoted');
+  const sql = `CREATE TABLE "m"("x" CHECK ("x" > 0), "gone");
+    INSERT INTO m SELECT "x", "gone" FROM "n"`;
   const folder = folderWith({ '1_init.sql': INIT, '2.sql': sql });
-  const naming = expect.stringContaining('2.sql:1: there is no column "gone"');
+  const message = expect.stringContaining('2.sql:2: no such column: gone');
   for (const mode of [{ dryRun: true }, {}]) {
-    const options = { folder, url: cluster.url(), authToken: ADMIN, volumes: 'quoted-*', ...mode };
-    const passed = { state: mode.dryRun ? 'behind' : 'migrated', notices: [naming] };
-    await expect(migrate(options)).rejects.toMatchObject({
-      result: { volumes: [passed, { error: { message: naming } }] },
-    });
+    const options = { folder, url: cluster.url(), authToken: ADMIN, volumes: 'quoted', ...mode };
+    await expect(migrate(options)).rejects.toMatchObject({ result: { volumes: [{ error: { message } }] } });
   }
 });
 

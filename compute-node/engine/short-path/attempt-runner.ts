@@ -129,6 +129,7 @@ export class AttemptRunner implements HandleUser {
       changesets,
       changeCounts,
       planMasks: sqlite.bindings.planMasks,
+      quotedStrings: sqlite.bindings.quotedStrings,
       statementBudget: sqlite.bindings.statementBudget,
       enforcesForeignKeys: () => volume.enforcesForeignKeys,
       recordsFates: () => false,

@@ -1,5 +1,4 @@
 /** The part of the lexer and the definitions that `client/migrate` uses. None of it loads SQLite. */
-export { doubleQuotedIn, isComparedWithConstant, withStrictNames } from './double-quotes.ts';
 export { type ForeignKey, foreignKeyOf, foreignKeysQuery, hasAction } from './foreign-keys.ts';
 export { foldName, isInternalName, isSameName, quoted } from './names.ts';
 export { StatementEnd, statementsIn } from './script.ts';

@@ -2,7 +2,7 @@
  * What the cores of one thread register with their instance of SQLite. A callback is never freed, so each exists once,
  * and leads to the core that is running.
  */
-import { ChangeCounts, PlanMasks } from '../sqlite/private-structs.ts';
+import { ChangeCounts, PlanMasks, QuotedStringsSwitch } from '../sqlite/private-structs.ts';
 import type { Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
 import type { TempFile } from '../vfs/plain-file.ts';
 import { installVfs, type Vfs } from '../vfs/vfs.ts';
@@ -27,6 +27,7 @@ export class LibraryBindings {
   readonly changesets: ChangesetApplier;
   readonly changeCounts: ChangeCounts;
   readonly planMasks: PlanMasks;
+  readonly quotedStrings: QuotedStringsSwitch;
   readonly statementBudget: StatementBudget;
 
   private constructor(lib: SqliteLibrary, first: CoreCallbacks) {
@@ -46,6 +47,7 @@ export class LibraryBindings {
     this.changesets = new ChangesetApplier(lib);
     this.changeCounts = new ChangeCounts(lib);
     this.planMasks = new PlanMasks(lib);
+    this.quotedStrings = new QuotedStringsSwitch(lib);
     this.statementBudget = new StatementBudget(lib);
   }
 

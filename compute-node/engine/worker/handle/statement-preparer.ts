@@ -29,6 +29,7 @@ import type { ConnectionSetup } from './open-connection.ts';
 import type { PreparedStatements } from './prepared-statements.ts';
 import type { SchemaEditor } from './schema-editor.ts';
 import type { CachedSchema } from './schema-versions.ts';
+import type { StrictNames, StrictNamesEnvironment } from './strict-names.ts';
 import type { VolumeNotes } from './volume-notes.ts';
 
 const PREPARE_PERSISTENT = 1;
@@ -44,7 +45,7 @@ export type ScriptStep<Wait, Wake> = (
   offset: number,
 ) => Generator<Wait, void, Wake>;
 
-export interface PreparerEnvironment extends ConnectionSetup {
+export interface PreparerEnvironment extends ConnectionSetup, StrictNamesEnvironment {
   readonly planMasks: PlanMasks;
   readonly notes: VolumeNotes;
 }
@@ -72,6 +73,7 @@ interface SharedParts {
   readonly statements: PreparedStatements;
   readonly foreignKeys: ForeignKeys;
   readonly falseShadows: FalseShadowTables;
+  readonly strictNames: StrictNames;
   readonly dialect: Dialect;
 }
 
@@ -92,6 +94,7 @@ export class StatementPreparer {
   readonly #statements: PreparedStatements;
   readonly #foreignKeys: ForeignKeys;
   readonly #falseShadows: FalseShadowTables;
+  readonly #strictNames: StrictNames;
   readonly #dialect: Dialect;
   /** The engine's result for the PRAGMA that was prepared most recently. */
   #pragmaResult: PragmaResult | null = null;
@@ -105,6 +108,7 @@ export class StatementPreparer {
     this.#statements = parts.statements;
     this.#foreignKeys = parts.foreignKeys;
     this.#falseShadows = parts.falseShadows;
+    this.#strictNames = parts.strictNames;
     this.#dialect = parts.dialect;
   }
 
@@ -237,9 +241,10 @@ export class StatementPreparer {
         lib.out,
         lib.out + 4,
       );
-    let code = this.#falseShadows.prepare(prepare);
+    const compile = (): number => this.#strictNames.prepare(at, () => this.#falseShadows.prepare(prepare));
+    let code = compile();
     if (code === CODE_CORRUPT && this.#handle.functions?.withdrawAfter(this.#handle.lastError()))
-      code = this.#falseShadows.prepare(prepare);
+      code = compile();
     if (code === 0) return this.#takePrepared(at, sql);
     return this.#dialect.prepareRefused({
       at,
@@ -271,6 +276,7 @@ export class StatementPreparer {
     if (pointer === 0) return { statement: null, tail: Math.max(tail, at + 1) };
     const text = sql ?? lib.text(at, tail - at);
     const statement = new PreparedStatement(lib, pointer, kindOf(text), mayAnalyze(text));
+    statement.hasDoubleQuotes = text.includes('"');
     if (statement.kind === 'schema') this.#dialect.noteSchemaChange(statement, text);
     if (this.#authorizer.showsStatements) this.#statements.forgetOthers();
     return { statement, tail };

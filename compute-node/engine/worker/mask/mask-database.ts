@@ -10,6 +10,7 @@ import { isTidemarkError, TidemarkError } from '../../../../src/base/errors.ts';
 import { MIB, PAGE_SIZE_BYTES } from '../../../../src/base/limits.ts';
 import { SqlFailure } from '../../api.ts';
 import { ScratchSpace } from '../../scratch/scratch-space.ts';
+import { withStrictNames } from '../../sql/double-quotes.ts';
 import { foldName } from '../../sql/names.ts';
 import { statementsIn } from '../../sql/script.ts';
 import { firstWords } from '../../sql/words.ts';
@@ -161,7 +162,13 @@ class Masking {
       const [verb] = firstWords(statement.sql, 1);
       // The rewrite takes the place of a VACUUM, which would renumber rowids.
       if (verb === 'VACUUM') continue;
-      const run = (): void => flows.during(db, statement.sql, () => db.execute(statement.sql));
+      const run = (): void =>
+        flows.during(db, statement.sql, () => {
+          // A misspelled column must not become text, which could leave rows unmasked.
+          const strict = withStrictNames(statement.sql);
+          if (strict !== null) db.prepare(strict).finalize();
+          db.execute(statement.sql);
+        });
       try {
         if (verb === 'ALTER') renames.during(db, run);
         else run();

@@ -81,6 +81,45 @@ export class ChangeCounts {
   }
 }
 
+const DBCONFIG_DQS = [1013, 1014];
+
+/**
+ * Switches whether a double-quoted word that names no column is text. These are two bits of a connection's flags.
+ * SQLite's own setter would make it compile all of the connection's statements again.
+ */
+export class QuotedStringsSwitch {
+  readonly #lib: SqliteLibrary;
+  readonly #offset: number;
+  readonly #bits: number;
+
+  constructor(lib: SqliteLibrary) {
+    this.#lib = lib;
+    const db = openProbe(lib);
+    const wordsWith = (value: number): Int32Array => {
+      for (const option of DBCONFIG_DQS) lib.c.sqlite3__wasm_db_config_ip(db, option, value, 0);
+      return new Int32Array(Uint8Array.from(lib.heap.subarray(db, db + CONNECTION_BYTES)).buffer);
+    };
+    const off = wordsWith(0);
+    const changed = wordsWith(1).map((word, i) => word ^ (off[i] as number));
+    lib.c.sqlite3_close_v2(db);
+    const index = changed.findIndex((bits) => bits !== 0);
+    assert(
+      index >= 0 && index === changed.findLastIndex((bits) => bits !== 0),
+      'could not locate the flags of a connection in this build of SQLite',
+    );
+    this.#offset = index * Int32Array.BYTES_PER_ELEMENT;
+    this.#bits = changed[index] as number;
+  }
+
+  /** Returns whether it was on. */
+  set(db: Pointer, isOn: boolean): boolean {
+    const { view } = this.#lib;
+    const flags = view.getInt32(db + this.#offset, true);
+    view.setInt32(db + this.#offset, isOn ? flags | this.#bits : flags & ~this.#bits, true);
+    return (flags & this.#bits) !== 0;
+  }
+}
+
 /** An unlikely limit, in bytes, and an upper bound on the size of SQLite's static data. */
 const PROBED_LIMIT = 0x6543_2108;
 const STATIC_BYTES = 2 * MIB;

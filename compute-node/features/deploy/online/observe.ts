@@ -2,11 +2,6 @@
 import { isVolatile, RANDOM_FUNCTIONS } from '../../diff/volatile.ts';
 import { SqlFailure } from '../../../engine/api.ts';
 import { callsIn } from '../../../engine/sql/calls.ts';
-import {
-  doubleQuotedIn,
-  isComparedWithConstant,
-  withStrictNames,
-} from '../../../engine/sql/double-quotes.ts';
 import { hasKeyword } from '../../../engine/sql/syntax.ts';
 import { tokensOf } from '../../../engine/sql/tokens.ts';
 import { triggerOf } from '../../../engine/sql/trigger-definition.ts';
@@ -138,20 +133,6 @@ export class StatementObserver {
           return traced !== undefined && columnValue(traced, column)?.isVolatile;
         }),
     };
-  }
-
-  /** Returns true if SQLite reads as a string a double-quoted word that is tested, or that is a column of `filled`. */
-  lacksColumn(sql: string, filled: TracedTable | undefined): boolean {
-    const words = doubleQuotedIn(sql).filter(
-      (one) => filled?.column(one.text) || isComparedWithConstant(sql, one),
-    );
-    try {
-      if (words.length > 0) this.#copy.accessesOf(withStrictNames(sql, words));
-      return false;
-    } catch (error) {
-      if (error instanceof SqlFailure) return true;
-      throw error;
-    }
   }
 
   /** `tables` are the names of what the statement uses besides the tables whose rows are traced. */

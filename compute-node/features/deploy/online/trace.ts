@@ -293,7 +293,6 @@ export class Trace {
     const objections = [
       write.hiddenInput,
       statement.isRepeated && 'repeats an earlier migration',
-      this.#observer.lacksColumn(sql, rows.verb === 'INSERT' ? table : undefined) && 'names a missing column',
       write.trigger && `fires the trigger '${write.trigger}'`,
       table === undefined ? 'writes to a view' : !isSettled && objectionToConflicts(table, rows),
       ofShape,

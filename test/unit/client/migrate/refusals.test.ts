@@ -37,8 +37,6 @@ const [ONE, TWO, CLEAR, SCALE] = [step(1), step(2), 'DELETE FROM step;', 'UPDATE
 const file = (...lines: string[]): Files => ({ '1_a.sql': lines.join('\n') });
 const after = (files: Files): Files => ({ '1_a.sql': ONE, ...files });
 const BROKEN_VIEW = 'DROP VIEW IF EXISTS v; CREATE VIEW v AS SELECT * FROM later;';
-const REBUILD = `CREATE TABLE n(name, gone); INSERT INTO n("name", "gone") SELECT "name", "gone" FROM step;
-  DROP TABLE step; ALTER TABLE n RENAME TO step;`;
 
 /** The edited folder follows the advice. Both it and the harmless one must leave `steps`. */
 type Refusal = [message: string, harmful: Files, harmless: Files, edited: Files, steps: string];
@@ -113,20 +111,6 @@ const OF_CONTENTS: Refusal[] = [
     file('-- migrate:up', 'CREATE TEMP TABLE h(x); DROP TABLE h;'),
     file('-- migrate:up', 'CREATE TABLE h(x);', '-- migrate:down', 'DROP TABLE h;'),
     '',
-  ],
-  [
-    'no column "gone"',
-    file(ONE, REBUILD),
-    file(REBUILD, 'INSERT INTO step(name) VALUES (1)'),
-    file(ONE, REBUILD.replace('"gone" FROM', 'NULL FROM')),
-    '1',
-  ],
-  [
-    'no column "gone"',
-    file(ONE, 'DELETE FROM step WHERE "gone" IS NOT NULL'),
-    file(ONE, TWO, 'DELETE FROM step WHERE "name" = "2"'),
-    file(ONE, 'DELETE FROM step WHERE name IS NULL'),
-    '1',
   ],
   [
     'may be a copy',
@@ -260,9 +244,6 @@ it.each<[string, Files]>([
   ['repeats 1_a', { '1_a.sql': CLEAR + BROKEN_VIEW, '2_a.sql': CLEAR + BROKEN_VIEW }],
   ['opposite order', { '0015_a.sql': ONE, '002_b.sql': '' }],
   ['0001_a.sql is not a migration', { ...DRIZZLE, '0001_a.sql': CLEAR }],
-  [':1: there is no column "gone"', file(REBUILD)],
-  ['no column "gone"', file('CREATE INDEX i ON step("gone")')],
-  ['no column "a`b" or "c"', file(ONE, 'UPDATE step SET name = "a`b" || "c"')],
 ])('notes a resemblance: %s', async (notice, files) => {
   const { migrate, notices } = await volumeWith();
   await migrate(files);
@@ -297,21 +278,6 @@ describe('two files of one version', () => {
   ])('are refused: %s and %s', async (first, second) => {
     await expect(run(pair(first, second))).rejects.toThrow('depend on their order');
   });
-});
-
-it.each(["NOT IN ('a')", "NOT LIKE 'a%'", 'NOT BETWEEN 1 AND 2', '> -1', '<> TRUE'])(
-  'refuses to delete the rows whose missing column is %s',
-  async (test) => {
-    await expect(run(file(ONE, `DELETE FROM step WHERE "gone" ${test}`))).rejects.toThrow('no column "gone"');
-  },
-);
-
-it('runs each statement once among double-quoted strings, and still finds a missing column', async () => {
-  const sql = `INSERT INTO step VALUES ("0"); CREATE VIEW v AS SELECT "text" AS t;
-    ${'UPDATE "step" SET name = name + "1"; UPDATE "step" SET name = name + 1;'.repeat(300)}
-    INSERT INTO "step" SELECT changes(); INSERT INTO step SELECT "t" FROM v;`;
-  expect(await run(file(sql))).toBe('600 1 text');
-  await expect(run(file(sql, REBUILD))).rejects.toThrow(/:4: there is no column "gone"/);
 });
 
 it('gives ordinary folders the result of plain SQLite', async () => {

@@ -14,7 +14,7 @@ describe('engine core basics', () => {
     ]);
     expect(h.volume.mtrs.length).toBe(3);
     const d = h.connect();
-    expect(h.rows(d, 'SELECT count(*), "double quoted" FROM t')).toEqual([[2n, 'double quoted']]);
+    expect(h.rows(d, 'SELECT count("id") FROM t')).toEqual([[2n]]);
     expect(h.rows(d, 'PRAGMA journal_mode')).toEqual([['memory']]);
     expect(h.rows(d, 'PRAGMA page_size')).toEqual([[4096n]]);
   });
