@@ -410,6 +410,10 @@ export class ComputeNode {
     return this.#parts.catalog.has(name);
   }
 
+  isOnlyVolume(name: string): Promise<boolean> {
+    return this.#parts.catalog.isOnly(name);
+  }
+
   volumes(): Promise<readonly CatalogEntry[]> {
     return this.#parts.catalog.list();
   }

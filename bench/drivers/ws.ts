@@ -202,7 +202,7 @@ function maskedFrame(opcode: number, payload: Buffer): Buffer {
 
 function upgrade(target: WsTarget): Promise<Socket> {
   return new Promise((resolve, reject) => {
-    const path = target.volume === 'main' ? '/' : `/${encodeURIComponent(target.volume)}`;
+    const path = `/${encodeURIComponent(target.volume)}`;
     const query = target.query === undefined ? '' : `?${target.query}`;
     const request = requestOf(target)(`${target.httpOrigin}${path}${query}`, {
       agent: target.httpsAgent,

@@ -88,7 +88,7 @@ export class HttpClient implements SqlClient {
 
   #pipeline(baton: string | null, requests: string): Promise<string> {
     const { httpOrigin, volume, authToken } = this.#target;
-    const path = volume === 'main' ? '' : `/${encodeURIComponent(volume)}`;
+    const path = `/${encodeURIComponent(volume)}`;
     const body = `{"baton":${JSON.stringify(baton)},"requests":[${requests}]}`;
     return new Promise((resolve, reject) => {
       const request = requestOf(this.#target)(

@@ -5,7 +5,7 @@ import type { Arg, Mode, Row, SqlClient, SqlRunner, SqlStatement, SqlWay } from 
 
 export async function libsqlWay(target: WsTarget): Promise<SqlWay> {
   const { createClient } = await import('@libsql/client');
-  const path = target.volume === 'main' ? '' : `/${target.volume}`;
+  const path = `/${target.volume}`;
   const client = createClient({
     url: `${target.httpOrigin.replace(/^http/, 'ws')}${path}`,
     // The default limit is 20 concurrent requests, but the benchmark controls concurrency itself.

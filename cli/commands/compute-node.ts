@@ -75,6 +75,12 @@ const SETTINGS = {
     parse: text(),
   },
   ...ADDRESS_SETTINGS,
+  mainWhileAlone: {
+    key: 'mainWhileAlone',
+    placeholder: 'yes|no',
+    help: 'give the requests that name no volume to main while it is the only volume, as `tidemark up` does; default no',
+    parse: yesOrNo(),
+  },
   nodes: {
     key: 'nodes',
     placeholder: 'LIST',

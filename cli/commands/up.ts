@@ -131,8 +131,8 @@ async function up(flags: UpFlags, context: CliContext): Promise<void> {
       nextStep: 'Omit one of them.',
     });
   }
-  const { publicUrl = '', volumeDomain = '' } = resolveSharedSettings(ADDRESS_SETTINGS, flags, context.env);
   const { overrideProtection = [] } = resolveSharedSettings(PROTECTION_SETTINGS, flags, context.env);
+  const { publicUrl = '', volumeDomain = '', defaultVolume = '' } = resolveSharedSettings(ADDRESS_SETTINGS, flags, context.env);
   const { memoryBytes } = resolveSharedSettings(MEMORY_SETTINGS, flags, context.env);
   const { deadlineFactor } = resolveSharedSettings(DEADLINE_SETTINGS, flags, context.env);
   const { eraseWithin } = resolveSharedSettings(ERASURE_SETTINGS, flags, context.env);
@@ -193,6 +193,7 @@ async function up(flags: UpFlags, context: CliContext): Promise<void> {
             TIDEMARK_OVERRIDE_PROTECTION: overrideProtection.join(),
             TIDEMARK_PUBLIC_URL: publicUrl,
             TIDEMARK_VOLUME_DOMAIN: volumeDomain,
+            TIDEMARK_DEFAULT_VOLUME: defaultVolume,
             TIDEMARK_MODELS: models,
             TIDEMARK_INSECURE: String(insecure),
             ...(cacheDir === undefined ? {} : { TIDEMARK_CACHE_DIR: cacheDir }),
@@ -386,19 +387,20 @@ class Reporter {
     const { bold, dim } = this.#context.style;
     const seconds = ((performance.now() - this.#startedMs) / 1000).toFixed(1);
     const [connect = '', ...others] = urls.map(connectUrl);
-    this.#output.write(`\n  ${bold(connect)}\n`);
-    for (const other of others) this.#output.write(`  ${other}\n`);
+    const main = `${connect}/${DEFAULT_VOLUME}/`;
+    this.#output.write(`\n  ${bold(main)}\n`);
+    for (const other of others) this.#output.write(`  ${other}/${DEFAULT_VOLUME}/\n`);
     this.#output.write('\n');
     this.#output.write(`  ${dim(`import { createClient } from '@libsql/client'`)}\n`);
     this.#output.write(
-      `  ${dim(`const db = createClient({ url: '${urlInDomain(domain, DEFAULT_VOLUME) ?? connect}' })`)}\n\n`,
+      `  ${dim(`const db = createClient({ url: '${urlInDomain(domain, DEFAULT_VOLUME) ?? main}' })`)}\n\n`,
     );
     if (domain !== null) this.#output.write(`  Volumes: ${formatVolumeDomain(domain)}\n`);
     this.#output.write(`  Console: ${connect}/-/\n\n`);
     if (ca !== undefined)
       this.#output.write(`  To trust the certificate in Node.js, set NODE_EXTRA_CA_CERTS=${ca}\n\n`);
     const trust = ca === undefined ? '' : ` --tls-ca ${ca}`;
-    const hint = hasShell ? '' : ` Shell: tidemark sql ${connect}${trust}. Ctrl-C stops.`;
+    const hint = hasShell ? '' : ` Shell: tidemark sql ${main}${trust}. Ctrl-C stops.`;
     this.#output.write(`Ready in ${seconds} s. Logs: ${join(this.#directory, 'logs')}.${hint}\n`);
     this.#disks(true);
   }

@@ -299,6 +299,7 @@ export class LocalCluster {
       `--nodes=${formatNodeList(this.#routed ?? this.nodes)}`,
       // All processes of a local cluster run this release.
       '--auto-upgrade=yes',
+      '--main-while-alone=yes',
       ...(this.#options.computeArgs ?? []),
     ];
     const { computeNodeBytes } = this.#memory;

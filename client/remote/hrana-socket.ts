@@ -68,8 +68,7 @@ export class HranaSocket {
   /** With `maxRole`, rejects unless the compute node limits the connection to that role on its volume. */
   static async open(target: Target, { maxRole, signal }: SocketOptions = {}): Promise<HranaSocket> {
     signal?.throwIfAborted();
-    const path =
-      target.volume === 'main' && !target.isMainInPath ? '/' : `/${encodeURIComponent(target.volume)}`;
+    const path = target.mayBeOfHost === true ? '/' : `/${encodeURIComponent(target.volume)}`;
     const origin =
       target.domain === undefined ? target.wsOrigin : originFor(target, target.volume).replace('http', 'ws');
     const socket = new WebSocket(`${origin}${path}`, ['hrana3'], {

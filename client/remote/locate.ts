@@ -10,7 +10,6 @@ import {
 import { TidemarkError } from '../../src/base/errors.ts';
 import { AdminClient } from './admin.ts';
 import {
-  DEFAULT_VOLUME,
   isVolumeAlone,
   mayNameVolume,
   parsePlace,
@@ -29,14 +28,11 @@ export async function locate(target: Target): Promise<Target> {
   if (target.domain !== undefined || !mayNameVolume(new URL(target.httpOrigin))) return target;
   const report = await hostReport(target);
   const [name, rest] = splitAddress(target.volume);
-  if (report?.hostVolume == null || report.domain === null) {
-    // Without a report, the host may still be a volume's. It would then refuse a path that names `main`.
-    return withVolume(report === null ? { ...target, isMainInPath: true } : target, target.volume);
-  }
+  // Without a report, the host may still be a volume's. It would then refuse a path that names `main`.
+  if (report?.hostVolume == null || report.domain === null) return withVolume(target, target.volume);
   const { domain, hostVolume } = report;
-  const isImplied = name === '' || (target.volume === DEFAULT_VOLUME && !target.isMainInPath);
-  if (isImplied || name === hostVolume)
-    return { ...target, volume: hostVolume + rest, domain, isMainInPath: true };
+  if (name === '' || target.mayBeOfHost === true || name === hostVolume)
+    return { ...target, volume: hostVolume + rest, domain, mayBeOfHost: false };
   throw new TidemarkError(
     'BAD_REQUEST',
     `${target.httpOrigin} addresses the volume '${hostVolume}', but the path names '${name}'`,

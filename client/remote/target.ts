@@ -31,8 +31,8 @@ export interface Target {
   readonly httpsAgent?: Agent;
   /** Present if `locate` has found that the origin is a volume's host name. */
   readonly domain?: VolumeDomain;
-  /** True if `main` is named in the path, because the host name alone may address another volume. */
-  readonly isMainInPath?: boolean;
+  /** True if the URL has no path, and its host name may address a volume. `locate` finds out. */
+  readonly mayBeOfHost?: boolean;
 }
 
 /** Parses a URL. An address without a scheme uses https if `httpsAgent` is given, and http otherwise. */
@@ -55,7 +55,7 @@ export function parseTarget(text: string, authToken: string | null, httpsAgent?:
     volume,
     authToken: token === '' ? null : token,
     ...(httpsAgent === undefined ? {} : { httpsAgent }),
-    ...(path === DEFAULT_VOLUME && mayNameVolume(url) ? { isMainInPath: true } : {}),
+    ...(path === '' && mayNameVolume(url) ? { mayBeOfHost: true } : {}),
   };
 }
 
@@ -96,15 +96,15 @@ export function agentOf({ httpOrigin, httpsAgent }: Target): Agent | undefined {
 /** Returns a target for another volume on the same compute node. */
 export function withVolume(target: Target, volume: string): Target {
   checkVolume(splitAddress(volume)[0]);
-  return { ...target, volume };
+  return { ...target, volume, mayBeOfHost: false };
 }
 
 /**
  * Returns the URL to give to clients. The trailing slash matters: over HTTP, `@libsql/client` resolves its
- * paths relative to the URL, so without the slash it would drop the last segment and connect to `main`.
+ * paths relative to the URL, so without the slash it would drop the last segment.
  */
 export function targetUrl({ httpOrigin, volume }: Target): string {
-  return volume === DEFAULT_VOLUME ? httpOrigin : `${httpOrigin}/${encodeURI(volume)}/`;
+  return `${httpOrigin}/${encodeURI(volume)}/`;
 }
 
 export function checkVolume(name: string): void {

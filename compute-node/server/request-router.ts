@@ -17,8 +17,9 @@ import { authenticatePeer } from './peers/authenticate.ts';
 import { claimsToBePeer } from '../peers/peer-key.ts';
 import type { ServerRequest } from './transport/http-request.ts';
 import { normalizeTarget } from './transport/request-target.ts';
-import { isReplicaPath, parseRoute, type Route, type ServerPage } from './http/routes.ts';
+import { DEFAULT_VOLUME, isReplicaPath, parseRoute, type Route, type ServerPage } from './http/routes.ts';
 import { noteIfBug, type ServerContext } from './http/server-context.ts';
+import { declaredVolume, onlyVolume } from './http/unnamed-volume.ts';
 import { needsVolumeInTarget, targetWithVolume } from './http/volume-target.ts';
 import { encodeTursoError, isTursoRequest } from './turso/call.ts';
 import { transportRefusal } from './transport/require-tls.ts';
@@ -92,13 +93,16 @@ export class RequestRouter {
     // Health probes carry no token and reveal no data, and many probers do not support TLS.
     const isProbe = route.kind === 'page' && PROBES.has(route.page);
     const refusal = isProbe ? null : transportRefusal(request, this.#context.tls);
+    let unnamedUrl = route.kind === 'volume' && route.isImplied ? request.url : null;
     if (
       refusal === null &&
       hostVolume === null &&
       request.method !== 'OPTIONS' &&
       needsVolumeInTarget(request, route)
     ) {
-      request.url = await targetWithVolume(request, this.#context.hasVolume);
+      const named = await targetWithVolume(request, this.#context.hasVolume);
+      unnamedUrl = named === null ? request.url : null;
+      request.url = named ?? `/${DEFAULT_VOLUME}${request.url}`;
       route = parseRoute(request.url);
     }
     if (route.kind === 'volume') requested.volume = route.volume;
@@ -132,6 +136,13 @@ export class RequestRouter {
     if (request.method === 'OPTIONS') return replyPreflight(request, response);
     const caller = peer ?? (await this.#clientOf(request, response, route.path));
     requested.client = caller;
+    // Another compute node passes on only what it has given to `main`.
+    if (unnamedUrl !== null && peer === null) {
+      const volume = await this.#volumeOfUnnamed(request, route.path, caller);
+      if (volume !== route.volume) request.url = `/${volume}${unnamedUrl}`;
+      route = { ...route, volume };
+      requested.volume = volume;
+    }
     if (caller.binding !== undefined && !isPublic(request, route.path))
       await admitBound(this.#context, caller, response, isReplicaPath(route.path) ? 'replica' : 'sql');
     const holder = holderOf(route.volume);
@@ -140,6 +151,14 @@ export class RequestRouter {
     if (request.method === 'POST' && isReplicaPath(route.path))
       return this.#replicas.handle(call, route.path, request, response);
     return handleVolumeRequest(this.#context, call, route.path, request, response);
+  }
+
+  async #volumeOfUnnamed(request: IncomingMessage, path: string, caller: Caller): Promise<string> {
+    const declared = declaredVolume(this.#context.unnamed, caller);
+    if (declared !== null) return declared;
+    if (roleForPath(request.method ?? 'GET', path) === null) return DEFAULT_VOLUME;
+    (request as ServerRequest).isVolumeProvisional = true;
+    return onlyVolume(this.#context.unnamed);
   }
 
   #countFor(holder: string, request: IncomingMessage): void {

@@ -15,6 +15,7 @@ import type { ClusterMember } from './peers/member.ts';
 import type { Watch } from './peers/proxy-request.ts';
 import type { GlobalDatabases } from '../features/global/global-databases.ts';
 import type { FindLabelled } from './http/server-context.ts';
+import type { UnnamedRules } from './http/unnamed-volume.ts';
 import type { HasVolume } from './http/volume-target.ts';
 import type { Tls } from '../../src/adapters/tls/tls.ts';
 import type { VolumeDomain } from '../../src/access/volume-domain.ts';
@@ -30,6 +31,8 @@ export interface HttpServerOptions {
   readonly resolveVolume: ResolveVolume;
   /** By default, only `main` counts as existing. */
   readonly hasVolume?: HasVolume;
+  /** By default, `main` counts as the only volume. */
+  readonly unnamed?: UnnamedRules;
   /** Without it, embedded replicas are refused. */
   readonly replicaSource?: () => ReplicaSource;
   /** Lets embedded replicas keep transactions open through an HTTP proxy. */

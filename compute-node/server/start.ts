@@ -74,6 +74,10 @@ export interface ComputeNodeConfig extends EngineSettings, ExpectedClaims, Regio
   readonly publicUrl?: string;
   /** Gives each volume a host name: `db.example.com`, or `https://{volume}-myorg.example.com`. */
   readonly volumeDomain?: string;
+  /** The volume of requests that name none. */
+  readonly defaultVolume?: string;
+  /** Without `defaultVolume`, gives such requests to `main` while that is the only volume. */
+  readonly mainWhileAlone?: boolean;
   readonly nodes: readonly ClusterNode[];
   /** Connections are unencrypted if this is absent. */
   readonly tls?: Tls | null;
@@ -207,6 +211,10 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
     sessions,
     resolveVolume: async (name, how) => opened().sessions(name, how),
     hasVolume: (name) => opened().hasVolume(name),
+    unnamed: {
+      defaultVolume: config.defaultVolume ?? null,
+      isMainAlone: async () => config.mainWhileAlone === true && (await opened().isOnlyVolume(DEFAULT_VOLUME)),
+    },
     replicaSource: () => opened().replicaSource,
     admin: (request, response, proxy, client) =>
       adminHandler(

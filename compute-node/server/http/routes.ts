@@ -1,5 +1,5 @@
 /**
- * Maps a path to a volume and an endpoint. `/` and the protocol's own first segments mean the volume `main`.
+ * Maps a path to a volume and an endpoint. `/` and the protocol's own first segments name no volume (unnamed-volume.ts).
  * `/NAME/…` means the volume NAME, and `/NAME@WHEN/…` a point in time of it. `/NAME~read/…` reads on the
  * compute node that receives the request, and `/NAME~LABEL/…` on one with that label. `/NAME~SETTING=on/…`
  * gives every connection a PRAGMA setting.
@@ -27,7 +27,7 @@ export type Route =
       readonly kind: 'volume';
       readonly volume: string;
       readonly path: string;
-      /** The path names no volume. */
+      /** The path names no volume, and `main` stands in for it. */
       readonly isImplied: boolean;
       /** Where to read: NEARBY, or the label of a compute node. If it is absent, any node will do. */
       readonly place?: string;

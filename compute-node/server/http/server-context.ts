@@ -18,6 +18,7 @@ import type { BufferBudget } from '../hrana/buffer-budget.ts';
 import type { HasVolume } from './volume-target.ts';
 import type { Tls } from '../../../src/adapters/tls/tls.ts';
 import type { BoundTokens } from '../../features/tenants/tokens/bound-tokens.ts';
+import type { UnnamedRules } from './unnamed-volume.ts';
 import type { VolumeHosts } from './volume-hosts.ts';
 
 /** Returns the compute nodes with a label, or null if this node has it. */
@@ -35,6 +36,7 @@ export interface ServerContext {
   readonly member: () => Promise<ClusterMember>;
   readonly findLabelled: FindLabelled;
   readonly hasVolume: HasVolume;
+  readonly unnamed: UnnamedRules;
   /** Null without a volume domain. */
   readonly volumeHosts: VolumeHosts | null;
   /** The value of `--advertise-url`, or null if it is not set. */

@@ -6,7 +6,7 @@
 import type { IncomingMessage } from 'node:http';
 import { RESERVED_VOLUME_NAMES, VOLUME_NAME_PATTERN } from '../../../src/base/limits.ts';
 import { SessionError } from '../../session/errors.ts';
-import { DEFAULT_VOLUME, type Route } from './routes.ts';
+import type { Route } from './routes.ts';
 
 export type HasVolume = (name: string) => Promise<boolean>;
 
@@ -24,15 +24,17 @@ export function needsVolumeInTarget(request: IncomingMessage, route: Route): boo
   return (route.isImplied && namespaceOf(request) !== null) || ambiguousName(request) !== null;
 }
 
-/** Rewrites the target of a request that passes `needsVolumeInTarget`. Rejects with BAD_NAME or NO_QUORUM. */
-export async function targetWithVolume(request: IncomingMessage, hasVolume: HasVolume): Promise<string> {
+/**
+ * Rewrites the target of a request that passes `needsVolumeInTarget`. Returns null if it names no volume after all.
+ * Rejects with BAD_NAME or NO_QUORUM.
+ */
+export async function targetWithVolume(request: IncomingMessage, hasVolume: HasVolume): Promise<string | null> {
   const { url = '/' } = request;
   const namespace = namespaceOf(request);
-  if (namespace !== null && mayBeHostLabel(request) && !(await isVolume(namespace, hasVolume)))
-    return `/${DEFAULT_VOLUME}${url}`;
-  if (namespace !== null) return `/${await volumeOf(namespace, hasVolume)}${url}`;
-  const name = ambiguousName(request);
-  return name !== null && (await hasVolume(name)) ? url : `/${DEFAULT_VOLUME}${url}`;
+  if (namespace === null) return (await isVolume(ambiguousName(request) ?? '', hasVolume)) ? url : null;
+  const mayBeDefault = namespace === DEFAULT_NAMESPACE || mayBeHostLabel(request);
+  if (mayBeDefault && !(await isVolume(namespace, hasVolume))) return null;
+  return `/${checked(namespace)}${url}`;
 }
 
 /**
@@ -79,7 +81,7 @@ export function ambiguousName({ method, url = '/', headers }: IncomingMessage): 
   return AMBIGUOUS_PATH.exec(url)?.[1] ?? null;
 }
 
-async function volumeOf(namespace: string, hasVolume: HasVolume): Promise<string> {
+function checked(namespace: string): string {
   if (!VOLUME_NAME_PATTERN.test(namespace) || RESERVED_VOLUME_NAMES.has(namespace)) {
     throw new SessionError(
       'BAD_NAME',
@@ -87,5 +89,5 @@ async function volumeOf(namespace: string, hasVolume: HasVolume): Promise<string
       'send the header once, with a name of 1 to 63 lower-case letters, digits and hyphens',
     );
   }
-  return namespace === DEFAULT_NAMESPACE && !(await hasVolume(namespace)) ? DEFAULT_VOLUME : namespace;
+  return namespace;
 }

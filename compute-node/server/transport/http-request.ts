@@ -20,6 +20,8 @@ export class ServerRequest extends IncomingMessage implements ChargedRequest {
   holder = '';
   /** The target as the client has sent it. The router rewrites `url`. */
   sentTarget = '';
+  /** True if the same request may be refused next time, because it names no volume. */
+  isVolumeProvisional = false;
   /** The body of a pipeline that was read for the short path in vain, and its content unless it is malformed. */
   taken: { readonly bytes: Buffer; readonly body: JsonObject | null } | null = null;
   #memory: { readonly budget: BufferBudget; readonly response: ServerResponse } | null = null;

@@ -19,7 +19,7 @@ import { isRole, narrowGrants, ROLES, type Role } from '../../../src/access/role
 import type { Timer } from '../../../src/env/env.ts';
 import { splitPointInTime } from '../../../src/timeline/point-in-time.ts';
 import { isTidemarkError } from '../../../src/base/errors.ts';
-import { parseConsistency } from '../../session/consistency.ts';
+import { type Consistency, parseConsistency } from '../../session/consistency.ts';
 import { reportError, SessionError } from '../../session/errors.ts';
 import { connector } from '../../session/volume-sessions.ts';
 import type { AccessClient } from '../access/caller.ts';
@@ -30,8 +30,9 @@ import type { JsonObject } from '../hrana/json-read.ts';
 import { MalformedError, ProtocolError } from '../hrana/protocol-error.ts';
 import { requireVersion } from '../hrana/version.ts';
 import { noteIfBug, type ServerContext } from '../http/server-context.ts';
+import { declaredVolume, onlyVolume } from '../http/unnamed-volume.ts';
 import { nextRound } from '../transport/rounds.ts';
-import { WsFlow } from './flow.ts';
+import { type Holds, WsFlow } from './flow.ts';
 import { WsIntake } from './intake.ts';
 import { WsRequests, type WsRequestsOptions } from './requests.ts';
 
@@ -54,6 +55,10 @@ interface WsConnectionOptions<T extends Part> extends WsRequestsOptions<T> {
   readonly from: string | null;
   /** See routes.ts. */
   readonly place: string | null;
+  /** It changes once, at the first hello, if the request has named no volume. */
+  volume: string;
+  /** Present for such a request. */
+  readonly consistencyOfUnnamed: ((volume: string) => Consistency) | null;
   readonly onClosed: () => void;
 }
 
@@ -89,8 +94,7 @@ export class WsConnection<T extends Part> {
       socket: options.socket,
       isBinary: options.encoding.isBinary,
       limits: context.limits,
-      requests: context.requestBudget.hold(options.volume),
-      results: context.budget.hold(options.volume),
+      ...this.#holds(),
       awaitsClient: () => this.#requests.awaitsClient,
     });
     this.#requests = new WsRequests(options, this.#flow);
@@ -197,7 +201,7 @@ export class WsConnection<T extends Part> {
       if (message.jwt != null && typeof message.jwt !== 'string')
         throw new MalformedError('jwt must be a string');
       const client = this.#context.auth.checkToken(message.jwt as string | null | undefined);
-      if (client instanceof Promise || client.binding !== undefined)
+      if (client instanceof Promise || client.binding !== undefined || this.#lacksVolume)
         this.#greetLater(client, message).catch((error) => this.#break(error));
       else this.#greet(client, message);
     } catch (error) {
@@ -211,6 +215,7 @@ export class WsConnection<T extends Part> {
     this.#webSocket.pause();
     try {
       const client = await checking;
+      if (this.#lacksVolume) await this.#chooseVolume(client);
       const { binding } = client;
       const tenant = binding && (await this.#context.boundTokens().check(binding));
       if (this.#status !== 'closed' && this.#status !== 'broken') {
@@ -227,6 +232,23 @@ export class WsConnection<T extends Part> {
     this.#held = null;
     this.#webSocket.resume();
     for (const { data, isBinary } of held) this.#onMessage(data, isBinary);
+  }
+
+  get #lacksVolume(): boolean {
+    return this.#status === 'new' && this.#options.consistencyOfUnnamed !== null;
+  }
+
+  async #chooseVolume(client: AccessClient): Promise<void> {
+    const { unnamed } = this.#context;
+    const volume = declaredVolume(unnamed, client) ?? (await onlyVolume(unnamed));
+    this.#options.volume = volume;
+    this.#requests.consistency = this.#options.consistencyOfUnnamed?.(volume) ?? this.#requests.consistency;
+    this.#flow.replaceHolds(this.#holds());
+  }
+
+  #holds(): Holds {
+    const { context, volume } = this.#options;
+    return { requests: context.requestBudget.hold(volume), results: context.budget.hold(volume) };
   }
 
   #greet(client: AccessClient, { consistency, min_lsn: minLsn, max_role: maxRole = null }: JsonObject): void {

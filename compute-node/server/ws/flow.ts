@@ -23,21 +23,24 @@ const REQUEST_OVERHEAD_BYTES = 1024;
 /** A larger message is sent as several frames instead of being concatenated. */
 const MAX_FRAME_BYTES = 1024 * 1024;
 
-interface WsFlowOptions {
+/** The connection's shares of the node's budgets for requests and for results. */
+export interface Holds {
+  readonly requests: BufferHold;
+  readonly results: BufferHold;
+}
+
+interface WsFlowOptions extends Holds {
   readonly isBinary: boolean;
   readonly webSocket: WebSocket;
   /** The socket under the WebSocket. */
   readonly socket: Socket;
   readonly limits: HranaLimits;
-  /** The connection's shares of the node's budgets for requests and for results. */
-  readonly requests: BufferHold;
-  readonly results: BufferHold;
   /** Returns true if the pending requests, or other clients, may be waiting for a message that is still unread. */
   readonly awaitsClient: () => boolean;
 }
 
 export class WsFlow {
-  readonly #options: WsFlowOptions;
+  #options: WsFlowOptions;
   readonly #webSocket: WebSocket;
   #outstanding = 0;
   #outstandingBytes = 0;
@@ -219,6 +222,11 @@ export class WsFlow {
   /** Drops all further input, and ends the socket once the output, with its close frame, has been sent. */
   discardInput(): void {
     this.#options.socket.removeAllListeners('data').resume().end();
+  }
+
+  /** Call it before the first request, while the old holds are empty. */
+  replaceHolds(holds: Holds): void {
+    this.#options = { ...this.#options, ...holds };
   }
 
   /** Releases all waiters when the connection has ended. */

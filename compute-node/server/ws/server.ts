@@ -73,7 +73,7 @@ export class WsServer {
       const { volumeHosts } = this.#context;
       const hostVolume = volumeHosts === null ? null : await volumeHosts.route(request, sentTarget);
       if (hostVolume === null && needsVolumeInTarget(request, parseRoute(request.url ?? '/')))
-        request.url = await targetWithVolume(request, this.#context.hasVolume);
+        request.url = (await targetWithVolume(request, this.#context.hasVolume)) ?? request.url;
       target = upgradeTarget(request, this.#context.defaultConsistency);
       const { place } = target;
       if (claimsToBePeer(request.headers)) {
@@ -158,6 +158,8 @@ interface Target {
   readonly place: string | null;
   readonly settings: Settings | undefined;
   readonly consistency: Consistency;
+  /** Present if the request names no volume, so that the hello decides. */
+  readonly consistencyOfUnnamed: ((volume: string) => Consistency) | null;
   readonly version: HranaVersion;
   readonly isProtobuf: boolean;
 }
@@ -169,15 +171,18 @@ function upgradeTarget(request: IncomingMessage, defaults: DefaultConsistencies)
     throw new SessionError(
       'BAD_REQUEST',
       'there is no WebSocket endpoint at this path',
-      'connect to /, or to /VOLUME',
+      'connect to /VOLUME',
     );
   }
   const query = queryOf(url);
   const { volume, place = null, settings } = route;
-  const consistency = chooseConsistency((name) => query.get(name), { volume, place }, defaults);
+  const consistencyOf = (chosen: string): Consistency =>
+    chooseConsistency((name) => query.get(name), { volume: chosen, place }, defaults);
+  const consistencyOfUnnamed = route.isImplied ? consistencyOf : null;
+  const address = { volume, place, settings, consistency: consistencyOf(volume), consistencyOfUnnamed };
   const header = request.headers['sec-websocket-protocol'];
   // As libSQL's server does: a client that names no subprotocol speaks the first version.
-  if (header === undefined) return { volume, place, settings, consistency, version: 1, isProtobuf: false };
+  if (header === undefined) return { ...address, version: 1, isProtobuf: false };
   const chosen = choose(new Set(header.split(',').map((protocol) => protocol.trim())));
   if (chosen === null) {
     throw new SessionError(
@@ -186,7 +191,7 @@ function upgradeTarget(request: IncomingMessage, defaults: DefaultConsistencies)
       `offer one of ${WEB_SOCKET_PROTOCOLS.join(', ')}`,
     );
   }
-  return { volume, place, settings, consistency, ...parseSubprotocol(chosen.toLowerCase()) };
+  return { ...address, ...parseSubprotocol(chosen.toLowerCase()) };
 }
 
 /** Returns the subprotocol in the client's own spelling, because the client looks for it in its offer. */

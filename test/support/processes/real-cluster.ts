@@ -155,6 +155,7 @@ export class RealCluster {
     if (!this.#ports.has(name)) this.#ports.set(name, await freePort());
     await this.#spawn(name, 'compute-node', {
       TIDEMARK_COMPUTE_ID: name,
+      TIDEMARK_DEFAULT_VOLUME: 'main',
       TIDEMARK_NODES: [...STORAGE_NODES, ...spares].map((node) => this.listEntry(node)).join(),
       TIDEMARK_CACHE_DIR: join(this.directory, 'cache'),
       TIDEMARK_HOST: this.#placeOf(name).host ?? LOOPBACK,
