@@ -69,6 +69,10 @@ export interface KnownVolume {
 
 type Find = Extract<PointInTimePlan, { kind: 'find' }>;
 
+export function strongIfNow(pointInTime: PointInTime | null): AgoFrom {
+  return pointInTime === null ? 'strong' : 'instant';
+}
+
 export class PointInTimeResolver {
   readonly #context: ComputeContext;
   readonly #skewedPeriodsOf: (volume: VolumeId) => Promise<readonly SkewedPeriod[]>;
@@ -107,8 +111,12 @@ export class PointInTimeResolver {
     }
   }
 
-  /** Works like `resolve`, but resolves a snapshot from before a reset in its keeper (keepers.ts). */
-  resolveKept(name: string, pointInTime: PointInTime | null, agoFrom?: AgoFrom): Promise<ResolvedPoint> {
+  /** Works like `resolve`, but resolves a snapshot from before a reset in its keeper (keepers.ts). "Now" is strong. */
+  resolveKept(
+    name: string,
+    pointInTime: PointInTime | null,
+    agoFrom: AgoFrom = strongIfNow(pointInTime),
+  ): Promise<ResolvedPoint> {
     return this.resolve(name, pointInTime, agoFrom).catch((error: unknown) => {
       if (error instanceof SnapshotIsKept) return this.resolve(error.keeper, pointInTime);
       throw error;
@@ -187,6 +195,7 @@ export class PointInTimeResolver {
     pointInTime: PointInTime | null,
     agoFrom: AgoFrom,
   ): Promise<ResolvedPoint> {
+    if (agoFrom === 'strong') await opened.engine.catchUp?.();
     return sinceSwitch(this.#fromLog(opened, pointInTime, agoFrom), pointInTime, opened.mode);
   }
 

@@ -64,9 +64,8 @@ export function httpPrimaryAccess(credentials: Credentials): PrimaryAccess {
   const pathOf = (name: string): string => `/-/volumes/${encodeURIComponent(name)}`;
   return {
     resolve(primary, name, pointInTime, agoFrom) {
-      const at =
-        pointInTime && `?at=${encodeURIComponent(formatPointInTime(pointInTime))}&ago-from=${agoFrom}`;
-      return call(primary, `${pathOf(name)}/moment${at ?? ''}`, null, RESOLVE_TIMEOUT_MS);
+      const at = pointInTime === null ? '' : `&at=${encodeURIComponent(formatPointInTime(pointInTime))}`;
+      return call(primary, `${pathOf(name)}/moment?ago-from=${agoFrom}${at}`, null, RESOLVE_TIMEOUT_MS);
     },
     backtrack(primary, name, to, options) {
       const body = { ...options, to: formatPointInTime(to) };

@@ -13,7 +13,7 @@ import type { ComputeContext } from './context.ts';
 import { confirmChange } from './despite-reset.ts';
 import { keptSnapshots } from './keepers.ts';
 import { changeRetention, droppedMeanwhile, type Pin, samePoint, withPin } from './pins/pins.ts';
-import type { PointInTimeResolver, ResolvedPoint } from './point-in-time-resolver.ts';
+import { type PointInTimeResolver, type ResolvedPoint, strongIfNow } from './point-in-time-resolver.ts';
 
 /** The number of timestamps that a listing looks up concurrently. */
 const LIST_CONCURRENCY = 8;
@@ -41,7 +41,7 @@ export class Snapshots {
     const known = await readRetention(registers, current);
     const pinName = SNAPSHOT_PIN_PREFIX + snapshot;
     if (known.pins.some(({ name }) => name === pinName)) throw exists(volume, snapshot);
-    const resolved = await this.#resolver.resolve(volume, pointInTime);
+    const resolved = await this.#resolver.resolve(volume, pointInTime, strongIfNow(pointInTime));
     const { named, manifest, point } = resolved;
     if ((await keptSnapshots(this.#context, named)).some(({ name }) => name === snapshot))
       throw exists(volume, snapshot);

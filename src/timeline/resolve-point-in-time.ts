@@ -43,9 +43,11 @@ export interface KnownHistory {
 /**
  * The origin of a relative time. `instant` is the time of the request, so an offset of zero includes every
  * commit acknowledged before it. `second` rounds down, so that readers within one second share one point in
- * time.
+ * time. `strong` is the instant at which the volume has also the commits that another region has acknowledged.
  */
-export type AgoFrom = 'instant' | 'second';
+export const AGO_FROM = ['instant', 'second', 'strong'] as const;
+
+export type AgoFrom = (typeof AGO_FROM)[number];
 
 export type PointInTimePlan =
   | { readonly kind: 'point'; readonly point: ReadPoint }

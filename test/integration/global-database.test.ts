@@ -299,6 +299,36 @@ it('promotes during a partition, and keeps the commits of the old primary region
   await expectEqualCopies('split', 'eu');
 });
 
+it('gives clones, snapshots and exports of a secondary region every acknowledged commit, or refuses them', async () => {
+  const us = await addVolume('fresh', 'CREATE TABLE t (v)');
+  const exported = async (node: string, place = 'fresh') => {
+    const headers = { authorization: `Bearer ${TOKEN}` };
+    return (await fetch(`${regions.eu.url(node)}/-/volumes/${place}/database`, { headers })).text();
+  };
+  const uses: Record<string, () => Promise<unknown>> = {
+    clone: async () => {
+      await admin('eu', 'POST', 'clones', { name: 'fresh-clone', source: 'fresh' });
+      return (await local('eu', 'fresh-clone', 'SELECT v FROM t')).join();
+    },
+    snapshot: async () => {
+      await admin('eu', 'POST', 'volumes/fresh/snapshots', { name: 'last' });
+      return exported('compute-1', 'fresh@last');
+    },
+    export: () => exported('compute-2'),
+  };
+  for (const [name, use] of Object.entries(uses)) {
+    regions.cut();
+    await us.execute(`INSERT INTO t VALUES ('before the ${name}')`);
+    const using = use();
+    await local('eu', 'fresh', 'SELECT 1');
+    regions.heal();
+    expect(await using).toContain(`before the ${name}`);
+  }
+  regions.cut();
+  const place = /name (fresh@lsn:\d+)/.exec(await exported('compute-1'))?.[1] ?? 'not refused';
+  expect(await exported('compute-1', place)).toContain('before the export');
+});
+
 it('with --max-lag, backtracks to before the copy only after a confirmation', async () => {
   const us = await addVolume('asked', 'CREATE TABLE t (v); CREATE SNAPSHOT early; INSERT INTO t VALUES (1)', {
     maxLagMs: 3_600_000,

@@ -55,7 +55,7 @@ it('reach main only while it is the only volume, also for a client that keeps as
   for (let i = 0; i < 20; i += 1) expect(await statusAtPrimary()).toBe(200);
   expect([await valueAt(''), await valueAt('', { scheme: 'ws' })]).toEqual(['main', 'main']);
 
-  expect((await send('-/volumes', 'POST', { name: 'pr-12', from: 'main' })).ok).toBe(true);
+  expect((await send('-/clones', 'POST', { name: 'pr-12', source: 'main' })).ok).toBe(true);
   expect(await statusAtPrimary()).toBe(400);
   await expect(valueAt('/pr-12', { sql: 'DELETE FROM t' })).rejects.toThrow(REFUSAL);
   await expect(valueAt('', { scheme: 'ws' })).rejects.toThrow(REFUSAL);

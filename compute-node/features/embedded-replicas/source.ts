@@ -5,7 +5,7 @@ import type { ReplicaSource, CurrentState } from './api.ts';
 import { ClientRegister, type NodeAddress } from './client-register.ts';
 import { type CheckedSchemas, openPageUpdate } from './page-update.ts';
 
-type Timelines = Pick<TimelinesOnNode, 'resolve' | 'settings'>;
+type Timelines = Pick<TimelinesOnNode, 'resolveKept' | 'settings'>;
 
 export class ReplicaSourceOnNode implements ReplicaSource {
   readonly clients: ClientRegister;
@@ -22,7 +22,7 @@ export class ReplicaSourceOnNode implements ReplicaSource {
   }
 
   async currentState(name: string, { isHandshake = false } = {}): Promise<CurrentState> {
-    const current = await this.#timelines.resolve(name, null);
+    const current = await this.#timelines.resolveKept(name, null);
     // The client retries a refused handshake for 100 seconds, so a block refuses its request for pages instead.
     if (!isHandshake) await this.#context.blocks?.require(name, 'read');
     return {

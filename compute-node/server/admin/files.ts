@@ -110,6 +110,7 @@ async function exportSource(
     return { engine, lsn: point.lsn, release };
   }
   const { engine, log } = await node.volume(name, tenant);
+  await engine.catchUp?.();
   return { engine, lsn: log.vdl, release: () => {} };
 }
 

@@ -2,6 +2,7 @@
 import type { IncomingMessage } from 'node:http';
 import { toLsn } from '../../../src/log/lsn.ts';
 import { parsePointInTime } from '../../../src/timeline/point-in-time.ts';
+import { AGO_FROM } from '../../../src/timeline/resolve-point-in-time.ts';
 import { RECIPIENT_HEADER } from '../../cluster/io/compute-node-request.ts';
 import type { ComputeNode } from '../../node.ts';
 import type { Commits, Timeline } from '../../timelines/history.ts';
@@ -68,7 +69,7 @@ async function readPointInTime(
     return timelines.resolveHeld(
       volume,
       pointInTime,
-      search.get('ago-from') === 'second' ? 'second' : 'instant',
+      AGO_FROM.find((from) => from === search.get('ago-from')) ?? 'instant',
     );
   const { point, committedAtMicros, requiredScls } = await timelines.resolveKept(volume, pointInTime);
   return { ...point, committedAtMicros, requiredScls };

@@ -34,7 +34,7 @@ import { WrappedEngine } from '../../../volumes/wrapped-engine.ts';
 import type { RegionLink } from '../link/link.ts';
 import { translate } from '../link/anchors.ts';
 import { isSameTenure } from '../link/tenures.ts';
-import { PrimaryRegion } from './primary-region.ts';
+import { notCurrent, PrimaryRegion } from './primary-region.ts';
 import type { ForwardedConnection, SqlLinks } from './sql-links.ts';
 
 /**
@@ -67,6 +67,10 @@ export class ForwardingEngine extends WrappedEngine {
     );
     this.connections.add(connection);
     return connection;
+  }
+
+  catchUp(): Promise<void> {
+    return this.primary.catchUp(undefined).catch((error: unknown) => Promise.reject(notCurrent(this.link, error)));
   }
 
   override async drain(timeoutMs: number): Promise<void> {

@@ -49,6 +49,10 @@ export class GatedEngine extends WrappedEngine {
     });
   }
 
+  catchUp(): Promise<void> {
+    return this.#gate.whenOpen();
+  }
+
   override async *exportDatabase(
     onProgress?: (progress: TransferProgress) => void,
   ): AsyncGenerator<Uint8Array> {

@@ -15,6 +15,15 @@ const RETRY_MS = 100;
 /** An LSN that the primary region of a tenure has reported. */
 type ReportedLsn = Rank & { readonly lsn: Lsn };
 
+/** Explains why a clone, a snapshot or an export of "now" has failed. */
+export function notCurrent({ name, log }: RegionLink, error: unknown): unknown {
+  if (!isTidemarkError(error, 'UNAVAILABLE')) return error;
+  return new TidemarkError('GLOBAL_NOT_READY', `this region may lack commits of volume '${name}' that another has acknowledged`, {
+    cause: error,
+    nextStep: `See \`tidemark global status ${name}\`. To use what this region has, name ${name}@lsn:${log.vdl}.`,
+  });
+}
+
 export class PrimaryRegion {
   readonly #link: RegionLink;
   readonly #sqlLinks: SqlLinks;
