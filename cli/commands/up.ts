@@ -132,7 +132,11 @@ async function up(flags: UpFlags, context: CliContext): Promise<void> {
     });
   }
   const { overrideProtection = [] } = resolveSharedSettings(PROTECTION_SETTINGS, flags, context.env);
-  const { publicUrl = '', volumeDomain = '', defaultVolume = '' } = resolveSharedSettings(ADDRESS_SETTINGS, flags, context.env);
+  const {
+    publicUrl = '',
+    volumeDomain = '',
+    defaultVolume = '',
+  } = resolveSharedSettings(ADDRESS_SETTINGS, flags, context.env);
   const { memoryBytes } = resolveSharedSettings(MEMORY_SETTINGS, flags, context.env);
   const { deadlineFactor } = resolveSharedSettings(DEADLINE_SETTINGS, flags, context.env);
   const { eraseWithin } = resolveSharedSettings(ERASURE_SETTINGS, flags, context.env);

@@ -139,7 +139,9 @@ export async function runStatements(
       batch.push(statement);
     }
     await runAll(connection, batch).catch((error: unknown) => {
-      throw error instanceof FailedStatement ? inFile(error, migration.file.path, lineOf(error, batch)) : error;
+      throw error instanceof FailedStatement
+        ? inFile(error, migration.file.path, lineOf(error, batch))
+        : error;
     });
     at += batch.length;
   }

@@ -9,14 +9,7 @@ import {
 } from '../../src/access/volume-domain.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { AdminClient } from './admin.ts';
-import {
-  isVolumeAlone,
-  mayNameVolume,
-  parsePlace,
-  type Target,
-  targetUrl,
-  withVolume,
-} from './target.ts';
+import { isVolumeAlone, mayNameVolume, parsePlace, type Target, targetUrl, withVolume } from './target.ts';
 
 interface HostReport {
   readonly domain: VolumeDomain | null;

@@ -213,7 +213,8 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
     hasVolume: (name) => opened().hasVolume(name),
     unnamed: {
       defaultVolume: config.defaultVolume ?? null,
-      isMainAlone: async () => config.mainWhileAlone === true && (await opened().isOnlyVolume(DEFAULT_VOLUME)),
+      isMainAlone: async () =>
+        config.mainWhileAlone === true && (await opened().isOnlyVolume(DEFAULT_VOLUME)),
     },
     replicaSource: () => opened().replicaSource,
     admin: (request, response, proxy, client) =>

@@ -231,7 +231,7 @@ describe('a persistent cluster', () => {
       const env = { TIDEMARK_URL: url };
       let up = launch(['up', '--data', data, '--port', port]);
       await until(() => up.out.includes('Ready in'), 'ready');
-      expect(up.out).toContain(`createClient({ url: '${url}' })`);
+      expect(up.out).toContain(`createClient({ url: '${url}/main/' })`);
 
       expect(
         await run(

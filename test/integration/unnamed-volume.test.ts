@@ -21,7 +21,10 @@ const send = (path: string, method: string, body?: object, headers = {}, node = 
 
 /** Runs a statement on the node that creates no volumes. */
 async function valueAt(path: string, { scheme = 'http', authToken = ADMIN, sql = 'SELECT v FROM t' } = {}) {
-  const client = createClient({ url: `${cluster.url('compute-2').replace('http', scheme)}${path}`, authToken });
+  const client = createClient({
+    url: `${cluster.url('compute-2').replace('http', scheme)}${path}`,
+    authToken,
+  });
   try {
     return (await client.execute(sql)).rows[0]?.[0];
   } finally {
@@ -74,9 +77,14 @@ it('reach main only while it is the only volume, also for a client that keeps as
 it('reach the only volume of their token', async () => {
   await send('-/volumes', 'POST', { name: 'shop' });
   await valueAt('/shop/', { sql: "CREATE TABLE t AS SELECT 'shop' AS v" });
-  const { token: authToken } = await (await send('-/volumes/shop/tokens', 'POST', { role: 'write' })).json();
+  const issued = await send('-/volumes/shop/tokens', 'POST', { role: 'write' });
+  const { token: authToken } = (await issued.json()) as { token: string };
   for (const scheme of ['http', 'ws']) expect(await valueAt('', { scheme, authToken })).toBe('shop');
-  const replica = createClient({ url: `file:${join(folder, 'replica')}`, syncUrl: cluster.url('compute-2'), authToken });
+  const replica = createClient({
+    url: `file:${join(folder, 'replica')}`,
+    syncUrl: cluster.url('compute-2'),
+    authToken,
+  });
   await replica.sync();
   expect((await replica.execute('SELECT v FROM t')).rows[0]?.[0]).toBe('shop');
   replica.close();

@@ -316,7 +316,7 @@ async function reportResponses(url) {
   }
   note('metrics', all(await (await fetch(`${url}/metrics`)).text(), /^([a-z_]+(?:\{[a-z_]+)?)/gm).sort());
   for (const sql of STATEMENTS) {
-    const response = await fetch(`${url}/v1/execute`, {
+    const response = await fetch(`${url}/main/v1/execute`, {
       method: 'POST',
       body: JSON.stringify({ stmt: { sql } }),
     });

@@ -48,7 +48,8 @@ export function noteRegularClient(
   // The usual way does something for each of these requests: it counts, decompresses, resolves or applies.
   const isCounted = context.tls !== null && !(socket instanceof TLSSocket);
   if (isCounted || claimsToBePeer(headers) || headers['content-encoding'] !== undefined) return;
-  if (request.isVolumeProvisional || place !== null || volume.includes('@') || (settings?.size ?? 0) > 0) return;
+  if (request.isVolumeProvisional || place !== null || volume.includes('@') || (settings?.size ?? 0) > 0)
+    return;
   context.regularClients.note(clientKeyOf(sentTarget, request), {
     target: sentTarget,
     volume,

@@ -28,7 +28,10 @@ export function needsVolumeInTarget(request: IncomingMessage, route: Route): boo
  * Rewrites the target of a request that passes `needsVolumeInTarget`. Returns null if it names no volume after all.
  * Rejects with BAD_NAME or NO_QUORUM.
  */
-export async function targetWithVolume(request: IncomingMessage, hasVolume: HasVolume): Promise<string | null> {
+export async function targetWithVolume(
+  request: IncomingMessage,
+  hasVolume: HasVolume,
+): Promise<string | null> {
   const { url = '/' } = request;
   const namespace = namespaceOf(request);
   if (namespace === null) return (await isVolume(ambiguousName(request) ?? '', hasVolume)) ? url : null;

@@ -81,7 +81,9 @@ export class StrictNames {
     const { c, out } = this.#lib;
     // The client's text may lie in the scratch memory.
     const at = this.#lib.ownedString(sql);
-    const code = this.#falseShadows.prepare(() => c.sqlite3_prepare_v3(this.#connection.database, at, -1, 0, out, 0));
+    const code = this.#falseShadows.prepare(() =>
+      c.sqlite3_prepare_v3(this.#connection.database, at, -1, 0, out, 0),
+    );
     if (code === 0) c.sqlite3_finalize(this.#lib.pointer(out));
     c.sqlite3_free(at);
     return code;
@@ -99,6 +101,8 @@ export class StrictNames {
 
   #isRefusal(code: number): boolean {
     if (code !== CODE_ERROR) return false;
-    return this.#lib.string(this.#lib.c.sqlite3_errmsg(this.#connection.database))?.endsWith(REFUSAL) === true;
+    return (
+      this.#lib.string(this.#lib.c.sqlite3_errmsg(this.#connection.database))?.endsWith(REFUSAL) === true
+    );
   }
 }

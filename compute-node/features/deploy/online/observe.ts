@@ -1,6 +1,5 @@
 /** Asks SQLite's authorizer and EXPLAIN what a statement would read, write and call, without running it. */
 import { isVolatile, RANDOM_FUNCTIONS } from '../../diff/volatile.ts';
-import { SqlFailure } from '../../../engine/api.ts';
 import { callsIn } from '../../../engine/sql/calls.ts';
 import { hasKeyword } from '../../../engine/sql/syntax.ts';
 import { tokensOf } from '../../../engine/sql/tokens.ts';

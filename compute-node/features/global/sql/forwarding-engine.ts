@@ -70,7 +70,9 @@ export class ForwardingEngine extends WrappedEngine {
   }
 
   catchUp(): Promise<void> {
-    return this.primary.catchUp(undefined).catch((error: unknown) => Promise.reject(notCurrent(this.link, error)));
+    return this.primary
+      .catchUp(undefined)
+      .catch((error: unknown) => Promise.reject(notCurrent(this.link, error)));
   }
 
   override async drain(timeoutMs: number): Promise<void> {

@@ -18,10 +18,14 @@ type ReportedLsn = Rank & { readonly lsn: Lsn };
 /** Explains why a clone, a snapshot or an export of "now" has failed. */
 export function notCurrent({ name, log }: RegionLink, error: unknown): unknown {
   if (!isTidemarkError(error, 'UNAVAILABLE')) return error;
-  return new TidemarkError('GLOBAL_NOT_READY', `this region may lack commits of volume '${name}' that another has acknowledged`, {
-    cause: error,
-    nextStep: `See \`tidemark global status ${name}\`. To use what this region has, name ${name}@lsn:${log.vdl}.`,
-  });
+  return new TidemarkError(
+    'GLOBAL_NOT_READY',
+    `this region may lack commits of volume '${name}' that another has acknowledged`,
+    {
+      cause: error,
+      nextStep: `See \`tidemark global status ${name}\`. To use what this region has, name ${name}@lsn:${log.vdl}.`,
+    },
+  );
 }
 
 export class PrimaryRegion {

@@ -56,7 +56,9 @@ it.each([
 });
 
 it('fails in a statement that has waited for the migration that dropped the column', async () => {
-  const { h, c, count } = await volumeWith(`${USERS}; ALTER TABLE users ADD gone; BEGIN; ALTER TABLE users DROP gone`);
+  const { h, c, count } = await volumeWith(
+    `${USERS}; ALTER TABLE users ADD gone; BEGIN; ALTER TABLE users DROP gone`,
+  );
   const waiting = h.start(h.connect(), { kind: 'script', sql: PURGE });
   h.turn();
   h.ok(c, 'COMMIT');
