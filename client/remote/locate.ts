@@ -25,7 +25,7 @@ export async function locate(target: Target): Promise<Target> {
   if (report?.hostVolume == null || report.domain === null) return withVolume(target, target.volume);
   const { domain, hostVolume } = report;
   if (name === '' || target.mayBeOfHost === true || name === hostVolume)
-    return { ...target, volume: hostVolume + rest, domain, mayBeOfHost: false };
+    return { ...target, volume: hostVolume + rest, domain, mayBeOfHost: undefined };
   throw new TidemarkError(
     'BAD_REQUEST',
     `${target.httpOrigin} addresses the volume '${hostVolume}', but the path names '${name}'`,

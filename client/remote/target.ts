@@ -32,7 +32,7 @@ export interface Target {
   /** Present if `locate` has found that the origin is a volume's host name. */
   readonly domain?: VolumeDomain;
   /** True if the URL has no path, and its host name may address a volume. `locate` finds out. */
-  readonly mayBeOfHost?: boolean;
+  readonly mayBeOfHost?: boolean | undefined;
 }
 
 /** Parses a URL. An address without a scheme uses https if `httpsAgent` is given, and http otherwise. */
@@ -96,7 +96,7 @@ export function agentOf({ httpOrigin, httpsAgent }: Target): Agent | undefined {
 /** Returns a target for another volume on the same compute node. */
 export function withVolume(target: Target, volume: string): Target {
   checkVolume(splitAddress(volume)[0]);
-  return { ...target, volume, mayBeOfHost: false };
+  return { ...target, volume, mayBeOfHost: undefined };
 }
 
 /**

@@ -75,7 +75,7 @@ const COMPUTE_GROUPS: Readonly<Record<string, string>> = {
   'Timeouts and limits for clients':
     'statement-timeout-ms transaction-timeout-ms busy-timeout-ms commit-timeout-ms max-transaction-bytes max-connections max-sockets keep-alive-ms',
   Volumes:
-    'window-ms volume-domain max-open-volumes max-sql-threads thread-per-volume short-path idle-sleep-ms idle-close-ms pg-pages',
+    'window-ms volume-domain default-volume main-while-alone max-open-volumes max-sql-threads thread-per-volume short-path idle-sleep-ms idle-close-ms pg-pages',
   'Failover, repair and upgrades':
     'compute-id cluster-name label balance deadline-factor repair-after auto-upgrade',
   Regions: 'region peer-region peer-region-token-file peer-region-ca',

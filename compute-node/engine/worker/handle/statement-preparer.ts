@@ -29,7 +29,7 @@ import type { ConnectionSetup } from './open-connection.ts';
 import type { PreparedStatements } from './prepared-statements.ts';
 import type { SchemaEditor } from './schema-editor.ts';
 import type { CachedSchema } from './schema-versions.ts';
-import type { StrictNames, StrictNamesEnvironment } from './strict-names.ts';
+import type { StrictNames, StrictNamesEnvironment } from '../sqlite/strict-names.ts';
 import type { VolumeNotes } from './volume-notes.ts';
 
 const PREPARE_PERSISTENT = 1;

@@ -8,8 +8,26 @@ const BUDGET = 'compute-node/engine/worker/handle/statement-budget.ts';
 const INPUTS = 'compute-node/engine/worker/sqlite/plan-inputs.ts';
 const HANDLE_TESTS = 'test/unit/compute-node/engine/shared-handles.test.ts';
 const PLAN_TESTS = 'test/unit/compute-node/engine/kept-plans.test.ts';
+const STRICT_NAMES = 'compute-node/engine/worker/sqlite/strict-names.ts';
+const NAME_TESTS = 'test/unit/compute-node/engine/strict-names.test.ts';
 
 export const HANDLE_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'quoted-name-compiled-as-text',
+    rule: 'A double-quoted word of a client is a name.',
+    arena: 'tests',
+    hint: { file: NAME_TESTS, title: 'as on a file' },
+    edits: [{ file: STRICT_NAMES, find: 'this.#strictly(prepare);', replace: 'prepare();' }],
+  },
+  {
+    name: 'quoted-name-recompiled-as-text',
+    rule: 'That also holds when SQLite compiles a cached statement again.',
+    arena: 'tests',
+    hint: { file: NAME_TESTS, title: 'in a cached statement' },
+    edits: [
+      { file: STRICT_NAMES, find: 'this.#strictly(() => step(statement));', replace: 'step(statement);' },
+    ],
+  },
   {
     name: 'handle-passes-counts-on',
     rule: 'A handle shows each client its own last rowid and change counts.',

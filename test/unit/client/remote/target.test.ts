@@ -51,7 +51,7 @@ describe('targets', () => {
   });
 
   it.each([
-    ['main', 'http://h:1', 'http://h:1/v2/pipeline'],
+    ['main', 'http://h:1/main/', 'http://h:1/main/v2/pipeline'],
     ['dev', 'http://h:1/dev/', 'http://h:1/dev/v2/pipeline'],
     ['main@lsn:5', 'http://h:1/main@lsn:5/', 'http://h:1/main@lsn:5/v2/pipeline'],
     [

@@ -8,11 +8,10 @@
  */
 import type { SqlFailure } from '../../api.ts';
 import { withStrictNames } from '../../sql/double-quotes.ts';
-import type { QuotedStringsSwitch } from '../sqlite/private-structs.ts';
-import { failure } from '../sqlite/sql-errors.ts';
-import type { Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
-import type { PreparedStatement } from '../sqlite/statement.ts';
-import type { FalseShadowTables } from './false-shadow-tables.ts';
+import type { QuotedStringsSwitch } from './private-structs.ts';
+import { failure } from './sql-errors.ts';
+import type { Pointer, SqliteLibrary } from './sqlite-library.ts';
+import type { PreparedStatement } from './statement.ts';
 
 const CODE_ERROR = 1;
 const REFUSAL = '" - should this be a string literal in single-quotes?';
@@ -24,6 +23,11 @@ interface Connection {
   lastError(): SqlFailure;
 }
 
+/** Repeats a call that SQLite has refused for a false shadow table (handle/false-shadow-tables.ts). */
+interface Preparing {
+  prepare(prepare: () => number): number;
+}
+
 export interface StrictNamesEnvironment {
   readonly lib: SqliteLibrary;
   readonly quotedStrings: QuotedStringsSwitch;
@@ -33,9 +37,9 @@ export class StrictNames {
   readonly #lib: SqliteLibrary;
   readonly #switch: QuotedStringsSwitch;
   readonly #connection: Connection;
-  readonly #falseShadows: FalseShadowTables;
+  readonly #falseShadows: Preparing;
 
-  constructor(env: StrictNamesEnvironment, connection: Connection, falseShadows: FalseShadowTables) {
+  constructor(env: StrictNamesEnvironment, connection: Connection, falseShadows: Preparing) {
     this.#lib = env.lib;
     this.#switch = env.quotedStrings;
     this.#connection = connection;
