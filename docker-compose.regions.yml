@@ -47,6 +47,7 @@ x-compute-environment: &compute-environment
   <<: *tls-environment
   TIDEMARK_ALLOW_PLAIN: clients
   TIDEMARK_INSECURE: "yes"
+  TIDEMARK_MAIN_WHILE_ALONE: "yes"
   TIDEMARK_COMPUTE_ID: compute-1
   TIDEMARK_HOST: 0.0.0.0
   TIDEMARK_PORT: "8080"

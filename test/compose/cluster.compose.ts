@@ -71,7 +71,7 @@ function until(what: string, condition: () => Promise<boolean>, timeout = 90_000
 
 const ready = (): Promise<void> =>
   until('the compute node is ready', async () => (await get('/readyz')).ok, 120_000);
-const client = () => createClient({ url });
+const client = () => createClient({ url: `${url}/main/` });
 
 async function insertRows(from: number, count: number): Promise<void> {
   const db = client();
@@ -174,7 +174,7 @@ describe('the compose file', () => {
 
   it('goes on at the second compute node when the first is killed', async () => {
     await compose('kill', '-s', 'SIGKILL', 'compute');
-    const second = createClient({ url: secondUrl });
+    const second = createClient({ url: `${secondUrl}/main/` });
     await second.execute("UPDATE city SET name = 'written at the second' WHERE id = 0");
     second.close();
     await compose('up', '-d');
