@@ -158,7 +158,7 @@ async function joinCluster(
   shared: SharedDirectory | null,
   tls: Tls | null,
 ): Promise<ClientNode> {
-  const sessions = new Sessions(DEFAULT_SESSION_LIMITS, idleTimers, config.logger);
+  const sessions = new Sessions(DEFAULT_SESSION_LIMITS, idleTimers);
   const computeId = config.computeId ?? freshComputeId();
   const kept = await KeptMember.start(sessions, (isRestart) =>
     startMember(config, volume, { nodes, shared, tls, computeId, isRestart }),

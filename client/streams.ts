@@ -7,8 +7,11 @@
  */
 import type { EngineConnection } from '../compute-node/engine/api.ts';
 import { NO_SETTINGS, type Settings } from '../compute-node/session/pragma-settings.ts';
-import { RebuildGuard } from '../compute-node/session/rebuild-guard.ts';
-import { type SettingsClient, StreamSettings } from '../compute-node/session/stream-settings.ts';
+import {
+  type SettingsClient,
+  type StreamEnd,
+  StreamSettings,
+} from '../compute-node/session/stream-settings.ts';
 import type { SessionStream } from '../compute-node/session/session-stream.ts';
 import type { Sessions } from '../compute-node/session/sessions.ts';
 import { firstWords } from '../compute-node/engine/sql/words.ts';
@@ -18,6 +21,8 @@ import { LibsqlError } from './errors.ts';
 const MAX_IDLE = 256;
 /** EXPLAIN is not among them: SQLite applies many PRAGMAs while it prepares them, even behind EXPLAIN. */
 const LEAVES_NOTHING = new Set(['SELECT', 'INSERT', 'UPDATE', 'DELETE', 'REPLACE', 'WITH', 'VALUES']);
+const ONE_CALL: StreamEnd = { requests: null, loses: () => true };
+const ONE_TRANSACTION: StreamEnd = { requests: null, loses: ({ kind }) => kind !== 'transaction' };
 
 export interface StreamsOptions {
   readonly sessions: Sessions;
@@ -42,9 +47,7 @@ export class Streams {
 
   constructor(options: StreamsOptions) {
     this.#options = options;
-    const { volume, ofUrl, sessions } = options;
-    const guard = new RebuildGuard(new Map(), volume);
-    this.#client = { kind: 'in-process', volume, ofUrl, guard, logger: sessions.warnings };
+    this.#client = { kind: 'in-process', ofUrl: options.ofUrl, mayWrite: !options.volume.includes('@') };
   }
 
   /** Runs `call` on its own stream, which is reused if `isClean` then reports that no session state remains. */
@@ -57,7 +60,7 @@ export class Streams {
       this.#running += 1;
     }
     try {
-      const stream = this.take();
+      const stream = this.take(ONE_CALL);
       let clean = false;
       try {
         const result = await call(stream);
@@ -75,19 +78,20 @@ export class Streams {
     }
   }
 
-  #keepSettings({ verdict, settings }: SessionStream): void {
-    if (verdict.kind !== 'keep') return;
+  #keepSettings({ settings }: SessionStream): void {
+    if (settings?.latest == null) return;
+    const { made, lasting } = settings.latest;
     const kept = new Map(this.#kept);
-    for (const [name, isOn] of verdict.made) {
+    for (const [name, isOn] of made) {
       // Any call can undo a kept setting.
       if (kept.get(name) === !isOn) kept.delete(name);
-      else if (verdict.lasting.has(name) && settings?.kept.has(name) === false) kept.set(name, isOn);
+      else if (lasting.has(name) && !settings.kept.has(name)) kept.set(name, isOn);
     }
     this.#kept = kept;
   }
 
   /** Takes a stream that the caller must return with `giveBack`. Throws CLIENT_CLOSED or OVERLOADED. */
-  take(): SessionStream {
+  take(end = ONE_TRANSACTION): SessionStream {
     if (this.#isClosed) throw clientClosed();
     // A connection with settings is not pooled, because `renew` would reset them.
     let stream = this.#kept.size === 0 ? this.#idle.pop() : undefined;
@@ -99,6 +103,7 @@ export class Streams {
         new StreamSettings(this.#client, this.#kept),
       );
     else stream.renew();
+    if (stream.settings !== null) stream.settings.end = end;
     this.#taken.add(stream);
     return stream;
   }

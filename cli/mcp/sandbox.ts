@@ -136,10 +136,7 @@ export class Sandbox {
   }
 
   async #connected<T>(volume: string, maxRole: Role, signal: AbortSignal, work: Work<T>): Promise<T> {
-    const client = await HranaSqlClient.open(
-      { ...this.#options.target, volume },
-      { maxRole, signal, isOneOfManyCalls: true },
-    );
+    const client = await HranaSqlClient.open({ ...this.#options.target, volume }, { maxRole, signal });
     try {
       return await work(client);
     } finally {

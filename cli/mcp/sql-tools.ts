@@ -1,6 +1,7 @@
 /** The tools that run SQL. */
 import { untypedToJson, type ValueJson, valueToJson } from '../../compute-node/features/diff/json.ts';
 import {
+  query,
   type SqlClient,
   type SqlStatement,
   StatementError,
@@ -9,7 +10,9 @@ import { listTables } from '../../compute-node/features/dump/tables.ts';
 import type { BatchEvent, Column, SqlError, SqlValue } from '../../compute-node/engine/api.ts';
 import { statementsIn } from '../../compute-node/engine/sql/script.ts';
 import { affinityOf } from '../../compute-node/engine/worker/sqlite/table-layout.ts';
-import { onlyDisablesForeignKeys } from '../../compute-node/session/pragma-settings.ts';
+import { lossesOf, NO_STATE, stateAfter } from '../../compute-node/session/connection-state.ts';
+import { type OwnQuery, settingOn } from '../../compute-node/session/own-query.ts';
+import { NO_SETTINGS } from '../../compute-node/session/pragma-settings.ts';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { FILL_IN, hasShortenedList, missingValues, planQuery } from './plan-query.ts';
 import { PLACE, type Place, type ToolCall, textParameter, tool } from './tool.ts';
@@ -133,10 +136,13 @@ async function runScript(
   { sandbox, budget, signal }: ToolCall,
 ): Promise<object> {
   const statements = [...statementsIn(script)].map(({ sql }) => sql);
-  if (onlyDisablesForeignKeys([script])) {
-    throw new TidemarkError('BAD_REQUEST', 'PRAGMA foreign_keys = OFF would end with this call', {
-      nextStep: 'Send it in one call with the statements that need it.',
-    });
+  const read: OwnQuery = (sql) => sandbox.read(volume, undefined, signal, (client) => query(client, sql));
+  const enforcesForeignKeys = (): Promise<boolean> => settingOn(read, 'foreign_keys');
+  const next = { settings: NO_SETTINGS, mayWrite: true, enforcesForeignKeys, query: read };
+  for await (const { kind, message, nextStep } of lossesOf(stateAfter(NO_STATE, statements), next)) {
+    if (kind === 'transaction') continue;
+    const advice = kind === 'setting' ? 'Send it in one call with the statements that need it.' : nextStep;
+    throw new TidemarkError('BAD_REQUEST', message, { nextStep: advice });
   }
   const results: object[] = [];
   const errors: Error[] = [];

@@ -68,8 +68,6 @@ interface HranaColumn {
 interface ClientOptions extends SocketOptions {
   /** A new connection gets the settings that decide about rows (pragma-settings.ts), as the previous one had them. */
   readonly keepsSettings?: boolean;
-  /** The author of the SQL may count on the settings of an earlier connection (stream-settings.ts). */
-  readonly isOneOfManyCalls?: boolean;
 }
 
 export class HranaSqlClient implements SqlClient {
@@ -160,8 +158,7 @@ export class HranaSqlClient implements SqlClient {
     }
     const socket = await HranaSocket.open(this.#target, this.#options);
     try {
-      const isWhole = this.#options.isOneOfManyCalls !== true;
-      await unwrap(socket.request({ type: 'open_stream', stream_id: STREAM_ID, whole_session: isWhole }));
+      await unwrap(socket.request({ type: 'open_stream', stream_id: STREAM_ID }));
       const sql = [...this.#settings].map((setting) => pragmaText(...setting)).join('; ');
       if (sql !== '') await unwrap(socket.request({ type: 'sequence', stream_id: STREAM_ID, sql }));
     } catch (error) {

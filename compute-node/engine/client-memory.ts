@@ -75,8 +75,7 @@ export function isSameVolume(a: VolumeMemory, b: VolumeMemory | null): boolean {
     a.smallestBytes === b.smallestBytes &&
     a.longReads === b.longReads &&
     a.contended === b.contended &&
-    a.autoVacuum === b.autoVacuum &&
-    a.notes === b.notes
+    a.autoVacuum === b.autoVacuum
   );
 }
 
@@ -96,5 +95,4 @@ export interface VolumeMemory {
   readonly contended: TimedTexts;
   /** See VolumeNotes. */
   readonly autoVacuum: string | null;
-  readonly notes: readonly (readonly [key: string, text: string])[] | null;
 }

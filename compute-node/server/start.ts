@@ -194,7 +194,7 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
       ? null
       : await Tokens.open(keySource, config, signingKey?.publicKey, nowMs);
   for (const warning of tokens?.warnings ?? []) logger.log('warn', warning);
-  const sessions = new Sessions(sessionLimits(plan), idleTimers, logger);
+  const sessions = new Sessions(sessionLimits(plan), idleTimers);
   const audit = isSet(config.auditLog)
     ? await AuditLog.open({
         path: config.auditLog,

@@ -1,31 +1,22 @@
 /**
  * Tracks all streams of the process, across protocols and volumes, to share them fairly and close them.
  */
-import { BoundedMap } from '../../src/base/bounded-map.ts';
-import { type Logger, limitedLogger, silentLogger } from '../../src/adapters/logger.ts';
 import { holderOf, Shares } from '../../src/base/fair-shares.ts';
 import type { EngineConnection } from '../engine/api.ts';
 import { SessionError } from './errors.ts';
 import type { SessionLimits } from './limits.ts';
 import type { IdleTimers } from './idle-timers.ts';
 import { SessionStream } from './session-stream.ts';
-import { type LostSettings, MAX_LOST_SETTINGS } from './rebuild-guard.ts';
 import type { StoredSqlTotal } from './stored-sql.ts';
 import type { StreamSettings } from './stream-settings.ts';
 
 /** The interval between checks for open transactions. */
 const DRAIN_POLL_MS = 5;
-/** A program repeats its mistake with every start or request, and one line is enough to find it. */
-const WARNING_PERIOD_MS = 10 * 60_000;
-const MAX_WARNINGS = 20;
 
 export class Sessions {
   readonly limits: SessionLimits;
   readonly timers: IdleTimers;
-  readonly lostSettings: LostSettings = new BoundedMap(MAX_LOST_SETTINGS);
   readonly storedSql: StoredSqlTotal = { bytes: 0 };
-  /** The log for the mistakes of clients. */
-  readonly warnings: Pick<Logger, 'log'>;
   readonly #streams = new Shares<SessionStream>();
   /**
    * Expires a chosen stream that is idle outside a transaction, or returns false if there is none. HttpStreams sets
@@ -33,8 +24,7 @@ export class Sessions {
    */
   makeRoom: (isChosen?: (stream: SessionStream, isReplaceable: boolean) => boolean) => boolean = () => false;
 
-  constructor(limits: SessionLimits, timers: IdleTimers, logger: Logger = silentLogger) {
-    this.warnings = limitedLogger(logger, WARNING_PERIOD_MS, MAX_WARNINGS);
+  constructor(limits: SessionLimits, timers: IdleTimers) {
     this.limits = limits;
     this.timers = timers;
   }

@@ -1,80 +1,86 @@
 /**
- * Decides what becomes of the PRAGMA settings of a client that uses many streams, but takes them for one connection.
+ * Follows the state of a stream whose client uses many streams, but takes them for one connection.
  *
- * 1. A setting lasts for its stream. The log warns of one that no statement has used.
- * 2. Each stream starts with the settings of its URL, and with those that a recognizable client has kept.
- * 3. Two requests are refused, if child rows are at stake: a call that only turns foreign keys off, and the DROP TABLE
- *    of a rebuild without that setting (rebuild-guard.ts).
+ * 1. Each stream starts with the settings of its URL, and with those that its client has kept.
+ * 2. If the stream ends with one call or one transaction, its last request must pass the rule in connection-state.ts.
+ *    A longer stream is a connection on purpose, unless the client's library closes it unseen.
  */
-import type { Logger } from '../../src/adapters/logger.ts';
 import { isTracelessPragma } from '../engine/sql/traceless-pragmas.ts';
-import { DATA_VERB, transactionEffect } from '../engine/sql/transaction-statement.ts';
-import { firstWords } from '../engine/sql/words.ts';
+import { DATA_VERB, isOpenAfter, transactionEffect } from '../engine/sql/transaction-statement.ts';
+import { verbOf } from '../engine/sql/words.ts';
+import { type CallState, type Loss, lossesOf, NO_STATE, stateAfter } from './connection-state.ts';
 import { SessionError } from './errors.ts';
-import { enforcesForeignKeys, type OwnQuery } from './own-query.ts';
+import { type OwnQuery, settingOn } from './own-query.ts';
 import {
-  MAY_SET,
+  isSetting,
   NO_SETTINGS,
-  pragmaText,
+  type Setting,
   type Settings,
-  type SettingStatement,
-  withSettings,
+  settingsAfter,
+  settingsNamedIn,
 } from './pragma-settings.ts';
-import { keysWithActions, type RebuildGuard, type RebuildStep, rebuildSteps } from './rebuild-guard.ts';
-import type { RequestText } from './transaction-effect.ts';
+import { type RequestText, statementsOf } from './transaction-effect.ts';
 
-/** Another compute node may know of a lost setting, for which a change of a table matters. */
-const MAY_REBUILD = /\b(?:pragma|table|temp|temporary)\b/i;
 const MAY_LEAVE_STATE = /\b(?:pragma|temp|temporary)\b/i;
-const MAY_SET_KEYS = /\bforeign_keys\W?\s*[-=(/]/i;
-const OFF = pragmaText('foreign_keys', false);
-const REMEDY = `add ~foreign_keys=off to the volume's name in the URL, send the PRAGMA in one executeMultiple() or exec() with the statements that need it, or use migrate() or \`tidemark migrate\``;
+const MAY_BEGIN = /\b(?:begin|savepoint)\b/i;
 
 export interface SettingsClient {
   /**
    * - 'streams': it opens and closes streams on purpose, or uses one for each call.
    * - 'in-process': the same, but it keeps the settings of a call that does nothing else.
-   * - 'native': it keeps `foreign_keys`, but a framework may replace it, as MikroORM does every 10 seconds.
-   * - 'proxied': its library closes streams unseen, and the next may be at another compute node.
+   * - 'native': it keeps `foreign_keys`, and itself refuses every other statement that leaves state.
+   * - 'unseen': its library closes streams, whatever their state.
    */
-  readonly kind: 'streams' | 'in-process' | 'native' | 'proxied';
-  readonly volume: string;
+  readonly kind: 'streams' | 'in-process' | 'native' | 'unseen';
   readonly ofUrl: Settings;
-  /** Null if the client cannot lose rows for lack of a setting. */
-  readonly guard: RebuildGuard | null;
-  readonly logger: Pick<Logger, 'log'> | null;
+  readonly mayWrite: boolean;
 }
 
-export type SettingsVerdict =
-  | { readonly kind: 'run' }
-  /** The request runs. Of the settings that it makes, the client's later streams get those that are `lasting`. */
-  | { readonly kind: 'keep'; readonly made: Settings; readonly lasting: Settings }
-  | { readonly kind: 'refuse'; readonly error: SessionError };
+/** What the protocol knows about the end of a stream. */
+export interface StreamEnd {
+  /** The requests that are left before the end, or null if any request may be the last. */
+  readonly requests: readonly RequestText[] | null;
+  /** Finds out whether the client would lose this after the request. */
+  loses(loss: Loss, request: RequestText): boolean | Promise<boolean>;
+  /** Needed if the connection itself may have changed the setting. */
+  enforcesByDefault?(): Promise<boolean>;
+  /** Another way to make a setting last. */
+  readonly advice?: string;
+}
 
-export const RUN: SettingsVerdict = { kind: 'run' };
+/** Of the settings that a request makes, the later streams of an in-process client get those that are `lasting`. */
+export interface MadeSettings {
+  readonly made: Settings;
+  readonly lasting: Settings;
+}
 
 export class StreamSettings {
-  /** Set while a stream's first call only turns foreign keys off. It finds out whether the stream ends with that call. */
-  endsWithCall: (() => Promise<boolean>) | null = null;
+  end: StreamEnd | null = null;
   /** True if the connection may have state that a new one would not get. */
   isChanged = false;
   kept: Settings;
+  /** The settings that may have changed since `keep`. */
+  named: readonly Setting[] = [];
+  /** What the latest request has set, or null if it has set nothing. */
+  latest: MadeSettings | null = null;
   readonly #client: SettingsClient;
-  #ownKeys: boolean | null = null;
-  #unused: Settings = NO_SETTINGS;
-  /** The number of batches and scripts of the current call or connection. */
-  #requests = 0;
-  /** What the guard learns if the stream ends after its only request. A longer stream was a connection on purpose. */
-  #stepsAtEnd: readonly RebuildStep[] | null = null;
+  #state: CallState = NO_STATE;
+  #course: 'new' | 'one-call' | 'connection' = 'new';
+  /** Refuses the remaining requests of a call. */
+  #refusal: SessionError | null = null;
 
   constructor(client: SettingsClient, kept: Settings = NO_SETTINGS) {
     this.#client = client;
     this.kept = kept;
   }
 
+  get ofUrl(): Settings {
+    return this.#client.ofUrl;
+  }
+
   /** The settings that each new connection of the stream gets. */
   get initial(): Settings {
-    return this.kept.size === 0 ? this.#client.ofUrl : new Map([...this.#client.ofUrl, ...this.kept]);
+    return this.kept.size === 0 ? this.ofUrl : new Map([...this.ofUrl, ...this.kept]);
   }
 
   /** True if the connection has settings, all of which a new one would get again. */
@@ -84,128 +90,123 @@ export class StreamSettings {
 
   /** Records that the connection now has exactly these settings, beyond those of the URL. */
   keep(settings: Settings): void {
-    if (this.kept.get('foreign_keys') === false && settings.size === 0) this.#client.guard?.note(['on']);
     this.kept = settings;
-    this.isChanged = false;
+    this.named = [];
+    if (this.#client.kind === 'native') this.isChanged = false;
   }
 
   /** SQLite applies many PRAGMAs when it prepares them, even if that fails. */
   notePrepared(sql: string): void {
-    // The native client refuses every other statement that leaves state.
-    const isNative = this.#client.kind === 'native';
-    this.isChanged ||=
-      !DATA_VERB.test(sql) &&
-      (isNative ? MAY_SET_KEYS : MAY_LEAVE_STATE).test(sql) &&
-      !isTracelessPragma(sql);
+    if (DATA_VERB.test(sql) || !MAY_LEAVE_STATE.test(sql) || isTracelessPragma(sql)) return;
+    this.named = [...new Set([...this.named, ...settingsNamedIn(sql)])];
+    this.isChanged ||= this.#client.kind !== 'native' || this.named.length > 0;
   }
 
-  /** Call it before each request. Returns false for nearly all of them, which run without `decide`. */
-  concerns(request: RequestText): boolean {
-    this.#requests += 1;
-    this.#stepsAtEnd = null;
-    if (this.#unused.size > 0 || (this.#client.guard?.stage ?? 'none') !== 'none') return true;
-    const usual = this.initial.size > 0 ? MAY_LEAVE_STATE : MAY_SET;
-    const words = this.#client.kind === 'proxied' ? MAY_REBUILD : usual;
-    if (typeof request === 'string') return words.test(request);
-    return request.some(({ statement: { sql } }) => !DATA_VERB.test(sql) && words.test(sql));
+  /** Call it before each request. Returns false for nearly all of them, which run without `check`. */
+  concerns(request: RequestText, isAutocommit: boolean): boolean {
+    this.latest = null;
+    if (this.#course === 'new') this.#course = 'one-call';
+    else if (isAutocommit && this.#client.kind !== 'unseen') this.#course = 'connection';
+    if (this.#refusal !== null || mayLeaveState(request)) return true;
+    if (this.#course === 'connection') return false;
+    if (this.#state !== NO_STATE) return true;
+    if (this.end === null) return false;
+    const { requests } = this.end;
+    if (requests !== null) return requests.some(mayLeaveState) || (isAutocommit && mayStayOpen(requests));
+    // A batch that leaves a transaction open is the start of an interactive one.
+    return isAutocommit && (typeof request === 'string' || request.length === 1) && mayStayOpen([request]);
   }
 
-  /** Decides on a batch or script before it runs, and records its settings. */
-  async decide(request: RequestText, isAutocommit: boolean, query: OwnQuery): Promise<SettingsVerdict> {
-    const { kind, guard } = this.#client;
-    const scripts = typeof request === 'string' ? [request] : request.map(({ statement }) => statement.sql);
-    const statements = [...withSettings(scripts, isAutocommit)];
-    const steps = statements.flatMap(rebuildSteps);
-    const made = new Map(statements.flatMap(({ sets }) => (sets === null ? [] : [sets])));
-    const isLone = statements.every(({ sql }) => isSetUp(sql, /^(?:PRAGMA|CREATE TEMP)/));
-    if (guard?.isConcernedBy(steps)) {
-      const check = (): Promise<SettingsVerdict> => this.#protectRows(guard, statements, steps, query);
-      const verdict = await (kind === 'proxied' ? guard.shared(query, check) : check());
-      if (verdict.kind === 'refuse') return verdict;
+  /** Records the state that a batch or script will leave. Throws if it must not run. */
+  async check(request: RequestText, isAutocommit: boolean, query: OwnQuery): Promise<void> {
+    if (this.#refusal !== null) throw this.#refusal;
+    const statements = statementsOf(request);
+    const isKept = this.#client.kind === 'in-process' && isAutocommit && statements.every(onlySets);
+    if (this.#course !== 'connection') {
+      const before = { ...this.#state, isInTransaction: !isAutocommit };
+      await this.#judge(before, request, statements, isKept, query);
+      const after = stateAfter(before, statements);
+      this.#state = after.flags.size + after.objects.length === 0 ? NO_STATE : after;
     }
-    for (const { sql } of statements) this.notePrepared(sql);
-    const changes = new Map([...this.#unused, ...made]);
-    for (const [name, isOn] of made) {
-      const isChange =
-        name === 'foreign_keys'
-          ? isLone && (await this.#changesKeys(isOn, steps, query))
-          : isOn !== (this.initial.get(name) ?? false);
-      if (!isChange) changes.delete(name);
-    }
-    this.#ownKeys = made.get('foreign_keys') ?? this.#ownKeys;
-    const isKept = kind === 'in-process' && isLone && isAutocommit;
-    const isUsed = !statements.every(({ sql }) => isSetUp(sql, /^(?:PRAGMA|CREATE)/));
-    this.#unused = isKept || isUsed ? NO_SETTINGS : changes;
-    if (isKept) this.#stepsAtEnd = null;
-    return kind === 'in-process' ? { kind: 'keep', made, lasting: isKept ? changes : NO_SETTINGS } : RUN;
+    for (const sql of statements) this.notePrepared(sql);
+    if (this.#client.kind !== 'in-process') return;
+    const made = settingsAfter(statements, isAutocommit);
+    this.latest = { made, lasting: isKept ? await this.#changesAmong(made, query) : NO_SETTINGS };
   }
 
   /** The stream starts over, for another call. */
   renew(): void {
-    this.#requests = 0;
+    this.#course = 'new';
+    this.#state = NO_STATE;
   }
 
-  /** The stream has closed. */
-  end(): void {
-    const { guard, logger, volume } = this.#client;
-    if (this.#stepsAtEnd !== null) guard?.note(this.#stepsAtEnd);
-    for (const [name, isOn] of this.#unused) {
-      const remedy = `to make it last, address the volume as ${volume.replace(/@|$/, `~${name}=${isOn ? 'on' : 'off'}$&`)}`;
-      logger?.log('warn', `${pragmaText(name, isOn)} had no effect, because its connection ended; ${remedy}`);
-    }
-  }
-
-  /** Returns true if the client's next stream would lack this value of `foreign_keys`. */
-  async #changesKeys(isOn: boolean, steps: readonly RebuildStep[], query: OwnQuery): Promise<boolean> {
-    const { kind, guard } = this.#client;
-    // Tools end a migration by turning foreign keys on, whatever the value was before it.
-    if (kind === 'native' || (isOn && (steps.includes('off') || this.#ownKeys === false))) return false;
-    // This client has described the PRAGMA, so SQLite no longer knows the earlier value.
-    if (kind === 'proxied') return !isOn && guard !== null;
-    return isOn !== (await enforcesForeignKeys(query));
-  }
-
-  async #protectRows(
-    guard: RebuildGuard,
-    statements: readonly SettingStatement[],
-    steps: readonly RebuildStep[],
+  async #judge(
+    before: CallState,
+    request: RequestText,
+    statements: readonly string[],
+    isKept: boolean,
     query: OwnQuery,
-  ): Promise<SettingsVerdict> {
-    const { kind } = this.#client;
-    const offAt = steps.lastIndexOf('off');
-    const [key] = offAt >= 0 && this.endsWithCall !== null ? await keysWithActions(query) : [];
-    if (key !== undefined && (await this.endsWithCall?.())) {
-      guard.note(['off']);
-      const harm = `later statements could delete or change rows of '${key.child}' through its foreign key`;
-      return refuse(`${OFF} would end with this call, so ${harm}`, REMEDY);
+  ): Promise<void> {
+    const { end } = this;
+    if (end === null) return;
+    const rest = end.requests?.flatMap(statementsOf) ?? statements;
+    if (end.requests !== null) this.end = null;
+    let state = stateAfter(before, rest);
+    // Refusing either would undo nothing, and could hide the error that has led to it.
+    if (before.isInTransaction && (state.isInTransaction || transactionEffect(rest[0] ?? '') === 'rollback'))
+      return;
+    if (!before.isInTransaction && end.requests !== null) {
+      // A setting that an earlier request has made is meant for more than this one.
+      const own = stateAfter(NO_STATE, before.flags.size === 0 ? [] : rest).flags;
+      const earlier = [...before.flags]
+        .filter(([flag]) => !own.has(flag))
+        .map(([flag, { isOn }]) => [flag, { isOn, isUsed: false }] as const);
+      state = { ...state, flags: new Map([...state.flags, ...earlier]) };
     }
-    const keys = this.#ownKeys ?? this.kept.get('foreign_keys');
-    const harm = keys === true ? null : await guard.harmOf(statements, query);
-    if (harm !== null) {
-      const nextStep = `${REMEDY}; if you intend this, begin the same call with PRAGMA foreign_keys = ON`;
-      return refuse(
-        `${harm}, because the ${OFF} of an earlier call does not apply to this connection`,
-        nextStep,
-      );
+    const next = {
+      settings: this.initial,
+      mayWrite: this.#client.mayWrite,
+      enforcesForeignKeys: end.enforcesByDefault ?? (() => settingOn(query, 'foreign_keys')),
+      query,
+    };
+    for await (const loss of lossesOf(state, next)) {
+      if ((isKept && isSetting(loss.flag)) || !(await end.loses(loss, request))) continue;
+      const advice = loss.kind === 'setting' && end.advice !== undefined ? `; ${end.advice}` : '';
+      const refusal = new SessionError('BAD_REQUEST', loss.message, loss.nextStep + advice);
+      if (end.requests !== null) this.#refusal = refusal;
+      throw refusal;
     }
-    // A script that ends with its own COMMIT, as a dump does, leaves no rebuild to finish.
-    const last = statements.findLast(({ sql }) => transactionEffect(sql) !== 'rollback');
-    const leavesOff = offAt > steps.lastIndexOf('on') && transactionEffect(last?.sql ?? '') !== 'commit';
-    // The client that replaces another turns foreign keys on too, but that ends no rebuild.
-    const mayReplace = kind === 'native' || (kind === 'proxied' && guard.stage === 'unused');
-    const ignoresOn = mayReplace && keys !== false && offAt < 0;
-    guard.note(steps.filter((step) => step !== 'off' && !(step === 'on' && ignoresOn)));
-    if (leavesOff && (kind === 'native' || kind === 'proxied')) guard.note(steps.slice(offAt));
-    else if (leavesOff && this.#requests === 1) this.#stepsAtEnd = steps.slice(offAt);
-    return RUN;
   }
+
+  async #changesAmong(made: Settings, query: OwnQuery): Promise<Settings> {
+    const changes = new Map<Setting, boolean>();
+    for (const [name, isOn] of made) {
+      const present =
+        name === 'foreign_keys' ? await settingOn(query, 'foreign_keys') : this.initial.get(name);
+      if (isOn !== (present ?? false)) changes.set(name, isOn);
+    }
+    // An ON after an OFF ends a migration.
+    if (this.#state.flags.get('foreign_keys')?.isUsed === true && made.get('foreign_keys') === true)
+      changes.delete('foreign_keys');
+    return changes;
+  }
+}
+
+/** Returns false only if the request sets nothing and creates nothing temporary. */
+function mayLeaveState(request: RequestText): boolean {
+  if (typeof request === 'string') return MAY_LEAVE_STATE.test(request);
+  return request.some(({ statement: { sql } }) => !DATA_VERB.test(sql) && MAY_LEAVE_STATE.test(sql));
+}
+
+/** Returns false only if the requests, which start outside a transaction, also end outside one. */
+function mayStayOpen(requests: readonly RequestText[]): boolean {
+  if (requests.some((request) => typeof request === 'string' && MAY_BEGIN.test(request))) return true;
+  return isOpenAfter(
+    requests.flatMap((request) => (typeof request === 'string' ? [] : statementsOf(request))),
+  );
 }
 
 /** `batch()` wraps its statements in a transaction. */
-function isSetUp(sql: string, head: RegExp): boolean {
-  return head.test(firstWords(sql, 2).join(' ')) || transactionEffect(sql) !== 'other';
-}
-
-function refuse(message: string, nextStep: string): SettingsVerdict {
-  return { kind: 'refuse', error: new SessionError('BAD_REQUEST', message, nextStep) };
+function onlySets(sql: string): boolean {
+  return verbOf(sql) === 'PRAGMA' || transactionEffect(sql) !== 'other';
 }

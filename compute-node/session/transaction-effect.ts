@@ -18,6 +18,15 @@ export function onlyReads(request: RequestText): boolean {
   return statementsOf(request).every(isQuery);
 }
 
+/** True for the steps of `batch()` and `migrate()` in libSQL's clients, which close their stream after it. */
+export function isLibraryBatch(request: RequestText): boolean {
+  if (typeof request === 'string') return false;
+  const steps = request[0]?.statement.sql === 'PRAGMA foreign_keys=off' ? request.slice(1, -1) : request;
+  const [first, commit, last] = [steps[0], steps.at(-2), steps.at(-1)];
+  const effects = [first, commit, last].map((step) => transactionEffect(step?.statement.sql ?? ''));
+  return effects.join() === 'begin,commit,rollback' && last?.condition?.kind === 'not';
+}
+
 /** True if the client expects an open transaction after the request. */
 export function leavesTransactionOpen(request: RequestText, wasOpen: boolean): boolean {
   let isOpen = wasOpen;

@@ -1,24 +1,32 @@
 /**
- * `last_insert_rowid()`, `changes()` and `total_changes()` live in a SQLite connection. When a stream
- * continues on another connection (after a failover, an idle close or a backtrack), they start at 0 there. A
- * request that calls one of them is refused until the stream's own writes have made its value right again.
+ * `last_insert_rowid()`, `changes()` and `total_changes()` live in a SQLite connection, and start at 0 on a new
+ * one. The client may have written on another, in an earlier call or before a failover, an idle close or a
+ * backtrack. A request that calls one of them is refused until the stream's own writes have set its value.
  */
 import type { BatchEvent } from '../engine/api.ts';
 import { foldName } from '../engine/sql/names.ts';
+import { objectChangeOf } from '../engine/sql/object-change.ts';
+import { mayReadWriteCounts } from '../engine/sql/text.ts';
 import { keywordOf } from '../engine/sql/syntax.ts';
 import { tokensOf } from '../engine/sql/tokens.ts';
-import { firstWords, verbOf } from '../engine/sql/words.ts';
+import { verbOf } from '../engine/sql/words.ts';
 import { SessionError } from './errors.ts';
-import { type RequestText, statementsOf } from './transaction-effect.ts';
+import { leavesTransactionOpen, type RequestText, statementsOf } from './transaction-effect.ts';
 
 const COUNTS = ['last_insert_rowid', 'changes', 'total_changes'] as const;
 type Count = (typeof COUNTS)[number];
 
+const FROM_RESULT =
+  'take the row ID and the number of changes from the result of the write, or use RETURNING';
+const INSERTS = /\b(?:INSERT|REPLACE)\b/i;
 const WRITES = /\b(?:INSERT|UPDATE|DELETE|REPLACE)\b/i;
-const NAMES = /last_insert_rowid|changes/i;
 
 export class WriteCounts {
   #hasWritten = false;
+  #hasRun = false;
+  /** True once a statement has set last_insert_rowid(), and changes(). */
+  #hasInserted = false;
+  #hasChanged = false;
   readonly #lost = new Set<Count>();
 
   /** Treats all three values as lost. */
@@ -31,17 +39,25 @@ export class WriteCounts {
     if (this.#hasWritten) this.forget();
   }
 
-  /** Throws if the request would read a lost value. */
+  /** Throws if the request would read a value that is lost, or that only an earlier call can have set. */
   check(request: RequestText): void {
-    if (this.#lost.size === 0) return;
-    const statements = statementsOf(request);
-    if (!statements.some((sql) => NAMES.test(sql))) return;
+    if (!mayReadCounts(request)) return;
+    const statements = statementsOf(request).map(countsIn);
     const lost = new Set(this.#lost);
-    for (const sql of statements) {
-      const { calls, sets } = countsIn(sql);
-      const missed = calls.find((count) => lost.has(count));
-      if (missed !== undefined) throw lostCount(missed);
+    const unset = new Set<Count>();
+    if (!this.#hasInserted) unset.add('last_insert_rowid');
+    if (!this.#hasChanged) unset.add('changes');
+    // Programs read the total before their writes, to subtract it afterwards.
+    if (!this.#hasRun && !statements.some(({ writes }) => writes) && !leavesTransactionOpen(request, false))
+      unset.add('total_changes');
+    for (const { calls, sets, inserts, writes } of statements) {
+      // A driver may ask for both after any write, and use the one that applies.
+      const asksForBoth = !writes && calls.includes('changes') && !unset.has('changes');
+      const missed = calls.find((count) => lost.has(count) || (unset.has(count) && !asksForBoth));
+      if (missed !== undefined) throw lost.has(missed) ? lostCount(missed) : unsetCount(missed);
       for (const count of sets) lost.delete(count);
+      if (inserts) unset.delete('last_insert_rowid');
+      if (writes) unset.delete('changes');
     }
   }
 
@@ -49,6 +65,8 @@ export class WriteCounts {
     if (event.kind !== 'step-end') return;
     const hasRowid = event.lastInsertRowid !== 0n;
     this.#hasWritten ||= hasRowid || event.rowsWritten > 0;
+    this.#hasRun = true;
+    if (!this.#hasInserted) this.#noteWrites(verbOf(sqlOf(event.step)));
     if (this.#lost.size === 0) return;
     if (hasRowid) this.#lost.delete('last_insert_rowid');
     if (this.#lost.has('changes') && countsIn(sqlOf(event.step)).sets.includes('changes'))
@@ -58,34 +76,68 @@ export class WriteCounts {
   /** A script reports no events, so its text decides. */
   noteScript(sql: string, hasSucceeded: boolean): void {
     this.#hasWritten ||= WRITES.test(sql);
+    this.#hasRun = true;
+    if (hasSucceeded) this.#noteWrites(sql);
     if (!hasSucceeded || this.#lost.size === 0) return;
     for (const statement of statementsOf(sql)) {
       for (const count of countsIn(statement).sets) this.#lost.delete(count);
     }
   }
+
+  #noteWrites(text: string): void {
+    this.#hasInserted ||= INSERTS.test(text);
+    this.#hasChanged ||= WRITES.test(text);
+  }
 }
 
-/** The functions that a statement calls, and those whose value it sets when it succeeds. */
-function countsIn(sql: string): { readonly calls: readonly Count[]; readonly sets: readonly Count[] } {
+export function mayReadCounts(request: RequestText): boolean {
+  if (typeof request === 'string') return mayReadWriteCounts(request);
+  return request.some(({ statement }) => mayReadWriteCounts(statement.sql));
+}
+
+interface CountUse {
+  /** The functions that a statement calls, and those whose value it is sure to set when it succeeds. */
+  readonly calls: readonly Count[];
+  readonly sets: readonly Count[];
+  readonly inserts: boolean;
+  readonly writes: boolean;
+}
+
+function countsIn(sql: string): CountUse {
   const tokens = tokensOf(sql);
   const words = tokens.map(keywordOf);
-  const head = firstWords(sql, 3).join(' ');
-  if (/^CREATE (?:TEMP |TEMPORARY )?(?:TRIGGER|VIEW)\b/.test(head)) return { calls: [], sets: [] };
-  const called = tokens
-    .filter((_, i) => words[i + 1] === '(' && words[i + 2] === ')')
-    .map(({ text }) => foldName(text));
-  const calls = COUNTS.filter((count) => called.includes(count));
   const verb = verbOf(sql);
-  if (verb === 'UPDATE' || verb === 'DELETE') return { calls, sets: ['changes'] };
-  if (verb !== 'INSERT' && verb !== 'REPLACE') return { calls, sets: [] };
+  const [inserts, writes] = [INSERTS.test(verb), WRITES.test(verb)];
+  const fills = objectChangeOf(sql)?.type === 'TABLE' && words.includes('SELECT');
+  // A definition only stores its calls, and RETURNING sees the statement's own row.
+  const isStored = /^(?:CREATE|ALTER|EXPLAIN)$/.test(verb) && !fills;
+  const end = inserts && words.includes('RETURNING') ? words.indexOf('RETURNING') : words.length;
+  const called = tokens
+    .filter((_, i) => !isStored && i < end && words[i + 1] === '(' && words[i + 2] === ')')
+    .map(({ text }) => foldName(text));
   const mayInsertNothing = words.includes('IGNORE') || words.includes('CONFLICT');
-  return { calls, sets: mayInsertNothing ? ['changes'] : ['changes', 'last_insert_rowid'] };
+  const sets: readonly Count[] =
+    inserts && !mayInsertNothing ? ['changes', 'last_insert_rowid'] : ['changes'];
+  return {
+    calls: COUNTS.filter((count) => called.includes(count)),
+    sets: writes ? sets : [],
+    inserts,
+    writes,
+  };
+}
+
+function unsetCount(count: Count): SessionError {
+  return new SessionError(
+    'BAD_REQUEST',
+    `no write on this connection has set ${count}(), and the value of an earlier call has ended with that call`,
+    `${FROM_RESULT}, or send both statements in one batch() or transaction`,
+  );
 }
 
 function lostCount(count: Count): SessionError {
   return new SessionError(
     'UNAVAILABLE',
     `the value of ${count}() was lost when this connection was reopened after a failover, a restart, an idle close or a backtrack`,
-    'take the row ID and the number of changes from the result of the write, or use RETURNING',
+    FROM_RESULT,
   );
 }

@@ -54,23 +54,6 @@ export function createLogger(options: LoggerOptions = {}): Logger {
 /** Discards everything. Tests, and tools that report in other ways, use it. */
 export const silentLogger: Logger = { log: () => {}, with: () => silentLogger };
 
-/** Logs each message once in a period, and at most `maxMessages` of them, so that clients cannot flood the log. */
-export function limitedLogger(logger: Logger, periodMs: number, maxMessages: number): Pick<Logger, 'log'> {
-  const logged = new Set<string>();
-  let untilMs = 0;
-  return {
-    log(level, message, fields) {
-      if (performance.now() >= untilMs) {
-        logged.clear();
-        untilMs = performance.now() + periodMs;
-      }
-      if (logged.has(message) || logged.size >= maxMessages) return;
-      logged.add(message);
-      logger.log(level, message, fields);
-    },
-  };
-}
-
 export function isLogLevel(text: string): text is LogLevel {
   return Object.hasOwn(RANK, text);
 }

@@ -346,7 +346,7 @@ describe('trying a change', () => {
     expect(
       await run('UPDATE city SET people = 1; BEGIN; DELETE FROM city; SELECT nothing_here; COMMIT'),
     ).toContain('statement 4 of 5 failed');
-    expect(await run('PRAGMA foreign_keys = OFF')).toContain('would end with this call');
+    expect(await run('PRAGMA query_only = ON')).toContain('would end with this call');
     expect(await run('VACUUM')).toContain('"statements":1');
     expect(await sql(scratch, 'SELECT sum(people) FROM city')).toEqual([[2n]]);
   });

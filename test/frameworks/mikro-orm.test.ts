@@ -37,7 +37,7 @@ it.runIf(canRun)("gives MikroORM's schema update a file's rows, or behind a prox
   expect(direct).toEqual(file);
   expect(withSetting).toEqual({ ...file, afterDelete: file.books });
   expect(proxied).toMatchObject({
-    error: expect.stringContaining("would delete or change rows of 'book'"),
+    error: expect.stringContaining('--public-url'),
     books: file.books,
   });
 });

@@ -1,4 +1,4 @@
-/** A setting lasts for its connection, or for the client if its URL has it. A rebuild that has lost its setting fails before any harm. */
+/** State lasts for its connection, and a setting for the client if its URL has it. A call whose state would be lost fails. */
 import { request } from 'node:http';
 import { json } from 'node:stream/consumers';
 import { type Client, createClient } from '@libsql/client';
@@ -7,10 +7,9 @@ import { afterAll, beforeEach, describe, expect, it, onTestFinished } from 'vite
 import { InProcessClient } from '../../client/client.ts';
 import { HranaSqlClient } from '../../client/remote/hrana-client.ts';
 import { parseTarget } from '../../client/remote/target.ts';
-import { statementsIn } from '../../compute-node/engine/sql/script.ts';
 import { startBalancer } from '../support/network/balancer.ts';
 import { startEngineServer } from '../support/clients/engine-server.ts';
-import { startTestServer } from '../support/clients/hrana-server.ts';
+import { postJson, startTestServer } from '../support/clients/hrana-server.ts';
 import { type RemoteObject, startReplicaProcess } from '../support/clients/replica-process.ts';
 
 const server = await startEngineServer();
@@ -40,7 +39,6 @@ const enforce = (foreignKeys: boolean): void =>
 
 beforeEach(async () => {
   enforce(true);
-  server.sessions.lostSettings.clear();
   await observer.executeMultiple(EMPTY + SCHEMA);
 });
 
@@ -77,14 +75,12 @@ describe('the native client', () => {
   };
 
   it.each(Object.entries(PROGRAMS))(
-    "gets an error behind a proxy, and otherwise a file's rows: %s",
+    "loses no rows behind a proxy, and otherwise gets a file's: %s",
     async (title, program) => {
       const proxied = await open(proxy.url);
-      // A DELETE after a lost PRAGMA looks like another client's. Only a setting in the URL helps there.
-      if (!title.startsWith('deletions')) await expect(program(proxied)).rejects.toThrow('BAD_REQUEST');
+      if (title === 'a rebuild in two scripts') await program(proxied);
+      else await expect(program(proxied)).rejects.toThrow('BAD_REQUEST');
       expect(await rowsOf()).toBe(UNTOUCHED);
-      if (title === 'a rebuild in a transaction') await run(proxied, 'ROLLBACK');
-      await run(proxied, ON);
       await observer.executeMultiple(EMPTY + SCHEMA);
       const file = await open(':memory:');
       await exec(file, SCHEMA);
@@ -94,24 +90,12 @@ describe('the native client', () => {
     },
   );
 
-  it('adds a column behind a proxy, and can drop a parent afterwards', async () => {
-    await run(await open(proxy.url), OFF, 'ALTER TABLE author ADD born', ON, COPY, 'DROP TABLE author');
-    expect((await observer.execute('SELECT * FROM book')).rows).toEqual([]);
-  });
-
-  it('cannot rebuild behind a proxy after a replacement of the client', async () => {
-    await run(await open(proxy.url), ON, OFF);
-    await expect(run(await open(proxy.url), ON, COPY, ...SWAP)).rejects.toThrow("rows of 'book'");
-  });
-
-  it('cannot rebuild behind a proxy at another compute node', async () => {
-    const other = await startTestServer({ engine: server.engine });
-    const otherProxy = await startBalancer([other.url]);
-    onTestFinished(() => otherProxy.close().then(() => other.close()));
-    await run(await open(proxy.url), ON, OFF);
-    await expect(run(await open(otherProxy.url), COPY, ...SWAP)).rejects.toThrow("rows of 'book'");
-    await run(await open(proxy.url), ON);
-    await run(await open(otherProxy.url), 'DROP TABLE author');
+  it('cannot write behind a proxy with a setting that the write would end', async () => {
+    const db = await open(proxy.url);
+    await db.call('pragma', 'foreign_keys = OFF');
+    await expect(run(db, "REPLACE INTO author VALUES (3, 'c')")).rejects.toThrow('--public-url');
+    await run(db, ON, DELETE);
+    expect(await rowsOf()).toBe('2.0 2.0');
   });
 
   it.each(['direct', 'proxied'])('has the settings of its URL: %s', async (way) => {
@@ -153,19 +137,10 @@ describe('the native client', () => {
     expect(await rowsOf()).toBe('2.0 3.0');
   });
 
-  it('cannot finish the rebuild of a client that it has replaced, until that one has ended it', async () => {
-    const [first, second] = [await open(), await open()];
-    await run(first, OFF, COPY);
-    await expect(run(second, ON, ...SWAP)).rejects.toThrow("rows of 'book'");
+  it('finishes the rebuild of a client that it has replaced', async () => {
+    await run(await open(), OFF, COPY);
+    await run(await open(), ON, ...SWAP);
     expect(await rowsOf()).toBe(UNTOUCHED);
-    await run(first, ON);
-    await run(second, 'DROP TABLE author');
-  });
-
-  it('drops a table after another client has loaded a dump', async () => {
-    await exec(await open(), DUMP);
-    await run(await open(), COPY, ...SWAP);
-    expect(await rowsOf()).toBe('3.0 0.0');
   });
 
   it('gets no address that could expose its token', async () => {
@@ -176,14 +151,15 @@ describe('the native client', () => {
     });
     onTestFinished(() => secured.close());
     const body = JSON.stringify({ requests: [{ type: 'sequence', sql: OFF }, { type: 'close' }] });
-    const isGiven = async (host: string): Promise<boolean> => {
+    const isGiven = async (host: string, more = {}, url = secured.url): Promise<boolean> => {
       const headers = {
         authorization: 'Bearer secret',
         'x-libsql-client-version': 'libsql-remote-0.9.30',
         host,
         'content-length': body.length,
+        ...more,
       };
-      const sent = request(`${secured.url}/v3/pipeline`, { method: 'POST', headers });
+      const sent = request(`${url}/v3/pipeline`, { method: 'POST', headers });
       sent.removeHeader('connection');
       const reply = await new Promise((resolve) =>
         sent.end(body).on('response', (response) => resolve(json(response))),
@@ -192,7 +168,11 @@ describe('the native client', () => {
     };
     const { host, port } = new URL(secured.url);
     const hosts = [host, 'node.test:1', `balancer.test:${port}`, '127.0.0.1', '127.0.0.1:1'];
-    expect(await Promise.all(hosts.map(isGiven))).toEqual([true, true, false, false, false]);
+    expect(await Promise.all(hosts.map((one) => isGiven(one)))).toEqual([true, true, false, false, false]);
+    const forwarded = { 'x-forwarded-proto': 'http' };
+    expect(await isGiven('127.0.0.1:1', forwarded)).toBe(false);
+    for (const one of ['127.0.0.1:1', '127.0.0.1', new URL(server.url).host])
+      expect(await isGiven(one, forwarded, server.url)).toBe(one === '127.0.0.1:1');
   });
 });
 
@@ -236,7 +216,7 @@ describe.each(['http', 'ws', 'in-process'])('a client with a connection for each
 
   it.each([
     [OFF, DELETE, ON, 'DELETE FROM author'],
-    [EMPTY, OFF, SCHEMA, COPY, ...SWAP],
+    [OFF, COPY, ...SWAP],
   ])('keeps a lone OFF, or refuses it: %s; %s', (...calls) => expectKeptOrRefused(calls));
 
   const USES = [
@@ -265,35 +245,70 @@ describe.each(['http', 'ws', 'in-process'])('a client with a connection for each
     expect(await rowsOf()).toBe(await rowsOf(file));
   });
 
-  it.each(USES)('keeps a lone %s, or accepts it with one warning', async (name, ...calls) => {
+  it.each(USES)('keeps a lone %s, or refuses it', async (name, ...calls) => {
     enforce(name !== 'foreign_keys');
     const pragma = `PRAGMA ${name} = ON`;
-    const volume = `lone-${kind}`;
-    if (kind === 'in-process') await expectFileRows([pragma, ...calls], volume);
-    else await run(open(volume), [`CREATE ${TRIGGER}`, pragma, pragma, ROWS]);
-    const warnings = server.logged.filter((line) => line.includes(`${volume}~${name}=on`));
-    expect(warnings).toHaveLength(kind === 'in-process' ? 0 : 1);
+    if (kind === 'in-process') await expectFileRows([pragma, ...calls]);
+    else await expect(open().execute(pragma)).rejects.toThrow(`~${name}=on`);
+    await open(`main~${name}=on`).execute(pragma);
   });
 
-  it('gets a warning only for a setting that no statement has used', async () => {
-    const client = open(`used-${kind}~query_only=off`);
-    await client.migrate([]);
-    await run(client, [
-      ON,
-      `PRAGMA query_only = ON; ${ROWS}`,
-      `PRAGMA recursive_triggers = ON; ${COPY}`,
-      ROWS,
-    ]);
-    expect(server.logged.filter((line) => line.includes(`used-${kind}`))).toEqual([
-      expect.stringContaining('PRAGMA recursive_triggers = ON had no effect'),
-    ]);
+  const HIDING = 'CREATE TEMP TABLE Author AS SELECT * FROM main.author';
+
+  it.each([
+    'BEGIN',
+    `SAVEPOINT s; ${DELETE}`,
+    `${DELETE}; BEGIN; DELETE FROM book`,
+    `${DELETE}; PRAGMA query_only = ON`,
+    `PRAGMA case_sensitive_like = ON; ${DELETE}`,
+    `${OFF}; SELECT 1`,
+    'PRAGMA reverse_unordered_selects = 1',
+    'CREATE TABLE temp.scratch (a)',
+    `${HIDING}; ${DELETE}`,
+    'CREATE TEMP TABLE a AS SELECT 1; SELECT * FROM a; ALTER TABLE a RENAME TO book',
+    `CREATE TEMP TABLE copy (a); SELECT * FROM copy; ${COPY}`,
+    `CREATE TEMP ${TRIGGER}; ${DELETE}`,
+    `${DELETE}; INSERT INTO book VALUES (last_insert_rowid())`,
+    'SELECT changes()',
+    'SELECT total_changes()',
+  ])('is refused a call that counts on another: %s', (script) => expectRefusal([script]));
+
+  it.each([HIDING, 'PRAGMA reverse_unordered_selects = ON'])(
+    'commits no transaction that leaves %s',
+    async (sql) => {
+      const client = open();
+      for (const method of ['batch', 'migrate'] as const)
+        await expect(client[method]([DELETE, sql])).rejects.toThrow('would end with this call');
+      const transaction = await client.transaction('write');
+      for (const statement of [DELETE, sql]) await transaction.execute(statement);
+      await expect(transaction.commit()).rejects.toThrow('would end with this call');
+      expect(await rowsOf()).toBe(UNTOUCHED);
+    },
+  );
+
+  it('uses a temporary table and the counts throughout a transaction', async () => {
+    const transaction = await open().transaction('write');
+    await transaction.executeMultiple('INSERT INTO author (id) VALUES (7)');
+    for (const sql of ['INSERT INTO book VALUES (last_insert_rowid())', HIDING, DELETE, 'DROP TABLE author'])
+      await transaction.execute(sql);
+    await transaction.commit();
+    expect(await rowsOf()).toBe('10.0 10.0');
   });
+
+  it('keeps or refuses a lone OFF before the schema exists', async () => {
+    const calls = [EMPTY, OFF, SCHEMA, DELETE];
+    if (kind === 'in-process') await expectFileRows(calls);
+    else await expect(run(open(), calls)).rejects.toThrow('~foreign_keys=off');
+  });
+
+  it('may turn foreign keys off alone if no key has an action', () =>
+    expectFileRows([EMPTY + SCHEMA.replace('ON DELETE CASCADE', ''), OFF, 'DELETE FROM book']));
 
   it('leaves foreign keys off after a migration on a volume that does not enforce them', async () => {
     enforce(false);
     const client = open();
     await client.migrate([]);
-    await run(client, [DELETE, OFF, COPY, ...SWAP, ON]);
+    await run(client, [DELETE, OFF, COPY, ...SWAP]);
     expect(await rowsOf()).toBe('2.0 3.0');
   });
 
@@ -304,6 +319,7 @@ describe.each(['http', 'ws', 'in-process'])('a client with a connection for each
       await client.execute(sql);
       await open().execute(ON);
     }
+    if (kind !== 'in-process') await client.execute(ON);
     const transaction = await client.transaction('write');
     await transaction.execute(DELETE);
     await transaction.commit();
@@ -318,32 +334,9 @@ describe.each(['http', 'ws', 'in-process'])('a client with a connection for each
       await turnOff();
       await run(client, ['DROP TABLE author', 'DROP TABLE book', SCHEMA]);
     }
-    const rebuild = async (): Promise<void> => {
-      for (const sql of [COPY, ...SWAP]) await turnOff().then(() => client.execute(sql));
-    };
-    await (kind === 'in-process' ? rebuild() : expect(rebuild()).rejects.toThrow('~foreign_keys=off'));
+    for (const sql of [COPY, ...SWAP]) await turnOff().then(() => client.execute(sql));
     expect(await rowsOf()).toBe(UNTOUCHED);
   });
-
-  it.each([
-    [`${OFF}; ${COPY}`, ...SWAP],
-    [`${OFF}; SELECT 1`, [COPY, ...SWAP].join(';')],
-    [
-      `${OFF}; SELECT 1`,
-      'ALTER TABLE author RENAME TO copy; CREATE TABLE author (id); DROP TABLE IF EXISTS main."Copy"',
-    ],
-  ])('refuses what would do harm without an earlier call: %s; %s', (...calls) => expectRefusal(calls));
-
-  it.each([
-    [DUMP, COPY, 'DROP TABLE author'],
-    [`${OFF}; SELECT 1`, 'DROP TABLE author'],
-    ['PRAGMA legacy_alter_table = ON; SELECT 1', 'ALTER TABLE author RENAME TO copy'],
-    [`CREATE TEMP ${TRIGGER}`, 'CREATE TEMP TABLE IF NOT EXISTS Author (id)'],
-    [
-      `${OFF}; CREATE TABLE copy (id PRIMARY KEY, up REFERENCES copy ON DELETE CASCADE); INSERT INTO copy VALUES (1, 1)`,
-      'DROP TABLE copy',
-    ],
-  ])('runs what is no rebuild: %s; %s', (...calls) => expect(run(open(), calls)).resolves.toBeUndefined());
 
   it('changes auto_vacuum with a VACUUM in the next call', async () => {
     for (const mode of [1, 0]) {
@@ -353,23 +346,25 @@ describe.each(['http', 'ws', 'in-process'])('a client with a connection for each
   });
 
   it.each([
-    [ON, 'PRAGMA journal_mode = WAL', 'PRAGMA recursive_triggers = ON', 'PRAGMA query_only = OFF', DELETE],
-    [COPY, ...SWAP],
-    [`${OFF}; ${COPY}`, [OFF, ...SWAP].join(';')],
+    [ON, 'PRAGMA journal_mode = WAL', 'PRAGMA cache_size = 100', 'PRAGMA query_only = OFF', DELETE],
+    [`${OFF}; ${COPY}`, ...SWAP],
+    [`${OFF}; BEGIN; ${COPY}; ${SWAP[0]}; COMMIT`, SWAP.slice(1).join(';')],
     [`${OFF}; ${COPY}`, [ON, ...SWAP].join(';')],
-    [`${OFF}; ${COPY}; ${ON}`, ...SWAP],
-    [DUMP, ON, COPY, ...SWAP],
-    [`${OFF}; DELETE FROM book`, COPY, ...SWAP],
-    [`${OFF}; SELECT 1`, `DROP TABLE author; DROP TABLE book; ${SCHEMA}`],
+    [DUMP, 'DELETE FROM book'],
+    [`DROP TABLE author; DROP TABLE book; ${SCHEMA}`, DELETE],
     [`BEGIN; ${OFF}; COMMIT`, DELETE],
-    ['CREATE TEMP TABLE scratch (a)', DELETE],
+    [`${HIDING}; ${DELETE}; DROP TABLE author`, DELETE],
+    [`BEGIN; ${HIDING}; ROLLBACK`, DELETE],
+    ['CREATE TEMP TABLE ids AS SELECT 1; DELETE FROM author WHERE id IN ids', DELETE],
+    ["PRAGMA case_sensitive_like = ON; DELETE FROM author WHERE name LIKE 'A'", ROWS],
+    ['INSERT OR IGNORE INTO author (id) VALUES (7); INSERT INTO book VALUES (last_insert_rowid())', ROWS],
   ])("gets a file's rows: %s; %s", (...calls) => expectFileRows(calls));
 
-  it('keeps or accepts a lone setting in a batch', async () => {
+  it('keeps or refuses a lone setting in a batch', async () => {
     const client = open();
     await client.batch([ON, 'PRAGMA query_only = OFF']);
     const deleting = client.batch(['PRAGMA query_only = ON']).then(() => client.execute(DELETE));
-    await (kind === 'in-process' ? expect(deleting).rejects.toThrow('SQLITE_READONLY') : deleting);
+    await expect(deleting).rejects.toThrow(kind === 'in-process' ? 'SQLITE_READONLY' : '~query_only=on');
   });
 
   it("keeps a client's settings from another", async () => {
@@ -379,31 +374,71 @@ describe.each(['http', 'ws', 'in-process'])('a client with a connection for each
   });
 });
 
-it('allows a DROP TABLE after a connection of several requests has ended with foreign keys off', async () => {
-  const streams = server.sessions.count;
-  const socket = openWs(server.url.replace('http', 'ws'));
-  await socket.getVersion();
-  const stream = socket.openStream();
-  await stream.run('SELECT 1');
-  await stream.sequence(`${OFF}; ${COPY}`);
-  socket.close();
-  await expect.poll(() => server.sessions.count).toBeLessThanOrEqual(streams);
-  await observer.execute('DROP TABLE author');
-  expect((await observer.execute('SELECT * FROM book')).rows).toEqual([]);
+it.each(['query_only = ON', 'foreign_keys = OFF'])(
+  'lets a stream that goes on begin with %s',
+  async (setting) => {
+    const socket = openWs(server.url.replace('http', 'ws'));
+    onTestFinished(() => socket.close());
+    await socket.getVersion();
+    const stream = socket.openStream();
+    await stream.run(`PRAGMA ${setting}`);
+    await stream.run(DELETE).catch(() => undefined);
+    expect(await rowsOf()).toBe(setting.startsWith('query') ? UNTOUCHED : '2.0 3.0');
+  },
+);
+
+it('refuses every request of a pipeline that would lose its state', async () => {
+  const requests = [DELETE, 'BEGIN'].map((sql) => ({ type: 'execute', stmt: { sql } }));
+  const { body } = await postJson(`${server.url}/main/v2/pipeline`, {
+    requests: [...requests, { type: 'close' }],
+  });
+  expect(body.results).toMatchObject([{ type: 'error' }, { type: 'error' }, { type: 'ok' }]);
+  expect(await rowsOf()).toBe(UNTOUCHED);
 });
 
-it.each(['loads', 'drops'])('allows a DROP TABLE after a lost setting, if a command %s', async (part) => {
-  const command = async (script: string): Promise<void> => {
-    const streams = server.sessions.count;
-    const client = await HranaSqlClient.open(parseTarget(server.url, null));
-    await client.run([...statementsIn(script)], () => undefined);
-    client.close();
-    await expect.poll(() => server.sessions.count).toBeLessThanOrEqual(streams);
+describe("Go's client, whose pool closes the stream between two calls", () => {
+  /** Sends that client's headers in their order, and follows `base_url` as it does. */
+  const goClient = (base: string) => async (sql: string) => {
+    const url = new URL(base);
+    url.pathname = `${url.pathname.replace(/\/$/, '')}/v2/pipeline`;
+    const body = JSON.stringify({ requests: [{ type: 'execute', stmt: { sql } }] });
+    const headers = {
+      Host: url.host,
+      'User-Agent': 'Go-http-client/1.1',
+      'Content-Length': body.length,
+      'X-Libsql-Client-Version': 'libsql-remote-go-unknown',
+      'Accept-Encoding': 'gzip',
+    };
+    const sent = request(url, { method: 'POST', headers });
+    sent.removeHeader('connection');
+    const reply = (await new Promise<unknown>((resolve) =>
+      sent.end(body).on('response', (response) => resolve(json(response))),
+    )) as { base_url: string | null; results: { error?: { message: string } }[] };
+    base = reply.base_url ?? base;
+    if (reply.results[0]?.error) throw new Error(reply.results[0].error.message);
   };
-  const application = (script: string) => observer.executeMultiple(script);
-  await (part === 'loads' ? command : application)(`${OFF}; SELECT 1`);
-  await (part === 'drops' ? command : application)([COPY, ...SWAP].join(';'));
-  expect(await rowsOf()).toBe('3.0 0.0');
+
+  it('keeps its settings', async () => {
+    const go = goClient(`${server.url}/main/`);
+    for (const sql of [
+      OFF,
+      'PRAGMA case_sensitive_like = ON',
+      "DELETE FROM author WHERE name LIKE 'B'",
+      DELETE,
+    ])
+      await go(sql);
+    expect(await rowsOf()).toBe('2.0 3.0');
+    for (const sql of [ON, 'PRAGMA case_sensitive_like = 0', "DELETE FROM author WHERE name LIKE 'B'"])
+      await go(sql);
+    expect(await rowsOf()).toBe('0.0 1.0');
+    await expect(go('CREATE TEMP TABLE book (a)')).rejects.toThrow("the real 'book'");
+  });
+
+  it('is refused a setting behind a proxy', async () => {
+    const go = goClient(`${proxy.url}/main/`);
+    await expect(go(OFF)).rejects.toThrow('~foreign_keys=off');
+    for (const sql of [ON, 'CREATE TEMP TABLE scratch (a)', 'BEGIN']) await go(sql);
+  });
 });
 
 it.each([

@@ -79,7 +79,7 @@ describe('version 1 and the legacy interface', () => {
     const response = await postJson(url, { statements: ['begin', 'insert into unended values (1)'] });
     expect(response).toMatchObject({
       status: 400,
-      body: { message: expect.stringContaining('left a transaction open') },
+      body: { message: expect.stringContaining('leave a transaction open') },
     });
     expect((await one('select count(*) from unended')).response.result.rows).toEqual([[integer(0)]]);
   });

@@ -74,7 +74,7 @@ describe.each([
   });
 
   it('the JDBC driver cannot begin a transaction', async () => {
-    await expect(jdbc(url, 'BEGIN')).rejects.toThrow('left a transaction open');
+    await expect(jdbc(url, 'BEGIN')).rejects.toThrow('leave a transaction open');
   });
 
   it('the JDBC driver gets the version, its rows and the primary key', async () => {
@@ -97,8 +97,7 @@ describe.each([
 
   it("Go's client keeps its URL, and rolls a transaction back", async () => {
     const stream = { baton: undefined };
-    for (const sql of ['PRAGMA foreign_keys = OFF', 'BEGIN', 'INSERT INTO city VALUES (99, 0)', 'ROLLBACK'])
-      await go(url, sql, stream);
+    for (const sql of ['BEGIN', 'INSERT INTO city VALUES (99, 0)', 'ROLLBACK']) await go(url, sql, stream);
     expect(await go(url, 'SELECT * FROM city WHERE id = 99')).toEqual([]);
   });
 

@@ -19,7 +19,6 @@ import { SCHEMA_COOKIE_AT, u32 } from '../database-file/sqlite-header.ts';
 import { packChanges } from '../mtr-packing.ts';
 import { MaxSize } from '../worker/handle/size-limit.ts';
 import { type HandleEnvironment, type HandleUser, SqlHandle } from '../worker/handle/sql-handle.ts';
-import { VolumeNotes } from '../worker/handle/volume-notes.ts';
 import { Output } from '../worker/output.ts';
 import type { Reader } from '../worker/vfs/page-source.ts';
 import type { VolumeView } from '../worker/vfs/volume-file.ts';
@@ -133,9 +132,8 @@ export class AttemptRunner implements HandleUser {
       statementBudget: sqlite.bindings.statementBudget,
       enforcesForeignKeys: () => volume.enforcesForeignKeys,
       recordsFates: () => false,
-      onDropCascade: () => {},
       maxSize: new StrictSize(),
-      notes: new VolumeNotes(),
+      notes: { autoVacuum: null },
       overlay: { maxPages: () => maxPages, spillsTo: () => null },
     };
   }

@@ -15,14 +15,14 @@ export interface ForeignKey {
   readonly onUpdate: string;
 }
 
-/** Returns a query with one row for each key. `schema` is `main` or `temp`. */
-export function foreignKeysQuery(schema = 'main'): string {
+/** Returns a query with one row for each key. `schema` is `main` or `temp`, and `filter` is a condition on the child's entry `s`. */
+export function foreignKeysQuery(schema = 'main', filter = '1'): string {
   return `SELECT s.name, k.id, coalesce(p.name, k."table"), json_group_array(k."from" ORDER BY k.seq),
       json_group_array(coalesce(c.name, k."to") ORDER BY k.seq), count(c.name), k.on_delete, k.on_update
     FROM ${schema}.sqlite_schema s, pragma_foreign_key_list(s.name, '${schema}') k
       LEFT JOIN ${schema}.sqlite_schema p ON p.type = 'table' AND p.rootpage > 0 AND p.name = k."table" COLLATE NOCASE
       LEFT JOIN pragma_table_xinfo(p.name, '${schema}') c ON coalesce(c.name = k."to" COLLATE NOCASE, c.pk = k.seq + 1)
-    WHERE s.type = 'table' AND s.rootpage > 0 GROUP BY s.name, k.id`;
+    WHERE s.type = 'table' AND s.rootpage > 0 AND ${filter} GROUP BY s.name, k.id`;
 }
 
 export function foreignKeyOf(row: readonly unknown[]): ForeignKey {

@@ -31,6 +31,11 @@ export function mayReadWriteCounts(sql: string): boolean {
   return COUNT_CALL.test(sql);
 }
 
+/** Reads the argument of a PRAGMA that takes a boolean. SQLite reads every other value as false. */
+export function isTrue(argument: string): boolean {
+  return /^(?:on|yes|true|0*[1-9].*|0x0*[1-9a-f].*)$/i.test(argument);
+}
+
 /** Returns true for `PRAGMA [schema.]name` without an argument. */
 export function isPragmaQuery(sql: string, name: string): boolean {
   const tokens = tokensOf(sql).filter(({ kind }) => kind !== 'semicolon');

@@ -15,7 +15,6 @@ export const TRACELESS_PRAGMAS: ReadonlySet<string> = new Set([
   'table_info',
   'table_list',
   'table_xinfo',
-  'tidemark_note',
   'user_version',
   'wal_checkpoint',
 ]);

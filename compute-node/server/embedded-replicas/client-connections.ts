@@ -64,7 +64,7 @@ export class ClientConnections {
   open(key: string, name: string, caller: Caller): ReplicaConnection {
     const { sessions, resolveVolume } = this.#context;
     const connectOptions = { isNearby: false, grants: caller.grants, client: caller };
-    const settings = settingsFor(this.#context, { volume: name }, caller, 'native');
+    const settings = settingsFor({ volume: name }, caller, 'native');
     const stream = sessions.open(connector(resolveVolume, name, connectOptions), settings, name);
     // The client may have written on an earlier connection, so `last_insert_rowid()` must not return 0.
     stream.replaceAnother();

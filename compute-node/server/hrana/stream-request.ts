@@ -5,6 +5,7 @@ import { type Lsn, NO_LSN } from '../../../src/log/lsn.ts';
 import type { Statement, Step } from '../../engine/api.ts';
 import type { Consistency } from '../../session/consistency.ts';
 import type { BatchRequest, SessionStream } from '../../session/session-stream.ts';
+import type { RequestText } from '../../session/transaction-effect.ts';
 import type { BufferAccount } from './buffer-budget.ts';
 import { failureOf, ResultCollector } from './collect-result.ts';
 import { type DecodeContext, decodeBatch, decodeSql, decodeStmt } from './decode-stmt.ts';
@@ -49,6 +50,12 @@ export function decodeStreamRequest(
 
 export function stepsOf(request: StepsRequest): readonly Step[] {
   return request.kind === 'batch' ? request.steps : [{ statement: request.statement, condition: null }];
+}
+
+/** Returns the batch or the script that the request runs, if any. */
+export function textsOf(request: StreamRequest): readonly RequestText[] {
+  if (request.kind === 'execute' || request.kind === 'batch') return [stepsOf(request)];
+  return request.kind === 'sequence' ? [request.sql] : [];
 }
 
 /** Returns the SQL texts that the request runs. */

@@ -2,7 +2,8 @@
  * Gives libSQL's native client the one connection that its program expects. The client closes its stream after every
  * write outside a transaction, and even inside one if the statement was prepared before it. Only the `base_url` of a
  * response outlasts that, so this URL holds the client's `PRAGMA foreign_keys` and the baton of its open transaction.
- * The client refuses other lasting settings itself.
+ * The client refuses other lasting settings itself. Go's client closes its stream between any two calls, and keeps all
+ * its settings in the same way.
  *
  * Invariants
  * 1. The state travels with the client, so it reaches no other client, and outlives any compute node.
@@ -13,23 +14,25 @@ import type { IncomingMessage } from 'node:http';
 import { TLSSocket } from 'node:tls';
 import { endsTransaction, isOpenAfter } from '../../engine/sql/transaction-statement.ts';
 import { SessionError } from '../../session/errors.ts';
-import { NO_SETTINGS, type Settings } from '../../session/pragma-settings.ts';
+import { SETTINGS, type Setting, type Settings } from '../../session/pragma-settings.ts';
 import { queryOf } from '../transport/request-target.ts';
 import type { ServerContext } from './server-context.ts';
 
 const VERSION_HEADER = 'x-libsql-client-version';
 /** The client sends exactly these headers, in this order and case. A proxy adds to them or rewrites them. */
 const OWN_HEADERS = /^authorization x-libsql-client-version (?:x-namespace )?host content-length$/;
-/** Not all versions before 0.9, or of Go's client, accept a query in `base_url`. */
-const OLD_VERSION = /^libsql-remote-(?:0\.[0-8]\.|go-)/;
+const GO_HEADERS =
+  /^Host User-Agent Content-Length (?:Authorization )?X-Libsql-Client-Version Accept-Encoding$/;
+/** Not all versions before 0.9 accept a query in `base_url`. */
+const OLD_VERSION = /^libsql-remote-0\.[0-8]\./;
 const ORIGIN = 'tidemark-origin';
-const FOREIGN_KEYS = 'tidemark-foreign-keys';
 const BATON = 'tidemark-baton';
 
 /** The remedy for a client whose origin is unknown. */
-const ORIGIN_ADVICE = `behind a proxy, start the compute nodes with --public-url, or add ?${ORIGIN}=PROXY-URL to the client's URL`;
+export const ORIGIN_ADVICE = `behind a proxy, start the compute nodes with --public-url, or add ?${ORIGIN}=PROXY-URL to the client's URL`;
 
 export interface NativeClient {
+  readonly isGo: boolean;
   /** The scheme, host and port that the client uses, or null if they are unknown (invariant 2). */
   readonly origin: string | null;
   readonly kept: Settings;
@@ -42,11 +45,13 @@ export function nativeClientOf(context: ServerContext, request: IncomingMessage)
   const version = request.headers[VERSION_HEADER];
   if (typeof version !== 'string' || !version.startsWith('libsql-remote-')) return null;
   const query = queryOf(request.url ?? '');
-  const foreignKeys = query.get(FOREIGN_KEYS);
+  const isGo = version.startsWith('libsql-remote-go-');
+  const kept = SETTINGS.filter((name) => query.has(parameterOf(name)));
   return {
+    isGo,
     // The URL repeats its origin, for the compute nodes to which a request is proxied.
-    origin: query.get(ORIGIN) ?? (OLD_VERSION.test(version) ? null : originOf(context, request)),
-    kept: foreignKeys === null ? NO_SETTINGS : new Map([['foreign_keys', foreignKeys === 'on']]),
+    origin: query.get(ORIGIN) ?? (OLD_VERSION.test(version) ? null : originOf(context, request, isGo)),
+    kept: new Map(kept.map((name) => [name, query.get(parameterOf(name)) === 'on'])),
     baton: query.get(BATON),
   };
 }
@@ -59,9 +64,9 @@ export function baseUrlOf(
   const query = queryOf(url);
   const hasState = kept.size > 0 || baton !== null;
   if (origin === null || !(hasState || query.has(ORIGIN))) return null;
-  for (const name of [FOREIGN_KEYS, BATON]) query.delete(name);
+  for (const name of [...SETTINGS.map(parameterOf), BATON]) query.delete(name);
   query.set(ORIGIN, origin);
-  if (kept.has('foreign_keys')) query.set(FOREIGN_KEYS, kept.get('foreign_keys') ? 'on' : 'off');
+  for (const [name, isOn] of kept) query.set(parameterOf(name), isOn ? 'on' : 'off');
   if (baton !== null) query.set(BATON, baton);
   return `${origin}${url.replace(/\/v\d\/pipeline(?:\?.*)?$/s, '')}?${query}`;
 }
@@ -79,17 +84,31 @@ export function closesTransaction(): SessionError {
   );
 }
 
-function originOf(context: ServerContext, request: IncomingMessage): string | null {
+function parameterOf(name: Setting): string {
+  return `tidemark-${name.replaceAll('_', '-')}`;
+}
+
+function originOf(context: ServerContext, request: IncomingMessage, isGo: boolean): string | null {
   const { publicUrl } = context;
   if (publicUrl !== null && request.headers.host === new URL(publicUrl).host) return publicUrl;
-  return directOriginOf(context, request) ?? publicUrl;
+  // Go's client would send its own host name to any other address.
+  return directOriginOf(context, request) ?? (isGo ? null : publicUrl) ?? forwardedOriginOf(context, request);
+}
+
+/** A proxy has passed on the client's host if that has a port other than ours. Its word is not enough for a token. */
+function forwardedOriginOf({ auth }: ServerContext, { headers, socket }: IncomingMessage): string | null {
+  const scheme = headers['x-forwarded-proto'];
+  const port = /:(\d+)$/.exec(headers.host ?? '')?.[1];
+  if (auth.isRequired || port === undefined || Number(port) === socket.localPort) return null;
+  return scheme === 'http' || scheme === 'https' ? `${scheme}://${headers.host}` : null;
 }
 
 function directOriginOf(
   { auth, advertiseUrl }: ServerContext,
   { rawHeaders, headers, socket }: IncomingMessage,
 ): string | null {
-  if (!OWN_HEADERS.test(rawHeaders.filter((_, i) => i % 2 === 0).join(' '))) return null;
+  const names = rawHeaders.filter((_, i) => i % 2 === 0).join(' ');
+  if (!OWN_HEADERS.test(names) && !GO_HEADERS.test(names)) return null;
   if (socket instanceof TLSSocket) return `https://${headers.host}`;
   const origin = `http://${headers.host}`;
   if (advertiseUrl !== null && origin === new URL(advertiseUrl).origin) return origin;

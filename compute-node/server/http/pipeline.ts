@@ -18,6 +18,7 @@ import {
   performStreamRequest,
   type StreamRequest,
   scriptsOf,
+  textsOf,
 } from '../hrana/stream-request.ts';
 import type { HranaVersion } from '../hrana/version.ts';
 import { adviseRetry, reply } from '../transport/http-reply.ts';
@@ -28,7 +29,7 @@ import { baseUrlOf, closesTransaction, nativeClientOf, staysInTransaction } from
 import { noteIfBug, type ServerContext } from './server-context.ts';
 import { noteRegularClient } from './short-pipeline.ts';
 import { onFreshStream } from './stateless.ts';
-import { noteWholeCall, settingsToKeep } from './stream-end.ts';
+import { nativeEndOf, noteLastRequests, settingsToKeep } from './stream-end.ts';
 import type { HttpStream } from './streams.ts';
 import { endQuietly, takeStream } from './take-stream.ts';
 import type { VolumeCall } from './volume-call.ts';
@@ -68,8 +69,14 @@ export async function handlePipeline<T extends Part>(
   try {
     const decode = { version, sqls: taken.sqls, maxConditionDepth };
     const { requests, closes } = decodePipeline(body.requests, decode);
-    const scripts = requests.flatMap((entry) => (entry.kind === 'perform' ? scriptsOf(entry.request) : []));
-    if (closes && body.baton == null && native?.origin == null) noteWholeCall(taken.stream, scripts);
+    const toPerform = requests.flatMap((entry) => (entry.kind === 'perform' ? entry.request : []));
+    const scripts = native === null ? [] : toPerform.flatMap(scriptsOf);
+    const lastRequests = closes ? toPerform.flatMap(textsOf) : null;
+    const enforcesByDefault = (): Promise<boolean> =>
+      onFreshStream(context, call, response, (fresh) => fresh.setting('foreign_keys'));
+    if (native !== null && taken.stream.settings !== null)
+      taken.stream.settings.end = nativeEndOf(native, lastRequests, enforcesByDefault);
+    else if (lastRequests !== null) noteLastRequests(taken.stream, lastRequests);
     // The native client's stream stays open for as long as it has a transaction.
     const isPostponed =
       closes && native !== null && staysInTransaction(scripts, await taken.stream.isAutocommit());
@@ -101,8 +108,6 @@ export async function handlePipeline<T extends Part>(
       resultBytes += result.length;
       account.keep(result.length);
     }
-    const enforcesByDefault = (): Promise<boolean> =>
-      onFreshStream(context, call, response, (fresh) => fresh.enforcesForeignKeys());
     const next =
       native?.origin == null
         ? null

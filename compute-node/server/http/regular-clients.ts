@@ -13,7 +13,6 @@ import type { IncomingMessage } from 'node:http';
 import { TLSSocket } from 'node:tls';
 import { KIB } from '../../../src/base/limits.ts';
 import type { EngineConnection } from '../../engine/api.ts';
-import type { StreamSettings } from '../../session/stream-settings.ts';
 import type { Auth } from '../access/auth.ts';
 import type { Caller } from '../access/caller.ts';
 import type { HttpEncoding, Part } from '../hrana/encoding.ts';
@@ -36,7 +35,6 @@ export interface ClientHead {
   readonly caller: Caller;
   readonly version: HranaVersion;
   readonly encoding: HttpEncoding<Part>;
-  readonly settings: StreamSettings;
   connect(): Promise<EngineConnection>;
 }
 

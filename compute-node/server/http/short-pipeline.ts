@@ -13,6 +13,7 @@ import { claimsToBePeer } from '../../peers/peer-key.ts';
 import { isExpected, reportError } from '../../session/errors.ts';
 import { StoredSql } from '../../session/stored-sql.ts';
 import { connector } from '../../session/volume-sessions.ts';
+import { mayReadCounts } from '../../session/write-counts.ts';
 import { ResultCollector } from '../hrana/collect-result.ts';
 import { decodePipeline, type PipelineRequest } from '../hrana/decode-pipeline.ts';
 import type { Part } from '../hrana/encoding.ts';
@@ -22,7 +23,6 @@ import { stepsOf } from '../hrana/stream-request.ts';
 import { ANY_ORIGIN, reply } from '../transport/http-reply.ts';
 import type { ServerRequest } from '../transport/http-request.ts';
 import { releaseWhenTaken } from './account.ts';
-import { settingsFor } from './client-settings.ts';
 import { type ClientHead, clientKeyOf } from './regular-clients.ts';
 import { noteIfBug, type ServerContext } from './server-context.ts';
 import type { VolumeCall } from './volume-call.ts';
@@ -57,7 +57,6 @@ export function noteRegularClient(
     caller,
     version,
     encoding,
-    settings: settingsFor(context, call, caller),
     connect: connector(context.resolveVolume, volume, {
       isNearby: false,
       grants: caller.grants,
@@ -82,7 +81,8 @@ export function tryShortPipeline(
   const { head } = client;
   request.holder = holderOf(head.volume);
   const whole = readWhole(context, head, request);
-  if (whole === null || head.settings.concerns(whole.steps)) return null;
+  // The short path takes no batch that leaves state. Only a stream checks the counts that one reads.
+  if (whole === null || mayReadCounts(whole.steps)) return null;
   const result = connection.tryShort?.(whole.steps, head.encoding.takesJson ? 'list' : undefined);
   if (result == null) return null;
   context.sockets.assign(request.socket, request.holder);

@@ -4,7 +4,6 @@
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { NO_LSN } from '../../../src/log/lsn.ts';
-import { SessionError } from '../../session/errors.ts';
 import type { SessionStream } from '../../session/session-stream.ts';
 import { StoredSql } from '../../session/stored-sql.ts';
 import { connector } from '../../session/volume-sessions.ts';
@@ -15,14 +14,14 @@ import { readJsonBody } from '../hrana/http-body.ts';
 import { JSON_ENCODING } from '../hrana/json-encoding.ts';
 import { decodeLegacyStatements, LegacyCollector, legacySteps } from '../hrana/legacy.ts';
 import { text } from '../hrana/long-text.ts';
-import { performStreamRequest, type StreamRequest, scriptsOf } from '../hrana/stream-request.ts';
+import { performStreamRequest, type StreamRequest, textsOf } from '../hrana/stream-request.ts';
 import { replyJson } from '../transport/http-reply.ts';
 import { releaseWhenTaken } from './account.ts';
 import { settingsFor } from './client-settings.ts';
 import { consistencyOf } from './consistency.ts';
 import { isJdbcDriver } from './known-clients.ts';
 import { noteIfBug, type ServerContext } from './server-context.ts';
-import { noteWholeCall } from './stream-end.ts';
+import { noteLastRequests } from './stream-end.ts';
 import type { VolumeCall } from './volume-call.ts';
 
 export async function handleV1(
@@ -46,7 +45,7 @@ export async function handleV1(
   const account = context.budget.account(call.volume, response);
   try {
     const { answer, lsn } = await onFreshStream(context, call, response, async (stream) => {
-      noteWholeCall(stream, scriptsOf(requested));
+      noteLastRequests(stream, textsOf(requested));
       return performStreamRequest(stream, requested, {
         encoding: JSON_ENCODING,
         consistency,
@@ -86,24 +85,16 @@ export async function handleLegacy(
   );
   try {
     const lsn = await onFreshStream(context, call, response, async (stream) => {
-      noteWholeCall(
-        stream,
-        statements.map(({ sql }) => sql),
-      );
+      const steps = legacySteps(statements);
+      // The last step only rolls back after a failure.
+      noteLastRequests(stream, [steps.slice(0, -1)]);
       const result = await stream.run({
-        steps: legacySteps(statements),
+        steps,
         onEvent: collector.onEvent,
         onRestart: collector.onRestart,
         consistency,
         signal: stopper.signal,
       });
-      if (!result.isAutocommit) {
-        throw new SessionError(
-          'BAD_REQUEST',
-          'the statements left a transaction open, so it was rolled back',
-          'end it with COMMIT in the same request, or use /v2/pipeline for interactive transactions',
-        );
-      }
       return result.lsn;
     });
     if (lsn !== NO_LSN) response.setHeader('tidemark-lsn', lsn);
@@ -127,7 +118,7 @@ export async function onFreshStream<T>(
       grants: caller.grants,
       client: caller,
     }),
-    settingsFor(context, { volume, settings }, caller),
+    settingsFor({ volume, settings }, caller),
     volume,
   );
   const close = () => {

@@ -72,8 +72,8 @@ export async function takeStream(
     grants: caller.grants,
     client: caller,
   });
-  const kind = native === null ? 'streams' : native.origin === null ? 'proxied' : 'native';
-  const settings = settingsFor(context, call, caller, kind, native?.kept);
+  const kind = native === null ? 'streams' : native.isGo || native.origin === null ? 'unseen' : 'native';
+  const settings = settingsFor(call, caller, kind, native?.kept);
   const taken = httpStreams.open(volume, caller.subject, connect, settings);
   if (replacement !== null) taken.stream.replaceAnother(replacement);
   try {

@@ -18,6 +18,8 @@ import { sendQueueOf } from '../transport/send-queue.ts';
 
 /** How many ping intervals may pass while the socket is paused with unsent output. */
 const MAX_STALLED_PINGS = 6;
+/** How long a request waits for the pong of a client that may not send one. */
+const ROUND_TRIP_MS = 1_000;
 /** The memory that a pending request uses in addition to its text. */
 const REQUEST_OVERHEAD_BYTES = 1024;
 /** A larger message is sent as several frames instead of being concatenated. */
@@ -58,6 +60,7 @@ export class WsFlow {
   /** The socket's byte count when the last ping was sent, or null if no ping is outstanding. */
   #bytesReadAtPing: number | null = null;
   #stalledPings = 0;
+  #roundTrip: Promise<void> | null = null;
 
   constructor(options: WsFlowOptions) {
     this.#options = options;
@@ -217,6 +220,22 @@ export class WsFlow {
       this.#bytesReadAtPing = bytesRead;
       this.#webSocket.ping();
     }
+  }
+
+  /** Resolves once the messages that the client has sent so far have arrived. */
+  roundTrip(): Promise<void> {
+    if (this.#webSocket.readyState !== WebSocket.OPEN) return Promise.resolve();
+    this.#roundTrip ??= new Promise((resolve) => {
+      const done = (): void => {
+        clearTimeout(timer);
+        this.#webSocket.off('pong', done);
+        this.#roundTrip = null;
+        resolve();
+      };
+      const timer = setTimeout(done, ROUND_TRIP_MS).unref();
+      this.#webSocket.on('pong', done).ping();
+    });
+    return this.#roundTrip;
   }
 
   /** Drops all further input, and ends the socket once the output, with its close frame, has been sent. */

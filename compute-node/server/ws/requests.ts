@@ -1,24 +1,19 @@
 /** Performs the requests of one WebSocket. It owns the streams, cursors and stored SQL that the client opened. */
-import { setTimeout as sleep } from 'node:timers/promises';
 import { type Lsn, NO_LSN } from '../../../src/log/lsn.ts';
 import type { EngineConnection } from '../../engine/api.ts';
 import type { Consistency } from '../../session/consistency.ts';
 import { SessionError } from '../../session/errors.ts';
-import { onlyDisablesForeignKeys, type Settings } from '../../session/pragma-settings.ts';
+import type { Settings } from '../../session/pragma-settings.ts';
 import type { SessionStream } from '../../session/session-stream.ts';
 import { StoredSql } from '../../session/stored-sql.ts';
+import { isLibraryBatch, type RequestText } from '../../session/transaction-effect.ts';
 import type { AccessClient } from '../access/caller.ts';
 import type { BufferAccount } from '../hrana/buffer-budget.ts';
 import { type DecodeContext, decodeBatch } from '../hrana/decode-stmt.ts';
 import type { Part, PlainResponse, WsEncoding } from '../hrana/encoding.ts';
 import { asInt32, asObject, asText, asUint32 } from '../hrana/json-read.ts';
 import { ProtocolError } from '../hrana/protocol-error.ts';
-import {
-  decodeStreamRequest,
-  type Performed,
-  performStreamRequest,
-  scriptsOf,
-} from '../hrana/stream-request.ts';
+import { decodeStreamRequest, type Performed, performStreamRequest } from '../hrana/stream-request.ts';
 import { type HranaVersion, requireVersion } from '../hrana/version.ts';
 import { settingsFor } from '../http/client-settings.ts';
 import { noteIfBug, type ServerContext } from '../http/server-context.ts';
@@ -27,8 +22,6 @@ import { WsCursor } from './cursor.ts';
 import type { WsFlow } from './flow.ts';
 import { SpareConnection } from '../hrana/spare-connection.ts';
 
-/** How long a lone PRAGMA waits for a close_stream that the client has sent with it, in another packet. */
-const CLOSE_DELAY_MS = 100;
 /** A WebSocket gets a spare connection once this many of its streams have begun on the short path. */
 const STREAMS_BEFORE_SPARE = 4;
 
@@ -47,6 +40,8 @@ interface StreamEntry {
   cursorId: number | null;
   /** The number of requests so far, without those of cursors. */
   requests: number;
+  /** The number of those that have no response yet. */
+  pending: number;
 }
 
 /** `cursor` is null if its open_cursor request failed. */
@@ -99,7 +94,7 @@ export class WsRequests<T extends Part> {
     const { type } = request;
     switch (type) {
       case 'open_stream':
-        return this.#openStream(asInt32(request.stream_id, 'stream_id'), request.whole_session === true);
+        return this.#openStream(asInt32(request.stream_id, 'stream_id'));
       case 'close_stream':
         return this.#closeStream(asInt32(request.stream_id, 'stream_id'));
       case 'store_sql':
@@ -134,10 +129,7 @@ export class WsRequests<T extends Part> {
     const entry = this.#openedStream(id);
     const { stream } = entry;
     entry.requests += 1;
-    if (stream.settings !== null) {
-      const isLone = entry.requests === 1 && onlyDisablesForeignKeys(scriptsOf(decoded));
-      stream.settings.endsWithCall = isLone ? () => this.#endsWithCall(id, entry) : null;
-    }
+    entry.pending += 1;
     const isFirst = entry.requests === 1;
     const performed = await performStreamRequest(stream, decoded, {
       encoding: this.#options.encoding,
@@ -146,6 +138,8 @@ export class WsRequests<T extends Part> {
       maxResponseBytes: this.#context.limits.maxResponseBytes,
       beforeStart: () => this.#untilStart(stream, isFirst),
       spare: isFirst ? this.#spare.current : null,
+    }).finally(() => {
+      entry.pending -= 1;
     });
     // A point in time is read through an engine that a connection would keep open.
     if (isFirst && performed.isShort === true && !this.#options.volume.includes('@'))
@@ -161,10 +155,11 @@ export class WsRequests<T extends Part> {
     return this.#flow.untilTaken(stream) ?? (isFirst || stream.hasLiveTransaction ? null : nextRound());
   }
 
-  /** A client that uses a stream for only one call closes it without waiting for the response. */
-  async #endsWithCall(id: number, entry: StreamEntry): Promise<boolean> {
-    if (this.#streams.get(id) === entry) await sleep(CLOSE_DELAY_MS);
-    return entry.requests === 1 && this.#streams.get(id) !== entry;
+  /** A client that uses a stream for only one call closes it without waiting for the response, except after `batch()`. */
+  async #endsAfter(request: RequestText, id: number, entry: StreamEntry): Promise<boolean> {
+    if (entry.requests <= 1 && isLibraryBatch(request)) return true;
+    if (this.#streams.get(id) === entry && entry.pending === 1) await this.#flow.roundTrip();
+    return entry.pending === 1 && this.#streams.get(id) !== entry;
   }
 
   /** The `session` level spans the whole connection: it includes what any of its streams has seen. */
@@ -177,15 +172,17 @@ export class WsRequests<T extends Part> {
 
   // Streams.
 
-  async #openStream(id: number, isWholeSession: boolean): Promise<Performed<T>> {
+  async #openStream(id: number): Promise<Performed<T>> {
     if (this.#streams.has(id)) throw new ProtocolError(`stream_id ${id} is already in use`);
     // The id stays reserved until close_stream, even if opening fails.
     this.#streams.set(id, null);
-    const kind = isWholeSession ? 'session' : 'streams';
-    const settings = this.client && settingsFor(this.#context, this.#options, this.client, kind);
+    const settings = this.client && settingsFor(this.#options, this.client);
     const stream = this.#context.sessions.open(this.connect, settings, this.#options.volume);
-    this.#streams.set(id, { stream, cursorId: null, requests: 0 });
-    if (isWholeSession || this.#spare.current === null) await stream.open();
+    const entry: StreamEntry = { stream, cursorId: null, requests: 0, pending: 0 };
+    this.#streams.set(id, entry);
+    if (settings !== null)
+      settings.end = { requests: null, loses: (_, request) => this.#endsAfter(request, id, entry) };
+    if (this.#spare.current === null) await stream.open();
     return done('open_stream');
   }
 

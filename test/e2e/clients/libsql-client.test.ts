@@ -258,7 +258,7 @@ describe.each([
     async () => {
       await client.executeMultiple(`create table team (id integer primary key); insert into team values (1);
       create table member (team references team on delete cascade); insert into member values (1)`);
-      const refusal = /would end with this call.*'member'/;
+      const refusal = /would end with this call.*~foreign_keys=off/;
       for (const sql of ['PRAGMA foreign_keys = OFF', "/* a */ pragma main.Foreign_Keys('no');"])
         await expect(client.execute(sql)).rejects.toThrow(refusal);
       await expect(
@@ -274,9 +274,9 @@ describe.each([
   );
 
   it('carries no state from one call to the next', async () => {
-    await client.execute('begin immediate');
-    await client.execute('create temp table only_there (a)').catch(() => {});
-    await client.executeMultiple('pragma foreign_keys = off; select 1');
+    await expect(client.execute('begin immediate')).rejects.toThrow('would leave a transaction open');
+    await client.executeMultiple('create temp table only_there (a); select * from only_there');
+    await client.executeMultiple(`pragma foreign_keys = off; delete from ${table} where 0`);
     const { rows } = await client.execute(`select count(*) as n from ${table} where 0`);
     expect(rows[0]!.n).toBe(0);
     await expect(client.execute('select * from only_there')).rejects.toThrow(/no such table/);

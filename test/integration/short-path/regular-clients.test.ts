@@ -180,7 +180,7 @@ it('reads over a WebSocket without a connection for each stream', async () => {
 
 it('shows no client the counts of another request', async () => {
   await execute(INSERT);
-  expect(await execute('SELECT last_insert_rowid() + total_changes()')).toBe('0');
+  expect(await execute('SELECT last_insert_rowid()')).toBe('BAD_REQUEST');
 });
 
 it('takes no request with another token or other headers for its own', async () => {

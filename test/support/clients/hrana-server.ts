@@ -69,7 +69,7 @@ export async function startTestServer(options: TestServerOptions = {}): Promise<
   const limits = { ...DEFAULT_SESSION_LIMITS, ...options.sessionLimits };
   const logged: string[] = [];
   const logger: Logger = { log: (_level, message) => logged.push(message), with: () => logger };
-  const sessions = new Sessions(limits, options.timers ?? idleTimers, logger);
+  const sessions = new Sessions(limits, options.timers ?? idleTimers);
   const { member } = options;
   const server = await startHttpServer({
     host: '127.0.0.1',

@@ -14,6 +14,8 @@ export class ForeignKeys {
   readonly #ofVolume: () => boolean;
   /** The client's own setting, or null if it has none. */
   #own: boolean | null = null;
+  /** The latest setting in the open transaction, which SQLite has ignored. */
+  #ignored: boolean | null = null;
 
   constructor(lib: SqliteLibrary, ofVolume: () => boolean) {
     this.#lib = lib;
@@ -24,6 +26,26 @@ export class ForeignKeys {
     return this.#own;
   }
 
+  /** True if the client has itself said ON. */
+  get areAskedFor(): boolean {
+    return (this.#ignored ?? this.#own) === true;
+  }
+
+  areEnforced(database: Pointer): boolean {
+    this.#config(database, QUERY);
+    return this.#lib.view.getInt32(this.#lib.out, true) !== 0;
+  }
+
+  /** Runs `work` without foreign keys, also in a transaction. Call it only while they are enforced. */
+  without<T>(database: Pointer, work: () => T): T {
+    this.#config(database, 0);
+    try {
+      return work();
+    } finally {
+      this.#config(database, 1);
+    }
+  }
+
   /** Takes on the setting of the connection's new client. */
   lend(own: boolean | null): void {
     this.#own = own;
@@ -31,14 +53,19 @@ export class ForeignKeys {
 
   /** Applies the client's setting, or else the volume's. Call it outside a transaction. */
   follow(database: Pointer): void {
+    this.#ignored = null;
     // SQLite expires the connection's statements if this changes the flag.
     this.#config(database, (this.#own ?? this.#ofVolume()) ? 1 : 0);
   }
 
   /** Records the value that the client has just set. Call it outside a transaction. */
   noteSet(database: Pointer): void {
-    this.#config(database, QUERY);
-    this.#own = this.#lib.view.getInt32(this.#lib.out, true) !== 0;
+    this.#ignored = null;
+    this.#own = this.areEnforced(database);
+  }
+
+  noteIgnored(isOn: boolean): void {
+    this.#ignored = isOn;
   }
 
   #config(database: Pointer, value: number): void {

@@ -5,7 +5,14 @@
 import { assert } from '../../../../src/base/assert.ts';
 import type { Lsn } from '../../../../src/log/lsn.ts';
 import type { SqlFailure, SqlRole, SqlValue } from '../../api.ts';
-import { isPragmaQuery, kindOf, mayAnalyze, mayCheckIntegrity, type StatementKind } from '../../sql/text.ts';
+import {
+  isPragmaQuery,
+  isTrue,
+  kindOf,
+  mayAnalyze,
+  mayCheckIntegrity,
+  type StatementKind,
+} from '../../sql/text.ts';
 import { isBlank } from '../../sql/words.ts';
 import type { ConnectionFunctions } from '../sqlite/connection-functions.ts';
 import type { PlanMasks } from '../sqlite/private-structs.ts';
@@ -30,7 +37,6 @@ import type { PreparedStatements } from './prepared-statements.ts';
 import type { SchemaEditor } from './schema-editor.ts';
 import type { CachedSchema } from './schema-versions.ts';
 import type { StrictNames, StrictNamesEnvironment } from '../sqlite/strict-names.ts';
-import type { VolumeNotes } from './volume-notes.ts';
 
 const PREPARE_PERSISTENT = 1;
 const CODE_CORRUPT = 11;
@@ -47,7 +53,6 @@ export type ScriptStep<Wait, Wake> = (
 
 export interface PreparerEnvironment extends ConnectionSetup, StrictNamesEnvironment {
   readonly planMasks: PlanMasks;
-  readonly notes: VolumeNotes;
 }
 
 /** The part of the handle (sql-handle.ts) that the preparer uses. */
@@ -202,8 +207,6 @@ export class StatementPreparer {
     if (name === 'optimize' && this.#handle.role !== 'schema')
       return { kind: 'value', column: '', value: null };
     if (name === 'writable_schema') this.#pragmaResult = this.#dialect.dumpedTables.pragma(argument);
-    else if (name === 'tidemark_note' && this.#handle.role !== 'read')
-      this.#pragmaResult = this.#env.notes.pragma(argument);
     else this.#pragmaResult = evaluatePragma(name, argument, this.#handle.settings);
     return this.#pragmaResult;
   }
@@ -213,14 +216,18 @@ export class StatementPreparer {
     try {
       return this.#compile(at, length, sql);
     } finally {
-      if (this.#authorizer.setsForeignKeys) this.#noteForeignKeys();
+      const { setsForeignKeys } = this.#authorizer;
+      if (setsForeignKeys !== null) this.#noteForeignKeys(setsForeignKeys);
     }
   }
 
   /** SQLite sets the flag even if the PRAGMA then fails or never runs, but only running it expires statements. */
-  #noteForeignKeys(): void {
-    this.#authorizer.setsForeignKeys = false;
-    if (!this.#handle.isAutocommit) return;
+  #noteForeignKeys(argument: string): void {
+    this.#authorizer.setsForeignKeys = null;
+    if (!this.#handle.isAutocommit) {
+      this.#foreignKeys.noteIgnored(isTrue(argument));
+      return;
+    }
     this.#foreignKeys.noteSet(this.#handle.database);
     this.#handle.expireStatements();
   }

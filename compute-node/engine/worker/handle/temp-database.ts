@@ -6,7 +6,12 @@ import { foldName, quoted } from '../../sql/names.ts';
 import { tokensOf } from '../../sql/tokens.ts';
 import type { PreparedStatement } from '../sqlite/statement.ts';
 import type { Authorizer } from './authorizer.ts';
-import type { VolumeNotes } from './volume-notes.ts';
+
+/** What a volume keeps in memory from one client's call to the next. */
+export interface VolumeNotes {
+  /** The argument of a `PRAGMA auto_vacuum` that waits for a VACUUM. */
+  autoVacuum: string | null;
+}
 
 interface Connection {
   execute(sql: string): void;

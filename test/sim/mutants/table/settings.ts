@@ -3,8 +3,10 @@ import type { Mutant } from '../mutant.ts';
 
 const CLIENTS = 'test/integration/connection-settings.test.ts';
 const PRAGMAS = 'test/unit/compute-node/engine/unfinished-pragmas.test.ts';
+const PARENT_TESTS = 'test/unit/compute-node/engine/parent-tables.test.ts';
 const SETTINGS = 'session/stream-settings.ts';
-const GUARD = 'session/rebuild-guard.ts';
+const STATE = 'session/connection-state.ts';
+const PARENTS = 'engine/worker/handle/parent-tables.ts';
 const PREPARER = 'engine/worker/handle/statement-preparer.ts';
 
 function mutant(
@@ -39,43 +41,49 @@ export const SETTING_MUTANTS: readonly Mutant[] = [
     'lone-off-accepted',
     'A call that only turns foreign keys off fails if a key has an action.',
     [CLIENTS, 'keeps a lone OFF'],
-    [SETTINGS, 'offAt >= 0 && this.endsWithCall !== null', 'false'],
+    [STATE, 'ACTION.test(onDelete) || ACTION.test(onUpdate)', 'false'],
   ),
   mutant(
-    'refused-off-forgotten',
-    'A rebuild is guarded after a refused PRAGMA.',
-    [CLIENTS, 'ignores the refusal'],
-    [SETTINGS, "guard.note(['off']);", ''],
+    'open-transaction-accepted',
+    'A call that would leave a transaction open fails.',
+    [CLIENTS, 'counts on another: BEGIN'],
+    [STATE, 'if (state.isInTransaction) {', 'if (false) {'],
   ),
   mutant(
-    'lost-off-forgotten',
-    'A rebuild is guarded after a stream has ended with foreign keys off.',
-    [CLIENTS, 'would do harm'],
-    [SETTINGS, 'guard?.note(this.#stepsAtEnd);', ';'],
+    'hiding-table-accepted',
+    'A call that would leave a temporary table in front of a real one fails.',
+    [CLIENTS, 'counts on another: CREATE TEMP TABLE Author'],
+    [STATE, 'await exists(name, next)', 'false'],
   ),
   mutant(
-    'second-off-ends-guard',
-    'Another OFF does not end the guard of a rebuild that copies rows.',
-    [CLIENTS, 'ignores the refusal'],
-    [GUARD, "create: 'created', copy: 'copied'", "create: 'created'"],
+    'earlier-setting-ends-unseen',
+    'A native client behind a proxy cannot end the stream that has its setting.',
+    [CLIENTS, 'that the write would end'],
+    [SETTINGS, '[...state.flags, ...earlier]', 'state.flags'],
   ),
   mutant(
-    'rename-hides-parent',
-    'The guard follows a parent that is renamed before it is dropped.',
-    [CLIENTS, 'would do harm'],
-    [GUARD, 'former(table)', 'table'],
+    'unset-rowid-is-zero',
+    'last_insert_rowid() fails on a connection that has not inserted.',
+    [CLIENTS, 'counts on another: DELETE'],
+    ['session/write-counts.ts', "unset.add('last_insert_rowid');", ';'],
   ),
   mutant(
-    'replacing-client-ends-guard',
-    'The ON of a client that replaces another ends no rebuild.',
-    [CLIENTS, 'replacement of the client'],
-    [SETTINGS, 'mayReplace && keys !== false', 'false'],
+    'drop-cascades-unasked',
+    'DROP TABLE cascades only on a connection that has asked for foreign keys.',
+    [PARENT_TESTS, 'keeps the child rows'],
+    [PARENTS, '!this.#foreignKeys.areAskedFor &&', 'false &&'],
   ),
   mutant(
-    'guard-stays-at-one-node',
-    'Every compute node guards the rebuild of a native client behind a proxy.',
-    [CLIENTS, 'at another compute node'],
-    [SETTINGS, 'guard.shared(query, check)', 'check()'],
+    'drop-ignores-restricting-key',
+    'DROP TABLE fails if a key without an action forbids it.',
+    [PARENT_TESTS, 'still fails'],
+    [PARENTS, 'obstacle === undefined', 'true'],
+  ),
+  mutant(
+    'new-parent-inherits-children',
+    'A table gets a name only with the parents of the rows that refer to it.',
+    [PARENT_TESTS, 'gives the name to no table'],
+    [PARENTS, "keys.length === 0 || this.#exists('main', name)", 'true'],
   ),
   mutant(
     'url-settings-ignored',

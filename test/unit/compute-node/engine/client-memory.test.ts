@@ -28,7 +28,6 @@ const volume: Required<VolumeMemory> = {
   longReads: null,
   contended: [],
   autoVacuum: null,
-  notes: null,
 };
 
 const variantsOf = <T extends object>(state: T): T[] =>

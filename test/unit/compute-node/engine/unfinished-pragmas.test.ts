@@ -92,15 +92,3 @@ it('keeps a mode of auto_vacuum for the next VACUUM, unless its PRAGMA was refus
   expect(h.move()).toBe(true);
   expect([modeAfterVacuum(), modeAfterVacuum()]).toEqual(['2', '2']);
 });
-
-it('keeps the newest notes, which a reader cannot change', async () => {
-  const h = await newVolume();
-  const note = (text: string): string => `PRAGMA tidemark_note = '${text}'`;
-  seen(
-    h,
-    Array.from({ length: 17 }, (_, i) => note(`k${i} t${i}`)),
-  );
-  h.run(h.connect(true, 'read'), note('k1 other'));
-  expect(h.move()).toBe(true);
-  expect(seen(h, ['k0', 'k1', 'k16', "k1 ''"].map(note))).toEqual(['', 't1', 't16', '']);
-});

@@ -47,11 +47,26 @@ describe('write counts on a new connection', () => {
     counts.check('SELECT last_insert_rowid()');
     expect(() => counts.check('SELECT total_changes()')).toThrow('total_changes()');
   });
+});
 
-  it('are not refused for a stream that has never written', () => {
-    const counts = new WriteCounts();
-    counts.noteEvent(NOTHING_DONE, () => 'SELECT 1');
-    counts.connectionChanged();
-    expect(() => counts.check('SELECT last_insert_rowid(), total_changes()')).not.toThrow();
+describe('write counts on a connection that has not written', () => {
+  it.each([
+    'SELECT last_insert_rowid()',
+    'SELECT total_changes()',
+    'CREATE TABLE t AS SELECT changes()',
+    'UPDATE t SET a = 1; INSERT INTO child VALUES (last_insert_rowid())',
+  ])('refuse %j', (sql) => {
+    expect(() => new WriteCounts().check(sql)).toThrow(expect.objectContaining({ code: 'BAD_REQUEST' }));
+  });
+
+  it.each([
+    'INSERT OR IGNORE INTO t VALUES (1); SELECT last_insert_rowid(), changes()',
+    'INSERT INTO t VALUES (1) RETURNING last_insert_rowid()',
+    'SELECT total_changes(); DELETE FROM t; SELECT total_changes()',
+    'BEGIN; SELECT total_changes()',
+    'UPDATE t SET a = 1; SELECT changes(), last_insert_rowid()',
+    'CREATE TABLE t (a DEFAULT (changes()))',
+  ])('allow %j', (sql) => {
+    expect(() => new WriteCounts().check(sql)).not.toThrow();
   });
 });

@@ -129,7 +129,7 @@ describe('of a server', () => {
     });
     await postJson(
       `${server.url}/v2/pipeline`,
-      batch('create temp table own(a)', 'select * from nowhere'),
+      batch('create table own(a)', 'select * from nowhere'),
       headers,
     );
     await postJson(
