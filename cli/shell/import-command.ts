@@ -49,7 +49,6 @@ async function importOnce(shell: ShellState, { path, table, options }: ImportWor
       table,
       options,
       separator: shell.settings.fileSeparator,
-      canAsk: shell.ask !== null,
       signal: shell.signal,
       onProgress: (phase, done, total) => bars?.[phase].update(done, total),
     });

@@ -21,9 +21,13 @@ export const DETECTED: ImportOptions = {
   header: null,
   skip: 0,
   skipUnknown: false,
+  skipRows: [],
+  keepRows: [],
   encoding: null,
   decimal: null,
   numbers: null,
+  text: [],
+  nulls: [],
   blobs: null,
   again: null,
 };
@@ -74,22 +78,20 @@ export async function importRows({
     options,
     onProgress: (done) => onProgress({ phase: 'Checking', share: done / file.size }),
   });
-  const plan = planImport({ path, table, existing, layout, survey, options, canAsk: true });
+  const plan = planImport({ path, table, existing, layout, survey, options });
   try {
     const stage = await Stage.open(
       session,
       table,
       plan.columns.map(({ name }) => name),
     );
-    let isHeader = layout.kind === 'table' && layout.hasNames;
+    let index = 0;
     let rowCount = 0;
     for await (const { rows } of readRows(read, layout, options.encoding)) {
       for (const row of rows) {
-        if (!isHeader) {
-          await stage.add(row.line, valuesOf(row, plan.columns));
-          rowCount++;
-        }
-        isHeader = false;
+        if (survey.skipped.has(index++)) continue;
+        await stage.add(row.line, valuesOf(row, plan.columns));
+        rowCount++;
       }
       onProgress({ phase: 'Uploading', share: rowCount / Math.max(1, survey.rowCount) });
     }
@@ -99,7 +101,7 @@ export async function importRows({
     return {
       rowCount,
       commitLsn: session.commitLsn,
-      notes: [...layoutNotes(layout), ...plan.notes, ...survey.notes],
+      notes: [...layoutNotes(layout), ...survey.notes],
     };
   } catch (error) {
     throw error instanceof RowError ? explained(error) : error;

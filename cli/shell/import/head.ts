@@ -3,6 +3,7 @@
  * often put titles above it. Clear cases are detected, and ambiguous ones become a question to the user.
  */
 import type { CsvRow } from './csv.ts';
+import { readNumber } from './numbers.ts';
 import { ImportQuestion } from './question.ts';
 
 export interface Head {
@@ -51,6 +52,7 @@ export function findHead(sampled: Sampled, target: Target): Head {
     return { line: rows[from]!.line, hasNames: true, title: titleOf(rows[0]!) };
   }
   refuseTwoRowsOfNames(rows);
+  refuseNumbersAsNames(rows);
   return first;
 }
 
@@ -140,6 +142,21 @@ function refuseTwoRowsOfNames([groups, names]: readonly CsvRow[]): void {
       { label: `line ${groups.line} is the header`, options: { header: true } },
     ],
   );
+}
+
+/** Throws an ImportQuestion if the first row has numbers wherever the second has, other than years or 0, 1, 2. */
+function refuseNumbersAsNames([first, second]: readonly CsvRow[]): void {
+  if (first === undefined || second === undefined) return;
+  const isNumber = (field: string | null | undefined): boolean =>
+    (readNumber(field ?? '', '.') ?? readNumber(field ?? '', ',')) !== null;
+  const above = first.fields.filter((field, i) => field !== null && isNumber(second.fields[i]));
+  if (above.length === 0 || !above.every(isNumber)) return;
+  const areYears = above.every((field) => /^(?:19|20)\d\d$/.test(field ?? ''));
+  if (areYears || (above.length > 1 && above.every((field, i) => field === String(i)))) return;
+  throw new ImportQuestion(`line ${first.line} could be the header or a data row: ${shown(first)}`, [
+    { label: 'it is a data row', options: { header: false } },
+    { label: 'it is the header', options: { header: true } },
+  ]);
 }
 
 /** Returns true if there are several fields, all distinct, and none begins like a number. */

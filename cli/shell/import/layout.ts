@@ -36,6 +36,10 @@ export interface LayoutOptions {
   readonly target: Target;
 }
 
+/** The sample of a file with long lines is extended to this many lines, within a limit. */
+const MIN_SAMPLE_LINES = 5;
+const MAX_SAMPLE_CHARS = 4 * 1024 * 1024;
+
 export async function layoutOf({ path, read, options, separator, target }: LayoutOptions): Promise<Layout> {
   const extension = /\.([^./\\]*)$/.exec(path)?.[1]?.toLowerCase() ?? '';
   if ((options.format ?? formatOf(extension)) === 'json') return { kind: 'json' };
@@ -97,7 +101,9 @@ async function beginning(
   let text = '';
   for await (const piece of read(encoding)) {
     text += piece.text;
-    if (text.length > SAMPLE_CHARS) return { text: text.slice(0, SAMPLE_CHARS), isCut: true };
+    if (text.length <= SAMPLE_CHARS) continue;
+    const end = Math.max(SAMPLE_CHARS, behindLines(text, MIN_SAMPLE_LINES, newlineOf(text)));
+    if (end < text.length || end > MAX_SAMPLE_CHARS) return { text: text.slice(0, end), isCut: true };
   }
   return { text, isCut: false };
 }

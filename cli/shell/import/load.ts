@@ -7,7 +7,7 @@
  * interrupted import can resume without loading a row twice. Inside an open transaction, all rows belong to
  * that transaction.
  */
-import { createHash, type Hash } from 'node:crypto';
+import { createHash } from 'node:crypto';
 import { resolve } from 'node:path';
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import type { SqlClient } from '../../../compute-node/features/dump/sql-client.ts';
@@ -20,7 +20,7 @@ import { planImport } from './plan.ts';
 import { ImportQuestion } from './question.ts';
 import { readRows } from './records.ts';
 import { tableColumns } from '../../../compute-node/features/dump/tables.ts';
-import { type Survey, surveyFile } from './survey.ts';
+import { surveyFile } from './survey.ts';
 import { ImportRecord, type Unfinished } from './unfinished.ts';
 
 interface ImportRequest {
@@ -29,8 +29,6 @@ interface ImportRequest {
   readonly options: ImportOptions;
   /** The shell's separator setting, which is tried before the others. */
   readonly separator: string | null;
-  /** True if a user can answer questions. A script gets only a warning for some of them. */
-  readonly canAsk: boolean;
   readonly signal: AbortSignal;
   readonly onProgress: (phase: 'check' | 'load', done: number, total: number) => void;
 }
@@ -68,9 +66,9 @@ async function importFile(client: SqlClient, request: ImportRequest): Promise<Im
     }
     request.onProgress('check', done, sizeBytes);
   };
-  const surveyed = createHash('sha256');
-  const survey = await surveyFile({ path, read: hashed(read, surveyed), layout, options, onProgress });
-  const plan = planImport({ path, table, existing, layout, survey, options, canAsk: request.canAsk });
+  const digests = new Set<string>();
+  const survey = await surveyFile({ path, read: hashed(read, digests), layout, options, onProgress });
+  const plan = planImport({ path, table, existing, layout, survey, options });
   const record = new ImportRecord(table, resolve(path));
   const recorded = await record.find(client);
   // If the table has been dropped since, no rows of the earlier import remain.
@@ -79,19 +77,15 @@ async function importFile(client: SqlClient, request: ImportRequest): Promise<Im
   const resumed = options.again === 'resume' ? unfinished : null;
   const hasRecord = recorded !== null;
   const loader = new Loader({ client, path, table, options, plan, record, hasRecord, resumed });
-  let skipNames = layout.kind === 'table' && layout.hasNames;
-  const digest = createHash('sha256');
+  let index = 0;
   try {
     await loader.begin();
-    for await (const { rows } of readRows(hashed(read, digest), layout, options.encoding)) {
+    for await (const { rows } of readRows(hashed(read, digests), layout, options.encoding)) {
       signal.throwIfAborted();
-      for (const row of rows) {
-        if (skipNames) skipNames = false;
-        else await loader.add(row);
-      }
+      for (const row of rows) if (!survey.skipped.has(index++)) await loader.add(row);
       request.onProgress('load', loader.rowCount, survey.rowCount);
     }
-    if (digest.digest('hex') !== surveyed.digest('hex')) throw changed(path);
+    if (digests.size > 1) throw changed(path);
     await loader.finish();
   } catch (error) {
     throw await loader.fail(error);
@@ -99,7 +93,7 @@ async function importFile(client: SqlClient, request: ImportRequest): Promise<Im
   return {
     rowCount: survey.rowCount - (resumed?.rowCount ?? 0),
     isNewTable: existing.length === 0,
-    notes: [...layoutNotes(layout), ...plan.notes, ...survey.notes, ...emptyRowsNote(survey)],
+    notes: [...layoutNotes(layout), ...survey.notes],
   };
 }
 
@@ -126,13 +120,15 @@ function checkAgain(unfinished: Unfinished | null, { path, table, options }: Imp
   );
 }
 
-/** Adds all text that is read to `hash`, so that the two passes over a file can be compared. */
-function hashed(read: ReadText, hash: Hash): ReadText {
+/** Adds the digest of each pass over a file to `digests`, so that the passes can be compared. */
+function hashed(read: ReadText, digests: Set<string>): ReadText {
   return async function* (encoding) {
+    const hash = createHash('sha256');
     for await (const piece of read(encoding)) {
       hash.update(piece.text);
       yield piece;
     }
+    digests.add(hash.digest('hex'));
   };
 }
 
@@ -140,9 +136,4 @@ function changed(path: string): TidemarkError {
   return new TidemarkError('BAD_REQUEST', `${path} was modified while it was being read`, {
     nextStep: 'Import the file again when it is complete.',
   });
-}
-
-function emptyRowsNote({ emptyAtEnd, rowCount }: Survey): string[] {
-  if (emptyAtEnd === 0 || emptyAtEnd === rowCount) return [];
-  return [emptyAtEnd === 1 ? 'the last row is empty' : `the last ${emptyAtEnd} rows are empty`];
 }

@@ -9,15 +9,20 @@ export function optionsText(options: Partial<ImportOptions>): string {
   if (options.header != null) words.push(options.header ? '--header' : '--no-header');
   if (options.skip !== undefined) words.push(`--skip ${options.skip}`);
   if (options.skipUnknown === true) words.push('--skip-unknown');
+  if (options.skipRows?.length) words.push(`--skip-rows ${options.skipRows.join()}`);
+  if (options.keepRows?.length) words.push(`--keep-rows ${options.keepRows.join()}`);
   if (options.encoding != null) words.push(`--encoding ${options.encoding}`);
   if (options.decimal != null) words.push(`--decimal ${options.decimal}`);
   if (options.numbers != null) words.push(options.numbers ? '--numbers' : '--no-numbers');
+  if (options.text?.length) words.push(`--text ${quoted(options.text.join())}`);
+  if (options.nulls?.length) words.push(`--null ${quoted(options.nulls.join())}`);
   if (options.blobs != null)
     words.push(options.blobs.length === 0 ? '--no-blobs' : `--blobs ${quoted(options.blobs.join())}`);
   if (options.again != null) words.push(`--${options.again}`);
   return words.join(' ');
 }
 
-function quoted(separator: string): string {
-  return separator === '\t' ? "'\\t'" : /^[\w,.:]+$/.test(separator) ? separator : `'${separator}'`;
+function quoted(word: string): string {
+  if (word === '\t') return "'\\t'";
+  return /^[\w,.:/]+$/.test(word) ? word : word.includes("'") ? `"${word}"` : `'${word}'`;
 }

@@ -5,6 +5,10 @@ import { fileOf, parseOptions } from '../../text/words.ts';
 
 export type Format = 'csv' | 'json';
 
+/** The kinds of rows that may not be data (odd-rows.ts). */
+const ROW_KINDS = ['totals', 'units', 'headers', 'notes', 'empty'] as const;
+export type RowKind = (typeof ROW_KINDS)[number];
+
 export interface ImportOptions {
   /** The file format, or null to detect it from the file's name or content. */
   readonly format: Format | null;
@@ -16,11 +20,18 @@ export interface ImportOptions {
   readonly skip: number;
   /** Whether to skip columns that the table does not have. */
   readonly skipUnknown: boolean;
+  /** The kinds of rows to leave out, and those to import as data. Any other kind is a question. */
+  readonly skipRows: readonly RowKind[];
+  readonly keepRows: readonly RowKind[];
   readonly encoding: string | null;
   /** The decimal mark. 12,50 is a number only if the user has chosen the comma. */
   readonly decimal: ',' | '.' | null;
-  /** Whether 12.50 in a new table becomes the number 12.5. If null, it stays text, with a warning. */
+  /** If true, doubtful forms such as 1 200 are numbers. If false, only numbers that read back as written are. */
   readonly numbers: boolean | null;
+  /** The columns whose values are stored as written. */
+  readonly text: readonly string[];
+  /** The words that stand for NULL in a column of numbers. */
+  readonly nulls: readonly string[];
   /** The columns whose values are encoded blobs. If null, the columns' declared types decide. */
   readonly blobs: readonly string[] | null;
   /** Whether an unfinished import continues after its loaded rows or loads all rows again. */
@@ -28,7 +39,7 @@ export interface ImportOptions {
 }
 
 export const IMPORT_USAGE =
-  '.import FILE TABLE [--csv|--tsv|--json] [--separator TEXT] [--header|--no-header] [--skip LINES] [--skip-unknown] [--numbers|--no-numbers] [--decimal ,|.] [--blobs COLUMNS|--no-blobs] [--encoding NAME] [--resume|--restart]';
+  '.import FILE TABLE [--csv|--tsv|--json] [--separator TEXT] [--header|--no-header] [--skip LINES] [--skip-unknown] [--skip-rows KINDS] [--keep-rows KINDS] [--numbers|--no-numbers] [--text COLUMNS] [--null WORDS] [--decimal ,|.] [--blobs COLUMNS|--no-blobs] [--encoding NAME] [--resume|--restart]';
 
 const KNOWN = {
   csv: 'alone',
@@ -45,6 +56,10 @@ const KNOWN = {
   skip: 'with-value',
   encoding: 'with-value',
   decimal: 'with-value',
+  text: 'with-value',
+  null: 'with-value',
+  'skip-rows': 'with-value',
+  'keep-rows': 'with-value',
   blobs: 'with-value',
   'no-blobs': 'alone',
 } as const;
@@ -75,13 +90,32 @@ export function parseImport(args: readonly string[], encoding: string | null): I
       header: options.has('header') ? true : options.has('no-header') ? false : null,
       skip: lineCount(options.get('skip') ?? '0'),
       skipUnknown: options.has('skip-unknown'),
+      skipRows: rowKinds(options.get('skip-rows')),
+      keepRows: rowKinds(options.get('keep-rows')),
       encoding: named === undefined ? encoding : encodingNamed(named),
       decimal: decimal ?? null,
       numbers: options.has('numbers') ? true : options.has('no-numbers') ? false : null,
+      text: options.get('text')?.split(',') ?? [],
+      nulls: options.get('null')?.split(',') ?? [],
       blobs: options.get('blobs')?.split(',') ?? (options.has('no-blobs') ? [] : null),
       again: options.has('resume') ? 'resume' : options.has('restart') ? 'restart' : null,
     },
   };
+}
+
+/** Returns true if an option's list has the item. One with commas was split when the option was parsed. */
+export function isListed(list: readonly string[], item: string): boolean {
+  return list.length > 0 && `,${list.join()},`.includes(`,${item},`);
+}
+
+function rowKinds(list: string | undefined): readonly RowKind[] {
+  return (list?.split(',') ?? []).map((word) => {
+    const kind = ROW_KINDS.find((known) => known === word);
+    if (kind !== undefined) return kind;
+    throw new TidemarkError('BAD_REQUEST', `"${word}" is not a kind of row`, {
+      nextStep: `The kinds are ${ROW_KINDS.join(', ')}.`,
+    });
+  });
 }
 
 export function unescapeBlanks(text: string): string {

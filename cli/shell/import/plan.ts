@@ -5,13 +5,14 @@
 import type { SqlValue } from '../../../compute-node/engine/api.ts';
 import { isSameName } from '../../../compute-node/engine/sql/names.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
-import { quoteName, realText } from '../../../compute-node/features/dump/literals.ts';
+import { quoteName } from '../../../compute-node/features/dump/literals.ts';
 import { type BlobEncoding, decodeBlob, isBlobType, isVectorType } from './blobs.ts';
 import type { Layout } from './layout.ts';
-import { type Kind, kindOf, numberIn, withPoint } from './numbers.ts';
-import { likelyNumber, quoted, nonNumericNote, textNote, thousandsNote } from './notes.ts';
-import type { ImportOptions } from './options.ts';
-import { type Choice, ImportQuestion } from './question.ts';
+import { type ColumnValues, quoted } from './column-values.ts';
+import { type Mark, readNumber } from './numbers.ts';
+import { type ImportOptions, isListed } from './options.ts';
+import { isExact, type Reading, readingsOf, TRUTH } from './readings.ts';
+import { ImportQuestion } from './question.ts';
 import type { FileRow } from './records.ts';
 import type { InsertableColumn } from '../../../compute-node/features/dump/tables.ts';
 import type { FileColumn, Survey } from './survey.ts';
@@ -21,14 +22,13 @@ interface PlannedColumn {
   readonly name: string;
   readonly from: FileColumn;
   /** The conversion for each value, or null to insert values unchanged. */
-  readonly convert: ((text: string) => SqlValue) | null;
+  readonly convert: ((value: SqlValue) => SqlValue) | null;
 }
 
 export interface Plan {
   readonly columns: readonly PlannedColumn[];
   /** The CREATE TABLE statement, or null if the table exists. */
   readonly create: string | null;
-  readonly notes: readonly string[];
 }
 
 interface PlanRequest {
@@ -39,9 +39,14 @@ interface PlanRequest {
   readonly layout: Layout;
   readonly survey: Survey;
   readonly options: ImportOptions;
-  readonly canAsk: boolean;
 }
 
+/** SQLite's limit. */
+const MAX_COLUMNS = 2_000;
+/** Other types, such as DATETIME, have a numeric affinity too, but are meant for text as well. */
+const NUMERIC_TYPE = /int(?:eger|\d|\b)|real|floa|doub|\b(?:num|dec)|money|bool/i;
+
+/** Throws an ImportQuestion if the values could be read in several ways. */
 export function planImport(request: PlanRequest): Plan {
   return request.existing.length === 0 ? newTable(request) : existingTable(request);
 }
@@ -51,64 +56,38 @@ export function valuesOf({ names, values }: FileRow, columns: readonly PlannedCo
   const given = names === null ? null : new Map(names.map((name, i) => [name, values[i] ?? null]));
   return columns.map(({ from, convert }) => {
     const value = given === null ? (values[from.index] ?? null) : (given.get(from.name!) ?? null);
-    return convert === null || value === null ? value : convert(value as string);
+    return convert === null || value === null ? value : convert(value);
   });
 }
 
-function newTable({ table, layout, survey, options, canAsk }: PlanRequest): Plan {
-  const isJson = layout.kind === 'json';
+function newTable({ path, table, layout, survey, options }: PlanRequest): Plan {
+  if (survey.columns.length > MAX_COLUMNS) {
+    throw new TidemarkError(
+      'BAD_REQUEST',
+      `${path} has ${survey.columns.length} columns, but a table can have at most ${MAX_COLUMNS}`,
+      { nextStep: 'Create a table with the columns that you need, and import with --skip-unknown.' },
+    );
+  }
   const named = survey.columns.map((from, i) => ({ from, name: from.name || `column${i + 1}` }));
-  const blobs = namedBlobs(
-    options.blobs ?? [],
-    named.map(({ name }) => name),
+  const names = named.map(({ name }) => name);
+  const blobs = namedBlobs(options.blobs ?? [], names);
+  const plain = named.filter(({ name }) => !blobs.has(name));
+  const readings = readingsOf(
+    plain.map(({ from, name }) => ({ name, values: from.values, declared: null })),
+    layout,
+    withTextColumns(options, names),
   );
-  const typed = named.map(({ from, name }) => ({
-    from,
-    name,
-    type: blobs.has(name) ? 'BLOB' : isJson ? jsonType(from) : textType(from, options),
-  }));
-  const texts = isJson ? [] : typed.filter(({ type }) => type === 'TEXT');
-  const hasCommas = options.decimal === null && survey.columns.some(({ seen }) => seen.has('comma'));
-  const doubtful = hasCommas ? typed.filter(({ type }) => type !== 'TEXT' && type !== 'BLOB') : [];
-  if (canAsk) for (const { from, name } of texts) askAboutNumbers(from, name, options);
-  const lines = typed.map(({ name, type }) => `  ${quoteName(name)}${type === '' ? '' : ` ${type}`}`);
+  const readingOf = new Map(plain.map(({ from }, i) => [from, readings[i] ?? null]));
+  const lines = named.map(({ from, name }) => {
+    const type = blobs.has(name) ? 'BLOB' : typeOf(from.values, readingOf.get(from) ?? null);
+    return `  ${quoteName(name)}${type === '' ? '' : ` ${type}`}`;
+  });
   return {
-    columns: typed.map(({ from, name, type }) =>
-      type === 'BLOB'
-        ? blobColumn(from, name, layout)
-        : { from, name, convert: isJson || type === 'TEXT' ? null : converterOf(type, options) },
+    columns: named.map(({ from, name }) =>
+      blobs.has(name) ? blobColumn(from, name, layout) : readColumn(from, name, readingOf.get(from) ?? null, options),
     ),
     create: `CREATE TABLE ${quoteName(table)} (\n${lines.join(',\n')}\n)`,
-    notes: [
-      ...texts.flatMap(({ from, name }) => textNote(from, name, options)),
-      ...doubtful.flatMap(({ from, name }) => thousandsNote(from, name)),
-    ],
   };
-}
-
-function converterOf(type: string, { numbers, decimal }: ImportOptions): (text: string) => SqlValue {
-  if (numbers === true) return (text) => numberIn(text, decimal) ?? text;
-  return decimal === ',' && type === 'REAL' ? withPoint : numberOf;
-}
-
-/** Throws an ImportQuestion for values that only the user can judge: 12.50 may be a price, 1.10 a version. */
-function askAboutNumbers(column: FileColumn, name: string, { numbers, decimal }: ImportOptions): void {
-  if (numbers === false) return;
-  const asText = {
-    label: 'text, as written; it compares and sorts as text',
-    options: { numbers: false },
-  };
-  const comma = decimal === null && !column.seen.has('text') ? column.seen.get('comma') : undefined;
-  const example = comma ?? (numbers === null ? likelyNumber(column) : undefined);
-  if (example === undefined) return;
-  const choices: Choice[] = [];
-  for (const mark of comma === undefined ? [decimal] : ([',', '.'] as const)) {
-    const value = numberIn(example.value, mark);
-    if (value !== null)
-      choices.push({ label: `numbers, such as ${value}`, options: { numbers: true, decimal: mark } });
-  }
-  if (choices.length > 0)
-    throw new ImportQuestion(`${name} has values like ${quoted(example)}`, [...choices, asText]);
 }
 
 function existingTable(request: PlanRequest): Plan {
@@ -116,30 +95,52 @@ function existingTable(request: PlanRequest): Plan {
   const isNamed = layout.kind === 'json' || layout.hasNames;
   const matched = isNamed ? byName(request) : inOrder(request);
   if (!isNamed && layout.isHeadGuessed) refuseLikelyNames(survey.columns, request);
-  const blobs =
-    options.blobs === null
-      ? declaredBlobs(matched, layout)
-      : namedBlobs(
-          options.blobs,
-          matched.map(({ to }) => to.name),
-        );
-  const notes: string[] = [];
-  const columns = matched.map(({ from, to }) => {
-    if (blobs.has(to.name)) return blobColumn(from, to.name, layout);
-    if (layout.kind === 'json' || isVectorType(to.type)) return { from, name: to.name, convert: null };
-    const affinity = affinityOf(to.type);
-    const isNumeric = affinity !== 'TEXT' && affinity !== 'BLOB';
-    if (isNumeric) {
-      refuseDecimalComma(from, to, options);
-      if (options.numbers !== true || from.firstNonNumber !== null) notes.push(...nonNumericNote(from, to));
-    }
-    return {
-      from,
-      name: to.name,
-      convert: isNumeric ? (text: string) => exactNumber(text, affinity, options) : null,
-    };
-  });
-  return { columns, create: null, notes };
+  const names = matched.map(({ to }) => to.name);
+  const blobs = options.blobs === null ? declaredBlobs(matched, layout) : namedBlobs(options.blobs, names);
+  const numeric = matched.filter(
+    ({ to }) => !blobs.has(to.name) && !isVectorType(to.type) && NUMERIC_TYPE.test(to.type),
+  );
+  const readings = readingsOf(
+    numeric.map(({ from, to }) => ({ name: to.name, values: from.values, declared: to.type })),
+    layout,
+    withTextColumns(options, names),
+  );
+  const readingOf = new Map(numeric.map(({ from }, i) => [from, readings[i] ?? null]));
+  const columns = matched.map(({ from, to }) =>
+    blobs.has(to.name)
+      ? blobColumn(from, to.name, layout)
+      : readColumn(from, to.name, readingOf.get(from) ?? null, options),
+  );
+  return { columns, create: null };
+}
+
+function readColumn(from: FileColumn, name: string, mark: Reading, { nulls }: ImportOptions): PlannedColumn {
+  if (mark === null) return { from, name, convert: null };
+  return { from, name, convert: (value) => (typeof value === 'string' ? numberOf(value, mark, nulls) : value) };
+}
+
+/** `readingsOf` has made sure that any other word stands for a missing value. */
+function numberOf(text: string, mark: Mark, nulls: readonly string[]): SqlValue {
+  if (nulls.length > 0 && isListed(nulls, text)) return null;
+  return readNumber(text, mark)?.value ?? (TRUTH.test(text) ? BigInt(/^t/i.test(text)) : null);
+}
+
+/** Returns the type that preserves a column's values, or '' for no affinity. */
+function typeOf(values: ColumnValues, mark: Reading): string {
+  const isNative = values.find('native') !== undefined;
+  const hasText = mark === null && (values.wordCount > 0 || values.find('string') !== undefined);
+  if (hasText || values.isEmpty) return isNative ? '' : 'TEXT';
+  if (!values.find('real', mark ?? '.')) return 'INTEGER';
+  // REAL makes 3.00 / 2 equal 1.5, but it would round a large integer, and turn 2 into 2.0.
+  if (values.find('large', mark ?? '.')) return isNative ? '' : 'NUMERIC';
+  return !isNative && values.find('integer') && isExact(values, mark ?? '.') ? 'NUMERIC' : 'REAL';
+}
+
+/** Gives the columns of `--text` their own spelling. A name with a comma arrives in pieces. */
+function withTextColumns(options: ImportOptions, columns: readonly string[]): ImportOptions {
+  const listed = options.text.length === 0 ? [] : columns.filter((name) => isListed(options.text, name));
+  const others = options.text.filter((name) => !isListed(listed, name));
+  return { ...options, text: [...listed, ...others.map((name) => namedColumn('--text', name, others, columns))] };
 }
 
 interface Match {
@@ -158,15 +159,15 @@ function blobColumn(from: FileColumn, name: string, layout: Layout): PlannedColu
 
 /** Returns those of `columns` that `--blobs` names. */
 function namedBlobs(names: readonly string[], columns: readonly string[]): ReadonlySet<string> {
-  return new Set(
-    names.map((name) => {
-      const column = columns[indexOfName(columns, name, names)];
-      if (column !== undefined) return column;
-      throw new TidemarkError('BAD_REQUEST', `--blobs names "${name}", which is not an imported column`, {
-        nextStep: `The columns are ${columns.join(', ')}.`,
-      });
-    }),
-  );
+  return new Set(names.map((name) => namedColumn('--blobs', name, names, columns)));
+}
+
+function namedColumn(option: string, name: string, names: readonly string[], columns: readonly string[]): string {
+  const column = columns[indexOfName(columns, name, names)];
+  if (column !== undefined) return column;
+  throw new TidemarkError('BAD_REQUEST', `${option} names "${name}", which is not an imported column`, {
+    nextStep: `The columns are ${columns.join(', ')}.`,
+  });
 }
 
 /**
@@ -213,7 +214,7 @@ function byName({ survey, existing, table, options }: PlanRequest): Match[] {
     string[],
   ];
   const columnFor = (name: string | null) => existing[indexOfName(own, name ?? '', wanted)];
-  const filled = survey.columns.filter(({ name, seen }) => name !== null || seen.size > 0);
+  const filled = survey.columns.filter(({ name, values }) => name !== null || !values.isEmpty);
   const matched = filled.flatMap((from) => {
     const to = columnFor(from.name);
     return to === undefined ? [] : [{ from, to }];
@@ -229,7 +230,7 @@ function byName({ survey, existing, table, options }: PlanRequest): Match[] {
 
 function inOrder({ path, survey, existing, table }: PlanRequest): Match[] {
   // Rows may end with a separator.
-  const last = survey.columns.findLastIndex(({ seen }, i) => seen.size > 0 || i < existing.length);
+  const last = survey.columns.findLastIndex(({ values }, i) => !values.isEmpty || i < existing.length);
   const columns = survey.columns.slice(0, last + 1);
   if (columns.length === existing.length) return columns.map((from, i) => ({ from, to: existing[i]! }));
   throw new TidemarkError(
@@ -244,12 +245,11 @@ function inOrder({ path, survey, existing, table }: PlanRequest): Match[] {
  * That row is probably a header whose names differ from the table's.
  */
 function refuseLikelyNames(columns: readonly FileColumn[], { table, existing, layout }: PlanRequest): void {
-  const isAllText = columns.every(({ first }) => first === 'text');
-  const isAlone = columns.some(
-    ({ seen }) => seen.size > 1 && seen.get('text')?.count === 1 && !seen.has('comma'),
-  );
-  if (!isAllText || !isAlone || layout.kind === 'json') return;
-  const words = columns.map(({ seen }) => `"${seen.get('text')?.value}"`).join(', ');
+  if (layout.kind === 'json') return;
+  const firsts = columns.map(({ values }) => [...values.words.values()].find(({ line }) => line === layout.firstLine));
+  const isAlone = columns.some(({ values }) => values.numberCount > 0 && values.wordCount === 1);
+  if (firsts.includes(undefined) || !isAlone) return;
+  const words = firsts.map((word) => `"${word?.value}"`).join(', ');
   throw new ImportQuestion(
     `line ${layout.firstLine} looks like a header, but ${table} has none of the columns ${words}`,
     [
@@ -260,78 +260,4 @@ function refuseLikelyNames(columns: readonly FileColumn[], { table, existing, la
       { label: 'it is a data row', options: { header: false } },
     ],
   );
-}
-
-function refuseDecimalComma(
-  { seen }: FileColumn,
-  { name, type }: InsertableColumn,
-  { decimal }: ImportOptions,
-): void {
-  const comma = seen.get('comma');
-  if (comma === undefined || decimal !== null) return;
-  throw new ImportQuestion(
-    `${name} is ${type}, and ${comma.value} (line ${comma.line}) has a decimal comma`,
-    [
-      { label: `the number ${withPoint(comma.value)}`, options: { decimal: ',' } },
-      { label: 'text, as written', options: { decimal: '.' } },
-    ],
-  );
-}
-
-type Affinity = 'INTEGER' | 'TEXT' | 'BLOB' | 'REAL' | 'NUMERIC';
-
-/** Returns the affinity of a declared type by applying SQLite's rules in order. */
-function affinityOf(type: string): Affinity {
-  if (/int/i.test(type)) return 'INTEGER';
-  if (/char|clob|text/i.test(type)) return 'TEXT';
-  // In a STRICT table ANY keeps text as it is.
-  if (/blob|^any$/i.test(type) || type === '') return 'BLOB';
-  return /real|floa|doub/i.test(type) ? 'REAL' : 'NUMERIC';
-}
-
-/**
- * Converts text for a numeric column. SQLite would do that itself, but it rounds some very long numbers
- * differently from how they were written. `Inf` is what the shell's csv mode writes for infinity.
- */
-function exactNumber(text: string, affinity: Affinity, { decimal, numbers }: ImportOptions): SqlValue {
-  const number = numbers === true ? numberIn(text, decimal) : null;
-  if (number !== null) return number;
-  if (decimal === ',' && /^(?:comma|grouped)$/.test(kindOf(text, decimal))) return withPoint(text);
-  if (affinity === 'REAL' && /^-?Inf$/.test(text))
-    return text === 'Inf' ? Number.POSITIVE_INFINITY : Number.NEGATIVE_INFINITY;
-  const isReal = /^-?\d[\d.]*(?:e[+-]\d+)?$/.test(text) && /[.e]/.test(text);
-  return isReal && realText(Number(text)) === text ? Number(text) : text;
-}
-
-/** Returns the type that preserves all of a JSON column's values, or '' for no affinity. */
-function jsonType({ seen }: FileColumn): string {
-  const has = (...kinds: readonly Kind[]): boolean => kinds.some((kind) => seen.has(kind));
-  if (!has('integer', 'number-like', 'real', 'whole-real')) return 'TEXT';
-  if (has('text')) return '';
-  if (!has('real', 'whole-real')) return 'INTEGER';
-  return has('number-like') ? '' : 'REAL';
-}
-
-function textType(column: FileColumn, options: ImportOptions): string {
-  const type = exactType(column, options.decimal);
-  const isNumbers = options.numbers === true && column.seen.size > 0 && column.firstNonNumber === null;
-  if (type !== 'TEXT' || !isNumbers) return type;
-  // REAL makes 3.00 / 2 equal 1.5, but it would round a large integer.
-  return column.hasLargeInteger ? 'NUMERIC' : 'REAL';
-}
-
-/** Returns the type with which every value reads back exactly as written. */
-function exactType({ seen }: FileColumn, decimal: ImportOptions['decimal']): string {
-  const has = (kind: Kind): boolean => seen.has(kind);
-  if (seen.size === 0 || has('text') || has('number-like')) return 'TEXT';
-  if (has('comma')) return decimal === ',' ? 'REAL' : 'TEXT';
-  if (has('grouped')) return 'TEXT';
-  if (!has('integer')) return 'REAL';
-  if (!has('real') && !has('whole-real')) return 'INTEGER';
-  // NUMERIC preserves both integers and fractions, but it would turn 2.0 into an integer.
-  return has('whole-real') ? 'TEXT' : 'NUMERIC';
-}
-
-function numberOf(text: string): SqlValue {
-  return text.includes('.') ? Number(text) : BigInt(text);
 }

@@ -43,7 +43,9 @@ export class Stage {
   readonly #fields: string;
   /** False if the rows belong to a transaction that the user had already opened. */
   readonly #isOwnTransaction: boolean;
-  #waiting: SqlValue[][] = [];
+  /** The line in the file of each staged row. The table may have no room for another column. */
+  #lines: number[] = [];
+  #waiting: (readonly SqlValue[])[] = [];
   #waitingChars = 0;
 
   private constructor(client: SqlClient, table: string, columns: readonly string[]) {
@@ -59,13 +61,14 @@ export class Stage {
     await runAll(client, [
       ...(stage.#isOwnTransaction ? [] : [{ sql: `SAVEPOINT ${SAVEPOINT}` }]),
       { sql: `DROP TABLE IF EXISTS ${STAGE}` },
-      { sql: `CREATE TEMP TABLE tidemark_import_rows(id INTEGER PRIMARY KEY, line, ${stage.#fields})` },
+      { sql: `CREATE TEMP TABLE tidemark_import_rows(${stage.#fields})` },
     ]);
     return stage;
   }
 
   async add(line: number, values: readonly SqlValue[]): Promise<void> {
-    this.#waiting.push([BigInt(line), ...values]);
+    this.#lines.push(line);
+    this.#waiting.push(values);
     for (const value of values) this.#waitingChars += charsOf(value);
     if (this.#waiting.length >= MESSAGE_ROWS || this.#waitingChars >= MESSAGE_CHARS) await this.#send();
   }
@@ -101,6 +104,7 @@ export class Stage {
 
   async clear(): Promise<void> {
     await runAll(this.#client, [{ sql: `DELETE FROM ${STAGE}` }]);
+    this.#lines = [];
   }
 
   /** Drops the staging table. An incomplete import in the user's transaction rolls back to its savepoint. */
@@ -115,15 +119,15 @@ export class Stage {
   #insert(from: number, to: number): SqlStatement {
     const columns = this.#columns.map(quoteName).join(', ');
     return {
-      sql: `INSERT INTO ${quoteName(this.#table)} (${columns}) SELECT ${this.#fields} FROM ${STAGE} WHERE id BETWEEN ? AND ? ORDER BY id`,
+      sql: `INSERT INTO ${quoteName(this.#table)} (${columns}) SELECT ${this.#fields} FROM ${STAGE} WHERE rowid BETWEEN ? AND ? ORDER BY rowid`,
       args: [BigInt(from), BigInt(to)],
     };
   }
 
   async #send(): Promise<void> {
-    const width = this.#columns.length + 1;
+    const width = this.#columns.length;
     const size = Math.max(1, Math.min(STATEMENT_ROWS, Math.floor(STATEMENT_VALUES / width)));
-    const head = `INSERT INTO ${STAGE}(line,${this.#fields}) VALUES `;
+    const head = `INSERT INTO ${STAGE} VALUES `;
     const plain = `(${Array(width).fill('?').join(',')})`;
     const statements: SqlStatement[] = [];
     for (let from = 0; from < this.#waiting.length; from += size) {
@@ -153,24 +157,24 @@ export class Stage {
       if ((await firstFailure(this.#client, [this.#insert(from, middle)], false)) === null) from = middle + 1;
       else to = middle;
     }
-    const [row] = await query(this.#client, `SELECT line FROM ${STAGE} WHERE id = ?`, [BigInt(from)]);
-    return new RowError(error, row === undefined ? null : Number(row[0]));
+    return new RowError(error, this.#lines[from - 1] ?? null);
   }
 
   /** Finds a row that violates a foreign key. Keys are checked at commit, so rows may be in any order. */
   async #orphan(error: StatementError): Promise<RowError> {
     if (error.error.extendedCode !== 'SQLITE_CONSTRAINT_FOREIGNKEY' || this.#client.isAutocommit)
       return new RowError(error, null);
-    const isSame = this.#columns.map((name, i) => `t.${quoteName(name)} IS s.c${i}`).join(' AND ');
+    const own = this.#columns.map((name) => `t.${quoteName(name)}`);
+    const isSame = `(${own.join()}) IS (${own.map((_, i) => `s.c${i}`).join()})`;
     const [row] = await query(
       this.#client,
-      `SELECT s.line, f.parent FROM (SELECT rowid AS id, parent FROM pragma_foreign_key_check(?) LIMIT 100) AS f
+      `SELECT s.rowid, f.parent FROM (SELECT rowid AS id, parent FROM pragma_foreign_key_check(?) LIMIT 100) AS f
        JOIN ${quoteName(this.#table)} AS t ON t.rowid = f.id JOIN ${STAGE} AS s ON ${isSame} LIMIT 1`,
       [this.#table],
     );
     if (row === undefined) return new RowError(error, null);
     const message = `${error.error.message}: it refers to a row of ${row[1]} that does not exist`;
-    return new RowError(new StatementError({ ...error.error, message }, error.sql), Number(row[0]));
+    return new RowError(new StatementError({ ...error.error, message }, error.sql), this.#lines[Number(row[0]) - 1] ?? null);
   }
 }
 

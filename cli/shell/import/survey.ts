@@ -7,62 +7,35 @@ import { foldName } from '../../../compute-node/engine/sql/names.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import type { ReadText } from '../../../client/text/text-reader.ts';
 import { isEncodedBlob } from './blobs.ts';
+import { ColumnValues, type Example } from './column-values.ts';
 import type { Layout } from './layout.ts';
-import { type Kind, kindOf, numberIn, REAL_DIGITS } from './numbers.ts';
-import { OddRows } from './odd-rows.ts';
+import { type OddRow, OddRows, rowsToSkip, type SurveyedRow } from './odd-rows.ts';
 import type { ImportOptions } from './options.ts';
 import { type FileRow, readRows } from './records.ts';
-
-export interface Seen {
-  readonly count: number;
-  /** The line and the value of the first occurrence. */
-  readonly line: number;
-  readonly value: string;
-  /** True if every occurrence has that value. */
-  readonly isUniform?: boolean;
-}
 
 export interface FileColumn {
   /** The name from the CSV header or the JSON key, or null if there is none. */
   readonly name: string | null;
   /** The column's position in a CSV row. */
   readonly index: number;
-  readonly seen: ReadonlyMap<Kind, Seen>;
-  /** The kind of the value in the first row. */
-  readonly first: Kind | null;
-  /** The first value that is not a number even with `--numbers`. */
-  readonly firstNonNumber: Seen | null;
-  /** True if the column has an integer that a REAL may not represent exactly. */
-  readonly hasLargeInteger: boolean;
+  readonly values: ColumnValues;
   /** True if a value that is not empty has the form of a blob (blobs.ts). */
   readonly hasBlobForm: boolean;
   /** The first text that does not have that form, and the first such text that is no JSON array either. */
-  readonly firstNonBlob: Seen | null;
-  readonly firstNonVector: Seen | null;
+  readonly firstNonBlob: Example | null;
+  readonly firstNonVector: Example | null;
 }
 
 export interface Survey {
   readonly columns: readonly FileColumn[];
-  /** The number of rows, excluding the header. */
+  /** The number of rows to import. */
   readonly rowCount: number;
-  /** The number of trailing rows in which no field has a value. */
-  readonly emptyAtEnd: number;
-  /** Warnings about rows that do not look like data. */
+  /** The rows that are not imported, by their places among the rows that `readRows` yields. The header is one. */
+  readonly skipped: ReadonlySet<number>;
   readonly notes: readonly string[];
 }
 
-interface Column extends FileColumn {
-  readonly seen: Map<
-    Kind,
-    { count: number; readonly line: number; readonly value: string; isUniform: boolean }
-  >;
-  first: Kind | null;
-  firstNonNumber: Seen | null;
-  hasLargeInteger: boolean;
-  hasBlobForm: boolean;
-  firstNonBlob: Seen | null;
-  firstNonVector: Seen | null;
-}
+type Column = { -readonly [Key in keyof FileColumn]: FileColumn[Key] };
 
 export interface SurveyOptions {
   readonly path: string;
@@ -72,30 +45,34 @@ export interface SurveyOptions {
   readonly onProgress: (doneBytes: number) => void;
 }
 
-export async function surveyFile({
-  path,
-  read,
-  layout,
-  options,
-  onProgress,
-}: SurveyOptions): Promise<Survey> {
-  const columns = new ColumnList(options.decimal);
-  const oddRows = new OddRows();
-  let rowCount = 0;
-  let emptyAtEnd = 0;
-  let isFirst = true;
+/** Throws an ImportQuestion about rows that may not be data. A file with rows to leave out is read again without them. */
+export async function surveyFile(request: SurveyOptions): Promise<Survey> {
+  const { layout, options } = request;
+  const header = layout.kind === 'table' && layout.hasNames ? [0] : [];
+  const { oddRows, ...whole } = await pass(request, new Set(header));
+  const left = rowsToSkip(oddRows, options);
+  if (left.length === 0) return { ...whole, notes: [] };
+  const { columns, rowCount, skipped } = await pass(request, new Set([...header, ...left.map(({ index }) => index)]));
+  const others = left.length === 1 ? 'was' : `and ${left.length - 1} more were`;
+  return { columns, rowCount, skipped, notes: [`line ${left[0]?.line} ${others} left out`] };
+}
+
+async function pass(
+  { path, read, layout, options, onProgress }: SurveyOptions,
+  skipped: ReadonlySet<number>,
+): Promise<Omit<Survey, 'notes'> & { readonly oddRows: readonly OddRow[] }> {
+  const columns = new ColumnList();
+  const hasNames = layout.kind === 'table' && layout.hasNames;
+  let oddRows = new OddRows(null);
+  let index = -1;
   for await (const { rows, doneBytes } of readRows(read, layout, options.encoding)) {
     for (const row of rows) {
-      if (isFirst && row.names === null) {
-        columns.begin(row, layout.kind === 'table' && layout.hasNames);
-        isFirst = false;
-        if (layout.kind === 'table' && layout.hasNames) continue;
-      }
+      index++;
+      if (index === 0 && row.names === null) columns.begin(row, hasNames);
+      if (index === 0 && hasNames) oddRows = new OddRows(row.values);
+      if (skipped.has(index)) continue;
       if (row.names === null && row.values.length !== columns.count) throw ragged(row, columns.count, path);
-      const isEmpty = columns.add(row);
-      if (!isEmpty && row.names === null) oddRows.add(row);
-      rowCount++;
-      emptyAtEnd = isEmpty ? emptyAtEnd + 1 : 0;
+      oddRows.add(columns.add(row, index));
     }
     if (doneBytes > 0) onProgress(doneBytes);
   }
@@ -103,23 +80,14 @@ export async function surveyFile({
     throw new TidemarkError('BAD_REQUEST', `${path} contains no rows`, { nextStep: 'Nothing was changed.' });
   }
   const filled = columns.filled();
-  return {
-    columns: filled,
-    rowCount,
-    emptyAtEnd,
-    notes: oddRows.notes(filled),
-  };
+  const rowCount = index + 1 - skipped.size;
+  return { columns: filled, rowCount, skipped, oddRows: oddRows.end(filled.map(({ values }) => values)) };
 }
 
 class ColumnList {
   readonly #columns: Column[] = [];
   readonly #byName = new Map<string, Column>();
-  readonly #decimal: ImportOptions['decimal'];
-  #rows = 0;
-
-  constructor(decimal: ImportOptions['decimal']) {
-    this.#decimal = decimal;
-  }
+  readonly #folded = new Set<string>();
 
   get count(): number {
     return this.#columns.length;
@@ -127,67 +95,57 @@ class ColumnList {
 
   /** Creates the columns from the first row of a CSV file. */
   begin({ values, line }: FileRow, hasNames: boolean): void {
-    const taken = new Set<string>();
     for (const value of values) {
       const name = hasNames && value !== null ? String(value).trim() : null;
-      if (name !== null && name !== '' && taken.has(foldName(name))) {
+      if (name && this.#folded.has(foldName(name))) {
         throw new TidemarkError('BAD_REQUEST', `line ${line}: the header names "${name}" twice`, {
           nextStep: 'Rename one of them, or use --no-header.',
         });
       }
-      taken.add(foldName(name ?? ''));
       this.#new(name);
     }
   }
 
-  /** Records a row. Returns true if it holds no value. */
-  add(row: FileRow): boolean {
-    let isEmpty = true;
+  add(row: FileRow, index: number): SurveyedRow {
+    const { line, names } = row;
+    const columns = names?.map((name) => this.#byName.get(name) ?? this.#newKey(name, line)) ?? this.#columns;
+    const values = Array<SqlValue>(this.count).fill(null);
+    const numbers = Array<number>(this.count).fill(Number.NaN);
     for (const [i, value] of row.values.entries()) {
-      const name = row.names?.[i];
-      const column = name === undefined ? this.#columns[i]! : (this.#byName.get(name) ?? this.#new(name));
       if (value === null) continue;
-      isEmpty = false;
-      const kind = row.names === null ? kindOf(value as string, this.#decimal) : kindOfValue(value);
-      if (this.#rows === 0) column.first = kind;
-      const isPlain = kind === 'integer' || kind === 'real' || typeof value !== 'string';
-      if (!isPlain && column.firstNonNumber === null && numberIn(value, this.#decimal) === null)
-        column.firstNonNumber = { count: 1, line: row.line, value };
-      if (typeof value === 'string' && value.length > REAL_DIGITS && column.firstNonNumber === null)
-        column.hasLargeInteger ||= typeof numberIn(value, this.#decimal) === 'bigint';
+      const column = columns[i] as Column;
+      values[column.index] = value;
+      numbers[column.index] = column.values.add(value, line);
       if (typeof value === 'string') noteBlobForm(column, value, row);
-      const seen = column.seen.get(kind);
-      if (seen === undefined)
-        column.seen.set(kind, { count: 1, line: row.line, value: String(value), isUniform: true });
-      else {
-        seen.count++;
-        seen.isUniform &&= seen.value === value;
-      }
     }
-    this.#rows++;
-    return isEmpty;
+    return { index, line, values, numbers };
   }
 
   /** Returns the columns, without the unnamed empty ones that trailing separators produce. */
   filled(): readonly FileColumn[] {
     if (this.#columns.every(({ name }) => name === null)) return this.#columns;
-    const last = this.#columns.findLastIndex(({ name, seen }) => name !== null || seen.size > 0);
+    const last = this.#columns.findLastIndex(({ name, values }) => name !== null || !values.isEmpty);
     return this.#columns.slice(0, last + 1);
+  }
+
+  #newKey(name: string, line: number): Column {
+    if (!this.#folded.has(foldName(name))) return this.#new(name);
+    throw new TidemarkError('BAD_REQUEST', `line ${line}: the key "${name}" differs from another only in case`, {
+      nextStep: 'Both would name one column. Spell them alike, or rename one of them.',
+    });
   }
 
   #new(name: string | null): Column {
     const column: Column = {
       name,
       index: this.#columns.length,
-      seen: new Map(),
-      first: null,
-      firstNonNumber: null,
-      hasLargeInteger: false,
+      values: new ColumnValues(),
       hasBlobForm: false,
       firstNonBlob: null,
       firstNonVector: null,
     };
     if (name !== null) this.#byName.set(name, column);
+    if (name !== null) this.#folded.add(foldName(name));
     this.#columns.push(column);
     return column;
   }
@@ -198,16 +156,8 @@ function noteBlobForm(column: Column, value: string, { line, names }: FileRow): 
     column.hasBlobForm ||= value !== '';
     return;
   }
-  column.firstNonBlob ??= { count: 1, line, value };
-  if (column.firstNonVector === null && !/^\s*\[/.test(value))
-    column.firstNonVector = { count: 1, line, value };
-}
-
-/** Classifies a JSON value. An integer that a REAL column would round is `number-like`. */
-function kindOfValue(value: Exclude<SqlValue, null>): Kind {
-  if (typeof value === 'bigint') return Number.isSafeInteger(Number(value)) ? 'integer' : 'number-like';
-  if (typeof value === 'number') return Number.isInteger(value) ? 'whole-real' : 'real';
-  return 'text';
+  column.firstNonBlob ??= { line, value };
+  if (column.firstNonVector === null && !/^\s*\[/.test(value)) column.firstNonVector = { line, value };
 }
 
 function ragged({ line, values }: FileRow, expected: number, path: string): TidemarkError {
