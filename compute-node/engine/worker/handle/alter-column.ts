@@ -61,6 +61,7 @@ export function alterColumn(lib: SqliteLibrary, editor: SchemaEditor, change: Co
   });
   const apply = (): void =>
     withoutEnforcement(lib, editor, (enforced) => {
+      rows.verifyValuesStay();
       if (before.mayBeLacking && after.initial !== before.initial) {
         // Rows from before an ADD COLUMN lack the column and read as its DEFAULT, so store that value first.
         writeEntry(lib, editor, entry, replaceColumn(entry.sql, index, before.bareDeclaration));

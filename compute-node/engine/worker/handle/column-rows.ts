@@ -1,5 +1,5 @@
 /**
- * Makes a table's existing rows conform to a column's new declaration, which is already in the schema. The
+ * Makes a table's existing rows conform to a column's new declaration. The
  * caller has switched off triggers and the enforcement of CHECK constraints and foreign keys, and rolls
  * everything back if a row is refused.
  *
@@ -7,6 +7,7 @@
  * 1. No row is deleted or skipped, whatever ON CONFLICT clause the table has.
  * 2. Constraints are verified by reading, so a large table whose rows already conform is not rewritten.
  * 3. NULLs are found by typeof(): SQLite answers `IS NULL` from a NOT NULL declaration, without reading rows.
+ * 4. No value changes: a conversion must read back as it was, and a NULL does not take the DEFAULT.
  */
 import { SqlFailure, type SqlValue } from '../../api.ts';
 import { foldName, isSameName, quoted } from '../../sql/names.ts';
@@ -30,6 +31,20 @@ const STRICT_TYPES: Readonly<Record<Affinity, readonly string[]>> = {
   real: ['text', 'blob'],
   none: [],
 };
+
+/** Returns the condition under which an affinity would turn a value of the column into one that reads differently. */
+function changedBy(affinity: Exclude<Affinity, 'none'>, column: string): string {
+  // The plus signs keep the comparisons from applying an affinity.
+  const [integer, real] = [`+CAST(${column} AS INTEGER)`, `+CAST(${column} AS REAL)`];
+  if (affinity === 'text')
+    return `typeof(${column}) = 'real' AND +${column} <> +CAST(CAST(${column} AS TEXT) AS REAL)`;
+  const spells = (number: string): string => `+${column} COLLATE BINARY = +CAST(${number} AS TEXT)`;
+  const isNumber = `typeof(${column}) = 'text' AND +${column} = CAST(${column} AS NUMERIC)`;
+  if (affinity === 'numeric')
+    return `${isNumber} AND NOT (${spells(integer)} OR ${spells(real)} AND ${real} <> +CAST(${real} AS INTEGER))`;
+  return `${isNumber} AND NOT (${spells(real)} OR ${spells(integer)} AND ${integer} = ${real})
+    OR typeof(${column}) = 'integer' AND +${column} <> ${real}`;
+}
 
 type Query = (sql: string, args?: readonly SqlValue[]) => SqlValue[][];
 
@@ -59,7 +74,28 @@ export class ColumnRows {
     this.#comparesDifferently = altered.before.comparison !== altered.after.comparison;
   }
 
-  /** Converts values to the new type, gives NULLs the DEFAULT under NOT NULL, and rebuilds the indexes. */
+  /** Applies invariant 4. Call it before the schema changes, which decides how a stored integer is read. */
+  verifyValuesStay(): void {
+    const { table, after } = this.#altered;
+    if (after.isGenerated) return;
+    const [name, column] = [quoted(table), this.#column];
+    const isNull = `typeof(${column}) = 'null'`;
+    const absent = after.isNotNull ? this.#findRow(table, `WHERE ${isNull}`) : null;
+    if (absent !== null) {
+      const value = after.initial === null ? '…' : after.defaultExpression;
+      const fill = `UPDATE ${name} SET ${column} = ${value} WHERE ${isNull}`;
+      throw this.#refusal(absent, `NOT NULL constraint failed: ${table}.${this.#altered.column}`, 'NOTNULL', fill);
+    }
+    if (after.affinity === 'none') return;
+    const changed = this.#findRow(table, `WHERE ${changedBy(after.affinity, column)}`);
+    if (changed === null) return;
+    const converted = `CAST(${column} AS ${after.affinity.toUpperCase()})`;
+    const only = after.affinity === 'text' ? `typeof(${column}) = 'real'` : `+${column} = CAST(${column} AS NUMERIC)`;
+    const convert = `UPDATE ${name} SET ${column} = ${converted} WHERE ${only}`;
+    throw this.#refusal(changed, 'the new type would change its value', 'DATATYPE', convert);
+  }
+
+  /** Converts values to the new type, and rebuilds the indexes. */
   convert(): void {
     const { before, after } = this.#altered;
     // An UPDATE finds the old index entries only if they follow the new declaration.
@@ -67,10 +103,7 @@ export class ColumnRows {
     const isEveryRow =
       before.affinity !== after.affinity ||
       (this.#comparesDifferently && (after.isStrict || after.generatedColumns.length > 0));
-    const types = [
-      ...(after.isStrict ? STRICT_TYPES : CONVERTED_TYPES)[after.affinity],
-      ...(after.isNotNull ? ['null'] : []),
-    ];
+    const types = (after.isStrict ? STRICT_TYPES : CONVERTED_TYPES)[after.affinity];
     if (!isEveryRow && (types.length === 0 || after.isGenerated)) return;
     this.#update(isEveryRow ? '1' : `typeof(${this.#column}) IN ('${types.join("', '")}')`);
     // An UPDATE recomputes every generated column, but maintains indexes only for the columns that it sets.
@@ -120,8 +153,7 @@ export class ColumnRows {
     const column = this.#column;
     // A REAL column stores 5.0 as the integer 5, and another type would read it as that.
     const integer = before.affinity === 'real' ? `CAST(${column} AS REAL)` : column;
-    const absent = after.isNotNull ? after.defaultExpression : 'NULL';
-    return `${column} = CASE typeof(${column}) WHEN 'null' THEN ${absent} WHEN 'integer' THEN ${integer} ELSE ${column} END`;
+    return `${column} = CASE typeof(${column}) WHEN 'integer' THEN ${integer} ELSE ${column} END`;
   }
 
   #update(condition: string): void {
@@ -239,11 +271,12 @@ export class ColumnRows {
     return this.#refusal(row ?? 'a row', error.message, error.extendedCode?.split('_').at(-1) ?? 'DATATYPE');
   }
 
-  #refusal(row: string, why: string, constraint: string): SqlFailure {
+  /** `update` is a statement after which the rows would pass. */
+  #refusal(row: string, why: string, constraint: string, update?: string): SqlFailure {
     const { table, column } = this.#altered;
     return failure('SQLITE_CONSTRAINT', `cannot alter column ${table}.${column} because of ${row}: ${why}`, {
       extendedCode: `SQLITE_CONSTRAINT_${constraint}`,
-      nextStep: 'Nothing was changed. Update or delete such rows, then run the statement again.',
+      nextStep: `Nothing was changed. Update or delete such rows, then run the statement again.${update === undefined ? '' : ` To change them all: ${update}`}`,
     });
   }
 }

@@ -21,7 +21,7 @@ describe('ALTER COLUMN', () => {
   it('applies to existing rows and to later writes', async () => {
     const { h, c } = await withTable(
       'CREATE TABLE t (id INTEGER PRIMARY KEY, a)',
-      'INSERT INTO t VALUES (1, NULL)',
+      "INSERT INTO t VALUES (1, '90')",
     );
     h.ok(c, 'ALTER TABLE `t` ALTER COLUMN "a" TO "a" integer NOT NULL DEFAULT 90 CHECK (a > 5);');
     h.ok(c, 'INSERT INTO t (id) VALUES (2)', "INSERT INTO t VALUES (3, '7')");
@@ -262,7 +262,7 @@ describe('ALTER COLUMN', () => {
 
 describe('ALTER COLUMN over existing rows', () => {
   const TYPES = ['', 'TEXT', 'INTEGER', 'REAL', 'NUMERIC', 'BLOB', 'VARCHAR(9)'];
-  const VALUES = "(7), (5.0), (2.5), ('007'), ('1e3'), ('tide'), (x'00'), (NULL), (9007199254740993)";
+  const VALUES = "(7), (2.5), (0.1), ('-12'), ('0.25'), ('tide'), ('7 up'), (x'00'), (NULL)";
 
   it.each(['', 'WITHOUT ROWID'])(
     'converts between all types as a copy of the table would %s',
@@ -293,34 +293,48 @@ describe('ALTER COLUMN over existing rows', () => {
   );
 
   it.each([
+    ['TEXT', "'007'", 'INTEGER', 7n],
+    ['TEXT', "'1.10'", 'REAL', 1.1],
+    ['TEXT', "'1.0'", 'NUMERIC', 1n],
+    ['TEXT', "'1e3'", 'INT', 1000n],
+    ['TEXT', "'+4917'", 'INT', 4917n],
+    ['TEXT COLLATE RTRIM', "'7 '", 'INT', 7n],
+    ['', "'12345678901234567890123'", 'INT', 1.2345678901234568e22],
+    ['TEXT', "'9007199254740993'", 'REAL', 9007199254740992],
+    ['INT', '9007199254740993', 'REAL', 9007199254740992],
+    ['REAL', '1e999', 'TEXT', 'Inf'],
+  ])('refuses to change the %s value %s for %s, with advice that works', async (from, written, to, value) => {
+    const { h, c } = await withTable(`CREATE TABLE t (a ${from})`, `INSERT INTO t VALUES ('tide'), (${written})`);
+    const before = h.rows(c, 'SELECT a FROM t');
+    const alter = `ALTER TABLE t ALTER COLUMN a TO a ${to}`;
+    const error = h.errorOf(c, alter);
+    expect(error?.message).toContain('rowid = 2: the new type would change its value');
+    expect(h.rows(c, 'SELECT a FROM t')).toEqual(before);
+    h.ok(c, /UPDATE.*/s.exec(error?.nextStep ?? '')?.[0] ?? '', alter);
+    expect(h.rows(c, 'SELECT a FROM t')).toEqual([['tide'], [value]]);
+  });
+
+  it.each([
     ["TEXT NOT NULL DEFAULT ''", ''],
     ['TEXT NOT NULL DEFAULT 5', '5'],
     ['NOT NULL DEFAULT -1.5', -1.5],
     ['NOT NULL DEFAULT id', 'id'],
     ['NOT NULL DEFAULT "id"', 'id'],
-    ['NOT NULL DEFAULT true', 1n],
+    ['NOT NULL ON CONFLICT REPLACE DEFAULT true', 1n],
     ['NOT NULL DEFAULT (1 + 2 -- three\n)', 3n],
-    ['DEFAULT 5', null],
-  ])('fills NULLs for %j, and fires no trigger', async (declaration, value) => {
+  ])('refuses NULLs for %j, with advice that gives them the default', async (declaration, value) => {
     const { h, c } = await withTable(
       'CREATE TABLE t (id INTEGER PRIMARY KEY, a)',
       'CREATE INDEX missing ON t (id) WHERE a IS NULL',
       'CREATE INDEX is_missing ON t (a IS NULL)',
       "INSERT INTO t VALUES (1, NULL), (2, 'x')",
-      "CREATE TRIGGER u AFTER UPDATE ON t BEGIN SELECT raise(ABORT, 'updated'); END",
     );
-    h.ok(c, `ALTER TABLE t ALTER COLUMN a TO a ${declaration}`);
+    const alter = `ALTER TABLE t ALTER COLUMN a TO a ${declaration}`;
+    const error = h.errorOf(c, alter);
+    expect(error?.extendedCode).toBe('SQLITE_CONSTRAINT_NOTNULL');
+    expect(h.rows(c, 'SELECT a FROM t ORDER BY id')).toEqual([[null], ['x']]);
+    h.ok(c, /UPDATE.*/s.exec(error?.nextStep ?? '')?.[0] ?? '', alter);
     expect(h.rows(c, 'SELECT a FROM t ORDER BY id')).toEqual([[value], ['x']]);
-    expect(h.rows(c, 'PRAGMA integrity_check')).toEqual([['ok']]);
-  });
-
-  it('evaluates the DEFAULT for each row of a unique column', async () => {
-    const { h, c } = await withTable(
-      'CREATE TABLE t (a UNIQUE)',
-      'INSERT INTO t VALUES (NULL), (NULL), (1), (NULL)',
-    );
-    h.ok(c, 'ALTER TABLE t ALTER COLUMN a TO a UNIQUE NOT NULL DEFAULT (hex(randomblob(16)))');
-    expect(h.rows(c, 'SELECT count(DISTINCT a) FROM t')).toEqual([[4n]]);
     expect(h.rows(c, 'PRAGMA integrity_check')).toEqual([['ok']]);
   });
 
@@ -344,13 +358,12 @@ describe('ALTER COLUMN over existing rows', () => {
     ['(a, g AS (a + 1))', 'NULL', 'g AS (a + 1) NOT NULL', 'NOTNULL', 't with rowid = 2'],
     ['(a)', '0', 'a CHECK (a > 0)', 'CHECK', 't with rowid = 2'],
     ['(a)', '0', 'a CONSTRAINT c CHECK (a < 9) CHECK (t.a > 0 -- positive\n)', 'CHECK', 't with rowid = 2'],
-    ['(a)', 'NULL', 'a NOT NULL DEFAULT 0 CHECK (a > 0)', 'CHECK', 't with rowid = 2'],
     ['(a TEXT, CHECK (a-0 < 20 AND a < 5))', '10', 'a INT', 'CHECK', 't with rowid = 2'],
     ['(a TEXT) STRICT', "'two'", 'a INT', 'DATATYPE', 't with rowid = 2'],
     ['(a ANY) STRICT', '2.5', 'a INT', 'DATATYPE', 't with rowid = 2'],
     [
-      '(a TEXT UNIQUE ON CONFLICT REPLACE)',
-      "'01'",
+      '(a UNIQUE ON CONFLICT REPLACE)',
+      "'1'",
       'a INT UNIQUE ON CONFLICT REPLACE',
       'UNIQUE',
       't with rowid = 2',
@@ -359,7 +372,6 @@ describe('ALTER COLUMN over existing rows', () => {
     ['(a)', '2', 'a REFERENCES p (id)', 'FOREIGNKEY', 't with rowid = 2'],
     ['(a)', '2', 'a REFERENCES p DEFERRABLE INITIALLY DEFERRED', 'FOREIGNKEY', 't with rowid = 2'],
     ['(a)', '2', 'a REFERENCES absent', 'FOREIGNKEY', 't with rowid = 1'],
-    ['(a, FOREIGN KEY (a) REFERENCES p)', 'NULL', 'a NOT NULL DEFAULT 2', 'FOREIGNKEY', 't with rowid = 2'],
     [
       '(a PRIMARY KEY, b AS (a)) WITHOUT ROWID',
       '2',
@@ -432,7 +444,6 @@ describe('ALTER COLUMN over existing rows', () => {
 
 it.each([
   ['a INT UNIQUE', '(1), (2)', 'a TEXT UNIQUE', ''],
-  ['a TEXT UNIQUE', '(NULL), (NULL)', 'a TEXT UNIQUE NOT NULL DEFAULT (random())', ''],
   ['a ANY', "(2.0), ('3')", 'a INT', 'STRICT'],
 ])('a repeated ALTER COLUMN repairs %s with %s that was declared %s', async (from, values, to, option) => {
   const lib = await SqliteLibrary.load();
