@@ -187,7 +187,7 @@ async function toVolume(
       await sender.importDatabase(
         volume,
         sentBackup(selection.name, source),
-        { isPartial: false, foreignKeys, tenantId },
+        { isRestore: true, foreignKeys, tenantId },
         (done) => onProgress({ phase: 'writing', done, total: sizeBytes }),
         (done) => onProgress({ phase: 'sending', done, total: sizeBytes }),
       );

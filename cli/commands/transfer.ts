@@ -1,7 +1,7 @@
 /** `tidemark import` and `tidemark export` copy whole SQLite database files into and out of volumes. */
 import { type FileHandle, stat } from 'node:fs/promises';
 import { basename, resolve } from 'node:path';
-import type { Command } from 'commander';
+import { type Command, Option } from 'commander';
 import { AdminClient } from '../../client/remote/admin.ts';
 import { DatabaseFile } from '../../client/remote/database-file.ts';
 import { checkVolume } from '../../client/remote/target.ts';
@@ -26,6 +26,9 @@ interface TransferFlags extends TargetFlags {
   readonly json?: boolean;
   readonly force?: boolean;
   readonly partial?: boolean;
+  readonly foreignKeys?: 'on' | 'off';
+  readonly sqlean?: boolean;
+  readonly textIndexes?: 'rebuild' | 'keep';
 }
 
 export function addImportCommand(program: Command, context: CliContext): void {
@@ -33,6 +36,9 @@ export function addImportCommand(program: Command, context: CliContext): void {
     .argument('<FILE>', 'SQLite database file to import')
     .argument('[VOLUME]', `target volume, created if it does not exist; ${VOLUME_DEFAULT_HELP}`)
     .option('--partial', 'skip virtual tables that Tidemark cannot use, and keep their underlying tables')
+    .addOption(new Option('--foreign-keys <on|off>', 'whether the volume enforces foreign keys; needed if the file violates them').choices(['on', 'off']))
+    .option('--sqlean', "the schema means SQLean's functions where it calls their names, not the application's own")
+    .addOption(new Option('--text-indexes <rebuild|keep>', 'what to do with a full-text index that does not match its content table').choices(['rebuild', 'keep']))
     .option('--json', 'print the summary as JSON')
     .action(async (file: string, given: string | undefined, flags: TransferFlags) => {
       const [target, volume] = await targetAndVolume(flags, context, given);
@@ -43,11 +49,15 @@ export function addImportCommand(program: Command, context: CliContext): void {
       const importing = new ProgressBar(context.stderr, `Importing ${basename(file)}`, 'bytes');
       const startedMs = performance.now();
       try {
-        const isPartial = flags.partial === true;
         const outcome = await admin.importDatabase(
           volume,
           database,
-          { isPartial },
+          {
+            isPartial: flags.partial,
+            foreignKeys: flags.foreignKeys === undefined ? undefined : flags.foreignKeys === 'on',
+            usesSqlean: flags.sqlean,
+            textIndexes: flags.textIndexes,
+          },
           (done, total) => importing.update(done, total),
           (done) => sending.update(done, sizeBytes),
         );
@@ -101,7 +111,7 @@ export function addExportCommand(program: Command, context: CliContext): void {
       if (flags.json === true || sqleanFunctions.length === 0) return;
       const calls = printable(sqleanFunctions.map((name) => `${name}()`).join(', '));
       context.stderr.write(
-        `Note: the schema calls ${calls}. Load the SQLean extension in programs that use this file.\n`,
+        `Note: the schema calls ${calls}. Load the SQLean extension in programs that use this file, and import it with --sqlean.\n`,
       );
     });
 }

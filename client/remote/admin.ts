@@ -15,6 +15,7 @@ import {
   type LineOf,
   type ResponseOf,
 } from '../../compute-node/server/admin/api.ts';
+import type { ImportChoices } from '../../compute-node/engine/api.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { refusalFromHttp } from './hrana-socket.ts';
 import { agentOf, originFor, type Target } from './target.ts';
@@ -199,15 +200,7 @@ export class AdminClient {
   importDatabase(
     volume: string,
     file: SentDatabase,
-    {
-      isPartial,
-      foreignKeys,
-      tenantId,
-    }: {
-      readonly isPartial: boolean;
-      readonly foreignKeys?: boolean;
-      readonly tenantId?: string | null | undefined;
-    },
+    { tenantId, ...choices }: ImportChoices & { readonly tenantId?: string | null | undefined },
     onProgress: (doneBytes: number, totalBytes: number | null) => void,
     onSent: (doneBytes: number) => void = () => undefined,
   ): Promise<ImportOutcome> {
@@ -215,8 +208,11 @@ export class AdminClient {
       names: [volume],
       query: {
         file: file.path,
-        partial: isPartial || undefined,
-        'foreign-keys': foreignKeys,
+        partial: choices.isPartial,
+        'foreign-keys': choices.foreignKeys,
+        sqlean: choices.usesSqlean,
+        'text-indexes': choices.textIndexes,
+        restore: choices.isRestore,
         ...seenAs(tenantId),
       },
     });

@@ -192,7 +192,7 @@ export function adoptHeader(page1: Uint8Array, pages: number, present: PresentHe
 }
 
 async function check(
-  { path, scratch = null, name, isPartial = false }: ImportFile,
+  { path, scratch = null, name, choices }: ImportFile,
   shape: SqliteFileShape,
   convertTo: CheckSetup['convertTo'],
   workerUrl: URL,
@@ -203,7 +203,7 @@ async function check(
     scratch,
     convertTo,
     isReadWhole: shape.sizeBytes <= MAX_CHECKED_BYTES,
-    isPartial,
+    ...choices,
   };
   avoidWasmInliningBug();
   const worker = processMemoryBudget.startWorker(workerUrl, setup);

@@ -25,17 +25,22 @@ interface Line extends ErrorBody {
   readonly totalBytes?: number | null;
 }
 
+/** The answers to what a file may leave open, by the names of the request's parameters. */
+export type DatabaseOptions = Readonly<Record<string, string>>;
+
 /** Returns the compute node's notes about the file. */
 export async function importDatabase(
   file: File,
   volume: string,
+  options: DatabaseOptions,
   signal: AbortSignal,
   onProgress: (progress: Progress) => void,
 ): Promise<readonly string[]> {
+  const query = new URLSearchParams([['file', file.name], ...Object.entries(options).filter(([, value]) => value !== '')]);
   const request = new XMLHttpRequest();
   request.open(
     'PUT',
-    `${root()}-/volumes/${encodeURIComponent(volume)}/database?file=${encodeURIComponent(file.name)}`,
+    `${root()}-/volumes/${encodeURIComponent(volume)}/database?${query}`,
   );
   const headers = {
     accept: 'application/json',

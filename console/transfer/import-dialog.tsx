@@ -2,7 +2,6 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { ImportOptions } from '../../cli/shell/import/options.ts';
 import { ImportQuestion } from '../../cli/shell/import/question.ts';
-import { COMMON_ENCODINGS } from '../../client/text/text-reader.ts';
 import { isSameName } from '../../compute-node/engine/sql/names.ts';
 import { notifyCommit } from '../actions/committed.ts';
 import { Dialog } from '../design/dialog.tsx';
@@ -15,7 +14,8 @@ import { useRights } from '../state/rights.ts';
 import { useSchema } from '../state/schema.ts';
 import { useVolumes } from '../state/volume-search.ts';
 import { rowsText } from './copy.ts';
-import { type FileKind, importDatabase, kindOfFile } from './import-database.ts';
+import { DatabaseFields, OptionFields } from './import-fields.tsx';
+import { type DatabaseOptions, type FileKind, importDatabase, kindOfFile } from './import-database.ts';
 import { DETECTED, importRows, type Progress } from './import-rows.ts';
 import './import.css';
 
@@ -27,6 +27,7 @@ export function ImportDialog({ volume }: { readonly volume: string }) {
   const [chosen, setChosen] = useState<{ readonly file: File; readonly kind: FileKind } | null>(null);
   const [typedName, setName] = useState('');
   const [options, setOptions] = useState(DETECTED);
+  const [databaseOptions, setDatabaseOptions] = useState<DatabaseOptions>({});
   const [progress, setProgress] = useState<Progress | null>(null);
   const [error, setError] = useState<unknown>(null);
   /** The notes of a finished import. */
@@ -59,6 +60,7 @@ export function ImportDialog({ volume }: { readonly volume: string }) {
   const choose = async (file: File | undefined): Promise<void> => {
     setError(null);
     setOptions(DETECTED);
+    setDatabaseOptions({});
     if (file === undefined) return setChosen(null);
     const kind = await kindOfFile(file);
     const stem = file.name.replace(/\.[^.]*$/, '');
@@ -80,7 +82,7 @@ export function ImportDialog({ volume }: { readonly volume: string }) {
     try {
       let found: readonly string[];
       if (isDatabase) {
-        found = await importDatabase(file, name, signal, setProgress).finally(refreshVolumes);
+        found = await importDatabase(file, name, databaseOptions, signal, setProgress).finally(refreshVolumes);
         notify(`Imported ${file.name} as the volume ${name}`);
         go({ volume: name, pointInTime: null, screen: 'data' });
       } else {
@@ -180,6 +182,7 @@ export function ImportDialog({ volume }: { readonly volume: string }) {
           ))}
         </datalist>
         {chosen?.kind === 'text' && <OptionFields options={options} onChange={setOptions} />}
+        {isDatabase && <DatabaseFields options={databaseOptions} onChange={setDatabaseOptions} />}
         {chosen?.kind === 'sqlite-wal' && (
           <p>
             This database is in WAL mode, and commits that are still in its <code>-wal</code> file are not
@@ -217,76 +220,5 @@ export function ImportDialog({ volume }: { readonly volume: string }) {
         error !== null && <ErrorNotice error={error} />
       )}
     </Dialog>
-  );
-}
-
-const SEPARATORS = {
-  '': 'Detect',
-  ',': 'Comma',
-  ';': 'Semicolon',
-  '\t': 'Tab',
-  '|': 'Vertical bar',
-} as const;
-
-interface OptionFieldsProps {
-  readonly options: ImportOptions;
-  readonly onChange: (options: ImportOptions) => void;
-}
-
-/** The labels name the flags of `.import`, because error messages refer to them. */
-function OptionFields({ options, onChange }: OptionFieldsProps) {
-  return (
-    <details>
-      <summary>Options</summary>
-      <div class="import">
-        <label class="labelled">
-          Separator (--separator)
-          <select
-            class="field"
-            value={options.separator ?? ''}
-            onChange={(event) => onChange({ ...options, separator: event.currentTarget.value || null })}
-          >
-            {Object.entries(SEPARATORS).map(([value, name]) => (
-              <option key={value} value={value}>
-                {name}
-              </option>
-            ))}
-          </select>
-        </label>
-        <label class="labelled">
-          Encoding (--encoding)
-          <input
-            class="field"
-            list="import-encodings"
-            placeholder="utf-8"
-            autocomplete="off"
-            spellcheck={false}
-            value={options.encoding ?? ''}
-            onInput={(event) => onChange({ ...options, encoding: event.currentTarget.value || null })}
-          />
-        </label>
-        <datalist id="import-encodings">
-          {COMMON_ENCODINGS.map((name) => (
-            <option key={name} value={name} />
-          ))}
-        </datalist>
-        <label class="row">
-          <input
-            type="checkbox"
-            checked={options.header === false}
-            onChange={(event) => onChange({ ...options, header: event.currentTarget.checked ? false : null })}
-          />
-          The first row is data (--no-header)
-        </label>
-        <label class="row">
-          <input
-            type="checkbox"
-            checked={options.skipUnknown}
-            onChange={(event) => onChange({ ...options, skipUnknown: event.currentTarget.checked })}
-          />
-          Skip columns that the table does not have (--skip-unknown)
-        </label>
-      </div>
-    </details>
   );
 }

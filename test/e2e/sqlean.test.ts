@@ -76,7 +76,8 @@ it('is merged, and read at a point in time', async () => {
 it('is exported with a note, and imported without one', async () => {
   const { stderr } = await tidemark('export', 'main', 'export.db');
   expect(stderr).toContain('the schema calls crypto_blake3(), soundex(), text_lower(), uuid4()');
-  expect((await tidemark('import', 'export.db', 'copy')).stderr).not.toContain('Note');
+  await expect(tidemark('import', 'export.db', 'copy')).rejects.toThrow('--sqlean');
+  expect((await tidemark('import', 'export.db', 'copy', '--sqlean')).stderr).not.toContain('Note');
   await run('copy', "INSERT INTO person (name) VALUES ('Lee')", 'write');
   expect(await run('copy', SOUNDS)).toEqual(['A300', 'L000', 'R163']);
 });

@@ -76,6 +76,14 @@ export function replaceColumn(createTable: string, index: number, declaration: s
   return `${createTable.slice(0, tokens[0]?.at)}${declaration}${createTable.slice(tokens.at(-1)?.end)}`;
 }
 
+/** Returns the expression of the generated column at `index`. */
+export function generatedBy(createTable: string, index: number): string {
+  const tokens = definitionOf(createTable).columns[index]?.tokens ?? [];
+  const outside = outsideParentheses(tokens);
+  const open = tokens.findIndex((token) => keywordOf(token) === 'AS' && outside.includes(token)) + 1;
+  return textOf(createTable, tokens.slice(open + 1, closingOf(tokens, open)));
+}
+
 /** Returns the number of columns in the key of a WITHOUT ROWID table, or 0 for a table with rowids. */
 export function clusteredKeyLength(createTable: string): number {
   const outside = outsideParentheses(tokensOf(createTable)).map(keywordOf);

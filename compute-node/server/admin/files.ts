@@ -10,7 +10,7 @@ import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import type { Lsn, VolumeId } from '../../../src/log/lsn.ts';
 import { splitPointInTime } from '../../../src/timeline/point-in-time.ts';
 import { tryQueries } from '../../features/diff/engine-side.ts';
-import type { Engine, TransferProgress } from '../../engine/api.ts';
+import type { Engine, ImportChoices, TransferProgress } from '../../engine/api.ts';
 import { makeTempFolder } from '../../engine/scratch/temp-folder.ts';
 import { sqleanCallsIn } from '../../engine/worker/sqlean/catalog.ts';
 import type { ComputeNode } from '../../node.ts';
@@ -40,7 +40,7 @@ export const FILE_ROUTES = {
     audit: true,
     handle: (context) => new Streamed((response) => exportDatabase(context, response)),
   }),
-  // `?partial=true` skips unsupported virtual tables, and `?file=` names the file in error messages.
+  // `?file=` names the file in error messages, and `choicesOf` reads the other parameters.
   'PUT /-/volumes/NAME/database': route({
     what: 'imports a SQLite file, and creates the volume if needed',
     need: { volume: 'admin' },
@@ -133,8 +133,10 @@ async function importDatabase(
   request: IncomingMessage,
   response: ServerResponse,
 ): Promise<void> {
-  const foreignKeys = flagParameter(options, 'foreign-keys');
+  const choices = choicesOf(options);
+  const { foreignKeys } = choices;
   const existing = await refuseUnlessEmpty(node, name, options);
+  const isUnenforced = existing !== null && !(await node.timelines.settings(name)).foreignKeys;
   const folder = await makeTempFolder('tidemark-import-', node.tempDirectory);
   try {
     const path = join(folder.path, 'upload.sqlite');
@@ -145,7 +147,7 @@ async function importDatabase(
       path,
       scratch,
       name: options.get('file')?.slice(0, MAX_NAME_LENGTH) || 'the file',
-      isPartial: options.get('partial') === 'true',
+      choices: isUnenforced ? { ...choices, foreignKeys: foreignKeys ?? false } : choices,
     };
     const into = { name, existing, foreignKeys, signal: closingOf(response) };
     await reportProgress(node.runningOperations.begin('import', name), response, async (notify) => {
@@ -159,6 +161,19 @@ async function importDatabase(
   } finally {
     await folder.remove();
   }
+}
+
+function choicesOf(options: URLSearchParams): ImportChoices {
+  const textIndexes = options.get('text-indexes') ?? undefined;
+  if (textIndexes !== undefined && textIndexes !== 'rebuild' && textIndexes !== 'keep')
+    throw new TidemarkError('BAD_REQUEST', 'text-indexes must be rebuild or keep');
+  return {
+    isPartial: flagParameter(options, 'partial'),
+    foreignKeys: flagParameter(options, 'foreign-keys'),
+    usesSqlean: flagParameter(options, 'sqlean'),
+    isRestore: flagParameter(options, 'restore'),
+    textIndexes,
+  };
 }
 
 export function closingOf(response: ServerResponse): AbortSignal {

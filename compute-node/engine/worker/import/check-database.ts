@@ -5,7 +5,7 @@
  */
 import { isTidemarkError } from '../../../../src/base/errors.ts';
 import { PAGE_SIZE_BYTES } from '../../../../src/base/limits.ts';
-import { SqlFailure, type SqlValue } from '../../api.ts';
+import { SqlFailure } from '../../api.ts';
 import type { Patches } from '../../database-file/patches.ts';
 import { quoted } from '../../sql/names.ts';
 import type { MemoryShare } from '../../wasm/memory-budget.ts';
@@ -16,8 +16,8 @@ import { SqliteLibrary } from '../sqlite/sqlite-library.ts';
 import { enableVectors } from '../vectors/extension.ts';
 import type { PlainFile } from '../vfs/plain-file.ts';
 import { installVfs, VFS_NAME, type Vfs } from '../vfs/vfs.ts';
-import { isAboutRows } from './computed-indexes.ts';
-import { rebuildTextIndexes, reportStoredColumns } from './computed-values.ts';
+import { brokenKeys, foreignFunction, refuseBrokenKeys, refuseSqleanNames } from './application-habits.ts';
+import { rebuildTextIndexes, recomputeStoredColumns, reportStoredColumns } from './computed-values.ts';
 import { checkIntegrity } from './integrity-check.ts';
 import {
   missingModules,
@@ -28,32 +28,21 @@ import {
 } from './missing-extensions.ts';
 import { NewFile } from './new-file.ts';
 import type { PatchedFile } from './patched-file.ts';
-import { foreignFunctionNote, RebuildBudget, rebuildComputedIndexes } from './rebuild-indexes.ts';
+import { RebuildBudget, rebuildComputedIndexes } from './rebuild-indexes.ts';
 import { openRecovered } from './recovered-file.ts';
+import { damaged, RECOVER, Refused, tooLarge } from './refused.ts';
 import { relabelAsUtf8, type Utf16, Utf16Rebuild } from './utf16-database.ts';
 import { rebuildVectorIndexes } from './vector-indexes.ts';
 
 /** VACUUM INTO takes the page size from the PRAGMA and the reserved bytes from the target's name. */
 const CONVERT = `PRAGMA page_size=${PAGE_SIZE_BYTES}; VACUUM INTO 'file:converted?reserve=0'`;
 const NO_PATCHES: Patches = { byOffset: new Map() };
-const RECOVER = "Check it with sqlite3's integrity_check; .recover may salvage the remaining data.";
 /** SQLite parses the schema when it opens a database, and this error names the entry that failed. */
 const UNREAD_ENTRY = /^malformed database schema \((.*)\) - (.*(?:syntax error|unrecognized|unknown).*)$/s;
 
 const NOT_READ_WHOLE =
-  'only the header and the schema of this large file were checked, and its computed indexes; run PRAGMA quick_check on the volume to check its rows';
+  'only the header and the schema of this large file were checked, its foreign keys and its computed indexes; run PRAGMA quick_check on the volume to check its rows';
 const NEEDS_ITS_OWN = 'the conversion requires custom functions or collations that are not available';
-
-type Refusal = Extract<CheckResult, { readonly kind: 'refused' }>;
-
-class Refused extends Error {
-  readonly refusal: Refusal;
-
-  constructor(code: Refusal['code'], why: string, nextStep: string) {
-    super(why);
-    this.refusal = { kind: 'refused', code, why, nextStep };
-  }
-}
 
 export type DatabaseChecker = (setup: CheckSetup) => CheckResult;
 
@@ -90,11 +79,14 @@ class Check {
   readonly #lib: SqliteLibrary;
   readonly #vfs: Vfs;
   readonly #setup: CheckSetup;
+  /** A restore returns what the volume had, so its check repairs nothing and asks nothing. */
+  readonly #isRestore: boolean;
 
   constructor(lib: SqliteLibrary, vfs: Vfs, setup: CheckSetup) {
     this.#lib = lib;
     this.#vfs = vfs;
     this.#setup = setup;
+    this.#isRestore = setup.isThorough === true || setup.isRestore === true;
   }
 
   run(): CheckResult {
@@ -107,6 +99,7 @@ class Check {
       const db = this.#open(rebuilt ?? file);
       try {
         this.#refuseUnread(db);
+        if (!this.#isRestore && this.#setup.usesSqlean !== true) refuseSqleanNames(db);
         const notes = [
           ...reported,
           ...this.#leaveOutModules(db),
@@ -114,7 +107,7 @@ class Check {
           ...reportMissingExtensions(db),
           ...this.#rebuildComputed(db),
         ];
-        const storedWarnings = refusingDamage(() => reportStoredColumns(db));
+        const storedWarnings = this.#isRestore ? refusingDamage(() => reportStoredColumns(db)) : [];
         const unsearched = missingTokenizers(db);
         for (const { table, because } of unsearched)
           notes.push(`table ${table} can be read, but not searched or written to: ${because}`);
@@ -122,7 +115,8 @@ class Check {
         const except = new Set(unsearched.map(({ table }) => table));
         const rowWarnings = [...this.#refuseDamaged(db, standIns, except), ...storedWarnings];
         notes.push(...rowWarnings);
-        notes.push(...(this.#setup.isReadWhole ? reportBrokenKeys(db, standIns) : [NOT_READ_WHOLE]));
+        notes.push(...this.#checkForeignKeys(db, standIns));
+        if (!this.#setup.isReadWhole) notes.push(NOT_READ_WHOLE);
         const isConverted = convertTo !== null && rebuilt === null;
         const pages = isConverted
           ? this.#convert(db, standIns, convertTo)
@@ -186,8 +180,7 @@ class Check {
     } catch (error) {
       if (!isAboutFile(error)) throw error;
       const [, name, why] = UNREAD_ENTRY.exec(error.message) ?? [];
-      if (name === undefined)
-        throw new Refused('CORRUPT', `fails SQLite's integrity check: ${error.message}`, RECOVER);
+      if (name === undefined) throw damaged(error.message);
       const { libVersion } = this.#lib.sqlite3.version;
       throw new Refused(
         'UNSUPPORTED',
@@ -206,24 +199,23 @@ class Check {
     }
   }
 
-  /** A restore returns what the volume had, so its thorough check only names the indexes that differ. */
+  /** An UPDATE of a stored column needs sound indexes, and a full-text index may cover that column. */
   #rebuildComputed(db: PlainDatabase): readonly string[] {
-    if (this.#setup.isThorough) return [];
+    if (this.#isRestore) return [];
     const budget = new RebuildBudget(db, this.#setup.maxRebuiltBytes);
-    const notes: string[] = [];
-    const rebuildIndexes = (): void => {
-      for (const note of rebuildComputedIndexes(db, budget)) notes.push(note);
-    };
-    return refusingDamage(() => {
-      try {
-        rebuildIndexes();
-      } catch (error) {
-        if (!isAboutRows(error) || !db.functions.withdraw()) throw error;
-        notes.push(foreignFunctionNote(error.message), ...reportMissingExtensions(db));
-        rebuildIndexes();
-      }
-      return [...notes, ...rebuildTextIndexes(db, budget)];
-    });
+    return refusingDamage(() => [
+      ...rebuildComputedIndexes(db, budget),
+      ...recomputeStoredColumns(this.#lib, db),
+      ...rebuildTextIndexes(db, budget, this.#setup.textIndexes),
+    ]);
+  }
+
+  #checkForeignKeys(db: PlainDatabase, standIns: StandIns): readonly string[] {
+    const isDecided = this.#isRestore || this.#setup.foreignKeys !== undefined;
+    if (isDecided && !this.#setup.isReadWhole) return [];
+    const notes = refusingDamage(() => brokenKeys(db, standIns));
+    if (!isDecided) refuseBrokenKeys(notes);
+    return notes;
   }
 
   #leaveOutModules(db: PlainDatabase): readonly string[] {
@@ -259,10 +251,12 @@ class Check {
       const failures = this.#lib.sqlean?.failures;
       let reason = resultOrError(verify);
       if (this.#lib.sqlean?.failures !== failures && db.functions.withdraw()) {
-        warnings.push(foreignFunctionNote(reason));
+        const refusal = foreignFunction(reason);
+        if (!this.#isRestore) throw refusal;
+        warnings.push(`the schema ${refusal.message}: drop the indexes and columns that call it`);
         reason = resultOrError(verify);
       }
-      if (reason !== 'ok') throw new Refused('CORRUPT', `fails SQLite's integrity check: ${reason}`, RECOVER);
+      if (reason !== 'ok') throw damaged(reason);
     }
     return warnings;
   }
@@ -295,36 +289,12 @@ class Check {
   }
 }
 
-/** Returns notes on rows that violate foreign keys. Enforcement after the import leaves them unchanged. */
-function reportBrokenKeys(db: PlainDatabase, standIns: StandIns): readonly string[] {
-  const request = (): SqlValue[][] =>
-    db.query(
-      'SELECT "table", parent, count(*), min(rowid) FROM pragma_foreign_key_check GROUP BY 1, 2 ORDER BY 1, 2',
-    );
-  try {
-    return standIns.during(request).map(([table, parent, count, rowid]) => {
-      const first = rowid === null ? '' : `, the first at rowid ${rowid}`;
-      return `foreign keys of table ${table} refer to missing rows of ${parent}: ${count} in total${first}`;
-    });
-  } catch (error) {
-    // A parent key may lack a UNIQUE constraint. SQLite reports that to any client that writes to the table.
-    if (isAboutFile(error)) return [`foreign keys could not be checked: ${error.message}`];
-    throw error;
-  }
-}
-
 function refusingDamage<T>(work: () => T): T {
   try {
     return work();
   } catch (error) {
     if (!isAboutFile(error)) throw error;
-    if (error.error.code !== 'SQLITE_FULL')
-      throw new Refused('CORRUPT', `fails SQLite's integrity check: ${error.message}`, RECOVER);
-    throw new Refused(
-      'TOO_LARGE',
-      'has indexes that must be rebuilt, which takes more memory than an import has',
-      'Drop the indexes on expressions from a copy, import the copy, and create them again.',
-    );
+    throw error.error.code === 'SQLITE_FULL' ? tooLarge('indexes or stored columns') : damaged(error.message);
   }
 }
 

@@ -1,45 +1,79 @@
 /**
- * Verifies what else another SQLite has computed from a file's rows: stored generated columns and full-text indexes.
- * An import changes no value that a query returns, so it rebuilds only an index that has its own copy of the text.
+ * Repairs what else another SQLite has computed from a file's rows: stored generated columns and full-text indexes.
  */
-import { SqlFailure } from '../../api.ts';
+import { type ImportChoices, SqlFailure } from '../../api.ts';
 import { foldName, quoted } from '../../sql/names.ts';
-import { closingOf, keywordOf, namesIn, outsideParentheses, textOf } from '../../sql/syntax.ts';
-import { definitionOf } from '../../sql/table-definition.ts';
+import { namesIn } from '../../sql/syntax.ts';
+import { definitionOf, generatedBy } from '../../sql/table-definition.ts';
 import { VIRTUAL_TABLES, virtualTableOf } from '../../sql/virtual-table-definition.ts';
 import type { PlainDatabase } from '../sqlite/plain-database.ts';
+import type { SqliteLibrary } from '../sqlite/sqlite-library.ts';
 import { isAboutRows } from './computed-indexes.ts';
 import { isMissingExtension } from './missing-extensions.ts';
 import type { RebuildBudget } from './rebuild-indexes.ts';
+import { Refused, tooLarge } from './refused.ts';
 
+const DBCONFIG_ENABLE_TRIGGER = 1003;
 const STORED_COLUMNS = `
-  SELECT t.name, t.sql, c.name, c.cid,
-         (SELECT group_concat(l.name, ', ') FROM pragma_index_list(t.name) AS l, pragma_index_info(l.name) AS i WHERE i.cid = c.cid)
+  SELECT t.name, t.sql, c.name, c.cid
     FROM (SELECT name, sql FROM sqlite_schema WHERE type = 'table' AND rootpage > 0 LIMIT -1) AS t,
          pragma_table_xinfo(t.name) AS c
    WHERE c.hidden = 3`;
 
-/** Returns a note for each stored column whose values differ from its expression's. */
-export function reportStoredColumns(db: PlainDatabase): readonly string[] {
-  return db.query(STORED_COLUMNS).flatMap(([table, sql, name, place, indexes]) => {
+interface StaleColumn {
+  /** Names the column, and says how it differs. */
+  readonly what: string;
+  /** The statement that computes it again, and the condition for the rows that need it. Null if the expression fails. */
+  readonly repair: { readonly update: string; readonly where: string } | null;
+}
+
+/** Yields the stored columns whose values differ from their expression's. Each is read only when it is its turn. */
+function* staleColumns(db: PlainDatabase): Generator<StaleColumn> {
+  for (const [table, sql, name, place] of db.query(STORED_COLUMNS)) {
     const subject = `column ${name} of table ${table}`;
     const [from, column] = [table, name].map((each) => quoted(String(each)));
-    const value = `+(${expressionOf(String(sql), Number(place))})`;
+    const value = `+(${generatedBy(String(sql), Number(place))})`;
+    // The comparison gives the value the column's affinity, but does not round a large integer as a REAL column does.
+    const where = `${column} COLLATE BINARY IS NOT ${value} AND NOT (typeof(${column}) = 'real' AND ${column} IS CAST(${value} AS REAL))`;
     try {
-      // The comparison gives the value the column's affinity, but does not round a large integer as a REAL column does.
-      const count = db.query(
-        `SELECT count(*) FROM ${from} NOT INDEXED WHERE ${column} COLLATE BINARY IS NOT ${value}
-            AND NOT (typeof(${column}) = 'real' AND ${column} IS CAST(${value} AS REAL))`,
-      )[0]?.[0];
-      if (count === 0n) return [];
-      const rows = count === 1n ? '1 row' : `${count} rows`;
-      const affected = indexes === null ? '' : `, so index ${indexes} can give wrong results`;
-      return `${subject} differs in ${rows} from what this SQLite computes${affected}: before you write to the table, run UPDATE ${from} SET ${assignmentsOf(String(sql))}`;
+      const count = db.query(`SELECT count(*) FROM ${from} NOT INDEXED WHERE ${where}`)[0]?.[0];
+      if (count === 0n) continue;
+      yield {
+        what: `${subject} differs in ${count === 1n ? '1 row' : `${count} rows`} from what this SQLite computes`,
+        repair: { update: `UPDATE OR ABORT ${from} NOT INDEXED SET ${assignmentsOf(String(sql))}`, where },
+      };
     } catch (error) {
       if (!isAboutRows(error)) throw error;
-      return isMissingExtension(error) ? [] : `${subject} could not be verified: ${error.message}`;
+      if (!isMissingExtension(error)) yield { what: `${subject} cannot be computed: ${error.message}`, repair: null };
     }
-  });
+  }
+}
+
+/** Returns the warnings of a restore, which repairs nothing. */
+export function reportStoredColumns(db: PlainDatabase): readonly string[] {
+  return [...staleColumns(db)].map(({ what, repair }) =>
+    repair === null ? what : `${what}: before you write to the table, run ${repair.update}`,
+  );
+}
+
+/** Yields notes for the user. It fires no trigger, because no input of the column changes. */
+export function* recomputeStoredColumns(lib: SqliteLibrary, db: PlainDatabase): Generator<string> {
+  const refusal = (why: string): Refused =>
+    new Refused('UNSUPPORTED', `cannot be repaired: ${why}`, 'Correct the rows in a copy, or make the column an ordinary one there.');
+  const setTriggers = (on: boolean): number =>
+    lib.sqlite3.capi.sqlite3_db_config(db.pointer, DBCONFIG_ENABLE_TRIGGER as never, Number(on), 0);
+  for (const { what, repair } of staleColumns(db)) {
+    if (repair === null) throw refusal(what);
+    setTriggers(false);
+    try {
+      db.execute(`PRAGMA foreign_keys = OFF; ${repair.update} WHERE ${repair.where}`);
+    } catch (error) {
+      throw isAboutRows(error) ? refusal(`${what}, and the new values fail: ${error.message}`) : error;
+    } finally {
+      setTriggers(true);
+    }
+    yield `${what}, and was computed again`;
+  }
 }
 
 /** SQLite updates a stored column's indexes only if the statement assigns one of the column's inputs. */
@@ -53,30 +87,25 @@ function assignmentsOf(createTable: string): string {
   return (inputs.length > 0 ? inputs : plain).map(({ spelling }) => `${spelling} = ${spelling}`).join(', ');
 }
 
-function expressionOf(createTable: string, column: number): string {
-  const tokens = definitionOf(createTable).columns[column]?.tokens ?? [];
-  const outside = outsideParentheses(tokens);
-  const open = tokens.findIndex((token) => keywordOf(token) === 'AS' && outside.includes(token)) + 1;
-  return textOf(createTable, tokens.slice(open + 1, closingOf(tokens, open)));
-}
-
 /** Yields notes for the user. A contentless index has nothing to be compared with. */
-export function* rebuildTextIndexes(db: PlainDatabase, budget: RebuildBudget): Generator<string> {
+export function* rebuildTextIndexes(db: PlainDatabase, budget: RebuildBudget, choice: ImportChoices['textIndexes']): Generator<string> {
   for (const [name, sql] of db.query(VIRTUAL_TABLES)) {
     const { module, options } = virtualTableOf(String(sql));
     if (module !== 'fts5' || options.content === '') continue;
     const table = quoted(String(name));
     if (!differs(db, table)) continue;
-    const rebuild = `INSERT INTO ${table} (${table}) VALUES ('rebuild')`;
     const subject = `full-text index ${name}`;
-    if (options.content !== undefined) {
-      yield `${subject} does not match the rows of ${options.content}: unless it omits rows on purpose, run ${rebuild}`;
-    } else if (budget.take(`${name}_data`)) {
-      db.execute(rebuild);
-      yield `${subject} was rebuilt, because its entries differ from what this SQLite computes`;
-    } else {
-      yield `${subject} is too large to rebuild during an import, but does not match its text: run ${rebuild} before you use it`;
+    if (options.content !== undefined && choice === 'keep') continue;
+    if (options.content !== undefined && choice === undefined) {
+      throw new Refused(
+        'BAD_REQUEST',
+        `has a ${subject} that does not match the rows of ${options.content}`,
+        'Import it with --text-indexes rebuild, or with --text-indexes keep if the index differs on purpose (over HTTP, text-indexes=rebuild or keep).',
+      );
     }
+    if (!budget.take(`${name}_data`)) throw tooLarge(`a ${subject}`);
+    db.execute(`INSERT INTO ${table} (${table}) VALUES ('rebuild')`);
+    yield `${subject} was rebuilt, because its entries differ from what this SQLite computes`;
   }
 }
 

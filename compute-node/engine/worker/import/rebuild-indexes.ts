@@ -1,13 +1,14 @@
 /**
  * Verifies the computed indexes of an imported file against its rows, and rebuilds those that differ.
  *
- * Invariant: a table with any other sign of damage keeps its indexes, because a rebuild would hide that damage.
+ * Invariant: a table with any other sign of damage is refused, because a rebuild would hide that damage.
  */
 import { scaledToMemory } from '../../../../src/adapters/process-memory.ts';
 import { MIB } from '../../../../src/base/limits.ts';
 import { quoted } from '../../sql/names.ts';
 import { sqleanCallsIn } from '../sqlean/catalog.ts';
 import type { PlainDatabase } from '../sqlite/plain-database.ts';
+import { foreignFunction } from './application-habits.ts';
 import {
   type ComputedIndex,
   computedIndexes,
@@ -17,6 +18,7 @@ import {
 } from './computed-indexes.ts';
 import { breaksDeclaration } from './integrity-check.ts';
 import { isMissingExtension } from './missing-extensions.ts';
+import { damaged, Refused, tooLarge } from './refused.ts';
 
 /** A rebuild keeps the old entries, the sorted ones and the new ones in memory. */
 const MAX_REBUILT_BYTES = 128 * MIB;
@@ -44,12 +46,7 @@ export class RebuildBudget {
   }
 }
 
-/** Returns the note for a file whose rows have made one of SQLean's functions fail with this message. */
-export function foreignFunctionNote(message: string): string {
-  return `the schema calls a function that only shares its name with one of SQLean's (${message}): drop the indexes and columns that call it before you use their tables`;
-}
-
-/** Yields notes for the user. Throws if the file is damaged, or if an index fails that calls one of SQLean's functions. */
+/** Yields notes for the user. Refuses a file that is damaged, or that has an index which cannot be rebuilt. */
 export function* rebuildComputedIndexes(db: PlainDatabase, budget: RebuildBudget): Generator<string> {
   const all = computedIndexes(db);
   for (const table of new Set(all.map((index) => index.table))) {
@@ -69,18 +66,15 @@ function* rebuildOfTable(
     const faults = faultsOf(db, table);
     const named = new Set(faults?.map((fault) => differingIndex(fault, indexes)));
     const damage = faults?.find((fault) => !differingIndex(fault, indexes) && !breaksDeclaration(fault));
-    if (damage !== undefined) {
-      yield `table ${table} fails SQLite's integrity check (${damage}): copy its rows into a new table`;
-      return;
-    }
+    if (damage !== undefined) throw damaged(damage);
     const differing = [...pending].filter((index) => named.has(index) || hasSurplus(db, index));
     const isComplete = faults !== null && faults.length < MAX_FAULTS;
     // The faults of one index can hide those of the next, so an incomplete check is repeated while that helps.
     const isUnverified = !isComplete && differing.length === 0;
     for (const index of isUnverified ? [...pending] : differing) {
       pending.delete(index);
-      const note = rebuild(db, index, isUnverified ? 'it could not be verified' : DIFFERS, budget);
-      if (note !== null) yield `index ${index.name} of table ${table} ${note}`;
+      const reason = isUnverified ? 'it could not be verified' : DIFFERS;
+      if (rebuild(db, index, budget)) yield `index ${index.name} of table ${table} was rebuilt, because ${reason}`;
     }
     if (isComplete) return;
   } while (pending.size > 0);
@@ -100,27 +94,27 @@ function faultsOf(db: PlainDatabase, table: string): readonly string[] | null {
   }
 }
 
-/** Returns what became of the index, or null if it needs something that is missing, which has its own note. */
-function rebuild(
-  db: PlainDatabase,
-  index: ComputedIndex,
-  reason: string,
-  budget: RebuildBudget,
-): string | null {
+/** Returns false if the index needs something that is missing, which has its own note. */
+function rebuild(db: PlainDatabase, index: ComputedIndex, budget: RebuildBudget): boolean {
   const reindex = `REINDEX main.${quoted(index.name)}`;
+  const subject = `an index ${index.name} of table ${index.table}`;
   try {
     db.prepare(reindex).finalize();
-    if (!budget.take(index.name))
-      return `is too large to rebuild during an import, but ${reason}: run ${reindex} before you use the table`;
+    if (!budget.take(index.name)) throw tooLarge(subject);
     db.execute(reindex);
-    return `was rebuilt, because ${reason}`;
+    return true;
   } catch (error) {
     if (!isAboutRows(error)) throw error;
-    if (isMissingExtension(error)) return null;
+    if (isMissingExtension(error)) return false;
     // An index can also hold the results of a virtual column.
     const hasVirtual =
       db.query('SELECT 1 FROM pragma_table_xinfo(?1) WHERE hidden = 2', [index.table]).length > 0;
-    if (sqleanCallsIn(hasVirtual ? [index.sql, index.tableSql] : [index.sql]).length > 0) throw error;
-    return `can give wrong results, because ${reason} and it cannot be rebuilt (${error.message}): correct the rows, and run ${reindex}`;
+    if (sqleanCallsIn(hasVirtual ? [index.sql, index.tableSql] : [index.sql]).length > 0)
+      throw foreignFunction(error.message);
+    throw new Refused(
+      'UNSUPPORTED',
+      `has ${subject} that this SQLite computes differently, and cannot rebuild: ${error.message}`,
+      'Drop the index from a copy, or correct the rows there, and import the copy.',
+    );
   }
 }

@@ -242,17 +242,6 @@ describe('a database that needs unavailable features', () => {
     });
   });
 
-  it('may have rows with dangling foreign keys, which are named', async () => {
-    const path = writeDatabase(
-      at('boats'),
-      `PRAGMA foreign_keys = OFF; CREATE TABLE owner (id INTEGER PRIMARY KEY); INSERT INTO owner VALUES (1);
-       CREATE TABLE boat (id INTEGER PRIMARY KEY, owner REFERENCES owner); INSERT INTO boat VALUES (6, 1), (7, 2), (8, 3)`,
-    );
-    expect((await taken(path)).notes).toEqual([
-      'foreign keys of table boat refer to missing rows of owner: 2 in total, the first at rowid 7',
-    ]);
-  });
-
   it('names what SQLite does not understand in its schema', async () => {
     const path = writeDatabase(at('new'), 'CREATE TABLE t (a)', withSchema('(a)', '(a) SIDEWAYS'));
     expect(await check(path)).toMatchObject({

@@ -91,23 +91,20 @@ describe('an import', () => {
     expect(h.rows(a, "SELECT count(*) FROM t WHERE x || '' = (1 / 7.0) || ''")).toEqual([[1n]]);
   });
 
-  it('names an index whose rows collide here, with advice that works', async () => {
+  it('refuses an index whose rows collide here', () => {
     const rows = "INSERT INTO t (s) VALUES ('a'), ('A'), ('b')";
     const path = fileOf(`${TABLE}; CREATE UNIQUE INDEX i ON t (trim(s)); ${rows}`, renamed('trim', 'upper'));
-    const { h, a, notes } = await imported(path);
-    expect(notes).toEqual([
-      expect.stringMatching(/^index i .* wrong results.*UNIQUE.* run REINDEX main."i"$/),
-    ]);
-    h.ok(a, 'DELETE FROM t WHERE rowid = 1', 'REINDEX main."i"');
-    expect(h.rows(a, 'PRAGMA integrity_check')).toEqual([['ok']]);
+    expect(check(path)).toMatchObject({ why: expect.stringMatching(/index i of table t .*UNIQUE/) });
+    expect(check(path, { isRestore: true })).toMatchObject({ kind: 'fits' });
   });
 
-  it('names an index that is too large to rebuild', async () => {
-    const path = fileOf(`${TABLE}; CREATE INDEX i ON t (x || ''); ${FILL}`);
-    expect((await imported(path, { maxRebuiltBytes: 4096 })).notes).toEqual([
-      expect.stringMatching(/^index i .* too large .* run REINDEX/),
-    ]);
-  });
+  it.each(["CREATE INDEX i ON t (x || '')", 'CREATE VIRTUAL TABLE i USING fts5(x); INSERT INTO i SELECT x FROM t'])(
+    'refuses what is too large to rebuild: %s',
+    (index) => {
+      const path = fileOf(`${TABLE}; ${FILL}; ${index}`);
+      expect(check(path, { maxRebuiltBytes: 4096 })).toMatchObject({ code: 'TOO_LARGE', why: expect.stringContaining('index i') });
+    },
+  );
 
   it('does not hide lost rows with a rebuild', () => {
     const other = 'CREATE TABLE u (x REAL, s TEXT); INSERT INTO u SELECT * FROM t LIMIT 299';
@@ -117,7 +114,7 @@ describe('an import', () => {
     for (const isThorough of [false, true])
       expect(check(path, { isThorough })).toMatchObject({ code: 'CORRUPT' });
     expect(check(path, { isReadWhole: false })).toMatchObject({
-      notes: [expect.stringContaining('wrong # of entries in index i'), expect.anything()],
+      why: expect.stringContaining('wrong # of entries in index i'),
     });
   });
 
@@ -131,32 +128,75 @@ describe('an import', () => {
     expect(check(path)).toMatchObject({ notes: [], patches: { byOffset: new Map() } });
   });
 
-  it('names a stored column that differs, with advice that works', async () => {
-    const schema = "CREATE TABLE t (s, x REAL, v AS (x || '') STORED); CREATE UNIQUE INDEX once ON t (v)";
-    const { h, a, notes } = await imported(fileOf(`${schema}; ${FILL}`));
-    expect(notes).toEqual([expect.stringMatching(/^column v of table t differs in \d+ rows .* index once/)]);
-    h.ok(a, /UPDATE.*/.exec(notes[0] ?? '')?.[0] ?? '');
+  it.each(['', 'WITHOUT ROWID'])('computes a stored column again, and fires no trigger %s', async (option) => {
+    const schema = `CREATE TABLE t (s PRIMARY KEY DEFAULT 0, x REAL, w AS (length(v)) STORED, v AS (x || '') STORED) ${option};
+      CREATE UNIQUE INDEX once ON t (v); CREATE INDEX by_length ON t (w, x || '');
+      CREATE TRIGGER u AFTER UPDATE ON t BEGIN SELECT raise(ABORT, 'updated'); END`;
+    const path = fileOf(`${schema}; ${FILL}`);
+    expect(check(path, { isThorough: true })).toMatchObject({
+      rowWarnings: expect.arrayContaining([expect.stringMatching(/^column v .* run UPDATE/)]),
+    });
+    const { h, a, notes } = await imported(path);
+    expect(notes).toContainEqual(expect.stringMatching(/^column v of table t differs in \d+ rows .* computed again/));
+    expect(h.rows(a, "SELECT count(*) FROM t WHERE +v = x || '' AND w = length(v)")).toEqual([[300n]]);
     expect(h.rows(a, 'PRAGMA integrity_check')).toEqual([['ok']]);
     expect(h.errorOf(a, 'INSERT INTO t (x) VALUES (1 / 7.0)')?.message).toContain('UNIQUE');
   });
 
-  it('rebuilds a full-text index that has its own text, and names one that has not', async () => {
-    const { h, a, notes } = await imported(
-      fileOf(
+  it('refuses a stored column whose values collide here', () => {
+    const schema = "CREATE TABLE t (s, v AS (trim(s)) STORED UNIQUE ON CONFLICT REPLACE); INSERT INTO t VALUES ('a'), ('A')";
+    expect(check(fileOf(schema, renamed('trim', 'upper')))).toMatchObject({ why: expect.stringMatching(/column v .*UNIQUE/) });
+  });
+
+  it('rebuilds a full-text index that has its own text, and asks about one that has not', async () => {
+    const path = fileOf(
         `${TABLE}; ${FILL}; CREATE VIRTUAL TABLE own USING fts5(x); INSERT INTO own SELECT x FROM t;
          CREATE VIRTUAL TABLE stems USING fts5(s, tokenize = porter); INSERT INTO stems VALUES ('tides');
          CREATE VIRTUAL TABLE outside USING fts5(x, content = t); INSERT INTO outside (outside) VALUES ('rebuild')`,
         renamed('porter', 'ascii'),
-      ),
     );
+    expect(check(path)).toMatchObject({ nextStep: expect.stringContaining('--text-indexes rebuild') });
+    expect((await imported(path, { textIndexes: 'keep' })).notes).toHaveLength(2);
+    const { h, a, notes } = await imported(path, { textIndexes: 'rebuild' });
     expect(notes).toEqual([
       expect.stringContaining('index own was rebuilt'),
       expect.stringContaining('index stems was rebuilt'),
-      expect.stringContaining('index outside does not match the rows of t'),
+      expect.stringContaining('index outside was rebuilt'),
     ]);
     expect(h.rows(a, "SELECT s FROM stems('tides')")).toEqual([['tides']]);
     expect(h.rows(a, 'PRAGMA integrity_check')).toEqual([['ok']]);
   });
+});
+
+describe.each([true, false])('a file that violates its foreign keys, with isReadWhole %s', (isReadWhole) => {
+  it.each([
+    ['id INTEGER PRIMARY KEY', 'boat refer to missing rows of owner: 2 in total, the first at rowid 7'],
+    ['id', 'foreign key mismatch'],
+  ])('needs an option: %s', (key, why) => {
+    const path = fileOf(
+      `PRAGMA foreign_keys = OFF; CREATE TABLE owner (${key}); INSERT INTO owner VALUES (1);
+       CREATE TABLE boat (id INTEGER PRIMARY KEY, owner REFERENCES owner (id)); INSERT INTO boat VALUES (6, 1), (7, 2), (8, 3)`,
+    );
+    expect(check(path, { isReadWhole })).toMatchObject({
+      why: expect.stringContaining(why),
+      nextStep: expect.stringContaining('--foreign-keys off'),
+    });
+    for (const more of [{ foreignKeys: true }, { foreignKeys: false }, { isRestore: true }, { isThorough: true }])
+      expect(check(path, { isReadWhole, ...more })).toMatchObject({ kind: 'fits' });
+  });
+});
+
+it.each([
+  ['CREATE TRIGGER i AFTER INSERT ON t BEGIN UPDATE t SET s = md5(s); END', 'md5() in trigger i'],
+  ['CREATE VIEW i AS SELECT "Reverse"(s) FROM t', 'reverse() in view i'],
+  ['CREATE TABLE i (a DEFAULT (uuid()))', 'uuid() in table i'],
+  ["CREATE VIEW md5 (a) AS SELECT 'md5(a)' FROM generate_series(1, 2)", null],
+])("asks whether SQLean's function is meant in %s", (definition, call) => {
+  const path = fileOf(`${TABLE}; ${definition}`);
+  expect(check(path)).toMatchObject(
+    call === null ? { kind: 'fits' } : { why: expect.stringContaining(call), nextStep: expect.stringContaining('--sqlean') },
+  );
+  for (const more of [{ usesSqlean: true }, { isThorough: true }]) expect(check(path, more)).toMatchObject({ kind: 'fits' });
 });
 
 it.each(["(x || '')", '(s) WHERE length(x) < 17'])(

@@ -90,7 +90,7 @@ describe("an application's own function with one of the names", () => {
     kind: 'check',
     scratch: null,
     isReadWhole: true,
-    isPartial: false,
+    usesSqlean: true,
   } as const;
 
   /** Writes a file whose schema calls `own` where SQLite has run `upper`. */
@@ -136,12 +136,10 @@ describe("an application's own function with one of the names", () => {
     ['soundex', "CREATE TABLE t (a); CREATE INDEX i ON t (upper(a || 'é'))"],
     ['text_length', 'CREATE TABLE t (a); CREATE UNIQUE INDEX i ON t (upper(a))'],
     ['soundex', "CREATE TABLE t (a, b TEXT AS (upper(a || 'é')))"],
-  ])("is imported with a note if SQLean's fails on its rows: %s in %s", async (own, definitions) => {
-    const { h, a, notes } = await imported(definitions, own);
-    expect(notes[0]).toContain('only shares its name');
-    const restore = { ...CHECK, filePath: fileOf(definitions, own), convertTo: null, isThorough: true };
-    expect(await checkDatabase(restore)).toMatchObject({ kind: 'fits' });
-    expect(h.rows(a, 'SELECT a FROM t')).toEqual([['x'], ['y']]);
+  ])("is refused by an import, but not by a restore, if SQLean's fails on its rows: %s in %s", async (own, definitions) => {
+    const setup = { ...CHECK, filePath: fileOf(definitions, own), convertTo: null };
+    expect(await checkDatabase(setup)).toMatchObject({ why: expect.stringContaining('only shares its name') });
+    expect(await checkDatabase({ ...setup, isThorough: true })).toMatchObject({ kind: 'fits' });
   });
 
   it("keeps its stored results from being replaced with SQLean's in a conversion from UTF-16", async () => {

@@ -1,0 +1,112 @@
+/** The options of an import. Their labels name the flags of the command line, because error messages refer to those. */
+import type { ImportOptions } from '../../cli/shell/import/options.ts';
+import { COMMON_ENCODINGS } from '../../client/text/text-reader.ts';
+import type { DatabaseOptions } from './import-database.ts';
+
+const SEPARATORS = {
+  '': 'Detect',
+  ',': 'Comma',
+  ';': 'Semicolon',
+  '\t': 'Tab',
+  '|': 'Vertical bar',
+} as const;
+
+interface OptionFieldsProps {
+  readonly options: ImportOptions;
+  readonly onChange: (options: ImportOptions) => void;
+}
+
+export function OptionFields({ options, onChange }: OptionFieldsProps) {
+  return (
+    <details>
+      <summary>Options</summary>
+      <div class="import">
+        <label class="labelled">
+          Separator (--separator)
+          <select
+            class="field"
+            value={options.separator ?? ''}
+            onChange={(event) => onChange({ ...options, separator: event.currentTarget.value || null })}
+          >
+            {Object.entries(SEPARATORS).map(([value, name]) => (
+              <option key={value} value={value}>
+                {name}
+              </option>
+            ))}
+          </select>
+        </label>
+        <label class="labelled">
+          Encoding (--encoding)
+          <input
+            class="field"
+            list="import-encodings"
+            placeholder="utf-8"
+            autocomplete="off"
+            spellcheck={false}
+            value={options.encoding ?? ''}
+            onInput={(event) => onChange({ ...options, encoding: event.currentTarget.value || null })}
+          />
+        </label>
+        <datalist id="import-encodings">
+          {COMMON_ENCODINGS.map((name) => (
+            <option key={name} value={name} />
+          ))}
+        </datalist>
+        <label class="row">
+          <input
+            type="checkbox"
+            checked={options.header === false}
+            onChange={(event) => onChange({ ...options, header: event.currentTarget.checked ? false : null })}
+          />
+          The first row is data (--no-header)
+        </label>
+        <label class="row">
+          <input
+            type="checkbox"
+            checked={options.skipUnknown}
+            onChange={(event) => onChange({ ...options, skipUnknown: event.currentTarget.checked })}
+          />
+          Skip columns that the table does not have (--skip-unknown)
+        </label>
+      </div>
+    </details>
+  );
+}
+
+const DATABASE_FIELDS = [
+  { name: 'foreign-keys', label: 'Foreign keys', values: { true: 'On', false: 'Off' } },
+  { name: 'sqlean', label: "Functions with SQLean's names", values: { true: "Use SQLean's" } },
+  { name: 'text-indexes', label: 'Full-text indexes that differ', values: { rebuild: 'Rebuild', keep: 'Keep' } },
+  { name: 'partial', label: 'Unsupported virtual tables', values: { true: 'Skip' } },
+] as const;
+
+interface DatabaseFieldsProps {
+  readonly options: DatabaseOptions;
+  readonly onChange: (options: DatabaseOptions) => void;
+}
+
+export function DatabaseFields({ options, onChange }: DatabaseFieldsProps) {
+  return (
+    <details>
+      <summary>Options</summary>
+      <div class="import">
+        {DATABASE_FIELDS.map(({ name, label, values }) => (
+          <label key={name} class="labelled">
+            {label} (--{name})
+            <select
+              class="field"
+              value={options[name] ?? ''}
+              onChange={(event) => onChange({ ...options, [name]: event.currentTarget.value })}
+            >
+              {Object.entries({ '': 'Stop if it matters', ...values }).map(([value, text]) => (
+                <option key={value} value={value}>
+                  {text}
+                </option>
+              ))}
+            </select>
+          </label>
+        ))}
+      </div>
+    </details>
+  );
+}
