@@ -25,6 +25,7 @@ import { locate } from '../../client/remote/locate.ts';
 interface TransferFlags extends TargetFlags {
   readonly json?: boolean;
   readonly force?: boolean;
+  readonly asIs?: boolean;
   readonly partial?: boolean;
   readonly foreignKeys?: 'on' | 'off';
   readonly sqlean?: boolean;
@@ -86,6 +87,7 @@ export function addExportCommand(program: Command, context: CliContext): void {
     .argument('<VOLUME[@WHEN]>')
     .argument('<FILE>')
     .option('--force', 'overwrite the file if it exists')
+    .option('--as-is', 'export although libSQL must run REINDEX before it can use the file')
     .option('--json', 'print the summary as JSON')
     .action(async (volume: string, file: string, flags: TransferFlags) => {
       checkVolume(splitPointInTime(volume).name);
@@ -94,7 +96,7 @@ export function addExportCommand(program: Command, context: CliContext): void {
       const startedMs = performance.now();
       const { body, sizeBytes, lsn, sqleanFunctions } = await new AdminClient(
         await locate(targetOf(flags, context)),
-      ).exportDatabase(volume);
+      ).exportDatabase(volume, flags.asIs);
       const bar = new ProgressBar(context.stderr, `Exporting ${volume}`, 'bytes');
       let bytes = 0;
       try {

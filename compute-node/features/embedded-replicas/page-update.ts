@@ -1,14 +1,15 @@
 /**
  * Finds and reads the pages that bring an embedded replica from an earlier state of a volume to the current
- * one. It reads from the storage nodes directly, and opens no SQL engine.
+ * one. It reads from the storage nodes directly.
  *
  * Invariants
  * 1. An update has page 1, every page with a record that only one of the two states sees, and every page
  *    beyond the earlier size. The last matters because a page can return unchanged after a truncation.
  * 2. If the earlier state is unknown or no longer retained, the update has all pages.
- * 3. There is no update to a state whose schema a replica cannot parse (client-syntax.ts).
+ * 3. There is no update to a state whose schema a replica cannot parse (client-syntax.ts), or with an index that it
+ *    would compute differently (real-texts.ts).
  */
-import { isTidemarkError, type TidemarkError } from '../../../src/base/errors.ts';
+import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import { type Lsn, type PageNumber, toPageNumber } from '../../../src/log/lsn.ts';
 import { readEntries } from '../diff/identity/stored-schema.ts';
 import { pagesBetween, pointAt } from '../diff/pages-between.ts';
@@ -19,12 +20,15 @@ import {
   SCHEMA_COOKIE_AT,
   u32,
 } from '../../engine/database-file/sqlite-header.ts';
+import { type IndexedTexts, indexedTextsOf } from '../../engine/sql/indexed-texts.ts';
 import { sqleanCallsIn } from '../../engine/worker/sqlean/catalog.ts';
 import type { PastLog } from '../../log/read/io/past-log.ts';
 import type { ComputeContext } from '../../timelines/context.ts';
 import type { ResolvedPoint } from '../../timelines/point-in-time-resolver.ts';
+import type { TimelinesOnNode } from '../../timelines/timelines.ts';
 import type { Page, PageUpdate } from './api.ts';
 import { refusalOf } from './client-syntax.ts';
+import { findDifferingIndex } from './real-texts.ts';
 
 export const PAGES_PER_READ = 64;
 /** How long each read protects the state from garbage collection. A client may stall for half of that. */
@@ -34,8 +38,19 @@ const MAX_CHECKED_SCHEMAS = 1_000;
 const NEEDS_SQLEAN =
   "an embedded replica receives a schema that calls SQLean's functions; its local reads that need them fail unless it loads that extension";
 
-/** The refusal for each schema that was checked, or null if replicas can read it. */
-export type CheckedSchemas = Map<string, TidemarkError | null>;
+/** A search of the rows that took longer than this is not repeated for `REST_FACTOR` times as long. */
+const SLOW_SEARCH_MS = 250;
+const REST_FACTOR = 20;
+
+interface CheckedSchema {
+  /** Null if replicas can read the schema. */
+  readonly refusal: TidemarkError | null;
+  readonly indexes: readonly IndexedTexts[];
+  /** The time from which a sync searches the rows of `indexes` again. */
+  searchFromMs: number;
+}
+
+export type CheckedSchemas = Map<string, CheckedSchema>;
 
 /** What a replica already has. */
 export interface EarlierState {
@@ -50,6 +65,7 @@ export async function openPageUpdate(
   current: ResolvedPoint,
   sinceLsn: Lsn | null,
   checked: CheckedSchemas,
+  timelines: Pick<TimelinesOnNode, 'openPoint'>,
 ): Promise<PageUpdate> {
   const { name, point } = current;
   const log = openLog(context, current);
@@ -67,7 +83,10 @@ export async function openPageUpdate(
   try {
     hold(HOLD_MS);
     const [first, earlier] = await Promise.all([firstPage(log), earlierState(context, current, sinceLsn)]);
-    if (first !== null) await checkSchema(context, checked, current, first, read);
+    if (first !== null) {
+      const schema = await checkSchema(context, checked, current, first, read);
+      await checkIndexes(context, timelines, current, schema);
+    }
     const size = sizeOf(first);
     const { count, pages } = pagesToSend(earlier, size);
     return { databasePages: size, pageCount: count, read: () => readAhead(pages(), read), close };
@@ -84,22 +103,44 @@ async function checkSchema(
   { name, point }: ResolvedPoint,
   first: Uint8Array,
   read: (pages: readonly PageNumber[]) => Promise<readonly Page[]>,
-): Promise<void> {
+): Promise<CheckedSchema> {
   const key = `${point.volume} ${point.run} ${u32(first, SCHEMA_COOKIE_AT)}`;
-  let refusal = checked.get(key);
-  if (refusal === undefined) {
+  let schema = checked.get(key);
+  if (schema === undefined) {
     const readPages = async (pages: readonly number[]): Promise<(Uint8Array | null)[]> =>
       (await read(pages.map(toPageNumber))).map(({ data }) => (data.length === 0 ? null : data));
     const entries = await readEntries({ readPages });
-    refusal = refusalOf(entries);
+    schema = { refusal: refusalOf(entries), indexes: indexedTextsOf(entries), searchFromMs: 0 };
     // The protocol has no warnings, and a replica may never read what needs a function.
     const functions = sqleanCallsIn(entries.map(({ sql }) => sql));
     if (functions.length > 0)
       logger.log('warn', NEEDS_SQLEAN, { volume: name, functions: functions.join(', ') });
     if (checked.size >= MAX_CHECKED_SCHEMAS) checked.clear();
-    checked.set(key, refusal);
+    checked.set(key, schema);
   }
-  if (refusal !== null) throw refusal;
+  if (schema.refusal !== null) throw schema.refusal;
+  return schema;
+}
+
+/** The engine of an open volume has the rows in its cache, although it may be some commits ahead. */
+async function checkIndexes(
+  { volumes, clock }: ComputeContext,
+  timelines: Pick<TimelinesOnNode, 'openPoint'>,
+  current: ResolvedPoint,
+  schema: CheckedSchema,
+): Promise<void> {
+  const startedMs = clock.now().monotonicMs;
+  if (schema.indexes.length === 0 || startedMs < schema.searchFromMs) return;
+  const open = await volumes.current(current.name, current.point.volume);
+  const { engine, release } = open ? { engine: open.engine, release: () => {} } : await timelines.openPoint(current);
+  const difference = await findDifferingIndex(engine, schema.indexes).finally(release);
+  if (difference !== null) {
+    throw new TidemarkError('UNSUPPORTED', difference, {
+      nextStep: "Drop it, or index printf('%.6f', x) instead, then sync again.",
+    });
+  }
+  const tookMs = clock.now().monotonicMs - startedMs;
+  if (tookMs > SLOW_SEARCH_MS) schema.searchFromMs = startedMs + REST_FACTOR * tookMs;
 }
 
 /** Applies invariant 1. The lock-byte page is left out, because SQLite never writes it. */

@@ -5,7 +5,7 @@ import type { ReplicaSource, CurrentState } from './api.ts';
 import { ClientRegister, type NodeAddress } from './client-register.ts';
 import { type CheckedSchemas, openPageUpdate } from './page-update.ts';
 
-type Timelines = Pick<TimelinesOnNode, 'resolveKept' | 'settings'>;
+type Timelines = Pick<TimelinesOnNode, 'resolveKept' | 'settings' | 'openPoint'>;
 
 export class ReplicaSourceOnNode implements ReplicaSource {
   readonly clients: ClientRegister;
@@ -28,7 +28,7 @@ export class ReplicaSourceOnNode implements ReplicaSource {
     return {
       point: current.point,
       updateFrom: async (lsn) => {
-        const update = await openPageUpdate(this.#context, current, lsn, this.#checkedSchemas);
+        const update = await openPageUpdate(this.#context, current, lsn, this.#checkedSchemas, this.#timelines);
         return { ...update, read: () => this.#whileUnblocked(name, update.read()) };
       },
     };

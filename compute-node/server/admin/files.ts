@@ -11,6 +11,8 @@ import type { Lsn, VolumeId } from '../../../src/log/lsn.ts';
 import { splitPointInTime } from '../../../src/timeline/point-in-time.ts';
 import { tryQueries } from '../../features/diff/engine-side.ts';
 import type { Engine, ImportChoices, TransferProgress } from '../../engine/api.ts';
+import { findDifferingIndex } from '../../features/embedded-replicas/real-texts.ts';
+import { indexedTextsOf, type SchemaEntry } from '../../engine/sql/indexed-texts.ts';
 import { makeTempFolder } from '../../engine/scratch/temp-folder.ts';
 import { sqleanCallsIn } from '../../engine/worker/sqlean/catalog.ts';
 import type { ComputeNode } from '../../node.ts';
@@ -32,7 +34,7 @@ export interface ImportEnd {
 }
 
 export const FILE_ROUTES = {
-  // NAME may be VOLUME@WHEN.
+  // NAME may be VOLUME@WHEN. `?as-is=true` accepts indexes that libSQL computes differently.
   'GET /-/volumes/NAME/database': route({
     what: 'exports the volume as a SQLite file',
     need: { volume: 'read' },
@@ -54,9 +56,10 @@ export const FILE_ROUTES = {
 };
 
 async function exportDatabase(
-  { node, name, client, signal }: RouteContext,
+  { node, name, search, client, signal }: RouteContext,
   response: ServerResponse,
 ): Promise<void> {
+  const isAsIs = flagParameter(search, 'as-is') === true;
   const { engine, lsn, release } = await exportSource(node, name, client.tenant);
   try {
     let functions: readonly string[] = [];
@@ -71,7 +74,12 @@ async function exportDatabase(
     };
     for await (const chunk of engine.exportDatabase()) {
       // Waiting for this before the export has taken its read point would make `lsn` too old.
-      if (!response.headersSent) functions = await calledFunctions(engine);
+      if (!response.headersSent) {
+        const schema = await schemaOf(engine);
+        if (!isAsIs) await refuseDifferingIndex(engine, schema);
+        // A program that opens the file may need them.
+        functions = sqleanCallsIn(schema.map(({ sql }) => sql));
+      }
       signal.throwIfAborted();
       if (response.destroyed)
         throw new TidemarkError('INTERRUPTED', 'the client disconnected during the export');
@@ -85,15 +93,25 @@ async function exportDatabase(
   }
 }
 
-/** Returns those of SQLean's functions that the schema calls, and that a program which opens the file may need. */
-async function calledFunctions(engine: Engine): Promise<readonly string[]> {
+async function refuseDifferingIndex(engine: Engine, schema: readonly SchemaEntry[]): Promise<void> {
+  const difference = await findDifferingIndex(engine, indexedTextsOf(schema));
+  if (difference === null) return;
+  throw new TidemarkError('UNSUPPORTED', difference, {
+    nextStep:
+      'Export with --as-is (over HTTP, as-is=true), and run REINDEX in libSQL or an older SQLite before it uses the file. Tidemark imports such a file as it is.',
+  });
+}
+
+async function schemaOf(engine: Engine): Promise<readonly SchemaEntry[]> {
   const connection = await engine.connect({ readonly: true, isInternal: true });
   try {
-    const sql = 'SELECT CAST(sql AS BLOB) FROM sqlite_schema WHERE sql IS NOT NULL';
+    const sql = 'SELECT CAST(type AS BLOB), CAST(name AS BLOB), CAST(tbl_name AS BLOB), CAST(sql AS BLOB) FROM sqlite_schema WHERE sql IS NOT NULL';
     // A schema that SQLite cannot read gives no rows, and is still exported.
     const [result] = await tryQueries(connection, [{ sql, args: [] }], 'strong');
-    const rows = result?.rows ?? [];
-    return sqleanCallsIn(rows.map(([bytes]) => Buffer.from(bytes as Uint8Array).toString()));
+    return (result?.rows ?? []).map((row) => {
+      const [type = '', name = '', table = '', sql = ''] = row.map((bytes) => Buffer.from(bytes as Uint8Array).toString());
+      return { type, name, table, sql };
+    });
   } finally {
     await connection.close();
   }

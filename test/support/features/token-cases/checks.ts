@@ -224,7 +224,7 @@ export const CHECKS: Cases = {
     await there.volumes.get('main');
     const tenant = await recreate();
     const node = { volume: there.volumes.getFor.bind(there.volumes) };
-    const request = { node, name: 'main', client: { tenant } };
+    const request = { node, name: 'main', search: new URLSearchParams(), client: { tenant } };
     const response = await FILE_ROUTES['GET /-/volumes/NAME/database'].handle(request as never);
     assert.equal(await outcomeOf(() => response.send({ destroyed: true } as never)), 'DEPOSED');
     assert.equal((await there.volumes.get('main')).log.volume, tenant);
