@@ -16,6 +16,7 @@ import { printable } from '../terminal/width.ts';
 import { readScript } from '../../client/text/text-file.ts';
 import { type WatchedBatch, watchWrite } from './write-progress.ts';
 import { DOT_COMMANDS } from './dot-commands.ts';
+import { checkKeys, isCommit, needsKeyCheck } from './dump-check.ts';
 import { describeError } from './error-place.ts';
 import { createRenderer } from './render/create.ts';
 import type { Renderer, Write } from './render/renderer.ts';
@@ -26,7 +27,7 @@ import {
   type ShellOptions,
   type ShellState,
 } from './state.ts';
-import { type SplitStatement, SqlSplitter } from './splitter.ts';
+import { DUMP_START, type SplitStatement, SqlSplitter } from './splitter.ts';
 import { splitWords } from '../text/words.ts';
 
 const MAY_CHANGE_SCHEMA = /^(?:CREATE|DROP|ALTER|BEGIN|COMMIT|END|ROLLBACK|BACKTRACK)$/;
@@ -262,6 +263,9 @@ class ScriptRun {
   #batch: SplitStatement[] = [];
   #batchChars = 0;
   #line = 0;
+  #isFirst = true;
+  /** True from the start of a dump whose foreign keys must be checked until its COMMIT. */
+  #checksKeys = false;
 
   constructor(shell: Shell, name: string | null) {
     this.#shell = shell;
@@ -316,11 +320,29 @@ class ScriptRun {
       return isDone || !this.#shell.settings.bail;
     }
     for (const statement of this.#splitter.pushLine(line)) {
+      if ((this.#isFirst || this.#checksKeys) && !(await this.#watchDump(statement))) return false;
       this.#batch.push(statement);
       this.#batchChars += statement.text.length;
     }
     const isFull = this.#batch.length >= BATCH_STATEMENTS || this.#batchChars >= BATCH_CHARS;
     return isFull || this.#shell.settings.timer ? this.#flush() : true;
+  }
+
+  /** Returns false if the script must stop before this statement. */
+  async #watchDump({ text, line }: SplitStatement): Promise<boolean> {
+    const { client } = this.#shell;
+    const isStart = this.#isFirst && text === DUMP_START;
+    this.#isFirst = false;
+    if (!isStart && !(this.#checksKeys && isCommit(text))) return true;
+    if (!(await this.#flush())) return false;
+    try {
+      if (!isStart) await checkKeys(client);
+      this.#checksKeys = isStart && (await needsKeyCheck(client));
+      return true;
+    } catch (error) {
+      await this.#shell.failWith(error, placeText(this.#name, line));
+      return false;
+    }
   }
 
   async #flush(): Promise<boolean> {

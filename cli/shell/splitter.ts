@@ -23,7 +23,7 @@ export interface SplitStatement {
 export const UNICODE_SPACES = /[\u00a0\u2007\u202f\u3000\ufeff]/g;
 const COMMON_TYPE = /^(?:INT|INTEGER|TEXT|REAL|BLOB|NUMERIC|VARCHAR)$/;
 /** A dump begins with this statement. SQLite has accepted its text, so nothing in it is replaced. */
-const DUMP_START = 'PRAGMA foreign_keys=OFF;';
+export const DUMP_START = 'PRAGMA foreign_keys=OFF;';
 
 export class SqlSplitter {
   /** The delimiter that closes the quote or comment which the last line left open. */

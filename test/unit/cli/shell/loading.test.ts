@@ -98,6 +98,20 @@ describe('a dump that fills a child table first', () => {
   });
 });
 
+it('loads a dump that violates its foreign keys only if they were off before', async () => {
+  const dumpOf = (parent: number): string =>
+    fileOf(
+      'orphans.sql',
+      `PRAGMA foreign_keys=OFF;\nBEGIN TRANSACTION;\nCREATE TABLE a (b REFERENCES b);\nINSERT INTO a VALUES(7);
+       CREATE TABLE b (id INTEGER PRIMARY KEY);\nINSERT INTO b VALUES(${parent});\nCOMMIT;\n`,
+    );
+  const { ok: isLoaded, err } = await shell.script(`PRAGMA foreign_keys = ON;\n.read ${dumpOf(8)}`);
+  expect([isLoaded, await ok('.tables')]).toEqual([false, '']);
+  expect(err).toMatch(/a row of a refers to a missing row of b.*--foreign-keys off/s);
+  await ok(`.read ${dumpOf(7)}\nDROP TABLE a; DROP TABLE b;`);
+  await ok(`PRAGMA foreign_keys = OFF;\n.read ${dumpOf(8)}`);
+});
+
 it('imports columns whose names differ in the case of a letter outside ASCII', async () => {
   const path = fileOf('cases.csv', 'É,é,Öl\n1,2,3\n');
   await ok(`CREATE TABLE a (é, É, öl);\n.import ${path} a\n.import ${path} b\n`);
