@@ -9,6 +9,7 @@ import fc from 'fast-check';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { query, type SqlClient } from '../../compute-node/features/dump/sql-client.ts';
 import { quoteName, sqlLiteral } from '../../compute-node/features/dump/literals.ts';
+import { ColumnValues } from '../../cli/shell/import/column-values.ts';
 import { Loader } from '../../cli/shell/import/loader.ts';
 import { parseImport } from '../../cli/shell/import/options.ts';
 import { ImportRecord } from '../../cli/shell/import/unfinished.ts';
@@ -85,10 +86,7 @@ describe('an import in parts', () => {
   const from = {
     name: 'n',
     index: 0,
-    seen: new Map(),
-    first: null,
-    firstNonNumber: null,
-    hasLargeInteger: false,
+    values: new ColumnValues(),
     hasBlobForm: false,
     firstNonBlob: null,
     firstNonVector: null,
@@ -100,7 +98,7 @@ describe('an import in parts', () => {
       path,
       table: 't',
       options: { ...parseImport([path, 't'], null)!.options, again },
-      plan: { columns: [{ name: 'n', from, convert: null }], create: null, notes: [] },
+      plan: { columns: [{ name: 'n', from, convert: null }], create: null },
       record: new ImportRecord('t', path),
       hasRecord: resumed !== null,
       resumed,
@@ -184,9 +182,10 @@ describe('what csv mode writes', () => {
           await query(client, `INSERT INTO a VALUES (${row.map((v) => sqlLiteral(v)).join(',')})`);
         const written = (await here.script('.mode csv\n.headers on\nselect * from a;\n.mode list')).out;
         const path = file('round.csv', written);
-        expect(await here.script(`.import ${path} b`)).toMatchObject({ ok: true });
+        const keep = '--keep-rows totals,units,headers,notes,empty';
+        expect(await here.script(`.import ${path} b ${keep} --decimal .`)).toMatchObject({ ok: true });
         expect(await query(client, 'SELECT * FROM b')).toEqual(await query(client, 'SELECT * FROM a'));
-        expect((await here.script(`.import ${path} c --header`)).ok).toBe(true);
+        expect((await here.script(`.import ${path} c --header --no-numbers --decimal . ${keep}`)).ok).toBe(true);
         expect((await here.script('.mode csv\n.headers on\nselect * from c;\n.mode list')).out).toBe(written);
       }),
       { numRuns: 80 },

@@ -24,7 +24,7 @@ it('refuses a file that changes between the two passes and keeps its number of r
     close: () => undefined,
   };
   const { signal } = new AbortController();
-  const request = { ...parseImport([path, 't'], null)!, separator: null, canAsk: false, signal };
+  const request = { ...parseImport([path, 't'], null)!, separator: null, signal };
   await expect(importRows(client, { ...request, onProgress: () => undefined })).rejects.toMatchObject({
     message: `${path} was modified while it was being read`,
     nextStep: `No rows of ${path} were imported into t.`,
