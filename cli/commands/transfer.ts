@@ -37,9 +37,22 @@ export function addImportCommand(program: Command, context: CliContext): void {
     .argument('<FILE>', 'SQLite database file to import')
     .argument('[VOLUME]', `target volume, created if it does not exist; ${VOLUME_DEFAULT_HELP}`)
     .option('--partial', 'skip virtual tables that Tidemark cannot use, and keep their underlying tables')
-    .addOption(new Option('--foreign-keys <on|off>', 'whether the volume enforces foreign keys; needed if the file violates them').choices(['on', 'off']))
-    .option('--sqlean', "the schema means SQLean's functions where it calls their names, not the application's own")
-    .addOption(new Option('--text-indexes <rebuild|keep>', 'what to do with a full-text index that does not match its content table').choices(['rebuild', 'keep']))
+    .addOption(
+      new Option(
+        '--foreign-keys <on|off>',
+        'whether the volume enforces foreign keys; needed if the file violates them',
+      ).choices(['on', 'off']),
+    )
+    .option(
+      '--sqlean',
+      "the schema means SQLean's functions where it calls their names, not the application's own",
+    )
+    .addOption(
+      new Option(
+        '--text-indexes <rebuild|keep>',
+        'what to do with a full-text index that does not match its content table',
+      ).choices(['rebuild', 'keep']),
+    )
     .option('--json', 'print the summary as JSON')
     .action(async (file: string, given: string | undefined, flags: TransferFlags) => {
       const [target, volume] = await targetAndVolume(flags, context, given);

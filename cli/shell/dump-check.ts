@@ -24,10 +24,14 @@ export async function checkKeys(client: SqlClient): Promise<void> {
   if (fault === null) return;
   await query(client, 'ROLLBACK');
   await query(client, 'PRAGMA foreign_keys = ON');
-  throw new TidemarkError('BAD_REQUEST', `the dump violates its foreign keys, which this volume enforces: ${fault}`, {
-    nextStep:
-      'Nothing was loaded. If the application runs without them, first run `tidemark volumes set NAME --foreign-keys off`. To enforce them after the load, run `PRAGMA foreign_keys = OFF` before the dump.',
-  });
+  throw new TidemarkError(
+    'BAD_REQUEST',
+    `the dump violates its foreign keys, which this volume enforces: ${fault}`,
+    {
+      nextStep:
+        'Nothing was loaded. If the application runs without them, first run `tidemark volumes set NAME --foreign-keys off`. To enforce them after the load, run `PRAGMA foreign_keys = OFF` before the dump.',
+    },
+  );
 }
 
 async function firstFault(client: SqlClient): Promise<string | null> {
@@ -35,7 +39,8 @@ async function firstFault(client: SqlClient): Promise<string | null> {
     const [row] = await query(client, 'SELECT "table", parent FROM pragma_foreign_key_check LIMIT 1');
     return row === undefined ? null : `a row of ${row[0]} refers to a missing row of ${row[1]}`;
   } catch (error) {
-    if (error instanceof StatementError && /foreign key mismatch/.test(error.error.message)) return error.error.message;
+    if (error instanceof StatementError && /foreign key mismatch/.test(error.error.message))
+      return error.error.message;
     throw error;
   }
 }

@@ -271,14 +271,21 @@ export class AdminClient {
   }
 
   /** Returns the volume as a stream of SQLite file bytes, with its size and LSN if the server sends them. */
-  async exportDatabase(volume: string, isAsIs?: boolean): Promise<{
+  async exportDatabase(
+    volume: string,
+    isAsIs?: boolean,
+  ): Promise<{
     readonly body: AsyncIterable<Buffer>;
     readonly sizeBytes: number | null;
     readonly lsn: number | null;
     /** Those of SQLean's functions that the schema calls. */
     readonly sqleanFunctions: readonly string[];
   }> {
-    const response = await this.#request('GET /-/volumes/NAME/database', { names: [volume], query: { 'as-is': isAsIs } }, null);
+    const response = await this.#request(
+      'GET /-/volumes/NAME/database',
+      { names: [volume], query: { 'as-is': isAsIs } },
+      null,
+    );
     const {
       'content-length': length,
       'tidemark-lsn': lsn,

@@ -36,12 +36,12 @@ export async function importDatabase(
   signal: AbortSignal,
   onProgress: (progress: Progress) => void,
 ): Promise<readonly string[]> {
-  const query = new URLSearchParams([['file', file.name], ...Object.entries(options).filter(([, value]) => value !== '')]);
+  const query = new URLSearchParams([
+    ['file', file.name],
+    ...Object.entries(options).filter(([, value]) => value !== ''),
+  ]);
   const request = new XMLHttpRequest();
-  request.open(
-    'PUT',
-    `${root()}-/volumes/${encodeURIComponent(volume)}/database?${query}`,
-  );
+  request.open('PUT', `${root()}-/volumes/${encodeURIComponent(volume)}/database?${query}`);
   const headers = {
     accept: 'application/json',
     'content-type': 'application/vnd.sqlite3',

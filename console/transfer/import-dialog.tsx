@@ -82,7 +82,9 @@ export function ImportDialog({ volume }: { readonly volume: string }) {
     try {
       let found: readonly string[];
       if (isDatabase) {
-        found = await importDatabase(file, name, databaseOptions, signal, setProgress).finally(refreshVolumes);
+        found = await importDatabase(file, name, databaseOptions, signal, setProgress).finally(
+          refreshVolumes,
+        );
         notify(`Imported ${file.name} as the volume ${name}`);
         go({ volume: name, pointInTime: null, screen: 'data' });
       } else {

@@ -76,7 +76,11 @@ export function OptionFields({ options, onChange }: OptionFieldsProps) {
 const DATABASE_FIELDS = [
   { name: 'foreign-keys', label: 'Foreign keys', values: { true: 'On', false: 'Off' } },
   { name: 'sqlean', label: "Functions with SQLean's names", values: { true: "Use SQLean's" } },
-  { name: 'text-indexes', label: 'Full-text indexes that differ', values: { rebuild: 'Rebuild', keep: 'Keep' } },
+  {
+    name: 'text-indexes',
+    label: 'Full-text indexes that differ',
+    values: { rebuild: 'Rebuild', keep: 'Keep' },
+  },
   { name: 'partial', label: 'Unsupported virtual tables', values: { true: 'Skip' } },
 ] as const;
 

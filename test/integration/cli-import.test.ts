@@ -185,7 +185,9 @@ describe('what csv mode writes', () => {
         const keep = '--keep-rows totals,units,headers,notes,empty';
         expect(await here.script(`.import ${path} b ${keep} --decimal .`)).toMatchObject({ ok: true });
         expect(await query(client, 'SELECT * FROM b')).toEqual(await query(client, 'SELECT * FROM a'));
-        expect((await here.script(`.import ${path} c --header --no-numbers --decimal . ${keep}`)).ok).toBe(true);
+        expect((await here.script(`.import ${path} c --header --no-numbers --decimal . ${keep}`)).ok).toBe(
+          true,
+        );
         expect((await here.script('.mode csv\n.headers on\nselect * from c;\n.mode list')).out).toBe(written);
       }),
       { numRuns: 80 },

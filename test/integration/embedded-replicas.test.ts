@@ -165,11 +165,18 @@ describe('an embedded replica', () => {
     await syncAfter(NOTES, insert('a'), filler(300), 'CREATE SNAPSHOT full');
     await run('story', ['CREATE VIEW newer AS SELECT 1_000']);
     await expect(replica.call('sync')).rejects.toThrow(/UNSUPPORTED.*view.*newer.*underscore/);
-    await syncAfter('DROP VIEW newer', 'CREATE TABLE m (x)', "CREATE INDEX shown ON m (x || '')", 'INSERT INTO m VALUES (0.5)');
+    await syncAfter(
+      'DROP VIEW newer',
+      'CREATE TABLE m (x)',
+      "CREATE INDEX shown ON m (x || '')",
+      'INSERT INTO m VALUES (0.5)',
+    );
     await run('story', ['INSERT INTO m VALUES (1 / 3.0)']);
     await expect(replica.call('sync')).rejects.toThrow(/UNSUPPORTED.*index shown.*Drop it.*sync again/);
     const exported = (query: string): Promise<string> =>
-      fetch(`${cluster.url()}/-/volumes/story/database${query}`, { headers: { authorization: `Bearer ${ADMINISTRATOR}` } }).then((response) => response.text());
+      fetch(`${cluster.url()}/-/volumes/story/database${query}`, {
+        headers: { authorization: `Bearer ${ADMINISTRATOR}` },
+      }).then((response) => response.text());
     expect(await exported('')).toMatch(/index shown.*--as-is/);
     expect(await exported('?as-is=true')).toMatch(/^SQLite format 3/);
     await syncAfter('DROP TABLE m', 'DELETE FROM filler WHERE i > 20', 'VACUUM');

@@ -34,7 +34,8 @@ export type Trait =
   | 'unit';
 
 /** What programs and people write for a missing value. */
-const PLACEHOLDER = /^\s*(?:|n\.?\/?a\.?|nan|null|nil|none|unknown|missing|tbd|\\N|[-–—?.]+|#[A-Z/0]+[!?]?)\s*$/i;
+const PLACEHOLDER =
+  /^\s*(?:|n\.?\/?a\.?|nan|null|nil|none|unknown|missing|tbd|\\N|[-–—?.]+|#[A-Z/0]+[!?]?)\s*$/i;
 /** The most different words that are remembered for a column. */
 const MAX_WORDS = 8;
 

@@ -19,7 +19,8 @@ export interface OddRow {
   readonly line: number;
 }
 
-const TOTAL_WORD = '(?:grand |sub-?)?totals?|totale|totaal|sum|summe|suma|somme|gesamt(?:summe)?|итого|合计|合計';
+const TOTAL_WORD =
+  '(?:grand |sub-?)?totals?|totale|totaal|sum|summe|suma|somme|gesamt(?:summe)?|итого|合计|合計';
 const TOTAL = new RegExp(String.raw`^\s*(?:${TOTAL_WORD})\s*:?\s*$`, 'i');
 const HAS_TOTAL = new RegExp(String.raw`(?:^|\s)(?:${TOTAL_WORD})(?:$|[\s:])`, 'i');
 /** With fewer rows or a smaller sum, a value is too easily the sum of the others. */
@@ -104,7 +105,9 @@ export class OddRows {
   #summed({ numbers }: SurveyedRow): readonly { readonly sum: number; readonly addends: number }[] {
     const isNear = (number: number | undefined, sum: number): boolean =>
       number !== undefined && Math.abs(number / sum - 1) < 1e-9;
-    return this.#columns.filter(({ sum, subtotal }, i) => isNear(numbers[i], sum) || isNear(numbers[i], subtotal));
+    return this.#columns.filter(
+      ({ sum, subtotal }, i) => isNear(numbers[i], sum) || isNear(numbers[i], subtotal),
+    );
   }
 
   #isLabelledSum(row: SurveyedRow): boolean {
@@ -115,7 +118,9 @@ export class OddRows {
     const numberCount = row.numbers.filter((number) => !Number.isNaN(number)).length;
     if (hasText(row, TOTAL) ? numberCount > 0 : this.#isLabelledSum(row)) return true;
     // Without a known label, a total has large sums, or a gap in a column that is otherwise full.
-    const hasGap = this.#columns.some(({ count }, i) => count === this.#rowCount && (row.values[i] ?? '') === '');
+    const hasGap = this.#columns.some(
+      ({ count }, i) => count === this.#rowCount && (row.values[i] ?? '') === '',
+    );
     const sums = this.#summed(row).filter(
       ({ sum, addends }) => addends >= MIN_SUMMED_ROWS && (hasGap || Math.abs(sum) >= MIN_UNMARKED_SUM),
     );
@@ -124,7 +129,10 @@ export class OddRows {
 }
 
 /** Returns the rows that the options skip. Throws an ImportQuestion if they leave a kind of row undecided. */
-export function rowsToSkip(rows: readonly OddRow[], { skipRows, keepRows }: ImportOptions): readonly OddRow[] {
+export function rowsToSkip(
+  rows: readonly OddRow[],
+  { skipRows, keepRows }: ImportOptions,
+): readonly OddRow[] {
   const open = rows.find(({ kind }) => !skipRows.includes(kind) && !keepRows.includes(kind));
   if (open === undefined) return rows.filter(({ kind }) => skipRows.includes(kind));
   const { kind, line } = open;

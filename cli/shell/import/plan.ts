@@ -84,7 +84,9 @@ function newTable({ path, table, layout, survey, options }: PlanRequest): Plan {
   });
   return {
     columns: named.map(({ from, name }) =>
-      blobs.has(name) ? blobColumn(from, name, layout) : readColumn(from, name, readingOf.get(from) ?? null, options),
+      blobs.has(name)
+        ? blobColumn(from, name, layout)
+        : readColumn(from, name, readingOf.get(from) ?? null, options),
     ),
     create: `CREATE TABLE ${quoteName(table)} (\n${lines.join(',\n')}\n)`,
   };
@@ -116,7 +118,11 @@ function existingTable(request: PlanRequest): Plan {
 
 function readColumn(from: FileColumn, name: string, mark: Reading, { nulls }: ImportOptions): PlannedColumn {
   if (mark === null) return { from, name, convert: null };
-  return { from, name, convert: (value) => (typeof value === 'string' ? numberOf(value, mark, nulls) : value) };
+  return {
+    from,
+    name,
+    convert: (value) => (typeof value === 'string' ? numberOf(value, mark, nulls) : value),
+  };
 }
 
 /** `readingsOf` has made sure that any other word stands for a missing value. */
@@ -140,7 +146,10 @@ function typeOf(values: ColumnValues, mark: Reading): string {
 function withTextColumns(options: ImportOptions, columns: readonly string[]): ImportOptions {
   const listed = options.text.length === 0 ? [] : columns.filter((name) => isListed(options.text, name));
   const others = options.text.filter((name) => !isListed(listed, name));
-  return { ...options, text: [...listed, ...others.map((name) => namedColumn('--text', name, others, columns))] };
+  return {
+    ...options,
+    text: [...listed, ...others.map((name) => namedColumn('--text', name, others, columns))],
+  };
 }
 
 interface Match {
@@ -162,7 +171,12 @@ function namedBlobs(names: readonly string[], columns: readonly string[]): Reado
   return new Set(names.map((name) => namedColumn('--blobs', name, names, columns)));
 }
 
-function namedColumn(option: string, name: string, names: readonly string[], columns: readonly string[]): string {
+function namedColumn(
+  option: string,
+  name: string,
+  names: readonly string[],
+  columns: readonly string[],
+): string {
   const column = columns[indexOfName(columns, name, names)];
   if (column !== undefined) return column;
   throw new TidemarkError('BAD_REQUEST', `${option} names "${name}", which is not an imported column`, {
@@ -200,6 +214,7 @@ function declaredBlobs(matched: readonly Match[], layout: Layout): ReadonlySet<s
  * ignored too, if no other column and no other of the `wanted` names would then match.
  */
 function indexOfName(columns: readonly string[], name: string, wanted: readonly string[]): number {
+  if (columns.includes(name)) return columns.indexOf(name);
   const exact = columns.findIndex((column) => isSameName(column, name));
   if (exact >= 0) return exact;
   const isAlike = (other: string): boolean => other.toLowerCase() === name.toLowerCase();
@@ -246,7 +261,9 @@ function inOrder({ path, survey, existing, table }: PlanRequest): Match[] {
  */
 function refuseLikelyNames(columns: readonly FileColumn[], { table, existing, layout }: PlanRequest): void {
   if (layout.kind === 'json') return;
-  const firsts = columns.map(({ values }) => [...values.words.values()].find(({ line }) => line === layout.firstLine));
+  const firsts = columns.map(({ values }) =>
+    [...values.words.values()].find(({ line }) => line === layout.firstLine),
+  );
   const isAlone = columns.some(({ values }) => values.numberCount > 0 && values.wordCount === 1);
   if (firsts.includes(undefined) || !isAlone) return;
   const words = firsts.map((word) => `"${word?.value}"`).join(', ');

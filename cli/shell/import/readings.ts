@@ -89,9 +89,13 @@ function holdsNumbers(values: ColumnValues, { options, isJson }: Context): boole
   // Programs write identifiers as strings in JSON.
   const isPlain = !hasFractions && !values.find('inexact') && !values.find('native');
   if (isJson && isPlain && options.numbers !== true) return false;
-  const missing = [...words.values()].filter(({ value }) => isPlaceholder(value) || isListed(options.nulls, value));
+  const missing = [...words.values()].filter(
+    ({ value }) => isPlaceholder(value) || isListed(options.nulls, value),
+  );
   const others = missing.reduce((count, word) => count - word.count, wordCount);
-  return numberCount >= NUMBERS_PER_WORD * others || (numberCount > others && (hasFractions || words.size === 1));
+  return (
+    numberCount >= NUMBERS_PER_WORD * others || (numberCount > others && (hasFractions || words.size === 1))
+  );
 }
 
 function markOf({ name, values }: Candidate, { options, mayGroupByPoints }: Context): Mark | Doubt {
@@ -101,7 +105,8 @@ function markOf({ name, values }: Candidate, { options, mayGroupByPoints }: Cont
     marks.map((mark) => asNumbers(example, mark, { decimal: mark }));
   if (needsComma && needsPoint)
     return { name, what: `has both ${quoted(needsComma)} and ${quoted(needsPoint)}`, choices: [] };
-  if (needsComma) return decimal === ',' ? ',' : like(name, needsComma, marked(needsComma, decimal ? [] : [',']));
+  if (needsComma)
+    return decimal === ',' ? ',' : like(name, needsComma, marked(needsComma, decimal ? [] : [',']));
   if (needsPoint) {
     if (decimal !== ',' || options.numbers === true) return '.';
     return like(name, needsPoint, [asNumbers(needsPoint, '.', { numbers: true })]);
@@ -131,7 +136,8 @@ function doubtAboutWords({ name, values, declared }: Candidate, { options, isJso
 
 function doubtAboutForm({ name, values, declared }: Candidate, mark: Mark, context: Context): Doubt | null {
   const find: ColumnValues['find'] = (trait) => values.find(trait, mark);
-  if (values.units.size > 1) return { name, what: `has amounts in ${[...values.units].join(' and ')}`, choices: [] };
+  if (values.units.size > 1)
+    return { name, what: `has amounts in ${[...values.units].join(' and ')}`, choices: [] };
   const rounded = find('rounded');
   const tooLong = rounded && `has ${quoted(rounded)}, which a number would round`;
   if (tooLong && declared === null) return { name, what: tooLong, choices: [] };
@@ -147,7 +153,8 @@ function doubtAboutForm({ name, values, declared }: Candidate, mark: Mark, conte
 function possibleText(name: string, find: ColumnValues['find'], context: Context): Example | undefined {
   if (context.isJson) return find('string');
   if (find('negative')) return undefined;
-  const isVersion = VERSION_NAME.test(name) || (find('tenths') && !find('decimal') && !AMOUNT_NAME.test(name));
+  const isVersion =
+    VERSION_NAME.test(name) || (find('tenths') && !find('decimal') && !AMOUNT_NAME.test(name));
   if (find('padded')) return isVersion && find('padded')?.value.includes('.') ? find('padded') : undefined;
   return find('real')?.value.match(/[.,]/) ? undefined : find('maybe-code');
 }
@@ -166,7 +173,8 @@ function questionAbout(doubts: readonly Doubt[], { text }: ImportOptions): Impor
   const answer = ({ choices }: Doubt): string => optionsText(choices[0]?.options ?? {});
   const alike = doubts.filter((doubt) => answer(doubt) === answer(first));
   const named = alike.slice(0, MAX_NAMED_COLUMNS);
-  const more = alike.length > named.length ? `, and ${alike.length - named.length} more columns are alike` : '';
+  const more =
+    alike.length > named.length ? `, and ${alike.length - named.length} more columns are alike` : '';
   const asText = (columns: readonly Doubt[], where: string): Choice => ({
     label: `text${where}, as written; it compares and sorts as text`,
     options: { text: [...text, ...columns.map(({ name }) => name)] },

@@ -174,7 +174,10 @@ export class Stage {
     );
     if (row === undefined) return new RowError(error, null);
     const message = `${error.error.message}: it refers to a row of ${row[1]} that does not exist`;
-    return new RowError(new StatementError({ ...error.error, message }, error.sql), this.#lines[Number(row[0]) - 1] ?? null);
+    return new RowError(
+      new StatementError({ ...error.error, message }, error.sql),
+      this.#lines[Number(row[0]) - 1] ?? null,
+    );
   }
 }
 

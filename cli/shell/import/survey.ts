@@ -52,7 +52,10 @@ export async function surveyFile(request: SurveyOptions): Promise<Survey> {
   const { oddRows, ...whole } = await pass(request, new Set(header));
   const left = rowsToSkip(oddRows, options);
   if (left.length === 0) return { ...whole, notes: [] };
-  const { columns, rowCount, skipped } = await pass(request, new Set([...header, ...left.map(({ index }) => index)]));
+  const { columns, rowCount, skipped } = await pass(
+    request,
+    new Set([...header, ...left.map(({ index }) => index)]),
+  );
   const others = left.length === 1 ? 'was' : `and ${left.length - 1} more were`;
   return { columns, rowCount, skipped, notes: [`line ${left[0]?.line} ${others} left out`] };
 }
@@ -130,9 +133,13 @@ class ColumnList {
 
   #newKey(name: string, line: number): Column {
     if (!this.#folded.has(foldName(name))) return this.#new(name);
-    throw new TidemarkError('BAD_REQUEST', `line ${line}: the key "${name}" differs from another only in case`, {
-      nextStep: 'Both would name one column. Spell them alike, or rename one of them.',
-    });
+    throw new TidemarkError(
+      'BAD_REQUEST',
+      `line ${line}: the key "${name}" differs from another only in case`,
+      {
+        nextStep: 'Both would name one column. Spell them alike, or rename one of them.',
+      },
+    );
   }
 
   #new(name: string | null): Column {

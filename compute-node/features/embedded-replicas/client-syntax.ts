@@ -3,8 +3,9 @@
  * one could neither read its file nor sync again, even after the object was dropped.
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
+import { callsIn } from '../../engine/sql/calls.ts';
 import { foldName, quoted } from '../../engine/sql/names.ts';
-import { isName } from '../../engine/sql/syntax.ts';
+import { isName, listAt } from '../../engine/sql/syntax.ts';
 import { type Token, tokensOf } from '../../engine/sql/tokens.ts';
 
 const MAX_ARGUMENTS = 127;
@@ -13,6 +14,9 @@ const PARSER_STACK_ENTRIES = 100;
 const MAX_NAME_CHARS = 64;
 /** The functions that take any number of arguments. */
 const VARIADIC = /^(?:char|coalesce|concat|concat_ws|format|ii?f|max|min|printf|jsonb?_\w+)$/;
+/** libSQL replaces these with functions that it does not declare to be deterministic. */
+const UNSTABLE =
+  /^(?:a?(?:sin|cos|tan)h?|atan2|ceil(?:ing)?|degrees|exp|floor|ln|log(?:10)?|pi|power|radians|reverse|sign|sqrt)$/;
 /** After one of these words, a name with parentheses is a table with its columns. */
 const BEFORE_NAMES: ReadonlySet<string> = new Set(['table', 'view', 'on', 'into', 'references']);
 
@@ -30,6 +34,8 @@ interface Group {
   readonly stackEntries: number;
   /** True where SQLite checks function calls while it loads the schema. */
   readonly isResolved: boolean;
+  /** True where it accepts only deterministic ones: in an index or a generated column. */
+  readonly isComputed: boolean;
   items: number;
 }
 
@@ -74,7 +80,10 @@ function followsTarget(words: readonly string[], at: number): boolean {
 
 function newerCallIn(type: string, tokens: readonly Token[], words: readonly string[]): string | null {
   const isResolved = type === 'table' || type === 'index';
-  const groups: Group[] = [{ callee: null, stackEntries: 0, isResolved, items: 0 }];
+  const groups: Group[] = [
+    { callee: null, stackEntries: 0, isResolved, isComputed: type === 'index', items: 0 },
+  ];
+  const { functions } = callsIn(tokens);
   for (const [i, word] of words.entries()) {
     const group = groups.at(-1) as Group;
     if (word === ',') group.items += 1;
@@ -82,10 +91,15 @@ function newerCallIn(type: string, tokens: readonly Token[], words: readonly str
       const before = words[i - 1] ?? '';
       const stackEntries = group.stackEntries + (before === '(' ? 1 : /^(?:not|[-+~])$/.test(before) ? 2 : 3);
       if (stackEntries > PARSER_STACK_ENTRIES) return 'too many nested parentheses';
+      const callee = functions.get(i - 1) ?? '';
+      if (group.isComputed && UNSTABLE.test(callee)) return `${callee}(), which libSQL does not allow there`;
+      if (group.isResolved && callee === 'log' && listAt(tokens, i).items.length > 1)
+        return 'log() with two arguments';
       groups.push({
         callee: calleeAt(tokens, words, i - 1),
         stackEntries,
         isResolved: group.isResolved && before !== 'default',
+        isComputed: group.isComputed || (type === 'table' && groups.length === 2 && before === 'as'),
         items: 1,
       });
     } else if (word === ')' && groups.length > 1) {

@@ -7,7 +7,7 @@
  *    beyond the earlier size. The last matters because a page can return unchanged after a truncation.
  * 2. If the earlier state is unknown or no longer retained, the update has all pages.
  * 3. There is no update to a state whose schema a replica cannot parse (client-syntax.ts), or with an index that it
- *    would compute differently (real-texts.ts).
+ *    would compute differently (differing-indexes.ts).
  */
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import { type Lsn, type PageNumber, toPageNumber } from '../../../src/log/lsn.ts';
@@ -20,7 +20,7 @@ import {
   SCHEMA_COOKIE_AT,
   u32,
 } from '../../engine/database-file/sqlite-header.ts';
-import { type IndexedTexts, indexedTextsOf } from '../../engine/sql/indexed-texts.ts';
+import { type IndexedReals, indexedRealsOf } from '../../engine/sql/indexed-reals.ts';
 import { sqleanCallsIn } from '../../engine/worker/sqlean/catalog.ts';
 import type { PastLog } from '../../log/read/io/past-log.ts';
 import type { ComputeContext } from '../../timelines/context.ts';
@@ -28,7 +28,7 @@ import type { ResolvedPoint } from '../../timelines/point-in-time-resolver.ts';
 import type { TimelinesOnNode } from '../../timelines/timelines.ts';
 import type { Page, PageUpdate } from './api.ts';
 import { refusalOf } from './client-syntax.ts';
-import { findDifferingIndex } from './real-texts.ts';
+import { findDifferingIndex } from './differing-indexes.ts';
 
 export const PAGES_PER_READ = 64;
 /** How long each read protects the state from garbage collection. A client may stall for half of that. */
@@ -45,7 +45,7 @@ const REST_FACTOR = 20;
 interface CheckedSchema {
   /** Null if replicas can read the schema. */
   readonly refusal: TidemarkError | null;
-  readonly indexes: readonly IndexedTexts[];
+  readonly indexes: readonly IndexedReals[];
   /** The time from which a sync searches the rows of `indexes` again. */
   searchFromMs: number;
 }
@@ -110,7 +110,7 @@ async function checkSchema(
     const readPages = async (pages: readonly number[]): Promise<(Uint8Array | null)[]> =>
       (await read(pages.map(toPageNumber))).map(({ data }) => (data.length === 0 ? null : data));
     const entries = await readEntries({ readPages });
-    schema = { refusal: refusalOf(entries), indexes: indexedTextsOf(entries), searchFromMs: 0 };
+    schema = { refusal: refusalOf(entries), indexes: indexedRealsOf(entries), searchFromMs: 0 };
     // The protocol has no warnings, and a replica may never read what needs a function.
     const functions = sqleanCallsIn(entries.map(({ sql }) => sql));
     if (functions.length > 0)
@@ -132,11 +132,13 @@ async function checkIndexes(
   const startedMs = clock.now().monotonicMs;
   if (schema.indexes.length === 0 || startedMs < schema.searchFromMs) return;
   const open = await volumes.current(current.name, current.point.volume);
-  const { engine, release } = open ? { engine: open.engine, release: () => {} } : await timelines.openPoint(current);
+  const { engine, release } = open
+    ? { engine: open.engine, release: () => {} }
+    : await timelines.openPoint(current);
   const difference = await findDifferingIndex(engine, schema.indexes).finally(release);
   if (difference !== null) {
     throw new TidemarkError('UNSUPPORTED', difference, {
-      nextStep: "Drop it, or index printf('%.6f', x) instead, then sync again.",
+      nextStep: 'Drop it, or round() that value in it, then sync again.',
     });
   }
   const tookMs = clock.now().monotonicMs - startedMs;

@@ -28,7 +28,13 @@ export class ReplicaSourceOnNode implements ReplicaSource {
     return {
       point: current.point,
       updateFrom: async (lsn) => {
-        const update = await openPageUpdate(this.#context, current, lsn, this.#checkedSchemas, this.#timelines);
+        const update = await openPageUpdate(
+          this.#context,
+          current,
+          lsn,
+          this.#checkedSchemas,
+          this.#timelines,
+        );
         return { ...update, read: () => this.#whileUnblocked(name, update.read()) };
       },
     };

@@ -11,8 +11,8 @@ import type { Lsn, VolumeId } from '../../../src/log/lsn.ts';
 import { splitPointInTime } from '../../../src/timeline/point-in-time.ts';
 import { tryQueries } from '../../features/diff/engine-side.ts';
 import type { Engine, ImportChoices, TransferProgress } from '../../engine/api.ts';
-import { findDifferingIndex } from '../../features/embedded-replicas/real-texts.ts';
-import { indexedTextsOf, type SchemaEntry } from '../../engine/sql/indexed-texts.ts';
+import { findDifferingIndex } from '../../features/embedded-replicas/differing-indexes.ts';
+import { indexedRealsOf, type SchemaEntry } from '../../engine/sql/indexed-reals.ts';
 import { makeTempFolder } from '../../engine/scratch/temp-folder.ts';
 import { sqleanCallsIn } from '../../engine/worker/sqlean/catalog.ts';
 import type { ComputeNode } from '../../node.ts';
@@ -94,7 +94,7 @@ async function exportDatabase(
 }
 
 async function refuseDifferingIndex(engine: Engine, schema: readonly SchemaEntry[]): Promise<void> {
-  const difference = await findDifferingIndex(engine, indexedTextsOf(schema));
+  const difference = await findDifferingIndex(engine, indexedRealsOf(schema));
   if (difference === null) return;
   throw new TidemarkError('UNSUPPORTED', difference, {
     nextStep:
@@ -105,11 +105,14 @@ async function refuseDifferingIndex(engine: Engine, schema: readonly SchemaEntry
 async function schemaOf(engine: Engine): Promise<readonly SchemaEntry[]> {
   const connection = await engine.connect({ readonly: true, isInternal: true });
   try {
-    const sql = 'SELECT CAST(type AS BLOB), CAST(name AS BLOB), CAST(tbl_name AS BLOB), CAST(sql AS BLOB) FROM sqlite_schema WHERE sql IS NOT NULL';
+    const sql =
+      'SELECT CAST(type AS BLOB), CAST(name AS BLOB), CAST(tbl_name AS BLOB), CAST(sql AS BLOB) FROM sqlite_schema WHERE sql IS NOT NULL';
     // A schema that SQLite cannot read gives no rows, and is still exported.
     const [result] = await tryQueries(connection, [{ sql, args: [] }], 'strong');
     return (result?.rows ?? []).map((row) => {
-      const [type = '', name = '', table = '', sql = ''] = row.map((bytes) => Buffer.from(bytes as Uint8Array).toString());
+      const [type = '', name = '', table = '', sql = ''] = row.map((bytes) =>
+        Buffer.from(bytes as Uint8Array).toString(),
+      );
       return { type, name, table, sql };
     });
   } finally {

@@ -84,13 +84,19 @@ export class ColumnRows {
     if (absent !== null) {
       const value = after.initial === null ? '…' : after.defaultExpression;
       const fill = `UPDATE ${name} SET ${column} = ${value} WHERE ${isNull}`;
-      throw this.#refusal(absent, `NOT NULL constraint failed: ${table}.${this.#altered.column}`, 'NOTNULL', fill);
+      throw this.#refusal(
+        absent,
+        `NOT NULL constraint failed: ${table}.${this.#altered.column}`,
+        'NOTNULL',
+        fill,
+      );
     }
     if (after.affinity === 'none') return;
     const changed = this.#findRow(table, `WHERE ${changedBy(after.affinity, column)}`);
     if (changed === null) return;
     const converted = `CAST(${column} AS ${after.affinity.toUpperCase()})`;
-    const only = after.affinity === 'text' ? `typeof(${column}) = 'real'` : `+${column} = CAST(${column} AS NUMERIC)`;
+    const only =
+      after.affinity === 'text' ? `typeof(${column}) = 'real'` : `+${column} = CAST(${column} AS NUMERIC)`;
     const convert = `UPDATE ${name} SET ${column} = ${converted} WHERE ${only}`;
     throw this.#refusal(changed, 'the new type would change its value', 'DATATYPE', convert);
   }

@@ -13,11 +13,13 @@ const STANDARD_NAMES: readonly string[] = ['generate_series'];
 const MAX_NAMED = 5;
 
 export function refuseSqleanNames(db: PlainDatabase): void {
-  const calls = db.query('SELECT type, name, sql FROM sqlite_schema WHERE sql NOT NULL').flatMap(([type, name, sql]) =>
-    sqleanCallsIn([String(sql)])
-      .filter((called) => !STANDARD_NAMES.includes(called))
-      .map((called) => `${called}() in ${type} ${name}`),
-  );
+  const calls = db
+    .query('SELECT type, name, sql FROM sqlite_schema WHERE sql NOT NULL')
+    .flatMap(([type, name, sql]) =>
+      sqleanCallsIn([String(sql)])
+        .filter((called) => !STANDARD_NAMES.includes(called))
+        .map((called) => `${called}() in ${type} ${name}`),
+    );
   if (calls.length === 0) return;
   throw new Refused(
     'BAD_REQUEST',

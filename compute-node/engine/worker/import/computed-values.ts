@@ -44,7 +44,8 @@ function* staleColumns(db: PlainDatabase): Generator<StaleColumn> {
       };
     } catch (error) {
       if (!isAboutRows(error)) throw error;
-      if (!isMissingExtension(error)) yield { what: `${subject} cannot be computed: ${error.message}`, repair: null };
+      if (!isMissingExtension(error))
+        yield { what: `${subject} cannot be computed: ${error.message}`, repair: null };
     }
   }
 }
@@ -59,7 +60,11 @@ export function reportStoredColumns(db: PlainDatabase): readonly string[] {
 /** Yields notes for the user. It fires no trigger, because no input of the column changes. */
 export function* recomputeStoredColumns(lib: SqliteLibrary, db: PlainDatabase): Generator<string> {
   const refusal = (why: string): Refused =>
-    new Refused('UNSUPPORTED', `cannot be repaired: ${why}`, 'Correct the rows in a copy, or make the column an ordinary one there.');
+    new Refused(
+      'UNSUPPORTED',
+      `cannot be repaired: ${why}`,
+      'Correct the rows in a copy, or make the column an ordinary one there.',
+    );
   const setTriggers = (on: boolean): number =>
     lib.sqlite3.capi.sqlite3_db_config(db.pointer, DBCONFIG_ENABLE_TRIGGER as never, Number(on), 0);
   for (const { what, repair } of staleColumns(db)) {
@@ -88,7 +93,11 @@ function assignmentsOf(createTable: string): string {
 }
 
 /** Yields notes for the user. A contentless index has nothing to be compared with. */
-export function* rebuildTextIndexes(db: PlainDatabase, budget: RebuildBudget, choice: ImportChoices['textIndexes']): Generator<string> {
+export function* rebuildTextIndexes(
+  db: PlainDatabase,
+  budget: RebuildBudget,
+  choice: ImportChoices['textIndexes'],
+): Generator<string> {
   for (const [name, sql] of db.query(VIRTUAL_TABLES)) {
     const { module, options } = virtualTableOf(String(sql));
     if (module !== 'fts5' || options.content === '') continue;

@@ -74,7 +74,8 @@ function* rebuildOfTable(
     for (const index of isUnverified ? [...pending] : differing) {
       pending.delete(index);
       const reason = isUnverified ? 'it could not be verified' : DIFFERS;
-      if (rebuild(db, index, budget)) yield `index ${index.name} of table ${table} was rebuilt, because ${reason}`;
+      if (rebuild(db, index, budget))
+        yield `index ${index.name} of table ${table} was rebuilt, because ${reason}`;
     }
     if (isComplete) return;
   } while (pending.size > 0);

@@ -304,7 +304,10 @@ describe('ALTER COLUMN over existing rows', () => {
     ['INT', '9007199254740993', 'REAL', 9007199254740992],
     ['REAL', '1e999', 'TEXT', 'Inf'],
   ])('refuses to change the %s value %s for %s, with advice that works', async (from, written, to, value) => {
-    const { h, c } = await withTable(`CREATE TABLE t (a ${from})`, `INSERT INTO t VALUES ('tide'), (${written})`);
+    const { h, c } = await withTable(
+      `CREATE TABLE t (a ${from})`,
+      `INSERT INTO t VALUES ('tide'), (${written})`,
+    );
     const before = h.rows(c, 'SELECT a FROM t');
     const alter = `ALTER TABLE t ALTER COLUMN a TO a ${to}`;
     const error = h.errorOf(c, alter);

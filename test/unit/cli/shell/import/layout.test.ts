@@ -86,7 +86,7 @@ describe('the same table', () => {
       ['1', '2'],
     ]);
     expect(await rowsOf('a:b\n1:2\n', { separator: ':' })).toHaveLength(2);
-    expect(await rowsOf('1;2,5\n2;3,5\n', { separator: ';' })).toEqual([
+    expect(await rowsOf('1;2,5\n2;3,5\n', { separator: ';', words: '--header' })).toEqual([
       ['1', '2,5'],
       ['2', '3,5'],
     ]);

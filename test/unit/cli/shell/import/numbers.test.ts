@@ -5,7 +5,23 @@ import { readNumber } from '../../../../../cli/shell/import/numbers.ts';
 import { realText } from '../../../../../compute-node/features/dump/literals.ts';
 
 it('reads no number in other text', () => {
-  const texts = ['', '-', '.', '1.2.3', '0x1F', 'NaN', '1_000', '2024-01-31', '10:30', '12.5 kg', '１２', '1,2,3', '(5', '--5', '12 34'];
+  const texts = [
+    '',
+    '-',
+    '.',
+    '1.2.3',
+    '0x1F',
+    'NaN',
+    '1_000',
+    '2024-01-31',
+    '10:30',
+    '12.5 kg',
+    '１２',
+    '1,2,3',
+    '(5',
+    '--5',
+    '12 34',
+  ];
   expect(texts.filter((text) => readNumber(text, '.') ?? readNumber(text, ','))).toEqual([]);
 });
 

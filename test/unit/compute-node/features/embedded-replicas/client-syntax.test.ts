@@ -2,10 +2,12 @@
 import Database from 'libsql';
 import { expect, it } from 'vitest';
 import { refusalOf } from '../../../../../compute-node/features/embedded-replicas/client-syntax.ts';
+import { enableSqlean } from '../../../../../compute-node/engine/worker/sqlean/extension.ts';
 import { PlainDatabase } from '../../../../../compute-node/engine/worker/sqlite/plain-database.ts';
 import { SqliteLibrary } from '../../../../../compute-node/engine/worker/sqlite/sqlite-library.ts';
 
 const lib = await SqliteLibrary.load();
+enableSqlean(lib);
 const trigger = (body: string): string => `CREATE TRIGGER x BEFORE DELETE ON t BEGIN ${body}; END`;
 const view = (expression: string): string => `CREATE VIEW x AS SELECT ${expression} FROM t`;
 const list = (count: number): string => Array.from({ length: count }, (_, i) => `'${i}'`).join();
@@ -28,6 +30,15 @@ it.each([
   'CREATE TABLE x (a, b AS (1-IIF(a, 1, a, 2, 3)))',
   'CREATE TABLE x (a REFERENCES iif (a))',
   'CREATE INDEX x ON t (a) WHERE iif(a, 1)',
+  ...['floor(a)', 'abs("SQRT"(a))', 'pi() * a', 'reverse(a)', 'trunc(a)', 'round(a)', 'log(2, a)'].flatMap(
+    (call) => [
+      `CREATE INDEX x ON t (${call})`,
+      `CREATE INDEX x ON t (a) WHERE ${call}`,
+      `CREATE TABLE x (a, b AS (${call}) STORED)`,
+      `CREATE TABLE x (a CHECK (${call}), b DEFAULT (floor(1)), floor AS (a))`,
+      view(call),
+    ],
+  ),
   'CREATE VIRTUAL TABLE x USING fts5(a)',
   view(`json_array(${list(127)}), a IN (${list(200)})`),
   view(`json_array(${list(128)})`),
@@ -53,7 +64,7 @@ it.each([
   if (refusal === null) expect(read()).toEqual([]);
   else {
     expect(read).toThrow(
-      /malformed database schema \(x\) - (?:near|unrecognized|wrong number|too many|parser)/,
+      /malformed database schema \(x\) - (?:near|unrecognized|wrong number|too many|parser|non-deterministic)/,
     );
     expect(refusal.message).toContain(`${type} "x"`);
   }

@@ -136,11 +136,16 @@ describe("an application's own function with one of the names", () => {
     ['soundex', "CREATE TABLE t (a); CREATE INDEX i ON t (upper(a || 'é'))"],
     ['text_length', 'CREATE TABLE t (a); CREATE UNIQUE INDEX i ON t (upper(a))'],
     ['soundex', "CREATE TABLE t (a, b TEXT AS (upper(a || 'é')))"],
-  ])("is refused by an import, but not by a restore, if SQLean's fails on its rows: %s in %s", async (own, definitions) => {
-    const setup = { ...CHECK, filePath: fileOf(definitions, own), convertTo: null };
-    expect(await checkDatabase(setup)).toMatchObject({ why: expect.stringContaining('only shares its name') });
-    expect(await checkDatabase({ ...setup, isThorough: true })).toMatchObject({ kind: 'fits' });
-  });
+  ])(
+    "is refused by an import, but not by a restore, if SQLean's fails on its rows: %s in %s",
+    async (own, definitions) => {
+      const setup = { ...CHECK, filePath: fileOf(definitions, own), convertTo: null };
+      expect(await checkDatabase(setup)).toMatchObject({
+        why: expect.stringContaining('only shares its name'),
+      });
+      expect(await checkDatabase({ ...setup, isThorough: true })).toMatchObject({ kind: 'fits' });
+    },
+  );
 
   it("keeps its stored results from being replaced with SQLean's in a conversion from UTF-16", async () => {
     const filePath = fileOf("PRAGMA encoding = 'UTF-16'; CREATE TABLE t (a, b AS (upper(a)) STORED)", 'md5');

@@ -3,14 +3,14 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, it } from 'vitest';
-import { indexedTextsOf, type SchemaEntry } from '../../../../../compute-node/engine/sql/indexed-texts.ts';
+import { indexedRealsOf, type SchemaEntry } from '../../../../../compute-node/engine/sql/indexed-reals.ts';
 import { PlainDatabase } from '../../../../../compute-node/engine/worker/sqlite/plain-database.ts';
 import { SqliteLibrary } from '../../../../../compute-node/engine/worker/sqlite/sqlite-library.ts';
-import { differenceQuery } from '../../../../../compute-node/features/embedded-replicas/real-texts.ts';
+import { differenceQuery } from '../../../../../compute-node/features/embedded-replicas/differing-indexes.ts';
 import { readDatabase } from '../../../../support/sqlite/database-files.ts';
 
 const lib = await SqliteLibrary.load();
-const folder = mkdtempSync(join(tmpdir(), 'tidemark-real-texts-'));
+const folder = mkdtempSync(join(tmpdir(), 'tidemark-differing-indexes-'));
 afterAll(() => rmSync(folder, { recursive: true }));
 let files = 0;
 
@@ -24,7 +24,7 @@ function examined(definitions: string) {
   const schema = db
     .query('SELECT type, name, tbl_name, sql FROM sqlite_schema WHERE sql NOT NULL')
     .map(([type, name, table, sql]) => ({ type, name, table, sql }) as SchemaEntry);
-  const queries = indexedTextsOf(schema).flatMap(({ table, operands }) =>
+  const queries = indexedRealsOf(schema).flatMap(({ table, operands }) =>
     operands.map((operand) => differenceQuery(table, operand)),
   );
   const isFound = queries.some((sql) => db.query(sql).length > 0);
@@ -60,15 +60,23 @@ it.each([
   expect(examined(definitions)).toMatchObject({ isFound: true, isBroken: true });
 });
 
-it.each(["(price || '')", "(lower(doc ->> 's'))", '(s || n)', "(x || '') WHERE n = 7"].map(indexed))(
-  'accepts the rows of %s',
-  (definitions) => {
-    expect(examined(definitions)).toMatchObject({ isFound: false, isBroken: false });
-  },
-);
+it.each(
+  ["(price || '')", "(round(x, 6) || '')", "(lower(doc ->> 's'))", '(s || n)', "(x || '') WHERE n = 7"].map(
+    indexed,
+  ),
+)('accepts the rows of %s', (definitions) => {
+  expect(examined(definitions)).toMatchObject({ isFound: false, isBroken: false });
+});
 
 it.each([
-  ...['(x, u)', '(x * 2)', '(lower(trim(s)))', "(json_extract(doc, '$.r'))", "(printf('%.6f', x))", "(s || '-') WHERE x > 1.5"].map(indexed),
+  ...[
+    '(x, u)',
+    '(x * 2)',
+    '(lower(trim(s)))',
+    "(json_extract(doc, '$.r'))",
+    "(printf('%.6f', x))",
+    "(s || '-') WHERE x > 1.5",
+  ].map(indexed),
   `CREATE TABLE t (${COLUMNS}, v AS ('v' || x) STORED UNIQUE, w AS ('w' || x))`,
 ])('reads no row for %s', (definitions) => {
   expect(examined(definitions)).toMatchObject({ queries: [], isBroken: false });
