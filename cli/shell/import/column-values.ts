@@ -103,7 +103,10 @@ export class ColumnValues {
 
   #noteNumber(mark: Mark | 'any', number: WrittenNumber | null, example: Example): void {
     const note = (trait: Trait): void => this.#note(mark, trait, example);
-    if (number === null) return note('misfit');
+    if (number === null) {
+      note('misfit');
+      return;
+    }
     const { value, fraction, unit } = number;
     this.#noteValue(mark, value, example);
     if (!this.#traits[mark].has('inexact')) {

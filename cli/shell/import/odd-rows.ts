@@ -53,11 +53,18 @@ export class OddRows {
   add(row: SurveyedRow): void {
     const { values } = row;
     const filled = values.filter((value) => value !== null && value !== '').length;
-    if (filled === 0 && values.length > 1) return this.#note('empty', row);
-    if (filled > 1 && this.#header?.every((name, i) => name === values[i])) return this.#note('headers', row);
-    if (filled > 0) this.#first ??= row;
-    const mayBeNote = values.length > 2 && filled === 1 && values[0] !== null && Number.isNaN(row.numbers[0]);
-    if (filled === 0 || mayBeNote) return void this.#trailing.push(row);
+    if (filled === 0 && values.length > 1) this.#note('empty', row);
+    else if (filled > 1 && this.#header?.every((name, i) => name === values[i])) this.#note('headers', row);
+    else {
+      if (filled > 0) this.#first ??= row;
+      const mayBeNote =
+        values.length > 2 && filled === 1 && values[0] !== null && Number.isNaN(row.numbers[0]);
+      if (filled === 0 || mayBeNote) this.#trailing.push(row);
+      else this.#advanceTo(row);
+    }
+  }
+
+  #advanceTo(row: SurveyedRow): void {
     if (this.#last !== null) this.#count(this.#last);
     for (const each of this.#trailing) this.#count(each);
     this.#trailing = [];

@@ -21,6 +21,7 @@ import { LEVELS } from './table/levels.ts';
 import { MEMBERS } from './table/members.ts';
 import { MISS_MUTANTS } from './table/misses.ts';
 import { BLOCK_MUTANTS } from './table/blocks.ts';
+import { IMPORTS } from './table/imports.ts';
 import { JSON_ROWS } from './table/json-rows.ts';
 import { USAGE_MUTANTS } from './table/usage.ts';
 import { PREVIEW_MUTANTS } from './table/previews.ts';
@@ -78,6 +79,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...QUIET_SEGMENTS,
   ...READS_AND_HISTORY,
   ...READERS,
+  ...IMPORTS,
   ...JSON_ROWS,
   ...POOL_MUTANTS,
   ...ERASURE_MUTANTS,

@@ -1,0 +1,35 @@
+/** Mutants of the rules by which an import, an export or ALTER COLUMN is right or fails. */
+import type { Mutant } from '../mutant.ts';
+
+const CHECK = 'compute-node/engine/worker/import/check-database.ts';
+const FILES = 'test/unit/compute-node/engine/worker/import/computed-indexes.test.ts';
+
+export const IMPORTS: readonly Mutant[] = [
+  {
+    name: 'alter-column-changes-values',
+    rule: 'ALTER COLUMN refuses a conversion that does not read back as it was.',
+    arena: 'tests',
+    hint: { file: 'test/unit/compute-node/engine/alter-column.test.ts', title: 'refuses to change the' },
+    edits: [
+      {
+        file: 'compute-node/engine/worker/handle/alter-column.ts',
+        find: 'rows.verifyValuesStay();',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'import-keeps-stale-column',
+    rule: 'An import computes a stored column again if this SQLite gives other values.',
+    arena: 'tests',
+    hint: { file: FILES, title: 'computes a stored column again' },
+    edits: [{ file: CHECK, find: '...recomputeStoredColumns(this.#lib, db),', replace: '' }],
+  },
+  {
+    name: 'import-enforces-broken-keys',
+    rule: 'A file that violates its foreign keys is imported only with an option.',
+    arena: 'tests',
+    hint: { file: FILES, title: 'needs an option' },
+    edits: [{ file: CHECK, find: 'if (!isDecided) refuseBrokenKeys(notes);', replace: '' }],
+  },
+];
