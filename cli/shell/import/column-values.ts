@@ -21,6 +21,7 @@ export type Trait =
   | 'native'
   /** It would read back in another form. */
   | 'inexact'
+  | 'fraction'
   /** Its fraction is like that of 1.5, like that of 1.10, or like that of no version: 1.05, 1.125. */
   | 'tenths'
   | 'padded'
@@ -114,6 +115,7 @@ export class ColumnValues {
       const shown = typeof value === 'bigint' ? String(value) : realText(value + 0);
       if (shown !== example.value) note('inexact');
     }
+    if (fraction !== '') note('fraction');
     if (fraction.length === 1) note('tenths');
     else if (/^[1-9]0$/.test(fraction)) note('padded');
     else if (fraction.length > 2 || fraction.startsWith('0')) note('decimal');

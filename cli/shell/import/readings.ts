@@ -84,7 +84,8 @@ function readingOf(column: Candidate, context: Context): Reading | Doubt {
 /** Returns false for a column of words or identifiers. */
 function holdsNumbers(values: ColumnValues, { options, isJson }: Context): boolean {
   const { numberCount, wordCount, words } = values;
-  if (numberCount === 0 || values.find('code') || values.find('code', ',')) return false;
+  const isCode = (mark: Mark): boolean => values.find('code', mark) !== undefined;
+  if (numberCount === 0 || ((isCode('.') || isCode(',')) && !hasFraction(values))) return false;
   const hasFractions = values.find('real') !== undefined || values.find('misfit') !== undefined;
   // Programs write identifiers as strings in JSON.
   const isPlain = !hasFractions && !values.find('inexact') && !values.find('native');
@@ -96,6 +97,10 @@ function holdsNumbers(values: ColumnValues, { options, isJson }: Context): boole
   return (
     numberCount >= NUMBERS_PER_WORD * others || (numberCount > others && (hasFractions || words.size === 1))
   );
+}
+
+function hasFraction(values: ColumnValues): boolean {
+  return (values.find('fraction') ?? values.find('fraction', ',')) !== undefined;
 }
 
 function markOf({ name, values }: Candidate, { options, mayGroupByPoints }: Context): Mark | Doubt {
@@ -152,11 +157,12 @@ function doubtAboutForm({ name, values, declared }: Candidate, mark: Mark, conte
 /** Returns a value that may be a version or an identifier, or that JSON declares to be a string. */
 function possibleText(name: string, find: ColumnValues['find'], context: Context): Example | undefined {
   if (context.isJson) return find('string');
+  if (find('code')) return find('code');
   if (find('negative')) return undefined;
   const isVersion =
     VERSION_NAME.test(name) || (find('tenths') && !find('decimal') && !AMOUNT_NAME.test(name));
   if (find('padded')) return isVersion && find('padded')?.value.includes('.') ? find('padded') : undefined;
-  return find('real')?.value.match(/[.,]/) ? undefined : find('maybe-code');
+  return find('fraction') ? undefined : find('maybe-code');
 }
 
 function like(name: string, example: Example, choices: readonly Choice[]): Doubt {

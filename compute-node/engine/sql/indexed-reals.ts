@@ -12,16 +12,16 @@ export interface IndexedReals {
   readonly index: string;
   readonly table: string;
   /** The expressions whose text matters. */
-  readonly operands: readonly Part[];
+  readonly operands: readonly IndexedValue[];
 }
 
 /** An expression, with the condition for the rows in which an index computes it. */
-export interface Part {
+export interface IndexedValue {
   readonly sql: string;
   readonly where: string;
 }
 
-export interface SchemaEntry {
+export interface SchemaText {
   readonly type: string;
   readonly name: string;
   readonly table: string;
@@ -38,7 +38,7 @@ const WEAKER =
   /^(?:[-+*/%&|,<>=]|[<>!=]=|<[<>]|>>|AND|OR|NOT|IS|IN|BETWEEN|LIKE|GLOB|REGEXP|MATCH|ESCAPE|WHEN|THEN|ELSE|AS|ASC|DESC|FROM)$/;
 
 /** Leaves out the indexes that cannot have such a value. */
-export function indexedRealsOf(schema: readonly SchemaEntry[]): readonly IndexedReals[] {
+export function indexedRealsOf(schema: readonly SchemaText[]): readonly IndexedReals[] {
   const tables = new Map(
     schema.flatMap(({ type, name, sql }) => (type === 'table' ? [[foldName(name), sql] as const] : [])),
   );
@@ -63,14 +63,14 @@ interface Table {
   readonly columns: readonly ColumnDefinition[];
 }
 
-function partsOfIndex(sql: string): readonly Part[] {
+function partsOfIndex(sql: string): readonly IndexedValue[] {
   const tokens = tokensOf(sql);
   const { items, next } = listAt(tokens, tokens.map(keywordOf).indexOf('('));
   const where = next < tokens.length ? textOf(sql, tokens.slice(next + 1)) : '1';
   return [...items.map((key) => ({ sql: textOf(sql, key), where })), { sql: where, where: '1' }];
 }
 
-function uniqueColumns(sql: string): readonly Part[] {
+function uniqueColumns(sql: string): readonly IndexedValue[] {
   const { columns, rest } = definitionOf(sql);
   const tokens = tokensOf(rest);
   const listed = tokens.flatMap((token, at) =>

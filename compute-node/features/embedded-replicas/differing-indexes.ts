@@ -3,7 +3,7 @@
  * It prints a REAL with 15 digits where Tidemark prints up to 17.
  */
 import { type Engine, SqlFailure } from '../../engine/api.ts';
-import type { IndexedReals, Part } from '../../engine/sql/indexed-reals.ts';
+import type { IndexedReals, IndexedValue } from '../../engine/sql/indexed-reals.ts';
 import { quoted } from '../../engine/sql/names.ts';
 import { tryQueries } from '../diff/engine-side.ts';
 
@@ -11,7 +11,7 @@ import { tryQueries } from '../diff/engine-side.ts';
 const MAX_NAME_CHARS = 64;
 
 /** Returns a query with a row if a value has another text in libSQL. It reads the whole table. */
-export function differenceQuery(table: string, { sql, where }: Part): string {
+export function differenceQuery(table: string, { sql, where }: IndexedValue): string {
   return `SELECT 1 FROM main.${quoted(table)} WHERE CASE WHEN (${where}) AND typeof(${sql}) = 'real'
     THEN CAST(${sql} AS TEXT) <> printf('%!.15g', ${sql}) END LIMIT 1`;
 }

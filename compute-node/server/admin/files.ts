@@ -12,7 +12,7 @@ import { splitPointInTime } from '../../../src/timeline/point-in-time.ts';
 import { tryQueries } from '../../features/diff/engine-side.ts';
 import type { Engine, ImportChoices, TransferProgress } from '../../engine/api.ts';
 import { findDifferingIndex } from '../../features/embedded-replicas/differing-indexes.ts';
-import { indexedRealsOf, type SchemaEntry } from '../../engine/sql/indexed-reals.ts';
+import { indexedRealsOf, type SchemaText } from '../../engine/sql/indexed-reals.ts';
 import { makeTempFolder } from '../../engine/scratch/temp-folder.ts';
 import { sqleanCallsIn } from '../../engine/worker/sqlean/catalog.ts';
 import type { ComputeNode } from '../../node.ts';
@@ -93,7 +93,7 @@ async function exportDatabase(
   }
 }
 
-async function refuseDifferingIndex(engine: Engine, schema: readonly SchemaEntry[]): Promise<void> {
+async function refuseDifferingIndex(engine: Engine, schema: readonly SchemaText[]): Promise<void> {
   const difference = await findDifferingIndex(engine, indexedRealsOf(schema));
   if (difference === null) return;
   throw new TidemarkError('UNSUPPORTED', difference, {
@@ -102,7 +102,7 @@ async function refuseDifferingIndex(engine: Engine, schema: readonly SchemaEntry
   });
 }
 
-async function schemaOf(engine: Engine): Promise<readonly SchemaEntry[]> {
+async function schemaOf(engine: Engine): Promise<readonly SchemaText[]> {
   const connection = await engine.connect({ readonly: true, isInternal: true });
   try {
     const sql =

@@ -6,7 +6,7 @@ import { SqlFailure, type SqlValue } from '../../api.ts';
 import { sqleanCallsIn } from '../sqlean/catalog.ts';
 import type { PlainDatabase } from '../sqlite/plain-database.ts';
 import type { StandIns } from './missing-extensions.ts';
-import { Refused } from './refused.ts';
+import { FileRefused } from './refused.ts';
 
 /** SQLite's own extensions define these in the same way. */
 const STANDARD_NAMES: readonly string[] = ['generate_series'];
@@ -21,7 +21,7 @@ export function refuseSqleanNames(db: PlainDatabase): void {
         .map((called) => `${called}() in ${type} ${name}`),
     );
   if (calls.length === 0) return;
-  throw new Refused(
+  throw new FileRefused(
     'BAD_REQUEST',
     `calls functions that may be its application's own, and SQLean's would take their place: ${listOf(calls, ', ')}`,
     "Import it with --sqlean (over HTTP, sqlean=true) if SQLean's are meant, as in a file from Tidemark. Otherwise remove the calls from a copy.",
@@ -29,8 +29,8 @@ export function refuseSqleanNames(db: PlainDatabase): void {
 }
 
 /** Returns the refusal for a file whose rows have made one of SQLean's functions fail with this message. */
-export function foreignFunction(message: string): Refused {
-  return new Refused(
+export function foreignFunction(message: string): FileRefused {
+  return new FileRefused(
     'UNSUPPORTED',
     `calls a function that only shares its name with one of SQLean's (${message})`,
     'Drop the indexes and columns that call it from a copy, and import the copy.',
@@ -58,7 +58,7 @@ export function brokenKeys(db: PlainDatabase, standIns: StandIns): readonly stri
 
 export function refuseBrokenKeys(notes: readonly string[]): void {
   if (notes.length === 0) return;
-  throw new Refused(
+  throw new FileRefused(
     'BAD_REQUEST',
     `was written without enforcing foreign keys, which a volume does by default (${listOf(notes, '; ')})`,
     'Import it with --foreign-keys off to keep that behaviour, or with --foreign-keys on to enforce them from now on, ON DELETE CASCADE included (over HTTP, foreign-keys=false or true).',

@@ -30,7 +30,7 @@ import { NewFile } from './new-file.ts';
 import type { PatchedFile } from './patched-file.ts';
 import { RebuildBudget, rebuildComputedIndexes } from './rebuild-indexes.ts';
 import { openRecovered } from './recovered-file.ts';
-import { damaged, RECOVER, Refused, tooLarge } from './refused.ts';
+import { damaged, RECOVER, FileRefused, tooLarge } from './refused.ts';
 import { relabelAsUtf8, type Utf16, Utf16Rebuild } from './utf16-database.ts';
 import { rebuildVectorIndexes } from './vector-indexes.ts';
 
@@ -65,7 +65,7 @@ export async function loadChecker(share: MemoryShare | null = null): Promise<Dat
       return new Check(lib, vfs, setup).run();
     } catch (error) {
       if (bugs.length > 0) throw bugs[0];
-      if (error instanceof Refused) return error.refusal;
+      if (error instanceof FileRefused) return error.refusal;
       if (isOutOfMemory(error)) {
         const { code, message, nextStep = '' } = lib.outOfMemory();
         return { kind: 'refused', code, why: `could not be checked: ${message}`, nextStep };
@@ -137,7 +137,7 @@ class Check {
       return openRecovered(this.#lib, this.#vfs, path, this.#setup.scratch);
     } catch (error) {
       if (!isAboutFile(error)) throw error;
-      throw new Refused('CORRUPT', `cannot be opened by SQLite: ${error.message}`, RECOVER);
+      throw new FileRefused('CORRUPT', `cannot be opened by SQLite: ${error.message}`, RECOVER);
     }
   }
 
@@ -164,7 +164,7 @@ class Check {
       });
       if (target.failure !== null) throw target.failure;
       if (reason === 'ok' && standIns.calls === 0) return notes;
-      throw new Refused(
+      throw new FileRefused(
         'UNSUPPORTED',
         `is encoded as UTF-16 and cannot be converted to UTF-8: ${reason === 'ok' ? NEEDS_ITS_OWN : reason}`,
         'Dump it with the program that created it, and load the dump into a new UTF-8 database.',
@@ -182,7 +182,7 @@ class Check {
       const [, name, why] = UNREAD_ENTRY.exec(error.message) ?? [];
       if (name === undefined) throw damaged(error.message);
       const { libVersion } = this.#lib.sqlite3.version;
-      throw new Refused(
+      throw new FileRefused(
         'UNSUPPORTED',
         `has '${name}' in its schema, which SQLite ${libVersion} cannot parse: ${why}`,
         'Drop it from a copy, using the program that created the file, and import the copy.',
@@ -195,7 +195,11 @@ class Check {
       return rebuildVectorIndexes(db);
     } catch (error) {
       if (!isAboutFile(error)) throw error;
-      throw new Refused('CORRUPT', `has a vector index that cannot be rebuilt: ${error.message}`, RECOVER);
+      throw new FileRefused(
+        'CORRUPT',
+        `has a vector index that cannot be rebuilt: ${error.message}`,
+        RECOVER,
+      );
     }
   }
 
@@ -223,7 +227,7 @@ class Check {
     if (absent.length === 0) return [];
     if (this.#setup.isPartial) return omitVirtualTables(db, absent);
     const list = absent.map(({ table, because }) => `${table} (${because})`).join(', ');
-    throw new Refused(
+    throw new FileRefused(
       'UNSUPPORTED',
       `has unsupported virtual tables: ${list}`,
       'Import it with --partial to skip them, or convert them in a copy first; FTS5 and R-trees are supported.',
@@ -276,7 +280,7 @@ class Check {
       );
       if (target.failure !== null) throw target.failure;
       if (reason !== 'ok' || standIns.calls > 0) {
-        throw new Refused(
+        throw new FileRefused(
           'UNSUPPORTED',
           `cannot be converted to ${PAGE_SIZE_BYTES}-byte pages: ${reason === 'ok' ? NEEDS_ITS_OWN : reason}`,
           `Convert a copy with the program that created it: PRAGMA journal_mode=DELETE; PRAGMA page_size=${PAGE_SIZE_BYTES}; VACUUM.`,

@@ -11,7 +11,7 @@ import type { SqliteLibrary } from '../sqlite/sqlite-library.ts';
 import { isAboutRows } from './computed-indexes.ts';
 import { isMissingExtension } from './missing-extensions.ts';
 import type { RebuildBudget } from './rebuild-indexes.ts';
-import { Refused, tooLarge } from './refused.ts';
+import { FileRefused, tooLarge } from './refused.ts';
 
 const DBCONFIG_ENABLE_TRIGGER = 1003;
 const STORED_COLUMNS = `
@@ -59,8 +59,8 @@ export function reportStoredColumns(db: PlainDatabase): readonly string[] {
 
 /** Yields notes for the user. It fires no trigger, because no input of the column changes. */
 export function* recomputeStoredColumns(lib: SqliteLibrary, db: PlainDatabase): Generator<string> {
-  const refusal = (why: string): Refused =>
-    new Refused(
+  const refusal = (why: string): FileRefused =>
+    new FileRefused(
       'UNSUPPORTED',
       `cannot be repaired: ${why}`,
       'Correct the rows in a copy, or make the column an ordinary one there.',
@@ -106,7 +106,7 @@ export function* rebuildTextIndexes(
     const subject = `full-text index ${name}`;
     if (options.content !== undefined && choice === 'keep') continue;
     if (options.content !== undefined && choice === undefined) {
-      throw new Refused(
+      throw new FileRefused(
         'BAD_REQUEST',
         `has a ${subject} that does not match the rows of ${options.content}`,
         'Import it with --text-indexes rebuild, or with --text-indexes keep if the index differs on purpose (over HTTP, text-indexes=rebuild or keep).',

@@ -18,7 +18,7 @@ import {
 } from './computed-indexes.ts';
 import { breaksDeclaration } from './integrity-check.ts';
 import { isMissingExtension } from './missing-extensions.ts';
-import { damaged, Refused, tooLarge } from './refused.ts';
+import { damaged, FileRefused, tooLarge } from './refused.ts';
 
 /** A rebuild keeps the old entries, the sorted ones and the new ones in memory. */
 const MAX_REBUILT_BYTES = 128 * MIB;
@@ -112,7 +112,7 @@ function rebuild(db: PlainDatabase, index: ComputedIndex, budget: RebuildBudget)
       db.query('SELECT 1 FROM pragma_table_xinfo(?1) WHERE hidden = 2', [index.table]).length > 0;
     if (sqleanCallsIn(hasVirtual ? [index.sql, index.tableSql] : [index.sql]).length > 0)
       throw foreignFunction(error.message);
-    throw new Refused(
+    throw new FileRefused(
       'UNSUPPORTED',
       `has ${subject} that this SQLite computes differently, and cannot rebuild: ${error.message}`,
       'Drop the index from a copy, or correct the rows there, and import the copy.',

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, it } from 'vitest';
-import { indexedRealsOf, type SchemaEntry } from '../../../../../compute-node/engine/sql/indexed-reals.ts';
+import { indexedRealsOf, type SchemaText } from '../../../../../compute-node/engine/sql/indexed-reals.ts';
 import { PlainDatabase } from '../../../../../compute-node/engine/worker/sqlite/plain-database.ts';
 import { SqliteLibrary } from '../../../../../compute-node/engine/worker/sqlite/sqlite-library.ts';
 import { differenceQuery } from '../../../../../compute-node/features/embedded-replicas/differing-indexes.ts';
@@ -23,7 +23,7 @@ function examined(definitions: string) {
   db.execute(`${definitions}; ${FILL}`);
   const schema = db
     .query('SELECT type, name, tbl_name, sql FROM sqlite_schema WHERE sql NOT NULL')
-    .map(([type, name, table, sql]) => ({ type, name, table, sql }) as SchemaEntry);
+    .map(([type, name, table, sql]) => ({ type, name, table, sql }) as SchemaText);
   const queries = indexedRealsOf(schema).flatMap(({ table, operands }) =>
     operands.map((operand) => differenceQuery(table, operand)),
   );
