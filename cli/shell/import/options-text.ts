@@ -1,4 +1,4 @@
-/** Writes import options as flags, for messages that suggest a command. */
+/** Writes import options as flags, for messages that suggest a command, and reads their lists. It also runs in browsers. */
 import type { ImportOptions } from './options.ts';
 
 /** Formats options as the flags that a user would type. */
@@ -20,6 +20,11 @@ export function optionsText(options: Partial<ImportOptions>): string {
     words.push(options.blobs.length === 0 ? '--no-blobs' : `--blobs ${quoted(options.blobs.join())}`);
   if (options.again != null) words.push(`--${options.again}`);
   return words.join(' ');
+}
+
+/** Returns true if an option's list has the item. One with commas was split when the option was parsed. */
+export function isListed(list: readonly string[], item: string): boolean {
+  return list.length > 0 && `,${list.join()},`.includes(`,${item},`);
 }
 
 function quoted(word: string): string {

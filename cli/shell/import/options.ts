@@ -103,11 +103,6 @@ export function parseImport(args: readonly string[], encoding: string | null): I
   };
 }
 
-/** Returns true if an option's list has the item. One with commas was split when the option was parsed. */
-export function isListed(list: readonly string[], item: string): boolean {
-  return list.length > 0 && `,${list.join()},`.includes(`,${item},`);
-}
-
 function rowKinds(list: string | undefined): readonly RowKind[] {
   return (list?.split(',') ?? []).map((word) => {
     const kind = ROW_KINDS.find((known) => known === word);

@@ -10,7 +10,8 @@ import { type BlobEncoding, decodeBlob, isBlobType, isVectorType } from './blobs
 import type { Layout } from './layout.ts';
 import { type ColumnValues, quoted } from './column-values.ts';
 import { type Mark, readNumber } from './numbers.ts';
-import { type ImportOptions, isListed } from './options.ts';
+import type { ImportOptions } from './options.ts';
+import { isListed } from './options-text.ts';
 import { isExact, type Reading, readingsOf, TRUTH } from './readings.ts';
 import { ImportQuestion } from './question.ts';
 import type { FileRow } from './records.ts';

@@ -5,8 +5,8 @@
 import { type ColumnValues, type Example, isPlaceholder, quoted } from './column-values.ts';
 import type { Layout } from './layout.ts';
 import { type Mark, readNumber } from './numbers.ts';
-import { type ImportOptions, isListed } from './options.ts';
-import { optionsText } from './options-text.ts';
+import type { ImportOptions } from './options.ts';
+import { isListed, optionsText } from './options-text.ts';
 import { type Choice, ImportQuestion } from './question.ts';
 
 export interface Candidate {
