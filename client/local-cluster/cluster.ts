@@ -117,10 +117,10 @@ export class LocalCluster {
   ): Promise<LocalCluster> {
     checkDirectory(directory);
     mkdirSync(directory, { recursive: true });
-    await makePrivate(directory);
     const lock =
       options.isForPrograms === true ? lockDirectory(directory, true) : await takeDirectory(directory);
     try {
+      await makePrivate(directory);
       await requireFreePorts(options, lock.wasStale);
       const layout = await prepareLayout(
         directory,
