@@ -170,7 +170,12 @@ it(
     Object.assign(environment, key, { TIDEMARK_BACKUP: join(folder, 'store') });
     real = await RealCluster.start({ separate: ['az1-a'], environment });
     await sql("CREATE TABLE t AS SELECT 'kept' AS a");
+    await expect.poll(async () => (await status())?.backup?.volumes[0]?.backup, POLLING).toBeTruthy();
     await expect(startWith({})).rejects.toThrow(/no master key for the backup/);
+    await tidemark(['keys', 'create', 'other']);
+    await expect(startWith({ TIDEMARK_ENCRYPTION_KEY_FILE: join(folder, 'other') })).rejects.toThrow(
+      /is encrypted under master key/,
+    );
     await startWith(key);
     await tidemark(['keys', 'rotate', 'key']);
     const retire = () => tidemark(['keys', 'retire', 'key', '--url', real!.url()]);

@@ -122,6 +122,11 @@ export class BackupDestination {
     return seed;
   }
 
+  /** See DataKeys. */
+  refuseOtherMasters(): Promise<void> {
+    return this.#keys.refuseOtherMasters();
+  }
+
   /** Rejects with IN_USE while the backup needs one of the `old` master keys. */
   async retireKeys(newest: string, old: readonly string[], nowMicros: number): Promise<void> {
     await this.#readKeys();

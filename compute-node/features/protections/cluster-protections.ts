@@ -204,8 +204,7 @@ export class ClusterProtections {
   #noteUse(): Promise<void> {
     const note = async (): Promise<void> => {
       if (this.destination === null || this.#record.backup?.isUsed !== false) return;
-      if ((await lookInto(this.destination.archive.store)) === 'objects')
-        await this.#changeBackup({ isUsed: true });
+      if ((await lookInto(this.destination)) === 'objects') await this.#changeBackup({ isUsed: true });
     };
     this.#notingUse ??= this.#inBackground(note()).finally(() => {
       this.#notingUse = null;

@@ -5,7 +5,6 @@ import { within } from '../../../src/adapters/within.ts';
 import { DAY_MS } from '../../../src/backup/limits.ts';
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import type { Timers } from '../../../src/env/env.ts';
-import type { ObjectStore } from '../../../src/env/object-store.ts';
 import type { RecordedBackup } from '../../../src/register/protections.ts';
 import type { BackupSettings } from '../backup/config.ts';
 import type { BackupDestination } from '../backup/destination.ts';
@@ -22,8 +21,8 @@ export interface StoreOptions {
 }
 
 /**
- * Rejects with IO_ERROR if a store that was used is empty. One that does not respond is accepted only if the node's own
- * settings name it, because the node may otherwise lack its credentials.
+ * Rejects with IO_ERROR if a store that was used is empty, and with WRONG_KEY if it has another master key. One that does
+ * not respond is accepted only if the node's own settings name it, because the node may otherwise lack its credentials.
  */
 export async function openRecordedStore(
   { url, keepMs, volumes, isUsed }: RecordedBackup,
@@ -34,23 +33,29 @@ export async function openRecordedStore(
   const destination = await BackupDestination.open(config, tempDirectory, logger);
   const isNamed = own?.url !== undefined && parseLocation(own.url).url === url;
   if (isNamed && !isUsed) return destination;
-  const found = await within(timers, LOOK_TIMEOUT_MS, lookInto(destination.archive.store), silence());
-  if (found === 'objects' || (found === 'nothing' ? !isUsed : isNamed)) return destination;
+  const found = await within(timers, LOOK_TIMEOUT_MS, lookInto(destination, isUsed), silence());
+  if (found === 'objects' || (found === 'nothing' ? !isUsed : isNamed && found.code !== 'WRONG_KEY'))
+    return destination;
   destination.close();
   if (found === 'nothing') {
     throw new TidemarkError('IO_ERROR', `the cluster's backup store ${url} is empty, but it had a backup`, {
       nextStep: `Mount it, at this path on every compute node. If it is lost, begin a new backup: start once with --override-protection backup and a --backup. To end the backup, ${TO_END_BACKUP}.`,
     });
   }
+  if (found.code === 'WRONG_KEY') throw found;
   throw new TidemarkError('IO_ERROR', `the cluster backs up to ${url}, but ${found.message}`, {
     cause: found,
     nextStep: `Give this process access to the store. To start while the store is away, set --backup ${url}. To end the backup, ${TO_END_BACKUP}.`,
   });
 }
 
-export async function lookInto(store: ObjectStore): Promise<'objects' | 'nothing' | TidemarkError> {
+export async function lookInto(
+  destination: BackupDestination,
+  checksKey = false,
+): Promise<'objects' | 'nothing' | TidemarkError> {
   try {
-    return (await store.list('v1')).folders.length > 0 ? 'objects' : 'nothing';
+    if (checksKey) await destination.refuseOtherMasters();
+    return (await destination.archive.store.list('v1')).folders.length > 0 ? 'objects' : 'nothing';
   } catch (error) {
     if (!isTidemarkError(error)) throw error;
     return error;

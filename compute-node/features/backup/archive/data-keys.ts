@@ -72,6 +72,14 @@ export class DataKeys {
     throw this.#wrongKey((await this.#wraps()).filter((wrap) => wrap.id === id));
   }
 
+  /** Rejects with WRONG_KEY if the store has data keys, and only for other master keys than this node's. */
+  async refuseOtherMasters(): Promise<void> {
+    const own = this.#masters?.ids;
+    if (own === undefined) return;
+    const wraps = await this.#wraps();
+    if (wraps.length > 0 && !wraps.some(({ master }) => own.includes(master))) throw this.#wrongKey(wraps);
+  }
+
   /** Deletes the keys wrapped by the `old` master keys. Rejects with IN_USE if one is still needed. */
   async retire(newest: string, old: readonly string[]): Promise<void> {
     if (this.#masters !== null) await this.prepare();
