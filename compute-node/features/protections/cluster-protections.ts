@@ -6,6 +6,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { parseLocation } from '../../../src/adapters/object-store/location.ts';
 import { within } from '../../../src/adapters/within.ts';
+import { deadlinesOf } from '../../../src/base/deadlines.ts';
 import { isTidemarkError, type TidemarkError } from '../../../src/base/errors.ts';
 import type { Timer } from '../../../src/env/env.ts';
 import { NO_VOLUME } from '../../../src/messages/status.ts';
@@ -35,7 +36,7 @@ const REVIEW_MS = 2_000;
 /** At every so many reviews, a node asks whether the storage nodes encrypt, and tries a store again that it could not use. */
 const REVIEWS_PER_SURVEY = 30;
 /** How long a closing node waits to record that its store is in use. */
-const LAST_NOTE_MS = 1_000;
+const LAST_NOTE_MS = 2_000;
 
 export interface ProtectionSettings {
   /** Null if the node checks no tokens, and absent if it serves no clients. */
@@ -131,7 +132,8 @@ export class ClusterProtections {
     this.#isClosed = true;
     this.#timer?.cancel();
     const noting = Promise.resolve(this.#notingUse).then(() => this.#noteUse());
-    await within(this.#options.timers, LAST_NOTE_MS, noting, undefined);
+    const { timers } = this.#options;
+    await within(timers, LAST_NOTE_MS * deadlinesOf(timers).factor, noting, undefined);
   }
 
   #reviewIn(delayMs: number): void {
