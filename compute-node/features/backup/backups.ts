@@ -147,13 +147,16 @@ export class Backups implements VolumeWatcher, BackupHooks {
   }
 
   async beforeDrop(name: string): Promise<void> {
+    const failure = (): TidemarkError | null => {
+      const held = this.#held.get(name);
+      return held === undefined ? this.#sweep.storeError : held.error;
+    };
     for (let wait = 0; wait < MAX_DROP_WAITS; wait += 1) {
       if (await this.catchUpAnywhere(name)) return;
-      if (this.#held.get(name)?.error !== null) break;
+      if (failure() !== null) break;
     }
     if (await this.#hadAllCommits(name)) return;
-    const why =
-      (this.#held.get(name)?.error ?? this.#sweep.storeError)?.message ?? 'the upload has not finished';
+    const why = failure()?.message ?? 'the upload has not finished';
     throw new TidemarkError('BACKUP_BEHIND', `the backup of '${name}' lacks its latest commits: ${why}`, {
       nextStep:
         'Nothing was dropped. Retry when `tidemark backup status` shows it as up to date. To give those commits up, run `tidemark drop` with --skip-backup.',
