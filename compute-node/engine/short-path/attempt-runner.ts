@@ -265,7 +265,7 @@ export class AttemptRunner implements HandleUser {
     this.#sqlite.allowGrowth(ATTEMPT.prepareBytes);
     if (text.program !== undefined && (text.hasKeys || !hasKeys)) return text;
     try {
-      text.program = this.#sqlite.programs.check(handle, sql);
+      text.program = handle.keepingCounts(() => this.#sqlite.programs.check(handle, sql));
       text.hasKeys = hasKeys;
     } catch (error) {
       // Another client may have the role, but this one is likely to send the text again.

@@ -119,6 +119,19 @@ describe('results', () => {
     expect(await run('SELECT v FROM t WHERE id = 1')).toEqual([1n]);
   });
 
+  it('keeps changes() while it reads the program of a new text', async () => {
+    const { path, run, taken } = await start();
+    await taken(INSERT);
+    let attempt = 0;
+    const store = async (): Promise<string> => {
+      await run('INSERT INTO t (v) VALUES (1), (1)');
+      attempt += 1;
+      return outcomesOf(path.counts, () => run(`INSERT INTO t (v) VALUES (changes()) -- ${attempt}`));
+    };
+    await expect.poll(store).toBe('taken');
+    expect(await run('SELECT v FROM t ORDER BY id DESC LIMIT 1')).toEqual([2n]);
+  });
+
   it("carries a client's counts and settings between the threads", async () => {
     const { path, run, other, taken } = await start({}, 'CREATE TABLE c (t REFERENCES t)');
     await run('PRAGMA foreign_keys = OFF');

@@ -46,7 +46,7 @@ function scannedTables(handle: SqlHandle, sql: string): readonly string[] {
   if (!looksLikeRead(sql) && kindOf(sql) !== 'dml' && !isCreateTable) return [];
   const owner = `SELECT t.name FROM main.sqlite_schema AS b, main.sqlite_schema AS t
     WHERE b.rootpage = ? AND t.type = 'table' AND t.name = b.tbl_name COLLATE NOCASE`;
-  return [...scannedRootPages(instructionsOf(handle, sql))].map((page) =>
+  return [...scannedRootPages(handle.keepingCounts(() => instructionsOf(handle, sql)))].map((page) =>
     String(handle.queryCached(owner, [BigInt(page)]) ?? 'sqlite_schema'),
   );
 }

@@ -17,7 +17,6 @@ import {
 import { alterColumn } from './alter-column.ts';
 import type { Authorizer } from './authorizer.ts';
 import { replaceConcurrentKeyword } from './begin-concurrent.ts';
-import type { ChangeCounts } from '../sqlite/private-structs.ts';
 import { type ColumnChange, parseColumnChange } from './column-change.ts';
 import { createVectorIndex } from './create-vector-index.ts';
 import { DumpedTables, type DumpReader } from './dumped-tables.ts';
@@ -53,10 +52,9 @@ type Rule = (refused: Refused) => Prepared | null;
 
 interface DialectEnvironment {
   readonly lib: SqliteLibrary;
-  readonly changeCounts: ChangeCounts;
 }
 
-type Handle = SchemaEditor & DumpReader & { readonly role: SqlRole };
+type Handle = SchemaEditor & DumpReader & { readonly role: SqlRole; keepingCounts<T>(work: () => T): T };
 
 export class Dialect {
   readonly dumpedTables: DumpedTables;
@@ -108,7 +106,7 @@ export class Dialect {
   runEmulated(statement: PreparedStatement): boolean {
     const columnChange = this.#columnChanges.get(statement);
     if (columnChange !== undefined) {
-      this.#keepingCounts(() =>
+      this.#handle.keepingCounts(() =>
         this.#authorizer.bypass(() => alterColumn(this.#env.lib, this.#handle, columnChange)),
       );
       return true;
@@ -116,7 +114,8 @@ export class Dialect {
     const sql = this.#schemaChanges.get(statement);
     if (sql === undefined || statement.isExplain) return false;
     if (!this.#authorizer.isBypassed) refuseStoredModelCall(sql);
-    if (mayCreateVectorIndex(sql)) return this.#keepingCounts(() => createVectorIndex(this.#handle, sql));
+    if (mayCreateVectorIndex(sql))
+      return this.#handle.keepingCounts(() => createVectorIndex(this.#handle, sql));
     return mayCreateGraphTable(sql) && createsGraphTable(this.#query, sql);
   }
 
@@ -209,16 +208,5 @@ export class Dialect {
     const { heap } = this.#env.lib;
     heap.write(sql, at, length, 'utf8');
     heap[at + length] = 0;
-  }
-
-  /** In SQLite, a schema change does not affect the change counts. */
-  #keepingCounts<T>(change: () => T): T {
-    const { changeCounts } = this.#env;
-    const changes = changeCounts.get(this.#handle.database);
-    try {
-      return change();
-    } finally {
-      changeCounts.set(this.#handle.database, changes);
-    }
   }
 }
