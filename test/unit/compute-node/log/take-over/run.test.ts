@@ -76,16 +76,14 @@ describe('a cluster', () => {
     expect(later.cluster).toEqual(first.cluster);
   });
 
-  it('can be created and joined with two nodes down, which learn of it when they return', async () => {
+  it('is created only with all nodes, and can be joined with two of them down', async () => {
     const transport = network();
     transport.crash(NODE_IDS[0]);
-    transport.crash(NODE_IDS[3]);
-    const { cluster } = await join(transport);
+    await expect(join(transport)).rejects.toEqual(fails('NO_QUORUM', /all listed nodes respond: az1-a/));
     transport.bringBack(NODE_IDS[0]);
-    const reported = async () =>
-      (await transport.clients.get(NODE_IDS[0])?.call('status', { clusterId: '' }, { timeoutMs: 500 }))
-        ?.clusterId;
-    await expect.poll(reported).toBe(cluster.clusterId);
+    const { cluster } = await join(transport);
+    for (const node of [NODE_IDS[0], NODE_IDS[3]]) transport.crash(node);
+    expect((await join(transport)).cluster).toEqual(cluster);
   });
 
   it('names the nodes that did not answer when there are too few', async () => {
@@ -131,14 +129,15 @@ describe('a cluster', () => {
       value: encodeCluster(foreign),
     };
     await transport.clients.get(NODE_IDS[5])?.call('registerAccept', accept, { timeoutMs: 500 });
-    // The node that knows the cluster does not respond when the register is read.
+    // The node that knows the cluster responds like an empty one when the register is read.
     const silent = new Map(transport.clients);
     const client = transport.clients.get(NODE_IDS[5]);
-    if (client === undefined) throw new Error('no client');
+    const empty = transport.clients.get(NODE_IDS[4]);
+    if (client === undefined || empty === undefined) throw new Error('no client');
     silent.set(NODE_IDS[5], {
       ...client,
       call: (method, request, options) =>
-        method === 'status' ? client.call(method, request, options) : Promise.reject(new Error('lost')),
+        (method === 'status' ? client : empty).call(method, request, options),
     });
     await expect(join(transport, { clients: silent })).rejects.toEqual(
       fails('WRONG_CLUSTER', /belongs to cluster foreign/),
@@ -181,9 +180,9 @@ describe('volumes', () => {
 
   it('list needs three nodes, and finds what only four know', async () => {
     const transport = network();
+    const directory = await join(transport);
     transport.crash(NODE_IDS[0]);
     transport.crash(NODE_IDS[1]);
-    const directory = await join(transport);
     const main = await directory.createVolume('main');
     const back = NODE_IDS.slice(0, 2);
     for (const node of back) transport.bringBack(node);
