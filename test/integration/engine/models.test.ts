@@ -326,7 +326,7 @@ describe('callers', () => {
     `CREATE TABLE u (a DEFAULT (${CALL})); INSERT INTO u DEFAULT VALUES`,
     "CREATE INDEX i ON t (model_complete('chat', body))",
     `CREATE TRIGGER g AFTER DELETE ON t BEGIN SELECT ${CALL}; END; DELETE FROM t WHERE ${CALL} <> ''`,
-    `CREATE TEMP TRIGGER g AFTER DELETE ON t BEGIN SELECT ${CALL}; END; DELETE FROM t`,
+    `CREATE TEMP TRIGGER g AFTER DELETE ON t BEGIN SELECT ${CALL}; END; DELETE FROM t; DROP TRIGGER g`,
   ])('exclude the schema: %s', async (sql) => {
     await expect(db.executeMultiple(sql)).rejects.toThrow(/unsafe use of model_complete|from a trigger/);
     expect(sent()).toEqual([]);
