@@ -47,7 +47,8 @@ it('are summed by pattern, with what was waited for', async () => {
     await client.execute({ sql: 'INSERT INTO note(text) VALUES (?)', args: [SECRET] });
     await client.execute(`INSERT INTO note(text) VALUES ('${SECRET}')`);
   }
-  await primary.execute(`SELECT * FROM note WHERE text = "${SECRET}"`);
+  await primary.execute(`SELECT * FROM note WHERE text = '${SECRET}'`);
+  await expect(primary.execute(`DELETE FROM note WHERE text = "${SECRET}"`)).rejects.toThrow();
   await expect(primary.execute(`SELECT "${SECRET}`)).rejects.toThrow();
   // This writer makes another one wait.
   const transaction = await primary.transaction('write');

@@ -147,13 +147,13 @@ it('stops at the first volume that fails, unless it is told to keep going', asyn
   });
 });
 
-it('fails at a quoted column that is missing, also in a dry run', async () => {
+it('fails at a quoted column that is missing, also in a dry run and online', async () => {
   await createTenants('quoted');
   const sql = `CREATE TABLE "m"("x" CHECK ("x" > 0), "gone");
     INSERT INTO m SELECT "x", "gone" FROM "n"`;
   const folder = folderWith({ '1_init.sql': INIT, '2.sql': sql });
   const message = expect.stringContaining('2.sql:2: no such column: gone');
-  for (const mode of [{ dryRun: true }, {}]) {
+  for (const mode of [{ dryRun: true }, { online: true }, {}]) {
     const options = { folder, url: cluster.url(), authToken: ADMIN, volumes: 'quoted', ...mode };
     await expect(migrate(options)).rejects.toMatchObject({ result: { volumes: [{ error: { message } }] } });
   }

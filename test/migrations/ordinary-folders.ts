@@ -24,7 +24,7 @@ const CHANGES: readonly ((n: number) => readonly string[])[] = [
   () => ["INSERT OR REPLACE INTO setting VALUES ('mode', 'a')"],
   () => ['DROP TABLE IF EXISTS session', 'CREATE TABLE session(id)'],
   (n) => [`ALTER TABLE item ADD c${n}`, `UPDATE item SET c${n} = length(name) + ${n}`],
-  (n) => [`ALTER TABLE item ADD c${n}`, `UPDATE "item" SET c${n} = "text"`],
+  (n) => [`ALTER TABLE item ADD c${n}`, `UPDATE "item" SET c${n} = 'text'`],
   (n) => [`INSERT INTO setting VALUES ('k${n}', 1)`, `DELETE FROM setting WHERE key = 'old${n}'`],
   (n) => [`CREATE INDEX i${n} ON item(name)`],
   (n) => [

@@ -172,18 +172,6 @@ it.each([
     );
 });
 
-it("never fills a column with its own name, whenever a table's first row arrives", async () => {
-  const sql = rebuild('setting', 'key TEXT PRIMARY KEY, value, kind', '"key", "value", "kind"');
-  for (const stage of ['replay', 'switch'] as const) {
-    const { refusal, volume, notices } = await prepare(sql, stage);
-    expect((await refusal()).code).toBe('MIGRATION_REFUSED');
-    expect([notices.join(), volume.deployment]).toEqual([expect.stringContaining('no column "kind"'), null]);
-  }
-  const { run, expectOracle } = await prepare(sql, 'switch', '', 'DELETE FROM post');
-  await run();
-  await expectOracle();
-});
-
 it('does not let a possible copy change the rows that arrive after the replay', async () => {
   const { volume } = await prepare('');
   const sql = "UPDATE setting SET value = value || '!'";

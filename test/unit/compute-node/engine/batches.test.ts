@@ -612,8 +612,6 @@ describe('policy', () => {
     expect(h.rows(c, "SELECT body FROM f WHERE f MATCH 'fox'")).toEqual([['quick brown fox']]);
     h.ok(c, 'CREATE VIRTUAL TABLE r USING rtree(id, x0, x1)', 'INSERT INTO r VALUES (1, 0, 10)');
     expect(h.rows(c, 'SELECT id FROM r WHERE x1 > 5')).toEqual([[1n]]);
-    expect(h.rows(c, `SELECT json_extract('{"a":[1,2]}', '$.a[1]'), floor(pi()), "quoted"`)).toEqual([
-      [2n, 3, 'quoted'],
-    ]);
+    expect(h.rows(c, `SELECT json_extract('{"a":[1,2]}', '$.a[1]'), floor(pi())`)).toEqual([[2n, 3]]);
   });
 });
