@@ -75,7 +75,7 @@ export async function startCluster(
   const headers = token === undefined ? undefined : { authorization: `Bearer ${token}` };
   return {
     url,
-    async sql(text, place = '') {
+    async sql(text, place = 'main/') {
       const response = await fetch(`${url}/${place}`, {
         method: 'POST',
         headers,
