@@ -196,11 +196,10 @@ async function run(
   sql: string,
   path = '/main/v2/pipeline',
 ): Promise<{ code: string; message: string } | null> {
-  const { body } = await postJson(
-    server.url + path,
-    { requests: [{ type: 'execute', stmt: { sql } }, { type: 'close' }] },
-    bearer(token),
-  );
+  const send = (body: object) => postJson(server.url + path, body, bearer(token));
+  // A request that also closed its stream could not leave a transaction or a temporary table behind.
+  const { body } = await send({ requests: [{ type: 'execute', stmt: { sql } }] });
+  await send({ baton: body.baton, requests: [{ type: 'close' }] });
   return body.results[0].error ?? null;
 }
 
@@ -333,7 +332,7 @@ describe('@libsql/client', () => {
   });
 
   it.each(['http', 'ws'] as const)('authenticates with a token over %s', async (way) => {
-    const url = way === 'http' ? server.url : server.wsUrl;
+    const url = `${way === 'http' ? server.url : server.wsUrl}/main/`;
     const writer = connect(url, await roleOn('main', 'schema'));
     await writer.execute('CREATE TABLE IF NOT EXISTS city(name TEXT)');
     await writer.execute({ sql: 'INSERT INTO city VALUES (?)', args: ['Lisbon'] });
