@@ -189,8 +189,9 @@ describe('a storage node process', () => {
     await takeOver(first.client, volume);
     const { scl } = await appendMany(first.client, volume, { rounds: 100, width: 4 });
     await first.kill();
-    const store = join(dataDir, 'store');
-    for (const name of await readdir(store)) if (name.endsWith('.log')) await truncate(join(store, name), 0);
+    for (const store of [join(dataDir, 'store'), join(dataDir, 'log-store')])
+      for (const name of await readdir(store))
+        if (name.endsWith('.log')) await truncate(join(store, name), 0);
 
     const second = await NodeProcess.start(dataDir);
     const status = await statusOf(second.client);
