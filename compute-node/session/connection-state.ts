@@ -9,7 +9,7 @@
  *
  * The state is read from the text, as if every statement succeeded.
  */
-import { foreignKeyOf, foreignKeysQuery } from '../engine/sql/foreign-keys.ts';
+import { changesChildren, foreignKeyOf, foreignKeysQuery } from '../engine/sql/foreign-keys.ts';
 import { foldName } from '../engine/sql/names.ts';
 import { type ObjectChange, objectChangeOf } from '../engine/sql/object-change.ts';
 import { namesIn } from '../engine/sql/syntax.ts';
@@ -20,7 +20,6 @@ import { type Flag, isSetting, pragmaText, type Settings, withSettings } from '.
 
 const WRITES = /^(?:INSERT|REPLACE|UPDATE|DELETE)$/;
 const HAS_ROWS = /^(?:SELECT|VALUES|INSERT|REPLACE|UPDATE|DELETE)$/;
-const ACTION = /^(?:CASCADE|SET)/;
 
 interface TemporaryObject extends Pick<ObjectChange, 'type' | 'name'> {
   readonly isUsed: boolean;
@@ -170,7 +169,8 @@ async function changesResults(flag: Flag, isOn: boolean, next: NextConnection): 
   if (isOn) return true;
   // Keys without an action can only make later statements fail. An empty volume has yet to get its keys.
   const keys = (await next.query(foreignKeysQuery())).map(foreignKeyOf);
-  if (keys.some(({ onDelete, onUpdate }) => ACTION.test(onDelete) || ACTION.test(onUpdate))) return true;
+  if (keys.some(({ onDelete, onUpdate }) => changesChildren(onDelete) || changesChildren(onUpdate)))
+    return true;
   return (
     (await next.query("SELECT 1 FROM main.sqlite_schema WHERE name NOT GLOB 'sqlite_*' LIMIT 1")).length === 0
   );

@@ -45,3 +45,8 @@ export function foreignKeyOf(row: readonly unknown[]): ForeignKey {
 export function hasAction({ onDelete, onUpdate }: ForeignKey): boolean {
   return onDelete !== 'NO ACTION' || onUpdate !== 'NO ACTION';
 }
+
+/** Returns true for an ON DELETE or ON UPDATE action that changes or deletes child rows. */
+export function changesChildren(action: string): boolean {
+  return /^(?:CASCADE|SET)/.test(action);
+}

@@ -9,7 +9,7 @@
  *    inherit the children of a dropped one.
  */
 import { SqlFailure, type SqlValue } from '../../api.ts';
-import { type ForeignKey, foreignKeyOf, foreignKeysQuery } from '../../sql/foreign-keys.ts';
+import { changesChildren, type ForeignKey, foreignKeyOf, foreignKeysQuery } from '../../sql/foreign-keys.ts';
 import { foldName, isSameName, quoted } from '../../sql/names.ts';
 import { objectChangeOf } from '../../sql/object-change.ts';
 import { statementsIn } from '../../sql/script.ts';
@@ -18,7 +18,6 @@ import type { Authorizer } from './authorizer.ts';
 import type { ForeignKeys } from './foreign-keys.ts';
 import type { SchemaEditor } from './schema-editor.ts';
 
-const ACTION = /^(?:CASCADE|SET)/;
 const KEYS_OFF = "add ~foreign_keys=off to the volume's name in the URL, or use migrate()";
 
 interface Connection extends Pick<SchemaEditor, 'database' | 'isAutocommit' | 'queryRows'> {
@@ -56,13 +55,13 @@ export class ParentTables {
   /** Invariant 1. */
   #wouldChangeChildren(table: string): boolean {
     const keys = this.#keysWithRows(table);
-    if (!keys.some(({ onDelete }) => ACTION.test(onDelete)) || !this.#exists('main', table)) return false;
+    if (!keys.some(({ onDelete }) => changesChildren(onDelete)) || !this.#exists('main', table)) return false;
     const emptied = new Set([foldName(table)]);
     const others: ForeignKey[] = [];
     for (const parent of emptied) {
       for (const key of parent === foldName(table) ? keys : this.#keysWithRows(parent)) {
         if (key.onDelete === 'CASCADE') emptied.add(foldName(key.child));
-        else if (!ACTION.test(key.onDelete)) others.push(key);
+        else if (!changesChildren(key.onDelete)) others.push(key);
       }
     }
     const obstacle = others.find(({ child }) => !emptied.has(foldName(child)) && !this.#isDeferred(child));

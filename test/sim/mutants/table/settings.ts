@@ -41,7 +41,7 @@ export const SETTING_MUTANTS: readonly Mutant[] = [
     'lone-off-accepted',
     'A call that only turns foreign keys off fails if a key has an action.',
     [CLIENTS, 'keeps a lone OFF'],
-    [STATE, 'ACTION.test(onDelete) || ACTION.test(onUpdate)', 'false'],
+    [STATE, 'changesChildren(onDelete) || changesChildren(onUpdate)', 'false'],
   ),
   mutant(
     'open-transaction-accepted',
