@@ -1,8 +1,8 @@
 /**
  * A level is the compatibility version that all processes of a cluster share. docs/internals/data-format.md lists the
  * formats of each. If you change a stored or transmitted format so that the previous release cannot read it, raise
- * `HIGHEST_LEVEL`, and write the new format only once `ProcessLevel.inForce` has reached it. Older formats must stay
- * readable forever.
+ * `HIGHEST_LEVEL`, and write the new format only once `ProcessLevel.hasNewFormats`. Older formats must stay readable
+ * forever.
  */
 
 /**
@@ -10,5 +10,7 @@
  * data of every lower level still opens.
  */
 export const OLDEST_PEER_LEVEL: number = 11;
+/** The level of the formats that this release adds. */
+export const NEW_FORMATS_LEVEL: number = 12;
 /** The highest level that this build supports. */
-export const HIGHEST_LEVEL: number = 11;
+export const HIGHEST_LEVEL: number = 12;

@@ -8,7 +8,7 @@
  *    older builds.
  */
 import { TidemarkError } from '../base/errors.ts';
-import { HIGHEST_LEVEL, OLDEST_PEER_LEVEL } from './levels.ts';
+import { HIGHEST_LEVEL, NEW_FORMATS_LEVEL, OLDEST_PEER_LEVEL } from './levels.ts';
 
 /** A completion callback. It receives null on success and the error otherwise. */
 export type Completion = (why: Error | null) => void;
@@ -73,6 +73,21 @@ export class ProcessLevel implements StreamPeer {
 
   get inForce(): number {
     return this.#inForce;
+  }
+
+  /** True once no process of the previous release can be part of the cluster. */
+  get hasNewFormats(): boolean {
+    return this.#inForce >= NEW_FORMATS_LEVEL;
+  }
+
+  /** Throws NOT_UPGRADED unless `hasNewFormats`. `what` is the subject of the message, for example `a group`. */
+  requireNewFormats(what: string): void {
+    if (this.hasNewFormats) return;
+    throw new TidemarkError(
+      'NOT_UPGRADED',
+      `${what} needs level ${NEW_FORMATS_LEVEL}, and the cluster is at level ${this.#inForce}`,
+      { nextStep: 'Run `tidemark upgrade` once every process runs this release.' },
+    );
   }
 
   /** Calls `listener` on every rise, before the new level is used. Returns an unsubscribe function. */
