@@ -52,6 +52,14 @@ export class ClusterLevel {
     return this.#options.level.inForce;
   }
 
+  get hasNewFormats(): boolean {
+    return this.#options.level.hasNewFormats;
+  }
+
+  requireNewFormats(what: string): void {
+    this.#options.level.requireNewFormats(what);
+  }
+
   /**
    * Adopts the committed level. If `isRaised` is set, also raises it whenever possible. Rejects with
    * WRONG_FORMAT if this build is too old.
