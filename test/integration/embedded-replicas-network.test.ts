@@ -4,8 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { CurrentState, ReplicaSource } from '../../compute-node/features/embedded-replicas/api.ts';
-import { toPageNumber } from '../../src/log/lsn.ts';
-import type { ReadPoint } from '../../src/log/run.ts';
+import { toPageNumber, type VolumeId } from '../../src/log/lsn.ts';
 import { type FaultyNetwork, startFaultyNetwork } from '../support/network/faulty-network.ts';
 import { postJson, startTestServer, type TestServer } from '../support/clients/hrana-server.ts';
 import { ManualTimers } from '../support/manual-timers.ts';
@@ -21,7 +20,9 @@ interface Route {
 
 /** These tests only write, so the replicas stay empty. */
 const EMPTY_VOLUME: CurrentState = {
-  point: { volume: 'volume-1', run: 0, lsn: 1 } as ReadPoint,
+  volume: 'volume-1' as VolumeId,
+  position: 1,
+  openedAtMicros: 1,
   updateFrom: async () => ({
     databasePages: 1,
     pageCount: 1,

@@ -1,12 +1,12 @@
 /** libSQL's embedded replicas on a real cluster, behind a load balancer that alternates between two nodes. */
-import { readFile } from 'node:fs/promises';
+import { cp, readFile, rm } from 'node:fs/promises';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import { join } from 'node:path';
 import { createClient } from '@libsql/client';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { type Balancer, startBalancer } from '../support/network/balancer.ts';
 import { newCa, signedBy, writeTlsFiles } from '../support/network/certificates.ts';
-import { RealCluster } from '../support/processes/real-cluster.ts';
+import { RealCluster, STORAGE_NODES } from '../support/processes/real-cluster.ts';
 import {
   type RemoteObject,
   type ReplicaProcess,
@@ -198,6 +198,74 @@ describe('an embedded replica', () => {
     await ofClone.call('execute', insert('own'));
     expect(await column(ofClone, TEXTS)).toEqual(['recreated', 'own']);
     await expectSynced(ofClone, 'sequel');
+  });
+
+  it('searches the changed rows for a value that libSQL would index differently, also in an overflow page', async () => {
+    const padded = (value: string): string => `json_object('pad', hex(zeroblob(4000)), 'v', json('${value}'))`;
+    await create(
+      'reals',
+      filler(20),
+      'CREATE TABLE m (id INTEGER PRIMARY KEY, doc)',
+      "CREATE INDEX shown ON m (lower(doc ->> 'v'))",
+      `INSERT INTO m SELECT i * 10, json_object('v', i + 0.5, 'pad', hex(substr(b, 1, 500))) FROM filler`,
+      `INSERT INTO m VALUES (1000, ${padded('0.500000000000000000')})`,
+    );
+    const replica = await open('reals');
+    for (const [id, doc] of [
+      [105, "json_object('v', json('0.333333333333333314'))"],
+      [1000, padded('0.333333333333333314')],
+    ]) {
+      await run('reals', [`INSERT INTO m VALUES (${id}, ${doc}) ON CONFLICT DO UPDATE SET doc = excluded.doc`]);
+      await expect(replica.call('sync')).rejects.toThrow(/UNSUPPORTED.*index shown/);
+      await run('reals', [`DELETE FROM m WHERE id = ${id}`]);
+      await expectSynced(replica, 'reals');
+    }
+  });
+
+  it('gets nothing for a failover, and only the changed pages after it', async () => {
+    await create('quiet', filler(20), 'CREATE SNAPSHOT early', NOTES);
+    const replica = await open('quiet');
+    for (const statements of [[], ["BACKTRACK quiet TO 'early'"]]) {
+      await run('quiet', statements);
+      await expectSynced(replica, 'quiet');
+      await admin('POST', 'volumes/quiet/failover', {});
+      expect((await replica.call('sync')).frames_synced).toBe(0);
+      await run('quiet', ['UPDATE filler SET i = -i WHERE abs(i) = 3']);
+      expect((await replica.call('sync')).frames_synced).toBe(2);
+    }
+  });
+
+  it('sees its own write after syncUntil', async () => {
+    await create('until', NOTES);
+    const options = { syncUrl: `${cluster.url()}/until`, authToken: ADMINISTRATOR, readYourWrites: false };
+    const db = await child.clients.make('database', newPath(), options);
+    await db.call('sync');
+    await db.call('exec', insert('own'));
+    await db.call('syncUntil', await db.call('maxWriteReplicationIndex'));
+    expect(await (await db.make('prepare', TEXTS)).call('all')).toEqual([{ text: 'own' }]);
+  });
+
+  it('has only the new history after all disks were put back from older images', async () => {
+    const own = await RealCluster.start({ separate: [] });
+    onTestFinished(() => own.destroy());
+    const url = `${own.url()}/main/`;
+    const write = async (script: string): Promise<void> => createClient({ url }).executeMultiple(script);
+    const copyDisks = async (from: string, to: string): Promise<void> => {
+      await own.killAll();
+      for (const disk of STORAGE_NODES.map((name) => own.dataDirectory(name))) {
+        await rm(disk + to, { recursive: true, force: true });
+        await cp(disk + from, disk + to, { recursive: true });
+      }
+      await own.startAll();
+    };
+    await write('CREATE TABLE a (x); CREATE TABLE b (x)');
+    await copyDisks('', '.image');
+    await write("INSERT INTO a VALUES ('undone')");
+    const replica = await open('', { syncUrl: url, authToken: undefined });
+    await copyDisks('.image', '');
+    await write("INSERT INTO b VALUES ('first'); INSERT INTO b VALUES ('second')");
+    await replica.call('sync');
+    expect(await column(replica, 'SELECT x FROM a UNION ALL SELECT x FROM b')).toEqual(['first', 'second']);
   });
 
   it('keeps its old state when a snapshot is cut between two frames', async () => {

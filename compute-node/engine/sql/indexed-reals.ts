@@ -11,6 +11,8 @@ export interface IndexedReals {
   /** Names the index in a message. */
   readonly index: string;
   readonly table: string;
+  /** True if the table certainly has a rowid under that name. */
+  readonly hasRowid: boolean;
   /** The expressions whose text matters. */
   readonly operands: readonly IndexedValue[];
 }
@@ -54,7 +56,7 @@ export function indexedRealsOf(schema: readonly SchemaText[]): readonly IndexedR
       })),
     );
     const index = type === 'index' ? `index ${name}` : `a UNIQUE constraint of table ${name}`;
-    return operands.length === 0 ? [] : [{ index, table, operands }];
+    return operands.length === 0 ? [] : [{ index, table, hasRowid: !/rowid/i.test(tableSql), operands }];
   });
 }
 

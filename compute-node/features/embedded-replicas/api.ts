@@ -1,6 +1,5 @@
 /** What the protocol server needs from a compute node to serve libSQL's embedded replicas. */
-import type { Lsn, PageNumber } from '../../../src/log/lsn.ts';
-import type { ReadPoint } from '../../../src/log/run.ts';
+import type { Lsn, PageNumber, VolumeId } from '../../../src/log/lsn.ts';
 import type { ClientRegister, NodeAddress } from './client-register.ts';
 
 export interface Page {
@@ -22,14 +21,20 @@ export interface PageUpdate {
 
 /** A volume's newest durable state, as a strong read sees it. */
 export interface CurrentState {
-  readonly point: ReadPoint;
-  /** `lsn` is the LSN of an earlier state of the volume, or null for a new replica. */
-  updateFrom(lsn: Lsn | null): Promise<PageUpdate>;
+  readonly volume: VolumeId;
+  /** The number by which a replica remembers this state (position.ts). */
+  readonly position: number;
+  /** When the volume was last opened or backtracked. Since then, one schema cookie has stood for one schema. */
+  readonly openedAtMicros: number;
+  /** `position` is null for a new replica. */
+  updateFrom(position: number | null): Promise<PageUpdate>;
 }
 
 export interface ReplicaSource {
   /** Takes the volume over if it has no primary. Rejects with VOLUME_NOT_FOUND or NO_QUORUM, among others. */
   currentState(name: string, options?: { readonly isHandshake: boolean }): Promise<CurrentState>;
+  /** Returns a position that a replica must reach to see the durable commit with this LSN. */
+  positionAfter(name: string, lsn: Lsn): Promise<number>;
   isPrimary(name: string): boolean;
   /** Returns the volume's primary if that is another compute node that serves replicas, otherwise null. */
   primaryElsewhere(name: string): Promise<NodeAddress | null>;

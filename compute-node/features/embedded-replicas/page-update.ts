@@ -10,9 +10,9 @@
  *    would compute differently (differing-indexes.ts).
  */
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
-import { type Lsn, type PageNumber, toPageNumber } from '../../../src/log/lsn.ts';
+import { type PageNumber, toPageNumber } from '../../../src/log/lsn.ts';
 import { readEntries } from '../diff/identity/stored-schema.ts';
-import { pagesBetween, pointAt } from '../diff/pages-between.ts';
+import { pagesBetween } from '../diff/pages-between.ts';
 import { openLog } from '../diff/point-pages.ts';
 import {
   databasePages,
@@ -28,7 +28,8 @@ import type { ResolvedPoint } from '../../timelines/point-in-time-resolver.ts';
 import type { TimelinesOnNode } from '../../timelines/timelines.ts';
 import type { Page, PageUpdate } from './api.ts';
 import { refusalOf } from './client-syntax.ts';
-import { findDifferingIndex } from './differing-indexes.ts';
+import { findDifferingIndex, type RowidRange, rowsOnPages } from './differing-indexes.ts';
+import { pointOfPosition } from './position.ts';
 
 export const PAGES_PER_READ = 64;
 /** How long each read protects the state from garbage collection. A client may stall for half of that. */
@@ -38,16 +39,13 @@ const MAX_CHECKED_SCHEMAS = 1_000;
 const NEEDS_SQLEAN =
   "an embedded replica receives a schema that calls SQLean's functions; its local reads that need them fail unless it loads that extension";
 
-/** A search of the rows that took longer than this is not repeated for `REST_FACTOR` times as long. */
-const SLOW_SEARCH_MS = 250;
-const REST_FACTOR = 20;
+/** Above this many changed pages, whole tables are searched for differing indexes. */
+const MAX_SEARCHED_PAGES = 256;
 
 interface CheckedSchema {
   /** Null if replicas can read the schema. */
   readonly refusal: TidemarkError | null;
   readonly indexes: readonly IndexedReals[];
-  /** The time from which a sync searches the rows of `indexes` again. */
-  searchFromMs: number;
 }
 
 export type CheckedSchemas = Map<string, CheckedSchema>;
@@ -56,6 +54,7 @@ export type CheckedSchemas = Map<string, CheckedSchema>;
 export interface EarlierState {
   readonly databasePages: number;
   readonly changed: ReadonlySet<number>;
+  readonly schemaKey?: string;
 }
 
 const NOTHING: EarlierState = { databasePages: 0, changed: new Set() };
@@ -63,7 +62,7 @@ const NOTHING: EarlierState = { databasePages: 0, changed: new Set() };
 export async function openPageUpdate(
   context: ComputeContext,
   current: ResolvedPoint,
-  sinceLsn: Lsn | null,
+  position: number | null,
   checked: CheckedSchemas,
   timelines: Pick<TimelinesOnNode, 'openPoint'>,
 ): Promise<PageUpdate> {
@@ -82,13 +81,16 @@ export async function openPageUpdate(
   };
   try {
     hold(HOLD_MS);
-    const [first, earlier] = await Promise.all([firstPage(log), earlierState(context, current, sinceLsn)]);
-    if (first !== null) {
-      const schema = await checkSchema(context, checked, current, first, read);
-      await checkIndexes(context, timelines, current, schema);
-    }
+    const [first, earlier] = await Promise.all([firstPage(log), earlierState(context, current, position)]);
     const size = sizeOf(first);
     const { count, pages } = pagesToSend(earlier, size);
+    const indexes = first === null ? [] : (await checkSchema(context, checked, current, first, read)).indexes;
+    if (first !== null && indexes.length > 0) {
+      // The replica's other rows have passed this search under the same schema.
+      const isSmall = earlier.schemaKey === schemaKeyOf(current, first) && count <= MAX_SEARCHED_PAGES;
+      const rows = isSmall ? rowsOnPages(await read([...pages()]), size) : null;
+      await checkIndexes(context, timelines, current, indexes, rows);
+    }
     return { databasePages: size, pageCount: count, read: () => readAhead(pages(), read), close };
   } catch (error) {
     close();
@@ -96,25 +98,30 @@ export async function openPageUpdate(
   }
 }
 
-/** Applies invariant 3. After a backtrack, which starts a run, one cookie can stand for another schema. */
+/** After a backtrack, which starts a run, one cookie can stand for another schema. */
+function schemaKeyOf({ point }: ResolvedPoint, first: Uint8Array): string {
+  return `${point.volume} ${point.run} ${u32(first, SCHEMA_COOKIE_AT)}`;
+}
+
+/** Applies invariant 3. */
 async function checkSchema(
   { logger }: ComputeContext,
   checked: CheckedSchemas,
-  { name, point }: ResolvedPoint,
+  current: ResolvedPoint,
   first: Uint8Array,
   read: (pages: readonly PageNumber[]) => Promise<readonly Page[]>,
 ): Promise<CheckedSchema> {
-  const key = `${point.volume} ${point.run} ${u32(first, SCHEMA_COOKIE_AT)}`;
+  const key = schemaKeyOf(current, first);
   let schema = checked.get(key);
   if (schema === undefined) {
     const readPages = async (pages: readonly number[]): Promise<(Uint8Array | null)[]> =>
       (await read(pages.map(toPageNumber))).map(({ data }) => (data.length === 0 ? null : data));
     const entries = await readEntries({ readPages });
-    schema = { refusal: refusalOf(entries), indexes: indexedRealsOf(entries), searchFromMs: 0 };
+    schema = { refusal: refusalOf(entries), indexes: indexedRealsOf(entries) };
     // The protocol has no warnings, and a replica may never read what needs a function.
     const functions = sqleanCallsIn(entries.map(({ sql }) => sql));
     if (functions.length > 0)
-      logger.log('warn', NEEDS_SQLEAN, { volume: name, functions: functions.join(', ') });
+      logger.log('warn', NEEDS_SQLEAN, { volume: current.name, functions: functions.join(', ') });
     if (checked.size >= MAX_CHECKED_SCHEMAS) checked.clear();
     checked.set(key, schema);
   }
@@ -124,25 +131,22 @@ async function checkSchema(
 
 /** The engine of an open volume has the rows in its cache, although it may be some commits ahead. */
 async function checkIndexes(
-  { volumes, clock }: ComputeContext,
+  { volumes }: ComputeContext,
   timelines: Pick<TimelinesOnNode, 'openPoint'>,
   current: ResolvedPoint,
-  schema: CheckedSchema,
+  indexes: readonly IndexedReals[],
+  rows: readonly RowidRange[] | null,
 ): Promise<void> {
-  const startedMs = clock.now().monotonicMs;
-  if (schema.indexes.length === 0 || startedMs < schema.searchFromMs) return;
   const open = await volumes.current(current.name, current.point.volume);
   const { engine, release } = open
     ? { engine: open.engine, release: () => {} }
     : await timelines.openPoint(current);
-  const difference = await findDifferingIndex(engine, schema.indexes).finally(release);
+  const difference = await findDifferingIndex(engine, indexes, rows).finally(release);
   if (difference !== null) {
     throw new TidemarkError('UNSUPPORTED', difference, {
       nextStep: 'Drop it, or round() that value in it, then sync again.',
     });
   }
-  const tookMs = clock.now().monotonicMs - startedMs;
-  if (tookMs > SLOW_SEARCH_MS) schema.searchFromMs = startedMs + REST_FACTOR * tookMs;
 }
 
 /** Applies invariant 1. The lock-byte page is left out, because SQLite never writes it. */
@@ -167,14 +171,15 @@ export function pagesToSend(
 async function earlierState(
   context: ComputeContext,
   current: ResolvedPoint,
-  lsn: Lsn | null,
+  position: number | null,
 ): Promise<EarlierState> {
-  const earlier = lsn === null ? null : pointAt(current, lsn);
+  const earlier = position === null ? null : await pointOfPosition(context, current, position);
   if (earlier === null) return NOTHING;
   const log = openLog(context, earlier);
   try {
     const [first, changed] = await Promise.all([firstPage(log), pagesBetween(context, earlier, current)]);
-    return changed === null ? NOTHING : { databasePages: sizeOf(first), changed };
+    if (first === null || changed === null) return NOTHING;
+    return { databasePages: sizeOf(first), changed, schemaKey: schemaKeyOf(earlier, first) };
   } catch (error) {
     if (isTidemarkError(error, 'GONE') || isTidemarkError(error, 'CUT')) return NOTHING;
     throw error;

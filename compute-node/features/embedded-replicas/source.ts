@@ -1,9 +1,12 @@
+import type { Lsn } from '../../../src/log/lsn.ts';
+import { headRun } from '../../../src/timeline/visibility.ts';
 import type { ComputeNodes } from '../../cluster/io/compute-nodes.ts';
 import type { ComputeContext } from '../../timelines/context.ts';
 import type { TimelinesOnNode } from '../../timelines/timelines.ts';
 import type { ReplicaSource, CurrentState } from './api.ts';
 import { ClientRegister, type NodeAddress } from './client-register.ts';
 import { type CheckedSchemas, openPageUpdate } from './page-update.ts';
+import { positionOf } from './position.ts';
 
 type Timelines = Pick<TimelinesOnNode, 'resolveKept' | 'settings' | 'openPoint'>;
 
@@ -26,18 +29,25 @@ export class ReplicaSourceOnNode implements ReplicaSource {
     // The client retries a refused handshake for 100 seconds, so a block refuses its request for pages instead.
     if (!isHandshake) await this.#context.blocks?.require(name, 'read');
     return {
-      point: current.point,
-      updateFrom: async (lsn) => {
+      volume: current.point.volume,
+      position: positionOf(this.#context, current),
+      openedAtMicros: headRun(current.manifest.runs).openedAtMicros,
+      updateFrom: async (position) => {
         const update = await openPageUpdate(
           this.#context,
           current,
-          lsn,
+          position,
           this.#checkedSchemas,
           this.#timelines,
         );
         return { ...update, read: () => this.#whileUnblocked(name, update.read()) };
       },
     };
+  }
+
+  async positionAfter(name: string, lsn: Lsn): Promise<number> {
+    if (!this.#context.directory.level.hasNewFormats) return lsn;
+    return positionOf(this.#context, await this.#timelines.resolveKept(name, null));
   }
 
   isPrimary(name: string): boolean {

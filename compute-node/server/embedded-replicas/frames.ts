@@ -1,12 +1,11 @@
 /**
  * Encodes a volume's pages as the frames of libSQL's replication protocol. Every frame of an update has the
- * LSN of its state as its number. The last frame has the size of the database, which commits the update.
+ * position of its state as its number. The last frame has the size of the database, which commits the update.
  */
 import { createHash } from 'node:crypto';
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import type { VolumeId } from '../../../src/log/lsn.ts';
-import type { ReadPoint } from '../../../src/log/run.ts';
-import type { PageUpdate } from '../../features/embedded-replicas/api.ts';
+import type { CurrentState, PageUpdate } from '../../features/embedded-replicas/api.ts';
 import { HEADER_BYTES, SCHEMA_COOKIE_AT, SQLITE_MAGIC } from '../../engine/database-file/sqlite-header.ts';
 import { join, MessageWriter } from '../hrana/protobuf/writer.ts';
 import { prefix } from './grpc-web.ts';
@@ -34,7 +33,7 @@ export function framesLength(head: Buffer, count: number): number {
 
 /** Yields the frames of an update in chunks, each frame after `head`. */
 export async function* encodeFrames(
-  point: ReadPoint,
+  state: CurrentState,
   update: PageUpdate,
   head: Buffer,
 ): AsyncGenerator<Buffer> {
@@ -45,10 +44,10 @@ export async function* encodeFrames(
     for (const { page, data } of pages) {
       framesLeft -= 1;
       at += head.copy(chunk, at);
-      chunk.writeBigUInt64LE(BigInt(point.lsn), at);
+      chunk.writeBigUInt64LE(BigInt(state.position), at);
       chunk.writeUInt32LE(page, at + 16);
       chunk.writeUInt32LE(framesLeft === 0 ? update.databasePages : 0, at + 20);
-      chunk.set(page === 1 ? firstPage(point, data) : data, at + FRAME_HEADER_BYTES);
+      chunk.set(page === 1 ? firstPage(state, data) : data, at + FRAME_HEADER_BYTES);
       at += FRAME_BYTES;
     }
     yield chunk;
@@ -65,10 +64,10 @@ export function logIdOf(volume: VolumeId): string {
  * Returns page 1 as a replica needs it. SQLite rereads its schema only when the schema cookie changes, but
  * after a backtrack or in a recreated volume the same cookie can stand for another schema.
  */
-function firstPage({ volume, run }: ReadPoint, data: Uint8Array): Buffer {
+function firstPage({ volume, openedAtMicros }: CurrentState, data: Uint8Array): Buffer {
   const page = data.length === 0 ? emptyDatabase() : Buffer.from(data);
   page.fill(WAL_MODE, FILE_FORMAT_AT, FILE_FORMAT_AT + 2);
-  const cookie = createHash('sha256').update(`${volume} ${run} ${page.readUInt32BE(SCHEMA_COOKIE_AT)}`);
+  const cookie = createHash('sha256').update(`${volume} ${openedAtMicros} ${page.readUInt32BE(SCHEMA_COOKIE_AT)}`);
   cookie.digest().copy(page, SCHEMA_COOKIE_AT, 0, 4);
   return page;
 }

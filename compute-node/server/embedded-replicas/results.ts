@@ -1,5 +1,5 @@
 /** Encodes the responses of the service `proxy.Proxy`. */
-import { type Lsn, NO_LSN } from '../../../src/log/lsn.ts';
+import type { Lsn } from '../../../src/log/lsn.ts';
 import type { Column, SqlValue, StepEnd } from '../../engine/api.ts';
 import { type ErrorReport, messageWithNextStep } from '../../session/errors.ts';
 import type { ResultEncoding, ResultWriter } from '../hrana/encoding.ts';
@@ -103,10 +103,11 @@ export function withoutResults(stepCount: number, error: ErrorReport | null): Me
   return PROXY_ENCODING.batch([], error === null ? [] : [PROXY_ENCODING.error(error)], stepCount);
 }
 
-export function encodeExecuted({ results, isInTransaction, lsn }: Executed): MessageBytes {
+/** A client that syncs until `position` sees the call's commits. */
+export function encodeExecuted({ results, isInTransaction }: Executed, position: number | null): MessageBytes {
   const writer = new MessageWriter(24);
   if (isInTransaction) writer.uint32(2, IN_TRANSACTION);
-  if (lsn !== NO_LSN) writer.uint64(3, lsn);
+  if (position !== null) writer.uint64(3, position);
   return together([results, writer.take()]);
 }
 

@@ -85,7 +85,7 @@ export async function handleExecute(call: ReplicaCall, connections: ClientConnec
     const { listing, isDoubted } = await screenStatement(call, connections, client, steps, lastUse);
     if (isDoubted) {
       const results = withoutResults(steps.length, null);
-      return replyMessage(response, encodeExecuted({ results, isInTransaction: false, lsn: NO_LSN }));
+      return replyMessage(response, encodeExecuted({ results, isInTransaction: false, lsn: NO_LSN }, null));
     }
     const isUnconfirmed = connection !== null && !knowsOfBegin(connection, steps);
     if (isUnconfirmed) await connections.discard(connection);
@@ -96,12 +96,20 @@ export async function handleExecute(call: ReplicaCall, connections: ClientConnec
       const report = isLost ? await reportLoss(call, client, listing, steps, reason) : null;
       const served = isLost ? { ...client, listing: null, connection: null } : client;
       const executed = report ?? (await execute(call, connections, served, steps, account));
+      const position = await positionAfter(call, executed);
       releaseWhenTaken(context, response, account);
-      replyMessage(response, encodeExecuted(executed));
+      replyMessage(response, encodeExecuted(executed, position));
     } catch (error) {
       account.release();
       throw error;
     }
+  });
+}
+
+async function positionAfter({ source, name }: ReplicaCall, { isInTransaction, lsn }: Executed): Promise<number | null> {
+  if (isInTransaction || lsn === NO_LSN) return null;
+  return source.positionAfter(name, lsn).catch((error: unknown) => {
+    throw outcomeUnknown(error);
   });
 }
 

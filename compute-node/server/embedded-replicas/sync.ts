@@ -1,18 +1,16 @@
 /**
  * The service `wal_log.ReplicationLog`, from which embedded replicas get their pages. It keeps no state: a
- * replica sends the LSN that it has reached, plus one, and gets the pages that differ in the newest state.
+ * replica sends the position that it has reached, plus one, and gets the pages that differ in the newest state.
  *
  * Invariants
- * 1. A replica never gets an older state than it has, or pages of another volume than its handshake named.
+ * 1. A replica never gets pages of another volume than its handshake named.
  * 2. Every response announces its length. The client takes a stream that ends early for a whole one, and
  *    would commit half a snapshot with its next update.
  */
 import type { ServerResponse } from 'node:http';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { MIB } from '../../../src/base/limits.ts';
-import type { Lsn } from '../../../src/log/lsn.ts';
-import type { ReadPoint } from '../../../src/log/run.ts';
-import type { PageUpdate } from '../../features/embedded-replicas/api.ts';
+import type { CurrentState, PageUpdate } from '../../features/embedded-replicas/api.ts';
 import { MalformedError } from '../hrana/protocol-error.ts';
 import type { MessageReader } from '../hrana/protobuf/reader.ts';
 import { EMPTY, MessageWriter } from '../hrana/protobuf/writer.ts';
@@ -27,27 +25,26 @@ const UPDATE_BYTES = MIB;
 
 export async function handleHello(call: ReplicaCall): Promise<void> {
   if (await servedByPrimary(call)) return;
-  const { point } = await call.source.currentState(call.name, { isHandshake: true });
-  const id = logIdOf(point.volume);
-  replyMessage(call.response, new MessageWriter().string(3, id).string(4, id).uint64(5, point.lsn).take());
+  const { volume, position } = await call.source.currentState(call.name, { isHandshake: true });
+  const id = logIdOf(volume);
+  replyMessage(call.response, new MessageWriter().string(3, id).string(4, id).uint64(5, position).take());
 }
 
 export async function handleFrames(call: ReplicaCall, form: keyof typeof FRAME_HEADS): Promise<void> {
   const { context, name, request, response } = call;
-  const replicaLsn = readPosition(call.message);
+  const position = readPosition(call.message);
   requireCurrentState(call);
   if (await servedByPrimary(call)) return;
-  const { point, updateFrom } = await call.source.currentState(name);
+  const state = await call.source.currentState(name);
   const token = request.headers['x-session-token'];
-  if (token !== undefined && token !== logIdOf(point.volume)) return replyPrecondition(response, 'NO_HELLO');
-  if (replicaLsn !== null && replicaLsn > point.lsn) throw replicaAhead(name);
+  if (token !== undefined && token !== logIdOf(state.volume)) return replyPrecondition(response, 'NO_HELLO');
   // A snapshot always has a frame, which commits it.
-  if (replicaLsn === point.lsn && form === 'batch') return replyMessage(response, EMPTY);
+  if (position === state.position && form === 'batch') return replyMessage(response, EMPTY);
   const account = context.budget.account(call.name, response);
   let update: PageUpdate | null = null;
   try {
     if (!account.grow(UPDATE_BYTES)) throw tooManyUpdates();
-    update = await updateFrom(replicaLsn);
+    update = await state.updateFrom(position);
     if (form === 'batch' && update.pageCount > MAX_BATCH_PAGES)
       return replyPrecondition(response, 'NEED_SNAPSHOT');
     const { name: client, from } = call.caller;
@@ -58,34 +55,34 @@ export async function handleFrames(call: ReplicaCall, form: keyof typeof FRAME_H
       act: `POST /${name}/${call.path}`,
       outcome: 'ok',
     });
-    await sendFrames(call, point, update, form);
+    await sendFrames(call, state, update, form);
   } finally {
     update?.close();
     account.release();
   }
 }
 
-/** Returns the LSN that the replica has reached, or null if it is new. */
-function readPosition(message: MessageReader): Lsn | null {
+/** Returns the position that the replica has reached, or null if it is new. */
+function readPosition(message: MessageReader): number | null {
   let next = 0n;
   for (let field = message.next(); field !== null; field = message.next()) {
     if (field === 1) next = message.uint64();
     else message.skip();
   }
-  if (next > Number.MAX_SAFE_INTEGER) throw new MalformedError(`the frame number ${next} is not an LSN`);
-  return next === 0n ? null : ((Number(next) - 1) as Lsn);
+  if (next > Number.MAX_SAFE_INTEGER) throw new MalformedError(`the frame number ${next} is too large`);
+  return next === 0n ? null : Number(next) - 1;
 }
 
 async function sendFrames(
   { context, response }: ReplicaCall,
-  point: ReadPoint,
+  state: CurrentState,
   update: PageUpdate,
   form: keyof typeof FRAME_HEADS,
 ): Promise<void> {
   const head = FRAME_HEADS[form];
   const length = framesLength(head, update.pageCount);
   const start = form === 'batch' ? prefix(length) : Buffer.alloc(0);
-  for await (const chunk of encodeFrames(point, update, head)) {
+  for await (const chunk of encodeFrames(state, update, head)) {
     if (response.destroyed) return;
     if (!response.headersSent) {
       response.strictContentLength = true;
@@ -111,13 +108,6 @@ function drainedOrClosed(response: ServerResponse): Promise<void> {
     };
     response.on('drain', done).on('close', done);
   });
-}
-
-function replicaAhead(name: string): MalformedError {
-  return new MalformedError(
-    `the embedded replica claims a later state than volume '${name}' has reached`,
-    "delete the replica's files, and sync it again",
-  );
 }
 
 function tooManyUpdates(): TidemarkError {

@@ -36,6 +36,7 @@ export function memoryReplicaSource(
 ): ReplicaSource {
   return {
     currentState: () => Promise.reject(new TidemarkError('VOLUME_NOT_FOUND', 'there is no such volume')),
+    positionAfter: async (_name, lsn) => lsn,
     isPrimary: () => true,
     primaryElsewhere: async () => null,
     enforcesForeignKeys: async () => true,

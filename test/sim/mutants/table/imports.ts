@@ -1,8 +1,10 @@
-/** Mutants of the rules by which an import, an export or ALTER COLUMN is right or fails. */
+/** Mutants of the rules by which an import, an export, a sync or ALTER COLUMN is right or fails. */
 import type { Mutant } from '../mutant.ts';
 
 const CHECK = 'compute-node/engine/worker/import/check-database.ts';
 const FILES = 'test/unit/compute-node/engine/worker/import/computed-indexes.test.ts';
+const POSITION = 'compute-node/features/embedded-replicas/position.ts';
+const REPLICAS = 'test/integration/embedded-replicas.test.ts';
 
 export const IMPORTS: readonly Mutant[] = [
   {
@@ -31,5 +33,22 @@ export const IMPORTS: readonly Mutant[] = [
     arena: 'tests',
     hint: { file: FILES, title: 'needs an option' },
     edits: [{ file: CHECK, find: 'if (!isDecided) refuseBrokenKeys(notes);', replace: '' }],
+  },
+  {
+    name: 'replica-remembers-an-lsn',
+    rule: "An embedded replica's position names one state, even if the volume uses its LSNs again.",
+    arena: 'tests',
+    hint: { file: REPLICAS, title: 'after all disks were put back' },
+    edits: [
+      { file: POSITION, find: '(!directory.level.hasNewFormats) return current', replace: '(true) return current' },
+      { file: POSITION, find: '(!directory.level.hasNewFormats) return pointAt', replace: '(true) return pointAt' },
+    ],
+  },
+  {
+    name: 'replica-gets-the-nearest-state',
+    rule: 'A position that the volume never had gets all pages.',
+    arena: 'tests',
+    hint: { file: REPLICAS, title: 'after all disks were put back' },
+    edits: [{ file: POSITION, find: 'state?.micros === position', replace: 'state !== null' }],
   },
 ];

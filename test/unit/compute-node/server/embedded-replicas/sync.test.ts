@@ -3,8 +3,7 @@ import { afterEach, describe, expect, it } from 'vitest';
 import type { Page } from '../../../../../compute-node/features/embedded-replicas/api.ts';
 import { logIdOf } from '../../../../../compute-node/server/embedded-replicas/frames.ts';
 import { TidemarkError } from '../../../../../src/base/errors.ts';
-import { toPageNumber } from '../../../../../src/log/lsn.ts';
-import type { ReadPoint } from '../../../../../src/log/run.ts';
+import { toPageNumber, type VolumeId } from '../../../../../src/log/lsn.ts';
 import { settled, startTestServer, type TestServer } from '../../../../support/clients/hrana-server.ts';
 import { MemoryRegisters, memoryReplicaSource } from '../../../../support/features/memory-replica-source.ts';
 import {
@@ -18,7 +17,7 @@ import {
 } from '../../../../support/clients/replica-requests.ts';
 import { eventually } from '../../../../support/until.ts';
 
-const POINT = { volume: 'volume-1', run: 0, lsn: 41 } as ReadPoint;
+const STATE = { volume: 'volume-1' as VolumeId, openedAtMicros: 1, position: 41 };
 const DATA = new Uint8Array(4_096).fill(1);
 
 let server: TestServer;
@@ -26,7 +25,7 @@ afterEach(() => server.close());
 
 /** Serves a volume whose every update has all its pages. */
 async function serve(pageCount: number, failsAtPage = 0) {
-  const volume = { point: POINT, since: [] as (number | null)[], pagesRead: 0, openUpdates: 0 };
+  const volume = { state: STATE, since: [] as (number | null)[], pagesRead: 0, openUpdates: 0 };
   async function* read(): AsyncGenerator<readonly Page[]> {
     for (let page = 1; page <= pageCount; page++) {
       if (page === failsAtPage) throw new TidemarkError('NO_QUORUM', 'no storage node responds');
@@ -36,9 +35,9 @@ async function serve(pageCount: number, failsAtPage = 0) {
   }
   const source = memoryReplicaSource(new MemoryRegisters(), {
     currentState: async () => ({
-      point: volume.point,
-      updateFrom: async (lsn) => {
-        volume.since.push(lsn);
+      ...volume.state,
+      updateFrom: async (position) => {
+        volume.since.push(position);
         volume.openUpdates += 1;
         return { databasePages: pageCount, pageCount, read, close: () => void volume.openUpdates-- };
       },
@@ -57,16 +56,16 @@ async function batchFrames(next: number): Promise<Buffer[]> {
 }
 
 describe('syncing an embedded replica', () => {
-  it('names the volume by its id, and reports its LSN', async () => {
+  it('names the volume by its id, and reports its position', async () => {
     await serve(1);
     const [hello] = (await call(HELLO, 0)).messages;
-    const id = logIdOf(POINT.volume);
+    const id = logIdOf(STATE.volume);
     expect(id).toMatch(/^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/);
     expect([3, 4].flatMap((field) => fieldsOf(hello!, field, (reader) => reader.string()))).toEqual([id, id]);
     expect(fieldsOf(hello!, 5, (reader) => reader.uint64())).toEqual([41n]);
   });
 
-  it('numbers all frames with the LSN, and commits with the last', async () => {
+  it('numbers all frames with the position, and commits with the last', async () => {
     const volume = await serve(3);
     const frames = await batchFrames(0);
     const heads = frames.map((frame) => [
@@ -88,21 +87,20 @@ describe('syncing an embedded replica', () => {
   it('changes the schema cookie with the run and the volume, but not with a commit', async () => {
     const volume = await serve(1);
     const cookies = new Set<number>();
-    for (const change of [{}, { lsn: 50 }, { run: 1 }, { volume: 'volume-2' }]) {
-      volume.point = { ...POINT, ...change } as ReadPoint;
+    for (const change of [{}, { position: 50 }, { openedAtMicros: 2 }, { volume: 'volume-2' }]) {
+      volume.state = { ...STATE, ...change } as typeof STATE;
       cookies.add((await batchFrames(0))[0]!.readUInt32BE(24 + 40));
     }
     expect(cookies.size).toBe(3);
   });
 
-  it('sends no pages of another volume, of an older state or of a point in time', async () => {
+  it('sends no pages of another volume or of a point in time', async () => {
     const volume = await serve(1);
     for (const path of [BATCH, SNAPSHOT]) {
       expect(await call(path, 1, { 'x-session-token': 'another' })).toMatchObject({
         status: 9,
         error: 'NO_HELLO',
       });
-      expect((await call(path, 43)).error).toMatch(/^BAD_REQUEST: .* later state/);
       expect((await call(`main@-1m/${path}`, 0)).error).toMatch(/^UNSUPPORTED: /);
     }
     expect(volume.since).toEqual([]);
