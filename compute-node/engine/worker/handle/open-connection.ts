@@ -29,8 +29,6 @@ const DBCONFIG_LOOKASIDE = 1001;
 const DBCONFIG_ENABLE_TRIGGER = 1003;
 const DBCONFIG_DEFENSIVE = 1010;
 const DBCONFIG_WRITABLE_SCHEMA = 1011;
-const DBCONFIG_DQS_DML = 1013;
-const DBCONFIG_DQS_DDL = 1014;
 const LIMIT = { length: 0, sqlLength: 1, attached: 7 } as const;
 const MAX_LENGTH_BYTES = 1_000_000_000;
 
@@ -73,8 +71,7 @@ export function openConnection(
   if (rc !== 0) return database;
   c.sqlite3_extended_result_codes(database, 1);
   c.sqlite3__wasm_db_config_pii(database, DBCONFIG_LOOKASIDE, 0, 0, 0);
-  c.sqlite3__wasm_db_config_ip(database, DBCONFIG_DQS_DML, 1, 0);
-  c.sqlite3__wasm_db_config_ip(database, DBCONFIG_DQS_DDL, 1, 0);
+  lib.allowQuotedStrings(database, true);
   c.sqlite3_set_authorizer(database, authorizerCallback, client.id);
   c.sqlite3_progress_handler(database, progressInstructions ?? PROGRESS_OPS, progressCallback, client.id);
   c.sqlite3_limit(database, LIMIT.length, Math.min(limits.maxRowBytes, MAX_LENGTH_BYTES));

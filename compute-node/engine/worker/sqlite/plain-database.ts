@@ -12,8 +12,6 @@ import { PreparedStatement } from './statement.ts';
 
 const OPEN_READWRITE_CREATE = 0x2 | 0x4;
 const OPEN_URI = 0x40;
-const DBCONFIG_DQS_DML = 1013;
-const DBCONFIG_DQS_DDL = 1014;
 const ROW = 100;
 const DONE = 101;
 
@@ -49,10 +47,7 @@ export class PlainDatabase {
       throw noMemory(lib);
     }
     database.functions.define();
-    const { capi } = lib.sqlite3;
-    // Accept double-quoted strings, which old schemas contain.
-    for (const option of [DBCONFIG_DQS_DML, DBCONFIG_DQS_DDL])
-      capi.sqlite3_db_config(database.pointer, option as never, 1, 0);
+    lib.allowQuotedStrings(database.pointer, true);
     return database;
   }
 

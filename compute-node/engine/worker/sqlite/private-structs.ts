@@ -81,8 +81,6 @@ export class ChangeCounts {
   }
 }
 
-const DBCONFIG_DQS = [1013, 1014];
-
 /**
  * Switches whether a double-quoted word that names no column is text. These are two bits of a connection's flags.
  * SQLite's own setter would make it compile all of the connection's statements again.
@@ -95,12 +93,12 @@ export class QuotedStringsSwitch {
   constructor(lib: SqliteLibrary) {
     this.#lib = lib;
     const db = openProbe(lib);
-    const wordsWith = (value: number): Int32Array => {
-      for (const option of DBCONFIG_DQS) lib.c.sqlite3__wasm_db_config_ip(db, option, value, 0);
+    const wordsWith = (isAllowed: boolean): Int32Array => {
+      lib.allowQuotedStrings(db, isAllowed);
       return new Int32Array(Uint8Array.from(lib.heap.subarray(db, db + CONNECTION_BYTES)).buffer);
     };
-    const off = wordsWith(0);
-    const changed = wordsWith(1).map((word, i) => word ^ (off[i] as number));
+    const off = wordsWith(false);
+    const changed = wordsWith(true).map((word, i) => word ^ (off[i] as number));
     lib.c.sqlite3_close_v2(db);
     const index = changed.findIndex((bits) => bits !== 0);
     assert(

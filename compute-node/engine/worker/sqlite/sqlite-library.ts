@@ -178,6 +178,7 @@ const STACK_BYTES = 4 * MIB;
 const STACK_ALIGNMENT = 16;
 const TRANSIENT: Pointer = -1;
 const STATUS_MEMORY_USED = 0;
+const DBCONFIG_DQS = { dml: 1013, ddl: 1014 } as const;
 /** SQLite's heap limit, which stays below the 2 GiB maximum of its WebAssembly memory. */
 export const MAX_HEAP_BYTES = 1.75 * GIB;
 
@@ -361,6 +362,12 @@ export class SqliteLibrary {
    */
   callback(signature: string, fn: (...args: never[]) => number): Pointer {
     return this.sqlite3.wasm.installFunction(signature, fn) as unknown as Pointer;
+  }
+
+  /** Sets whether a double-quoted word that names no column is text, as old schemas need. */
+  allowQuotedStrings(db: Pointer, isAllowed: boolean): void {
+    for (const option of Object.values(DBCONFIG_DQS))
+      this.c.sqlite3__wasm_db_config_ip(db, option, isAllowed ? 1 : 0, 0);
   }
 
   /** Returns the name of a result code, such as `SQLITE_CONSTRAINT_UNIQUE` or `SQLITE_BUSY`. */

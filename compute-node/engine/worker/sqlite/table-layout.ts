@@ -7,8 +7,6 @@ import { tokensOf } from '../../sql/tokens.ts';
 import { PlainDatabase } from './plain-database.ts';
 import type { SqliteLibrary } from './sqlite-library.ts';
 
-const DBCONFIG_DQS_DDL = 1014;
-
 /** How SQLite converts values that are stored in a column. INTEGER and NUMERIC convert identically. */
 export type Affinity = 'text' | 'numeric' | 'real' | 'none';
 
@@ -45,7 +43,6 @@ export interface TableLayout {
 export function layoutOf(lib: SqliteLibrary, table: string, sql: string, index: number): TableLayout {
   const trial = PlainDatabase.open(lib, ':memory:');
   try {
-    lib.sqlite3.capi.sqlite3_db_config(trial.pointer, DBCONFIG_DQS_DDL as never, 1, 0);
     // An imported definition may be followed by other statements, which must not run without an authorizer.
     trial.query(sql);
     const text = (query: string, ...args: SqlValue[]): string =>
