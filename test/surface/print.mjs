@@ -125,6 +125,8 @@ async function run(...args) {
 function pathsOf(value, path) {
   if (Array.isArray(value)) return [...new Set(value.flatMap((each) => pathsOf(each, `${path}[]`)))];
   if (typeof value === 'object' && value !== null) {
+    // These keys are the names of open volumes, and the backup opens a volume whenever it likes.
+    if (path === 'windows') return pathsOf(Object.values(value), path);
     return Object.entries(value).flatMap(([key, each]) =>
       pathsOf(each, path === '' ? key : `${path}.${key}`),
     );
