@@ -201,7 +201,8 @@ describe('an embedded replica', () => {
   });
 
   it('searches the changed rows for a value that libSQL would index differently, also in an overflow page', async () => {
-    const padded = (value: string): string => `json_object('pad', hex(zeroblob(4000)), 'v', json('${value}'))`;
+    const padded = (value: string): string =>
+      `json_object('pad', hex(zeroblob(4000)), 'v', json('${value}'))`;
     await create(
       'reals',
       filler(20),
@@ -215,7 +216,9 @@ describe('an embedded replica', () => {
       [105, "json_object('v', json('0.333333333333333314'))"],
       [1000, padded('0.333333333333333314')],
     ]) {
-      await run('reals', [`INSERT INTO m VALUES (${id}, ${doc}) ON CONFLICT DO UPDATE SET doc = excluded.doc`]);
+      await run('reals', [
+        `INSERT INTO m VALUES (${id}, ${doc}) ON CONFLICT DO UPDATE SET doc = excluded.doc`,
+      ]);
       await expect(replica.call('sync')).rejects.toThrow(/UNSUPPORTED.*index shown/);
       await run('reals', [`DELETE FROM m WHERE id = ${id}`]);
       await expectSynced(replica, 'reals');

@@ -55,7 +55,8 @@ export async function findDifferingIndex(
             : [{ sql: differenceQuery(table, operand), args: [] }];
         const results = await tryQueries(connection, queries, 'strong');
         // An operand can fail on rows for which the index does not compute it, or need a function that is missing.
-        for (const { error } of results) if (error && error.code !== 'SQLITE_ERROR') throw new SqlFailure(error);
+        for (const { error } of results)
+          if (error && error.code !== 'SQLITE_ERROR') throw new SqlFailure(error);
         if (results.some((result) => result.rows.length > 0))
           return `${index.slice(0, MAX_NAME_CHARS)} depends on the text of a REAL, which libSQL prints with fewer digits, so it would miss rows there`;
       }

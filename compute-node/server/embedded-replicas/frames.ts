@@ -67,7 +67,9 @@ export function logIdOf(volume: VolumeId): string {
 function firstPage({ volume, openedAtMicros }: CurrentState, data: Uint8Array): Buffer {
   const page = data.length === 0 ? emptyDatabase() : Buffer.from(data);
   page.fill(WAL_MODE, FILE_FORMAT_AT, FILE_FORMAT_AT + 2);
-  const cookie = createHash('sha256').update(`${volume} ${openedAtMicros} ${page.readUInt32BE(SCHEMA_COOKIE_AT)}`);
+  const cookie = createHash('sha256').update(
+    `${volume} ${openedAtMicros} ${page.readUInt32BE(SCHEMA_COOKIE_AT)}`,
+  );
   cookie.digest().copy(page, SCHEMA_COOKIE_AT, 0, 4);
   return page;
 }

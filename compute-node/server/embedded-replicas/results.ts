@@ -104,7 +104,10 @@ export function withoutResults(stepCount: number, error: ErrorReport | null): Me
 }
 
 /** A client that syncs until `position` sees the call's commits. */
-export function encodeExecuted({ results, isInTransaction }: Executed, position: number | null): MessageBytes {
+export function encodeExecuted(
+  { results, isInTransaction }: Executed,
+  position: number | null,
+): MessageBytes {
   const writer = new MessageWriter(24);
   if (isInTransaction) writer.uint32(2, IN_TRANSACTION);
   if (position !== null) writer.uint64(3, position);

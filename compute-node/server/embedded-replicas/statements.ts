@@ -106,7 +106,10 @@ export async function handleExecute(call: ReplicaCall, connections: ClientConnec
   });
 }
 
-async function positionAfter({ source, name }: ReplicaCall, { isInTransaction, lsn }: Executed): Promise<number | null> {
+async function positionAfter(
+  { source, name }: ReplicaCall,
+  { isInTransaction, lsn }: Executed,
+): Promise<number | null> {
   if (isInTransaction || lsn === NO_LSN) return null;
   return source.positionAfter(name, lsn).catch((error: unknown) => {
     throw outcomeUnknown(error);

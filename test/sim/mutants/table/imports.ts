@@ -40,8 +40,16 @@ export const IMPORTS: readonly Mutant[] = [
     arena: 'tests',
     hint: { file: REPLICAS, title: 'after all disks were put back' },
     edits: [
-      { file: POSITION, find: '(!directory.level.hasNewFormats) return current', replace: '(true) return current' },
-      { file: POSITION, find: '(!directory.level.hasNewFormats) return pointAt', replace: '(true) return pointAt' },
+      {
+        file: POSITION,
+        find: '(!directory.level.hasNewFormats) return current',
+        replace: '(true) return current',
+      },
+      {
+        file: POSITION,
+        find: '(!directory.level.hasNewFormats) return pointAt',
+        replace: '(true) return pointAt',
+      },
     ],
   },
   {
