@@ -44,7 +44,7 @@ describe('an encrypted data directory', () => {
     expect(await formats()).toEqual([1_012, 1_012]);
     const again = await openDataDirectory(path, NODE, { keys: OLD, highest: 12 });
     expect([again.format, again.vault !== null]).toEqual([12, true]);
-    await expect(openDataDirectory(path, NODE, { keys: OLD })).rejects.toThrow(/format 12/);
+    await expect(openDataDirectory(path, NODE, { keys: OLD, highest: 11 })).rejects.toThrow(/format 12/);
   });
 
   it('is refused without its key, or with another, and nothing in it is written to', async () => {
