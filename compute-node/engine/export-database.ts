@@ -1,12 +1,13 @@
 /**
  * Streams a volume's database at one read point as the bytes of a SQLite file. Pages come directly from
- * storage, bypassing the SQL worker, with several requests in flight.
+ * storage, bypassing the SQL worker, with several requests in flight. What SQLite no longer uses is cleared.
  */
 import { PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
 import { type Lsn, toPageNumber } from '../../src/log/lsn.ts';
 import type { PageVersion } from '../../src/messages/pages.ts';
 import type { VolumeLog } from '../log/volume-log.ts';
 import type { TransferProgress } from './api.ts';
+import { LivePages } from './database-file/live-pages.ts';
 import { databasePages } from './database-file/sqlite-header.ts';
 
 const PAGES_PER_READ = 64;
@@ -24,6 +25,7 @@ export async function* exportPages(
   const [first] = await volume.readPages(at, [toPageNumber(1)]);
   if (first === undefined || first.data.length === 0) return;
   const pages = databasePages(first.data);
+  const live = await LivePages.open((wanted) => volume.readPages(at, wanted), first.data);
   const totalBytes = pages * PAGE_SIZE_BYTES;
   const reads: Promise<readonly PageVersion[]>[] = [];
   let requested = 0;
@@ -39,7 +41,7 @@ export async function* exportPages(
   };
   while (given < pages) {
     while (requested < pages && reads.length < READS_IN_FLIGHT) request();
-    const versions = await (reads.shift() as Promise<readonly PageVersion[]>);
+    const versions = await live.clean(await (reads.shift() as Promise<readonly PageVersion[]>));
     const chunk = new Uint8Array(versions.length * PAGE_SIZE_BYTES);
     versions.forEach(({ data }, i) => {
       chunk.set(data, i * PAGE_SIZE_BYTES);

@@ -12,6 +12,8 @@ import { HEADER_BYTES, u16, u32 } from './sqlite-header.ts';
 const TYPE = { indexInterior: 0x02, tableInterior: 0x05, indexLeaf: 0x0a, tableLeaf: 0x0d } as const;
 const LEAF_HEADER_BYTES = 8;
 const INTERIOR_HEADER_BYTES = 12;
+/** The header of a free block. A smaller cell is padded to this size, so that it can become one. */
+const MIN_BLOCK_BYTES = 4;
 
 /**
  * The limits on the payload bytes that a cell stores in its own page: the maximum in a table leaf, the
@@ -182,12 +184,60 @@ export class BtreePage {
     const otherData = other.data;
     const start = this.#bodyAt(index);
     const shift = other.#bodyAt(otherIndex) - start;
-    const sizeBytes = smallVarint(data, start);
-    const local = localBytes(sizeBytes, this.hasRowids);
-    const end = this.#payloadAt(start) + local + (local < sizeBytes ? 4 : 0);
+    const end = this.#cellEnd(index);
     if (!(end <= PAGE_SIZE_BYTES)) throw damaged(this.page);
     for (let at = start; at < end; at += 1) if (data[at] !== otherData[at + shift]) return false;
     return true;
+  }
+
+  /** Returns the payloads that continue in overflow pages. A malformed page has none. */
+  longPayloads(): Payload[] {
+    const maxLocal = this.hasRowids ? MAX_TABLE_LOCAL : MAX_INDEX_LOCAL;
+    const long: Payload[] = [];
+    const isRead = unlessDamaged(() => {
+      for (let index = 0; this.hasPayloads && index < this.cellCount; index += 1)
+        if (smallVarint(this.data, this.#bodyAt(index)) > maxLocal) long.push(this.cell(index));
+      return true;
+    });
+    return isRead ? long : [];
+  }
+
+  /**
+   * Returns a copy with zeros in the gap before the cells, in the free blocks and in the fragments. Returns null unless
+   * those and the cells add up to the page.
+   */
+  withoutUnusedSpace(): Uint8Array | null {
+    if (!this.#hasValidOffsets()) return null;
+    const { data } = this;
+    const header = headerAt(this.page);
+    const [pointersEnd, cellsAt] = [this.#pointersAt + 2 * this.cellCount, u16(data, header + 5)];
+    const fragmentBytes = data[header + 7] as number;
+    const copy = new Uint8Array(data).fill(0, pointersEnd, cellsAt);
+    // Nothing lists the fragments, so a page that has some is filled cell by cell.
+    if (fragmentBytes > 0) copy.fill(0, cellsAt);
+    let bytes = cellsAt + fragmentBytes;
+    for (let at = u16(data, header + 1); at !== 0; at = u16(data, at)) {
+      const sizeBytes = u16(data, at + 2);
+      bytes += sizeBytes;
+      if (at < cellsAt || sizeBytes < MIN_BLOCK_BYTES || bytes > PAGE_SIZE_BYTES) return null;
+      copy.fill(0, at, at + sizeBytes).set(data.subarray(at, at + MIN_BLOCK_BYTES), at);
+    }
+    for (let index = 0; index < this.cellCount; index += 1) {
+      const [start, end] = [this.#offset(index), this.#cellEnd(index)];
+      if (start < cellsAt) return null;
+      if (fragmentBytes > 0) copy.set(data.subarray(start, end), start);
+      if (end < start + MIN_BLOCK_BYTES) copy.fill(0, end, start + MIN_BLOCK_BYTES);
+      bytes += Math.max(end - start, MIN_BLOCK_BYTES);
+    }
+    return bytes === PAGE_SIZE_BYTES ? copy : null;
+  }
+
+  #cellEnd(index: number): number {
+    const start = this.#bodyAt(index);
+    if (!this.hasPayloads) return skipVarint(this.data, start);
+    const sizeBytes = smallVarint(this.data, start);
+    const local = localBytes(sizeBytes, this.hasRowids);
+    return this.#payloadAt(start) + local + (local < sizeBytes ? 4 : 0);
   }
 
   #hasValidOffsets(): boolean {

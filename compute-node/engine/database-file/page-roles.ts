@@ -6,7 +6,8 @@ import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import { kindOfPage } from './btree-page.ts';
 import { u32 } from './sqlite-header.ts';
 
-const FIRST_TRUNK_AT = 32;
+/** The number of free pages follows this header field. */
+export const FIRST_TRUNK_AT = 32;
 /** This header field is 0 unless the database has auto_vacuum, and therefore pointer maps. */
 const LARGEST_ROOT_AT = 52;
 /** The distance between pointer map pages. Each has five bytes for every page up to the next one. */

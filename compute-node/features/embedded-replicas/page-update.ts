@@ -8,12 +8,14 @@
  * 2. If the earlier state is unknown or no longer retained, the update has all pages.
  * 3. There is no update to a state whose schema a replica cannot parse (client-syntax.ts), or with an index that it
  *    would compute differently (differing-indexes.ts).
+ * 4. The pages have no unused bytes, and an update has each page in which other bytes are in use than before (live-pages.ts).
  */
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import { type PageNumber, toPageNumber } from '../../../src/log/lsn.ts';
 import { readEntries } from '../diff/identity/stored-schema.ts';
 import { pagesBetween } from '../diff/pages-between.ts';
 import { openLog } from '../diff/point-pages.ts';
+import { LivePages } from '../../engine/database-file/live-pages.ts';
 import {
   databasePages,
   LOCK_BYTE_PAGE,
@@ -58,6 +60,7 @@ export interface EarlierState {
 }
 
 const NOTHING: EarlierState = { databasePages: 0, changed: new Set() };
+const NO_PAGE = new Uint8Array();
 
 export async function openPageUpdate(
   context: ComputeContext,
@@ -65,6 +68,7 @@ export async function openPageUpdate(
   position: number | null,
   checked: CheckedSchemas,
   timelines: Pick<TimelinesOnNode, 'openPoint'>,
+  owners: Map<string, number>,
 ): Promise<PageUpdate> {
   const { name, point } = current;
   const log = openLog(context, current);
@@ -81,7 +85,12 @@ export async function openPageUpdate(
   };
   try {
     hold(HOLD_MS);
-    const [first, earlier] = await Promise.all([firstPage(log), earlierState(context, current, position)]);
+    const first = await firstPage(log);
+    const live = await LivePages.open(read, first ?? NO_PAGE, {
+      get: (page) => owners.get(`${point.volume} ${page}`),
+      set: (page, owner) => owners.set(`${point.volume} ${page}`, owner),
+    });
+    const earlier = await earlierState(context, current, position, live);
     const size = sizeOf(first);
     const { count, pages } = pagesToSend(earlier, size);
     const indexes = first === null ? [] : (await checkSchema(context, checked, current, first, read)).indexes;
@@ -91,7 +100,12 @@ export async function openPageUpdate(
       const rows = isSmall ? rowsOnPages(await read([...pages()]), size) : null;
       await checkIndexes(context, timelines, current, indexes, rows);
     }
-    return { databasePages: size, pageCount: count, read: () => readAhead(pages(), read), close };
+    async function* readLive(): AsyncGenerator<readonly Page[]> {
+      // The previous release would not send a cleared page again when it returns to use with its stored bytes.
+      const mayClear = context.directory.level.hasNewFormats;
+      for await (const stored of readAhead(pages(), read)) yield mayClear ? live.clean(stored) : stored;
+    }
+    return { databasePages: size, pageCount: count, read: readLive, close };
   } catch (error) {
     close();
     throw error;
@@ -172,6 +186,7 @@ async function earlierState(
   context: ComputeContext,
   current: ResolvedPoint,
   position: number | null,
+  live: LivePages,
 ): Promise<EarlierState> {
   const earlier = position === null ? null : await pointOfPosition(context, current, position);
   if (earlier === null) return NOTHING;
@@ -179,9 +194,11 @@ async function earlierState(
   try {
     const [first, changed] = await Promise.all([firstPage(log), pagesBetween(context, earlier, current)]);
     if (first === null || changed === null) return NOTHING;
-    return { databasePages: sizeOf(first), changed, schemaKey: schemaKeyOf(earlier, first) };
+    const before = await LivePages.open((pages) => log.readPages(log.vdl, pages), first);
+    const differing = await live.differingFrom(before, changed);
+    return { databasePages: sizeOf(first), changed: differing, schemaKey: schemaKeyOf(earlier, first) };
   } catch (error) {
-    if (isTidemarkError(error, 'GONE') || isTidemarkError(error, 'CUT')) return NOTHING;
+    if (isTidemarkError(error) && ['GONE', 'CUT', 'CORRUPT'].includes(error.code)) return NOTHING;
     throw error;
   } finally {
     void log.close();

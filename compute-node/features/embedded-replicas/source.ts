@@ -1,3 +1,4 @@
+import { BoundedMap } from '../../../src/base/bounded-map.ts';
 import type { Lsn } from '../../../src/log/lsn.ts';
 import { headRun } from '../../../src/timeline/visibility.ts';
 import type { ComputeNodes } from '../../cluster/io/compute-nodes.ts';
@@ -10,12 +11,16 @@ import { positionOf } from './position.ts';
 
 type Timelines = Pick<TimelinesOnNode, 'resolveKept' | 'settings' | 'openPoint'>;
 
+/** About 10 MB. Each hint spares a sync the search for the row that an overflow page belongs to. */
+const MAX_OWNER_HINTS = 100_000;
+
 export class ReplicaSourceOnNode implements ReplicaSource {
   readonly clients: ClientRegister;
   closeIdleConnections = async (_name: string): Promise<void> => {};
   readonly #context: ComputeContext;
   readonly #timelines: Timelines;
   readonly #checkedSchemas: CheckedSchemas = new Map();
+  readonly #owners = new BoundedMap<string, number>(MAX_OWNER_HINTS);
 
   constructor(context: ComputeContext, timelines: Timelines, computeNodes: ComputeNodes) {
     const { registers, metadata } = context.directory;
@@ -39,6 +44,7 @@ export class ReplicaSourceOnNode implements ReplicaSource {
           position,
           this.#checkedSchemas,
           this.#timelines,
+          this.#owners,
         );
         return { ...update, read: () => this.#whileUnblocked(name, update.read()) };
       },

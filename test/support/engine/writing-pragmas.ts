@@ -86,7 +86,6 @@ export function everyStatement(plain: PlainDatabase): readonly string[] {
       'box',
       "doc('word')",
       'dbstat',
-      'sqlite_dbpage',
       'sqlite_stmt',
       "json_each('[1]')",
       "json_tree('[1]')",

@@ -7,7 +7,6 @@
  * Invariant: a statement runs outside defensive mode only if it cannot write a real shadow table or raw pages.
  */
 import type { SqlFailure } from '../../api.ts';
-import { isSameName } from '../../sql/names.ts';
 import { tokensOf } from '../../sql/tokens.ts';
 import { triggerOf } from '../../sql/trigger-definition.ts';
 import { shadowOwners } from '../../sql/virtual-table-definition.ts';
@@ -77,9 +76,7 @@ export class FalseShadowTables {
         .filter(({ type }) => type === 'trigger')
         .flatMap(({ sql }) => triggerOf(sql).statements.map(({ written }) => written)),
     ];
-    const isProtected = (name: string): boolean =>
-      ownerOf(name) !== null || isSameName(name, 'sqlite_dbpage');
-    if (targets.some((name) => name != null && isProtected(name))) throw failure;
+    if (targets.some((name) => name != null && ownerOf(name) !== null)) throw failure;
     return this.#undefended(() => step(statement));
   }
 

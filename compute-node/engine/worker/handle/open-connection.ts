@@ -72,6 +72,8 @@ export function openConnection(
   c.sqlite3_extended_result_codes(database, 1);
   c.sqlite3__wasm_db_config_pii(database, DBCONFIG_LOOKASIDE, 0, 0, 0);
   lib.allowQuotedStrings(database, true);
+  // This table would show the deleted rows in free pages.
+  lib.withString('sqlite_dbpage', (name) => c.sqlite3_create_module(database, name, 0, 0));
   c.sqlite3_set_authorizer(database, authorizerCallback, client.id);
   c.sqlite3_progress_handler(database, progressInstructions ?? PROGRESS_OPS, progressCallback, client.id);
   c.sqlite3_limit(database, LIMIT.length, Math.min(limits.maxRowBytes, MAX_LENGTH_BYTES));

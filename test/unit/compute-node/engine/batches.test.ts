@@ -571,7 +571,8 @@ describe('policy', () => {
     }
     expect(h.errorOf(c, "SELECT load_extension('x')")).not.toBe(null);
     expect(h.errorOf(c, "UPDATE sqlite_schema SET sql = 'x'")).not.toBe(null);
-    expect(h.errorOf(c, 'UPDATE sqlite_dbpage SET data = zeroblob(4096) WHERE pgno = 1')).not.toBe(null);
+    for (const sql of ['SELECT data FROM sqlite_dbpage', 'CREATE VIRTUAL TABLE temp.raw USING sqlite_dbpage'])
+      expect(h.errorOf(c, sql)?.message).toContain('no such');
   });
 
   it('answers PRAGMAs about files with their only possible value', async () => {

@@ -35,7 +35,6 @@ const MODULES: Readonly<Record<string, readonly string[]>> = {
   rtree_i32: rtree('grid'),
   vector_top_k: ["SELECT body FROM vector_top_k('near', '[1, 9]', 3) JOIN t USING (id)"],
   dbstat: ["SELECT path, ncell FROM dbstat WHERE name = 't'"],
-  sqlite_dbpage: ['SELECT pgno, length(data) FROM sqlite_dbpage WHERE pgno < 20'],
   bytecode: ["SELECT opcode FROM bytecode('SELECT * FROM box, doc')"],
   tables_used: ["SELECT name FROM tables_used('SELECT * FROM t, grid')"],
   // Its counters show the work that SQLite has done, which includes the interrupted attempts.

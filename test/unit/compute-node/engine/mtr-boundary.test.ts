@@ -1,5 +1,6 @@
 /** Tests which changes become an MTR and which never do. */
 import { describe, expect, it } from 'vitest';
+import { toPageNumber } from '../../../../src/log/lsn.ts';
 import { CoreHarness } from '../../../support/engine/core-harness.ts';
 import { hasStockSqlite, stockQuery } from '../../../support/sqlite/stock-sqlite.ts';
 
@@ -124,8 +125,10 @@ describe('the MTR boundary', () => {
     );
     h.ok(c, 'BEGIN', 'CREATE TABLE z AS SELECT zeroblob(300000)', 'DELETE FROM z', 'COMMIT');
     const reader = h.connect();
-    const count = "SELECT count(*) FROM sqlite_dbpage WHERE instr(data, CAST('secret' AS BLOB))";
-    expect(h.rows(reader, count)).toEqual([[0n]]);
+    const length = Number(h.rows(reader, 'PRAGMA page_count')[0]?.[0]);
+    const all = Array.from({ length }, (_, at) => toPageNumber(at + 1));
+    const pages = await h.volume.readPages(h.volume.headLsn, all);
+    expect(pages.filter(({ data }) => Buffer.from(data).includes('secret'))).toEqual([]);
     expect(h.rows(reader, 'PRAGMA integrity_check')).toEqual([['ok']]);
   });
 
