@@ -18,6 +18,7 @@ import type { CliContext } from '../terminal/context.ts';
 import { durationMs, lifetimeMs, pointInTimeText } from '../terminal/points-in-time.ts';
 import { ProgressBar } from '../terminal/progress.ts';
 import { printableJson, printableLine } from '../terminal/width.ts';
+import { collect } from './repeated-option.ts';
 import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
 import { locate, printedUrl } from '../../client/remote/locate.ts';
 
@@ -34,7 +35,9 @@ interface DropFlags extends TimelineFlags {
 interface CloneFlags extends TimelineFlags {
   readonly expiresIn?: string;
   readonly reset?: boolean;
+  readonly yes?: boolean;
   readonly mask?: string;
+  readonly accept?: string[];
   readonly encoding?: string;
 }
 
@@ -54,7 +57,13 @@ export function addTimelineCommands(program: Command, context: CliContext): void
       'drop the clone after this long, such as 2h or 7d, unless it has clones or snapshots',
     )
     .option('--reset', 'if NEW exists and was made from SOURCE, replace it under the same URL')
+    .option('--yes', 'reset a volume without an expiry, and skip the confirmation prompt')
     .option('--mask <FILE>', 'make a full copy instead, and run this SQL on it before any client can connect')
+    .option(
+      '--accept <TABLE.COLUMN>',
+      'place that may keep values which the mask has removed; repeatable',
+      collect,
+    )
     .option('--encoding <NAME>', "encoding of the mask's file, if it is not UTF-8")
     .option('--json', 'print JSON')
     .action((source: string, name: string, flags: CloneFlags) => clone(source, name, flags, context));
@@ -130,20 +139,27 @@ export function addTimelineCommands(program: Command, context: CliContext): void
 async function clone(source: string, name: string, flags: CloneFlags, context: CliContext): Promise<void> {
   checkVolume(splitPointInTime(source).name);
   checkVolume(name);
+  const { reset, accept } = flags;
+  if (accept !== undefined && flags.mask === undefined)
+    throw new TidemarkError('BAD_REQUEST', '--accept needs --mask');
   const target = await locate(targetOf(flags, context));
   const client = new TimelinesClient(target);
   const expiresInMs = flags.expiresIn === undefined ? undefined : lifetimeMs(flags.expiresIn);
   const body = { source, name, expiresInMs };
+  const question = `Reset volume ${name} to ${source}? Only a backup can restore its rows and its history.`;
+  const mustAsk = reset === true && flags.yes !== true && (await client.isPermanent(name));
+  if (mustAsk && !(await isConfirmed(context, question))) {
+    context.stdout.write('Nothing was reset.\n');
+    return;
+  }
   const made: Clone & Partial<Preview> =
     flags.mask !== undefined
       ? await maskedClone(
           client,
-          { ...body, reset: flags.reset, mask: await readMask(flags.mask, flags.encoding ?? null) },
+          { ...body, reset, accept, mask: await readMask(flags.mask, flags.encoding ?? null) },
           context,
         )
-      : await (flags.reset === true
-          ? client.reset(body)
-          : client.clone(source, name, expiresInMs ?? undefined));
+      : await (reset === true ? client.reset(body) : client.clone(source, name, expiresInMs ?? undefined));
   const { from, expiresAtMicros } = made;
   const [kind, sharing] =
     flags.mask === undefined

@@ -34,6 +34,14 @@ export class TimelinesClient {
     return this.#change('POST /-/clones', { body: { source, name, expiresInMs, purpose } });
   }
 
+  /** Returns true if the volume exists and has no expiry. */
+  async isPermanent(name: string): Promise<boolean> {
+    const { volumes } = await this.#admin.call('GET /-/tree', {
+      query: { pattern: name, limit: 1, sizes: false },
+    });
+    return volumes.some((volume) => volume.name === name && volume.expiresAtMicros === undefined);
+  }
+
   /** Creates a clone or resets it. */
   reset(body: Omit<BodyOf<'POST /-/clones'>, 'reset'>): Promise<Preview> {
     return this.#change('POST /-/clones', { body: { ...body, reset: true } });

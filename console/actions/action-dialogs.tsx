@@ -121,7 +121,9 @@ function CloneVolume({ volume, at, reset: toReset }: Of<'clone'>) {
   const [name, setName] = useState(toReset ?? '');
   const [reset, setReset] = useState(toReset !== undefined);
   const [mask, setMask] = useState('');
+  const [accepted, setAccepted] = useState('');
   const isMasked = mask.trim() !== '';
+  const accept = accepted.split(',').flatMap((place) => place.trim() || []);
   const { all, isSettled } = useVolumes(reset ? [name] : []);
   const isReplacing = reset && all.some((known) => known.name === name);
   const source = at === null ? volume : `${volume}@${at}`;
@@ -132,11 +134,11 @@ function CloneVolume({ volume, at, reset: toReset }: Of<'clone'>) {
       isReady={NAME.test(name) && isSettled}
       isDangerous={isReplacing}
       nameToType={isReplacing ? name : undefined}
-      command={`tidemark clone ${quoted(source)} ${name || 'NAME'}${reset ? ' --reset' : ''}${isMasked ? ' --mask mask.sql' : ''}`}
+      command={`tidemark clone ${quoted(source)} ${name || 'NAME'}${reset ? ' --reset' : ''}${isMasked ? [' --mask mask.sql', ...accept.map(quoted)].join(' --accept ') : ''}`}
       onClose={closeAction}
       act={async () => {
         const body = { source, name, reset };
-        const made = await (isMasked ? admin.maskedClone({ ...body, mask }) : admin.clone(body));
+        const made = await (isMasked ? admin.maskedClone({ ...body, mask, accept }) : admin.clone(body));
         await refreshVolumes();
         reloadData();
         notify(`${made.wasReset ? 'Reset' : 'Cloned'} ${name} from ${source}`);
@@ -164,6 +166,12 @@ function CloneVolume({ volume, at, reset: toReset }: Of<'clone'>) {
           onInput={(event) => setMask(event.currentTarget.value)}
         />
       </label>
+      {isMasked && (
+        <label class="labelled">
+          Accept leftovers in (optional): TABLE.COLUMN, separated by commas
+          <input class="field" value={accepted} onInput={(event) => setAccepted(event.currentTarget.value)} />
+        </label>
+      )}
     </ActionDialog>
   );
 }

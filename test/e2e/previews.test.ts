@@ -216,7 +216,7 @@ it('serves the clients of both nodes throughout resets, and their tokens and rep
     }),
   );
   const resets = (async () => {
-    expect(await shell('tidemark clone main pr-busy --reset', branch)).toContain('pr-busy was reset');
+    expect(await shell('tidemark clone main pr-busy --reset --yes', branch)).toContain('pr-busy was reset');
     const racing = ['compute-1', 'compute-2', 'compute-2'].map((node) =>
       request('-/clones', body, branch, node),
     );
@@ -262,15 +262,6 @@ async function leaksOf(volume: string, startLsn: number) {
         if (text.includes('the-last-row')) return text;
       }
       throw new Error(text);
-    },
-    'free pages': async () => {
-      const file = await bytesAt(`-/volumes/${volume}/database`);
-      const pageAt = (at: number) => file.subarray((at - 1) * 4_096, at * 4_096);
-      const free = [];
-      for (let trunk = file.readUInt32BE(32); trunk !== 0; trunk = pageAt(trunk).readUInt32BE(0))
-        for (let i = 0; i < pageAt(trunk).readUInt32BE(4); i += 1)
-          free.push(pageAt(pageAt(trunk).readUInt32BE(8 + 4 * i)));
-      return free;
     },
     'full-text index': async () =>
       (await query(volume, `SELECT rowid FROM search('${SECRET}')`)).length > 0 ? SECRET : '',

@@ -368,6 +368,9 @@ it('leaves nothing behind when a mask fails or is aborted', async () => {
   await expect(reset('main', 'failing', { mask: `${MASK}; DELETE FROM nowhere` })).rejects.toThrow(
     'no such table',
   );
+  const leaky = `CREATE TABLE kept AS SELECT v FROM t; ${MASK}`;
+  await expect(reset('main', 'failing', { mask: leaky })).rejects.toThrow('table kept (v) still has');
+  await reset('main', 'accepting', { mask: leaky, accept: ['kept.v'] });
   await expect(reset('main', 'failing-too', { mask: '-- nothing' })).rejects.toThrow('no statements');
   await expect(reset('main', 'failing-too', { mask: `SELECT 1;\0${MASK}` })).rejects.toThrow('NUL');
   const endless = 'WITH n(i) AS (SELECT 1 UNION ALL SELECT i FROM n) SELECT count(*) FROM n';

@@ -50,6 +50,8 @@ export interface MaskObserver {
   readonly signal: AbortSignal;
 }
 
+type Mask = Pick<MaskSetup, 'sql' | 'accepted'>;
+
 interface MaskedCopy {
   readonly volume: VolumeId;
   readonly warnings: readonly string[];
@@ -69,8 +71,9 @@ export class MaskedCopies {
     for (const copy of this.#running) copy.abort(interrupted());
   }
 
-  /** Rejects with BAD_REQUEST if the mask fails, and with OVERLOADED, TOO_LARGE, IO_ERROR or INTERRUPTED. */
-  async make(from: ResolvedPoint, name: string, sql: string, watch?: MaskObserver): Promise<MaskedCopy> {
+  /** Rejects with BAD_REQUEST if the mask fails or leaves removed values, and with OVERLOADED, TOO_LARGE, IO_ERROR or INTERRUPTED. */
+  async make(from: ResolvedPoint, name: string, mask: Mask, watch?: MaskObserver): Promise<MaskedCopy> {
+    const { sql } = mask;
     if (statementsIn(sql).next().done === true) {
       throw new TidemarkError('BAD_REQUEST', 'the mask has no statements', {
         nextStep: 'Write the UPDATE or DELETE statements that remove the private values.',
@@ -100,13 +103,13 @@ export class MaskedCopies {
       watch?.onProgress(progress);
     };
     try {
-      return await this.#copy(from, name, sql, { onProgress, signal: aborter.signal });
+      return await this.#copy(from, name, mask, { onProgress, signal: aborter.signal });
     } finally {
       this.#running.delete(aborter);
     }
   }
 
-  async #copy(from: ResolvedPoint, name: string, sql: string, watch: MaskObserver): Promise<MaskedCopy> {
+  async #copy(from: ResolvedPoint, name: string, mask: Mask, watch: MaskObserver): Promise<MaskedCopy> {
     const { directory } = this.#context;
     const { scratchLimits } = this.#options;
     const { foreignKeys, maxBytes } = await directory.settings.read(from.point.volume);
@@ -115,7 +118,7 @@ export class MaskedCopies {
       const path = join(folder.path, 'original.sqlite');
       const original = { path, ...(await this.#export(from, path, watch)) };
       const masked = { path: join(folder.path, 'masked.sqlite'), key: newScratchKey() };
-      const setup = { kind: 'mask', original, masked, sql, foreignKeys, scratchLimits } as const;
+      const setup = { kind: 'mask', original, masked, ...mask, foreignKeys, scratchLimits } as const;
       const { pages, warnings } = await this.#mask(setup, watch);
       if (maxBytes != null && pages * PAGE_SIZE_BYTES > Math.max(maxBytes, original.sizeBytes)) {
         throw new TidemarkError(

@@ -41,7 +41,7 @@ export interface Preview extends Clone {
   readonly startLsn: Lsn;
   /** True if the volume has replaced another. */
   readonly wasReset: boolean;
-  /** Sentences about original values that a masked volume may still have, and about a maximum size that stays. */
+  /** Sentences about emptied indexes, the copies of an unmasked predecessor, and a maximum size that stays. */
   readonly warnings: readonly string[];
 }
 
@@ -97,7 +97,7 @@ export class Previews {
   ): Promise<Preview> {
     const context = this.#context;
     const { name } = target;
-    const { mask } = choices;
+    const { mask, accept: accepted = [] } = choices;
     let old = await this.#replaced(target, choices);
     const from = await context.timelines
       .resolveKept(source.name, source.pointInTime)
@@ -112,7 +112,7 @@ export class Previews {
           ...(await context.timelines.cloneAt(from, name, { isUnnamed: true, isExact: namesLsn(source) })),
           warnings: [],
         }
-      : { ...(await this.#copies.make(from, name, mask, watch)), from };
+      : { ...(await this.#copies.make(from, name, { sql: mask, accepted }, watch)), from };
     const named = await context.directory.records.read(volume);
     if (named === null) throw creationTimedOut(name);
     const keepers: KeptSnapshot[] = [];

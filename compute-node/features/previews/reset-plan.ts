@@ -26,6 +26,8 @@ export interface PreviewChoices {
   readonly reset: boolean;
   /** The SQL that masks the copy. If absent, the preview is a clone. */
   readonly mask?: string | undefined;
+  /** The places in which the masked copy may keep removed values. */
+  readonly accept?: readonly string[] | undefined;
   /** Null means no expiry. If absent, a reset renews the expiry that the volume has. */
   readonly expiresInMs?: number | null | undefined;
   /** Null means no maximum size. If absent, a reset keeps one that was set for the volume. */

@@ -10,7 +10,7 @@ import type { Preview } from '../../features/previews/previews.ts';
 import type { PreviewChoices } from '../../features/previews/reset-plan.ts';
 import type { ResolvedPointInTime, Clone } from '../../timelines/api.ts';
 import { requireVolume } from '../access/require.ts';
-import { count, maxSize, offByDefault, oneOf, text } from './body.ts';
+import { count, maxSize, offByDefault, oneOf, text, texts } from './body.ts';
 import { bad } from './http.ts';
 import { createUnlessOwn } from '../access/own-volumes.ts';
 import { withProgress } from './progress-lines.ts';
@@ -58,7 +58,7 @@ export const TIMELINE_ROUTES = {
   'POST /-/masked-clones': route({
     what: 'creates a masked copy, or [resets](../guides/previews.md#roles) one',
     need: { body: { source: 'read', name: 'branch' } },
-    body: v.object({ ...CLONE, mask: text }),
+    body: v.object({ ...CLONE, mask: text, accept: texts }),
     forward: 'primary',
     handle: (context) =>
       withProgress<MaskProgress, Preview>(

@@ -11,25 +11,45 @@ import { newScratchKey, receiveScratch } from '../../../src/adapters/encryption/
 export const numbers = (count: number) =>
   `WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < ${count})`;
 
-/** Returns the masked copy, and the source after the same mask in the other SQLite. */
-export async function mask(schema: string, sql: string, removedValuesBytes?: number) {
+/**
+ * Returns the masked copy, and the source after the same mask in the other SQLite. `findings` are those of the first
+ * attempt. Each further attempt accepts what the refusal before it has named.
+ */
+export async function mask(
+  schema: string,
+  sql: string,
+  removedValuesBytes?: number,
+  accepted: string[] = [],
+) {
   const folder = mkdtempSync(join(tmpdir(), 'tidemark-masks-'));
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const path = join(folder, 'source.db');
   const plain = new Database(path);
   plain.exec(`PRAGMA secure_delete=OFF; PRAGMA synchronous=OFF; ${schema}`);
-  const original = { path: `${path}.in`, ...(await receiveScratch(createReadStream(path), `${path}.in`)) };
   const masked = { path: `${path}.out`, key: newScratchKey() };
   const scratchLimits = { tempDirectory: folder, tempBytes: null };
-  const setup = {
-    kind: 'mask',
-    original,
-    masked,
-    sql,
-    foreignKeys: true,
-    scratchLimits,
-  } as const;
-  const result = await maskDatabase(setup, null, removedValuesBytes);
+  const attempt = async () => {
+    for (const end of ['in', 'out']) rmSync(`${path}.${end}`, { force: true });
+    const original = { path: `${path}.in`, ...(await receiveScratch(createReadStream(path), `${path}.in`)) };
+    const setup = {
+      kind: 'mask',
+      original,
+      masked,
+      sql,
+      accepted,
+      foreignKeys: true,
+      scratchLimits,
+    } as const;
+    return maskDatabase(setup, null, removedValuesBytes);
+  };
+  let result = await attempt();
+  const [, found] = (result.kind === 'refused' && /reveal private values: (.*)/s.exec(result.message)) || [];
+  while (result.kind === 'refused' && result.nextStep.includes('--accept')) {
+    const names = [...result.nextStep.matchAll(/--accept ([\w.:]*\w)/g)].map(([, name]) => name!);
+    expect(names.filter((name) => !accepted.includes(name))).not.toEqual([]);
+    accepted.push(...names);
+    result = await attempt();
+  }
   if (result.kind === 'refused') throw new Error(`${result.code}: ${result.message}`);
   const pages = await openPages(masked.path, masked.key);
   const bytes = Buffer.from(await pages.read(1, result.pages));
@@ -43,6 +63,7 @@ export async function mask(schema: string, sql: string, removedValuesBytes?: num
     bytes,
     plainBytes: readFileSync(path),
     warnings: result.warnings,
+    findings: found?.split('; ') ?? [],
     rows: (query: string) => rows(copy, query),
     expectSame: (query: string) => expect(rows(copy, query), query).toEqual(rows(plain, query)),
   };

@@ -3,10 +3,12 @@
  * so it does not matter how a value was removed or copied. Only the user can say whether a leftover is private.
  *
  * Invariants:
- * 1. If a table still has a distinctive removed value, a warning names that table, or says what was not searched.
- * 2. No warning has a value, because warnings end up in logs.
+ * 1. If a table still has a distinctive removed value, a finding names that table or says what was not searched, unless
+ *    the user has accepted that very place.
+ * 2. No finding has a value, because errors end up in logs.
  */
 import { MIB } from '../../../../src/base/limits.ts';
+import { foldName } from '../../sql/names.ts';
 import type { PlainDatabase } from '../sqlite/plain-database.ts';
 import { isNumericKey, type RemovedValue, RemovedValues, type SourceColumn } from './removed-values.ts';
 import {
@@ -32,6 +34,8 @@ const MAX_RARE_CELLS = 2;
 /** A value of this length is a copy even if digits or letters adjoin it. */
 const MIN_UNMISTAKABLE_BYTES = 12;
 const MAX_LISTED_NAMES = 8;
+/** Each pass over the database searches for one share of the removed values. This allows 32 passes. */
+const MAX_HALVINGS = 5;
 
 /**
  * Says how much a match proves. One match of a distinctive value is a leftover. Short values count if a column has most
@@ -45,51 +49,77 @@ export interface MaskTrace {
   readonly flows: TriggerFlows;
 }
 
+/** Something that the masked database may still reveal. */
+export interface Finding {
+  readonly text: string;
+  /** The names with which a user accepts it. */
+  readonly names: readonly string[];
+}
+
 /** `db` is a connection to the masked database, with the earlier state attached as `UNMASKED`. */
 export function findLeftovers(
   db: PlainDatabase,
   { renames, flows }: MaskTrace,
+  accepted: readonly string[],
   budgetBytes: number,
-): readonly string[] {
-  const warnings = new Set<string>();
+): readonly Finding[] {
+  const findings = new Map<string, Finding>();
+  const isAccepted = (name: string): boolean => accepted.some((one) => foldName(one) === foldName(name));
+  const report = (text: string, ...names: string[]): void => {
+    if (!names.every(isAccepted)) findings.set(text, { text, names });
+  };
+  const unaccepted = (table: PairedTable): readonly PairedColumn[] =>
+    table.columns.filter((column) => !isAccepted(nameOf(table, column)));
+  const reportIn = (table: PairedTable, columns: readonly PairedColumn[], what: string): void =>
+    report(`table ${table.name} (${listOf(columns)}) ${what}`, ...columns.map((one) => nameOf(table, one)));
   const forEach = (tables: readonly PairedTable[], work: (table: PairedTable) => void): void => {
     for (const table of tables) {
       if (failureOf(() => work(table)) !== null)
-        warnings.add(
-          `table ${table.name} was not checked for copies of removed values, because Tidemark cannot read it`,
-        );
-      if (table.hasCutValues)
-        warnings.add(
-          `table ${table.name} has values of which only the first ${MAX_CELL_BYTES / MIB} MiB were checked for copies`,
-        );
+        report(`table ${table.name} was not searched, because Tidemark cannot read it`, table.name);
+      const cut = unaccepted(table).filter(({ hasCutValues }) => hasCutValues);
+      reportIn(table, cut, `has values of which only the first ${MAX_CELL_BYTES / MIB} MiB were searched`);
     }
   };
   const { before, after } = pairTables(db, renames);
+  const search = (removed: RemovedValues, isFirst: boolean): void => {
+    const leftovers = new Leftovers(db, removed.sources);
+    forEach(after, (table) => leftovers.countInOwnColumns(table));
+    leftovers.weigh();
+    const copies = isFirst ? new TriggerCopies(db, flows, before, leftovers.maskedColumns()) : null;
+    forEach(after, (table) => {
+      const { columns, sources } = leftovers.inTable(table, unaccepted(table), flows.insertsInto(table.name));
+      reportIn(table, columns, `still has values that the mask has removed from ${listOf(sources)}`);
+      const copy = columns.length === 0 ? copies?.inTable(table, unaccepted(table)) : null;
+      if (copy == null) return;
+      const what = `may have values that trigger ${copy.trigger} has computed from the original ${listOf(copy.sources)}`;
+      reportIn(table, copy.columns, what);
+    });
+    for (const { text, names } of leftovers.inSchema()) report(text, ...names);
+  };
+
   const removed = new RemovedValues(budgetBytes);
   forEach(before, (table) => removed.collect(db, table));
-  if (removed.sources.size === 0) return [...warnings];
-
-  const leftovers = new Leftovers(db, removed.sources);
-  forEach(after, (table) => leftovers.countInOwnColumns(table));
-  leftovers.weigh();
-  const copies = new TriggerCopies(db, flows, before, leftovers.maskedColumns());
-  forEach(after, (table) => {
-    const [warning] = leftovers.inTable(table, flows.insertsInto(table.name));
-    if (warning !== undefined) warnings.add(warning);
-    const copy = warning === undefined ? copies.inTable(table) : null;
-    if (copy !== null)
-      warnings.add(
-        `table ${table.name} (${listOf(copy.columns)}) may have values that trigger ${copy.trigger} has computed from the original ${listOf(copy.sources)}; if they are private, mask them too, at the end of the mask`,
-      );
-  });
-  const sampled = [...removed.sources.values()].filter(({ halvings }) => halvings > 0);
-  if (sampled.length > 0) {
-    const shares = sampled.map(({ name, halvings }) => ({ name: `${name} (1 in ${2 ** halvings})` }));
-    warnings.add(
-      `the search for copies used a sample of the values removed from ${listOf(shares)}, so it may have missed single copies`,
+  if (removed.sources.size > 0) search(removed, true);
+  const sampled = [...removed.sources.values()].filter(
+    ({ table, halvings }) => halvings > 0 && !isAccepted(`sample:${table.name}`),
+  );
+  for (const { table } of sampled.filter(({ halvings }) => halvings > MAX_HALVINGS))
+    report(
+      `table ${table.name} has lost so many values that only a sample was searched for`,
+      `sample:${table.name}`,
     );
+  for (let share = 1; findings.size === 0; share += 1) {
+    const rest = sampled.filter(({ halvings }) => share < 2 ** halvings);
+    if (rest.length === 0) break;
+    removed.beginShare(share, rest);
+    forEach([...new Set(rest.map(({ table }) => table))], (table) => removed.collect(db, table));
+    search(removed, false);
   }
-  return [...warnings, ...leftovers.inSchema()];
+  return [...findings.values()];
+}
+
+function nameOf(table: PairedTable, column: PairedColumn): string {
+  return `${table.name}.${column.name}`;
 }
 
 class Leftovers {
@@ -149,10 +179,14 @@ class Leftovers {
     });
   }
 
-  *inTable(table: PairedTable, isTriggerTarget: boolean): Generator<string> {
-    const findings = new Map(table.columns.map((column) => [column, new Findings(this.#counts)]));
-    readCells(this.#db, table, 'all', (cell) => {
-      const found = findings.get(cell.column) as Findings;
+  inTable(
+    table: PairedTable,
+    searched: readonly PairedColumn[],
+    isTriggerTarget: boolean,
+  ): { readonly columns: readonly PairedColumn[]; readonly sources: readonly SourceColumn[] } {
+    const findings = new Map(searched.map((column) => [column, new Matches(this.#counts)]));
+    const check = (cell: PairedCell): void => {
+      const found = findings.get(cell.column) as Matches;
       // The new values of a masked column are replacements, unless a trigger has filled its table again.
       const isFilled = cell.isChanged && (isTriggerTarget || !this.#sources.has(cell.column.twin));
       found.beginCell(isFilled);
@@ -163,15 +197,15 @@ class Leftovers {
           if (isHint(match, weight, fit, cell, isFilled)) found.addHint(match, isFilled);
         } else if (isFilled || isCopy(match, fit, cell)) found.proven.add(match.source);
       });
-    });
+    };
+    readCells(this.#db, table, 'all', check, searched);
     const sourcesOf = (column: PairedColumn): readonly SourceColumn[] =>
       findings.get(column)?.sources() ?? [];
-    const columns = table.columns.filter((column) => sourcesOf(column).length > 0);
-    if (columns.length === 0) return;
-    yield `table ${table.name} (${listOf(columns)}) still has values that the mask has removed from ${listOf(columns.flatMap(sourcesOf))}; if they are private, mask them too, at the end of the mask`;
+    const columns = searched.filter((column) => sourcesOf(column).length > 0);
+    return { columns, sources: columns.flatMap(sourcesOf) };
   }
 
-  *inSchema(): Generator<string> {
+  *inSchema(): Generator<Finding> {
     for (const [type, name, sql = null] of this.#db.rows('SELECT type, name, sql FROM main.sqlite_schema')) {
       const sources = new Set<SourceColumn>();
       this.#search.find(searchForm(sql), (match, fit) => {
@@ -179,14 +213,14 @@ class Leftovers {
         const isTelling = fit === 'apart' && !ONE_WORD.test(match.pattern) && isRare(match);
         if (isTelling && this.#weights.get(match) === 'distinctive') sources.add(match.source);
       });
-      if (sources.size > 0)
-        yield `the definition of ${type} ${name} still has values that the mask has removed from ${listOf([...sources])}; replace it if they are private`;
+      const text = `the definition of ${type} ${name} still has values that the mask has removed from ${listOf([...sources])}`;
+      if (sources.size > 0) yield { text, names: [`definition:${name}`] };
     }
   }
 }
 
 /** The matches in one column. A hint is a match of a value that is not distinctive. */
-class Findings {
+class Matches {
   readonly proven = new Set<SourceColumn>();
   readonly #counts: ReadonlyMap<SourceColumn, number>;
   readonly #hints = new Map<

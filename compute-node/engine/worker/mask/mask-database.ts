@@ -27,13 +27,13 @@ import { enableVectors } from '../vectors/extension.ts';
 import { TempFiles } from '../vfs/temp-files.ts';
 import { installVfs, VFS_NAME, type Vfs } from '../vfs/vfs.ts';
 import { scrubDerivedData } from './derived-data.ts';
-import { findLeftovers, type MaskTrace } from './leftovers.ts';
+import { type Finding, findLeftovers, type MaskTrace } from './leftovers.ts';
 import { Renames, UNMASKED, withoutStatistics } from './table-pairs.ts';
 import { TriggerFlows } from './trigger-flows.ts';
 
 /** A larger journal or sort moves to a scratch file. */
 const TEMP_MEMORY_BYTES = 8 * MIB;
-/** The search for leftovers samples the removed values if they need more memory. */
+/** The search for leftovers takes several passes if the removed values need more memory. */
 const REMOVED_VALUES_BYTES = 64 * MIB;
 const SETTINGS = `PRAGMA page_size=${PAGE_SIZE_BYTES}; PRAGMA journal_mode=TRUNCATE; PRAGMA temp_store=FILE; PRAGMA cache_size=-16384`;
 const DENY = 1;
@@ -46,6 +46,7 @@ const IGNORED_PRAGMAS: ReadonlySet<string> = new Set([
   'writable_schema',
 ]);
 const RAW_PAGES = 'sqlite_dbpage';
+const MAX_LISTED_FINDINGS = 20;
 const UNCHANGED = 'No volume was created or changed.';
 
 export async function maskDatabase(
@@ -77,6 +78,22 @@ export async function maskDatabase(
   }
 }
 
+function leftovers(findings: readonly Finding[]): TidemarkError {
+  const listed = findings.slice(0, MAX_LISTED_FINDINGS);
+  const more = findings.length > listed.length ? `; and ${findings.length - listed.length} more` : '';
+  const words = listed.flatMap(({ names }) => names.slice(0, MAX_LISTED_FINDINGS));
+  const options = words.map(
+    (name) => `--accept ${/^[\w.:]+$/.test(name) ? name : `'${name.replaceAll("'", "'\\''")}'`}`,
+  );
+  return new TidemarkError(
+    'BAD_REQUEST',
+    `the masked copy may reveal private values: ${listed.map(({ text }) => text).join('; ')}${more}`,
+    {
+      nextStep: `Mask those too, at the end of the mask. Or accept what is not private (over HTTP, in the list "accept"): ${options.join(' ')}. ${UNCHANGED}`,
+    },
+  );
+}
+
 function copy(from: NewFile, to: NewFile): void {
   const buffer = new Uint8Array(MIB);
   for (let offset = 0; offset < from.sizeBytes; offset += buffer.length) {
@@ -100,7 +117,7 @@ class Masking {
   }
 
   run(removedValuesBytes: number): MaskResult {
-    const { original, masked } = this.#setup;
+    const { original, masked, accepted } = this.#setup;
     const file = new NewFile(original.path, original.key, original.sizeBytes);
     const target = new NewFile(masked.path, masked.key);
     try {
@@ -115,7 +132,8 @@ class Masking {
           this.#vfs.expectPlain(target);
           db.execute(`ATTACH 'file:unmasked' AS ${UNMASKED}`);
         });
-        warnings.push(...withoutStatistics(db, () => findLeftovers(db, trace, removedValuesBytes)));
+        const found = withoutStatistics(db, () => findLeftovers(db, trace, accepted, removedValuesBytes));
+        if (found.length > 0) throw leftovers(found);
         db.execute(`DETACH ${UNMASKED}`);
         this.#rewrite(db, target);
         return warnings;

@@ -1,6 +1,6 @@
 /**
  * Collects the values that a mask has removed, within a budget of memory. Beyond the budget, the column that takes the
- * most keeps a sample, so a large table never displaces the few values of a small one.
+ * most keeps one share of them, so a large table never displaces the few values of a small one. Later passes collect the rest.
  */
 import type { SqlValue } from '../../api.ts';
 import type { PlainDatabase } from '../sqlite/plain-database.ts';
@@ -51,16 +51,27 @@ export interface SourceColumn {
   readonly column: PairedColumn;
   readonly values: Map<string, RemovedValue>;
   sizeBytes: number;
-  /** The sample has the values whose hashes begin with this many zero bits. */
+  /** A share has the values whose hashes begin with the same bits, and this is their number. */
   halvings: number;
 }
 
 export class RemovedValues {
   readonly sources = new Map<PairedColumn, SourceColumn>();
   #freeBytes: number;
+  #share = 0;
+  /** The columns that have the share, or null for all. */
+  #wanted: ReadonlySet<PairedColumn> | null = null;
 
   constructor(budgetBytes: number) {
     this.#freeBytes = budgetBytes;
+  }
+
+  /** Forgets all values, and collects another share of some sources. Shares are of about the same size. */
+  beginShare(share: number, sources: readonly SourceColumn[]): void {
+    for (const { values } of this.sources.values()) values.clear();
+    this.#freeBytes = Number.POSITIVE_INFINITY;
+    this.#share = share;
+    this.#wanted = new Set(sources.map(({ column }) => column));
   }
 
   /** `table` is from before the mask. */
@@ -68,6 +79,7 @@ export class RemovedValues {
     const hasKey = sharedKey(table).length > 0;
     let addedRows: number | undefined;
     readCells(db, table, 'changed', ({ column, value, other, hasTwinRow }) => {
+      if (this.#wanted?.has(column) === false) return;
       // Dropping a generated column removes nothing, because its inputs remain or are collected themselves.
       if (column.isGenerated && column.twin === null && table.twin !== null) return;
       const [form, replacement] = [searchForm(value), searchForm(other)];
@@ -120,7 +132,7 @@ export class RemovedValues {
     isShort: boolean,
   ): RemovedValue | null {
     // A small key says nothing about its row, and other tables have the same numbers.
-    if (!isInSample(source, text) || (isShort && isNumericKey(source.column, text))) return null;
+    if (shareOf(source, text) !== this.#share || (isShort && isNumericKey(source.column, text))) return null;
     if (PADDING.test(text)) return null;
     let value = source.values.get(text);
     if (value === undefined) {
@@ -150,7 +162,7 @@ export class RemovedValues {
     const source = [...this.sources.values()].reduce((a, b) => (b.sizeBytes > a.sizeBytes ? b : a));
     source.halvings += 1;
     for (const pattern of source.values.keys()) {
-      if (isInSample(source, pattern)) continue;
+      if (shareOf(source, pattern) === 0) continue;
       source.values.delete(pattern);
       this.#charge(source, -(ENTRY_BYTES + pattern.length));
     }
@@ -166,9 +178,9 @@ export function isNumericKey({ isPrimaryKey, isForeignKey }: PairedColumn, form:
   return (isPrimaryKey || isForeignKey) && /^\d+$/.test(form);
 }
 
-function isInSample({ halvings }: SourceColumn, pattern: string): boolean {
+function shareOf({ halvings }: SourceColumn, pattern: string): number {
   // The suffix makes this hash independent of the one in the search's filters.
-  return halvings === 0 || Math.clz32(hashOf(`${pattern}..`)) >= halvings;
+  return halvings === 0 ? 0 : Math.floor((hashOf(`${pattern}..`) >>> 0) / 2 ** (32 - halvings));
 }
 
 /** Returns the milliseconds of a value that looks like a timestamp, or null. */

@@ -26,6 +26,8 @@ export interface PairedColumn {
   readonly isGenerated: boolean;
   /** The same column on the other side of the mask. */
   twin: PairedColumn | null;
+  /** True once `readCells` has cut a value. */
+  hasCutValues: boolean;
 }
 
 export interface PairedTable {
@@ -34,8 +36,6 @@ export interface PairedTable {
   readonly columns: readonly PairedColumn[];
   readonly rowid: string | null;
   twin: PairedTable | null;
-  /** True once `readCells` has cut a value. */
-  hasCutValues: boolean;
 }
 
 export interface PairedCell {
@@ -157,6 +157,7 @@ function tableOf(db: PlainDatabase, schema: string, name: string): PairedTable {
       isForeignKey: refers === 1n,
       isGenerated: hidden !== 0n,
       twin: null,
+      hasCutValues: false,
     }));
   const rowid = ROWID_NAMES.find((alias) => !declared.some(([column]) => isSameName(String(column), alias)));
   return {
@@ -165,7 +166,6 @@ function tableOf(db: PlainDatabase, schema: string, name: string): PairedTable {
     columns,
     rowid: rowid !== undefined && canSelect(rowid, 0) ? rowid : null,
     twin: null,
-    hasCutValues: false,
   };
 }
 
@@ -235,7 +235,7 @@ export function readCells(
       columns.forEach((column, at) => {
         const value = row[2 * at] ?? null;
         const other = row[2 * at + 1] ?? null;
-        table.hasCutValues ||= value instanceof Uint8Array && value.length > MAX_CELL_BYTES;
+        column.hasCutValues ||= value instanceof Uint8Array && value.length > MAX_CELL_BYTES;
         if (value !== null) visit({ column, value, hasTwinRow, isChanged: other !== null, other });
       });
     }

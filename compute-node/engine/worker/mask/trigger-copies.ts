@@ -49,7 +49,7 @@ export class TriggerCopies {
   }
 
   /** `table` is from after the mask. */
-  inTable(table: PairedTable): TriggerCopy | null {
+  inTable(table: PairedTable, searched: readonly PairedColumn[]): TriggerCopy | null {
     const writesTo = ({ writes }: TriggerFlow): boolean =>
       table.columns.some((column) => lastUse(writes, table, column) >= 0);
     const writers = [...this.#flows.triggers.values()].filter(writesTo);
@@ -60,7 +60,7 @@ export class TriggerCopies {
       const hasTimes = sources.some(({ values }) =>
         [...values.values()].some((one) => one.isTime && one.isReplaced),
       );
-      const written = table.columns.filter(
+      const written = searched.filter(
         (one) =>
           !one.isGenerated && lastUse(flow.writes, table, one) > lastUse(this.#flows.overwritten, table, one),
       );

@@ -7,6 +7,10 @@ const PLAN = 'compute-node/features/previews/reset-plan.ts';
 const PREVIEWS = 'compute-node/features/previews/previews.ts';
 const REPLACE = 'compute-node/features/previews/replace-volume.ts';
 const MASK_TESTS = 'test/unit/compute-node/engine/mask-database.test.ts';
+const LEFTOVERS = 'compute-node/engine/worker/mask/leftovers.ts';
+const LEFTOVER_TESTS = 'test/unit/compute-node/engine/mask-leftovers.test.ts';
+const LIVE = 'compute-node/engine/database-file/live-pages.ts';
+const LIVE_TESTS = 'test/unit/compute-node/engine/database-file/live-pages.test.ts';
 const RESET_TESTS = 'test/integration/previews.test.ts';
 
 export const PREVIEW_MUTANTS: readonly Mutant[] = [
@@ -34,6 +38,43 @@ export const PREVIEW_MUTANTS: readonly Mutant[] = [
     arena: 'tests',
     hint: { file: MASK_TESTS, title: 'removes samples' },
     edits: [{ file: DERIVED, find: 'db.execute(`DELETE FROM ${table}`);', replace: ';' }],
+  },
+  {
+    name: 'mask-publishes-leftovers',
+    rule: 'A mask that leaves removed values elsewhere makes no copy.',
+    arena: 'tests',
+    hint: { file: LEFTOVER_TESTS, title: 'accepts only the column' },
+    edits: [{ file: MASK, find: 'if (found.length > 0) throw leftovers(found);', replace: '' }],
+  },
+  {
+    name: 'mask-searches-one-share',
+    rule: 'The search for leftovers covers every share of the removed values.',
+    arena: 'tests',
+    hint: { file: LEFTOVER_TESTS, title: 'finds the one copy' },
+    edits: [{ file: LEFTOVERS, find: 'if (rest.length === 0) break;', replace: 'break;' }],
+  },
+  {
+    name: 'export-keeps-deleted-rows',
+    rule: 'An export has no free pages and no unused space.',
+    arena: 'tests',
+    hint: { file: LIVE_TESTS, title: 'exports none' },
+    edits: [{ file: LIVE, find: 'data: this.#cleaned(stored)', replace: 'data: stored.data' }],
+  },
+  {
+    name: 'sync-omits-reused-page',
+    rule: 'A sync sends a page that has left the free list, even if its stored bytes are the same.',
+    arena: 'tests',
+    hint: { file: LIVE_TESTS, title: 'keeps all rows' },
+    edits: [
+      { file: LIVE, find: 'now !== ROLE.free && now !== listed(earlier.#roles[page])', replace: 'false' },
+    ],
+  },
+  {
+    name: 'sync-omits-longer-last-page',
+    rule: 'A sync sends the last page of an overflow chain that a new cell or link enters.',
+    arena: 'tests',
+    hint: { file: LIVE_TESTS, title: 'keeps all rows' },
+    edits: [{ file: LIVE, find: 'differing.add(await this.#endOfChain(page))', replace: 'void page' }],
   },
   {
     name: 'uncommitted-mask-accepted',

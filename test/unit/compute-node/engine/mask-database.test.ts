@@ -30,7 +30,7 @@ it('keeps every row and rowid, in tables of every kind, and no byte of a masked 
     false,
     true,
   ]);
-  expect(copy.warnings).toEqual([]);
+  expect([...copy.findings, ...copy.warnings]).toEqual([]);
 });
 
 it('removes old words from full-text indexes of every kind', async () => {

@@ -1,11 +1,11 @@
-/** Checks that a mask warns of each table that keeps a removed value, and of no other. */
+/** Checks that a mask is refused for each table that keeps a removed value, and of no other. */
 import { expect, it } from 'vitest';
 import { mask, numbers } from '../../../support/engine/masked-file.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
 
-const placesIn = (warnings: readonly string[]) =>
-  warnings.map(
-    (warning) => /^(?:table|the definition of \w+) (\S+) .*still has/.exec(warning)?.[1] ?? warning,
+const placesIn = (findings: readonly string[]) =>
+  findings.map(
+    (finding) => /^(?:table|the definition of \w+) (\S+) .*still has/.exec(finding)?.[1] ?? finding,
   );
 
 /** In these templates, `$` stands for the name of the table that is masked. */
@@ -92,7 +92,7 @@ function generate(random: SeededRandom, at: number) {
 
 const SEEDS = Array.from({ length: Number(process.env.MASK_SEEDS ?? 8) }, (_, at) => at + 1);
 
-it.each(SEEDS)('warns of exactly the tables that keep a removed value, with seed %i', async (seed) => {
+it.each(SEEDS)('is refused for exactly the tables that keep a removed value, with seed %i', async (seed) => {
   const random = new SeededRandom(seed);
   const cases = Array.from({ length: 10 }, (_, at) => generate(random, at));
   const copy = await mask(
@@ -114,10 +114,10 @@ it.each(SEEDS)('warns of exactly the tables that keep a removed value, with seed
           .flat()
           .some((cell) => textOf(cell).includes(secret)),
     );
-    expect(placesIn(copy.warnings).filter(isOwn).sort(), `${schema}\n${sql}`).toEqual(keeping.sort());
+    expect(placesIn(copy.findings).filter(isOwn).sort(), `${schema}\n${sql}`).toEqual(keeping.sort());
     const isInFile = copy.bytes.includes(secret) || copy.bytes.includes(Number(secret).toString(16), 'hex');
     expect(isInFile, `${schema}\n${sql}`).toBe(keeping.length > 0);
-    expect(String(copy.warnings)).not.toContain(secret);
+    expect(String(copy.findings)).not.toContain(secret);
   }
 });
 
@@ -180,16 +180,16 @@ it.each([
   ],
   [copying('zeroblob(17e6)'), 'DELETE FROM other', [expect.stringContaining('only the first 16 MiB')]],
 ])('finds the leftovers of: %s %s', async (schema, sql, places) => {
-  expect(placesIn((await mask(USERS + schema, sql)).warnings)).toEqual(places);
+  expect(placesIn((await mask(USERS + schema, sql)).findings)).toEqual(places);
 });
 
 it('searches a table with the most columns that SQLite allows', async () => {
   const columns = Array.from({ length: 2_000 }, (_, at) => `c${at}`);
-  const { warnings } = await mask(
+  const { findings } = await mask(
     `${USERS} CREATE TABLE wide(${columns}); INSERT INTO wide(c1999) SELECT email FROM users`,
     HIDE,
   );
-  expect(warnings).toEqual([expect.stringMatching(/^table wide \(c1999\) .* from users\.email/)]);
+  expect(findings).toEqual([expect.stringMatching(/^table wide \(c1999\) .* from users\.email/)]);
 });
 
 const SHOP = `CREATE TABLE users(id TEXT PRIMARY KEY, name, email UNIQUE, age, zip, status DEFAULT 'active', settings, created, updated);
@@ -208,23 +208,42 @@ it.each([
   "UPDATE users SET settings = json_remove(settings, '$.phone'); DROP TABLE sessions",
   'DELETE FROM users WHERE rowid < 30; DELETE FROM orders WHERE id % 2',
   "DELETE FROM users WHERE rowid > 1; UPDATE users SET settings = '{}'",
-])('does not warn of values that are equal by chance: %s', async (sql) => {
-  expect((await mask(SHOP, sql)).warnings).toEqual([]);
+])('accepts values that are equal by chance: %s', async (sql) => {
+  expect((await mask(SHOP, sql)).findings).toEqual([]);
 });
 
-it('finds one copy among many values, and names the columns that it has to sample', async () => {
-  const schema = `${USERS} ${copying('email')} CREATE TABLE many AS ${numbers(3_000)} SELECT 'secret ' || i AS v FROM n;`;
-  const sql = `UPDATE many SET v = NULL; ${HIDE}`;
-  const whole = await mask(`${schema} CREATE TABLE one AS SELECT 'secret 2999' AS v`, sql);
-  expect(placesIn(whole.warnings)).toEqual(['other', 'one']);
-  const sampled = await mask(
-    `${schema} CREATE TABLE late AS SELECT v FROM many WHERE rowid > 2700`,
-    sql,
-    40_000,
+const MANY = `CREATE TABLE many AS ${numbers(400)} SELECT 'secret ' || i AS v FROM n;`;
+const EMPTY_MANY = 'UPDATE many SET v = NULL';
+
+it.each([7, 123, 399])('finds the one copy of value %i among more than one pass can hold', async (at) => {
+  const { findings } = await mask(
+    `${MANY} CREATE TABLE one AS SELECT 'secret ${at}' AS v`,
+    EMPTY_MANY,
+    20_000,
   );
-  expect(placesIn(sampled.warnings)).toEqual([
-    'other',
-    'late',
-    expect.stringContaining('a sample of the values removed from many.v (1 in 32),'),
+  expect(placesIn(findings)).toEqual(['one']);
+});
+
+it('refuses a search that stays a sample, and still searches for that sample once it is accepted', async () => {
+  expect((await mask(MANY, EMPTY_MANY, 20_000)).findings).toEqual([]);
+  expect((await mask(MANY, EMPTY_MANY, 2_000)).findings).toEqual([
+    expect.stringMatching(/^table many .* a sample/),
   ]);
+  const copied = await mask(`${MANY} CREATE TABLE twin AS SELECT v FROM many`, EMPTY_MANY, 2_000, [
+    'sample:many',
+  ]);
+  expect(placesIn(copied.findings)).toEqual(['twin']);
+});
+
+it('accepts only the column that is named', async () => {
+  const schema = `${USERS} CREATE TABLE audit(before, brief, was);
+    CREATE TRIGGER t AFTER UPDATE ON users BEGIN INSERT INTO audit VALUES (old.email, substr(old.email, 2, 5), old.email); END`;
+  const findingsWith = async (...accepted: string[]) =>
+    (await mask(schema, HIDE, undefined, accepted)).findings;
+  expect(await findingsWith('audit', 'users.email')).toEqual([
+    expect.stringContaining('(before, was) still'),
+  ]);
+  expect(await findingsWith('Audit.BEFORE')).toEqual([expect.stringContaining('(was) still')]);
+  expect(await findingsWith('audit.before', 'audit.was')).toEqual([expect.stringContaining('(brief) may')]);
+  expect(await findingsWith('audit.before', 'audit.was', 'audit.brief')).toEqual([]);
 });

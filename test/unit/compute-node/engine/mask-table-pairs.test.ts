@@ -38,8 +38,9 @@ it('names a table that it cannot read, and searches the others', async () => {
     CREATE TABLE own(k COLLATE NOCASE PRIMARY KEY) WITHOUT ROWID; CREATE TABLE other AS SELECT * FROM users;
     PRAGMA writable_schema = ON; UPDATE sqlite_schema SET sql = replace(sql, 'NOCASE', 'missing');
     PRAGMA writable_schema = RESET`);
-  expect(findLeftovers(db, { renames: new Renames(), flows: new TriggerFlows() }, 10_000)).toEqual([
-    expect.stringMatching(/^table own was not checked/),
+  const found = findLeftovers(db, { renames: new Renames(), flows: new TriggerFlows() }, [], 10_000);
+  expect(found.map(({ text }) => text)).toEqual([
+    expect.stringMatching(/^table own was not searched/),
     expect.stringMatching(/^table other \(email\) still has/),
   ]);
 });

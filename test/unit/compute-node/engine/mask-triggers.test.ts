@@ -1,4 +1,4 @@
-/** Checks the warnings about what triggers compute from masked columns, which no search for the values can find. */
+/** Checks the findings about what triggers compute from masked columns, which no search for the values can find. */
 import { expect, it } from 'vitest';
 import { mask } from '../../../support/engine/masked-file.ts';
 
@@ -46,9 +46,9 @@ it.each([
     'log (v)',
   ],
   [`CREATE VIRTUAL TABLE f USING fts5(v); ${on(UPDATE, `INSERT INTO f VALUES (${PREFIX})`)}`, HIDE, 'f (v)'],
-])('warns of: %s %s', async (triggers, sql, place) => {
-  const { warnings } = await mask(SCHEMA + triggers + ROWS, sql);
-  expect(warnings).toEqual([expect.stringContaining(`table ${place} may have values that trigger`)]);
+])('is refused for: %s %s', async (triggers, sql, place) => {
+  const { findings } = await mask(SCHEMA + triggers + ROWS, sql);
+  expect(findings).toEqual([expect.stringContaining(`table ${place} may have values that trigger`)]);
 });
 
 it.each([
@@ -79,6 +79,6 @@ it.each([
     ${on(UPDATE, "INSERT INTO f(f, rowid, email) VALUES ('delete', old.id, old.email), (NULL, new.id, new.email)")}`,
     HIDE,
   ],
-])('does not warn of: %s %s', async (triggers, sql) => {
-  expect((await mask(SCHEMA + triggers + ROWS, sql)).warnings).toEqual([]);
+])('accepts: %s %s', async (triggers, sql) => {
+  expect((await mask(SCHEMA + triggers + ROWS, sql)).findings).toEqual([]);
 });
