@@ -19,7 +19,10 @@ export async function checkStatement(
   tables: readonly TableLayout[],
 ): Promise<string[]> {
   const plans = await plansOf(session, sql);
-  if (plans === null) return uncheckedNotices(sql, tables);
+  if (plans === null) {
+    refuseUnchecked(sql, tables);
+    return [];
+  }
   const searches = valueUsesOf(plans, sql, tables).flatMap(searchesOf);
   for (const search of new Map(searches.map((each) => [each.sql, each])).values()) {
     const values = await session.firstRow(search.sql);
@@ -77,7 +80,7 @@ function refusal({ use, sources, collation }: Search, [first, second]: readonly 
   );
 }
 
-function uncheckedNotices(sql: string, tables: readonly TableLayout[]): string[] {
+function refuseUnchecked(sql: string, tables: readonly TableLayout[]): void {
   const words = new Set(tokensOf(sql).map(({ text }) => foldName(text)));
   const names = tables
     .filter(({ name }) => words.has(foldName(name)))
@@ -87,10 +90,15 @@ function uncheckedNotices(sql: string, tables: readonly TableLayout[]): string[]
         words.has(foldName(column.name)) && (typeOf(column) === 'UNION' || column.collation !== 'BINARY'),
     )
     .map(({ name }) => quoted(name));
-  if (names.length === 0) return [];
-  return [
-    `This statement cannot be checked against SQLite's rules, and uses columns with mixed types or a collation: ${names.join(', ')}.`,
-  ];
+  if (names.length === 0) return;
+  throw new TidemarkError(
+    'UNSUPPORTED',
+    `the statement cannot be checked against SQLite's rules, and uses columns with mixed types or a collation: ${names.join(', ')}`,
+    {
+      nextStep:
+        'Convert them first, as in CREATE TEMP VIEW plain AS SELECT lower(x) AS y FROM …, and use that view.',
+    },
+  );
 }
 
 /** Parquet has no integers of 128 bits, which is the type of a sum of integers. */

@@ -192,9 +192,10 @@ async function toVolume(
         (done) => onProgress({ phase: 'sending', done, total: sizeBytes }),
       );
       const loss = `the id, bound tokens, blocks, protection and history window are not restored: ${refusal}`;
-      return restoreSettings({ ...rebuilt, notes: isOwnName ? [...notes, loss] : notes }, (settings) =>
+      await restoreSettings(rebuilt, (settings) =>
         new TimelinesClient(target).changeSettings(volume, settings),
       );
+      return { ...rebuilt, notes: isOwnName ? [...notes, loss] : notes };
     }),
   );
 }

@@ -36,7 +36,10 @@ export function addImportCommand(program: Command, context: CliContext): void {
   addTargetOptions(program.command('import').description('Load a SQLite database file into an empty volume.'))
     .argument('<FILE>', 'SQLite database file to import')
     .argument('[VOLUME]', `target volume, created if it does not exist; ${VOLUME_DEFAULT_HELP}`)
-    .option('--partial', 'skip virtual tables that Tidemark cannot use, and keep their underlying tables')
+    .option(
+      '--partial',
+      'skip unusable virtual tables but keep their underlying tables; replace broken UTF-16',
+    )
     .addOption(
       new Option(
         '--foreign-keys <on|off>',

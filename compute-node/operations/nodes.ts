@@ -270,20 +270,27 @@ export class NodeOperations {
     }
   }
 
+  /** Throws UNAVAILABLE if the node is still needed, since a script would shut it down after a success. */
   #notes(nodeId: NodeId, segmentsLeft: number): readonly string[] {
     const { cluster } = this.#options.directory;
     if (isMetadataNode(cluster, nodeId)) {
       const remedy = `Add a storage node to ${zoneOf(cluster.nodes, nodeId)}, and check that the others respond`;
-      return [
-        `${nodeId} still keeps a copy of the cluster's metadata: leave it running.`,
-        `${remedy}. Then run this command again.${orCancel(cluster, nodeId)}`,
-      ];
+      throw new TidemarkError(
+        'UNAVAILABLE',
+        `${nodeId} still keeps a copy of the cluster's metadata: leave it running`,
+        {
+          nextStep: `${remedy}. Then run this command again.${orCancel(cluster, nodeId)}`,
+        },
+      );
     }
     if (segmentsLeft > 0) {
-      return [
-        `${nodeId} still stores ${segmentsLeft} segment(s): leave it running until \`tidemark node list\` shows none.`,
-        'If they remain, run this command again.',
-      ];
+      throw new TidemarkError(
+        'UNAVAILABLE',
+        `${nodeId} still stores ${segmentsLeft} segment(s): leave it running`,
+        {
+          nextStep: 'Run this command again.',
+        },
+      );
     }
     return [
       `${nodeId} can be shut down.`,

@@ -66,14 +66,8 @@ export async function installRestored(
   if (existing !== null) {
     const { volume } = await loadDatabase(node, { ...target, foreignKeys }, source, onProgress);
     const loaded = await requireNamed(node, name, volume);
-    const { notes } = await restoreSettings({ ...restored, notes: [] as readonly string[] }, (settings) =>
-      node.timelines.changeSettings(loaded, settings),
-    );
-    return [
-      ...notes,
-      ...(await adoptOrigin(node, loaded, profile)),
-      ...(await adoptTenant(node, loaded, profile)),
-    ];
+    await restoreSettings(restored, (settings) => node.timelines.changeSettings(loaded, settings));
+    return [...(await adoptOrigin(node, loaded, profile)), ...(await adoptTenant(node, loaded, profile))];
   }
   const first = {
     ...sqlSettingsOf(restored),

@@ -107,14 +107,14 @@ class Check {
           ...reportMissingExtensions(db),
           ...this.#rebuildComputed(db),
         ];
-        const storedWarnings = this.#isRestore ? refusingDamage(() => reportStoredColumns(db)) : [];
+        const wrongResults = this.#isRestore ? [...refusingDamage(() => reportStoredColumns(db))] : [];
         const unsearched = missingTokenizers(db);
         for (const { table, because } of unsearched)
           notes.push(`table ${table} can be read, but not searched or written to: ${because}`);
         const standIns = new StandIns(this.#lib, db);
         const except = new Set(unsearched.map(({ table }) => table));
-        const rowWarnings = [...this.#refuseDamaged(db, standIns, except), ...storedWarnings];
-        notes.push(...rowWarnings);
+        const rowWarnings = this.#refuseDamaged(db, standIns, except, wrongResults);
+        notes.push(...rowWarnings, ...wrongResults);
         notes.push(...this.#checkForeignKeys(db, standIns));
         if (!this.#setup.isReadWhole) notes.push(NOT_READ_WHOLE);
         const isConverted = convertTo !== null && rebuilt === null;
@@ -122,7 +122,7 @@ class Check {
           ? this.#convert(db, standIns, convertTo)
           : Number(db.query('PRAGMA page_count')[0]?.[0]);
         const patches = convertTo === null ? { byOffset: file.byOffset } : NO_PATCHES;
-        return { kind: 'fits', pages, patches, notes: [...new Set(notes)], rowWarnings };
+        return { kind: 'fits', pages, patches, notes: [...new Set(notes)], rowWarnings, wrongResults };
       } finally {
         db.close();
       }
@@ -159,7 +159,7 @@ class Check {
       standIns.isOrdered = false;
       let notes: readonly string[] = [];
       const reason = resultOrError(() => {
-        notes = new Utf16Rebuild(this.#lib, db, standIns, utf16).run();
+        notes = new Utf16Rebuild(this.#lib, db, standIns, utf16).run(this.#setup.isPartial);
         return 'ok';
       });
       if (target.failure !== null) throw target.failure;
@@ -235,9 +235,14 @@ class Check {
   }
 
   /**
-   * Refuses a damaged file and returns warnings about rows. Skips `except`, whose checks need missing parts.
+   * Refuses a damaged file and returns warnings about rows. Adds to `wrongResults`. Skips `except`, whose checks need missing parts.
    */
-  #refuseDamaged(db: PlainDatabase, standIns: StandIns, except: ReadonlySet<string>): readonly string[] {
+  #refuseDamaged(
+    db: PlainDatabase,
+    standIns: StandIns,
+    except: ReadonlySet<string>,
+    wrongResults: string[],
+  ): readonly string[] {
     if (!this.#setup.isReadWhole) return [];
     const tables =
       except.size === 0 ? [null] : db.query("SELECT name FROM sqlite_schema WHERE type = 'table'").flat();
@@ -250,6 +255,7 @@ class Check {
           const check = this.#setup.isThorough && !standIns.isAnyNeeded ? 'integrity_check' : 'quick_check';
           const report = checkIntegrity(db, check, table === null ? null : quoted(String(table)));
           warnings.push(...report.warnings);
+          wrongResults.push(...(report.staleIndexes ?? []));
           return report.damage ?? 'ok';
         });
       const failures = this.#lib.sqlean?.failures;
@@ -257,7 +263,7 @@ class Check {
       if (this.#lib.sqlean?.failures !== failures && db.functions.withdraw()) {
         const refusal = foreignFunction(reason);
         if (!this.#isRestore) throw refusal;
-        warnings.push(`the schema ${refusal.message}: drop the indexes and columns that call it`);
+        wrongResults.push(`the schema ${refusal.message}: drop the indexes and columns that call it`);
         reason = resultOrError(verify);
       }
       if (reason !== 'ok') throw damaged(reason);

@@ -27,6 +27,8 @@ interface IntegrityReport {
   /** The first damage found, in SQLite's words; null if there is none. */
   readonly damage: string | null;
   readonly warnings: readonly string[];
+  /** Names the indexes that can give wrong results. */
+  readonly staleIndexes?: readonly string[];
 }
 
 /** Checks `table` (a quoted name), or the whole database if null. Throws if SQLite cannot run the check. */
@@ -43,8 +45,11 @@ export function checkIntegrity(
     // The expression of a CHECK can fail on a row that was never checked, for example on malformed JSON.
     db.execute('PRAGMA ignore_check_constraints=ON');
     try {
-      const { damage, warnings } = report(db, pragma, table);
-      return { damage, warnings: [...warnings, `CHECK constraints could not be verified: ${error.message}`] };
+      const found = report(db, pragma, table);
+      return {
+        ...found,
+        warnings: [...found.warnings, `CHECK constraints could not be verified: ${error.message}`],
+      };
     } finally {
       db.execute('PRAGMA ignore_check_constraints=OFF');
     }
@@ -74,7 +79,8 @@ function report(db: PlainDatabase, pragma: string, table: string | null): Integr
     counts.set(fault, (counts.get(fault) ?? 0) + 1);
     if (!examples.has(fault)) examples.set(fault, String(value));
   }
-  const warnings = [...differing].map(
+  const warnings: string[] = [];
+  const staleIndexes = [...differing].map(
     ({ name, table }) =>
       `index ${name} of table ${table} differs from what this SQLite computes, and can give wrong results: run REINDEX main.${quoted(name)}`,
   );
@@ -89,11 +95,11 @@ function report(db: PlainDatabase, pragma: string, table: string | null): Integr
     const explained = isMissing ? unconvertedEntries(db, index) : nullsInIndex(db, index, counts) - 1;
     if (count > explained) return { damage: examples.get(fault) ?? fault, warnings: [] };
     if (isMissing)
-      warnings.push(
+      staleIndexes.push(
         `index ${index} still uses the type from before an ALTER COLUMN for ${rows}: run REINDEX`,
       );
   }
-  return { damage: null, warnings };
+  return { damage: null, warnings, staleIndexes };
 }
 
 /** Returns the fault without its row number, or null if a broken declaration cannot have caused it. */

@@ -11,6 +11,7 @@ import type { StandIns } from './missing-extensions.ts';
 import type { PlainDatabase } from '../sqlite/plain-database.ts';
 import type { Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
 import type { PlainFile } from '../vfs/plain-file.ts';
+import { FileRefused } from './refused.ts';
 
 const HEADER_BYTES = 100;
 const PAGE_SIZE_AT = 16;
@@ -78,7 +79,7 @@ export class Utf16Rebuild {
   }
 
   /** Rebuilds the database and returns notes for the user. */
-  run(): readonly string[] {
+  run(isPartial: boolean | undefined): readonly string[] {
     const db = this.#db;
     db.execute('PRAGMA ignore_check_constraints=ON; PRAGMA journal_mode=OFF');
     for (const kept of ['auto_vacuum', 'user_version', 'application_id']) {
@@ -102,12 +103,10 @@ export class Utf16Rebuild {
       db.query('INSERT INTO main.sqlite_schema VALUES (?1, ?2, ?3, 0, ?4)', [type, name, table, sql]);
     }
     db.execute('COMMIT; PRAGMA writable_schema=RESET');
-    if (this.#brokenTexts > 0) {
-      this.#notes.push(
-        `${this.#brokenTexts} text values contained unpaired surrogates, which UTF-8 cannot represent; they were replaced with �`,
-      );
-    }
-    return this.#notes;
+    if (this.#brokenTexts === 0) return this.#notes;
+    const broken = `${this.#brokenTexts} text values with unpaired surrogates, which UTF-8 cannot represent`;
+    if (isPartial) return [...this.#notes, `� replaces parts of ${broken}`];
+    throw new FileRefused('UNSUPPORTED', `has ${broken}`, 'Import it with --partial to replace them with �.');
   }
 
   #make(sql: string): void {

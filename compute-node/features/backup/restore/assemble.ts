@@ -71,7 +71,7 @@ async function build(chosen: ChosenState, setup: Assembly, tools: Tools): Promis
 }
 
 async function check(
-  { selection, path, scratchKey }: Assembly,
+  { selection, path, scratchKey, isTrial }: Assembly,
   sizeBytes: number,
   { report, checkDatabase }: Tools,
 ): Promise<readonly string[]> {
@@ -85,7 +85,19 @@ async function check(
     isThorough: true,
     isPartial: true,
   });
-  if (result.kind === 'fits') return result.rowWarnings;
+  if (result.kind === 'fits') {
+    const { rowWarnings, wrongResults } = result;
+    // A file goes to a program with its own SQLite and functions, and a trial judges only the backup.
+    if (wrongResults.length === 0 || scratchKey === null || isTrial) return [...rowWarnings, ...wrongResults];
+    throw new TidemarkError(
+      'UNSUPPORTED',
+      `the backup of '${selection.name}' is intact, but ${wrongResults.join('; ')}`,
+      {
+        nextStep:
+          'Restore it as it was with --no-check (over HTTP, "check": false), and make that repair before clients use it.',
+      },
+    );
+  }
   throw new TidemarkError('CORRUPT', `the database from the backup of '${selection.name}' ${result.why}`, {
     nextStep:
       'The volume itself may have had this problem. Specify an earlier point in time, or skip the check with --no-check.',

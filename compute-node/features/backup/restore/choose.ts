@@ -115,15 +115,12 @@ function judgeTenant(
     );
     return { hasPassedOver: former.length > 0, notes };
   }
-  if (mayHaveBeenReset(survey, holders)) {
-    const note = `this is the data of an earlier volume named '${name}', which was reset or dropped; if it was dropped, it may be another customer's`;
-    return { hasPassedOver: false, notes: [note] };
-  }
-  const strangers = livingHolders(holders).filter((living) => mayBeStranger(living, survey, selection));
-  if (strangers.length > 0 && id === null) {
+  const mayBeReset = mayHaveBeenReset(survey, holders);
+  const hasStranger = livingHolders(holders).some((living) => mayBeStranger(living, survey, selection));
+  if ((mayBeReset || hasStranger) && id === null) {
     throw new TidemarkError(
       'BAD_REQUEST',
-      `that point in time is of a dropped volume, and another one has the name '${name}' now`,
+      `that point in time is of a ${mayBeReset ? 'reset or ' : ''}dropped volume, and another one has the name '${name}' now`,
       {
         nextStep: `It may be another customer's data. To restore it all the same, pass --id ${survey.archive.id}.`,
       },

@@ -23,6 +23,8 @@ export interface Assembly {
   readonly isChecked: boolean;
   /** Also read the pieces that this state does not need, and report those that are damaged. */
   readonly readsAll: boolean;
+  /** True if the result is thrown away. */
+  readonly isTrial?: boolean | undefined;
 }
 
 /** `done` and `total` are bytes. */

@@ -35,6 +35,7 @@ export interface RebuildOptions {
   readonly nowMicros?: number;
   /** Also read the pieces that this state does not need. */
   readonly readsAll?: boolean;
+  readonly isTrial?: boolean;
   /** The place for a temporary file. The default is the system's temporary folder. */
   readonly tempDirectory?: string;
   readonly onProgress?: (progress: RestoreProgress) => void;
@@ -97,7 +98,7 @@ export async function tryRebuild(options: RebuildOptions): Promise<TrialOutcome>
     problem = why;
   };
   try {
-    await withRebuilt({ ...options, onDamaged }, async () => {});
+    await withRebuilt({ ...options, onDamaged, isTrial: true }, async () => {});
   } catch (error) {
     if (!isTidemarkError(error, 'CORRUPT') && !isTidemarkError(error, 'NO_BACKUP')) throw error;
     problem = error.message;
@@ -128,6 +129,7 @@ async function run(options: RebuildOptions, path: string, scratchKey: Uint8Array
     isChecked,
     readsAll,
     isOwnName,
+    isTrial: options.isTrial,
   };
   avoidWasmInliningBug();
   const worker = startThread(WORKER_URL, { workerData: setup });

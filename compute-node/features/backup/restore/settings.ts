@@ -1,7 +1,6 @@
 /** Restores the volume settings that loading a database does not carry. */
-import { isTidemarkError } from '../../../../src/base/errors.ts';
+import { isTidemarkError, TidemarkError } from '../../../../src/base/errors.ts';
 import { type SettingsChange, type SqlSettings, sqlSettingsOf } from '../../../../src/register/settings.ts';
-import type { RebuiltState } from './messages.ts';
 
 /** The load itself sets `foreignKeys`. */
 type LaterSetting = Exclude<keyof SqlSettings, 'foreignKeys'>;
@@ -11,16 +10,12 @@ const LOSSES: Readonly<Record<LaterSetting, string>> = {
   maxBytes: 'the original had a maximum size, which could not be set',
 };
 
-/**
- * Applies those of the original's settings that differ from the defaults. The data is complete by now, so a
- * refusal becomes a note.
- */
-export async function restoreSettings<Restored extends SettingsChange & Pick<RebuiltState, 'notes'>>(
-  rebuilt: Restored,
+/** Applies those of the original's settings that differ from the defaults. */
+export async function restoreSettings(
+  rebuilt: SettingsChange,
   change: (settings: SettingsChange) => Promise<SettingsChange>,
-): Promise<Restored> {
+): Promise<void> {
   const [original, defaults] = [sqlSettingsOf(rebuilt), sqlSettingsOf({})];
-  const notes = [...rebuilt.notes];
   for (const [name, loss] of Object.entries(LOSSES) as [LaterSetting, string][]) {
     if (original[name] === defaults[name]) continue;
     try {
@@ -29,8 +24,10 @@ export async function restoreSettings<Restored extends SettingsChange & Pick<Reb
       await change({ [name]: original[name] });
     } catch (error) {
       if (!isTidemarkError(error)) throw error;
-      notes.push(`${loss} (${error.message}); use \`tidemark volumes set\``);
+      throw new TidemarkError(error.code, `only the rows are restored: ${loss} (${error.message})`, {
+        cause: error,
+        nextStep: 'Drop the volume, and restore it again.',
+      });
     }
   }
-  return { ...rebuilt, notes };
 }

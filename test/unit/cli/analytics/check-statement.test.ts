@@ -106,16 +106,16 @@ it('checks temporary tables and views too', async () => {
   });
 });
 
-it('says so if it cannot check a statement, or if Parquet rounds a sum', async () => {
+it('refuses what it cannot check, and says so if Parquet rounds a sum', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'tidemark-parquet-'));
   onTestFinished(() => rmSync(folder, { recursive: true }));
+  const unchecked = await volume.inCopy('PIVOT (SELECT name, n FROM sale) ON name USING sum(n)');
+  expect(JSON.stringify(unchecked.error)).toMatch(/cannot be checked.*name/);
   for (const sql of [
-    'PIVOT (SELECT name, n FROM sale) ON name USING sum(n)',
+    'CREATE TEMP VIEW plain AS SELECT lower(name) AS name, n FROM sale',
+    'PIVOT plain ON name USING sum(n)',
     `COPY (SELECT sum(big) AS rounded, sum(big)::BIGINT AS exact FROM sale) TO '${join(folder, 'sums.parquet')}'`,
   ])
     expect((await volume.inCopy(sql)).error).toBeNull();
-  expect(volume.notices).toEqual([
-    expect.stringMatching(/cannot be checked.*"name"/),
-    expect.stringMatching(/"rounded" as DOUBLE.*::BIGINT/),
-  ]);
+  expect(volume.notices).toEqual([expect.stringMatching(/"rounded" as DOUBLE.*::BIGINT/)]);
 });

@@ -30,6 +30,10 @@ it.each([
     sweep: async () => {},
   } as unknown as OperationsOptions);
   let last: unknown;
-  for await (const progress of operations.drain(SPARE, () => false)) last = progress;
-  expect(last).toMatchObject({ kind: 'end', notes: expect.arrayContaining([expect.stringContaining(note)]) });
+  const drain = async () => {
+    for await (const progress of operations.drain(SPARE, () => false)) last = progress;
+  };
+  if (segments > 0) return expect(drain()).rejects.toThrow(note);
+  await drain();
+  expect(last).toMatchObject({ kind: 'end', notes: expect.arrayContaining([note]) });
 });

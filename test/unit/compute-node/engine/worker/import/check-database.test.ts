@@ -119,6 +119,22 @@ describe('a database in another format', () => {
     for (const sql of QUESTIONS) expect(readDatabase(file, sql), sql).toEqual(readDatabase(path, sql));
   });
 
+  it('loses half of a surrogate pair only on request', async () => {
+    const path = writeDatabase(
+      at('broken'),
+      "PRAGMA encoding = 'UTF-16le'; CREATE TABLE t AS SELECT CAST(x'00d84100' AS TEXT)",
+    );
+    expect(await check(path)).toMatchObject({
+      kind: 'refused',
+      nextStep: expect.stringContaining('--partial'),
+    });
+    rmSync(at('converted'));
+    expect(await check(path, true)).toMatchObject({
+      kind: 'fits',
+      notes: [expect.stringContaining('surrogates')],
+    });
+  });
+
   it('may have strings in double quotes wherever SQLite accepted them', async () => {
     const path = writeDatabase(
       at('door'),
@@ -285,7 +301,7 @@ describe('rows from before an ALTER COLUMN that did not convert them', () => {
     const rows = `CREATE TABLE t (a ${from}, b); CREATE INDEX i ON t (a); INSERT INTO t VALUES (1, 0), (2, 0)`;
     writeDatabase(at('old'), `${rows}; ${withSchema(from, to)}; ${RELOAD}; UPDATE t SET b = 1`);
     expect(await check(at('old'), false, true)).toMatchObject({
-      rowWarnings: ['index i still uses the type from before an ALTER COLUMN for 2 rows: run REINDEX'],
+      wrongResults: ['index i still uses the type from before an ALTER COLUMN for 2 rows: run REINDEX'],
     });
   });
 

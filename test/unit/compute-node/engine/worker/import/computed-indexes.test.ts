@@ -139,7 +139,7 @@ describe('an import', () => {
       CREATE TRIGGER u AFTER UPDATE ON t BEGIN SELECT raise(ABORT, 'updated'); END`;
       const path = fileOf(`${schema}; ${FILL}`);
       expect(check(path, { isThorough: true })).toMatchObject({
-        rowWarnings: expect.arrayContaining([expect.stringMatching(/^column v .* run UPDATE/)]),
+        wrongResults: expect.arrayContaining([expect.stringMatching(/^column v .* run UPDATE/)]),
       });
       const { h, a, notes } = await imported(path);
       expect(notes).toContainEqual(
@@ -219,11 +219,11 @@ it.each([
 });
 
 it.each(["(x || '')", '(s) WHERE length(x) < 17'])(
-  'lets a restore pass with a warning if an earlier import has left an index on %s',
+  'tells a restore if an earlier import has left an index on %s',
   (key) => {
     const path = fileOf(`${TABLE}; CREATE INDEX i ON t ${key}; ${FILL}`);
     expect(check(path, { isThorough: true })).toMatchObject({
-      rowWarnings: [expect.stringMatching(/^index i of table t differs .* run REINDEX/)],
+      wrongResults: [expect.stringMatching(/^index i of table t differs .* run REINDEX/)],
     });
   },
 );

@@ -140,13 +140,13 @@ describe('when the side that lost the name has an outdated label', () => {
     await expect(chosenWith(labels, [12])).rejects.toThrow(/dropped volume/);
   });
 
-  it('restores a time that may precede a reset, unless the living volume is known to have begun later', async () => {
+  it("needs an id for a time that may precede a reset or be another customer's", async () => {
     const earlier = (ancestry?: object) =>
       chosenWith({ blue: { droppedAtMicros: 19 }, green: { begunAtMicros: 20, ancestry } }, [12]);
     for (const ancestry of [undefined, { first: 'blue' }, { first: 'expired' }])
-      expect(await earlier(ancestry)).toEqual(['blue']);
+      await expect(earlier(ancestry)).rejects.toThrow(/reset or dropped volume/);
     for (const ancestry of [{}, { first: 'green' }])
-      await expect(earlier(ancestry)).rejects.toThrow(/dropped volume/);
+      await expect(earlier(ancestry)).rejects.toThrow(/a dropped volume/);
   });
 
   it.each([{ clusterId: 'another' }, { begunAtMicros: 60 }])(

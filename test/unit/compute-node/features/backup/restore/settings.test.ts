@@ -17,7 +17,7 @@ it('changes the setting only if the original had it on', async () => {
   const change = vi.fn(async (settings: object) => settings);
   await restoreSettings({ ...REBUILT, concurrentTransactions: false }, change);
   expect(change).not.toHaveBeenCalled();
-  expect((await restoreSettings(REBUILT, change)).notes).toEqual([]);
+  await restoreSettings(REBUILT, change);
   expect(change.mock.calls).toEqual([[{ concurrentTransactions: true }]]);
 });
 
@@ -30,7 +30,7 @@ it('restores a maximum size, unless the target has its own', async () => {
   expect(change).toHaveBeenLastCalledWith({});
 });
 
-it('adds a note if the cluster refuses the setting', async () => {
+it('fails if the cluster refuses the setting', async () => {
   const refuse = () => Promise.reject(new TidemarkError('NO_QUORUM', 'too few nodes'));
-  expect((await restoreSettings(REBUILT, refuse)).notes).toEqual([expect.stringContaining('too few nodes')]);
+  await expect(restoreSettings(REBUILT, refuse)).rejects.toThrow(/only the rows.*too few nodes/);
 });
