@@ -11,6 +11,7 @@ import { splitSettings } from '../compute-node/session/pragma-settings.ts';
 import type { Sessions } from '../compute-node/session/sessions.ts';
 import { connector, type ResolveVolume } from '../compute-node/session/volume-sessions.ts';
 import { assert } from '../src/base/assert.ts';
+import { refuseUnknownOptions } from '../src/base/unknown-names.ts';
 import { type Lsn, NO_LSN } from '../src/log/lsn.ts';
 import { toStatement, wellFormed } from './arguments.ts';
 import { beginStep, plainStep, requireStep, resultsOf, transactionSteps } from './batch.ts';
@@ -200,7 +201,13 @@ export class InProcessClient implements Client {
     this.#isClosed = false;
   }
 
-  volume(name: string, { intMode, consistency }: VolumeOptions = {}): Client {
+  volume(name: string, options: VolumeOptions = {}): Client {
+    try {
+      refuseUnknownOptions('volume()', options, { intMode: true, consistency: true });
+    } catch (error) {
+      throw toClientError(error);
+    }
+    const { intMode, consistency } = options;
     const { intMode: ownMode, level, concurrency } = this.#settings;
     return new InProcessClient({
       settings: { volume: name, intMode: intMode ?? ownMode, level: consistency ?? level, concurrency },
@@ -212,21 +219,24 @@ export class InProcessClient implements Client {
   async createVolume(name: string, options: NewVolumeOptions = {}): Promise<void> {
     if (this.#isClosed) throw clientClosed();
     try {
+      refuseUnknownOptions('createVolume()', options, { foreignKeys: true });
       await (await this.#node).createVolume(name, options);
     } catch (error) {
       throw toClientError(error);
     }
   }
 
-  changes({
-    from,
-    snapshot,
-    table = [],
-    net,
-    signal,
-  }: ChangesOptions = {}): AsyncIterableIterator<ChangeEvent> {
+  changes(options: ChangesOptions = {}): AsyncIterableIterator<ChangeEvent> {
+    const { from, snapshot, table = [], net, signal } = options;
     const open = async () => {
       if (this.#isClosed) throw clientClosed();
+      refuseUnknownOptions('changes()', options, {
+        from: true,
+        snapshot: true,
+        table: true,
+        net: true,
+        signal: true,
+      });
       return (await this.#node).changes.open(splitSettings(this.#settings.volume)[0], {
         from,
         snapshot,

@@ -32,6 +32,7 @@ import { awaited, becomeGuest } from '../src/adapters/guest.ts';
 import { silentLogger } from '../src/adapters/logger.ts';
 import { TidemarkError } from '../src/base/errors.ts';
 import { DEFAULT_COMMIT_TIMEOUT_MS, DEFAULT_PG_PAGES, DEFAULT_WINDOW_MS, MIB } from '../src/base/limits.ts';
+import { refuseUnknownOptions } from '../src/base/unknown-names.ts';
 import { refuseMistypedVariables } from '../src/base/variables.ts';
 import { type ProtectionName, parseProtectionNames } from '../src/register/protections.ts';
 import { limitsOf } from '../compute-node/features/backup/config.ts';
@@ -85,6 +86,7 @@ async function openClient(config: OpenConfig): Promise<Client> {
 }
 
 async function startNode(config: OpenConfig, volume: string): Promise<ClientNode> {
+  checkOptionNames(config);
   if (config.nodes !== undefined && config.directory !== undefined) {
     throw new TidemarkError('BAD_REQUEST', 'the options nodes and directory are mutually exclusive', {
       nextStep: 'Set nodes to connect to running storage nodes, or directory to run them on this machine.',
@@ -117,6 +119,38 @@ async function startNode(config: OpenConfig, volume: string): Promise<ClientNode
     await shared?.leave();
     throw error;
   }
+}
+
+function checkOptionNames(config: OpenConfig): void {
+  if (Object.hasOwn(config, 'encryptionKey')) {
+    throw new TidemarkError('BAD_REQUEST', 'open() has no option "encryptionKey"', {
+      nextStep: 'Set TIDEMARK_ENCRYPTION_KEY_FILE instead, as docs/operation/encryption.md describes.',
+    });
+  }
+  refuseUnknownOptions('open()', config, {
+    ...{ nodes: true, clusterName: true, directory: true, storageProcesses: true, tls: true, volume: true },
+    ...{ create: true, intMode: true, concurrency: true, consistency: true, computeId: true, logger: true },
+    ...{
+      memoryBytes: true,
+      pageCacheBytes: true,
+      cacheMemoryBytes: true,
+      sqlMemoryBytes: true,
+      models: true,
+    },
+    ...{ cacheDir: true, cacheDiskBytes: true, tempDir: true, tempBytes: true, maxTransactionBytes: true },
+    ...{ transactionMemoryBytes: true, maxSqlThreads: true, threadPerVolume: true, shortPath: true },
+    ...{ statementTimeoutMs: true, transactionTimeoutMs: true, busyTimeoutMs: true, commitTimeoutMs: true },
+    ...{ deadlineFactor: true, backup: true, overrideProtection: true },
+  });
+  const { tls, backup } = config;
+  refuseUnknownOptions('tls', tls, { cert: true, key: true, clusterCa: true, allowPlain: true });
+  refuseUnknownOptions('backup', backup, {
+    url: true,
+    days: true,
+    volumes: true,
+    intervalMs: true,
+    verifyMs: true,
+  });
 }
 
 function checkThreadOptions({

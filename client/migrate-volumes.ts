@@ -1,6 +1,7 @@
 /** Implements `import { migrate } from 'tidemark'`. */
 import { fileURLToPath } from 'node:url';
 import { TidemarkError } from '../src/base/errors.ts';
+import { refuseUnknownOptions } from '../src/base/unknown-names.ts';
 import { toClientError } from './convert-errors.ts';
 import { LibsqlError } from './errors.ts';
 import { migrateAll } from './migrate/all-volumes.ts';
@@ -22,7 +23,6 @@ export async function jobFor(options: RunOptions): Promise<(job: VolumeJob) => P
   });
 }
 
-/** A misspelt `dryRun` must not migrate the volumes. */
 const KNOWN_OPTIONS: Readonly<Record<keyof MigrateOptions, true>> = {
   ...{ folder: true, format: true, journal: true, url: true, authToken: true, volumes: true },
   ...{
@@ -41,16 +41,14 @@ const KNOWN_OPTIONS: Readonly<Record<keyof MigrateOptions, true>> = {
 };
 
 function checkOptions(options: MigrateOptions): void {
-  const unknown = Object.keys(options).find((key) => !Object.hasOwn(KNOWN_OPTIONS, key));
+  refuseUnknownOptions('migrate()', options, KNOWN_OPTIONS);
   const choices = { resolve: ['applied', 'rolled-back'], foreignKeys: ['check', 'on', 'off'] };
-  const refuse = (message: string, known: readonly string[]): never => {
-    throw new TidemarkError('BAD_REQUEST', message, { nextStep: `Use one of ${known.join(', ')}.` });
-  };
-  if (unknown !== undefined) refuse(`migrate() has no option '${unknown}'`, Object.keys(KNOWN_OPTIONS));
   for (const key of ['resolve', 'foreignKeys'] as const) {
     const value = options[key];
-    if (value !== undefined && !choices[key].includes(value))
-      refuse(`${key} cannot be '${value}'`, choices[key]);
+    if (value === undefined || choices[key].includes(value)) continue;
+    throw new TidemarkError('BAD_REQUEST', `${key} cannot be '${value}'`, {
+      nextStep: `Use one of ${choices[key].join(', ')}.`,
+    });
   }
 }
 

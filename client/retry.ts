@@ -1,6 +1,7 @@
 /** Retry loops for concurrent transactions. They work with this package's client and with `@libsql/client`. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { doubled } from '../src/base/backoff.ts';
+import { refuseUnknownOptions } from '../src/base/unknown-names.ts';
 
 const DEFAULT_MAX_ATTEMPTS = 50;
 /** A transaction that holds the lock stalls all others, whose snapshots then age and conflict too. */
@@ -64,8 +65,10 @@ function isConflictMessage(message: string): boolean {
  */
 export async function retryOnConflict<Result>(
   attempt: (conflicts: number) => Promise<Result>,
-  { maxAttempts = DEFAULT_MAX_ATTEMPTS }: RetryOptions = {},
+  options: RetryOptions = {},
 ): Promise<Result> {
+  refuseUnknownOptions('retryOnConflict()', options, { maxAttempts: true });
+  const { maxAttempts = DEFAULT_MAX_ATTEMPTS } = options;
   if (!(maxAttempts >= 1)) throw new RangeError(`maxAttempts must be at least 1, but is ${maxAttempts}`);
   for (let conflicts = 0; ; conflicts += 1) {
     try {
@@ -82,12 +85,13 @@ export async function retryOnConflict<Result>(
  * Runs `work` in a concurrent transaction, commits, and returns the result of `work`. After a conflict, `work`
  * runs again in a new transaction. If it throws any other error, the transaction is rolled back.
  */
-export function concurrentTransaction<T extends RetriedTransaction, Result>(
+export async function concurrentTransaction<T extends RetriedTransaction, Result>(
   client: RetryingClient<T>,
   work: (transaction: T) => Promise<Result>,
   options: ConcurrentOptions = {},
 ): Promise<Result> {
-  const { lockAfter = DEFAULT_LOCK_AFTER } = options;
+  refuseUnknownOptions('concurrentTransaction()', options, { maxAttempts: true, lockAfter: true });
+  const { lockAfter = DEFAULT_LOCK_AFTER, ...retries } = options;
   return retryOnConflict(async (conflicts) => {
     const transaction =
       (conflicts < lockAfter ? await beginConcurrent(client) : null) ?? (await beginLocked(client));
@@ -98,7 +102,7 @@ export function concurrentTransaction<T extends RetriedTransaction, Result>(
     } finally {
       transaction.close();
     }
-  }, options);
+  }, retries);
 }
 
 /** Returns null if the database has no concurrent transactions: a local file, or an older server. */

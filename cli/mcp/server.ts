@@ -7,6 +7,7 @@ import { installAdvice, isInstalled } from '../optional-package.ts';
 import { StatementError } from '../../compute-node/features/dump/sql-client.ts';
 import { BUILD_VERSION } from '../../src/adapters/build-info.ts';
 import { type ErrorBody, isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
+import { refuseUnknown } from '../../src/base/unknown-names.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { errorBody, errorText } from '../terminal/exit.ts';
 import { Budget, type ResultLimits } from './budget.ts';
@@ -61,7 +62,15 @@ export async function serveMcp(sandbox: Sandbox, limits: CallLimits, context: Cl
         openWorldHint: false,
       };
       const strict = sdk.fromJsonSchema(schema)['~standard'];
-      const validate: typeof strict.validate = (input) => strict.validate(withoutEmptyOptions(tool, input));
+      const validate: typeof strict.validate = (input) => {
+        try {
+          refuseUnknown(Object.keys(input ?? {}), Object.keys(properties), `${name} has no argument`);
+        } catch (error) {
+          const { message, nextStep } = errorBody(error);
+          return { issues: [{ message: `${message}. ${nextStep}` }] };
+        }
+        return strict.validate(withoutEmptyOptions(tool, input));
+      };
       server.registerTool(
         name,
         { description, inputSchema: { '~standard': { ...strict, validate } }, annotations },

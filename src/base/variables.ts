@@ -1,5 +1,6 @@
 /** Finds mistyped environment variables. A process would otherwise ignore one, and run without its setting. */
 import { TidemarkError } from './errors.ts';
+import { typosBetween } from './unknown-names.ts';
 
 const PREFIX = 'TIDEMARK_';
 
@@ -52,15 +53,4 @@ function isOtherEnding(name: string, real: string): boolean {
   return (
     ENDING.test(name) && name.replace(ENDING, '') === real.replace(ENDING, '') && real !== `${PREFIX}URL`
   );
-}
-
-/** Counts the letters that are missing, extra, wrong, or swapped with their neighbour. Stops counting at three. */
-function typosBetween(a: string, b: string, counted = 0): number {
-  let at = 0;
-  while (at < a.length && a[at] === b[at]) at += 1;
-  if (counted === 3 || (at === a.length && at === b.length)) return counted;
-  const after = (inA: number, inB: number): number =>
-    typosBetween(a.slice(at + inA), b.slice(at + inB), counted + 1);
-  const isSwapped = a[at] === b[at + 1] && a[at + 1] === b[at];
-  return Math.min(after(1, 0), after(0, 1), after(1, 1), isSwapped ? after(2, 2) : 3);
 }

@@ -199,14 +199,3 @@ it('kills a write that is in one endless call of a function', async () => {
   await stuck.execute('INSERT INTO t VALUES (7)');
   expect((await stuck.execute('SELECT a FROM t')).rows).toEqual([{ a: 7 }]);
 });
-
-it('warns of a setting that a volume does not have', async () => {
-  const url = `${cluster.url('compute-2')}/-/volumes`;
-  const settings = { foreignKeys: false, statementTimeoutMs: 5 };
-  const warning = expect.stringMatching(/no such settings: statementTimeoutMs\./);
-  expect((await postJson(url, { name: 'warned', ...settings })).body).toMatchObject({ warning });
-  const put = async (body: object) =>
-    (await fetch(`${url}/warned/settings`, { method: 'PUT', body: JSON.stringify(body) })).json();
-  expect(await put(settings)).toMatchObject({ foreignKeys: false, warning });
-  expect(await put({ foreignKeys: true })).not.toHaveProperty('warning');
-});

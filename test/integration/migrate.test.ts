@@ -88,7 +88,7 @@ it('rehearses a rebuild, applies it through another compute node, and prints a c
   expect((await tidemark('migrate', folder, 'shop', '--dry-run')).text).toContain('the role branch');
 
   const misspelt = { folder, url: `${cluster.url()}/shop/`, authToken: ADMIN, dryrun: true };
-  await expect(migrate(misspelt)).rejects.toThrow(/no option 'dryrun'/);
+  await expect(migrate(misspelt)).rejects.toThrow(/no option "dryrun"/);
   const { volumes } = await migrate({
     folder,
     url: `${cluster.url()}/shop/`,

@@ -1,5 +1,6 @@
 /** Builds the error for an unknown table, so that a typo does not read as "no differences". It is pure. */
 import { TidemarkError } from '../../../src/base/errors.ts';
+import { typosBetween } from '../../../src/base/unknown-names.ts';
 import { isInternalName } from '../../engine/sql/names.ts';
 
 /** The maximum edit distance at which a table name is suggested. */
@@ -18,18 +19,4 @@ export function noSuchTable(name: string, tables: Iterable<string>, where: strin
         ? 'List the tables with .tables in `tidemark sql`.'
         : `Did you mean '${near.table}'?`,
   });
-}
-
-/** Returns the Levenshtein distance. */
-function typosBetween(a: string, b: string): number {
-  let row = Array.from({ length: b.length + 1 }, (_, i) => i);
-  for (let i = 1; i <= a.length; i += 1) {
-    const next = [i];
-    for (let j = 1; j <= b.length; j += 1) {
-      const changed = (row[j - 1] as number) + (a[i - 1] === b[j - 1] ? 0 : 1);
-      next.push(Math.min(changed, (row[j] as number) + 1, (next[j - 1] as number) + 1));
-    }
-    row = next;
-  }
-  return row[b.length] as number;
 }

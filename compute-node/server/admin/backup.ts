@@ -130,6 +130,7 @@ export const BACKUP_ROUTES = {
     what: 'stores a volume that the command has read from a backup',
     need: { cluster: 'admin' },
     body: 'raw',
+    query: ['volume', 'new', 'if-tenant'],
     forward: 'primary',
     handle: (context) => new Streamed((response) => receiveRestored(context, response)),
   }),

@@ -1,9 +1,10 @@
 /**
- * Validates the JSON bodies of admin requests. Unknown fields are ignored. A schema's message continues a
- * sentence that begins with the field's name.
+ * Validates the JSON bodies of admin requests. A schema's message continues a sentence that begins with the field's
+ * name.
  */
 import * as v from 'valibot';
 import { KIB } from '../../../src/base/limits.ts';
+import { refuseUnknown } from '../../../src/base/unknown-names.ts';
 import type { JsonObject } from '../hrana/json-read.ts';
 import { bad } from './http.ts';
 
@@ -45,6 +46,30 @@ export function oneOf<const Option extends string>(options: readonly Option[]): 
 /** Returns a field of a body that is not validated yet. A dot separates the names of nested fields. */
 export function fieldOf(body: unknown, path: string): unknown {
   return path.split('.').reduce((value, name) => (value as JsonObject | null | undefined)?.[name], body);
+}
+
+/** The parts of a schema that describe nested values. */
+interface Nesting {
+  readonly type: string;
+  readonly entries?: Readonly<Record<string, Nesting>>;
+  readonly item?: Nesting;
+  readonly wrapped?: Nesting;
+  readonly getter?: (value: unknown) => Nesting;
+}
+
+/** Throws BAD_REQUEST for a field that a `v.object` would drop silently, at any depth. */
+export function refuseUnknownFields(schema: Nesting, value: unknown, path: readonly string[] = []): void {
+  if (typeof value !== 'object' || value === null) return;
+  const { type, entries, item, wrapped = schema.getter?.(value) } = schema;
+  if (wrapped !== undefined) refuseUnknownFields(wrapped, value, path);
+  if (type === 'object' && !Array.isArray(value)) {
+    const owner = path.length === 0 ? 'the request body' : `"${path.join('.')}"`;
+    refuseUnknown(Object.keys(value), Object.keys(entries ?? {}), `${owner} has no field`);
+  }
+  for (const [key, inner] of Object.entries(value)) {
+    const nested = item ?? entries?.[key];
+    if (nested !== undefined) refuseUnknownFields(nested, inner, [...path, key]);
+  }
 }
 
 /** Returns the validated body. Throws BAD_REQUEST with a message that names the first invalid field. */

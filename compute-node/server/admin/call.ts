@@ -17,6 +17,8 @@ export interface AdminCall {
   readonly part: string;
   /** Each parameter has one value, so the role check and the route read the same one. */
   readonly search: URLSearchParams;
+  /** True for a route of another API, whose handler decides which parameters it takes. */
+  readonly checksOwnQuery?: true;
 }
 
 /** Throws BAD_REQUEST if the request is malformed or matches no route in routes.ts. */

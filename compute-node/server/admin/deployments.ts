@@ -16,8 +16,7 @@ const stageTable = {
   name: v.string(),
   definition: v.pipe(text, v.startsWith('CREATE TABLE ', 'must define a table')),
 };
-/** Dropping an unknown field would silently drop a check. */
-const stage = v.strictObject({
+const stage = v.object({
   table: v.object(stageTable),
   loads: v.array(v.object(carried)),
   statements: v.array(v.pipe(text, v.regex(/^(?:INSERT|REPLACE|UPDATE|DELETE)\b/i, 'must write rows'))),

@@ -40,6 +40,7 @@ export const FILE_ROUTES = {
     need: { volume: 'read' },
     forward: 'primary',
     audit: true,
+    query: ['as-is'],
     handle: (context) => new Streamed((response) => exportDatabase(context, response)),
   }),
   // `?file=` names the file in error messages, and `choicesOf` reads the other parameters.
@@ -47,6 +48,7 @@ export const FILE_ROUTES = {
     what: 'imports a SQLite file, and creates the volume if needed',
     need: { volume: 'admin' },
     body: 'raw',
+    query: ['file', 'partial', 'foreign-keys', 'sqlean', 'restore', 'text-indexes', 'new', 'if-tenant'],
     forward: 'primary',
     handle: ({ node, name, search, request }) =>
       new Streamed<TransferProgress | ImportEnd>((response) =>

@@ -87,7 +87,8 @@ export const GLOBAL_ROUTES = {
     what: 'answers a request of another region',
     // The regions call it many times a second. Commands are audited in the region that receives them.
     audit: false,
-    body: REGION_REQUEST,
+    // The other region may run a later release, so fields that this one lacks are not refused.
+    body: v.pipe(v.unknown(), REGION_REQUEST),
     handle: async ({ node, name, body }) => {
       const frame = encodeFrame(await node.global.respond(name, body));
       return new Streamed(async (response) => {

@@ -4,20 +4,24 @@
  * error-codes.ts.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import * as v from 'valibot';
 import { hasCodeIn, RESET_UNDER_READ } from '../../../src/base/retry-codes.ts';
+import { refuseUnknown } from '../../../src/base/unknown-names.ts';
 import { requireRecipient } from '../../cluster/io/compute-node-request.ts';
 import type { ComputeNode } from '../../node.ts';
 import { type AccessClient, ANONYMOUS_CLIENT } from '../access/caller.ts';
 import type { JsonObject } from '../hrana/json-read.ts';
-import { MalformedError } from '../hrana/protocol-error.ts';
+import { hasBody } from '../transport/http-reply.ts';
 import { requireRoles } from './access.ts';
 import { atPrimary, type ProxyToPrimary } from './at-primary.ts';
-import { parseBody } from './body.ts';
+import { parseBody, refuseUnknownFields } from './body.ts';
 import { readCall } from './call.ts';
 import { readJson, sendJson } from './http.ts';
 import { type Identity, type RouteContext, type RouteDeclaration, Streamed } from './route.ts';
 import { urlInDomain, type VolumeDomain } from '../../../src/access/volume-domain.ts';
 import { whilePermitted } from './blocked-routes.ts';
+
+const NO_FIELDS = v.object({});
 
 /** `proxy` proxies the request to another compute node. It is null if there are none. */
 type AdminHandler = (
@@ -39,9 +43,16 @@ export function adminHandler(
     urlInDomain(volumeDomain, name) ?? `${publicUrl ?? identity.url.replace(/\/$/, '')}/${encodeURI(name)}/`;
   return async (request, response, proxy = null, client = ANONYMOUS_CLIENT) => {
     requireRecipient(request, node.incarnation);
-    const { route, declaration, name, part, search } = callOf(request);
-    const { json, body } = await admitCall(declaration, { node, client, name, search }, () =>
-      readJson(request),
+    const { route, declaration, name, part, search, checksOwnQuery } = callOf(request);
+    const isChange = request.method !== 'GET';
+    if (!checksOwnQuery && (isChange || declaration.query !== undefined))
+      refuseUnknown(search.keys(), declaration.query ?? [], `${route} has no parameter`);
+    // A route without fields must not ignore a "dryRun" either.
+    const hasStrayBody = isChange && declaration.body === undefined && hasBody(request);
+    const { json, body } = await admitCall(
+      hasStrayBody ? { ...declaration, body: NO_FIELDS } : declaration,
+      { node, client, name, search },
+      () => readJson(request, hasStrayBody || declaration.isBodyOptional),
     );
     const isOwn = search.get('own') === 'true';
     const handle = async (signal: AbortSignal): Promise<void> => {
@@ -62,14 +73,14 @@ export function adminHandler(
       else sendJson(response, declaration.status ?? 200, result);
     };
     const attempt = (): Promise<void> => whilePermitted(route, { node, client, name, body }, handle);
-    const isRead = request.method === 'GET' || route === 'POST /-/diff';
+    const isRead = !isChange || route === 'POST /-/diff';
     const respond = (): Promise<void> =>
       attempt().catch((error: unknown) => {
         if (!isRead || response.headersSent || !hasCodeIn(error, RESET_UNDER_READ)) throw error;
         return attempt();
       });
     if (declaration.forward !== 'primary') return respond();
-    // The primary gets the body as the client sent it, since a newer release may know more fields.
+    // The primary gets the body as the client sent it, without defaults that an older release would not know.
     const isEmptyPost = request.method === 'POST' && declaration.body === undefined;
     return atPrimary({ request, response, proxy }, isEmptyPost ? {} : json, respond);
   };
@@ -83,11 +94,9 @@ export async function admitCall(
 ): Promise<{ readonly json: JsonObject | null; readonly body: unknown }> {
   await requireRoles(client, declaration.need, { name, search }, readBody);
   const schema = declaration.body === 'raw' ? undefined : declaration.body;
-  const orNoFields = (error: unknown): JsonObject => {
-    if (declaration.isBodyOptional === true && error instanceof MalformedError) return {};
-    throw error;
-  };
-  const json = schema === undefined ? null : await readBody().catch(orNoFields);
+  const json = schema === undefined ? null : await readBody();
   await declaration.precondition?.({ node, name });
-  return { json, body: schema === undefined || json === null ? undefined : parseBody(schema, json) };
+  if (schema === undefined || json === null) return { json, body: undefined };
+  refuseUnknownFields(schema, json);
+  return { json, body: parseBody(schema, json) };
 }

@@ -5,18 +5,20 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { reportError } from '../../session/errors.ts';
 import * as hrana from '../hrana/encode-result.ts';
-import { readJsonBody } from '../hrana/http-body.ts';
-import type { JsonObject } from '../hrana/json-read.ts';
+import { readBody } from '../hrana/http-body.ts';
+import { type JsonObject, parseJsonBytes } from '../hrana/json-read.ts';
 
 const MAX_JSON_BYTES = 64 * 1024;
 
 const bodies = new WeakMap<IncomingMessage, Promise<JsonObject>>();
 
 /** Reads the JSON body. The result is cached, because a body can be read only once. */
-export function readJson(request: IncomingMessage): Promise<JsonObject> {
+export function readJson(request: IncomingMessage, mayBeEmpty = false): Promise<JsonObject> {
   const known = bodies.get(request);
   if (known !== undefined) return known;
-  const body = readJsonBody(request, MAX_JSON_BYTES);
+  const body = readBody(request, MAX_JSON_BYTES).then((bytes) =>
+    mayBeEmpty && bytes.length === 0 ? {} : parseJsonBytes(bytes),
+  );
   bodies.set(request, body);
   return body;
 }

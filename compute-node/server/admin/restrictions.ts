@@ -27,8 +27,7 @@ export const RESTRICTION_ROUTES = {
   'PUT /-/volumes/NAME/restrictions': route({
     what: 'changes the blocks and the protection of the volume',
     need: { volume: 'admin' },
-    // Ignoring a misspelled field would leave the volume open.
-    body: v.strictObject(FIELDS, `is not one of ${Object.keys(FIELDS).join(', ')}`),
+    body: v.object(FIELDS),
     handle: ({ node, name, body }) => node.restrictions.change(name, body),
   }),
 };

@@ -48,10 +48,12 @@ export interface RouteDeclaration<Body extends BodyKind = BodyKind, Result = unk
   readonly what: string;
   /** The roles that the route requires. They are checked before the body is validated. */
   readonly need: Need;
-  /** body.ts has the common field schemas. */
+  /** body.ts has the common field schemas. A field that the schema lacks is refused. */
   readonly body?: Body;
-  /** True if a body that is missing, or is no JSON object, counts as one without fields. */
+  /** True if a body that is missing counts as one without fields. */
   readonly isBodyOptional?: boolean;
+  /** The names of the query parameters. Any other is refused, except by a GET that lists none. */
+  readonly query?: readonly string[];
   /**
    * With `primary`, the request is proxied to the volume's primary if the handler rejects with VOLUME_HELD,
    * and the handler runs again if the volume moves before the response has begun.

@@ -19,6 +19,7 @@ export const STATEMENT_ROUTES = {
   'POST /-/statements/NAME/kill': route({
     what: 'cancels a statement',
     need: { cluster: 'admin' },
+    query: ['own'],
     handle: ({ node, name, isOwn }) => (isOwn ? killStatement(node.running, name) : killAnywhere(node, name)),
   }),
 };

@@ -51,17 +51,15 @@ export const VOLUME_ROUTES = {
   'POST /-/volumes': route({
     what: 'creates a volume',
     need: { body: { name: 'admin' } },
-    body: v.looseObject(NEW_VOLUME),
+    body: v.object(NEW_VOLUME),
     status: 201,
-    handle: async ({ node, body }) => {
-      const { name, ...settings } = v.parse(v.object(NEW_VOLUME), body);
-      const created = await createUnlessOwn({ node, name }, () => node.createVolume(name, settings));
-      return { ...created, ...ignored(body, NEW_VOLUME) };
-    },
+    handle: ({ node, body: { name, ...settings } }) =>
+      createUnlessOwn({ node, name }, () => node.createVolume(name, settings)),
   }),
   'DELETE /-/volumes/NAME': route({
     what: 'drops the volume',
     need: { volume: 'admin' },
+    query: ['force', 'skip-backup', 'volume'],
     forward: 'primary',
     handle: async ({ node, name, search }) => {
       const dropped = await node.timelines.drop(name, {
@@ -91,14 +89,10 @@ export const VOLUME_ROUTES = {
   'PUT /-/volumes/NAME/settings': route({
     what: 'changes the volume settings; the maximum size requires `admin`',
     need: { volume: 'schema' },
-    body: v.looseObject(SETTINGS),
+    body: v.object(SETTINGS),
     handle: async ({ node, client, name, body }) => {
       if (body.maxBytes !== undefined) requireVolume(client, 'admin', name);
-      const settings = v.parse(v.object(SETTINGS), body);
-      return {
-        ...(await node.timelines.changeSettings(name, settings, client.tenant)),
-        ...ignored(body, SETTINGS),
-      };
+      return node.timelines.changeSettings(name, body, client.tenant);
     },
   }),
   // Another compute node sends this request after it has changed the settings.
@@ -146,14 +140,5 @@ async function listVolumes(
   return {
     volumes: volumes.map((volume) => ({ ...volume, url: context.volumeUrl(volume.name) })),
     ...end,
-  };
-}
-
-/** Warns of unknown settings. A refusal would break the programs that have always sent them. */
-function ignored(body: object, known: object): { readonly warning?: string } {
-  const unknown = Object.keys(body).filter((key) => !Object.hasOwn(known, key));
-  if (unknown.length === 0) return {};
-  return {
-    warning: `these fields were ignored, because a volume has no such settings: ${unknown.join(', ')}. Timeouts are flags of the compute node, such as --statement-timeout-ms`,
   };
 }

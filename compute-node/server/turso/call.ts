@@ -22,7 +22,14 @@ export function readAnyCall(request: IncomingMessage): AdminCall {
   const route = `${request.method} ${collection}${name === undefined ? '' : `/NAME${rest}`}`;
   const declaration = TURSO_ROUTES[route];
   if (declaration !== undefined)
-    return { route, declaration, name: decodedSegment(name ?? ''), part: '', search: queryOf(target) };
+    return {
+      route,
+      declaration,
+      name: decodedSegment(name ?? ''),
+      part: '',
+      search: queryOf(target),
+      checksOwnQuery: true,
+    };
   // Status 404 would tell the client that a database is missing.
   throw new HttpError(
     'UNSUPPORTED',

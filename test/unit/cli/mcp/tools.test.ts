@@ -118,3 +118,9 @@ describe.each([null, ''])('the argument %j', (empty) => {
     },
   );
 });
+
+it('names the argument that a misspelled one stands for', async () => {
+  expect(await call('execute', { sql: 'DELETE FROM pages', volum: 'clone' })).toContain(
+    'Did you mean "volume"?',
+  );
+});

@@ -31,8 +31,8 @@ it.each<[AdminRoute, JsonObject, string]>([
   expect(() => parse(route, json)).toThrow(expect.objectContaining({ code: 'BAD_REQUEST', message }));
 });
 
-it('fills in defaults and ignores unknown fields', () => {
-  expect(parse('POST /-/merge', { from: 'a', into: 'b', dryRun: null, later: 1 })).toEqual({
+it('fills in defaults', () => {
+  expect(parse('POST /-/merge', { from: 'a', into: 'b', dryRun: null })).toEqual({
     from: 'a',
     into: 'b',
     policy: 'abort',

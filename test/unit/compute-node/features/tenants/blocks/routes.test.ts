@@ -57,7 +57,6 @@ it('lets only an administrator export a blocked volume', async () => {
 });
 
 it.each([
-  { block_reads: true },
   { blockReads: 'true' },
   { deleteProtection: null },
   ...[7, 'x'.repeat(501), 'a\r\nb', '\u001b[2J', '\u009b', '\u202e', '\ud800'].map((blockReason) => ({
