@@ -1,6 +1,5 @@
 /** What a sync sends of free pages, from a simulated cluster that stores the commits of a real engine. */
 import { expect, it, vi } from 'vitest';
-import type { Lsn } from '../../../../../src/log/lsn.ts';
 import { SkippingCluster } from '../../../../support/compute/skipping-cluster.ts';
 import { CoreHarness } from '../../../../support/engine/core-harness.ts';
 
@@ -9,14 +8,14 @@ it('sends zeros for deleted rows, and sends their pages again when the same byte
   const node = await cluster.startNode('n');
   await cluster.finish(node.catalog.ensure('main'));
   const { log } = await cluster.finish(node.volumes.get('main'));
-  const commit = async (...statements: string[]): Promise<Lsn> => {
+  const commit = async (...statements: string[]): Promise<number> => {
     const earlier = h.volume.mtrs.length;
     h.ok(h.connect(), ...statements);
     for (const { mtr } of h.volume.mtrs.slice(earlier))
       await cluster.finish(log.whenDurable(log.submit(mtr).cpl));
-    return log.vdl;
+    return (await cluster.finish(node.replicaSource.currentState('main'))).position;
   };
-  const receive = async (replica: Buffer[], since: Lsn | null): Promise<Buffer> => {
+  const receive = async (replica: Buffer[], since: number | null): Promise<Buffer> => {
     const update = await (await node.replicaSource.currentState('main')).updateFrom(since);
     const pages = [];
     for await (const chunk of update.read()) pages.push(...chunk);
@@ -25,15 +24,19 @@ it('sends zeros for deleted rows, and sends their pages again when the same byte
     for (const { page, data } of pages) replica[page - 1] = Buffer.from(data);
     return Buffer.concat(replica);
   };
-  const sync = (replica: Buffer[] = [], since: Lsn | null = null) => cluster.finish(receive(replica, since));
+  const sync = (replica: Buffer[] = [], since: number | null = null) =>
+    cluster.finish(receive(replica, since));
 
   const insert = "INSERT INTO t VALUES (replace(hex(zeroblob(3000)), '0', 'secret'))";
-  const since = await commit('CREATE TABLE t(v)', insert, 'DELETE FROM t');
+  const since = await commit('CREATE TABLE t(v)', 'CREATE TABLE unchanged(v)', insert, 'DELETE FROM t');
   const replica: Buffer[] = [];
   expect((await sync(replica)).includes('secret')).toBe(false);
   // A node of the previous release may serve the next sync, and would send only the pages that have records.
-  vi.spyOn(node.context.directory.level, 'hasNewFormats', 'get').mockReturnValueOnce(false);
+  const level = vi.spyOn(node.context.directory.level, 'hasNewFormats', 'get').mockReturnValue(false);
   expect((await sync()).includes('secret')).toBe(true);
+  level.mockRestore();
   await commit(insert);
+  const unchanged = replica[2];
   expect((await sync(replica, since)).equals(await sync())).toBe(true);
+  expect(replica[2]).toBe(unchanged);
 });
