@@ -42,9 +42,11 @@ export interface Catalog {
   readonly tables: ReadonlyMap<string, StoredTable>;
   /** Every b-tree of the database. */
   readonly trees: readonly Tree[];
+  /** The columns of each index, by its name, its definition and that of its table. */
+  readonly indexes: ReadonlyMap<string, readonly KeyColumn[]>;
 }
 
-export const EMPTY_CATALOG: Catalog = { objects: [], tables: new Map(), trees: [] };
+export const EMPTY_CATALOG: Catalog = { objects: [], tables: new Map(), trees: [], indexes: new Map() };
 
 const AFFINITY_TYPES: Readonly<Record<Affinity, string>> = {
   text: 'TEXT',
@@ -76,13 +78,15 @@ export class CatalogReader {
   readonly #vfs: Vfs;
   /** The error of a page read, which cannot pass through SQLite. */
   #failure: unknown = null;
+  /** The results of `#initialValue` during one read. Most tables have the same few defaults. */
+  readonly #initialValues = new Map<string, SqlValue>();
 
   constructor(lib: SqliteLibrary) {
     this.#lib = lib;
     this.#vfs = installVfs(lib, () => {});
   }
 
-  /** Tables whose definition is the same as in `previous` are not inspected again. */
+  /** Tables and indexes whose definition is the same as in `previous` are not inspected again. */
   read(pages: StatePages, previous: Catalog): Catalog {
     if (pageCount(pages) === 0) return EMPTY_CATALOG;
     this.#failure = null;
@@ -95,6 +99,7 @@ export class CatalogReader {
     } catch (error) {
       throw this.#failure ?? error;
     } finally {
+      this.#initialValues.clear();
       db.close();
     }
   }
@@ -104,6 +109,7 @@ export class CatalogReader {
     const objects: SchemaObject[] = [];
     const tables = new Map<string, StoredTable>();
     const trees: Tree[] = [{ kind: 'rowid', rootPage: 1 }];
+    const indexes = new Map<string, readonly KeyColumn[]>();
     const entries = db.query(OBJECTS);
     const ownerOf = shadowOwners(entries.map(([, , name, , sql]) => ({ name: text(name), sql: text(sql) })));
     for (const [id = null, type, nameBytes, table, sqlBytes, root] of entries) {
@@ -112,7 +118,11 @@ export class CatalogReader {
         objects.push({ type: String(type), name, table: text(table), sql });
       if (rootPage === 0) continue;
       if (type === 'index') {
-        trees.push({ kind: 'key', rootPage, columns: db.query(INDEX_COLUMNS, [id]).map(keyColumn) });
+        const tableSql = tables.get(text(table))?.sql;
+        const definition = `${name}\0${sql}\0${tableSql}`;
+        const columns = previous.indexes.get(definition) ?? db.query(INDEX_COLUMNS, [id]).map(keyColumn);
+        if (tableSql !== undefined) indexes.set(definition, columns);
+        trees.push({ kind: 'key', rootPage, columns });
         continue;
       }
       const [withoutRowid, strict] = kinds.get(name) ?? [];
@@ -129,7 +139,7 @@ export class CatalogReader {
       });
       trees.push(tree);
     }
-    return { objects, tables, trees };
+    return { objects, tables, trees, indexes };
   }
 
   #layoutOf(
@@ -177,12 +187,16 @@ export class CatalogReader {
   /** Finds what SQLite reads from a record that lacks the column, by adding such a column to a trial table. */
   #initialValue(defaultSql: string, affinity: Affinity): SqlValue {
     if (defaultSql === '') return null;
+    const column = `${AFFINITY_TYPES[affinity]} DEFAULT ${asDefault(defaultSql)}`;
+    if (!this.#initialValues.has(column)) this.#initialValues.set(column, this.#tryColumn(column));
+    return this.#initialValues.get(column) ?? null;
+  }
+
+  #tryColumn(definition: string): SqlValue {
     const trial = PlainDatabase.open(this.#lib, ':memory:');
     try {
       trial.execute('CREATE TABLE t (a); INSERT INTO t VALUES (0)');
-      trial.execute(
-        `ALTER TABLE t ADD COLUMN b ${AFFINITY_TYPES[affinity]} DEFAULT ${asDefault(defaultSql)}`,
-      );
+      trial.execute(`ALTER TABLE t ADD COLUMN b ${definition}`);
       return trial.query('SELECT b FROM t')[0]?.[0] ?? null;
     } catch (error) {
       // A column whose default is not constant cannot be added to existing rows.

@@ -46,6 +46,8 @@ export class DirtyPageFinder {
   readonly #trees: readonly Tree[];
   readonly #streamed: PageLocator;
   readonly #others: PageLocator;
+  /** It is asked first, because finding a page in none of the streamed trees reads the root of each. */
+  readonly #schema = new PageLocator([{ kind: 'rowid', rootPage: 1 }]);
   /** For an overflow page, the b-tree page that last held its cell. It is verified on every use. */
   readonly #owners = new Map<number, number>();
 
@@ -64,6 +66,7 @@ export class DirtyPageFinder {
     for (const page of changed) {
       this.#streamed.noteChanged(page);
       this.#others.noteChanged(page);
+      this.#schema.noteChanged(page);
     }
     // A page beyond the end of either state cannot be in the same place in both.
     const lastPage = Math.min(pageCount(before), pageCount(after));
@@ -79,7 +82,7 @@ export class DirtyPageFinder {
       const node = BtreePage.parse(page, data);
       if (node === null) continue;
       btreePages.push(page);
-      if (this.#markPath(after, node, marks)) unexplained.delete(page);
+      if (this.#isOfSchema(step, node) || this.#markPath(after, node, marks)) unexplained.delete(page);
     }
     if (unexplained.size > 0) this.#traceOverflow(step, btreePages, unexplained, marks);
     return marks;
@@ -94,6 +97,11 @@ export class DirtyPageFinder {
       after,
       nodes.filter(({ isLeaf }) => isLeaf),
     );
+  }
+
+  /** A change of the schema also changes page 1. */
+  #isOfSchema({ after, changed }: StepPages, node: BtreePage): boolean {
+    return changed.has(1) && this.#schema.locate(after, node) !== null;
   }
 
   /** Returns false if the page is in no streamed table. */

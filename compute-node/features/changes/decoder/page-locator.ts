@@ -7,7 +7,7 @@ import { isTidemarkError } from '../../../../src/base/errors.ts';
 import type { Tree, TreeKey } from '../../diff/trees.ts';
 import { type BtreePage, type Cell, damaged } from '../../../engine/database-file/btree-page.ts';
 import { readNode } from './cells.ts';
-import type { StatePages } from './pages.ts';
+import { FETCH_PAGES, type StatePages } from './pages.ts';
 import { compareTreeKeys, treeKeyOf } from './records.ts';
 import { MAX_DEPTH } from './tree-cursor.ts';
 
@@ -47,8 +47,12 @@ export class PageLocator {
     if (node.cellCount === 0) return null;
     const likely = this.#hints.get(node.page) ?? this.#lastFound;
     let found = likely === undefined ? null : this.#search(pages, likely, node);
-    for (const tree of this.#trees) {
+    for (const [at, tree] of this.#trees.entries()) {
       if (found !== null) break;
+      if (this.#needsRoot(tree, node) && !pages.has(tree.rootPage)) {
+        const next = this.#trees.slice(at, at + FETCH_PAGES).filter((one) => this.#needsRoot(one, node));
+        pages.prefetch(next.map(({ rootPage }) => rootPage));
+      }
       if (tree !== likely) found = this.#search(pages, tree, node);
     }
     if (found === null) return null;
@@ -74,6 +78,10 @@ export class PageLocator {
       for (const one of searches) one.page = childFor(pages, one.tree, readNode(pages, one.page), one.key);
       pages.prefetch([...new Set(searches.map(({ page }) => page))]);
     }
+  }
+
+  #needsRoot(tree: Tree, target: BtreePage): boolean {
+    return (tree.kind === 'rowid') === target.hasRowids && !this.#heights.has(tree.rootPage);
   }
 
   #search(pages: StatePages, tree: Tree, target: BtreePage): PageLocation | null {

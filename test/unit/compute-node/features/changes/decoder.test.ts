@@ -31,6 +31,20 @@ const kinds = (events: readonly ChangeEvent[]) =>
   events.map((event) => (event.kind === 'schema' ? `${event.change} ${event.name}` : event.kind));
 
 describe('a commit', () => {
+  test.each(['CREATE TABLE another (a)', 'INSERT INTO t99 VALUES (NULL, 1)'])(
+    'takes no request for each table: %s',
+    (sql) => {
+      const tables = Array.from({ length: 300 }, (_, i) => `CREATE TABLE t${i} (id INTEGER PRIMARY KEY, a);`);
+      volume.commit(
+        `BEGIN; ${tables.join('')} INSERT INTO t99 SELECT n, zeroblob(200) FROM ${series(100)}; COMMIT`,
+      );
+      const stream = volume.stream();
+      volume.fetches = 0;
+      expect(stream.events(volume.commit(sql))).toHaveLength(2);
+      expect(volume.fetches).toBeLessThan(10);
+    },
+  );
+
   test('is its net effect, including triggers and cascades, and ends with its cursor', () => {
     volume.commit(`PRAGMA foreign_keys = ON;
       CREATE TABLE city (id INTEGER PRIMARY KEY, people INT);
