@@ -1,5 +1,6 @@
 /** Formats running statements for display. */
 import type { RunningStatement } from '../../compute-node/engine/running-batches.ts';
+import { withShortColumnLists } from '../../compute-node/features/insights/column-lists.ts';
 import type { KilledStatement } from '../../compute-node/server/admin/api.ts';
 import { formatBytes } from '../../src/base/format-bytes.ts';
 import { PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
@@ -40,7 +41,7 @@ export function killedText({ id, volume, ageMs, sql, ended }: KilledStatement): 
 
 /** Collapses SQL to one line and truncates it to `MAX_SQL_COLUMNS` terminal columns. */
 export function lineOf(sql: string): string {
-  const line = printable(sql.replace(/\s+/g, ' ').trim());
+  const line = printable(withShortColumnLists(sql.replace(/\s+/g, ' ').trim(), MAX_SQL_COLUMNS));
   if (displayWidth(line) <= MAX_SQL_COLUMNS) return line;
   let cut = '';
   let width = 1;

@@ -7,9 +7,10 @@
  */
 import { keywordOf, nestingOf } from '../../engine/sql/syntax.ts';
 import { CLOSING_QUOTES, type Token, tokensOf } from '../../engine/sql/tokens.ts';
+import { withShortColumnLists } from './column-lists.ts';
 
-/** Only this much of the original text is read, since it may be megabytes long. */
-export const MAX_READ_CHARACTERS = 4_096;
+/** Only this much of the original text is read, since it may be megabytes long. It is enough for an ORM's list of 400 columns. */
+export const MAX_READ_CHARACTERS = 16_384;
 const MAX_SHOWN_CHARACTERS = 1_000;
 /** The keywords that are followed by a name, never by an expression. */
 const BEFORE_NAMES: ReadonlySet<string> = new Set(
@@ -109,9 +110,10 @@ class NamePlaces {
 
 /** Collapses lists and repeated VALUES rows, so that their length does not affect the pattern. */
 function shortened(text: string): string {
-  const listed = text
+  const collapsed = text
     .replace(/\?(?:\s*,\s*\?)+/g, '?, …')
     .replace(/(\([^()]*\))(?:\s*,\s*\1)+/g, '$1, …')
     .replace(/[\s;]+$/, '');
+  const listed = withShortColumnLists(collapsed, MAX_SHOWN_CHARACTERS);
   return listed.length <= MAX_SHOWN_CHARACTERS ? listed : `${listed.slice(0, MAX_SHOWN_CHARACTERS - 1)}…`;
 }

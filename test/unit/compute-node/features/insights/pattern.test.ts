@@ -1,7 +1,8 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { lineOf } from '../../../../../cli/reports/statements-report.ts';
 import { fingerprintOf } from '../../../../../compute-node/features/insights/fingerprint.ts';
-import { patternOf } from '../../../../../compute-node/features/insights/pattern.ts';
+import { MAX_READ_CHARACTERS, patternOf } from '../../../../../compute-node/features/insights/pattern.ts';
 
 function pattern(sql: string, known: readonly string[] = []): string {
   return patternOf(sql, new Set(known));
@@ -30,6 +31,23 @@ describe('a pattern', () => {
     expect(pattern('insert into t values ("secret")')).toBe('insert into t values (?)');
     expect(pattern('select "id" from t', ['id'])).toBe('select "id" from t');
   });
+
+  it.each([8, 60, 400])("keeps the table of an ORM's SELECT of %i columns, also in one line", (count) => {
+    const columns = Array.from({ length: count }, (_, i) => `"main"."User"."column_${i}"`).join(', ');
+    const shown = pattern(`SELECT ${columns} FROM "main"."User" WHERE "main"."User"."id" = 1`);
+    for (const text of [shown, lineOf(shown)])
+      expect(text).toMatch(/^SELECT "main"."User"."column_0", .*FROM "main"."User" WHERE/);
+  });
+
+  it.each([
+    ['select a, LIST from t', 'select a, … from t'],
+    ['select LIST from (select distinct a, LIST from t) x', 'select … from (select distinct a, … from t) x'],
+    ['select (select a from u), LIST is distinct from b from t', 'select (select a from u), … from t'],
+    ['with c as (select LIST from t) select a from c', 'with c as (select … from t) select a from c'],
+    ['select LIST union select a from t', expect.stringMatching(/^select x+…$/)],
+  ])('in one line, of %s, is %s', (sql, line) =>
+    expect(lineOf(sql.replaceAll('LIST', 'x'.repeat(90)))).toEqual(line),
+  );
 
   it('has one fingerprint for all strings, numbers and comments', () => {
     const sql = (text: string, n: number) =>
@@ -105,7 +123,10 @@ describe('a pattern', () => {
       'set',
       'x ,',
     );
-    const sql = fc.tuple(fc.array(fc.tuple(words, literal), { maxLength: 20 }), fc.nat(6_000));
+    const sql = fc.tuple(
+      fc.array(fc.tuple(words, literal), { maxLength: 20 }),
+      fc.nat(MAX_READ_CHARACTERS + 2_000),
+    );
     fc.assert(
       fc.property(sql, ([parts, pad]) => {
         // After FROM and SET a text in double quotes is a name to SQLite, too.
