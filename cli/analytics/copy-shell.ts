@@ -26,6 +26,7 @@ const OWN: readonly DotCommand[] = [
     name: '.help',
     usage: '.help',
     help: 'Show this help',
+    maxArgs: 0,
     run: (shell) => shell.options.write(`${commandsText(COMMANDS)}\n\n${HELP}\n`),
   },
   {

@@ -151,6 +151,7 @@ export async function runShellScript(
     shell.close();
   }
   if (isInterrupted) context.setExitCode(EXIT_INTERRUPTED);
+  else if (shell.exitCode !== 0) context.setExitCode(shell.exitCode);
   else if (shell.hasFailed) context.setExitCode(EXIT_FAILURE);
 }
 
@@ -180,6 +181,7 @@ export async function runShellInteractive(
       greeting: `${flags.dialect?.name ?? `${bold('Tidemark')} at`} ${await printedUrl(target, target.volume)}   ${dim('.help lists commands, Ctrl-D exits')}\n`,
       ...(stopped === undefined ? {} : { stopped }),
     });
+    if (shell.exitCode !== 0) context.setExitCode(shell.exitCode);
   } finally {
     shell.close();
   }

@@ -1,11 +1,16 @@
 /** `tidemark status` shows the cluster as one compute node sees it. */
 import { type Command, Option } from 'commander';
-import { isVolumePattern, matchesVolume } from '../../src/access/roles.ts';
+import { isVolumePattern } from '../../src/access/roles.ts';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { VOLUME_NAME_PATTERN } from '../../src/base/limits.ts';
 import type { ClusterReport } from '../../compute-node/server/admin/api.ts';
 import { AdminClient } from '../../client/remote/admin.ts';
-import { ATTENTION_QUERY, MAX_SHOWN_VOLUMES, statusOverview } from '../../client/remote/status-overview.ts';
+import {
+  ATTENTION_QUERY,
+  MAX_SHOWN_VOLUMES,
+  narrowed,
+  statusOverview,
+} from '../../client/remote/status-overview.ts';
 import { type CliContext, paced } from '../terminal/context.ts';
 import { backupHeading, backupStatusText } from '../reports/backup-report.ts';
 import { globalText } from '../reports/global-report.ts';
@@ -72,7 +77,8 @@ async function reportOf(
 ): Promise<ClusterReport> {
   const statusAt = async (url?: string, pattern?: string): Promise<ClusterReport> =>
     requestStatus(new AdminClient(targetOf(flags, context, url)), flags, pattern);
-  if (place?.includes('*') && isVolumePattern(place)) return only(await statusAt(undefined, place), place);
+  if (place?.includes('*') && isVolumePattern(place))
+    return narrowed(await statusAt(undefined, place), place);
   if (place === undefined || place === 'localhost' || !VOLUME_NAME_PATTERN.test(place))
     return statusAt(place);
   // Without a cluster at the default address, the name can only be a host.
@@ -89,7 +95,7 @@ async function reportOf(
       });
     });
   }
-  return only(report, place);
+  return narrowed(report, place);
 }
 
 async function requestStatus(
@@ -106,15 +112,4 @@ async function requestStatus(
   return admin.call('GET /-/status', {
     query: { ...defaults, limit: limit ?? defaults.limit, pattern, after },
   });
-}
-
-function only(report: ClusterReport, pattern: string): ClusterReport {
-  const { volumes, backup, statements } = report;
-  const isWanted = ({ name }: { readonly name: string }): boolean => matchesVolume(pattern, name);
-  return {
-    ...report,
-    volumes: volumes.filter(isWanted),
-    backup: backup == null ? null : { ...backup, volumes: backup.volumes.filter(isWanted) },
-    statements: statements.filter(({ volume }) => matchesVolume(pattern, volume.replace(/[~@].*$/s, ''))),
-  };
 }

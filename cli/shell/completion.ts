@@ -19,7 +19,16 @@ export interface Completion {
 }
 
 /** Keywords of Tidemark's own statements. SQLite does not reserve them, so names need no quotes for them. */
-const TIMELINE_WORDS = ['BACKTRACK', 'CLONE', 'SHOW', 'SNAPSHOT', 'SNAPSHOTS', 'VOLUME', 'VOLUMES'];
+const TIMELINE_WORDS = [
+  'BACKTRACK',
+  'CLONE',
+  'EXPIRES',
+  'SHOW',
+  'SNAPSHOT',
+  'SNAPSHOTS',
+  'VOLUME',
+  'VOLUMES',
+];
 const AFTER_VOLUME_WORD =
   /\b(?:create\s+clone\s+\S+\s+from|(?:drop|alter)\s+volume|snapshots?(?:\s+\S+)?\s+of|backtrack)\s+$/i;
 const AFTER_TABLE_WORD = /\b(?:from|join|into|update|table|on|describe|exists)\s+"?$/i;

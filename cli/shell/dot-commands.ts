@@ -4,7 +4,7 @@ import { STATEMENT_FORMS } from '../../compute-node/timelines/sql/statement.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { AdminClient } from '../../client/remote/admin.ts';
 import { query } from '../../compute-node/features/dump/sql-client.ts';
-import { statusOverview } from '../../client/remote/status-overview.ts';
+import { statusOfMatching, statusOverview } from '../../client/remote/status-overview.ts';
 import { TimelinesClient } from '../../client/remote/timelines.ts';
 import { statementsText } from '../reports/statements-report.ts';
 import { renderStatus } from '../reports/status-report.ts';
@@ -39,6 +39,7 @@ export const DOT_COMMANDS: readonly DotCommand[] = [
     name: '.databases',
     usage: '.databases',
     help: 'List the names of the volumes',
+    maxArgs: 0,
     run: async (shell) => {
       const volumes = await new AdminClient(shell.target).volumes();
       const { dim } = shell.options.style;
@@ -53,6 +54,7 @@ export const DOT_COMMANDS: readonly DotCommand[] = [
     usage: '.dump [TABLE] [> FILE]',
     help: 'Write the database, or one table, as SQL',
     completes: ['TABLE'],
+    maxArgs: 3,
     run: runDump,
   },
   {
@@ -64,12 +66,21 @@ export const DOT_COMMANDS: readonly DotCommand[] = [
       shell.settings.headers = onOff(args, '.headers');
     },
   },
-  { name: '.help', usage: '.help', help: 'Show this help', run: (shell) => shell.options.write(helpText()) },
+  {
+    name: '.help',
+    usage: '.help [COMMAND]',
+    help: 'Show this help, or that of one command',
+    run: (shell, [name]) => {
+      const command = name === undefined ? null : findCommand(name.replace(/^\.?/, '.'), DOT_COMMANDS);
+      return shell.options.write(command === null ? helpText() : `${command.usage}  ${command.help}\n`);
+    },
+  },
   {
     name: '.import',
     usage: IMPORT_USAGE,
     help: 'Load rows from a CSV, TSV or JSON file; creates the table if needed',
     completes: ['TABLE'],
+    maxArgs: Number.POSITIVE_INFINITY,
     run: runImport,
   },
   {
@@ -93,6 +104,7 @@ export const DOT_COMMANDS: readonly DotCommand[] = [
     usage: `.mode ${MODES.join('|')} [SEPARATOR]`,
     help: 'Show or set the output format',
     completes: MODES,
+    maxArgs: 2,
     run: async (shell, args) => {
       if (args.length === 0) return shell.options.write(`${shell.settings.mode}\n`);
       const mode = MODES.find((known) => known === args[0]);
@@ -115,6 +127,7 @@ export const DOT_COMMANDS: readonly DotCommand[] = [
     usage: '.open VOLUME[@WHEN]|URL',
     help: 'Switch to another volume or point in time: .open main@-15m',
     completes: ['VOLUME'],
+    maxArgs: Number.POSITIVE_INFINITY,
     run: async (shell, args) => {
       // A point in time may contain a space, as in 2026-11-21 10:00.
       const where = args.join(' ');
@@ -126,21 +139,25 @@ export const DOT_COMMANDS: readonly DotCommand[] = [
     name: '.print',
     usage: '.print TEXT…',
     help: 'Print the text',
+    maxArgs: Number.POSITIVE_INFINITY,
     run: (shell, args) => shell.options.write(`${args.join(' ')}\n`),
   },
   {
     name: '.quit',
     aliases: ['.exit', '.q'],
-    usage: '.quit',
+    usage: '.quit [CODE]',
     help: 'Exit the shell (or press Ctrl-D)',
-    run: (shell) => {
+    run: (shell, [code = '0']) => {
       shell.isQuitting = true;
+      if (!/^\d+$/.test(code) || Number(code) > 255) throw usage('.quit [CODE]');
+      shell.exitCode = Number(code);
     },
   },
   {
     name: '.read',
     usage: '.read FILE [--encoding NAME]',
     help: 'Run the SQL and commands in a file',
+    maxArgs: Number.POSITIVE_INFINITY,
     run: (shell, args) => {
       const parsed = parseOptions(args, { encoding: 'with-value' });
       const path = fileOf(parsed?.words ?? []);
@@ -167,10 +184,12 @@ export const DOT_COMMANDS: readonly DotCommand[] = [
   },
   {
     name: '.status',
-    usage: '.status',
-    help: 'Show the cluster: nodes, volumes, LSNs',
-    run: async (shell) => {
-      const report = await statusOverview(new AdminClient(shell.target));
+    usage: '.status [VOLUME]',
+    help: 'Show the cluster: nodes, volumes, LSNs (VOLUME may have *)',
+    completes: ['VOLUME'],
+    run: async (shell, [pattern]) => {
+      const admin = new AdminClient(shell.target);
+      const report = await (pattern === undefined ? statusOverview(admin) : statusOfMatching(admin, pattern));
       const { style, write } = shell.options;
       await write(renderStatus(report, style) + statementsText(report.statements ?? [], style));
     },
@@ -201,6 +220,7 @@ export const DOT_COMMANDS: readonly DotCommand[] = [
     name: '.volumes',
     usage: '.volumes',
     help: 'Show the volumes, with each clone below its parent',
+    maxArgs: 0,
     run: async (shell) => {
       const volumes = await new TimelinesClient(shell.target).volumes();
       await shell.options.write(renderVolumes(volumes, shell.options.style));
@@ -211,9 +231,10 @@ export const DOT_COMMANDS: readonly DotCommand[] = [
 async function runDump(shell: ShellState, args: readonly string[]): Promise<void> {
   const at = args.findIndex((word) => word.startsWith('>'));
   const path = at < 0 ? null : args[at]!.slice(1) || (args[at + 1] ?? '');
-  const [pattern = null] = at < 0 ? args : args.slice(0, at);
+  const [pattern = null, ...others] = at < 0 ? args : args.slice(0, at);
+  const hasWordsAfterFile = at >= 0 && args.length > at + (args[at] === '>' ? 2 : 1);
+  if (path === '' || others.length > 0 || hasWordsAfterFile) throw usage('.dump [TABLE] [> FILE]');
   if (path === null) return dump(shell.client, shell.writeData, pattern);
-  if (path === '') throw usage('.dump [TABLE] [> FILE]');
   await writeWhole(path, async (file) => {
     let pending = '';
     const write: Write = (text) => {
@@ -260,6 +281,19 @@ function helpText(): string {
   return `${commandsText(DOT_COMMANDS)}\n\nThese statements manage volumes (a point in time is '-15m', a timestamp, 'lsn:N' or a snapshot):\n${statements.join('\n')}\n\nA statement ends with ";" and can span several lines. Ctrl-C discards the input, or cancels the running statement.\n`;
 }
 
+export function findCommand(name: string, commands: readonly DotCommand[]): DotCommand {
+  const exact = commands.find((command) => command.name === name || command.aliases?.includes(name));
+  if (exact !== undefined) return exact;
+  const near = commands.filter((command) => name.length > 1 && command.name.startsWith(name));
+  if (near.length === 1) return near[0]!;
+  throw new TidemarkError('BAD_REQUEST', `"${name}" is not a shell command`, {
+    nextStep:
+      near.length > 1
+        ? `Did you mean ${near.map((n) => n.name).join(' or ')}?`
+        : 'Enter .help to list the commands.',
+  });
+}
+
 /** Lays out names in columns, as `ls` does. */
 export function inColumns(given: readonly string[], width = 80): string {
   if (given.length === 0) return '';
@@ -292,6 +326,6 @@ function onOff(args: readonly string[], name: string): boolean {
   throw usage(`${name} on|off`);
 }
 
-function usage(text: string): TidemarkError {
+export function usage(text: string): TidemarkError {
   return new TidemarkError('BAD_REQUEST', `usage: ${text}`);
 }

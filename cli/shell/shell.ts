@@ -15,7 +15,7 @@ import type { Target } from '../../client/remote/target.ts';
 import { printable } from '../terminal/width.ts';
 import { readScript } from '../../client/text/text-file.ts';
 import { type WatchedBatch, watchWrite } from './write-progress.ts';
-import { DOT_COMMANDS } from './dot-commands.ts';
+import { DOT_COMMANDS, findCommand, usage } from './dot-commands.ts';
 import { checkKeys, isCommit, needsKeyCheck } from './dump-check.ts';
 import { describeError } from './error-place.ts';
 import { createRenderer } from './render/create.ts';
@@ -46,6 +46,7 @@ export class Shell implements ShellState {
   hasFailed = false;
   /** True after `.quit`, or after a script was interrupted. */
   isQuitting = false;
+  exitCode = 0;
   /** True if the schema may have changed since completion last loaded it. */
   isSchemaStale = true;
   /**
@@ -178,7 +179,9 @@ export class Shell implements ShellState {
   async dotCommand(line: string, where: string | null): Promise<boolean> {
     try {
       const [name = '', ...args] = splitWords(line.trim().replace(/(?<=\S);$/, ''));
-      return (await findCommand(name, this.commands).run(this, args)) !== false;
+      const command = findCommand(name, this.commands);
+      if (args.length > (command.maxArgs ?? 1)) throw usage(command.usage);
+      return (await command.run(this, args)) !== false;
     } catch (error) {
       await this.failWith(error, where);
       return false;
@@ -240,19 +243,6 @@ function notTyped(): TidemarkError {
 /** Formats a position as `load.sql:12`, or as `line 12` for an unnamed script. */
 function placeText(name: string, line: number): string {
   return name === '' ? `line ${line}` : `${printable(name)}:${line}`;
-}
-
-function findCommand(name: string, commands: readonly DotCommand[]): DotCommand {
-  const exact = commands.find((command) => command.name === name || command.aliases?.includes(name));
-  if (exact !== undefined) return exact;
-  const near = commands.filter((command) => name.length > 1 && command.name.startsWith(name));
-  if (near.length === 1) return near[0]!;
-  throw new TidemarkError('BAD_REQUEST', `"${name}" is not a shell command`, {
-    nextStep:
-      near.length > 1
-        ? `Did you mean ${near.map((n) => n.name).join(' or ')}?`
-        : 'Enter .help to list the commands.',
-  });
 }
 
 /** Splits a script into statements and dot-commands, and groups the statements into batches. */

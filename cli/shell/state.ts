@@ -38,6 +38,8 @@ export interface DotCommand {
   readonly aliases?: readonly string[];
   readonly usage: string;
   readonly help: string;
+  /** The most arguments that the command takes. The default is one. */
+  readonly maxArgs?: number;
   /** The argument words for tab completion. TABLE expands to the table names, VOLUME to the volume names. */
   readonly completes?: readonly string[];
   /** Runs the command. The result is awaited; false means that it failed and has printed the error. */
@@ -87,6 +89,8 @@ export interface ShellState {
   readonly ask: ((question: string) => Promise<string | null>) | null;
   readonly writeData: Write;
   isQuitting: boolean;
+  /** The exit code that `.quit` has asked for, or 0. */
+  exitCode: number;
   isSchemaStale: boolean;
   note(text: string): Promise<void>;
   open(target: Target): Promise<void>;

@@ -1,5 +1,7 @@
 /** Requests as much of the cluster status as a person can take in. */
 import type { ClusterReport } from '../../compute-node/server/admin/api.ts';
+import { matchesVolume } from '../../src/access/roles.ts';
+import { TidemarkError } from '../../src/base/errors.ts';
 import type { AdminClient } from './admin.ts';
 
 /** An open volume takes a dozen lines. */
@@ -17,4 +19,25 @@ export async function statusOverview(admin: AdminClient): Promise<ClusterReport>
     return report;
   // The whole status may list the volumes from a cache, so the page decides whether the list is complete.
   return { ...(await admin.status()), attention, ...(isComplete === false && { isComplete }) };
+}
+
+/** Returns the status of the first volumes that match a name or pattern. Rejects with VOLUME_NOT_FOUND if none does. */
+export async function statusOfMatching(admin: AdminClient, pattern: string): Promise<ClusterReport> {
+  const report = await admin.call('GET /-/status', { query: { pattern, limit: MAX_SHOWN_VOLUMES } });
+  if (report.volumes.length > 0 || report.isComplete === false) return narrowed(report, pattern);
+  throw new TidemarkError('VOLUME_NOT_FOUND', `no volume matches '${pattern}'`, {
+    nextStep: 'List the volumes with .volumes.',
+  });
+}
+
+/** Leaves out what concerns other volumes than those that match. */
+export function narrowed(report: ClusterReport, pattern: string): ClusterReport {
+  const { volumes, backup, statements } = report;
+  const isWanted = ({ name }: { readonly name: string }): boolean => matchesVolume(pattern, name);
+  return {
+    ...report,
+    volumes: volumes.filter(isWanted),
+    backup: backup == null ? null : { ...backup, volumes: backup.volumes.filter(isWanted) },
+    statements: statements.filter(({ volume }) => matchesVolume(pattern, volume.replace(/[~@].*$/s, ''))),
+  };
 }

@@ -140,6 +140,12 @@ describe('commands', () => {
     expect((await here.script('.schema')).out).not.toContain('f_data');
   });
 
+  it('use their arguments', async () => {
+    expect((await here.script('.help timer')).out).toBe('.timer on|off  Show how long statements take\n');
+    expect((await here.script('.exit 3\nselect 1;')).out).toBe('');
+    expect(here.shell.exitCode).toBe(3);
+  });
+
   it('change how results look', async () => {
     expect((await here.script('.mode json\nselect 1 a;')).out).toBe('[{"a":1}]\n');
     expect((await here.script('.separator ;\n.mode list;\nselect 1, 2;')).out).toBe('1;2\n');
@@ -153,6 +159,12 @@ describe('commands', () => {
     ['.mode tabel', 'usage: .mode'],
     ['.nope', '".nope" is not a shell command'],
     ['.import x', 'usage: .import'],
+    ['.volumes main', 'usage: .volumes'],
+    ['.schema a b', 'usage: .schema'],
+    ['.dump a b', 'usage: .dump'],
+    ['.dump > my dump.sql', 'usage: .dump'],
+    ['.help nope', '".nope" is not a shell command'],
+    ['.quit now', 'usage: .quit'],
     ['.timer maybe', 'usage: .timer on|off'],
     [".print 'a", 'a quote is not closed'],
     ['.open NOT-A-NAME', 'BAD_NAME'],
