@@ -352,9 +352,10 @@ function volumeText(volume: VolumeReport, facts: VolumeFacts, style: Style): str
       hits + misses === 0 ? '' : ` (${((100 * count) / (hits + misses)).toFixed(1)} % hits)`;
     const file =
       fileBytes + fileHits === 0 ? '' : `cache file ${formatBytes(fileBytes)}${shareOf(fileHits)}   `;
+    // The size is also 0 if it could not be read.
+    const size = engine.databasePages === 0 ? '' : `${formatBytes(engine.databasePages * 4096)} database   `;
     lines.push(
-      `  ${formatBytes(engine.databasePages * 4096)} database   ` +
-        `page cache ${formatBytes(bytes)} of ${formatBytes(limitBytes)}${shareOf(hits - fileHits)}   ${file}` +
+      `  ${size}page cache ${formatBytes(bytes)} of ${formatBytes(limitBytes)}${shareOf(hits - fileHits)}   ${file}` +
         `${engine.commits} commits   ${engine.statements} statements   ${engine.connections} connections   ` +
         `${engine.openTransactions} open transactions`,
     );
@@ -388,7 +389,6 @@ function historyText({ status, engine }: VolumeReport, { window, keepers }: Volu
   // Every PG has six segments. With more than six nodes, each node stores only some of them.
   const copies = segments.length / Math.max(1, status?.pgCount ?? 1);
   const presentBytes = copies * (engine?.databasePages ?? 0) * 4096;
-  // The engine does not know the database size until it has read its first page.
   const past =
     presentBytes === 0 ? '' : `history ${formatBytes(logBytes + Math.max(0, pageBytes - presentBytes))}   `;
   const kept =

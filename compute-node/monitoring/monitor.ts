@@ -8,6 +8,7 @@ import type { VolumeDirectory } from '../cluster/io/directory.ts';
 import type { StorageNodeClients } from '../cluster/io/registers.ts';
 import type { StorageLinks } from '../cluster/io/storage-links.ts';
 import type { GlobalStatus } from '../features/global/api.ts';
+import type { ComputeContext } from '../timelines/context.ts';
 import type { OpenVolumes } from '../volumes/open.ts';
 import type { PartitionWatch } from '../volumes/partitions/partition-watch.ts';
 import type { VolumeLocator } from '../volumes/routing/locator.ts';
@@ -20,7 +21,7 @@ import { concernsOfLogs } from './concerns.ts';
 import { ownLiveStatus, type LiveStatus, liveStatusOfPrimary, withHungDisks } from './live-status.ts';
 import { RedundancyWatch } from './redundancy/redundancy-watch.ts';
 import { StaleCache } from './stale-cache.ts';
-import { type ComputeNodeStatus, readStatus } from './status.ts';
+import { type ComputeNodeStatus, readStatus, withSizes } from './status.ts';
 import { readStatusPage, type StatusPage, type StatusPageOptions } from './status-page.ts';
 import { type OwnTopology, ownPage, readTopology, type Topology, type TopologyRequest } from './topology.ts';
 import { VolumeSeries } from './volume-series.ts';
@@ -29,6 +30,7 @@ import type { ClusterClock } from '../cluster/io/time/cluster-clock.ts';
 
 interface MonitorOptions {
   readonly self: Omit<OwnTopology, 'volumes'>;
+  readonly context: ComputeContext;
   readonly directory: VolumeDirectory;
   readonly clients: StorageNodeClients;
   readonly links: Pick<StorageLinks, 'isConnected'>;
@@ -76,7 +78,7 @@ export class Monitor {
 
   async status(): Promise<ComputeNodeStatus & WithRedundancy> {
     const { directory, clients, volumes } = this.#options;
-    return this.#withRedundancy(await readStatus(directory, clients, volumes.opened(), this.cache));
+    return this.#completed(await readStatus(directory, clients, volumes.opened(), this.cache));
   }
 
   async redundancy(): Promise<RedundancyReport> {
@@ -86,11 +88,15 @@ export class Monitor {
     );
   }
 
-  async #withRedundancy<T extends ComputeNodeStatus>(report: T): Promise<T & WithRedundancy> {
+  async #completed<T extends ComputeNodeStatus>(report: T): Promise<T & WithRedundancy> {
     const responses = report.nodes.flatMap(({ nodeId, status }) =>
       status !== null && [report.clusterId, ''].includes(status.clusterId) ? [[nodeId, status] as const] : [],
     );
-    return { ...report, redundancy: await this.#redundancy.report(new Map(responses)) };
+    const [redundancy, volumes] = await Promise.all([
+      this.#redundancy.report(new Map(responses)),
+      withSizes(this.#options.context, report.volumes),
+    ]);
+    return { ...report, volumes, redundancy };
   }
 
   async statusPage(options: StatusPageOptions): Promise<StatusPage & WithRedundancy> {
@@ -104,7 +110,7 @@ export class Monitor {
     const computeNodes = page.computeNodes.map((node, i) =>
       i === 0 ? { ...node, clocks: clock.offsets } : node,
     );
-    return this.#withRedundancy({ ...page, computeNodes });
+    return this.#completed({ ...page, computeNodes });
   }
 
   /** Returns the volume's live status from memory. With `own`, it does not query the primary. */

@@ -1,6 +1,7 @@
 /** A compute node's status report: its volumes, and the current response of every storage node. */
 import { type StartProgress, startProgressOf } from '../../src/adapters/grpc/starting-server.ts';
-import { TidemarkError } from '../../src/base/errors.ts';
+import { within } from '../../src/adapters/within.ts';
+import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import type { NodeId } from '../../src/log/lsn.ts';
 import type { Vote } from '../../src/messages/crash-vector.ts';
 import type { StatusReply } from '../../src/messages/status.ts';
@@ -12,6 +13,8 @@ import type { StorageNodeClients } from '../cluster/io/registers.ts';
 import { statusWithAllSegments } from '../cluster/io/status/all-segments.ts';
 import type { LevelReport } from '../cluster/level-report.ts';
 import type { EngineStatus } from '../engine/api.ts';
+import { DatabaseSizes } from '../features/tenants/usage/sizes.ts';
+import type { ComputeContext } from '../timelines/context.ts';
 import type { VolumeLogStatus } from '../log/volume-log.ts';
 import type { StaleCache } from './stale-cache.ts';
 import type { OpenedVolume } from '../volumes/registry.ts';
@@ -83,6 +86,29 @@ export function volumeStatus(
     status: opened?.log.status() ?? null,
     engine: opened?.engine.status() ?? null,
   };
+}
+
+/**
+ * An engine learns its database's size from its first statement, so it has none after an opening or a backtrack. This
+ * reads those sizes from storage. One that does not arrive in time stays 0.
+ */
+export function withSizes(
+  context: ComputeContext,
+  volumes: ComputeNodeStatus['volumes'],
+): Promise<ComputeNodeStatus['volumes']> {
+  const sizes = new DatabaseSizes(context);
+  return Promise.all(
+    volumes.map(async (volume) => {
+      const log = context.volumes.stateOf(volume.name).volume?.log;
+      if (volume.engine?.databasePages !== 0 || log === undefined) return volume;
+      const size = await within(context.timers, STATUS_TIMEOUT_MS, sizes.ofLog(log), null).catch(
+        (error: unknown) => {
+          if (!isTidemarkError(error)) throw error;
+        },
+      );
+      return { ...volume, engine: { ...volume.engine, databasePages: size?.pages ?? 0 } };
+    }),
+  );
 }
 
 /** Calls `query` for each node that is not gone, and adds the nodes' states. */
