@@ -15,6 +15,7 @@ import {
   type VolumeSessions,
 } from './session/volume-sessions.ts';
 import { GuardedConnection } from './features/tenants/guarded-connection.ts';
+import { readPurpose } from './features/tenants/purpose.ts';
 import type { OpenedPointInTime } from './timelines/api.ts';
 import { TimelineConnection } from './timelines/sql/connection.ts';
 import type { TimelinesOnNode } from './timelines/timelines.ts';
@@ -23,7 +24,7 @@ import { type Locator, localLocator, RoutedConnection } from './volumes/routing/
 const NEVER_HAD_POINT: CodeSet = new Set(['IN_FUTURE', 'BEFORE_CREATION', 'CUT']);
 
 export async function sessionsOf(
-  { context, locator, timelines, tokens, blocks, usage }: NodeParts,
+  { context, catalog, locator, timelines, tokens, blocks, usage }: NodeParts,
   text: string,
   { isNearby, grants, client }: VolumeConnectOptions = EMBEDDED_CONNECT_OPTIONS,
 ): Promise<VolumeSessions> {
@@ -33,6 +34,10 @@ export async function sessionsOf(
   const { name, pointInTime } = splitPointInTime(text);
   const role = roleAt(grants, name);
   if (role === null) throw noRole('read', name, null);
+  const volumes = {
+    create: (other: string) => catalog.create(other),
+    purpose: (other: string) => readPurpose(context.directory, other),
+  };
 
   /**
    * A batch passes the guard of its token and its volume's block, the timeline statements, the counting of usage, and
@@ -41,7 +46,7 @@ export async function sessionsOf(
   const chain = async (to: Locator, at: PointInTime | null): Promise<EngineConnection> => {
     const route = async (): Promise<EngineConnection> =>
       usage.counted(name, await RoutedConnection.open(to, context.clock, name, { isNearby, role, tenant }));
-    const statements = { timelines, blocks, volume: name, pointInTime: at, grants, tenant };
+    const statements = { timelines, catalog: volumes, blocks, volume: name, pointInTime: at, grants, tenant };
     return new GuardedConnection(blocks, name, await TimelineConnection.open(route, statements), token);
   };
 

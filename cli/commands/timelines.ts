@@ -34,6 +34,7 @@ interface DropFlags extends TimelineFlags {
 
 interface CloneFlags extends TimelineFlags {
   readonly expiresIn?: string;
+  readonly backup?: boolean;
   readonly reset?: boolean;
   readonly yes?: boolean;
   readonly mask?: string;
@@ -56,6 +57,7 @@ export function addTimelineCommands(program: Command, context: CliContext): void
       '--expires-in <DURATION>',
       'drop the clone after this long, such as 2h or 7d, unless it has clones or snapshots',
     )
+    .option('--backup', 'back the clone up although it expires')
     .option('--reset', 'if NEW exists and was made from SOURCE, replace it under the same URL')
     .option('--yes', 'reset a volume without an expiry, and skip the confirmation prompt')
     .option('--mask <FILE>', 'make a full copy instead, and run this SQL on it before any client can connect')
@@ -145,7 +147,7 @@ async function clone(source: string, name: string, flags: CloneFlags, context: C
   const target = await locate(targetOf(flags, context));
   const client = new TimelinesClient(target);
   const expiresInMs = flags.expiresIn === undefined ? undefined : lifetimeMs(flags.expiresIn);
-  const body = { source, name, expiresInMs };
+  const body = { source, name, expiresInMs, backup: flags.backup };
   const question = `Reset volume ${name} to ${source}? Only a backup can restore its rows and its history.`;
   const mustAsk = reset === true && flags.yes !== true && (await client.isPermanent(name));
   if (mustAsk && !(await isConfirmed(context, question))) {
@@ -159,7 +161,9 @@ async function clone(source: string, name: string, flags: CloneFlags, context: C
           { ...body, reset, accept, mask: await readMask(flags.mask, flags.encoding ?? null) },
           context,
         )
-      : await (reset === true ? client.reset(body) : client.clone(source, name, expiresInMs ?? undefined));
+      : await (reset === true
+          ? client.reset(body)
+          : client.clone(source, name, expiresInMs ?? undefined, 'user', flags.backup));
   const { from, expiresAtMicros } = made;
   const [kind, sharing] =
     flags.mask === undefined
@@ -171,7 +175,10 @@ async function clone(source: string, name: string, flags: CloneFlags, context: C
     made,
     `Volume ${name} ${made.wasReset === true ? 'was reset, and is' : 'is'} ${kind} of ${from.name} at ${pointInTimeText(from.point.lsn, from.committedAtMicros)}.\n` +
       `Its URL is ${await printedUrl(target, name)}, and it ${sharing}.\n` +
-      (expiresAtMicros === undefined ? '' : `It ${expiryText(expiresAtMicros)}.\n`),
+      (expiresAtMicros === undefined ? '' : `It ${expiryText(expiresAtMicros)}.\n`) +
+      (made.isBackedUp === false
+        ? 'It is not backed up, because it expires and was made without --backup.\n'
+        : ''),
   );
   for (const warning of made.warnings ?? []) context.stderr.write(`Warning: ${printableLine(warning)}\n`);
 }

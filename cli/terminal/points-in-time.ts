@@ -1,6 +1,6 @@
 /** Formats and parses points in time and durations. */
 import { TidemarkError } from '../../src/base/errors.ts';
-import { formatTime, parsePointInTime } from '../../src/timeline/point-in-time.ts';
+import { formatTime, parseDurationMs } from '../../src/timeline/point-in-time.ts';
 
 /** Formats a point in time as `lsn:12 (2026-11-21T10:00:00Z)`. */
 export function pointInTimeText(lsn: number, committedAtMicros: number | null): string {
@@ -24,11 +24,9 @@ export function formatWindow(ms: number): string {
   return text;
 }
 
-/** Parses a duration, which is written like a relative point in time without the minus sign. */
 export function durationMs(text: string): number {
-  if (text === '0') return 0;
-  const pointInTime = /^\d/.test(text) && !text.includes(':') ? tryPointInTime(`-${text}`) : null;
-  if (pointInTime?.kind === 'ago') return pointInTime.micros / 1_000;
+  const ms = text === '0' ? 0 : parseDurationMs(text);
+  if (ms !== null) return ms;
   throw new TidemarkError('BAD_REQUEST', `"${text}" is not a valid duration`, {
     nextStep: 'Use a duration such as 72h, 90m or 1d12h.',
   });
@@ -37,12 +35,4 @@ export function durationMs(text: string): number {
 /** Parses the value of `--expires-in`. Returns null for `never`. */
 export function lifetimeMs(text: string): number | null {
   return text === 'never' ? null : durationMs(text);
-}
-
-function tryPointInTime(text: string): ReturnType<typeof parsePointInTime> | null {
-  try {
-    return parsePointInTime(text);
-  } catch {
-    return null;
-  }
 }

@@ -30,8 +30,14 @@ export class TimelinesClient {
   }
 
   /** Creates the clone `name` from `source`, which is VOLUME or VOLUME@WHEN. */
-  clone(source: string, name: string, expiresInMs?: number, purpose: StoredPurpose = 'user'): Promise<Clone> {
-    return this.#change('POST /-/clones', { body: { source, name, expiresInMs, purpose } });
+  clone(
+    source: string,
+    name: string,
+    expiresInMs?: number,
+    purpose: StoredPurpose = 'user',
+    backup?: boolean,
+  ): Promise<Clone> {
+    return this.#change('POST /-/clones', { body: { source, name, expiresInMs, purpose, backup } });
   }
 
   /** Returns true if the volume exists and has no expiry. */

@@ -50,6 +50,8 @@ export interface Clone {
   readonly from: ResolvedPointInTime;
   /** When the clone is dropped automatically. Absent if it is not. */
   readonly expiresAtMicros?: number;
+  /** Present if the cluster has a backup, which leaves the clone out because of its expiry. */
+  readonly isBackedUp?: false;
 }
 
 export interface DropOptions {
@@ -77,6 +79,8 @@ export interface VolumeSettings extends SqlSettings {
   readonly name: string;
   /** The volume's part in a deployment. Only a read of the settings has it. */
   readonly deployment?: 'live' | 'draft' | 'standby';
+  /** See `Clone`. Only a read of the settings has it. */
+  readonly isBackedUp?: false;
 }
 
 export interface VolumeNode extends StoredSettings {
@@ -126,7 +130,10 @@ export interface Timelines {
   clone(
     source: { readonly name: string; readonly pointInTime: PointInTime | null },
     newName: string,
+    choices?: { readonly expiresInMs?: number | undefined; readonly backup?: boolean | undefined },
   ): Promise<Clone>;
+  /** Moves a clone's expiry to `afterMs` from now, or removes it for null. Returns the new expiry. */
+  changeExpiry(name: string, afterMs: number | null): Promise<number | null>;
   /**
    * Removes the name immediately, and later the data that no clone needs. Rejects with VOLUME_NOT_FOUND, or,
    * unless `force` is set, with IN_USE while the volume is in use on any node.

@@ -17,7 +17,7 @@ import { type NodeId, toRunId, type VolumeId } from '../../src/log/lsn.ts';
 import type { ReadPoint } from '../../src/log/run.ts';
 import { decodeRetention, encodeRetention } from '../../src/register/codec.ts';
 import { encodeManifest } from '../../src/register/manifest-codec.ts';
-import { STORED_DEFAULT_MODE, type VolumeMode } from '../../src/register/mode.ts';
+import { STORED_DEFAULT_MODE, type VolumeMode, backupNote, firstNotesOf } from '../../src/register/mode.ts';
 import { placeOf } from '../../src/register/place.ts';
 import { PURPOSE_MARKS, type StoredPurpose } from '../../src/register/purpose.ts';
 import { REGISTER_FORMAT, type RetentionValue } from '../../src/register/values.ts';
@@ -58,6 +58,8 @@ export interface ManagedClone {
 export interface CloneChoices extends Partial<ManagedClone> {
   /** The clone is dropped after this long. It never inherits its parent's expiry. */
   readonly expiresInMs?: number | undefined;
+  /** If true, the clone is backed up although it has an expiry. */
+  readonly backup?: boolean | undefined;
   /** The default is `user`, whatever the parent's purpose. Any other needs an expiry. */
   readonly purpose?: StoredPurpose;
   /** The clone's maximum size, or null for none. The default is its parent's. */
@@ -162,15 +164,30 @@ export async function cloneAt(options: CloneOptions, from: ResolvedPoint, name: 
   if ((purposeByMode(name, options.mode) ?? purpose ?? 'user') !== 'user')
     for (const listener of context.listeners) listener.onMarked?.(child, PURPOSE_MARKS.auxiliary);
   context.logger.log('info', 'cloned a volume', { from: from.name, lsn: point.lsn, name });
-  return { name, volume: child.volume, from: { ...from, point }, ...expiry };
+  const isLeftOut = context.backups !== undefined && firstNotesOf(await firstMode).wantsBackup === false;
+  return {
+    name,
+    volume: child.volume,
+    from: { ...from, point },
+    ...expiry,
+    ...(isLeftOut && { isBackedUp: false }),
+  };
 }
 
 function firstModeOf(options: CloneOptions, ofParent: VolumeLimits): VolumeMode | undefined {
-  const { context, mode, maxBytes, expiresInMs: lifetimeMs, isUnnamed } = options;
+  const { context, mode, maxBytes, expiresInMs: lifetimeMs, isUnnamed, purpose = 'user' } = options;
   if (mode !== undefined || isUnnamed === true) return mode;
   const inherited = maxBytes === undefined ? ofParent : { windowMs: ofParent.windowMs };
-  if (lifetimeMs !== undefined) return modeWithOrigin(context, { lifetimeMs, inherited });
-  return { ...STORED_DEFAULT_MODE, features: { origin: { inherited } } };
+  const notes = {
+    createdAtMicros: context.clock.now().wallMicros,
+    ...(purpose === 'user' &&
+      backupNote(context.directory.level, {
+        expires: lifetimeMs !== undefined,
+        isAsked: options.backup === true,
+      })),
+  };
+  if (lifetimeMs !== undefined) return modeWithOrigin(context, { lifetimeMs, inherited }, notes);
+  return { ...STORED_DEFAULT_MODE, features: { origin: { inherited }, ...notes } };
 }
 
 /** The mark of the drop may have been forgotten, together with the record. */

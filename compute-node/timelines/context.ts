@@ -26,6 +26,8 @@ export interface VolumeListener {
 
 /** The steps of a drop that wait for the backup service. None of them takes long. */
 export interface BackupHooks {
+  /** Returns true if the volume gets no backup because it was made to expire. */
+  isLeftOut?(named: NamedVolume): Promise<boolean>;
   /** Returns true once the volume's backup has all its commits, or false if it does not get there. */
   catchUpAnywhere(name: string): Promise<boolean>;
   /** Rejects with BACKUP_BEHIND unless the backup gets all the volume's commits. No other step rejects. */

@@ -1,10 +1,12 @@
 /**
  * Decides what a volume is for, and whether it goes by itself. Expiry, the removal of leftover copies, lists and backups
- * all ask here, so a copy that stays also gets a backup.
+ * all ask here, so a volume that a user keeps also gets a backup.
  */
+import { namingOf } from '../../src/register/deployment.ts';
 import { type Purpose, purposeByName } from '../../src/register/purpose.ts';
 import type { RetentionValue, SettingsValue } from '../../src/register/values.ts';
 import { SNAPSHOT_PIN_PREFIX } from '../../src/timeline/resolve-point-in-time.ts';
+import { firstNotesOf } from '../../src/register/mode.ts';
 import { originOf, purposeByMode } from './origin.ts';
 import { isClonePin, isSnapshotPin } from './pins/pins.ts';
 
@@ -27,6 +29,11 @@ export interface Lifetime {
   readonly expires: boolean;
   /** True for a copy that no user keeps. A keeper is temporary while it stays only for the snapshot that it holds. */
   readonly isTemporary: boolean;
+  /**
+   * True for a user's clone that was made to expire without a backup, and that no user keeps. Its own clones do not
+   * count, because their backups have all that they inherit.
+   */
+  readonly isThrowaway: boolean;
 }
 
 export function lifetimeOf({
@@ -46,11 +53,14 @@ export function lifetimeOf({
   const usersPins = pins.filter(
     (pin) => keeps === undefined || (isSnapshotPin(pin) && pin.name !== SNAPSHOT_PIN_PREFIX + keeps.snapshot),
   );
+  // The side that a deployment has replaced holds the past of a volume that stays.
+  const skipsBackup = firstNotesOf(mode).wantsBackup === false && namingOf(mode) === null;
   return {
     purpose: purposeByMode(name, mode) ?? (hasExpiry || settings.purpose === undefined ? purpose : 'user'),
     beganAsCopy,
     isCopy: beganAsCopy && hasExpiry,
     expires: mayExpire && pins.length === 0,
     isTemporary: beganAsCopy && mayExpire && usersPins.length === 0,
+    isThrowaway: skipsBackup && mayExpire && !pins.some(isSnapshotPin),
   };
 }

@@ -4,7 +4,7 @@
  */
 import type { Lsn, VolumeId } from '../../src/log/lsn.ts';
 import { deploymentOf, namingOf } from '../../src/register/deployment.ts';
-import { DEFAULT_MODE, type VolumeMode } from '../../src/register/mode.ts';
+import { DEFAULT_MODE, type VolumeMode, type FirstNotes } from '../../src/register/mode.ts';
 import type { Purpose } from '../../src/register/purpose.ts';
 import type { ComputeContext } from './context.ts';
 import type { VolumeDirectory } from '../cluster/io/directory.ts';
@@ -74,8 +74,12 @@ export function purposeByMode(name: string, mode: VolumeMode | undefined): Purpo
 }
 
 /** Returns the first mode of a volume. */
-export function modeWithOrigin({ random }: Pick<ComputeContext, 'random'>, origin: VolumeOrigin): VolumeMode {
-  return { ...DEFAULT_MODE, id: random.id(MODE_ID_CHARS), features: { origin } };
+export function modeWithOrigin(
+  { random }: Pick<ComputeContext, 'random'>,
+  origin: VolumeOrigin,
+  notes: FirstNotes = {},
+): VolumeMode {
+  return { ...DEFAULT_MODE, id: random.id(MODE_ID_CHARS), features: { origin, ...notes } };
 }
 
 /** The volume may have been dropped, because its mode stays while another one names it (forget/referenced.ts). */

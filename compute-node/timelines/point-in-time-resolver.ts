@@ -24,6 +24,7 @@ import type { PointInTime } from '../../src/timeline/point-in-time.ts';
 import {
   type AgoFrom,
   ANY_TIME,
+  beforeCreation,
   floorPoint,
   foundPoint,
   type KnownHistory,
@@ -34,6 +35,7 @@ import {
 } from '../../src/timeline/resolve-point-in-time.ts';
 import { isRetained } from '../../src/timeline/retained.ts';
 import { closingTail, headRun, runById } from '../../src/timeline/visibility.ts';
+import { firstNotesOf } from '../../src/register/mode.ts';
 import type { NamedVolume } from '../cluster/io/directory.ts';
 import { retryWhileMoving } from '../cluster/io/retry-while-moving.ts';
 import { readManifest, readRetention } from '../cluster/io/volume-registers.ts';
@@ -97,9 +99,15 @@ export class PointInTimeResolver {
         if (opening !== null) return this.#fromWriter(await opening, pointInTime, agoFrom);
         return this.#fromRegisters(name, pointInTime, agoFrom);
       });
+    const nowMicros = this.#context.clock.now().wallMicros;
     try {
       return await attempt();
     } catch (error) {
+      if (isTidemarkError(error, 'BEFORE_CREATION') && pointInTime !== null && 'micros' in pointInTime) {
+        const { kind, micros } = pointInTime;
+        const at = kind === 'ago' ? timeAgo(nowMicros, micros, agoFrom) : micros;
+        return this.#beforeFirstUse(name, pointInTime, at, error);
+      }
       if (!isTidemarkError(error, 'VOLUME_DROPPED') && !isTidemarkError(error, 'SNAPSHOT_NOT_FOUND'))
         throw error;
       const named = await this.#context.directory.lookup(name);
@@ -188,6 +196,23 @@ export class PointInTimeResolver {
       run = runById(runs, run.parent.run);
     }
     return null;
+  }
+
+  /** From its creation until its first run opens, a volume has that run's first state. */
+  async #beforeFirstUse(
+    name: string,
+    pointInTime: PointInTime,
+    micros: number,
+    refusal: TidemarkError,
+  ): Promise<ResolvedPoint> {
+    const { named, manifest } = await this.known(name);
+    const { createdAtMicros } = firstNotesOf(await this.#context.readMode?.(named.volume));
+    const [first] = manifest.runs;
+    if (createdAtMicros === undefined || first === undefined) throw refusal;
+    if (micros < createdAtMicros) throw beforeCreation(name, pointInTime, createdAtMicros);
+    const resolved = await this.resolve(name, { kind: 'lsn', lsn: (first.firstLsn - 1) as Lsn });
+    if (resolved.point.volume !== named.volume) throw refusal;
+    return resolved;
   }
 
   async #fromWriter(

@@ -4,7 +4,7 @@
  */
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { deploymentOf } from '../../src/register/deployment.ts';
-import { modeRefusal, type VolumeMode } from '../../src/register/mode.ts';
+import { modeRefusal, type VolumeMode, firstNotesOf } from '../../src/register/mode.ts';
 import { type SettingsChange, sqlSettingsOf } from '../../src/register/settings.ts';
 import type { VolumeId } from '../../src/log/lsn.ts';
 import type { NamedVolume } from '../cluster/io/directory.ts';
@@ -22,16 +22,23 @@ export class SettingsOfVolumes {
   }
 
   async read(name: string): Promise<VolumeSettings> {
-    const { volumes, directory } = this.#context;
+    const { backups, volumes, directory } = this.#context;
     // The name almost always leads to the volume that is open under it, so both reads can share a round.
     const likely = volumes.stateOf(name).volume?.log.volume;
-    const [{ volume }, early] = await Promise.all([
+    const [named, early] = await Promise.all([
       volumes.lookup(name),
       likely === undefined ? null : directory.settings.read(likely),
     ]);
+    const { volume } = named;
     const stored = early?.volume === volume ? early : await directory.settings.read(volume);
     const member = deploymentOf(stored.mode);
-    return { name, ...sqlSettingsOf(stored), ...(member && { deployment: member.role }) };
+    const isLeftOut = firstNotesOf(stored.mode).wantsBackup === false && (await backups?.isLeftOut?.(named));
+    return {
+      name,
+      ...sqlSettingsOf(stored),
+      ...(member && { deployment: member.role }),
+      ...(isLeftOut && { isBackedUp: false }),
+    };
   }
 
   /**

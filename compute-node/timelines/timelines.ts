@@ -150,7 +150,6 @@ export class TimelinesOnNode implements Timelines {
     return this.#context.volumes.endDropped({ name, volume });
   }
 
-  /** Moves a clone's expiry to `afterMs` from now, or removes it for null. Returns the new expiry. */
   changeExpiry(name: string, afterMs: number | null): Promise<number | null> {
     const change = (): Promise<number | null> => changeExpiry(this.#context, name, afterMs);
     return this.#backedUp(name, despiteReset(this.#context, name, change));

@@ -180,9 +180,11 @@ export interface TimelineEntry {
 
 /** The statements about volumes and their timelines, by kind. */
 export const TIMELINE_STATEMENTS = {
+  'create-volume': { on: { name: 'admin' }, example: 'CREATE VOLUME name' },
   'create-clone': { on: { from: 'read', name: 'branch' }, example: 'CREATE CLONE name FROM volume' },
   'create-snapshot': { on: { of: 'branch' }, example: 'CREATE SNAPSHOT name OF volume' },
   'alter-volume': { on: { volume: 'schema' }, example: 'ALTER VOLUME volume SET foreign_keys = ON' },
+  'alter-clone': { on: { volume: 'admin' }, example: "ALTER CLONE volume EXPIRES IN '2h'" },
   'drop-volume': { on: { name: 'admin' }, example: 'DROP VOLUME volume' },
   'drop-snapshot': { on: { of: 'branch' }, example: 'DROP SNAPSHOT name OF volume' },
   backtrack: { on: { volume: 'branch' }, example: "BACKTRACK volume TO '-15m'" },

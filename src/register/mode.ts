@@ -56,3 +56,27 @@ export function modeRefusal(name: string, { kind, manager }: VolumeMode, what: s
 export function requireWritable(name: string, mode: VolumeMode, what: string): void {
   if (mode.kind !== 'writable') throw modeRefusal(name, mode, what);
 }
+
+/** What a volume's creation notes in `features`. Unlike its origin, none of this passes to a restored volume. */
+export interface FirstNotes {
+  /** The volume's first run opens only at its first use, which may be much later. */
+  readonly createdAtMicros?: number | undefined;
+  /** False for a clone that was made to expire and gets no backup. True if a user has asked for one. */
+  readonly wantsBackup?: boolean | undefined;
+}
+
+export function firstNotesOf(mode: VolumeMode | undefined): FirstNotes {
+  return mode?.features ?? {};
+}
+
+/**
+ * Returns the note for a user's new clone. Below level 12, a node of 0.9.0 may back the clone up, and a backup that
+ * only some of its primaries continue would restore old rows.
+ */
+export function backupNote(
+  level: { readonly hasNewFormats: boolean },
+  { expires, isAsked }: { readonly expires: boolean; readonly isAsked: boolean },
+): FirstNotes {
+  if (isAsked) return { wantsBackup: true };
+  return expires && level.hasNewFormats ? { wantsBackup: false } : {};
+}

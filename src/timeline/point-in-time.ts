@@ -46,6 +46,11 @@ export function parsePointInTime(text: string): PointInTime {
   throw notAPointInTime(text);
 }
 
+/** Parses a duration, which is written like a relative time without the minus sign. Returns null for other text. */
+export function parseDurationMs(text: string): number | null {
+  return AGO.test(`-${text}`) ? agoMicros(text) / 1_000 : null;
+}
+
 /** Splits `name@moment`. `pointInTime` is null if the text has no `@`. The name is not validated. */
 export function splitPointInTime(text: string): {
   readonly name: string;

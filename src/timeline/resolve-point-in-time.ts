@@ -210,17 +210,22 @@ function planTimestamp(history: KnownHistory, pointInTime: PointInTime, micros: 
   if (found === null) {
     const bornMicros = (runs[0] as Run).openedAtMicros;
     if (bornMicros === 0 && !isNewest) return { kind: 'unknown' };
-    const since = bornMicros === 0 ? '' : `, which was ${formatTime(bornMicros)}`;
-    throw new TidemarkError(
-      'BEFORE_CREATION',
-      `${formatPointInTime(pointInTime)} is before ${name} was made${since}`,
-      {
-        nextStep: 'Specify a later point in time.',
-      },
-    );
+    throw beforeCreation(name, pointInTime, bornMicros);
   }
   const isOpen = runById(runs, found.run)?.lastLsn === null;
   return isOpen && !isNewest ? { kind: 'unknown' } : found;
+}
+
+/** `bornMicros` is 0 if it is unknown. */
+export function beforeCreation(name: string, pointInTime: PointInTime, bornMicros: number): TidemarkError {
+  const since = bornMicros === 0 ? '' : `, which was ${formatTime(bornMicros)}`;
+  return new TidemarkError(
+    'BEFORE_CREATION',
+    `${formatPointInTime(pointInTime)} is before ${name} was made${since}`,
+    {
+      nextStep: 'Specify a later point in time.',
+    },
+  );
 }
 
 function cutError({ name, runs, durableLsn }: KnownHistory, lsn: Lsn): TidemarkError {

@@ -206,6 +206,8 @@ describe("with the administrator's token", () => {
   const TIMELINE_STATEMENTS = [
     'DROP VOLUME other',
     "BACKTRACK main TO 'whole'",
+    'CREATE VOLUME stray',
+    'ALTER CLONE EXPIRES NEVER',
     'CREATE CLONE stray FROM main',
     'CREATE SNAPSHOT stray OF main',
     'DROP SNAPSHOT whole OF main',

@@ -227,7 +227,7 @@ const MOVES: readonly [Move, string, (name: string) => Promise<[RegionName, stri
 ];
 
 const cloneParent = (name: string) =>
-  admin('us', 'POST', 'clones', { source: 'parent', name, expiresInMs: HOUR_MS });
+  admin('us', 'POST', 'clones', { source: 'parent', name, expiresInMs: HOUR_MS, backup: true });
 
 it('has a row for every setting that a volume shows or stores', async () => {
   await cloneParent('listed');

@@ -146,6 +146,10 @@ export class Backups implements VolumeWatcher, BackupHooks {
     }
   }
 
+  isLeftOut(named: NamedVolume): Promise<boolean> {
+    return this.#sweep.exclusions.has(named);
+  }
+
   async beforeDrop(name: string): Promise<void> {
     const failure = (): TidemarkError | null => {
       const held = this.#held.get(name);
@@ -222,7 +226,7 @@ export class Backups implements VolumeWatcher, BackupHooks {
   /** Runs a trial restore. Rejects with VOLUME_HELD, NO_BACKUP or the error that prevented the trial. */
   async verify(name: string): Promise<Verification> {
     if (await this.#sweep.exclusions.has(await this.#options.volumes.lookup(name))) {
-      throw new TidemarkError('NO_BACKUP', `volume '${name}' is a temporary copy, which is not backed up`, {
+      throw new TidemarkError('NO_BACKUP', `volume '${name}' was made to expire, and is not backed up`, {
         nextStep: 'Remove its expiry to keep it and back it up.',
       });
     }

@@ -12,7 +12,7 @@ export interface VolumeBackupStatus {
    * - failing: the backup is failing, and `error` has the reason.
    * - complete: no node has the volume open, and the backup contains all of it.
    * - waiting: no node is known to be uploading the volume.
-   * - excluded: the volume is not configured for backup.
+   * - excluded: the volume is not configured for backup, or was made to expire.
    */
   readonly state: 'running' | 'failing' | 'complete' | 'waiting' | 'excluded';
   /** How long the oldest commit that is not yet restorable has waited, or null if unknown. */

@@ -142,6 +142,7 @@ export class Previews {
       volume,
       from: branch,
       ...(expiresAtMicros !== undefined && { expiresAtMicros }),
+      ...(context.backups !== undefined && plan.notes.wantsBackup === false && { isBackedUp: false }),
       startLsn: mask === undefined ? branch.point.lsn : BULK_LOADED_LSN,
       wasReset: old !== null,
       warnings: isNewlyMasked ? [...warnings, EARLIER_VOLUME_WARNING] : warnings,
@@ -197,7 +198,7 @@ export class Previews {
     const offered = { maxBytes: ofSource.maxBytes, windowMs: retention.windowMs };
     const { maxBytes, windowMs, inherited, warnings } = limitsOfPreview(plan, offered, choices.maxBytes);
     const snapshots = [...(origin.snapshots ?? []), ...keepers];
-    const mode = modeWithOrigin(context, { ...origin, snapshots, inherited });
+    const mode = modeWithOrigin(context, { ...origin, snapshots, inherited }, plan.notes);
     const isSet = await settings.swapMode(named.volume, DEFAULT_MODE, mode, { ...ofSource, maxBytes });
     const changes = {
       ...(expiresAtMicros !== undefined && { expiresAtMicros }),

@@ -3,7 +3,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import type { VolumeId } from '../../../src/log/lsn.ts';
 import { deploymentOf } from '../../../src/register/deployment.ts';
-import { modeRefusal } from '../../../src/register/mode.ts';
+import { modeRefusal, backupNote, type FirstNotes, firstNotesOf } from '../../../src/register/mode.ts';
 import { readRetention } from '../../cluster/io/volume-registers.ts';
 import { expiryAfter } from '../../timelines/clone-expiry.ts';
 import type { ComputeContext } from '../../timelines/context.ts';
@@ -30,6 +30,8 @@ export interface PreviewChoices {
   readonly accept?: readonly string[] | undefined;
   /** Null means no expiry. If absent, a reset renews the expiry that the volume has. */
   readonly expiresInMs?: number | null | undefined;
+  /** If true, the preview is backed up although it has an expiry. If absent, a reset keeps that choice. */
+  readonly backup?: boolean | undefined;
   /** Null means no maximum size. If absent, a reset keeps one that was set for the volume. */
   readonly maxBytes?: number | null | undefined;
   /** Throws unless the client has the role `admin` on the name. */
@@ -38,6 +40,7 @@ export interface PreviewChoices {
 
 export interface PreviewPlan {
   readonly origin: VolumeOrigin;
+  readonly notes: FirstNotes;
   readonly expiresAtMicros: number | undefined;
   /** The snapshots of the replaced volume itself, which need keepers. */
   readonly snapshots: readonly Pin[];
@@ -56,7 +59,7 @@ export async function planPreview(
   context: ComputeContext,
   from: ResolvedPoint,
   old: ReplacedVolume | null,
-  { reset, mask, expiresInMs, requireAdmin }: PreviewChoices,
+  { reset, mask, expiresInMs, backup, requireAdmin }: PreviewChoices,
 ): Promise<PreviewPlan> {
   const isMasked = mask !== undefined;
   const own = { source: from.point.volume, isMasked, isResettable: reset };
@@ -64,11 +67,16 @@ export async function planPreview(
   if (old === null) {
     const lifetimeMs = expiresInMs ?? undefined;
     const expiresAtMicros = await expiryIn(lifetimeMs);
-    return { origin: { ...own, lifetimeMs }, expiresAtMicros, snapshots: [], isNewlyMasked: false };
+    const notes = {
+      // A masked copy has no earlier state than the one that is loaded.
+      ...(!isMasked && { createdAtMicros: context.clock.now().wallMicros }),
+      ...backupNote(context.directory.level, { expires: lifetimeMs !== undefined, isAsked: backup === true }),
+    };
+    return { origin: { ...own, lifetimeMs }, notes, expiresAtMicros, snapshots: [], isNewlyMasked: false };
   }
 
   const { name, volume } = old.named;
-  const [lineage, retention, kept, { maxBytes = null }] = await Promise.all([
+  const [lineage, retention, kept, { maxBytes = null, mode }] = await Promise.all([
     readNameLineage(context, volume),
     readRetention(context.directory.registers, old.named),
     keptSnapshots(context, old.named),
@@ -113,6 +121,10 @@ export async function planPreview(
       snapshots: kept,
       inherited: origin.inherited,
     },
+    notes: backupNote(context.directory.level, {
+      expires,
+      isAsked: backup ?? firstNotesOf(mode).wantsBackup === true,
+    }),
     // An expiry that was extended since is not shortened unless the request says so.
     expiresAtMicros: renewed && expiresInMs === undefined ? Math.max(renewed, before ?? 0) : renewed,
     snapshots,

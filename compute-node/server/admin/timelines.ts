@@ -9,23 +9,29 @@ import type { MaskObserver, MaskProgress } from '../../features/previews/masked-
 import type { Preview } from '../../features/previews/previews.ts';
 import type { PreviewChoices } from '../../features/previews/reset-plan.ts';
 import type { ResolvedPointInTime, Clone } from '../../timelines/api.ts';
+import { LIFETIME_MS } from '../../timelines/clone-expiry.ts';
+import { createUnlessOwn } from '../../volumes/own-names.ts';
 import { requireVolume } from '../access/require.ts';
-import { count, maxSize, offByDefault, oneOf, text, texts } from './body.ts';
+import { count, flag, maxSize, offByDefault, oneOf, text, texts } from './body.ts';
 import { bad } from './http.ts';
-import { createUnlessOwn } from '../access/own-volumes.ts';
 import { withProgress } from './progress-lines.ts';
 import { type RouteContext, route } from './route.ts';
 
-const TEN_YEARS_MS = 3_650 * 86_400_000;
 const LIFETIME = 'must be a whole number of milliseconds, between one second and ten years';
 const lifetime = v.pipe(
   v.number(LIFETIME),
   v.integer(LIFETIME),
-  v.minValue(1_000, LIFETIME),
-  v.maxValue(TEN_YEARS_MS, LIFETIME),
+  v.minValue(LIFETIME_MS.min, LIFETIME),
+  v.maxValue(LIFETIME_MS.max, LIFETIME),
 );
 
-const CLONE = { source: text, name: text, reset: offByDefault, expiresInMs: v.nullish(lifetime) };
+const CLONE = {
+  source: text,
+  name: text,
+  reset: offByDefault,
+  expiresInMs: v.nullish(lifetime),
+  backup: v.optional(flag),
+};
 
 export const TIMELINE_ROUTES = {
   'POST /-/clones': route({
@@ -40,13 +46,15 @@ export const TIMELINE_ROUTES = {
     status: 201,
     forward: 'primary',
     handle: async (context): Promise<Preview> => {
-      const { source, name, reset, purpose, maxBytes } = context.body;
+      const { source, name, reset, purpose, maxBytes, backup } = context.body;
       const expiresInMs = context.body.expiresInMs ?? undefined;
-      if ((purpose ?? 'user') !== 'user' && (reset || expiresInMs === undefined))
-        throw bad(`a clone with the purpose "${purpose}" needs "expiresInMs", and cannot have "reset"`);
+      if ((purpose ?? 'user') !== 'user' && (reset || backup || expiresInMs === undefined))
+        throw bad(
+          `a clone with the purpose "${purpose}" needs "expiresInMs", and cannot have "reset" or "backup"`,
+        );
       if (maxBytes !== undefined) requireVolume(context.client, 'admin', name);
       if (reset) return makePreview(context);
-      const choices = { expiresInMs, maxBytes, purpose: purpose ?? 'user' };
+      const choices = { expiresInMs, maxBytes, backup, purpose: purpose ?? 'user' };
       const { node } = context;
       const create = (): Promise<Clone> => node.timelines.clone(splitPointInTime(source), name, choices);
       const clone = await (choices.purpose === 'user' ? createUnlessOwn({ node, name }, create) : create());

@@ -5,11 +5,11 @@ import type { VolumeId } from '../../../src/log/lsn.ts';
 import { PURPOSES } from '../../../src/register/purpose.ts';
 import type { SqlSettings } from '../../../src/register/settings.ts';
 import type { VolumeSummary } from '../../features/tenants/list/volume-list.ts';
+import { createUnlessOwn } from '../../volumes/own-names.ts';
 import { readableVolumes, type TreePage } from '../../timelines/volume-tree.ts';
 import type { CatalogEntry } from '../../volumes/catalog.ts';
 import { mayRead, requireVolume } from '../access/require.ts';
 import { count, flag, maxSize, text } from './body.ts';
-import { createUnlessOwn } from '../access/own-volumes.ts';
 import { type RouteContext, route } from './route.ts';
 
 const SETTINGS = {

@@ -1,4 +1,5 @@
 /** Wraps a client's connection, and writes each statement to the audit log when it has finished. A description runs nothing, and is left out. */
+import { VOLUME_NAME_PATTERN } from '../../../src/base/limits.ts';
 import type {
   EngineConnection,
   BatchEvent,
@@ -6,12 +7,17 @@ import type {
   JsonForm,
   RunOptions,
   ShortResult,
+  Statement,
   Step,
 } from '../../engine/api.ts';
+import { SqlFailure } from '../../engine/api.ts';
 import { statementsIn } from '../../engine/sql/script.ts';
 import { firstWords, verbOf } from '../../engine/sql/words.ts';
 import { reportError } from '../../session/errors.ts';
 import type { ResolveVolume } from '../../session/volume-sessions.ts';
+import { splitScript, timelineStatementKind } from '../../timelines/sql/find.ts';
+import { parseTimelineStatement } from '../../timelines/sql/parse.ts';
+import { neededRoles } from '../../timelines/sql/results.ts';
 import { WrappedConnection } from '../../volumes/wrapped-engine.ts';
 import type { Act, AuditLog } from './audit-log.ts';
 
@@ -65,7 +71,8 @@ class AuditedConnection extends WrappedConnection {
         const own = outcomes.get(i);
         // If the batch fails, a step that reported success may not be durable.
         const outcome = own === 'ok' || own === undefined ? (failure ?? own) : own;
-        if (outcome != null) this.#record(actOf(statement.sql), outcome, statement.sql);
+        if (outcome != null)
+          this.#record(actOf(statement.sql), outcome, statement.sql, volumesNamedIn(statement));
       }
     }
   }
@@ -93,13 +100,28 @@ class AuditedConnection extends WrappedConnection {
       outcome = reportError(error).code;
       throw error;
     } finally {
-      this.#record(scriptActs(sql), outcome, sql);
+      const parts = splitScript(sql) ?? [];
+      const named = parts.flatMap(({ text }) => volumesNamedIn({ sql: text, args: [], namedArgs: [] }));
+      this.#record(scriptActs(sql), outcome, sql, named);
     }
   }
 
-  #record(act: string, outcome: string, sql: string): void {
+  #record(act: string, outcome: string, sql: string, named: readonly string[] = []): void {
     const text = this.#log.hasTexts ? { sql: sql.slice(0, MAX_TEXT_LENGTH) } : {};
-    this.#log.record({ ...this.#who, act, outcome, ...text });
+    const volumes = [...new Set([...this.#who.volumes, ...named])];
+    this.#log.record({ ...this.#who, volumes, act, outcome, ...text });
+  }
+}
+
+/** Returns the volumes that a timeline statement names, which the record of its route would have too. */
+function volumesNamedIn(statement: Pick<Statement, 'sql' | 'args' | 'namedArgs'>): readonly string[] {
+  if (timelineStatementKind(statement.sql) === null) return [];
+  try {
+    const names = neededRoles(parseTimelineStatement(statement), '').map(([name]) => name);
+    return names.filter((name) => VOLUME_NAME_PATTERN.test(name));
+  } catch (error) {
+    if (error instanceof SqlFailure) return [];
+    throw error;
   }
 }
 

@@ -10,7 +10,7 @@ import { lookUpAgain } from '../../timelines/same-tenant.ts';
 import { mayRead } from '../access/require.ts';
 import { parseBody } from '../admin/body.ts';
 import { readJson } from '../admin/http.ts';
-import { hideOwnVolume } from '../access/own-volumes.ts';
+import { hideOwnVolume } from '../../volumes/own-names.ts';
 import { type RouteContext, type RouteDeclaration, route } from '../admin/route.ts';
 import { seedFromBackup } from './seed.ts';
 import { hasBody } from '../transport/http-reply.ts';

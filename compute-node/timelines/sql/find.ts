@@ -23,10 +23,11 @@ export function timelineStatementKind(sql: string): TimelineStatement['kind'] | 
   );
   switch (first) {
     case 'ALTER':
-      return second === 'VOLUME' ? 'alter-volume' : null;
+      return second === 'VOLUME' ? 'alter-volume' : second === 'CLONE' ? 'alter-clone' : null;
     case 'BACKTRACK':
       return 'backtrack';
     case 'CREATE':
+      if (second === 'VOLUME') return 'create-volume';
       return second === 'CLONE' ? 'create-clone' : second === 'SNAPSHOT' ? 'create-snapshot' : null;
     case 'DROP':
       return second === 'VOLUME' ? 'drop-volume' : second === 'SNAPSHOT' ? 'drop-snapshot' : null;

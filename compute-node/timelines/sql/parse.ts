@@ -64,15 +64,27 @@ class Parser {
 
   statement(kind: TimelineStatement['kind']): TimelineStatement {
     switch (kind) {
+      case 'create-volume':
+        return {
+          kind,
+          isConditional: this.#if('NOT', 'EXISTS'),
+          name: this.#name('the name of the new volume'),
+        };
       case 'create-clone': {
+        const isConditional = this.#if('NOT', 'EXISTS');
         const name = this.#name('the name of the new volume');
         const from = this.#word('FROM') ? this.#name('the name of a volume') : null;
-        return { kind, name, from, at: this.#at() };
+        const at = this.#at();
+        const expiresIn = this.#word('EXPIRES') ? this.#duration() : null;
+        const backup = expiresIn !== null && this.#word('WITH');
+        if (backup && !this.#word('BACKUP')) throw this.#expected('BACKUP');
+        return { kind, isConditional, name, from, at, expiresIn, backup };
       }
       case 'create-snapshot': {
+        const isConditional = this.#if('NOT', 'EXISTS');
         const name = this.#name('the name of the snapshot');
         const of = this.#of();
-        return { kind, name, of, at: this.#at() };
+        return { kind, isConditional, name, of, at: this.#at() };
       }
       case 'alter-volume': {
         const volume = this.#isWord('SET') ? null : this.#name('the name of a volume, or SET');
@@ -86,10 +98,25 @@ class Parser {
           ? { kind, volume, foreignKeys: isOn }
           : { kind, volume, concurrentTransactions: isOn };
       }
+      case 'alter-clone': {
+        const volume = this.#isWord('EXPIRES') ? null : this.#name('the name of a clone, or EXPIRES');
+        if (!this.#word('EXPIRES')) throw this.#expected('EXPIRES');
+        return { kind, volume, expiresIn: this.#word('NEVER') ? null : this.#duration() };
+      }
       case 'drop-volume':
-        return { kind, name: this.#name('the name of a volume') };
+        return {
+          kind,
+          isConditional: this.#if('EXISTS'),
+          name: this.#name('the name of a volume'),
+          force: this.#word('FORCE'),
+        };
       case 'drop-snapshot':
-        return { kind, name: this.#name('the name of a snapshot'), of: this.#of() };
+        return {
+          kind,
+          isConditional: this.#if('EXISTS'),
+          name: this.#name('the name of a snapshot'),
+          of: this.#of(),
+        };
       case 'backtrack': {
         const volume = this.#isWord('TO') ? null : this.#name('the name of a volume, or TO');
         if (!this.#word('TO')) throw this.#expected('TO');
@@ -109,6 +136,22 @@ class Parser {
     if (this.#peek().kind !== 'end') throw this.#expected('the end of the statement');
   }
 
+  /** Consumes IF and the given words. An IF that `first` does not follow is a name. */
+  #if(first: string, second?: string): boolean {
+    const before = this.#offset;
+    if (!this.#word('IF') || !this.#word(first)) {
+      this.#offset = before;
+      return false;
+    }
+    if (second !== undefined && !this.#word(second)) throw this.#expected(second);
+    return true;
+  }
+
+  #duration(): string {
+    if (!this.#word('IN')) throw this.#expected('IN');
+    return this.#text("a quoted duration, like '90m' or '7d',");
+  }
+
   #of(): string | null {
     return this.#word('OF') ? this.#name('the name of a volume') : null;
   }
@@ -118,22 +161,18 @@ class Parser {
   }
 
   #name(what: string): string {
-    const token = this.#peek();
-    if (token.kind !== 'parameter' && !isName(token)) {
-      throw this.#expected(what);
-    }
-    this.#offset = token.end;
-    if (this.#peek().text.startsWith('@')) {
-      throw this.#expected("AT 'when' instead of @");
-    }
-    return token.kind === 'parameter' ? this.#bind(token.text) : token.text;
+    const name = this.#text(what);
+    if (this.#peek().text.startsWith('@')) throw this.#expected("AT 'when' instead of @");
+    return name;
   }
 
   #pointInTime(): string {
+    return this.#text("a quoted point in time, like '-15m', '2026-11-21T10:00:00Z' or 'lsn:123456',");
+  }
+
+  #text(what: string): string {
     const token = this.#peek();
-    if (token.kind !== 'parameter' && !isName(token)) {
-      throw this.#expected("a quoted point in time, like '-15m', '2026-11-21T10:00:00Z' or 'lsn:123456',");
-    }
+    if (token.kind !== 'parameter' && !isName(token)) throw this.#expected(what);
     this.#offset = token.end;
     return token.kind === 'parameter' ? this.#bind(token.text) : token.text;
   }

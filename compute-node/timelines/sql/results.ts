@@ -1,21 +1,25 @@
 /**
  * Executes timeline statements and builds their results. A result has named columns and either one row, or
- * one row per volume or snapshot.
+ * one row per volume or snapshot. It has no row if IF EXISTS or IF NOT EXISTS has left nothing to do.
  */
 import { TIMELINE_STATEMENTS, type TimelineEntry } from '../../../src/access/needs.ts';
-import { covers, type Grant, roleAt } from '../../../src/access/roles.ts';
+import { covers, type Grant, type Role, roleAt } from '../../../src/access/roles.ts';
 import { assertNever } from '../../../src/base/assert.ts';
-import { TidemarkError } from '../../../src/base/errors.ts';
+import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import {
   formatPointInTime,
   formatTime,
   type PointInTime,
+  parseDurationMs,
   parsePointInTime,
 } from '../../../src/timeline/point-in-time.ts';
+import type { Purpose } from '../../../src/register/purpose.ts';
 import type { VolumeId } from '../../../src/log/lsn.ts';
 import type { Column, SqlValue } from '../../engine/api.ts';
 import { noRole } from '../../session/errors.ts';
 import type { ResolvedPointInTime, Snapshot, Timelines } from '../api.ts';
+import { LIFETIME_MS } from '../clone-expiry.ts';
+import { createUnlessOwn } from '../../volumes/own-names.ts';
 import { readableVolumes } from '../volume-tree.ts';
 import { sqlFailure } from './errors.ts';
 import type { TimelineStatement } from './statement.ts';
@@ -23,6 +27,11 @@ import type { BlockChecks } from '../../session/block-checks.ts';
 
 export interface StatementContext {
   readonly timelines: Timelines;
+  readonly catalog: {
+    create(name: string): Promise<{ readonly name: string; readonly volume: string }>;
+    /** Returns null if no volume has the name. */
+    purpose(name: string): Promise<Purpose | null>;
+  };
   readonly blocks?: BlockChecks;
   /** The connection's volume, and its point in time unless it reads the present. */
   readonly volume: string;
@@ -41,9 +50,11 @@ const integer = (name: string): Column => ({ name, declaredType: 'INTEGER' });
 const SNAPSHOT_COLUMNS = [text('snapshot'), text('volume'), integer('lsn'), text('committed_at')];
 
 const COLUMNS: Readonly<Record<TimelineStatement['kind'], readonly Column[]>> = {
+  'create-volume': [text('volume'), text('id')],
   'create-clone': [text('volume'), text('parent'), integer('parent_lsn'), text('committed_at')],
   'create-snapshot': SNAPSHOT_COLUMNS,
   'alter-volume': [text('volume'), integer('foreign_keys'), integer('concurrent_transactions')],
+  'alter-clone': [text('volume'), text('expires_at')],
   'drop-volume': [text('dropped')],
   'drop-snapshot': SNAPSHOT_COLUMNS,
   backtrack: [text('volume'), integer('lsn'), text('committed_at'), text('undo'), text('forward_again')],
@@ -75,13 +86,45 @@ export async function runTimelineStatement(
   statement: TimelineStatement,
   context: StatementContext,
 ): Promise<readonly Row[]> {
-  const { timelines, blocks, volume, grants } = context;
   checkRoles(statement, context);
+  try {
+    return await perform(statement, context);
+  } catch (error) {
+    if (await isNothingToDo(statement, error, context)) return [];
+    throw error;
+  }
+}
+
+/** Judges by the failure instead of looking first, so that concurrent statements all succeed. */
+async function isNothingToDo(
+  statement: TimelineStatement,
+  error: unknown,
+  { catalog }: StatementContext,
+): Promise<boolean> {
+  if (!('isConditional' in statement && statement.isConditional && isTidemarkError(error))) return false;
+  if (statement.kind.startsWith('drop'))
+    return error.code === 'VOLUME_NOT_FOUND' || error.code === 'SNAPSHOT_NOT_FOUND';
+  if (statement.kind === 'create-snapshot') return error.code === 'SNAPSHOT_EXISTS';
+  // A name that a deployment has reserved gives the same error, and has no volume.
+  return error.code === 'VOLUME_EXISTS' && (await catalog.purpose(statement.name)) === 'user';
+}
+
+async function perform(statement: TimelineStatement, context: StatementContext): Promise<readonly Row[]> {
+  const { timelines, catalog, blocks, volume, grants } = context;
   switch (statement.kind) {
+    case 'create-volume': {
+      const { name } = statement;
+      const created = await createUnlessOwn({ node: catalog, name }, () => catalog.create(name));
+      return [[name, created.volume]];
+    }
     case 'create-clone': {
       const source = sourceOf(statement.from, statement.at, context);
       await blocks?.require(source.name, 'read');
-      const { name, from } = await timelines.clone(source, statement.name);
+      const { name, backup } = statement;
+      const choices = { expiresInMs: lifetimeMs(statement.expiresIn) ?? undefined, backup };
+      const { from } = await createUnlessOwn({ node: catalog, name }, () =>
+        timelines.clone(source, name, choices),
+      );
       return [[name, ...pointRow(from)]];
     }
     case 'create-snapshot': {
@@ -94,8 +137,12 @@ export async function runTimelineStatement(
       const set = await timelines.changeSettings(named ?? volume, change, context.tenant);
       return [[set.name, set.foreignKeys ? 1n : 0n, set.concurrentTransactions ? 1n : 0n]];
     }
+    case 'alter-clone': {
+      const name = statement.volume ?? volume;
+      return [[name, timeText(await timelines.changeExpiry(name, lifetimeMs(statement.expiresIn)))]];
+    }
     case 'drop-volume':
-      return [[(await timelines.drop(statement.name)).name]];
+      return [[(await timelines.drop(statement.name, { force: statement.force })).name]];
     case 'drop-snapshot':
       await blocks?.require(statement.of ?? volume, 'write');
       return [snapshotRow(await timelines.dropSnapshot(statement.of ?? volume, statement.name))];
@@ -140,12 +187,19 @@ export async function runTimelineStatement(
   }
 }
 
-/** Throws SQLITE_AUTH if the client lacks a role that the statement needs. */
-function checkRoles(statement: TimelineStatement, { volume, grants }: StatementContext): void {
+/** Returns each volume that the statement acts on, with the role that it needs there. */
+export function neededRoles(
+  statement: TimelineStatement,
+  volume: string,
+): readonly (readonly [string, Role])[] {
   const named: Readonly<Partial<Record<string, string | number | boolean | null>>> = { ...statement };
   const needs: TimelineEntry['on'] = TIMELINE_STATEMENTS[statement.kind].on;
-  for (const [part, needed] of Object.entries(needs)) {
-    const on = String(named[part] ?? volume);
+  return Object.entries(needs).map(([part, needed]) => [String(named[part] ?? volume), needed]);
+}
+
+/** Throws SQLITE_AUTH if the client lacks a role that the statement needs. */
+function checkRoles(statement: TimelineStatement, { volume, grants }: StatementContext): void {
+  for (const [on, needed] of neededRoles(statement, volume)) {
     const has = roleAt(grants, on);
     if (covers(has, needed)) continue;
     const { message, nextStep } = noRole(needed, on, has);
@@ -163,6 +217,15 @@ function sourceOf(
   return name === null
     ? { name: volume, pointInTime: requested ?? pointInTime }
     : { name, pointInTime: requested };
+}
+
+function lifetimeMs(duration: string | null): number | null {
+  if (duration === null) return null;
+  const ms = parseDurationMs(duration);
+  if (ms !== null && ms >= LIFETIME_MS.min && ms <= LIFETIME_MS.max) return ms;
+  throw new TidemarkError('BAD_REQUEST', `a clone cannot expire in '${duration.slice(0, 80)}'`, {
+    nextStep: "Specify a duration between one second and ten years, such as '90m' or '1d12h'.",
+  });
 }
 
 function forwardStatement(volume: string, undo: string): string {

@@ -3,45 +3,55 @@
  * them: each begins with two words that no SQL of its own begins with, so that nothing it understands is ever
  * taken from it.
  *
- *   CREATE CLONE name [FROM volume] [AT 'when']
- *   CREATE SNAPSHOT name [OF volume] [AT 'when']
- *   ALTER VOLUME [name] SET {foreign_keys | concurrent_transactions} = {ON | OFF}
- *   DROP VOLUME name
- *   DROP SNAPSHOT name [OF volume]
- *   BACKTRACK [volume] TO 'when'
- *   SHOW VOLUMES
- *   SHOW SNAPSHOTS [OF volume]
- *
- * Where no volume is named, it is the one of the connection.
+ * Where no volume is named, it is the one of the connection. `isConditional` stands for IF EXISTS or IF NOT EXISTS.
  */
 import type { SettingsChange } from '../../../src/register/settings.ts';
 
 export type TimelineStatement =
+  | { readonly kind: 'create-volume'; readonly isConditional: boolean; readonly name: string }
   | {
       readonly kind: 'create-clone';
+      readonly isConditional: boolean;
       readonly name: string;
       readonly from: string | null;
       readonly at: string | null;
+      readonly expiresIn: string | null;
+      readonly backup: boolean;
     }
   | {
       readonly kind: 'create-snapshot';
+      readonly isConditional: boolean;
       readonly name: string;
       readonly of: string | null;
       readonly at: string | null;
     }
   | ({ readonly kind: 'alter-volume'; readonly volume: string | null } & SettingsChange)
-  | { readonly kind: 'drop-volume'; readonly name: string }
-  | { readonly kind: 'drop-snapshot'; readonly name: string; readonly of: string | null }
+  | { readonly kind: 'alter-clone'; readonly volume: string | null; readonly expiresIn: string | null }
+  | {
+      readonly kind: 'drop-volume';
+      readonly isConditional: boolean;
+      readonly name: string;
+      readonly force: boolean;
+    }
+  | {
+      readonly kind: 'drop-snapshot';
+      readonly isConditional: boolean;
+      readonly name: string;
+      readonly of: string | null;
+    }
   | { readonly kind: 'backtrack'; readonly volume: string | null; readonly to: string }
   | { readonly kind: 'show-volumes' }
   | { readonly kind: 'show-snapshots'; readonly of: string | null };
 
 export const STATEMENT_FORMS: Readonly<Record<TimelineStatement['kind'], string>> = {
-  'create-clone': "CREATE CLONE name [FROM volume] [AT 'when']",
-  'create-snapshot': "CREATE SNAPSHOT name [OF volume] [AT 'when']",
+  'create-volume': 'CREATE VOLUME [IF NOT EXISTS] name',
+  'create-clone':
+    "CREATE CLONE [IF NOT EXISTS] name [FROM volume] [AT 'when'] [EXPIRES IN '2h' [WITH BACKUP]]",
+  'create-snapshot': "CREATE SNAPSHOT [IF NOT EXISTS] name [OF volume] [AT 'when']",
   'alter-volume': 'ALTER VOLUME [name] SET foreign_keys = ON',
-  'drop-volume': 'DROP VOLUME name',
-  'drop-snapshot': 'DROP SNAPSHOT name [OF volume]',
+  'alter-clone': "ALTER CLONE [name] EXPIRES {IN '2h' | NEVER}",
+  'drop-volume': 'DROP VOLUME [IF EXISTS] name [FORCE]',
+  'drop-snapshot': 'DROP SNAPSHOT [IF EXISTS] name [OF volume]',
   backtrack: "BACKTRACK [volume] TO 'when'",
   'show-volumes': 'SHOW VOLUMES',
   'show-snapshots': 'SHOW SNAPSHOTS [OF volume]',

@@ -10,13 +10,13 @@ import type { ClusterMember } from '../../../compute-node/server/peers/member.ts
 import { DEFAULT_SESSION_LIMITS, type SessionLimits } from '../../../compute-node/session/limits.ts';
 import { idleTimers, type IdleTimers } from '../../../compute-node/session/idle-timers.ts';
 import { Sessions } from '../../../compute-node/session/sessions.ts';
-import type { Timelines } from '../../../compute-node/timelines/api.ts';
 import { TimelineConnection } from '../../../compute-node/timelines/sql/connection.ts';
 import { roleAt } from '../../../src/access/roles.ts';
 import type { Logger } from '../../../src/adapters/logger.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { MemoryEngine } from '../engine/memory-engine.ts';
 import { parseVolumeDomain } from '../../../src/access/volume-domain.ts';
+import type { MemoryTimelines } from '../compute/memory-timelines.ts';
 
 export interface TestServer {
   readonly server: HttpServer;
@@ -41,7 +41,7 @@ export interface TestServerOptions {
   readonly hranaLimits?: Partial<HranaLimits>;
   readonly timers?: IdleTimers;
   /** If set, the server accepts timeline statements. */
-  readonly timelines?: Timelines;
+  readonly timelines?: MemoryTimelines;
   readonly volumeDomain?: string;
   readonly advertiseUrl?: string;
   readonly publicUrl?: string;
@@ -86,7 +86,7 @@ export async function startTestServer(options: TestServerOptions = {}): Promise<
         engine.connect({ readonly: false, role: roleAt(grants, name) ?? 'read' });
       const { timelines } = options;
       if (timelines === undefined) return { name, connect };
-      const context = { timelines, volume: name, pointInTime: null, grants };
+      const context = { timelines, catalog: timelines.catalog, volume: name, pointInTime: null, grants };
       return { name, connect: () => TimelineConnection.open(connect, context) };
     },
     hasVolume: options.hasVolume ?? (async (name) => engines.has(name)),

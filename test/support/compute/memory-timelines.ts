@@ -14,6 +14,7 @@ import type {
   VolumeNode,
   VolumeSettings,
 } from '../../../compute-node/timelines/api.ts';
+import type { StatementContext } from '../../../compute-node/timelines/sql/results.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { VOLUME_NAME_PATTERN } from '../../../src/base/limits.ts';
 import { toLsn, toRunId, type VolumeId } from '../../../src/log/lsn.ts';
@@ -39,6 +40,10 @@ export class MemoryTimelines implements Timelines {
   /** Volumes that enforce no foreign keys. */
   readonly keyless = new Set<string>();
   #made = 0;
+  readonly catalog: StatementContext['catalog'] = {
+    create: async (name) => ({ name, volume: this.#create(name, null).volume }),
+    purpose: async (name) => (this.#volumes.has(name) ? 'user' : null),
+  };
 
   constructor(names: readonly string[] = ['main'], head = 100) {
     for (const name of names) this.#add(name, null, head);
@@ -61,11 +66,11 @@ export class MemoryTimelines implements Timelines {
   ): Promise<Clone> {
     this.calls.push(`clone ${textOf(source.name, source.pointInTime)} ${newName}`);
     const from = await this.resolve(source.name, source.pointInTime);
-    checkName(newName);
-    if (this.#volumes.has(newName))
-      throw new TidemarkError('VOLUME_EXISTS', `there is a volume '${newName}' already`);
-    const { volume } = this.#add(newName, from, from.point.lsn);
-    return { name: newName, volume, from };
+    return { name: newName, volume: this.#create(newName, from).volume, from };
+  }
+
+  async changeExpiry(): Promise<number | null> {
+    throw new TidemarkError('UNSUPPORTED', 'these volumes do not expire');
   }
 
   async dropLeftoverCopies(): Promise<void> {}
@@ -163,6 +168,13 @@ export class MemoryTimelines implements Timelines {
       foreignKeys: !this.keyless.has(name),
       concurrentTransactions: this.#concurrent.has(name),
     }));
+  }
+
+  #create(name: string, parent: ResolvedPointInTime | null): Held {
+    checkName(name);
+    if (this.#volumes.has(name))
+      throw new TidemarkError('VOLUME_EXISTS', `there is a volume '${name}' already`);
+    return this.#add(name, parent, parent?.point.lsn ?? 0);
   }
 
   #add(name: string, parent: ResolvedPointInTime | null, head: number): Held {

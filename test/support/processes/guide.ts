@@ -1,10 +1,19 @@
 /**
  * Follows a guide: its files, commands and output, as written and in order. Only the port differs, and the cluster
- * has one storage process and the longest deadlines. A block of `sh` starts or restarts the cluster.
+ * has one storage process and the longest deadlines. A block of `sh` starts or restarts the cluster. `followGuide` returns
+ * its URL, and it runs until the test ends.
  */
 import { type ChildProcess, exec, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
@@ -20,13 +29,14 @@ export const BLOCK = /^([^\n]*)\n\n```(\w+)\n(.*?)^```/gms;
 export async function followGuide(
   path: string,
   before?: (command: string, url: string) => Promise<void>,
-): Promise<void> {
+): Promise<string> {
   const port = await freePort();
   const url = `http://127.0.0.1:${port}`;
   const page = readFileSync(join(ROOT, path), 'utf8').replaceAll('http://127.0.0.1:8080', url);
   const cwd = mkdtempSync(join(tmpdir(), 'tidemark-guide-'));
   const env: NodeJS.ProcessEnv = {
-    ...process.env,
+    // A guide may run vitest, which must not take itself for a worker of this one.
+    ...Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('VITEST'))),
     NO_COLOR: '1',
     TIDEMARK_PORT: String(port),
     TIDEMARK_URL: url,
@@ -41,7 +51,12 @@ export async function followGuide(
     rmSync(cwd, { recursive: true, force: true });
   });
 
-  symlinkSync(join(ROOT, 'node_modules'), join(cwd, 'node_modules'));
+  mkdirSync(join(cwd, 'node_modules'));
+  symlinkSync(ROOT, join(cwd, 'node_modules/tidemark'));
+  for (const name of readdirSync(join(ROOT, 'node_modules')).filter(
+    (one) => !/^(?:\.vite|tidemark$)/.test(one),
+  ))
+    symlinkSync(join(ROOT, 'node_modules', name), join(cwd, 'node_modules', name));
   mkdirSync(join(cwd, 'migrations'));
   const commands: string[] = [];
   for (const [, introduction = '', language, text = ''] of page.matchAll(BLOCK)) {
@@ -65,6 +80,7 @@ export async function followGuide(
     else writeFileSync(join(cwd, /Save \w+ as `(.+)`:$/.exec(introduction)![1]!), text);
   }
   expect(commands).toEqual(page.match(/^\$ .*/gm));
+  return url;
 }
 
 export function withoutNpx(command: string): string {

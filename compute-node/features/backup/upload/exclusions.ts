@@ -2,13 +2,18 @@
  * Leaves temporary copies (timelines/lifetime.ts) out of the backup, where they would outlive the customer under another
  * name. A keeper is left out only while the backup of the volume that it was made from has its snapshot. That backup is
  * missing if the reset came before backups were turned on, or before they moved to this store.
+ *
+ * A user's throwaway clone is left out until it is first kept. Its backup then continues for good, because one that had
+ * stopped would restore old rows.
  */
 import { isTidemarkError } from '../../../../src/base/errors.ts';
 import type { VolumeId } from '../../../../src/log/lsn.ts';
+import type { SettingsValue } from '../../../../src/register/values.ts';
+import { firstNotesOf } from '../../../../src/register/mode.ts';
 import type { NamedVolume, VolumeDirectory } from '../../../cluster/io/directory.ts';
 import { Agenda } from '../../../cluster/io/listing/agenda.ts';
 import { readManifest, readRetention } from '../../../cluster/io/volume-registers.ts';
-import { lifetimeOf } from '../../../timelines/lifetime.ts';
+import { type Lifetime, lifetimeOf } from '../../../timelines/lifetime.ts';
 import { originOf, type VolumeOrigin } from '../../../timelines/origin.ts';
 import { isSnapshotPin } from '../../../timelines/pins/pins.ts';
 import { summaryOf } from '../archive/summary.ts';
@@ -29,8 +34,13 @@ export class Exclusions {
   /** Returns true if the volume gets no backup. For a keeper, this reads the store. */
   async has(named: NamedVolume): Promise<boolean> {
     const { directory } = this.#context;
-    if (!(await readIsTemporary(directory, named))) return false;
-    const { keeps } = originOf(await directory.settings.readMode(named.volume));
+    const settings = await directory.settings.read(named.volume);
+    if (!(await readIsLeftOut(directory, named, settings))) {
+      if (firstNotesOf(settings.mode).wantsBackup === false)
+        await directory.settings.annotate(named.volume, () => ({ wantsBackup: undefined }));
+      return false;
+    }
+    const { keeps } = originOf(settings.mode);
     if (keeps !== undefined && !this.#needed.has(named.volume) && (await this.#lacksSnapshot(named, keeps))) {
       this.#needed.add(named.volume);
       this.#checks.set(named.volume, 0);
@@ -48,7 +58,7 @@ export class Exclusions {
       retention: listing.retention(volume),
       isProtected,
     };
-    return lifetimeOf(facts).isTemporary && !this.#needed.has(volume);
+    return isLeftOut(lifetimeOf(facts)) && !this.#needed.has(volume);
   }
 
   /** Call it for each change in the listing. */
@@ -103,12 +113,23 @@ export class Exclusions {
   }
 }
 
-/** Reads the facts for `lifetimeOf` from the registers. A copy stays temporary when it is dropped. */
-export async function readIsTemporary(directory: VolumeDirectory, named: NamedVolume): Promise<boolean> {
-  const { name, volume } = named;
-  const settings = directory.settings.cached.get(volume) ?? (await directory.settings.read(volume));
-  if (!lifetimeOf({ name, settings }).beganAsCopy) return false;
+/**
+ * Reads the other facts for `lifetimeOf` from the registers. Cached `settings` will not do, because a preview gets its mode
+ * long after its first settings. A volume stays left out when it is dropped.
+ */
+export async function readIsLeftOut(
+  directory: VolumeDirectory,
+  named: NamedVolume,
+  settings: SettingsValue,
+): Promise<boolean> {
+  const { name } = named;
+  if (!lifetimeOf({ name, settings }).beganAsCopy && firstNotesOf(settings.mode).wantsBackup !== false)
+    return false;
   const retention = await readRetention(directory.registers, named);
   const isProtected = directory.listing.names.get(name)?.tenant?.deleteProtection;
-  return retention.dropped || lifetimeOf({ name, settings, retention, isProtected }).isTemporary;
+  return retention.dropped || isLeftOut(lifetimeOf({ name, settings, retention, isProtected }));
+}
+
+function isLeftOut({ isTemporary, isThrowaway }: Lifetime): boolean {
+  return isTemporary || isThrowaway;
 }

@@ -9,7 +9,7 @@ import { tenantOf, withRevocationsOf } from '../../../../src/register/tenant.ts'
 import type { NamedVolume } from '../../../cluster/io/directory.ts';
 import { coalesced, drain } from '../../../cluster/io/listing/refreshing.ts';
 import type { VolumeArchive } from '../archive/volume-archive.ts';
-import { readIsTemporary } from './exclusions.ts';
+import { readIsLeftOut } from './exclusions.ts';
 import { BackgroundTask } from './background-task.ts';
 import type { BackupContext } from './context.ts';
 import { backupNameOf } from './volume-facts.ts';
@@ -118,8 +118,10 @@ export class TenantRecords {
   async #firstBackup(name: string, volume: VolumeId): Promise<VolumeArchive | null> {
     const { archive, directory, lineage } = this.#context;
     const named = directory.listing.names.get(name);
-    if (named?.volume !== volume || (await readIsTemporary(directory, named))) return null;
-    const isStandby = backupNameOf(name, await directory.settings.readMode(volume)) !== name;
+    if (named?.volume !== volume) return null;
+    const settings = await directory.settings.read(volume);
+    if (await readIsLeftOut(directory, named, settings)) return null;
+    const isStandby = backupNameOf(name, settings.mode) !== name;
     return isStandby ? null : archive.at({ name, volume, generation: lineage.firstGeneration });
   }
 }

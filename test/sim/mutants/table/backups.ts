@@ -101,7 +101,7 @@ export const BACKUP_MUTANTS: readonly Mutant[] = [
     'temporary-copy-is-backed-up',
     'The copies that Tidemark makes for itself get no backup.',
     'a rehearsal copy',
-    ['upload/exclusions.ts', 'if (!lifetimeOf({ name, settings }).beganAsCopy)', 'if (true)'],
+    ['upload/exclusions.ts', '!lifetimeOf({ name, settings }).beganAsCopy', 'true'],
   ),
   ofTenants(
     'adopted-copy-is-not-backed-up',

@@ -6,6 +6,7 @@ const STORE = 'storage-node/adapters/level-store.ts';
 const LIFETIME = 'compute-node/timelines/lifetime.ts';
 const JOURNAL_TESTS = 'test/unit/storage-node/adapters/journal.test.ts';
 const STORE_TESTS = 'test/unit/storage-node/store-erasure.test.ts';
+const EXPIRING_TESTS = 'test/unit/compute-node/features/backup/expiring-clones.test.ts';
 const COPY_TESTS = 'test/unit/compute-node/timelines/leftover-copies.test.ts';
 
 export const ERASURE_MUTANTS: readonly Mutant[] = [
@@ -54,5 +55,25 @@ export const ERASURE_MUTANTS: readonly Mutant[] = [
     arena: 'tests',
     hint: { file: COPY_TESTS, title: 'has taken over' },
     edits: [{ file: LIFETIME, find: "purpose !== 'user'", replace: 'true' }],
+  },
+  {
+    name: 'kept-clone-gets-no-backup',
+    rule: 'A clone that was made to expire is backed up once a user keeps it.',
+    arena: 'tests',
+    hint: { file: EXPIRING_TESTS, title: 'from when a user keeps it' },
+    edits: [{ file: LIFETIME, find: 'skipsBackup && mayExpire', replace: 'skipsBackup' }],
+  },
+  {
+    name: 'backup-of-expiring-clone-stops',
+    rule: 'The backup of a clone that was made to expire continues once it has begun.',
+    arena: 'tests',
+    hint: { file: EXPIRING_TESTS, title: 'never lets a backup stop' },
+    edits: [
+      {
+        file: 'compute-node/features/backup/upload/exclusions.ts',
+        find: '({ wantsBackup: undefined })',
+        replace: '({})',
+      },
+    ],
   },
 ];

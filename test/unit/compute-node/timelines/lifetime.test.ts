@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { type LifetimeFacts, lifetimeOf } from '../../../../compute-node/timelines/lifetime.ts';
 import type { Pin } from '../../../../compute-node/timelines/pins/pins.ts';
-import { DEFAULT_MODE } from '../../../../src/register/mode.ts';
+import { DEFAULT_MODE, type VolumeMode } from '../../../../src/register/mode.ts';
 
 const pinned = (...names: string[]) => ({
   retention: { expiresAtMicros: 1, pins: names.map((name) => ({ name }) as Pin) },
@@ -11,6 +11,12 @@ const KEEPER = {
   settings: { mode: { ...DEFAULT_MODE, features: { origin: { keeps: { snapshot: 'audit' } } } } },
 };
 const FROZEN = { purpose: 'scratch', mode: { ...DEFAULT_MODE, kind: 'frozen' } } as const;
+const throwaway = (features = {}, manager: VolumeMode['manager'] = null) => ({
+  settings: {
+    purpose: 'user',
+    mode: { ...DEFAULT_MODE, manager, features: { wantsBackup: false, ...features } },
+  } as const,
+});
 const OLD_NAME = 'shop-rehearsal-0123abcd';
 const KEPT = 'beganAsCopy isCopy';
 
@@ -20,6 +26,15 @@ it.each<[string, LifetimeFacts, string, string]>([
   [
     'a preview with the name of a copy',
     { name: OLD_NAME, settings: { purpose: 'user' }, ...pinned() },
+    'user',
+    'expires',
+  ],
+  ['a throwaway clone', { ...throwaway(), ...pinned() }, 'user', 'expires isThrowaway'],
+  ['a throwaway clone with a clone', { ...throwaway(), ...pinned('clone:one') }, 'user', 'isThrowaway'],
+  ['a managed throwaway clone', { ...throwaway({}, { role: '', nextStep: '' }), ...pinned() }, 'user', ''],
+  [
+    'a throwaway clone that a deployment has replaced',
+    { ...throwaway({ naming: { periods: [] } }), ...pinned() },
     'user',
     'expires',
   ],

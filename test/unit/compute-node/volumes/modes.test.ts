@@ -139,7 +139,10 @@ describe('the mode of a volume', () => {
     const clone = await cloneVolume(options, { name: 'main', pointInTime: null }, 'copy');
     expect(await directory.settings.readMode(clone.volume)).toEqual({
       ...STORED_DEFAULT_MODE,
-      features: { origin: { inherited: { maxBytes: null, windowMs: expect.any(Number) } } },
+      features: {
+        origin: { inherited: { maxBytes: null, windowMs: expect.any(Number) } },
+        createdAtMicros: expect.any(Number),
+      },
     });
   });
 

@@ -52,7 +52,9 @@ it('lets a reset and an expiry wait for the store too', async () => {
   const { cluster, node, exists, cutStore, pass, restored } = await scene();
   const { directory } = node.context;
   const { volume } = await cluster.finish(node.timelines.clone(SOURCE, 'open-preview'));
-  await cluster.finish(node.timelines.clone(SOURCE, 'open-expiring', { expiresInMs: 3_600_000 }));
+  await cluster.finish(
+    node.timelines.clone(SOURCE, 'open-expiring', { expiresInMs: 3_600_000, backup: true }),
+  );
   const reconnect = cutStore();
   for (const name of ['open-preview', 'open-expiring']) await node.write(name, 8);
   const reset = node.previews.make(SOURCE, 'open-preview', { reset: true, requireAdmin: () => {} });

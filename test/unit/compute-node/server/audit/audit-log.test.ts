@@ -176,6 +176,23 @@ describe('of a server', () => {
     expect(JSON.stringify(lines)).not.toContain('secret');
   });
 
+  it('it records the volumes that a timeline statement names', async () => {
+    await start(false);
+    const args = [{ type: 'text', value: 'new' }];
+    const requests = [
+      { type: 'execute', stmt: { sql: 'CREATE CLONE IF NOT EXISTS ? FROM template', args } },
+      { type: 'sequence', sql: 'CREATE VOLUME one; DROP VOLUME IF EXISTS two' },
+      { type: 'execute', stmt: { sql: 'CREATE VOLUME' } },
+      { type: 'close' },
+    ];
+    await postJson(`${server.url}/v2/pipeline`, { requests }, { authorization: `Bearer ${await token()}` });
+    expect((await end()).map(({ act: name, volumes }) => `${name}: ${volumes}`)).toEqual([
+      'CREATE CLONE: main,template,new',
+      'CREATE VOLUME, DROP VOLUME: main,one,two',
+      'CREATE VOLUME: main',
+    ]);
+  });
+
   it('it records the outcome of an action on another compute node, and the address of a proxied client', async () => {
     log = await open();
     const secret = 'of the cluster';

@@ -37,11 +37,14 @@ const piece = fc.constantFrom(
     '\t',
     '',
   ],
+  ...['if', 'not', 'exists', 'if not exists', 'expires', 'expires in', 'never', 'with backup', 'force'],
   ...['select 1', "insert into t values (';')", 'begin', 'end', '😀', '\0'],
 );
 const heads = [
   '',
   '',
+  'create volume ',
+  'alter clone ',
   'create clone ',
   'create snapshot ',
   'drop volume ',
@@ -126,8 +129,10 @@ const batch = fc
 
 it('decides the steps of a split batch as an engine decides those of a whole one', async () => {
   const engine = new MemoryEngine();
+  const timelines = new MemoryTimelines();
   const connection = await TimelineConnection.open(() => engine.connect({ readonly: false }), {
-    timelines: new MemoryTimelines(),
+    timelines,
+    catalog: timelines.catalog,
     volume: 'main',
     grants: EVERYTHING,
     pointInTime: null,

@@ -48,32 +48,35 @@ describe('statements about timelines', () => {
   });
 
   it('are parsed in all their forms', () => {
-    expect(parse('CREATE CLONE dev')).toEqual({ kind: 'create-clone', name: 'dev', from: null, at: null });
+    const plain = { isConditional: false };
+    const clone = { ...plain, kind: 'create-clone', expiresIn: null, backup: false };
+    expect(parse('CREATE CLONE dev')).toEqual({ ...clone, name: 'dev', from: null, at: null });
     expect(parse('\u00a0CREATE\u00a0CLONE \u2003dev\u00a0;\u00a0')).toEqual(parse('CREATE CLONE dev'));
     expect(parse(`create clone "my-dev" from main at '-15m' ;`)).toEqual({
-      kind: 'create-clone',
+      ...clone,
       name: 'my-dev',
       from: 'main',
       at: '-15m',
     });
     expect(parse('create clone my-dev from eu-main at before-release')).toEqual({
-      kind: 'create-clone',
+      ...clone,
       name: 'my-dev',
       from: 'eu-main',
       at: 'before-release',
     });
     expect(parse('create clone :n from ? at @when', ['main'], named({ n: 'dev', '@when': 'lsn:7' }))).toEqual(
-      { kind: 'create-clone', name: 'dev', from: 'main', at: 'lsn:7' },
+      { ...clone, name: 'dev', from: 'main', at: 'lsn:7' },
     );
     expect(parse('create clone ? at ?1', ['s'])).toMatchObject({ name: 's', at: 's' });
     expect(parse(`CREATE SNAPSHOT s OF dev AT 'it''s'`)).toEqual({
+      ...plain,
       kind: 'create-snapshot',
       name: 's',
       of: 'dev',
       at: "it's",
     });
-    expect(parse('drop volume [dev]')).toEqual({ kind: 'drop-volume', name: 'dev' });
-    expect(parse('drop snapshot s')).toEqual({ kind: 'drop-snapshot', name: 's', of: null });
+    expect(parse('drop volume [dev]')).toEqual({ ...plain, kind: 'drop-volume', name: 'dev', force: false });
+    expect(parse('drop snapshot s')).toEqual({ ...plain, kind: 'drop-snapshot', name: 's', of: null });
     expect(parse('alter volume dev set foreign_keys = off')).toEqual({
       kind: 'alter-volume',
       volume: 'dev',
@@ -90,6 +93,25 @@ describe('statements about timelines', () => {
       volume: 'to',
       to: '-5m',
     });
+    expect(
+      parse('create clone if not exists ? from ? at ? expires in ? with backup', ['a', 'b', 'c', '2h']),
+    ).toEqual({
+      ...clone,
+      isConditional: true,
+      name: 'a',
+      from: 'b',
+      at: 'c',
+      expiresIn: '2h',
+      backup: true,
+    });
+    expect(parse('create volume if')).toEqual({ ...plain, kind: 'create-volume', name: 'if' });
+    expect(parse('drop volume if force')).toMatchObject({ ...plain, name: 'if', force: true });
+    expect(parse('drop volume if exists exists')).toMatchObject({ isConditional: true, name: 'exists' });
+    expect(parse('alter clone expires never')).toEqual({
+      kind: 'alter-clone',
+      volume: null,
+      expiresIn: null,
+    });
     expect(parse('show volumes')).toEqual({ kind: 'show-volumes' });
     expect(parse('show snapshots of dev')).toEqual({ kind: 'show-snapshots', of: 'dev' });
   });
@@ -102,7 +124,13 @@ describe('statements about timelines', () => {
     ['create clone dev from main@-15m', 26, `near "@": AT 'when' instead of @ expected`],
     ['create clone dev from main@lsn:5', 26, 'near "@lsn"'],
     ['drop volume', 11, 'incomplete input'],
-    ['drop volume dev force', 16, 'near "force"'],
+    ['drop volume dev cascade', 16, 'near "cascade"'],
+    ['drop volume if exists', 21, 'incomplete input: the name of a volume expected'],
+    ['create volume if not dev', 21, 'near "dev": EXISTS expected'],
+    ['create volume if exists dev', 17, 'near "exists"'],
+    [`create clone dev expires '2h'`, 25, 'near "2h": IN expected'],
+    ['create clone dev with backup', 17, 'near "with"'],
+    ['alter clone dev', 15, 'incomplete input: EXPIRES expected'],
     ['backtrack', 9, 'incomplete input: the name of a volume, or TO expected'],
     [`backtrack main '-5m'`, 15, 'near "-5m": TO expected'],
     ['alter volume dev foreign_keys = on', 17, 'near "foreign_keys": SET expected'],
@@ -175,6 +203,7 @@ describe('a connection with timelines', () => {
   const open = (pointInTime: string | null = null) =>
     TimelineConnection.open(() => engine.connect({ readonly: false }), {
       timelines,
+      catalog: timelines.catalog,
       volume: 'main',
       grants: EVERYTHING,
       pointInTime: pointInTime === null ? null : parsePointInTime(pointInTime),

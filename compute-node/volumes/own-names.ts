@@ -1,6 +1,6 @@
 /** Keeps an application from taking a copy that Tidemark has made of one customer's data for another customer's volume. */
-import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
-import type { Purpose } from '../../../src/register/purpose.ts';
+import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
+import type { Purpose } from '../../src/register/purpose.ts';
 
 interface Named {
   readonly node: { purpose(name: string): Promise<Purpose | null> };
