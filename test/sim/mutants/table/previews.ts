@@ -64,7 +64,7 @@ export const PREVIEW_MUTANTS: readonly Mutant[] = [
     name: 'sync-omits-reused-page',
     rule: 'A sync sends a page that has left the free list, even if its stored bytes are the same.',
     arena: 'tests',
-    hint: { file: LIVE_TESTS, title: 'keeps all rows' },
+    hint: { file: LIVE_TESTS, title: 'returns to use' },
     edits: [
       { file: LIVE, find: 'now !== ROLE.free && now !== listed(earlier.#roles[page])', replace: 'false' },
     ],

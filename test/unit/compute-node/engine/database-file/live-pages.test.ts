@@ -109,6 +109,14 @@ it.each(SEEDS)('keeps all rows and no deleted byte, in copies and in updates, wi
   }
 });
 
+it('sends a free page again when it returns to use with the same bytes', async () => {
+  const { run, expectSame } = database('');
+  const insert = "INSERT INTO t VALUES (1, printf('%.60000c', 'a'))";
+  const before = run(`${insert}; DELETE FROM t`);
+  const after = run(insert);
+  expectSame((await updated(await cleaned(before), before, after)).bytes);
+});
+
 it('searches only once for the row of a last page that is overwritten in place', async () => {
   const { run, expectSame } = database('');
   run(
