@@ -13,6 +13,7 @@ import { promisify } from 'node:util';
 import { MAIN, RealCluster, STORAGE_NODES } from '../../support/processes/real-cluster.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import type { CommandContext, Report } from '../report.ts';
+import { asExported } from '../../support/sqlite/as-exported.ts';
 
 const COMPUTES = ['compute-1', 'compute-2'] as const;
 const ACTS = ['kill', 'cut', 'backtrack', 'clone', 'kill', 'storage', 'vacuum', 'drop'] as const;
@@ -43,7 +44,8 @@ export async function runBackups(context: CommandContext, rounds: number): Promi
       const args = [MAIN, 'restore', environment.TIDEMARK_BACKUP, pointInTime, '--file', path, '--force'];
       await promisify(execFile)(process.execPath, args, { signal: context.signal }).then(
         async () =>
-          file.equals(await readFile(path)) || violations.push(`${pointInTime} is restored as another file`),
+          file.equals(await asExported(await readFile(path))) ||
+          violations.push(`${pointInTime} is restored as another file`),
         (error: Error) => violations.push(error.message),
       );
     }

@@ -23,6 +23,7 @@ import { Gauges, mebibytesIn } from '../soak/gauges.ts';
 import { ALL, type ComputeNodeName, isCompute } from '../stage.ts';
 import { runTrial, serviceOf, type Trial } from '../trial.ts';
 import { Round } from './hosts.ts';
+import { asExported } from '../../support/sqlite/as-exported.ts';
 
 const SPARE = 'az1-c';
 const LASTING = ['az3-b', 'compute-1'] as const;
@@ -422,7 +423,8 @@ class Soak {
       );
       if (!isDone) throw new Error(said);
       if (exported === null) customers.compare(name, 'the backup', readDatabase(file, CONTENT)[0]);
-      else if (!exported.equals(readFileSync(file))) throw new Error('the file differs from the export');
+      else if (!exported.equals(await asExported(readFileSync(file))))
+        throw new Error('the file differs from the export');
       this.#liveBytes += statSync(file).size;
       rmSync(file);
       this.#counts.restored += 1;

@@ -95,7 +95,7 @@ export const BACKUP_MUTANTS: readonly Mutant[] = [
     'restore-gives-a-former-tenant',
     "A dropped tenant's backup needs its id while another tenant has the name.",
     'needs the id',
-    ['restore/choose.ts', 'strangers.length > 0 && id === null', 'false'],
+    ['restore/choose.ts', '(mayBeReset || hasStranger) && id === null', 'false'],
   ),
   ofTenants(
     'temporary-copy-is-backed-up',
