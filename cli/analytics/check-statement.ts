@@ -3,7 +3,8 @@
  * (docs/reference/analytics-sql.md). It is refused only if the copy has a value that shows the difference.
  */
 import { foldName, quoted } from '../../compute-node/engine/sql/names.ts';
-import { tokensOf } from '../../compute-node/engine/sql/tokens.ts';
+import { closingOf, keywordOf, textOf } from '../../compute-node/engine/sql/syntax.ts';
+import { type Token, tokensOf } from '../../compute-node/engine/sql/tokens.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { numberMemberOf, type PlanOperator, plansOf } from './bound-plan.ts';
 import { typeOf } from './column-types.ts';
@@ -12,23 +13,20 @@ import { type Search, searchesOf } from './counterexamples.ts';
 import type { DuckSession } from './duckdb.ts';
 import { valueUsesOf } from './value-uses.ts';
 
-/** Throws UNSUPPORTED, with advice. Otherwise returns notices for the user. */
+/** Throws UNSUPPORTED, with advice. */
 export async function checkStatement(
   session: DuckSession,
   sql: string,
   tables: readonly TableLayout[],
-): Promise<string[]> {
+): Promise<void> {
   const plans = await plansOf(session, sql);
-  if (plans === null) {
-    refuseUnchecked(sql, tables);
-    return [];
-  }
+  if (plans === null) return refuseUnchecked(sql, tables);
   const searches = valueUsesOf(plans, sql, tables).flatMap(searchesOf);
   for (const search of new Map(searches.map((each) => [each.sql, each])).values()) {
     const values = await session.firstRow(search.sql);
     if (values.length > 0) throw refusal(search, values.map(String));
   }
-  return plans.flatMap(parquetNotices);
+  for (const plan of plans) await refuseRoundedSums(session, sql, plan);
 }
 
 function refusal({ use, sources, collation }: Search, [first, second]: readonly string[]): TidemarkError {
@@ -101,12 +99,28 @@ function refuseUnchecked(sql: string, tables: readonly TableLayout[]): void {
   );
 }
 
-/** Parquet has no integers of 128 bits, which is the type of a sum of integers. */
-function parquetNotices({ function_name, function_data, expected_types = [] }: PlanOperator): string[] {
-  if (function_name !== 'parquet') return [];
-  return expected_types.flatMap(({ id }, index) =>
-    id.endsWith('HUGEINT')
-      ? `The Parquet file stores ${quoted(function_data?.column_names?.[index] ?? '')} as DOUBLE, which rounds integers above 2^53. Add ::BIGINT to keep them exact.`
-      : [],
-  );
+/** Parquet has no integers of 128 bits, which is the type of a sum of integers. DuckDB writes them as DOUBLE. */
+async function refuseRoundedSums(
+  session: DuckSession,
+  sql: string,
+  { function_name, function_data, expected_types = [] }: PlanOperator,
+): Promise<void> {
+  if (function_name !== 'parquet') return;
+  const tokens = tokensOf(sql);
+  const end = keywordOf(tokens[1]) === '(' ? closingOf(tokens, 1) + 1 : tokens.findIndex(endsTableName);
+  for (const [index, { id }] of expected_types.entries()) {
+    if (!id.endsWith('HUGEINT')) continue;
+    const name = quoted(function_data?.column_names?.[index] ?? '');
+    const [value] = await session.firstRow(
+      `SELECT ${name}::VARCHAR FROM ${textOf(sql, tokens.slice(1, end))} WHERE abs(${name}) > ${2 ** 53} LIMIT 1`,
+    );
+    if (value === undefined) continue;
+    throw new TidemarkError('UNSUPPORTED', `the Parquet file would round ${String(value)} in ${name}`, {
+      nextStep: 'Add ::BIGINT to that sum, or ::DECIMAL(38) if it is larger.',
+    });
+  }
+}
+
+function endsTableName(token: Token): boolean {
+  return ['(', 'TO'].includes(keywordOf(token));
 }

@@ -3,8 +3,9 @@
  *
  * Invariant: every value, with its SQLite storage class, can be recovered from the stored value and the column's kinds.
  */
-import type { ChangeValue } from '../../compute-node/features/changes/format/events.ts';
+
 import { affinityOf } from '../../compute-node/engine/worker/sqlite/table-layout.ts';
+import type { ChangeValue } from '../../compute-node/features/changes/format/events.ts';
 import type { ColumnRules } from './column-rules.ts';
 
 /** `rawText` is text that is not UTF-8, which DuckDB's VARCHAR cannot hold. */

@@ -2,13 +2,14 @@
  * One table of a copy. Its rows are stored under a number, with the columns `c0`, `c1` and so on, because the stream
  * matches columns by position. The last column, `r`, holds the rowid of a row whose key needs it. Users see a view.
  */
+
+import { quoted } from '../../compute-node/engine/sql/names.ts';
 import type {
   ChangeRow,
   ChangeValue,
   RowEvent,
   SchemaEvent,
 } from '../../compute-node/features/changes/format/events.ts';
-import { quoted } from '../../compute-node/engine/sql/names.ts';
 import { appendRows } from './append-rows.ts';
 import { rulesReader } from './column-rules.ts';
 import {

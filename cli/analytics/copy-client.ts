@@ -1,7 +1,6 @@
 /** Runs the shell's statements in DuckDB, on a copy that is attached for reading only. */
 import { existsSync, realpathSync, rmSync } from 'node:fs';
 import type { DuckDBPreparedStatement, DuckDBType, DuckDBValue, StatementType } from '@duckdb/node-api';
-import type { OnEvent, SqlClient, SqlStatement } from '../../compute-node/features/dump/sql-client.ts';
 import type { SqlError, SqlValue } from '../../compute-node/engine/api.ts';
 import {
   makeTempFolder,
@@ -9,6 +8,7 @@ import {
   type TempFolder,
 } from '../../compute-node/engine/scratch/temp-folder.ts';
 import { firstWords } from '../../compute-node/engine/sql/words.ts';
+import type { OnEvent, SqlClient, SqlStatement } from '../../compute-node/features/dump/sql-client.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { checkStatement } from './check-statement.ts';
 import type { TableLayout } from './copied-table.ts';
@@ -142,8 +142,7 @@ export class CopyClient implements SqlClient {
         const type = statement.statementType;
         requireHarmless(type, sql, this.#copy.path);
         const [word = ''] = firstWords(sql, 1);
-        if (index === 0 && !UNCHECKED.test(word))
-          for (const notice of await checkStatement(this.#session, sql, this.tables)) this.#copy.say(notice);
+        if (index === 0 && !UNCHECKED.test(word)) await checkStatement(this.#session, sql, this.tables);
         // A COMMIT ends the transaction even if it fails.
         const begins = /^(?:BEGIN|START)$/.test(word);
         if (type === TRANSACTION && !begins) this.isAutocommit = true;

@@ -1,6 +1,7 @@
 /** Adapts the SQL shell to a copy: it keeps the commands that do not depend on SQLite or on the cluster. */
-import type { SqlClient } from '../../compute-node/features/dump/sql-client.ts';
+
 import { foldName } from '../../compute-node/engine/sql/names.ts';
+import type { SqlClient } from '../../compute-node/features/dump/sql-client.ts';
 import { commandsText, DOT_COMMANDS, inColumns, like } from '../shell/dot-commands.ts';
 import type { Dialect, DotCommand, ShellState } from '../shell/state.ts';
 import { printable } from '../terminal/width.ts';

@@ -6,9 +6,9 @@
  * 2. The views exist only once the snapshot is complete, so no reader sees a part of it.
  */
 import { isDeepStrictEqual } from 'node:util';
+import { foldName, quoted } from '../../compute-node/engine/sql/names.ts';
 import { parseCursor } from '../../compute-node/features/changes/format/cursor.ts';
 import type { ChangeEvent, SchemaEvent } from '../../compute-node/features/changes/format/events.ts';
-import { foldName, quoted } from '../../compute-node/engine/sql/names.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { MIB } from '../../src/base/limits.ts';
 import { isWide, kindsText, typeSql } from './column-types.ts';

@@ -1,8 +1,8 @@
 /** Loads DuckDB, which is an optional dependency, and opens its databases. */
 import { createRequire } from 'node:module';
 import type * as DuckDb from '@duckdb/node-api';
-import { installAdvice, isInstalled } from '../optional-package.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
+import { installAdvice, isInstalled } from '../optional-package.ts';
 
 const PACKAGE = '@duckdb/node-api';
 /** Earlier versions cannot change a column's type in a transaction that has deleted rows. */

@@ -1,8 +1,9 @@
 /** Shows how far the load of a copy has got: as a bar on a terminal, and otherwise as an occasional line. */
-import { query } from '../../compute-node/features/dump/sql-client.ts';
-import { quoted } from '../../compute-node/engine/sql/names.ts';
+
 import { HranaSqlClient } from '../../client/remote/hrana-client.ts';
 import type { Target } from '../../client/remote/target.ts';
+import { quoted } from '../../compute-node/engine/sql/names.ts';
+import { query } from '../../compute-node/features/dump/sql-client.ts';
 import type { OutputStream } from '../terminal/context.ts';
 import { ProgressBar } from '../terminal/progress.ts';
 import { printableLine } from '../terminal/width.ts';

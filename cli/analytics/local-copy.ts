@@ -1,13 +1,6 @@
 /** Keeps a copy in step with its volume (docs/guides/analytics.md). */
 import { Readable } from 'node:stream';
 import {
-  type ChangeCursor,
-  formatCursor,
-  parseCursor,
-} from '../../compute-node/features/changes/format/cursor.ts';
-import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
-import { CHANGE_STREAM_RECONNECTS, hasCodeIn } from '../../src/base/retry-codes.ts';
-import {
   BrokenStream,
   type ChangesQuery,
   followChanges,
@@ -15,6 +8,13 @@ import {
 } from '../../client/remote/changes.ts';
 import { Reconnects } from '../../client/remote/reconnect.ts';
 import type { Target } from '../../client/remote/target.ts';
+import {
+  type ChangeCursor,
+  formatCursor,
+  parseCursor,
+} from '../../compute-node/features/changes/format/cursor.ts';
+import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
+import { CHANGE_STREAM_RECONNECTS, hasCodeIn } from '../../src/base/retry-codes.ts';
 import type { OutputStream } from '../terminal/context.ts';
 import { pointInTimeText } from '../terminal/points-in-time.ts';
 import { printableLine } from '../terminal/width.ts';

@@ -10,7 +10,6 @@ import { MemoryCopy } from './memory-copy.ts';
 export type Rows = readonly (readonly SqlValue[])[];
 
 export class AnalyzedVolume {
-  readonly notices: string[] = [];
   #volume!: MemoryChanges;
   #client!: CopyClient;
 
@@ -23,7 +22,7 @@ export class AnalyzedVolume {
       await copy.take({ kind: 'snapshot' });
       return copy.state;
     };
-    const copy = { path: 'memory', attach, say: (text: string) => analyzed.notices.push(text) };
+    const copy = { path: 'memory', attach };
     analyzed.#client = await CopyClient.open(
       copy as unknown as LocalCopy,
       false,

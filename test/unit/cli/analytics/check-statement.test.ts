@@ -106,7 +106,7 @@ it('checks temporary tables and views too', async () => {
   });
 });
 
-it('refuses what it cannot check, and says so if Parquet rounds a sum', async () => {
+it('refuses what it cannot check, and a sum that Parquet would round', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'tidemark-parquet-'));
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const unchecked = await volume.inCopy('PIVOT (SELECT name, n FROM sale) ON name USING sum(n)');
@@ -114,8 +114,12 @@ it('refuses what it cannot check, and says so if Parquet rounds a sum', async ()
   for (const sql of [
     'CREATE TEMP VIEW plain AS SELECT lower(name) AS name, n FROM sale',
     'PIVOT plain ON name USING sum(n)',
-    `COPY (SELECT sum(big) AS rounded, sum(big)::BIGINT AS exact FROM sale) TO '${join(folder, 'sums.parquet')}'`,
+    `COPY (SELECT sum(n) AS small, sum(big)::BIGINT AS exact FROM sale) TO '${join(folder, 'sums.parquet')}'`,
   ])
     expect((await volume.inCopy(sql)).error).toBeNull();
-  expect(volume.notices).toEqual([expect.stringMatching(/"rounded" as DOUBLE.*::BIGINT/)]);
+  await volume.inCopy('CREATE TEMP TABLE sums AS SELECT sum(big) AS total FROM sale');
+  for (const source of ['(SELECT sum(big) AS total FROM sale)', 'temp.sums', 'sums (total)']) {
+    const { error } = await volume.inCopy(`COPY ${source} TO '${join(folder, 'rounded.parquet')}'`);
+    expect(JSON.stringify(error)).toMatch(/would round \d{16,} in .*total.*::BIGINT/);
+  }
 });

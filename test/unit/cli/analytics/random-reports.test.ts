@@ -2,8 +2,8 @@
 import { expect, it, onTestFinished } from 'vitest';
 import { AnalyzedVolume, linesOf } from '../../../support/features/analyzed-volume.ts';
 import { scaledRuns } from '../../../support/property-runs.ts';
-import { RandomReports } from '../../../support/sqlite/random-reports.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
+import { RandomReports } from '../../../support/sqlite/random-reports.ts';
 
 const SEEDS = Array.from({ length: scaledRuns(6) }, (_, index) => index + 1);
 const QUERIES = 50;
