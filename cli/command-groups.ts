@@ -28,6 +28,7 @@ const GROUPS: Readonly<Record<string, readonly CommandModule[]>> = {
     },
     { names: ['snapshot'], load: async () => (await import('./commands/snapshot.ts')).addSnapshotCommand },
     { names: ['log'], load: async () => (await import('./commands/log.ts')).addLogCommand },
+    { names: ['undo'], load: async () => (await import('./commands/undo.ts')).addUndoCommand },
     {
       names: ['restore-rows'],
       load: async () => (await import('./commands/restore-rows.ts')).addRestoreRowsCommand,

@@ -71,7 +71,7 @@ async function save(
   { force, json }: DiffFlags,
   context: CliContext,
 ): Promise<void> {
-  const { bytes, rows, leftOut, schemaChanges } = await client.changeset(compared);
+  const { bytes, rows } = await client.changeset(compared);
   if (force !== true && existsSync(file))
     throw new TidemarkError('IO_ERROR', `${file} already exists`, {
       nextStep: 'Choose another file, or add --force to overwrite it.',
@@ -83,13 +83,9 @@ async function save(
     });
   });
   if (json === true) {
-    const summary = { ...compared, file, bytes: bytes.length, rows, leftOut, schemaChanges };
+    const summary = { ...compared, file, bytes: bytes.length, rows };
     context.stdout.write(`${printableJson(summary)}\n`);
     return;
   }
   context.stdout.write(`Wrote ${rows} changed rows to ${printable(file)} (${formatBytes(bytes.length)})\n`);
-  if (leftOut > 0)
-    context.stdout.write(`${leftOut} rows were omitted, because a changeset cannot identify them\n`);
-  if (schemaChanges > 0)
-    context.stdout.write(`${schemaChanges} schema changes are not in the changeset: see tidemark diff\n`);
 }

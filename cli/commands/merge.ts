@@ -44,7 +44,10 @@ export function addMergeCommand(program: Command, context: CliContext): void {
       'declare that the application records its migrations in this table; repeatable',
       collect,
     )
-    .option('--as-is', 'merge rows as they are, even if a migration has missed them or may have written them')
+    .option(
+      '--as-is',
+      'declare that the schema changes came without statements that convert, fill or delete rows',
+    )
     .option('--dry-run', 'show what would change without applying it')
     .option('--json', 'print JSON')
     .action(async (from: string, into: string, flags: MergeFlags) => {

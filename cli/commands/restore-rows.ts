@@ -6,17 +6,18 @@ import { checkVolume } from '../../client/remote/target.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { restoreText } from '../reports/differences-report.ts';
 import { EXIT_FAILURE } from '../terminal/exit.ts';
+import { addDeclarationOptions, type DeclarationFlags } from './declaration-options.ts';
 import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
 import { printableJson } from '../terminal/width.ts';
 
-interface RestoreFlags extends TargetFlags {
+interface RestoreFlags extends TargetFlags, DeclarationFlags {
   readonly overwrite?: boolean;
   readonly dryRun?: boolean;
   readonly json?: boolean;
 }
 
 export function addRestoreRowsCommand(program: Command, context: CliContext): void {
-  addTargetOptions(
+  const command = addTargetOptions(
     program
       .command('restore-rows')
       .description('Restore selected rows from a point in time, and leave all other rows unchanged.'),
@@ -25,7 +26,8 @@ export function addRestoreRowsCommand(program: Command, context: CliContext): vo
     .argument(
       '<SELECT>',
       "query that selects the rows at that point in time: 'SELECT * FROM orders WHERE customer = 7'",
-    )
+    );
+  addDeclarationOptions(command)
     .option('--overwrite', 'also restore rows that now have different values')
     .option('--dry-run', 'show what would change without applying it')
     .option('--json', 'print JSON')
@@ -38,6 +40,8 @@ export function addRestoreRowsCommand(program: Command, context: CliContext): vo
         select,
         overwrite: flags.overwrite === true,
         dryRun: isDryRun,
+        renames: flags.rename,
+        drops: flags.drop,
       });
       context.stdout.write(
         flags.json === true ? `${printableJson(restored)}\n` : restoreText(restored, isDryRun, context.style),

@@ -1,4 +1,4 @@
-/** Formats the results of diff, merge and restore-rows for display. */
+/** Formats the results of diff, merge, undo and restore-rows for display. */
 
 import { optionFor } from '../../compute-node/features/diff/identity/declarations.ts';
 import type { DiffEventJson, NumberJson, RowJson, ValueJson } from '../../compute-node/features/diff/json.ts';
@@ -9,6 +9,17 @@ import { printableLine } from '../terminal/width.ts';
 const MAX_VALUE_CHARS = 60;
 const CONTEXT_CHARS = 15;
 const MAX_KEYS_SHOWN = 20;
+/** How a conflict is described. */
+const OF_MERGE = {
+  ...{ changed: 'changed on both sides', gone: 'deleted in the target', exists: 'inserted on both sides' },
+  ...{ ours: 'in the target', theirs: 'in the source', deleted: 'deleted by the merge' },
+  sides: ['the source', 'the target'],
+};
+const OF_UNDO: typeof OF_MERGE = {
+  ...{ changed: 'changed again', gone: 'deleted since', exists: 'has a new row with that key' },
+  ...{ ours: 'now', theirs: 'before the commit', deleted: 'and the undo would delete it' },
+  sides: ['the undo', 'a later commit'],
+};
 
 type Shown = Exclude<DiffEventJson, { kind: 'end' }>;
 interface Counts {
@@ -109,27 +120,11 @@ export function mergeText(
   isDryRun: boolean,
   style: Style,
 ): string {
-  const { bold, dim } = style;
-  const tables = merge.tables.map(
-    ({ table, inserts, updates, deletes }) =>
-      `  ${bold(printableLine(table))}  ${inserts} inserted, ${updates} changed, ${deletes} deleted\n`,
-  );
-  const schema = merge.schema.map(
-    ({ kind, type, name }) => `  ${type} ${bold(printableLine(name))}  ${kind}\n`,
-  );
-  const conflicts = merge.conflicts.map((conflict) => conflictText(conflict, merge, style));
-  const more = merge.conflictCount - merge.conflicts.length;
-  if (more > 0) conflicts.push(`  … and ${more} more\n`);
+  const { dim } = style;
   const since = dim(`since LSN ${merge.base.lsn} of ${merge.base.volume}`);
-  return [
-    `Changes in ${printableLine(from)} ${since}:\n`,
-    ...schema,
-    ...(tables.length + schema.length + merge.numbers.length === 0 ? ['  none\n'] : tables),
-  ]
+  return [`Changes in ${printableLine(from)} ${since}:\n`, ...changeLines(merge, style)]
     .concat(
-      merge.numbers.map((number) => `  ${numberText(number)}\n`),
-      merge.migrations.map((line) => `Recognized: ${printableLine(line)}\n`),
-      merge.conflictCount === 0 ? [] : [`Conflicts with ${into}:\n`, ...conflicts],
+      conflictLines(merge, `Conflicts with ${into}`, (conflict) => conflictText(conflict, merge, style)),
       merge.warnings.map((warning) => `${style.yellow('Warning:')} ${printableLine(warning)}\n`),
       merge.applied && !merge.isRecorded && !from.includes('@')
         ? dim(
@@ -139,6 +134,48 @@ export function mergeText(
       outcomeText(merge, into, isDryRun, style),
     )
     .join('');
+}
+
+function changeLines(merge: MergeJson, { bold }: Style): readonly string[] {
+  const lines = [
+    ...merge.schema.map(({ kind, type, name }) => `  ${type} ${bold(printableLine(name))}  ${kind}\n`),
+    ...merge.tables.map(
+      ({ table, inserts, updates, deletes }) =>
+        `  ${bold(printableLine(table))}  ${inserts} inserted, ${updates} changed, ${deletes} deleted\n`,
+    ),
+    ...merge.numbers.map((number) => `  ${numberText(number)}\n`),
+  ];
+  const recognized = merge.migrations.map((line) => `Recognized: ${printableLine(line)}\n`);
+  return [...(lines.length === 0 ? ['  none\n'] : lines), ...recognized];
+}
+
+function conflictLines(
+  { conflicts, conflictCount }: MergeJson,
+  title: string,
+  textOf: (conflict: ConflictJson) => string,
+): readonly string[] {
+  const more = conflictCount - conflicts.length;
+  if (conflictCount === 0) return [];
+  return [`${title}:\n`, ...conflicts.map(textOf), ...(more > 0 ? [`  … and ${more} more\n`] : [])];
+}
+
+export function undoText(undo: MergeJson, volume: string, isDryRun: boolean, style: Style): string {
+  const { applied, unsettled, policy, lsn } = undo;
+  const isOpenToPolicy = policy === 'abort' && undo.conflicts.some(({ kind }) => kind !== 'foreign-key');
+  const hint = isOpenToPolicy
+    ? '--policy ours keeps these rows as they are now and undoes the rest; --policy theirs undoes them too.'
+    : 'Change these rows first, or undo the later commits.';
+  const outcome = applied
+    ? style.green(`Undone in ${volume} (LSN ${lsn}).\n`)
+    : unsettled === 0 && isDryRun
+      ? 'Dry run: the commit would be undone; nothing was changed.\n'
+      : `${style.red(`Nothing was undone: ${plural(unsettled, 'conflict')}.`)}\n  ${hint}\n`;
+  return [
+    `To undo lsn:${undo.base.lsn} of ${volume}:\n`,
+    ...changeLines(undo, style),
+    ...conflictLines(undo, 'Conflicts with later commits', (one) => conflictText(one, undo, style, OF_UNDO)),
+    outcome,
+  ].join('');
 }
 
 function outcomeText(merge: MergeJson, into: string, isDryRun: boolean, { green, red }: Style): string {
@@ -169,6 +206,7 @@ function conflictText(
   conflict: ConflictJson,
   { policy, unsettled }: MergeJson,
   { yellow, dim }: Style,
+  words = OF_MERGE,
 ): string {
   if (conflict.parent !== undefined) {
     const key = conflict.keyColumns.map((name, index) => `${name} ${valueText(conflict.key[index] ?? null)}`);
@@ -184,32 +222,27 @@ function conflictText(
   if (conflict.reason !== undefined)
     return `  ${row}  violates the new definition: ${printableLine(conflict.reason)}\n`;
   if (conflict.droppedColumn !== undefined) {
-    const [writer, other] = conflict.ours === null ? ['source', 'target'] : ['target', 'source'];
+    const [writer, other] = conflict.ours === null ? words.sides : words.sides.toReversed();
     const value = valueText((conflict.ours ?? conflict.theirs)?.[0] ?? null);
-    return `  ${row}  the ${writer} wrote ${value} to ${printableLine(conflict.droppedColumn)}, which the ${other} dropped${unsettled === 0 ? dim('  (discarded)') : ''}\n`;
+    return `  ${row}  ${writer} wrote ${value} to ${printableLine(conflict.droppedColumn)}, which ${other} dropped${unsettled === 0 ? dim('  (discarded)') : ''}\n`;
   }
-  const why = {
-    changed: 'changed on both sides',
-    gone: 'deleted in the target',
-    exists: 'inserted on both sides',
-  };
   const kind = conflict.isOfSharedMigration
     ? 'depends on which side ran the migration'
     : conflict.kind === 'constraint'
       ? 'violates a constraint'
-      : why[conflict.kind as keyof typeof why];
+      : words[conflict.kind as 'changed' | 'gone' | 'exists'];
   const differing = conflict.columns.flatMap((name, index) => {
     const [ours, theirs] = [conflict.ours?.[index] ?? null, conflict.theirs?.[index] ?? null];
     if (conflict.ours === null || conflict.theirs === null) return [];
     return JSON.stringify(ours) === JSON.stringify(theirs)
       ? []
-      : [`${printableLine(name)} ${valueText(ours)} in the target, ${valueText(theirs)} in the source`];
+      : [`${printableLine(name)} ${valueText(ours)} ${words.ours}, ${valueText(theirs)} ${words.theirs}`];
   });
   const settled = policy === 'abort' || conflict.kind === 'constraint' ? '' : dim(`  (${policy})`);
   const detail =
     differing.length === 0
       ? conflict.operation === 'delete' && !conflict.isOfSharedMigration
-        ? ', deleted by the merge'
+        ? `, ${words.deleted}`
         : ''
       : `: ${differing.join('; ')}`;
   return `  ${row}  ${kind}${detail}${settled}\n`;

@@ -56,8 +56,7 @@ function hintsText({ volume, newest, searched, older, command }: Footer, { dim }
         'Undo it and all later commits:',
         command('backtrack', volume, '--to', `lsn:${newest.previousLsn}`),
       ]);
-    else if (!newest.isUndone)
-      hints.push(['Undo only it:', command('merge', before, volume, '--base', after)]);
+    else if (!newest.isUndone) hints.push(['Undo only it:', command('undo', volume, `lsn:${newest.lsn}`)]);
   }
   if (older !== null) hints.push(['Older commits:', older]);
   const width = Math.max(...hints.map(([label]) => label.length));

@@ -1,4 +1,4 @@
-/** A client for the diff, merge and restore-rows routes of the admin API. */
+/** A client for the diff, merge, undo and restore-rows routes of the admin API. */
 
 import type { DiffEventJson } from '../../compute-node/features/diff/json.ts';
 import type { BodyOf, LineOf, MergeJson, RestoreJson } from '../../compute-node/server/admin/api.ts';
@@ -17,9 +17,6 @@ export type SummaryEvent = LineOf<'POST /-/diff'>;
 interface Changeset {
   readonly bytes: Buffer;
   readonly rows: number;
-  /** The number of changes that a changeset cannot represent. */
-  readonly leftOut: number;
-  readonly schemaChanges: number;
 }
 
 export class DifferencesClient {
@@ -59,17 +56,15 @@ export class DifferencesClient {
     const { bytes, headers } = await this.#admin.bytes('POST /-/diff', {
       body: { ...compared, format: 'changeset' },
     });
-    const number = (name: string): number => Number(headers[name] ?? 0);
-    return {
-      bytes,
-      rows: number('tidemark-rows'),
-      leftOut: number('tidemark-left-out'),
-      schemaChanges: number('tidemark-schema-changes'),
-    };
+    return { bytes, rows: Number(headers['tidemark-rows'] ?? 0) };
   }
 
   merge(body: BodyOf<'POST /-/merge'>): Promise<MergeJson> {
     return this.#admin.call('POST /-/merge', { body }, RESPONSE_TIMEOUT_MS);
+  }
+
+  undo(body: BodyOf<'POST /-/undo'>): Promise<MergeJson> {
+    return this.#admin.call('POST /-/undo', { body }, RESPONSE_TIMEOUT_MS);
   }
 
   restoreRows(body: BodyOf<'POST /-/restore-rows'>): Promise<RestoreJson> {

@@ -133,7 +133,7 @@ export function MergeDialog({ from, onClose }: MergeDialogProps) {
           checked={asIs}
           onChange={(event) => change(() => setAsIs(event.currentTarget.checked))}
         />
-        Merge rows that a migration has missed as they are (--as-is)
+        The schema changes came without statements that convert, fill or delete rows (--as-is)
       </label>
       <Command
         text={[

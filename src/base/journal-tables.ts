@@ -1,12 +1,15 @@
 /** Names the tables in which migration tools record the migrations that they have applied. */
 
-const JOURNAL_TABLES: ReadonlySet<string> = new Set([
+const JOURNALS_OF_MIGRATE: ReadonlySet<string> = new Set([
   '_tidemark_migrations',
   '__drizzle_migrations',
   '_prisma_migrations',
   // dbmate, golang-migrate and Rails
   'schema_migrations',
   'goose_db_version',
+]);
+
+const OTHER_JOURNALS: ReadonlySet<string> = new Set([
   '__diesel_schema_migrations',
   '__efmigrationshistory',
   '_sqlx_migrations',
@@ -26,14 +29,18 @@ const JOURNAL_TABLES: ReadonlySet<string> = new Set([
  */
 export const JOURNAL_MARK_PREFIX = '_tidemark_journal_';
 
+type Objects = readonly { readonly name: string; readonly table: string }[];
+
 /** `objects` are those of the volume's schema. Without them, only the names of the tools count. */
-export function isJournalTable(
-  name: string,
-  objects: readonly { readonly name: string; readonly table: string }[] = [],
-): boolean {
+export function isJournalTable(name: string, objects: Objects = []): boolean {
+  return OTHER_JOURNALS.has(name.toLowerCase()) || isWrittenByMigrate(name, objects);
+}
+
+/** Returns true for the journal of a format that `tidemark migrate` runs, and for one that it has marked. */
+export function isWrittenByMigrate(name: string, objects: Objects): boolean {
   const folded = name.toLowerCase();
   return (
-    JOURNAL_TABLES.has(folded) ||
+    JOURNALS_OF_MIGRATE.has(folded) ||
     objects.some((one) => one.name.startsWith(JOURNAL_MARK_PREFIX) && one.table.toLowerCase() === folded)
   );
 }

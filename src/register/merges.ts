@@ -18,7 +18,7 @@ export interface MergeRecord {
   readonly isPending: boolean;
   /** True if the target may lack some of the changes up to `source`. */
   readonly isPartial: boolean;
-  /** True if the merge carried rows that a migration had changed. */
+  /** True if the merge carried what may be a migration. */
   readonly hasMigratedRows: boolean;
 }
 
@@ -41,6 +41,28 @@ export function withMerge(value: MergesValue, mergeId: string, records: readonly
   const discarded = all.splice(0, Math.max(0, all.length - MAX_MERGE_RECORDS));
   const forgottenLsn = Math.max(value.forgottenLsn, ...discarded.map(({ at }) => at.lsn)) as Lsn;
   return { records: all, forgottenLsn };
+}
+
+/** The records of an undo are partial, which is all that the previous release sees. Their id names the undone commits. */
+export function undoId(afterLsn: Lsn, throughLsn: Lsn, unique: string): string {
+  return `undo ${afterLsn} ${throughLsn} ${unique}`;
+}
+
+export function isUndoRecord({ mergeId, isPending }: MergeRecord): boolean {
+  return !isPending && mergeId.startsWith('undo ');
+}
+
+/** Leaves out the records that a later undo has reverted. They must be those of one state, oldest first. */
+export function withoutUndone<Record extends MergeRecord>(records: readonly Record[]): readonly Record[] {
+  let kept = records;
+  for (const undo of records.filter(isUndoRecord).reverse()) {
+    const [, afterLsn = 0, throughLsn = 0] = undo.mergeId.split(' ').map(Number);
+    if (kept.includes(undo))
+      kept = kept.filter(
+        ({ at, mergeId }) => mergeId === undo.mergeId || at.lsn <= afterLsn || at.lsn > throughLsn,
+      );
+  }
+  return kept;
 }
 
 export function encodeMerges({ records, forgottenLsn }: MergesValue): Uint8Array {

@@ -108,6 +108,7 @@ describe('the command line', () => {
       'snapshot',
       'window',
       'log',
+      'undo',
       'diff',
       'merge',
       'restore-rows',

@@ -32,6 +32,7 @@ const NAMING_ROUTES = ALL_ROUTES.filter(([, need]) => 'query' in need || 'body' 
 /** Fields without which a route would refuse nearly every request. */
 const REQUIRED_FIELDS: Readonly<Record<string, Readonly<Record<string, readonly unknown[]>>>> = {
   'POST /-/restore-rows': { select: ['SELECT * FROM items'] },
+  'POST /-/undo': { lsn: [0, 1, 7, 2 ** 53 - 1] },
   'POST /-/diff': { format: ['json', 'changeset'] },
   'POST /-/volumes/NAME/backtrack': { to: ['-1s', 'lsn:0', 'lsn:1', 'kept'] },
   'POST /-/volumes/NAME/snapshots': { name: ['kept', 'nowhere'] },

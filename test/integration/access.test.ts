@@ -72,6 +72,7 @@ const BODIES: Readonly<Record<string, object>> = {
   'POST /-/masked-clones': { source: NOWHERE, name: NOWHERE, mask: 'SELECT 1' },
   'POST /-/diff': { from: NOWHERE, to: NOWHERE },
   'POST /-/merge': { from: NOWHERE, into: NOWHERE, base: NOWHERE },
+  'POST /-/undo': { volume: NOWHERE, lsn: 1 },
   'POST /-/restore-rows': { from: `${NOWHERE}@-1s`, select: 'SELECT 1' },
   'POST /-/scrub': { volume: NOWHERE },
   'POST /-/nodes': { node: 'none' },

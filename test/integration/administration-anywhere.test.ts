@@ -98,11 +98,11 @@ describe('a volume whose primary is another compute node', () => {
       DROP TABLE users; ALTER TABLE n RENAME TO users; COMMIT; UPDATE notes SET text = 'c' WHERE id = 1`);
     await client.execute("INSERT INTO users VALUES (2, 'gold', 'bo@x')");
 
-    await expect(tidemark('compute-2', 'merge', 'migrated', 'main')).rejects.toThrow(
+    await expect(tidemark('compute-2', 'merge', 'migrated', 'main', '--as-is')).rejects.toThrow(
       '--rename users.mail=email',
     );
     expect(
-      await tidemark('compute-2', 'merge', 'migrated', 'main', '--rename', 'users.mail=email'),
+      await tidemark('compute-2', 'merge', 'migrated', 'main', '--as-is', '--rename', 'users.mail=email'),
     ).toMatchObject({
       applied: true,
       migrations: [

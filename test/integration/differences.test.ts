@@ -137,9 +137,11 @@ describe('the diff of two points in time', () => {
   });
 
   it('comes as a changeset that SQLite applies', async () => {
-    const response = await post('diff', { from: `main@lsn:${before}`, to: 'main', format: 'changeset' });
+    const request = { from: `main@lsn:${before}`, to: 'main', format: 'changeset' };
+    expect(await (await post('diff', request)).json()).toMatchObject({ code: 'UNSUPPORTED' });
+    await main.execute('drop index city_name');
+    const response = await post('diff', request);
     expect(response.headers.get('tidemark-rows')).toBe('6');
-    expect(response.headers.get('tidemark-schema-changes')).toBe('1');
     const changeset = new Uint8Array(await response.arrayBuffer());
     const database = await databaseAt(`lsn:${before}`);
     const { lib, db } = database;

@@ -26,8 +26,8 @@ function client(path: string): Client {
   return createClient({ url: `${cluster.url()}/${path}/` });
 }
 
-async function merge(body: object): Promise<Record<string, unknown>> {
-  const response = await fetch(`${cluster.url()}/-/merge`, { method: 'POST', body: JSON.stringify(body) });
+async function merge(body: object, route = 'merge'): Promise<Record<string, unknown>> {
+  const response = await fetch(`${cluster.url()}/-/${route}`, { method: 'POST', body: JSON.stringify(body) });
   return (await response.json()) as Record<string, unknown>;
 }
 
@@ -74,10 +74,11 @@ describe('a clone merged into its source', () => {
       "update city set notes = 'in main' where id = 400",
       "update city set name = 'main' where id = 402",
     ]);
-    const dry = await merge({ from: 'dev', into: 'main', dryRun: true });
+    expect(await merge({ from: 'dev', into: 'main' })).toMatchObject({ code: 'MERGE_CONFLICT' });
+    const dry = await merge({ from: 'dev', into: 'main', dryRun: true, asIs: true });
     expect(dry).toMatchObject({ applied: false, conflictCount: 0, unsettled: 0 });
     expect(await rowsOf(main, 'select id from city where id in (401, 6000)')).toEqual([[401]]);
-    const merged = await merge({ from: 'dev', into: 'main' });
+    const merged = await merge({ from: 'dev', into: 'main', asIs: true });
     expect(merged).toMatchObject({
       applied: true,
       tables: [
@@ -114,12 +115,12 @@ describe('a clone merged into its source', () => {
     await work.execute('pragma user_version = 2');
     work.close();
     await main.execute("update city set name = 'main' where id = 500");
-    expect(await merge({ from: 'work', into: 'main' })).toMatchObject({
+    expect(await merge({ from: 'work', into: 'main', asIs: true })).toMatchObject({
       ...{ applied: false, unsettled: 1, lsn: null },
       conflicts: [{ kind: 'changed', table: 'city', key: [500] }],
     });
     expect(await rowsOf(main, 'select id from job')).toEqual([]);
-    expect(await merge({ from: 'work', into: 'main', policy: 'theirs' })).toMatchObject({
+    expect(await merge({ from: 'work', into: 'main', policy: 'theirs', asIs: true })).toMatchObject({
       applied: true,
       numbers: [
         { name: 'user_version', before: 0, after: 2 },
@@ -191,33 +192,34 @@ describe('a clone merged into its source', () => {
 describe('a merge that needs the history of the schema', () => {
   it('undoes a rename, with the values that were written since', async () => {
     await main.execute('create table pet (id integer primary key, kind text)');
-    const before = await lsnOf('main');
     await main.execute('alter table pet rename kind to species');
     const renamed = await lsnOf('main');
     await main.execute("insert into pet values (1, 'cat')");
-    expect(
-      await merge({ from: `main@lsn:${before}`, base: `main@lsn:${renamed}`, into: 'main' }),
-    ).toMatchObject({
+    expect(await merge({ volume: 'main', lsn: renamed }, 'undo')).toMatchObject({
       applied: true,
       migrations: ['column pet.species renamed to kind in the source'],
     });
     expect(await rowsOf(main, 'select kind from pet')).toEqual([['cat']]);
   });
 
-  it('refuses a migration that has missed rows, unless they are to be merged as they are', async () => {
+  it("refuses a migration, and merges the clone's rows once the target has run it", async () => {
     await main.executeMultiple(`create table price (id integer primary key, amount); insert into price values (1, 4);
       create table schema_migrations (version text primary key)`);
     await main.execute('create clone cents from main');
-    await client('cents').executeMultiple(
-      "update price set amount = amount * 100; insert into schema_migrations values ('1')",
-    );
+    const migration = [
+      'update price set amount = amount * 100',
+      "insert into schema_migrations values ('1')",
+    ];
+    await client('cents').batch(migration);
+    await client('cents').execute('insert into price values (3, 50)');
     await main.execute('insert into price values (2, 9)');
     expect(await merge({ from: 'cents', into: 'main' })).toMatchObject({
       code: 'MERGE_CONFLICT',
-      nextStep: expect.stringMatching(/tidemark migrate FOLDER main.*--as-is/),
+      nextStep: expect.stringContaining('tidemark migrate FOLDER main'),
     });
-    expect(await merge({ from: 'cents', into: 'main', asIs: true })).toMatchObject({ applied: true });
-    expect(await rowsOf(main, 'select amount from price')).toEqual([[400], [9]]);
+    await main.batch(migration);
+    expect(await merge({ from: 'cents', into: 'main' })).toMatchObject({ applied: true });
+    expect(await rowsOf(main, 'select amount from price')).toEqual([[400], [900], [50]]);
   });
 
   it('finds a row that VACUUM has renumbered', async () => {

@@ -140,22 +140,22 @@ describe('a second merge', () => {
     const [main, dev] = await pair();
     for (const name of ['early', 'late']) await clone(main, name);
     await sql(node, dev, 'CREATE INDEX i ON t (v)');
-    await merged(dev, main);
+    await merged(dev, main, { asIs: true });
     await add('early', 'b');
     await merged('early', main);
     await merged(main, dev);
     await script(dev, "BEGIN; UPDATE t SET v = 'migrated'; PRAGMA user_version = 1; COMMIT");
     await merged(dev, main);
     await add('late', 'c');
-    await expect(merged('late', main)).rejects.toThrow(/has missed the rows that 'late' inserted/);
+    await expect(merged('late', main)).rejects.toThrow(/has missed the rows that 'late' changed/);
     await sql(node, main, 'CREATE INDEX j ON t (v, k)');
     await add(main, 'd');
     await add(dev, 'e');
-    await merged(dev, main);
+    await merged(dev, main, { asIs: true });
     expect(await keys(main)).toEqual(['a', 'b', 'd', 'e']);
   });
 
-  it('asks for a base after a merge that left out changes, and after an undo', async () => {
+  it('asks for a base after a merge that left out changes, and again if the next one is undone', async () => {
     const [main, dev] = await pair();
     const skipped = await lsnOf(dev);
     await add(dev, 'b');
@@ -166,8 +166,8 @@ describe('a second merge', () => {
     expect(await merged(dev, main)).toMatchObject({ tables: [] });
     await merged(`${main}@lsn:${before}`, main, { base: `${main}@lsn:${lsn}` });
     expect(await keys(main)).toEqual(['b']);
-    const [, again] = await offeredBases(dev, main, /was undone/);
-    await merged(dev, main, { base: again! });
+    await offeredBases(dev, main, /left out some changes/);
+    await merged(dev, main, { base: all! });
     expect(await keys(main)).toEqual(['a', 'b']);
   });
 
@@ -206,8 +206,7 @@ describe('a migration that both sides have run', () => {
     for (const volume of [dev, main]) await script(volume, MIGRATION);
     const own = await gifts(main);
     await add(dev, 'c');
-    const warnings = [expect.stringContaining(`tidemark diff ${main}@lsn:`)];
-    expect(await merged(dev, main)).toMatchObject({ applied: true, isRecorded: true, warnings });
+    expect(await merged(dev, main)).toMatchObject({ applied: true, isRecorded: true });
     const before = await lsnOf(dev);
     await sql(node, dev, "DELETE FROM t WHERE v = 'gift'");
     expect(await merged(dev, main)).toMatchObject({
@@ -222,14 +221,6 @@ describe('a migration that both sides have run', () => {
     expect(await keys(main)).toEqual(['a', 'b', 'c']);
     for (const volume of [dev, main])
       expect(await sql(node, volume, 'SELECT migration_name FROM _prisma_migrations')).toEqual([['gift']]);
-  });
-
-  it('does not hide the writes that a merge has brought with it', async () => {
-    const [main, dev] = await pair();
-    await clone(main, 'third');
-    for (const volume of [dev, 'third']) await script(volume, MIGRATION);
-    await merged(dev, main);
-    await expect(merged(main, 'third')).rejects.toThrow(/cannot be told from the other writes/);
   });
 
   it('does not hide the writes that have expired with it', async () => {

@@ -10,7 +10,7 @@ Each driver is one way to migrate:
   migrate   runs the folder reader and the applier while connections break, commits or responses are lost,
             or a second command cuts in; the journal must then have each migration once
   online    also writes between the replay and the switch, and passes no option
-  merge     may refuse a migration that changes rows, if it names \`tidemark migrate\`
+  merge     follows the advice of each refusal: it migrates the other side, or declares what is true
   deploy    switches, rolls back and switches again; with the right maps, no warning excuses a difference
 
 A seed is:

@@ -55,11 +55,14 @@ export async function mergeDriver(seed: number): Promise<Verdict> {
   const options = { ownWritesChance: 0.35, replacementsChance: 0.3 };
   const random = new SeededRandom(seed + VARIATION_SEEDS);
   const [hasOwnJournal, isShared] = [random.chance(0.4), random.chance(0.5)];
-  const drawn = await generateScenario(seed, { ...options, rowChangesChance: 0.5 });
+  const mayChangeRows = { ...options, rowChangesChance: 0.5 };
+  let drawn = await generateScenario(seed, mayChangeRows);
+  // Single writes among the statements belong to a schema change by hand, which no journal records.
+  if (drawn.hasOwnWrites) drawn = await generateScenario(seed, { ...mayChangeRows, omitsJournal: true });
   // Without a mark, a migration is the same as an application's writes.
   const plain = drawn.changesRows && drawn.mark === 'none' ? await generateScenario(seed, options) : drawn;
   let scenario: MergeScenario = { ...plain, journals: [], isShared: false };
-  if (hasOwnJournal) scenario = await withOwnJournal(random, scenario);
+  if (hasOwnJournal && !scenario.hasOwnWrites) scenario = await withOwnJournal(random, scenario);
   const verdict = { ...(await judge(scenario)), changesRows: scenario.changesRows };
   if (verdict.kind === 'wrong' || !isShared || scenario.hasOwnWrites) return verdict;
   // Both sides write at random, so their conflicts do not count towards the limit on refusals.
@@ -70,13 +73,16 @@ export async function mergeDriver(seed: number): Promise<Verdict> {
 }
 
 async function judge(scenario: MergeScenario): Promise<Verdict> {
-  const { seed, changesRows, journals, isShared } = scenario;
+  const { seed, changesRows, journal, isShared } = scenario;
+  let { journals } = scenario;
   const migrated = await statesAfter(scenario.base, scenario.migration);
-  const written = await statesAfter(scenario.base, scenario.writes);
   const isSourceMigrated = seed % 2 === 0;
-  const states = isSourceMigrated
-    ? { source: migrated, target: written }
-    : { source: written, target: migrated };
+  const statesWith = async (scripts: readonly string[]): Promise<States> => {
+    const written = await statesAfter(scenario.base, scripts);
+    return isSourceMigrated ? { source: migrated, target: written } : { source: written, target: migrated };
+  };
+  let states = await statesWith(scenario.writes);
+  let areBothMigrated = isShared;
   const fates = columnFates(scenario);
   const answered = new Set<ColumnFate>();
   let asIs = false;
@@ -91,7 +97,8 @@ async function judge(scenario: MergeScenario): Promise<Verdict> {
     const direction = isSourceMigrated
       ? 'migrating side into the writing'
       : 'writing side into the migrating';
-    return `${scenarioSql(scenario)}-- Merge the ${direction} side${options.join('')}\n`;
+    const advised = areBothMigrated && !isShared ? '-- Run the migration on the writing side too\n' : '';
+    return `${scenarioSql(scenario)}${advised}-- Merge the ${direction} side${options.join('')}\n`;
   };
   const wrong = (when: string, problems: readonly string[]): Verdict => ({
     kind: 'wrong',
@@ -105,9 +112,6 @@ async function judge(scenario: MergeScenario): Promise<Verdict> {
     if (isCrash(result)) return wrong('the merge threw', [result.stack ?? result.message]);
     if (!(result instanceof Error) && result.applied) {
       const problems = differences(scenario.expected, await contentsOfFile(target, scenario.volatile));
-      const [warning] = result.warnings;
-      if (problems.length > 0 && changesRows && warning !== undefined)
-        return { kind: 'warned', reason: warning, sql: sql() };
       if (problems.length > 0) return wrong('after the merge', problems);
       const again = await attemptMerge({ ...states, target: [...states.target, target] }, answers);
       if (isCrash(again.result)) return wrong('the repeated merge threw', [String(again.result.stack)]);
@@ -119,18 +123,21 @@ async function judge(scenario: MergeScenario): Promise<Verdict> {
     if (changes.length > 0) return wrong('after a refusal', changes);
     const asked = fates.filter((fate) => !answered.has(fate) && asksAbout(result, fate));
     const nextStep = (result as TidemarkError | MergeOutcome).nextStep ?? '';
-    if (isShared && asked.length === 0) return { kind: 'refused', reason: reasonOf(result), sql: sql() };
-    if (nextStep.includes('--as-is') && !changesRows && !isShared) {
-      // Single rows that were written in a migration's commit look like its work.
-      if (!scenario.hasOwnWrites || asIs)
-        return wrong('a migration that changes no rows', [reasonOf(result)]);
-      asIs = true;
-    } else if (asked.length === 0) {
-      if (changesRows && !nextStep.includes('tidemark migrate'))
-        return wrong('a refusal does not name `tidemark migrate`', [reasonOf(result)]);
-      return { kind: 'refused', reason: reasonOf(result), sql: sql() };
+    // The driver follows the advice as a user would, and declares only what is true.
+    if (asked.length > 0) for (const fate of asked) answered.add(fate);
+    else if (nextStep.includes(`--journal ${journal}`) && journals.length === 0) journals = [journal!];
+    else if (nextStep.includes('--as-is') && !changesRows && !asIs) asIs = true;
+    else if (nextStep.includes('tidemark migrate') && !areBothMigrated && !asIs) {
+      states = await statesWith([...scenario.writes, ...scenario.migration]);
+      areBothMigrated = true;
+    } else {
+      const isAdvised = areBothMigrated && !isShared && journal !== null;
+      const isInOneCommit = scenario.migration.every(
+        (sql) => sql === 'VACUUM' || (sql.includes(`${journal}`) && sql.includes('BEGIN')),
+      );
+      const after = isAdvised && isInOneCommit ? 'after `tidemark migrate`, ' : '';
+      return { kind: 'refused', reason: after + reasonOf(result), sql: sql() };
     }
-    for (const fate of asked) answered.add(fate);
   }
 }
 

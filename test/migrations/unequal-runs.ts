@@ -1,6 +1,6 @@
 /**
  * Merges two commits that only look like one migration: one has a write of its own or an edited statement, or both
- * create a table on demand. A result other than plain SQLite's needs the warning about rows that are left out.
+ * create a table on demand. The merge must give plain SQLite's result, or refuse.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { isTidemarkError } from '../../src/base/errors.ts';
@@ -59,12 +59,12 @@ export async function judgeUnequalRuns(random: SeededRandom): Promise<Verdict | 
   try {
     const outcome = await branches.merge().catch((error: unknown) => {
       if (!isTidemarkError(error, 'MERGE_CONFLICT')) throw error;
-      // In an older table, such a write looks like a migration that only one side has run.
-      const isAdvised = isOnDemand && !isNew && error.message.includes('has missed the rows');
+      // A table that is created on demand is no migration, which only the user can know.
+      const isAdvised = isOnDemand && error.nextStep?.includes('--as-is');
       return isAdvised ? branches.merge('abort', false, { asIs: true }) : null;
     });
-    const isTold = !outcome?.applied || outcome.warnings.some((text) => text.includes('is left out'));
-    if (isDeepStrictEqual(rowsOf(branches.target), rowsOf(oracle)) || (isTold && !isOnDemand)) return null;
+    if (isDeepStrictEqual(rowsOf(branches.target), rowsOf(oracle))) return null;
+    if (!outcome?.applied && !isOnDemand) return null;
     const problem = `${kind}: expected ${rowsOf(oracle).join(' ')}, found ${rowsOf(branches.target).join(' ')}`;
     return {
       kind: 'wrong',

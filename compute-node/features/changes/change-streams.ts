@@ -12,6 +12,9 @@ import type { ComputeContext } from '../../timelines/context.ts';
 import type { ResolvedPoint } from '../../timelines/point-in-time-resolver.ts';
 import type { TimelinesOnNode } from '../../timelines/timelines.ts';
 import { readRetention } from '../../cluster/io/volume-registers.ts';
+import { isSameName } from '../../engine/sql/names.ts';
+import { readEntries } from '../diff/identity/stored-schema.ts';
+import { pagesAt } from '../diff/point-pages.ts';
 import { ChangeStream } from './change-stream.ts';
 import { DecoderThreads } from './decoder-threads.ts';
 import { type ChangeCursor, formatCursor } from './format/cursor.ts';
@@ -99,10 +102,10 @@ export class ChangeStreams {
    * BAD_REQUEST, VOLUME_DROPPED, CUT, GONE, OVERLOADED or UNSUPPORTED.
    */
   async open(name: string, options: ChangeStreamOptions = {}): Promise<ContinuedStream> {
-    const first = await this.#openPart(name, options);
+    const first = await this.#openPart(name, options, true);
     return new ContinuedStream(
       first,
-      (cursor) => this.#openPart(name, { ...options, from: formatCursor(cursor) }),
+      (cursor) => this.#openPart(name, { ...options, from: formatCursor(cursor) }, false),
       (error, volume) => this.#explain(error, name, volume),
     );
   }
@@ -133,10 +136,7 @@ export class ChangeStreams {
     this.#netReaders.add(changes);
     try {
       const format = { kind: 'replay' } as const;
-      await changes.begin(
-        { kind: 'start', volumeName: name, cursor, tables: null, mustTablesExist: false, format },
-        endOf(now),
-      );
+      await changes.begin({ kind: 'start', volumeName: name, cursor, tables: null, format }, endOf(now));
       return changes;
     } catch (error) {
       await changes.close();
@@ -145,7 +145,7 @@ export class ChangeStreams {
   }
 
   /** Opens a stream of one volume. It ends at a deployment's switch, or just after it. */
-  async #openPart(name: string, options: ChangeStreamOptions): Promise<ChangeStream> {
+  async #openPart(name: string, options: ChangeStreamOptions, isFirst: boolean): Promise<ChangeStream> {
     if (name.includes('@')) {
       throw new TidemarkError('BAD_REQUEST', `'${name}' is a point in time, which never changes`, {
         nextStep: 'Name the volume, and pass the point in time as `from`.',
@@ -166,13 +166,23 @@ export class ChangeStreams {
           : await openCrossing(this.#context, this.#historyOptions(), now, cursor);
       if (from !== null && crossing === null) await checkCursor(this.#historyOptions(), now, cursor);
       const last = options.to == null ? now : await this.#resolve(name, options.to);
-      stream = this.#create(last, cursor, options, crossing);
+      // A search of the past may name any table. A live stream would move its cursor past the rows of a mistyped one.
+      const named = (isFirst && options.to === undefined && options.tables) || [];
+      const required = from === null ? named : await this.#missingTables(now, named);
+      stream = this.#create(last, cursor, options, crossing, required);
       await stream.begin();
       return stream;
     } catch (error) {
       await stream?.close();
       throw await this.#explain(error, name, cursor.volume);
     }
+  }
+
+  /** Returns the names that are no table with rows of its own at that point. */
+  async #missingTables(point: ResolvedPoint, names: readonly string[]): Promise<readonly string[]> {
+    const entries = names.length === 0 ? [] : await readEntries(pagesAt(this.#context, point));
+    const tables = entries.filter(({ type, rootPage }) => type === 'table' && rootPage > 0);
+    return names.filter((name) => !tables.some((table) => isSameName(table.name, name)));
   }
 
   /** Resolves a point in time, and waits for a switch that is under way. */
@@ -215,6 +225,7 @@ export class ChangeStreams {
     cursor: ChangeCursor,
     options: ChangeStreamOptions,
     crossing: Crossing | null,
+    requiredTables: readonly string[],
   ): ChangeStream {
     const { clock, timers } = this.#context;
     const isLive = options.to === undefined;
@@ -233,8 +244,7 @@ export class ChangeStreams {
         volumeName: last.name,
         cursor,
         tables: tables.length === 0 ? null : tables,
-        // In the past, a table may not have existed yet.
-        mustTablesExist: options.from === undefined,
+        requiredTables,
         format,
       },
       isNet: options.net === true,

@@ -17,6 +17,7 @@ import { TidemarkError } from '../../../src/base/errors.ts';
 import { MIB } from '../../../src/base/limits.ts';
 import type { SqlValue } from '../../engine/api.ts';
 import { encodeExactText } from '../../engine/exact-text.ts';
+import type { DiffEvent } from './diff.ts';
 import type { ComparedTable, RowChange } from './rows.ts';
 import { isSameValue } from './rows.ts';
 import type { Row } from './side.ts';
@@ -30,14 +31,37 @@ const ROWID = '_rowid_';
 const MAX_CHANGESET_BYTES = 64 * MIB;
 const CHUNK_BYTES = MIB / 4;
 
-interface LeftOut {
-  readonly table: string;
-  readonly because: string;
-}
-
 /** Returns the table's columns in the order in which a changeset lists them. */
 export function changesetColumns({ columns, keyColumns }: ComparedTable): readonly string[] {
   return keyColumns.length === 0 ? [ROWID, ...columns] : columns;
+}
+
+/** Rejects with UNSUPPORTED if the changeset would not turn one side of the diff into the other. */
+export async function changesetOf(
+  events: AsyncIterable<DiffEvent>,
+): Promise<{ readonly bytes: Uint8Array; readonly rows: number }> {
+  const writer = new ChangesetWriter();
+  let rows = 0;
+  for await (const event of events) {
+    if (event.kind === 'schema') {
+      const { kind, object } = event.change;
+      throw cannotCarry(`${object.type} '${object.name}' was ${kind}`);
+    }
+    // Inserts raise an AUTOINCREMENT counter by themselves.
+    if (event.kind === 'number' && event.change.table === null)
+      throw cannotCarry(`${event.change.name} differs`);
+    if (event.kind !== 'row') continue;
+    rows += 1;
+    writer.add(event.table, event.change);
+  }
+  return { bytes: writer.bytes(), rows };
+}
+
+function cannotCarry(change: string): TidemarkError {
+  return new TidemarkError('UNSUPPORTED', `${change}, and a changeset holds only rows`, {
+    nextStep:
+      'Compare two sides with the same schema, or choose a table whose schema is unchanged with --table.',
+  });
 }
 
 export class ChangesetWriter {
@@ -47,9 +71,6 @@ export class ChangesetWriter {
   #chunkBytes = 0;
   #bytes = 0;
   #table: ComparedTable | null = null;
-  /** The number of changes that were omitted because a changeset cannot represent them. */
-  leftOut = 0;
-  firstLeftOut: LeftOut | null = null;
 
   get sizeBytes(): number {
     return this.#bytes;
@@ -57,14 +78,14 @@ export class ChangesetWriter {
 
   /**
    * The changes of one table must be added consecutively. An update also checks and sets the `guarded` columns, if
-   * it leaves them unchanged. Throws TOO_LARGE.
+   * it leaves them unchanged. Throws TOO_LARGE, or UNSUPPORTED for a row that the format cannot identify.
    */
   add(table: ComparedTable, change: RowChange, guarded: readonly string[] = []): void {
     const because = cannotHold(table, change);
     if (because !== null) {
-      this.leftOut += 1;
-      this.firstLeftOut ??= { table: table.name, because };
-      return;
+      throw new TidemarkError('UNSUPPORTED', `a row of table '${table.name}' changed ${because}`, {
+        nextStep: 'Give such rows a key, or copy them manually; `tidemark diff` shows them.',
+      });
     }
     if (this.#table !== table) this.#startTable(table);
     const before = withRowid(table, change, change.before);

@@ -4,7 +4,7 @@ import type { ResolvedPoint } from '../../timelines/point-in-time-resolver.ts';
 import type { DiffEvent, OldNames, Projections } from './diff.ts';
 import type { OpenSide } from './engine-side.ts';
 import type { Lineage } from './lineage.ts';
-import type { SchemaOnSide } from './schema.ts';
+import type { SchemaOnSide, TableShape } from './schema.ts';
 
 export interface ComparedPoint extends SchemaOnSide {
   readonly point: ResolvedPoint;
@@ -18,6 +18,20 @@ export type OldNameFinder = (
   right: ComparedPoint,
   table: string | null,
 ) => Promise<ReadonlyMap<string, OldNames>>;
+
+/** What has become of a table since a point in time. */
+export interface PresentTable {
+  readonly present: TableShape;
+  /** Maps each old column to its present name. Dropped columns are absent. */
+  readonly names: ReadonlyMap<string, string>;
+}
+
+/** Finds a table of the past in the present, or returns null if it is gone (identity/follow-table.ts). */
+export type TableFollower = (
+  table: TableShape,
+  past: ComparedPoint,
+  now: SchemaOnSide,
+) => Promise<PresentTable | null>;
 
 export interface Comparer {
   readonly context: ComputeContext;

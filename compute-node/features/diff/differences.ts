@@ -6,7 +6,7 @@ import { splitPointInTime } from '../../../src/timeline/point-in-time.ts';
 import type { ComputeContext } from '../../timelines/context.ts';
 import type { ResolvedPoint } from '../../timelines/point-in-time-resolver.ts';
 import type { TimelinesOnNode } from '../../timelines/timelines.ts';
-import type { Comparer, OldNameFinder } from './comparer.ts';
+import type { Comparer, OldNameFinder, TableFollower } from './comparer.ts';
 import { type DiffEvent, type DiffRequest, diff, type Projections } from './diff.ts';
 import { type OpenSide, openEngineSide } from './engine-side.ts';
 import { Lineage } from './lineage.ts';
@@ -98,9 +98,9 @@ export class Differences implements Comparer {
     }
   }
 
-  async restoreRows(request: RestoreRequest): Promise<RestoreOutcome> {
+  async restoreRows(request: RestoreRequest, follow: TableFollower): Promise<RestoreOutcome> {
     return this.context.volumes.keepOpen(splitPointInTime(request.from).name, () =>
-      restoreRows(this, request),
+      restoreRows(this, request, follow),
     );
   }
 }

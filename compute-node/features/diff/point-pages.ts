@@ -1,4 +1,5 @@
 /** Reads the pages of resolved points in time without a SQL engine, and lists those that differ. */
+import { toPageNumber } from '../../../src/log/lsn.ts';
 import { seenOnlyBy } from '../../../src/timeline/ancestry.ts';
 import { changedPages } from '../../log/read/io/changed-pages.ts';
 import { PastLog } from '../../log/read/io/past-log.ts';
@@ -6,6 +7,7 @@ import type { ComputeContext } from '../../timelines/context.ts';
 import type { ResolvedPoint } from '../../timelines/point-in-time-resolver.ts';
 import { readManifest } from '../../cluster/io/volume-registers.ts';
 import type { Lineage } from './lineage.ts';
+import type { DiffSide } from './side.ts';
 
 /** The log does not hold back the GC horizon, so a read rejects with GONE once the point has expired. */
 export function openLog(
@@ -15,6 +17,16 @@ export function openLog(
   const readMembers = async () => (await readManifest(directory.registers, named)).pgs;
   const onClosed = (): void => {};
   return new PastLog({ name, point, manifest, requiredScls, links, clock, timers, readMembers, onClosed });
+}
+
+export function pagesAt(context: ComputeContext, point: ResolvedPoint): Pick<DiffSide, 'readPages'> {
+  return {
+    readPages: async (pages) => {
+      const log = openLog(context, point);
+      const versions = await log.readPages(log.vdl, pages.map(toPageNumber)).finally(() => log.close());
+      return versions.map(({ data }) => (data.length === 0 ? null : data));
+    },
+  };
 }
 
 /** Returns the pages that have a record visible at only one of the two read points. */

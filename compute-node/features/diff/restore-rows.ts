@@ -9,12 +9,12 @@ import { MIB } from '../../../src/base/limits.ts';
 import type { Lsn, VolumeId } from '../../../src/log/lsn.ts';
 import { splitPointInTime } from '../../../src/timeline/point-in-time.ts';
 import { type EngineConnection, SqlFailure } from '../../engine/api.ts';
-import type { Comparer } from './comparer.ts';
+import type { Comparer, PresentTable, TableFollower } from './comparer.ts';
 import { runQueries, sqlSide } from './engine-side.ts';
 import { noSuchTable } from './missing-table.ts';
 import { isSameValue, textOfRow } from './rows.ts';
 import { type RestoreSelect, parseSelect, selectOf } from './restore-select.ts';
-import { type TableShape, readSchema } from './schema.ts';
+import { type Schema, type TableShape, readSchema } from './schema.ts';
 import { isInternalName, isSameName, quoted } from '../../engine/sql/names.ts';
 import { type DiffSide, type Query, type Row, queryOne } from './side.ts';
 import { stoppedBy } from './stopped-connection.ts';
@@ -39,7 +39,7 @@ export interface RestoreOutcome {
   readonly applied: boolean;
   readonly table: string;
   readonly keyColumns: readonly string[];
-  /** The columns that have been dropped or renamed since. Their values are not restored. */
+  /** The columns that have been dropped since. */
   readonly omittedColumns: readonly string[];
   /** The number of rows that the SELECT found. */
   readonly found: number;
@@ -58,7 +58,11 @@ const MAX_REPORTED = 1_000;
 const ROWS_PER_BATCH = 200;
 const STRONG = { consistency: 'strong' } as const;
 
-export async function restoreRows(differences: Comparer, request: RestoreRequest): Promise<RestoreOutcome> {
+export async function restoreRows(
+  differences: Comparer,
+  request: RestoreRequest,
+  follow: TableFollower,
+): Promise<RestoreOutcome> {
   const { name, pointInTime } = splitPointInTime(request.from);
   if (pointInTime === null) {
     throw new TidemarkError('BAD_REQUEST', `'${request.from}' does not specify a point in time`, {
@@ -70,11 +74,14 @@ export async function restoreRows(differences: Comparer, request: RestoreRequest
   const point = await differences.resolve(request.from);
   const { side, close } = await differences.openSide(point);
   try {
-    const past = await tableOf(side, select.table, request.from);
+    const schema = await readSchema(side);
+    const past = tableOf(schema, select.table, request.from);
     const connection = await engine.connect({ readonly: false, isInternal: true, obeysBlock: true });
     try {
-      const present = await tableOf(sqlSide(connection), select.table, name);
-      const plan = planOf(past, present);
+      const now = { side: sqlSide(connection), schema: await readSchema(sqlSide(connection)) };
+      const followed = await follow(past, { point, side, schema }, now);
+      if (followed === null) throw noSuchTable(past.name, now.schema.tables.keys(), name);
+      const plan = planOf(past, followed);
       const rows = await selectRows(side, plan, select);
       return await restore(stoppedBy(request.signal, connection), plan, rows, request);
     } finally {
@@ -85,8 +92,7 @@ export async function restoreRows(differences: Comparer, request: RestoreRequest
   }
 }
 
-async function tableOf(side: DiffSide, name: string, where: string): Promise<TableShape> {
-  const { tables } = await readSchema(side);
+function tableOf({ tables }: Schema, name: string, where: string): TableShape {
   const found = [...tables.values()].find((table) => isSameName(table.name, name));
   if (found !== undefined && !found.isShadow && !isInternalName(found.name)) return found;
   if (found === undefined) throw noSuchTable(name, tables.keys(), where);
@@ -106,19 +112,22 @@ interface RestorePlan {
   readonly omittedColumns: readonly string[];
   /** The columns that identify a row: the primary key, or the name of the rowid. */
   readonly keyColumns: readonly string[];
-  /** The names that are selected and inserted: the rowid if there is no primary key, then `columns`. */
+  /** The names that are inserted: the rowid if there is no primary key, then `columns`. */
   readonly values: readonly string[];
+  /** The names that the table, `values` and `keyColumns` had at the point in time. */
+  readonly past: Pick<RestorePlan, 'table' | 'values' | 'keyColumns'>;
 }
 
-function planOf(past: TableShape, present: TableShape): RestorePlan {
-  const columns = present.columns
-    .map(({ name }) => name)
-    .filter((name) => past.columns.some((old) => isSameName(old.name, name)));
-  const hasKey = present.keyColumns.length > 0;
-  const rowid = past.tree.kind === 'rowid' && present.tree.kind === 'rowid' ? present.tree.rowidName : null;
-  const keyColumns = hasKey ? present.keyColumns : rowid === null ? [] : [rowid];
-  const isSameKey = JSON.stringify(past.keyColumns) === JSON.stringify(present.keyColumns);
-  if (!isSameKey || keyColumns.length === 0) {
+function planOf(past: TableShape, { present, names }: PresentTable): RestorePlan {
+  const rowidOf = ({ keyColumns, tree }: TableShape): readonly string[] =>
+    keyColumns.length === 0 && tree.kind === 'rowid' && tree.rowidName !== null ? [tree.rowidName] : [];
+  const [oldKey = [], keyColumns = []] = [past, present].map((table) => [
+    ...rowidOf(table),
+    ...table.keyColumns,
+  ]);
+  const isSameKey =
+    JSON.stringify(past.keyColumns.map((name) => names.get(name))) === JSON.stringify(present.keyColumns);
+  if (!isSameKey || oldKey.length === 0 || keyColumns.length === 0) {
     throw new TidemarkError(
       'UNSUPPORTED',
       `the key that identifies the rows of table '${present.name}' has changed`,
@@ -127,21 +136,19 @@ function planOf(past: TableShape, present: TableShape): RestorePlan {
       },
     );
   }
-  const omittedColumns = past.columns
-    .map(({ name }) => name)
-    .filter((name) => !columns.some((kept) => isSameName(kept, name)));
   return {
     table: present,
-    columns,
-    omittedColumns,
+    columns: [...names.values()],
+    omittedColumns: past.columns.map(({ name }) => name).filter((name) => !names.has(name)),
     keyColumns,
-    values: hasKey ? columns : [...keyColumns, ...columns],
+    values: [...rowidOf(present), ...names.values()],
+    past: { table: past, values: [...rowidOf(past), ...names.keys()], keyColumns: oldKey },
   };
 }
 
 async function selectRows(
   side: DiffSide,
-  { values, table, keyColumns }: RestorePlan,
+  { past: { values, table, keyColumns } }: RestorePlan,
   select: RestoreSelect,
 ): Promise<readonly Row[]> {
   const sql = selectOf(select, table.name, values);

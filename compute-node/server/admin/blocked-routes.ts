@@ -22,6 +22,7 @@ export const BLOCKED_ROUTES: Readonly<Record<string, Accesses>> = {
   'POST /-/masked-clones': { source: 'read' },
   'POST /-/diff': { from: 'read', to: 'read' },
   'POST /-/merge': { from: 'read', base: 'read', into: 'write' },
+  'POST /-/undo': { volume: 'write' },
   'POST /-/restore-rows': { from: 'write' },
   'POST /-/restores': { name: 'write' },
   'PUT /-/restores/NAME': { NAME: 'write' },

@@ -1,14 +1,15 @@
 /**
- * The admin routes for diffs, merges and restoring rows. A diff is sent as one JSON object per line
+ * The admin routes for diffs, merges, undos and restoring rows. A diff is sent as one JSON object per line
  * (diff/json.ts), ending with `{"kind": "end", …}`, or on request as a changeset of SQLite's session
  * extension.
  */
 import type { ServerResponse } from 'node:http';
 import * as v from 'valibot';
 import { splitPointInTime } from '../../../src/timeline/point-in-time.ts';
-import { ChangesetWriter } from '../../features/diff/changeset.ts';
+import { changesetOf } from '../../features/diff/changeset.ts';
 import type { Differences, DiffOptions } from '../../features/diff/differences.ts';
 import { firstRows, type RestOfTable } from '../../features/diff/first-rows.ts';
+import { tableFollower } from '../../features/diff/identity/follow-table.ts';
 import { findOldNames } from '../../features/diff/identity/renames.ts';
 import {
   type DiffEventJson,
@@ -20,14 +21,21 @@ import {
 } from '../../features/diff/json.ts';
 import { merge } from '../../features/diff/merge/merge.ts';
 import type { MergeOutcome } from '../../features/diff/merge/outcome.ts';
+import { undo } from '../../features/diff/merge/undo.ts';
 import type { RestoreOutcome } from '../../features/diff/restore-rows.ts';
-import type { AccessClient } from '../access/caller.ts';
 import { mayRead } from '../access/require.ts';
 import { count, offByDefault, oneOf, text, texts } from './body.ts';
-import { jsonLines, route, Streamed } from './route.ts';
+import { jsonLines, type RouteContext, route, Streamed } from './route.ts';
 
 const CHANGESET_TYPE = 'application/vnd.sqlite3.changeset';
 const HIDDEN_VOLUME = '(another volume)';
+const DECLARATIONS = { renames: texts, drops: texts };
+const MERGE_OPTIONS = {
+  policy: v.nullish(oneOf(['abort', 'ours', 'theirs']), 'abort'),
+  dryRun: offByDefault,
+  asIs: offByDefault,
+  ...DECLARATIONS,
+};
 
 export const DIFF_ROUTES = {
   // `from` and `to` are VOLUME or VOLUME@WHEN.
@@ -61,33 +69,37 @@ export const DIFF_ROUTES = {
       from: text,
       into: text,
       base: v.optional(text),
-      policy: v.nullish(oneOf(['abort', 'ours', 'theirs']), 'abort'),
-      dryRun: offByDefault,
-      asIs: offByDefault,
-      renames: texts,
-      drops: texts,
+      ...MERGE_OPTIONS,
       journals: texts,
     }),
     forward: 'primary',
-    handle: async ({ node: { differences, usage }, body, client, signal }) => {
-      const run = (): Promise<MergeOutcome> =>
-        merge(differences.until(signal), { ...body, base: body.base ?? null });
-      const outcome = await differences.context.volumes.keepOpen(body.into, run);
-      const rows = outcome.tables.reduce((sum, one) => sum + one.inserts + one.updates + one.deletes, 0);
-      usage.countRows(body.into, rows, outcome.applied ? rows : 0);
-      return mergeResponse(outcome, client);
-    },
+    handle: ({ body, ...call }) =>
+      mergeInto(body.into, call, (differences) => merge(differences, { ...body, base: body.base ?? null })),
+  }),
+  // With `firstLsn`, it reverts every commit from that one through `lsn`.
+  'POST /-/undo': route({
+    what: 'reverts a commit',
+    need: { body: { volume: 'branch' } },
+    body: v.object({ volume: text, lsn: count, firstLsn: v.optional(count), ...MERGE_OPTIONS }),
+    forward: 'primary',
+    handle: ({ body, ...call }) => mergeInto(body.volume, call, (differences) => undo(differences, body)),
   }),
   'POST /-/restore-rows': route({
     what: 'restores rows from a point in time',
     need: { body: { from: 'write' } },
-    body: v.object({ from: text, select: text, overwrite: offByDefault, dryRun: offByDefault }),
+    body: v.object({
+      from: text,
+      select: text,
+      overwrite: offByDefault,
+      dryRun: offByDefault,
+      ...DECLARATIONS,
+    }),
     forward: 'primary',
     handle: async ({ node, client: { tenant, binding }, body, signal }): Promise<RestoreJson> => {
       const beforeCommit = async (): Promise<unknown> => binding && node.tokens.check(binding);
-      const outcome = await node.differences
-        .until(signal)
-        .restoreRows({ ...body, tenant, signal, beforeCommit });
+      const differences = node.differences.until(signal);
+      const follow = tableFollower(differences, splitPointInTime(body.from).name, body);
+      const outcome = await differences.restoreRows({ ...body, tenant, signal, beforeCommit }, follow);
       const rowsWritten = outcome.applied ? outcome.inserted + outcome.overwritten : 0;
       node.usage.countRows(splitPointInTime(body.from).name, outcome.found, rowsWritten);
       return { ...outcome, differentKeys: outcome.differentKeys.map(rowToJson) };
@@ -122,37 +134,28 @@ async function* eventsToJson(
   }
 }
 
-/**
- * Sends the diff as a changeset. Headers count what a changeset cannot express: schema changes, and rows
- * whose key contains NULL.
- */
 async function sendChangeset(
   differences: Differences,
   options: DiffOptions,
   response: ServerResponse,
 ): Promise<void> {
-  const writer = new ChangesetWriter();
-  let schemaChanges = 0;
-  let rows = 0;
-  for await (const event of differences.compare(options, findOldNames)) {
-    if (event.kind === 'schema') schemaChanges += 1;
-    // The rows of a dropped table need no changes of their own.
-    if (event.kind !== 'row' || event.table.shapes[1] === null) continue;
-    rows += 1;
-    writer.add(event.table, event.change);
-  }
-  const bytes = writer.bytes();
+  const { bytes, rows } = await changesetOf(differences.compare(options, findOldNames));
   response.writeHead(200, {
     'content-type': CHANGESET_TYPE,
     'content-length': bytes.length,
-    'tidemark-rows': rows - writer.leftOut,
-    'tidemark-left-out': writer.leftOut,
-    'tidemark-schema-changes': schemaChanges,
+    'tidemark-rows': rows,
   });
   response.end(bytes);
 }
 
-function mergeResponse(outcome: MergeOutcome, client: AccessClient): MergeJson {
+async function mergeInto(
+  volume: string,
+  { node: { differences, usage }, client, signal }: Pick<RouteContext, 'node' | 'client' | 'signal'>,
+  run: (differences: Differences) => Promise<MergeOutcome>,
+): Promise<MergeJson> {
+  const outcome = await differences.context.volumes.keepOpen(volume, () => run(differences.until(signal)));
+  const rows = outcome.tables.reduce((sum, one) => sum + one.inserts + one.updates + one.deletes, 0);
+  usage.countRows(volume, rows, outcome.applied ? rows : 0);
   return {
     ...outcome,
     // Two clones have their base in a third volume, which the client may have no role on.

@@ -182,7 +182,7 @@ export const ERRORS: Readonly<Record<ErrorCode | SessionErrorCode | EngineSqlCod
   MERGE_CONFLICT: {
     status: 409,
     meaning:
-      'The changes of the two sides do not fit together, a migration has missed rows or has several readings, or the base is unclear. Nothing was applied.',
+      'The changes of the two sides do not fit together, one side lacks a migration, a schema change has several readings, or the base is unclear. Nothing was applied.',
     advice:
       'Do what the message says, such as running `tidemark migrate`, or merging again with `--rename`, `--drop`, `--as-is` or `--base`.',
   },

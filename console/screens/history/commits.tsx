@@ -219,7 +219,7 @@ function CommitRows({ volume, commit, mayWrite, mayUndo: mayBranch }: CommitRows
               Restore {picked.size === 1 ? '1 row' : `${picked.size} rows`}
             </button>
           )}
-          {mayUndo && picked.size === 0 && <Command text={`tidemark merge ${from} ${volume} --base ${to}`} />}
+          {mayUndo && picked.size === 0 && <Command text={`tidemark undo ${volume} lsn:${lsn}`} />}
           {selectsOf([...picked.values()]).map((sql) => (
             <Command key={sql} text={`tidemark restore-rows ${from} ${quoted(sql)}`} />
           ))}

@@ -248,7 +248,14 @@ export function oneDeploymentSuite(): void {
       await run('app', 'DELETE FROM users WHERE id = 1');
     };
     const idsAfterMerge = async (from: string): Promise<readonly string[]> => {
-      await merge(node.differences, { from, into: 'app', base: null, policy: 'abort', dryRun: false });
+      await merge(node.differences, {
+        from,
+        into: 'app',
+        base: null,
+        policy: 'abort',
+        dryRun: false,
+        asIs: true,
+      });
       return rows('app', 'SELECT id FROM users');
     };
     await makeLive('green');

@@ -21,6 +21,7 @@ import { LEVELS } from './table/levels.ts';
 import { MEMBERS } from './table/members.ts';
 import { MISS_MUTANTS } from './table/misses.ts';
 import { BLOCK_MUTANTS } from './table/blocks.ts';
+import { MERGE_MUTANTS } from './table/merges.ts';
 import { IMPORTS } from './table/imports.ts';
 import { JSON_ROWS } from './table/json-rows.ts';
 import { USAGE_MUTANTS } from './table/usage.ts';
@@ -102,6 +103,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...DEPLOYMENT_APPLY_MUTANTS,
   ...DEPLOYMENT_SWITCH_MUTANTS,
   ...BLOCK_MUTANTS,
+  ...MERGE_MUTANTS,
   ...ISOLATION_MUTANTS,
   ...PARKING_MUTANTS,
   ...USAGE_MUTANTS,

@@ -85,7 +85,7 @@ export class MemoryChanges {
   }
 
   stream(start: Partial<StreamStart> = {}): MemoryStream {
-    const defaults = { volumeName: 'main', cursor: this.cursor, tables: null, mustTablesExist: false };
+    const defaults = { volumeName: 'main', cursor: this.cursor, tables: null };
     const full: StreamStart = { kind: 'start', format: { kind: 'tidemark' }, ...defaults, ...start };
     return new MemoryStream(new LineProducer(full, this.catalogs, this.fetch, testScratch()));
   }

@@ -6,7 +6,7 @@ import type { MarkedStep } from '../../../compute-node/features/diff/identity/hi
 import { type MergeRequest, merge } from '../../../compute-node/features/diff/merge/merge.ts';
 import type { MergeOutcome } from '../../../compute-node/features/diff/merge/outcome.ts';
 import type { Journals } from '../../../compute-node/features/diff/migration/journals.ts';
-import { migrationMark } from '../../../compute-node/features/diff/migration/migrated-rows.ts';
+import { migrationMark } from '../../../compute-node/features/diff/migration/migration-commits.ts';
 import type { Row } from '../../../compute-node/features/diff/side.ts';
 import {
   type ChangesetPart,
@@ -57,8 +57,10 @@ export class Branches {
   readonly target: PlainDatabase;
   /** SQL that the target commits just before the next merge gets the writer lock. */
   racingSql: string | null = null;
+  /** If true, every merge gets `--as-is`. */
+  asIs = false;
   readonly #states: States;
-  /** The target's states after merges, and whether those carried migrated rows, as a volume records them. */
+  /** The target's states after merges, and whether those carried what may be a migration, as a volume records them. */
   readonly #merges = new Map<Uint8Array, boolean>();
 
   private constructor([base, source, target]: PlainDatabase[], states: States) {
@@ -167,9 +169,18 @@ export class Branches {
       return [...this.#states[name as keyof States], snapshot.bytes];
     };
     try {
-      const request = { from: 'source', into: 'target', base: 'base', policy, dryRun, ...declared };
+      const request = {
+        from: 'source',
+        into: 'target',
+        base: 'base',
+        policy,
+        dryRun,
+        asIs: this.asIs,
+        ...declared,
+      };
       return await merge(differences, request, async (_context, _lineage, { base }) => ({
         base: base!,
+        isUndo: false,
         schemaSteps: async (since, side) => {
           const states = statesOf(side);
           const { bytes = states[0]! } = since as Partial<PastPoint>;

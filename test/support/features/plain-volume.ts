@@ -96,7 +96,6 @@ export class PlainVolume {
         kind: 'start',
         volumeName: 'main',
         tables: null,
-        mustTablesExist: false,
         format: { kind: 'replay' },
       } as const),
       cursor: { ...from, volume: 'v' as VolumeId, snapshot: null },

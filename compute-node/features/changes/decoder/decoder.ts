@@ -67,9 +67,9 @@ export class ChangeDecoder {
   }
 
   /** Throws BAD_REQUEST unless each named table exists now and has rows of its own. */
-  requireTables(volumeName: string): void {
+  requireTables(names: readonly string[], volumeName: string): void {
     const { catalog, tables } = this.#schema;
-    for (const name of this.#options.tables ?? []) {
+    for (const name of names) {
       const isNamed = (other: string): boolean => isSameName(other, name);
       if ([...tables.keys()].some(isNamed)) continue;
       if (!catalog.objects.some((object) => isNamed(object.name) && isNamed(object.table)))

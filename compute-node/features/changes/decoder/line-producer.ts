@@ -37,7 +37,7 @@ export class LineProducer {
       tables,
       isPhysical: start.format.kind === 'replay',
     });
-    if (start.mustTablesExist) this.#decoder.requireTables(volumeName);
+    this.#decoder.requireTables(start.requiredTables ?? [], volumeName);
     if (cursor.snapshot !== null) this.#decoder.requirePath(cursor.snapshot);
   }
 

@@ -20,8 +20,8 @@ export interface StreamStart {
   readonly volumeName: string;
   readonly cursor: ChangeCursor;
   readonly tables: readonly string[] | null;
-  /** If true, a named table that does not exist at the cursor is an error. */
-  readonly mustTablesExist: boolean;
+  /** The named tables that must exist at the cursor. */
+  readonly requiredTables?: readonly string[];
   readonly format: ChangeFormat;
 }
 

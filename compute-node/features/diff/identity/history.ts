@@ -4,7 +4,7 @@
  * the commits that changed any other mark of a state.
  */
 import { isTidemarkError } from '../../../../src/base/errors.ts';
-import { type Lsn, toPageNumber } from '../../../../src/log/lsn.ts';
+import type { Lsn } from '../../../../src/log/lsn.ts';
 import { commonPoint, type LsnStretch, seenOnlyBy } from '../../../../src/timeline/ancestry.ts';
 import { ANY_TIME } from '../../../../src/timeline/resolve-point-in-time.ts';
 import { isRetained } from '../../../../src/timeline/retained.ts';
@@ -12,7 +12,7 @@ import { findCommit } from '../../../log/read/io/find-commit.ts';
 import type { ComputeContext } from '../../../timelines/context.ts';
 import type { ResolvedPoint } from '../../../timelines/point-in-time-resolver.ts';
 import type { Lineage } from '../lineage.ts';
-import { openLog, pagesBetween } from '../point-pages.ts';
+import { pagesAt, pagesBetween } from '../point-pages.ts';
 import { type PastPages, schemaCookie } from './stored-schema.ts';
 
 /** One commit that changed the schema, or several commits if the states between them have expired. */
@@ -156,11 +156,7 @@ class StepSearch {
   }
 
   async stateAt(point: ResolvedPoint): Promise<State> {
-    const readPages: PastPages['readPages'] = async (pages) => {
-      const log = openLog(this.#context, point);
-      const versions = await log.readPages(log.vdl, pages.map(toPageNumber)).finally(() => log.close());
-      return versions.map(({ data }) => (data.length === 0 ? null : data));
-    };
+    const { readPages } = pagesAt(this.#context, point);
     return { point, readPages, mark: await this.#readMark({ readPages }) };
   }
 

@@ -42,48 +42,95 @@ export async function identifyTables(
 ): Promise<ReadonlyMap<string, TableIdentity>> {
   const declared = declaredColumns(declarations, before.schema);
   refuseDroppedTables(declared, after.schema);
-  const steps: StepEvidence[] = [];
-  for (const step of history.steps) steps.push(await StepEvidence.read(step, history.direction !== 'none'));
+  const steps = await evidenceOf(history);
   const identities = new Map<string, TableIdentity>();
   for (const [name, old] of before.schema.tables) {
     const now = after.schema.tables.get(name);
     if (now === undefined) continue;
-    const { changes, newName, usedNames } = await changesOf(steps, old);
-    const fates = fatesOf(
-      history.direction === 'backward' ? changes.map(inverse).reverse() : changes,
-      old,
-      now,
+    const identity = await identityOf(
+      await changesOf(steps, old),
+      history,
+      { ...before, shape: old },
+      { ...after, shape: now },
     );
-    await weighValues(fates, { side: before.side, shape: old }, { side: after.side, shape: now }, changes);
-    excludeTakenNames(fates);
-    const isMoved = history.direction === 'forward' && newName !== null && after.schema.tables.has(newName);
-    const identity: TableIdentity = {
-      columns: fates,
-      isRebuilt: changes.some(({ isRebuilt }) => isRebuilt),
-      keepsRowids: changes.every(({ keepsRowids }) => keepsRowids),
-      movedTo: isMoved ? newName : null,
-      usedNames,
-    };
     identities.set(name, withDeclarations(identity, now, declared));
   }
   return identities;
 }
 
+/** Returns a table's present shape and identity, also under a new name that is proven, or null if it is gone. */
+export async function identifyTable(
+  history: SchemaHistory,
+  before: TableOnSide,
+  after: SchemaOnSide,
+): Promise<{ readonly now: TableShape; readonly identity: TableIdentity } | null> {
+  const named = (name: string): TableShape | undefined =>
+    [...after.schema.tables.values()].find((table) => isSameName(table.name, name));
+  const followsRenames = history.direction === 'forward' && named(before.shape.name) === undefined;
+  const trail = await changesOf(await evidenceOf(history), before.shape, followsRenames);
+  const now = named(trail.name);
+  if (now === undefined) return null;
+  return { now, identity: await identityOf(trail, history, before, { ...after, shape: now }) };
+}
+
+async function evidenceOf({ steps, direction }: SchemaHistory): Promise<readonly StepEvidence[]> {
+  const evidence: StepEvidence[] = [];
+  for (const step of steps) evidence.push(await StepEvidence.read(step, direction !== 'none'));
+  return evidence;
+}
+
+async function identityOf(
+  { changes, newName, usedNames }: Trail,
+  { direction }: SchemaHistory,
+  before: TableOnSide,
+  after: TableOnSide & SchemaOnSide,
+): Promise<TableIdentity> {
+  const ordered = direction === 'backward' ? changes.map(inverse).reverse() : changes;
+  const fates = fatesOf(ordered, before.shape, after.shape);
+  await weighValues(fates, before, after, changes);
+  excludeTakenNames(fates);
+  const isMoved = direction === 'forward' && newName !== null && after.schema.tables.has(newName);
+  return {
+    columns: fates,
+    isRebuilt: changes.some(({ isRebuilt }) => isRebuilt),
+    keepsRowids: changes.every(({ keepsRowids }) => keepsRowids),
+    movedTo: isMoved ? newName : null,
+    usedNames,
+  };
+}
+
+interface Trail {
+  readonly changes: readonly TableEvidence[];
+  /** The name that was followed last. */
+  readonly name: string;
+  /** The name that the original table got, if that one was not followed. */
+  readonly newName: string | null;
+  readonly usedNames: ReadonlySet<string>;
+}
+
 /** Follows a table's name through the steps. A rebuild in several commits leaves the name unused for a while. */
 async function changesOf(
   steps: readonly StepEvidence[],
-  { name, tree }: TableShape,
-): Promise<{
-  readonly changes: readonly TableEvidence[];
-  readonly newName: string | null;
-  readonly usedNames: ReadonlySet<string>;
-}> {
+  { name: firstName, tree }: TableShape,
+  followsRenames = false,
+): Promise<Trail> {
+  let name = firstName;
   const changes: TableEvidence[] = [];
   const usedNames = new Set<string>();
   let newName: string | null = null;
   let last: SchemaEntry | undefined;
   for (const step of steps) {
     const [before, after] = [step.table('before', name), step.table('after', name)];
+    const next =
+      followsRenames && before !== undefined ? step.table('after', step.newNameOf(before) ?? '') : undefined;
+    if (before !== undefined && next !== undefined) {
+      // A table that is created just after another was dropped gets its place too, but then nothing is proven.
+      const change = await step.changeOf(before, next, false);
+      if (change.isByName) break;
+      changes.push(change);
+      [name, last] = [next.name, next];
+      continue;
+    }
     const original: SchemaEntry | undefined = newName === null ? before : step.table('before', newName);
     const renamed: string | null = original === undefined ? null : step.newNameOf(original);
     newName = renamed === name ? null : (renamed ?? newName);
@@ -98,7 +145,7 @@ async function changesOf(
         : await step.changeOf(before, after, needsRowids),
     );
   }
-  return { changes, newName, usedNames };
+  return { changes, name, newName, usedNames };
 }
 
 const REBUILT = { isByName: true, isRebuilt: true, keepsRowids: false } as const;

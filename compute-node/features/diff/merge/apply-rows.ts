@@ -4,7 +4,6 @@ import { changesetColumns } from '../changeset.ts';
 import { type MergeChanges, rowName } from './changes.ts';
 import { MergeChangeset } from './merge-changeset.ts';
 import type { Conflicts, MergeConflict } from '../migration/conflicts.ts';
-import type { Journals } from '../migration/journals.ts';
 
 export type AppliedRows = Omit<Conflicts, 'add'>;
 
@@ -12,16 +11,12 @@ export async function applyChanges(
   connection: MergeConnection,
   { changeset, tables, updated }: MergeChanges,
   policy: ConflictPolicy,
-  journals: Journals,
 ): Promise<AppliedRows> {
   if (changeset.isEmpty) return { listed: [], count: 0, unsettled: 0 };
   const reported = await changeset.apply(policy);
   const byName = new Map([...tables.keys()].map((table) => [table.name, table]));
   let { conflictCount } = reported;
   let unsettled = policy === 'abort' ? conflictCount : count(reported.conflicts, UNSETTLED[policy]);
-  // Either side's journal alone would misstate which migrations the merged rows and schema have had.
-  if (policy !== 'abort' && unsettled === 0)
-    unsettled = reported.conflicts.filter(({ table }) => table !== null && journals.isCertain(table)).length;
   // The kinds of conflicts beyond the reported list are unknown, so all conflicts count as unresolved.
   if (policy !== 'abort' && conflictCount > reported.conflicts.length) unsettled = conflictCount;
   if (policy === 'theirs' && unsettled === 0) {

@@ -84,16 +84,6 @@ export async function collectChanges(
     tables.delete(table);
     byContent.delete(table.name);
   }
-  const { firstLeftOut } = changeset.writer;
-  if (firstLeftOut !== null) {
-    throw new TidemarkError(
-      'UNSUPPORTED',
-      `a row of table '${firstLeftOut.table}' changed ${firstLeftOut.because}`,
-      {
-        nextStep: 'Give such rows a key, or copy them manually.',
-      },
-    );
-  }
   return { changeset, shadows, byContent, numbers, tables, updated };
 }
 

@@ -9,7 +9,7 @@ import { isTidemarkError, TidemarkError } from '../../../../src/base/errors.ts';
 import type { VolumeId } from '../../../../src/log/lsn.ts';
 import type { ReadPoint } from '../../../../src/log/run.ts';
 import { namingOf } from '../../../../src/register/deployment.ts';
-import type { MergeRecord } from '../../../../src/register/merges.ts';
+import { isUndoRecord, type MergeRecord, withoutUndone } from '../../../../src/register/merges.ts';
 import type { ComputeContext } from '../../../timelines/context.ts';
 import { samePoint } from '../../../timelines/pins/pins.ts';
 import type { ResolvedPoint } from '../../../timelines/point-in-time-resolver.ts';
@@ -33,6 +33,8 @@ interface Side {
   readonly predecessors: ReadonlySet<VolumeId>;
   /** The merges that it has or may have, oldest first. */
   readonly records: readonly KnownRecord[];
+  /** The merges that an undo has reverted. */
+  readonly undone: readonly MergeRecord[];
   /** The newest merge into each volume whose record was discarded. */
   readonly forgotten: readonly MergeRecord['at'][];
 }
@@ -129,6 +131,13 @@ export class EarlierMerges {
     }
   }
 
+  /** Returns true if a merge from `base` reverts commits of the target. */
+  async isUndo(base: ResolvedPoint): Promise<boolean> {
+    const basePath = await this.#lineage.pathOf(base);
+    const [[start], ends] = [endsOf(basePath), endsOf(this.#theirs.path)];
+    return start !== undefined && sees(this.#ours.path, start) && ends.every((end) => sees(basePath, end));
+  }
+
   /** Returns what a merge from `base` adds to the target. An undo makes the merges that it reverts partial. */
   async mergedPoints(base: ResolvedPoint): Promise<readonly MergedPoint[]> {
     if (this.#divergence === null) return [];
@@ -151,7 +160,7 @@ export class EarlierMerges {
         ));
     // The source's own merges are copied, so that no later merge needs the register of a third volume for them.
     const inherited = theirs.records.filter(({ at }) => !sees(ours.path, at));
-    const isUndo = start !== undefined && sees(ours.path, start) && ends.every((end) => sees(basePath, end));
+    const isUndo = await this.isUndo(base);
     const undone = ours.records.filter(({ at }) => isUndo && sees(basePath, at) && !sees(theirs.path, at));
     return [
       ...[
@@ -166,6 +175,7 @@ export class EarlierMerges {
   mayHaveMigrated(base: ReadPoint, commit: ReadPoint): boolean {
     const states = this.#states;
     const merge = this.mergeAt(commit);
+    if ([...this.#ours.undone, ...this.#theirs.undone].some((one) => one === merge)) return false;
     if (merge?.isPending === false && (!merge.hasMigratedRows || states.has(base, merge.source)))
       return false;
     return !states.recordsAt(base).some(({ source }) => states.descends(source, commit));
@@ -173,9 +183,9 @@ export class EarlierMerges {
 
   /** Returns the record of the merge that made, or may have made, a commit. */
   mergeAt(commit: ReadPoint, afterLsn: number = commit.lsn - 1): MergeRecord | undefined {
-    return [...this.#ours.records, ...this.#theirs.records].find(
-      ({ at }) => at.volume === commit.volume && at.lsn > afterLsn && at.lsn <= commit.lsn,
-    );
+    return [this.#ours, this.#theirs]
+      .flatMap(({ records, undone }) => [...records, ...undone])
+      .find(({ at }) => at.volume === commit.volume && at.lsn > afterLsn && at.lsn <= commit.lsn);
   }
 
   async #findShared(): Promise<void> {
@@ -224,6 +234,13 @@ export class EarlierMerges {
       const isSwitched = other.predecessors.has(source.volume) && !sees(other.path, source);
       const point = isSwitched ? source : this.#states.common(other.resolved.point, source);
       if (point === null || sees(side.path, point)) continue;
+      // After an undo, the next merge brings the changes again, unless a later merge hides them.
+      if (
+        isUndoRecord(record) &&
+        !record.isBeforeSwitch &&
+        !this.#shared.some((one) => this.#states.has(one, point))
+      )
+        continue;
       if (isCertain(record) && !isSwitched && !samePoint(point, source)) continue;
       if ((isCertain(record) && !isSwitched) || isMergedBack(at)) break;
       const problem = isPending
@@ -264,14 +281,17 @@ async function readSide(
   const values = await Promise.all(
     [...volumes].map(async (into) => ({ into, ...(await states.read(into)) })),
   );
-  const records = values
+  const all = values
     .flatMap(({ into, records }) =>
       records.map((record) => ({ ...record, into, isBeforeSwitch: !sees(path, record.at) })),
     )
     .filter(({ into, isBeforeSwitch }) => !isBeforeSwitch || predecessors.has(into))
     .sort((a, b) => a.at.lsn - b.at.lsn);
   const forgotten = values.flatMap(({ into, forgottenLsn: lsn }) => (lsn > 0 ? [{ volume: into, lsn }] : []));
-  return { resolved, path, volumes, predecessors, records, forgotten };
+  const kept = new Set(withoutUndone(all.filter(({ isBeforeSwitch }) => !isBeforeSwitch)));
+  const undone = all.filter((record) => !record.isBeforeSwitch && !kept.has(record));
+  const records = all.filter((record) => !undone.includes(record));
+  return { resolved, path, volumes, predecessors, records, undone, forgotten };
 }
 
 function isCertain({ isPending, isPartial, isBeforeSwitch }: KnownRecord): boolean {

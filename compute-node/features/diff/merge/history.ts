@@ -9,13 +9,15 @@ import {
 } from '../identity/history.ts';
 import type { Lineage } from '../lineage.ts';
 import type { Journals } from '../migration/journals.ts';
-import { type MigrationSteps, migrationMark } from '../migration/migrated-rows.ts';
+import { type MigrationSteps, migrationMark } from '../migration/migration-commits.ts';
 import { refuseMasked } from './divergence.ts';
 import { EarlierMerges } from './earlier-merges.ts';
 import { type RecordedCommit, recordIntention } from './recorded-commit.ts';
 
 export interface MergeHistory {
   readonly base: ResolvedPoint;
+  /** True if the source precedes the base in the target's own history, so that the merge reverts commits. */
+  readonly isUndo: boolean;
   /** Returns the commits that changed the schema between a base and a side. */
   schemaSteps(since: ResolvedPoint, side: ResolvedPoint): Promise<SchemaHistory>;
   /** Returns the side's commits that changed the schema, `user_version` or a journal, and that a base lacks. */
@@ -42,8 +44,11 @@ export async function readMergeHistory(
   const earlier = await EarlierMerges.read(context, lineage, theirs, ours);
   const base = chosen ?? (await earlier.base());
   const points = await earlier.mergedPoints(base);
+  const isUndo = chosen !== null && (await earlier.isUndo(base));
+  const undone = isUndo ? ([theirs.point.lsn, base.point.lsn] as const) : null;
   return {
     base,
+    isUndo,
     schemaSteps: (since, side) => readSchemaHistory(context, lineage, since, side),
     commonPoint: (a, b) => readCommonPoint(context, lineage, a, b),
     migrationSteps: async (since, side, journals) => {
@@ -59,6 +64,6 @@ export async function readMergeHistory(
       return { steps: own, isDirect };
     },
     recordIntention: (target, hasMigratedRows) =>
-      recordIntention(context, lineage, { target, points, hasMigratedRows }),
+      recordIntention(context, lineage, { target, points, hasMigratedRows, undone }),
   };
 }

@@ -1,6 +1,6 @@
 /**
  * Merges one volume into another. The source's changes since the two diverged are applied to the target in
- * one transaction: first its migrations (migration/plan.ts), then its rows, as a changeset of SQLite's session
+ * one transaction: first its schema changes (migration/plan.ts), then its rows, as a changeset of SQLite's session
  * extension. A change on both sides is a conflict unless both made the same change. The policy decides how
  * conflicts are resolved.
  *
@@ -13,7 +13,8 @@
  *    (migration/lost-writes.ts).
  * 5. Columns and rows are matched only by proof or by declaration (identity/identify.ts, by-content.ts). Where
  *    several readings fit, the merge continues only if they all give the same result.
- * 6. A migration that has missed the other side's rows is merged only if the user agrees (migration/missed-rows.ts).
+ * 6. A merge carries no migration that a journal records (migration/versions.ts). Any other schema change meets the
+ *    other side's rows only if the user declares that it is none (migration/missed-rows.ts).
  * 7. A merge is recorded, and the next one starts from it (earlier-merges.ts). Merges into one volume run one at a
  *    time, so that each sees the record of the one before.
  * 8. A migration that both sides have run is not applied again (shared/shared-migrations.ts).
@@ -29,21 +30,14 @@ import type { Declarations } from '../identity/declarations.ts';
 import { openQuestion } from '../identity/identify.ts';
 import { Lineage } from '../lineage.ts';
 import { Conflicts } from '../migration/conflicts.ts';
-import { adviceFor, MissedRowsRefusal, withAdvice } from '../migration/dead-ends.ts';
 import { refuseOrphanedDependents } from '../migration/dependents.ts';
 import { Journals } from '../migration/journals.ts';
-import type { CommitComparer } from '../migration/migrated-rows.ts';
+import type { CommitComparer } from '../migration/migration-commits.ts';
 import { hasRowChanges, type TargetChanges, UndecidedColumn } from '../migration/lost-writes.ts';
-import { MissedRows } from '../migration/missed-rows.ts';
-import { type MergeInputs, type MigrationPlan, planMigration } from '../migration/plan.ts';
+import { MissedRows, MissedRowsRefusal, type Unshared } from '../migration/missed-rows.ts';
+import { droppedTables, type MergeInputs, type MigrationPlan, planMigration } from '../migration/plan.ts';
 import { Projector } from '../migration/projector.ts';
-import {
-  equalNumberWarnings,
-  isSameVersion,
-  presumedJournalWarnings,
-  readVersion,
-  withoutSharedEntries,
-} from '../migration/versions.ts';
+import { isSameVersion, readVersion, requireSameJournals } from '../migration/versions.ts';
 import { readSchema, type SchemaOnSide } from '../schema.ts';
 import type { DiffSide } from '../side.ts';
 import { collectChanges } from './changes.ts';
@@ -56,15 +50,12 @@ export interface MergeRequest extends Partial<Declarations> {
   /** The source, as NAME or NAME@WHEN. Its changes since the base are merged. */
   readonly from: string;
   readonly into: string;
-  /**
-   * The merge base as NAME@WHEN, or null for the last merge or else the point at which the volumes diverged. To
-   * undo a commit, pass that commit as `base` and the point in time before it as `from`.
-   */
+  /** The merge base as NAME@WHEN, or null for the last merge or else the point at which the volumes diverged. */
   readonly base: string | null;
   readonly policy: ConflictPolicy;
   /** If true, the merge runs and reports its outcome, but is rolled back. */
   readonly dryRun: boolean;
-  /** If true, rows that a migration has missed are merged as they are. */
+  /** Declares that no statement which a journal does not record has converted, filled or deleted rows. */
   readonly asIs?: boolean;
   /** The tables in which the application records its migrations, besides those that are known as journals. */
   readonly journals?: readonly string[];
@@ -74,7 +65,7 @@ export interface MergeRequest extends Partial<Declarations> {
 const MAX_ATTEMPTS = 3;
 
 const SHARED_ADVICE =
-  'Both sides have run a migration, and these rows differed afterwards. Pass --policy ours to keep them as the target has them, and to merge the rest. If they are ordinary writes or corrections, pass --as-is instead, which merges all changes to their tables.';
+  'Both sides have run a migration, and these rows differed afterwards. Pass --policy ours to keep them as the target has them, and to merge the rest. Pass --as-is instead if earlier writes to these rows explain the difference, or if user_version records no migration.';
 
 const mutexes = new WeakMap<Engine, KeyedMutex>();
 
@@ -157,8 +148,19 @@ interface OpenedMerge {
 
 async function tryMerge(
   { differences, lineage, history, theirs, sides: given, connection }: OpenedMerge,
-  { into, policy, dryRun, asIs = false, renames = [], drops = [], journals: declared = [] }: MergeRequest,
+  request: MergeRequest,
 ): ReturnType<typeof mergeInTransaction> {
+  const {
+    from,
+    into,
+    policy,
+    dryRun,
+    asIs = false,
+    renames = [],
+    drops = [],
+    journals: declared = [],
+  } = request;
+  const { isUndo } = history;
   let { base } = history;
   const sides = { ...given };
   let movedBase: OpenSide | undefined;
@@ -177,13 +179,12 @@ async function tryMerge(
     yield* differences.comparePoints(lineage, since === 'base' ? base : theirs, ours, table);
   };
   let plan: MigrationPlan | null = null;
-  let advice: string | null = null;
   try {
     // The versions are read first, so a migration that the history lacks outdates the plan.
     const schemaVersion = await schemaVersionOf(sides.target);
     const [target, source] = [await withSchema(sides.target), await withSchema(sides.source)];
     const old = await withSchema(sides.base);
-    const journals = await Journals.read([target, source, old], declared, !asIs);
+    const journals = Journals.of([target, source, old], declared);
     const versions = {
       target: await readVersion(target, journals),
       source: await readVersion(source, journals),
@@ -191,11 +192,10 @@ async function tryMerge(
     };
     const ours = await differences.resolve(into);
     const names = { source: theirs.name, target: into };
-    advice = adviceFor(versions, names);
-    const doubts = asIs ? equalNumberWarnings(versions) : presumedJournalWarnings(versions, journals);
-    const [conflicts, warnings] = [new Conflicts(), new Set(doubts)];
-    const { start, steps, shared, ownChanges } = await findStartingPoint({
-      ...{ history, reader, journals, policy, asIs, conflicts, warnings },
+    if (!isUndo) requireSameJournals(versions, { ...names, source: from });
+    const conflicts = new Conflicts();
+    const { start, unshared, shared, ownChanges } = await findStartingPoint({
+      ...{ history, reader, journals, policy, asIs, conflicts },
       hasDeclarations: renames.length + drops.length > 0,
       states: {
         base: { point: base, version: versions.base },
@@ -203,6 +203,14 @@ async function tryMerge(
         target: { point: ours, version: versions.target },
       },
     });
+    const suspect = async (side: SchemaOnSide): Promise<Unshared | null> => {
+      const table = asIs || isUndo ? undefined : await journals.possibleOne(old, side);
+      return table === undefined ? null : { steps: [], table };
+    };
+    const migrated = {
+      source: (await suspect(source)) ?? unshared.source,
+      target: (await suspect(target)) ?? unshared.target,
+    };
     if (start.point !== base) {
       movedBase = await differences.openSide(start.point);
       [base, sides.base, versions.base] = [start.point, movedBase.side, start.version];
@@ -226,47 +234,47 @@ async function tryMerge(
     }
     const projector = new Projector(plan, sides, policy, new Set(renumbered.keys()));
     const missed = new MissedRows({
-      ...{ plan, sides, versions, names, asIs, reader, journals, steps },
-      isLeftOut: (step, table) => shared?.leavesOut(step, table) === true,
+      ...{ plan, versions, names, isUndo, reader, journals, unshared: migrated },
       targetChanges: (table, projections) => reader.compare(base, ours, table, projections),
     });
-    const compared = new Map([...projector.projections, ...separated.map((name) => [name, null] as const)]);
+    const replaced = droppedTables(plan);
+    // Both journals list the same migrations, and their ids and times would only conflict.
+    const lists = [...source.schema.tables.keys()].filter(
+      (name) => !isUndo && journals.has(name) && !replaced.includes(name),
+    );
+    const skipped = [...separated, ...lists].map((name) => [name, null] as const);
+    const compared = new Map([...projector.projections, ...skipped]);
     const events = ownChanges(reader.compare(base, theirs, null, compared));
     const changes = await collectChanges(
       connection,
-      withoutSharedEntries(missed.watchSource(events), versions, journals),
+      missed.watchSource(events),
       projector,
       policy,
       renumbered,
     );
-    await missed.examine(projector);
+    await missed.examine();
     const outcome = await mergeInTransaction(connection, {
       ...{ sides, plan, projector, changes, policy, dryRun, schemaVersion, untouched, targetChanges },
-      ...{ journals, shared: { conflicts, tables: separated } },
+      shared: { conflicts, tables: separated },
       sourceChanges: (table, projections) => reader.compare(base, theirs, table, projections),
       checkMissedRows: async () => {
         const now = await differences.resolve(into);
-        if (!isSameVersion(versions.target, await readVersion(target, journals))) return null;
-        if (samePoint(now.point, ours.point)) return missed.conclude(null);
-        return missed.conclude(differences.comparePoints(lineage, ours, now, null));
+        if (!isSameVersion(versions.target, await readVersion(target, journals))) return false;
+        if (!samePoint(now.point, ours.point))
+          await missed.conclude(differences.comparePoints(lineage, ours, now, null));
+        return true;
       },
       recordIntention: async () =>
-        history.recordIntention(await differences.resolve(into), missed.hasSourceMigratedRows),
+        history.recordIntention(await differences.resolve(into), !isUndo && unshared.source !== null),
     });
     if (outcome === null) return null;
-    for (const warning of shared?.warnings(outcome.tables.length > 0) ?? []) warnings.add(warning);
-    const nextStep = conflicts.unsettled > 0 ? SHARED_ADVICE : advice;
     return {
       ...outcome,
       migrations: [...(shared?.recognized ?? []), ...outcome.migrations],
-      warnings: [...outcome.warnings, ...warnings],
-      ...(outcome.unsettled > 0 && nextStep !== null && { nextStep }),
+      ...(conflicts.unsettled > 0 && { nextStep: SHARED_ADVICE }),
     };
   } catch (error) {
-    throw withAdvice(
-      withOpenColumn(error instanceof SqlFailure ? asRefusal(error, into) : error, plan),
-      advice,
-    );
+    throw withOpenColumn(error instanceof SqlFailure ? asRefusal(error, into) : error, plan);
   } finally {
     await Promise.all([held?.close(), movedBase?.close()]);
   }

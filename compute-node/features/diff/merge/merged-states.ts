@@ -5,7 +5,7 @@
 import { isTidemarkError } from '../../../../src/base/errors.ts';
 import type { VolumeId } from '../../../../src/log/lsn.ts';
 import type { ReadPoint } from '../../../../src/log/run.ts';
-import type { MergeRecord, MergesValue } from '../../../../src/register/merges.ts';
+import { type MergeRecord, type MergesValue, withoutUndone } from '../../../../src/register/merges.ts';
 import { commonPoint } from '../../../../src/timeline/ancestry.ts';
 import { isVisible, type VisibleStretch } from '../../../../src/timeline/visibility.ts';
 import type { MergeRegisters } from '../../../cluster/io/merge-registers.ts';
@@ -41,9 +41,11 @@ export class MergedStates {
   /** Returns the complete merges that the state has. */
   recordsAt(point: ReadPoint): readonly MergeRecord[] {
     const path = this.#lineage.pathAt(point);
-    return [...new Set([point.volume, ...path.map(({ volume }) => volume)])]
+    const records = [...new Set([point.volume, ...path.map(({ volume }) => volume)])]
       .flatMap((volume) => this.#values.get(volume)?.records ?? [])
-      .filter(({ at, isPending, isPartial }) => !isPending && !isPartial && sees(path, at));
+      .filter(({ at }) => sees(path, at))
+      .sort((a, b) => a.at.lsn - b.at.lsn);
+    return withoutUndone(records).filter(({ isPending, isPartial }) => !isPending && !isPartial);
   }
 
   /** Returns true if the state at `point` has the changes up to `other`. */

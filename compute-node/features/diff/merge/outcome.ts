@@ -33,9 +33,9 @@ export interface MergeOutcome {
   readonly conflictCount: number;
   /** The number of conflicts that the policy cannot resolve. If there are any, nothing is applied. */
   readonly unsettled: number;
-  /** What a user should check after the merge, such as rows that a backfill did not reach. */
+  /** Always empty, because a merge whose result is in doubt is refused. A node of the previous release may send some. */
   readonly warnings: readonly string[];
-  /** Set if conflicts prevent the merge of a migration. It says how to run the migration instead. */
+  /** Set if the conflicts of a migration that both sides have run prevent the merge. */
   readonly nextStep?: string;
   /** True if the merge was recorded, so that the next one between these volumes needs no `base`. */
   readonly isRecorded: boolean;

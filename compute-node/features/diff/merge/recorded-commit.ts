@@ -7,7 +7,7 @@
  */
 import { isTidemarkError } from '../../../../src/base/errors.ts';
 import type { Lsn } from '../../../../src/log/lsn.ts';
-import type { MergeRecord } from '../../../../src/register/merges.ts';
+import { type MergeRecord, undoId } from '../../../../src/register/merges.ts';
 import { SqlFailure } from '../../../engine/api.ts';
 import type { ComputeContext } from '../../../timelines/context.ts';
 import type { ResolvedPoint } from '../../../timelines/point-in-time-resolver.ts';
@@ -31,17 +31,20 @@ export interface Intention {
   readonly target: ResolvedPoint;
   readonly points: readonly MergedPoint[];
   readonly hasMigratedRows: boolean;
+  /** For an undo, the states before and after the commits that it reverts. */
+  readonly undone: readonly [Lsn, Lsn] | null;
 }
 
 export async function recordIntention(
   { directory, random, logger }: ComputeContext,
   lineage: Lineage,
-  { target, points, hasMigratedRows }: Intention,
+  { target, points, hasMigratedRows, undone }: Intention,
 ): Promise<RecordedCommit> {
   if (points.length === 0) return async (commit) => ({ lsn: await commit(), isRecorded: true });
   const { volume, lsn: before } = target.point;
   const [unchanged = target.point] = endsOf(await lineage.pathOf(target));
-  const mergeId = random.id(MERGE_ID_CHARS);
+  const unique = random.id(MERGE_ID_CHARS);
+  const mergeId = undone === null ? unique : undoId(...undone, unique);
   const recordsAt = (at: MergeRecord['at'], isPending: boolean): readonly MergeRecord[] =>
     points.map((point) => ({ ...point, mergeId, at, isPending, hasMigratedRows }));
   const settle = async (records: readonly MergeRecord[]): Promise<boolean> => {

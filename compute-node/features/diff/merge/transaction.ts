@@ -6,7 +6,6 @@ import { foldName } from '../../../engine/sql/names.ts';
 import { sqlSide } from '../engine-side.ts';
 import { Conflicts, type MergeConflict } from '../migration/conflicts.ts';
 import { refuseBrokenDependents, refuseUnindexedForeignKeys } from '../migration/dependents.ts';
-import type { Journals } from '../migration/journals.ts';
 import { hasRowChanges, lostTargetWrites } from '../migration/lost-writes.ts';
 import { Migrator } from '../migration/migrator.ts';
 import type { MigrationPlan } from '../migration/plan.ts';
@@ -26,7 +25,6 @@ import { type VirtualInputs, VirtualTables } from './virtual-tables.ts';
 /** While the merge holds the writer lock, `sides.target` reads the target as it was before the merge. */
 export interface PreparedMerge extends VirtualInputs {
   readonly projector: Projector;
-  readonly journals: Journals;
   /** The conflicts of migrations that both sides have run, and the tables in which their changes were left out. */
   readonly shared: { readonly conflicts: Conflicts; readonly tables: readonly string[] };
   readonly dryRun: boolean;
@@ -34,8 +32,8 @@ export interface PreparedMerge extends VirtualInputs {
   readonly schemaVersion: SqlValue;
   /** The renumbered tables that can be merged by rowid only while the target has not changed them. */
   readonly untouched: readonly string[];
-  /** Returns the warnings about rows that a migration has missed, or null if the target was migrated since the plan. */
-  checkMissedRows(): Promise<readonly string[] | null>;
+  /** Throws if a migration has missed rows. Returns false if the target was migrated since the plan. */
+  checkMissedRows(): Promise<boolean>;
   recordIntention(): Promise<RecordedCommit>;
 }
 
@@ -65,17 +63,11 @@ export async function mergeInTransaction(
     const checked = await keepingAlive(side, async () => {
       for (const name of merge.untouched)
         if (await hasRowChanges(merge.targetChanges('base', name))) return null;
-      const missed = await merge.checkMissedRows();
-      if (missed === null) return null;
-      return [
-        missed,
-        await lostTargetWrites(merge, projector.rewrittenColumns),
-        await VirtualTables.plan(merge),
-        await projector.outdatedBackfills(merge.targetChanges),
-      ] as const;
+      if (!(await merge.checkMissedRows())) return null;
+      return [await lostTargetWrites(merge), await VirtualTables.plan(merge)] as const;
     });
     if (checked === null) return null;
-    const [missed, lost, virtualTables, outdated] = checked;
+    const [lost, virtualTables] = checked;
 
     const migrator = new Migrator(side, plan);
     const ordinary = [...changes.tables.keys()].filter(({ name }) => !changes.shadows.has(name));
@@ -84,7 +76,7 @@ export async function mergeInTransaction(
     const loose =
       plan.changes.length === 0 && !plan.altersTables ? plan.schemas.target : await readSchema(side);
     refuseIncompatibleTables(ordinary, loose.tables, migrator.created, plan.into);
-    const rows = await applyChanges(connection, changes, policy, merge.journals);
+    const rows = await applyChanges(connection, changes, policy);
     for (const shape of loose.tables.values())
       await changes.byContent.get(shape.name)?.apply(sides.base, side, shape);
     const violations = await migrator.afterRows(changes.numbers);
@@ -103,13 +95,12 @@ export async function mergeInTransaction(
     const others = [
       merge.shared.conflicts,
       projector.conflicts,
-      lost.conflicts,
+      lost,
       violations,
       Conflicts.of(orphans.map(danglingConflict), false),
       await findReassigned(side, schema, [...rows.listed, ...merge.shared.conflicts.listed], merge),
     ];
     const ofNumbers = Conflicts.of(numbers.conflicts.map(numberConflict), policy !== 'abort');
-    const warnings = [...missed, ...lost.warnings, ...(await projector.missedBackfills(side)), ...outdated];
     const isDangling = rows.listed.some(({ kind }) => kind === 'foreign-key');
     const dangling = isDangling ? await danglingRows(side) : [];
     const isApplied = !merge.dryRun && [ofNumbers, rows, ...others].every(({ unsettled }) => unsettled === 0);
@@ -135,7 +126,7 @@ export async function mergeInTransaction(
       conflicts: all.flatMap(({ listed }) => listed).map((conflict) => withoutPlaceholders(conflict, plan)),
       conflictCount: all.reduce((sum, { count }) => sum + count, 0),
       unsettled: all.reduce((sum, { unsettled }) => sum + unsettled, 0),
-      warnings,
+      warnings: [],
       isRecorded: committed?.isRecorded ?? false,
       lsn: committed?.lsn ?? null,
     };

@@ -1,8 +1,8 @@
 /**
  * Finds the journals of a merge's volumes. A table is one if a tool uses its name, if a volume has marked it, or if the
- * user says so. It is presumed to be one if both its name and its columns are typical. Weaker signs give a warning.
+ * user says so. Another table with typical signs only makes the merge ask (missed-rows.ts).
  */
-import { isJournalTable } from '../../../../src/base/journal-tables.ts';
+import { isJournalTable, isWrittenByMigrate } from '../../../../src/base/journal-tables.ts';
 import { foldName, quoted } from '../../../engine/sql/names.ts';
 import { hasKeyword } from '../../../engine/sql/syntax.ts';
 import { noSuchTable } from '../missing-table.ts';
@@ -22,55 +22,46 @@ const HISTORY_NAME = /\b(versions?|revisions?|patch(es)?|upgrades?|evolutions|ch
 const SETTINGS_NAME = /meta|config|setting|option|propert|param|pref|\b(info|state|system|kv|key ?values?)\b/;
 const VERSION_KEY = /^version$|migration|\b(schema|db|database|data) ?(version|revision|level)$/;
 
-/** A larger table holds an application's data. The search for migrations reads a journal many times. */
+/** The number of rows that are read of a table that may be a journal. */
 const MAX_ROWS = 2_000;
 
 export class Journals {
-  readonly #certain: ReadonlySet<string>;
-  readonly #presumed: ReadonlySet<string>;
+  readonly #all: ReadonlySet<string>;
+  readonly #own: ReadonlySet<string>;
 
-  private constructor(certain: readonly string[], presumed: readonly string[]) {
-    this.#certain = new Set(certain.map(foldName));
-    this.#presumed = new Set(presumed.map(foldName));
+  private constructor(all: readonly string[], own: readonly string[]) {
+    this.#all = new Set(all.map(foldName));
+    this.#own = new Set(own.map(foldName));
   }
 
   /** Throws BAD_REQUEST if no side has a declared table. */
-  static async read(
-    sides: readonly SchemaOnSide[],
-    declared: readonly string[],
-    mayPresume: boolean,
-  ): Promise<Journals> {
+  static of(sides: readonly SchemaOnSide[], declared: readonly string[]): Journals {
     const names = new Set(sides.flatMap(({ schema }) => [...schema.tables.keys()]));
     const missing = declared.find((name) => ![...names].map(foldName).includes(foldName(name)));
     if (missing !== undefined) throw noSuchTable(missing, names, 'either side');
     const objects = sides.flatMap(({ schema }) => schema.objects);
-    const presumed = new Map<string, boolean>();
-    for (const one of mayPresume ? sides : []) {
-      for (const { name } of standaloneTables(one.schema).filter(looksLikeJournal))
-        presumed.set(name, presumed.get(name) !== false && (await hasAtMost(one, name, MAX_ROWS)));
-    }
     return new Journals(
       [...declared, ...[...names].filter((name) => isJournalTable(name, objects))],
-      [...presumed.keys()].filter((name) => presumed.get(name)),
+      [...declared, ...[...names].filter((name) => isWrittenByMigrate(name, objects))],
     );
   }
 
   has(table: string): boolean {
-    return this.isCertain(table) || this.#presumed.has(foldName(table));
+    return this.#all.has(foldName(table));
   }
 
-  isCertain(table: string): boolean {
-    return this.#certain.has(foldName(table));
+  /** Returns true if it is known or declared that the commit of an entry holds nothing but its migration. */
+  isTrusted(table: string): boolean {
+    return this.#own.has(foldName(table));
   }
 
-  /** Returns the other tables in which a side has changed something that may be the version of its schema. */
-  async possibleOnes(base: SchemaOnSide, side: SchemaOnSide): Promise<readonly string[]> {
-    const found: string[] = [];
+  /** Returns another table in which a side has changed something that may be the version of its schema. */
+  async possibleOne(base: SchemaOnSide, side: SchemaOnSide): Promise<string | undefined> {
     for (const { name } of standaloneTables(side.schema)) {
       const versions = this.has(name) ? '' : await versionsIn(side, name);
-      if (versions !== '' && versions !== (await versionsIn(base, name))) found.push(name);
+      if (versions !== '' && versions !== (await versionsIn(base, name))) return name;
     }
-    return found;
+    return undefined;
   }
 }
 
@@ -91,12 +82,6 @@ export function namingColumns({ columns }: TableShape): readonly string[] {
 
 function standaloneTables({ tables }: Schema): readonly TableShape[] {
   return [...tables.values()].filter(({ isShadow, sql }) => !isShadow && !hasKeyword(sql, 'REFERENCES'));
-}
-
-function looksLikeJournal(table: TableShape): boolean {
-  const [name, columns] = [wordsOf(table.name), table.columns.map((column) => wordsOf(column.name))];
-  if (name === 'version' && columns.length === 1) return true;
-  return JOURNAL_NAME.test(name) && columns.every(isUsualColumn);
 }
 
 function isUsualColumn(words: string): boolean {

@@ -107,19 +107,13 @@ export function unmatchedRows({ name, migratedIn, isRekeyed }: TablePlan): Tidem
   });
 }
 
-/**
- * Checks the target's writes against the source's migrations. The caller must hold the target's writer lock.
- * `rewritten` names, for each table, the columns whose type and values the source changed.
- */
-export async function lostTargetWrites(
-  merge: {
-    readonly plan: MigrationPlan;
-    readonly sides: MergeInputs;
-    readonly policy: ConflictPolicy;
-    readonly targetChanges: TargetChanges;
-  },
-  rewritten: ReadonlyMap<string, ReadonlySet<string>>,
-): Promise<{ readonly conflicts: Conflicts; readonly warnings: readonly string[] }> {
+/** Checks the target's writes against the source's migrations. The caller must hold the target's writer lock. */
+export async function lostTargetWrites(merge: {
+  readonly plan: MigrationPlan;
+  readonly sides: MergeInputs;
+  readonly policy: ConflictPolicy;
+  readonly targetChanges: TargetChanges;
+}): Promise<Conflicts> {
   const { plan, targetChanges } = merge;
   const hasChanges = (since: 'base' | 'source', table: string): Promise<boolean> =>
     hasRowChanges(targetChanges(since, table));
@@ -138,29 +132,21 @@ export async function lostTargetWrites(
   }
   await refuseRevivedRows(plan, merge.sides.base, targetChanges);
   const conflicts = new Conflicts();
-  const warnings: string[] = [];
   for (const table of plan.tables) {
     const { name, migratedIn, key, dropped } = table;
     if (migratedIn === 'both' && key === null && (await hasChanges('source', name)))
       throw unmatchedRows(table);
     if (migratedIn === 'both') await refuseDifferentOpenColumns(table, targetChanges);
-    if (migratedIn !== 'source' || key === null || (dropped.length === 0 && !rewritten.has(name))) continue;
+    if (migratedIn !== 'source' || key === null || dropped.length === 0) continue;
     const check = await DroppedColumns.of(table, merge.sides.base);
     const places = dropped.map((column) => table.shapes.base.columns.indexOf(column));
-    let inserts = 0;
     for await (const event of targetChanges('base', name)) {
       if (event.kind !== 'row') continue;
-      if (event.change.kind === 'insert') inserts += 1;
       for (const conflict of check.conflictsOf(event.change, places))
         conflicts.add(conflict, merge.policy === 'theirs' || isDeclaredDrop(plan, conflict));
     }
-    for (const column of inserts === 0 ? [] : (rewritten.get(name) ?? [])) {
-      warnings.push(
-        `The source changed the type and the values of ${name}.${column}. Only the type changes in the ${rowsText(inserts)} that the target inserted.`,
-      );
-    }
   }
-  return { conflicts, warnings };
+  return conflicts;
 }
 
 /** If both sides renamed a table, all its rows count as new in the source, even those that the target has deleted. */
@@ -214,8 +200,4 @@ async function refuseDifferentOpenColumns(plan: TablePlan, targetChanges: Target
     for (const [column, fates] of plan.openColumns)
       if (differing.some(({ name }) => fates.includes(name))) throw undecidedColumn(plan, column, fates);
   }
-}
-
-export function rowsText(count: number): string {
-  return `${count.toLocaleString('en-US')} ${count === 1 ? 'row' : 'rows'}`;
 }

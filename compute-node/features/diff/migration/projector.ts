@@ -12,15 +12,9 @@ import { defaultOf } from '../defaults.ts';
 import type { DiffEvent, Projections } from '../diff.ts';
 import { type ComparedTable, isSameValue, type RowChange, sizeOfRow } from '../rows.ts';
 import { rowKeyOf, type TableShape } from '../schema.ts';
-import { type DiffSide, queryOne, type Row } from '../side.ts';
+import { queryOne, type Row } from '../side.ts';
 import { Conflicts } from './conflicts.ts';
-import {
-  DroppedColumns,
-  isDeclaredDrop,
-  rowsText,
-  type TargetChanges,
-  unmatchedRows,
-} from './lost-writes.ts';
+import { DroppedColumns, isDeclaredDrop, unmatchedRows } from './lost-writes.ts';
 import type { MergeInputs, MigrationPlan } from './plan.ts';
 import {
   type ColumnPlan,
@@ -56,16 +50,12 @@ export class Projector {
   readonly projections: Projections;
   /** The source's writes to columns that the target dropped. */
   readonly conflicts = new Conflicts();
-  /** For each table, the columns whose type and values the source changed. */
-  readonly rewrittenColumns = new Map<string, Set<string>>();
   readonly #migration: MigrationPlan;
   readonly #plans: ReadonlyMap<string, TablePlan>;
   readonly #sides: MergeInputs;
   readonly #policy: ConflictPolicy;
   readonly #byContent: ReadonlySet<string>;
   readonly #backfilled = { source: new Map<ColumnPlan, boolean>(), target: new Map<ColumnPlan, boolean>() };
-  /** The migrated tables in which the source changed rows, with the number of its updates. */
-  readonly #changed = new Map<TablePlan, number>();
 
   /** `byContent` names the tables in which a rowid does not find the target's row. */
   constructor(
@@ -105,56 +95,10 @@ export class Projector {
     }
   }
 
-  /** Returns a warning for each backfilled column that has rows without a value in the merged table. */
-  async missedBackfills(merged: DiffSide): Promise<readonly string[]> {
-    const warnings: string[] = [];
-    for (const { plan, column, side } of await this.backfills()) {
-      const sql = `SELECT count(*) FROM ${quoted(plan.name)} WHERE ${quoted(column.name)} IS ?1`;
-      const count = Number((await queryOne(merged, sql, [column.initial]))[0]?.[0]);
-      if (count === 0) continue;
-      const value = column.initial === null ? 'is NULL' : 'has its default';
-      warnings.push(
-        `The ${side} backfilled ${plan.name}.${column.name}, but it ${value} in ${rowsText(count)} that the backfill did not see.`,
-      );
-    }
-    return warnings;
-  }
-
-  /** Returns a warning for each backfilled column of a table in which the other side has updated rows. */
-  async outdatedBackfills(targetChanges: TargetChanges): Promise<readonly string[]> {
-    const warnings: string[] = [];
-    for (const { plan, column, side } of await this.backfills()) {
-      let count = side === 'target' ? (this.#changed.get(plan) ?? 0) : 0;
-      if (side === 'source') {
-        for await (const event of targetChanges('base', plan.name))
-          if (event.kind === 'row' && event.change.kind === 'update') count += 1;
-      }
-      if (count === 0) continue;
-      warnings.push(
-        `The ${side} backfilled ${plan.name}.${column.name} without the other side's updates to ${rowsText(count)}.`,
-      );
-    }
-    return warnings;
-  }
-
-  /** Returns the backfilled columns of the tables in which the source changed rows. */
-  async backfills(): Promise<readonly { plan: TablePlan; column: ColumnPlan; side: 'source' | 'target' }[]> {
-    const found = [];
-    for (const plan of this.#changed.keys()) {
-      for (const column of plan.columns) {
-        const side = column.source === null ? 'target' : column.target === null ? 'source' : plan.migratedIn;
-        if (side === 'both' || plan.migratedIn === 'both' || column.isVolatile || column.isOpen) continue;
-        if (await this.#isBackfilled(plan, column, side)) found.push({ plan, column, side });
-      }
-    }
-    return found;
-  }
-
   async #batchFor(name: string): Promise<Batch | null> {
     const plan = this.#plans.get(name);
     if (plan === undefined || (plan.key === null && plan.migratedIn === 'source')) return null;
     if (plan.key === null) throw unmatchedRows(plan);
-    this.#changed.set(plan, 0);
     const dropped = await DroppedColumns.of(plan, this.#sides.base);
     return { plan, table: projectionOf(plan, 'source'), dropped, changes: [], bytes: 0 };
   }
@@ -162,20 +106,12 @@ export class Projector {
   #add(batch: Batch, change: RowChange): void {
     const { plan } = batch;
     const width = plan.columns.length;
-    if (change.kind === 'update') this.#changed.set(plan, (this.#changed.get(plan) ?? 0) + 1);
     if (plan.migratedIn === 'target') {
       const places = plan.dropped.map((_, index) => width + index);
       for (const conflict of batch.dropped.conflictsOf(change, places))
         this.conflicts.add(conflict, this.#policy === 'ours' || isDeclaredDrop(this.#migration, conflict));
     }
     const [before = null, after = null] = [change.before?.slice(0, width), change.after?.slice(0, width)];
-    for (const column of changedColumns(plan, before, after)) {
-      if (!isConverted(plan, column, 'target')) continue;
-      this.rewrittenColumns.set(
-        plan.name,
-        (this.rewrittenColumns.get(plan.name) ?? new Set<string>()).add(column.name),
-      );
-    }
     batch.changes.push({ ...change, before, after });
     batch.bytes += sizeOfRow(after ?? before ?? []);
   }

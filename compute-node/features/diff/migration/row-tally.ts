@@ -43,9 +43,9 @@ export class TableTally {
     return this.isWritten || this.#hasDeletes;
   }
 
-  /** True if no further change of the same diff can make `isWritten` false. */
-  get isSurelyWritten(): boolean {
-    return this.#hasInserts || this.columns.size > 0;
+  /** True if no further change of the same diff can make `isChanged` false. */
+  get isSurelyChanged(): boolean {
+    return this.#hasInserts || this.#hasDeletes || this.columns.size > 0;
   }
 
   /** Returns true if both have inserts, or deletes, or updates of the same column. */
@@ -66,13 +66,6 @@ export class TableTally {
       (this.hasDeletes || !other.hasDeletes) &&
       [...other.columns].every((column) => this.columns.has(column))
     );
-  }
-
-  /** Returns false if the counted changes cannot be the reason for a difference in these columns. */
-  mayHaveCaused({ kind }: RowChange, columns: readonly string[]): boolean {
-    return kind === 'delete'
-      ? this.hasDeletes
-      : this.hasInserts || columns.some((one) => this.columns.has(one));
   }
 
   add(table: ComparedTable, { before, after, hasNullKey }: RowChange, rules: TallyRules): void {

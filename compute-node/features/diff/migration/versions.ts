@@ -1,33 +1,30 @@
 /** Reads how far a database has been migrated: its schema, its `user_version` and the entries of its journals. */
 import { createHash } from 'node:crypto';
+import { TidemarkError } from '../../../../src/base/errors.ts';
 import { quoted } from '../../../engine/sql/names.ts';
 import { isSameSql } from '../definitions.ts';
-import type { DiffEvent } from '../diff.ts';
 import { textOfRow } from '../rows.ts';
 import { type Schema, type SchemaChange, type SchemaOnSide, schemaChanges } from '../schema.ts';
-import { queryOne, type Row } from '../side.ts';
+import { queryOne } from '../side.ts';
 import { type Journals, namingColumns } from './journals.ts';
 import { findObject } from './plan.ts';
-import type { BySide } from './table-plan.ts';
+import type { ByBranch, BySide } from './table-plan.ts';
 
 interface JournalEntry {
   readonly journal: string;
-  /** The migration's checksum or name. Null means that it has only a number, or that the journal is only presumed. */
-  readonly proof: string | null;
-  readonly hasChecksum: boolean;
+  /** The migration's checksum, if the journal has one. */
+  readonly checksum: string | null;
 }
 
 export interface MigrationVersion {
   readonly schema: Schema;
+  readonly journals: Journals;
   readonly userVersion: number;
   /** The migrations that the journals list, by a text that identifies each. */
   readonly entries: ReadonlyMap<string, JournalEntry>;
   /** A text that changes with any value in a journal. */
   readonly journalRows: string;
 }
-
-/** A name or a timestamp, which two authors do not choose by chance as they do the next number. */
-const DISTINCTIVE = /[a-z]{3}|[\da-f]{12}/i;
 
 export async function readVersion(
   { side, schema }: SchemaOnSide,
@@ -43,76 +40,47 @@ export async function readVersion(
     for (const row of await queryOne(side, `SELECT ${columns.map(quoted)} FROM ${quoted(table.name)}`)) {
       const values = naming.map((name) => row[columns.indexOf(name)] ?? null);
       const checksum = row[checksumAt] ?? null;
-      const isNamed = checksum !== null || values.every((value) => DISTINCTIVE.test(String(value)));
-      const proof = isNamed && journals.isCertain(table.name) ? textOfRow([checksum, ...values]) : null;
-      entries.set(entryOf(table.name, values), {
+      entries.set(`${table.name} ${textOfRow(values)}`, {
         journal: table.name,
-        proof,
-        hasChecksum: Boolean(checksum),
+        checksum: checksum ? textOfRow([checksum]) : null,
       });
       hash.update(textOfRow(row));
     }
   }
   const [[userVersion] = []] = await queryOne(side, 'PRAGMA user_version');
-  return { schema, userVersion: Number(userVersion), entries, journalRows: hash.digest('base64') };
+  return { schema, journals, userVersion: Number(userVersion), entries, journalRows: hash.digest('base64') };
 }
 
-function entryOf(journal: string, values: Row): string {
-  return `${journal} ${textOfRow(values)}`;
-}
-
-/** Leaves out the journal rows of migrations that both sides list. Their ids and times would only conflict. */
-export async function* withoutSharedEntries(
-  events: AsyncIterable<DiffEvent>,
-  { base, source, target }: BySide<MigrationVersion>,
-  journals: Journals,
-): AsyncGenerator<DiffEvent> {
-  for await (const event of events) {
-    if (event.kind === 'row' && event.table.shapes[1] !== null && journals.has(event.table.name)) {
-      const { name, columns } = event.table;
-      const places = namingColumns(event.table.shapes[1]).map((column) => columns.indexOf(column));
-      const [removed, added] = [event.change.before, event.change.after].map((row) =>
-        row === null
-          ? undefined
-          : entryOf(
-              name,
-              places.map((at) => row[at] ?? null),
-            ),
-      );
-      // An ordinary table may have several rows with one name.
-      const isRepeated = (entry: string): boolean =>
-        !journals.isCertain(name) && base.entries.has(entry) === source.entries.has(entry);
-      const isAgreed = (entry: string | undefined): boolean =>
-        entry === undefined ||
-        (source.entries.has(entry) === target.entries.has(entry) && !isRepeated(entry));
-      if (removed !== added && isAgreed(removed) && isAgreed(added)) continue;
-    }
-    yield event;
-  }
-}
-
-/** Returns a warning for each table that loses rows to `withoutSharedEntries`, and that may not be a journal. */
-export function presumedJournalWarnings(
-  { base, source, target }: BySide<MigrationVersion>,
-  journals: Journals,
-): readonly string[] {
-  const tables = [...source.entries].flatMap(([entry, { journal }]) =>
-    target.entries.has(entry) && !base.entries.has(entry) && !journals.isCertain(journal) ? [journal] : [],
+/** Throws MERGE_CONFLICT unless the journals of both sides list the same migrations. */
+export function requireSameJournals(versions: BySide<MigrationVersion>, names: ByBranch<string>): void {
+  const lacking = (['target', 'source'] as const).flatMap((side) =>
+    [...versions[side === 'source' ? 'target' : 'source'].entries]
+      .filter(([entry]) => !versions[side].entries.has(entry))
+      .map(([entry, { journal }]) => ({
+        name: names[side],
+        journal,
+        isNew: !versions.base.entries.has(entry),
+      })),
   );
-  return [...new Set(tables)].map(
-    (table) =>
-      `Table '${table}' looks like a journal, so the merge leaves out the source's rows for entries that both sides have added. Pass --journal ${table} if it is one, and --as-is if it is not.`,
+  // Some journals replace their only entry, so the side that lacks the base's entry may be the one that is ahead.
+  const behind = lacking.some(({ isNew }) => isNew) ? lacking.filter(({ isNew }) => isNew) : lacking;
+  if (behind.length === 0) return;
+  const volumes = [...new Set(behind.map(({ name }) => name))];
+  const steps = volumes.map((name) =>
+    name.includes('@')
+      ? `\`tidemark migrate\` on a clone of ${name}, which then takes its place`
+      : `\`tidemark migrate FOLDER ${name}\``,
+  );
+  throw new TidemarkError(
+    'MERGE_CONFLICT',
+    `a merge carries no migration, and journal '${behind[0]?.journal}' lists one that has not run on '${volumes.join("', and one that has not run on '")}'`,
+    { nextStep: `Run ${steps.join(' and ')}. Then merge again, which brings the other changes.` },
   );
 }
 
-/** With `--as-is`, an equal `user_version` does not make a migration shared, although it may stand for one. */
-export function equalNumberWarnings({ base, source, target }: BySide<MigrationVersion>): readonly string[] {
-  const haveRisen = [source, target].every(({ userVersion }) => userVersion > base.userVersion);
-  return haveRisen && source.journalRows === base.journalRows
-    ? [
-        'Both sides have raised user_version. If they have run the same migration, --as-is may repeat its changes.',
-      ]
-    : [];
+/** Returns true if both have the same `user_version` and the same journal entries. */
+export function hasSameRecords(a: MigrationVersion, b: MigrationVersion): boolean {
+  return hasMigrations(a, { from: a, to: { ...b, schema: a.schema } });
 }
 
 export function isSameVersion(a: MigrationVersion, b: MigrationVersion): boolean {
@@ -125,6 +93,7 @@ export function hasMigrations(
   { from, to }: Record<'from' | 'to', MigrationVersion>,
 ): boolean {
   const hasChange = ({ kind, object }: SchemaChange): boolean => {
+    if (version.journals.has(object.table)) return true;
     const own = findObject(version.schema, object);
     return kind === 'dropped' ? own === undefined : own !== undefined && isSameSql(own.sql, object.sql);
   };

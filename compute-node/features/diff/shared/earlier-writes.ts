@@ -4,7 +4,7 @@
  *
  * Invariants
  * 1. A difference that both sides or neither side explains is a conflict.
- * 2. An explanation is no proof, so every change of a run that is left out is reported.
+ * 2. An explanation is no proof, so a run's change is left out only if its commit holds nothing but the migration.
  */
 import type { MergeConflict } from '../migration/conflicts.ts';
 import type { TableTally } from '../migration/row-tally.ts';
@@ -20,10 +20,10 @@ export interface EarlierInputs extends SharedInputs {
   readonly runs: ByBranch<TableTally>;
   /** True if the source's mixed spans may have migrated the table. Otherwise they count as its own writes. */
   readonly isMixed: boolean;
+  readonly isTrusted: boolean;
   readonly hasSameSql: boolean;
   /** Yields the changes that lead from the target to the source, just after their runs. */
   differences(): AsyncIterable<RowDiff>;
-  onLeftOut(): void;
 }
 
 /** Returns the differences that the target must get, by key, or null if the table can only be merged as it is. */
@@ -31,7 +31,7 @@ export async function earlierWrites(
   name: string,
   inputs: EarlierInputs,
 ): Promise<Map<string, RowDiff> | null> {
-  const { changes, runs, isMixed, hasSameSql, states, policy, asIs, conflicts } = inputs;
+  const { changes, runs, isMixed, isTrusted, hasSameSql, states, policy, asIs, conflicts } = inputs;
   const carried = new Map<string, RowDiff>();
   const keys = await changes.source.keysOf(inputs.differences());
   const baseColumns = states.base.version.schema.tables.get(name)?.columns.map((one) => one.name) ?? [];
@@ -70,14 +70,14 @@ export async function earlierWrites(
         change.kind === 'update' && baseColumns.includes(column) && runs[other].columns.has(column);
       return hasSameSql || !isUpdated || (theirs ?? ours)?.columns.includes(column) !== false;
     };
-    if ((kept !== null || (hasSameSql && changes.source.hasOnlyRuns)) && leftOut.every(isExplained)) {
-      if (kept === null || leftOut.length > 0) inputs.onLeftOut();
+    const isLeftOut = kept === null || leftOut.length > 0;
+    const isAllowed = !isLeftOut || ((isTrusted || asIs) && leftOut.every(isExplained));
+    if ((kept !== null || (hasSameSql && changes.source.hasOnlyRuns)) && isAllowed) {
       if (kept === 'source') carry(change);
       continue;
     }
     const isCarried = kept === 'source' && policy === 'theirs';
     if (isCarried) carry(change);
-    else if (asIs && policy !== 'ours') return null;
     conflicts.add(conflict, isCarried || policy === 'ours');
   }
   return carried;

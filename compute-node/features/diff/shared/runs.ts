@@ -6,15 +6,14 @@
  */
 import type { ResolvedPoint } from '../../../timelines/point-in-time-resolver.ts';
 import type { ConflictPolicy } from '../../../engine/api.ts';
-import { tokensOf } from '../../../engine/sql/tokens.ts';
 import type { DiffEvent } from '../diff.ts';
 import type { MarkedStep } from '../identity/history.ts';
 import type { Conflicts } from '../migration/conflicts.ts';
 import type { Journals } from '../migration/journals.ts';
-import type { CommitComparer } from '../migration/migrated-rows.ts';
+import type { CommitComparer } from '../migration/migration-commits.ts';
 import type { Branch, ByBranch, BySide } from '../migration/table-plan.ts';
 import { type MigrationVersion, readVersion } from '../migration/versions.ts';
-import { readSchema, schemaChanges } from '../schema.ts';
+import { readSchema } from '../schema.ts';
 
 export interface State {
   readonly point: ResolvedPoint;
@@ -36,8 +35,8 @@ export interface SideRuns {
 }
 
 export interface SharedRuns extends ByBranch<SideRuns> {
-  /** False if only a number or a schema change says that the migrations are the same. Two authors may choose the same. */
-  readonly isProven: boolean;
+  /** True if the commits of the runs are known to hold nothing but the migrations (journals.ts). */
+  readonly isTrusted: boolean;
   /** True if checksums also prove that no file was edited between the runs. */
   readonly hasSameSql: boolean;
 }
@@ -46,21 +45,16 @@ export interface SharedInputs {
   readonly states: BySide<State>;
   readonly journals: Journals;
   readonly reader: CommitComparer;
-  /** If true, an equal change of the schema or of `user_version` is not enough to make a migration shared. */
+  /** If true, an equal `user_version` is no migration, and a migration treats each row on its own. */
   readonly asIs: boolean;
   readonly policy: ConflictPolicy;
   readonly conflicts: Conflicts;
-  readonly warnings: Set<string>;
 }
-
-export const MAY_REPEAT =
-  "Both sides have changed the schema or run a migration alike, and the source's history does not separate it from other writes. Check that the merged rows do not repeat a migration.";
 
 interface Commit extends Omit<Span, 'kind'> {
   readonly step: MarkedStep;
   /** The journal entries or the `user_version` that the commit has added. */
   readonly labels: readonly string[];
-  readonly schemaLabels: readonly string[];
 }
 
 export async function readState(
@@ -85,21 +79,17 @@ export async function findSharedRuns(
   const source = await divide(inputs, 'source', theirs, ours);
   const target = await divide(inputs, 'target', ours, theirs);
   if (source === null || target === null) return null;
-  const isProven = ({ labels, after }: Commit): boolean =>
-    labels.length > 0 &&
-    labels.every((label) => {
-      const proof = after.version.entries.get(label)?.proof ?? null;
-      return proof !== null && ours.some((one) => one.after.version.entries.get(label)?.proof === proof);
-    });
-  const hasChecksums = ({ labels, after }: Commit): boolean =>
-    labels.every((label) => after.version.entries.get(label)?.hasChecksum);
-  const shared = theirs.filter(({ step }) => source.steps.includes(step));
-  return {
-    source,
-    target,
-    isProven: shared.every(isProven),
-    hasSameSql: shared.every((commit) => isProven(commit) && hasChecksums(commit)),
-  };
+  const entries = theirs
+    .filter(({ step }) => source.steps.includes(step))
+    .flatMap(({ labels, after }) => labels.map((label) => ({ label, ...after.version.entries.get(label) })));
+  const isTrusted = entries.every(
+    ({ journal }) => journal !== undefined && inputs.journals.isTrusted(journal),
+  );
+  const hasSameSql = entries.every(
+    ({ label, checksum }) =>
+      checksum != null && ours.some(({ after }) => after.version.entries.get(label)?.checksum === checksum),
+  );
+  return { source, target, isTrusted, hasSameSql: isTrusted && hasSameSql && entries.length > 0 };
 }
 
 async function readCommits(inputs: SharedInputs, steps: readonly MarkedStep[]): Promise<readonly Commit[]> {
@@ -112,10 +102,7 @@ async function readCommits(inputs: SharedInputs, steps: readonly MarkedStep[]): 
     const known = new Set([base, before.version].flatMap(labelsOf));
     const added = labelsOf(after.version).filter((label) => !known.has(label));
     const entries = added.filter((label) => after.version.entries.has(label));
-    const schemaLabels = schemaChanges(before.version.schema, after.version.schema)
-      .filter(({ object }) => !asIs && !journals.has(object.table))
-      .map(({ kind, object }) => `${kind} ${tokensOf(object.sql).map(({ text }) => text.toLowerCase())}`);
-    commits.push({ step, before, after, schemaLabels, labels: entries.length > 0 || asIs ? entries : added });
+    commits.push({ step, before, after, labels: entries.length > 0 || asIs ? entries : added });
   }
   return commits;
 }
@@ -125,7 +112,7 @@ function labelsOf({ entries, userVersion }: MigrationVersion): readonly string[]
 }
 
 async function divide(
-  { states, reader, journals, warnings }: SharedInputs,
+  { states, reader, journals }: SharedInputs,
   side: Branch,
   commits: readonly Commit[],
   others: readonly Commit[],
@@ -140,7 +127,6 @@ async function divide(
   const isWork = (event: DiffEvent): boolean =>
     (event.kind === 'row' && !journals.has(event.table.name)) ||
     (event.kind === 'schema' && !journals.has(event.change.object.table));
-  const isRow = (event: DiffEvent): boolean => event.kind === 'row' && !event.table.shapes[1]?.isShadow;
   const extend = async (kind: Span['kind'], after: State): Promise<void> => {
     if (kind !== 'run' && !(await differ(end, after, (event) => event.kind !== 'end'))) return;
     const before = spans.at(-1)?.kind === kind ? (spans.pop()?.before ?? end) : end;
@@ -152,11 +138,6 @@ async function divide(
   for (const commit of commits) {
     const { step, before, after, labels } = commit;
     const share = shareOf(commit, commits, others);
-    // An application may send CREATE … IF NOT EXISTS with any write, so that alone shows no migration.
-    if (share !== 'none' && isBareCreation(commit, others) && (await differ(before, after, isRow))) {
-      warnings.add(MAY_REPEAT);
-      continue;
-    }
     const mayBeEntry = labels.length > 0 ? share !== 'none' : last.isShared && isJournalUpdate(commit);
     const isLone = mayBeEntry && !(await differ(before, after, isWork));
     if (isLone && !isOpening(commit, commits)) {
@@ -176,14 +157,6 @@ async function divide(
   if (!(await differ(states.base, end, isWork)) && !end.version.schema.tables.has('_tidemark_migrations'))
     await extend('mixed', states[side]);
   return { spans, end, steps };
-}
-
-/** Returns true if the commit has only added objects to the schema, and neither side has recorded that. */
-function isBareCreation({ labels, schemaLabels }: Commit, others: readonly Commit[]): boolean {
-  const recorded = others.flatMap((other) => (other.labels.length > 0 ? other.schemaLabels : []));
-  return (
-    labels.length === 0 && schemaLabels.every((one) => one.startsWith('created') && !recorded.includes(one))
-  );
 }
 
 /** Some tools add an entry before a migration, and mark it as finished afterwards. */
@@ -210,11 +183,7 @@ function shareOf(commit: Commit, own: readonly Commit[], others: readonly Commit
     own
       .slice(own.indexOf(commit))
       .some(({ labels, after }) => labels.some(isListed) && !labelsOf(after.version).includes(label));
-  const isMade = (label: string): boolean => others.some(({ schemaLabels }) => schemaLabels.includes(label));
   const listed = commit.labels.map((label) => isListed(label) || isPassed(label));
-  const made = commit.schemaLabels.map(isMade);
-  const shared = listed.length > 0 ? listed : made;
-  if (shared.includes(true)) return shared.includes(false) ? 'some' : 'all';
-  // One side may have run the statements by hand, or under another name.
-  return made.includes(true) ? 'some' : 'none';
+  if (!listed.includes(true)) return 'none';
+  return listed.includes(false) ? 'some' : 'all';
 }

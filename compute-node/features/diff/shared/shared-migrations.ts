@@ -7,14 +7,13 @@
  * Invariants
  * 1. The target keeps the result of its own run, except in rows that stem from the source's own writes.
  * 2. Each of the source's own writes is merged, is a conflict, or makes the merge fail.
- * 3. A change in a run is left out silently only if the other side's run was observed to have the same result.
+ * 3. A change in a run is left out only if the other side's run had the same result, or ran the same migration alone.
  */
 import { TidemarkError } from '../../../../src/base/errors.ts';
-import { isInternalName } from '../../../engine/sql/names.ts';
+import { isInternalName, isSameName } from '../../../engine/sql/names.ts';
 import { isVirtual } from '../../../engine/sql/virtual-table-definition.ts';
 import { isSameSql } from '../definitions.ts';
 import type { DiffEvent } from '../diff.ts';
-import type { MarkedStep } from '../identity/history.ts';
 import { hasRowChanges } from '../migration/lost-writes.ts';
 import { findObject, type MigrationPlan } from '../migration/plan.ts';
 import type { TableTally } from '../migration/row-tally.ts';
@@ -22,8 +21,8 @@ import { type Branch, type ByBranch, projectionOf, type TablePlan } from '../mig
 import { indexedTablesOf, shadowsOf } from '../migration/virtual-tables.ts';
 import { schemaChanges } from '../schema.ts';
 import { earlierWrites, withEarlierWrites } from './earlier-writes.ts';
-import { MAY_REPEAT, type SharedInputs, type SharedRuns, type State } from './runs.ts';
-import { changedColumns, type RowDiff, rowsOf, SpanChanges } from './span-changes.ts';
+import type { SharedInputs, SharedRuns, State } from './runs.ts';
+import { type RowDiff, rowsOf, SpanChanges } from './span-changes.ts';
 import { UnmatchedRows } from './unmatched-rows.ts';
 
 export class SharedMigrations {
@@ -32,8 +31,6 @@ export class SharedMigrations {
   readonly #changes: ByBranch<SpanChanges>;
   readonly #unmatched: UnmatchedRows;
   readonly #earlier = new Map<string, Map<string, RowDiff>>();
-  /** The tables in which a run's change is not in the result, without a conflict. */
-  readonly #leftOut = new Set<string>();
   #isSkipped = false;
 
   constructor(inputs: SharedInputs, runs: SharedRuns) {
@@ -57,56 +54,16 @@ export class SharedMigrations {
       : [];
   }
 
-  /** Without a journal or a version, the statements of a migration may be in any commit. */
-  get #isRecorded(): boolean {
-    const [before, after] = [this.#inputs.states.base.version, this.#runs.source.end.version];
-    return before.journalRows !== after.journalRows || before.userVersion !== after.userVersion;
-  }
-
-  warnings(carriesRows: boolean): readonly string[] {
-    const { source, target } = this.#runs;
-    const [ours, theirs] = [this.#endOf('target'), this.#endOf('source')];
-    const tables = [...this.#leftOut].map((name) => `'${name}'`).join(', ');
-    return [
-      tables !== '' &&
-        `Both sides have run a migration, with different results in ${tables}. Each such row stays as the side that had written it before has it, or else as the target has it. Any other write to it in the migration's transaction is left out. \`tidemark diff ${ours} ${theirs}\` shows the rows.${this.#runs.isProven ? '' : ' If those commits were ordinary writes, merge with --as-is.'}`,
-      ((carriesRows && !this.#isRecorded) || source.spans.some(({ kind }) => kind === 'mixed')) && MAY_REPEAT,
-      this.#earlier.size > 0 &&
-        [source, target].every(({ spans }) => spans.some(({ kind }) => kind !== 'run')) &&
-        "Both sides wrote rows before they ran the same migration. If it computes values from several rows, each run has missed the other side's.",
-    ].filter((warning) => warning !== false);
-  }
-
-  /** Returns true if the merge does not carry what the commit did to the table. */
-  leavesOut(step: MarkedStep, table: string): boolean {
-    const { source, target } = this.#runs;
-    return (this.#isSkipped || this.#earlier.has(table)) && [...source.steps, ...target.steps].includes(step);
-  }
-
   /** Returns the source's state after its runs, if the merge can start there. Otherwise call `separate`. */
   async skip(): Promise<State | null> {
-    const { source, target } = this.#changes;
+    const { source } = this.#changes;
     if (!source.hasOnlyRuns || !this.#hasTargetSchemaChanges()) return null;
     const candidates = await source.candidates();
     if (await this.#differOutsideTables(candidates)) return null;
-    const migrated = new Map<string, ByBranch<TableTally>>();
     for (const table of this.#ordinary(candidates)) {
       const runs = await this.#tallies('run', table);
-      if (!runs.source.isChanged) continue;
-      if (!this.#isAlike(runs.source, [runs.target, await target.tally('mixed', table, null)])) return null;
-      migrated.set(table, runs);
-    }
-    const hasEntries =
-      this.#runs.source.end.version.journalRows !== this.#inputs.states.base.version.journalRows;
-    if (migrated.size === 0 && !hasEntries) return null;
-    for (const [table, runs] of migrated) {
-      if (this.#runs.hasSameSql && runs.target.covers(runs.source)) {
-        // Nothing shows an additional write, but a random value may hide one.
-        for await (const { table: compared, change } of this.#differences(table)) {
-          if (runs.source.mayHaveCaused(change, changedColumns(compared, change))) this.#leftOut.add(table);
-          if (this.#leftOut.has(table)) break;
-        }
-      } else if ((await this.#earlierWrites(table, runs)) === null) return null;
+      if (!runs.source.isChanged || (this.#runs.hasSameSql && runs.target.covers(runs.source))) continue;
+      if ((await this.#earlierWrites(table, runs)) === null) return null;
     }
     this.#isSkipped = true;
     return this.#runs.source.end;
@@ -115,7 +72,7 @@ export class SharedMigrations {
   /** Separates the source's own writes from its runs, in each table that the migrations have changed. */
   async separate(plan: MigrationPlan): Promise<void> {
     const { source, target } = this.#changes;
-    this.#leftOut.clear();
+    const { asIs } = this.#inputs;
     for (const table of this.#ordinary([...(await source.candidates()), ...(await target.candidates())])) {
       if (!plan.schemas.source.tables.has(table)) continue;
       const planned = plan.tables.find(({ name }) => name === table);
@@ -125,21 +82,54 @@ export class SharedMigrations {
       const mixed = await this.#tallies('mixed', table, planned);
       const mayBeMigrated =
         runs.source.isChanged || runs.target.isChanged || (mixed.source.isChanged && mixed.target.isChanged);
-      if (!mayBeMigrated || !this.#isAlike(runs.source, [runs.target, mixed.target])) continue;
-      // If only the target's commit has changed a table that was the same on both sides, it has run other statements.
-      const isTargetsAlone = !this.#runs.isProven && !runs.source.isChanged && !mixed.source.isChanged;
-      if (isTargetsAlone && target.hasOnlyRuns && (await source.written('own', table)).size === 0) continue;
+      // One side's changes are its own writes, unless the other side may have run the migration on other rows.
+      const isOpen =
+        (mixed.source.isChanged && this.#hasMixed('target')) ||
+        (mixed.target.isChanged && (this.#hasMixed('source') || !plan.schemas.base.tables.has(table)));
+      if (!asIs && (mayBeMigrated || isOpen))
+        await this.#refuseSplitInputs(table, runs.source.hasDeletes || runs.target.hasDeletes);
+      if (!mayBeMigrated) continue;
       const isMixed = mixed.target.isChanged || mixed.source.resembles(runs.target);
       const earlier = this.#isComparable(table, planned)
         ? await this.#earlierWrites(table, runs, isMixed)
         : null;
-      if (earlier === null && !this.#inputs.asIs) throw this.#inseparable(table);
-      if (earlier === null) {
-        this.#leftOut.delete(table);
-        this.#inputs.warnings.add(MAY_REPEAT);
-      } else this.#earlier.set(table, earlier);
+      if (earlier !== null) this.#earlier.set(table, earlier);
+      else if (!asIs) throw this.#inseparable(table);
       await this.#unmatched.match(table, earlier?.keys());
     }
+  }
+
+  /** Refuses if each run has seen only its own side's part of the rows from which it may have computed the table. */
+  async #refuseSplitInputs(table: string, hasDeletes: boolean): Promise<void> {
+    const { source, target } = this.#changes;
+    if (source.hasOnlyRuns || target.hasOnlyRuns) return;
+    const { schema } = this.#inputs.states.source.version;
+    const related = schema.foreignKeys.flatMap(({ child, parent }) =>
+      child === table ? parent : isSameName(parent, table) ? child : [],
+    );
+    // A run that deletes rows may have compared them with each other, and a new table may be filled from any other.
+    const { tables } = this.#inputs.states.base.version.schema;
+    const others = this.#ordinary(tables.keys()).filter(
+      (name) =>
+        !tables.has(table) || related.some((one) => isSameName(one, name)) || (hasDeletes && name === table),
+    );
+    const writtenBy = async (side: SpanChanges): Promise<readonly string[]> => {
+      const written: string[] = [];
+      for (const name of [table, ...others])
+        for (const kind of ['own', 'mixed'] as const)
+          if ((await side.written(kind, name)).size > 0) written.push(name);
+      return written;
+    };
+    const [theirs, ours] = [await writtenBy(source), await writtenBy(target)];
+    const input = others.find((name) => theirs.includes(name) || ours.includes(name));
+    if (input === undefined || theirs.length === 0 || ours.length === 0) return;
+    throw new TidemarkError(
+      'MERGE_CONFLICT',
+      `both sides wrote rows before they ran a migration, which changed table '${table}' and may have read '${input}'`,
+      {
+        nextStep: `If it treats each row on its own, pass --as-is. Otherwise neither run has seen all rows: merge only what was written afterwards, with --base ${this.#endOf('source')}, and repeat the earlier writes.`,
+      },
+    );
   }
 
   /** Completes the source's changes to all other tables than `tables`. */
@@ -161,10 +151,10 @@ export class SharedMigrations {
     runs: ByBranch<TableTally>,
     isMixed = false,
   ): ReturnType<typeof earlierWrites> {
+    const { isTrusted, hasSameSql } = this.#runs;
     return earlierWrites(table, {
-      ...{ ...this.#inputs, runs, isMixed, hasSameSql: this.#runs.hasSameSql, changes: this.#changes },
+      ...{ ...this.#inputs, runs, isMixed, isTrusted, hasSameSql, changes: this.#changes },
       differences: () => this.#differences(table),
-      onLeftOut: () => this.#leftOut.add(table),
     });
   }
 
@@ -172,6 +162,10 @@ export class SharedMigrations {
     return rowsOf(
       this.#inputs.reader.compare(this.#runs.target.end.point, this.#runs.source.end.point, table),
     );
+  }
+
+  #hasMixed(side: Branch): boolean {
+    return this.#runs[side].spans.some(({ kind }) => kind === 'mixed');
   }
 
   #endOf(side: Branch): string {
@@ -199,13 +193,6 @@ export class SharedMigrations {
     return { source: await of('source'), target: await of('target') };
   }
 
-  /** Two runs of one migration make the same kinds of changes, unless they began with different rows. */
-  #isAlike(source: TableTally, targets: readonly TableTally[]): boolean {
-    if (this.#runs.isProven && !(this.#changes.source.hasOnlyRuns && this.#changes.target.hasOnlyRuns))
-      return true;
-    return !source.isChanged || targets.some((target) => source.resembles(target));
-  }
-
   /** Returns true if the source's runs left another `user_version`, or other rows in a virtual table that is no index. */
   async #differOutsideTables(changed: ReadonlySet<string>): Promise<boolean> {
     const { states } = this.#inputs;
@@ -216,9 +203,9 @@ export class SharedMigrations {
       (one) => isVirtual(one) && indexedTablesOf(schema, one).length === 0,
     ))
       for (const { name } of shadowsOf(schema, table.name))
-        if (changed.has(name) && (await hasRowChanges(this.#differences(name))))
-          this.#leftOut.add(table.name);
-    return this.#leftOut.size > 0 && !this.#mayDiffer;
+        if (!this.#mayDiffer && changed.has(name) && (await hasRowChanges(this.#differences(name))))
+          return true;
+    return false;
   }
 
   #hasTargetSchemaChanges(): boolean {
@@ -252,7 +239,7 @@ export class SharedMigrations {
       'MERGE_CONFLICT',
       `both sides have run a migration, and its changes to table '${table}' cannot be told from the other writes of '${name}'`,
       {
-        nextStep: `To merge only what was written after it, pass --base ${this.#endOf('source')}. To merge all changes to that table, including any of the migration, pass --as-is.`,
+        nextStep: `To merge only what was written after it, pass --base ${this.#endOf('source')}. If the migration changed no rows of that table, pass --as-is, which merges all changes to it.`,
       },
     );
   }

@@ -4,7 +4,7 @@ import { TidemarkError } from '../../../../src/base/errors.ts';
 import { MIB, sizeText } from '../../../../src/base/limits.ts';
 import { isSameName } from '../../../engine/sql/names.ts';
 import type { DiffEvent } from '../diff.ts';
-import { type CommitComparer, compareByName } from '../migration/migrated-rows.ts';
+import { type CommitComparer, compareByName } from '../migration/migration-commits.ts';
 import { TableTally } from '../migration/row-tally.ts';
 import { type ComparedTable, isSameValue, type RowChange, textOfRow } from '../rows.ts';
 import type { Schema } from '../schema.ts';

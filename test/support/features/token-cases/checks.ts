@@ -216,7 +216,10 @@ export const CHECKS: Cases = {
     );
     const request = { from: 'main@-1s', select: 'SELECT * FROM t', overwrite: true, dryRun: false, tenant };
     const resolve = () => assert.fail('the restore goes on in the next volume');
-    assert.equal(await outcomeOf(() => restoreRows({ context, resolve } as never, request)), 'UNAUTHORIZED');
+    assert.equal(
+      await outcomeOf(() => restoreRows({ context, resolve } as never, request, async () => null)),
+      'UNAUTHORIZED',
+    );
   },
 
   async 'the next tenant does not export a volume whose primary missed its drop'() {

@@ -59,7 +59,6 @@ function scripted({
       volumeName: 'main',
       cursor: cursorAt(1),
       tables: null,
-      mustTablesExist: false,
       format,
     },
     isNet: false,

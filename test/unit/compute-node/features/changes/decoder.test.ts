@@ -422,8 +422,8 @@ describe('records', () => {
     expect(changesOf("INSERT INTO f VALUES ('two')", ['f_content'])).toMatchObject([
       { after: { id: 2, c0: 'two' } },
     ]);
-    expect(() => volume.stream({ tables: ['f'], mustTablesExist: true })).toThrow(/stores no rows/);
-    expect(() => volume.stream({ tables: ['g_content'], mustTablesExist: true })).toThrow(
+    expect(() => volume.stream({ tables: ['f'], requiredTables: ['f'] })).toThrow(/stores no rows/);
+    expect(() => volume.stream({ tables: ['g_content'], requiredTables: ['g_content'] })).toThrow(
       /no table 'g_content'/,
     );
   });

@@ -1,7 +1,8 @@
 /** Tests diffs of tables whose schema changed, and of rows with unusual keys. */
+import { Readable } from 'node:stream';
 import { isDeepStrictEqual } from 'node:util';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { ChangesetWriter } from '../../../../../compute-node/features/diff/changeset.ts';
+import { ChangesetWriter, changesetOf } from '../../../../../compute-node/features/diff/changeset.ts';
 import { type DiffEvent, diff } from '../../../../../compute-node/features/diff/diff.ts';
 import { diffEventToJson } from '../../../../../compute-node/features/diff/json.ts';
 import type { DiffSide, Row } from '../../../../../compute-node/features/diff/side.ts';
@@ -187,9 +188,7 @@ describe('rows', () => {
       ['update', [null, 1n], 'y', 'y!'],
       ['update', [2n, 2n], 'z', 'z!'],
     ]);
-    const writer = new ChangesetWriter();
-    for (const event of events) if (event.kind === 'row') writer.add(event.table, event.change);
-    expect(writer.leftOut).toBe(2);
+    await expect(changesetOf(Readable.from(events))).rejects.toThrow(/table 't'.*primary key is NULL/);
   });
 
   test('have no generated columns, and keep integers, reals and texts apart', async () => {
@@ -299,16 +298,22 @@ describe('a changeset', () => {
   const BEFORE =
     "CREATE TABLE t (id INTEGER PRIMARY KEY, a, b UNIQUE); INSERT INTO t VALUES (1, 'a', 'b'), (2, 'c', 'd')";
 
-  test('omits what SQLite would skip: rows without a key in a table with a column named _rowid_', async () => {
+  test('refuses what SQLite would skip: rows without a key in a table with a column named _rowid_', async () => {
     const events = await eventsOf(
       "CREATE TABLE t (a, _rowid_); INSERT INTO t VALUES (1, 'x')",
       "UPDATE t SET a = 2; INSERT INTO t VALUES (3, 'y')",
     );
-    const writer = new ChangesetWriter();
-    for (const event of events) if (event.kind === 'row') writer.add(event.table, event.change);
-    expect(writer.leftOut).toBe(2);
-    expect(writer.firstLeftOut).toMatchObject({ table: 't' });
-    expect(writer.bytes()).toHaveLength(0);
+    await expect(changesetOf(Readable.from(events))).rejects.toThrow(/table 't'.*named _rowid_/);
+  });
+
+  test.each([
+    ['ALTER TABLE t ADD c', "table 't' was altered"],
+    ['DROP TABLE t', "table 't' was dropped"],
+    ['CREATE INDEX i ON t (a)', "index 'i' was created"],
+    ['PRAGMA user_version = 2', 'user_version differs'],
+  ])('refuses to leave out %s', async (sql, message) => {
+    const events = await eventsOf(BEFORE, `UPDATE t SET a = 1; ${sql}`);
+    await expect(changesetOf(Readable.from(events))).rejects.toThrow(message);
   });
 
   test('is refused once it is large, if the node has no memory left', async () => {

@@ -1,6 +1,6 @@
 /** Merges of rows that no key identifies. */
 import { describe, expect, it } from 'vitest';
-import { branchesOf, expectRejected, lines, rebuild } from './merge-cases.ts';
+import { branchesAsIs, expectRejected, lines, rebuild } from './merge-cases.ts';
 
 describe.each([
   ['VACUUM', 'VACUUM'],
@@ -13,7 +13,7 @@ describe.each([
   const OWN = `DELETE FROM t WHERE name = 'a'; ${renumber}; UPDATE t SET done = 2 WHERE name = 'd'`;
 
   it('gets each side’s changes in the right rows, also when merged twice', async () => {
-    for (const branches of [await branchesOf(BASE, OWN, WRITES), await branchesOf(BASE, WRITES, OWN)]) {
+    for (const branches of [await branchesAsIs(BASE, OWN, WRITES), await branchesAsIs(BASE, WRITES, OWN)]) {
       for (const _round of [1, 2]) {
         expect(await branches.merge()).toMatchObject({ applied: true, conflicts: [] });
         expect(lines(branches)).toEqual(['b|1', 'c|0', 'd|2', 'e|0']);
@@ -26,12 +26,12 @@ describe.each([
     "UPDATE t SET done = 1 WHERE name = 'd'",
     "DELETE FROM t WHERE name = 'd'",
   ])('is refused if both sides changed a row: %s', async (write) => {
-    await expectRejected(await branchesOf(BASE, OWN, write), /cannot be matched/);
-    await expectRejected(await branchesOf(BASE, write, OWN), /cannot be matched/);
+    await expectRejected(await branchesAsIs(BASE, OWN, write), /cannot be matched/);
+    await expectRejected(await branchesAsIs(BASE, write, OWN), /cannot be matched/);
   });
 
   it('has the source’s rowids if the target has not changed it', async () => {
-    const branches = await branchesOf(BASE, OWN);
+    const branches = await branchesAsIs(BASE, OWN);
     await branches.merge();
     expect(branches.target.rows('SELECT rowid, * FROM t')).toEqual(
       branches.source.rows('SELECT rowid, * FROM t'),
@@ -39,9 +39,9 @@ describe.each([
   });
 
   it('is planned again if the target changes it just before the merge', async () => {
-    const written = await branchesOf(BASE, renumber);
+    const written = await branchesAsIs(BASE, renumber);
     written.racingSql = "UPDATE t SET done = 1 WHERE name = 'b'";
-    const renumbered = await branchesOf(BASE, "UPDATE t SET done = 1 WHERE name = 'b'");
+    const renumbered = await branchesAsIs(BASE, "UPDATE t SET done = 1 WHERE name = 'b'");
     renumbered.racingSql = renumber;
     for (const branches of [written, renumbered]) {
       expect(await branches.merge()).toMatchObject({ applied: true });
@@ -51,7 +51,7 @@ describe.each([
 
   it('fires no trigger, and keeps it', async () => {
     const trigger = `CREATE TABLE log (name); CREATE TRIGGER g AFTER INSERT ON t BEGIN INSERT INTO log VALUES (new.name); END`;
-    const branches = await branchesOf(BASE, "INSERT INTO t VALUES ('e', 0)", `${renumber}; ${trigger}`);
+    const branches = await branchesAsIs(BASE, "INSERT INTO t VALUES ('e', 0)", `${renumber}; ${trigger}`);
     expect(await branches.merge()).toMatchObject({ applied: true });
     branches.target.run("INSERT INTO t VALUES ('f', 0)");
     expect(lines(branches, 'SELECT * FROM log')).toEqual(['f']);
@@ -64,8 +64,8 @@ it('does not combine one side’s update with another row that has inherited its
     "UPDATE t SET b = 99 WHERE a = 'g'",
     "DELETE FROM t WHERE a = 'g'; INSERT INTO t VALUES ('new', 4)",
   ];
-  expect(await (await branchesOf(base, replace, update)).merge()).toMatchObject({ applied: false });
-  const branches = await branchesOf(base, update, replace);
+  expect(await (await branchesAsIs(base, replace, update)).merge()).toMatchObject({ applied: false });
+  const branches = await branchesAsIs(base, update, replace);
   expect(await branches.merge()).toMatchObject({ applied: false });
   await branches.merge('theirs');
   expect(lines(branches)).toEqual(['f|3', 'g|99']);
@@ -78,7 +78,7 @@ describe('rows with NULL in their key', () => {
   const HASHES = 'SELECT hash FROM t ORDER BY 1';
 
   it('are merged from both sides, and the same row counts once', async () => {
-    const branches = await branchesOf(
+    const branches = await branchesAsIs(
       BASE,
       `${add('both')}; ${add('source')}`,
       `${add('both')}; ${add('target')}`,
@@ -91,9 +91,9 @@ describe('rows with NULL in their key', () => {
 
   it('are updated unless the target has changed them', async () => {
     const update = (hash: string): string => `UPDATE t SET hash = '${hash}' WHERE id IS NULL`;
-    const branches = await branchesOf(BASE, update('new'), "INSERT INTO t VALUES (2, 'other')");
+    const branches = await branchesAsIs(BASE, update('new'), "INSERT INTO t VALUES (2, 'other')");
     expect(await branches.merge()).toMatchObject({ applied: true });
     expect(lines(branches, HASHES)).toEqual(['keyed', 'new', 'other']);
-    await expectRejected(await branchesOf(BASE, update('new'), update('own')), /NULL in their primary key/);
+    await expectRejected(await branchesAsIs(BASE, update('new'), update('own')), /NULL in their primary key/);
   });
 });

@@ -12,6 +12,11 @@ export async function branchesOf(base: string, source: string, target = ''): Pro
   return branches;
 }
 
+/** Returns branches whose merges declare that the schema changes are no migration. */
+export async function branchesAsIs(base: string, source: string, target = ''): Promise<Branches> {
+  return Object.assign(await branchesOf(base, source, target), { asIs: true });
+}
+
 export const lines = ({ target }: Branches, sql = 'SELECT * FROM t ORDER BY 1'): string[] =>
   target.rows(sql).map((row) => row.join('|'));
 

@@ -1,7 +1,7 @@
 /** A merge does not apply a migration that both sides have run, and loses none of the writes around it. */
 import { describe, expect, it } from 'vitest';
 import { type Branches, contentsOf, databaseFrom } from '../../../../support/features/plain-merge.ts';
-import { branchesOf, expectRejected, lines, rebuild } from './merge-cases.ts';
+import { branchesAsIs, branchesOf, expectRejected, lines, rebuild } from './merge-cases.ts';
 
 const COLUMNS = 'id INTEGER PRIMARY KEY, name TEXT, mail INTEGER';
 const TABLES = `CREATE TABLE t (${COLUMNS}); INSERT INTO t VALUES (1, 'a', 0), (2, 'b', 0), (3, 'c', 1);
@@ -49,7 +49,15 @@ describe.each([
     const scripts = [a, b].map((writes) => writes.join(`; ${run(sql)};`));
     for (const [source, target] of [scripts, scripts.toReversed()]) {
       const branches = await branchesOf(BASE, source!, target);
-      expect(await branches.merge()).toMatchObject({ applied: true, conflictCount: 0 });
+      // If both sides wrote before, the migration may have needed the rows of both.
+      const outcome = await branches.merge().catch((error: Error) => {
+        expect([error.message, a[0] && b[0]]).toEqual([
+          expect.stringMatching(/may have read/),
+          expect.stringMatching(/./),
+        ]);
+        return branches.merge('abort', false, { asIs: true });
+      });
+      expect(outcome).toMatchObject({ applied: true, conflictCount: 0 });
       expect(contentsOf(branches.target)).toEqual(expected);
       expect(lines(branches, 'SELECT name FROM _tidemark_migrations')).toEqual(['one']);
     }
@@ -79,10 +87,34 @@ it("does not discard a change that has no counterpart in the target's run", asyn
   expect(await branches.merge()).toMatchObject({ applied: false, conflicts: [{ table: 'note' }] });
 });
 
-it('warns if only a schema change shows the migration', async () => {
+it('refuses if only a schema change shows the migration, and both sides have changed rows', async () => {
   const migration = `CREATE INDEX i ON t (name); ${VOUCHERS}`;
-  const { warnings } = await (await branchesOf(BASE, migration, migration)).merge();
-  expect(warnings).toEqual([expect.stringContaining('does not separate it from other writes')]);
+  await expectRejected(await branchesOf(BASE, migration, migration), /no journal tells a migration/);
+  const branches = await branchesOf(
+    BASE,
+    `CREATE INDEX i ON t (name); ${NOTE}`,
+    'CREATE INDEX i ON t (name)',
+  );
+  expect(await branches.merge()).toMatchObject({ applied: true, tables: [{ table: 'note' }] });
+});
+
+it('refuses a schema change without a record beside a shared migration', async () => {
+  const source = `${run(INVERT)}; ALTER TABLE t ADD x; UPDATE t SET x = 1 WHERE id = 9`;
+  await expectRejected(await branchesOf(BASE, source, `${add(9)}; ${run(INVERT)}`), /has missed the rows/);
+});
+
+it("refuses if each run has counted only its own side's rows", async () => {
+  const count = run('UPDATE t SET mail = (SELECT count(*) FROM voucher WHERE owner = t.id)');
+  const [source, target] = ['a', 'b'].map((id) => `INSERT INTO voucher VALUES ('${id}', 1, 5); ${count}`);
+  await expectRejected(
+    await branchesOf(BASE, source!, target),
+    /changed table 't' and may have read 'voucher'/,
+  );
+});
+
+it('refuses if only the target filled a table outside a transaction, from rows that the source had deleted', async () => {
+  const fill = `CREATE TABLE copy (id PRIMARY KEY); INSERT INTO copy SELECT id FROM t WHERE mail; ${entry()}`;
+  await expectRejected(await branchesOf(BASE, `DELETE FROM t WHERE id = 3; ${fill}`, fill), /table 'copy'/);
 });
 
 describe('rows with other keys in each run', () => {
@@ -93,7 +125,6 @@ describe('rows with other keys in each run', () => {
       const before = lines(branches, 'SELECT * FROM voucher');
       expect(await branches.merge(policy)).toMatchObject({
         applied: true,
-        warnings: [expect.stringMatching(/different results in 'voucher'.*tidemark diff/)],
         tables: [{ table: 'note' }],
       });
       expect(lines(branches, 'SELECT * FROM voucher')).toEqual(before);
@@ -101,7 +132,7 @@ describe('rows with other keys in each run', () => {
   );
 
   it('need a policy if the source had written before', async () => {
-    const branches = await branchesOf(BASE, `${add(8)}; ${run(VOUCHERS)}`, `${add(9)}; ${run(VOUCHERS)}`);
+    const branches = await branchesAsIs(BASE, `${add(8)}; ${run(VOUCHERS)}`, `${add(9)}; ${run(VOUCHERS)}`);
     const nextStep = expect.stringContaining('--policy ours');
     expect(await branches.merge('theirs')).toMatchObject({ applied: false, nextStep });
     expect(await branches.merge('ours')).toMatchObject({ applied: true });
@@ -136,7 +167,7 @@ describe('a row that both sides wrote before the migration', () => {
     'is a conflict otherwise, and keeps its children: %s',
     async (sql) => {
       const target = `INSERT INTO t VALUES (8, 'other', 1); ${run(sql)}`;
-      const branches = await branchesOf(
+      const branches = await branchesAsIs(
         BASE,
         `${add(8)}; INSERT INTO voucher VALUES ('v', 8, 1); ${run(sql)}`,
         target,
@@ -154,27 +185,15 @@ describe('a row that both sides wrote before the migration', () => {
 describe('several migrations', () => {
   const source = `${run(VOUCHERS)}; ${run(INVERT, 'two')}`;
 
-  it('are carried as far as the target lacks them', async () => {
-    const branches = await branchesOf(BASE, source, `${NOTE}; ${run(VOUCHERS)}`);
-    await branches.merge();
-    expect([owners(branches), flags(branches)]).toEqual(['1,2,3', '1,1,0']);
-    expect(lines(branches, 'SELECT name FROM _tidemark_migrations')).toEqual(['one', 'two']);
-  });
-
-  it('are refused until the target has run the one that missed its rows', async () => {
+  it('are refused until the target has run all of them', async () => {
     const branches = await branchesOf(BASE, source, `${run(VOUCHERS)}; ${FLIP}`);
-    await expectRejected(branches, /has missed the rows/);
+    await expectRejected(branches, /carries no migration/);
     branches.commit('target', run(INVERT, 'two'));
     expect(await branches.merge()).toMatchObject({ applied: true });
     expect([owners(branches), flags(branches)]).toEqual(['1,2,3', '0,1,0']);
   });
 
   it.each([
-    [
-      'share a commit with one that the target lacks',
-      commit(VOUCHERS, entry(), NOTE, entry('two')),
-      run(VOUCHERS),
-    ],
     ['ran outside a transaction', `${VOUCHERS}; ${entry()}`, `${VOUCHERS}; ${entry()}`],
     ['ran outside a transaction in the source', `${INVERT}; ${entry()}`, `${FLIP}; ${run(INVERT)}`],
   ])('are refused if they %s', async (_, theirs, ours) => {
@@ -215,26 +234,19 @@ describe('a write in the transaction of a migration with a checksum', () => {
     [FLIP, 'UPDATE t SET mail = 7 WHERE id = 2', NOTE],
     ['DELETE FROM t WHERE id = 1', 'DELETE FROM t WHERE id = 2', ''],
     ['INSERT INTO log VALUES (1)', 'INSERT INTO log VALUES (2)', ''],
-  ])('is a conflict that the named option merges: %s; %s, after "%s"', async (sql, write, earlier) => {
-    const branches = await branchesOf(base, run(`${sql}; ${write}`), `${earlier}; ${run(sql)}`);
-    const nextStep = expect.stringContaining('--as-is');
-    expect(await branches.merge()).toMatchObject({ applied: false, conflictCount: 1, nextStep });
-    await branches.merge('abort', false, { asIs: true });
-    const oracle = await databaseFrom(null, [base, earlier, sql, write].join(';'));
-    expect(contentsOf(branches.target)).toEqual({
-      ...contentsOf(oracle),
-      _tidemark_migrations: expect.anything(),
-    });
-    oracle.close();
+  ])('is a conflict, even with --as-is: %s; %s, after "%s"', async (sql, write, earlier) => {
+    const branches = await branchesAsIs(base, run(`${sql}; ${write}`), `${earlier}; ${run(sql)}`);
+    expect(await branches.merge()).toMatchObject({ applied: false, conflictCount: 1 });
   });
 
-  it.each([
-    [INVERT, 'UPDATE t SET mail = 7 WHERE id = 2', '', 't'],
-    [add(8), add(9), "INSERT INTO t VALUES (9, 'other', 0)", 't'],
-    ['INSERT INTO f VALUES (1)', 'INSERT INTO f VALUES (2)', NOTE, 'f'],
-  ])('causes a warning if the migration may explain it: %s; %s', async (sql, write, earlier, table) => {
-    const branches = await branchesOf(base, run(`${sql}; ${write}`), `${earlier}; ${run(sql)}`);
-    expect((await branches.merge()).warnings).toEqual([expect.stringContaining(`results in '${table}'`)]);
+  it('is a conflict if an earlier write may hide it, in a journal that `tidemark migrate` does not write', async () => {
+    const record = "INSERT INTO _sqlx_migrations VALUES (2, 'c0ffee')";
+    const branches = await branchesOf(
+      `${TABLES}; CREATE TABLE _sqlx_migrations (version, checksum)`,
+      commit(INVERT, 'UPDATE t SET mail = 7 WHERE id = 1', record),
+      `${FLIP}; ${commit(INVERT, record)}`,
+    );
+    expect(await branches.merge()).toMatchObject({ applied: false, conflicts: [{ key: [1n] }] });
   });
 
   it.each([
@@ -248,11 +260,11 @@ describe('a write in the transaction of a migration with a checksum', () => {
   });
 
   it.each([
-    [INVERT, `${add(9)}; UPDATE t SET name = 'x'`, 0],
-    ['UPDATE t SET mail = random()', 'DELETE FROM t WHERE id = 1', 1],
-  ])('is not presumed for %s after %s', async (sql, earlier, length) => {
+    [INVERT, `${add(9)}; UPDATE t SET name = 'x'`],
+    ['UPDATE t SET mail = random()', 'DELETE FROM t WHERE id = 1'],
+  ])('is not presumed for %s after %s', async (sql, earlier) => {
     const branches = await branchesOf(base, run(sql), `${earlier}; ${run(sql)}`);
-    expect(await branches.merge()).toMatchObject({ applied: true, warnings: { length } });
+    expect(await branches.merge()).toMatchObject({ applied: true });
   });
 });
 
@@ -277,7 +289,7 @@ describe('objects that an application creates on demand', () => {
       [b, a],
     ]) {
       const branches = await branchesOf(BASE, `${source}; ${later}`, `${target}; ${later}`);
-      expect((await branches.merge()).warnings).toContainEqual(expect.stringContaining('do not repeat'));
+      await branches.merge('abort', false, { asIs: true });
       expect(contentsOf(branches.target)).toEqual(expected);
     }
   });
@@ -294,8 +306,6 @@ describe('a file that was edited between the runs, with a journal without checks
     scripts[side] = `UPDATE t SET name = 'x'; ${scripts[side]}`;
     const branches = await branchesOf(base, scripts[0]!, scripts[1]);
     expect(await branches.merge()).toMatchObject({ applied: false, conflicts: [{ key: [3n] }] });
-    await branches.merge('theirs', false, { asIs: true });
-    expect(lines(branches)[2]).toBe('3|x|100');
   });
 
   it('conflicts in the rows that differ', async () => {
@@ -316,59 +326,30 @@ describe('a file that was edited between the runs, with a journal without checks
 
 describe.each(['PRAGMA user_version = 1', 'ALTER TABLE role ADD x'])('ordinary writes beside %s', (mark) => {
   const set = (mail: number): string => commit(`UPDATE t SET mail = ${mail} WHERE id = 1`, mark);
-  const namesOption = expect.stringContaining('--as-is');
+  const refusal = (branches: Branches): Promise<unknown> => branches.merge().catch((error: unknown) => error);
+  const NAMES_OPTION = { nextStep: expect.stringContaining('--as-is') };
 
   it('are merged with the option that the refusal names', async () => {
     const branches = await branchesOf(BASE, commit(add(8), mark), commit(add(9), mark));
-    expect(await branches.merge()).toMatchObject({ applied: false, nextStep: namesOption });
+    expect(await refusal(branches)).toMatchObject(NAMES_OPTION);
     await branches.merge('abort', false, { asIs: true });
     expect(lines(branches, 'SELECT id FROM t WHERE id > 3')).toEqual(['8', '9']);
   });
 
-  it('are merged if they concern different tables', async () => {
-    const branches = await branchesOf(BASE, commit(NOTE, mark), commit(add(9), mark));
-    expect(await branches.merge()).toMatchObject({ applied: true, tables: [{ table: 'note' }] });
-  });
-
-  it('conflict in a row of which one side had written another column', async () => {
-    const scripts = [set(7), `UPDATE t SET name = 'x' WHERE id = 1; ${set(5)}`];
+  it.each([FLIP, "UPDATE t SET name = 'x' WHERE id = 1"])('are not left out after %s', async (earlier) => {
+    const scripts = [set(7), `${earlier}; ${set(5)}`];
     for (const [source, target] of [scripts, scripts.toReversed()])
-      expect(await (await branchesOf(BASE, source!, target)).merge()).toMatchObject({ applied: false });
-  });
-
-  it('cause a warning if an earlier write may explain their difference', async () => {
-    const branches = await branchesOf(BASE, set(7), `${FLIP}; ${set(5)}`);
-    expect((await branches.merge()).warnings).toEqual([namesOption]);
+      expect(await refusal(await branchesOf(BASE, source!, target))).toMatchObject(NAMES_OPTION);
   });
 });
 
-it('warns that --as-is may repeat a migration that only user_version records', async () => {
-  const migration = commit(VOUCHERS, 'PRAGMA user_version = 1');
-  const { warnings } = await (await branchesOf(BASE, migration, migration)).merge('abort', true, {
-    asIs: true,
-  });
-  expect(warnings).toEqual([expect.stringContaining('may repeat')]);
-});
-
-describe('an ordinary table that looks like a journal', () => {
-  const job = (id: number, name: string): string =>
-    `INSERT INTO migrations VALUES (${id}, '${name}', 'done')`;
-  const base = `CREATE TABLE migrations (id INTEGER PRIMARY KEY, name, status); ${job(1, 'a')}; ${job(2, 'a')}`;
-
-  it('gains and loses rows whose name it has several times', async () => {
-    const branches = await branchesOf(base, `${job(3, 'a')}; DELETE FROM migrations WHERE id = 1`);
-    await branches.merge();
-    expect(lines(branches, 'SELECT id FROM migrations')).toEqual(['2', '3']);
-  });
-
-  it('is named in a warning if both sides have added a name', async () => {
-    const branches = await branchesOf(base, job(3, 'b'), job(4, 'b'));
-    expect((await branches.merge('abort', true)).warnings).toEqual([
-      expect.stringMatching(/'migrations'.*--as-is/),
-    ]);
-    await branches.merge('abort', false, { asIs: true });
-    expect(lines(branches, 'SELECT count(*) FROM migrations')).toEqual(['4']);
-  });
+it('merges an ordinary table that looks like a journal once the user says so', async () => {
+  const job = (id: number): string => `INSERT INTO migrations VALUES (${id}, 'a', 'done')`;
+  const base = `CREATE TABLE migrations (id INTEGER PRIMARY KEY, name, status); ${job(1)}`;
+  const branches = await branchesOf(base, job(2), job(3));
+  await expectRejected(branches, /version in table 'migrations'/);
+  await branches.merge('abort', false, { asIs: true });
+  expect(lines(branches, 'SELECT id FROM migrations')).toEqual(['1', '2', '3']);
 });
 
 describe("an application's own journal", () => {
@@ -381,27 +362,26 @@ describe("an application's own journal", () => {
     [
       'CREATE TABLE migration_history (version TEXT PRIMARY KEY)',
       "INSERT INTO migration_history VALUES ('1.1')",
-      [],
+      ['migration_history'],
     ],
     [
       'CREATE TABLE AppMigrations (id INTEGER PRIMARY KEY, fileName, runOn)',
       "INSERT INTO AppMigrations VALUES (1, 'b.sql', random())",
-      [],
+      ['AppMigrations'],
     ],
     [
       'CREATE TABLE db_version (version, updated_at); INSERT INTO db_version VALUES (1, 0)',
       'UPDATE db_version SET version = 2, updated_at = random()',
-      [],
+      ['db_version'],
     ],
     [`${steps[0]}; CREATE INDEX _tidemark_journal_steps ON steps (label) WHERE 0`, steps[1], []],
     [...steps, ['STEPS']],
   ])('%s', (create, record, journals) => {
     const base = `${TABLES}; ${create}`;
 
-    it.each([commit(INVERT, record), `${INVERT}; ${record}`])('shows missed rows (%#)', async (migration) => {
+    it.each([commit(INVERT, record), `${INVERT}; ${record}`])('is never carried (%#)', async (migration) => {
       const branches = await branchesOf(base, migration, add(9));
-      await expect(branches.merge('abort', false, { journals })).rejects.toThrow(/has missed the rows/);
-      expect(await branches.merge('abort', false, { journals, asIs: true })).toMatchObject({ applied: true });
+      await expect(branches.merge('abort', false, { journals })).rejects.toThrow(/carries no migration/);
     });
 
     it('shows a shared migration', async () => {
@@ -425,11 +405,11 @@ describe("an application's own journal", () => {
     ['audit_log (name, created_at)', "'invert', 2", 0],
     ['document_versions (document_id, version)', '1, 2', 0],
     ['changelog (description, created_at)', "'invert', 2", 0],
-  ])('may be %s with the row %s: %i warnings', async (table, values, count) => {
+  ])('may be %s with the row %s: %i refusals', async (table, values, count) => {
     const record = `INSERT INTO ${table.split(' ')[0]} VALUES (${values})`;
     const branches = await branchesOf(`${TABLES}; CREATE TABLE ${table}`, commit(INVERT, record), add(9));
-    const warnings = Array(count).fill(expect.stringContaining('--journal'));
-    expect(await branches.merge()).toMatchObject({ applied: true, warnings });
+    const expected = count === 0 ? { applied: true } : { nextStep: expect.stringContaining('--journal') };
+    expect(await branches.merge().catch((error: unknown) => error)).toMatchObject(expected);
   });
 
   it('must exist', async () => {

@@ -1,7 +1,7 @@
 /** Merges keep full-text indexes and R-trees in step with the rows, or refuse. */
 import { describe, expect, it } from 'vitest';
 import type { Branches } from '../../../../support/features/plain-merge.ts';
-import { branchesOf, expectRejected, lines } from './merge-cases.ts';
+import { branchesAsIs, expectRejected, lines } from './merge-cases.ts';
 
 const TABLE =
   "CREATE TABLE t (id TEXT PRIMARY KEY, body, note); INSERT INTO t (id, body) VALUES ('a', 'apple'), ('b', 'berry')";
@@ -29,7 +29,7 @@ describe.each([
     ['existing', `${TABLE}; ${create}`, WITH_GAP],
     ['new', TABLE, `${create}; ${WITH_GAP}`],
   ])('that is %s still finds the rows of a table with a text key', async (_, base, source) => {
-    const branches = await branchesOf(base, source);
+    const branches = await branchesAsIs(base, source);
     for (const _round of [1, 2]) {
       expect(await branches.merge()).toMatchObject({ applied: true, conflicts: [] });
       expectSoundIndex(branches, ['apple', 'berry', 'fig', 'grape']);
@@ -37,13 +37,16 @@ describe.each([
   });
 
   it('follows a row that only moved to another rowid', async () => {
-    const branches = await branchesOf(`${TABLE}; ${create}`, `DELETE FROM t WHERE id = 'a'; ${add('apple')}`);
+    const branches = await branchesAsIs(
+      `${TABLE}; ${create}`,
+      `DELETE FROM t WHERE id = 'a'; ${add('apple')}`,
+    );
     expect(await branches.merge()).toMatchObject({ applied: true });
     expectSoundIndex(branches, ['apple', 'berry']);
   });
 
   it('follows a row whose key changed while the index did not', async () => {
-    const branches = await branchesOf(`${TABLE}; ${create}`, "UPDATE t SET id = 'z' WHERE id = 'a'");
+    const branches = await branchesAsIs(`${TABLE}; ${create}`, "UPDATE t SET id = 'z' WHERE id = 'a'");
     expect(await branches.merge()).toMatchObject({ applied: true });
     expectSoundIndex(branches, ['apple', 'berry']);
   });
@@ -54,7 +57,7 @@ describe.each([
       [drop, add('fig')],
       [add('fig'), drop],
     ] as const) {
-      const branches = await branchesOf(`${TABLE}; ${create}`, source, target);
+      const branches = await branchesAsIs(`${TABLE}; ${create}`, source, target);
       expect(await branches.merge()).toMatchObject({ applied: true });
       expect(lines(branches, "SELECT name FROM sqlite_schema WHERE type = 'table'")).toEqual(['t']);
     }
@@ -72,7 +75,7 @@ describe.each([
     (create: string) => [TABLE, WITH_GAP, `${create}; ${add('cherry')}`],
   ],
 ])('an index that %s', (_, scripts) => {
-  const branch = (create: string) => branchesOf(...(scripts(create) as [string, string, string]));
+  const branch = (create: string) => branchesAsIs(...(scripts(create) as [string, string, string]));
 
   it('is rebuilt from its content table', async () => {
     const branches = await branch(EXTERNAL);
@@ -93,7 +96,7 @@ describe.each([
 });
 
 it('indexes a row that a policy inserts again', async () => {
-  const branches = await branchesOf(
+  const branches = await branchesAsIs(
     `${TABLE}; ${EXTERNAL}`,
     'UPDATE t SET note = 1',
     "DELETE FROM t WHERE id = 'a'",
@@ -104,7 +107,7 @@ it('indexes a row that a policy inserts again', async () => {
 
 it('keeps the rowids in an index that the application fills, if the target has used them too', async () => {
   const source = `${add('fig')}; INSERT INTO f (rowid, body) VALUES (last_insert_rowid(), 'fig')`;
-  const branches = await branchesOf(
+  const branches = await branchesAsIs(
     `${TABLE}; CREATE VIRTUAL TABLE f USING fts5(body, content = '')`,
     source,
     add('grape'),
@@ -118,14 +121,14 @@ describe('an R-tree that the application fills', () => {
   const CREATE = 'CREATE VIRTUAL TABLE r USING rtree(id, x0, x1); INSERT INTO r VALUES (1, 0, 1), (2, 5, 6)';
 
   it('is created with its rows', async () => {
-    const branches = await branchesOf(TABLE, CREATE, add('fig'));
+    const branches = await branchesAsIs(TABLE, CREATE, add('fig'));
     expect(await branches.merge()).toMatchObject({ applied: true, schema: [{ kind: 'created', name: 'r' }] });
     expect(lines(branches, "SELECT id, rtreecheck('r') FROM r WHERE x0 > 2")).toEqual(['2|ok']);
   });
 
   it('is not dropped with the other side’s writes', async () => {
     const [base, write] = [`${TABLE}; ${CREATE}`, 'INSERT INTO r VALUES (3, 0, 9)'];
-    await expectRejected(await branchesOf(base, 'DROP TABLE r', write), /dropped/);
-    await expectRejected(await branchesOf(base, write, 'DROP TABLE r'), /dropped/);
+    await expectRejected(await branchesAsIs(base, 'DROP TABLE r', write), /dropped/);
+    await expectRejected(await branchesAsIs(base, write, 'DROP TABLE r'), /dropped/);
   });
 });

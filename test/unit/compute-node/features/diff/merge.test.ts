@@ -8,6 +8,7 @@ import {
   runQueries,
 } from '../../../../../compute-node/features/diff/engine-side.ts';
 import { diffEventToJson } from '../../../../../compute-node/features/diff/json.ts';
+import { tableFollower } from '../../../../../compute-node/features/diff/identity/follow-table.ts';
 import type { readMergeHistory } from '../../../../../compute-node/features/diff/merge/history.ts';
 import { merge } from '../../../../../compute-node/features/diff/merge/merge.ts';
 import type { MergeOutcome } from '../../../../../compute-node/features/diff/merge/outcome.ts';
@@ -100,6 +101,8 @@ const differences = {
   openSide,
 } as unknown as Differences;
 
+const follow = tableFollower(differences, 'ours', { renames: [], drops: [] });
+
 /** The volumes are built separately, so no commit leads from one to another. */
 const readHistory: typeof readMergeHistory = async (_context, _lineage, { base }) => {
   const pagesOf = (point: { name: string }) => ({
@@ -110,6 +113,7 @@ const readHistory: typeof readMergeHistory = async (_context, _lineage, { base }
   });
   return {
     base: base!,
+    isUndo: false,
     commonPoint: async () => null,
     schemaSteps: async (_since, side) => ({
       steps: [{ before: pagesOf(base!), after: pagesOf(side), changedPages: async () => ALL_PAGES }],
@@ -303,7 +307,7 @@ describe('text that is not UTF-8', () => {
       '',
     );
     const request = { from: 'ours@-5m', select: 'SELECT * FROM t', overwrite: true, dryRun: false };
-    expect(await restoreRows(differences, request)).toMatchObject({
+    expect(await restoreRows(differences, request, follow)).toMatchObject({
       inserted: 1,
       overwritten: 1,
       unchanged: 1,

@@ -5,7 +5,7 @@ import { Branches } from '../../../../support/features/plain-merge.ts';
 async function branch(base: string, source: string, target: string): Promise<Branches> {
   const branches = await Branches.of({ base, source, target });
   onTestFinished(() => branches.close());
-  return branches;
+  return Object.assign(branches, { asIs: true });
 }
 
 it('builds a vector index after the rows that correct an invalid vector', async () => {

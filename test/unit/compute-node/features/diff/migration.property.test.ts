@@ -129,7 +129,7 @@ test.each(Array.from({ length: SEEDS }, (_, index) => index + 1))(
     const model = await databaseFrom(branches.base.bytes(), `${targetWrites}; ${sourceWrites}; ${migration}`);
     try {
       const before = contentsOf(branches.target);
-      const options = { asIs: migration.includes('UPDATE') };
+      const options = { asIs: true };
       const dryRun = await branches.merge('abort', true, options);
       expect(contentsOf(branches.target)).toEqual(before);
       const outcome = await branches.merge('abort', false, options);

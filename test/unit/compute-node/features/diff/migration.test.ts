@@ -1,16 +1,15 @@
-/** Merges that carry migrations, case by case. */
+/** Merges that carry schema changes, case by case. */
 import { describe, expect, it } from 'vitest';
 import { contentsOf } from '../../../../support/features/plain-merge.ts';
-import { branchesOf, expectRejected, lines, rebuild } from './merge-cases.ts';
+import { branchesAsIs, expectRejected, lines, rebuild } from './merge-cases.ts';
 
 const COLUMNS = 'id INTEGER PRIMARY KEY, name TEXT, email TEXT';
 const ROWS = "INSERT INTO t VALUES (1, 'Ana', 'A@x'), (2, 'Bo', 'B@x'), (4, 'Cy', 'C@x')";
 const BASE = `CREATE TABLE t (${COLUMNS}); ${ROWS}`;
 const WRITES =
   "INSERT INTO t VALUES (9, 'Di', 'D@x'); UPDATE t SET email = 'new' WHERE id = 2; DELETE FROM t WHERE id = 4";
-const AS_IS = { asIs: true };
 
-const branch = (source: string, target = '', base = BASE) => branchesOf(base, source, target);
+const branch = (source: string, target = '', base = BASE) => branchesAsIs(base, source, target);
 
 describe.each<[string, string, string[], string[]?]>([
   [
@@ -61,9 +60,7 @@ describe.each<[string, string, string[], string[]?]>([
     'ALTER TABLE t ADD size AS (length(email))',
     ['1|Ana|A@x|3', '2|Bo|new|3', '9|Di|D@x|3'],
   ],
-])('%s', (title, migration, expected, renames = []) => {
-  const asIs = title === 'a backfill' || title === 'a new surrogate key';
-
+])('%s', (_, migration, expected, renames = []) => {
   it('reaches an unchanged target exactly', async () => {
     const branches = await branch(migration);
     expect(await branches.merge()).toMatchObject({ applied: true, schema: [{ kind: 'altered', name: 't' }] });
@@ -75,7 +72,7 @@ describe.each<[string, string, string[], string[]?]>([
     async (side) => {
       const branches = await (side === 'source' ? branch(migration, WRITES) : branch(WRITES, migration));
       for (const _round of [1, 2]) {
-        expect(await branches.merge('abort', false, { renames, asIs })).toMatchObject({
+        expect(await branches.merge('abort', false, { renames })).toMatchObject({
           applied: true,
           conflicts: [],
         });
@@ -144,7 +141,7 @@ describe('a dropped column', () => {
     async (source) => {
       const branches = await branch(source, 'UPDATE t SET a = 1; INSERT INTO t VALUES (4, 1)', FLAGS);
       await expectRejected(branches, /'a' of table 't' was either dropped or renamed to 'b'/);
-      expect(await branches.merge('abort', false, { drops: ['t.a'], asIs: true })).toMatchObject({
+      expect(await branches.merge('abort', false, { drops: ['t.a'] })).toMatchObject({
         applied: true,
       });
       expect(lines(branches)).toEqual(['1|1', '2|0', '3|0', '4|0']);
@@ -185,7 +182,6 @@ describe('a column that may have been renamed', () => {
           expect.stringMatching(/^table t rebuilt/),
           expect.stringMatching(/^column t.email renamed to mail/),
         ],
-        warnings: [expect.stringMatching(/does not run statements again/)],
       });
       expect(lines(branches)).toEqual(expected);
     }
@@ -233,24 +229,6 @@ describe('a column that may have been renamed', () => {
 });
 
 describe('values in a new column', () => {
-  it('cause a warning if a backfill that missed rows is merged as it is', async () => {
-    const branches = await branch('ALTER TABLE t ADD login; UPDATE t SET login = name', WRITES);
-    expect((await branches.merge('abort', false, AS_IS)).warnings).toEqual([
-      expect.stringMatching(/does not run statements again/),
-      'The source backfilled t.login, but it is NULL in 1 row that the backfill did not see.',
-      "The source backfilled t.login without the other side's updates to 1 row.",
-    ]);
-  });
-
-  it('cause that warning if the column’s default was changed after it was added', async () => {
-    const source = `ALTER TABLE t ADD n DEFAULT 1; ${rebuild(`${COLUMNS}, n DEFAULT 2`)}`;
-    expect((await (await branch(source, WRITES)).merge('abort', false, AS_IS)).warnings).toEqual([
-      expect.stringMatching(/does not run statements again/),
-      'The source backfilled t.n, but it has its default in 1 row that the backfill did not see.',
-      expect.stringMatching(/updates to 1 row/),
-    ]);
-  });
-
   it('conflict with a delete unless they are a backfill', async () => {
     const NOTE = "ALTER TABLE t ADD note; UPDATE t SET note = 'keep' WHERE id = 4";
     expect(await (await branch(NOTE, WRITES)).merge()).toMatchObject({
@@ -288,9 +266,8 @@ describe('a new constraint', () => {
     const branches = await branch(migration, "INSERT INTO t VALUES (9, 'Di', 'A@x')");
     const before = contentsOf(branches.target);
     for (const policy of ['abort', 'ours', 'theirs'] as const)
-      expect(await branches.merge(policy, false, AS_IS)).toMatchObject({
+      expect(await branches.merge(policy)).toMatchObject({
         applied: false,
-        nextStep: expect.stringContaining('tidemark migrate FOLDER target'),
         conflicts: [{ kind: 'constraint', key: [9n], reason }],
       });
     expect(contentsOf(branches.target)).toEqual(before);
@@ -552,7 +529,7 @@ describe('schema changes on both sides', () => {
     await branches.merge();
     branches.target.run("UPDATE t SET a = 'two' WHERE id = 2");
     branches.source.run('ALTER TABLE t ADD b; UPDATE t SET b = id');
-    expect(await branches.merge('abort', false, AS_IS)).toMatchObject({ applied: true });
+    expect(await branches.merge()).toMatchObject({ applied: true });
     expect(lines(branches, 'SELECT a, b FROM t')).toEqual(['one|1', 'two|2', '|4']);
   });
 });

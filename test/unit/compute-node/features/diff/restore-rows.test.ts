@@ -1,6 +1,8 @@
 /** A row restore never restores more than was requested, replaces other rows, or alters values. */
 import { describe, expect, test } from 'vitest';
 import type { Differences } from '../../../../../compute-node/features/diff/differences.ts';
+import type { Declarations } from '../../../../../compute-node/features/diff/identity/declarations.ts';
+import { tableFollower } from '../../../../../compute-node/features/diff/identity/follow-table.ts';
 import {
   type RestoreOutcome,
   type RestoreRequest,
@@ -10,6 +12,7 @@ import type { DiffSide, Row } from '../../../../../compute-node/features/diff/si
 import { type EngineConnection, SqlFailure } from '../../../../../compute-node/engine/api.ts';
 import { NO_LSN } from '../../../../../src/log/lsn.ts';
 import { PlainDatabase, type Snapshot } from '../../../../support/features/diff-database.ts';
+import { historyOf } from '../../../../support/features/schema-history.ts';
 
 function failing<T>(work: () => T): T {
   try {
@@ -49,15 +52,19 @@ function connectionOf(database: PlainDatabase): Pick<EngineConnection, 'run' | '
 
 async function restored(
   before: string,
-  after: string,
+  after: string | readonly string[],
   select: string,
-  options: Partial<RestoreRequest> = {},
+  options: Partial<RestoreRequest & Declarations> = {},
 ): Promise<{ readonly outcome: RestoreOutcome; readonly rows: readonly Row[] }> {
   const database = await PlainDatabase.open();
   try {
     database.run(before);
     const past = await database.snapshot();
-    database.run(after);
+    const states = [database.bytes()];
+    for (const script of [after].flat()) {
+      database.run(script);
+      states.push(database.bytes());
+    }
     const differences = {
       context: {
         volumes: { getFor: async () => ({ engine: { connect: async () => connectionOf(database) } }) },
@@ -65,8 +72,17 @@ async function restored(
       resolve: async () => ({}),
       openSide: async () => ({ side: sideOf(past), close: async () => past.database.close() }),
     } as unknown as Differences;
-    const request = { from: 'main@-5m', select, overwrite: false, dryRun: false, ...options };
-    const outcome = await restoreRows(differences, request).catch((error: unknown) => {
+    const request = {
+      from: 'main@-5m',
+      select,
+      overwrite: false,
+      dryRun: false,
+      renames: [],
+      drops: [],
+      ...options,
+    };
+    const follow = tableFollower(differences, 'main', request, async () => historyOf(states));
+    const outcome = await restoreRows(differences, request, follow).catch((error: unknown) => {
       throw Object.assign(error as Error, { rows: database.rows('SELECT * FROM t ORDER BY 1') });
     });
     return { outcome, rows: database.rows('SELECT * FROM t ORDER BY 1') };
@@ -177,9 +193,9 @@ describe('an incomplete restore', () => {
     "CREATE TABLE t (id INTEGER PRIMARY KEY, a, b); INSERT INTO t VALUES (1, 'a', 'b'), (2, 'a', 'b')";
 
   test('names the columns that the table no longer has', async () => {
-    const after = 'DELETE FROM t WHERE id = 1; ALTER TABLE t RENAME a TO A; ALTER TABLE t RENAME b TO c';
+    const after = ['DELETE FROM t WHERE id = 1', 'ALTER TABLE t RENAME a TO A', 'ALTER TABLE t DROP b'];
     const { outcome, rows } = await restored(TABLE, after, 'SELECT * FROM t');
-    expect([outcome.omittedColumns, rows[0]]).toEqual([['b'], [1n, 'a', null]]);
+    expect([outcome.omittedColumns, rows[0]]).toEqual([['b'], [1n, 'a']]);
   });
 
   test('is rolled back when a trigger skips a row', async () => {
@@ -187,6 +203,62 @@ describe('an incomplete restore', () => {
       'DELETE FROM t; CREATE TRIGGER skip BEFORE INSERT ON t WHEN new.id = 2 BEGIN SELECT raise(IGNORE); END';
     await expect(restored(TABLE, after, 'SELECT * FROM t')).rejects.toMatchObject({
       code: 'MERGE_CONFLICT',
+      rows: [],
+    });
+  });
+});
+
+describe('a restore across a schema change', () => {
+  const COLUMNS = 'id INTEGER PRIMARY KEY, name TEXT, credit INTEGER NOT NULL DEFAULT 0';
+  const create = (table: string): string =>
+    `CREATE TABLE ${table} (${COLUMNS}); INSERT INTO ${table} VALUES (1, 'Ana', 250), (2, 'Bo', 40)`;
+  const across = (table: string, scripts: string, options = {}) =>
+    restored(
+      create(table),
+      [`DELETE FROM ${table} WHERE id = 1`, ...scripts.split('|')],
+      `SELECT * FROM ${table} WHERE credit = 250`,
+      options,
+    );
+  const REBUILD = `CREATE TABLE n (${COLUMNS.replace('credit', 'balance')}); INSERT INTO n SELECT * FROM t;
+    DROP TABLE t; ALTER TABLE n RENAME TO t`;
+  const COPY =
+    'ALTER TABLE t ADD balance DEFAULT 0|UPDATE t SET balance = credit + 1|ALTER TABLE t DROP credit';
+
+  test.each([
+    ['t', 'ALTER TABLE t RENAME credit TO balance', []],
+    ['t', 'ALTER TABLE t RENAME id TO k|ALTER TABLE t RENAME credit TO c|ALTER TABLE t RENAME c TO d', []],
+    [
+      't',
+      'ALTER TABLE t RENAME name TO x|ALTER TABLE t RENAME credit TO name|ALTER TABLE t RENAME x TO credit',
+      [],
+    ],
+    ['t', 'ALTER TABLE t RENAME credit TO old|ALTER TABLE t ADD credit DEFAULT 7', [7n]],
+    ['old', 'ALTER TABLE old RENAME TO t', []],
+    [
+      'old',
+      'ALTER TABLE old RENAME TO mid|ALTER TABLE mid RENAME credit TO c|ALTER TABLE mid RENAME TO t',
+      [],
+    ],
+  ])('follows the renames of %s in %s', async (table, scripts, added) => {
+    expect((await across(table, scripts)).rows[0]).toEqual([1n, 'Ana', 250n, ...added]);
+  });
+
+  test.each([REBUILD, COPY])('asks about a column that may have a new name (%#)', async (scripts) => {
+    await expect(across('t', scripts)).rejects.toMatchObject({
+      nextStep: expect.stringMatching(/--drop t.credit.*--rename t.credit=balance/),
+      rows: { length: 1 },
+    });
+    expect((await across('t', scripts, { renames: ['t.credit=balance'] })).rows[0]).toEqual([
+      1n,
+      'Ana',
+      250n,
+    ]);
+    expect((await across('t', scripts, { drops: ['t.credit'] })).rows[0]).toEqual([1n, 'Ana', 0n]);
+  });
+
+  test('does not take a new table for one that was dropped in the same commit', async () => {
+    await expect(across('old', `DROP TABLE old; CREATE TABLE t (${COLUMNS})`)).rejects.toMatchObject({
+      message: expect.stringContaining("no table 'old'"),
       rows: [],
     });
   });

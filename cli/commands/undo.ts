@@ -1,0 +1,54 @@
+/** `tidemark undo` reverts one commit and keeps all later ones. */
+import { type Command, InvalidArgumentError, Option } from 'commander';
+import { DifferencesClient } from '../../client/remote/differences.ts';
+import { checkVolume } from '../../client/remote/target.ts';
+import type { ConflictPolicy } from '../../compute-node/engine/api.ts';
+import { undoText } from '../reports/differences-report.ts';
+import type { CliContext } from '../terminal/context.ts';
+import { EXIT_FAILURE } from '../terminal/exit.ts';
+import { printableJson } from '../terminal/width.ts';
+import { addDeclarationOptions, type DeclarationFlags } from './declaration-options.ts';
+import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
+
+interface UndoFlags extends TargetFlags, DeclarationFlags {
+  readonly policy: ConflictPolicy;
+  readonly asIs?: boolean;
+  readonly dryRun?: boolean;
+  readonly json?: boolean;
+}
+
+export function addUndoCommand(program: Command, context: CliContext): void {
+  const command = addTargetOptions(
+    program.command('undo').description('Revert one commit, and keep all later ones.'),
+  )
+    .argument('<VOLUME>', 'the volume')
+    .argument('<LSN>', 'the commit, as `tidemark log` shows it: lsn:123 or 123', parseLsn)
+    .addOption(
+      new Option(
+        '--policy <POLICY>',
+        'for rows that have changed again: ours keeps them, theirs reverts them',
+      )
+        .choices(['abort', 'ours', 'theirs'])
+        .default('abort'),
+    );
+  addDeclarationOptions(command)
+    .option('--as-is', 'declare that the rows need no conversion, although a migration has not seen them')
+    .option('--dry-run', 'show what would change without applying it')
+    .option('--json', 'print JSON')
+    .action(async (volume: string, lsn: number, flags: UndoFlags) => {
+      checkVolume(volume);
+      const { policy, asIs, dryRun = false, rename: renames, drop: drops } = flags;
+      const client = new DifferencesClient(targetOf(flags, context));
+      const undone = await client.undo({ volume, lsn, policy, asIs, dryRun, renames, drops });
+      context.stdout.write(
+        flags.json === true ? `${printableJson(undone)}\n` : undoText(undone, volume, dryRun, context.style),
+      );
+      if (undone.unsettled > 0) context.setExitCode(EXIT_FAILURE);
+    });
+}
+
+function parseLsn(text: string): number {
+  const digits = /^(?:lsn:)?(\d{1,15})$/.exec(text)?.[1];
+  if (digits === undefined) throw new InvalidArgumentError('It must be an LSN, such as lsn:123.');
+  return Number(digits);
+}
