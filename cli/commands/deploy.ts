@@ -2,10 +2,15 @@
 import type { Command } from 'commander';
 import type { ApplyOptions, FolderOptions } from '../../client/migrate/api.ts';
 import { AdminClient } from '../../client/remote/admin.ts';
-import { withVolume } from '../../client/remote/target.ts';
-import type { FollowPlan, Progress } from '../../compute-node/features/deploy/api.ts';
+import { locate } from '../../client/remote/locate.ts';
+import { isPattern } from '../../client/remote/select-volumes.ts';
+import { type Target, withVolume } from '../../client/remote/target.ts';
+import type { FollowPlan, ListedDeployment, Progress } from '../../compute-node/features/deploy/api.ts';
+import { matchesVolume } from '../../src/access/roles.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import {
+  finishedText,
+  listText,
   planText,
   progressText,
   statusText,
@@ -13,240 +18,304 @@ import {
   verificationText,
 } from '../reports/deploy-report.ts';
 import { uncomparedLines } from '../reports/online-report.ts';
-import { isConfirmed } from '../terminal/confirm.ts';
 import type { CliContext } from '../terminal/context.ts';
-import { EXIT_FAILURE } from '../terminal/exit.ts';
-import { printableFields, printableJson, printableLine } from '../terminal/width.ts';
+import { printableFields, printableJson } from '../terminal/width.ts';
 import { addFolderOptions } from './folder-options.ts';
 import { addFollowOptions, type FollowFlags, followRequestOf } from './follow-options.ts';
+import {
+  addVolumesOptions,
+  onVolumes,
+  type Outcome,
+  PATTERN_HELP,
+  unchanged,
+  type VolumesFlags,
+} from './on-volumes.ts';
 import { collect } from './repeated-option.ts';
 import {
   addTargetOptions,
   type TargetFlags,
-  targetAndVolume,
+  targetAndVolumes,
   targetOf,
   VOLUME_DEFAULT_HELP,
 } from './target-options.ts';
-import { locate } from '../../client/remote/locate.ts';
 
-interface DeployFlags extends TargetFlags, FollowFlags, FolderOptions, ApplyOptions {
-  readonly json?: boolean;
-  readonly yes?: boolean;
+interface DeployFlags extends TargetFlags, VolumesFlags, FollowFlags, FolderOptions, ApplyOptions {
   readonly migrations?: string;
+  readonly migration?: string;
   readonly seeded?: readonly string[];
   readonly discardWrites?: boolean;
   readonly force?: boolean;
   readonly spareNames?: boolean;
 }
 
-type Action = (admin: AdminClient, name: string, flags: DeployFlags) => Promise<void>;
+/** One volume's part of a command. */
+interface Call {
+  readonly target: Target;
+  readonly admin: AdminClient;
+  readonly name: string;
+  readonly flags: DeployFlags;
+  readonly style: CliContext['style'];
+  readonly onActivity: (activity: string) => void;
+}
 
-/** Outside a terminal, progress is printed this often. */
-const LOGGED_PROGRESS_MS = 5_000;
+interface Step {
+  readonly word: string;
+  readonly description: string;
+  readonly question?: (volumes: string) => string;
+  /** Says why a pattern leaves a volume alone, or returns null. Its argument is undefined if there is no deployment. */
+  readonly skip: (deployment: ListedDeployment | undefined, flags: DeployFlags) => string | null;
+  /** Throws if the command must not run on the deployments of a pattern. */
+  readonly check?: (deployments: readonly ListedDeployment[], flags: DeployFlags) => void;
+  readonly run: (call: Call) => Promise<Outcome>;
+}
+
 const NO_TIMEOUT = 0;
+const NONE = 'has no deployment';
 
 export function addDeployCommand(program: Command, context: CliContext): void {
   const deploy = program
     .command('deploy')
     .description('Migrate a copy of a live volume, verify it, and switch clients to it (blue/green).');
-  const sub = (word: string, description: string, action: Action): Command =>
-    addTargetOptions(deploy.command(word))
-      .description(description)
-      .argument('[VOLUME]', `volume that clients use; ${VOLUME_DEFAULT_HELP}`)
-      .option('--json', 'print JSON')
-      .action(async (given: string | undefined, flags: DeployFlags) => {
-        const [target, name] = await targetAndVolume(flags, context, given);
-        context.finishWithoutReader();
-        await action(new AdminClient(target), name, flags);
-      });
-  const confirmed = (
-    word: string,
-    description: string,
-    question: (name: string) => string,
-    action: Action,
-  ): Command =>
-    sub(word, description, async (admin, name, flags) => {
-      if (flags.yes === true || (await isConfirmed(context, question(name))))
-        await action(admin, name, flags);
-      else context.stdout.write('Nothing was changed.\n');
-    }).option('-y, --yes', 'do not ask for confirmation');
-  const print = <Result>(flags: DeployFlags, result: Result, text: (result: Result) => string): void => {
-    context.stdout.write(flags.json === true ? `${printableJson(result)}\n` : text(printableFields(result)));
+  const add = (step: Step): Command => {
+    const command = addVolumesOptions(addTargetOptions(deploy.command(step.word)))
+      .description(step.description)
+      .argument('[VOLUME]', `volume that clients use, ${PATTERN_HELP}; ${VOLUME_DEFAULT_HELP}`)
+      .action((given: string | undefined, flags: DeployFlags) => runStep(context, step, given, flags));
+    return command.option('-y, --yes', 'do not ask for confirmation');
   };
-  const { style } = context;
+  const unlessSwitched: Step['skip'] = (one) =>
+    one === undefined ? NONE : one.live === 'green' ? 'has been switched' : null;
 
-  sub(
-    'create',
-    'Clone the volume as VOLUME-green, which you can then migrate.',
-    async (admin, name, flags) => {
-      const status = await admin.call('POST /-/deployments/NAME', {
-        names: [name],
-        body: { spareNames: flags.spareNames === true },
-      });
-      print(
-        flags,
-        status,
-        ({ standby }) =>
-          `Created ${standby}. Migrate it with any tool, then run \`tidemark deploy follow ${name}\`.\n`,
-      );
-    },
-  ).option('--spare-names', 'use another name if a volume has VOLUME-green or VOLUME-old');
+  add({
+    word: 'create',
+    description: 'Clone the volume as VOLUME-green, which you can then migrate.',
+    skip: (one) =>
+      one?.live === 'blue' && one.stage !== 'rolled-back' && one.migration === undefined
+        ? `already has ${one.standby}`
+        : null,
+    run: create,
+  }).option('--spare-names', 'use another name if a volume has VOLUME-green or VOLUME-old');
 
-  const follow = sub(
-    'follow',
-    'Make green read-only, and apply all changes of the volume to it.',
-    async (admin, name, flags) => {
-      const body = {
-        ...followRequestOf(flags),
-        ...(flags.seeded !== undefined && { seeded: [...flags.seeded] }),
-      };
-      let plan: FollowPlan | null = null;
-      const status = await resultOf(
-        context,
-        admin.lines('POST /-/deployments/NAME/follow', { names: [name], body }),
-        (given) => {
-          plan = given;
-          if (flags.json !== true) context.stdout.write(planText(printableFields(given), style));
-        },
-      );
-      print(flags, { ...status, plan }, (shown) => `\n${statusText(shown, style)}`);
-      if (status.state === 'halted') context.setExitCode(EXIT_FAILURE);
-    },
-  ).option(
-    '--seeded <TABLE>',
-    'table that follows, and keeps the rows that the migration added; repeatable',
-    collect,
+  addFollowOptions(
+    add({
+      word: 'follow',
+      description: 'Make green read-only, and apply all changes of the volume to it.',
+      skip: unlessSwitched,
+      run: follow,
+    }).option(
+      '--seeded <TABLE>',
+      'table that follows, and keeps the rows that the migration added; repeatable',
+      collect,
+    ),
   );
-  addFollowOptions(follow);
 
-  sub('status', 'Show the state, lag and verification of the deployment.', async (admin, name, flags) => {
-    print(flags, await admin.call('GET /-/deployments/NAME', { names: [name] }), (status) =>
-      statusText(status, style),
-    );
-  });
+  addTargetOptions(deploy.command('status'))
+    .description('Show the state, lag and verification of a deployment, or list the unfinished ones.')
+    .argument('[VOLUME]', `volume that clients use, ${PATTERN_HELP}; default all`)
+    .option('--json', 'print JSON')
+    .action((given: string | undefined, flags: DeployFlags) => showStatus(context, given ?? '*', flags));
 
-  const verify = sub(
-    'verify',
-    'Compare every row of both sides, without blocking either.',
-    async (admin, name, flags) => {
-      if (flags.migrations !== undefined) return replay(name, flags.migrations, flags);
-      const result = await resultOf(
-        context,
-        admin.lines('POST /-/deployments/NAME/verify', { names: [name] }),
-      );
-      print(flags, result, (shown) => verificationText(shown, style));
-      if (!result.hasPassed) context.setExitCode(EXIT_FAILURE);
-    },
-  ).option(
-    '--migrations <FOLDER>',
-    'also run the pending migrations on a clone of blue, and compare green with it',
+  addFolderOptions(
+    add({
+      word: 'verify',
+      description: 'Compare every row of both sides, without blocking either.',
+      skip: (one, flags) =>
+        flags.migrations === undefined && one !== undefined ? null : unlessSwitched(one, flags),
+      run: verify,
+    }).option(
+      '--migrations <FOLDER>',
+      'also run the pending migrations on a clone of blue, and compare green with it',
+    ),
   );
-  addFolderOptions(verify);
-  const replay = async (name: string, path: string, flags: DeployFlags): Promise<void> => {
-    const { verifyFolder } = await import('../../client/migrate/online/replay.ts');
-    const progress = new ProgressLine(context);
-    const target = withVolume(await locate(targetOf(flags, context)), name);
-    const result = await verifyFolder(target, path, flags, (text) => progress.show(text)).finally(() =>
-      progress.end(),
-    );
-    print(flags, result, (shown) => {
-      const lines = [
-        `Replayed ${shown.migrations.join(', ')} on a clone of ${name}.`,
-        ...uncomparedLines(shown.uncompared),
-      ];
-      return `${lines.join('\n')}\n${verificationText(shown, style)}`;
-    });
-    if (!result.hasPassed) context.setExitCode(EXIT_FAILURE);
-  };
 
-  confirmed(
-    'switch',
-    'Give the name to green; blue becomes VOLUME-old.',
-    (name) => `Switch all clients of ${name} to green?`,
-    async (admin, name, flags) => {
-      print(
-        flags,
-        await resultOf(context, admin.lines('POST /-/deployments/NAME/switch', { names: [name] })),
+  add({
+    word: 'switch',
+    description: 'Give the name to green; blue becomes VOLUME-old.',
+    question: (volumes) => `Switch all clients of ${volumes} to green?`,
+    skip: unlessSwitched,
+    check: requireOneMigration,
+    run: async ({ admin, name, onActivity }) =>
+      shown(
+        await resultOf(admin.lines('POST /-/deployments/NAME/switch', { names: [name] }), onActivity),
         switchedText,
-      );
-    },
+      ),
+  }).option(
+    '--migration <NAME>',
+    'of a pattern, switch only the volumes whose online migration ends with this one',
   );
 
-  confirmed(
-    'rollback',
-    'Give the name back to blue.',
-    (name) => `Switch all clients of ${name} back to blue?`,
-    async (admin, name, flags) => {
+  add({
+    word: 'rollback',
+    description: 'Give the name back to blue.',
+    question: (volumes) => `Switch all clients of ${volumes} back to blue?`,
+    skip: (one) => (one === undefined ? NONE : one.live === 'blue' ? 'is blue already' : null),
+    check: requireOneMigration,
+    run: async ({ admin, name, flags, onActivity }) => {
       const body = { discardWrites: flags.discardWrites === true };
-      print(
-        flags,
-        await resultOf(context, admin.lines('POST /-/deployments/NAME/rollback', { names: [name], body })),
+      return shown(
+        await resultOf(admin.lines('POST /-/deployments/NAME/rollback', { names: [name], body }), onActivity),
         switchedText,
       );
     },
-  ).option('--discard-writes', 'roll back even if blue could not follow; green is kept, with the writes');
+  })
+    .option('--discard-writes', 'roll back even if blue could not follow; green is kept, with the writes')
+    .option(
+      '--migration <NAME>',
+      'of a pattern, roll back only the volumes whose online migration ends with this one',
+    );
 
-  confirmed(
-    'finish',
-    'End the deployment, and drop the side that clients do not use.',
-    (name) => `End the deployment of ${name}, and drop the side that clients do not use?`,
-    async (admin, name, flags) => {
+  add({
+    word: 'finish',
+    description: 'End the deployment, and remove the side that clients do not use. The history stays.',
+    question: (volumes) => `End the deployment of ${volumes}, and remove the side that clients do not use?`,
+    skip: (one) => (one === undefined ? NONE : null),
+    run: async ({ admin, name, flags }) => {
       const body = { force: flags.force === true };
-      const finished = await admin.call(
-        'POST /-/deployments/NAME/finish',
-        { names: [name], body },
-        NO_TIMEOUT,
-      );
-      print(
-        flags,
-        finished,
-        ({ live, dropped }) => `Finished the deployment: ${name} is ${live}, and ${dropped} was dropped.\n`,
+      return shown(
+        await admin.call('POST /-/deployments/NAME/finish', { names: [name], body }, NO_TIMEOUT),
+        finishedText,
       );
     },
-  ).option('--force', 'drop that side even if it has snapshots');
+  }).option('--force', 'drop a green that was never live even if it has snapshots');
 }
 
-/** Shows on stderr what a long step is doing. */
-class ProgressLine {
-  readonly #stderr: CliContext['stderr'];
-  readonly #clear: string;
-  #shownAtMs: number | null = null;
-
-  constructor({ stderr }: CliContext) {
-    this.#stderr = stderr;
-    this.#clear = stderr.isTTY === true ? '\r\u001b[2K' : '';
-  }
-
-  show(text: string): void {
-    const isDue = this.#shownAtMs === null || performance.now() - this.#shownAtMs >= LOGGED_PROGRESS_MS;
-    if (this.#clear === '' && !isDue) return;
-    this.#stderr.write(`${this.#clear}${printableLine(text)}${this.#clear === '' ? '\n' : ''}`);
-    this.#shownAtMs = performance.now();
-  }
-
-  end(): void {
-    if (this.#shownAtMs !== null) this.#stderr.write(this.#clear);
-  }
-}
-
-/** Shows a long step's progress, and returns its result. */
-async function resultOf<End extends { readonly kind: 'end' }>(
+async function runStep(
   context: CliContext,
+  step: Step,
+  given: string | undefined,
+  flags: DeployFlags,
+): Promise<void> {
+  const [target, wanted] = await targetAndVolumes(flags, context, given);
+  const admin = new AdminClient(target);
+  const { migration } = flags;
+  if (migration !== undefined && !isPattern(wanted))
+    throw new TidemarkError('BAD_REQUEST', '--migration selects among the volumes of a pattern', {
+      nextStep: 'Leave it out.',
+    });
+  const listed = isPattern(wanted) ? await deploymentsOf(admin, wanted) : null;
+  if (listed !== null) step.check?.(listed, flags);
+  const byName = new Map(listed?.map((one) => [one.name, one]));
+  const work = async (name: string, onActivity: Call['onActivity']): Promise<Outcome> => {
+    const one = byName.get(name);
+    const isOther = migration !== undefined && one !== undefined && one.migration !== migration;
+    const why = isOther ? 'has a deployment of another migration' : listed && step.skip(one, flags);
+    if (why !== null) return unchanged(name, why);
+    const outcome = await step.run({ target, admin, name, flags, style: context.style, onActivity });
+    return listed === null || outcome.text.includes(name)
+      ? outcome
+      : { ...outcome, text: `${name}: ${outcome.text}` };
+  };
+  await onVolumes(context, flags, {
+    target,
+    wanted,
+    work,
+    ...(step.question && { question: step.question }),
+  });
+}
+
+async function deploymentsOf(admin: AdminClient, pattern: string) {
+  return (await admin.call('GET /-/deployments')).deployments.filter(({ name }) =>
+    matchesVolume(pattern, name),
+  );
+}
+
+/** A volume that the last migration has not reached still has the deployment of the one before, which must stay. */
+function requireOneMigration(deployments: readonly ListedDeployment[], { migration }: DeployFlags): void {
+  const names = [...new Set(deployments.map((one) => one.migration))];
+  if (migration === undefined ? names.length === 1 : names.includes(migration)) return;
+  const found = names.map((name) => name ?? 'a migration by hand').join(', ');
+  if (names.length === 0) {
+    throw new TidemarkError('DEPLOYMENT_NOT_FOUND', 'none of these volumes has a deployment', {
+      nextStep: '`tidemark deploy status` lists the deployments.',
+    });
+  }
+  throw new TidemarkError('DEPLOYMENT_NOT_READY', `the deployments of these volumes are for ${found}`, {
+    nextStep: 'Nothing was changed. Choose one of those with --migration NAME, or name a volume.',
+  });
+}
+
+async function showStatus(context: CliContext, wanted: string, flags: DeployFlags): Promise<void> {
+  const admin = new AdminClient(await locate(targetOf(flags, context)));
+  const { style, stdout } = context;
+  const { result, text } = isPattern(wanted)
+    ? shown({ deployments: await deploymentsOf(admin, wanted) }, ({ deployments }) =>
+        listText(deployments, style),
+      )
+    : shown(await admin.call('GET /-/deployments/NAME', { names: [wanted] }), (status) =>
+        statusText(status, style),
+      );
+  stdout.write(flags.json === true ? `${printableJson(result)}\n` : text);
+}
+
+async function create({ admin, name, flags }: Call): Promise<Outcome> {
+  const body = { spareNames: flags.spareNames === true };
+  return shown(
+    await admin.call('POST /-/deployments/NAME', { names: [name], body }),
+    ({ standby }) =>
+      `Created ${standby}. Migrate it with any tool, then run \`tidemark deploy follow ${name}\`.\n`,
+  );
+}
+
+async function follow({ admin, name, flags, style, onActivity }: Call): Promise<Outcome> {
+  const body = {
+    ...followRequestOf(flags),
+    ...(flags.seeded !== undefined && { seeded: [...flags.seeded] }),
+  };
+  let plan = null as FollowPlan | null;
+  const status = await resultOf(
+    admin.lines('POST /-/deployments/NAME/follow', { names: [name], body }),
+    onActivity,
+    (given) => {
+      plan = given;
+    },
+  );
+  return shown(
+    { ...status, plan },
+    (result) => `${result.plan === null ? '' : planText(result.plan, style)}\n${statusText(result, style)}`,
+    status.state !== 'halted',
+  );
+}
+
+async function verify({ target, admin, name, flags, style, onActivity }: Call): Promise<Outcome> {
+  if (flags.migrations === undefined) {
+    const result = await resultOf(
+      admin.lines('POST /-/deployments/NAME/verify', { names: [name] }),
+      onActivity,
+    );
+    return shown(result, (one) => verificationText(one, style), result.hasPassed);
+  }
+  const { verifyFolder } = await import('../../client/migrate/online/replay.ts');
+  const result = await verifyFolder(withVolume(target, name), flags.migrations, flags, onActivity);
+  const text = (one: typeof result): string =>
+    [
+      `Replayed ${one.migrations.join(', ')} on a clone of ${name}.`,
+      ...uncomparedLines(one.uncompared),
+      verificationText(one, style),
+    ].join('\n');
+  return shown(result, text, result.hasPassed);
+}
+
+function shown<Result extends object>(
+  result: Result,
+  text: (result: Result) => string,
+  hasPassed = true,
+): Outcome {
+  return { state: hasPassed ? 'done' : 'failed', result, text: text(printableFields(result)) };
+}
+
+/** Reports a long step's progress, and returns its result. */
+async function resultOf<End extends { readonly kind: 'end' }>(
   lines: AsyncIterable<Progress | End>,
+  onActivity: Call['onActivity'],
   onPlan: (plan: FollowPlan) => void = () => {},
 ): Promise<Omit<End, 'kind'>> {
-  const progress = new ProgressLine(context);
-  try {
-    for await (const line of lines) {
-      if (line.kind === 'end') {
-        const { kind: _, ...result } = line;
-        return result;
-      }
-      if (line.kind === 'plan') onPlan(line.plan);
-      else progress.show(progressText(line));
+  for await (const line of lines) {
+    if (line.kind === 'end') {
+      const { kind: _, ...result } = line;
+      return result;
     }
-  } finally {
-    progress.end();
+    if (line.kind === 'plan') onPlan(line.plan);
+    else onActivity(progressText(line));
   }
   throw new TidemarkError('OUTCOME_UNKNOWN', 'the response from the compute node ended before its result', {
     nextStep: 'Run `tidemark deploy status` before you retry.',

@@ -92,7 +92,7 @@ async function showLog(place: string | undefined, flags: LogFlags, context: CliC
   await write(
     flags.json === true
       ? `${printableJson({ ...end, searched, switch: switched })}\n`
-      : footerText({ volume: name, newest, searched, switched, older, command }, context.style),
+      : footerText({ volume: name, newest, searched, older, command }, context.style),
   );
 }
 

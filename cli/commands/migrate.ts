@@ -1,11 +1,13 @@
 /** `tidemark migrate` applies a folder of SQL migrations to the volumes that lack them. */
 import { type Command, Option } from 'commander';
-import { DEFAULT_JOBS, migrateAll } from '../../client/migrate/all-volumes.ts';
+import { DEFAULT_JOBS } from '../../client/remote/each-volume.ts';
+import { migrateAll } from '../../client/migrate/all-volumes.ts';
 import type { FolderOptions, RunOptions } from '../../client/migrate/api.ts';
 import { readFolder } from '../../client/migrate/folder.ts';
 import { isPattern, selectVolumes } from '../../client/remote/select-volumes.ts';
 import { jobFor } from '../../client/migrate-volumes.ts';
-import { MigrateReport, someNames } from '../reports/migrate-report.ts';
+import { MigrateReport } from '../reports/migrate-report.ts';
+import { someNames } from '../terminal/volume-progress.ts';
 import { isConfirmed } from '../terminal/confirm.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { EXIT_FAILURE } from '../terminal/exit.ts';
@@ -83,7 +85,7 @@ async function migrate(
     work,
   ).finally(() => report.stop());
   if (flags.json === true) context.stdout.write(`${printableJson(result)}\n`);
-  else report.end(result);
+  else report.end(result, wanted);
   if (result.volumes.some(({ state }) => state === 'failed' || (state === 'behind' && flags.status)))
     context.setExitCode(EXIT_FAILURE);
 }

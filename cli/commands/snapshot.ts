@@ -3,74 +3,106 @@
  * after they leave the history window.
  */
 import type { Command } from 'commander';
+import { isTidemarkError } from '../../src/base/errors.ts';
 import { formatPointInTime, splitPointInTime } from '../../src/timeline/point-in-time.ts';
-import { checkVolume } from '../../client/remote/target.ts';
+import { AdminClient } from '../../client/remote/admin.ts';
+import { isPattern } from '../../client/remote/select-volumes.ts';
 import { TimelinesClient } from '../../client/remote/timelines.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { pointInTimeText } from '../terminal/points-in-time.ts';
 import { renderSnapshots } from '../reports/timelines-report.ts';
 import {
+  addVolumesOptions,
+  fixedTime,
+  onVolumes,
+  type Outcome,
+  PATTERN_HELP,
+  unchanged,
+  type VolumesFlags,
+} from './on-volumes.ts';
+import {
   addTargetOptions,
   type TargetFlags,
-  targetAndVolume,
-  targetOf,
+  targetAndVolumes,
   VOLUME_DEFAULT_HELP,
 } from './target-options.ts';
-import { locate } from '../../client/remote/locate.ts';
 
-interface SnapshotFlags extends TargetFlags {
-  readonly json?: boolean;
-}
+type SnapshotFlags = TargetFlags & VolumesFlags;
 
 export function addSnapshotCommand(program: Command, context: CliContext): void {
   const snapshot = program
     .command('snapshot')
     .description('Create, list and drop snapshots, which are named points in time of a volume.');
   const sub = (name: string, description: string): Command =>
-    addTargetOptions(snapshot.command(name)).description(description).option('--json', 'print JSON');
-  const print = (flags: SnapshotFlags, result: object, text: string): void => {
-    context.stdout.write(flags.json === true ? `${JSON.stringify(result)}\n` : text);
-  };
+    addVolumesOptions(addTargetOptions(snapshot.command(name))).description(description);
 
   sub('create', 'Create a snapshot, which keeps a point in time until you drop it.')
     .argument(
       '<VOLUME[@WHEN]>',
-      'volume, or a point in time in its history window: main, main@-15m, main@lsn:123',
+      `volume ${PATTERN_HELP}, or a point in time in its history window: main, main@-15m, main@lsn:123`,
     )
     .argument('<NAME>', 'snapshot name, of a–z, 0–9 and "-"')
-    .action(async (source: string, name: string, flags: SnapshotFlags) => {
-      const { name: volume, pointInTime } = splitPointInTime(source);
-      checkVolume(volume);
-      const made = await new TimelinesClient(await locate(targetOf(flags, context))).createSnapshot(
-        volume,
-        name,
-        pointInTime === null ? null : formatPointInTime(pointInTime),
-      );
-      const where = `${made.volume}@${made.name}`;
-      print(
-        flags,
-        made,
-        `Created snapshot ${where} at ${pointInTimeText(made.lsn, made.committedAtMicros)}. It is kept until you drop it.\n`,
-      );
-    });
+    .option('-y, --yes', 'accepted, although nothing is asked')
+    .action((source: string, name: string, flags: SnapshotFlags) => create(source, name, flags, context));
 
   sub('list', 'List the snapshots of a volume.')
-    .argument('[VOLUME]', `volume whose snapshots to list; ${VOLUME_DEFAULT_HELP}`)
+    .argument('[VOLUME]', `volume, ${PATTERN_HELP}; ${VOLUME_DEFAULT_HELP}`)
     .action(async (given: string | undefined, flags: SnapshotFlags) => {
-      const [target, volume] = await targetAndVolume(flags, context, given);
-      const snapshots = await new TimelinesClient(target).snapshots(volume);
-      print(flags, { snapshots }, renderSnapshots(snapshots, volume, context.style));
+      const [target, wanted] = await targetAndVolumes(flags, context, given);
+      const work = async (volume: string): Promise<Outcome> => {
+        const snapshots = await new TimelinesClient(target).snapshots(volume);
+        const heading = isPattern(wanted) && snapshots.length > 0 ? `${volume}:\n` : '';
+        return { result: { snapshots }, text: heading + renderSnapshots(snapshots, volume, context.style) };
+      };
+      await onVolumes(context, flags, { target, wanted, work });
     });
 
   sub('drop', 'Drop a snapshot. Its point in time is then kept only while it is in the history window.')
-    .argument('<VOLUME>')
+    .argument('<VOLUME>', `volume, ${PATTERN_HELP}`)
     .argument('<NAME>')
-    .action(async (volume: string, name: string, flags: SnapshotFlags) => {
-      checkVolume(volume);
-      const dropped = await new TimelinesClient(await locate(targetOf(flags, context))).dropSnapshot(
-        volume,
-        name,
-      );
-      print(flags, dropped, `Dropped snapshot ${dropped.name} of ${dropped.volume}.\n`);
+    .option('-y, --yes', 'do not ask before dropping the snapshots of a pattern')
+    .action(async (given: string, name: string, flags: SnapshotFlags) => {
+      const [target, wanted] = await targetAndVolumes(flags, context, given);
+      await onVolumes(context, flags, {
+        ...{ target, wanted },
+        question: (volumes) => (isPattern(wanted) ? `Drop snapshot ${name} of ${volumes}?` : null),
+        work: (volume) =>
+          new TimelinesClient(target).dropSnapshot(volume, name).then(
+            (result) => ({ result, text: `Dropped snapshot ${result.name} of ${result.volume}.\n` }),
+            (error: unknown) =>
+              isPattern(wanted) && isTidemarkError(error, 'SNAPSHOT_NOT_FOUND')
+                ? unchanged(volume, `has no snapshot ${name}`)
+                : Promise.reject(error),
+          ),
+      });
     });
+}
+
+async function create(
+  source: string,
+  name: string,
+  flags: SnapshotFlags,
+  context: CliContext,
+): Promise<void> {
+  const { name: given, pointInTime } = splitPointInTime(source);
+  const [target, wanted] = await targetAndVolumes(flags, context, given);
+  const at = pointInTime && (isPattern(wanted) ? fixedTime(pointInTime) : formatPointInTime(pointInTime));
+  const pointOf = (volume: string, when: string) =>
+    new AdminClient(target).call('GET /-/volumes/NAME/moment', { names: [volume], query: { at: when } });
+  const work = async (volume: string): Promise<Outcome> => {
+    try {
+      const result = await new TimelinesClient(target).createSnapshot(volume, name, at);
+      const when = pointInTimeText(result.lsn, result.committedAtMicros);
+      return {
+        result,
+        text: `Created snapshot ${volume}@${name} at ${when}. It is kept until you drop it.\n`,
+      };
+    } catch (error) {
+      if (!isPattern(wanted) || !isTidemarkError(error, 'SNAPSHOT_EXISTS')) throw error;
+      const { lsn, committedAtMicros } = await pointOf(volume, name);
+      if (at !== null && (await pointOf(volume, at)).lsn !== lsn) throw error;
+      return unchanged(volume, `already has snapshot ${name}, at ${pointInTimeText(lsn, committedAtMicros)}`);
+    }
+  };
+  await onVolumes(context, flags, { target, wanted, work });
 }

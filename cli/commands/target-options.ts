@@ -11,6 +11,7 @@ import {
   type Target,
 } from '../../client/remote/target.ts';
 import type { CliContext } from '../terminal/context.ts';
+import { isPattern } from '../../client/remote/select-volumes.ts';
 import { locate } from '../../client/remote/locate.ts';
 import { splitAddress } from '../../src/access/volume-domain.ts';
 
@@ -51,6 +52,16 @@ export async function targetAndVolume(
   if (given !== undefined) checkVolume(given);
   const target = await locate(targetOf(flags, context));
   return [target, given ?? (target.domain === undefined ? DEFAULT_VOLUME : splitAddress(target.volume)[0])];
+}
+
+/** Works like `targetAndVolume`, and also accepts a pattern. */
+export async function targetAndVolumes(
+  flags: TargetFlags,
+  context: CliContext,
+  given: string | undefined,
+): Promise<readonly [Target, string]> {
+  if (given === undefined || !isPattern(given)) return targetAndVolume(flags, context, given);
+  return [await locate(targetOf(flags, context)), given];
 }
 
 /** Returns the CA certificates to trust, or null to use the defaults of Node.js. */

@@ -4,21 +4,32 @@
  */
 import type { Command } from 'commander';
 import { checkVolume, DEFAULT_URL, type Target } from '../../client/remote/target.ts';
+import { isPattern } from '../../client/remote/select-volumes.ts';
 import { TimelinesClient } from '../../client/remote/timelines.ts';
 import { readScript } from '../../client/text/text-file.ts';
 import type { Preview } from '../../compute-node/features/previews/previews.ts';
 import type { Clone } from '../../compute-node/timelines/api.ts';
-import { TidemarkError } from '../../src/base/errors.ts';
+import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { formatBytes } from '../../src/base/format-bytes.ts';
 import { KIB } from '../../src/base/limits.ts';
-import { parsePointInTime, splitPointInTime } from '../../src/timeline/point-in-time.ts';
+import { formatTime, parsePointInTime, splitPointInTime } from '../../src/timeline/point-in-time.ts';
 import { expiryText, renderWindow } from '../reports/timelines-report.ts';
 import { isConfirmed } from '../terminal/confirm.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { durationMs, lifetimeMs, pointInTimeText } from '../terminal/points-in-time.ts';
 import { ProgressBar } from '../terminal/progress.ts';
+import { shellWord } from '../terminal/shell-word.ts';
 import { printableJson, printableLine } from '../terminal/width.ts';
 import { collect } from './repeated-option.ts';
+import {
+  addVolumesOptions,
+  fixedTime,
+  onVolumes,
+  type Outcome,
+  PATTERN_HELP,
+  unchanged,
+  type VolumesFlags,
+} from './on-volumes.ts';
 import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
 import { locate, printedUrl } from '../../client/remote/locate.ts';
 
@@ -26,8 +37,13 @@ interface TimelineFlags extends TargetFlags {
   readonly json?: boolean;
 }
 
-interface DropFlags extends TimelineFlags {
-  readonly yes?: boolean;
+interface BacktrackFlags extends TargetFlags, VolumesFlags {
+  readonly to: string;
+  readonly force?: boolean;
+  readonly again?: boolean;
+}
+
+interface DropFlags extends TargetFlags, VolumesFlags {
   readonly force?: boolean;
   readonly skipBackup?: boolean;
 }
@@ -70,54 +86,25 @@ export function addTimelineCommands(program: Command, context: CliContext): void
     .option('--json', 'print JSON')
     .action((source: string, name: string, flags: CloneFlags) => clone(source, name, flags, context));
 
-  addTargetOptions(
-    program
-      .command('drop')
-      .description('Drop a volume. Its clones keep the data that they need. Only a backup can restore it.'),
-  )
-    .argument('<VOLUME>')
-    .option('--yes', 'skip the confirmation prompt')
+  addVolumesOptions(addTargetOptions(program.command('drop')))
+    .description('Drop a volume. Its clones keep the data that they need. Only a backup can restore it.')
+    .argument('<VOLUME>', `volume, ${PATTERN_HELP}`)
+    .option('-y, --yes', 'skip the confirmation prompt')
     .option('--force', 'drop the volume even if it is in use, and end its sessions')
     .option('--skip-backup', 'drop the volume even if its backup lacks the latest commits')
-    .option('--json', 'print JSON')
-    .action(async (name: string, flags: DropFlags) => {
-      checkVolume(name);
-      const target = await locate(targetOf(flags, context));
-      const risk = flags.skipBackup
-        ? 'Its backup may lack the latest commits'
-        : 'Only a backup can restore it';
-      if (flags.yes !== true && !(await isConfirmed(context, `Drop volume ${name}? ${risk}.`))) {
-        context.stdout.write('Nothing was dropped.\n');
-        return;
-      }
-      const dropped = await new TimelinesClient(target).drop(name, flags.force === true, flags.skipBackup);
-      print(context, flags, dropped, `Dropped volume ${dropped.name}.\n`);
-    });
+    .action((wanted: string, flags: DropFlags) => drop(wanted, flags, context));
 
-  addTargetOptions(
-    program
-      .command('backtrack')
-      .description('Rewind a volume to a point in time, instantly and in place, or move it forward again.'),
-  )
-    .argument('<VOLUME>')
+  addVolumesOptions(addTargetOptions(program.command('backtrack')))
+    .description('Rewind a volume to a point in time, instantly and in place, or move it forward again.')
+    .argument('<VOLUME>', `volume, ${PATTERN_HELP}`)
     .requiredOption('--to <WHEN>', 'timestamp, relative time such as -15m, lsn:N or snapshot name')
     .option('--force', 'backtrack a global volume even if --max-lag may stop it afterwards')
-    .option('--json', 'print JSON')
-    .action(
-      async (name: string, flags: TimelineFlags & { readonly to: string; readonly force?: boolean }) => {
-        checkVolume(name);
-        parsePointInTime(flags.to);
-        const target = await locate(targetOf(flags, context));
-        const done = await new TimelinesClient(target).backtrack(name, flags.to, flags.force === true);
-        print(
-          context,
-          flags,
-          done,
-          `Backtracked volume ${done.name} to ${pointInTimeText(done.to.point.lsn, done.to.committedAtMicros)}.\n` +
-            `It was at ${done.undo}. To undo the backtrack:\n  tidemark backtrack ${done.name} --to ${done.undo}${urlOption(target)}\n`,
-        );
-      },
-    );
+    .option(
+      '--again',
+      'with a pattern, also backtrack the volumes that the same command has backtracked before',
+    )
+    .option('-y, --yes', 'do not ask before backtracking the volumes of a pattern')
+    .action((wanted: string, flags: BacktrackFlags) => backtrack(wanted, flags, context));
 
   addTargetOptions(
     program
@@ -136,6 +123,71 @@ export function addTimelineCommands(program: Command, context: CliContext): void
           : await client.setWindow(name, durationMs(duration));
       print(context, flags, window, renderWindow(name, window));
     });
+}
+
+async function drop(wanted: string, flags: DropFlags, context: CliContext): Promise<void> {
+  if (!isPattern(wanted)) checkVolume(wanted);
+  const target = await locate(targetOf(flags, context));
+  const [its, it, noun] = isPattern(wanted) ? ['Their', 'them', 'volumes'] : ['Its', 'it', 'volume'];
+  const risk = flags.skipBackup
+    ? `${its} backup may lack the latest commits`
+    : `Only a backup can restore ${it}`;
+  await onVolumes(context, flags, {
+    ...{ target, wanted, declined: 'Nothing was dropped.\n' },
+    question: (volumes) => `Drop ${noun} ${volumes}? ${risk}.`,
+    work: (name) =>
+      new TimelinesClient(target).drop(name, flags.force === true, flags.skipBackup).then(
+        (result) => ({ result, text: `Dropped volume ${result.name}.\n` }),
+        (error: unknown) =>
+          isPattern(wanted) && isTidemarkError(error, 'VOLUME_NOT_FOUND')
+            ? unchanged(name, 'was dropped meanwhile')
+            : Promise.reject(error),
+      ),
+  });
+}
+
+async function backtrack(wanted: string, flags: BacktrackFlags, context: CliContext): Promise<void> {
+  const isMany = isPattern(wanted);
+  if (!isMany) checkVolume(wanted);
+  const pointInTime = parsePointInTime(flags.to);
+  let to = isMany ? fixedTime(pointInTime) : flags.to;
+  const target = await locate(targetOf(flags, context));
+  let startedAt: string | null = null;
+  const work = async (name: string): Promise<Outcome> => {
+    startedAt ??= new Date().toISOString();
+    const result = await new TimelinesClient(target).backtrack(
+      name,
+      to,
+      flags.force === true,
+      isMany ? flags.to : undefined,
+      flags.again,
+    );
+    const { repeats, undo } = result;
+    if (repeats !== undefined) {
+      // The rest goes to the same time as the volumes of the interrupted run.
+      to = repeats.to;
+      const why = `was backtracked to ${to} at ${formatTime(repeats.atMicros)}, and keeps its writes since; --again discards them`;
+      return { ...unchanged(name, why), result };
+    }
+    const done = `Backtracked volume ${name} to ${pointInTimeText(result.to.point.lsn, result.to.committedAtMicros)}.`;
+    const undoing = `To undo the backtrack:\n  tidemark backtrack ${name} --to ${undo}${urlOption(target)}`;
+    return {
+      result,
+      text: isMany ? `${done} It was at ${undo}.\n` : `${done}\nIt was at ${undo}. ${undoing}\n`,
+    };
+  };
+  const question = (volumes: string): string | null =>
+    isMany ? `Backtrack ${volumes} to ${to}, which undoes their later writes?` : null;
+  const outcomes = await onVolumes(context, flags, { target, wanted, question, work });
+  if (
+    isMany &&
+    flags.json !== true &&
+    outcomes.length > 0 &&
+    outcomes.every(({ state }) => state === undefined)
+  )
+    context.stdout.write(
+      `To undo it for all: tidemark backtrack ${shellWord(wanted)} --to ${startedAt}${urlOption(target)}\n`,
+    );
 }
 
 async function clone(source: string, name: string, flags: CloneFlags, context: CliContext): Promise<void> {

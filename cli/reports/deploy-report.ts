@@ -2,7 +2,9 @@
 import type {
   Comparison,
   DeploymentStatus,
+  Finished,
   FollowPlan,
+  ListedDeployment,
   PlannedTable,
   Progress,
   Switched,
@@ -61,10 +63,12 @@ export function statusText(status: DeploymentStatus, style: Style): string {
   return `${lines.map(([label, text]) => `  ${style.dim(label.padEnd(12))}  ${text}\n`).join('')}${nextStepOf(status)}\n`;
 }
 
-function nextStepOf({ name, live, standby, state, halt, verification }: DeploymentStatus): string {
+function nextStepOf({ name, live, standby, state, halt, verification, migration }: DeploymentStatus): string {
   if (halt?.nextStep != null) return halt.nextStep;
   if (state === 'migrating')
     return `Migrate ${standby} with any tool, then run \`tidemark deploy follow ${name}\`.`;
+  if (live === 'green' && migration !== undefined)
+    return `It ends by itself. Until then, \`tidemark deploy rollback ${name}\` undoes ${migration}.`;
   if (live === 'green')
     return `Next: \`tidemark deploy finish ${name}\`, or \`tidemark deploy rollback ${name}\`.`;
   return `Next: \`tidemark deploy ${verification?.hasPassed ? 'switch' : 'verify'} ${name}\`.`;
@@ -90,6 +94,25 @@ export function switchedText({ name, live, standby, pauseMs, hasDiscardedWrites 
   return hasDiscardedWrites
     ? `${done} The deployment has ended, and ${standby} keeps the writes that ${name} lacks.\n`
     : `${done} ${live === 'green' ? 'Blue' : 'Green'} is ${standby} until \`tidemark deploy finish ${name}\`.\n`;
+}
+
+export function finishedText({ name, live, dropped, keepsHistory }: Finished): string {
+  const end = keepsHistory ? `is gone. Its history stays readable as ${name}@WHEN` : 'was dropped';
+  return `Finished the deployment: ${name} is ${live}, and ${dropped} ${end}.\n`;
+}
+
+export function listText(
+  deployments: readonly (ListedDeployment & { readonly isHalted: boolean })[],
+  style: Style,
+): string {
+  if (deployments.length === 0) return 'No deployment is unfinished.\n';
+  const rows = deployments.map(({ name, stage, isHalted, migration = '', nextStep }) => [
+    name,
+    isHalted ? style.red(`${stage}, halted`) : stage,
+    migration,
+    isHalted ? `\`tidemark deploy status ${name}\` has the reason.` : (nextStep ?? 'It ends by itself.'),
+  ]);
+  return tableText(['volume', 'stage', 'migration', 'next step'], rows, new Set(), style);
 }
 
 export function progressText(progress: Extract<Progress, { kind: 'progress' }>): string {

@@ -1,5 +1,5 @@
 /** Formats a volume's commit log for display. */
-import type { LogEntry, LogSwitch } from '../../compute-node/features/changes/log/entries.ts';
+import type { LogEntry } from '../../compute-node/features/changes/log/entries.ts';
 import type { Style } from '../terminal/style.ts';
 import { printableLine } from '../terminal/width.ts';
 
@@ -23,29 +23,13 @@ interface Footer {
   /** The first entry that was listed, or null if there was none. */
   readonly newest: LogEntry | null;
   readonly searched: number;
-  /** The newest switch of a deployment that the search has reached. */
-  readonly switched: LogSwitch | undefined;
   /** The command that lists the next page, or null if there is none. */
   readonly older: string | null;
   readonly command: (...words: readonly string[]) => string;
 }
 
 /** Shows the commands that inspect and undo the first listed commit, and the one for the next page. */
-export function footerText(footer: Footer, style: Style): string {
-  return hintsText(footer, style) + switchText(footer);
-}
-
-function switchText({ volume, switched, command }: Footer): string {
-  if (switched === undefined) return '';
-  const { atMicros, otherSide } = switched;
-  const where =
-    otherSide === null
-      ? 'It is no longer part of a deployment; if it was dropped, only a backup has its commits.'
-      : `List its commits with \`${printableLine(command('log', otherSide))}\`.`;
-  return `Before a deployment's switch at ${timeText(atMicros)}, ${volume} was another volume. ${where}\n`;
-}
-
-function hintsText({ volume, newest, searched, older, command }: Footer, { dim }: Style): string {
+export function footerText({ volume, newest, searched, older, command }: Footer, { dim }: Style): string {
   if (newest === null) return `No commit matches. Searched ${commitsText(searched)} of ${volume}.\n`;
   const hints: (readonly [string, string])[] = [];
   if (newest.previousLsn !== null) {

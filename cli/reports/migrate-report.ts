@@ -9,9 +9,10 @@ import type {
 import type { CliContext } from '../terminal/context.ts';
 import { formatDuration } from '../terminal/progress.ts';
 import { shellWord } from '../terminal/shell-word.ts';
+import { someNames, VolumeProgress } from '../terminal/volume-progress.ts';
 import { printable, printableLine } from '../terminal/width.ts';
 import { DiffText, plural } from './differences-report.ts';
-import { onlineText } from './online-report.ts';
+import { onlineText, rollbackText } from './online-report.ts';
 
 interface ReportFlags {
   readonly json?: boolean | undefined;
@@ -20,60 +21,40 @@ interface ReportFlags {
   readonly url?: string | undefined;
 }
 
-const MAX_NAMES = 3;
-const REDRAW_MS = 250;
-/** Outside a terminal, progress is printed this often. */
-const LOGGED_PROGRESS_MS = 5_000;
-const CLEAR_LINE = '\r\u001b[2K';
-
-export function someNames(names: readonly string[]): string {
-  const shown = names.length > MAX_NAMES ? [...names.slice(0, MAX_NAMES - 1), '…', names.at(-1)] : names;
-  return printableLine(`${shown.join(', ')}${names.length > MAX_NAMES ? ` (${names.length} in all)` : ''}`);
-}
-
 export class MigrateReport {
   readonly #context: CliContext;
   readonly #flags: ReportFlags;
-  readonly #startedAtMs = performance.now();
-  readonly #timer: NodeJS.Timeout;
-  /** What each unfinished volume is doing. */
-  readonly #running = new Map<string, string>();
+  readonly #progress: VolumeProgress;
   /** Notices and schema changes that many volumes share are printed once. */
   readonly #printed = new Set<string>();
-  #done = 0;
-  #total: number;
 
   constructor(context: CliContext, flags: ReportFlags, total: number) {
     this.#context = context;
     this.#flags = flags;
-    this.#total = total;
-    this.#timer = setInterval(
-      () => this.#drawProgress(),
-      context.stderr.isTTY ? REDRAW_MS : LOGGED_PROGRESS_MS,
-    );
+    this.#progress = new VolumeProgress(context, total);
   }
 
   show(progress: MigrateProgress): void {
-    if (progress.kind === 'migration') this.#running.set(progress.volume, progress.migration);
-    else if (progress.kind === 'online') this.#running.set(progress.volume, progress.activity);
+    if (progress.kind === 'migration') this.#progress.running.set(progress.volume, progress.migration);
+    else if (progress.kind === 'online') this.#progress.running.set(progress.volume, progress.activity);
     else if (progress.kind === 'notice') {
-      this.#clearProgress();
+      this.#progress.clear();
       this.#printNotices([progress.text]);
     } else if (progress.kind === 'waiting')
-      this.#running.set(progress.volume, `waiting, because ${progress.reason}`);
+      this.#progress.running.set(progress.volume, `waiting, because ${progress.reason}`);
     else {
-      this.#running.delete(progress.result.volume);
-      [this.#done, this.#total] = [progress.done, progress.total];
+      this.#progress.running.delete(progress.result.volume);
+      [this.#progress.done, this.#progress.total] = [progress.done, progress.total];
       if (!this.#flags.json) this.#printVolume(progress.result);
     }
   }
 
   stop(): void {
-    clearInterval(this.#timer);
-    this.#clearProgress();
+    this.#progress.stop();
   }
 
-  end({ volumes, notices }: MigrateResult): void {
+  /** `wanted` has the names and patterns that the user gave. */
+  end({ volumes, notices }: MigrateResult, wanted: readonly string[]): void {
     this.#printNotices(notices);
     const { stdout } = this.#context;
     const count = (state: VolumeResult['state']): number =>
@@ -81,19 +62,15 @@ export class MigrateReport {
     const [only] = volumes;
     if (volumes.length === 1 && only?.state === 'current') stdout.write(`${only.volume} is up to date.\n`);
     if (volumes.length > 1) {
-      const labels = {
-        migrated: 'migrated',
-        behind: 'behind',
-        current: 'up to date',
-        failed: 'failed',
-        skipped: 'not migrated',
-      };
-      const parts = Object.entries(labels).flatMap(([state, label]) => {
-        const n = count(state as VolumeResult['state']);
-        return n > 0 ? [`${n} ${label}`] : [];
-      });
+      const [migrated, behind, failed] = [count('migrated'), count('behind'), count('failed')];
       stdout.write(
-        `${plural(volumes.length, 'volume')}: ${parts.join(', ')}, in ${formatDuration(performance.now() - this.#startedAtMs)}.\n`,
+        this.#progress.summary({
+          migrated,
+          behind,
+          'up to date': count('current'),
+          failed,
+          'not migrated': count('skipped'),
+        }),
       );
       if (count('failed') > 0 && count('skipped') > 0)
         stdout.write(
@@ -101,6 +78,9 @@ export class MigrateReport {
         );
     }
     if (this.#flags.dryRun) stdout.write('This was a dry run, and nothing was changed.\n');
+    const online = volumes.flatMap((one) => one.online ?? []);
+    for (const text of online.length === 0 ? [] : wanted)
+      stdout.write(rollbackText(shellWord(text), online, this.#urlOption()));
     const undoable = volumes.filter(({ undo }) => undo !== null);
     const [first] = undoable;
     if (first === undefined) return;
@@ -118,11 +98,11 @@ export class MigrateReport {
   #printVolume(result: VolumeResult): void {
     const { stdout, stderr, errorStyle } = this.#context;
     const { volume, state, applied, assumed, pending, undo, rehearsal, error } = result;
-    this.#clearProgress();
+    this.#progress.clear();
     if (assumed.length > 0) stdout.write(`${volume}: recorded as applied ${someNames(assumed)}\n`);
     if (result.online !== undefined) {
       const names = someNames(applied.map(({ name }) => name));
-      stdout.write(`${volume}: applied ${names}${onlineText(volume, result.online, this.#urlOption())}`);
+      stdout.write(`${volume}: applied ${names}${onlineText(result.online)}`);
     } else if (applied.length > 0) {
       const time = formatDuration(applied.reduce((sum, { lockMs }) => sum + lockMs, 0));
       stdout.write(
@@ -181,22 +161,6 @@ export class MigrateReport {
 
   #isNew(text: string): boolean {
     return !this.#printed.has(text) && Boolean(this.#printed.add(text));
-  }
-
-  #drawProgress(): void {
-    const { stderr } = this.#context;
-    const [oldest] = this.#running;
-    const parts = [
-      formatDuration(Math.floor((performance.now() - this.#startedAtMs) / 1_000) * 1_000),
-      ...(this.#total > 1 ? [`${this.#done} of ${this.#total} volumes`] : []),
-      ...(oldest === undefined ? [] : [oldest.join(': ')]),
-    ];
-    const line = printableLine(`Working for ${parts.join(', ')}`);
-    stderr.write(stderr.isTTY ? `${CLEAR_LINE}${line.slice(0, (stderr.columns ?? 80) - 1)}` : `${line}\n`);
-  }
-
-  #clearProgress(): void {
-    if (this.#context.stderr.isTTY) this.#context.stderr.write(CLEAR_LINE);
   }
 }
 

@@ -1,19 +1,13 @@
-/**
- * Runs a job for each volume. The volumes are changed one at a time and in order until one has succeeded, so that a
- * faulty migration meets only one. The others read their journals meanwhile.
- */
-import pLimit from 'p-limit';
+/** Migrates each of the volumes, and collects the results. */
 import { isTidemarkError } from '../../src/base/errors.ts';
+import { forEachVolume, type JobEnd, type Turn } from '../remote/each-volume.ts';
 import { type Target, withVolume } from '../remote/target.ts';
 import type { MigrateResult, MigrationFailure, RunOptions, VolumeResult } from './api.ts';
-import { badRequest, FileError } from './formats/errors.ts';
+import { FileError } from './formats/errors.ts';
 import { type MigrationFolder, noticesOf } from './folder.ts';
 import { checkNames } from './journal.ts';
 import { migrateVolume, type VolumeJob } from './one-volume.ts';
 import { isPattern, matchingVolumes } from '../remote/select-volumes.ts';
-
-/** Each migration's transaction keeps a SQL thread, so more volumes at once make a compute node start more threads. */
-export const DEFAULT_JOBS = 4;
 
 export interface Selection {
   /** The names and patterns that the user gave, and the volumes that `selectVolumes` found for them. */
@@ -29,55 +23,40 @@ export async function migrateAll(
   options: RunOptions,
   work: (job: VolumeJob) => Promise<void> = migrateVolume,
 ): Promise<MigrateResult> {
-  const { jobs = DEFAULT_JOBS } = options;
-  if (!Number.isSafeInteger(jobs) || jobs < 1)
-    throw badRequest('--jobs must be a whole number, at least 1', `The default is ${DEFAULT_JOBS}.`);
   checkNames(folder, options);
   const results = volumes.map(emptyResult);
   const notices = noticesOf(folder);
   const patterns = wanted.filter(isPattern);
   const contact = { isMade: patterns.length > 0 };
-  let prove = (): void => {};
-  const proven = new Promise<void>((resolve) => {
-    prove = resolve;
-  });
-  let earlier: Promise<unknown> = Promise.resolve();
-  let [next, done, isStopped] = [0, 0, false];
+  let done = 0;
 
-  const runOne = async (result: VolumeResult, predecessors: Promise<unknown>): Promise<void> => {
-    const turn = (): Promise<boolean> => Promise.race([proven, predecessors]).then(() => !isStopped);
+  const runOne = async (result: VolumeResult, turn: Turn): Promise<JobEnd> => {
     try {
       await work({ target: withVolume(target, result.volume), folder, options, result, turn, contact });
-      if (result.state === 'migrated' || result.rehearsal !== undefined) prove();
     } catch (error) {
       const isGone = isTidemarkError(error, 'VOLUME_NOT_FOUND') || isTidemarkError(error, 'VOLUME_DROPPED');
       if (isGone && !wanted.includes(result.volume) && !options.dryRun) {
         result.state = 'skipped';
         result.notices.push(`Volume ${result.volume} was dropped meanwhile.`);
-      } else {
-        Object.assign(result, { state: 'failed', error: failureOf(error) });
-        isStopped ||= !options.keepGoing && !options.status;
-      }
+      } else Object.assign(result, { state: 'failed', error: failureOf(error) });
     }
     done += 1;
     options.onProgress?.({ kind: 'volume', result, done, total: results.length });
+    if (result.state === 'failed') return options.keepGoing || options.status ? 'go-on' : 'stop';
+    return result.state === 'migrated' || result.rehearsal !== undefined ? 'succeeded' : 'go-on';
   };
-  const start = async (result: VolumeResult): Promise<void> => {
-    if (isStopped) return;
-    const running = runOne(result, earlier);
-    earlier = Promise.allSettled([earlier, running]).then(() => {});
-    await running;
+  // Tenants may have been created meanwhile, by an application that still has the older folder.
+  const newTenants = async (): Promise<readonly VolumeResult[]> => {
+    if (options.status || options.dryRun) return [];
+    const known = new Set(results.map(({ volume }) => volume));
+    const added = (await matchingVolumes(target, patterns))
+      .filter((name) => !known.has(name))
+      .map(emptyResult);
+    results.push(...added);
+    return added;
   };
 
-  while (next < results.length) {
-    await pLimit(jobs).map(results.slice(next), start);
-    next = results.length;
-    if (isStopped || patterns.length === 0 || options.status || options.dryRun) break;
-    // Tenants may have been created meanwhile, by an application that still has the older folder.
-    const known = new Set(results.map(({ volume }) => volume));
-    for (const name of await matchingVolumes(target, patterns))
-      if (!known.has(name)) results.push(emptyResult(name));
-  }
+  await forEachVolume([...results], options, runOne, newTenants);
   return { format: folder.format.name, journal: folder.journal, notices, volumes: results };
 }
 

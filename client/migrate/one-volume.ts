@@ -1,6 +1,8 @@
 /** Does the work of `migrate()` for one volume, and notes each step in its result. */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { isTidemarkError } from '../../src/base/errors.ts';
 import { AdminClient } from '../remote/admin.ts';
+import type { Turn } from '../remote/each-volume.ts';
 import { HranaSqlClient } from '../remote/hrana-client.ts';
 import type { Target } from '../remote/target.ts';
 import { TimelinesClient } from '../remote/timelines.ts';
@@ -10,6 +12,7 @@ import type { Connect } from './connection.ts';
 import type { MigrationFolder } from './folder.ts';
 import { refusal } from './formats/errors.ts';
 import type { JournalState } from './journal.ts';
+import { givesWay, remoteDeployment } from './deployment-client.ts';
 import { rehearse } from './rehearse.ts';
 
 export interface VolumeJob {
@@ -17,8 +20,7 @@ export interface VolumeJob {
   readonly folder: MigrationFolder;
   readonly options: RunOptions;
   readonly result: VolumeResult;
-  /** Resolves with true when the volume may be changed, and with false if the run has stopped. */
-  readonly turn: () => Promise<boolean>;
+  readonly turn: Turn;
   /** Has the compute node responded at all? A wrong address should fail at once, and a restart should not. */
   readonly contact: { isMade: boolean };
 }
@@ -70,7 +72,7 @@ export async function migrateVolume(job: VolumeJob): Promise<void> {
       if (hasBegun) return true;
       isSkipped = !(await turn());
       if (isSkipped) return false;
-      await refuseDeployment(target);
+      await clearDeployment(target);
       hasBegun = true;
       wasDirty = dirty !== null;
       return true;
@@ -92,12 +94,20 @@ export async function migrateVolume(job: VolumeJob): Promise<void> {
   else result.state = isChanged ? 'migrated' : 'current';
 }
 
-async function refuseDeployment(target: Target): Promise<void> {
+/** Ends the deployment of an earlier online migration, and refuses any other. */
+async function clearDeployment(target: Target): Promise<void> {
   const { volume } = target;
-  if ((await new TimelinesClient(target).settings(volume)).deployment === 'live') {
-    throw refusal(
-      'the volume has a deployment, whose standby could not follow a migration',
-      `If the deployment is meant for this migration, migrate its green side, which \`tidemark deploy status ${volume}\` names. Otherwise end it with \`tidemark deploy finish ${volume}\`, which drops the side that clients do not use.`,
+  if ((await new TimelinesClient(target).settings(volume)).deployment !== 'live') return;
+  const deployment = remoteDeployment(target, () => {});
+  const status = await deployment
+    .status()
+    .catch((error: unknown) =>
+      isTidemarkError(error) && (error.code as string) === 'FORBIDDEN' ? undefined : Promise.reject(error),
     );
-  }
+  if (status === null) return;
+  if (status !== undefined && givesWay(status)) return void (await deployment.finishEarlier());
+  throw refusal(
+    'the volume has a deployment, whose standby could not follow a migration',
+    `If the deployment is meant for this migration, migrate its green side, which \`tidemark deploy status ${volume}\` names. Otherwise end it with \`tidemark deploy finish ${volume}\`, which also takes a pattern.`,
+  );
 }

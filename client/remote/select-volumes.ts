@@ -25,15 +25,18 @@ export async function selectVolumes(target: Target, wanted: readonly string[]): 
   return [...new Set(selected)];
 }
 
-/** Lists the users' own volumes that match any of the patterns, by name. */
+/** Lists the users' own volumes that match any of the patterns, by name. One that ends in `-green` also finds standbys. */
 export async function matchingVolumes(
   target: Target,
   patterns: readonly string[],
 ): Promise<readonly string[]> {
   if (patterns.length === 0) return [];
   const query = { purpose: 'user', pattern: patterns.length === 1 ? patterns[0] : undefined };
-  const listed = await listVolumes(new AdminClient(target), query);
-  return listed.volumes
+  const admin = new AdminClient(target);
+  const greens = patterns.filter((pattern) => pattern.endsWith('-green'));
+  const queries = [query, ...greens.map((pattern) => ({ purpose: 'standby', pattern }))];
+  return (await Promise.all(queries.map((one) => listVolumes(admin, one))))
+    .flatMap(({ volumes }) => volumes)
     .map(({ name }) => name)
     .filter((name) => patterns.some((pattern) => matchesVolume(pattern, name)))
     .sort(IN_NUMERIC_ORDER);

@@ -85,10 +85,10 @@ export class TimelinesClient {
     return this.#change('DELETE /-/volumes/NAME', { names: [volume], query });
   }
 
-  backtrack(volume: string, to: string, force = false): Promise<Backtracked> {
+  backtrack(volume: string, to: string, force = false, once?: string, again?: boolean): Promise<Backtracked> {
     return this.#change('POST /-/volumes/NAME/backtrack', {
       names: [volume],
-      body: force ? { to, force } : { to },
+      body: { to, once, again, ...(force && { force }) },
     });
   }
 

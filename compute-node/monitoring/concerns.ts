@@ -4,13 +4,21 @@ import type { SegmentStatus } from '../../src/messages/status.ts';
 import { blockText } from '../../src/register/restrictions-text.ts';
 import { stampLeadMicros } from '../../src/timeline/clock-skew.ts';
 import type { VolumeBackupStatus } from '../features/backup/status.ts';
+import type { ListedDeployment } from '../features/deploy/api.ts';
 import type { GlobalStatus } from '../features/global/api.ts';
 import type { VolumeLogStatus } from '../log/volume-log.ts';
 import type { VolumeSummary } from '../features/tenants/list/volume-list.ts';
 import type { OpenedVolume } from '../volumes/registry.ts';
 
 /** The most urgent kind comes first. */
-export const CONCERN_KINDS = ['failing', 'nearly-full', 'unhealthy', 'behind', 'blocked'] as const;
+export const CONCERN_KINDS = [
+  'failing',
+  'nearly-full',
+  'unhealthy',
+  'behind',
+  'blocked',
+  'unfinished',
+] as const;
 export type ConcernKind = (typeof CONCERN_KINDS)[number];
 
 export interface Concern {
@@ -20,6 +28,7 @@ export interface Concern {
   readonly text: string;
 }
 
+const HALTED = 'its deployment has halted: ';
 const NEARLY_FULL_SHARE = 0.9;
 /** Backups and secondary regions normally lag by seconds. */
 const BEHIND_MS = 60_000;
@@ -49,6 +58,20 @@ export function listedConcerns(volume: VolumeSummary): Concern[] {
   }
   if (blockReads || blockWrites) concerns.push({ name, kind: 'blocked', text: blockText(volume) });
   return concerns;
+}
+
+export function deploymentConcerns({ name, stage, nextStep }: ListedDeployment): Concern[] {
+  return nextStep === null
+    ? []
+    : [{ name, kind: 'unfinished', text: `its deployment is ${stage}. ${nextStep}` }];
+}
+
+export function haltConcern({ name, message }: { readonly name: string; readonly message: string }): Concern {
+  return { name, kind: 'unhealthy', text: HALTED + message };
+}
+
+export function isHalt({ text }: Concern): boolean {
+  return text.startsWith(HALTED);
 }
 
 /** `segment` is unhealthy. */

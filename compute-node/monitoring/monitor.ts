@@ -17,7 +17,7 @@ import type { RedundancyReport } from '../../src/quorum/redundancy.ts';
 import { presentNodes } from '../../src/register/node-states.ts';
 import { readTotals, type SurveyContext, surveyCluster } from '../operations/cluster-survey.ts';
 import type { Healer } from '../operations/healer.ts';
-import { concernsOfLogs } from './concerns.ts';
+import { concernsOfLogs, haltConcern } from './concerns.ts';
 import { ownLiveStatus, type LiveStatus, liveStatusOfPrimary, withHungDisks } from './live-status.ts';
 import { RedundancyWatch } from './redundancy/redundancy-watch.ts';
 import { StaleCache } from './stale-cache.ts';
@@ -25,6 +25,7 @@ import { type ComputeNodeStatus, readStatus, withSizes } from './status.ts';
 import { readStatusPage, type StatusPage, type StatusPageOptions } from './status-page.ts';
 import { type OwnTopology, ownPage, readTopology, type Topology, type TopologyRequest } from './topology.ts';
 import { VolumeSeries } from './volume-series.ts';
+import type { Deployments } from '../features/deploy/deployments.ts';
 import type { Deadlines } from '../../src/base/deadlines.ts';
 import type { ClusterClock } from '../cluster/io/time/cluster-clock.ts';
 
@@ -46,6 +47,7 @@ interface MonitorOptions {
   readonly surveying: SurveyContext;
   readonly healer: Healer | null;
   readonly metricsVolumes: number | undefined;
+  readonly deployments: Pick<Deployments, 'halts'>;
   readonly globalVolumes: () => readonly GlobalStatus[];
   readonly protections: { readonly problem: string | null };
 }
@@ -154,7 +156,12 @@ export class Monitor {
       ...(protections.problem !== null && { protectionProblem: protections.problem }),
       clocks: clock.offsets,
       ...(global.length === 0 ? {} : { global }),
-      ...(hasConcerns && { concerns: concernsOfLogs(opened, clock.now().wallMicros) }),
+      ...(hasConcerns && {
+        concerns: [
+          ...concernsOfLogs(opened, clock.now().wallMicros),
+          ...this.#options.deployments.halts.map(haltConcern),
+        ],
+      }),
     };
     return page == null ? own : ownPage(own, page);
   }

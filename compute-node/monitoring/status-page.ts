@@ -11,6 +11,7 @@ import { isUnhealthy, totalsOf } from '../../src/messages/segment-totals.ts';
 import { SEGMENTS_PER_STATUS, type SegmentStatus } from '../../src/messages/status.ts';
 import { WRITE_QUORUM } from '../../src/quorum/quorum.ts';
 import type { BackupStatus } from '../features/backup/status.ts';
+import { listedDeployments } from '../features/deploy/status.ts';
 import type { VolumeDirectory } from '../cluster/io/directory.ts';
 import type { StorageNodeClients } from '../cluster/io/registers.ts';
 import { visitSegments } from '../cluster/io/status/visit-segments.ts';
@@ -22,6 +23,7 @@ import {
   type Concern,
   type ConcernKind,
   concernsByName,
+  deploymentConcerns,
   listedConcerns,
   regionConcerns,
   segmentConcern,
@@ -112,6 +114,7 @@ export async function readStatusPage(
           ...global.flatMap(regionConcerns),
         ]),
         ...(described ?? []).flatMap(listedConcerns),
+        ...listedDeployments(directory, all).flatMap(deploymentConcerns),
         ...(backupOfAll?.volumes ?? []).flatMap(backupConcerns),
         ...segmentConcerns(all, nodes),
       ])

@@ -1,5 +1,5 @@
 /**
- * Changes the membership of a dropped volume that clones still read, such as the old side of a deployment. It
+ * Changes the membership of a dropped volume that clones still read, or of the retired side of a deployment. It
  * has no writer, so whichever compute node runs the repair or the operator's command commits its manifests.
  *
  * The log of such a volume is final and no quorum of it is counted any more. A change only has to keep six
@@ -19,6 +19,7 @@ import type { NodeId, PgIndex, VolumeId } from '../../src/log/lsn.ts';
 import type { SegmentStatus } from '../../src/messages/status.ts';
 import { QuorumSet } from '../../src/quorum/quorum-set.ts';
 import { decodeRetention } from '../../src/register/codec.ts';
+import { retiredOf } from '../../src/register/deployment.ts';
 import { decodeManifest, encodeManifest } from '../../src/register/manifest-codec.ts';
 import { isLost } from '../../src/register/node-states.ts';
 import { placeOf } from '../../src/register/place.ts';
@@ -200,15 +201,16 @@ export async function moveDroppedRegisters(
   await records.lead(volume, to);
 }
 
-/** Returns the retention value if it is marked as dropped, and otherwise null. */
+/** Returns the retention value of a dropped volume, or of a retired one, which is read as if it had clones. */
 export async function droppedRetention(
-  { registers }: VolumeDirectory,
+  { registers, settings }: VolumeDirectory,
   record: NamedVolume,
 ): Promise<{ readonly bytes: Uint8Array; readonly hasClones: boolean } | null> {
   const { value } = (await registers.readVolume('retention', record.volume, placeOf(record))).content;
   if (value === null) return null;
   const { dropped, pins } = decodeRetention(value);
-  return dropped ? { bytes: value, hasClones: pins.length > 0 } : null;
+  if (dropped) return { bytes: value, hasClones: pins.length > 0 };
+  return retiredOf(await settings.readMode(record.volume)) && { bytes: value, hasClones: true };
 }
 
 /** Returns true if the PG has a pending change, and its newcomers have reported that they are hydrated for it. */

@@ -66,6 +66,10 @@ export interface DropOptions {
 export interface BacktrackOptions {
   /** Backtracks a global volume even if `--max-lag` may stop it afterwards. */
   readonly force?: boolean;
+  /** Identifies the command. If the volume's last backtrack had this key and the same aim, it is not repeated. */
+  readonly once?: string | undefined;
+  /** Repeats it nevertheless. */
+  readonly again?: boolean;
 }
 
 export interface Backtracked {
@@ -73,6 +77,8 @@ export interface Backtracked {
   readonly to: ResolvedPointInTime;
   /** The undo bookmark, `lsn:N`. A backtrack to it restores the state before this backtrack. */
   readonly undo: string;
+  /** Present if nothing was done, because an earlier request with the same `once` has gone `to` this point in time. */
+  readonly repeats?: { readonly to: string; readonly atMicros: number };
 }
 
 export interface VolumeSettings extends SqlSettings {

@@ -15,7 +15,7 @@
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { KIB } from '../../src/base/limits.ts';
 import { encodeManifest } from '../../src/register/manifest-codec.ts';
-import { requireWritable } from '../../src/register/mode.ts';
+import { DEFAULT_MODE, requireWritable } from '../../src/register/mode.ts';
 import type { ManifestValue } from '../../src/register/values.ts';
 import { KeyedMutex } from '../cluster/io/keyed-mutex.ts';
 import type { Lsn } from '../../src/log/lsn.ts';
@@ -25,6 +25,7 @@ import { atPrimary } from '../cluster/io/at-primary.ts';
 import { VolumeHeld, type VolumePrimary } from '../cluster/io/primary-survey.ts';
 import type { Backtracked, BacktrackOptions } from './api.ts';
 import type { ComputeContext } from './context.ts';
+import { beforeSwitch } from './name-history.ts';
 import type { PointInTimeResolver } from './point-in-time-resolver.ts';
 import { backtrackPin, replaceBacktrackPin, unpin } from './pins/pins.ts';
 import { rewind } from './rewind.ts';
@@ -33,6 +34,15 @@ import { lookUpAgain, requireSameTenant } from './same-tenant.ts';
 const ATTEMPT_CHARS = 16;
 /** This size allows a few thousand backtracks within the window. */
 const MAX_MANIFEST_BYTES = 512 * KIB;
+
+/** What a volume's mode records of its last backtrack, if that had the option `once`. */
+interface BacktrackNote {
+  readonly once: string;
+  readonly to: string;
+  readonly lsn: Lsn;
+  readonly undo: string;
+  readonly atMicros: number;
+}
 
 export class Backtracks {
   readonly #context: ComputeContext;
@@ -51,6 +61,8 @@ export class Backtracks {
 
   async backtrack(name: string, to: PointInTime, options: BacktrackOptions = {}): Promise<Backtracked> {
     const { volumes } = this.#context;
+    if (options.once !== undefined)
+      this.#context.directory.level.requireNewFormats('a backtrack of many volumes');
     const first = await volumes.lookup(name);
     const here = async (): Promise<Backtracked> => {
       await volumes.get(name);
@@ -80,12 +92,22 @@ export class Backtracks {
     await this.#unpinning.get(name);
     const { directory, logger, random } = this.#context;
     const { registers } = directory;
-    const resolved = await this.#resolver.resolve(name, to);
+    const resolved = await this.#resolver.resolveKept(name, to);
     const { named, manifest, point, committedAtMicros } = resolved;
+    // The strict form says why a point in a keeper cannot be the target.
+    if (resolved.name !== name) await this.#resolver.resolve(name, to);
+    if (resolved.isEarlier) throw beforeSwitch(name, to);
     requireSameTenant(first, named);
     checkManifestSize(name, manifest);
     const mode = await this.#context.readMode?.(named.volume);
     if (mode !== undefined) requireWritable(name, mode, 'be backtracked');
+    const last = mode?.features.backtrack as BacktrackNote | undefined;
+    // A relative time has moved on since the first request, which it then still precedes.
+    const isSameAim = last?.lsn === point.lsn || (to.kind === 'time' && to.micros < (last?.atMicros ?? 0));
+    if (last !== undefined && last.once === options.once && isSameAim && !options.again) {
+      const repeats = { to: last.to, atMicros: last.atMicros };
+      return { name, to: { name, point, committedAtMicros }, undo: last.undo, repeats };
+    }
     if (options.force !== true && mode?.manager != null)
       await (await this.#context.volumes.get(name)).gate?.checkBacktrack?.(point.lsn);
     const pin = { name: backtrackPin(random.id(ATTEMPT_CHARS)), point };
@@ -103,11 +125,33 @@ export class Backtracks {
       this.#unpinning.set(name, unpinning);
     }
     logger.log('info', 'backtracked a volume', { name, to: point.lsn, from: leftAtLsn });
-    return {
-      name,
-      to: { name, point, committedAtMicros },
-      undo: formatPointInTime({ kind: 'lsn', lsn: leftAtLsn }),
-    };
+    const undo = formatPointInTime({ kind: 'lsn', lsn: leftAtLsn });
+    const { once } = options;
+    const atMicros = this.#context.clock.now().wallMicros;
+    if (once !== undefined || last !== undefined)
+      await this.#note(
+        named,
+        once === undefined ? undefined : { once, to: formatPointInTime(to), lsn: point.lsn, undo, atMicros },
+      );
+    return { name, to: { name, point, committedAtMicros }, undo };
+  }
+
+  /** The backtrack has happened, so a failure must not make the caller repeat it. */
+  async #note({ name, volume }: NamedVolume, backtrack: BacktrackNote | undefined): Promise<void> {
+    const { directory, logger, volumes } = this.#context;
+    try {
+      await directory.settings.annotate(volume, () => ({ backtrack }));
+      // The primary's next change of the mode would otherwise drop the note.
+      const opened = await volumes.current(name, volume);
+      const mode = opened?.mode ?? DEFAULT_MODE;
+      if (opened !== null) opened.mode = { ...mode, features: { ...mode.features, backtrack } };
+    } catch (error) {
+      if (!isTidemarkError(error)) throw error;
+      logger.log('warn', 'could not record a backtrack, so the same command would repeat it', {
+        name,
+        error,
+      });
+    }
   }
 
   async #unpin(named: NamedVolume, pin: string): Promise<void> {

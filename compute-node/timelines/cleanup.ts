@@ -11,15 +11,16 @@
  * 2. The record is removed last, once every storage node that stays in the cluster has confirmed that it holds
  *    nothing of the volume.
  * 3. A volume is never cleaned up while a deployment may be moving its name, or because of a name that it had
- *    before a switch (name-history.ts).
+ *    before a switch, or while it holds a name's history (name-history.ts).
  * 4. The name is freed only once the volume is fenced: no primary can have a write quorum or a read lease any more.
  */
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
-import type { Lsn, NodeId, VolumeId } from '../../src/log/lsn.ts';
+import type { NodeId, VolumeId } from '../../src/log/lsn.ts';
 import { decodeRetention, encodeRetention } from '../../src/register/codec.ts';
+import { namingOf, retiredOf, switchesOf } from '../../src/register/deployment.ts';
 import { decodeManifest } from '../../src/register/manifest-codec.ts';
 import { placeOf } from '../../src/register/place.ts';
-import { REGISTER_FORMAT, type RetentionValue } from '../../src/register/values.ts';
+import type { RetentionValue } from '../../src/register/values.ts';
 import type { NamedVolume } from '../cluster/io/directory.ts';
 import { COPIES, WRITE_QUORUM } from '../../src/quorum/quorum.ts';
 import type { ReportRetentionReply } from '../../src/messages/retention.ts';
@@ -27,13 +28,12 @@ import { pause } from '../cluster/io/pause.ts';
 import { readManifest } from '../cluster/io/volume-registers.ts';
 import { releaseAbandoned, releaseClone } from './pins/release.ts';
 import type { ComputeContext } from './context.ts';
+import { readEarlier } from './history-expiry/earlier-volumes.ts';
 import { isKeptByDeployment } from './name-history.ts';
-import { isClonePin } from './pins/pins.ts';
+import { asDropped } from './pins/pins.ts';
 import { isGone, isOutOfService } from '../../src/register/node-states.ts';
 
 const CALL_TIMEOUT_MS = 2_000;
-/** The GC horizon of a dropped volume. Only pinned points are kept. */
-export const END_OF_HISTORY = Number.MAX_SAFE_INTEGER as Lsn;
 
 /** What the cleanups of one sweep share. */
 export interface SweepRound {
@@ -65,7 +65,8 @@ export class Cleanup {
   /** Cleans up as far as is possible now. Returns what it waits for, or null if it is finished or cannot tell. */
   async run(named: NamedVolume, round?: SweepRound): Promise<CleanupWait | null> {
     const { directory, volumes } = this.#context;
-    if (await isKeptByDeployment(this.#context, named)) return null;
+    const mode = await this.#context.readMode?.(named.volume);
+    if (await isKeptByDeployment(this.#context, named, mode)) return null;
     const holdsName = await directory.names.release(named.name, named.volume, { despiteProtection: true });
     if (holdsName) await volumes.endDropped(named);
     for (const listener of this.#context.listeners) listener.onGone?.((volume) => volume === named.volume);
@@ -76,6 +77,7 @@ export class Cleanup {
       await this.#awaitFence(named, replies);
       await directory.names.free(named.name, named.volume);
     }
+    for (const { from } of switchesOf(mode)) await this.#clearRetired(named, from);
     if (retention.pins.length > 0) {
       if (round === undefined) return null;
       const clone = await releaseAbandoned(directory, named, retention.pins, round.hasRecord);
@@ -95,6 +97,16 @@ export class Cleanup {
     if (clone !== null || this.#mustAwait(nodes)) return { ...waiting, nodes };
     // The other nodes may have copied a segment from one that had missed the drop.
     return this.#endIfGone(retention, await this.#notify(retention, all, round));
+  }
+
+  /** The name's earlier volumes go with the one that has it last. */
+  async #clearRetired({ name }: NamedVolume, volume: VolumeId): Promise<void> {
+    const mode = await this.#context.readMode?.(volume);
+    const earlier = retiredOf(mode) && (await readEarlier(this.#context, name, volume));
+    if (earlier === null) return;
+    const retired = { ...earlier.named, name: namingOf(mode)?.name ?? name };
+    await this.run(retired);
+    await this.#context.volumes.endDropped(retired);
   }
 
   /** See invariant 4. A node that has replied grants nothing more, but its last lease may still hold. */
@@ -200,12 +212,4 @@ export async function isNamed(
   { name, volume }: NamedVolume,
 ): Promise<boolean> {
   return (await directory.lookup(name))?.volume === volume;
-}
-
-/** Returns the retention value of a volume once it is dropped. */
-function asDropped(volume: VolumeId, current: RetentionValue | null): RetentionValue {
-  const pins = current?.pins.filter(isClonePin) ?? [];
-  const { windowMs = 0, cloneGroup } = current ?? {};
-  const group = cloneGroup === undefined ? {} : { cloneGroup };
-  return { format: REGISTER_FORMAT, volume, floor: END_OF_HISTORY, windowMs, dropped: true, pins, ...group };
 }

@@ -18,6 +18,8 @@ export interface VolumeListener {
   onMarked?(named: NamedVolume, purposeMark: number): void;
   /** A drop is about to be refused if the volume has connections, so the listener closes its idle ones. */
   onDropWanted?(name: string): Promise<void>;
+  /** A volume whose deployment ends by itself is about to be dropped. Rejects with VOLUME_HELD unless this is its primary. */
+  onDropOfDeployed?(name: string, skipBackup: boolean): Promise<unknown>;
   /** A volume has lost its name, and its data is about to go. Never rejects. */
   onUnnamed?(named: NamedVolume): Promise<void>;
   /** What this node has cached for these volumes can be deleted. */

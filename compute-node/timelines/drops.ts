@@ -6,8 +6,10 @@
  */
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { MOVED_OR_UNAVAILABLE } from '../../src/base/retry-codes.ts';
+import { deploymentOf, endsByItself } from '../../src/register/deployment.ts';
 import { modeRefusal } from '../../src/register/mode.ts';
 import type { RetentionValue } from '../../src/register/values.ts';
+import { atPrimary } from '../cluster/io/at-primary.ts';
 import { type NamedVolume, volumeNotFound } from '../cluster/io/directory.ts';
 import { pause } from '../cluster/io/pause.ts';
 import type { VolumePrimary } from '../cluster/io/primary-survey.ts';
@@ -15,12 +17,12 @@ import { retryWhileMoving } from '../cluster/io/retry-while-moving.ts';
 import { readRetention } from '../cluster/io/volume-registers.ts';
 import type { OpenedVolume } from '../volumes/registry.ts';
 import type { DropOptions } from './api.ts';
-import { Cleanup, END_OF_HISTORY, isNamed } from './cleanup.ts';
+import { Cleanup, isNamed } from './cleanup.ts';
 import { Sweep } from './sweep.ts';
 import type { ComputeContext } from './context.ts';
 import { keptSnapshots } from './keepers.ts';
 import { lifetimeOf } from './lifetime.ts';
-import { changeRetention } from './pins/pins.ts';
+import { asDropped, changeRetention } from './pins/pins.ts';
 import { requireUnprotected } from '../../src/register/tenant.ts';
 
 /** A connection closes shortly after its client got the last response. A drop waits this long for that. */
@@ -57,6 +59,10 @@ export class Drops {
     }
     requireUnprotected(named);
     const mode = await this.#context.readMode?.(named.volume);
+    if (endsByItself(deploymentOf(mode)) && mode?.kind === 'writable') {
+      if (await this.#endDeployment(named, force, skipBackup)) return { name };
+      return this.drop(name, { force, skipBackup, volume: named.volume });
+    }
     if (mode !== undefined && (mode.kind !== 'writable' || mode.manager !== null))
       throw modeRefusal(name, mode, 'be dropped');
     if (directory.names.dropping(name) === null) {
@@ -109,7 +115,7 @@ export class Drops {
       let isMarkedHere = false;
       retention = await changeRetention(directory.registers, named, (current) => {
         isMarkedHere = isDue(current) && current.expiresAtMicros === judgedMicros;
-        return isMarkedHere ? { ...current, floor: END_OF_HISTORY, dropped: true, pins: [] } : null;
+        return isMarkedHere ? asDropped(volume, current) : null;
       });
       if (isMarkedHere) logger.log('info', 'dropped a clone that has expired', { name, volume });
     }
@@ -133,6 +139,21 @@ export class Drops {
   /** Resumes unfinished drops and cleans up orphans. */
   sweep(): Promise<void> {
     return this.#sweep.run();
+  }
+
+  /** Only the primary can end a deployment. Returns true if that is another node, which has then dropped the volume. */
+  #endDeployment({ name, volume }: NamedVolume, force: boolean, skipBackup: boolean): Promise<boolean> {
+    const { listeners, primaries } = this.#context;
+    const here = async (): Promise<boolean> => {
+      for (const listener of listeners) await listener.onDropOfDeployed?.(name, skipBackup);
+      return false;
+    };
+    return atPrimary(this.#context, here, (primary) =>
+      primaries.drop(primary, name, volume, skipBackup).then(
+        () => true,
+        (error: unknown) => (force && isTidemarkError(error, 'IN_USE') ? false : Promise.reject(error)),
+      ),
+    );
   }
 
   #holdsName({ name, volume }: NamedVolume): boolean {

@@ -7,12 +7,13 @@ import { MAX_WINDOW_MS } from '../../src/base/limits.ts';
 import { type Lsn, toPgIndex } from '../../src/log/lsn.ts';
 import { isInside } from '../../src/log/span.ts';
 import { QuorumSet } from '../../src/quorum/quorum-set.ts';
-import type { ManifestValue } from '../../src/register/values.ts';
+import type { ManifestValue, RetentionValue } from '../../src/register/values.ts';
 import { headRun } from '../../src/timeline/visibility.ts';
 import type { NamedVolume } from '../cluster/io/directory.ts';
 import type { HistoryWindow } from './api.ts';
 import type { ComputeContext } from './context.ts';
 import { despiteSwitch } from './despite-switch.ts';
+import { earlierVolumes } from './history-expiry/earlier-volumes.ts';
 import { noteOwnLimit } from './limit-notes.ts';
 import type { PointInTimeResolver } from './point-in-time-resolver.ts';
 import { changeRetention } from './pins/pins.ts';
@@ -45,11 +46,18 @@ export class HistoryWindows {
     const head = headRun(runs);
     const newestLsn = head.lastLsn ?? (await this.#durableLsn(name, manifest));
     const newest = { volume, run: head.id, lsn: newestLsn };
+    const oldest = await this.#resolver.oldest(known);
     const [oldestMicros, newestMicros] = await Promise.all([
-      this.#resolver.floorStamp(known),
+      this.#resolver.floorStamp(oldest),
       this.#resolver.stampOf(known, newest),
     ]);
-    return { windowMs: retention.windowMs, floorLsn: retention.floor, oldestMicros, newestLsn, newestMicros };
+    return {
+      windowMs: retention.windowMs,
+      floorLsn: oldest.retention.floor,
+      oldestMicros,
+      newestLsn,
+      newestMicros,
+    };
   }
 
   async set(target: string | NamedVolume, windowMs: number): Promise<HistoryWindow> {
@@ -60,10 +68,12 @@ export class HistoryWindows {
     }
     const [named, committed] = await despiteSwitch(this.#context, target, async (found) => {
       await noteOwnLimit(this.#context, found, 'windowMs', windowMs);
-      const changed = await changeRetention(this.#context.directory.registers, found, (current) =>
-        current.windowMs === windowMs ? null : { ...current, windowMs },
-      );
-      return [found, changed] as const;
+      const change = (volume: NamedVolume): Promise<RetentionValue> =>
+        changeRetention(this.#context.directory.registers, volume, (current) =>
+          current.windowMs === windowMs ? null : { ...current, windowMs },
+        );
+      for (const earlier of await earlierVolumes(this.#context, found)) await change(earlier.named);
+      return [found, await change(found)] as const;
     });
     const { name } = named;
     (await this.#context.volumes.current(name, named.volume))?.log.past.noteRetention(committed);

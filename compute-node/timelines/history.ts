@@ -1,4 +1,6 @@
 /** Lists a volume's history for display: its runs, the clones that branch from them, and its commits. */
+import { isTidemarkError } from '../../src/base/errors.ts';
+import type { NameSwitch } from '../../src/register/deployment.ts';
 import type { Lsn, RunId } from '../../src/log/lsn.ts';
 import { lastStateOf, type RunParent } from '../../src/log/run.ts';
 import type { ManifestValue } from '../../src/register/values.ts';
@@ -8,6 +10,7 @@ import { type VisibleStretch, visiblePath } from '../../src/timeline/visibility.
 import { type FoundCommit, findCommit } from '../log/read/io/find-commit.ts';
 import { clonesOf } from './pins/release.ts';
 import type { ComputeContext } from './context.ts';
+import { readSwitches } from './history-expiry/earlier-volumes.ts';
 import type { PointInTimeResolver, ResolvedPoint } from './point-in-time-resolver.ts';
 import { isClonePin, type Pin } from './pins/pins.ts';
 
@@ -77,12 +80,22 @@ export class Histories {
   }
 
   async commits(name: string, { at, before, limit }: CommitsOptions): Promise<Commits> {
-    const resolved = await this.#resolver.resolve(name, at);
+    let resolved: ResolvedPoint | null = await this.#resolver.resolveKept(name, at, 'instant');
+    const live = resolved.isEarlier ? await this.#context.volumes.lookup(name) : resolved.named;
+    const switches = await readSwitches(this.#context, live);
     const commits: Commits['commits'][number][] = [];
-    for await (const { lsn, micros } of this.#newestFirst(resolved, before)) {
-      if (lsn < resolved.retention.floor) break;
-      if (commits.length === limit) return { commits, more: true };
-      commits.push({ lsn, committedAtMicros: micros });
+    while (resolved !== null) {
+      const { point, retention }: ResolvedPoint = resolved;
+      const move: NameSwitch | undefined = switches.findLast(({ start }) => start.lsn <= point.lsn);
+      for await (const { lsn, micros } of this.#newestFirst(resolved, before)) {
+        if (lsn < Math.max(retention.floor, move?.start.lsn ?? 0)) break;
+        if (commits.length === limit) return { commits, more: true };
+        commits.push({ lsn, committedAtMicros: micros });
+      }
+      if (move === undefined) break;
+      resolved = await this.#resolver
+        .resolveKept(name, { kind: 'lsn', lsn: move.end.lsn })
+        .catch((error: unknown) => (isTidemarkError(error, 'GONE') ? null : Promise.reject(error)));
     }
     return { commits, more: false };
   }

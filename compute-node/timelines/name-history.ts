@@ -1,20 +1,15 @@
 /**
- * A deployment's switch moves a name from one volume to another, and records that in the modes of both. This is
- * the only file of timelines that reads those records: drops, settings and points in time ask here.
+ * A deployment's switch moves a name from one volume to another, and records that in the modes of both.
+ * Drops, settings and points in time ask here what those records mean for the volume that they have found.
  */
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
-import {
-  deploymentOf,
-  namingOf,
-  otherSide,
-  precedesSwitch,
-  standbyName,
-} from '../../src/register/deployment.ts';
+import { deploymentOf, namingOf, precedesSwitch, retiredOf } from '../../src/register/deployment.ts';
 import type { VolumeMode } from '../../src/register/mode.ts';
-import { formatPointInTime, formatTime, type PointInTime } from '../../src/timeline/point-in-time.ts';
+import { formatPointInTime, type PointInTime } from '../../src/timeline/point-in-time.ts';
 import type { NamedVolume } from '../cluster/io/directory.ts';
 import type { ResolvedPointInTime } from './api.ts';
 import type { ComputeContext } from './context.ts';
+import { keepsHistory } from './history-expiry/earlier-volumes.ts';
 
 /** Returns true for the live volume of a deployment, which can lose its name without being dropped. */
 export function isLiveSide(mode: VolumeMode | undefined): boolean {
@@ -27,14 +22,17 @@ export function isLosingName(mode: VolumeMode | undefined, name: string): boolea
 }
 
 /**
- * Returns true if a deployment may be moving the volume's name, or has given it another one. The name in `named`
- * may be outdated.
+ * Returns true if a deployment may be moving the volume's name, has given it another one, or has left history in it.
+ * The name in `named` may be outdated.
  */
 export async function isKeptByDeployment(
-  { directory, readMode }: ComputeContext,
-  { volume }: NamedVolume,
+  context: ComputeContext,
+  named: NamedVolume,
+  mode: VolumeMode | undefined,
 ): Promise<boolean> {
-  const mode = await readMode?.(volume);
+  const { directory, readMode } = context;
+  const { volume } = named;
+  if (mode !== undefined && retiredOf(mode) !== null) return keepsHistory(context, named, mode);
   const naming = namingOf(mode);
   const member = deploymentOf(mode);
   if (naming === null || member?.role === 'draft') return false;
@@ -55,21 +53,7 @@ export async function sinceSwitch<Resolved extends ResolvedPointInTime>(
   const naming = namingOf(mode);
   const last = naming?.periods.at(-1);
   if (naming === null || last?.from == null || last.to !== null) return resolving;
-  if (pointInTime === null) return resolving;
-  const when = formatPointInTime(pointInTime);
-  const member = deploymentOf(mode);
-  const elsewhere =
-    member?.role === 'live' && member.hasSwitched
-      ? `${standbyName(member, otherSide(member.side))}@${when}`
-      : null;
-  if (pointInTime.kind === 'snapshot') {
-    return resolving.catch((error: unknown) => {
-      if (elsewhere === null || !isTidemarkError(error, 'SNAPSHOT_NOT_FOUND')) throw error;
-      throw new TidemarkError(error.code, error.message, {
-        nextStep: `If it was created before the switch of the deployment, use ${elsewhere}.`,
-      });
-    });
-  }
+  if (pointInTime === null || pointInTime.kind === 'snapshot') return resolving;
   const resolved = await resolving.catch((error: unknown) => {
     const isOfOther =
       pointInTime.kind === 'lsn' && isTidemarkError(error, 'CUT') && precedesSwitch(naming, pointInTime.lsn);
@@ -78,14 +62,17 @@ export async function sinceSwitch<Resolved extends ResolvedPointInTime>(
     throw error;
   });
   if (resolved !== null && !precedesSwitch(naming, resolved.point.lsn)) return resolved;
-  throw new TidemarkError(
+  throw beforeSwitch(naming.name, pointInTime);
+}
+
+/** The error of an operation that cannot cross a switch, such as a backtrack. */
+export function beforeSwitch(name: string, pointInTime: PointInTime): TidemarkError {
+  const when = formatPointInTime(pointInTime);
+  return new TidemarkError(
     'GONE',
-    `${when} is before the switch of a deployment at ${formatTime(last.from.micros)}, when '${naming.name}' was another volume`,
+    `${when} is before the switch of a deployment, when '${name}' was another volume`,
     {
-      nextStep:
-        elsewhere !== null
-          ? `Use ${elsewhere}.`
-          : 'That volume was dropped when the deployment finished. Restore the point in time from a backup.',
+      nextStep: `Read or clone ${name}@${when}, or restore rows from it. To go back in place, run \`tidemark deploy rollback ${name}\` first, unless the deployment has ended.`,
     },
   );
 }

@@ -10,7 +10,7 @@
  */
 import { Deposed } from '../../src/base/deposed.ts';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
-import { MOVED_OR_UNAVAILABLE } from '../../src/base/retry-codes.ts';
+import { type CodeSet, hasCodeIn, MOVED_OR_UNAVAILABLE } from '../../src/base/retry-codes.ts';
 import type { Lsn, PgIndex, VolumeId } from '../../src/log/lsn.ts';
 import type { ReadPoint } from '../../src/log/run.ts';
 import {
@@ -20,7 +20,7 @@ import {
   type SkewedPeriod,
 } from '../../src/register/values.ts';
 import { clockBehindError, skewedTimeError, stampLeadMicros } from '../../src/timeline/clock-skew.ts';
-import type { PointInTime } from '../../src/timeline/point-in-time.ts';
+import { formatPointInTime, type PointInTime } from '../../src/timeline/point-in-time.ts';
 import {
   type AgoFrom,
   ANY_TIME,
@@ -31,6 +31,7 @@ import {
   type PointInTimePlan,
   planPointInTime,
   requireRetained,
+  SNAPSHOT_PIN_PREFIX,
   timeAgo,
 } from '../../src/timeline/resolve-point-in-time.ts';
 import { isRetained } from '../../src/timeline/retained.ts';
@@ -44,6 +45,7 @@ import { type CommitBounds, type FoundCommit, findCommit, stateAt } from '../log
 import type { OpenedVolume } from '../volumes/registry.ts';
 import type { ResolvedPointInTime } from './api.ts';
 import type { ComputeContext } from './context.ts';
+import { earlierVolumes, readEarlier, readSwitches } from './history-expiry/earlier-volumes.ts';
 import { refuseKeptSnapshot, SnapshotIsKept } from './keepers.ts';
 import { isLiveSide, sinceSwitch } from './name-history.ts';
 import { droppedMeanwhile } from './pins/pins.ts';
@@ -56,6 +58,8 @@ export interface ResolvedPoint extends ResolvedPointInTime {
   readonly retention: RetentionValue;
   /** For each PG, the SCL that a segment needs to serve the point. */
   readonly requiredScls: readonly Lsn[];
+  /** Present if the point is in a volume that had the name before a switch. */
+  readonly isEarlier?: true;
 }
 
 /** What was known about a volume at one instant. */
@@ -70,6 +74,8 @@ export interface KnownVolume {
 }
 
 type Find = Extract<PointInTimePlan, { kind: 'find' }>;
+
+const MAY_BE_EARLIER: CodeSet = new Set(['GONE', 'SNAPSHOT_NOT_FOUND']);
 
 export function strongIfNow(pointInTime: PointInTime | null): AgoFrom {
   return pointInTime === null ? 'strong' : 'instant';
@@ -119,16 +125,58 @@ export class PointInTimeResolver {
     }
   }
 
-  /** Works like `resolve`, but resolves a snapshot from before a reset in its keeper (keepers.ts). "Now" is strong. */
+  /**
+   * Works like `resolve`, but also finds the name's points in other volumes: a snapshot from before a reset in its keeper
+   * (keepers.ts), and the history from before a switch (earlier-volumes.ts). "Now" is strong.
+   */
   resolveKept(
     name: string,
     pointInTime: PointInTime | null,
     agoFrom: AgoFrom = strongIfNow(pointInTime),
   ): Promise<ResolvedPoint> {
-    return this.resolve(name, pointInTime, agoFrom).catch((error: unknown) => {
+    return this.resolve(name, pointInTime, agoFrom).catch(async (error: unknown) => {
       if (error instanceof SnapshotIsKept) return this.resolve(error.keeper, pointInTime);
+      if (pointInTime === null || !hasCodeIn(error, MAY_BE_EARLIER)) throw error;
+      const earlier = await this.#fromEarlier(name, pointInTime, agoFrom);
+      if (earlier !== null) return { ...earlier, isEarlier: true };
+      // A relative time may have passed the switch meanwhile.
+      if (pointInTime.kind === 'ago') return this.resolve(name, pointInTime, agoFrom);
       throw error;
     });
+  }
+
+  /** Returns null unless another volume had the name at that point in time. Its history up to then is final. */
+  async #fromEarlier(
+    name: string,
+    pointInTime: PointInTime,
+    agoFrom: AgoFrom,
+  ): Promise<ResolvedPoint | null> {
+    const context = this.#context;
+    const live = await context.volumes.lookup(name);
+    const nowMicros = context.clock.now().wallMicros;
+    if (pointInTime.kind === 'snapshot') {
+      const holder = (await earlierVolumes(context, live)).find(({ retention }) =>
+        retention.pins.some((pin) => pin.name === SNAPSHOT_PIN_PREFIX + pointInTime.name),
+      );
+      const known = holder && (await this.#knownOfRegisters(holder.named, nowMicros));
+      return known === undefined ? null : this.#settle(known, planPointInTime(known.history, pointInTime));
+    }
+    const at: typeof pointInTime =
+      pointInTime.kind === 'ago'
+        ? { kind: 'time', micros: timeAgo(nowMicros, pointInTime.micros, agoFrom) }
+        : pointInTime;
+    const move = (await readSwitches(context, live)).find(({ start }) =>
+      at.kind === 'lsn' ? at.lsn < start.lsn : at.micros < start.micros,
+    );
+    if (move === undefined || move.from === live.volume) return null;
+    const earlier = await readEarlier(context, name, move.from);
+    if (earlier === null) throw noLongerRetained(name, pointInTime);
+    const stored = await this.#knownOfRegisters(earlier.named, nowMicros);
+    const known = { ...stored, history: { ...stored.history, isNewest: true } };
+    await this.#requireRightClock(known, at, agoFrom);
+    const end = { kind: 'lsn', lsn: move.end.lsn } as const;
+    const isAtEnd = at.kind === 'lsn' ? at.lsn >= end.lsn : at.micros >= move.end.micros;
+    return this.#settle(known, planPointInTime(known.history, isAtEnd ? end : at));
   }
 
   /** Resolves a point for another compute node. Rejects with UNAVAILABLE unless the volume is open here. */
@@ -153,10 +201,10 @@ export class PointInTimeResolver {
   /**
    * Resolves when a write quorum of every PG has a VDL on disk that covers the point. A segment without a record near the point
    * cannot otherwise prove that it is complete, and a dropped volume has no writer to tell it. A single PG has the point's own
-   * record. A volume with several is opened if it has no primary.
+   * record. A volume with several is opened if it has no primary. The takeovers of a switch have settled an earlier volume.
    */
-  async announce({ named, manifest }: ResolvedPoint): Promise<void> {
-    if (manifest.pgs.length === 1) return;
+  async announce({ named, manifest, isEarlier }: ResolvedPoint): Promise<void> {
+    if (manifest.pgs.length === 1 || isEarlier) return;
     const { volumes, primaries } = this.#context;
     const { name } = named;
     const { volume } = await retryWhileMoving(this.#context, MOVED_OR_UNAVAILABLE, async () => {
@@ -173,6 +221,18 @@ export class PointInTimeResolver {
   /** Returns the volume's state according to its registers. */
   async known(name: string): Promise<KnownVolume> {
     return this.#knownOfRegisters(await this.#context.volumes.lookup(name), 0);
+  }
+
+  /** Returns the state of the volume in which the name's retained history begins. That may be `known` itself. */
+  async oldest(known: KnownVolume): Promise<KnownVolume> {
+    let oldest = known;
+    for (const { from, start, end } of (await readSwitches(this.#context, known.named)).toReversed()) {
+      const earlier =
+        oldest.retention.floor > start.lsn ? null : await readEarlier(this.#context, known.named.name, from);
+      if (earlier === null || earlier.retention.floor > end.lsn) break;
+      oldest = await this.#knownOfRegisters(earlier.named, 0);
+    }
+    return oldest;
   }
 
   /** Returns the timestamp of the oldest retained point, or null if it is unknown. */
@@ -449,6 +509,16 @@ function asUnsettled(name: string, error: unknown): unknown {
     {
       nextStep:
         'Run `tidemark status` to check that four of six storage nodes are up, or specify an earlier point in time.',
+    },
+  );
+}
+
+function noLongerRetained(name: string, pointInTime: PointInTime): TidemarkError {
+  return new TidemarkError(
+    'GONE',
+    `${formatPointInTime(pointInTime)} is no longer in the history of ${name}`,
+    {
+      nextStep: `\`tidemark window ${name}\` shows where the history begins. Restore an earlier point in time from a backup.`,
     },
   );
 }

@@ -11,6 +11,7 @@ import { readRetention } from '../cluster/io/volume-registers.ts';
 import type { Snapshot } from './api.ts';
 import type { ComputeContext } from './context.ts';
 import { confirmChange } from './despite-reset.ts';
+import { earlierSnapshots } from './history-expiry/earlier-volumes.ts';
 import { keptSnapshots } from './keepers.ts';
 import { changeRetention, droppedMeanwhile, type Pin, samePoint, withPin } from './pins/pins.ts';
 import { type PointInTimeResolver, type ResolvedPoint, strongIfNow } from './point-in-time-resolver.ts';
@@ -40,7 +41,8 @@ export class Snapshots {
     const current = await this.#context.volumes.lookup(volume);
     const known = await readRetention(registers, current);
     const pinName = SNAPSHOT_PIN_PREFIX + snapshot;
-    if (known.pins.some(({ name }) => name === pinName)) throw exists(volume, snapshot);
+    const taken = [...known.pins, ...(await earlierSnapshots(this.#context, current))];
+    if (taken.some(({ name }) => name === pinName)) throw exists(volume, snapshot);
     const resolved = await this.#resolver.resolve(volume, pointInTime, strongIfNow(pointInTime));
     const { named, manifest, point } = resolved;
     if ((await keptSnapshots(this.#context, named)).some(({ name }) => name === snapshot))
@@ -74,7 +76,8 @@ export class Snapshots {
     const named = await this.#context.volumes.lookup(volume);
     const { pins, dropped } = await readRetention(this.#context.directory.registers, named);
     if (dropped) throw droppedMeanwhile(named);
-    const names = pins.flatMap(({ name }) =>
+    const all = [...pins, ...(await earlierSnapshots(this.#context, named))];
+    const names = [...new Set(all.map(({ name }) => name))].flatMap((name) =>
       name.startsWith(SNAPSHOT_PIN_PREFIX) ? [name.slice(SNAPSHOT_PIN_PREFIX.length)] : [],
     );
     const snapshots: Snapshot[] = (await keptSnapshots(this.#context, named)).map(

@@ -12,6 +12,7 @@ import { decodeRetention } from '../../src/register/codec.ts';
 import { placeOf } from '../../src/register/place.ts';
 import type { NamedVolume } from '../cluster/io/directory.ts';
 import type { ComputeContext } from './context.ts';
+import { listedRetired, seemsToKeepHistory } from './history-expiry/earlier-volumes.ts';
 import { type Cleanup, isNamed, type SweepRound, type CleanupWait } from './cleanup.ts';
 
 const ORPHAN_AGE_MS = 120_000;
@@ -55,6 +56,7 @@ export class Sweep {
       await this.#clearEmptyName(named).catch((error) => noteFailure(named, error));
     const seenNow = new Map<VolumeId, Nameless>();
     for (const record of nameless) {
+      if (seemsToKeepHistory(directory, record.volume, clock.now().wallMicros)) continue;
       const seen = this.#nameless.get(record.volume) ?? { sinceMs: nowMs, version: null, waiting: null };
       seenNow.set(record.volume, seen);
       try {
@@ -89,6 +91,7 @@ export class Sweep {
    * only if a quorum read of its name register does not lead to it.
    */
   async #isLeft(record: NamedVolume, seen: Nameless, nowMs: number): Promise<boolean> {
+    if (listedRetired(this.#context.directory, record.volume) !== null) return true;
     const { isDropped, version } = await this.#retentionOf(record);
     if (isDropped || this.#context.directory.names.dropping(record.name)?.volume === record.volume)
       return true;

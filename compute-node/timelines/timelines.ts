@@ -103,7 +103,7 @@ export class TimelinesOnNode implements Timelines {
     return this.#resolver.resolve(name, pointInTime);
   }
 
-  /** Works like `resolve`, and also finds the snapshots from before a reset. Those are points of other volumes. */
+  /** Works like `resolve`, and also finds the snapshots from before a reset and the history from before a switch. Those are points of other volumes. */
   resolveKept(name: string, pointInTime: PointInTime | null): Promise<ResolvedPoint> {
     return this.#resolver.resolveKept(name, pointInTime);
   }

@@ -34,6 +34,25 @@ export interface FollowRules {
   /** Why blue cannot follow green, or null if it can. */
   readonly rollbackObstacle: string | null;
   readonly online?: OnlineRules;
+  /** In a deployment by hand, the statements of the migration that no option covers. */
+  readonly uncovered?: readonly UnprovenStatement[];
+}
+
+/** What green records of a statement of its migration (deploy/draft-writes.ts). Names are in lower case. */
+export interface DraftWrite {
+  /**
+   * A `seed` inserts constants, and a `copy` inserts the rows of the table `other` as they are. A `rename` gives the
+   * table the name `other`, or its first of `columns` the second as its name. A `trigger` fires at the event `other`. `unknown` stands for any statements.
+   */
+  readonly kind: 'insert' | 'seed' | 'copy' | 'update' | 'delete' | 'rename' | 'view' | 'trigger' | 'unknown';
+  readonly table: string;
+  /** Every word of the statement that may name a table. */
+  readonly names: readonly string[];
+  readonly other?: string;
+  /** The tables that a trigger writes. */
+  readonly written?: readonly string[];
+  /** The columns that an update sets, or that a copy fills from one of another name. */
+  readonly columns?: readonly string[];
 }
 
 /** What an online migration's SQL means for blue's later writes. */
@@ -85,7 +104,7 @@ interface CarriedColumn {
 }
 
 export interface UnprovenStatement {
-  /** Its file and line. */
+  /** Its file and line, or else what it does. */
   readonly place: string;
   /** Continues "the statement …". */
   readonly reason: string;
@@ -156,6 +175,8 @@ export interface LiveMember extends Member {
   readonly keepsStandby: boolean;
   /** The text by which the program that began the deployment recognises it. */
   readonly label?: string;
+  /** Present if `migrate --online` began the deployment: the last migration that it applies. */
+  readonly migration?: string;
   /** Present if a side may get a spare name, because its usual one is taken. It has those that were given. */
   readonly spareNames?: Readonly<Partial<Record<Side, string>>>;
 }
@@ -163,6 +184,8 @@ export interface LiveMember extends Member {
 /** A `draft` is green while it is being migrated. It is an ordinary writable clone until it follows. */
 export interface OtherMember extends Member {
   readonly role: 'draft' | 'standby';
+  /** Present in the green of a deployment by hand until its first switch, unless release 0.9.0 or older has created it. */
+  readonly writes?: readonly DraftWrite[];
 }
 
 export type DeploymentMember = LiveMember | OtherMember;
@@ -204,6 +227,24 @@ export function deploymentOf(mode: VolumeMode | undefined): DeploymentMember | n
 
 export function namingOf(mode: VolumeMode | undefined): Naming | null {
   return (mode?.features.naming as Naming | undefined) ?? null;
+}
+
+/** Returns the name whose earlier history a retired volume holds (timelines/history-expiry/earlier-volumes.ts), or null for any other. */
+export function retiredOf(mode: VolumeMode | undefined): { readonly name: string } | null {
+  return (mode?.features.retired as { readonly name: string } | undefined) ?? null;
+}
+
+/** Returns the moves of the name that the volume has now. A standby records them too, but must not reach the other side. */
+export function switchesOf(mode: VolumeMode | undefined): readonly NameSwitch[] {
+  const naming = namingOf(mode);
+  return naming?.periods.at(-1)?.to === null ? naming.switches : [];
+}
+
+/** Returns true for a switched online migration. The next migration, a drop or the end of the history window finishes it. */
+export function endsByItself(
+  member: DeploymentMember | null,
+): member is LiveMember & { readonly migration: string } {
+  return member?.role === 'live' && member.side === 'green' && member.migration !== undefined;
 }
 
 export function otherSide(side: Side): Side {

@@ -137,7 +137,7 @@ it('frees the name of a clone that has been through a deployment', async () => {
   await clone('parent', 'deployed', HOUR_MS);
   await node.deployments.create('deployed');
   await sweepLater();
-  await node.deployments.finish('deployed', false);
+  await node.deployments.finish('deployed');
   await sweepLater();
   expect(await exists('deployed')).toBe(false);
 });

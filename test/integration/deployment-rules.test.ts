@@ -103,18 +103,20 @@ it('loses no write when its compute node dies at any register write of a switch,
   }
   expect(Math.min(kills.blue, kills.green)).toBeGreaterThan(10);
   expect(await problems('kills')).toEqual([]);
-  for (let writes = 1; await isKilled(writes, () => node.deployments.finish('kills', false)); writes += 1) {
+  for (let writes = 1; await isKilled(writes, () => node.deployments.finish('kills')); writes += 1) {
     await node.deployments.create('kills');
     expect(await namesOf('kills')).toEqual(['kills', 'kills-green']);
   }
   expect(await namesOf('kills')).toEqual(['kills']);
+  const withHistory = await undropped('kills');
+  expect(withHistory).toHaveLength(2);
   for (let writes = 1; await isKilled(writes, () => node.deployments.create('kills')); writes += 1) {
     // Only the last write leaves a deployment. Otherwise the next primary has dropped what existed of green.
     if (await node.deployments.status('kills').catch(() => null)) {
       expect(await namesOf('kills')).toEqual(['kills', 'kills-green']);
-      await node.deployments.finish('kills', false);
+      await node.deployments.finish('kills');
     }
-    expect(await undropped('kills')).toEqual(['kills']);
+    expect(await undropped('kills')).toEqual(withHistory);
   }
 }, 600_000);
 

@@ -9,6 +9,7 @@ import { Readable } from 'node:stream';
 import { promisify } from 'node:util';
 import { type Client, createClient } from '@libsql/client';
 import Database from 'libsql';
+import type { VolumeBackupStatus } from '../../compute-node/features/backup/status.ts';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import type { ChangeEvent } from '../../compute-node/features/changes/format/events.ts';
 import { MAX_DEADLINE_FACTOR } from '../../src/base/deadlines.ts';
@@ -133,7 +134,7 @@ it('runs the worked migration of the manual', async () => {
     ${script}`;
   const { stdout } = await execute('sh', ['-c', command], commandOptions());
   expect(stdout).toMatch(
-    /users +mapped.*Rollback is possible.*Verification passed: 2 rows.*shop is now green.*shop-old was dropped/s,
+    /users +mapped.*Rollback is possible.*Verification passed: 2 rows.*shop is now green.*shop-old is gone/s,
   );
   expect(await rows('shop', 'SELECT login FROM users')).toEqual([
     '["ana@example.com"]',
@@ -177,6 +178,7 @@ it('is only a pause for clients, sessions, change streams, embedded replicas and
   });
   const moreWrites = (count = written + 5) => Promise.race([writing, until(() => written >= count)]);
 
+  const createdAtMs = Date.now();
   await admin('POST', 'deployments/app');
   await clientOf('app-green').migrate([
     "CREATE TABLE n (id INTEGER PRIMARY KEY, v TEXT NOT NULL, added DEFAULT 'new')",
@@ -249,6 +251,8 @@ it('is only a pause for clients, sessions, change streams, embedded replicas and
   ]);
   await admin('POST', 'deployments/app/finish', {});
   expect(await Promise.all([`app@${beforeSwitch}`, 'app'].map(restoredColumns))).toEqual([2, 3]);
+  const [{ backup }] = (await admin('GET', 'backup?pattern=app&limit=1')).volumes as [VolumeBackupStatus];
+  expect(backup?.restorable[0]?.from.micros).toBeLessThan(createdAtMs * 1_000);
 }, 300_000);
 
 it.runIf(existsSync(DRIZZLE_KIT) || process.env.CI !== undefined)(

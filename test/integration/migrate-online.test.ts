@@ -73,12 +73,6 @@ it('converts rows without a map, and says how to roll back', async () => {
   expect(await sql('shop', "INSERT INTO item VALUES (2, 'ink', 500); SELECT cents FROM item")).toBe(
     '200 500',
   );
-  const next = folderWith({ ...files, '2_more.sql': 'CREATE TABLE more (x)' });
-  const [{ error }] = JSON.parse(
-    (await tidemark('migrate', next, 'shop', '--online', '--json')).text,
-  ).volumes;
-  expect(error.message).toBe("an earlier deployment of 'shop' still keeps 'shop-old' for a rollback");
-
   await admin('POST', 'deployments/shop/rollback', {});
   expect(await sql('shop', 'SELECT price FROM item')).toBe('2 5');
   await expect(migrate({ folder, url: cluster.url(), volumes: 'shop', online: true })).rejects.toThrow(

@@ -114,7 +114,7 @@ it('replaces only a volume that was made from the source, through resets and dep
     await node.deployments.follow(name, { maps: {}, mapsBack: {}, own: [] }, UNWATCHED);
     await node.deployments.verify(name, UNWATCHED);
     await node.deployments.switch(name, UNWATCHED);
-    await node.deployments.finish(name, false);
+    await node.deployments.finish(name);
   }
   await write('shop', 'newer');
   await reset('shop', 'staging');

@@ -4,8 +4,8 @@
  * every later write goes to both.
  *
  * A migration that changes rows ends after the first switch, because later writes mean something else in each schema.
- * Its user gives the right maps at once, or only when `follow` asks for one. With those maps, the result must be
- * right. Without them, or where no map can express the migration, it may differ after a warning.
+ * Its user gives the right maps at once, or only when `follow` asks for one. The result must be right,
+ * or the switch must be refused.
  */
 import type { FollowRequest } from '../../compute-node/features/deploy/api.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
@@ -53,12 +53,7 @@ async function outcomeOf(run: Run): Promise<Verdict> {
     return { kind: run.hasUsedOptions ? 'right with options' : 'right' };
   } catch (error) {
     const { sql } = run;
-    if (error instanceof Wrong) {
-      const reason = run.warningFor(error.problems);
-      return reason === null
-        ? { kind: 'wrong', problems: error.problems, sql }
-        : { kind: 'warned', reason, sql };
-    }
+    if (error instanceof Wrong) return { kind: 'wrong', problems: error.problems, sql };
     if (!(error instanceof TidemarkError))
       return { kind: 'wrong', problems: [`the deployment threw: ${(error as Error).stack}`], sql };
     return { kind: 'refused', reason: `${error.code}: ${error.message}`, sql };
@@ -72,7 +67,7 @@ class Run {
   readonly #random: SeededRandom;
   readonly #deployment: PlainDeployment;
   readonly #oracles: Record<Side, PlainVolume>;
-  #request: Required<Omit<FollowRequest, 'online'>> = {
+  #request: Required<Omit<FollowRequest, 'online' | 'writes'>> = {
     maps: {},
     mapsBack: {},
     own: [],
@@ -80,7 +75,6 @@ class Run {
     renames: [],
     drops: [],
   };
-  #warnings: readonly string[] = [];
 
   constructor(scenario: Scenario) {
     this.sql = scenarioSql(scenario);
@@ -93,7 +87,7 @@ class Run {
   async deploy(): Promise<void> {
     const { migration, writes } = this.#scenario;
     const deployment = this.#deployment;
-    for (const script of migration) await deployment.green.commit(script);
+    for (const script of migration) await deployment.migrate(script);
     if (this.#scenario.changesRows && this.#random.chance(0.5)) this.#giveMaps();
     const keepsWrites = await this.#follow();
     for (const script of writes) await this.#oracles.blue.commit(script);
@@ -108,17 +102,6 @@ class Run {
     await this.#writeMore('blue');
     await this.#moveTo('green');
     await this.#verify();
-  }
-
-  /** Returns the warning of `verify` that excuses the differences from the oracle, or null. */
-  warningFor(problems: readonly string[]): string | null {
-    const { changesRows, unmappable } = this.#scenario;
-    if (!changesRows || (this.#hasAllMaps && unmappable.length === 0)) return null;
-    const isNamed = (warning: string): boolean =>
-      problems.some((problem) => problem.includes(` of ${/(?:table|index) '([^']*)'/.exec(warning)?.[1]}:`));
-    return (
-      this.#warnings.find(isNamed) ?? this.#warnings.find((one) => one.includes('migrate --online')) ?? null
-    );
   }
 
   get #hasAllMaps(): boolean {
@@ -247,9 +230,7 @@ class Run {
   async #verify(): Promise<void> {
     const {
       problems: [problem],
-      warnings,
     } = await this.#deployment.verify();
-    this.#warnings = warnings;
     if (problem !== undefined)
       throw new TidemarkError(
         'DEPLOYMENT_NOT_READY',

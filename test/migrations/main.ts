@@ -11,7 +11,7 @@ Each driver is one way to migrate:
             or a second command cuts in; the journal must then have each migration once
   online    also writes between the replay and the switch, and passes no option
   merge     follows the advice of each refusal: it migrates the other side, or declares what is true
-  deploy    switches, rolls back and switches again; with the right maps, no warning excuses a difference
+  deploy    switches, rolls back and switches again; no warning excuses a difference
 
 A seed is:
   right     if the result equals plain SQLite's, at once or after following a refusal's advice,

@@ -1,11 +1,11 @@
 /** `tidemark sql 'tenant-*'`: checks the input, asks before writes, and reports each volume's outcome. */
-import { DEFAULT_JOBS } from '../../../client/migrate/all-volumes.ts';
+import { DEFAULT_JOBS } from '../../../client/remote/each-volume.ts';
 import { selectVolumes } from '../../../client/remote/select-volumes.ts';
 import type { Target } from '../../../client/remote/target.ts';
 import { isVolumePattern } from '../../../src/access/roles.ts';
 import { splitAddress } from '../../../src/access/volume-domain.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
-import { someNames } from '../../reports/migrate-report.ts';
+import { someNames } from '../../terminal/volume-progress.ts';
 import { isConfirmed } from '../../terminal/confirm.ts';
 import { type CliContext, paced } from '../../terminal/context.ts';
 import { EXIT_FAILURE, EXIT_INTERRUPTED, errorText } from '../../terminal/exit.ts';

@@ -1,7 +1,7 @@
 /** Does the work of `migrate({ online: true })` for one volume, and notes each step in its result. */
 
 import { migrateVolume, type VolumeJob } from '../one-volume.ts';
-import { remoteDeployment } from './deployment-client.ts';
+import { remoteDeployment } from '../deployment-client.ts';
 import { migrateOnline, type OnlineHooks, planOnline } from './online.ts';
 
 export async function migrateVolumeOnline(job: VolumeJob): Promise<void> {

@@ -4,7 +4,7 @@
  * Invariants
  * 1. The command's only state is the deployment. Its label identifies the schema, the files and the options, so a
  *    second run, or the same run after a failover, goes on only with the same work.
- * 2. The command ends only deployments that have such a label and were never switched.
+ * 2. The command ends only deployments that it has begun: those that were never switched, and those of earlier migrations.
  * 3. The switch follows a replay that this run has seen pass.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -18,7 +18,7 @@ import { delayAfter, MAX_ATTEMPTS } from '../backoff.ts';
 import type { MigrationFolder } from '../folder.ts';
 import { FileError, refusal } from '../formats/errors.ts';
 import { sha256 } from '../formats/source-file.ts';
-import type { DeploymentClient } from './deployment-client.ts';
+import { type DeploymentClient, givesWay } from '../deployment-client.ts';
 import { type PendingWork, readPending, rethrowWithPlace } from './pending.ts';
 import { type Replayed, verifyByReplay } from './replay.ts';
 
@@ -53,7 +53,7 @@ export async function migrateOnline(
   const { status, work, analysis } = await planOnline(deployment, folder, options, hooks);
   if (analysis !== null) return new OnlineRun(deployment, folder, options, hooks, work, analysis).run();
   if (isDisposable(status)) await discard(deployment, status, hooks);
-  else if (status?.live === 'green')
+  else if (status?.live === 'green' && !givesWay(status))
     hooks.onNotice?.(
       `${status.standby} is kept for a rollback until \`tidemark deploy finish ${status.name}\`.`,
     );
@@ -76,7 +76,7 @@ export async function planOnline(
     work: await readPending(deployment.connectTo(deployment.name), folder, options),
   }));
   if (work.journal.pending.length === 0) return { status, work, analysis: null };
-  if (status !== null && !isDisposable(status)) throw inTheWay(status);
+  if (status !== null && !isDisposable(status) && !givesWay(status)) throw inTheWay(status);
   const { maps = {}, mapsBack = {}, own = [], renames = [], drops = [] } = options;
   const rules = { maps, mapsBack, own, renames, drops };
   const analysis = await analyze(work.schema, work.statements, rules, folder.journal).catch(rethrowWithPlace);
@@ -184,11 +184,12 @@ class OnlineRun {
         this.#hooks.onNotice?.(`The deployment of ${deployment.name} continues from an interrupted run.`);
       return found;
     }
-    if (found !== null && !isDisposable(found)) throw inTheWay(found);
-    if (found !== null) await discard(deployment, found, this.#hooks);
+    if (givesWay(found)) await deployment.finishEarlier();
+    else if (isDisposable(found)) await discard(deployment, found, this.#hooks);
+    else if (found !== null) throw inTheWay(found);
     this.#hooks.onActivity?.('creating green');
     this.#replayed = null;
-    return deployment.create(this.#label);
+    return deployment.create(this.#label, this.#work.journal.pending.at(-1)?.name ?? '');
   }
 
   async #migrateAndFollow(green: string): Promise<void> {
@@ -309,7 +310,7 @@ function inTheWay({ name, live, standby }: DeploymentStatus): TidemarkError {
       )
     : refusal(
         `'${name}' has a deployment that another command began, or that was rolled back`,
-        `\`tidemark deploy status ${name}\` shows it. Complete it, or drop '${standby}' with ${finish}.`,
+        `\`tidemark deploy status ${name}\` shows it. Complete it, or end it with ${finish}, which also takes a pattern.`,
       );
 }
 

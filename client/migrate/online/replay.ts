@@ -9,7 +9,7 @@ import { applyPending } from '../apply-pending.ts';
 import { type MigrationFolder, readFolder } from '../folder.ts';
 import { refusal } from '../formats/errors.ts';
 import { columnsOf } from '../journal.ts';
-import { type DeploymentClient, remoteDeployment } from './deployment-client.ts';
+import { type DeploymentClient, remoteDeployment } from '../deployment-client.ts';
 import { readPending, rethrowWithPlace } from './pending.ts';
 
 export interface Replayed extends Comparison {

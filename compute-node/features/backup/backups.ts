@@ -19,6 +19,7 @@ import { newestOf, type Seen, seenIn } from './archive/seen.ts';
 import { maintainDropped } from './closed/dropped.ts';
 import { hasAll } from './closed/completeness.ts';
 import { BackupSweep, type SweepOptions } from './closed/sweep.ts';
+import { withEarlierRanges } from './earlier-ranges.ts';
 import { OwnLineage } from './lineage/own-lineage.ts';
 import { RetentionClock } from './retention-clock.ts';
 import { statusOfClosed, type VolumeBackupStatus } from './status.ts';
@@ -108,6 +109,10 @@ export class Backups implements VolumeWatcher, BackupHooks {
     const { seen, isComplete, error } = state;
     if (error !== null) return statusOfClosed(name, 'failing', seen?.summary, error);
     return statusOfClosed(name, isComplete ? 'complete' : 'waiting', seen?.summary);
+  }
+
+  withEarlierRanges(volumes: readonly VolumeBackupStatus[]): Promise<readonly VolumeBackupStatus[]> {
+    return withEarlierRanges(this.#options, volumes);
   }
 
   onOpened(log: AdministeredLog): void {

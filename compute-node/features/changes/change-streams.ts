@@ -1,4 +1,5 @@
 /** Opens the change streams of a compute node (docs/internals/changes.md). */
+import { beforeSwitch } from '../../timelines/name-history.ts';
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import { Shares } from '../../../src/base/fair-shares.ts';
 import type { VolumeId } from '../../../src/log/lsn.ts';
@@ -66,7 +67,7 @@ export interface CommitRange {
 }
 
 export interface ChangeStreamsContext extends Omit<LiveEndContext, 'volumes' | 'names'>, ComputeContext {
-  readonly timelines: Pick<TimelinesOnNode, 'resolve'>;
+  readonly timelines: Pick<TimelinesOnNode, 'resolve' | 'resolveKept'>;
   /** The built SQL worker. The decoder's module is found relative to it. */
   readonly workerUrl: URL;
   readonly scratchLimits: ScratchLimits;
@@ -155,7 +156,10 @@ export class ChangeStreams {
     const isSnapshot = options.snapshot === true;
     const atPoint =
       from !== null && 'kind' in from ? cursorAt(await this.#resolve(name, from), isSnapshot) : null;
-    const now = await this.#resolve(name, null);
+    const to = options.to == null ? null : await this.#resolve(name, options.to);
+    // A range that lies in an earlier volume of the name crosses no switch.
+    const isPast = to?.isEarlier && to.point.volume === (atPoint ?? (from as ChangeCursor | null))?.volume;
+    const now = isPast ? to : await this.#resolve(name, null);
     await this.#context.blocks?.require(name, 'read');
     const cursor = from === null ? cursorAt(now, isSnapshot) : (atPoint ?? (from as ChangeCursor));
     let stream: ChangeStream | undefined;
@@ -164,12 +168,12 @@ export class ChangeStreams {
         cursor.volume === now.point.volume
           ? null
           : await openCrossing(this.#context, this.#historyOptions(), now, cursor);
+      if (to?.isEarlier && !isPast && crossing === null) throw beforeSwitch(name, options.to as PointInTime);
       if (from !== null && crossing === null) await checkCursor(this.#historyOptions(), now, cursor);
-      const last = options.to == null ? now : await this.#resolve(name, options.to);
       // A search of the past may name any table. A live stream would move its cursor past the rows of a mistyped one.
       const named = (isFirst && options.to === undefined && options.tables) || [];
       const required = from === null ? named : await this.#missingTables(now, named);
-      stream = this.#create(last, cursor, options, crossing, required);
+      stream = this.#create(to ?? now, cursor, options, crossing, required);
       await stream.begin();
       return stream;
     } catch (error) {
@@ -190,7 +194,12 @@ export class ChangeStreams {
     const shouldRetry = (error: unknown): boolean => isTidemarkError(error, 'DEPOSED');
     const policy = { timeoutMs: OUTAGE_TIMEOUT_MS, pauseMs: RETRY_MS, shouldRetry };
     return retryUntilDeadline(this.#context, policy, async () => {
-      const resolved = await this.#context.timelines.resolve(name, pointInTime);
+      const { timelines } = this.#context;
+      const isKept = pointInTime !== null && pointInTime.kind !== 'snapshot';
+      const resolved = await (isKept
+        ? timelines.resolveKept(name, pointInTime)
+        : timelines.resolve(name, pointInTime));
+      if (resolved.isEarlier) return { ...resolved, mode: undefined };
       return { ...resolved, mode: await confirmName(this.#context, name, resolved.point.volume) };
     });
   }

@@ -40,6 +40,34 @@ export interface DeploymentStatus {
   readonly rollback: { readonly keepsWrites: boolean; readonly reason: string | null } | null;
   /** The label that `create` was given. A rollback removes it. */
   readonly label?: string;
+  /** Present for an online migration: the last migration that it applies. */
+  readonly migration?: string;
+}
+
+/** A deployment as its stored state describes it. */
+export interface ListedDeployment extends Pick<DeploymentStatus, 'name' | 'live' | 'standby' | 'migration'> {
+  /** `switched` and `rolled-back` say which command has moved the name last. */
+  readonly stage: 'migrating' | 'following' | 'verified' | 'switched' | 'rolled-back';
+  /** What somebody has to do, or null if the deployment ends by itself. */
+  readonly nextStep: string | null;
+}
+
+export interface CreateRequest {
+  readonly label?: string | undefined;
+  readonly spareNames?: boolean;
+  /** Makes the deployment that of an online migration, which ends by itself once it is switched. */
+  readonly migration?: string | undefined;
+}
+
+export interface FinishRequest {
+  /** Drops a green that was never live even if it has snapshots. */
+  readonly force?: boolean;
+  /** Ends only the deployment with this label, before its switch. */
+  readonly label?: string | undefined;
+  /** Ends only a switched online migration, and with `volume` only if that side is live. */
+  readonly isSelfEnding?: boolean;
+  readonly volume?: string;
+  readonly skipBackup?: boolean;
 }
 
 export type Progress =
@@ -62,6 +90,8 @@ export interface Switched extends Pick<DeploymentStatus, 'name' | 'live' | 'stan
 }
 
 export interface Finished extends Pick<DeploymentStatus, 'name' | 'live'> {
-  /** The name of the volume that was dropped. */
+  /** The name that the other side had. */
   readonly dropped: string;
+  /** True if that side has been live, so that its history stays under `name`. */
+  readonly keepsHistory: boolean;
 }

@@ -31,6 +31,8 @@ export interface DeploySql {
   ): Promise<CheckedRules>;
   /** Resolves once the live volume's commits carry the fates of their rows. */
   startRecording(live: OpenedVolume): Promise<void>;
+  /** Makes a draft record its clients' statements. */
+  recordingWrites?(modes: VolumeModes, draft: OpenedVolume): OpenedVolume;
   stopRecording(live: OpenedVolume): void;
   readonly recheckRules: typeof recheckRules;
   openSession(options: SessionOptions): Promise<FollowSession>;

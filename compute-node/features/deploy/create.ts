@@ -16,6 +16,7 @@ import { newVolumeId } from '../../timelines/clone.ts';
 import type { ResolvedPoint } from '../../timelines/point-in-time-resolver.ts';
 import { modeOf } from '../../volumes/modes.ts';
 import type { OpenedVolume } from '../../volumes/registry.ts';
+import type { CreateRequest } from './api.ts';
 import type { DeployContext } from './context.ts';
 import { dropStandby } from './finish.ts';
 import { NO_NAMING, withMember } from './members.ts';
@@ -26,8 +27,7 @@ import { notReady } from './status.ts';
 export async function create(
   context: DeployContext,
   live: OpenedVolume,
-  label?: string,
-  allowsSpareNames = false,
+  { label, spareNames: allowsSpareNames = false, migration }: CreateRequest,
 ): Promise<LiveMember> {
   const { directory, volumes, modes, timelines, random } = context;
   const { name, log } = live;
@@ -54,12 +54,19 @@ export async function create(
     keepsStandby: false,
     ...names,
     ...(label !== undefined && { label }),
+    ...(migration !== undefined && { migration }),
   };
   await modes.update(live, withMember(mode, 'writable', creating));
   if (!(await directory.names.claim(name, log.volume, generation))) throw volumeDropped(name);
   await context.sql.startRecording(live);
 
-  const draft = { role: 'draft', name, side: 'green', generation } as const;
+  const draft = {
+    role: 'draft',
+    name,
+    side: 'green',
+    generation,
+    ...(migration === undefined && { writes: [] }),
+  } as const;
   const clone = await timelines.clone({ name, pointInTime: null }, green, {
     volume: creating.standby,
     mode: modes.withId(withMember(DEFAULT_MODE, 'writable', draft, { ...NO_NAMING, name: green })),

@@ -5,17 +5,27 @@
 import { deadlinesOf } from '../../../src/base/deadlines.ts';
 import { Deposed } from '../../../src/base/deposed.ts';
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
-import { deploymentOf, type LiveMember, otherSide, standbyName } from '../../../src/register/deployment.ts';
+import {
+  deploymentOf,
+  endsByItself,
+  type FollowRules,
+  type LiveMember,
+  otherSide,
+  standbyName,
+} from '../../../src/register/deployment.ts';
 import { modeRefusal } from '../../../src/register/mode.ts';
 import type { Engine } from '../../engine/api.ts';
 import { modeOf } from '../../volumes/modes.ts';
 import type { OpenedVolume } from '../../volumes/registry.ts';
 import type {
   Comparison,
+  CreateRequest,
   DeploymentStatus,
   Finished,
   FinishedReplay,
+  FinishRequest,
   FollowRequest,
+  ListedDeployment,
   Observer,
   Switched,
 } from './api.ts';
@@ -25,17 +35,21 @@ import {
   type Problem,
   requireMatchingIndexes,
 } from './check/soundness.ts';
+import { requireReplay } from './check/inputs.ts';
 import { type VerifyProgress, verify } from './check/verify.ts';
 import type { DeployContext } from './context.ts';
 import { create } from './create.ts';
+import { withWritesOf } from './draft-writes.ts';
 import type { FollowLoop } from './follow-loop.ts';
 import { changeRole, holdStandby, liveOf, standbyNameOf, updateLive } from './members.ts';
 import { AFTER_DIFFERENCES } from './plan/sql.ts';
 import { withBothSides } from './read-points.ts';
 import { beginReplay, compareReplay, withReplay } from './replays.ts';
 import type { CheckedRules } from './rules/rules.ts';
+import { SelfEnding } from './self-ending.ts';
+import type { TaskScheduler } from '../../timelines/scheduling/scheduler.ts';
 import { reserveStandbyName } from './standby-names.ts';
-import { notFound, notReady, requireSound, statusOf } from './status.ts';
+import { listedDeployments, notFound, notReady, requireSound, statusOf } from './status.ts';
 import { Supervisor } from './supervisor.ts';
 import { completeSwitch, decide } from './switch.ts';
 import { requireUnprotected } from '../../../src/register/tenant.ts';
@@ -44,6 +58,7 @@ const PROGRESS_MS = 500;
 /** A switch begins only if the standby lags by less than this, times the deadline factor. */
 const MAX_LAG_MS = 1_000;
 const CATCH_UP_ROUNDS = 5;
+const SELF_ENDING_INTERVAL_MS = 30_000;
 
 interface Live {
   readonly live: OpenedVolume;
@@ -59,11 +74,41 @@ export class Deployments {
     this.#supervisor = new Supervisor(context);
   }
 
-  /** Clones the volume as green. */
-  create(name: string, label?: string, allowsSpareNames = false): Promise<DeploymentStatus> {
-    return this.#atRest(name, async (live) =>
-      this.#statusOf(await create(this.#context, live, label, allowsSpareNames)),
+  /** Finishes the online migrations whose time is up. Each node tries, and only a volume's primary succeeds. */
+  runOn(scheduler: TaskScheduler): void {
+    const selfEnding = new SelfEnding(this.#context);
+    const work = async (): Promise<void> => {
+      for await (const { name, volume } of selfEnding.due()) {
+        if (task.isStopped) return;
+        await task.attempt(async () => {
+          await this.finish(name, { isSelfEnding: true, volume }).catch((error: unknown) => {
+            if (!isTidemarkError(error, 'VOLUME_HELD') && !isTidemarkError(error, 'DEPLOYMENT_NOT_FOUND'))
+              throw error;
+          });
+        });
+      }
+    };
+    const failure = 'could not finish an online migration';
+    const task = scheduler.every({ intervalMs: SELF_ENDING_INTERVAL_MS, failure, work });
+  }
+
+  /** Lists all deployments by name. */
+  async list(): Promise<readonly ListedDeployment[]> {
+    const { directory } = this.#context;
+    const [named] = await Promise.all([directory.list(), directory.settings.cached.refresh()]);
+    return listedDeployments(directory, named);
+  }
+
+  /** The deployments that have halted on this node. */
+  get halts(): readonly { readonly name: string; readonly message: string }[] {
+    return this.#supervisor.loops.flatMap(({ live, halt }) =>
+      halt ? { name: live.name, message: halt.message } : [],
     );
+  }
+
+  /** Clones the volume as green. */
+  create(name: string, request: CreateRequest = {}): Promise<DeploymentStatus> {
+    return this.#atRest(name, async (live) => this.#statusOf(await create(this.#context, live, request)));
   }
 
   /** Makes green follow blue, and resolves once it has caught up or halted. A later call replaces the maps. */
@@ -75,14 +120,16 @@ export class Deployments {
           `'${name}' has been switched, and its maps can no longer be changed`,
           'Roll back or finish the deployment.',
         );
+      const recheck = (green: OpenedVolume, stored: FollowRules): Promise<CheckedRules> =>
+        context.sql.recheckRules(
+          { blue: live.engine, green: green.engine },
+          stored,
+          withWritesOf(green, request),
+        );
       const { rules, plan } =
         member.rules === null
           ? await this.#endMigration(live, member, request)
-          : await context.sql.recheckRules(
-              { blue: live.engine, green: (await holdStandby(context, live)).engine },
-              member.rules,
-              request,
-            );
+          : await recheck(await holdStandby(context, live), member.rules);
       await this.#supervisor.stopFollowing(name);
       await updateLive(context, live, { phase: 'following', rules, verification: null });
       watch.onProgress({ kind: 'plan', plan });
@@ -176,7 +223,10 @@ export class Deployments {
           `Finish the deployment, or undo the switch with \`tidemark deploy rollback ${name}\`.`,
         );
       this.#requireFollowLoop(name, member);
-      if (member.verification?.hasPassed === true) return;
+      if (member.verification?.hasPassed === true) {
+        requireReplay(member);
+        return;
+      }
       const reason =
         member.verification === null
           ? 'has not been verified'
@@ -235,14 +285,22 @@ export class Deployments {
     });
   }
 
-  /** Ends the deployment, and drops the standby. With a `label`, it ends only that deployment, before its switch. */
-  finish(name: string, force: boolean, label?: string): Promise<Finished> {
+  /** Ends the deployment. The standby is retired if it has been live, and is otherwise dropped. */
+  finish(
+    name: string,
+    { force, label, isSelfEnding, volume, skipBackup }: FinishRequest = {},
+  ): Promise<Finished> {
     const { directory, timelines } = this.#context;
     return this.#withLive(name, async ({ live, member }) => {
       if (label !== undefined && (member.label !== label || member.hasSwitched))
         throw notReady(
           `the deployment of '${name}' has another label, or was switched`,
           'Nothing was changed.',
+        );
+      if (isSelfEnding && !(endsByItself(member) && (volume ?? live.log.volume) === live.log.volume))
+        throw notReady(
+          `the deployment of '${name}' has changed meanwhile`,
+          'Nothing was changed. Run the command again.',
         );
       const dropped = standbyNameOf(member);
       const standby = await directory.lookup(dropped);
@@ -251,7 +309,7 @@ export class Deployments {
       const mode = await directory.settings.readMode(member.standby);
       if (deploymentOf(mode)?.role === 'draft' && mode.manager !== null)
         throw modeRefusal(dropped, mode, 'be dropped');
-      const snapshots = force || !isNamed ? [] : await timelines.snapshots(dropped);
+      const snapshots = force || !isNamed || member.hasSwitched ? [] : await timelines.snapshots(dropped);
       if (snapshots.length > 0) {
         const names = snapshots
           .slice(0, 5)
@@ -263,10 +321,10 @@ export class Deployments {
         );
       }
       // A standby that has never been live has no commits of clients.
-      if (isNamed && member.hasSwitched) await this.#context.backups?.beforeDrop(dropped);
+      if (isNamed && member.hasSwitched && !skipBackup) await this.#context.backups?.beforeDrop(dropped);
       await updateLive(this.#context, live, { phase: 'finishing' });
       await this.#supervisor.settle(name);
-      return { name, live: member.side, dropped };
+      return { name, live: member.side, dropped, keepsHistory: member.hasSwitched };
     });
   }
 
@@ -307,7 +365,7 @@ export class Deployments {
     await this.#requireGreen(member);
     let green = await holdStandby(context, live);
     const check = (): Promise<CheckedRules> =>
-      context.sql.checkMigration(context, member, green.engine, request);
+      context.sql.checkMigration(context, member, green.engine, withWritesOf(green, request));
     if (deploymentOf(green.mode)?.role === 'draft') {
       if (modeOf(green).manager !== null) throw modeRefusal(green.name, modeOf(green), 'follow');
       await check();

@@ -8,6 +8,7 @@
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import { deploymentOf, type LiveMember, standbyName } from '../../../src/register/deployment.ts';
 import type { NamedVolume } from '../../cluster/io/directory.ts';
+import { volumeDropped } from '../../log/write/writer-errors.ts';
 import { isNamed } from '../../timelines/cleanup.ts';
 import { modeOf } from '../../volumes/modes.ts';
 import type { OpenedVolume } from '../../volumes/registry.ts';
@@ -28,7 +29,8 @@ export async function finish(context: DeployContext, live: OpenedVolume): Promis
   const member = liveOf(live) as LiveMember;
   const { name, side, generation, keepsStandby } = member;
   await unlessDropped(demotePredecessor(context, live));
-  await (keepsStandby ? unlessDropped(release(context, live)) : dropStandby(context, member));
+  if (keepsStandby) await unlessDropped(release(context, live));
+  else await (member.hasSwitched ? unlessDropped(retire(context, member)) : dropStandby(context, member));
   if (member.hasSwitched) await directory.records.rename(live.log.volume, name, generation);
   await directory.names.free(standbyName(member, side), live.log.volume);
   await modes.update(live, withMember(modeOf(live), 'writable', null));
@@ -44,6 +46,21 @@ async function release(context: DeployContext, live: OpenedVolume): Promise<void
   if (standby.unrestricted === undefined) return;
   await dropCursor(standby.unrestricted);
   await context.modes.change(standby, withMember(modeOf(standby), 'writable', null, { ...NO_NAMING, name }));
+}
+
+/** Takes the name from a standby that has been live, and keeps its history (timelines/history-expiry/earlier-volumes.ts). */
+async function retire(context: DeployContext, member: LiveMember): Promise<void> {
+  const { directory, modes, volumes, backups } = context;
+  const standby = await recordOf(context, member.standby, standbyNameOf(member));
+  const { name, volume } = standby;
+  if (await isNamed(context, standby)) await backups?.catchUpAnywhere(name);
+  const mode = await directory.settings.readMode(volume);
+  const features = { ...mode.features, retired: { name: member.name } };
+  if (deploymentOf(mode) !== null)
+    await modes.swap(standby, mode, withMember({ features }, 'following', null));
+  await directory.names.unbind(name, volume, member.generation);
+  await volumes.end(standby, volumeDropped(name));
+  await directory.names.free(name, volume);
 }
 
 export function dropStandby(context: DeployContext, member: LiveMember): Promise<void> {

@@ -43,6 +43,8 @@ const HALTED_RETRY_FACTOR = 5;
 const HOLD_MS = 10 * 60_000;
 /** A step that runs for long renews that protection at this interval. */
 const HOLD_RENEWAL_MS = 60_000;
+/** A session has a thread, and keeps both sides open. Beyond this many, those that have caught up are closed. */
+const MAX_IDLE_SESSIONS = 8;
 
 interface OpenSession {
   readonly session: FollowSession;
@@ -54,6 +56,7 @@ export class FollowLoop {
   halt: Halt | null = null;
   readonly standbyName: string;
   readonly #context: DeployContext;
+  readonly #working: Set<FollowLoop>;
   readonly #mutex = new KeyedMutex();
   /** The resources of the session, which may be only partly open. */
   readonly #resources: { close(): Promise<void> }[] = [];
@@ -68,7 +71,9 @@ export class FollowLoop {
   #lastStepMs = 0;
   #isStopped = false;
 
-  constructor(context: DeployContext, live: OpenedVolume) {
+  /** `working` is shared by the node's loops. A loop is in it unless it rests or has stopped. */
+  constructor(context: DeployContext, live: OpenedVolume, working = new Set<FollowLoop>()) {
+    this.#working = working.add(this);
     this.#context = context;
     this.#live = live;
     this.standbyName = standbyNameOf(this.#member);
@@ -118,6 +123,10 @@ export class FollowLoop {
     work: (plan: ApplyPlan, cursor: VolumeState, session: FollowSession) => Promise<T>,
   ): Promise<T> {
     return this.#mutex.take('', async () => {
+      if (!this.#working.has(this) && !this.#isStopped) {
+        this.#wake();
+        this.#open = await this.#openSession();
+      }
       const session = this.#open?.session;
       const cursor = await session?.applier.readCursor();
       if (session !== undefined && cursor != null) return work(session.plan, cursor, session);
@@ -155,6 +164,7 @@ export class FollowLoop {
   /** Resolves once nothing more will be written to the standby. */
   stop(): Promise<void> {
     this.#isStopped = true;
+    this.#working.delete(this);
     this.#timer?.cancel();
     this.#unsubscribe();
     this.#live.log.past.holdReadPoint('deployment', this.#live.log.vdl, 0);
@@ -163,6 +173,24 @@ export class FollowLoop {
 
   get #member(): LiveMember {
     return liveOf(this.#live) as LiveMember;
+  }
+
+  /** Makes this the most recently used loop, and lets the others rest that exceed the limit. */
+  #wake(): void {
+    this.#working.delete(this);
+    const others = [...this.#working];
+    this.#working.add(this);
+    for (const other of others.slice(0, -MAX_IDLE_SESSIONS)) if (other.#isIdle) void other.#rest();
+  }
+
+  get #isIdle(): boolean {
+    return this.#open !== null && this.#behindSinceMs === null;
+  }
+
+  #rest(): Promise<void> {
+    return this.#mutex.take('', async () => {
+      if (this.#isIdle && this.#working.delete(this)) await this.#closeSession();
+    });
   }
 
   #schedule(delayMs: number): void {
@@ -187,6 +215,7 @@ export class FollowLoop {
   #step(): Promise<boolean> {
     return this.#mutex.take('', async () => {
       if (this.#isStopped) return false;
+      this.#wake();
       // A halted deployment may never continue, so its retries let the history expire.
       const renewal =
         this.halt === null ? this.#context.timers.every(HOLD_RENEWAL_MS, () => this.#holdHistory()) : null;

@@ -4,6 +4,7 @@ import { SqlFailure } from '../../engine/api.ts';
 import type { ScratchSpace } from '../../engine/scratch/scratch-space.ts';
 import type { OpenedVolume } from '../../volumes/registry.ts';
 import type { DeploySql } from './context.ts';
+import { recordingWrites } from './draft-writes.ts';
 import { runAll, withConnection } from './plan/sql.ts';
 import { withMigration } from './read-points.ts';
 import { checkRules, recheckRules } from './rules/rules.ts';
@@ -18,6 +19,7 @@ export function deployWithSqlite(changes: Pick<ChangeStreams, 'openNet'>, scratc
     checkMigration: (context, member, green, request) =>
       withMigration(context, member, (states) => checkRules(green, states, request)),
     startRecording,
+    recordingWrites,
     stopRecording: ({ engine }) => engine.recordFates(false),
     recheckRules,
     openSession: (options) => Session.open(options, { scratch, memoryBytes: STEP_MEMORY_BYTES }),

@@ -1,7 +1,9 @@
 /** Describes the state of a deployment, and why it does not allow a command. */
 import { TidemarkError } from '../../../src/base/errors.ts';
-import type { LiveMember } from '../../../src/register/deployment.ts';
-import type { DeploymentStatus } from './api.ts';
+import type { VolumeId } from '../../../src/log/lsn.ts';
+import { deploymentOf, endsByItself, type LiveMember } from '../../../src/register/deployment.ts';
+import type { VolumeDirectory } from '../../cluster/io/directory.ts';
+import type { DeploymentStatus, ListedDeployment } from './api.ts';
 import type { Problem } from './check/soundness.ts';
 import type { FollowLoop } from './follow-loop.ts';
 import { standbyNameOf } from './members.ts';
@@ -15,7 +17,7 @@ const STATES = {
 } as const;
 
 export function statusOf(member: LiveMember, loop: FollowLoop | null): DeploymentStatus {
-  const { name, side, phase, verification, rules, label } = member;
+  const { name, side, phase, verification, rules, label, migration } = member;
   const halt = loop?.halt ?? null;
   const following = loop === null ? 'detached' : halt === null ? 'following' : 'halted';
   const reason = rules?.rollbackObstacle ?? (side === 'green' ? (halt?.message ?? null) : null);
@@ -29,7 +31,43 @@ export function statusOf(member: LiveMember, loop: FollowLoop | null): Deploymen
     verification,
     rollback: rules === null ? null : { keepsWrites: reason === null, reason },
     ...(label !== undefined && (side === 'green' || !member.hasSwitched) && { label }),
+    ...(migration !== undefined && { migration }),
   };
+}
+
+/** Describes the deployments of these volumes as of the listing's last refresh. It opens none. */
+export function listedDeployments(
+  { settings }: VolumeDirectory,
+  volumes: readonly { readonly name: string; readonly volume: string }[],
+): readonly ListedDeployment[] {
+  return volumes.flatMap(({ name, volume }) => {
+    const member = deploymentOf(settings.listed(volume as VolumeId).mode);
+    if (member?.role !== 'live' || member.name !== name) return [];
+    const { side, migration } = member;
+    const stage = stageOf(member);
+    const finish = `end it with \`tidemark deploy finish ${name}\``;
+    const toEnd = member.hasSwitched
+      ? `Unless you want to switch ${side === 'blue' ? 'again' : 'back'}, ${finish}.`
+      : null;
+    const toGoOn =
+      migration === undefined
+        ? `\`tidemark deploy status ${name}\` shows its next step`
+        : 'Unless `tidemark migrate --online` is still running, run it again';
+    const nextStep = endsByItself(member) ? null : (toEnd ?? `${toGoOn}, or ${finish}.`);
+    return {
+      name,
+      live: side,
+      standby: standbyNameOf(member),
+      stage,
+      nextStep,
+      ...(migration && { migration }),
+    };
+  });
+}
+
+function stageOf({ side, hasSwitched, rules, verification }: LiveMember): ListedDeployment['stage'] {
+  if (hasSwitched) return side === 'green' ? 'switched' : 'rolled-back';
+  return rules === null ? 'migrating' : verification?.hasPassed ? 'verified' : 'following';
 }
 
 export function notReady(message: string, nextStep: string): TidemarkError {

@@ -5,7 +5,12 @@
 import { doubled } from '../../../src/base/backoff.ts';
 import { Deposed } from '../../../src/base/deposed.ts';
 import { isTidemarkError } from '../../../src/base/errors.ts';
-import { type LiveMember, namingOf, STANDBY_SUFFIXES } from '../../../src/register/deployment.ts';
+import {
+  deploymentOf,
+  type LiveMember,
+  namingOf,
+  STANDBY_SUFFIXES,
+} from '../../../src/register/deployment.ts';
 import { KeyedMutex } from '../../cluster/io/keyed-mutex.ts';
 import type { VolumeWatcher } from '../../volumes/opener.ts';
 import type { OpenedVolume } from '../../volumes/registry.ts';
@@ -21,6 +26,8 @@ export class Supervisor implements VolumeWatcher {
   readonly #context: DeployContext;
   readonly #mutex = new KeyedMutex();
   readonly #loops = new Map<string, FollowLoop>();
+  /** The loops that do not rest, the least recently used first. */
+  readonly #working = new Set<FollowLoop>();
   readonly #ended = new WeakSet<OpenedVolume>();
   readonly #watched = new WeakSet<OpenedVolume>();
   #isStopped = false;
@@ -28,6 +35,12 @@ export class Supervisor implements VolumeWatcher {
   constructor(context: DeployContext) {
     this.#context = context;
     context.volumes.watch(this);
+  }
+
+  wrap(opened: OpenedVolume): OpenedVolume {
+    const member = deploymentOf(opened.mode);
+    if (member?.role !== 'draft' || member.writes === undefined) return opened;
+    return this.#context.sql.recordingWrites?.(this.#context.modes, opened) ?? opened;
   }
 
   onMode(opened: OpenedVolume): void {
@@ -40,7 +53,11 @@ export class Supervisor implements VolumeWatcher {
   }
 
   needs(name: string): boolean {
-    return this.#loops.has(name) || [...this.#loops.values()].some(({ standbyName }) => standbyName === name);
+    return [...this.#working].some(({ live, standbyName }) => live.name === name || standbyName === name);
+  }
+
+  get loops(): readonly FollowLoop[] {
+    return [...this.#loops.values()];
   }
 
   followLoopOf(name: string): FollowLoop | null {
@@ -109,7 +126,8 @@ export class Supervisor implements VolumeWatcher {
     if (this.#loops.get(name)?.live === live) return;
     await this.stopFollowing(name);
     const canFollow = member.side === 'blue' || member.rules?.rollbackObstacle === null;
-    if (canFollow && !this.#isStopped) this.#loops.set(name, new FollowLoop(this.#context, live));
+    if (canFollow && !this.#isStopped)
+      this.#loops.set(name, new FollowLoop(this.#context, live, this.#working));
   }
 
   #settleSoon(name: string, delayMs: number): void {

@@ -18,6 +18,7 @@ import {
   type CarriedSettings,
   deploymentOf,
   type LiveMember,
+  type NameSwitch,
   namingOf,
   otherSide,
   type VolumeState,
@@ -26,6 +27,7 @@ import type { VolumeMode } from '../../../src/register/mode.ts';
 import type { ManifestValue } from '../../../src/register/values.ts';
 import { headRun } from '../../../src/timeline/visibility.ts';
 import type { Engine } from '../../engine/api.ts';
+import { readEarlier } from '../../timelines/history-expiry/earlier-volumes.ts';
 import { modeChanged, modeOf, type NextMode } from '../../volumes/modes.ts';
 import type { OpenedVolume } from '../../volumes/registry.ts';
 import { dropCursor } from './apply/applier.ts';
@@ -44,13 +46,14 @@ import { carrySettings } from './settings.ts';
 import { deadlinesOf } from '../../../src/base/deadlines.ts';
 import { requireSound } from './status.ts';
 
-/** A name's history keeps this many switches. */
+/** A name's history keeps this many switches, and older ones from the first whose volume still exists. */
 const MAX_SWITCHES = 64;
 
 /** A standby that is not live yet: its mode, and the settings that it will get. */
 interface Following {
   readonly mode: VolumeMode;
   readonly settings: CarriedSettings;
+  readonly switches: readonly NameSwitch[];
 }
 
 /**
@@ -102,7 +105,7 @@ export async function completeSwitch(context: DeployContext, frozen: OpenedVolum
       carrySettings(context, frozen, successor),
       dropCursor(standby.unrestricted as Engine),
     ]);
-    following = { mode: modeOf(standby), settings };
+    following = { mode: modeOf(standby), settings, switches: await switchesToKeep(context, frozen) };
   }
   const dropOwnName = async (): Promise<void> => {
     await volumes.end({ ...successor, name: ownName }, renamed(ownName, name));
@@ -129,14 +132,18 @@ export async function completeSwitch(context: DeployContext, frozen: OpenedVolum
 }
 
 /** Returns the mode in which the standby becomes live at its state `start`. */
-function promoted(frozen: OpenedVolume, { mode, settings }: Following, start: VolumeState): NextMode {
+function promoted(
+  frozen: OpenedVolume,
+  { mode, settings, switches }: Following,
+  start: VolumeState,
+): NextMode {
   const member = liveOf(frozen) as LiveMember;
   const { volume, past } = frozen.log;
   const move = { from: volume, end: headOpening(past.manifest), to: member.standby, start };
   const naming = {
     name: member.name,
     periods: [...(namingOf(mode) ?? NO_NAMING).periods, { from: start, to: null }].slice(-MAX_SWITCHES),
-    switches: [...(namingOf(frozen.mode) ?? NO_NAMING).switches, move].slice(-MAX_SWITCHES),
+    switches: [...switches, move],
   };
   const next: LiveMember = {
     ...member,
@@ -149,6 +156,16 @@ function promoted(frozen: OpenedVolume, { mode, settings }: Following, start: Vo
     hasSwitched: true,
   };
   return withMember(mode, 'writable', next, naming);
+}
+
+async function switchesToKeep(
+  context: DeployContext,
+  { name, mode }: OpenedVolume,
+): Promise<readonly NameSwitch[]> {
+  const switches = [...(namingOf(mode) ?? NO_NAMING).switches];
+  while (switches.length >= MAX_SWITCHES && (await readEarlier(context, name, switches[0]!.from)) === null)
+    switches.shift();
+  return switches;
 }
 
 function headOpening({ runs }: ManifestValue): VolumeState {

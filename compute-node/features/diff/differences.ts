@@ -56,7 +56,9 @@ export class Differences implements Comparer {
 
   async resolve(text: string): Promise<ResolvedPoint> {
     const { name, pointInTime } = splitPointInTime(text);
-    return this.#timelines.resolve(name, pointInTime);
+    const kept = pointInTime && (await this.#timelines.resolveKept(name, pointInTime));
+    // The history from before a switch is the name's own. A snapshot from before a reset is not.
+    return kept?.name === name ? kept : this.#timelines.resolve(name, pointInTime);
   }
 
   comparePoints(

@@ -7,6 +7,7 @@ import { modeRefusal, backupNote, type FirstNotes, firstNotesOf } from '../../..
 import { readRetention } from '../../cluster/io/volume-registers.ts';
 import { expiryAfter } from '../../timelines/clone-expiry.ts';
 import type { ComputeContext } from '../../timelines/context.ts';
+import { earlierSnapshots } from '../../timelines/history-expiry/earlier-volumes.ts';
 import { keptSnapshots } from '../../timelines/keepers.ts';
 import {
   type NameLineage,
@@ -90,7 +91,10 @@ export async function planPreview(
     throw refusal(name, `it was not made from '${from.name}'`, 'Name its source, or drop it first.');
   if (origin.isMasked === true && !isMasked)
     throw refusal(name, 'it is masked, and would get the original values', 'Pass --mask, or drop it first.');
-  const snapshots = retention.pins.filter(isSnapshotPin);
+  const snapshots = [
+    ...retention.pins.filter(isSnapshotPin),
+    ...(await earlierSnapshots(context, old.named)),
+  ];
   const isNewlyMasked = isMasked && origin.isMasked !== true;
   if (isNewlyMasked && snapshots.length + kept.length > 0)
     throw refusal(name, 'its snapshots have the original values', 'Drop those snapshots first.');
@@ -137,10 +141,11 @@ export async function planPreview(
 
 /** Rejects if the volume's snapshots, expiry, limits or manager have changed since the plan was made. */
 export async function requireAsPlanned(
-  { directory, blocks }: ComputeContext,
+  context: ComputeContext,
   old: ReplacedVolume,
   plan: PreviewPlan,
 ): Promise<void> {
+  const { directory, blocks } = context;
   requireUnmanaged(old, plan.origin);
   await blocks?.require(old.named.name, 'write');
   const [{ pins, expiresAtMicros, windowMs }, { maxBytes = null }] = await Promise.all([
@@ -148,7 +153,8 @@ export async function requireAsPlanned(
     directory.settings.read(old.named.volume),
   ]);
   if (!isDeepStrictEqual({ maxBytes, windowMs }, plan.limits)) throw changedDuringReset(old.named.name);
-  if (expiresAtMicros !== plan.expiryBefore || !isDeepStrictEqual(pins.filter(isSnapshotPin), plan.snapshots))
+  const snapshots = [...pins.filter(isSnapshotPin), ...(await earlierSnapshots(context, old.named))];
+  if (expiresAtMicros !== plan.expiryBefore || !isDeepStrictEqual(snapshots, plan.snapshots))
     throw changedDuringReset(old.named.name);
 }
 

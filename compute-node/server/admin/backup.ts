@@ -85,9 +85,9 @@ export const BACKUP_ROUTES = {
     handle: async ({ node, isOwn, search }) => {
       const request = readPageRequest(search);
       if (isOwn) return ownBackups(node, request);
-      if (request === null) return backupStatus(node);
+      if (request === null) return withEarlier(node, await backupStatus(node));
       const { entries, ...end } = pageOf(await node.volumes(), request);
-      return { ...(await backupStatusOf(node, entries, request)), ...end };
+      return { ...(await withEarlier(node, await backupStatusOf(node, entries, request))), ...end };
     },
   }),
   // The list includes the backups of dropped volumes and of other clusters.
@@ -206,6 +206,10 @@ export async function backupStatusOf(
   return joinedStatus(backupOf(node), listed, [...elsewhere, ...ownBackups(node, page).volumes]);
 }
 
+async function withEarlier(node: ComputeNode, status: BackupStatus): Promise<BackupStatus> {
+  return { ...status, volumes: await backupOf(node).volumes.withEarlierRanges(status.volumes) };
+}
+
 function joinedStatus(
   { destination, volumes }: NonNullable<ComputeNode['backup']>,
   listed: readonly CatalogEntry[] | null,
@@ -220,7 +224,7 @@ export async function backedUpTimes(node: ComputeNode, name: string): Promise<Ti
   if (node.backup === null) return [];
   const request = { limit: 1, after: null, pattern: name, order: 'name' };
   const { entries } = pageOf(await node.volumes(), request);
-  const [status] = (await backupStatusOf(node, entries, request)).volumes;
+  const [status] = (await withEarlier(node, await backupStatusOf(node, entries, request))).volumes;
   return (
     status?.backup?.restorable.map(({ from, to }) => ({ fromMicros: from.micros, toMicros: to.micros })) ?? []
   );

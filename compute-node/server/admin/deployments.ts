@@ -2,9 +2,10 @@
 import * as v from 'valibot';
 import { type OnlineRules, STANDBY_SUFFIXES } from '../../../src/register/deployment.ts';
 import type { Progress } from '../../features/deploy/api.ts';
+import { isHalt } from '../../monitoring/concerns.ts';
 import type { ComputeNode } from '../../node.ts';
 import type { OperationKind } from '../../operations/running-operations.ts';
-import { requireVolume } from '../access/require.ts';
+import { mayRead, requireVolume } from '../access/require.ts';
 import { offByDefault, text, texts } from './body.ts';
 import { type OperationListing, withProgress } from './progress-lines.ts';
 import { route } from './route.ts';
@@ -55,13 +56,32 @@ const online: v.GenericSchema<OnlineRules> = v.object({
 const COMMON = { need: { volume: 'admin', suffixes: STANDBY_SUFFIXES }, forward: 'primary' } as const;
 
 export const DEPLOYMENT_ROUTES = {
+  'GET /-/deployments': route({
+    what: 'lists the deployments of the volumes that the token may read',
+    need: { anyToken: true },
+    handle: async ({ node, client }) => {
+      const [all, { nodes }] = await Promise.all([
+        node.deployments.list(),
+        node.monitor.topology({ hasConcerns: true }),
+      ]);
+      const halted = new Set(
+        nodes.flatMap(({ concerns = [] }) => concerns.filter(isHalt).map(({ name }) => name)),
+      );
+      const readable = all.filter(({ name }) => mayRead(client, name));
+      return { deployments: readable.map((one) => ({ ...one, isHalted: halted.has(one.name) })) };
+    },
+  }),
   'POST /-/deployments/NAME': route({
     ...COMMON,
     what: 'begins a deployment',
     status: 201,
-    body: v.object({ label, spareNames: offByDefault }),
+    body: v.object({
+      label,
+      spareNames: offByDefault,
+      migration: v.optional(v.pipe(text, v.maxLength(300))),
+    }),
     isBodyOptional: true,
-    handle: ({ node, name, body }) => node.deployments.create(name, body.label, body.spareNames),
+    handle: ({ node, name, body }) => node.deployments.create(name, body),
   }),
   'GET /-/deployments/NAME': route({
     ...COMMON,
@@ -131,9 +151,9 @@ export const DEPLOYMENT_ROUTES = {
   }),
   'POST /-/deployments/NAME/finish': route({
     ...COMMON,
-    what: 'ends a deployment and drops the other side',
-    body: v.object({ force: offByDefault, label }),
-    handle: ({ node, name, body }) => node.deployments.finish(name, body.force, body.label),
+    what: 'ends a deployment and removes the other side',
+    body: v.object({ force: offByDefault, label, isSelfEnding: offByDefault }),
+    handle: ({ node, name, body }) => node.deployments.finish(name, body),
   }),
 };
 

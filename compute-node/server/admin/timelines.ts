@@ -118,12 +118,19 @@ export const TIMELINE_ROUTES = {
   'POST /-/volumes/NAME/backtrack': route({
     what: 'backtracks the volume',
     need: { volume: 'branch' },
-    body: v.object({ to: text, force: offByDefault }),
+    body: v.object({
+      to: text,
+      force: offByDefault,
+      once: v.optional(v.pipe(text, v.maxLength(200))),
+      again: offByDefault,
+    }),
     handle: async ({ node, name: volume, body }) => {
-      const { name, to, undo } = await node.timelines.backtrack(volume, parsePointInTime(body.to), {
+      const { to, ...done } = await node.timelines.backtrack(volume, parsePointInTime(body.to), {
         force: body.force,
+        once: body.once,
+        again: body.again,
       });
-      return { name, to: pointInTimeBody(to), undo };
+      return { ...done, to: pointInTimeBody(to) };
     },
   }),
   'GET /-/volumes/NAME/window': route({

@@ -7,6 +7,7 @@ import { NO_LSN, type NodeId, type VolumeId } from '../../../src/log/lsn.ts';
 import type { NamedVolume } from '../../cluster/io/directory.ts';
 import { Agenda } from '../../cluster/io/listing/agenda.ts';
 import { drain, inSlices } from '../../cluster/io/listing/refreshing.ts';
+import { listedRetired } from './earlier-volumes.ts';
 import type { ExpiryContext } from './context.ts';
 import type { PeriodicTask, TaskScheduler } from '../scheduling/scheduler.ts';
 import { HistoryCheck } from './check.ts';
@@ -79,7 +80,7 @@ export class HistoryExpiry {
 
   #follow(volume: VolumeId): void {
     const { listing } = this.#context.directory;
-    const named = listing.named(volume);
+    const named = listing.named(volume) ?? listedRetired(this.#context.directory, volume);
     if (named === null) {
       this.#forget(volume);
       return;

@@ -10,10 +10,10 @@
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { KIB, MAX_REGISTER_BYTES } from '../../../src/base/limits.ts';
-import type { VolumeId } from '../../../src/log/lsn.ts';
+import type { Lsn, VolumeId } from '../../../src/log/lsn.ts';
 import { decodeRetention, encodeRetention } from '../../../src/register/codec.ts';
 import { placeOf } from '../../../src/register/place.ts';
-import type { ManifestValue, RetentionValue } from '../../../src/register/values.ts';
+import { type ManifestValue, REGISTER_FORMAT, type RetentionValue } from '../../../src/register/values.ts';
 import { SNAPSHOT_PIN_PREFIX } from '../../../src/timeline/resolve-point-in-time.ts';
 import { isRetained } from '../../../src/timeline/retained.ts';
 import type { ReadPoint } from '../../../src/log/run.ts';
@@ -23,6 +23,8 @@ import { written } from '../../cluster/io/volume-registers.ts';
 
 export type Pin = RetentionValue['pins'][number];
 
+/** The GC horizon of a dropped volume. Only pinned points are kept. */
+const END_OF_HISTORY = Number.MAX_SAFE_INTEGER as Lsn;
 /** The prefix of a clone's pin in its parent. */
 const CLONE_PREFIX = 'clone:';
 /** The prefix of the pin that the members of a clone group share. */
@@ -160,4 +162,12 @@ export function droppedMeanwhile({ name }: NamedVolume): TidemarkError {
   return new TidemarkError('VOLUME_DROPPED', `volume '${name}' was dropped`, {
     nextStep: 'List the volumes with `tidemark volumes`.',
   });
+}
+
+/** Returns the retention value of a volume once it is dropped. */
+export function asDropped(volume: VolumeId, current: RetentionValue | null): RetentionValue {
+  const pins = current?.pins.filter(isClonePin) ?? [];
+  const { windowMs = 0, cloneGroup } = current ?? {};
+  const group = cloneGroup === undefined ? {} : { cloneGroup };
+  return { format: REGISTER_FORMAT, volume, floor: END_OF_HISTORY, windowMs, dropped: true, pins, ...group };
 }

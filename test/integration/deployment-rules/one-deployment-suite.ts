@@ -183,10 +183,10 @@ export function oneDeploymentSuite(): void {
     spy.mockImplementation(async function (this: OpenVolumes, name, by, work) {
       if (by !== 'backtrack') return transition.call(this, name, by, work);
       spy.mockRestore();
-      // This also caches the point in time under the name.
-      (await node.timelines.open('app', { kind: 'lsn', lsn })).release();
       await makeLive('blue');
-      await expect(node.timelines.open('app', { kind: 'lsn', lsn })).rejects.toMatchObject({ code: 'GONE' });
+      await expect(node.timelines.resolve('app', { kind: 'lsn', lsn })).rejects.toMatchObject({
+        code: 'GONE',
+      });
       return transition.call(this, name, by, work);
     });
     await expect(node.timelines.backtrack('app', { kind: 'lsn', lsn })).rejects.toMatchObject({
@@ -264,7 +264,7 @@ export function oneDeploymentSuite(): void {
     expect(await idsAfterMerge('of-green')).toEqual(['2']);
     await branch('of-blue', 3);
     await makeLive('green');
-    await node.deployments.finish('app', false);
+    await node.deployments.finish('app');
     // The earlier merge went into blue, and green has its rows without its commit.
     await expect(idsAfterMerge('of-green')).rejects.toThrow(/before the switch of a deployment/);
     expect(await idsAfterMerge('of-blue')).toEqual(['2', '3']);

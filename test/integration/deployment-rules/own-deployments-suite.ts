@@ -49,7 +49,7 @@ export function ownDeploymentsSuite(): void {
       code: 'WRONG_MODE',
     });
     expect(await namesOf('raced')).toEqual(['raced', 'raced-green']);
-    await node.deployments.finish('raced', false);
+    await node.deployments.finish('raced');
 
     const { directory } = sweeper;
     const named = (await directory.lookup('raced')) as NamedVolume;
@@ -90,7 +90,7 @@ export function ownDeploymentsSuite(): void {
     const wrongMode = { code: 'WRONG_MODE' };
     await expect(node.deployments.create('early')).rejects.toMatchObject(wrongMode);
     await expect(node.timelines.drop('early', { force: true })).rejects.toMatchObject(wrongMode);
-    await node.deployments.finish('early', false);
+    await node.deployments.finish('early');
     expect(await namesOf('early')).toEqual(['early']);
     await node.timelines.drop('early', { force: true });
   });
@@ -202,6 +202,29 @@ export function ownDeploymentsSuite(): void {
     await node.createVolume('lossy-old');
   });
 
+  it('keeps an old side for its window and its snapshots, and no longer than the name', async () => {
+    const deployed = async (): Promise<void> => {
+      await follow('aged');
+      await switchOver('aged');
+      await node.deployments.finish('aged');
+    };
+    const afterSweeps = async (): Promise<number> => {
+      for (let sweep = 0; sweep < 2; sweep += 1) await node.timelines.sweep();
+      return (await undropped('aged')).length;
+    };
+    await create('aged', USERS, 'SELECT 1');
+    await node.timelines.createSnapshot('aged', 'first', null);
+    await deployed();
+    await node.deployments.create('aged');
+    await deployed();
+    expect(await afterSweeps()).toBe(3);
+    await node.timelines.setWindow('aged', 0);
+    expect(await afterSweeps()).toBe(2);
+    expect(await node.timelines.snapshots('aged')).toMatchObject([{ name: 'first', volume: 'aged' }]);
+    await node.timelines.drop('aged', { force: true });
+    expect(await undropped('aged')).toEqual([]);
+  });
+
   it('keeps LSNs rising, the past in the old volume, and renamed volumes alive when their clones are dropped', async () => {
     await create('past', `${USERS}; INSERT INTO users VALUES (1, 'a')`, 'ALTER TABLE users ADD COLUMN x');
     await follow('past');
@@ -214,24 +237,19 @@ export function ownDeploymentsSuite(): void {
     const time = parsePointInTime(new Date().toISOString());
     await switchOver('past');
     expect((await node.volume('past')).log.vdl).toBeGreaterThan(lsn);
-    for (const at of [node, other])
-      for (const when of [time, { kind: 'lsn', lsn } as const])
-        await expect(at.timelines.resolve('past', when)).rejects.toMatchObject({
-          code: 'GONE',
-          nextStep: expect.stringContaining('past-old@'),
-        });
-    for (const at of [node, other])
-      await expect(at.timelines.resolve('past', parsePointInTime('before'))).rejects.toMatchObject({
-        code: 'SNAPSHOT_NOT_FOUND',
-        nextStep: expect.stringContaining('past-old@before'),
-      });
+    const expectPast = async (): Promise<void> => {
+      for (const at of [node, other])
+        for (const when of [time, { kind: 'lsn', lsn } as const, parsePointInTime('before')])
+          expect((await at.timelines.resolveKept('past', when)).point.lsn).toBe(lsn);
+    };
+    await expectPast();
+    await expect(node.timelines.backtrack('past', time)).rejects.toMatchObject({ code: 'GONE' });
     expect((await node.timelines.resolve('past-old', time)).point.lsn).toBe(lsn);
-    await expect(node.deployments.finish('past', false)).rejects.toThrow(/snapshots: before/);
     for (const name of ['past', 'past-old']) {
       await node.timelines.clone({ name, pointInTime: null }, 'copy');
       await node.timelines.drop('copy');
     }
-    await node.deployments.finish('past', true);
+    await node.deployments.finish('past');
     // A cleanup that began before the switch still knows green by its old name.
     await node.timelines.giveUp(stale as NonNullable<typeof stale>);
     await sweeper.sweep();
@@ -240,6 +258,7 @@ export function ownDeploymentsSuite(): void {
       ['past'],
       ['1|aaaaa|'],
     ]);
+    await expectPast();
     await node.deployments.create('past');
     await follow('past');
     await switchOver('past');

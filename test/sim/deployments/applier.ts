@@ -25,7 +25,13 @@ const CURSOR = 'R5';
 const DECODE_MS = 10;
 
 /** The model has no tables, so a verification and the checks of keys and indexes find nothing to examine. */
-const PLAN = { tables: [], indexes: [], foreignKeys: [], own: [] } as Partial<ApplyPlan> as ApplyPlan;
+const PLAN = {
+  tables: [],
+  indexes: [],
+  foreignKeys: [],
+  own: [],
+  unproven: [],
+} as Partial<ApplyPlan> as ApplyPlan;
 const RULES: CheckedRules = {
   obstacle: null,
   rules: { maps: {}, mapsBack: {}, own: [], rebuilt: [], rollbackObstacle: null },

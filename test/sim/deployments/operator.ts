@@ -114,8 +114,7 @@ export class Operator implements SidesWatcher {
         all.follow(VOLUME, { maps: {}, mapsBack: {}, own: [] }, UNOBSERVED),
       );
     if (member.verification === null) return this.command('verify', (all) => all.verify(VOLUME, UNOBSERVED));
-    if (this.#chance.chance(this.#parts.finishes))
-      return this.command('finish', (all) => all.finish(VOLUME, false));
+    if (this.#chance.chance(this.#parts.finishes)) return this.command('finish', (all) => all.finish(VOLUME));
     return member.side === 'blue'
       ? this.command('switch', (all) => all.switch(VOLUME, UNOBSERVED))
       : this.command('rollback', (all) => all.rollback(VOLUME, false, UNOBSERVED));
@@ -189,7 +188,7 @@ export class Operator implements SidesWatcher {
       ),
     ]);
     if (isCreated && isDropped) process.world.violate('dropped', `'${name}' was dropped with a deployment`);
-    if (isCreated) await this.command('finish beside a drop', (all) => all.finish(name, false));
+    if (isCreated) await this.command('finish beside a drop', (all) => all.finish(name));
     if (!isDropped) await this.#send('late drop', ({ timelines }) => timelines.drop(name, { force: true }));
   }
 

@@ -92,7 +92,7 @@ class DeploymentRun {
     });
     this.awaited = 'the finish';
     while (sides.member !== null)
-      if (!(await this.#operator.command('last finish', (all) => all.finish(VOLUME, false))))
+      if (!(await this.#operator.command('last finish', (all) => all.finish(VOLUME))))
         await pause(this.#process, 200);
     await this.#serve();
   }

@@ -154,8 +154,7 @@ class NameRun {
 
   #advanceDeployment(): Promise<unknown> {
     const { rules, verification, hasSwitched } = this.#holders.member ?? {};
-    if (hasSwitched !== false)
-      return this.#send('finish', ({ deployments }) => deployments.finish(VOLUME, false));
+    if (hasSwitched !== false) return this.#send('finish', ({ deployments }) => deployments.finish(VOLUME));
     return this.#send('switch', async ({ deployments }) => {
       if (rules === null) await deployments.follow(VOLUME, { maps: {}, mapsBack: {}, own: [] }, UNOBSERVED);
       if (verification === null) await deployments.verify(VOLUME, UNOBSERVED);

@@ -10,6 +10,7 @@ import {
   requireMatchingIndexes,
 } from '../../../compute-node/features/deploy/check/soundness.ts';
 import { verify } from '../../../compute-node/features/deploy/check/verify.ts';
+import { withWrites } from '../../../compute-node/features/deploy/rules/statement-writes.ts';
 import type { ApplyPlan } from '../../../compute-node/features/deploy/plan/plan.ts';
 import { withConnection } from '../../../compute-node/features/deploy/plan/sql.ts';
 import { checkRules, recheckRules } from '../../../compute-node/features/deploy/rules/rules.ts';
@@ -17,6 +18,7 @@ import { Session, withWideningReach } from '../../../compute-node/features/deplo
 import type { SpillOptions } from '../../../compute-node/features/deploy/spill/spill-pool.ts';
 import { notReady } from '../../../compute-node/features/deploy/status.ts';
 import {
+  type DraftWrite,
   type FollowRules,
   otherSide,
   type Side,
@@ -40,6 +42,7 @@ export class PlainDeployment {
   rules: FollowRules | null = null;
   verification: VerificationRecord | null = null;
   spill = testSpill();
+  #recorded: readonly DraftWrite[] = [];
   #writes: ReadonlyMap<string, number> = new Map();
   #side: Side = 'blue';
   #switches = 0;
@@ -69,8 +72,14 @@ export class PlainDeployment {
     return this[otherSide(this.#side)];
   }
 
+  /** Commits a script in green, which records its statements as a draft does. */
+  async migrate(script: string): Promise<void> {
+    this.#recorded = withWrites(this.#recorded, [script]);
+    await this.green.commit(script);
+  }
+
   async follow(given: Partial<FollowRequest> = {}): Promise<FollowPlan> {
-    const request = { maps: {}, mapsBack: {}, own: [], ...given };
+    const request = { maps: {}, mapsBack: {}, own: [], writes: this.#recorded, ...given };
     const { green, rules: stored } = this;
     const [base, migrated] = [await green.connect(READ, 0), await green.connect(READ)];
     try {

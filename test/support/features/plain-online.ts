@@ -1,6 +1,6 @@
 /** Serves `tidemark migrate --online` without a cluster, with the real deployment and the real comparison. */
 import type { Connect, SqlConnection } from '../../../client/migrate/connection.ts';
-import type { DeploymentClient } from '../../../client/migrate/online/deployment-client.ts';
+import type { DeploymentClient } from '../../../client/migrate/deployment-client.ts';
 import type {
   Comparison,
   DeploymentStatus,
@@ -120,6 +120,11 @@ export class PlainOnline implements DeploymentClient {
   }
 
   async abandon(): Promise<void> {
+    this.deployment = null;
+  }
+
+  async finishEarlier(): Promise<void> {
+    this.#volume = this.live;
     this.deployment = null;
   }
 

@@ -5,6 +5,7 @@ import { readRetention } from '../../../cluster/io/volume-registers.ts';
 import type { VolumeArchive } from '../archive/volume-archive.ts';
 import type { BackupContext } from '../upload/context.ts';
 import type { VolumeId } from '../../../../src/log/lsn.ts';
+import { earlierSnapshots } from '../../../timelines/history-expiry/earlier-volumes.ts';
 import { keptSnapshots } from '../../../timelines/keepers.ts';
 import type { BackupLabel } from '../archive/label.ts';
 import { lastInCluster } from '../restore/holders.ts';
@@ -141,7 +142,7 @@ async function deleteExpired(context: BackupContext, backup: VolumeArchive): Pro
   return { ...(await deleteAll(true)), expiresAtMicros };
 }
 
-/** A keeper is not backed up while the backup of the replaced volume has its snapshot. */
+/** A keeper is not backed up while the backup of the replaced volume has its snapshot. Nor is a retired volume. */
 async function hasKeptSnapshot(
   { directory }: BackupContext,
   name: string,
@@ -150,5 +151,7 @@ async function hasKeptSnapshot(
   const living = snapshots.length === 0 ? null : await directory.lookup(name);
   const readMode = (volume: VolumeId) => directory.settings.readMode(volume);
   const kept = living === null ? [] : await keptSnapshots({ directory, readMode }, living);
+  const earlier = living === null ? [] : await earlierSnapshots({ directory, readMode }, living);
+  if (earlier.some(({ point }) => snapshots.some(({ lsn }) => lsn === point.lsn))) return true;
   return kept.some((one) => snapshots.some((other) => other.name === one.name && other.lsn === one.lsn));
 }

@@ -6,7 +6,7 @@
  * Invariants
  * 1. Each range ends at the state where the previous one began, so no commit is skipped or listed twice.
  * 2. A request starts no new range after its time is up. Its last line says where to continue.
- * 3. A request ends at a deployment's switch, and says so: clients of the name used another volume before it.
+ * 3. A request ends at a deployment's switch, and says so. The next one continues in the volume that had the name before.
  */
 import { openingOf, runsAround } from '../../../../src/backup/states.ts';
 import { isTidemarkError } from '../../../../src/base/errors.ts';
@@ -16,11 +16,10 @@ import { lastStateOf } from '../../../../src/log/run.ts';
 import { BULK_LOADED_LSN } from '../../../../src/register/bulk-loaded.ts';
 import {
   deploymentOf,
-  type LivePeriod,
-  namingOf,
+  type NameSwitch,
   otherSide,
   standbyName,
-  type VolumeState,
+  switchesOf,
 } from '../../../../src/register/deployment.ts';
 import type { VolumeMode } from '../../../../src/register/mode.ts';
 import type { PointInTime } from '../../../../src/timeline/point-in-time.ts';
@@ -48,7 +47,10 @@ export interface LogRequest extends LogFilter {
 }
 
 export interface LogSources {
-  readonly timelines: { resolve(name: string, at: PointInTime | null): Promise<ResolvedPoint> };
+  readonly timelines: Record<
+    'resolve' | 'resolveKept',
+    (name: string, at: PointInTime | null) => Promise<ResolvedPoint>
+  >;
   readonly changes: { open(name: string, options: ChangeStreamOptions): Promise<AsyncIterable<Uint8Array>> };
   readonly modes: { read(volume: VolumeId): Promise<VolumeMode> };
   readonly clock: Clock;
@@ -80,8 +82,9 @@ class Search {
   readonly #request: LogRequest;
   readonly #mode: VolumeMode;
   #now: ResolvedPoint;
-  /** The periods in which the volume had its name, up to the one that is searched. Empty if it has lost the name. */
-  #periods: readonly LivePeriod[] = [];
+  /** The switch after which the searched commits were made, and the last state before the next switch. */
+  #move: NameSwitch | undefined;
+  #last: PointInTime | null = null;
   #searched = 0;
   #reachedMicros: number | null = null;
   #reportedAtMs: number;
@@ -99,8 +102,14 @@ class Search {
     const { at, limit, tables, kinds, minRows } = this.#request;
     const deadlineMs = this.#nowMs() + REQUEST_MS;
     let upper: number = at === null ? this.#now.point.lsn : await this.#resolve(at);
-    const { periods = [] } = namingOf(this.#mode) ?? {};
-    if (periods.at(-1)?.to === null) this.#periods = periods.filter(({ from }) => (from?.lsn ?? 0) <= upper);
+    const switches = switchesOf(this.#mode);
+    const count = switches.filter(({ start }) => start.lsn <= upper).length;
+    const next = switches[count];
+    this.#move = switches[count - 1];
+    if (next !== undefined) {
+      this.#last = { kind: 'lsn', lsn: next.end.lsn };
+      this.#now = await this.#pointAt(this.#last);
+    }
     const since = await this.#sinceLsn();
     const isFiltered = tables.length + kinds.length + minRows > 0;
     let size = isFiltered ? MIN_FILTERED_RANGE : Math.max(MIN_RANGE, 2 * limit);
@@ -116,7 +125,7 @@ class Search {
         if (!isTidemarkError(error, 'GONE')) throw error;
         if (size === 1) return yield this.#end(null);
         size = Math.ceil(size / GROWTH);
-        this.#now = await this.#sources.timelines.resolve(this.#name, null);
+        this.#now = await this.#pointAt(this.#last);
         continue;
       }
       yield* found;
@@ -130,8 +139,8 @@ class Search {
       size = Math.min(MAX_RANGE, size * GROWTH);
       yield* this.#progress();
     }
-    const start = this.#switchAt(upper, since);
-    if (start !== null) return yield* this.#endAtSwitch(start, since);
+    const move = this.#switchAt(upper, since);
+    if (move !== null) return yield* this.#endAtSwitch(move, since);
     const origin = this.#originAt(upper, since);
     if (origin !== null) yield origin;
     yield this.#end(null);
@@ -227,15 +236,17 @@ class Search {
       : null;
   }
 
-  /** Returns the state in which a switch gave the volume its name, if the search has reached it. */
-  #switchAt(lsn: number, since: number): VolumeState | null {
-    const start = this.#periods.at(-1)?.from ?? null;
-    return start?.lsn === lsn && lsn > since ? start : null;
+  /** Returns the switch that gave the volume its name, if the search has reached it. */
+  #switchAt(lsn: number, since: number): NameSwitch | null {
+    return this.#move?.start.lsn === lsn && lsn > since ? this.#move : null;
   }
 
-  *#endAtSwitch({ lsn, micros }: VolumeState, since: number): Generator<LogLine> {
+  async *#endAtSwitch(
+    { from, start: { lsn, micros }, end }: NameSwitch,
+    since: number,
+  ): AsyncGenerator<LogLine> {
     const member = deploymentOf(this.#mode);
-    const isKept = member?.role === 'live' && member.hasSwitched;
+    const isKept = member?.role === 'live' && member.standby === from;
     const other = isKept ? standbyName(member, otherSide(member.side)) : null;
     const entry = {
       kind: 'commit',
@@ -244,17 +255,16 @@ class Search {
       cause: 'switch',
       ...{ previousLsn: null, isUndone: false, tables: [], schema: [], numbers: [] },
     } as const;
-    const where = other === null ? '' : `; the commits before it are in ${other}`;
-    if (matches(entry, this.#request)) yield { ...entry, summary: summaryOf(entry) + where };
-    // After a rollback, the volume has had the name before. A `since` that did not resolve may lie in between.
-    const earlier = this.#periods.at(-2)?.to?.lsn ?? -1;
-    const isWanted =
-      (this.#request.since === null || since >= 0) && earlier > Math.max(since, this.#retainedLsn());
+    if (matches(entry, this.#request)) yield { ...entry, summary: summaryOf(entry) };
+    const earlier = await this.#resolve({ kind: 'lsn', lsn: end.lsn }).catch((error: unknown) =>
+      isTidemarkError(error, 'GONE') ? -1 : Promise.reject(error),
+    );
+    const isWanted = earlier > since;
     yield { ...this.#end(isWanted ? earlier : null), switch: { atMicros: micros, otherSide: other } };
   }
 
   #oldestLsn(): number {
-    return Math.max(this.#retainedLsn(), this.#periods.at(-1)?.from?.lsn ?? -1);
+    return Math.max(this.#retainedLsn(), this.#move?.start.lsn ?? -1);
   }
 
   #retainedLsn(): number {
@@ -268,7 +278,7 @@ class Search {
   async #sinceLsn(): Promise<number> {
     const { since } = this.#request;
     // An LSN from before a clone's branch point would not resolve.
-    if (since?.kind === 'lsn' && since.lsn < this.#retainedLsn()) return -1;
+    if (since?.kind === 'lsn' && since.lsn < this.#retainedLsn()) return since.lsn;
     try {
       return since === null ? -1 : await this.#resolve(since);
     } catch (error) {
@@ -278,7 +288,14 @@ class Search {
   }
 
   async #resolve(at: PointInTime): Promise<number> {
-    return (await this.#sources.timelines.resolve(this.#name, at)).point.lsn;
+    return (await this.#pointAt(at)).point.lsn;
+  }
+
+  async #pointAt(at: PointInTime | null): Promise<ResolvedPoint> {
+    const { timelines } = this.#sources;
+    const kept = at && (await timelines.resolveKept(this.#name, at));
+    // A snapshot from before a reset has no log under this name.
+    return kept?.name === this.#name ? kept : timelines.resolve(this.#name, at);
   }
 
   *#progress(): Generator<LogProgress> {

@@ -2,14 +2,14 @@
 import { TidemarkError } from '../../../../src/base/errors.ts';
 import type { LiveMember, UnprovenStatement } from '../../../../src/register/deployment.ts';
 
-/** `readWrites` returns the LSN of the last step in which blue wrote each input. */
-export async function requireUnchangedInputs(
-  { name, side, rules, verification }: Pick<LiveMember, 'name' | 'side' | 'rules' | 'verification'>,
-  readWrites: () => Promise<ReadonlyMap<string, number>>,
-): Promise<void> {
-  if (side === 'green' || rules?.online === undefined) return;
-  const replayedLsn = verification?.replayedLsn;
-  if (replayedLsn === undefined)
+const MAX_NAMED = 3;
+
+type Checked = Pick<LiveMember, 'name' | 'side' | 'rules' | 'verification'>;
+
+/** Throws if the rules need a replay, and none has passed. */
+export function requireReplay({ name, side, rules, verification }: Checked): void {
+  if (side === 'green' || verification?.replayedLsn !== undefined) return;
+  if (rules?.online !== undefined) {
     throw new TidemarkError(
       'DEPLOYMENT_NOT_READY',
       `the online migration of '${name}' has not been verified by replay`,
@@ -17,14 +17,38 @@ export async function requireUnchangedInputs(
         nextStep: 'Run `tidemark migrate --online` again.',
       },
     );
+  }
+  if (rules?.uncovered === undefined) return;
+  const places = [...new Set(rules.uncovered.map(({ place }) => place))].slice(0, MAX_NAMED).join(' and ');
+  throw new TidemarkError(
+    'DEPLOYMENT_NOT_READY',
+    `the migration has run ${places}, which no map repeats for the rows that '${name}' gets later`,
+    { nextStep: byHand(name) },
+  );
+}
+
+function byHand(name: string): string {
+  return `Check green against the SQL with \`tidemark deploy verify ${name} --migrations FOLDER\`, or repeat \`follow\` with a --map that does what the statement does (--own or --seeded for constant rows). \`tidemark migrate --online\` needs neither.`;
+}
+
+/** `readWrites` returns the LSN of the last step in which blue wrote each input. */
+export async function requireUnchangedInputs(
+  member: Checked,
+  readWrites: () => Promise<ReadonlyMap<string, number>>,
+): Promise<void> {
+  requireReplay(member);
+  const { name, side, rules, verification } = member;
+  const unproven = rules?.online?.unproven ?? rules?.uncovered;
+  if (side === 'green' || unproven === undefined) return;
+  const replayedLsn = verification?.replayedLsn ?? 0;
   const writes = await readWrites();
-  for (const statement of rules.online.unproven) {
+  for (const statement of unproven) {
     const table = statement.inputs.find((input) => (writes.get(input) ?? 0) > replayedLsn);
     if (table === undefined) continue;
     throw new TidemarkError(
       'MIGRATION_REFUSED',
       `${changedInput(statement, table)} since the replay, so the switch was given up`,
-      { nextStep: whileUnwritten([statement]) },
+      { nextStep: rules?.online === undefined ? byHand(name) : whileUnwritten([statement]) },
     );
   }
 }

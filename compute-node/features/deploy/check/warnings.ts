@@ -3,10 +3,7 @@ import { storesData } from '../plan/indexes.ts';
 import type { ApplyPlan } from '../plan/plan.ts';
 import { defaultedColumns, type FollowedTable, hasVolatileDefault } from '../plan/table-plan.ts';
 
-const STATEMENTS_DO_NOT_RUN_AGAIN =
-  "the migration's statements do not run on blue's later writes, and one that changed no row in green has left no trace. To check the result against the SQL, use `tidemark deploy verify --migrations FOLDER` or `tidemark migrate --online`";
-
-export function warningsOf({ tables, indexes, own, journals }: ApplyPlan): readonly string[] {
+export function warningsOf({ tables, indexes, own, journals, unproven }: ApplyPlan): readonly string[] {
   const unverified = indexes.filter(
     (index) =>
       ['triggers', 'nothing'].includes(index.follows) && !index.mustMatchContent && storesData(index),
@@ -19,7 +16,9 @@ export function warningsOf({ tables, indexes, own, journals }: ApplyPlan): reado
       ),
     ...tables.flatMap(tableWarnings),
     ...unverified.map(({ name }) => `index '${name}' is not compared with the rows that it indexes`),
-    STATEMENTS_DO_NOT_RUN_AGAIN,
+    ...[...new Set(unproven.map(({ place }) => place))].map(
+      (place) => `no map covers ${place}, so the switch needs a replay`,
+    ),
   ];
 }
 

@@ -81,7 +81,7 @@ export async function makePlan(request: PlanRequest): Promise<ApplyPlan> {
       ? key
       : { ...key, isLocal: false, onDelete: 'NO ACTION', onUpdate: 'NO ACTION' },
   );
-  const unproven = online?.unproven ?? [];
+  const unproven = online?.unproven ?? (targetSide === 'green' ? rules.uncovered : undefined) ?? [];
   const inputs = unproven.flatMap((statement) => statement.inputs);
   const owners = userTables(source).map((table) => [table.name, ownerOf(source, table)] as const);
   return {

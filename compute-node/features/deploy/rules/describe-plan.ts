@@ -11,7 +11,7 @@ import type { Migration } from './migration.ts';
 
 export function describePlan(
   plan: ApplyPlan,
-  { rollbackObstacle }: FollowRules,
+  { rollbackObstacle, uncovered = [] }: FollowRules,
   migration: Migration,
   request: FollowRequest,
 ): FollowPlan {
@@ -47,7 +47,7 @@ export function describePlan(
       ...plan.tables.filter(({ key }) => key.length === 0).map(byValuesLine),
     ],
     triggers: plan.triggers.fired,
-    warnings: warningsOf(plan),
+    warnings: warningsOf({ ...plan, unproven: uncovered }),
     rollback: { keepsWrites: rollbackObstacle === null, reason: rollbackObstacle },
   };
 }

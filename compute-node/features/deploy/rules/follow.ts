@@ -1,5 +1,5 @@
 /** What `follow` takes, and the plan that it reports. */
-import type { OnlineRules } from '../../../../src/register/deployment.ts';
+import type { DraftWrite, OnlineRules } from '../../../../src/register/deployment.ts';
 
 export interface FollowRequest {
   readonly maps: Readonly<Record<string, string>>;
@@ -12,6 +12,8 @@ export interface FollowRequest {
   readonly drops?: readonly string[];
   /** Only `migrate --online` passes this. */
   readonly online?: OnlineRules | undefined;
+  /** The statements that green has recorded. The compute node adds them. */
+  readonly writes?: readonly DraftWrite[] | undefined;
 }
 
 export interface PlannedTable {

@@ -19,6 +19,7 @@ import { examineMigration, type Migration, type MigrationStates, recallMigration
 import { refuseFilledTables, refuseMovedData, refuseRenamedColumns } from './moved-data.ts';
 import { type CompletedRules, completeRules, planning, sharedIndexes, withMapper } from './planning.ts';
 import { seededRows } from './seeded-rows.ts';
+import { uncoveredStatements } from './uncovered.ts';
 
 /** The rules are stored in the volume's mode, which must keep room for the record of its switches. */
 const MAX_RULES_BYTES = 128 * KIB;
@@ -33,7 +34,7 @@ export async function checkRules(
   states: MigrationStates,
   request: FollowRequest,
 ): Promise<CheckedRules> {
-  requireRoom(request);
+  requireRoom({ ...request, writes: [] });
   return deriveRules(engine, await examineMigration(states, declarationsOf(request)), request);
 }
 
@@ -43,7 +44,7 @@ export async function recheckRules(
   stored: FollowRules,
   request: FollowRequest,
 ): Promise<CheckedRules> {
-  requireRoom(request);
+  requireRoom({ ...request, writes: [] });
   if (stored.online !== undefined && JSON.stringify(stored.online) !== JSON.stringify(request.online))
     throw cannotFollow(
       'green follows by the statements of an online migration, which maps cannot replace',
@@ -100,8 +101,11 @@ async function deriveRules(
   refuseStaleIndexes(forward, migration, request.own);
   await refuseFilledTables(forward, migration, request);
   await migration.refuseBackfills(ordinary);
-  requireRoom(rules);
-  return { rules, forward, obstacle, plan: describePlan(forward, rules, migration, request) };
+  const uncovered =
+    online === undefined ? uncoveredStatements(request.writes ?? [], migration, forward, request) : [];
+  const complete = { ...rules, ...(uncovered.length > 0 && { uncovered }) };
+  requireRoom(complete);
+  return { rules: complete, forward, obstacle, plan: describePlan(forward, complete, migration, request) };
 }
 
 /** Returns the journals of migration tools that the migration has created or written, unless an option names them. */

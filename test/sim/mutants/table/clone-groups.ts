@@ -6,7 +6,6 @@ const CLONE_CASES = 'test/sim/clones/cases.ts';
 const GROUPS = 'compute-node/cluster/io/clones/clone-groups.ts';
 const BATCHES = 'compute-node/cluster/io/clones/batched-changes.ts';
 const CLONE = 'compute-node/timelines/clone.ts';
-const CLEANUP = 'compute-node/timelines/cleanup.ts';
 const PINS = 'compute-node/timelines/pins/clone-pins.ts';
 const RELEASE = 'compute-node/timelines/pins/release.ts';
 const SAME_STATE = 'compute-node/timelines/pins/same-state.ts';
@@ -67,7 +66,7 @@ export const CLONE_GROUP_MUTANTS: readonly Mutant[] = [
     'dropped-clone-forgets-its-group',
     'A dropped clone’s retention value still names its group.',
     'the last two members leave at once',
-    [CLEANUP, 'pins, ...group }', 'pins }'],
+    ['compute-node/timelines/pins/pins.ts', 'pins, ...group }', 'pins }'],
   ),
   mutant(
     'pin-shared-across-a-backtrack',

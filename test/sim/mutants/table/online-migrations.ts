@@ -5,6 +5,8 @@ const ANALYSIS = 'compute-node/features/deploy/online/analysis.ts';
 const UNCOMPARED = 'compute-node/features/deploy/online/uncompared.ts';
 const ONLINE = 'client/migrate/online/online.ts';
 const PENDING = 'client/migrate/online/pending.ts';
+const INPUTS = 'compute-node/features/deploy/check/inputs.ts';
+const UNCOVERED_TESTS = 'test/unit/compute-node/features/deploy/rules/uncovered.test.ts';
 const TESTS = 'test/unit/client/migrate/online.test.ts';
 
 export const ONLINE_MIGRATION_MUTANTS: readonly Mutant[] = [
@@ -59,5 +61,19 @@ export const ONLINE_MIGRATION_MUTANTS: readonly Mutant[] = [
         replace: 'status !== null',
       },
     ],
+  },
+  {
+    name: 'switch-ignores-uncovered-statements',
+    rule: 'A switch needs a replay if green ran a statement that can write rows and that no map covers.',
+    arena: 'tests',
+    hint: { file: UNCOVERED_TESTS, title: 'needs a replay after: DELETE FROM main' },
+    edits: [{ file: INPUTS, find: 'if (rules?.uncovered === undefined) return;', replace: 'return;' }],
+  },
+  {
+    name: 'switch-ignores-inputs-of-uncovered-statements',
+    rule: 'A write after the replay to a table that such a statement has read stops the switch.',
+    arena: 'tests',
+    hint: { file: UNCOVERED_TESTS, title: 'changes after the replay' },
+    edits: [{ file: INPUTS, find: ' ?? rules?.uncovered;', replace: ';' }],
   },
 ];

@@ -107,7 +107,7 @@ export const PREVIEW_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: PLAN,
-        find: '!isDeepStrictEqual(pins.filter(isSnapshotPin), plan.snapshots)',
+        find: '!isDeepStrictEqual(snapshots, plan.snapshots)',
         replace: 'false',
       },
     ],

@@ -67,6 +67,7 @@ async function statusOf(query: string, { isAttention = true, isDown = false } = 
       cluster: { nodes },
       metadata: { members: [...'abcdef'] },
       list,
+      settings: { listed: () => ({}) },
       level: { reportBy: () => ({}) },
     },
     clients: { get: () => ({ call }) },

@@ -66,11 +66,12 @@ class History {
   }
 
   async page(request: Partial<LogRequest>): Promise<{ entries: LogEntry[]; end: LogEnd; progress: number }> {
+    const resolve = async (name: string, at: PointInTime | null) => ({
+      name,
+      ...this.#resolve(at?.kind === 'lsn' ? at.lsn : this.lsn),
+    });
     const sources = {
-      timelines: {
-        resolve: async (_: string, at: PointInTime | null) =>
-          this.#resolve(at?.kind === 'lsn' ? at.lsn : this.lsn),
-      },
+      timelines: { resolve, resolveKept: resolve },
       changes: {
         open: async (_: string, { from, to }: { from: string; to: { lsn: number } }) =>
           this.#range(Number(from.slice(4)), to.lsn),
@@ -134,7 +135,11 @@ describe('the commit log of a volume that a deployment has switched', () => {
     const first = history.commit([rows('t', 0, 0, 2)]);
     history.open();
     const to = { lsn: history.lsn, micros: 1 };
-    history.commit([rows('t', 0, 0, 5)]);
+    history.open();
+    const start = { lsn: history.lsn, micros: 1 };
+    const between = history.commit([rows('t', 0, 0, 5)]);
+    history.open();
+    const end = { lsn: history.lsn, micros: 2 };
     history.open();
     const from = { lsn: history.lsn, micros: 2 };
     const last = history.commit();
@@ -144,19 +149,23 @@ describe('the commit log of a volume that a deployment has switched', () => {
         { from: null, to },
         { from, to: null },
       ],
+      switches: [
+        { from: 'v', end: to, to: 'green', start },
+        { from: 'green', end, to: 'v', start: from },
+      ],
     };
     history.features = {
       naming,
-      deployment: { role: 'live', name: 'main', side: 'blue', hasSwitched: true },
+      deployment: { role: 'live', name: 'main', side: 'blue', standby: 'green' },
     };
-    return { history, first, from, last };
+    return { history, first, start, between, from, last };
   }
 
-  it.each([1, 50])('lists the switch and only its own periods, in pages of %i', async (limit) => {
-    const { history, first, from, last } = rolledBack();
+  it.each([1, 50])('lists the switches and the commits of both sides, in pages of %i', async (limit) => {
+    const { history, first, start, between, from, last } = rolledBack();
     const entries = await history.all({ limit });
-    expect(lsnsOf(entries)).toEqual([last, from.lsn, first, 0]);
-    expect(entries[1]?.summary).toBe('Switched by a deployment; the commits before it are in main-green');
+    expect(lsnsOf(entries)).toEqual([last, from.lsn, between, start.lsn, first, 0]);
+    expect(entries[1]?.summary).toBe('Switched by a deployment');
   });
 
   it('reports the switch although no entry passes the filters', async () => {

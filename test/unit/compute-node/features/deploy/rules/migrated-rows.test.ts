@@ -25,7 +25,7 @@ describe('a new table with rows', () => {
     const deployment = await PlainDeployment.create(USERS, migration);
     await expect(deployment.follow()).rejects.toMatchObject(naming('--own roles'));
     const { warnings } = await deployment.follow({ own: ['roles'] });
-    expect(warnings).toEqual([expect.stringContaining("'roles'"), expect.stringContaining('--migrations')]);
+    expect(warnings).toEqual([expect.stringContaining("'roles'")]);
     expect((await deployment.verify()).warnings).toEqual(warnings);
     await expect(deployment.follow()).rejects.toMatchObject(naming('--own roles'));
   });
@@ -122,7 +122,7 @@ describe('a map with a random value or the time', () => {
       );
       expect(await deployment.verify()).toMatchObject({
         problems: [],
-        warnings: [expect.stringContaining("'code'"), expect.anything()],
+        warnings: [expect.stringContaining("'code'")],
       });
       expect(await deployment.rows('SELECT code FROM users', 'green')).toEqual(codes);
     },

@@ -6,12 +6,12 @@ import type {
   FollowRequest,
   Progress,
   Switched,
-} from '../../../compute-node/features/deploy/api.ts';
-import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
-import { AdminClient } from '../../remote/admin.ts';
-import { HranaSqlClient } from '../../remote/hrana-client.ts';
-import { type Target, withVolume } from '../../remote/target.ts';
-import type { Connect } from '../connection.ts';
+} from '../../compute-node/features/deploy/api.ts';
+import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
+import { AdminClient } from '../remote/admin.ts';
+import { HranaSqlClient } from '../remote/hrana-client.ts';
+import { type Target, withVolume } from '../remote/target.ts';
+import type { Connect } from './connection.ts';
 
 export interface DeploymentClient {
   /** The name of the volume that clients use. */
@@ -19,13 +19,15 @@ export interface DeploymentClient {
   connectTo(volume: string): Connect;
   /** Returns null if the volume has no deployment. */
   status(): Promise<DeploymentStatus | null>;
-  create(label: string): Promise<DeploymentStatus>;
+  create(label: string, migration: string): Promise<DeploymentStatus>;
   follow(request: FollowRequest): Promise<DeploymentStatus>;
   beginReplay(clone: string): Promise<unknown>;
   verify(replay: FinishedReplay): Promise<Comparison>;
   switch(): Promise<Switched>;
   /** Ends the deployment and drops green. With a label, it ends only that deployment, before its switch. */
   abandon(label: string | undefined): Promise<unknown>;
+  /** Ends the deployment of an earlier online migration, which has been switched. */
+  finishEarlier(): Promise<unknown>;
   /** Does not fail: a clone that cannot be dropped now expires. */
   dropClone(clone: string): Promise<unknown>;
 }
@@ -66,8 +68,12 @@ export function remoteDeployment(target: Target, onActivity: (activity: string) 
         if (isTidemarkError(error, 'DEPLOYMENT_NOT_FOUND')) return null;
         throw error;
       }),
-    create: (label) =>
-      admin.call('POST /-/deployments/NAME', { names, body: { label, spareNames: true } }, NO_TIMEOUT),
+    create: (label, migration) =>
+      admin.call(
+        'POST /-/deployments/NAME',
+        { names, body: { label, migration, spareNames: true } },
+        NO_TIMEOUT,
+      ),
     follow: ({ maps, mapsBack, own, renames = [], drops = [], seeded = [], online }) => {
       const lists = { own: [...own], renames: [...renames], drops: [...drops], seeded: [...seeded] };
       const body = { maps, mapsBack, ...lists, online };
@@ -81,6 +87,8 @@ export function remoteDeployment(target: Target, onActivity: (activity: string) 
     },
     switch: () => resultOf(admin.lines('POST /-/deployments/NAME/switch', { names })),
     abandon: (label) => admin.call('POST /-/deployments/NAME/finish', { names, body: { label } }, NO_TIMEOUT),
+    finishEarlier: () =>
+      admin.call('POST /-/deployments/NAME/finish', { names, body: { isSelfEnding: true } }, NO_TIMEOUT),
     dropClone: (clone) =>
       admin.call('DELETE /-/volumes/NAME', { names: [clone] }, NO_TIMEOUT).catch((error: unknown) => {
         if (!isTidemarkError(error)) throw error;
@@ -93,4 +101,9 @@ function activityOf(progress: Extract<Progress, { readonly kind: 'progress' }>):
   if (progress.step === 'backing-up') return 'waiting for the backup of green';
   const { table, tablesDone, tables, rows } = progress;
   return `comparing ${table}, table ${tablesDone + 1} of ${tables}; ${rows.toLocaleString('en')} rows so far`;
+}
+
+/** Returns true for a switched online migration, which gives way to the next migration. */
+export function givesWay(status: DeploymentStatus | null): boolean {
+  return status?.live === 'green' && status.migration !== undefined;
 }
