@@ -129,9 +129,14 @@ async function drop(wanted: string, flags: DropFlags, context: CliContext): Prom
   if (!isPattern(wanted)) checkVolume(wanted);
   const target = await locate(targetOf(flags, context));
   const [its, it, noun] = isPattern(wanted) ? ['Their', 'them', 'volumes'] : ['Its', 'it', 'volume'];
-  const risk = flags.skipBackup
+  let risk = flags.skipBackup
     ? `${its} backup may lack the latest commits`
     : `Only a backup can restore ${it}`;
+  if (flags.yes !== true && !isPattern(wanted)) {
+    // The drop itself reports any failure.
+    const settings = await new TimelinesClient(target).settings(wanted).catch(() => null);
+    if (settings?.isBackedUp === false) risk = 'It has no backup, so nothing can restore it';
+  }
   await onVolumes(context, flags, {
     ...{ target, wanted, declined: 'Nothing was dropped.\n' },
     question: (volumes) => `Drop ${noun} ${volumes}? ${risk}.`,
