@@ -204,7 +204,8 @@ function scriptFailure(error: SqlError, step: number, count: number): Error {
 
 function outcomeUnknown(why: string): TidemarkError {
   return new TidemarkError('OUTCOME_UNKNOWN', `the outcome of the script is unknown: ${why}`, {
-    nextStep: 'Some of its statements may have committed. Query the volume before you run them again.',
+    nextStep:
+      'Some of its statements may have committed, or may still commit later, so a query cannot rule that out. Run them again only if a repetition is harmless.',
   });
 }
 

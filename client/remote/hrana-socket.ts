@@ -4,7 +4,12 @@
  */
 import { type RawData, WebSocket } from 'ws';
 import type { Role } from '../../src/access/roles.ts';
-import { type ErrorCode, messageAlone, TidemarkError } from '../../src/base/errors.ts';
+import {
+  type ErrorCode,
+  messageAlone,
+  RETRY_ONLY_IF_HARMLESS,
+  TidemarkError,
+} from '../../src/base/errors.ts';
 import { agentOf, originFor, type Target } from './target.ts';
 import { CONNECT_TIMEOUT_MS, unreachable } from './unreachable.ts';
 import { watchSocket } from '../../src/adapters/network/lost-machines.ts';
@@ -202,8 +207,7 @@ export class HranaSocket {
   #lost(code: number, reason: string): TidemarkError {
     const output = reason === '' ? `code ${code}` : `${reason}, code ${code}`;
     return new TidemarkError('UNAVAILABLE', `the connection to ${this.#where} was closed (${output})`, {
-      nextStep:
-        'The outcome of any running statement is unknown. Check whether it took effect before you run it again.',
+      nextStep: `The outcome of any running write is unknown. ${RETRY_ONLY_IF_HARMLESS}`,
     });
   }
 }

@@ -3,7 +3,7 @@
  * whatever the cause. A submitted MTR may become durable even if this writer is deposed, because the next
  * writer recovers the records that it finds.
  */
-import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
+import { isTidemarkError, RETRY_ONLY_IF_HARMLESS, TidemarkError } from '../../src/base/errors.ts';
 
 /** Returns the OUTCOME_UNKNOWN error to report in place of `cause`. */
 export function outcomeUnknown(cause: unknown): unknown {
@@ -11,7 +11,7 @@ export function outcomeUnknown(cause: unknown): unknown {
   const why = cause instanceof Error ? cause.message : String(cause);
   return new TidemarkError('OUTCOME_UNKNOWN', `the write may or may not have been committed: ${why}`, {
     cause,
-    nextStep: 'Check whether the change was applied before you retry.',
+    nextStep: RETRY_ONLY_IF_HARMLESS,
   });
 }
 

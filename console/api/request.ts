@@ -131,7 +131,7 @@ export async function* requestLines<T>(path: string, options?: RequestOptions): 
 const RESPONSE_LOST: ErrorBody = {
   code: 'OUTCOME_UNKNOWN',
   message: 'the request ended without a response, so the write may or may not have been committed',
-  nextStep: 'check the data before you retry',
+  nextStep: 'it may still be applied later, so retry only if a repetition is harmless',
 };
 
 const SILENT: ErrorBody = {

@@ -119,7 +119,7 @@ async function* chunksOf(file: File, signal: AbortSignal): AsyncGenerator<Uint8A
 
 const NEXT_STEPS: Readonly<Record<string, string>> = {
   OUTCOME_UNKNOWN:
-    'the table has either all rows of the file or none: check it before you import the file again',
+    'the table gets either all rows of the file or none, perhaps only later: import the file again only if a unique key rejects duplicates, or into a new table',
   SQLITE_FULL:
     'nothing was imported. For a file that exceeds one transaction, use .import in the tidemark shell',
 };

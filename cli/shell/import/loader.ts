@@ -133,7 +133,7 @@ export class Loader {
     const { rows, line } = this.#done;
     if (rows === 0 && !this.#hasRecord) {
       return isUnknown
-        ? `It is unknown whether the rows of ${path} were imported into ${table}. Check the table before you import them again.`
+        ? `It is unknown whether the rows of ${path} were imported into ${table}. They may still appear later, so import them again only if a unique key rejects duplicates, or into a new table.`
         : `No rows of ${path} were imported into ${table}.`;
     }
     const words = [path, table].map((word) => (/^[^\s'"]+$/.test(word) ? word : `'${word}'`));

@@ -1,6 +1,6 @@
 /** The errors of a writer that cannot accept an MTR or whose epoch has ended. */
 import { Deposed } from '../../../src/base/deposed.ts';
-import { TidemarkError } from '../../../src/base/errors.ts';
+import { RETRY_ONLY_IF_HARMLESS, TidemarkError } from '../../../src/base/errors.ts';
 import { type Epoch, formatEpoch } from '../../../src/log/epoch.ts';
 
 export function deposedError(epoch: Epoch, by: Epoch): TidemarkError {
@@ -46,7 +46,7 @@ export function unknownAtClose(name: string): TidemarkError {
     'OUTCOME_UNKNOWN',
     `volume ${name} was closed before a write quorum confirmed this commit`,
     {
-      nextStep: 'Reopen the volume and check whether the change was applied before you retry.',
+      nextStep: RETRY_ONLY_IF_HARMLESS,
     },
   );
 }

@@ -69,6 +69,6 @@ function primaryGoneError(cause: NodeGone, { method }: IncomingMessage): Tidemar
     ? new TidemarkError('UNAVAILABLE', message, { cause, nextStep: 'Retry the request.' })
     : new TidemarkError('OUTCOME_UNKNOWN', `${message}: the operation may or may not have been applied`, {
         cause,
-        nextStep: 'Check the state of the volume before you retry.',
+        nextStep: 'It may still be applied later. Retry only if a repetition is harmless.',
       });
 }

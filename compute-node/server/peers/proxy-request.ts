@@ -6,7 +6,7 @@
  */
 import type { ClientRequest, IncomingMessage, ServerResponse } from 'node:http';
 import { pipeline } from 'node:stream/promises';
-import { TidemarkError } from '../../../src/base/errors.ts';
+import { RETRY_ONLY_IF_HARMLESS, TidemarkError } from '../../../src/base/errors.ts';
 import { nameOfIncarnation } from '../../cluster/incarnation.ts';
 import { type AccessClient, type Caller, encodeClient } from '../access/caller.ts';
 import { CONSISTENCY_WORDS } from '../../session/consistency.ts';
@@ -69,7 +69,7 @@ export class NodeGone extends Error {
     return new TidemarkError(
       'OUTCOME_UNKNOWN',
       'the compute node that handled the request disconnected before it responded: the write may or may not have been committed',
-      { cause: this, nextStep: 'Check whether the write was applied before you retry.' },
+      { cause: this, nextStep: RETRY_ONLY_IF_HARMLESS },
     );
   }
 }

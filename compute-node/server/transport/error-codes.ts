@@ -353,7 +353,8 @@ export const ERRORS: Readonly<Record<ErrorCode | SessionErrorCode | EngineSqlCod
     status: 503,
     meaning:
       'A commit was sent but not confirmed in time. It may have been applied, or may still be applied later.',
-    advice: 'Check whether the commit was applied before you retry.',
+    advice:
+      'A read cannot rule it out. Retry only if [a repetition is harmless](../guides/clients.md#transactions-and-retries).',
   },
   DEPOSED: {
     status: 503,

@@ -184,7 +184,7 @@ export function SqlScreen({ here }: { readonly here: Place }) {
           onClose={() => setMaybeCommitted(null)}
           act={async () => void runChoice(maybeCommitted)}
         >
-          <p>This statement may already have been committed. Check the data first.</p>
+          <p>This statement may already have been committed, or may still commit later.</p>
         </ActionDialog>
       )}
     </div>

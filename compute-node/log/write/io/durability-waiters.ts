@@ -5,7 +5,7 @@
  * The timeout detects a missing write quorum, not a slow one: no waiter gets OUTCOME_UNKNOWN while the log is
  * advancing. (A large import, or many commits on a busy machine, can take longer than the timeout.)
  */
-import { TidemarkError } from '../../../../src/base/errors.ts';
+import { RETRY_ONLY_IF_HARMLESS, TidemarkError } from '../../../../src/base/errors.ts';
 import { type Lsn, NO_LSN } from '../../../../src/log/lsn.ts';
 import type { WriteObstacle } from '../../write-obstacle.ts';
 
@@ -87,8 +87,7 @@ export class DurabilityWaiters {
           'OUTCOME_UNKNOWN',
           `no write quorum confirmed LSN ${waiter.lsn} within ${this.#timeoutMs} ms${because}; it may or may not become durable`,
           {
-            nextStep:
-              'Check whether the change was applied before you retry. Run `tidemark status` to find storage nodes that are down.',
+            nextStep: `${RETRY_ONLY_IF_HARMLESS} Run \`tidemark status\` to find storage nodes that are down.`,
           },
         ),
       );
