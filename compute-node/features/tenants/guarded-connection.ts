@@ -3,14 +3,15 @@
  * brought the batch and however long it has waited.
  *
  * Invariants
- * 1. The connection closes when its token ends, which rolls back its transaction.
+ * 1. The connection closes when its token ends, which rolls back its transaction. While the token cannot be confirmed,
+ *    batches and rows wait.
  * 2. While reads are blocked, it runs nothing but ROLLBACK. It stays open, so its temporary tables and settings outlast
  *    the block.
  * 3. A block's refusal rolls back the open transaction, which could otherwise commit later without the refused
  *    statement. The session then refuses the rest of it (session/lost-transaction.ts).
  */
 import type { Binding } from '../../../src/access/binding.ts';
-import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
+import { isTidemarkError, RETRY_ONLY_IF_HARMLESS, TidemarkError } from '../../../src/base/errors.ts';
 import type { VolumeId } from '../../../src/log/lsn.ts';
 import {
   type BatchEvent,
@@ -74,7 +75,12 @@ export class GuardedConnection extends WrappedConnection implements ReadWatcher 
     this.#blocks = blocks;
     this.name = name;
     this.#token = token;
-    this.#stopWatchingToken = token?.tokens.watch(token.binding, token.tenant, (error) => this.#end(error));
+    this.#stopWatchingToken = token?.tokens.watch(
+      token.binding,
+      token.tenant,
+      (error) => this.#end(error),
+      'sql',
+    );
   }
 
   override get isAutocommit(): boolean {
@@ -91,8 +97,14 @@ export class GuardedConnection extends WrappedConnection implements ReadWatcher 
 
   override run(steps: readonly Step[], options: RunOptions): Promise<BatchResult> {
     const isRelaxed = options.consistency !== 'strong' || options.maxStalenessMs !== undefined;
-    const onEvent = (event: BatchEvent): void | Promise<void> =>
-      options.onEvent(event.kind === 'step-error' ? { ...event, error: this.#explain(event.error) } : event);
+    const onEvent = (event: BatchEvent): void | Promise<void> => {
+      if (event.kind === 'step-error')
+        return options.onEvent({ ...event, error: this.#explain(event.error) });
+      const checking = event.kind === 'rows' ? this.#checkToken() : undefined;
+      return checking instanceof Promise
+        ? checking.then(() => options.onEvent(event))
+        : options.onEvent(event);
+    };
     return this.#guarded(steps, () => this.#outcomeOf(super.run(steps, { ...options, onEvent })), isRelaxed);
   }
 
@@ -170,7 +182,7 @@ export class GuardedConnection extends WrappedConnection implements ReadWatcher 
         if (!mayHaveCommitted(error)) throw cause;
         throw new TidemarkError('OUTCOME_UNKNOWN', `the request was stopped, because ${cause.message}`, {
           cause,
-          nextStep: 'Check whether its writes were applied before you retry.',
+          nextStep: RETRY_ONLY_IF_HARMLESS,
         });
       },
     );

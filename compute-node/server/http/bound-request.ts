@@ -20,9 +20,10 @@ export async function admitBound(
   if (!context.httpStreams.isReady) await awaitStart(context);
   const tokens = context.boundTokens();
   const tenant = await (kind === 'admin' ? tokens.confirm(binding) : tokens.check(binding));
-  const stopWatching = tokens.watch(binding, tenant, () => {
+  const onEnd = (): void => {
     if (kind !== 'sql' || response.headersSent) response.destroy();
-  });
+  };
+  const stopWatching = tokens.watch(binding, tenant, onEnd, kind === 'sql' ? 'sql' : 'stream');
   // A response that waits behind another one on its socket does not close with the socket.
   const onClose = (): void => {
     stopWatching();

@@ -224,7 +224,7 @@ export class WsConnection<T extends Part> {
         if (binding && tenant)
           this.#stopWatchingBinding ??= this.#context
             .boundTokens()
-            .watch(binding, tenant, (error) => this.#break(error));
+            .watch(binding, tenant, (error) => this.#break(error), 'sql');
       }
     } catch (error) {
       this.#refuseHello(error);

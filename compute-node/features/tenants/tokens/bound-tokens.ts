@@ -7,7 +7,7 @@ import { TENANT_TERM_MS, TOKEN_IDENTITY_CHARS } from '../../../../src/register/t
 import { pause } from '../../../cluster/io/pause.ts';
 import { changeSharedTenant } from '../../global/tenant/change.ts';
 import { TokenChecks, type TokenContext } from './token-checks.ts';
-import { TokenWatches } from './token-watches.ts';
+import { TokenWatches, type WatchKind } from './token-watches.ts';
 
 export class BoundTokens {
   readonly #context: TokenContext;
@@ -55,8 +55,8 @@ export class BoundTokens {
   }
 
   /** See TokenWatches.add. */
-  watch(binding: Binding, tenant: VolumeId, onEnd: (error: Error) => void): () => void {
-    return this.#watches.add(binding, tenant, onEnd);
+  watch(binding: Binding, tenant: VolumeId, onEnd: (error: Error) => void, kind?: WatchKind): () => void {
+    return this.#watches.add(binding, tenant, onEnd, kind);
   }
 
   close(): void {

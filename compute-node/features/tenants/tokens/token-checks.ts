@@ -8,11 +8,13 @@
  */
 import type { Binding } from '../../../../src/access/binding.ts';
 import { isTidemarkError, TidemarkError } from '../../../../src/base/errors.ts';
+import { DEFAULT_COMMIT_TIMEOUT_MS } from '../../../../src/base/limits.ts';
 import type { VolumeId } from '../../../../src/log/lsn.ts';
 import { TENANT_TERM_MS, type Tenant, tokenRevoked } from '../../../../src/register/tenant.ts';
 import type { GlobalContext } from '../../global/link/context.ts';
 import { readTokensInForce, type TokensInForce } from '../../global/tenant/tokens-in-force.ts';
 import { longestElapsedMs } from '../../../cluster/clock-readings.ts';
+import { retryUntilDeadline } from '../../../cluster/io/retry.ts';
 
 /** A token lease is renewed this often, which leaves half a second for the round trip to the primary region. */
 const RENEW_MS = 250;
@@ -22,6 +24,8 @@ const IDLE_RENEWALS = 240;
 const MAX_RENEWING = 4;
 /** This many tokens at a time read their own name, which is quicker than a node's first refresh of all names. */
 const MAX_OWN_READS = 4;
+/** A check waits through a pause of storage for as long as a commit does. */
+const REFRESH_RETRIES = { timeoutMs: DEFAULT_COMMIT_TIMEOUT_MS, pauseMs: 100, shouldRetry: isTidemarkError };
 
 export type TokenContext = Pick<GlobalContext, 'directory' | 'regions' | 'clock' | 'timers' | 'random'>;
 
@@ -82,9 +86,9 @@ export class TokenChecks {
     const { tenants } = this.#context.directory;
     return shared(this.#rechecks, binding, async () => {
       if (!tenants.isFresh() && !this.isRevoked(binding))
-        await tenants
-          .refresh()
-          .catch((error: Error) => Promise.reject(tokenUnconfirmed(binding.name, error)));
+        await retryUntilDeadline(this.#context, REFRESH_RETRIES, () => tenants.refresh()).catch(
+          (error: Error) => Promise.reject(tokenUnconfirmed(binding.name, error)),
+        );
       return this.peek(binding) ?? this.confirm(binding);
     });
   }

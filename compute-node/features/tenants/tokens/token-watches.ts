@@ -6,19 +6,26 @@
  */
 import type { Binding } from '../../../../src/access/binding.ts';
 import { deadlinesOf } from '../../../../src/base/deadlines.ts';
+import { DEFAULT_COMMIT_TIMEOUT_MS } from '../../../../src/base/limits.ts';
 import type { Timer } from '../../../../src/env/env.ts';
 import type { VolumeId } from '../../../../src/log/lsn.ts';
 import { TENANT_TERM_MS, tokenRevoked } from '../../../../src/register/tenant.ts';
 import { type TokenChecks, type TokenContext, tokenUnconfirmed } from './token-checks.ts';
 
 const TICK_MS = 100;
-/** A watch ends when its token has been unconfirmed for this long, times the deadline factor. */
-const UNCONFIRMED_MS = 1_000;
+/**
+ * A watch ends when its token has been unconfirmed for this long, times the deadline factor. SQL waits like a commit,
+ * because its connection starts no batch and sends no row meanwhile (guarded-connection.ts).
+ */
+const UNCONFIRMED_MS = { stream: 1_000, sql: DEFAULT_COMMIT_TIMEOUT_MS };
+
+export type WatchKind = keyof typeof UNCONFIRMED_MS;
 
 interface Watch {
   readonly binding: Binding;
   readonly tenant: VolumeId;
   readonly onEnd: (error: Error) => void;
+  readonly kind: WatchKind;
 }
 
 export class TokenWatches {
@@ -44,8 +51,8 @@ export class TokenWatches {
   }
 
   /** Call it right after the check that returned `tenant`. Returns the function that stops watching. */
-  add(binding: Binding, tenant: VolumeId, onEnd: Watch['onEnd']): () => void {
-    const watch: Watch = { binding, tenant, onEnd };
+  add(binding: Binding, tenant: VolumeId, onEnd: Watch['onEnd'], kind: WatchKind = 'stream'): () => void {
+    const watch: Watch = { binding, tenant, onEnd, kind };
     this.#byName.set(binding.name, (this.#byName.get(binding.name) ?? new Set()).add(watch));
     if (this.#timer === null) {
       this.#tickedAtMs = this.#context.clock.now().monotonicMs;
@@ -94,7 +101,7 @@ export class TokenWatches {
     else this.#uncached.add(watch);
     if (isValid || this.#ticksLeft.has(watch)) return;
     const spentMs = Math.min(TENANT_TERM_MS + TICK_MS, clock.now().monotonicMs - sinceMs);
-    this.#ticksLeft.set(watch, (UNCONFIRMED_MS * deadlinesOf(timers).factor - spentMs) / TICK_MS);
+    this.#ticksLeft.set(watch, (UNCONFIRMED_MS[watch.kind] * deadlinesOf(timers).factor - spentMs) / TICK_MS);
     this.#checks.recheck(binding).then(
       () => this.#ticksLeft.delete(watch),
       (error: Error) => this.#end(watch, error),

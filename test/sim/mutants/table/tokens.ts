@@ -77,6 +77,11 @@ export const TOKEN_MUTANTS: readonly Mutant[] = [
     'ticks > 1',
     'true',
   ]),
+  mutant('rows-unchecked', 'Rows are sent only while the token is confirmed.', 'no row is sent', [
+    'features/tenants/guarded-connection.ts',
+    "event.kind === 'rows'",
+    'false',
+  ]),
   mutant('stall-ends-watch', 'A node that has stalled gets time to check again.', 'has stalled', [
     'features/tenants/tokens/token-watches.ts',
     '> 2 * TICK_MS',

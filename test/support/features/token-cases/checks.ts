@@ -35,6 +35,22 @@ async function connectBound({ there, binding }: Rig) {
   return { engine, connection: new GuardedConnection(unblocked, 'main', inner, token) };
 }
 
+/** Makes `there` wait for every lookup and fail every refresh. Returns the function that ends the pause. */
+function pauseStorage({ there: { directory } }: Rig): () => void {
+  const { tenants } = directory;
+  const [lookup, refresh] = [directory.lookup.bind(directory), tenants.refresh.bind(tenants)];
+  let resume = (): void => {};
+  const resumed = new Promise<void>((resolve) => {
+    resume = resolve;
+  });
+  directory.lookup = (name) => resumed.then(() => lookup(name));
+  tenants.refresh = () => Promise.reject(new TidemarkError('NO_QUORUM', 'paused'));
+  return () => {
+    tenants.refresh = refresh;
+    resume();
+  };
+}
+
 /** Returns a locator on `there` that forwards to `here`, and has the given read replica of the first volume. */
 function forwarding({ here, there, tenant }: Rig, replica: object | null = null): VolumeLocator {
   const end = (other: () => { onMessages(messages: never[]): void }) => ({
@@ -134,6 +150,42 @@ export const CHECKS: Cases = {
     assert.deepEqual(ends, ['UNAVAILABLE']);
     assert.equal(await verdictOf(there.tokens, binding), 'UNAVAILABLE');
     assert.equal(ticks.size, 0);
+  },
+
+  async 'a connection waits through a pause of storage, and keeps its transaction'() {
+    const rig = await twoNodes();
+    const { connection } = await connectBound(rig);
+    assert.equal(await run(connection, 'BEGIN IMMEDIATE'), 'ok');
+    const resume = pauseStorage(rig);
+    await rig.pass(100, 10);
+    const commit = run(connection, 'COMMIT');
+    await rig.pass(100, 80);
+    resume();
+    await rig.pass(100);
+    assert.equal(await commit, 'ok');
+  },
+
+  async 'a connection ends when the pause outlasts the wait of a commit'() {
+    const rig = await twoNodes();
+    const { connection } = await connectBound(rig);
+    pauseStorage(rig);
+    await rig.pass(100, 110);
+    assert(connection.hasEnded);
+  },
+
+  async 'no row is sent while the token is unconfirmed'() {
+    const rig = await twoNodes();
+    const { connection } = await connectBound(rig);
+    const kinds: string[] = [];
+    const statement = { sql: 'SELECT 1', args: [], namedArgs: [], wantRows: true };
+    const onEvent = async ({ kind }: { readonly kind: string }): Promise<void> => {
+      if (kinds.push(kind) > 1) return;
+      await rig.beginRevoking(rig.here.tokens);
+      rig.clock.advance(TENANT_TERM_MS);
+    };
+    const steps = [{ statement, condition: null }];
+    const outcome = await outcomeOf(() => connection.run(steps, { consistency: 'snapshot', onEvent }));
+    assert.deepEqual([outcome, kinds.includes('rows')], ['UNAUTHORIZED', false]);
   },
 
   async 'a node that has stalled checks again before it ends a watch'() {
