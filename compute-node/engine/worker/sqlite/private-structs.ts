@@ -216,7 +216,7 @@ export class PlanMasks {
 }
 
 /** Offsets in SQLite's structs `Vdbe`, `VdbeOp` and `Mem`. */
-const STATEMENT = { registers: 88, program: 104, programLength: 108 };
+const STATEMENT = { registers: 88, program: 104, programLength: 108, parameterNames: 128 };
 const INSTRUCTION = { p2: 8, sizeBytes: 20 };
 const REGISTER = { flags: 16, sizeBytes: 40 };
 const FLAGS = { undefined: 0, integer: 4 };
@@ -286,6 +286,21 @@ export class RegisterCounts {
     // The bits of a real number are no count.
     return Number.isSafeInteger(rows) && rows > 0 ? rows : 0;
   }
+}
+
+/**
+ * Returns the names of a statement's parameters by index − 1. SQLite's getter searches its whole list for each name.
+ * The list has two words, of which the second is its length, and then entries of an index, a length and a name.
+ * parameter-names.test.ts fails for a build with another layout.
+ */
+export function parameterNamesOf(lib: SqliteLibrary, statement: Pointer): (string | null)[] {
+  const names = new Array<string | null>(lib.c.sqlite3_bind_parameter_count(statement)).fill(null);
+  const list = lib.pointer(statement + STATEMENT.parameterNames);
+  const at = (word: number): Pointer => list + word * Int32Array.BYTES_PER_ELEMENT;
+  const length = list === 0 ? 0 : lib.pointer(at(1));
+  for (let word = 2; word < length; word += lib.pointer(at(word + 1)))
+    names[lib.pointer(at(word)) - 1] ??= lib.string(at(word + 2));
+  return names;
 }
 
 /** Opens an empty database in memory. The caller must close it. */
