@@ -5,6 +5,7 @@
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { BatchEvent, Step } from '../../engine/api.ts';
+import { isReadRequest } from '../../engine/classify-batch.ts';
 import { maxUndeliveredBytes } from '../../engine/worker-messages.ts';
 import type { Consistency } from '../../session/consistency.ts';
 import { reportError } from '../../session/errors.ts';
@@ -17,12 +18,20 @@ import { readBody } from '../hrana/http-body.ts';
 import type { StreamRequest } from '../hrana/stream-request.ts';
 import { consistencyOf } from './consistency.ts';
 import { nativeClientOf } from './native-client.ts';
-import { writeBody } from '../transport/http-reply.ts';
+import { adviseRetry, writeBody } from '../transport/http-reply.ts';
 import { canSendTrailers } from '../transport/http-response.ts';
 import { sendQueueOf } from '../transport/send-queue.ts';
 import { endQuietly, takeStream } from './take-stream.ts';
 import { noteIfBug, type ServerContext } from './server-context.ts';
 import type { VolumeCall } from './volume-call.ts';
+
+interface CursorBatch {
+  readonly steps: readonly Step[];
+  readonly consistency: Consistency;
+  readonly baton: string;
+  /** True for libSQL's native client, which cannot parse the error of a whole batch. */
+  readonly readsOnlyStepErrors: boolean;
+}
 
 export async function handleCursor<T extends Part>(
   context: ServerContext,
@@ -46,20 +55,17 @@ export async function handleCursor<T extends Part>(
     response,
   );
   if (taken === null) return;
-  let steps: readonly Step[];
+  let batch: CursorBatch;
   try {
-    steps = decode(taken.sqls);
-    response.writeHead(200, {
-      'content-type': encoding.cursorType,
-      ...(canSendTrailers(response) ? { trailer: 'tidemark-lsn' } : {}),
-    });
-    response.write(encoding.cursorHead(context.httpStreams.baton(taken, steps)));
+    const steps = decode(taken.sqls);
+    const baton = context.httpStreams.baton(taken, steps);
+    batch = { steps, consistency, baton, readsOnlyStepErrors: native?.isGo === false };
   } catch (error) {
     endQuietly(context, taken);
     throw error;
   }
   // Queue the batch on the stream before the next baton can take the stream.
-  const done = streamBatch(context, encoding, call, taken.stream, steps, consistency, response);
+  const done = streamBatch(context, encoding, call, taken.stream, batch, response);
   context.httpStreams.rest(taken);
   await done;
 }
@@ -69,10 +75,19 @@ async function streamBatch<T extends Part>(
   encoding: HttpEncoding<T>,
   { volume }: VolumeCall,
   stream: SessionStream,
-  steps: readonly Step[],
-  consistency: Consistency,
+  { steps, consistency, baton, readsOnlyStepErrors }: CursorBatch,
   response: ServerResponse,
 ): Promise<void> {
+  const begin = (): void => {
+    if (response.headersSent) return;
+    response.writeHead(200, {
+      'content-type': encoding.cursorType,
+      ...(canSendTrailers(response) ? { trailer: 'tidemark-lsn' } : {}),
+    });
+    response.write(encoding.cursorHead(baton));
+  };
+  // A write may be refused, which adds a header.
+  if (isReadRequest(steps)) begin();
   const stopper = new AbortController();
   response.once('close', () => {
     if (!response.writableFinished) stopper.abort();
@@ -80,6 +95,7 @@ async function streamBatch<T extends Part>(
   if (response.destroyed) stopper.abort();
   const onEvent = (event: BatchEvent): void | Promise<void> => {
     if (response.destroyed) return;
+    begin();
     const entries: T[] = [];
     encoding.entries(event, (entry) => entries.push(entry));
     if (entries.length > 0 && !writeBody(response, encoding.cursorEntries(entries)))
@@ -88,10 +104,16 @@ async function streamBatch<T extends Part>(
   try {
     const jsonForm = encoding.takesJson ? 'lines' : undefined;
     const { lsn } = await stream.run({ steps, onEvent, jsonForm, consistency, signal: stopper.signal });
+    begin();
     response.addTrailers({ 'tidemark-lsn': `${lsn}` });
   } catch (error) {
     noteIfBug(context, error, 'a cursor');
-    writeBody(response, encoding.cursorEntries([encoding.lastEntry(reportError(error))]));
+    const report = reportError(error);
+    if (!response.headersSent) adviseRetry(response, report);
+    begin();
+    const failure = { ...report, nextStep: report.nextStep ?? undefined };
+    if (readsOnlyStepErrors) void onEvent({ kind: 'step-error', step: 0, error: failure });
+    else writeBody(response, encoding.cursorEntries([encoding.lastEntry(report)]));
   }
   response.end();
 }
