@@ -10,8 +10,7 @@ import { atLeast } from '../target.ts';
 import { openWays } from '../ways/open.ts';
 import type { SqlClient } from '../ways/way.ts';
 
-const OVERLOAD_MS = 20_000;
-const QUICK_OVERLOAD_MS = 10_000;
+const OVERLOAD_MS = 10_000;
 const CAPACITY_MS = 3_000;
 const RECOVERY_MS = 5_000;
 const CALM_CLIENTS = 3;
@@ -115,16 +114,15 @@ async function measureCurve(
   name: string,
   clients: ImpatientClients,
 ): Promise<Point[]> {
-  const durationMs = context.isQuick ? QUICK_OVERLOAD_MS : OVERLOAD_MS;
   const points: Point[] = [];
   await clients.capacity(CALM_CLIENTS, CAPACITY_MS / 3);
   let capacity = await clients.capacity(CALM_CLIENTS, CAPACITY_MS);
-  for (const offered of context.isQuick ? [10] : [1.5, 3, 10]) {
+  for (const offered of context.isQuick ? [10] : [3, 10]) {
     context.say(`${name}: ${offered} times the capacity of ${capacity.toFixed(1)} a second`);
-    const counts = await clients.offer(offered * capacity, durationMs);
+    const counts = await clients.offer(offered * capacity, OVERLOAD_MS);
     await sleep(RECOVERY_MS);
     const after = await clients.capacity(CALM_CLIENTS, CAPACITY_MS);
-    const served = (counts.ok * 1_000) / durationMs / capacity;
+    const served = (counts.ok * 1_000) / OVERLOAD_MS / capacity;
     points.push({ name, capacity, offered, served, afterwards: after / capacity, ...counts });
     capacity = after;
   }

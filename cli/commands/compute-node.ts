@@ -200,7 +200,7 @@ const SETTINGS = {
   busyTimeoutMs: {
     key: 'busyTimeoutMs',
     placeholder: 'MS',
-    help: 'how long a writer waits for the writer lock, unless a statement of its holder is running; default 5000',
+    help: 'how long a writer waits for one holder of the writer lock, unless its statement is running; default 5000',
     parse: wholeNumber(0),
   },
   maxTransactionBytes: {

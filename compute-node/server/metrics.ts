@@ -290,7 +290,7 @@ export function metricsText(
     ),
     counter(
       'overload_refusals_total',
-      'Writes refused because the volume was overloaded.',
+      'Writes that an overloaded volume has refused, or dropped because their client had left.',
       summed('refusals'),
     ),
     counter('append_messages_total', 'Messages with redo records, summed over all storage nodes.', [

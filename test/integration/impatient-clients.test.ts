@@ -1,5 +1,7 @@
-/** Real clients that give up, at a compute node that forwards their requests to the primary. */
+/** Real clients that overload a volume or give up, at a compute node that forwards their requests to the primary. */
+import { execFile } from 'node:child_process';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { promisify } from 'node:util';
 import { createClient } from '@libsql/client';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import type { RunningStatement } from '../../compute-node/engine/running-batches.ts';
@@ -7,8 +9,6 @@ import { postJson, RawWs } from '../support/clients/hrana-server.ts';
 import { RealCluster } from '../support/processes/real-cluster.ts';
 
 const [PRIMARY, FORWARDER] = ['compute-1', 'compute-2'] as const;
-/** Long enough that the wait is in the primary, even on a slow machine. */
-const PATIENCE_MS = 2_000;
 const HOLD_MS = 250;
 const ARRIVAL_MS = 60;
 const INSERT = 'INSERT INTO t VALUES (1)';
@@ -19,7 +19,7 @@ let cluster: RealCluster;
 let volumes = 0;
 
 beforeAll(async () => {
-  cluster = await RealCluster.start({ separate: [] });
+  cluster = await RealCluster.start({ separate: [], environment: { TIDEMARK_BUSY_TIMEOUT_MS: '500' } });
   await cluster.startCompute(FORWARDER);
 });
 
@@ -57,46 +57,62 @@ async function firstRefusal<T>(attempt: () => Promise<T | null>): Promise<T> {
 
 it('refuses transactions over HTTP with Retry-After, and counts them', async () => {
   const { name, url } = await newVolume();
-  const pipeline = async (baton: string | null, request: object, signal: AbortSignal | null) => {
+  const pipeline = async (baton: string | null, request: object) => {
     const body = JSON.stringify({ baton, requests: [request] });
-    const response = await fetch(`${url}v2/pipeline`, { method: 'POST', body, signal });
+    const response = await fetch(`${url}v2/pipeline`, { method: 'POST', body });
     const json = (await response.json()) as { baton: string; results: { error?: { code: string } }[] };
     return { baton: json.baton, error: json.results[0]?.error, retry: response.headers.get('retry-after') };
   };
   const refusal = await firstRefusal(async () => {
     const begin = { type: 'execute', stmt: { sql: 'BEGIN IMMEDIATE' } };
-    const begun = await pipeline(null, begin, AbortSignal.timeout(PATIENCE_MS)).catch(() => null);
-    if (begun === null || begun.error?.code === 'OVERLOADED') return begun;
-    await sleep(HOLD_MS);
-    await pipeline(begun.baton, { type: 'close' }, null);
+    const begun = await pipeline(null, begin);
+    if (begun.error?.code === 'OVERLOADED') return begun;
+    if (begun.error === undefined) await sleep(HOLD_MS);
+    await pipeline(begun.baton, { type: 'close' });
     return null;
   });
   expect(refusal).toMatchObject({
     retry: '1',
     error: { message: expect.stringContaining('nothing was written') },
   });
-  const rest = await pipeline(refusal.baton, { type: 'execute', stmt: { sql: INSERT } }, null);
+  const rest = await pipeline(refusal.baton, { type: 'execute', stmt: { sql: INSERT } });
   expect(rest.error?.code).toBe('TRANSACTION_LOST');
   const metrics = async () => (await fetch(`${cluster.url(PRIMARY)}/metrics`)).text();
   await expect.poll(metrics).toMatch(new RegExp(`overload_refusals_total{volume="${name}"} [1-9]`));
 });
 
-it('refuses transactions on a WebSocket whose client closes those that wait too long', async () => {
-  const client = createClient({ url: (await newVolume()).wsUrl, concurrency: 10_000 });
-  onTestFinished(() => client.close());
-  const refusal = await firstRefusal(async () => {
+it('names the overload to a WebSocket, to a cursor and to the native client', async () => {
+  const { url, wsUrl } = await newVolume();
+  const client = createClient({ url: wsUrl, concurrency: 10_000 });
+  const messages = new Set<string>();
+  const hold = async (): Promise<void> => {
     const transaction = await client.transaction('write');
-    const timer = setTimeout(() => transaction.close(), PATIENCE_MS);
-    const error = await transaction.execute(INSERT).then(
-      () => null,
-      (error: Error & { code: string }) => error,
+    await transaction.execute(INSERT).then(
+      () => sleep(HOLD_MS),
+      (error: Error) => messages.add(error.message),
     );
-    clearTimeout(timer);
-    if (error === null && !transaction.closed) await sleep(HOLD_MS);
     transaction.close();
-    return error?.code === 'OVERLOADED' ? error : null;
+  };
+  const load = setInterval(() => hold().catch(() => undefined), ARRIVAL_MS);
+  onTestFinished(() => {
+    clearInterval(load);
+    client.close();
   });
-  expect(refusal.message).toContain('nothing was written');
+  // The native client blocks its process.
+  const program = `const db = new (require('libsql'))('${url}');
+    for (;;) try { db.prepare('${INSERT} RETURNING a').all(); } catch (error) { if (!/locked/.test(error.message)) throw error; }`;
+  const child = promisify(execFile)(process.execPath, ['-e', program]);
+  onTestFinished(() => void child.child.kill());
+  const native = child.catch(({ stderr }) => stderr);
+  const body = JSON.stringify({ batch: { steps: [{ stmt: { sql: INSERT } }] } });
+  const cursor = await firstRefusal(async () => {
+    const response = await fetch(`${url}v3/cursor`, { method: 'POST', body });
+    const last = JSON.parse((await response.text()).trimEnd().split('\n').at(-1) ?? '');
+    return last.error?.code === 'OVERLOADED' ? [last.type, response.headers.get('retry-after')] : null;
+  });
+  expect(cursor).toEqual(['error', '1']);
+  expect(await native).toMatch(/more writes than it can run.*OVERLOADED/);
+  expect([...messages].join()).toMatch(/OVERLOADED.*nothing was written/);
 });
 
 it.each(['', 'v1/execute', 'v1/batch', 'v2/pipeline', 'v3/cursor', 'WebSocket'])(

@@ -11,13 +11,13 @@ import type { HandlePool } from './handle-pool.ts';
 import { beginImport } from './import-lock.ts';
 import { loseTransaction } from './lost-transactions.ts';
 import type { RestTracker } from './rest-tracker.ts';
-import { ABSENT_CLIENT_MS } from './scheduling/admission.ts';
-import { MIN_WAIT_MS } from './scheduling/overload.ts';
+import { LATE_MS } from './scheduling/admission.ts';
 import type { BatchScheduler } from './scheduling/scheduler.ts';
 import type { VolumeState } from './volume-state.ts';
 import { endBlockedTransaction, stopIfBlocked } from './write-block.ts';
 
 const IMPORT_CONNECTION = 0;
+const WAS_IDLE = `was idle for ${CONCURRENT_IDLE_MS} ms`;
 
 type ConnectionMessage = Extract<
   ToWorker,
@@ -76,9 +76,9 @@ export class ConnectionTable {
         const connection = this.#connections.get(message.connection);
         if (connection?.execution?.run !== message.run) return;
         connection.ticket.isUnattended = true;
-        this.#noteDeparture(connection);
-        if (message.isAbandoned && connection.ticket.hasDeparted && this.#core.admission.isOverloaded)
-          this.#cancel(connection, message.run);
+        // A client may send its close right behind its request, and still read the answer.
+        const hasGivenUp = message.isAbandoned && this.#core.nowMs() - connection.ticket.arrivalMs >= LATE_MS;
+        if (hasGivenUp && connection.execution.needsTurn) this.#cancel(connection, message.run);
         return;
       }
       case 'credit': {
@@ -145,8 +145,7 @@ export class ConnectionTable {
   get nextDeadlineMs(): number | null {
     let next = this.#core.scheduler.nextDeadlineMs;
     for (const connection of this.#core.openTransactions) {
-      const { transactionDeadlineMs: at, offload } = connection;
-      const idleAt = connection.idleDeadlineMs ?? this.#core.admission.absentAtMs(connection.ticket);
+      const { transactionDeadlineMs: at, idleDeadlineMs: idleAt, offload } = connection;
       if (connection.blockedBy !== null && connection.execution === null) return this.#core.nowMs();
       // The reader thread watches the deadline of a transaction whose read it runs.
       if (offload !== null) continue;
@@ -159,16 +158,12 @@ export class ConnectionTable {
   /** Rolls back idle transactions that have timed out or are blocked, and wakes tasks whose deadline has passed. */
   expire(nowMs: number): void {
     for (const connection of [...this.#core.openTransactions]) {
-      const { transactionDeadlineMs: deadlineMs } = connection;
-      const absentAtMs = this.#core.admission.absentAtMs(connection.ticket);
-      const idleDeadlineMs = connection.idleDeadlineMs ?? absentAtMs;
-      const idleMs =
-        absentAtMs === null ? `${CONCURRENT_IDLE_MS} ms` : `${ABSENT_CLIENT_MS} ms in an overload`;
+      const { transactionDeadlineMs: deadlineMs, idleDeadlineMs } = connection;
       const isIdle = idleDeadlineMs !== null && idleDeadlineMs <= nowMs;
       const isLate = isIdle || (deadlineMs !== null && deadlineMs <= nowMs);
       if (connection.execution !== null || (!isLate && connection.blockedBy === null)) continue;
       if (connection.blockedBy !== null) endBlockedTransaction(connection, this.#core.limits);
-      else loseTransaction(connection, this.#core.limits, isIdle ? `was idle for ${idleMs}` : undefined);
+      else loseTransaction(connection, this.#core.limits, isIdle ? WAS_IDLE : undefined);
       this.#core.handles().noteIdle(connection);
       this.#core.post({ kind: 'transaction-lost', connection: connection.id });
     }
@@ -206,10 +201,18 @@ export class ConnectionTable {
     connection.execution = batch;
     connection.idleDeadlineMs = null;
     this.#core.handles().noteBusy(connection);
+    const { admission } = this.#core;
+    const { ticket } = connection;
+    const isCounted = admission.isCounting && batch.needsTurn;
+    if (isCounted) admission.noteArrival();
     const onEnd = (): void => {
-      if ((connection.ticket.waitedMs ?? 0) >= MIN_WAIT_MS) this.#noteLateAnswer(connection, next.run);
-      if (connection.lateTicket !== null && !connection.holdsWriterLock())
-        this.#noteTransaction(connection, connection.isClosing || batch.beginsWithRollback);
+      const isAnswered = !(
+        batch.isRefused ||
+        batch.isCancelled ||
+        connection.isClosing ||
+        ticket.isUnattended
+      );
+      if (admission.isCounting && isAnswered && (isCounted || ticket.hasLocked)) admission.noteRun();
       connection.execution = null;
       connection.task = null;
       if (connection.givenReadPoint !== null) this.#forget(connection);
@@ -237,7 +240,6 @@ export class ConnectionTable {
     const { execution, task, queue } = connection;
     if (execution !== null && execution.run === run) {
       execution.isCancelled = true;
-      this.#noteDeparture(connection);
       if (task !== null) this.#core.scheduler.wake(task);
       return;
     }
@@ -267,29 +269,9 @@ export class ConnectionTable {
   #disconnect(connection: Connection): void {
     if (connection.isClosing) return;
     connection.isClosing = true;
-    this.#noteDeparture(connection);
     connection.queue.length = 0;
     if (connection.task !== null) this.#core.scheduler.wake(connection.task);
     else this.#finishDisconnect(connection);
-  }
-
-  #noteDeparture({ execution, ticket }: Connection): void {
-    if (execution?.asksToWrite === true) this.#core.admission.noteDeparture(ticket);
-  }
-
-  /** A client may leave in the middle of its statement, which then ends before the message about that arrives. */
-  #noteLateAnswer(connection: Connection, run: number): void {
-    if (this.#core.isInterrupted(connection.slot, run)) this.#noteDeparture(connection);
-    else if (connection.holdsWriterLock()) {
-      connection.ticket.answeredAtMs = this.#core.nowMs();
-      connection.lateTicket = connection.ticket;
-    }
-  }
-
-  #noteTransaction(connection: Connection, isRolledBack: boolean): void {
-    if (connection.lateTicket !== null)
-      this.#core.admission.noteTransaction(connection.lateTicket, isRolledBack);
-    connection.lateTicket = null;
   }
 
   #forget(connection: Connection): void {
@@ -300,7 +282,6 @@ export class ConnectionTable {
   }
 
   #finishDisconnect(connection: Connection): void {
-    this.#noteTransaction(connection, true);
     this.#forget(connection);
     this.#core.post({ kind: 'disconnected', connection: connection.id });
   }

@@ -21,10 +21,10 @@ export function isLoneBegin(steps: readonly Step[]): boolean {
   return statement !== undefined && !statement.wantRows && LONE_BEGINS.has(statement.sql);
 }
 
-/** Returns true if the statement writes, or begins a transaction that may write in a later request. */
-export function leadsToWrite(sql: string, isEndedLater: () => boolean): boolean {
+/** Returns true if the statement writes, or begins a transaction that is meant to. */
+export function leadsToWrite(sql: string): boolean {
   const kind = kindOf(sql);
-  if (kind === 'begin') return transactionStatementOf(sql).mode !== 'deferred' || !isEndedLater();
+  if (kind === 'begin') return transactionStatementOf(sql).mode !== 'deferred';
   return kind === 'schema' || kind === 'vacuum' || (kind === 'dml' && !isQuery(sql));
 }
 

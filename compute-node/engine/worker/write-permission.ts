@@ -34,6 +34,13 @@ export interface WriteEnvironment {
   largeCommitLsn(): Lsn | null;
 }
 
+/** The refusal of a statement whose batch has begun, so that the batch cannot be refused as a whole. */
+export const PASSED_OVER = failure(
+  'SQLITE_BUSY',
+  'database is locked: the volume gets more writes than it can run, so this statement was refused',
+  { nextStep: 'Retry after a second or more, and send fewer writes at a time.' },
+);
+
 export class WritePermission {
   readonly #env: WriteEnvironment;
   readonly #connection: Connection;
@@ -85,11 +92,10 @@ export class WritePermission {
     if (this.#connection.blockedBy !== null) throw this.#connection.blockedBy;
   }
 
-  /** Waits for the batch's turn during an overload. Returns false if it is refused. */
-  awaitAdmission(isRefusable: boolean): Generator<Wait, boolean, Wake> {
+  /** Waits for the batch's turn during an overload. */
+  awaitAdmission(): Generator<Wait, 'go' | 'refused', Wake> {
     return this.#env.admission.awaitTurn({
       ticket: this.#connection.ticket,
-      isRefusable,
       wake: () => this.#env.wake(this.#connection),
       wait: (deadlineMs) => this.#timeSlice.wait(deadlineMs),
     });
@@ -156,20 +162,21 @@ export class WritePermission {
     const connection = this.#connection;
     const startMs = this.#env.nowMs();
     const busyTimeoutMs = Math.max(0, handle.settings.busyTimeoutMs - (this.#meter?.earlier.lockMs ?? 0));
-    let deadlineMs = startMs + busyTimeoutMs;
+    // The timeout is for one holder, so a queue that moves fails nobody.
+    const deadlineMs = (): number => Math.max(startMs, writerLock.sinceMs) + busyTimeoutMs;
     for (;;) {
       if (admission.holdsBack(connection.ticket) && busyTimeoutMs > 0 && writerLock.owner !== connection) {
         writerLock.release(connection, this.#env.nowMs());
-        yield* this.awaitAdmission(false);
-        deadlineMs = this.#env.nowMs() + busyTimeoutMs;
+        const turn = yield* this.awaitAdmission();
         if (this.#meter !== null) this.#meter.lockMs = this.#env.nowMs() - startMs;
+        if (turn === 'refused') throw PASSED_OVER;
       }
       if (writerLock.acquire(connection, this.#env.nowMs())) return admission.noteLocked(connection.ticket);
-      const owner = writerLock.owner;
-      const wake = busyTimeoutMs === 0 ? 'late' : yield* this.#timeSlice.wait(deadlineMs);
-      if (this.#meter !== null) this.#meter.lockMs = this.#env.nowMs() - startMs;
-      if (wake !== 'late' || writerLock.owner === connection) continue;
+      if (busyTimeoutMs > 0) yield* this.#timeSlice.wait(deadlineMs());
+      const { owner } = writerLock;
       const nowMs = this.#env.nowMs();
+      if (this.#meter !== null) this.#meter.lockMs = nowMs - startMs;
+      if (owner === connection || nowMs < deadlineMs()) continue;
       writerLock.release(connection, nowMs);
       const heldMs = Math.round(nowMs - writerLock.sinceMs);
       const who = owner?.isAutocommit === false ? 'an open transaction' : 'a statement';

@@ -1,30 +1,27 @@
 /**
- * Chooses which write goes next during an overload (overload.ts). In order of arrival, each turn would go to a client
- * that is about to leave. So writes wait here, before they take a SQLite handle, and reach the writer lock one at a
- * time, newest first. Without an overload, nothing waits here.
+ * Chooses which write goes next. In order of arrival, each turn of an overloaded volume would go to a client that is
+ * about to leave. So its writes wait here, before they take a SQLite handle, and reach the writer lock one at a time.
  *
- * Invariants
- * 1. Only a batch that has not begun, outside a transaction, is refused. A transaction waits here at most once.
- * 2. A batch is refused only after newer ones have been served for a while, and not if it has waited behind a long
- *    statement.
- * 3. These batches are never refused, and get a share of the turns: those whose clients have waited longer than the
- *    departed ones did, and those whose clients have left in good order, and would not learn of a refusal.
- * 4. A batch that came before the overload is never refused.
+ * The rule (docs/operation/overload.md)
+ * 1. A volume is overloaded once a write has waited for LATE_MS, and while writes arrive faster than they run. A burst,
+ *    or a pool of clients that each await their answer, makes a long queue but no overload. Nothing then waits here.
+ * 2. The newest write goes first. A share of the turns goes to the writes that have waited for OVERDUE_MS.
+ * 3. A write is refused once it has been passed over until its deadline, or has waited for one holder of the lock for
+ *    the busy timeout, unless its client would not learn of that.
  */
-import { MIN_WAIT_MS, Overload } from './overload.ts';
 import type { Wait, Wake } from './scheduler.ts';
 import type { WriterLock } from './writer-lock.ts';
 
-/** A wait of less than this part of the clients' patience is short. */
-const SHORT_WAIT = 1 / 4;
-/** A batch that no other passes within this part of the clients' patience is behind a long statement. */
-const MOVING_WAIT = 1 / 3;
-/** One turn in this many goes to the batches of invariant 3. */
-const TURNS_PER_SHARE = 10;
-/** One batch in this many is not refused, so that its client shows whether the overload goes on. */
-const ARRIVALS_PER_SAMPLE = 10;
-/** How long a transaction may be idle if its client has probably left just as it began. */
-export const ABSENT_CLIENT_MS = 1_000;
+export const LATE_MS = 250;
+/** This lies between the usual timeouts of clients, so that a turn rarely goes to one that is just leaving. */
+const OVERDUE_MS = 3_500;
+const TURNS_PER_SHARE = 5;
+const BUSY_TIMEOUTS_PER_DEADLINE = 6;
+/** Arrivals and runs are counted over about this time. */
+const WINDOW_MS = 2_000;
+/** An overload needs this many arrivals for each run, and begins only at a surplus that is more than chance. */
+const ARRIVALS_PER_RUN = 1.1;
+const MIN_SURPLUS = 3;
 
 /** What the admission knows about one batch. */
 export class Ticket {
@@ -33,13 +30,8 @@ export class Ticket {
   isAdmitted: boolean;
   /** True if the client has sent the batch in full, and no longer waits for the answer. */
   isUnattended = false;
-  /** How long the batch has waited for its first turn, or null until it has had the lock. */
-  waitedMs: number | null = null;
-  /** When the batch ended, if that was after a wait and with the writer lock. */
-  answeredAtMs: number | null = null;
-  hasDeparted = false;
-  /** When a newer batch first went ahead of this one. It stays null if the queue stood still until then. */
-  passedAtMs: number | null = null;
+  /** True if the batch has got the writer lock in order of arrival. */
+  hasLocked = false;
 
   constructor(arrivalMs: number, isAdmitted: boolean) {
     this.arrivalMs = arrivalMs;
@@ -49,157 +41,127 @@ export class Ticket {
 
 interface Waiter {
   readonly ticket: Ticket;
-  readonly isRefusable: boolean;
-  readonly wake: () => void;
-  isRefused: boolean;
-}
-
-export interface AdmissionEnvironment {
-  readonly writerLock: Pick<WriterLock<unknown>, 'inLine' | 'sinceMs'>;
-  /** A queue that has not moved for this long lets its batches go on to their ordinary timeouts. */
-  readonly stallMs: number;
-  nowMs(): number;
-  isWritable(): boolean;
-  /** Wakes the batches that wait for the lock, so that they come here. */
-  onOverload(): void;
-}
-
-export interface TurnRequest {
-  readonly ticket: Ticket;
-  readonly isRefusable: boolean;
   wake(): void;
   /** Waits for `wake` or the deadline. Throws if the batch must stop. */
   wait(deadlineMs: number): Generator<Wait, Wake, Wake>;
 }
 
+interface AdmissionEnvironment {
+  readonly writerLock: Pick<WriterLock<unknown>, 'inLine' | 'sinceMs' | 'owner'>;
+  readonly busyTimeoutMs: number;
+  nowMs(): number;
+  isWritable(): boolean;
+  /** Returns true if a batch is ready to run, which may be a write on its way here. */
+  hasReady(): boolean;
+  /** Wakes the batches that wait for the lock, so that they come here. */
+  onOverload(): void;
+}
+
 export class Admission {
+  /** True if the last write had waited for LATE_MS, or an overload goes on. Only then are writes counted. */
+  isCounting = false;
   readonly #env: AdmissionEnvironment;
-  readonly #overload = new Overload();
   /** In order of arrival. */
-  #queue: Waiter[] = [];
+  readonly #queue: Waiter[] = [];
+  readonly #refused = new Set<Waiter>();
   /** The waiter that has been chosen, until it runs. */
   #chosen: Waiter | null = null;
-  #arrivals = 0;
+  #overloadedSinceMs: number | null = null;
+  /** The recent arrivals less the recent runs. It fades with time. */
+  #surplus = 0;
+  #countedAtMs = 0;
   #turns = 0;
 
   constructor(env: AdmissionEnvironment) {
     this.#env = env;
   }
 
-  get isOverloaded(): boolean {
-    return this.#overload.sinceMs !== null;
-  }
-
   /** Returns true if a batch must call `awaitTurn` before it asks for the writer lock. */
   holdsBack(ticket: Ticket): boolean {
-    return (this.isOverloaded || this.#queue.length > 0) && !ticket.isAdmitted;
+    return this.#overloadedSinceMs !== null && !ticket.isAdmitted;
   }
 
-  /** Returns false if the batch is refused. */
-  *awaitTurn({ ticket, isRefusable, wake, wait }: TurnRequest): Generator<Wait, boolean, Wake> {
-    const isSample = isRefusable && ++this.#arrivals % ARRIVALS_PER_SAMPLE === 0;
-    const waiter = { ticket, isRefusable: isRefusable && !isSample, wake, isRefused: false };
+  /** Waits for the batch's turn or the end of the overload. */
+  *awaitTurn(waiter: Waiter): Generator<Wait, 'go' | 'refused', Wake> {
+    const { ticket } = waiter;
+    const { writerLock, busyTimeoutMs } = this.#env;
     const place = this.#queue.findLastIndex((other) => other.ticket.arrivalMs <= ticket.arrivalMs) + 1;
     this.#queue.splice(place, 0, waiter);
     try {
-      for (let sinceMs = this.#env.nowMs(); !ticket.isAdmitted; ) {
-        const woken = yield* wait(sinceMs + this.#env.stallMs);
-        if (waiter.isRefused) return false;
-        if (woken !== 'late') continue;
-        if (this.#env.writerLock.sinceMs <= sinceMs) ticket.isAdmitted = true;
-        sinceMs = this.#env.nowMs();
+      while (this.holdsBack(ticket) && !this.#refused.has(waiter)) {
+        const deadlineMs = Math.max(ticket.arrivalMs, writerLock.sinceMs) + busyTimeoutMs;
+        if (this.#env.nowMs() < deadlineMs) yield* waiter.wait(deadlineMs);
+        else if (writerLock.owner !== null && this.#env.isWritable() && !ticket.isUnattended)
+          return 'refused';
+        // The batch goes on to its ordinary timeouts, whose errors name the cause.
+        else ticket.isAdmitted = true;
       }
-      return true;
+      return this.#refused.has(waiter) ? 'refused' : 'go';
     } finally {
       if (this.#chosen === waiter) this.#chosen = null;
-      else if (!waiter.isRefused) this.#remove(waiter);
+      this.#refused.delete(waiter);
+      this.#queue.splice(this.#queue.indexOf(waiter), 1);
     }
   }
 
   /** Lets the next batch go to the lock, if none is waiting there. Call it between time slices. */
   advance(nowMs: number): void {
-    if (this.isOverloaded) this.#overload.expire(nowMs);
-    if (this.#queue.length === 0 || this.#chosen !== null) return;
-    if (this.#env.writerLock.inLine > 0 || !this.#env.isWritable()) return;
-    const chosen = this.#choose(nowMs);
-    this.#remove(chosen);
-    this.#chosen = chosen;
-    chosen.ticket.isAdmitted = true;
-    chosen.wake();
-    this.#passOver(chosen.ticket, nowMs);
+    const sinceMs = this.#overloadedSinceMs;
+    if (sinceMs === null || this.#chosen !== null) return;
+    if (this.#surplus <= 0 || (this.#queue.length === 0 && !this.#env.hasReady())) {
+      this.#overloadedSinceMs = null;
+      for (const { wake } of this.#queue) wake();
+    } else if (this.#queue.length > 0 && this.#env.writerLock.inLine === 0 && this.#env.isWritable()) {
+      this.#chosen = this.#choose(nowMs);
+      this.#chosen.ticket.isAdmitted = true;
+      this.#chosen.wake();
+      const dueMs = nowMs - BUSY_TIMEOUTS_PER_DEADLINE * this.#env.busyTimeoutMs;
+      if (sinceMs <= dueMs) this.#refuseArrivedBy(dueMs);
+    }
+  }
+
+  /** Counts a write that needs the writer lock. */
+  noteArrival(): void {
+    this.#count(1);
+  }
+
+  /** Counts a write that has been answered. */
+  noteRun(): void {
+    this.#count(-ARRIVALS_PER_RUN);
   }
 
   /** Call it whenever a batch has got the writer lock. */
   noteLocked(ticket: Ticket): void {
-    if (ticket.waitedMs !== null) return;
-    ticket.isAdmitted = true;
-    ticket.waitedMs = this.#env.writerLock.sinceMs - ticket.arrivalMs;
-    this.#overload.noteServed();
-  }
-
-  /** Records that the client of a write has left before its answer. */
-  noteDeparture(ticket: Ticket): void {
+    if (ticket.isAdmitted) return;
+    ticket.isAdmitted = ticket.hasLocked = true;
+    if (this.#overloadedSinceMs !== null) return;
     const nowMs = this.#env.nowMs();
-    const { arrivalMs, waitedMs } = ticket;
-    if (ticket.hasDeparted || (waitedMs ?? nowMs - arrivalMs) < MIN_WAIT_MS) return;
-    ticket.hasDeparted = true;
-    const { sinceMs } = this.#overload;
-    this.#overload.noteDeparture(arrivalMs, nowMs, ticket.passedAtMs !== null);
-    if (this.#overload.sinceMs !== sinceMs) this.#env.onOverload();
+    this.isCounting = nowMs - ticket.arrivalMs >= LATE_MS;
+    if (!this.isCounting) this.#surplus = 0;
+    if (this.#surplus < MIN_SURPLUS) return;
+    this.#overloadedSinceMs = nowMs;
+    this.#env.onOverload();
   }
 
-  /** Records the end of a transaction whose first write, that of `ticket`, had to wait. */
-  noteTransaction(ticket: Ticket, isRolledBack: boolean): void {
-    const { sinceMs } = this.#overload;
-    this.#overload.noteTransaction(ticket.arrivalMs, this.#env.nowMs(), isRolledBack);
-    if (this.#overload.sinceMs !== sinceMs) this.#env.onOverload();
-  }
-
-  /**
-   * An HTTP client that gives up just as its BEGIN is answered cannot roll back, and its transaction would block all
-   * writes until the ordinary idle timeout. Returns when to roll back the idle transaction of `ticket`, or null.
-   */
-  absentAtMs({ arrivalMs, answeredAtMs }: Ticket): number | null {
-    if (answeredAtMs === null || !this.#overload.isProven) return null;
-    return this.#overload.isNearDeparture(answeredAtMs - arrivalMs) ? answeredAtMs + ABSENT_CLIENT_MS : null;
+  #count(change: number): void {
+    const nowMs = this.#env.nowMs();
+    this.#surplus = this.#surplus * Math.exp((this.#countedAtMs - nowMs) / WINDOW_MS) + change;
+    this.#countedAtMs = nowMs;
   }
 
   #choose(nowMs: number): Waiter {
-    const [queue, overload] = [this.#queue, this.#overload];
-    const waitOf = ({ ticket }: Waiter): number => nowMs - ticket.arrivalMs;
-    const isAttended = ({ ticket }: Waiter): boolean => !ticket.isUnattended;
-    const isShort = (waiter: Waiter): boolean => waitOf(waiter) < overload.patienceMs * SHORT_WAIT;
-    if (++this.#turns % TURNS_PER_SHARE === 0) {
-      const owed = queue.find((waiter) => !isAttended(waiter) || overload.isPatient(waitOf(waiter)));
-      if (owed !== undefined) return owed;
-    }
-    const oldest = queue.find(isAttended);
-    if (oldest === undefined) return queue[0] as Waiter;
-    if (overload.sinceMs === null || isShort(oldest)) return oldest;
-    const newest = queue.findLast(isAttended) as Waiter;
-    if (newest.ticket.arrivalMs >= overload.sinceMs && isShort(newest)) return newest;
-    return queue.find((waiter) => isAttended(waiter) && !overload.isNearDeparture(waitOf(waiter))) ?? oldest;
+    const newestBy = (arrivalMs: number): Waiter | undefined =>
+      this.#queue.findLast(({ ticket }) => !ticket.isUnattended && ticket.arrivalMs <= arrivalMs);
+    const overdue = ++this.#turns % TURNS_PER_SHARE === 0 ? newestBy(nowMs - OVERDUE_MS) : undefined;
+    return overdue ?? newestBy(nowMs) ?? (this.#queue[0] as Waiter);
   }
 
-  /** Marks the batches that `chosen` has overtaken, and refuses those that have been overtaken for too long. */
-  #passOver(chosen: Ticket, nowMs: number): void {
-    const { sinceMs, patienceMs } = this.#overload;
-    const refusesFromMs = sinceMs !== null && this.#overload.justifiesRefusals(nowMs) ? sinceMs : null;
-    let hasRefused = false;
+  #refuseArrivedBy(dueMs: number): void {
     for (const waiter of this.#queue) {
-      const { ticket } = waiter;
-      if (ticket.arrivalMs >= chosen.arrivalMs) break;
-      if (nowMs - ticket.arrivalMs < patienceMs * MOVING_WAIT) ticket.passedAtMs ??= nowMs;
-      if (ticket.passedAtMs === null || refusesFromMs === null || ticket.arrivalMs < refusesFromMs) continue;
-      if (!waiter.isRefusable || ticket.isUnattended || nowMs - ticket.arrivalMs >= patienceMs) continue;
-      if (nowMs - ticket.passedAtMs < patienceMs * SHORT_WAIT) continue;
-      hasRefused = waiter.isRefused = true;
+      if (waiter.ticket.arrivalMs > dueMs) return;
+      if (waiter.ticket.isAdmitted || waiter.ticket.isUnattended) continue;
+      this.#refused.add(waiter);
       waiter.wake();
     }
-    if (hasRefused) this.#queue = this.#queue.filter(({ isRefused }) => !isRefused);
-  }
-
-  #remove(waiter: Waiter): void {
-    this.#queue.splice(this.#queue.lastIndexOf(waiter), 1);
   }
 }

@@ -1,6 +1,5 @@
 /** More writes than a volume can run, on a simulated clock. Each write takes 50 ms, so the capacity is 20 a second. */
 import { describe, expect, it } from 'vitest';
-import { ABSENT_CLIENT_MS } from '../../../../../compute-node/engine/worker/scheduling/admission.ts';
 import { CoreHarness, resultsOf } from '../../../../support/engine/core-harness.ts';
 
 const WRITE_MS = 50;
@@ -16,8 +15,8 @@ interface Habit {
   readonly leavesInOrder?: boolean;
   /** True if the patience is for the whole transaction. */
   readonly hasDeadline?: boolean;
-  /** How the client ends a transaction. It commits by default. */
-  readonly endsWith?: 'ROLLBACK' | 'disconnect';
+  /** True if the client sends its next write as soon as it has an answer. */
+  readonly repeats?: boolean;
 }
 
 interface Client extends Habit {
@@ -32,7 +31,9 @@ interface Client extends Habit {
 
 class Load {
   readonly h: CoreHarness;
+  readonly all: Client[] = [];
   readonly #pending = new Map<number, Client>();
+  readonly #repeating: Client[] = [];
   #holder: Client | null = null;
 
   private constructor(h: CoreHarness) {
@@ -40,8 +41,8 @@ class Load {
     h.onDone = (run) => this.#onDone(run);
   }
 
-  static async create(): Promise<Load> {
-    const h = await CoreHarness.create({ limits: { busyTimeoutMs: 5_000 } });
+  static async create(busyTimeoutMs = 5_000): Promise<Load> {
+    const h = await CoreHarness.create({ limits: { busyTimeoutMs } });
     h.ok(h.connect(), 'CREATE TABLE t (client)');
     return new Load(h);
   }
@@ -61,6 +62,7 @@ class Load {
         endMs: 0,
       };
       this.#pending.set(run, client);
+      this.all.push(client);
       return client;
     });
   }
@@ -87,6 +89,7 @@ class Load {
 
   #tick(): void {
     const { h } = this;
+    for (const client of this.#repeating.splice(0)) this.add(client);
     for (const client of this.#pending.values()) {
       if (client.hasLeft || h.nowMs - client.arrivalMs < client.patienceMs) continue;
       client.hasLeft = true;
@@ -105,12 +108,12 @@ class Load {
 
   #endTransaction(holder: Client): void {
     const { h } = this;
-    const { connection, hasDeadline, endsWith = 'COMMIT' } = holder;
+    const { connection, hasDeadline } = holder;
     const isLate = hasDeadline && h.nowMs >= holder.arrivalMs + holder.patienceMs;
     if (!isLate && h.nowMs < holder.endMs + WRITE_MS) return;
     if (isLate) holder.outcome = 'left';
-    if (isLate || endsWith === 'disconnect') h.core.accept({ kind: 'disconnect', connection });
-    else h.startSteps(connection, endsWith);
+    if (isLate) h.core.accept({ kind: 'disconnect', connection });
+    else h.startSteps(connection, 'COMMIT');
     this.#holder = null;
   }
 
@@ -124,6 +127,7 @@ class Load {
     else if (failure === undefined) this.#holder = client;
     client.endMs = this.h.nowMs;
     client.outcome = client.hasLeft ? 'left' : (failure ?? 'ok');
+    if (client.repeats) this.#repeating.push(client);
   }
 }
 
@@ -132,117 +136,79 @@ const patient = (kind: Habit['kind']): Habit => ({ kind, patienceMs: FOREVER });
 const having = (outcome: string, clients: readonly Client[]) => clients.filter((c) => c.outcome === outcome);
 const waitOf = ({ endMs, arrivalMs }: Client): number => endMs - arrivalMs;
 
-/** Returns a volume that has been refusing writes for a while. */
+const isInOrder = (clients: readonly Client[]): boolean =>
+  clients.every((client, i) => i === 0 || (clients[i - 1] as Client).endMs < client.endMs);
+
 async function overloaded(habit = impatient('write')): Promise<Load> {
   const load = await Load.create();
-  expect(having('refused', load.offer(habit, 60, 4_500)).length).toBeGreaterThan(0);
+  load.offer(habit, 60, 2_000);
   return load;
 }
 
-describe.each(['write', 'transaction'] as const)('an overload of %ss', (kind) => {
-  it.each([3, 10])(
-    'at %i times the capacity serves new clients, and refuses most others early',
-    async (factor) => {
-      const load = await Load.create();
-      load.offer(impatient(kind), 20 * factor, 3_500);
-      const clients = load.offer(impatient(kind), 20 * factor, 2_000);
-      load.offer(impatient(kind), 20 * factor, PATIENCE_MS);
-      const [served, refused] = [having('ok', clients), having('refused', clients)];
-      expect(served.length).toBeGreaterThanOrEqual(34);
-      expect(refused.length).toBeGreaterThan(5 * having('left', clients).length);
-      expect(Math.max(...[...served, ...refused].map(waitOf))).toBeLessThan(0.6 * PATIENCE_MS);
-      for (const { run } of refused) expect(load.h.output(run).events).toEqual([]);
-    },
-  );
-
-  it('is over soon after its last client has left', async () => {
-    const load = await overloaded(impatient(kind));
-    load.offer(null, 0, 5_000);
-    const clients = load.offer(patient(kind), 60, 1_000);
-    load.drain();
-    expect(having('ok', clients).toSorted((a, b) => a.endMs - b.endMs)).toEqual(clients);
+describe.each(['write', 'transaction'] as const)('%ss', (kind) => {
+  it.each([1.5, 3, 10])('succeed at %d times the capacity, from the start', async (factor) => {
+    const load = await Load.create();
+    const clients = load.offer({ ...impatient(kind), hasDeadline: true }, 20 * factor, 5_000);
+    expect(having('ok', clients).length).toBeGreaterThanOrEqual(85);
+    const dropped = having('left', clients).filter(({ run }) => load.h.output(run).done?.isRefused);
+    expect(dropped.length).toBeGreaterThan(0);
   });
 
-  it('serves the patient clients that came before it', async () => {
+  it('run in order of arrival again after an overload', async () => {
+    const load = await overloaded(impatient(kind));
+    load.drain();
+    const clients = load.add(patient(kind), 30);
+    load.drain();
+    expect(isInOrder(having('ok', clients))).toBe(true);
+  });
+
+  it('of a burst all run, in order, beside a client that keeps leaving', async () => {
     const load = await Load.create();
-    const burst = load.add(patient(kind), 90);
-    expect(having('refused', load.offer(impatient(kind), 60, 7_000)).length).toBeGreaterThan(0);
-    expect(
-      having(
-        'ok',
-        burst.filter(({ endMs }) => endMs > 3_000),
-      ).length,
-    ).toBeGreaterThan(4);
+    const burst = load.add(patient(kind), kind === 'write' ? 1_000 : 200);
+    load.offer(impatient(kind), 2, 8_000);
     load.drain();
     expect(having('ok', burst)).toEqual(burst);
+    expect(isInOrder(burst)).toBe(true);
   });
 
-  it('refuses nobody because one program has died', async () => {
+  it('of a pool whose clients await their answers keep their order', async () => {
     const load = await Load.create();
-    load.add(impatient(kind), 80);
-    const clients = load.offer(patient(kind), 30, 4_000);
-    load.drain();
-    expect(having('ok', clients)).toEqual(clients);
+    load.add({ ...impatient(kind), patienceMs: 2_500, repeats: true }, 40);
+    load.offer(null, 0, 10_000);
+    const answered = load.all.filter(({ outcome }) => outcome !== null);
+    expect(having('ok', answered)).toEqual(answered);
+    expect(isInOrder(answered)).toBe(true);
   });
-});
 
-it.each([3, 10])('serves transactions that have a deadline, at %i times the capacity', async (factor) => {
-  const load = await Load.create();
-  const habit = { ...impatient('transaction'), hasDeadline: true };
-  load.offer(habit, 20 * factor, 3_500);
-  const clients = load.offer(habit, 20 * factor, 2_000);
-  load.offer(habit, 20 * factor, PATIENCE_MS);
-  expect(having('ok', clients).length).toBeGreaterThanOrEqual(30);
-});
+  it('of a patient job run while the overload lasts', async () => {
+    const load = await overloaded(impatient(kind));
+    const job = load.add(patient(kind), 20);
+    load.offer(impatient(kind), 60, 10_000);
+    expect(having('ok', job)).toEqual(job);
+  });
 
-it.each(['ROLLBACK', 'disconnect'] as const)(
-  'reorders patient transactions that all end with a %s only once, and fails none',
-  async (endsWith) => {
-    const load = await Load.create();
-    const habit = { ...patient('transaction'), endsWith };
-    const isInOrder = (clients: Client[]) =>
-      clients.every((c, i) => i === 0 || (clients[i - 1] as Client).endMs < c.endMs);
-    const first = [...load.add(habit, 20), ...load.offer(habit, 20, 6_000)];
-    load.drain();
-    const second = [...load.add(habit, 20), ...load.offer(habit, 20, 6_000)];
-    load.drain();
-    expect(having('ok', [...first, ...second])).toEqual([...first, ...second]);
-    expect([isInOrder(first), isInOrder(second)]).toEqual([false, true]);
-  },
-);
-
-it('keeps an idle transaction during a trial', async () => {
-  const load = await Load.create();
-  const { h } = load;
-  load.add({ ...patient('transaction'), endsWith: 'ROLLBACK' }, 12);
-  const silent = h.connect();
-  h.startSteps(silent, 'BEGIN IMMEDIATE');
-  load.offer(null, 0, PATIENCE_MS + 2 * ABSENT_CLIENT_MS);
-  expect(h.errorOf(silent, 'COMMIT')).toBeFalsy();
-});
-
-it('runs a burst of patient writes in order, beside a client that keeps leaving', async () => {
-  const load = await Load.create();
-  const burst = load.add(patient('write'), 200);
-  load.offer(impatient('write'), 2, 8_000);
-  load.drain();
-  expect(load.written.slice(0, 200)).toEqual(burst.map(({ connection }) => connection));
+  it('are refused once they have been passed over for six busy timeouts', async () => {
+    const load = await Load.create(500);
+    load.offer(impatient(kind), 60, 1_000);
+    const refused = having('refused', load.offer(patient(kind), 60, 4_000));
+    expect(refused.length).toBeGreaterThan(20);
+    for (const client of refused) {
+      expect(waitOf(client)).toBeGreaterThanOrEqual(3_000);
+      expect(waitOf(client)).toBeLessThan(3_000 + 4 * WRITE_MS);
+      expect(load.h.output(client.run).events).toEqual([]);
+    }
+  });
 });
 
 it('runs the writes of clients that have left in good order, after those of clients that wait', async () => {
-  const habit = { ...impatient('write'), leavesInOrder: true };
-  const load = await overloaded(habit);
-  const leaving = load.add({ ...habit, patienceMs: 0 }, 20);
-  const clients = load.offer(habit, 60, 2_000);
-  expect(having('ok', clients).length).toBeGreaterThanOrEqual(30);
+  const load = await Load.create(500);
+  const clients = load.offer({ ...impatient('write'), leavesInOrder: true }, 60, 5_000);
+  expect(having('ok', clients).length).toBeGreaterThanOrEqual(85);
   load.drain();
-  const written = load.written;
-  for (const { connection } of [...leaving, ...having('left', clients)])
-    expect(written).toContain(connection);
-  for (const { connection } of having('refused', clients)) expect(written).not.toContain(connection);
+  expect(load.written).toHaveLength(clients.length);
 });
 
-it('ends a BEGIN whose stream was closed only during an overload, and only after a wait', async () => {
+it('ends a waiting BEGIN whose stream was closed, unless that came right behind it', async () => {
   const load = await Load.create();
   const { h } = load;
   h.ok(h.connect(), 'BEGIN IMMEDIATE');
@@ -254,67 +220,32 @@ it('ends a BEGIN whose stream was closed only during an overload, and only after
     h.turn();
     return h.isDone(run);
   };
-  expect([200, 200, 200, 200, 200, 10, 200].map(isEndedAfter)).toEqual([
-    false,
-    false,
-    false,
-    false,
-    true,
-    false,
-    true,
-  ]);
-});
-
-it('refuses nobody behind one long write, although others leave', async () => {
-  const load = await Load.create();
-  const { h } = load;
-  const holder = h.connect();
-  h.ok(holder, 'BEGIN IMMEDIATE');
-  load.offer(impatient('write'), 10, 3_500);
-  const clients = load.offer(patient('write'), 20, 500);
-  load.offer(impatient('write'), 10, 400);
-  h.ok(holder, 'COMMIT');
-  load.offer(impatient('write'), 40, 2_000);
-  load.drain();
-  expect(having('ok', clients)).toEqual(clients);
+  expect([10, 300].map(isEndedAfter)).toEqual([false, true]);
 });
 
 it('runs reads and the rest of a transaction at once', async () => {
   const load = await overloaded();
   const { h } = load;
-  const read = h.startSteps(h.connect(), 'BEGIN', 'SELECT 1', 'COMMIT');
+  const read = h.startSteps(h.connect(), 'BEGIN DEFERRED', 'SELECT 1');
   load.offer(impatient('write'), 60, 2 * WRITE_MS);
-  expect(resultsOf(h.output(read), 3)[1]?.rows).toEqual([[1n]]);
+  expect(resultsOf(h.output(read), 2)[1]?.rows).toEqual([[1n]]);
 
   const client = h.connect();
-  const begin = h.startSteps(client, 'BEGIN DEFERRED');
+  const begin = h.startSteps(client, 'BEGIN IMMEDIATE');
   while (!h.isDone(begin)) load.offer(null, 0, 1);
   const rest = h.startSteps(client, 'INSERT INTO t VALUES (-1)', 'COMMIT');
-  load.offer(impatient('write'), 200, 4 * WRITE_MS);
+  load.offer(impatient('write'), 200, 2 * WRITE_MS);
   expect(resultsOf(h.output(rest), 2).map(({ affectedRows }) => affectedRows)).toEqual([1, 0]);
 });
 
-it('still ends the wait for a transaction that never ends', async () => {
-  const load = await Load.create();
-  load.h.ok(load.h.connect(), 'BEGIN IMMEDIATE');
-  load.offer(impatient('write'), 10, 2_000);
-  const clients = load.add(patient('write'), 5);
-  load.offer(impatient('write'), 10, 10_500);
-  expect(having('SQLITE_BUSY', clients)).toEqual(clients);
-});
-
-it.each([
-  ['rolls back a silent transaction that began just as its client would leave', PATIENCE_MS, true],
-  ['keeps an idle transaction that began at once', 0, false],
-  ['keeps an idle transaction of a patient client', 2 * PATIENCE_MS, false],
-])('%s', async (_, waitMs, isLost) => {
-  const load = await Load.create();
+it('ends the wait for a transaction that never ends, and leaves that transaction alone', async () => {
+  const load = await overloaded();
   const { h } = load;
-  const [first, silent] = [h.connect(), h.connect()];
-  h.ok(first, 'BEGIN IMMEDIATE');
-  h.startSteps(silent, 'BEGIN IMMEDIATE');
-  load.offer(null, 0, waitMs);
-  h.ok(first, 'COMMIT');
-  load.offer(impatient('write'), 20, PATIENCE_MS + ABSENT_CLIENT_MS);
-  expect(h.errorOf(silent, 'COMMIT')?.code).toBe(isLost ? 'TRANSACTION_TIMEOUT' : undefined);
+  const silent = h.connect();
+  const begin = h.startSteps(silent, 'BEGIN IMMEDIATE');
+  while (!h.isDone(begin)) load.offer(null, 0, 1);
+  const clients = load.add(patient('write'), 5);
+  load.offer(impatient('write'), 60, 5_200);
+  for (const { outcome } of clients) expect(outcome).toMatch(/^(refused|SQLITE_BUSY)$/);
+  expect(h.errorOf(silent, 'COMMIT')).toBeFalsy();
 });
