@@ -4,7 +4,9 @@
  */
 import { readFile } from 'node:fs/promises';
 import { createRequire } from 'node:module';
-import { withPlannerFix } from './planner-fix.ts';
+import { insertCode } from './insert-code.ts';
+import { PLANNER_FIX } from './planner-fix.ts';
+import { ROW_COUNTERS } from './row-counters.ts';
 
 declare const isModule: unique symbol;
 /** A compiled module, which can be passed to other threads. */
@@ -18,7 +20,7 @@ declare const WebAssembly: {
 
 export async function compileSqlite(): Promise<SqliteModule> {
   const path = createRequire(import.meta.url).resolve('@sqlite.org/sqlite-wasm/sqlite3.wasm');
-  return WebAssembly.compile(withPlannerFix(await readFile(path)));
+  return WebAssembly.compile([PLANNER_FIX, ...ROW_COUNTERS].reduce<Buffer>(insertCode, await readFile(path)));
 }
 
 const WASM_PAGE_BYTES = 65_536;
