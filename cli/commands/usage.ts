@@ -13,6 +13,7 @@ interface UsageFlags extends TargetFlags {
   readonly from?: string;
   readonly to?: string;
   readonly all?: boolean;
+  readonly partial?: boolean;
   readonly mode: Mode;
   readonly headers: boolean;
 }
@@ -32,6 +33,7 @@ export function addUsageCommand(program: Command, context: CliContext): void {
     .option('--from <TIME>', 'start, as a date or an RFC 3339 time (default: the start of the UTC month)')
     .option('--to <TIME>', 'end, which is not included (default: the end of the current UTC month)')
     .option('--all', 'include the volumes of dry runs, deployments and coding agents')
+    .option('--partial', 'accept a report that lacks volumes or the latest counts of a compute node')
     .addOption(new Option('--mode <MODE>', 'output format').choices(MODES).default('table'))
     .addOption(new Option('--json', 'short for --mode json').implies({ mode: 'json' }))
     .addOption(new Option('--csv', 'short for --mode csv').implies({ mode: 'csv' }))
@@ -47,7 +49,15 @@ async function showUsage(context: CliContext, pattern: string | undefined, flags
   let after: string | undefined;
   let omitted = 0;
   do {
-    const query = { pattern, from, to, after, all: flags.all, limit: MAX_PAGE_ENTRIES };
+    const query = {
+      pattern,
+      from,
+      to,
+      after,
+      all: flags.all,
+      partial: flags.partial,
+      limit: MAX_PAGE_ENTRIES,
+    };
     const page = await client.call('GET /-/usage', { query });
     tenants.push(...page.volumes);
     for (const node of page.missingNodes) missing.add(node);
@@ -74,7 +84,6 @@ async function showUsage(context: CliContext, pattern: string | undefined, flags
     );
   }
   if (missing.size === 0) return;
-  context.setExitCode(1);
   context.stderr.write(
     `warning: the latest usage on these compute nodes may be missing: ${[...missing].join(', ')}\n`,
   );

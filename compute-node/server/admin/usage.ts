@@ -1,12 +1,15 @@
 /**
  * The admin routes that report usage. The role `admin` on a name shows its dropped tenants. A token that is bound to
- * one tenant learns nothing of the others.
+ * one tenant learns nothing of the others. An incomplete report fails, unless the request has `partial=true`.
  */
 import * as v from 'valibot';
 import { DEFAULT_PAGE_ENTRIES, readPageRequest } from '../../../src/access/paging.ts';
 import { covers, EVERY_VOLUME, matchesVolume, roleAt } from '../../../src/access/roles.ts';
+import { TidemarkError } from '../../../src/base/errors.ts';
 import type { VolumeId } from '../../../src/log/lsn.ts';
+import type { UsageCompleteness } from '../../features/tenants/usage/cluster-flush.ts';
 import { parseRange, type UsageRange } from '../../features/tenants/usage/range.ts';
+import { SessionError } from '../../session/errors.ts';
 import { requireCluster, requireVolume } from '../access/require.ts';
 import { text } from './body.ts';
 import { bad, flagParameter } from './http.ts';
@@ -16,13 +19,14 @@ export const USAGE_ROUTES = {
   'GET /-/volumes/NAME/usage': route({
     what: 'returns its usage',
     need: { volume: 'read' },
-    handle: ({ node, client, name, search }) => {
+    handle: async ({ node, client, name, search }) => {
       const tenantId = search.get('tenant') as VolumeId | null;
       if (tenantId !== null) {
         if (client.binding === undefined) requireVolume(client, 'admin', name);
         else requireCluster(client, 'admin');
       }
-      return node.usage.report(name, rangeIn(search, ['tenant'], node.clock.nowMs()), tenantId);
+      const range = rangeIn(search, ['tenant'], node.clock.nowMs());
+      return requireComplete(search, await node.usage.report(name, range, tenantId));
     },
   }),
   'GET /-/usage': route({
@@ -40,7 +44,11 @@ export const USAGE_ROUTES = {
         limit,
       });
       // A grant that matches the pattern as a text matches every name that the pattern does.
-      return { ...page, coversPattern: roleAt(grants, pattern) !== null };
+      const coversPattern = roleAt(grants, pattern) !== null;
+      if (page.omittedTenants > 0) refusePartial(search, 'dropped volumes', 'the role admin on their names');
+      if (!coversPattern && search.has('pattern'))
+        refusePartial(search, 'the volumes that the token may not read', `a role on '${pattern}'`);
+      return requireComplete(search, { ...page, coversPattern });
     },
   }),
   'POST /-/usage': route({
@@ -52,9 +60,26 @@ export const USAGE_ROUTES = {
   }),
 };
 
+const OR_PARTIAL = 'or accept an incomplete report with --partial (partial=true in the admin API)';
+
+function refusePartial(search: URLSearchParams, omitted: string, needed: string): void {
+  if (flagParameter(search, 'partial') === true) return;
+  const nextStep = `use a token with ${needed}, ${OR_PARTIAL}`;
+  throw new SessionError('FORBIDDEN', `the usage would leave out ${omitted}`, nextStep);
+}
+
+function requireComplete<Report extends UsageCompleteness>(search: URLSearchParams, report: Report): Report {
+  if (report.isComplete || flagParameter(search, 'partial') === true) return report;
+  throw new TidemarkError(
+    'UNAVAILABLE',
+    `the latest usage on these compute nodes may be missing: ${report.missingNodes.join(', ')}`,
+    { nextStep: `Retry when they respond or have been gone for five minutes, ${OR_PARTIAL}.` },
+  );
+}
+
 /** Refuses unknown parameters, because ignoring a misspelled one would bill another period or tenant. */
 function rangeIn(search: URLSearchParams, others: readonly string[], nowMs: number): UsageRange {
-  const known = ['from', 'to', ...others];
+  const known = ['from', 'to', 'partial', ...others];
   for (const name of search.keys())
     if (!known.includes(name))
       throw bad(`the parameter "${name.slice(0, 80)}" is not one of ${known.join(', ')}`);

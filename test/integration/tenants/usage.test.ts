@@ -157,7 +157,7 @@ it('counts the rows of a failed script, a restore and a merge', async () => {
     { requests: [{ type: 'sequence', sql: script }, { type: 'close' }] },
     TWO,
   );
-  tell('rows', 0, 500);
+  tell('rows', 500, 500);
   await send('POST /-/volumes/rows/snapshots', { name: 's' });
   await sql('rows', 'DELETE FROM t WHERE x < 200');
   await send('POST /-/restore-rows', { from: 'rows@s', select: 'SELECT * FROM t' }, TWO);
@@ -216,7 +216,10 @@ it('loses nothing when a node stops, or an application ends without closing', as
      await (await open(${JSON.stringify(config)})).execute('INSERT INTO t VALUES (1)');`,
   );
   tell('main', 0, 1);
-  expect(await reportOf('main')).toMatchObject({ total: told.get('main'), isComplete: false });
+  expect(await reportOf('main', '&partial=true')).toMatchObject({
+    total: told.get('main'),
+    isComplete: false,
+  });
   await expect(run(MAIN, 'usage', '--url', cluster.url())).rejects.toMatchObject({
     code: 1,
     stderr: expect.stringContaining('may be missing'),

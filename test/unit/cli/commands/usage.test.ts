@@ -7,8 +7,8 @@ import { AdminClient } from '../../../../client/remote/admin.ts';
 
 afterEach(() => void vi.restoreAllMocks());
 
-it('warns of dropped volumes that the token may not see, and still succeeds', async () => {
-  vi.spyOn(AdminClient.prototype, 'call').mockResolvedValue({
+it('asks for a partial report only on request, and says what that lacks', async () => {
+  const call = vi.spyOn(AdminClient.prototype, 'call').mockResolvedValue({
     volumes: [],
     missingNodes: [],
     omittedTenants: 1,
@@ -17,7 +17,7 @@ it('warns of dropped volumes that the token may not see, and still succeeds', as
   const context = { env: {}, stdout: new PassThrough(), stderr: new PassThrough(), setExitCode: vi.fn() };
   const program = new Command().exitOverride();
   addUsageCommand(program, context as unknown as CliContext);
-  await program.parseAsync(['usage', '--json'], { from: 'user' });
+  await program.parseAsync(['usage', '--json', '--partial'], { from: 'user' });
   expect(String(context.stderr.read())).toContain('dropped volumes are left out (1)');
-  expect(context.setExitCode).not.toHaveBeenCalled();
+  expect(call.mock.lastCall).toMatchObject(['GET /-/usage', { query: { partial: true } }]);
 });

@@ -7,7 +7,7 @@ import type { UsagePageRequest } from '../../../../../compute-node/features/tena
 
 const clock = { nowMs: Date.now };
 const usage = {
-  report: () => 'report',
+  report: () => ({ isComplete: true }),
   page: ({ isWanted, includesDropped, hidesDropped }: UsagePageRequest) => ({
     names: ['acme', 'other'].filter(isWanted),
     dropped: !includesDropped ? 'secret' : hidesDropped?.('acme') ? 'counted' : 'shown',
@@ -23,7 +23,7 @@ it.each([
   'on %s, the role %s sees %j, and dropped tenants are %s',
   async (volumes, role, names, dropped, binding) => {
     const client = { ...ANONYMOUS_CLIENT, grants: [{ volumes, role }], binding };
-    const search = new URLSearchParams();
+    const search = new URLSearchParams('partial=true');
     const context = { node: { usage, clock }, client, name: 'acme', search } as unknown as RouteContext;
     expect(await USAGE_ROUTES['GET /-/usage'].handle(context)).toEqual({
       names,
@@ -32,8 +32,8 @@ it.each([
     });
     search.set('tenant', 'earlier');
     const report = () => USAGE_ROUTES['GET /-/volumes/NAME/usage'].handle(context);
-    if (dropped === 'shown') expect(report()).toBe('report');
-    else expect(report).toThrow("requires the role 'admin'");
+    if (dropped === 'shown') expect(await report()).toEqual({ isComplete: true });
+    else await expect(report).rejects.toThrow("requires the role 'admin'");
   },
 );
 
@@ -47,3 +47,23 @@ it.each(['GET /-/usage', 'GET /-/volumes/NAME/usage'] as const)(
     );
   },
 );
+
+it.each([
+  ['GET /-/usage', '', { omittedTenants: 1 }, 'leave out dropped volumes'],
+  ['GET /-/usage', 'pattern=a*', {}, "a role on 'a*'"],
+  ['GET /-/usage', '', { isComplete: false, missingNodes: ['two'] }, 'missing: two'],
+  ['GET /-/volumes/NAME/usage', '', { isComplete: false, missingNodes: ['two'] }, 'missing: two'],
+] as const)('%s?%s fails for an incomplete bill: %j', async (route, query, lack, words) => {
+  const ask = (text: string, differences: object) => {
+    const report = () => ({ isComplete: true, omittedTenants: 0, ...differences });
+    return USAGE_ROUTES[route].handle({
+      node: { usage: { report, page: report }, clock },
+      client: { grants: [{ volumes: 'ac*', role: 'read' }] },
+      search: new URLSearchParams(text),
+    } as unknown as RouteContext);
+  };
+  const error = await Promise.resolve(ask(query, lack)).catch((thrown) => thrown);
+  expect(`${error.message} ${error.nextStep}`).toContain(words);
+  expect(await ask(`${query}&partial=true`, lack)).toMatchObject(lack);
+  expect(await ask(query.replace('a*', 'acme-*'), {})).toMatchObject({ isComplete: true });
+});
