@@ -1,22 +1,26 @@
 /**
- * `tidemark token` creates signing keys and tokens without contacting a cluster. Compute nodes need only the
- * public key, and any user with the private key can issue tokens. Only bound tokens come from a compute node.
+ * `tidemark token` creates signing keys and tokens. Compute nodes need only the public key, and any user with the
+ * private key can issue tokens. A token for one volume is bound to it, for which a compute node must be reachable.
  */
 import { type ECKeyPairKeyObjectOptions, generateKeyPairSync, type KeyObject } from 'node:crypto';
+import { existsSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
-import type { Command } from 'commander';
-import { claimsOf } from '../../compute-node/server/access/claims.ts';
-import { type Grant, isRole, isVolumePattern, ROLES } from '../../src/access/roles.ts';
-import { TidemarkError } from '../../src/base/errors.ts';
+import { type Command, Option } from 'commander';
+import { boundClaimsOf, claimsOf } from '../../compute-node/server/access/claims.ts';
+import { EVERY_VOLUME, type Grant, isRole, isVolumePattern, ROLES } from '../../src/access/roles.ts';
+import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { readSigningKey } from '../../compute-node/server/access/signing-key.ts';
 import { AdminClient } from '../../client/remote/admin.ts';
-import { BOUND_ROLES, isBoundRole } from '../../src/access/binding.ts';
+import { BOUND_ROLES, type BoundRole, isBoundRole } from '../../src/access/binding.ts';
 import { locate } from '../../client/remote/locate.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { durationMs } from '../terminal/points-in-time.ts';
 import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
 
 const DEFAULT_NAME = 'tidemark-token';
+/** The lifetime of the token with which the command asks for a binding. */
+const OWN_LIFETIME = '5m';
+const OR_UNBOUND = 'or add --unbound for a token that also opens any later volume with that name.';
 const ALGORITHMS = ['EdDSA', 'ES256', 'RS256'] as const;
 
 interface KeygenFlags {
@@ -26,7 +30,9 @@ interface KeygenFlags {
 
 interface CreateFlags extends TargetFlags {
   readonly bound?: boolean;
-  readonly volume: string;
+  readonly unbound?: boolean;
+  readonly history?: boolean;
+  readonly volume?: string;
   readonly role: string;
   readonly grant: readonly string[];
   readonly expires: string;
@@ -62,7 +68,10 @@ export function addTokenCommand(program: Command, context: CliContext): void {
   const create = token
     .command('create')
     .description('Sign and print a token, which clients pass as authToken.')
-    .option('--volume <PATTERN>', 'volumes that the token covers; * matches any characters', '*')
+    .option(
+      '--volume <PATTERN>',
+      "the volume that the token is bound to, or a pattern in which * matches any characters; only the role admin has a default, '*'",
+    )
     .option('--role <ROLE>', `role on those volumes: ${ROLES.join(', ')}`, 'read')
     .option(
       '--grant <PATTERN=ROLE>',
@@ -81,12 +90,16 @@ export function addTokenCommand(program: Command, context: CliContext): void {
     )
     .option('--issuer <NAME>', '"iss" claim, for compute nodes with --auth-issuer (TIDEMARK_AUTH_ISSUER)')
     .option('--key <FILE>', `private key to sign with (TIDEMARK_TOKEN_KEY; default ${DEFAULT_NAME}.key)`)
-    .option(
-      '--bound',
-      'get a token that can be revoked from a compute node with --token-signing-key; it covers one existing volume',
+    .option('--history', "let a bound token read the volume's past too")
+    .option('--bound', 'have a compute node with --token-signing-key sign it, as without a key file')
+    .addOption(
+      new Option(
+        '--unbound',
+        'cover the name instead: the token reads the past and any later volume with that name, and cannot be revoked',
+      ).conflicts('bound'),
     );
   addTargetOptions(create).action(async (flags: CreateFlags) => {
-    context.stdout.write(`${await (flags.bound === true ? requestBound : signOffline)(flags, context)}\n`);
+    context.stdout.write(`${await createToken(flags, context)}\n`);
   });
 
   addTargetOptions(token.command('revoke'))
@@ -99,25 +112,58 @@ export function addTokenCommand(program: Command, context: CliContext): void {
       context.stdout.write(
         flags.json === true
           ? `${JSON.stringify(revoked)}\n`
-          : `Revoked the bound tokens of ${volume}. Tokens that were created without --bound stay valid.\n`,
+          : `Revoked the bound tokens of ${volume}. Tokens for a pattern or a group, and unbound ones, stay valid.\n`,
       );
     });
 }
 
-async function signOffline(flags: CreateFlags, { env }: CliContext): Promise<string> {
-  const { volume, role, grant, expires, subject } = flags;
-  if ((flags.url ?? flags.authToken ?? flags.tlsCa) !== undefined)
+async function createToken(flags: CreateFlags, context: CliContext): Promise<string> {
+  const { role, volume = role === 'admin' ? EVERY_VOLUME : undefined } = flags;
+  if (volume === undefined)
+    throw bad('the token names no volume', "Add --volume NAME, or --volume '*' for all volumes.");
+  const grants = [grantOf(volume, role), ...flags.grant.map(readGrant)];
+  const isPattern = volume.includes('*');
+  if (flags.unbound === true || (isPattern && flags.bound !== true)) {
+    if ((flags.url ?? flags.authToken ?? flags.tlsCa) !== undefined)
+      throw bad('only a bound token needs a compute node', 'Omit --url, --auth-token and --tls-ca.');
+    return sign(claimsOf(grants), flags, context);
+  }
+  if (isPattern || grants.length > 1)
     throw bad(
-      'only a bound token comes from a compute node',
-      'Add --bound, or omit --url, --auth-token and --tls-ca.',
+      'a bound token covers exactly one volume',
+      `Name one with --volume and omit --grant, ${OR_UNBOUND}`,
     );
-  const grants = [grantOf(volume, role), ...grant.map(readGrant)];
-  const key = await readSigningKey(flags.key ?? (env.TIDEMARK_TOKEN_KEY || `${DEFAULT_NAME}.key`), '--key');
+  if (!isBoundRole(role))
+    throw bad(
+      `a bound token cannot have the role "${role}"`,
+      `Use one of ${BOUND_ROLES.join(', ')}, ${OR_UNBOUND}`,
+    );
+  const hasKey =
+    flags.key !== undefined || Boolean(context.env.TIDEMARK_TOKEN_KEY) || existsSync(keyFile(flags, context));
+  const isSignedHere =
+    hasKey && flags.bound !== true && (flags.key !== undefined || flags.authToken === undefined);
+  return (isSignedHere ? signBound : requestBound)(volume, role, flags, context).catch((error: unknown) => {
+    if (!isTidemarkError(error) || error.code === 'BAD_REQUEST') throw error;
+    const nextStep =
+      error.code === 'UNAUTHORIZED' && isSignedHere
+        ? `The cluster refuses what ${keyFile(flags, context)} signs. Check --key, --audience and --issuer, or add --bound to have the compute node sign.`
+        : `${error.nextStep ?? ''} A token is bound to an existing volume: give the --url of its cluster, ${OR_UNBOUND}`.trim();
+    throw new TidemarkError(error.code, error.message, { nextStep, cause: error });
+  });
+}
+
+function keyFile({ key }: CreateFlags, { env }: CliContext): string {
+  return key ?? (env.TIDEMARK_TOKEN_KEY || `${DEFAULT_NAME}.key`);
+}
+
+async function sign(rights: object, flags: CreateFlags, context: CliContext): Promise<string> {
+  const { expires, subject } = flags;
+  const key = await readSigningKey(keyFile(flags, context), '--key');
   const nowSeconds = Math.floor(Date.now() / 1_000);
-  const aud = flags.audience ?? env.TIDEMARK_AUTH_AUDIENCE;
-  const iss = flags.issuer ?? env.TIDEMARK_AUTH_ISSUER;
+  const aud = flags.audience ?? context.env.TIDEMARK_AUTH_AUDIENCE;
+  const iss = flags.issuer ?? context.env.TIDEMARK_AUTH_ISSUER;
   return key.sign({
-    ...claimsOf(grants),
+    ...rights,
     iat: nowSeconds,
     ...(subject !== undefined && { sub: subject }),
     ...(aud && { aud }),
@@ -126,19 +172,36 @@ async function signOffline(flags: CreateFlags, { env }: CliContext): Promise<str
   });
 }
 
-async function requestBound(flags: CreateFlags, context: CliContext): Promise<string> {
-  const { volume, role, expires, subject } = flags;
-  if (grantOf(volume, role).volumes.includes('*') || flags.grant.length > 0)
-    throw bad('a bound token covers exactly one volume', 'Name it with --volume NAME, and omit --grant.');
-  if (!isBoundRole(role))
-    throw bad(`a bound token cannot have the role "${role}"`, `Use one of ${BOUND_ROLES.join(', ')}.`);
+/** The key is the only credential that this needs, and the request proves that the cluster accepts it. */
+async function signBound(
+  volume: string,
+  role: BoundRole,
+  flags: CreateFlags,
+  context: CliContext,
+): Promise<string> {
+  if (flags.expires !== 'never') lifetimeSeconds(flags.expires);
+  const own = { ...flags, expires: OWN_LIFETIME, subject: 'tidemark token create' };
+  const authToken = await sign(claimsOf([{ volumes: volume, role: 'admin' }]), own, context);
+  const admin = new AdminClient(await locate(targetOf({ authToken, ...flags }, context)));
+  const binding = await admin.call('POST /-/volumes/NAME/binding', { names: [volume] });
+  return sign(boundClaimsOf(binding, role, flags.history), flags, context);
+}
+
+async function requestBound(
+  volume: string,
+  role: BoundRole,
+  flags: CreateFlags,
+  context: CliContext,
+): Promise<string> {
+  const { expires, subject, history } = flags;
   if ((flags.key ?? flags.audience ?? flags.issuer) !== undefined)
     throw bad(
-      'the compute node signs a bound token with its own settings',
-      'Omit --key, --audience and --issuer.',
+      'the compute node signs this token with its own settings',
+      'Omit --key, --audience and --issuer, or give --key without --bound.',
     );
-  const body = { role, subject, expiresInMs: expires === 'never' ? null : lifetimeSeconds(expires) * 1_000 };
+  const expiresInMs = expires === 'never' ? null : lifetimeSeconds(expires) * 1_000;
   const admin = new AdminClient(await locate(targetOf(flags, context)));
+  const body = { role, subject, history, expiresInMs };
   return (await admin.call('POST /-/volumes/NAME/tokens', { names: [volume], body })).token;
 }
 

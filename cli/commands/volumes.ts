@@ -32,6 +32,7 @@ interface SettingsFlags extends VolumesFlags {
   readonly concurrentTransactions?: Switch;
   readonly maxSize?: string;
   readonly expiresIn?: string;
+  readonly group?: string;
 }
 
 type Switch = 'on' | 'off';
@@ -83,6 +84,10 @@ export function addVolumesCommand(program: Command, context: CliContext): void {
       '--expires-in <DURATION|never>',
       'change when a clone with an expiry is dropped, counted from now',
     )
+    .option(
+      '--group <NAME|none>',
+      "put it into a group of Turso's platform API; leaving a group revokes its bound tokens",
+    )
     .option('--json', 'print JSON')
     .action(async (name: string, flags: SettingsFlags, command: Command) => {
       const change = {
@@ -90,20 +95,30 @@ export function addVolumesCommand(program: Command, context: CliContext): void {
         concurrentTransactions: isOn(flags.concurrentTransactions),
         maxBytes: maxBytesOf(flags),
       };
-      const { expiresIn } = flags;
+      const { expiresIn, group } = flags;
       const lines = changeTexts(change);
-      if (lines.length === 0 && expiresIn === undefined)
-        command.error('error: specify --foreign-keys, --concurrent-transactions, --max-size or --expires-in');
+      if (lines.length === 0 && (expiresIn ?? group) === undefined)
+        command.error(
+          'error: specify --foreign-keys, --concurrent-transactions, --max-size, --group or --expires-in',
+        );
       checkVolume(name);
-      const client = new TimelinesClient(await locate(targetOf(flags, context)));
+      const target = await locate(targetOf(flags, context));
+      const client = new TimelinesClient(target);
+      const body = { group: group === 'none' ? null : (group ?? null) };
+      const assigned =
+        group === undefined
+          ? null
+          : await new AdminClient(target).call('PUT /-/volumes/NAME/group', { names: [name], body });
       const expiry = expiresIn === undefined ? null : await client.changeExpiry(name, lifetimeMs(expiresIn));
       const settings = await (lines.length === 0
         ? client.settings(name)
         : client.changeSettings(name, change));
       if (expiry !== null) lines.push(expiryText(expiry.expiresAtMicros));
+      if (assigned !== null) lines.push(body.group === null ? 'is in no group' : `is in the group ${group}`);
+      if (assigned?.areTokensRevoked === true) lines.push('needs new bound tokens');
       context.stdout.write(
         flags.json === true
-          ? `${JSON.stringify({ ...settings, ...expiry })}\n`
+          ? `${JSON.stringify({ ...settings, ...expiry, ...assigned })}\n`
           : lines.map((line) => `Volume ${name} ${line}.\n`).join(''),
       );
     });

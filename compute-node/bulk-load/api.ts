@@ -25,8 +25,8 @@ export interface BulkLoadSettings extends SettingsChange {
   readonly committedAtMicros?: number;
   /** The history window. The default is that of any volume created on this node. */
   readonly windowMs?: number;
-  /** A tenant that is recovered from a backup. It is committed together with the name. */
-  readonly tenant?: Tenant;
+  /** A tenant that is recovered from a backup, or a new one's group. It is committed together with the name. */
+  readonly tenant?: Partial<Tenant> | undefined;
   /** The volume's first mode, which is committed before the name. */
   readonly mode?: VolumeMode;
   /** If true, the name may be in use, and the caller assigns it right after `finish`. */

@@ -29,7 +29,7 @@ import {
   HOST_VOLUME_HEADER,
   type VolumeDomain,
 } from '../../src/access/volume-domain.ts';
-import { admitBound } from './http/bound-request.ts';
+import { admitBound, bindToMember } from './http/bound-request.ts';
 
 import type { HttpServerOptions } from './server-options.ts';
 
@@ -121,6 +121,8 @@ export class RequestRouter {
       requested.isAdmin = true;
       if (peer === null) this.#context.origins.checkAdminRequest(request);
       requested.client = peer ?? (await this.#callerOf(request, response));
+      if (requested.client.group !== undefined)
+        requested.client = await bindToMember(this.#context, requested.client, volumeOfAdminPath(request));
       const client = await admitBound(this.#context, requested.client, response, 'admin');
       this.#countFor(client.binding?.name ?? `admin ${client.subject}`, request);
       const { admin } = this.#options;
@@ -134,7 +136,7 @@ export class RequestRouter {
       return admin(request, response, proxy, client);
     }
     if (request.method === 'OPTIONS') return replyPreflight(request, response);
-    const caller = peer ?? (await this.#clientOf(request, response, route.path));
+    let caller = peer ?? (await this.#clientOf(request, response, route.path));
     requested.client = caller;
     // Another compute node passes on only what it has given to `main`.
     if (unnamedUrl !== null && peer === null) {
@@ -143,6 +145,9 @@ export class RequestRouter {
       route = { ...route, volume };
       requested.volume = volume;
     }
+    // An embedded replica learns from `info` that its token is refused.
+    if (caller.group !== undefined && (route.path === 'info' || !isPublic(request, route.path)))
+      caller = await bindToMember(this.#context, caller, route.volume);
     if (caller.binding !== undefined && !isPublic(request, route.path))
       await admitBound(this.#context, caller, response, isReplicaPath(route.path) ? 'replica' : 'sql');
     const holder = holderOf(route.volume);
@@ -233,6 +238,17 @@ export class RequestRouter {
       }
     }
   }
+}
+
+/** A group's token gets its role on one volume at a time, so a list would be incomplete. */
+function volumeOfAdminPath({ url = '' }: IncomingMessage): string {
+  const name = /^\/-\/volumes\/([a-z\d-]+)/.exec(url)?.[1];
+  if (name !== undefined) return name;
+  throw new SessionError(
+    'FORBIDDEN',
+    "a group's token opens only the URLs of its volumes, and the paths below /-/volumes/NAME/",
+    'use a token from `tidemark token create`',
+  );
 }
 
 function errorEncoderFor(request: IncomingMessage): typeof encodeError {

@@ -20,6 +20,7 @@ import { encodeManifest } from '../../src/register/manifest-codec.ts';
 import { STORED_DEFAULT_MODE, type VolumeMode, backupNote, firstNotesOf } from '../../src/register/mode.ts';
 import { placeOf } from '../../src/register/place.ts';
 import { PURPOSE_MARKS, type StoredPurpose } from '../../src/register/purpose.ts';
+import type { Tenant } from '../../src/register/tenant.ts';
 import { REGISTER_FORMAT, type RetentionValue } from '../../src/register/values.ts';
 import type { PointInTime } from '../../src/timeline/point-in-time.ts';
 import { SNAPSHOT_PIN_PREFIX } from '../../src/timeline/resolve-point-in-time.ts';
@@ -64,6 +65,8 @@ export interface CloneChoices extends Partial<ManagedClone> {
   readonly purpose?: StoredPurpose;
   /** The clone's maximum size, or null for none. The default is its parent's. */
   readonly maxBytes?: number | null | undefined;
+  /** The clone's group. It never inherits its parent's. */
+  readonly tenant?: Partial<Tenant> | undefined;
   /** The name of a snapshot that the clone has from the start, at its first point in time. */
   readonly snapshot?: string;
   /** If true, the caller gives the clone its name, before the sweep takes it for an orphan. */
@@ -148,7 +151,7 @@ export async function cloneAt(options: CloneOptions, from: ResolvedPoint, name: 
   // Each write waits for the previous one, but runs its prepare phase concurrently.
   const pinned = options.pins.pin({ child, from, isExact, enter });
   try {
-    await (isUnnamed ? pinned : directory.giveName(child, pinned));
+    await (isUnnamed ? pinned : directory.giveName(child, pinned, options.tenant));
     const isQuick = longestElapsedMs(startedAt, context.clock.now()) < ORPHANS_ARE_OLDER_MS;
     if (!isQuick && (await isCleanedUp(context, child))) throw creationTimedOut(name);
   } catch (error) {

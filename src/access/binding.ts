@@ -6,6 +6,20 @@ export interface Binding {
   readonly name: string;
   readonly identity: string;
   readonly generation: number;
+  /** Present if the token may read the volume's past. */
+  readonly history?: true;
+}
+
+/** A group of Turso's platform API. */
+export interface Group {
+  readonly organization: string;
+  readonly group: string;
+}
+
+/** What ties a token to a group, until the group's key is replaced. */
+export interface GroupBinding extends Group {
+  readonly key: string;
+  readonly role: BoundRole;
 }
 
 /** A higher role could create the name again, lift restrictions, or issue tokens that outlive a revocation. */

@@ -5,7 +5,7 @@
 import { TidemarkError } from '../base/errors.ts';
 import { FieldReader } from '../base/field-reader.ts';
 import type { VolumeId } from '../log/lsn.ts';
-import { MAX_ID_CHARS } from './fields.ts';
+import { MAX_ID_CHARS, MAX_NAME_CHARS } from './fields.ts';
 
 export interface Restrictions {
   readonly blockReads: boolean;
@@ -25,6 +25,9 @@ export interface Tenant extends Restrictions {
     /** Present if other regions know the identity, so that one of them may have a higher generation. */
     readonly isGlobal?: true;
   } | null;
+  /** These come from Turso's platform API, and need level 12. A volume without an organization is part of every one. */
+  readonly organization?: string | undefined;
+  readonly group?: string | undefined;
 }
 
 export const NO_RESTRICTIONS: Restrictions = {
@@ -38,6 +41,7 @@ export const NO_RESTRICTIONS: Restrictions = {
 export const TENANT_TERM_MS = 800;
 export const MAX_BLOCK_REASON_CHARS = 500;
 export const TOKEN_IDENTITY_CHARS = 20;
+export const MAX_ORGANIZATION_CHARS = 100;
 
 /** Returns the tenant of a name's value. Most names store none, and have the default. */
 export function tenantOf(named: { readonly volume: VolumeId; readonly tenant?: Tenant | undefined }): Tenant {
@@ -47,6 +51,15 @@ export function tenantOf(named: { readonly volume: VolumeId; readonly tenant?: T
 /** Returns true if a client may reach the name's volume. `tenant` is absent unless its token is bound. */
 export function isOfTenant(named: Parameters<typeof tenantOf>[0] | null, tenant?: VolumeId): boolean {
   return tenant === undefined || (named !== null && tenantOf(named).id === tenant);
+}
+
+export function isInOrganization(tenant: Pick<Tenant, 'organization'>, organization: string): boolean {
+  return (tenant.organization ?? organization) === organization;
+}
+
+/** Ends the tenant's bound tokens. Returns null if it has none. */
+export function withNextGeneration({ tokens, ...tenant }: Tenant): Tenant | null {
+  return tokens && { ...tenant, tokens: { ...tokens, generation: tokens.generation + 1 } };
 }
 
 /** Adds the revocations that another state of the same tenant has. */
@@ -80,9 +93,19 @@ export function tokenRevoked(name: string): TidemarkError {
 }
 
 export function tenantFields(tenant: Tenant): readonly unknown[] {
-  const { id, tokens, blockReads, blockWrites, blockReason, deleteProtection } = tenant;
+  const {
+    id,
+    tokens,
+    blockReads,
+    blockWrites,
+    blockReason,
+    deleteProtection,
+    organization = '',
+    group = '',
+  } = tenant;
   const tokenFields = tokens && [tokens.identity, tokens.generation, ...(tokens.isGlobal ? [true] : [])];
-  return [id, tokenFields, blockReads, blockWrites, blockReason, deleteProtection];
+  const groupFields = organization + group === '' ? [] : [organization, group];
+  return [id, tokenFields, blockReads, blockWrites, blockReason, deleteProtection, ...groupFields];
 }
 
 export function readTenant(element: unknown, what: string): Tenant {
@@ -96,9 +119,16 @@ export function readTenant(element: unknown, what: string): Tenant {
       new FieldReader(name, [reason]).string('text', MAX_BLOCK_REASON_CHARS, 0),
     ),
     deleteProtection: fields.bool('delete protection'),
+    ...((element as unknown[]).length > 6 && readGroup(fields)),
   };
   fields.end();
   return tenant;
+}
+
+function readGroup(fields: FieldReader): Pick<Tenant, 'organization' | 'group'> {
+  const organization = fields.string('organization', MAX_ORGANIZATION_CHARS, 0);
+  const group = fields.string('group', MAX_NAME_CHARS, 0);
+  return { ...(organization !== '' && { organization }), ...(group !== '' && { group }) };
 }
 
 function readTokens(element: unknown, what: string): Tenant['tokens'] {

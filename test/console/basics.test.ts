@@ -166,7 +166,7 @@ describe.skipIf(isSkipped)('the basics of the console', () => {
     await cluster.sql('CREATE TABLE tag(id INTEGER PRIMARY KEY, name TEXT)');
     const page = await open(
       '#/main/data/tag',
-      cli('token', 'create', '--volume', 'main', '--role', 'write', '--expires', '1h'),
+      cli('token', 'create', '--unbound', '--volume', 'main', '--role', 'write', '--expires', '1h'),
     );
     const rows = `id,name\n${Array.from({ length: 12_000 }, (_, i) => `${i},t${i}\n`).join('')}`;
     await chooseFile(page, 'new.csv', `${rows}5,again\n`);

@@ -91,7 +91,10 @@ describe.skipIf(isSkipped)('the console in hard cases', () => {
   });
 
   it('offers no writes to a read-only token, and sends no request that it may not', async () => {
-    const page = await open('', token('create', '--volume', 'dev', '--role', 'read', '--expires', '1h'));
+    const page = await open(
+      '',
+      token('create', '--unbound', '--volume', 'dev', '--role', 'read', '--expires', '1h'),
+    );
     await page.waitForURL(/#\/dev\//);
     const refused: string[] = [];
     page.on('response', (response) => response.status() === 403 && refused.push(response.url()));
@@ -113,7 +116,18 @@ describe.skipIf(isSkipped)('the console in hard cases', () => {
   it('follows the role on each volume, and keeps edits while it asks for a new token', async () => {
     const page = await open(
       '#/main',
-      token('create', '--volume', 'dev', '--role', 'write', '--grant', 'main=read', '--expires', '1h'),
+      token(
+        'create',
+        '--unbound',
+        '--volume',
+        'dev',
+        '--role',
+        'write',
+        '--grant',
+        'main=read',
+        '--expires',
+        '1h',
+      ),
     );
     await page.getByText('Read-only').waitFor();
     await find(page, 'dev');
@@ -125,7 +139,7 @@ describe.skipIf(isSkipped)('the console in hard cases', () => {
     token('keygen');
     await page
       .getByLabel('Token')
-      .fill(token('create', '--volume', 'dev', '--role', 'write', '--expires', '1h'));
+      .fill(token('create', '--unbound', '--volume', 'dev', '--role', 'write', '--expires', '1h'));
     await page.keyboard.press('Enter');
     await button(page, 'Review').click();
     await button(page, 'Write').click();

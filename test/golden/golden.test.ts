@@ -17,6 +17,7 @@ import type { GoldenCase } from './golden-case.ts';
 import { HARD_STATE_PART_CASES } from './hard-state-cases.ts';
 import {
   CLONE_GROUP_CASES,
+  GROUP_CASES,
   PURPOSE_CASES,
   LEVEL_2_CASES,
   LEVEL_4_CASES,
@@ -100,6 +101,7 @@ const LEVELS: readonly Level[] = [
     cases: [...LINEAGE_CASES, ...PACKED_CASES],
     frozen: 'f0bdc04ddc0adb07b55f0d04915563ffb67c28a7080f30d73543736468e23836',
   },
+  { folder: 'v12', cases: GROUP_CASES, frozen: null },
   { folder: 'any-level', cases: PROTECTION_CASES, frozen: null },
 ];
 const BYTES_PER_LINE = 32;

@@ -354,6 +354,17 @@ export const TENANT_CASES: readonly GoldenCase[] = Object.entries({
   },
 }).map(([name, value]) => ({ name, encode: () => encodeName(value), decode: decodeName, value }));
 
+const GROUPED_NAME = { ...UNMOVED_NAME, tenant: { ...TENANT, organization: 'shop', group: 'staging' } };
+
+export const GROUP_CASES: readonly GoldenCase[] = [
+  {
+    name: 'register-name-group',
+    encode: () => encodeName(GROUPED_NAME),
+    decode: decodeName,
+    value: GROUPED_NAME,
+  },
+];
+
 export const PURPOSE_CASES: readonly GoldenCase[] = Object.entries({
   purpose: { ...SETTINGS, concurrentTransactions: false, purpose: 'user' as const },
   'purpose-size-mode': { ...WITH_MODE, maxBytes: 2 ** 30, purpose: 'rehearsal' as const },

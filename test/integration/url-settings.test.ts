@@ -45,7 +45,7 @@ beforeAll(async () => {
   cluster = await RealCluster.start({ separate: [], deadlineFactor: 4, environment });
   await cluster.startCompute(SECOND);
   await admin('volumes', { name: 'shop' });
-  authToken = (await admin('volumes/shop/tokens', { role: 'schema' })).token;
+  authToken = (await admin('volumes/shop/tokens', { role: 'schema', history: true })).token;
   await createClient({ url: `${cluster.url(FIRST)}/shop/`, authToken }).executeMultiple(
     'CREATE TABLE parent (id INTEGER PRIMARY KEY); CREATE TABLE child (parent REFERENCES parent)',
   );

@@ -1,7 +1,7 @@
 /** The identity of an authenticated client. */
 import { EVERYTHING, type Grant } from '../../../src/access/roles.ts';
 import type { VolumeId } from '../../../src/log/lsn.ts';
-import type { Binding } from '../../../src/access/binding.ts';
+import type { Binding, GroupBinding } from '../../../src/access/binding.ts';
 
 export interface AccessClient {
   /**
@@ -16,6 +16,8 @@ export interface AccessClient {
   readonly expiresAtMs: number | null;
   /** Present for a bound token, whose grants count only after the binding has been checked. */
   readonly binding?: Binding | undefined;
+  /** Present for a group's token, which has no grants until it is bound to the volume of a request. */
+  readonly group?: GroupBinding;
   /** The tenant that this check has found. */
   readonly tenant?: VolumeId;
 }

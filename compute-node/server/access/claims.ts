@@ -10,10 +10,10 @@
  * also allow ATTACH; here they equal `ro` and `rw`.
  *
  * A bound token has its rights in `tidemark_bound` and an empty `p`, so it grants nothing on a server that cannot
- * check its binding.
+ * check its binding. So has a group's token, in `tidemark_group`.
  */
 import { EVERY_VOLUME, type Grant, isVolumePattern, type Role } from '../../../src/access/roles.ts';
-import { type Binding, type BoundRole, isBoundRole } from '../../../src/access/binding.ts';
+import { type Binding, type BoundRole, type GroupBinding, isBoundRole } from '../../../src/access/binding.ts';
 import { VOLUME_NAME_PATTERN } from '../../../src/base/limits.ts';
 
 const ROLE_OF: ReadonlyMap<string, Role> = new Map([
@@ -46,8 +46,8 @@ export function claimsOf(grants: readonly Grant[]): {
   return { p };
 }
 
-export function boundClaimsOf(binding: Binding, role: BoundRole): Claims {
-  return { p: {}, tidemark_bound: { ...binding, role } };
+export function boundClaimsOf(binding: Binding, role: BoundRole, history = false): Claims {
+  return { p: {}, tidemark_bound: { ...binding, role, ...(history && { history }) } };
 }
 
 /** Returns the rights in the claim `tidemark_bound`, or null if it is malformed. */
@@ -55,10 +55,22 @@ export function boundRightsOf(
   claim: unknown,
 ): { readonly binding: Binding; readonly grants: readonly Grant[] } | null {
   if (!isObject(claim)) return null;
-  const { name, identity, generation, role } = claim;
+  const { name, identity, generation, role, history } = claim;
   if (typeof name !== 'string' || !VOLUME_NAME_PATTERN.test(name) || !isBoundRole(role)) return null;
   if (typeof identity !== 'string' || typeof generation !== 'number') return null;
-  return { binding: { name, identity, generation }, grants: [{ volumes: name, role }] };
+  const binding: Binding = { name, identity, generation, ...(history === true && { history }) };
+  return { binding, grants: [{ volumes: name, role }] };
+}
+
+export function groupClaimsOf(binding: GroupBinding): Claims {
+  return { ...claimsOf([]), tidemark_group: binding };
+}
+
+/** Returns the binding in the claim `tidemark_group`, if it has one. */
+export function groupBindingOf(claim: unknown): GroupBinding | undefined {
+  const { organization, group, key, role } = isObject(claim) ? claim : ({} as Claims);
+  if (typeof organization !== 'string' || typeof group !== 'string' || typeof key !== 'string') return;
+  return isBoundRole(role) ? { organization, group, key, role } : undefined;
 }
 
 /** Returns true if the token has any claim about rights. */

@@ -3,7 +3,7 @@ import { createHash, hash } from 'node:crypto';
 import type { JWTPayload } from 'jose';
 import { SessionError } from '../../session/errors.ts';
 import type { AccessClient } from './caller.ts';
-import { grantsOf, hasRights, namesApplication, boundRightsOf } from './claims.ts';
+import { grantsOf, groupBindingOf, hasRights, namesApplication, boundRightsOf } from './claims.ts';
 import { type ExpectedClaims, keySetWarning } from './expected-claims.ts';
 import type { KeySource } from './key-source.ts';
 import type { TokenKey } from './token-keys.ts';
@@ -197,13 +197,15 @@ function clientOf(payload: JWTPayload, isShared: boolean, digest: string): Acces
   const grants = bound?.grants ?? (isForOthers ? [] : grantsOf(payload));
   if (grants === null) throw refused('the token\'s "p", "id" or "a" claim is malformed');
   const { sub, exp } = payload;
+  const group = groupBindingOf(payload.tidemark_group);
   // Without a `sub` claim, two tokens cannot be known to belong to the same client.
-  const subject = createHash('sha256').update(JSON.stringify([sub ?? digest, bound ?? grants]));
+  const subject = createHash('sha256').update(JSON.stringify([sub ?? digest, group ?? bound ?? grants]));
   return {
     subject: subject.digest('base64url'),
     name: sub ?? `token ${digest.slice(0, 8)}`,
     grants,
     ...(bound && { binding: bound.binding }),
+    ...(group && { group }),
     expiresAtMs: exp === undefined ? null : Math.min((exp + CLOCK_TOLERANCE_S) * 1_000, MAX_TIME_MS),
   };
 }

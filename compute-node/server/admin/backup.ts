@@ -13,7 +13,7 @@ import { nodeTimers } from '../../../src/adapters/timers.ts';
 import { within } from '../../../src/adapters/within.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { MAX_WINDOW_MS } from '../../../src/base/limits.ts';
-import { MAX_BLOCK_REASON_CHARS } from '../../../src/register/tenant.ts';
+import { MAX_BLOCK_REASON_CHARS, MAX_ORGANIZATION_CHARS } from '../../../src/register/tenant.ts';
 import { checkVolumeName } from '../../cluster/io/directory.ts';
 import { parsePointInTime } from '../../../src/timeline/point-in-time.ts';
 import { readAhead } from '../../features/backup/archive/read-ahead.ts';
@@ -25,7 +25,7 @@ import { type BackupStatus, statusOfOpen, type VolumeBackupStatus } from '../../
 import type { ComputeNode } from '../../node.ts';
 import type { Timeline } from '../../timelines/history.ts';
 import type { CatalogEntry } from '../../volumes/catalog.ts';
-import { count, flag, maxSize, parseBody, text } from './body.ts';
+import { count, flag, groupName, maxSize, parseBody, text } from './body.ts';
 import { closingOf, reportProgress } from './files.ts';
 import { bad } from './http.ts';
 import { type RouteContext, route, Streamed } from './route.ts';
@@ -73,6 +73,8 @@ const RESTORED = v.object({
         blockWrites: flag,
         blockReason: v.nullable(v.pipe(text, v.maxLength(MAX_BLOCK_REASON_CHARS))),
         deleteProtection: flag,
+        organization: v.optional(v.pipe(text, v.maxLength(MAX_ORGANIZATION_CHARS))),
+        group: v.optional(groupName),
       }),
     ),
   }),

@@ -1,7 +1,12 @@
-/** Says which admin routes a block refuses or stops. A test requires every other route to be listed as unaffected. */
+/**
+ * Says which admin routes a block or a bound token refuses or stops. A test requires every route outside BLOCKED_ROUTES
+ * to be listed as unaffected.
+ */
 import { covers, roleAt } from '../../../src/access/roles.ts';
 import { splitPointInTime } from '../../../src/timeline/point-in-time.ts';
 import type { DataAccess } from '../../session/block-checks.ts';
+import { requireHistory } from '../access/require.ts';
+import type { AdminCall } from './call.ts';
 import type { RouteContext } from './route.ts';
 import type { ADMIN_ROUTES } from './routes.ts';
 
@@ -33,6 +38,39 @@ export const BLOCKED_ROUTES: Readonly<Record<string, Accesses>> = {
   'POST /-/deployments/NAME/switch': { NAME: 'write' },
   'POST /-/deployments/NAME/rollback': { NAME: 'write' },
 } satisfies Partial<Record<keyof typeof ADMIN_ROUTES, Accesses>>;
+
+/**
+ * The routes of a volume that serve a token without the right to the past, each with its parameter that names a point
+ * in time. A new route refuses such a token until it is listed. The role check finds each VOLUME@WHEN.
+ */
+const PRESENT_ROUTES: Readonly<Record<string, string | null>> = {
+  'GET /-/volumes/NAME/changes': 'from',
+  'GET /-/volumes/NAME/moment': 'at',
+  'GET /-/volumes/NAME/database': null,
+  'GET /-/volumes/NAME/restrictions': null,
+  'GET /-/volumes/NAME/settings': null,
+  'PUT /-/volumes/NAME/settings': null,
+  'POST /-/volumes/NAME/settings': null,
+  'POST /-/volumes/NAME/close': null,
+  'GET /-/volumes/NAME/snapshots': null,
+  'GET /-/volumes/NAME/usage': null,
+  'GET /-/volumes/NAME/window': null,
+  'GET /-/global/NAME': null,
+  'GET /-/insights': null,
+  'GET /-/pulse': null,
+  'POST /-/diff': null,
+} satisfies Partial<Record<keyof typeof ADMIN_ROUTES, string | null>>;
+
+/** Throws FORBIDDEN if the call may show the past to a client that lacks that right. */
+export function requireHistoryFor(
+  client: Call['client'],
+  { route, declaration, search }: Pick<AdminCall, 'route' | 'declaration' | 'search'>,
+): void {
+  // Lists show only the present, and so does Turso's platform API to the roles of bound tokens.
+  if ('anyToken' in declaration.need || !route.includes(' /-/')) return;
+  const parameter = PRESENT_ROUTES[route];
+  if (parameter === undefined || (parameter !== null && search.has(parameter))) requireHistory(client);
+}
 
 /** Rejects with VOLUME_BLOCKED. Call it after the roles were checked, because the error shows the operator's reason. */
 export async function requireUnblocked(route: string, call: Call): Promise<void> {

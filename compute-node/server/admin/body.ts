@@ -3,7 +3,7 @@
  * name.
  */
 import * as v from 'valibot';
-import { KIB } from '../../../src/base/limits.ts';
+import { KIB, VOLUME_NAME_PATTERN } from '../../../src/base/limits.ts';
 import { refuseUnknown } from '../../../src/base/unknown-names.ts';
 import type { JsonObject } from '../hrana/json-read.ts';
 import { bad } from './http.ts';
@@ -13,6 +13,11 @@ export const text: v.GenericSchema<string> = v.pipe(
   v.string('must be a string'),
   v.nonEmpty('must not be empty'),
   v.check((value) => value.isWellFormed(), 'must not contain half of a surrogate pair'),
+);
+
+export const groupName: v.GenericSchema<string> = v.pipe(
+  text,
+  v.regex(VOLUME_NAME_PATTERN, 'must have 1 to 63 lower-case letters, digits and hyphens'),
 );
 
 /** A list of strings that is empty if it is absent or null. */

@@ -19,7 +19,7 @@ import { readCall } from './call.ts';
 import { readJson, sendJson } from './http.ts';
 import { type Identity, type RouteContext, type RouteDeclaration, Streamed } from './route.ts';
 import { urlInDomain, type VolumeDomain } from '../../../src/access/volume-domain.ts';
-import { whilePermitted } from './blocked-routes.ts';
+import { requireHistoryFor, whilePermitted } from './blocked-routes.ts';
 
 const NO_FIELDS = v.object({});
 
@@ -51,9 +51,10 @@ export function adminHandler(
     const hasStrayBody = isChange && declaration.body === undefined && hasBody(request);
     const { json, body } = await admitCall(
       hasStrayBody ? { ...declaration, body: NO_FIELDS } : declaration,
-      { node, client, name, search },
+      { node, client, name, part, search },
       () => readJson(request, hasStrayBody || declaration.isBodyOptional),
     );
+    requireHistoryFor(client, { route, declaration, search });
     const isOwn = search.get('own') === 'true';
     const handle = async (signal: AbortSignal): Promise<void> => {
       const result = await declaration.handle({
@@ -89,13 +90,13 @@ export function adminHandler(
 /** Checks the client's roles, the route's precondition and the body. Returns the body as sent and as validated. */
 export async function admitCall(
   declaration: RouteDeclaration,
-  { node, client, name, search }: Pick<RouteContext, 'node' | 'client' | 'name' | 'search'>,
+  { node, client, name, part, search }: Pick<RouteContext, 'node' | 'client' | 'name' | 'part' | 'search'>,
   readBody: () => Promise<JsonObject>,
 ): Promise<{ readonly json: JsonObject | null; readonly body: unknown }> {
   await requireRoles(client, declaration.need, { name, search }, readBody);
   const schema = declaration.body === 'raw' ? undefined : declaration.body;
   const json = schema === undefined ? null : await readBody();
-  await declaration.precondition?.({ node, name });
+  await declaration.precondition?.({ node, name, part });
   if (schema === undefined || json === null) return { json, body: undefined };
   refuseUnknownFields(schema, json);
   return { json, body: parseBody(schema, json) };

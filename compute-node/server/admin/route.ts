@@ -2,6 +2,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { GenericSchema, InferOutput } from 'valibot';
 import type { Need } from '../../../src/access/needs.ts';
+import type { Tenant } from '../../../src/register/tenant.ts';
 import type { ComputeNode } from '../../node.ts';
 import type { AccessClient } from '../access/caller.ts';
 import type { TokenIssuer } from '../access/token-issuer.ts';
@@ -28,7 +29,7 @@ export interface RouteContext<Body = unknown> {
   readonly client: AccessClient;
   /** The first NAME in the path, or empty if there is none. */
   readonly name: string;
-  /** The second NAME in the path. */
+  /** The second NAME in the path, or the organization in Turso's platform API. */
   readonly part: string;
   readonly search: URLSearchParams;
   /** True for `?own=true`, which limits a request to this node. Compute nodes use it to query each other. */
@@ -38,6 +39,8 @@ export interface RouteContext<Body = unknown> {
   readonly request: IncomingMessage;
   /** Aborts, with the refusal, when the client's bound token ends or reads of the route's volumes are blocked. */
   readonly signal: AbortSignal;
+  /** The group of the volume that the route creates for Turso's platform API. */
+  readonly newTenant?: Partial<Tenant> | undefined;
 }
 
 /** A schema for a JSON body, `raw` if the handler reads the request itself, or undefined for no body. */
@@ -64,7 +67,7 @@ export interface RouteDeclaration<Body extends BodyKind = BodyKind, Result = unk
   /** The status of a JSON response. The default is 200. */
   readonly status?: 201;
   /** Throws an error that takes precedence over an invalid body. */
-  precondition?(context: Pick<RouteContext, 'node' | 'name'>): unknown;
+  precondition?(context: Pick<RouteContext, 'node' | 'name' | 'part'>): unknown;
   /** Returns the JSON response, or a `Streamed` one. */
   handle(
     context: RouteContext<Body extends GenericSchema ? InferOutput<Body> : unknown>,

@@ -54,7 +54,13 @@ export const TIMELINE_ROUTES = {
         );
       if (maxBytes !== undefined) requireVolume(context.client, 'admin', name);
       if (reset) return makePreview(context);
-      const choices = { expiresInMs, maxBytes, backup, purpose: purpose ?? 'user' };
+      const choices = {
+        expiresInMs,
+        maxBytes,
+        backup,
+        purpose: purpose ?? 'user',
+        tenant: context.newTenant,
+      };
       const { node } = context;
       const create = (): Promise<Clone> => node.timelines.clone(splitPointInTime(source), name, choices);
       const clone = await (choices.purpose === 'user' ? createUnlessOwn({ node, name }, create) : create());

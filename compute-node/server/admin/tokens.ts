@@ -5,7 +5,7 @@ import { EVERY_VOLUME, ROLES } from '../../../src/access/roles.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { boundClaimsOf, claimsOf } from '../access/claims.ts';
 import type { TokenIssuer } from '../access/token-issuer.ts';
-import { oneOf, text } from './body.ts';
+import { groupName, offByDefault, oneOf, text } from './body.ts';
 import { type Identity, route } from './route.ts';
 
 const MAX_LIFETIME_MS = 100 * 366 * 86_400_000;
@@ -27,15 +27,37 @@ const REQUEST = {
   ),
 };
 /** A misspelt field must not give a token that lasts longer or covers more volumes than intended. */
-const UNKNOWN = 'is unknown; the fields are "role", "expiresInMs" and "subject"';
+const UNKNOWN = 'is unknown; the fields are "role", "expiresInMs", "subject" and, for one volume, "history"';
 
 export const TOKEN_ROUTES = {
   'POST /-/volumes/NAME/tokens': route({
     what: 'issues a [bound token](../operation/access.md#tokens-that-can-be-revoked)',
     need: { volume: 'admin' },
-    body: v.strictObject({ role: v.nullish(oneOf(BOUND_ROLES), 'read'), ...REQUEST }, UNKNOWN),
+    body: v.strictObject(
+      { role: v.nullish(oneOf(BOUND_ROLES), 'read'), history: offByDefault, ...REQUEST },
+      UNKNOWN,
+    ),
     handle: async ({ node, identity, client, name, body }) =>
-      issuerOf(identity).issue(client, boundClaimsOf(await node.tokens.bind(name), body.role), body),
+      issuerOf(identity).issue(
+        client,
+        boundClaimsOf(await node.tokens.bind(name), body.role, body.history),
+        body,
+      ),
+  }),
+  'POST /-/volumes/NAME/binding': route({
+    what: 'returns what the holder of a key signs to make a bound token',
+    need: { volume: 'admin' },
+    handle: ({ node, name }) => node.tokens.bind(name),
+  }),
+  'PUT /-/volumes/NAME/group': route({
+    what: 'puts the volume into a [group](turso-api.md#groups)',
+    need: { volume: 'admin' },
+    body: v.object({ group: v.nullable(groupName) }),
+    handle: async ({ node, name, body: { group } }) => ({
+      name,
+      group,
+      areTokensRevoked: await node.tokens.groups.assign(name, group),
+    }),
   }),
   'DELETE /-/volumes/NAME/tokens': route({
     what: 'revokes all bound tokens of the volume',
@@ -54,7 +76,7 @@ export const TOKEN_ROUTES = {
   }),
 };
 
-function issuerOf({ tokenIssuer }: Identity): TokenIssuer {
+export function issuerOf({ tokenIssuer }: Identity): TokenIssuer {
   if (tokenIssuer != null) return tokenIssuer;
   throw new TidemarkError('BAD_REQUEST', 'this compute node has no key with which to sign tokens', {
     nextStep:

@@ -53,8 +53,8 @@ export const VOLUME_ROUTES = {
     need: { body: { name: 'admin' } },
     body: v.object(NEW_VOLUME),
     status: 201,
-    handle: ({ node, body: { name, ...settings } }) =>
-      createUnlessOwn({ node, name }, () => node.createVolume(name, settings)),
+    handle: ({ node, body: { name, ...settings }, newTenant: tenant }) =>
+      createUnlessOwn({ node, name }, () => node.createVolume(name, { ...settings, tenant })),
   }),
   'DELETE /-/volumes/NAME': route({
     what: 'drops the volume',

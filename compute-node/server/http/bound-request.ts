@@ -1,8 +1,24 @@
 /** Checks the binding of an HTTP request's token, also on a compute node to which the request was proxied. */
 import type { ServerResponse } from 'node:http';
-import type { Caller } from '../access/caller.ts';
+import { splitPointInTime } from '../../../src/timeline/point-in-time.ts';
+import type { AccessClient, Caller } from '../access/caller.ts';
 import type { ServerContext } from './server-context.ts';
 import { awaitStart } from './take-stream.ts';
+
+/** Gives the client of a group's token a binding and its role, if `volume` is in the group. Rejects with UNAUTHORIZED. */
+export async function bindToMember<Client extends AccessClient>(
+  context: ServerContext,
+  client: Client,
+  volume: string,
+): Promise<Client> {
+  const { group } = client;
+  if (group === undefined) return client;
+  if (!context.httpStreams.isReady) await awaitStart(context);
+  const binding = await context.boundTokens().groups.exchange(group, splitPointInTime(volume).name);
+  return binding === null
+    ? client
+    : { ...client, binding, grants: [{ volumes: binding.name, role: group.role }] };
+}
 
 /**
  * Returns the caller with its tenant, and breaks the response off when the token ends. A request for `sql` that has not

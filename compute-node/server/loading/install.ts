@@ -8,7 +8,7 @@ import { nodeRandom } from '../../../src/adapters/random.ts';
 import { readLineageId } from '../../features/backup/lineage/register.ts';
 import type { VolumeId } from '../../../src/log/lsn.ts';
 import { type StoredSettings, sqlSettingsOf } from '../../../src/register/settings.ts';
-import { tenantOf, withRevocationsOf } from '../../../src/register/tenant.ts';
+import { type Tenant, tenantOf, withRevocationsOf } from '../../../src/register/tenant.ts';
 import type { NamedVolume } from '../../cluster/io/directory.ts';
 import type { VolumeProfile } from '../../features/backup/restore/profile.ts';
 import { restoreSettings } from '../../features/backup/restore/settings.ts';
@@ -28,6 +28,8 @@ export interface RestoreTarget {
   /** The empty volume that had the name when the request began, or null. */
   readonly existing: NamedVolume | null;
   readonly signal: AbortSignal;
+  /** The group of a copy, which gets no tenant from the backup. */
+  readonly newTenant?: Partial<Tenant> | undefined;
 }
 
 /** What a recovery must know about a name. */
@@ -63,6 +65,8 @@ export async function installRestored(
   const { name, existing } = target;
   const { foreignKeys, profile } = restored;
   const { tenant, windowMs, origin } = profile;
+  if ((tenant?.group ?? tenant?.organization) !== undefined)
+    node.directory.level.requireNewFormats(`the group of volume '${name}'`);
   if (existing !== null) {
     const { volume } = await loadDatabase(node, { ...target, foreignKeys }, source, onProgress);
     const loaded = await requireNamed(node, name, volume);
@@ -72,7 +76,10 @@ export async function installRestored(
   const first = {
     ...sqlSettingsOf(restored),
     ...(windowMs !== undefined && { windowMs }),
-    ...(tenant !== null && { tenant: withRevocationsOf(node.directory.names.droppedTenant(name), tenant) }),
+    tenant:
+      tenant === null
+        ? target.newTenant
+        : withRevocationsOf(node.directory.names.droppedTenant(name), tenant),
     mode: modeWithOrigin({ random: nodeRandom }, origin),
   };
   if (source.pages === 0) await node.createVolume(name, first);

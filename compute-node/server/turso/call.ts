@@ -1,5 +1,6 @@
 /** Recognizes the requests of Turso's platform API among those under `/-/`, and gives their errors Turso's form. */
 import type { IncomingMessage } from 'node:http';
+import { MAX_ORGANIZATION_CHARS } from '../../../src/register/tenant.ts';
 import type { ErrorReport } from '../../session/errors.ts';
 import { type AdminCall, decodedSegment, readCall } from '../admin/call.ts';
 import { errorBody } from '../hrana/encode-result.ts';
@@ -7,7 +8,7 @@ import { HttpError } from '../hrana/protocol-error.ts';
 import { normalizeTarget, queryOf } from '../transport/request-target.ts';
 import { TURSO_ROUTES } from './routes.ts';
 
-const PATH = /^\/-\/turso\/v1\/organizations\/[^/]+\/(\w+)(?:\/([^/]+)((?:\/\w+)*))?\/?$/;
+const PATH = /^\/-\/turso\/v1\/organizations\/([^/]+)\/(\w+)(?:\/([^/]+)((?:\/\w+)*))?\/?$/;
 
 export function isTursoRequest({ url = '/' }: IncomingMessage): boolean {
   return url.startsWith('/-/turso/');
@@ -18,15 +19,15 @@ export function readAnyCall(request: IncomingMessage): AdminCall {
   if (!isTursoRequest(request)) return readCall(request);
   const target = normalizeTarget(request.url ?? '/');
   const pathname = target.replace(/\?.*$/s, '');
-  const [, collection, name, rest] = PATH.exec(pathname) ?? [];
+  const [, organization = '', collection, name, rest] = PATH.exec(pathname) ?? [];
   const route = `${request.method} ${collection}${name === undefined ? '' : `/NAME${rest}`}`;
   const declaration = TURSO_ROUTES[route];
-  if (declaration !== undefined)
+  if (declaration !== undefined && organization.length <= MAX_ORGANIZATION_CHARS)
     return {
       route,
       declaration,
       name: decodedSegment(name ?? ''),
-      part: '',
+      part: organization,
       search: queryOf(target),
       checksOwnQuery: true,
     };

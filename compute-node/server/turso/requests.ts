@@ -4,7 +4,7 @@
  */
 import * as v from 'valibot';
 import { VOLUME_NAME_PATTERN } from '../../../src/base/limits.ts';
-import { flag, MIN_MAX_BYTES, oneOf, text } from '../admin/body.ts';
+import { flag, groupName, MIN_MAX_BYTES, oneOf, text } from '../admin/body.ts';
 import { blockReason } from '../admin/restrictions.ts';
 
 const UNSUPPORTED = 'is not supported by Tidemark';
@@ -64,8 +64,9 @@ const seed = only({
 
 export const NEW_DATABASE = only({
   name: text,
-  group: v.nullish(text),
-  group_id: v.nullish(text),
+  // The empty group is that of a database which has none. A group's id is its name.
+  group: v.nullish(v.lazy((input) => (input === '' ? v.literal('') : groupName))),
+  group_id: v.nullish(groupName),
   image: v.nullish(v.literal('latest', 'must be "latest"')),
   seed: v.nullish(seed),
   size_limit: sizeLimit,
@@ -94,6 +95,6 @@ export const TOKEN_QUERY = only({
   authorization: v.optional(oneOf(['full-access', 'read-only']), 'full-access'),
 });
 
-export const LIST_QUERY = only({ group: v.optional(v.string()) });
+export const GROUP_FILTER = only({ group: v.optional(groupName) });
 export const USAGE_QUERY = only({ from: v.optional(text), to: v.optional(text) });
 export const NO_QUERY = only({});

@@ -4,20 +4,29 @@
  * it calls checks its own roles as well.
  */
 import type { GenericSchema, InferOutput } from 'valibot';
+import type { BoundRole, Group } from '../../../src/access/binding.ts';
+import { TidemarkError } from '../../../src/base/errors.ts';
 import type { VolumeId } from '../../../src/log/lsn.ts';
-import { NO_RESTRICTIONS, type Restrictions } from '../../../src/register/tenant.ts';
+import {
+  isInOrganization,
+  NO_RESTRICTIONS,
+  type Restrictions,
+  type Tenant,
+} from '../../../src/register/tenant.ts';
 import { lookUpAgain } from '../../timelines/same-tenant.ts';
+import { groupClaimsOf } from '../access/claims.ts';
 import { mayRead } from '../access/require.ts';
 import { parseBody } from '../admin/body.ts';
-import { readJson } from '../admin/http.ts';
+import { bad, readJson } from '../admin/http.ts';
 import { hideOwnVolume } from '../../volumes/own-names.ts';
 import { type RouteContext, type RouteDeclaration, route } from '../admin/route.ts';
+import { issuerOf } from '../admin/tokens.ts';
 import { seedFromBackup } from './seed.ts';
 import { hasBody } from '../transport/http-reply.ts';
 import { callAdmin } from './admin-call.ts';
 import {
   CONFIGURATION,
-  LIST_QUERY,
+  GROUP_FILTER,
   NEW_DATABASE,
   NO_QUERY,
   TOKEN_BODY,
@@ -31,26 +40,32 @@ export const TURSO_ROUTES: Readonly<Record<string, RouteDeclaration>> = {
     need: { body: { name: 'branch' }, optional: { 'seed.name': 'read' } },
     body: NEW_DATABASE,
     forward: 'primary',
-    handle: async (context) => {
-      parseQuery(NO_QUERY, context);
+    handle: async (outer) => {
+      parseQuery(NO_QUERY, outer);
+      const context = { ...outer, newTenant: newTenantOf(outer) };
       const { name, seed, size_limit: maxBytes } = context.body;
-      if (seed != null) await hideOwnVolume({ node: context.node, name: seed.name });
+      if (seed != null) await requireDatabase({ ...context, name: seed.name });
       const source = seed?.timestamp == null ? seed?.name : `${seed.name}@${seed.timestamp}`;
       const { volume } = await (source === undefined
         ? callAdmin(context, 'POST /-/volumes', { body: { name, maxBytes } })
         : callAdmin(context, 'POST /-/clones', { body: { source, name, maxBytes, purpose: 'user' } }).catch(
             (error: unknown) => seedFromBackup(context, { source, name, maxBytes }, error),
           ));
-      return { database: databaseOf(context, name, volume as VolumeId, NO_RESTRICTIONS) };
+      return {
+        database: databaseOf(context, name, volume as VolumeId, { ...NO_RESTRICTIONS, ...context.newTenant }),
+      };
     },
   }),
   'GET databases': route({
     what: 'lists the volumes of users that the token may read',
     need: { anyToken: true },
     handle: async (context) => {
-      parseQuery(LIST_QUERY, context);
+      const { group } = parseQuery(GROUP_FILTER, context);
+      if (group !== undefined) context.node.directory.level.requireNewFormats('a group');
       const databases = (await context.node.volumeList.all())
         .filter(({ name, purpose }) => purpose === 'user' && mayRead(context.client, name))
+        .filter((volume) => isInOrganization(volume, context.part))
+        .filter((volume) => group === undefined || volume.group === group)
         .map((volume) => databaseOf(context, volume.name, volume.tenantId, volume));
       return { databases };
     },
@@ -58,7 +73,7 @@ export const TURSO_ROUTES: Readonly<Record<string, RouteDeclaration>> = {
   'GET databases/NAME': route({
     what: 'describes the volume',
     need: { volume: 'read' },
-    precondition: hideOwnVolume,
+    precondition: requireDatabase,
     handle: async (context) => {
       const tenant = await context.node.tenant(context.name);
       return { database: databaseOf(context, context.name, tenant.id, tenant) };
@@ -67,7 +82,7 @@ export const TURSO_ROUTES: Readonly<Record<string, RouteDeclaration>> = {
   'DELETE databases/NAME': route({
     what: 'drops the volume, even if it is in use',
     need: { volume: 'admin' },
-    precondition: hideOwnVolume,
+    precondition: requireDatabase,
     forward: 'primary',
     handle: async (context) => {
       parseQuery(NO_QUERY, context);
@@ -80,36 +95,60 @@ export const TURSO_ROUTES: Readonly<Record<string, RouteDeclaration>> = {
     need: { volume: 'admin' },
     body: 'raw',
     handle: async (context) => {
-      const issued = await issue(context, 'POST /-/volumes/NAME/tokens');
+      const body = await tokenRequestOf(context);
+      const { token } = await callAdmin(context, 'POST /-/volumes/NAME/tokens', { body });
       // A check beforehand would miss a copy that gets the name meanwhile.
-      await hideOwnVolume(context);
-      return issued;
+      await requireDatabase(context);
+      return { jwt: token };
     },
   }),
   'POST databases/NAME/auth/rotate': route({
     what: 'revokes all bound tokens of the volume',
     need: { volume: 'admin' },
-    precondition: hideOwnVolume,
+    precondition: requireDatabase,
     handle: async (context) => {
+      parseQuery(NO_QUERY, context);
       await callAdmin(context, 'DELETE /-/volumes/NAME/tokens');
       // The client parses every response as JSON.
       return {};
     },
   }),
   'POST groups/NAME/auth/tokens': route({
-    what: 'issues a token for all volumes',
+    what: 'issues a token for the volumes of the group',
     need: { cluster: 'admin' },
     body: 'raw',
-    handle: (context) => issue(context, 'POST /-/tokens'),
+    handle: async (context) => {
+      const { node, identity, client } = context;
+      const [request, group, issuer] = [await tokenRequestOf(context), groupOf(context), issuerOf(identity)];
+      const claims = groupClaimsOf({
+        ...group,
+        key: await node.tokens.groups.key(group),
+        role: request.role,
+      });
+      return { jwt: (await issuer.issue(client, claims, request)).token };
+    },
+  }),
+  'POST groups/NAME/auth/rotate': route({
+    what: 'revokes the tokens of the group and of its volumes',
+    need: { cluster: 'admin' },
+    handle: async (context) => {
+      parseQuery(NO_QUERY, context);
+      await context.node.tokens.groups.revoke(groupOf(context));
+      return {};
+    },
   }),
   'GET databases/NAME/usage': route({
     what: 'returns the usage of the volume',
     need: { volume: 'read' },
-    precondition: hideOwnVolume,
+    precondition: requireDatabase,
     handle: async (context) => {
       const query = parseQuery(USAGE_QUERY, context);
       const report = await callAdmin(context, 'GET /-/volumes/NAME/usage', { query });
       const { tenantId: uuid, total, from, to, isComplete } = report;
+      if (total.storageBytes === null && Date.parse(to) > context.node.clock.nowMs())
+        throw new TidemarkError('UNAVAILABLE', 'the database could not be measured in time', {
+          nextStep: 'Retry.',
+        });
       const usage = {
         rows_read: total.rowsRead,
         rows_written: total.rowsWritten,
@@ -133,13 +172,13 @@ export const TURSO_ROUTES: Readonly<Record<string, RouteDeclaration>> = {
   'GET databases/NAME/configuration': route({
     what: 'returns the maximum size, the blocks and the protection',
     need: { volume: 'read' },
-    precondition: hideOwnVolume,
+    precondition: requireDatabase,
     handle: configurationOf,
   }),
   'PATCH databases/NAME/configuration': route({
     what: 'changes them',
     need: { volume: 'admin' },
-    precondition: hideOwnVolume,
+    precondition: requireDatabase,
     body: CONFIGURATION,
     handle: async (context) => {
       parseQuery(NO_QUERY, context);
@@ -168,18 +207,47 @@ function parseQuery<Schema extends GenericSchema>(
   return parseBody(schema, Object.fromEntries(search));
 }
 
+/** Rejects with VOLUME_NOT_FOUND if the volume is one of Tidemark's own, or another organization's. */
+async function requireDatabase(context: Pick<RouteContext, 'node' | 'name' | 'part'>): Promise<void> {
+  const { node, name, part: organization } = context;
+  const [tenant] = await Promise.all([node.directory.tenants.read(name), hideOwnVolume(context)]);
+  if (isInOrganization(tenant ?? {}, organization)) return;
+  throw new TidemarkError('VOLUME_NOT_FOUND', `organization '${organization}' has no database '${name}'`, {
+    nextStep: 'Use the organization with which the database was created.',
+  });
+}
+
+/** Before level 12, a request that names no group gets a database without one. */
+function newTenantOf({
+  node,
+  part,
+  body,
+}: RouteContext<InferOutput<typeof NEW_DATABASE>>): Partial<Tenant> | undefined {
+  if (body.group != null && body.group_id != null) throw bad('"group" and "group_id" exclude each other');
+  const group = body.group ?? body.group_id;
+  const { level } = node.directory;
+  if (group) level.requireNewFormats('a group');
+  if (!level.hasNewFormats) return undefined;
+  return { organization: part, ...(group !== '' && { group: group ?? 'default' }) };
+}
+
+function groupOf({ name, part }: RouteContext): Group {
+  parseBody(GROUP_FILTER, { group: name });
+  return { organization: part, group: name };
+}
+
 function databaseOf(
   context: RouteContext,
   name: string,
   tenantId: VolumeId,
-  restrictions: Restrictions,
+  tenant: Restrictions & Pick<Tenant, 'group'>,
 ): object {
   return {
     Name: name,
     DbId: tenantId,
     // Applications put a scheme before it, so it keeps a port and, without a volume domain, the path.
     Hostname: context.volumeUrl(name).replace(/^\w+:\/\//, ''),
-    group: 'default',
+    group: tenant.group ?? '',
     regions: [],
     type: 'logical',
     database_type: 'libsql',
@@ -187,7 +255,7 @@ function databaseOf(
     is_schema: false,
     sleeping: false,
     archived: false,
-    ...restrictionFields(restrictions),
+    ...restrictionFields(tenant),
   };
 }
 
@@ -209,13 +277,10 @@ async function configurationOf(context: RouteContext): Promise<object> {
   return { size_limit: String(maxBytes ?? 0), ...restrictionFields(restrictions) };
 }
 
-async function issue(
+async function tokenRequestOf(
   context: RouteContext,
-  adminRoute: 'POST /-/volumes/NAME/tokens' | 'POST /-/tokens',
-): Promise<{ readonly jwt: string }> {
+): Promise<{ readonly role: BoundRole; readonly expiresInMs: number | null | undefined }> {
   const { expiration, authorization } = parseQuery(TOKEN_QUERY, context);
   if (hasBody(context.request)) parseBody(TOKEN_BODY, await readJson(context.request));
-  const role = authorization === 'read-only' ? 'read' : 'schema';
-  const { token } = await callAdmin(context, adminRoute, { body: { role, expiresInMs: expiration } });
-  return { jwt: token };
+  return { role: authorization === 'read-only' ? 'read' : 'schema', expiresInMs: expiration };
 }

@@ -20,7 +20,7 @@ interface Seed {
  * backups of the source's present tenant, because the client's role says nothing about an earlier one.
  */
 export async function seedFromBackup(
-  { node, request, signal: revoked }: RouteContext,
+  { node, request, newTenant, signal: revoked }: RouteContext,
   { source, name, maxBytes }: Seed,
   refusal: unknown,
 ): Promise<{ readonly volume: string }> {
@@ -59,7 +59,7 @@ export async function seedFromBackup(
         const limit =
           maxBytes === undefined ? (await directory.settings.read(named.volume)).maxBytes : maxBytes;
         const restored = { ...rebuilt, maxBytes: limit ?? null };
-        return installRestored(node, { name, existing: null, signal }, restored, pages, () => {});
+        return installRestored(node, { name, existing: null, signal, newTenant }, restored, pages, () => {});
       },
     );
   try {

@@ -29,6 +29,7 @@ import type { Part, WsEncoding } from '../hrana/encoding.ts';
 import type { JsonObject } from '../hrana/json-read.ts';
 import { MalformedError, ProtocolError } from '../hrana/protocol-error.ts';
 import { requireVersion } from '../hrana/version.ts';
+import { bindToMember } from '../http/bound-request.ts';
 import { noteIfBug, type ServerContext } from '../http/server-context.ts';
 import { declaredVolume, onlyVolume } from '../http/unnamed-volume.ts';
 import { nextRound } from '../transport/rounds.ts';
@@ -201,7 +202,7 @@ export class WsConnection<T extends Part> {
       if (message.jwt != null && typeof message.jwt !== 'string')
         throw new MalformedError('jwt must be a string');
       const client = this.#context.auth.checkToken(message.jwt as string | null | undefined);
-      if (client instanceof Promise || client.binding !== undefined || this.#lacksVolume)
+      if (client instanceof Promise || (client.binding ?? client.group) !== undefined || this.#lacksVolume)
         this.#greetLater(client, message).catch((error) => this.#break(error));
       else this.#greet(client, message);
     } catch (error) {
@@ -214,12 +215,13 @@ export class WsConnection<T extends Part> {
     this.#held = held;
     this.#webSocket.pause();
     try {
-      const client = await checking;
-      if (this.#lacksVolume) await this.#chooseVolume(client);
+      const signed = await checking;
+      if (this.#lacksVolume) await this.#chooseVolume(signed);
+      const client = await bindToMember(this.#context, signed, this.#options.volume);
       const { binding } = client;
       const tenant = binding && (await this.#context.boundTokens().check(binding));
       if (this.#status !== 'closed' && this.#status !== 'broken') {
-        this.#greet(client, message);
+        this.#greet(client, message, signed);
         // A later hello has the same binding, which is part of its subject.
         if (binding && tenant)
           this.#stopWatchingBinding ??= this.#context
@@ -251,7 +253,11 @@ export class WsConnection<T extends Part> {
     return { requests: context.requestBudget.hold(volume), results: context.budget.hold(volume) };
   }
 
-  #greet(client: AccessClient, { consistency, min_lsn: minLsn, max_role: maxRole = null }: JsonObject): void {
+  #greet(
+    client: AccessClient,
+    { consistency, min_lsn: minLsn, max_role: maxRole = null }: JsonObject,
+    signed = client,
+  ): void {
     const { volume, place } = this.#options;
     if (maxRole !== null && !isRole(maxRole))
       throw new MalformedError(`max_role must be one of ${ROLES.join(', ')}`);
@@ -278,7 +284,7 @@ export class WsConnection<T extends Part> {
     if (consistency != null || minLsn != null)
       this.#requests.consistency = parseConsistency(consistency, minLsn);
     this.#stopWatchingKey?.();
-    this.#stopWatchingKey = this.#context.auth.watchKey(client, (error) => this.#break(error));
+    this.#stopWatchingKey = this.#context.auth.watchKey(signed, (error) => this.#break(error));
     this.#requests.client = client;
     this.#watchExpiry(client);
     this.#status = 'greeted';

@@ -63,7 +63,7 @@ async function customer(name: string): Promise<AccessClient> {
   return {
     ...ANONYMOUS_CLIENT,
     grants: [{ volumes: name, role: 'write' }],
-    binding: await node.tokens.bind(name),
+    binding: { ...(await node.tokens.bind(name)), history: true },
   };
 }
 

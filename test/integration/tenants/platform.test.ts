@@ -26,8 +26,8 @@ const RANGE = { from: new Date(Date.now() - 7_200_000), to: new Date(Date.now() 
 let cluster: RealCluster;
 
 const baseUrl = (node = 0) => `${cluster.url(NODES[node])}/-/turso/v1/`;
-const platform = (node = 0, token = ADMINISTRATOR) =>
-  createPlatform({ baseUrl: baseUrl(node), org: 'any', token });
+const platform = (node = 0, token = ADMINISTRATOR, org = 'any') =>
+  createPlatform({ baseUrl: baseUrl(node), org, token });
 const hostOf = (name: string, node = 0) => `${name}.db.localhost:${new URL(baseUrl(node)).port}`;
 
 function using<T>(host: string, authToken: string, work: (db: Client) => Promise<T>) {
@@ -80,7 +80,7 @@ it.each([{}, { seed }])('gives two creations of one name one database and one 40
   expect(lost).toMatchObject({ reason: { status: 409, message: expect.stringContaining('already exists') } });
   expect(found.database_type).toBe('libsql');
   expect(found.hostname).toBe(hostOf('twice', 1));
-  expect(await platform(1).databases.list({ group: 'any' })).toContainEqual(found);
+  expect(await platform(1).databases.list({ group: 'default' })).toContainEqual(found);
   expect(await platform().databases.delete('twice')).toEqual({ database: 'twice' });
   for (const call of ['get', 'delete', 'createToken', 'rotateTokens', 'usage'] as const)
     await expect(platform(1).databases[call]('twice'), call).rejects.toMatchObject({ status: 404 });
@@ -122,7 +122,7 @@ it('issues tokens with the requested role and lifetime', async () => {
   const lifetime = 15 * 86_400 + 1_800;
   const earliest = Math.floor(Date.now() / 1_000) + lifetime;
   const bound = await platform().databases.createToken('template', options);
-  const group = await platform().groups.createToken('any', options);
+  const group = await platform().groups.createToken('default', options);
   for (const { jwt } of [bound, group]) {
     expect(decodeJwt(jwt).exp).toBeGreaterThanOrEqual(earliest);
     expect(decodeJwt(jwt).exp).toBeLessThanOrEqual(Math.ceil(Date.now() / 1_000) + lifetime);
@@ -131,12 +131,73 @@ it('issues tokens with the requested role and lifetime', async () => {
       code: 'SQLITE_AUTH',
     });
   }
-  expect(await query(hostOf('main'), group.jwt, 'SELECT 1')).toEqual([1]);
-  await expect(query(hostOf('main'), bound.jwt, 'SELECT 1')).rejects.toMatchObject({ code: 'FORBIDDEN' });
+  for (const { jwt } of [bound, group])
+    await expect(query(hostOf('main'), jwt, 'SELECT 1')).rejects.toMatchObject({ code: 'FORBIDDEN' });
   expect(await send('POST', 'databases/template/auth/tokens')).toEqual({
     status: 200,
     jwt: expect.any(String),
   });
+});
+
+async function admin(method: string, path: string, body: object = {}): Promise<void> {
+  const headers = { authorization: `Bearer ${ADMINISTRATOR}` };
+  const response = await fetch(`${cluster.url()}/-/${path}`, { method, headers, body: JSON.stringify(body) });
+  const text = await response.text();
+  expect(response.ok && !text.includes('"error":{'), text).toBe(true);
+}
+
+const namesIn = async (group: string, org = 'any') =>
+  (await platform(1, ADMINISTRATOR, org).databases.list({ group })).map(({ name }) => name);
+
+it('keeps lists to their group and organization, through resets and deployments', async () => {
+  const { databases } = platform();
+  await databases.create('live', { group: 'production', seed });
+  await databases.create('trial', { group: 'staging', seed: { ...seed, name: 'live' } });
+  await databases.create('blank', { groupId: 'staging' });
+  await platform(0, ADMINISTRATOR, 'other').databases.create('foreign', { group: 'staging' });
+  await admin('POST', 'clones', { source: 'trial', name: 'loose' });
+  await admin('POST', 'clones', { source: 'live', name: 'trial', reset: true });
+  for (const step of ['', '/follow', '/verify', '/switch', '/finish'])
+    await admin('POST', `deployments/live${step}`);
+  expect(await namesIn('staging')).toEqual(['blank', 'trial']);
+  expect(await namesIn('production')).toEqual(['live']);
+  expect(await namesIn('staging', 'other')).toEqual(['foreign']);
+  expect(await namesIn('default')).not.toContain('main');
+  expect((await databases.list()).map(({ name }) => name)).not.toContain('foreign');
+  for (const call of ['get', 'delete', 'createToken', 'rotateTokens', 'usage'] as const)
+    await expect(databases[call]('foreign'), call).rejects.toMatchObject({ status: 404 });
+  expect((await databases.get('loose')).group).toBe('');
+  await admin('PUT', 'volumes/loose/group', { group: 'production' });
+  expect(await namesIn('production')).toEqual(['live', 'loose']);
+});
+
+it("opens a group's present and future volumes with its token, until that is revoked", async () => {
+  const { databases, groups } = platform();
+  await databases.create('blue-1', { group: 'blue', seed });
+  await databases.create('red-1', { group: 'red', seed });
+  const [blue, red] = [(await groups.createToken('blue')).jwt, (await groups.createToken('red')).jwt];
+  await databases.create('blue-2', { group: 'blue', seed });
+  const read = (name: string, token: string) => query(hostOf(name, 1), token, 'SELECT count(*) FROM note');
+  for (let i = 0; i < 5; i += 1) expect(await read('blue-2', blue)).toEqual([0]);
+  await databases.rotateTokens('blue-2');
+  for (let i = 0; i < 5; i += 1) expect(await read('blue-2', blue)).toEqual([0]);
+  await expect(read('red-1', blue)).rejects.toMatchObject({ code: 'FORBIDDEN' });
+  const get = async (path: string) =>
+    (await fetch(cluster.url() + path, { headers: { authorization: `Bearer ${blue}` } })).status;
+  const paths = ['/-/volumes/blue-1/database', '/-/volumes/red-1/database', '/blue-1@-1s/dump', '/-/volumes'];
+  expect(await Promise.all(paths.map(get))).toEqual([200, 403, 403, 403]);
+
+  const socket = createClient({ url: `ws://${hostOf('blue-1', 1)}`, authToken: blue });
+  const transaction = await socket.transaction('write');
+  await transaction.execute("INSERT INTO note VALUES (1, 'late')");
+  await groups.rotateTokens('blue');
+  await expect(transaction.commit()).rejects.toThrow();
+  socket.close();
+  for (const name of ['blue-1', 'blue-2'])
+    await expect(read(name, blue)).rejects.toMatchObject({ code: 'UNAUTHORIZED' });
+  expect(await read('blue-1', (await groups.createToken('blue')).jwt)).toEqual([0]);
+  expect(await read('red-1', red)).toEqual([0]);
+  await expect(groups.rotateTokens('bleu')).rejects.toMatchObject({ status: 404 });
 });
 
 it('has the roles and the audit log of the admin API', async () => {
@@ -214,7 +275,10 @@ it('refuses bad and unsupported requests by name, and changes nothing', async ()
     ['GET databases?schema=template', undefined, 'schema'],
     ['GET databases/template/usage?from=soon', undefined, 'from'],
     ['GET databases/template/instances', undefined, 'instances'],
-    ['POST groups/default/auth/rotate', {}, 'rotate'],
+    ['POST groups/default/auth/rotate', { invalidation_time: '2027-01-01' }, 'invalidation_time'],
+    ['GET databases?group=', undefined, 'group'],
+    create({ group: 'Staging' }, 'group'),
+    create({ group: 'a', group_id: 'b' }, 'group_id'),
     ['DELETE groups/template', undefined, 'groups'],
   ];
   for (const [request, body, word] of cases) {
@@ -245,6 +309,19 @@ it(`runs ${CUSTOMERS} customers from sign-up to erasure while a compute node is 
     );
   });
 
+  const { databases, groups } = platform(1);
+  const { jwt: reader } = await groups.createToken('default', { authorization: 'read-only' });
+  await forAll(async (name) => {
+    const { usage: before } = await databases.usage(name, RANGE);
+    expect(await query(hostOf(name, 1), reader, 'SELECT body FROM note')).toEqual([name, name]);
+    const { usage } = await databases.usage(name, RANGE);
+    expect(usage).toMatchObject({
+      rows_read: before.rows_read + 2,
+      rows_written: before.rows_written,
+      storage_bytes: 8_192,
+    });
+  });
+
   const migrate = async (db: Client) => {
     if ((await db.execute('PRAGMA user_version')).rows[0]![0] === 1) return;
     await db.batch(
@@ -262,22 +339,14 @@ it(`runs ${CUSTOMERS} customers from sign-up to erasure while a compute node is 
     });
   });
 
-  const { databases, groups } = platform(1);
   const listed = (await databases.list()).map(({ name }) => name);
   expect(listed.filter((name) => name.startsWith('tenant-'))).toEqual(names.toSorted());
-  const { jwt: reader } = await groups.createToken('default', { authorization: 'read-only' });
+  await expect(databases.usage('tenant-0', RANGE)).rejects.toMatchObject({ status: 503 });
   await forAll(async (name) => {
-    const { usage: before } = await databases.usage(name, RANGE);
     expect(await query(hostOf(name, 1), reader, "SELECT body || ':' || done FROM note")).toEqual([
       `${name}:1`,
       `${name}:1`,
     ]);
-    const { usage } = await databases.usage(name, RANGE);
-    expect(usage).toMatchObject({
-      rows_read: before.rows_read + 2,
-      rows_written: before.rows_written,
-      storage_bytes: 8_192,
-    });
   });
 
   await send('PATCH', 'databases/tenant-0/configuration', { block_reads: true, block_reason: 'unpaid' }, 1);

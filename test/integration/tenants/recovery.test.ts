@@ -52,6 +52,7 @@ const issue = async (name: string) => (await call('POST', `volumes/${name}/token
 const backUp = (name: string) => until(async () => (await call('POST', `volumes/${name}/backup`)).isCurrent);
 const describeVolume = async (name: string) => ({
   id: (await call('GET', `${DATABASES}/${name}`)).database.DbId,
+  group: (await call('GET', `${DATABASES}/${name}`)).database.group,
   windowMs: (await call('GET', `volumes/${name}/window`)).windowMs,
   ...(await call('GET', `${DATABASES}/${name}/configuration`)),
 });
@@ -114,6 +115,7 @@ beforeAll(async () => {
   await run('t-large', ADMIN, 'CREATE TABLE large AS SELECT randomblob(9000000)');
   for (const name of ['t-gone', 't-reused']) await drop(name);
   await clone('t-reused');
+  await call('PUT', 'volumes/t-reset/group', { group: 'production' });
   for (const name of LIVING) tokens[name] = await issue(name);
   await clone('t-reset', { reset: true });
   for (const name of ['t-acme', 't-empty'])

@@ -76,7 +76,7 @@ async function tokenCommand(line: string): Promise<string> {
 
 it('ends the sockets, transactions and streams of a revoked token, which no backtrack revives', async () => {
   await create('acme', 'kept');
-  const token = await tokenCommand('create --bound --volume acme --role write --expires 1h');
+  const token = await tokenCommand('create --bound --volume acme --role write --history --expires 1h');
   await admin('POST /-/volumes/acme/snapshots', { name: 'before' });
   expect(await select(token, 'acme@before')).toContain('kept');
   const socket = await socketTo('acme', token);
@@ -149,4 +149,52 @@ it('keeps a token through a reset, a switch, a rollback and a failover, and give
   for (const body of [{ role: 'admin' }, { expiresIn: 1_000 }, { expiresInMs: 0 }])
     expect((await send(ADMIN, 'POST /-/volumes/shop/tokens', body)).status).toBe(400);
   expect(await select(JSON.parse(await admin('POST /-/tokens', {})).token, 'template')).toContain('seed');
+});
+
+it("shows a clone's past only to a token that was created for that", async () => {
+  await create('origin', 'private');
+  await admin('POST /-/clones', { source: 'origin', name: 'copy' });
+  await admin('POST /-/volumes/copy/snapshots', { name: 'start' });
+  await admin('POST /copy/', { statements: ["UPDATE t SET a = 'public'"] });
+  const present = await issue('copy');
+  const past = JSON.parse(await admin('POST /-/volumes/copy/tokens', { role: 'write', history: true })).token;
+  const requests: [string, object?][] = [
+    ['POST /copy@start/v2/pipeline', pipeline('SELECT a FROM t')],
+    ['POST /copy~read@start/', { statements: ['SELECT a FROM t'] }],
+    ['GET /copy@start/dump'],
+    ['GET /-/volumes/copy@start/database'],
+    ['GET /-/volumes/copy%40start/database'],
+    ['GET /-/volumes/copy/changes?from=start'],
+    ['GET /-/volumes/copy/moment?at=start'],
+    ['GET /-/volumes/copy/log'],
+    ['GET /-/volumes/copy/commits'],
+    ['GET /-/volumes/copy/timeline'],
+    ['POST /-/diff', { from: 'copy@start', to: 'copy' }],
+    ['POST /-/diff', { from: 'copy', to: 'copy@start' }],
+    ['POST /-/restore-rows', { from: 'copy@start', select: 'SELECT * FROM t', dryRun: true }],
+  ];
+  for (const [route, body] of requests) {
+    expect(await (await send(present, route, body)).text(), route).toContain('only the present');
+    const allowed = await send(past, route, body);
+    await allowed.body?.cancel();
+    expect(allowed.status, route).toBe(200);
+  }
+  expect((await (await socketTo('copy@start', present)).closed).code).toBe(1008);
+  for (const sql of ["CREATE CLONE other FROM copy AT 'start'", "BACKTRACK TO 'start'"])
+    expect(await (await send(present, 'POST /copy/v2/pipeline', pipeline(sql))).text()).toContain(
+      'SQLITE_AUTH',
+    );
+  for (const route of ['GET /copy/dump', 'GET /-/volumes/copy/database'])
+    expect(await (await send(present, route)).text(), route).toContain('public');
+});
+
+it('binds a token that the command signs itself, with no other credential', async () => {
+  await create('signed', 'earlier');
+  const flags = '--volume signed --expires 1h --audience db --key key --url'.split(' ');
+  const args = [MAIN, 'token', 'create', ...flags, cluster.url()];
+  const token = (await promisify(execFile)(process.execPath, args, { cwd: folder })).stdout.trim();
+  expect(await select(token, 'signed')).toContain('earlier');
+  await admin('DELETE /-/volumes/signed?force=true');
+  await create('signed', 'later');
+  expect(await select(token, 'signed')).toContain('was dropped');
 });

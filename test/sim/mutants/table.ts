@@ -54,6 +54,7 @@ import { TAKE_OVER_MUTANTS } from './table/take-over.ts';
 import { TENANT_MUTANTS } from './table/tenants.ts';
 import { TIMELINE_MUTANTS } from './table/timelines.ts';
 import { WRITE_PATH } from './table/write-path.ts';
+import { CUSTOMER_MUTANTS } from './table/customers.ts';
 import { TOKEN_MUTANTS } from './table/tokens.ts';
 
 export const MUTANTS: readonly Mutant[] = [
@@ -110,6 +111,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...PREVIEW_MUTANTS,
   ...ONLINE_MIGRATION_MUTANTS,
   ...TOKEN_MUTANTS,
+  ...CUSTOMER_MUTANTS,
   ...GLOBAL_MUTANTS,
   ...MANY_REGION_MUTANTS,
 ];

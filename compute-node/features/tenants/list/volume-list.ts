@@ -5,12 +5,12 @@
 import { type PageEnd, type PageRequest, pageOf, type VolumeOrder } from '../../../../src/access/paging.ts';
 import type { VolumeId } from '../../../../src/log/lsn.ts';
 import type { Purpose } from '../../../../src/register/purpose.ts';
-import { type Restrictions, tenantOf } from '../../../../src/register/tenant.ts';
+import { type Restrictions, type Tenant, tenantOf } from '../../../../src/register/tenant.ts';
 import type { NamedVolume, VolumeDirectory } from '../../../cluster/io/directory.ts';
 import type { UsageSummary } from '../usage/report.ts';
 import { listWithPurposes, purposeOf } from '../purpose.ts';
 
-export interface VolumeSummary extends Restrictions, UsageSummary {
+export interface VolumeSummary extends Restrictions, UsageSummary, Pick<Tenant, 'organization' | 'group'> {
   readonly name: string;
   readonly volume: VolumeId;
   readonly tenantId: VolumeId;
@@ -72,11 +72,14 @@ export class VolumeList {
 
   #describe(named: NamedVolume, usageOf: UsageOf): VolumeSummary {
     const { name, volume } = named;
-    const { id, blockReads, blockWrites, blockReason, deleteProtection } = tenantOf(named);
+    const { id, blockReads, blockWrites, blockReason, deleteProtection, organization, group } =
+      tenantOf(named);
     return {
       name,
       volume,
       tenantId: id,
+      organization,
+      group,
       purpose: purposeOf(this.#directory, named),
       maxBytes: this.#directory.settings.listed(volume).maxBytes ?? null,
       blockReads,

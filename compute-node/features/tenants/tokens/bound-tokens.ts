@@ -3,19 +3,22 @@ import type { Binding } from '../../../../src/access/binding.ts';
 import { assert } from '../../../../src/base/assert.ts';
 import { CLOCK_RATE_ERROR } from '../../../../src/base/limits.ts';
 import type { VolumeId } from '../../../../src/log/lsn.ts';
-import { TENANT_TERM_MS, TOKEN_IDENTITY_CHARS } from '../../../../src/register/tenant.ts';
+import { TENANT_TERM_MS, TOKEN_IDENTITY_CHARS, withNextGeneration } from '../../../../src/register/tenant.ts';
 import { pause } from '../../../cluster/io/pause.ts';
 import { changeSharedTenant } from '../../global/tenant/change.ts';
+import { Groups } from './groups.ts';
 import { TokenChecks, type TokenContext } from './token-checks.ts';
 import { TokenWatches, type WatchKind } from './token-watches.ts';
 
 export class BoundTokens {
+  readonly groups: Groups;
   readonly #context: TokenContext;
   readonly #checks: TokenChecks;
   readonly #watches: TokenWatches;
 
   constructor(context: TokenContext) {
     this.#context = context;
+    this.groups = new Groups(context, (name) => this.bind(name));
     this.#checks = new TokenChecks(context, (name) => this.#watches.review(name));
     this.#watches = new TokenWatches(context, this.#checks);
   }
@@ -34,13 +37,7 @@ export class BoundTokens {
   /** Resolves once no compute node accepts the volume's earlier bound tokens. Rejects like `bind`. */
   async revoke(name: string): Promise<void> {
     const { directory, timers } = this.#context;
-    await changeSharedTenant(
-      directory,
-      name,
-      'have its tokens revoked',
-      ({ tokens, ...tenant }) =>
-        tokens && { ...tenant, tokens: { ...tokens, generation: tokens.generation + 1 } },
-    );
+    await changeSharedTenant(directory, name, 'have its tokens revoked', withNextGeneration);
     await pause(timers, TENANT_TERM_MS * (1 + 2 * CLOCK_RATE_ERROR));
   }
 

@@ -38,7 +38,7 @@ export const TOKEN_MUTANTS: readonly Mutant[] = [
     'subject-without-binding',
     'Only a token with the same binding continues a stream.',
     'streams of a subject',
-    ['server/access/tokens.ts', 'bound ?? grants', 'grants'],
+    ['server/access/tokens.ts', '?? bound ?? grants', '?? grants'],
   ),
   mutant('trusts-stale-cache', 'Only a fresh cache admits a token.', 'returns only when', [
     'features/tenants/tokens/token-checks.ts',

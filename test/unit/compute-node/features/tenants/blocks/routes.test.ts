@@ -16,9 +16,9 @@ const UNAFFECTED = {
     V/usage V/window`,
   POST: `backup-keys deployments/NAME/finish global/NAME global/NAME/detach global/NAME/link global/NAME/promote
     global/NAME/switchover global/NAME/verify level load nodes nodes/NAME/drain nodes/NAME/replace scrub
-    statements/NAME/kill tokens usage volumes V/backup V/close V/dropped V/failover V/members V/settings V/tokens
+    statements/NAME/kill tokens usage volumes V/backup V/binding V/close V/dropped V/failover V/members V/settings V/tokens
     V/verify-backup`,
-  PUT: 'global/NAME/copy V/expiry V/restrictions V/settings V/window',
+  PUT: 'global/NAME/copy V/expiry V/group V/restrictions V/settings V/window',
   DELETE: 'nodes/NAME V V/tokens',
 };
 
