@@ -101,7 +101,9 @@ export function seemsToKeepHistory(
   nowMicros: number,
 ): boolean {
   const { mode } = settings.listed(volume);
-  const live = listing.names.get(retiredOf(mode)?.name ?? '');
+  const retired = retiredOf(mode);
+  if (retired === null) return false;
+  const live = listing.names.get(retired.name);
   const retention = listing.retention(volume);
   if (live === null || retention === null || !isWanted(mode, retention, nowMicros)) return false;
   return switchesOf(settings.listed(live.volume).mode).some(({ from }) => from === volume);

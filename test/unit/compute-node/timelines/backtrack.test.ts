@@ -58,6 +58,7 @@ function setUp(fields: Partial<RetentionValue> = {}) {
   const context = {
     directory: { registers, lookup: async () => named },
     random: nodeRandom,
+    clock: { now: () => ({ wallMicros: 1, monotonicMs: 1 }) },
     logger: silentLogger,
     primaries: {
       backtrack: async ({ url }: { url: string }, name: string, to: PointInTime) => {
@@ -69,7 +70,13 @@ function setUp(fields: Partial<RetentionValue> = {}) {
   } as unknown as ComputeContext;
   const named = { name: 'main', volume: VOLUME, registerMembers: [], registerGeneration: 0 };
   const resolver = {
-    resolve: async () => ({ named, manifest: manifestOf([RUN]), point: POINT, committedAtMicros: 5 }),
+    resolveKept: async () => ({
+      name: 'main',
+      named,
+      manifest: manifestOf([RUN]),
+      point: POINT,
+      committedAtMicros: 5,
+    }),
   } as unknown as PointInTimeResolver;
   const backtracks = new Backtracks(context, resolver, (_context, _named, target) => {
     expect(target.lsn).toBe(POINT.lsn);

@@ -72,6 +72,7 @@ function setUp({
   const directory = {
     registers,
     cluster: { clusterId: 'c', nodes: [] },
+    settings: { listed: () => ({}) },
     records: {
       read: async (volume: string) =>
         record === 'stands' && (volume === VOLUME || volume === 'alive') ? NAMED : null,
