@@ -2,6 +2,10 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { undoText } from '../../../../../cli/reports/differences-report.ts';
 import { PLAIN } from '../../../../../cli/terminal/style.ts';
+import { applyPending } from '../../../../../client/migrate/apply-pending.ts';
+import type { SqlConnection } from '../../../../../client/migrate/connection.ts';
+import { readFolder } from '../../../../../client/migrate/folder.ts';
+import { stepOf } from '../../../../../compute-node/features/diff/engine-side.ts';
 import { tableFollower } from '../../../../../compute-node/features/diff/identity/follow-table.ts';
 import { type MergeRequest, merge } from '../../../../../compute-node/features/diff/merge/merge.ts';
 import { type UndoRequest, undo } from '../../../../../compute-node/features/diff/merge/undo.ts';
@@ -11,6 +15,7 @@ import { silentLogger } from '../../../../../src/adapters/logger.ts';
 import type { Lsn } from '../../../../../src/log/lsn.ts';
 import { testLimits } from '../../../../support/engine/core-harness.ts';
 import { engineWorkerUrl } from '../../../../support/engine/engine-worker.ts';
+import { folderWith } from '../../../../support/features/migration-folder.ts';
 import { MemoryTransport } from '../../../../support/log/writer-memory-transport.ts';
 import { sql } from '../../../../support/processes/in-process-cluster.ts';
 import { TEST_NODES } from '../../../../support/storage/storage-cluster.ts';
@@ -26,7 +31,7 @@ beforeAll(async () => {
   node = await ComputeNode.open({
     ...{ computeId: 'here', advertiseUrl: 'http://here', nodes: TEST_NODES, logger: silentLogger },
     ...{ workerUrl: engineWorkerUrl, engineLimits: testLimits, commitTimeoutMs: 60_000 },
-    ...{ maxOpenVolumes: 64, pgPages: 100, windowMs: 3_600_000 },
+    ...{ maxOpenVolumes: 128, pgPages: 100, windowMs: 3_600_000 },
     connect: ({ nodeId }) => clients.get(nodeId)!,
   });
 });
@@ -180,6 +185,60 @@ it("merges a migrated clone's rows only after the target was migrated too, time 
   await merged(dev, main);
   await merged(main, dev);
   for (const volume of [main, dev]) expect(await rows(volume)).toBe('1X0 2B0 3C0 4ADMIN1 5E0 6f0');
+});
+
+describe.each([
+  ['plain', (text: string) => ({ '001_a.sql': text })],
+  [
+    'Prisma',
+    (text: string) => ({
+      '20240101000000_a/migration.sql': text,
+      'migration_lock.toml': 'provider = "sqlite"',
+    }),
+  ],
+  ['goose', (text: string) => ({ '001_a.sql': `-- +goose Up\n${text}` })],
+])('after `tidemark migrate` of a %s folder', (_, filesOf) => {
+  async function connect(volume: string): Promise<SqlConnection> {
+    const own = await (await node.volume(volume)).engine.connect({ readonly: false });
+    const connection = {
+      isAutocommit: true,
+      close: () => void own.close(),
+      run: async (...[statements, onEvent]: Parameters<SqlConnection['run']>) => {
+        const steps = statements.map(({ sql, args = [] }, at) => stepOf({ sql, args }, at));
+        const options = { consistency: 'strong', onEvent } as const;
+        connection.isAutocommit = (await own.run(steps, options)).isAutocommit;
+      },
+    };
+    return connection;
+  }
+
+  describe.each([
+    ["ALTER TABLE t ADD w DEFAULT 0; UPDATE t SET w = 1 WHERE v = 'admin';", '1x0 2b0 4admin1 5f0'],
+    ['ALTER TABLE t ADD w; UPDATE t SET w = upper(v);', '1xX 2bB 4adminADMIN 5f'],
+    ["UPDATE t SET v = 'root' WHERE v = 'admin';", '1x 2b 4root 5f'],
+    ["DELETE FROM t WHERE v = 'nobody';", '1x 2b 4admin 5f'],
+    ['UPDATE t SET v = upper(v);', '1X 2B 4ADMIN 5f'],
+  ])('with %s', (text, expected) => {
+    it.each(['', "INSERT INTO t VALUES (0, 'e')"])("the clone's rows are merged (%#)", async (earlier) => {
+      const folder = await readFolder(folderWith(filesOf(text)));
+      const migrate = (volume: string) => applyPending(() => connect(volume), folder, {}, {});
+      const main = await create();
+      const dev = await clone(main);
+      await run(dev, earlier);
+      await migrate(dev);
+      await run(dev, "INSERT INTO t (id, v) VALUES (5, 'f')");
+      await run(main, "INSERT INTO t VALUES (4, 'admin'); UPDATE t SET v = 'x' WHERE id = 1");
+      await expect(merged(dev, main)).rejects.toThrow(/carries no migration/);
+      await migrate(main);
+      // An entry without any other change may also follow statements that ran outside a transaction.
+      const outcome = await merged(dev, main).catch((error: Error) => {
+        expect(`${text} ${error.message}`).toMatch(/'nobody'.*cannot be told from the other writes/);
+        return merged(dev, main, { asIs: true });
+      });
+      expect(outcome).toMatchObject({ applied: true });
+      expect(await rows(main)).toBe(`${await rows(dev, 't WHERE id = 0')} ${expected}`.trim());
+    });
+  });
 });
 
 it('restores a row into a renamed column of a renamed table', async () => {
