@@ -96,10 +96,10 @@ async function adoptOrigin(
   if (origin.first === undefined) return [];
   const opened = await node.volume(name);
   const { features } = modeOf(opened);
-  if (opened.log.volume !== volume || Object.keys(features).length > 0)
+  if (opened.log.volume !== volume || Object.keys(features).some((key) => key !== 'createdAtMicros'))
     return ['the target has a history of its own, so no reset links it to a former source or clone'];
   const adoptedAtMicros = node.clock.now().wallMicros;
-  await node.modes.update(opened, { features: { origin: { ...origin, adoptedAtMicros } } });
+  await node.modes.update(opened, { features: { ...features, origin: { ...origin, adoptedAtMicros } } });
   node.backup?.volumes.onChanged(name);
   return [];
 }
