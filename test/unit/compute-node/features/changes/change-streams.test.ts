@@ -71,7 +71,7 @@ beforeEach(() => {
     call: async (method: never, request: never) => ask(node, method, request),
   });
   streams = new ChangeStreams({
-    timelines: { resolve },
+    timelines: { resolve, resolveKept: resolve },
     directory: {
       records: { read: async () => ({ volume: volume.volume, registerMembers: [] }) },
       registers: {
