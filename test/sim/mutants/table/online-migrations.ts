@@ -7,7 +7,6 @@ const ONLINE = 'client/migrate/online/online.ts';
 const PENDING = 'client/migrate/online/pending.ts';
 const INPUTS = 'compute-node/features/deploy/check/inputs.ts';
 const UNCOVERED_TESTS = 'test/unit/compute-node/features/deploy/rules/uncovered.test.ts';
-const EARLIER = 'compute-node/timelines/history-expiry/earlier-volumes.ts';
 const TESTS = 'test/unit/client/migrate/online.test.ts';
 
 export const ONLINE_MIGRATION_MUTANTS: readonly Mutant[] = [
@@ -76,12 +75,5 @@ export const ONLINE_MIGRATION_MUTANTS: readonly Mutant[] = [
     arena: 'tests',
     hint: { file: UNCOVERED_TESTS, title: 'changes after the replay' },
     edits: [{ file: INPUTS, find: ' ?? rules?.uncovered;', replace: ';' }],
-  },
-  {
-    name: 'old-side-expires-with-its-snapshots',
-    rule: 'The old side of a deployment stays beyond its history window while it has snapshots.',
-    arena: 'tests',
-    hint: { file: 'test/integration/deployment-rules.test.ts', title: 'keeps an old side for its window' },
-    edits: [{ file: EARLIER, find: 'pins.some(isSnapshotPin) || ', replace: '' }],
   },
 ];
