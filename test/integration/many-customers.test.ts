@@ -144,3 +144,16 @@ it('backtracks all to a snapshot, and does not undo newer writes when it is repe
   await output('backtrack', 'web-*', '--to', 'good', '--yes', '--again');
   expect(await sql('web-1', IDS)).toBe('1 2');
 });
+
+it('moves the old side of a finished deployment off a storage node', async () => {
+  await create('moved');
+  const before = new Date().toISOString();
+  await sql('moved', 'DELETE FROM note');
+  await migrateTo(2, 'moved');
+  await admin('POST', 'deployments/moved/finish', {});
+  await cluster.startSpare('az1-c');
+  await output('node', 'add', cluster.listEntry('az1-c'));
+  expect(await output('node', 'replace', 'az1-a', 'az1-c')).toContain('moved-old');
+  await output('node', 'remove', 'az1-a');
+  expect(await sql(`moved@${before}`, IDS)).toBe('1 2');
+});
