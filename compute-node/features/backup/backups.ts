@@ -9,6 +9,7 @@ import { mayBeStandby } from '../../../src/register/deployment.ts';
 import type { VolumeId } from '../../../src/log/lsn.ts';
 import type { NamedVolume } from '../../cluster/io/directory.ts';
 import { atPrimary } from '../../cluster/io/at-primary.ts';
+import { pause } from '../../cluster/io/pause.ts';
 import type { AdministeredLog } from '../../log/volume-log.ts';
 import type { VolumeWatcher } from '../../volumes/opener.ts';
 import type { OpenedVolume } from '../../volumes/registry.ts';
@@ -226,6 +227,15 @@ export class Backups implements VolumeWatcher, BackupHooks {
       return error.code === 'VOLUME_NOT_FOUND';
     });
     return this.#within(limits.timeoutMs, work, false);
+  }
+
+  /** Works like `catchUpAnywhere`, but waits for as long as this node uploads the volume without an error. */
+  async catchUpPatiently(name: string, signal: AbortSignal): Promise<boolean> {
+    while (!(await this.catchUpAnywhere(name))) {
+      if (signal.aborted || this.#held.get(name)?.error !== null) return false;
+      await pause(this.#options.timers, this.#options.limits.retryMs);
+    }
+    return true;
   }
 
   /** Runs a trial restore. Rejects with VOLUME_HELD, NO_BACKUP or the error that prevented the trial. */

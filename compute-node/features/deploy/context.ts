@@ -16,8 +16,8 @@ export interface DeployContext extends ComputeContext {
   readonly modes: VolumeModes;
   readonly timelines: TimelinesOnNode;
   readonly sql: DeploySql;
-  /** Waits a while for the volume's backup, and returns true if it is complete. Absent without backups. */
-  readonly catchUpBackup?: ((name: string) => Promise<boolean>) | undefined;
+  /** Waits for the volume's backup, and returns false if that is failing. Absent without backups. */
+  readonly catchUpBackup?: ((name: string, signal: AbortSignal) => Promise<boolean>) | undefined;
 }
 
 /** The work of a deployment that needs SQLite (sqlite.ts). The simulator, which has only pages, replaces it. */

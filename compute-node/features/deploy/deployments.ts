@@ -448,11 +448,11 @@ export class Deployments {
     return work().finally(() => timer.cancel());
   }
 
-  async #requireBackup(green: string, { onProgress }: Observer): Promise<void> {
+  async #requireBackup(green: string, { onProgress, signal }: Observer): Promise<void> {
     const { catchUpBackup, timers } = this.#context;
     if (catchUpBackup === undefined) return;
     const timer = timers.every(PROGRESS_MS, () => onProgress({ kind: 'progress', step: 'backing-up' }));
-    if (await catchUpBackup(green).finally(() => timer.cancel())) return;
+    if (await catchUpBackup(green, signal).finally(() => timer.cancel())) return;
     throw notReady(
       `the backup of '${green}' is not complete yet`,
       'Retry when `tidemark backup status` shows that it is current.',

@@ -68,7 +68,7 @@ export function oneDeploymentSuite(): void {
   afterAll(closeAll);
 
   it('gives up a switch for a backup, a taken name, an open transaction or a halt, and harms no client', async () => {
-    vi.spyOn(Backups.prototype, 'catchUpAnywhere').mockResolvedValueOnce(false);
+    vi.spyOn(Backups.prototype, 'catchUpPatiently').mockResolvedValueOnce(false);
     await expect(node.deployments.switch('app', WATCH)).rejects.toThrow(
       /backup of 'app-green' is not complete/,
     );

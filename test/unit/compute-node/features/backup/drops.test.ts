@@ -1,5 +1,6 @@
-/** A volume is not dropped before its backup has its commits. */
+/** A volume is not dropped or switched before its backup has its commits. */
 import { expect, it, vi } from 'vitest';
+import { pause } from '../../../../../compute-node/cluster/io/pause.ts';
 import { Drops } from '../../../../../compute-node/timelines/drops.ts';
 import { TidemarkError } from '../../../../../src/base/errors.ts';
 import { backedUp } from '../../../../support/features/backed-up-cluster.ts';
@@ -68,4 +69,20 @@ it('lets a reset and an expiry wait for the store too', async () => {
   await pass(60_000);
   await expire();
   expect([await exists('open-expiring'), await restored('open-expiring')]).toEqual([false, 8]);
+});
+
+it('lets a switch wait for a slow upload, but not for a failing one', async () => {
+  const { cluster, node, store, cutStore, restored } = await scene();
+  const catchUp = () => cluster.finish(node.backups!.catchUpPatiently('open', new AbortController().signal));
+  const put = store.put.bind(store);
+  vi.spyOn(store, 'put').mockImplementation(async (key, bytes) => {
+    if (key.includes('/pieces/')) await pause(node.context.timers, 12_000);
+    return put(key, bytes);
+  });
+  await node.write('open', 8);
+  expect(await catchUp()).toBe(true);
+  expect(await restored('open')).toBe(8);
+  cutStore();
+  await node.write('open', 9);
+  expect(await catchUp()).toBe(false);
 });
