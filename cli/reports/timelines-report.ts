@@ -75,7 +75,7 @@ export function renderWindow(volume: string, window: HistoryWindow): string {
     windowMs === 0
       ? `${volume} keeps no history except its snapshots.`
       : `${volume} keeps ${formatWindow(windowMs)} of history.`;
-  return `${kept}\nYou can read or backtrack to any point in time from ${pointInTimeText(floorLsn, oldestMicros)} to ${pointInTimeText(newestLsn, newestMicros)}.\n`;
+  return `${kept}\nIts history reaches from ${pointInTimeText(floorLsn, oldestMicros)} to ${pointInTimeText(newestLsn, newestMicros)}.\n`;
 }
 
 interface TreeRow {

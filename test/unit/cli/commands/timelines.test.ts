@@ -162,7 +162,7 @@ describe('commands', () => {
   it('show and set the window', async () => {
     expect(await run(['window', 'main'])).toBe(
       'main keeps 1h of history.\n' +
-        'You can read or backtrack to any point in time from lsn:10 (1970-01-01T00:00:10Z) to lsn:100 (1970-01-01T00:01:40Z).\n',
+        'Its history reaches from lsn:10 (1970-01-01T00:00:10Z) to lsn:100 (1970-01-01T00:01:40Z).\n',
     );
     expect(await run(['window', 'main', '1d12h'])).toContain('main keeps 36h of history.');
     expect(await json('window', 'main', '90m')).toMatchObject({ windowMs: 5_400_000, floorLsn: 10 });
