@@ -200,13 +200,20 @@ describe.runIf(areToolsInstalled)('the migrator', () => {
     // Only these two tools write their own SQL.
     if (name !== 'drizzle' && name !== 'prisma') return;
 
-    it('migrates a clone, which is merged', async () => {
+    it('migrates a clone, which is merged only once the target is migrated too', async () => {
       const [volume, clone] = [`${name}-merged`, `${name}-clone`];
       await install(volume);
       await admin('POST', 'clones', { source: volume, name: clone });
       await tool.upgrade(urlOf(clone));
       await run(urlOf(volume), WRITES);
-      expect(await admin('POST', 'merge', { from: clone, into: volume })).toMatchObject({ applied: true });
+      const merge = { from: clone, into: volume };
+      const refused = await fetch(`${cluster.url()}/-/merge`, {
+        method: 'POST',
+        body: JSON.stringify(merge),
+      });
+      expect(await refused.text()).toContain('tidemark migrate');
+      await tool.upgrade(urlOf(volume));
+      await admin('POST', 'merge', merge);
       await expectUpgraded(volume);
     });
 
