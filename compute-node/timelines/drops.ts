@@ -115,7 +115,8 @@ export class Drops {
       let isMarkedHere = false;
       retention = await changeRetention(directory.registers, named, (current) => {
         isMarkedHere = isDue(current) && current.expiresAtMicros === judgedMicros;
-        return isMarkedHere ? asDropped(volume, current) : null;
+        // The next sweep finds an interrupted drop by its expiry.
+        return isMarkedHere ? { ...current, ...asDropped(volume, current) } : null;
       });
       if (isMarkedHere) logger.log('info', 'dropped a clone that has expired', { name, volume });
     }
