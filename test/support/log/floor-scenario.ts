@@ -195,7 +195,7 @@ export class FloorScenario {
       volumes: { get: async () => ({}), lookup: async () => named },
     } as unknown as ComputeContext;
     const resolver = {
-      resolve: async (_name: string, { lsn }: { readonly lsn: Lsn }) => ({
+      resolveKept: async (_name: string, { lsn }: { readonly lsn: Lsn }) => ({
         named,
         manifest: {
           volume: VOLUME,
