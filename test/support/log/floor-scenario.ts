@@ -189,13 +189,15 @@ export class FloorScenario {
       return { content, changed: next !== null, place };
     };
     const context = {
+      clock: { now: () => ({ wallMicros: this.#nowMs * 1_000 }) },
       directory: { registers: { changeVolume } },
       random: this.#random,
       logger: silentLogger,
       volumes: { get: async () => ({}), lookup: async () => named },
     } as unknown as ComputeContext;
     const resolver = {
-      resolveKept: async (_name: string, { lsn }: { readonly lsn: Lsn }) => ({
+      resolveKept: async (name: string, { lsn }: { readonly lsn: Lsn }) => ({
+        name,
         named,
         manifest: {
           volume: VOLUME,
