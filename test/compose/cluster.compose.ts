@@ -218,7 +218,7 @@ describe('the compose file', () => {
         ca,
         '-d',
         JSON.stringify({ stmt: { sql } }),
-        `https://127.0.0.1:${port}/v1/execute`,
+        `https://127.0.0.1:${port}/main/v1/execute`,
       ]);
     expect(await byTls()).toContain('4100');
     environment.TIDEMARK_ALLOW_PLAIN = 'no';
@@ -226,9 +226,9 @@ describe('the compose file', () => {
     await ready();
     expect((await get('/-/status')).status).toBe(403);
     expect(await byTls()).toContain('4100');
-    expect(await compose('run', '--rm', '-T', 'shell', 'sql', 'https://compute:8080', '-e', sql)).toContain(
-      '4100',
-    );
+    expect(
+      await compose('run', '--rm', '-T', 'shell', 'sql', 'https://compute:8080/main/', '-e', sql),
+    ).toContain('4100');
     const health = ['node', 'dist/cli/main.js', 'health'];
     expect(await compose('exec', '-T', 'compute', ...health)).toBe('ready');
     expect(await compose('exec', '-T', 'az1-a', ...health, '--storage-node', 'az2-a:7100')).toContain(

@@ -27,7 +27,7 @@ const tidemark = (region: Region, ...args: string[]) =>
   compose('exec', '-T', region, 'node', 'dist/cli/main.js', ...args);
 
 async function sql(region: Region, text: string): Promise<unknown[]> {
-  const client = createClient({ url: `http://127.0.0.1:${PORTS[region]}` });
+  const client = createClient({ url: `http://127.0.0.1:${PORTS[region]}/main/` });
   return (await client.execute(text).finally(() => client.close())).rows.map((row) => row[0]);
 }
 

@@ -43,7 +43,7 @@ function untilRedundancy(expected: Partial<RedundancyReport>): Promise<void> {
 }
 
 async function execute(sql: string): Promise<unknown> {
-  const db = createClient({ url });
+  const db = createClient({ url: `${url}/main/` });
   try {
     return (await db.execute(sql)).rows[0]?.[0];
   } finally {
