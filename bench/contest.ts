@@ -4,7 +4,7 @@
  * medians.
  */
 import { Histogram } from './histogram.ts';
-import { type Metrics, type LoadResult, type Operation, runLoad } from './load.ts';
+import { type LoadResult, type Metrics, type Operation, runLoad } from './load.ts';
 import { metric } from './report.ts';
 import type { Chart, LoadSettings, Table } from './suite.ts';
 

@@ -9,11 +9,11 @@ import { pipeline } from 'node:stream/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { RebuiltState } from '../../compute-node/features/backup/restore/messages.ts';
 import type { BackupStatus } from '../../compute-node/features/backup/status.ts';
-import type { ComputeNodeStatus } from '../../compute-node/monitoring/status.ts';
 import type { VolumeLogStatus } from '../../compute-node/log/volume-log.ts';
+import type { ComputeNodeStatus } from '../../compute-node/monitoring/status.ts';
 import { type ErrorBody, TidemarkError } from '../../src/base/errors.ts';
-import type { WsTarget } from './ws.ts';
 import { agentOf, requestOf } from './request.ts';
+import type { WsTarget } from './ws.ts';
 
 const SETTLE_LIMIT_MS = 300_000;
 const SETTLE_POLL_MS = 500;

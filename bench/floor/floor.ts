@@ -11,14 +11,14 @@ import { Client, credentials } from '@grpc/grpc-js';
 import { CLIENT_OPTIONS } from '../../src/adapters/grpc/channel-options.ts';
 import { startChild } from '../children/child.ts';
 import type { Contender } from '../contest.ts';
-import type { SuiteScope, SuiteContext } from '../suite.ts';
+import type { SuiteContext, SuiteScope } from '../suite.ts';
 import type { Delays } from '../zones/delays.ts';
 import { NEAR_COPIES } from '../zones/distant-zones.ts';
 import {
   APPEND,
   type ByteStream,
-  type FloorPorts,
   FLOORS,
+  type FloorPorts,
   FRAME_BYTES,
   inWholeRecords,
   REPLY_BYTES,

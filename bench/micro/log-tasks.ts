@@ -4,8 +4,8 @@
  */
 import { nodeCrc32 } from '../../src/adapters/crc32.ts';
 import { PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
-import { decodeBoxcar, encodeBoxcar, recordContext, checksumRecord } from '../../src/log/codec.ts';
-import { type Lsn, type VolumeId, toLsn, toPageNumber, toPgIndex } from '../../src/log/lsn.ts';
+import { checksumRecord, decodeBoxcar, encodeBoxcar, recordContext } from '../../src/log/codec.ts';
+import { type Lsn, toLsn, toPageNumber, toPgIndex, type VolumeId } from '../../src/log/lsn.ts';
 import { applyChange, applyChanges, diffPage } from '../../src/log/page-diff.ts';
 import type { Boxcar, PageChange, RedoRecord } from '../../src/log/record.ts';
 import type { MicroTask } from './task.ts';

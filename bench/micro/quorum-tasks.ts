@@ -2,7 +2,7 @@
  * Measures the work per commit in the writer's trackers: three records are sent, six segments acknowledge
  * them, and VDL advances.
  */
-import { type NodeId, NO_LSN, toLsn, toPgIndex } from '../../src/log/lsn.ts';
+import { NO_LSN, type NodeId, toLsn, toPgIndex } from '../../src/log/lsn.ts';
 import { QuorumSet } from '../../src/quorum/quorum-set.ts';
 import { VolumeTracker } from '../../src/quorum/volume-tracker.ts';
 import type { MicroTask } from './task.ts';

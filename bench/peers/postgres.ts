@@ -11,7 +11,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { freePorts } from '../../client/local-cluster/ports.ts';
 import { PostgresConnection, PostgresError } from '../drivers/postgres.ts';
-import type { SuiteScope, SuiteContext } from '../suite.ts';
+import type { SuiteContext, SuiteScope } from '../suite.ts';
 import type { Arg, Mode, Row, SqlClient, SqlRunner, SqlStatement, SqlWay } from '../ways/way.ts';
 import type { Delays } from '../zones/delays.ts';
 import { endWithBenchmark, removeWithBenchmark } from './left-behind.ts';

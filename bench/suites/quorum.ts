@@ -12,11 +12,7 @@
  * One client is then measured with distant zones (bench/quorum/distant.ts). Each system's writer shares its zone
  * with two of the six copies. The other four are delayed, so a quorum needs two of those. --zone-delay applies such
  * a delay to the whole run instead.
- *
- * The time breakdown of --full (bench/commit-time) gives means, so that its parts add up. It counts a node's wait for
- * its previous write as network time, because separating that would need a timestamp in every reply.
  */
-import { commitTime, commitTimeMs } from '../commit-time/commit-time.ts';
 import {
   type Contender,
   contest,
@@ -88,8 +84,6 @@ export const quorum: Suite = {
     const everyone = [...contenders, ...distantContenders.map(renamedAsDistant)];
     // With --quick, `openWays` has already warmed Tidemark up.
     const warmUps = isQuick ? [] : await warmUp(everyone, clients, { load, say }, deadlineMs - ROUNDS_MS);
-    const hasBreakdown = own !== null && isFull;
-    const breakdownMs = hasBreakdown ? commitTimeMs(load, clients) : 0;
     let entriesLeft = contenders.length * clients.length + distantContenders.length;
     /** Each contest gets its share of the time that is left. */
     const runContest = (entries: readonly Contender[], count: number, label = ''): Promise<Standing[]> => {
@@ -101,7 +95,7 @@ export const quorum: Suite = {
         load,
         say: (text) => say(label + text),
         deadlineMs: performance.now() + shareMs,
-        afterwardsMs: breakdownMs + entriesLeft * load.rounds * (load.warmUpMs + load.durationMs),
+        afterwardsMs: entriesLeft * load.rounds * (load.warmUpMs + load.durationMs),
       });
     };
     const standings: Standing[] = [];
@@ -114,21 +108,15 @@ export const quorum: Suite = {
     distantDelays.set(0);
 
     const [throughput, ...latencies] = standingsCharts('commits', standings);
-    context.found({
+    return {
       tables: [
         latencyTable(standings, context),
         ...(distant.length === 0 ? [] : [distantTable(distant)]),
         ...coldTables(warmUps).map((table) => ({ ...table, isDetail: shortLoad !== null })),
       ],
       charts: [...latencies, throughput!],
-      targets: [],
-      results: { standings, distant, warmUps },
-    });
-    if (hasBreakdown) context.found(await commitTime({ ...context, load }, own, clients));
-    return {
-      tables: [],
       targets: shortLoad === null || context.isChecked ? targets(standings) : [],
-      results: {},
+      results: { standings, distant, warmUps },
       summary: quorumSummary({
         standings,
         zoneDelayMs,

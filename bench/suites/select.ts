@@ -11,8 +11,8 @@ import { contenderOf } from '../ways/crew.ts';
 import { libsqlWay } from '../ways/libsql.ts';
 import { openWays, WAYS } from '../ways/open.ts';
 import { anyId } from '../workloads/rows.ts';
-import { prepareWorkload, workloadContender } from '../workloads/workload.ts';
 import { selects } from '../workloads/select.ts';
+import { prepareWorkload, workloadContender } from '../workloads/workload.ts';
 
 const TABLE = 'bench_select';
 const ROWS = 10_000;

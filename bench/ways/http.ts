@@ -3,6 +3,7 @@
  * bodies.
  */
 import type { Agent } from 'node:http';
+import { agentOf, requestOf } from '../drivers/request.ts';
 import type { WsTarget } from '../drivers/ws.ts';
 import {
   type Arg,
@@ -15,7 +16,6 @@ import {
   type SqlWay,
 } from './way.ts';
 import { argJson, countRows, type ExecuteResponse, readRows } from './ws.ts';
-import { agentOf, requestOf } from '../drivers/request.ts';
 
 export function httpWay(target: WsTarget): SqlWay {
   return {

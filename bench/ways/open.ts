@@ -2,15 +2,16 @@
  * Opens the available ways of connecting to the suite's cluster. A cluster at --url cannot be opened in
  * process, so a suite that asks only for that gets WebSocket instead.
  */
-import type { BenchCluster, SuiteContext } from '../suite.ts';
+
 import { warmUp } from '../contest.ts';
+import type { BenchCluster, SuiteContext } from '../suite.ts';
+import { updates } from '../workloads/update.ts';
+import { prepareWorkload, workloadContender } from '../workloads/workload.ts';
 import { httpWay } from './http.ts';
 import { inProcessWay } from './in-process.ts';
 import { libsqlWay } from './libsql.ts';
 import type { SqlWay } from './way.ts';
 import { wsWay } from './ws.ts';
-import { updates } from '../workloads/update.ts';
-import { prepareWorkload, workloadContender } from '../workloads/workload.ts';
 
 export const WAYS = ['in process', 'WebSocket', 'HTTP', '@libsql/client'] as const;
 type WayName = (typeof WAYS)[number];

@@ -4,7 +4,7 @@
  */
 import type { ClusterNode } from '../../src/register/values.ts';
 import { ownCluster } from '../own-cluster.ts';
-import type { SuiteScope, SuiteContext } from '../suite.ts';
+import type { SuiteContext, SuiteScope } from '../suite.ts';
 import type { Delays } from './delays.ts';
 
 export const NEAR_COPIES = 2;

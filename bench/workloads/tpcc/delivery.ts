@@ -2,10 +2,11 @@
  * Delivery (clause 2.7) delivers the oldest open order of each district. It runs in one transaction, and
  * immediately instead of being queued.
  */
+
+import type { SqlRunner } from '../../ways/way.ts';
 import { between } from './draws.ts';
 import { DISTRICTS } from './tables.ts';
 import { one, type Profile } from './terminal.ts';
-import type { SqlRunner } from '../../ways/way.ts';
 
 export const delivery: Profile = ({ warehouse }) => {
   const carrier = between(1, 10);
