@@ -101,8 +101,16 @@ const LEVELS: readonly Level[] = [
     cases: [...LINEAGE_CASES, ...PACKED_CASES],
     frozen: 'f0bdc04ddc0adb07b55f0d04915563ffb67c28a7080f30d73543736468e23836',
   },
-  { folder: 'v12', cases: GROUP_CASES, frozen: null },
-  { folder: 'any-level', cases: PROTECTION_CASES, frozen: null },
+  {
+    folder: 'v12',
+    cases: GROUP_CASES,
+    frozen: '96dec146caf98318aa590602fe61e5ec592a8131e23d32bca00a8e5c81d6d67a',
+  },
+  {
+    folder: 'any-level',
+    cases: PROTECTION_CASES,
+    frozen: '5ea0ed0524ae273a020f8927b53a0fbe99b293fba794ba648fbcb33d19d50aa8',
+  },
 ];
 const BYTES_PER_LINE = 32;
 const isUpdating = process.env.UPDATE_GOLDEN === '1';

@@ -18,6 +18,8 @@ interface Answers {
   readonly tokens: Record<'admin' | 'acme' | 'revoked' | 'unpaid' | 'closed' | 'former' | 'reused', string>;
   /** The spare names of the deployment of `shop`. Fixtures below level 9 have none. */
   readonly spareNames?: Record<'blue' | 'green', string>;
+  /** The tokens of the group of `member`. Fixtures below level 12 have none. */
+  readonly groupTokens?: Record<'valid' | 'revoked', string>;
   readonly madeAtMs: number;
   /** The LSN of the last opening of `resting`. */
   readonly openingLsn: number;
@@ -41,7 +43,7 @@ export function describeCustomers(age: Age): void {
 function addTests(fixture: string): void {
   const folder = mkdtempSync(join(tmpdir(), 'tidemark-old-'));
   const answers = JSON.parse(readFileSync(join(fixture, 'answers.json'), 'utf8')) as Answers;
-  const { tokens, period, usage, spareNames } = answers;
+  const { tokens, period, usage, spareNames, groupTokens } = answers;
   const build = new ShiftedBuild(answers.madeAtMs + 2 * HOUR_MS);
   let url = '';
 
@@ -91,6 +93,17 @@ function addTests(fixture: string): void {
     expect(await run('reused', tokens.reused)).toBe('welcome,reused');
     await expect(run('reused', tokens.former)).rejects.toThrow(/UNAUTHORIZED/);
   });
+
+  if (groupTokens !== undefined) {
+    it('keeps a volume in its group, and the tokens of that group to it', async () => {
+      expect(await call('GET', '/-/turso/v1/organizations/firm/databases?group=staging')).toMatchObject({
+        databases: [{ Name: 'member' }],
+      });
+      expect(await run('member', groupTokens.valid)).toBe('member');
+      await expect(run('member', groupTokens.revoked)).rejects.toThrow(/UNAUTHORIZED/);
+      await expect(run('reused', groupTokens.valid)).rejects.toThrow(/UNAUTHORIZED|FORBIDDEN/);
+    });
+  }
 
   it('keeps blocks until they are lifted', async () => {
     expect(await run('unpaid', tokens.unpaid)).toBe('welcome,unpaid');

@@ -13,6 +13,7 @@ const RELEASES: readonly string[] = [
   'seventh-release', // 0.7.0
   'eighth-release', // 0.8.0
   'ninth-release', // 0.9.0
+  'tenth-release', // 0.10.0
 ];
 
 export type Age = 'newest' | 'earlier';
