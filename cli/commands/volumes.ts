@@ -1,22 +1,23 @@
 /** `tidemark volumes` lists, creates and configures volumes. */
 import { type Command, Option } from 'commander';
+import { AdminClient } from '../../client/remote/admin.ts';
+import { locate, printedUrl } from '../../client/remote/locate.ts';
+import { isPattern, selectVolumes } from '../../client/remote/select-volumes.ts';
+import { checkVolume } from '../../client/remote/target.ts';
+import { TimelinesClient } from '../../client/remote/timelines.ts';
+import { listVolumes } from '../../client/remote/volume-pages.ts';
 import { VOLUME_ORDERS } from '../../src/access/paging.ts';
 import { formatBytes } from '../../src/base/format-bytes.ts';
 import { PURPOSES } from '../../src/register/purpose.ts';
 import type { SettingsChange } from '../../src/register/settings.ts';
-import { AdminClient } from '../../client/remote/admin.ts';
-import { checkVolume } from '../../client/remote/target.ts';
-import { TimelinesClient } from '../../client/remote/timelines.ts';
-import { listVolumes } from '../../client/remote/volume-pages.ts';
 import { byteCount } from '../process/settings.ts';
-import { type CliContext, paced } from '../terminal/context.ts';
-import { lifetimeMs } from '../terminal/points-in-time.ts';
 import { expiryText, renderVolumes } from '../reports/timelines-report.ts';
 import { volumeListText } from '../reports/volumes-report.ts';
+import { type CliContext, paced } from '../terminal/context.ts';
+import { lifetimeMs } from '../terminal/points-in-time.ts';
 import { printableJson } from '../terminal/width.ts';
 import { addPageOptions, nextPageText, type PageFlags } from './page-options.ts';
 import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
-import { locate, printedUrl } from '../../client/remote/locate.ts';
 
 interface VolumesFlags extends TargetFlags {
   readonly json?: boolean;
@@ -76,7 +77,7 @@ export function addVolumesCommand(program: Command, context: CliContext): void {
       );
     });
   addTargetOptions(volumes.command('set').description('Change the settings of a volume.'))
-    .argument('<NAME>')
+    .argument('<NAME>', 'a volume, or with only --group a pattern')
     .addOption(foreignKeysOption())
     .addOption(concurrentOption())
     .addOption(maxSizeOption())
@@ -85,42 +86,48 @@ export function addVolumesCommand(program: Command, context: CliContext): void {
       'change when a clone with an expiry is dropped, counted from now',
     )
     .option(
-      '--group <NAME|none>',
+      '--group <ORG/GROUP|none>',
       "put it into a group of Turso's platform API; leaving a group revokes its bound tokens",
     )
     .option('--json', 'print JSON')
-    .action(async (name: string, flags: SettingsFlags, command: Command) => {
+    .action(async (wanted: string, flags: SettingsFlags, command: Command) => {
       const change = {
         foreignKeys: isOn(flags.foreignKeys),
         concurrentTransactions: isOn(flags.concurrentTransactions),
         maxBytes: maxBytesOf(flags),
       };
       const { expiresIn, group } = flags;
-      const lines = changeTexts(change);
-      if (lines.length === 0 && (expiresIn ?? group) === undefined)
+      const changes = changeTexts(change);
+      if (changes.length === 0 && (expiresIn ?? group) === undefined)
         command.error(
           'error: specify --foreign-keys, --concurrent-transactions, --max-size, --group or --expires-in',
         );
-      checkVolume(name);
+      if (!isPattern(wanted) || changes.length > 0 || expiresIn !== undefined) checkVolume(wanted);
       const target = await locate(targetOf(flags, context));
       const client = new TimelinesClient(target);
-      const body = { group: group === 'none' ? null : (group ?? null) };
-      const assigned =
-        group === undefined
-          ? null
-          : await new AdminClient(target).call('PUT /-/volumes/NAME/group', { names: [name], body });
-      const expiry = expiresIn === undefined ? null : await client.changeExpiry(name, lifetimeMs(expiresIn));
-      const settings = await (lines.length === 0
-        ? client.settings(name)
-        : client.changeSettings(name, change));
-      if (expiry !== null) lines.push(expiryText(expiry.expiresAtMicros));
-      if (assigned !== null) lines.push(body.group === null ? 'is in no group' : `is in the group ${group}`);
-      if (assigned?.areTokensRevoked === true) lines.push('needs new bound tokens');
-      context.stdout.write(
-        flags.json === true
-          ? `${JSON.stringify({ ...settings, ...expiry, ...assigned })}\n`
-          : lines.map((line) => `Volume ${name} ${line}.\n`).join(''),
-      );
+      const [, organization, groupName] = /^(?:(.*)\/)?(.*)$/s.exec(group ?? '') ?? [];
+      const body = { organization, group: groupName === 'none' ? null : (groupName ?? null) };
+      for (const name of await selectVolumes(target, [wanted])) {
+        const lines = [...changes];
+        const assigned =
+          group === undefined
+            ? null
+            : await new AdminClient(target).call('PUT /-/volumes/NAME/group', { names: [name], body });
+        const expiry =
+          expiresIn === undefined ? null : await client.changeExpiry(name, lifetimeMs(expiresIn));
+        const settings = await (lines.length === 0
+          ? client.settings(name)
+          : client.changeSettings(name, change));
+        if (expiry !== null) lines.push(expiryText(expiry.expiresAtMicros));
+        if (assigned !== null)
+          lines.push(body.group === null ? 'is in no group' : `is in the group ${group}`);
+        if (assigned?.areTokensRevoked === true) lines.push('needs new bound tokens');
+        context.stdout.write(
+          flags.json === true
+            ? `${JSON.stringify({ ...settings, ...expiry, ...assigned })}\n`
+            : lines.map((line) => `Volume ${name} ${line}.\n`).join(''),
+        );
+      }
     });
 }
 

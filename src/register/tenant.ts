@@ -25,7 +25,7 @@ export interface Tenant extends Restrictions {
     /** Present if other regions know the identity, so that one of them may have a higher generation. */
     readonly isGlobal?: true;
   } | null;
-  /** These come from Turso's platform API, and need level 12. A volume without an organization is part of every one. */
+  /** These come from Turso's platform API, and need level 12. */
   readonly organization?: string | undefined;
   readonly group?: string | undefined;
 }
@@ -51,10 +51,6 @@ export function tenantOf(named: { readonly volume: VolumeId; readonly tenant?: T
 /** Returns true if a client may reach the name's volume. `tenant` is absent unless its token is bound. */
 export function isOfTenant(named: Parameters<typeof tenantOf>[0] | null, tenant?: VolumeId): boolean {
   return tenant === undefined || (named !== null && tenantOf(named).id === tenant);
-}
-
-export function isInOrganization(tenant: Pick<Tenant, 'organization'>, organization: string): boolean {
-  return (tenant.organization ?? organization) === organization;
 }
 
 /** Ends the tenant's bound tokens. Returns null if it has none. */

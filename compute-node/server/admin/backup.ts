@@ -13,9 +13,9 @@ import { nodeTimers } from '../../../src/adapters/timers.ts';
 import { within } from '../../../src/adapters/within.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { MAX_WINDOW_MS } from '../../../src/base/limits.ts';
-import { MAX_BLOCK_REASON_CHARS, MAX_ORGANIZATION_CHARS } from '../../../src/register/tenant.ts';
-import { checkVolumeName } from '../../cluster/io/directory.ts';
+import { MAX_BLOCK_REASON_CHARS } from '../../../src/register/tenant.ts';
 import { parsePointInTime } from '../../../src/timeline/point-in-time.ts';
+import { checkVolumeName } from '../../cluster/io/directory.ts';
 import { readAhead } from '../../features/backup/archive/read-ahead.ts';
 import { type BackupSummary, listEntryOf } from '../../features/backup/archive/summary.ts';
 import type { RestoreSelection } from '../../features/backup/restore/choose.ts';
@@ -25,14 +25,14 @@ import { type BackupStatus, statusOfOpen, type VolumeBackupStatus } from '../../
 import type { ComputeNode } from '../../node.ts';
 import type { Timeline } from '../../timelines/history.ts';
 import type { CatalogEntry } from '../../volumes/catalog.ts';
-import { count, flag, groupName, maxSize, parseBody, text } from './body.ts';
+import type { JsonObject } from '../hrana/json-read.ts';
+import { installRestored, type RestoredVolume, readNameState } from '../loading/install.ts';
+import { refuseUnlessEmpty } from '../loading/load-volume.ts';
+import { withUpload } from '../loading/upload.ts';
+import { count, flag, groupName, maxSize, organizationName, parseBody, text } from './body.ts';
 import { closingOf, reportProgress } from './files.ts';
 import { bad } from './http.ts';
 import { type RouteContext, route, Streamed } from './route.ts';
-import { installRestored, type RestoredVolume, readNameState } from '../loading/install.ts';
-import { withUpload } from '../loading/upload.ts';
-import { refuseUnlessEmpty } from '../loading/load-volume.ts';
-import type { JsonObject } from '../hrana/json-read.ts';
 
 const REQUEST_TIMEOUT_MS = 1_500;
 /** A survey is a series of small requests. The S3 client has 50 sockets, and uploads need some of them. */
@@ -73,7 +73,7 @@ const RESTORED = v.object({
         blockWrites: flag,
         blockReason: v.nullable(v.pipe(text, v.maxLength(MAX_BLOCK_REASON_CHARS))),
         deleteProtection: flag,
-        organization: v.optional(v.pipe(text, v.maxLength(MAX_ORGANIZATION_CHARS))),
+        organization: v.optional(organizationName),
         group: v.optional(groupName),
       }),
     ),

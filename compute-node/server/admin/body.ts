@@ -5,6 +5,7 @@
 import * as v from 'valibot';
 import { KIB, VOLUME_NAME_PATTERN } from '../../../src/base/limits.ts';
 import { refuseUnknown } from '../../../src/base/unknown-names.ts';
+import { MAX_ORGANIZATION_CHARS } from '../../../src/register/tenant.ts';
 import type { JsonObject } from '../hrana/json-read.ts';
 import { bad } from './http.ts';
 
@@ -18,6 +19,11 @@ export const text: v.GenericSchema<string> = v.pipe(
 export const groupName: v.GenericSchema<string> = v.pipe(
   text,
   v.regex(VOLUME_NAME_PATTERN, 'must have 1 to 63 lower-case letters, digits and hyphens'),
+);
+
+export const organizationName: v.GenericSchema<string> = v.pipe(
+  text,
+  v.maxLength(MAX_ORGANIZATION_CHARS, `must have at most ${MAX_ORGANIZATION_CHARS} characters`),
 );
 
 /** A list of strings that is empty if it is absent or null. */

@@ -5,7 +5,7 @@ import { EVERY_VOLUME, ROLES } from '../../../src/access/roles.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { boundClaimsOf, claimsOf } from '../access/claims.ts';
 import type { TokenIssuer } from '../access/token-issuer.ts';
-import { groupName, offByDefault, oneOf, text } from './body.ts';
+import { groupName, offByDefault, oneOf, organizationName, text } from './body.ts';
 import { type Identity, route } from './route.ts';
 
 const MAX_LIFETIME_MS = 100 * 366 * 86_400_000;
@@ -52,11 +52,11 @@ export const TOKEN_ROUTES = {
   'PUT /-/volumes/NAME/group': route({
     what: 'puts the volume into a [group](turso-api.md#groups)',
     need: { volume: 'admin' },
-    body: v.object({ group: v.nullable(groupName) }),
-    handle: async ({ node, name, body: { group } }) => ({
+    body: v.object({ group: v.nullable(groupName), organization: v.optional(organizationName) }),
+    handle: async ({ node, name, body: { group, organization } }) => ({
       name,
       group,
-      areTokensRevoked: await node.tokens.groups.assign(name, group),
+      areTokensRevoked: await node.tokens.groups.assign(name, group, organization),
     }),
   }),
   'DELETE /-/volumes/NAME/tokens': route({

@@ -5,23 +5,17 @@
  */
 import type { GenericSchema, InferOutput } from 'valibot';
 import type { BoundRole, Group } from '../../../src/access/binding.ts';
-import { TidemarkError } from '../../../src/base/errors.ts';
+import { badRequest, TidemarkError } from '../../../src/base/errors.ts';
 import type { VolumeId } from '../../../src/log/lsn.ts';
-import {
-  isInOrganization,
-  NO_RESTRICTIONS,
-  type Restrictions,
-  type Tenant,
-} from '../../../src/register/tenant.ts';
+import { NO_RESTRICTIONS, type Restrictions, type Tenant } from '../../../src/register/tenant.ts';
 import { lookUpAgain } from '../../timelines/same-tenant.ts';
+import { hideOwnVolume } from '../../volumes/own-names.ts';
 import { groupClaimsOf } from '../access/claims.ts';
 import { mayRead } from '../access/require.ts';
 import { parseBody } from '../admin/body.ts';
 import { bad, readJson } from '../admin/http.ts';
-import { hideOwnVolume } from '../../volumes/own-names.ts';
 import { type RouteContext, type RouteDeclaration, route } from '../admin/route.ts';
 import { issuerOf } from '../admin/tokens.ts';
-import { seedFromBackup } from './seed.ts';
 import { hasBody } from '../transport/http-reply.ts';
 import { callAdmin } from './admin-call.ts';
 import {
@@ -33,6 +27,7 @@ import {
   TOKEN_QUERY,
   USAGE_QUERY,
 } from './requests.ts';
+import { seedFromBackup } from './seed.ts';
 
 export const TURSO_ROUTES: Readonly<Record<string, RouteDeclaration>> = {
   'POST databases': route({
@@ -61,10 +56,11 @@ export const TURSO_ROUTES: Readonly<Record<string, RouteDeclaration>> = {
     need: { anyToken: true },
     handle: async (context) => {
       const { group } = parseQuery(GROUP_FILTER, context);
-      if (group !== undefined) context.node.directory.level.requireNewFormats('a group');
+      const { level } = context.node.directory;
+      if (group !== undefined) level.requireNewFormats('a group');
       const databases = (await context.node.volumeList.all())
         .filter(({ name, purpose }) => purpose === 'user' && mayRead(context.client, name))
-        .filter((volume) => isInOrganization(volume, context.part))
+        .filter((volume) => !level.hasNewFormats || volume.organization === context.part)
         .filter((volume) => group === undefined || volume.group === group)
         .map((volume) => databaseOf(context, volume.name, volume.tenantId, volume));
       return { databases };
@@ -82,7 +78,7 @@ export const TURSO_ROUTES: Readonly<Record<string, RouteDeclaration>> = {
   'DELETE databases/NAME': route({
     what: 'drops the volume, even if it is in use',
     need: { volume: 'admin' },
-    precondition: requireDatabase,
+    precondition: (context) => requireDatabase(context, { isDeleting: true }),
     forward: 'primary',
     handle: async (context) => {
       parseQuery(NO_QUERY, context);
@@ -207,11 +203,21 @@ function parseQuery<Schema extends GenericSchema>(
   return parseBody(schema, Object.fromEntries(search));
 }
 
-/** Rejects with VOLUME_NOT_FOUND if the volume is one of Tidemark's own, or another organization's. */
-async function requireDatabase(context: Pick<RouteContext, 'node' | 'name' | 'part'>): Promise<void> {
+/**
+ * Rejects with VOLUME_NOT_FOUND if the volume is one of Tidemark's own, or another organization's. One that is in no
+ * organization can be used by its name, but not deleted. Before level 12, no volume can have one.
+ */
+async function requireDatabase(
+  context: Pick<RouteContext, 'node' | 'name' | 'part'>,
+  { isDeleting = false } = {},
+): Promise<void> {
   const { node, name, part: organization } = context;
   const [tenant] = await Promise.all([node.directory.tenants.read(name), hideOwnVolume(context)]);
-  if (isInOrganization(tenant ?? {}, organization)) return;
+  if (isDeleting && tenant != null && tenant.organization === undefined && node.directory.level.hasNewFormats)
+    throw badRequest(`volume '${name}' is in no organization, so this API does not delete it`, {
+      nextStep: `Run \`tidemark drop ${name}\`, or first \`tidemark volumes set ${name} --group ${organization}/default\`.`,
+    });
+  if ((tenant?.organization ?? organization) === organization) return;
   throw new TidemarkError('VOLUME_NOT_FOUND', `organization '${organization}' has no database '${name}'`, {
     nextStep: 'Use the organization with which the database was created.',
   });

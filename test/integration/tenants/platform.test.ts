@@ -2,18 +2,20 @@
  * Tests Turso's platform API with its unchanged client, on two compute nodes. The last test is a whole application, and
  * TIDEMARK_TEST_CUSTOMERS sets its size.
  */
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { execFile } from 'node:child_process';
 import { generateKeyPairSync } from 'node:crypto';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { promisify } from 'node:util';
 import { type Client, createClient } from '@libsql/client';
 import { createClient as createPlatform } from '@tursodatabase/api';
 import { decodeJwt, SignJWT } from 'jose';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { inParallel } from '../../../bench/many-volumes.ts';
 import { resolveLocalhostNames } from '../../support/network/localhost-names.ts';
-import { RealCluster } from '../../support/processes/real-cluster.ts';
+import { MAIN, RealCluster } from '../../support/processes/real-cluster.ts';
 
 const CUSTOMERS = Number(process.env.TIDEMARK_TEST_CUSTOMERS ?? 60);
 const ADMINISTRATOR = 'the-administrator';
@@ -167,8 +169,31 @@ it('keeps lists to their group and organization, through resets and deployments'
   for (const call of ['get', 'delete', 'createToken', 'rotateTokens', 'usage'] as const)
     await expect(databases[call]('foreign'), call).rejects.toMatchObject({ status: 404 });
   expect((await databases.get('loose')).group).toBe('');
-  await admin('PUT', 'volumes/loose/group', { group: 'production' });
+  await admin('PUT', 'volumes/loose/group', { organization: 'any', group: 'production' });
   expect(await namesIn('production')).toEqual(['live', 'loose']);
+});
+
+it('cleans up an organization without the volumes that are in none, until they are put into it', async () => {
+  const { databases } = platform(1, ADMINISTRATOR, 'trials');
+  const listed = async () => (await databases.list()).map(({ name }) => name);
+  await databases.create('trial-1', { seed: { ...seed, name: 'main' } });
+  for (const name of ['old-1', 'old-2']) await admin('POST', 'volumes', { name });
+  expect(await listed()).toEqual(['trial-1']);
+  await expect(databases.delete('old-1')).rejects.toMatchObject({
+    status: 400,
+    message: expect.stringContaining('tidemark volumes set old-1 --group trials/default'),
+  });
+  await expect(databases.createToken('old-1')).resolves.toHaveProperty('jwt');
+
+  const set = [MAIN, 'volumes', 'set', 'old-*', '--url', cluster.url(), '--auth-token', ADMINISTRATOR];
+  const run = (...flags: string[]) => promisify(execFile)(process.execPath, [...set, ...flags]);
+  await expect(run('--group', 'default')).rejects.toThrow('is in no organization');
+  await expect(run('--foreign-keys', 'off')).rejects.toThrow(/name/);
+  await run('--group', 'trials/default');
+  expect(await listed()).toEqual(['old-1', 'old-2', 'trial-1']);
+  for (const name of await listed()) await databases.delete(name);
+  expect(await listed()).toEqual([]);
+  expect(await query(hostOf('main'), ADMINISTRATOR, 'SELECT 1')).toEqual([1]);
 });
 
 it("opens a group's present and future volumes with its token, until that is revoked", async () => {

@@ -47,7 +47,7 @@ async function run(volume: string, token = ADMIN, sql = 'SELECT body FROM note')
 
 const write = (volume: string, body: string) => run(volume, ADMIN, `INSERT INTO note VALUES ('${body}')`);
 const clone = (name: string, fields = {}) => call('POST', 'clones', { source: 'template', name, ...fields });
-const drop = (name: string) => call('DELETE', `${DATABASES}/${name}`);
+const drop = (name: string) => call('DELETE', `volumes/${name}?force=true`);
 const issue = async (name: string) => (await call('POST', `volumes/${name}/tokens`, { role: 'write' })).token;
 const backUp = (name: string) => until(async () => (await call('POST', `volumes/${name}/backup`)).isCurrent);
 const describeVolume = async (name: string) => ({
@@ -115,7 +115,7 @@ beforeAll(async () => {
   await run('t-large', ADMIN, 'CREATE TABLE large AS SELECT randomblob(9000000)');
   for (const name of ['t-gone', 't-reused']) await drop(name);
   await clone('t-reused');
-  await call('PUT', 'volumes/t-reset/group', { group: 'production' });
+  await call('PUT', 'volumes/t-reset/group', { organization: 'any', group: 'production' });
   for (const name of LIVING) tokens[name] = await issue(name);
   await clone('t-reset', { reset: true });
   for (const name of ['t-acme', 't-empty'])

@@ -9,11 +9,10 @@
  */
 import { hash } from 'node:crypto';
 import type { Binding, Group, GroupBinding } from '../../../../src/access/binding.ts';
-import { isTidemarkError, TidemarkError } from '../../../../src/base/errors.ts';
+import { badRequest, isTidemarkError, TidemarkError } from '../../../../src/base/errors.ts';
 import { CLOCK_RATE_ERROR } from '../../../../src/base/limits.ts';
 import { decodeSecret, encodeSecret } from '../../../../src/register/codec.ts';
 import {
-  isInOrganization,
   TENANT_TERM_MS,
   type Tenant,
   TOKEN_IDENTITY_CHARS,
@@ -36,15 +35,20 @@ export class Groups {
   }
 
   /** Returns true if the volume has left another group. Rejects with VOLUME_NOT_FOUND, WRONG_MODE or NOT_UPGRADED. */
-  async assign(name: string, group: string | null): Promise<boolean> {
+  async assign(name: string, group: string | null, newOrganization?: string): Promise<boolean> {
     const { directory, timers } = this.#context;
     directory.level.requireNewFormats('a group');
     let hasLeft = false;
     await changeSharedTenant(directory, name, 'change its group', (tenant) => {
-      if ((tenant.group ?? null) === group) return null;
+      const organization = newOrganization ?? tenant.organization;
+      if (group !== null && organization === undefined)
+        throw badRequest(`volume '${name}' is in no organization`, {
+          nextStep: `Name one: \`tidemark volumes set ${name} --group ORG/${group}\`, or the field "organization".`,
+        });
+      if ((tenant.group ?? null) === group && tenant.organization === organization) return null;
       const revoked = tenant.group === undefined ? null : withNextGeneration(tenant);
       hasLeft ||= revoked !== null;
-      return { ...(revoked ?? tenant), group: group ?? undefined };
+      return { ...(revoked ?? tenant), organization, group: group ?? undefined };
     });
     if (hasLeft) await pause(timers, REVOCATION_MS);
     return hasLeft;
@@ -116,7 +120,7 @@ export class Groups {
 }
 
 function isMember(tenant: Tenant | null | undefined, { organization, group }: Group): tenant is Tenant {
-  return tenant?.group === group && isInOrganization(tenant, organization);
+  return tenant?.group === group && tenant.organization === organization;
 }
 
 /** The two names together can be longer than a register's key. */

@@ -1,7 +1,7 @@
 /** A group's token is exchanged only for bindings of its members, and no binding outlasts its reason. */
 import { afterEach, expect, it, vi } from 'vitest';
-import { Groups } from '../../../../../compute-node/features/tenants/tokens/groups.ts';
 import { NO_REGIONS } from '../../../../../compute-node/features/global/link/context.ts';
+import { Groups } from '../../../../../compute-node/features/tenants/tokens/groups.ts';
 import { closeRegions, common } from '../../../../support/features/memory-regions.ts';
 import { outcomeOf, twoNodes } from '../../../../support/features/token-cases/rig.ts';
 
@@ -43,8 +43,20 @@ it('ends the token and its bindings with a revocation, and nothing outside the g
 it('ends the bindings of a volume that leaves its group, but not of one that gets its first', async () => {
   const { tokens, groups, verdict } = await start();
   const other = await tokens.bind('main');
-  for (const name of ['trial', 'main']) await groups.assign(name, 'production');
+  for (const name of ['trial', 'main']) await groups.assign(name, 'production', 'shop');
   expect([await verdict(), await outcomeOf(() => tokens.confirm(other))]).toEqual(['UNAUTHORIZED', 'ok']);
+});
+
+it('puts no volume into a group without an organization', async () => {
+  const { groups, token } = await start();
+  expect(await outcomeOf(() => groups.assign('main', 'staging'))).toBe('BAD_REQUEST');
+  expect(await groups.exchange(token, 'main')).toBe(null);
+});
+
+it('ends the bindings of a volume that moves to the same group of another organization', async () => {
+  const { groups, token, verdict } = await start();
+  await groups.assign('trial', 'staging', 'other');
+  expect([await verdict(), await groups.exchange(token, 'trial')]).toEqual(['UNAUTHORIZED', null]);
 });
 
 it('stores no group while the previous release may read it', async () => {
