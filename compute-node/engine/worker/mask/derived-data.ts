@@ -11,9 +11,8 @@ const SAMPLE_TABLES =
 /** An R-tree node has a header that ends with its number of cells, and each cell has a rowid and the coordinates. */
 const NODE = { headerBytes: 4, countAt: 2, rowidBytes: 8, coordinateBytes: 4 } as const;
 
-/** Returns warnings about what it had to remove. */
-export function scrubDerivedData(db: PlainDatabase): readonly string[] {
-  const warnings: string[] = [];
+/** Throws BAD_REQUEST for a full-text index that it cannot rebuild. */
+export function scrubDerivedData(db: PlainDatabase): void {
   for (const [table] of db.query(SAMPLE_TABLES)) db.execute(`DELETE FROM ${table}`);
   for (const [name, sql] of db.query(VIRTUAL_TABLES).map((row) => row.map(String) as [string, string])) {
     const { module, options, shadowSuffixes } = virtualTableOf(sql);
@@ -21,11 +20,15 @@ export function scrubDerivedData(db: PlainDatabase): readonly string[] {
     if (module !== 'fts5') continue;
     // An index keeps the words of changed rows until it merges its segments, and for ever if no trigger updates it.
     const isContentless = options.content === '';
+    if (isContentless && db.query(`SELECT 1 FROM ${quoted(`${name}_idx`)} LIMIT 1`).length > 0)
+      throw badRequest(
+        `the full-text index ${name} may have original words, and no content to rebuild it from`,
+        {
+          nextStep: `End the mask with INSERT INTO ${quoted(name)}(${quoted(name)}) VALUES ('delete-all'), and fill the index in the masked volume.`,
+        },
+      );
     runCommand(db, name, isContentless ? 'delete-all' : 'rebuild');
-    if (isContentless)
-      warnings.push(`the full-text index ${name} was emptied, because it has no content to rebuild it from`);
   }
-  return warnings;
 }
 
 function runCommand(db: PlainDatabase, index: string, command: string): void {

@@ -125,8 +125,8 @@ class Masking {
       const trace = this.#connected(file, (db) => this.#runMask(db));
       // The second connection has none of the mask's settings and temporary objects.
       const warnings = this.#connected(file, (db) => {
-        const notes = rebuildVectorIndexes(db);
-        const warnings = [...notes, ...scrubDerivedData(db)];
+        const warnings = rebuildVectorIndexes(db);
+        scrubDerivedData(db);
         db.functions.retrying(() => {
           this.#vfs.expectPlain(target);
           db.execute(`ATTACH 'file:unmasked' AS ${UNMASKED}`);

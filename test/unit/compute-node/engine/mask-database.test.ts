@@ -39,15 +39,27 @@ it('removes old words from full-text indexes of every kind', async () => {
      CREATE VIRTUAL TABLE pages USING fts5(body, content=pages_content, content_rowid=id);
      CREATE VIRTUAL TABLE "o wn" USING fts5(body, prefix=5); CREATE VIRTUAL TABLE bare USING fts5(body, content='');
      INSERT INTO pages(pages) VALUES ('rebuild'); INSERT INTO "o wn" VALUES ('wombat'); INSERT INTO bare VALUES ('numbat')`,
-    `UPDATE pages_content SET body = 'hidden'; UPDATE "o wn" SET body = 'hidden'`,
+    `UPDATE pages_content SET body = 'hidden'; UPDATE "o wn" SET body = 'hidden'; INSERT INTO bare(bare) VALUES ('delete-all')`,
   );
   for (const word of ['quokka', 'womba', 'numbat'])
     expect([word, copy.bytes.includes(word), copy.plainBytes.includes(word)]).toEqual([word, false, true]);
   expect(copy.rows(`SELECT rowid FROM pages('hidden') UNION ALL SELECT rowid FROM "o wn"('hidden')`)).toEqual(
     [[5], [1]],
   );
-  expect(copy.warnings).toEqual([expect.stringContaining('index bare was emptied')]);
+  expect(copy.warnings).toEqual([]);
 });
+
+it.each(['', ', columnsize=0', ', contentless_delete=1'])(
+  'empties no contentless index that the mask leaves filled (%#)',
+  async (option) => {
+    const schema = `CREATE VIRTUAL TABLE bare USING fts5(body, content=''${option});
+      INSERT INTO bare(rowid, body) VALUES (1, 'numbat')`;
+    await expect(mask(schema, 'SELECT 1')).rejects.toThrow(/^BAD_REQUEST: .*index bare may have original/);
+    expect(
+      (await mask(schema, "INSERT INTO bare(bare) VALUES ('delete-all')")).bytes.includes('numbat'),
+    ).toBe(false);
+  },
+);
 
 it('removes samples of index keys, and the remains of cells in R-trees', async () => {
   const coordinate = Buffer.alloc(4);

@@ -84,10 +84,17 @@ function generate(random: SeededRandom, at: number) {
   );
   const earlier = `INSERT INTO $_copy SELECT ${copy.replace('#', 'v')} FROM $ WHERE id = 1;`;
   const copying = random.pick([earlier, earlier, shape.startsWith('TABLE') ? triggers.join('') : '']);
+  const place = random.pick(PLACES);
+  const emptying = place.includes("content=''") ? "INSERT INTO $_copy($_copy) VALUES ('delete-all');" : '';
   const schema = `CREATE TABLE $_owner(id INTEGER PRIMARY KEY, c); INSERT INTO $_owner(id) VALUES (1), (2), (3);
-    CREATE ${shape}; CREATE ${random.pick(PLACES)}; INSERT INTO $(id, v, note) VALUES ${rows}; ${copying}`;
+    CREATE ${shape}; CREATE ${place}; INSERT INTO $(id, v, note) VALUES ${rows}; ${copying}`;
   const named = (sql: string) => sql.replaceAll('$', `t${at}`);
-  return { name: named('$'), schema: named(schema), sql: named(`${removal};`), secret: secretOf(1) };
+  return {
+    name: named('$'),
+    schema: named(schema),
+    sql: named(`${removal};${emptying}`),
+    secret: secretOf(1),
+  };
 }
 
 const SEEDS = Array.from({ length: Number(process.env.MASK_SEEDS ?? 8) }, (_, at) => at + 1);
