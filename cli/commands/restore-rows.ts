@@ -1,17 +1,18 @@
 /** `tidemark restore-rows` restores selected rows from a point in time and leaves the rest unchanged. */
 import type { Command } from 'commander';
-import { splitPointInTime } from '../../src/timeline/point-in-time.ts';
 import { DifferencesClient } from '../../client/remote/differences.ts';
 import { checkVolume } from '../../client/remote/target.ts';
-import type { CliContext } from '../terminal/context.ts';
+import { splitPointInTime } from '../../src/timeline/point-in-time.ts';
 import { restoreText } from '../reports/differences-report.ts';
+import type { CliContext } from '../terminal/context.ts';
 import { EXIT_FAILURE } from '../terminal/exit.ts';
+import { printableJson } from '../terminal/width.ts';
 import { addDeclarationOptions, type DeclarationFlags } from './declaration-options.ts';
 import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
-import { printableJson } from '../terminal/width.ts';
 
 interface RestoreFlags extends TargetFlags, DeclarationFlags {
   readonly overwrite?: boolean;
+  readonly asIs?: boolean;
   readonly dryRun?: boolean;
   readonly json?: boolean;
 }
@@ -29,6 +30,7 @@ export function addRestoreRowsCommand(program: Command, context: CliContext): vo
     );
   addDeclarationOptions(command)
     .option('--overwrite', 'also restore rows that now have different values')
+    .option('--as-is', 'declare that the rows need no conversion, although a migration has not seen them')
     .option('--dry-run', 'show what would change without applying it')
     .option('--json', 'print JSON')
     .action(async (from: string, select: string, flags: RestoreFlags) => {
@@ -40,6 +42,7 @@ export function addRestoreRowsCommand(program: Command, context: CliContext): vo
         select,
         overwrite: flags.overwrite === true,
         dryRun: isDryRun,
+        ...(flags.asIs === true && { asIs: true }),
         renames: flags.rename,
         drops: flags.drop,
       });

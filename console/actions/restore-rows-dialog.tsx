@@ -18,15 +18,16 @@ export function RestoreRowsDialog({
   count,
 }: Extract<Action, { readonly kind: 'restore-rows' }>) {
   const [overwrite, setOverwrite] = useState(false);
+  const [asIs, setAsIs] = useState(false);
   const declared = useDeclarations();
   return (
     <ActionDialog
       title={`Restore ${rowsText(count)}`}
       verb="Restore"
-      command={`tidemark restore-rows ${from} ${quoted(select)}${overwrite ? ' --overwrite' : ''}${declared.flags}`}
+      command={`tidemark restore-rows ${from} ${quoted(select)}${overwrite ? ' --overwrite' : ''}${asIs ? ' --as-is' : ''}${declared.flags}`}
       onClose={closeAction}
       act={async () => {
-        const outcome = await admin.restoreRows({ from, select, overwrite, ...declared.body });
+        const outcome = await admin.restoreRows({ from, select, overwrite, asIs, ...declared.body });
         const tables = outcome.tables ?? [outcome];
         if (!outcome.applied) throw refusalOf(outcome);
         const written = tables.filter((one) => one.inserted + one.overwritten > 0);
@@ -42,6 +43,11 @@ export function RestoreRowsDialog({
       <Check label="Overwrite rows that now have the same keys" value={overwrite} onChange={setOverwrite} />
       <details class="options">
         <summary>Options</summary>
+        <Check
+          label="The rows need no conversion, although a migration has not seen them (--as-is)"
+          value={asIs}
+          onChange={setAsIs}
+        />
         <Declarations of={declared} />
       </details>
     </ActionDialog>

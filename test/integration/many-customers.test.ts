@@ -89,7 +89,9 @@ it("keeps a name's history through several online migrations, and for no success
   expect(await output('diff', `shop@${first}`, `shop@${second}`)).toContain('by_body');
   await admin('POST', 'clones', { source: `shop@${second}`, name: 'then' });
   expect(await sql('then', IDS)).toBe('1 3');
-  await output('restore-rows', `shop@${first}`, 'SELECT * FROM note WHERE id = 2');
+  const restore = ['restore-rows', `shop@${first}`, 'SELECT * FROM note WHERE id = 2'];
+  expect(await tidemark(...restore)).toEqual({ code: 1, text: expect.stringContaining('--as-is') });
+  await output(...restore, '--as-is');
   expect(await sql('shop', IDS)).toBe('2 3');
   expect(await admin('POST', 'volumes/shop/backtrack', { to: 'first' })).toContain('before the switch');
   expect(await admin('POST', 'volumes/shop/snapshots', { name: 'first' })).toContain('SNAPSHOT_EXISTS');

@@ -26,7 +26,7 @@ export interface PresentTable {
   readonly names: ReadonlyMap<string, string>;
 }
 
-/** Finds a table of the past in the present, or returns null if it is gone (identity/follow-table.ts). */
+/** Finds a table of the past in the present, or returns null if it is gone (migration/follow-table.ts). */
 export type TableFollower = (
   table: TableShape,
   past: ComparedPoint,

@@ -9,7 +9,6 @@ import { splitPointInTime } from '../../../src/timeline/point-in-time.ts';
 import { changesetOf } from '../../features/diff/changeset.ts';
 import type { Differences, DiffOptions } from '../../features/diff/differences.ts';
 import { firstRows, type RestOfTable } from '../../features/diff/first-rows.ts';
-import { tableFollower } from '../../features/diff/identity/follow-table.ts';
 import { findOldNames } from '../../features/diff/identity/renames.ts';
 import {
   type DiffEventJson,
@@ -22,6 +21,7 @@ import {
 import { merge } from '../../features/diff/merge/merge.ts';
 import type { MergeOutcome } from '../../features/diff/merge/outcome.ts';
 import { undo } from '../../features/diff/merge/undo.ts';
+import { tableFollower } from '../../features/diff/migration/follow-table.ts';
 import type { RestoreOutcome, TableOutcome } from '../../features/diff/restore-rows.ts';
 import { mayRead } from '../access/require.ts';
 import { count, offByDefault, oneOf, text, texts } from './body.ts';
@@ -29,11 +29,10 @@ import { jsonLines, type RouteContext, route, Streamed } from './route.ts';
 
 const CHANGESET_TYPE = 'application/vnd.sqlite3.changeset';
 const HIDDEN_VOLUME = '(another volume)';
-const DECLARATIONS = { renames: texts, drops: texts };
+const DECLARATIONS = { asIs: offByDefault, renames: texts, drops: texts };
 const MERGE_OPTIONS = {
   policy: v.nullish(oneOf(['abort', 'ours', 'theirs']), 'abort'),
   dryRun: offByDefault,
-  asIs: offByDefault,
   ...DECLARATIONS,
 };
 

@@ -31,7 +31,7 @@ export const MERGE_MUTANTS: readonly Mutant[] = [
     'restore-defaults-replaced-column',
     'A row restore asks if a new column may have replaced a dropped one.',
     ['restore-rows', 'may have a new name'],
-    ['identity/follow-table.ts', '[...fates, ...added]', 'fates'],
+    ['migration/follow-table.ts', '[...fates, ...added]', 'fates'],
   ),
   tested(
     'restore-checks-first-table',

@@ -1,5 +1,7 @@
 /** Merges, diffs and restore-rows through real SQL threads, over volumes in memory. */
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
+import type { ConflictPolicy, Engine } from '../../../../../compute-node/engine/api.ts';
+import { decodeExactText, encodeExactText } from '../../../../../compute-node/engine/exact-text.ts';
 import { type DiffEvent, diff, type Projections } from '../../../../../compute-node/features/diff/diff.ts';
 import type { Differences } from '../../../../../compute-node/features/diff/differences.ts';
 import {
@@ -8,18 +10,16 @@ import {
   runQueries,
 } from '../../../../../compute-node/features/diff/engine-side.ts';
 import { diffEventToJson } from '../../../../../compute-node/features/diff/json.ts';
-import { tableFollower } from '../../../../../compute-node/features/diff/identity/follow-table.ts';
 import type { readMergeHistory } from '../../../../../compute-node/features/diff/merge/history.ts';
 import { merge } from '../../../../../compute-node/features/diff/merge/merge.ts';
 import type { MergeOutcome } from '../../../../../compute-node/features/diff/merge/outcome.ts';
+import { tableFollower } from '../../../../../compute-node/features/diff/migration/follow-table.ts';
 import { restoreRows } from '../../../../../compute-node/features/diff/restore-rows.ts';
 import type { Row } from '../../../../../compute-node/features/diff/side.ts';
-import type { ConflictPolicy, Engine } from '../../../../../compute-node/engine/api.ts';
-import { openEngine } from '../../../../support/engine/open-engine.ts';
-import { decodeExactText, encodeExactText } from '../../../../../compute-node/engine/exact-text.ts';
 import { testLimits } from '../../../../support/engine/core-harness.ts';
 import { engineWorkerUrl } from '../../../../support/engine/engine-worker.ts';
 import { MemoryVolume } from '../../../../support/engine/memory-volume.ts';
+import { openEngine } from '../../../../support/engine/open-engine.ts';
 
 const NAMES = ['base', 'ours', 'theirs'] as const;
 const ALL_PAGES = new Set(Array.from({ length: 60 }, (_, i) => i + 1));

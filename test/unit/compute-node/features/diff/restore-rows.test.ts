@@ -1,15 +1,15 @@
 /** A row restore never restores more than was requested, replaces other rows, or alters values. */
 import { describe, expect, test } from 'vitest';
+import { type EngineConnection, SqlFailure } from '../../../../../compute-node/engine/api.ts';
 import type { Differences } from '../../../../../compute-node/features/diff/differences.ts';
 import type { Declarations } from '../../../../../compute-node/features/diff/identity/declarations.ts';
-import { tableFollower } from '../../../../../compute-node/features/diff/identity/follow-table.ts';
+import { tableFollower } from '../../../../../compute-node/features/diff/migration/follow-table.ts';
 import {
   type RestoreOutcome,
   type RestoreRequest,
   restoreRows,
 } from '../../../../../compute-node/features/diff/restore-rows.ts';
 import type { DiffSide, Row } from '../../../../../compute-node/features/diff/side.ts';
-import { type EngineConnection, SqlFailure } from '../../../../../compute-node/engine/api.ts';
 import { NO_LSN } from '../../../../../src/log/lsn.ts';
 import { PlainDatabase, type Snapshot } from '../../../../support/features/diff-database.ts';
 import { historyOf } from '../../../../support/features/schema-history.ts';
@@ -54,7 +54,7 @@ async function restored(
   before: string,
   after: string | readonly string[],
   select: string,
-  options: Partial<RestoreRequest & Declarations> = {},
+  options: Partial<RestoreRequest & Declarations & { asIs: boolean }> = {},
 ): Promise<{ readonly outcome: RestoreOutcome; readonly rows: readonly Row[] }> {
   const database = await PlainDatabase.open();
   try {
@@ -271,6 +271,19 @@ describe('a restore across a schema change', () => {
       250n,
     ]);
     expect((await across('t', scripts, { drops: ['t.credit'] })).rows[0]).toEqual([1n, 'Ana', 0n]);
+  });
+
+  test.each([
+    'PRAGMA user_version = 1',
+    "CREATE TABLE _tidemark_migrations (name, checksum); INSERT INTO _tidemark_migrations VALUES ('cents', 'a')",
+  ])('restores no row that a later migration has not seen, unless it is told to (%#)', async (record) => {
+    const migration = `UPDATE t SET credit = credit * 100; ${record}`;
+    await expect(across('t', migration)).rejects.toMatchObject({
+      code: 'MERGE_CONFLICT',
+      nextStep: expect.stringContaining('--as-is'),
+      rows: [[2n, 'Bo', 4_000n]],
+    });
+    expect((await across('t', migration, { asIs: true })).rows[0]).toEqual([1n, 'Ana', 250n]);
   });
 
   test('does not take a new table for one that was dropped in the same commit', async () => {

@@ -6,22 +6,40 @@
 import { TidemarkError } from '../../../../src/base/errors.ts';
 import type { ResolvedPoint } from '../../../timelines/point-in-time-resolver.ts';
 import type { Comparer, TableFollower } from '../comparer.ts';
+import { type Declarations, declaredColumns } from '../identity/declarations.ts';
+import { readSchemaHistory, type SchemaHistory } from '../identity/history.ts';
+import { identifyTable, openQuestion, withDeclarations } from '../identity/identify.ts';
 import { Lineage } from '../lineage.ts';
-import { type Declarations, declaredColumns } from './declarations.ts';
-import { readSchemaHistory, type SchemaHistory } from './history.ts';
-import { identifyTable, openQuestion, withDeclarations } from './identify.ts';
+import { Journals } from './journals.ts';
+import { hasSameRecords, readVersion } from './versions.ts';
 
-/** The follower rejects with MERGE_CONFLICT if the history leaves a column's fate open, and nothing declares it. */
+/**
+ * The follower rejects with MERGE_CONFLICT if a migration has been recorded since, or the history leaves a column's fate
+ * open, and nothing declares it.
+ */
 export function tableFollower(
   comparer: Comparer,
   volume: string,
-  declarations: Declarations,
+  declarations: Declarations & { readonly asIs?: boolean },
   historySince = async (point: ResolvedPoint): Promise<SchemaHistory> => {
     const { context } = comparer;
     return readSchemaHistory(context, new Lineage(context.directory), point, await comparer.resolve(volume));
   },
 ): TableFollower {
   return async (table, past, now) => {
+    const journals = Journals.of([past, now], []);
+    if (
+      !declarations.asIs &&
+      !hasSameRecords(await readVersion(past, journals), await readVersion(now, journals))
+    )
+      throw new TidemarkError(
+        'MERGE_CONFLICT',
+        'no rows were restored: a later migration has not seen them',
+        {
+          nextStep:
+            'If they need no conversion, pass --as-is. Otherwise migrate a clone of that point in time, and copy its rows.',
+        },
+      );
     const declared = declaredColumns(declarations, past.schema).filter((one) => one.table === table.name);
     const same = now.schema.tables.get(table.name);
     if (
