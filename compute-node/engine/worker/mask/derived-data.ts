@@ -2,12 +2,17 @@
 import { badRequest } from '../../../../src/base/errors.ts';
 import { SqlFailure } from '../../api.ts';
 import { quoted } from '../../sql/names.ts';
-import { VIRTUAL_TABLES, virtualTableOf } from '../../sql/virtual-table-definition.ts';
+import {
+  VIRTUAL_TABLES,
+  type VirtualTableDefinition,
+  virtualTableOf,
+} from '../../sql/virtual-table-definition.ts';
 import type { PlainDatabase } from '../sqlite/plain-database.ts';
 
 /** These tables hold samples of index keys. `sqlite_stat1` has only counts. */
 const SAMPLE_TABLES =
   "SELECT name FROM sqlite_schema WHERE type = 'table' AND name IN ('sqlite_stat2', 'sqlite_stat3', 'sqlite_stat4')";
+const INDEXED = 'temp._tidemark_indexed';
 /** An R-tree node has a header that ends with its number of cells, and each cell has a rowid and the coordinates. */
 const NODE = { headerBytes: 4, countAt: 2, rowidBytes: 8, coordinateBytes: 4 } as const;
 
@@ -15,25 +20,34 @@ const NODE = { headerBytes: 4, countAt: 2, rowidBytes: 8, coordinateBytes: 4 } a
 export function scrubDerivedData(db: PlainDatabase): void {
   for (const [table] of db.query(SAMPLE_TABLES)) db.execute(`DELETE FROM ${table}`);
   for (const [name, sql] of db.query(VIRTUAL_TABLES).map((row) => row.map(String) as [string, string])) {
-    const { module, options, shadowSuffixes } = virtualTableOf(sql);
+    const definition = virtualTableOf(sql);
+    const { module, options, shadowSuffixes } = definition;
     if (shadowSuffixes.includes('node')) clearUnusedCells(db, name);
     if (module !== 'fts5') continue;
     // An index keeps the words of changed rows until it merges its segments, and for ever if no trigger updates it.
-    const isContentless = options.content === '';
-    if (isContentless && db.query(`SELECT 1 FROM ${quoted(`${name}_idx`)} LIMIT 1`).length > 0)
+    if (options.content === '' && db.query(`SELECT 1 FROM ${quoted(`${name}_idx`)} LIMIT 1`).length > 0)
       throw badRequest(
         `the full-text index ${name} may have original words, and no content to rebuild it from`,
         {
           nextStep: `End the mask with INSERT INTO ${quoted(name)}(${quoted(name)}) VALUES ('delete-all'), and fill the index in the masked volume.`,
         },
       );
-    runCommand(db, name, isContentless ? 'delete-all' : 'rebuild');
+    rebuild(db, name, definition);
   }
 }
 
-function runCommand(db: PlainDatabase, index: string, command: string): void {
+/** An index of external content may leave rows out on purpose, such as drafts. Its table of sizes lists the others. */
+function rebuild(db: PlainDatabase, index: string, { columns, options }: VirtualTableDefinition): void {
+  const { content, content_rowid: key = 'rowid', columnsize } = options;
+  const [table, names] = [`main.${quoted(index)}`, columns.map(quoted).join()];
+  const command = (text: string): string => `INSERT INTO ${table}(${quoted(index)}) VALUES ('${text}');`;
   try {
-    db.query(`INSERT INTO ${quoted(index)}(${quoted(index)}) VALUES (?1)`, [command]);
+    if (!content || columnsize === '0') db.execute(command(content === '' ? 'delete-all' : 'rebuild'));
+    else
+      db.execute(`CREATE TEMP TABLE ${INDEXED} AS SELECT id FROM ${quoted(`${index}_docsize`)}; ${command('delete-all')}
+        INSERT INTO ${table}(rowid, ${names}) SELECT ${[key, ...columns].map((name) => `c.${quoted(name)}`)}
+          FROM main.${quoted(content)} AS c WHERE c.${quoted(key)} IN ${INDEXED};
+        DROP TABLE ${INDEXED}`);
   } catch (error) {
     if (!(error instanceof SqlFailure) || error.error.code !== 'SQLITE_ERROR') throw error;
     throw badRequest(`the full-text index ${index} cannot be rebuilt: ${error.message}`, {

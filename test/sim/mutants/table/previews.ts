@@ -28,9 +28,7 @@ export const PREVIEW_MUTANTS: readonly Mutant[] = [
     rule: 'A mask rebuilds or empties every full-text index.',
     arena: 'tests',
     hint: { file: MASK_TESTS, title: 'removes old words' },
-    edits: [
-      { file: DERIVED, find: "runCommand(db, name, isContentless ? 'delete-all' : 'rebuild');", replace: '' },
-    ],
+    edits: [{ file: DERIVED, find: 'rebuild(db, name, definition);', replace: '' }],
   },
   {
     name: 'mask-keeps-index-samples',
