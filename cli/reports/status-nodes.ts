@@ -22,12 +22,16 @@ export function activityTable(
 ): string {
   const lags = computeNodes.flatMap((node) => node.lags ?? []);
   const lagOf = (node: NodeReport): number =>
-    lags.reduce((sum, { nodeId, records }) => sum + (nodeId === node.nodeId ? records : 0), 0);
+    lags.reduce((sum, { nodeId, records }) => sum + (nodeId === node.nodeId ? records : 0), 0) +
+    (node.status?.missedRecords ?? 0);
+  // Only the node itself knows what it lacks of closed volumes.
+  const lagText = (node: NodeReport): string =>
+    node.status !== null ? String(lagOf(node)) : lagOf(node) === 0 ? '?' : `${lagOf(node)}+`;
   const worstFirst = byZone(nodes).sort((a, b) => Number(isUp(a)) - Number(isUp(b)) || lagOf(b) - lagOf(a));
   const rows = byZone(worstFirst.slice(0, maxRows)).map((node, i, shown) => [
     node.az === shown[i - 1]?.az ? '' : node.az,
     node.nodeId,
-    String(lagOf(node)),
+    lagText(node),
     node.status === null ? '' : String(totalsOf(node.status).uncoalescedRecords),
     stateText(node, style),
   ]);
@@ -98,7 +102,7 @@ function stateText(node: NodeReport, style: Style): string {
   const problems = [
     ...(disk != null && isShort(disk) ? ['its disk is nearly full'] : []),
     ...(node.status?.isCopyingMetadata ? ['copying the metadata'] : []),
-    ...(node.status?.segmentsBehind ? ['catching up from peers'] : []),
+    ...(node.status?.segmentsBehind || node.status?.missedRecords ? ['catching up from peers'] : []),
     ...(quarantined > 0 ? [`${quarantined} quarantined`] : []),
     ...(suspect > 0 ? [`${suspect} suspect pages`] : []),
     ...(copying > 0

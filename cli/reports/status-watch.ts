@@ -54,7 +54,7 @@ function nodesText(report: NodesReport, maxRows: number, style: Style): string {
   return [
     `${color(`${reachable} of ${nodes.length} storage nodes reachable`)}${outage}\n`,
     activityTable({ ...report, nodes }, style, maxRows),
-    style.dim('lag: redo records of open volumes that the node has not acknowledged'),
+    style.dim('lag: redo records that the node does not have yet'),
     style.dim('uncoalesced: records that it has not turned into pages yet'),
   ].join('\n');
 }

@@ -229,7 +229,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: 'Storage node {{ $labels.node }} is lagging on volume {{ $labels.volume }}'
-          description: 'Its disk or network is slower than that of the others. Commits do not wait for it while four others keep up.'
+          description: 'It is down, or its disk or network is slower than that of the others. Commits do not wait for it while four others keep up.'
 
       - alert: TidemarkBackupBehind
         expr: tidemark_backup_lag_seconds > 300

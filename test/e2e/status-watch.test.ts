@@ -37,7 +37,7 @@ it('shows the lag of a stopped zone until it has caught up, and outlasts the com
   const stopped = await run('node', 'stop', 'az3', `--data=${data}`);
   expect(stopped).toBe('Stopped az3-a and az3-b. 4 of 6 storage nodes are running, enough for writes.\n');
   await run('sql', `--url=${url}`, '-e', 'CREATE TABLE t AS SELECT 1 AS x');
-  await expectFrame(/az2-b +0 +\d+ +up\n +az3 +az3-a +[1-9]\d* +unreachable/);
+  await expectFrame(/az2-b +0 +\d+ +up\n +az3 +az3-a +[1-9]\d*\+ +unreachable/);
   await run('node', 'start', 'az3', `--data=${data}`);
   await expectFrame(/az3-a +0 +\d+ +up\n +az3-b +0 +\d+ +up/);
 

@@ -4,7 +4,7 @@
  * subtraction.
  */
 import { assert } from '../../../src/base/assert.ts';
-import type { Lsn } from '../../../src/log/lsn.ts';
+import { type Lsn, NO_LSN } from '../../../src/log/lsn.ts';
 import type { AppendRequest } from '../../../src/messages/log.ts';
 
 export interface ClosedBoxcar {
@@ -29,6 +29,8 @@ interface Slot {
 const COMPACT_SLOTS = 256;
 
 export class BoxcarBuffer {
+  /** The last record that is no longer buffered. */
+  releasedLsn: Lsn = NO_LSN;
   #slots: Slot[] = [];
   /** `#slotBase` is the ordinal of slots[0], and `#first` is that of the oldest unreleased boxcar. */
   #slotBase = 0;
@@ -69,13 +71,14 @@ export class BoxcarBuffer {
   }
 
   recordsBetween(from: number, to: number): number {
-    return Math.max(0, this.#recordsBefore(to) - this.#recordsBefore(from));
+    return Math.max(0, this.recordsBefore(to) - this.recordsBefore(from));
   }
 
   /** Releases all boxcars before `ordinal`. */
   releaseBefore(ordinal: number): void {
     assert(ordinal <= this.end, `cannot release boxcar ${ordinal}: only ${this.end} were closed`);
     if (ordinal <= this.#first) return;
+    this.releasedLsn = this.at(ordinal - 1).lastLsn;
     for (; this.#first < ordinal; this.#first += 1) this.#slots[this.#first - this.#slotBase]!.boxcar = null;
     if (this.#first - this.#slotBase >= COMPACT_SLOTS || this.#first === this.end) {
       this.#slots.splice(0, this.#first - this.#slotBase);
@@ -88,7 +91,7 @@ export class BoxcarBuffer {
     return this.#slots[at - this.#slotBase]?.bytesBefore ?? this.#totalBytes;
   }
 
-  #recordsBefore(ordinal: number): number {
+  recordsBefore(ordinal: number): number {
     const at = Math.max(ordinal, this.#first);
     return this.#slots[at - this.#slotBase]?.recordsBefore ?? this.#totalRecords;
   }

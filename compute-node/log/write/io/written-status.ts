@@ -1,4 +1,5 @@
 /** The sources of an open volume's status: the progress of its log and the lag of each storage node. */
+import { NO_LSN } from '../../../../src/log/lsn.ts';
 import type { ClusterValue } from '../../../../src/register/values.ts';
 import { stampLeadMicros } from '../../../../src/timeline/clock-skew.ts';
 import type { StorageLinks } from '../../../cluster/io/storage-links.ts';
@@ -20,6 +21,7 @@ interface Parts {
 
 export function statusOf(name: string, parts: Parts): VolumeLogStatus {
   const { writer, reader, floor, confirmation, cluster, links } = parts;
+  const { lastSentLsns } = writer;
   const nodes = [...writer.links].map((link) => {
     const config = cluster.nodes.find(({ nodeId }) => nodeId === link.nodeId);
     return {
@@ -27,7 +29,10 @@ export function statusOf(name: string, parts: Parts): VolumeLogStatus {
       az: config?.az ?? '',
       address: config?.address ?? '',
       connected: links.isConnected(link.nodeId),
-      lagRecords: link.lanes.reduce((sum, lane) => sum + lane.unackedRecords, 0),
+      lagRecords: link.lanes.reduce(
+        (sum, lane) => sum + lane.lagRecords(lastSentLsns[lane.pgIndex] ?? NO_LSN),
+        0,
+      ),
       queuedBytes: link.unackedBytes,
       ackLatencyMs: link.ackLatencyMs,
       readLatencyMs: reader.readLatencyMs(link.nodeId),

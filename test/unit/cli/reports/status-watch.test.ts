@@ -12,7 +12,7 @@ it('fits 60 nodes on one screen, and shows those that are down, catch up or lag'
     status:
       node.nodeId === 'az3-t'
         ? null
-        : { incarnation: '1.a', segments: [], totals, segmentsBehind: Number(node.nodeId === 'az3-s') },
+        : { incarnation: '1.a', segments: [], totals, missedRecords: node.nodeId === 'az3-s' ? 7 : 0 },
   }));
   const lagging = { lags: [{ nodeId: 'az2-k', records: 20 }] };
   const computeNodes = [lagging, lagging, { computeId: `\u001b[2J${'語'.repeat(60)}` }];
@@ -22,7 +22,7 @@ it('fits 60 nodes on one screen, and shows those that are down, catch up or lag'
   expect(lines.length).toBe(24);
   expect(Math.max(...lines.map((line) => line.replaceAll('語', '..').length))).toBeLessThanOrEqual(80);
   expect(frame).toMatch(
-    /az2 +az2-k +40 +9 +up\n +az3 +az3-s +0 +9 +catching up from peers\n +az3-t +0 +unreachable\n/,
+    /az2 +az2-k +40 +9 +up\n +az3 +az3-s +7 +9 +catching up from peers\n +az3-t +\? +unreachable\n/,
   );
   expect(frame).toContain('and 45 more, 45 of them up\n  The lag leaves out the volumes of \\x1b[2J語');
 });

@@ -65,9 +65,12 @@ it('counts a segment as behind until its peers have sent what it missed', () => 
   expect(behind()).toBeUndefined();
   cluster.advance(1_000);
   expect(behind()).toBe(1);
+  // No writer reports this volume's lag.
+  expect(status({ onlyTotals: true }).missedRecords).toBe(records.length);
   for (const node of peers) cluster.restart(node);
   cluster.advance(30_000);
   expect(behind()).toBeUndefined();
+  expect(status({ onlyTotals: true }).missedRecords).toBeUndefined();
 });
 
 it('lists the segments of chosen volumes in pages, and the unhealthy ones with the totals', () => {

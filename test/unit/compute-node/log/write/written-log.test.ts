@@ -259,6 +259,23 @@ describe('storage nodes that fail', () => {
     expect(volume.status().nodes.every(({ lagRecords }) => lagRecords === 0)).toBe(true);
   });
 
+  it('one that is down lags by all that it has missed, and is not up to date after a reopening', async () => {
+    const { transport, openWriter } = await cluster();
+    const volume = await openWriter('c1');
+    const lagOf = (log: typeof volume) =>
+      log.status().nodes.find(({ nodeId }) => nodeId === NODES[1])?.lagRecords;
+    const seen = await commit(volume, fill(1, 1));
+    await until(() => lagOf(volume) === 0);
+    transport.crash(NODES[1]);
+    for (let n = 2; n < 30; n++) await commit(volume, fill(n, 1, n));
+    expect(lagOf(volume)).toBe(volume.headLsn - seen);
+    await volume.close();
+    const reopened = await openWriter('c2');
+    expect(lagOf(reopened)).toBeGreaterThan(0);
+    transport.bringBack(NODES[1]);
+    await until(() => lagOf(reopened) === 0);
+  });
+
   it('with three of six gone commits end unknown, reads go on, and all goes on when one is back', async () => {
     const { transport, openWriter } = await cluster();
     const volume = await openWriter('c1', { commitTimeoutMs: 400, writerLimits: { stallMs: 300 } });
