@@ -13,8 +13,9 @@ import type { RebuiltState, RestoreProgress } from '../../compute-node/features/
 import { rebuildFile, withRebuilt } from '../../compute-node/features/backup/restore/rebuild.ts';
 import { restoreSettings } from '../../compute-node/features/backup/restore/settings.ts';
 import { parseLocation } from '../../src/adapters/object-store/location.ts';
-import { badRequest, isTidemarkError } from '../../src/base/errors.ts';
+import { badRequest, isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { formatBytes } from '../../src/base/format-bytes.ts';
+import { isRestricted } from '../../src/register/tenant.ts';
 import { splitPointInTime } from '../../src/timeline/point-in-time.ts';
 import { AdminClient } from '../../client/remote/admin.ts';
 import { BackupClient, sentBackup } from '../../client/remote/backups.ts';
@@ -181,6 +182,12 @@ async function toVolume(
         });
         return { ...rebuilt, notes: [...notes, ...more] };
       }
+      if (isRestricted(rebuilt.profile.tenant)) {
+        const why = `'${volume}' would lose its blocks or its protection: ${refusal}`;
+        throw new TidemarkError('UNSUPPORTED', why, {
+          nextStep: 'Use a token with the role admin on all volumes, or restore it under another name.',
+        });
+      }
       await sender.importDatabase(
         volume,
         sentBackup(selection.name, source),
@@ -188,7 +195,7 @@ async function toVolume(
         (done) => onProgress({ phase: 'writing', done, total: sizeBytes }),
         (done) => onProgress({ phase: 'sending', done, total: sizeBytes }),
       );
-      const loss = `the id, bound tokens, blocks, protection and history window are not restored: ${refusal}`;
+      const loss = `the id, bound tokens and history window are not restored: ${refusal}`;
       await restoreSettings(rebuilt, (settings) =>
         new TimelinesClient(target).changeSettings(volume, settings),
       );

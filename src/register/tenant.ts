@@ -68,6 +68,10 @@ export function withRevocationsOf(other: Tenant | undefined, tenant: Tenant): Te
   };
 }
 
+export function isRestricted(tenant: Restrictions | null): boolean {
+  return tenant !== null && (tenant.blockReads || tenant.blockWrites || tenant.deleteProtection);
+}
+
 export function volumeProtected(name: string): TidemarkError {
   return new TidemarkError('VOLUME_PROTECTED', `volume '${name}' is protected against dropping`, {
     nextStep: `Run \`tidemark unprotect ${name}\` first.`,

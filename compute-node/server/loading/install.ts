@@ -5,10 +5,11 @@
  * its blocks, and a name that has the backup's tenant proves a complete restore.
  */
 import { nodeRandom } from '../../../src/adapters/random.ts';
+import { TidemarkError } from '../../../src/base/errors.ts';
 import { readLineageId } from '../../features/backup/lineage/register.ts';
 import type { VolumeId } from '../../../src/log/lsn.ts';
 import { type StoredSettings, sqlSettingsOf } from '../../../src/register/settings.ts';
-import { type Tenant, tenantOf, withRevocationsOf } from '../../../src/register/tenant.ts';
+import { isRestricted, type Tenant, tenantOf, withRevocationsOf } from '../../../src/register/tenant.ts';
 import type { NamedVolume } from '../../cluster/io/directory.ts';
 import type { VolumeProfile } from '../../features/backup/restore/profile.ts';
 import { restoreSettings } from '../../features/backup/restore/settings.ts';
@@ -67,6 +68,13 @@ export async function installRestored(
   const { tenant, windowMs, origin } = profile;
   if ((tenant?.group ?? tenant?.organization) !== undefined)
     node.directory.level.requireNewFormats(`the group of volume '${name}'`);
+  if (existing?.tenant !== undefined && existing.tenant.id !== tenant?.id && isRestricted(tenant)) {
+    throw new TidemarkError(
+      'VOLUME_EXISTS',
+      `the empty volume '${name}' has tokens or restrictions of its own, and cannot take the backup's blocks and protection`,
+      { nextStep: 'Drop it and repeat the command, or restore the backup under another name.' },
+    );
+  }
   if (existing !== null) {
     const { volume } = await loadDatabase(node, { ...target, foreignKeys }, source, onProgress);
     const loaded = await requireNamed(node, name, volume);

@@ -1,5 +1,5 @@
 /** Loses a cluster with customers, and recovers them in another one that backs up to the same store. The tests build on each other. */
-import { execFile } from 'node:child_process';
+import { execFile, execFileSync } from 'node:child_process';
 import { generateKeyPairSync } from 'node:crypto';
 import { cpSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -57,8 +57,13 @@ const describeVolume = async (name: string) => ({
   ...(await call('GET', `${DATABASES}/${name}/configuration`)),
 });
 
-function restore(...args: string[]): Promise<{ code: unknown; stdout: string; stderr: string }> {
-  const env = { ...process.env, TIDEMARK_URL: cluster.url(), TIDEMARK_AUTH_TOKEN: ADMIN };
+const restore = (...args: string[]) => restoreAs(ADMIN, ...args);
+
+function restoreAs(
+  token: string,
+  ...args: string[]
+): Promise<{ code: unknown; stdout: string; stderr: string }> {
+  const env = { ...process.env, TIDEMARK_URL: cluster.url(), TIDEMARK_AUTH_TOKEN: token };
   return new Promise((resolve) =>
     execFile(process.execPath, [MAIN, 'restore', ...args], { cwd: folder, env }, (error, stdout, stderr) =>
       resolve({ code: error?.code ?? 0, stdout, stderr }),
@@ -160,6 +165,29 @@ it('fails for a missing volume and for a taken name, and restores the others', a
   });
   expect(await run('t-reset')).toBe('newcomer');
   await drop('t-reset');
+});
+
+it('refuses a restore that would lose a block', async () => {
+  const source = join(folder, 'blocked');
+  cpSync(join(folder, 'store'), source, { recursive: true });
+  const create = ['token', 'create', '--key', 'key', '--volume', 't-*', '--role', 'admin', '--expires', '1h'];
+  const limited = execFileSync(process.execPath, [MAIN, ...create], {
+    cwd: folder,
+    encoding: 'utf8',
+    stdio: 'pipe',
+  }).trim();
+  expect(await restoreAs(limited, source, 't-unpaid', 't-unpaid')).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining('would lose its blocks'),
+  });
+  await call('POST', 'volumes', { name: 't-unpaid' });
+  const token = await issue('t-unpaid');
+  expect(await restore(source, 't-unpaid', 't-unpaid')).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining('restrictions of its own'),
+  });
+  await expect(run('t-unpaid', token)).rejects.toThrow(/no such table/);
+  await drop('t-unpaid');
 });
 
 it('continues where it stopped, and overwrites nothing', async () => {

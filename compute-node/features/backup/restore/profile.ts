@@ -20,6 +20,8 @@ export interface Profiled {
 const NO_TENANT =
   'the backup is from before release 0.7.0 or level 9, so it lacks bound tokens, blocks, protection, the history window, the link to a template and, after a reset or deployment, the id';
 
+const UNKNOWN_BLOCK = 'The backup does not show whether this volume was blocked';
+
 /** A copy is another tenant, so none of the original's tokens opens it. */
 export function profileOfCopy({ label, archive }: Holder): Profiled {
   const copyOf = label?.ancestry?.first ?? archive.place.volume;
@@ -58,14 +60,22 @@ export function profileOfRecovery(chosen: Holder, all: readonly Holder[]): Profi
   });
   if (present === null) return withTenant(null, 'the id, bound tokens and blocks ended with the drop');
   const state = present.tenant?.state ?? tenantOf({ volume: present.tenantId });
-  const withoutTokens = (why: string): Profiled =>
-    withTenant({ ...state, tokens: null }, `bound tokens are not restored, because ${why}`);
-  if (present.hasDamagedRecord)
-    return withoutTokens('the newest tenant record is damaged; check the blocks too');
-  if (present.shared !== undefined)
-    return withoutTokens(
-      'a copy of the cluster has used the store too; check the blocks, or pass --from-cluster',
+  const withoutTokens = (why: string, isBlockUnknown = false): Profiled =>
+    withTenant(
+      { ...state, tokens: null, ...(isBlockUnknown && { blockReads: true, blockReason: UNKNOWN_BLOCK }) },
+      `bound tokens are not restored${isBlockUnknown ? ', and the volume is blocked until you run `tidemark unblock`' : ''}, because ${why}`,
     );
+  if (present.hasDamagedRecord) return withoutTokens('the newest tenant record is damaged', true);
+  if (present.shared !== undefined) {
+    const isDisputed = own.some(
+      ({ tenant }) =>
+        (tenant?.state.blockReads && !state.blockReads) || (tenant?.state.blockWrites && !state.blockWrites),
+    );
+    return withoutTokens(
+      'a copy of the cluster has used the store too; --from-cluster chooses one',
+      isDisputed,
+    );
+  }
   if (present.tenant === null) return withTenant(state, NO_TENANT);
   if (state.tokens?.isGlobal === true) return withoutTokens('another region may have revoked them');
   // Release 0.7.0 stored a drop without the revocations before it.

@@ -66,6 +66,20 @@ async function expectWhole(scene: CopyScene, production: Site, earlyMs: number):
 }
 
 describe('a copy', () => {
+  it.each([0, 1])('leaves a shared past blocked if side %i has blocked the volume', async (side) => {
+    const { scene, production, earlyMs } = await running();
+    const copy = await scene.start(production.cluster.storage.images());
+    await scene.pass(60_000);
+    await copy.write('busy', 9);
+    await [production, copy][side]!.run(({ context }) =>
+      context.directory.tenants.change('busy', (tenant) => ({ ...tenant, blockReads: true })),
+    );
+    await scene.pass(60_000);
+    const early = { pointInTime: at(earlyMs) };
+    expect(await scene.restore('busy', early)).toMatchObject({ byte: 1, tenant: { blockReads: true } });
+    expect(await scene.restore('idle', early)).toMatchObject({ byte: 1, tenant: { blockReads: false } });
+  });
+
   it('changes no object of production, which runs', async () => {
     const { scene, production, earlyMs } = await running();
     const images = production.cluster.storage.images();

@@ -72,7 +72,7 @@ it.each([false, true])('stores a revocation after an outage of the store (restar
   expect(await recovered('closed')).toMatchObject(tokens(1));
 });
 
-it('gives no tokens if the newest record is damaged', async () => {
+it('gives no tokens, and blocks the volume, if the newest record is damaged', async () => {
   const { store, change, pass, passSeconds, recovered } = await scene();
   await change('closed', tokens(0));
   await pass(60_000);
@@ -80,9 +80,9 @@ it('gives no tokens if the newest record is damaged', async () => {
   await passSeconds(0.5);
   for (const key of store.objects.keys())
     if (key.includes('/tenant/')) store.objects.set(key, Uint8Array.of(1));
-  expect(await recovered('closed')).toMatchObject({ tokens: null });
+  expect(await recovered('closed')).toMatchObject({ tokens: null, blockReads: true });
   await pass(60_000);
-  expect(await recovered('closed')).toMatchObject(tokens(1));
+  expect(await recovered('closed')).toMatchObject({ ...tokens(1), blockReads: false });
 });
 
 it('gives a time before a reset the newest tenant', async () => {
