@@ -3,10 +3,11 @@
  * Password managers can fill it in.
  */
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { Check } from '../actions/fields.tsx';
 import { ActionDialog } from '../design/dialog.tsx';
 import { ErrorNotice } from '../design/error-notice.tsx';
 import { go } from '../state/place.ts';
-import { signIn, signOut } from '../state/session.ts';
+import { isUnnamed, ownerOf, signIn, signOut } from '../state/session.ts';
 import { useStore } from '../state/store.ts';
 import { forgetOwnText } from '../state/typed.ts';
 import { running } from '../state/work.ts';
@@ -14,6 +15,7 @@ import { running } from '../state/work.ts';
 /** Covers the page and its dialogs, which keep their state behind it. */
 export function SignIn({ refusal }: { readonly refusal: Error | null }) {
   const [token, setToken] = useState('');
+  const [isRenewal, setRenewal] = useState(false);
   const [isBusy, setBusy] = useState(false);
   const [error, setError] = useState(refusal);
   const dialog = useRef<HTMLDialogElement>(null);
@@ -35,7 +37,7 @@ export function SignIn({ refusal }: { readonly refusal: Error | null }) {
           event.preventDefault();
           if (token.trim() === '') return;
           setBusy(true);
-          await signIn(token.trim()).catch(setError);
+          await signIn(token.trim(), isRenewal).catch(setError);
           setBusy(false);
         }}
       >
@@ -62,6 +64,9 @@ export function SignIn({ refusal }: { readonly refusal: Error | null }) {
             onInput={(event) => setToken(event.currentTarget.value)}
           />
         </label>
+        {isUnnamed(ownerOf()) && (
+          <Check label="Keep my scripts and pending edits" value={isRenewal} onChange={setRenewal} />
+        )}
         {error !== null && <ErrorNotice error={error} />}
         <button type="submit" class="button main" disabled={isBusy || token.trim() === ''}>
           Sign in

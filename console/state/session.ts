@@ -1,16 +1,18 @@
 /** The user's session: who is signed in and with which roles, or the need for a token. */
 import type { RightsJson } from '../../compute-node/server/admin/access.ts';
-import { type Grant, roleAt } from '../../src/access/roles.ts';
+import type { Grant } from '../../src/access/roles.ts';
 import { ApiError, requestJson, setToken } from '../api/request.ts';
 import { closeAction } from './actions.ts';
+import { load, save } from './browser-storage.ts';
 import { heartbeat, volumes } from './cluster.ts';
 import { notices } from './notices.ts';
-import { place } from './place.ts';
 import { Store } from './store.ts';
 
 interface OpenSession {
   readonly kind: 'open';
   readonly name: string;
+  /** The name, or that of the first token that this one renews. */
+  readonly owner: string;
   readonly grants: readonly Grant[];
   readonly hasToken: boolean;
   /** Changes when another owner signs in, but not with a newer token of the same owner. */
@@ -31,15 +33,11 @@ let lastId = 0;
 /** The requests that wait for a new token. */
 let waiting: ((isSameOwner: boolean) => void)[] = [];
 
-/**
- * Identifies the owner of what is typed for a volume, or for all if it is null. A token without a subject
- * has another name each time that it is renewed, so its permissions stand for its owner.
- */
-export function ownerAt(volume: string | null, of: Session = session.value): string {
-  if (of.kind !== 'open') return '';
-  if (!/^token [\w-]{8}$/.test(of.name)) return `subject ${of.name}`;
-  return volume === null ? JSON.stringify(of.grants) : `role ${roleAt(of.grants, volume)}`;
-}
+/** Identifies the owner of what is typed. */
+export const ownerOf = (): string => (session.value.kind === 'open' ? session.value.owner : '');
+
+/** A token without a subject is named by its hash, so only the user can say whether another one renews it. */
+export const isUnnamed = (owner: string): boolean => /^token [\w-]{8}$/.test(owner);
 
 /** Tries without a token. Retries until the compute node responds, because it may still be starting. */
 export async function openSession(): Promise<void> {
@@ -54,17 +52,18 @@ export async function openSession(): Promise<void> {
   }
 }
 
-export async function signIn(token: string | null): Promise<void> {
+export async function signIn(token: string | null, isRenewal = false): Promise<void> {
   // An HTTP header cannot carry these characters.
   if (/[^ -\u00ff]/.test(token ?? ''))
     throw new Error('the token contains invalid characters; copy it again');
   const { name, grants } = await requestJson<RightsJson>('-/me', { token, timeoutMs: TIMEOUT_MS });
-  const opened: OpenSession = { kind: 'open', name, grants, hasToken: token !== null, id: lastId };
-  const { volume } = place.value;
-  const isSameOwner = ownerAt(volume) === ownerAt(volume, opened);
-  if (!isSameOwner) endSession();
+  const key = `tidemark owner of ${name}`;
+  const renewed = isRenewal && isUnnamed(name) ? ownerOf() : null;
+  if (renewed !== null) save('sessionStorage', key, renewed);
+  const owner = renewed ?? (load('sessionStorage', key) as string | null) ?? name;
+  if (owner !== ownerOf()) endSession();
   setToken(token, askForToken);
-  session.set({ ...opened, id: lastId });
+  session.set({ kind: 'open', name, owner, grants, hasToken: token !== null, id: lastId });
   tokenQuestion.set(null);
   resume(true);
 }

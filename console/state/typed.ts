@@ -2,7 +2,8 @@
  * Keeps what the user has typed, for its owner, through a change of screen, a reload and a new sign-in. Each
  * browser tab has its own text, except for the lists of `sharedList`.
  */
-import { ownerAt, session } from './session.ts';
+import { keysIn, load, save } from './browser-storage.ts';
+import { isUnnamed, ownerOf, session } from './session.ts';
 import { Store, useStore } from './store.ts';
 
 const PREFIX = 'tidemark typed ';
@@ -16,7 +17,7 @@ export const hasUnstoredText = (): boolean => unstored.size > 0;
 const unstored = new Set<string>();
 
 const keyOf = (volume: string | null, name: string): string =>
-  PREFIX + JSON.stringify([ownerAt(volume), volume, name]);
+  PREFIX + JSON.stringify([ownerOf(), volume, name]);
 
 /** Returns the same object until it is replaced, or null if there is none. */
 export function readTyped<T = string>(volume: string, name: string): T | null {
@@ -48,22 +49,23 @@ export function useTyped<T = string>(
   return [readTyped<T>(volume, name), (value) => keep(key, value)];
 }
 
-/** A list that the user has in all tabs and for all volumes. Tokens without a subject never share it. */
+/** A list that the user has in all tabs and for all volumes. A token without a subject keeps it in its tab. */
 export function sharedList(name: string): {
   readonly read: () => readonly string[];
   readonly write: (list: readonly string[]) => void;
 } {
-  const user = (): string => (session.value.kind === 'open' ? session.value.name : '');
+  const area = () => (isUnnamed(ownerOf()) ? 'sessionStorage' : 'localStorage');
   return {
-    read: () => (load('localStorage', keyOf(null, name)) as Record<string, string[]> | null)?.[user()] ?? [],
-    write: (list) => void save('localStorage', keyOf(null, name), { [user()]: list }),
+    read: () => (load(area(), keyOf(null, name)) as string[] | null) ?? [],
+    write: (list) => void save(area(), keyOf(null, name), list),
   };
 }
 
 export function forgetOwnText(): void {
   // Version 0.9.0 left its recent statements here, without an owner.
   save('localStorage', 'tidemark statements', null);
-  for (const [key] of ownKeys([...keysIn('sessionStorage'), ...unstored])) keep(key, null);
+  // The text of an expired token without a subject has no other way out.
+  for (const [key] of ownKeys([...keysIn('sessionStorage'), ...unstored], isUnnamed)) keep(key, null);
   for (const [key] of ownKeys(keysIn('localStorage'))) save('localStorage', key, null);
 }
 
@@ -74,40 +76,13 @@ function keep(key: string, value: unknown): void {
   changes.set(changes.value + 1);
 }
 
-function ownKeys(keys: readonly string[]): readonly (readonly [string, string | null, string])[] {
+function ownKeys(
+  keys: readonly string[],
+  isAlsoOwn?: (owner: string) => boolean,
+): readonly (readonly [string, string | null, string])[] {
   return keys.flatMap((key) => {
     if (!key.startsWith(PREFIX)) return [];
     const [owner, volume, name] = JSON.parse(key.slice(PREFIX.length)) as [string, string | null, string];
-    return owner === ownerAt(volume) ? [[key, volume, name] as const] : [];
+    return owner === ownerOf() || isAlsoOwn?.(owner) ? [[key, volume, name] as const] : [];
   });
-}
-
-// A browser's storage can be full or disabled, and then even naming it throws.
-type Area = 'sessionStorage' | 'localStorage';
-
-function keysIn(area: Area): readonly string[] {
-  try {
-    return Object.keys(globalThis[area]);
-  } catch {
-    return [];
-  }
-}
-
-function load(area: Area, key: string): unknown {
-  try {
-    return JSON.parse(globalThis[area].getItem(key) ?? 'null');
-  } catch {
-    return null;
-  }
-}
-
-function save(area: Area, key: string, value: unknown): boolean {
-  try {
-    // An older value must not return after a reload if this one does not fit.
-    globalThis[area].removeItem(key);
-    if (value !== null) globalThis[area].setItem(key, JSON.stringify(value));
-    return true;
-  } catch {
-    return false;
-  }
 }

@@ -137,6 +137,7 @@ describe.skipIf(isSkipped)('the console in hard cases', () => {
     rmSync(join(keys, 'tidemark-token.key'));
     rmSync(join(keys, 'tidemark-token.pub'));
     token('keygen');
+    await page.getByLabel('Keep my scripts').check();
     await page
       .getByLabel('Token')
       .fill(token('create', '--unbound', '--volume', 'dev', '--role', 'write', '--expires', '1h'));

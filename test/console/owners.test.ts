@@ -118,17 +118,24 @@ describe.skipIf(isSkipped)('the owners in the console', () => {
     expect(await page.getByText('secret').count()).toBe(0);
   });
 
-  it('shows no recent statement to another token without a subject, and leaves nothing at sign-out', async () => {
+  it('shows nothing to another token without a subject, and leaves nothing at sign-out', async () => {
     await signIn(token('read'));
     await editor().fill("SELECT 'secret'");
     await page.keyboard.press('Control+Enter');
     await page.getByRole('grid').waitFor();
     expect(await recent()).toEqual(["SELECT 'secret'"]);
     replaceKey();
+    const renewed = token('read');
+    await page.getByLabel('Keep my scripts').check();
+    await signIn(renewed);
+    await page.reload();
+    await signIn(renewed);
+    expect(await editor().textContent()).toContain('secret');
+    replaceKey();
     await signIn(token('read'));
     expect(await recent()).toEqual([]);
-    // It may be the same user's renewed token.
-    expect(await editor().textContent()).toContain('secret');
+    expect(await editor().textContent()).toBe('');
+    expect(await page.getByText('secret').count()).toBe(0);
     await button(page, 'Sign out').click();
     await button(page.getByRole('dialog'), 'Sign out').click();
     await page.getByLabel('Token').waitFor();

@@ -7,7 +7,7 @@ import { type Place, place, source } from '../../state/place.ts';
 import { reloadData } from '../../state/revision.ts';
 import { currentRights } from '../../state/rights.ts';
 import { Store } from '../../state/store.ts';
-import { ownerAt, session } from '../../state/session.ts';
+import { ownerOf, session } from '../../state/session.ts';
 import { startWork } from '../../state/work.ts';
 import { type Outcome, onlyReads, run } from './run.ts';
 import { remember } from './statement-history.ts';
@@ -27,7 +27,7 @@ export interface Ran {
 /** By `runKey`. */
 export const lastRuns = new Store<ReadonlyMap<string, Ran>>(new Map());
 
-export const runKey = (volume: string): string => `sql ${volume} ${ownerAt(volume)}`;
+export const runKey = (volume: string): string => `sql ${volume} ${ownerOf()}`;
 
 const textOf = ({ pieces }: Choice): string => pieces.map(({ sql }) => sql).join('\n');
 
