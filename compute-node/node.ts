@@ -334,6 +334,7 @@ export class ComputeNode {
       clock: this.clock,
       metricsVolumes: options.metricsVolumes,
       globalVolumes: () => this.global.held,
+      globalVolume: (name) => this.global.heldStatus(name),
       protections,
     });
     this.volumeList = new VolumeList(directory, (wanted) => this.usage.summaries(wanted));

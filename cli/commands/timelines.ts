@@ -98,7 +98,7 @@ export function addTimelineCommands(program: Command, context: CliContext): void
     .description('Rewind a volume to a point in time, instantly and in place, or move it forward again.')
     .argument('<VOLUME>', `volume, ${PATTERN_HELP}`)
     .requiredOption('--to <WHEN>', 'timestamp, relative time such as -15m, lsn:N or snapshot name')
-    .option('--force', 'backtrack a global volume even if --max-lag may stop it afterwards')
+    .option('--force', "backtrack a global volume even if that may end a region's replication")
     .option(
       '--again',
       'with a pattern, also backtrack the volumes that the same command has backtracked before',

@@ -22,7 +22,7 @@ export function globalText(statuses: readonly GlobalStatus[], style: Style): str
         status.name,
         ...regions.map((region) => (region === status.region ? `${region} (here)` : region)),
         state,
-        formatDuration(lagMs),
+        lastContactMs === null ? 'unknown' : formatDuration(lagMs),
         lastContactMs === null ? 'none' : `${formatDuration(lastContactMs)} ago`,
         maxLagMs === null
           ? 'none'

@@ -47,11 +47,12 @@ export interface BulkLoad {
    */
   write(firstPage: number, bytes: Uint8Array): Promise<void>;
   /**
-   * Completes the load. `pageCount` is the database's size in pages. Resolves when four of six copies of
+   * Completes the load. `pageCount` is the database's size in pages, and `tenant` replaces that of the
+   * settings. Resolves when four of six copies of
    * every PG are on disk, read back and verified, and the name refers to the volume. Rejects with
    * VOLUME_EXISTS if the name was taken meanwhile, NO_QUORUM or CORRUPT. The caller must then call `abort`.
    */
-  finish(pageCount: number): Promise<BulkLoadedVolume>;
+  finish(pageCount: number, tenant?: Partial<Tenant>): Promise<BulkLoadedVolume>;
   /** Deletes what was loaded so far. Never rejects, and does nothing after `finish` has resolved. */
   abort(): Promise<void>;
 }

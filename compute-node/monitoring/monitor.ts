@@ -51,6 +51,7 @@ interface MonitorOptions {
   readonly metricsVolumes: number | undefined;
   readonly deployments: Pick<Deployments, 'halts'>;
   readonly globalVolumes: () => readonly GlobalStatus[];
+  readonly globalVolume: (name: string) => GlobalStatus | undefined;
   readonly protections: { readonly problem: string | null };
 }
 
@@ -143,6 +144,7 @@ export class Monitor {
       isConnected: (node) => links.isConnected(node),
       held: volumes.stateOf(name).volume?.log ?? null,
       replicaLog: replicas.logs().find((log) => log.name === name) ?? null,
+      global: this.#options.globalVolume(name),
     });
     const { hungDisks } = this.#options.partitions;
     if (own || local.role === 'holder') return withDisks(local, hungDisks, links.heartbeats.shortages);

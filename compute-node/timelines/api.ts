@@ -64,7 +64,7 @@ export interface DropOptions {
 }
 
 export interface BacktrackOptions {
-  /** Backtracks a global volume even if `--max-lag` may stop it afterwards. */
+  /** Backtracks a global volume even if that may end a region's replication. */
   readonly force?: boolean;
   /** Identifies the command. If the volume's last backtrack had this key and the same aim, it is not repeated. */
   readonly once?: string | undefined;

@@ -323,7 +323,7 @@ function FailOver({ volume, to }: Of<'failover'>) {
 }
 
 function Backtrack({ volume, to, isForward = false }: Of<'backtrack'>) {
-  const force = useOverride('--force', 'Backtrack although the volume may stop until a region is detached');
+  const force = useOverride('--force', 'Backtrack although a region may stop following, or stop the volume');
   const verb = isForward ? 'Go forward' : 'Backtrack';
   return (
     <ActionDialog

@@ -43,7 +43,7 @@ function healthOfVolume({ nodes, obstacle, unreachedPeers, isOnOneHost }: Facts)
   // A reachable node may still reject records, for example because its disk is full.
   return {
     kind: 'stopped',
-    text: BLOCKED,
+    text: obstacle.code === 'UNAVAILABLE' ? 'Writes and strong reads are stopped by --max-lag' : BLOCKED,
     hasQuorum: obstacle.code !== 'NO_QUORUM',
   };
 }

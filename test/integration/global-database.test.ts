@@ -236,7 +236,10 @@ it('repeats backtracks, also to before a switchover, and goes stale at one to be
   await expectEqualCopies('undo');
 
   await admin('us', 'POST', 'global/undo/switchover', { to: 'us' });
-  await admin('us', 'POST', 'volumes/undo/backtrack', { to: 'early' });
+  await expect(admin('us', 'POST', 'volumes/undo/backtrack', { to: 'early' })).rejects.toThrow(
+    /replication would then end/,
+  );
+  await admin('us', 'POST', 'volumes/undo/backtrack', { to: 'early', force: true });
   await reaches('us', 'undo', { state: 'stale' });
   expect(await local('eu', 'undo', 'SELECT v FROM t')).toEqual(['1', '2', '3']);
   await expect(eu.execute('INSERT INTO t VALUES (5)')).rejects.toThrow(/backtracked to a point in time/);
@@ -347,6 +350,9 @@ it('with --max-lag, stops the old primary region before the promoted one writes'
   regions.cut();
   await admin('eu', 'POST', 'global/bound/promote', { allowDataLoss: true });
   expect(await status('us', 'bound')).toMatchObject({ role: 'primary', isBlocked: true });
+  expect(await admin('us', 'GET', 'pulse?volume=bound')).toMatchObject({
+    obstacle: { code: 'UNAVAILABLE', why: expect.stringContaining('--max-lag') },
+  });
   await connect('eu', 'bound').execute("INSERT INTO t VALUES ('eu')");
   // Both wait, and continue once this region has rejoined.
   const waiting = Promise.all([column(us, 'SELECT v FROM t'), us.execute("INSERT INTO t VALUES ('us')")]);

@@ -5,7 +5,7 @@
  * Invariants
  * 1. The pages stay exactly as they are, including the header and those beyond the database's end, because
  *    later records are deltas on those bytes.
- * 2. The new volume has its mode before its name, so no client can write to it.
+ * 2. The new volume has its mode before its name, and its blocks with it, so no client can write to it or evade a block.
  */
 import { badRequest, isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
@@ -79,7 +79,8 @@ export async function sendCopy(
       };
     }
     onProgress({ donePages: list.length, totalPages: list.length });
-    yield { kind: 'end' };
+    const { tokens: _, ...blocks } = await link.tenant.read(true);
+    yield { kind: 'end', ...((blocks.blockReads || blocks.blockWrites) && { blocks }) };
   }
   // Hold the GC horizon here: the other region pulls the log from this state once its copy is complete.
   const hold = (): void => log.past.holdReadPoint(logReaderOf(copy), lsn, READER_EXPIRY_MS);
@@ -122,7 +123,7 @@ export async function receiveCopy(
       } else if (frame.kind === 'end' && load !== null) {
         // Other copies may have arrived since the sender's `prepare` request.
         await requireRoom(context, name);
-        await load.finish(Math.max(1, lastPage));
+        await load.finish(Math.max(1, lastPage), frame.blocks);
         for (const listener of context.listeners) listener.onChanged?.(name);
         context.logger.log('info', 'received the first copy of a global volume', {
           name,

@@ -54,6 +54,11 @@ export class GlobalDatabases {
     return this.#supervisor.links.map((link) => statusOf(link));
   }
 
+  heldStatus(name: string): GlobalStatus | undefined {
+    const link = this.#supervisor.links.find((one) => one.name === name);
+    return link && statusOf(link);
+  }
+
   /** Returns the names of all global volumes of the cluster. */
   names(): Promise<readonly string[]> {
     return globalNames(this.context);

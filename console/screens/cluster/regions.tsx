@@ -14,7 +14,8 @@ export function Regions({ statuses }: { readonly statuses: readonly GlobalStatus
               <b class={`state ${toneOf(secondary)}`}>{status.name}</b>
               <span>{rolesText(status, secondary)}</span>
               <span class="number">
-                {secondary.state}, {secondary.lagMs.toLocaleString('en')} ms behind
+                {secondary.state}, {secondary.lastContactMs === null && 'at least '}
+                {secondary.lagMs.toLocaleString('en')} ms behind
               </span>
               <span class="soft fills">{noteText(secondary)}</span>
             </li>

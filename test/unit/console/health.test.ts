@@ -58,3 +58,21 @@ it('does not call a volume safe while a disk is nearly full', () => {
     text: 'Disk space is short on b',
   });
 });
+
+it('does not call a volume safe that --max-lag has stopped', () => {
+  const nodes = ['az1', 'az2', 'az3'].flatMap((az) =>
+    ['a', 'b'].map((id) => ({
+      nodeId: `${az}-${id}`,
+      az,
+      connected: true,
+      lagRecords: 0,
+      ackLatencyMs: null,
+    })),
+  );
+  const obstacle = { code: 'UNAVAILABLE', why: '', nextStep: '' } as const;
+  expect(healthOf({ nodes, obstacle, isOnOneHost: false })).toEqual({
+    kind: 'stopped',
+    text: 'Writes and strong reads are stopped by --max-lag',
+    hasQuorum: true,
+  });
+});

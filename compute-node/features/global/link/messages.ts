@@ -151,7 +151,8 @@ export type CopyFrame =
       readonly joining: Succession & Pick<GlobalState, 'copy' | 'roster'> & { readonly data: GlobalLsn };
     })
   | { readonly kind: 'pages'; readonly pages: readonly PageNumber[]; readonly bytes: Uint8Array }
-  | { readonly kind: 'end' };
+  /** `blocks` is present if the volume has any. */
+  | { readonly kind: 'end'; readonly blocks?: Omit<SharedTenant, 'tokens'> };
 
 /** Reaches the other regions. Each method rejects with the region's own error, or with UNAVAILABLE. */
 export interface Regions {
@@ -296,5 +297,5 @@ export const COPY_FRAME: v.GenericSchema<unknown, CopyFrame> = v.union([
     v.object({ kind: v.literal('pages'), pages, bytes }),
     v.check((frame) => frame.bytes.length === frame.pages.length * PAGE_SIZE_BYTES),
   ),
-  v.object({ kind: v.literal('end') }),
+  v.object({ kind: v.literal('end'), blocks: v.exactOptional(v.omit(tenant, ['tokens'])) }),
 ]);

@@ -99,6 +99,17 @@ describe('a promotion in a region that acts as the primary region', () => {
 });
 
 describe('the status', () => {
+  it('claims no lag for a region that it has not heard since the volume was opened', async () => {
+    const { us, eu, add } = await twoRegions();
+    await add();
+    cut(us, eu);
+    await closeVolume(eu.volumes, 'main', new TidemarkError('DEPOSED', 'stopped'));
+    await eu.open();
+    expect(globalText([await reaches(eu, { lastContactMs: null })], PLAIN)).toMatch(
+      /disconnected +unknown +none/,
+    );
+  });
+
   it('is not "replicating" in either region while only the requests of the secondary region fail', async () => {
     const { us, eu, add } = await twoRegions();
     await add();
@@ -194,6 +205,33 @@ it('refuses a backtrack with --max-lag unless the copy is known to have its targ
   await check(later);
   cut(us);
   await expect(check(later)).rejects.toThrow(/has not confirmed/);
+});
+
+it('refuses a backtrack without --max-lag only if the copy is known to lack its target', async () => {
+  const { us, eu, add } = await twoRegions();
+  await write(us, 2, 1);
+  const early = (await us.open()).log.vdl;
+  await write(us, 2, 2);
+  await add();
+  await untilTruthy(async () => (await read(eu, 2)) === 2, POLLING);
+  const check = async () => (await us.open()).gate!.checkBacktrack!(early);
+  await expect(check()).rejects.toThrow(/its replication would then end/);
+  cut(us);
+  await check();
+});
+
+it('gives a new region the blocks together with the name, even those set during the copy', async () => {
+  const { us, eu, add } = await twoRegions();
+  const blocks = { blockReads: true, blockReason: 'Unpaid' };
+  const named = Promise.withResolvers<unknown>();
+  eu.directory.onNamed(named.resolve);
+  const { upload } = us.regions;
+  vi.spyOn(us.regions, 'upload').mockImplementation(async (...args) => {
+    await us.directory.tenants.change('main', (tenant) => ({ ...tenant, ...blocks }));
+    return upload(...args);
+  });
+  await add();
+  expect(await named.promise).toMatchObject({ name: 'main', tenant: blocks });
 });
 
 it.each(['us', 'eu'] as const)(
