@@ -1,6 +1,7 @@
 /** Retry loops for concurrent transactions. They work with this package's client and with `@libsql/client`. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { doubled } from '../src/base/backoff.ts';
+import { closing } from '../src/base/cleanup.ts';
 import { refuseUnknownOptions } from '../src/base/unknown-names.ts';
 
 const DEFAULT_MAX_ATTEMPTS = 50;
@@ -93,15 +94,12 @@ export async function concurrentTransaction<T extends RetriedTransaction, Result
   refuseUnknownOptions('concurrentTransaction()', options, { maxAttempts: true, lockAfter: true });
   const { lockAfter = DEFAULT_LOCK_AFTER, ...retries } = options;
   return retryOnConflict(async (conflicts) => {
-    const transaction =
-      (conflicts < lockAfter ? await beginConcurrent(client) : null) ?? (await beginLocked(client));
-    try {
-      const result = await work(transaction);
-      await transaction.commit();
-      return result;
-    } finally {
-      transaction.close();
-    }
+    using transaction = closing(
+      (conflicts < lockAfter ? await beginConcurrent(client) : null) ?? (await beginLocked(client)),
+    );
+    const result = await work(transaction);
+    await transaction.commit();
+    return result;
   }, retries);
 }
 

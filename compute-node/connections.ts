@@ -3,6 +3,7 @@
  * refer to that point by its volume and LSN, so a stream keeps reading the same state however long it lives.
  */
 import { type Role, roleAt } from '../src/access/roles.ts';
+import { deferred } from '../src/base/cleanup.ts';
 import { type CodeSet, hasCodeIn } from '../src/base/retry-codes.ts';
 import { type PointInTime, splitPointInTime } from '../src/timeline/point-in-time.ts';
 import type { NodeParts } from './assembly.ts';
@@ -75,11 +76,8 @@ function pastLocator(
   return localLocator(async () => {
     const opened = held ?? (await reopen());
     held = null;
-    try {
-      if (opened.point.volume !== point.volume) throw volumeDropped(name);
-      return await opened.engine.connect({ readonly: true, role });
-    } finally {
-      opened.release();
-    }
+    using _ = deferred(() => opened.release());
+    if (opened.point.volume !== point.volume) throw volumeDropped(name);
+    return await opened.engine.connect({ readonly: true, role });
   });
 }

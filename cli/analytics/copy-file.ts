@@ -7,6 +7,7 @@ import { access, constants, link, mkdir, open, rename, rm, stat } from 'node:fs/
 import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { closing } from '../../src/base/cleanup.ts';
 import { badRequest, TidemarkError } from '../../src/base/errors.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { OWN_SCHEMA, type TableLayout } from './copied-table.ts';
@@ -85,12 +86,8 @@ export class CopyFile {
     return privately(async () => {
       // DuckDB's memory use grows with its threads, and the stream could not keep more of them busy.
       const settings = { memory_limit: '384MiB', threads: '2', temp_directory: `${this.path}.tmp` };
-      const session = await DuckSession.open(settings);
-      try {
-        return await work(session, await this.attach(session, 'READ_WRITE', signal));
-      } finally {
-        session.close();
-      }
+      using session = closing(await DuckSession.open(settings));
+      return await work(session, await this.attach(session, 'READ_WRITE', signal));
     });
   }
 

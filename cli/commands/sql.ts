@@ -1,6 +1,7 @@
 /** `tidemark sql` runs the SQL shell interactively, on a script from stdin, or on `-e` arguments. */
 import type { Command } from 'commander';
 import type { SqlClient } from '../../compute-node/features/dump/sql-client.ts';
+import { deferred } from '../../src/base/cleanup.ts';
 import { badRequest, type TidemarkError } from '../../src/base/errors.ts';
 import { HranaSqlClient } from '../../client/remote/hrana-client.ts';
 import type { Target } from '../../client/remote/target.ts';
@@ -172,19 +173,16 @@ export async function runShellInteractive(
   const shell = await openShell(context, target, flags, true);
   const { runInteractive } = await import('../shell/interactive.ts');
   const { bold, dim } = context.style;
-  try {
-    await runInteractive({
-      shell,
-      history: new History(flags.history ?? defaultHistoryPath(context.env)),
-      input: context.stdin,
-      output: context.stdout,
-      greeting: `${flags.dialect?.name ?? `${bold('Tidemark')} at`} ${await printedUrl(target, target.volume)}   ${dim('.help lists commands, Ctrl-D exits')}\n`,
-      ...(stopped === undefined ? {} : { stopped }),
-    });
-    if (shell.exitCode !== 0) context.setExitCode(shell.exitCode);
-  } finally {
-    shell.close();
-  }
+  using _ = deferred(() => shell.close());
+  await runInteractive({
+    shell,
+    history: new History(flags.history ?? defaultHistoryPath(context.env)),
+    input: context.stdin,
+    output: context.stdout,
+    greeting: `${flags.dialect?.name ?? `${bold('Tidemark')} at`} ${await printedUrl(target, target.volume)}   ${dim('.help lists commands, Ctrl-D exits')}\n`,
+    ...(stopped === undefined ? {} : { stopped }),
+  });
+  if (shell.exitCode !== 0) context.setExitCode(shell.exitCode);
 }
 
 export async function* stdinText(context: CliContext, flags: ShellFlags): AsyncGenerator<string> {

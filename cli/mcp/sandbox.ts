@@ -16,6 +16,7 @@ import { TimelinesClient } from '../../client/remote/timelines.ts';
 import { query } from '../../compute-node/features/dump/sql-client.ts';
 import type { Clone, VolumeNode } from '../../compute-node/timelines/api.ts';
 import { matchesVolume, type Role } from '../../src/access/roles.ts';
+import { closing } from '../../src/base/cleanup.ts';
 import { badRequest, TidemarkError } from '../../src/base/errors.ts';
 import type { VolumeId } from '../../src/log/lsn.ts';
 
@@ -136,12 +137,10 @@ export class Sandbox {
   }
 
   async #connected<T>(volume: string, maxRole: Role, signal: AbortSignal, work: Work<T>): Promise<T> {
-    const client = await HranaSqlClient.open({ ...this.#options.target, volume }, { maxRole, signal });
-    try {
-      return await work(client);
-    } finally {
-      client.close();
-    }
+    using client = closing(
+      await HranaSqlClient.open({ ...this.#options.target, volume }, { maxRole, signal }),
+    );
+    return await work(client);
   }
 }
 

@@ -10,11 +10,7 @@ export async function isConfirmed(context: CliContext, question: string): Promis
       nextStep: 'Add --yes to confirm.',
     });
   }
-  const readline = createInterface({ input: context.stdin, output: context.stderr });
-  try {
-    const answer = await readline.question(`${question} [y/N] `);
-    return /^y(es)?$/i.test(answer.trim());
-  } finally {
-    readline.close();
-  }
+  using readline = createInterface({ input: context.stdin, output: context.stderr });
+  const answer = await readline.question(`${question} [y/N] `);
+  return /^y(es)?$/i.test(answer.trim());
 }

@@ -2,6 +2,7 @@
 import { type FileHandle, open, realpath, rename, rm, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { sync } from '../../src/adapters/durable-files.ts';
+import { deferred } from '../../src/base/cleanup.ts';
 
 /**
  * `fill` writes to a temporary file, which `install` moves to `path` once it is complete and on disk. A link at
@@ -17,22 +18,19 @@ export async function writeWhole<T>(
   if (existing?.isFile() === false) return withFile(open(path, 'w'), fill);
   const target = existing === null ? path : await realpath(path);
   const temporary = join(dirname(target), `.${basename(target)}.${process.pid}.partial`);
-  try {
-    const result = await withFile(open(temporary, 'wx', existing === null ? 0o666 : 0o600), async (file) => {
-      if (existing !== null) {
-        // Only root can change a file's owner, and some file systems have no permissions.
-        await file.chown(existing.uid, existing.gid).catch(() => undefined);
-        await file.chmod(existing.mode & 0o777).catch(() => undefined);
-      }
-      const filled = await fill(file);
-      await file.sync();
-      return filled;
-    });
-    await install(temporary, target);
-    return result;
-  } finally {
-    await rm(temporary, { force: true });
-  }
+  await using _ = deferred(() => rm(temporary, { force: true }));
+  const result = await withFile(open(temporary, 'wx', existing === null ? 0o666 : 0o600), async (file) => {
+    if (existing !== null) {
+      // Only root can change a file's owner, and some file systems have no permissions.
+      await file.chown(existing.uid, existing.gid).catch(() => undefined);
+      await file.chmod(existing.mode & 0o777).catch(() => undefined);
+    }
+    const filled = await fill(file);
+    await file.sync();
+    return filled;
+  });
+  await install(temporary, target);
+  return result;
 }
 
 async function installFile(temporary: string, path: string): Promise<void> {
@@ -41,10 +39,6 @@ async function installFile(temporary: string, path: string): Promise<void> {
 }
 
 async function withFile<T>(opening: Promise<FileHandle>, use: (file: FileHandle) => Promise<T>): Promise<T> {
-  const file = await opening;
-  try {
-    return await use(file);
-  } finally {
-    await file.close();
-  }
+  await using file = await opening;
+  return await use(file);
 }

@@ -1,5 +1,6 @@
 /** Applies to one volume the migrations that it lacks. After a failover or a lost response, the journal says where to go on. */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { closing } from '../../src/base/cleanup.ts';
 import { isTidemarkError, type TidemarkError } from '../../src/base/errors.ts';
 import { type CodeSet, hasCodeIn, MIGRATION_RETRIES } from '../../src/base/retry-codes.ts';
 import type { AppliedMigration, ApplyOptions, JournalOptions } from './api.ts';
@@ -123,12 +124,8 @@ async function attempted<T>(
 ): Promise<T> {
   for (let failures = 0, waits = 0; ;) {
     try {
-      const connection = await connect();
-      try {
-        return await work(connection);
-      } finally {
-        connection.close();
-      }
+      using connection = closing(await connect());
+      return await work(connection);
     } catch (error) {
       if (!hasCodeIn(error, MIGRATION_RETRIES)) throw error;
       const isBusy = (error.code as string) === 'SQLITE_BUSY';

@@ -1,6 +1,7 @@
 /** The dry run: migrates an expiring clone, and reports what that changed and lost. */
 import { randomBytes } from 'node:crypto';
 import { foldName, isSameName } from '../../compute-node/engine/sql/api.ts';
+import { closing, deferred } from '../../src/base/cleanup.ts';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { JOURNAL_MARK_PREFIX } from '../../src/base/journal-tables.ts';
 import { AdminClient } from '../remote/admin.ts';
@@ -33,30 +34,24 @@ export async function rehearse(
         nextStep: `Use a token that also has the role branch on '*-rehearsal-*'.`,
       });
     });
-  try {
-    const clone = withVolume(target, name);
-    const before = withVolume(target, `${target.volume}@lsn:${from.point.lsn}`);
-    const migrations: AppliedMigration[] = [];
-    const onApplied = (applied: AppliedMigration): void => void migrations.push(applied);
-    await applyPending(() => HranaSqlClient.open(clone), folder, options, { ...hooks, onApplied });
-    const statements = folder.migrations
-      .filter((one) => migrations.some((applied) => applied.name === one.name))
-      .flatMap((one) => scriptOf(folder.format, one).statements);
-    const { schema, rows } = await differences(before, clone, folder.journal);
-    const tables = [
-      ...schema.filter(({ type }) => type === 'table').map((one) => one.name),
-      ...rows.map((one) => one.table),
-    ];
-    const sides = [await HranaSqlClient.open(before), await HranaSqlClient.open(clone)] as const;
-    try {
-      const distinct = [...new Map(tables.map((table) => [foldName(table), table])).values()];
-      return { migrations, schema, rows, losses: await lossesOf(sides, distinct, rows, statements) };
-    } finally {
-      for (const side of sides) side.close();
-    }
-  } finally {
-    await timelines.drop(name, true).catch(() => undefined);
-  }
+  await using _ = deferred(() => timelines.drop(name, true).catch(() => undefined));
+  const clone = withVolume(target, name);
+  const before = withVolume(target, `${target.volume}@lsn:${from.point.lsn}`);
+  const migrations: AppliedMigration[] = [];
+  const onApplied = (applied: AppliedMigration): void => void migrations.push(applied);
+  await applyPending(() => HranaSqlClient.open(clone), folder, options, { ...hooks, onApplied });
+  const statements = folder.migrations
+    .filter((one) => migrations.some((applied) => applied.name === one.name))
+    .flatMap((one) => scriptOf(folder.format, one).statements);
+  const { schema, rows } = await differences(before, clone, folder.journal);
+  const tables = [
+    ...schema.filter(({ type }) => type === 'table').map((one) => one.name),
+    ...rows.map((one) => one.table),
+  ];
+  using left = closing(await HranaSqlClient.open(before));
+  using right = closing(await HranaSqlClient.open(clone));
+  const distinct = [...new Map(tables.map((table) => [foldName(table), table])).values()];
+  return { migrations, schema, rows, losses: await lossesOf([left, right], distinct, rows, statements) };
 }
 
 async function differences(

@@ -4,6 +4,7 @@
  */
 import { type RawData, WebSocket } from 'ws';
 import type { Role } from '../../src/access/roles.ts';
+import { deferred } from '../../src/base/cleanup.ts';
 import {
   badRequest,
   type ErrorCode,
@@ -131,21 +132,18 @@ export class HranaSocket {
       () => this.abort(this.#unreachable(`no response within ${CONNECT_TIMEOUT_MS / 1000} s`)),
       CONNECT_TIMEOUT_MS,
     );
-    try {
-      return await new Promise((resolve, reject) => {
-        this.#ready = { resolve, reject };
-        socket.on('upgrade', (response) => watchSocket(response.socket, CONNECT_TIMEOUT_MS));
-        socket.on('open', () =>
-          socket.send(JSON.stringify({ type: 'hello', jwt: authToken, max_role: maxRole })),
-        );
-        socket.on('message', (data) => this.#onMessage(data));
-        socket.on('error', (error) => this.#end(this.#unreachable(error.message, error)));
-        socket.on('unexpected-response', (_request, response) => void this.#onRefused(response));
-        socket.on('close', (code, reason) => this.#end(this.#lost(code, reason.toString('utf8'))));
-      });
-    } finally {
-      clearTimeout(timer);
-    }
+    using _ = deferred(() => clearTimeout(timer));
+    return await new Promise((resolve, reject) => {
+      this.#ready = { resolve, reject };
+      socket.on('upgrade', (response) => watchSocket(response.socket, CONNECT_TIMEOUT_MS));
+      socket.on('open', () =>
+        socket.send(JSON.stringify({ type: 'hello', jwt: authToken, max_role: maxRole })),
+      );
+      socket.on('message', (data) => this.#onMessage(data));
+      socket.on('error', (error) => this.#end(this.#unreachable(error.message, error)));
+      socket.on('unexpected-response', (_request, response) => void this.#onRefused(response));
+      socket.on('close', (code, reason) => this.#end(this.#lost(code, reason.toString('utf8'))));
+    });
   }
 
   #onMessage(data: RawData): void {

@@ -204,16 +204,12 @@ async function check(
     isReadWhole: shape.sizeBytes <= MAX_CHECKED_BYTES,
     ...choices,
   };
-  const worker = processMemoryBudget.startWorker(workerUrl, setup);
-  try {
-    const result = await new Promise<CheckResult>((resolve, reject) => {
-      worker.once('message', resolve);
-      worker.on('error', reject);
-      worker.once('exit', () => reject(new Error(`the thread that checks ${name} exited without a result`)));
-    });
-    if (result.kind === 'fits') return result;
-    throw new TidemarkError(result.code, `${name} ${result.why}`, { nextStep: result.nextStep });
-  } finally {
-    await worker.terminate();
-  }
+  await using worker = processMemoryBudget.startWorker(workerUrl, setup);
+  const result = await new Promise<CheckResult>((resolve, reject) => {
+    worker.once('message', resolve);
+    worker.on('error', reject);
+    worker.once('exit', () => reject(new Error(`the thread that checks ${name} exited without a result`)));
+  });
+  if (result.kind === 'fits') return result;
+  throw new TidemarkError(result.code, `${name} ${result.why}`, { nextStep: result.nextStep });
 }

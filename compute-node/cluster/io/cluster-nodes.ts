@@ -1,4 +1,5 @@
 /** Edits the cluster register's lists of storage nodes and their states. Each change is an idempotent compare-and-set. */
+import { closing } from '../../../src/base/cleanup.ts';
 import { badRequest, isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import { OtherClusterError } from '../../../src/level/process-level.ts';
 import { type StorageNodeClient, WrongNodeError } from '../../../src/messages/transport.ts';
@@ -175,16 +176,12 @@ async function findDisplaced(
 }
 
 async function statusOf(node: ClusterNode, connect: Connect): Promise<StatusReply> {
-  const client = connect(node);
-  try {
-    return await client.call(
-      'status',
-      { clusterId: '', onlyVolume: NO_VOLUME },
-      { timeoutMs: STATUS_TIMEOUT_MS },
-    );
-  } finally {
-    client.close();
-  }
+  using client = closing(connect(node));
+  return await client.call(
+    'status',
+    { clusterId: '', onlyVolume: NO_VOLUME },
+    { timeoutMs: STATUS_TIMEOUT_MS },
+  );
 }
 
 async function checkResponses(

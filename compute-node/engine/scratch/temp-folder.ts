@@ -22,7 +22,7 @@ const MARKER = '.tidemark-temporary';
 /** The names of this process's folders. If LevelDB is asked for a lock that its process holds, it releases that lock. */
 const ownNames = new Set<string>();
 
-export interface TempFolder {
+export interface TempFolder extends AsyncDisposable {
   readonly path: string;
   remove(): Promise<void>;
 }
@@ -35,7 +35,7 @@ export async function makeTempFolder(prefix: string, parent: string = tmpdir()):
     const path = await mkdtemp(join(parent, prefix));
     // A file system without locks still takes the files. The folder gets no marker, so only its owner removes it.
     const owned = await own(path);
-    folder = owned ?? { path, remove: () => rm(path, { recursive: true, force: true }) };
+    folder = owned ?? folderAt(path, () => rm(path, { recursive: true, force: true }));
     if (owned !== null) await writeFile(join(path, MARKER), '');
     return folder;
   } catch (cause) {
@@ -88,7 +88,11 @@ async function own(path: string): Promise<TempFolder | null> {
     }
     await rm(path, { recursive: true, force: true, maxRetries: 3 });
   };
-  return { path, remove };
+  return folderAt(path, remove);
+}
+
+function folderAt(path: string, remove: () => Promise<void>): TempFolder {
+  return { path, remove, [Symbol.asyncDispose]: remove };
 }
 
 export function cannotWriteTo(directory: string, cause: Error): TidemarkError {

@@ -2,6 +2,7 @@
  * Applies the live volume's changes to the standby, step by step. It needs no cluster, because its caller
  * (follow-loop.ts) opens the volumes and reads the changes.
  */
+import { deferred } from '../../../src/base/cleanup.ts';
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import type { FollowRules, Side, VolumeState } from '../../../src/register/deployment.ts';
 import type { ReadOptions } from '../changes/net-changes.ts';
@@ -92,20 +93,17 @@ export class Session {
       reach === 'merged' && this.plan.needsCommits,
     );
     let hasChanges = false;
-    try {
-      const state = await read({
-        isLimited: reach === 'limited',
-        isByCommit: reach !== 'merged' && this.plan.needsCommits,
-        onChunk: (chunk) => {
-          hasChanges = true;
-          return step.add(chunk);
-        },
-      });
-      await this.applier.apply(step, state);
-      return { state, hasChanges };
-    } finally {
-      pool.close();
-    }
+    using _ = deferred(() => pool.close());
+    const state = await read({
+      isLimited: reach === 'limited',
+      isByCommit: reach !== 'merged' && this.plan.needsCommits,
+      onChunk: (chunk) => {
+        hasChanges = true;
+        return step.add(chunk);
+      },
+    });
+    await this.applier.apply(step, state);
+    return { state, hasChanges };
   }
 
   async close(): Promise<void> {

@@ -2,6 +2,7 @@
  * Compares points in time of the volumes that this compute node can reach. It is also the entry point for
  * row restores (restore-rows.ts).
  */
+import { deferred } from '../../../src/base/cleanup.ts';
 import { splitPointInTime } from '../../../src/timeline/point-in-time.ts';
 import type { ComputeContext } from '../../timelines/context.ts';
 import type { ResolvedPoint } from '../../timelines/point-in-time-resolver.ts';
@@ -82,11 +83,8 @@ export class Differences implements Comparer {
       this.openSide(left),
       this.openSide(right),
     ]);
-    try {
-      yield* diff({ sides: [a.side, b.side], changedPages: pages, ...request });
-    } finally {
-      await Promise.all([a.close(), b.close()]);
-    }
+    await using _ = deferred(() => Promise.all([a.close(), b.close()]));
+    yield* diff({ sides: [a.side, b.side], changedPages: pages, ...request });
   }
 
   async openSide(point: ResolvedPoint): Promise<OpenSide> {

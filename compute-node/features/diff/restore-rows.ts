@@ -4,6 +4,7 @@
  * The restore is an ordinary transaction, so triggers fire and keep derived data up to date.
  */
 import { mayGather, scaledToMemory } from '../../../src/adapters/process-memory.ts';
+import { closing, deferred } from '../../../src/base/cleanup.ts';
 import { badRequest, TidemarkError } from '../../../src/base/errors.ts';
 import { MIB } from '../../../src/base/limits.ts';
 import type { Lsn, VolumeId } from '../../../src/log/lsn.ts';
@@ -80,27 +81,22 @@ export async function restoreRows(
   const { engine } = await differences.context.volumes.getFor(name, request.tenant);
   const point = await differences.resolve(request.from);
   const { side, close } = await differences.openSide(point);
-  try {
-    const schema = await readSchema(side);
-    const connection = await engine.connect({ readonly: false, isInternal: true, obeysBlock: true });
-    try {
-      const now = { side: sqlSide(connection), schema: await readSchema(sqlSide(connection)) };
-      const selections: Selection[] = [];
-      const size = { rows: 0, bytes: 0 };
-      for (const select of selects) {
-        const past = tableOf(schema, select.table, request.from);
-        const followed = await follow(past, { point, side, schema }, now);
-        if (followed === null) throw noSuchTable(past.name, now.schema.tables.keys(), name);
-        const plan = planOf(past, followed);
-        selections.push({ plan, rows: await selectRows(side, plan, select, size) });
-      }
-      return await restore(stoppedBy(request.signal, connection), selections, request);
-    } finally {
-      await connection.close();
-    }
-  } finally {
-    await close();
+  await using _ = deferred(close);
+  const schema = await readSchema(side);
+  await using connection = closing(
+    await engine.connect({ readonly: false, isInternal: true, obeysBlock: true }),
+  );
+  const now = { side: sqlSide(connection), schema: await readSchema(sqlSide(connection)) };
+  const selections: Selection[] = [];
+  const size = { rows: 0, bytes: 0 };
+  for (const select of selects) {
+    const past = tableOf(schema, select.table, request.from);
+    const followed = await follow(past, { point, side, schema }, now);
+    if (followed === null) throw noSuchTable(past.name, now.schema.tables.keys(), name);
+    const plan = planOf(past, followed);
+    selections.push({ plan, rows: await selectRows(side, plan, select, size) });
   }
+  return await restore(stoppedBy(request.signal, connection), selections, request);
 }
 
 function tableOf({ tables }: Schema, name: string, where: string): TableShape {

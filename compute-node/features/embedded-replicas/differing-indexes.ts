@@ -2,6 +2,7 @@
  * Finds an index that libSQL would compute differently, so that it would miss rows in a copy of the volume's pages.
  * It prints a REAL with 15 digits where Tidemark prints up to 17.
  */
+import { closing } from '../../../src/base/cleanup.ts';
 import { type Engine, SqlFailure } from '../../engine/api.ts';
 import { BtreePage } from '../../engine/database-file/btree-page.ts';
 import type { IndexedReals, IndexedValue } from '../../engine/sql/indexed-reals.ts';
@@ -45,24 +46,20 @@ export async function findDifferingIndex(
   rows: readonly RowidRange[] | null = null,
 ): Promise<string | null> {
   if (indexes.length === 0) return null;
-  const connection = await engine.connect({ readonly: true, isInternal: true });
-  try {
-    for (const { index, table, hasRowid, operands } of indexes) {
-      for (const operand of operands) {
-        const queries =
-          rows !== null && hasRowid
-            ? rows.map((args) => ({ sql: differenceQuery(table, operand, 'rowid BETWEEN ? AND ?'), args }))
-            : [{ sql: differenceQuery(table, operand), args: [] }];
-        const results = await tryQueries(connection, queries, 'strong');
-        // An operand can fail on rows for which the index does not compute it, or need a function that is missing.
-        for (const { error } of results)
-          if (error && error.code !== 'SQLITE_ERROR') throw new SqlFailure(error);
-        if (results.some((result) => result.rows.length > 0))
-          return `${index.slice(0, MAX_NAME_CHARS)} depends on the text of a REAL, which libSQL prints with fewer digits, so it would miss rows there`;
-      }
+  await using connection = closing(await engine.connect({ readonly: true, isInternal: true }));
+  for (const { index, table, hasRowid, operands } of indexes) {
+    for (const operand of operands) {
+      const queries =
+        rows !== null && hasRowid
+          ? rows.map((args) => ({ sql: differenceQuery(table, operand, 'rowid BETWEEN ? AND ?'), args }))
+          : [{ sql: differenceQuery(table, operand), args: [] }];
+      const results = await tryQueries(connection, queries, 'strong');
+      // An operand can fail on rows for which the index does not compute it, or need a function that is missing.
+      for (const { error } of results)
+        if (error && error.code !== 'SQLITE_ERROR') throw new SqlFailure(error);
+      if (results.some((result) => result.rows.length > 0))
+        return `${index.slice(0, MAX_NAME_CHARS)} depends on the text of a REAL, which libSQL prints with fewer digits, so it would miss rows there`;
     }
-    return null;
-  } finally {
-    await connection.close();
   }
+  return null;
 }

@@ -11,6 +11,7 @@ import {
   receiveScratch,
   type ScratchKey,
 } from '../../../src/adapters/encryption/scratch-file.ts';
+import { deferred } from '../../../src/base/cleanup.ts';
 import { badRequest, TidemarkError } from '../../../src/base/errors.ts';
 import { formatBytes } from '../../../src/base/format-bytes.ts';
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
@@ -101,37 +102,30 @@ export class MaskedCopies {
       aborter.signal.throwIfAborted();
       watch?.onProgress(progress);
     };
-    try {
-      return await this.#copy(from, name, mask, { onProgress, signal: aborter.signal });
-    } finally {
-      this.#running.delete(aborter);
-    }
+    using _ = deferred(() => this.#running.delete(aborter));
+    return await this.#copy(from, name, mask, { onProgress, signal: aborter.signal });
   }
 
   async #copy(from: ResolvedPoint, name: string, mask: Mask, watch: MaskObserver): Promise<MaskedCopy> {
     const { directory } = this.#context;
     const { scratchLimits } = this.#options;
     const { foreignKeys, maxBytes } = await directory.settings.read(from.point.volume);
-    const folder = await makeTempFolder('tidemark-mask-', scratchLimits.tempDirectory);
-    try {
-      const path = join(folder.path, 'original.sqlite');
-      const original = { path, ...(await this.#export(from, path, watch)) };
-      const masked = { path: join(folder.path, 'masked.sqlite'), key: newScratchKey() };
-      const setup = { kind: 'mask', original, masked, ...mask, foreignKeys, scratchLimits } as const;
-      const { pages, warnings } = await this.#mask(setup, watch);
-      if (maxBytes != null && pages * PAGE_SIZE_BYTES > Math.max(maxBytes, original.sizeBytes)) {
-        throw new TidemarkError(
-          'TOO_LARGE',
-          `the masked copy exceeds the maximum size of ${formatBytes(maxBytes)}`,
-          {
-            nextStep: 'Make the mask write less, or raise the maximum size of the source.',
-          },
-        );
-      }
-      return { volume: await this.#load(name, from, { ...masked, pages }, watch), warnings };
-    } finally {
-      await folder.remove();
+    await using folder = await makeTempFolder('tidemark-mask-', scratchLimits.tempDirectory);
+    const path = join(folder.path, 'original.sqlite');
+    const original = { path, ...(await this.#export(from, path, watch)) };
+    const masked = { path: join(folder.path, 'masked.sqlite'), key: newScratchKey() };
+    const setup = { kind: 'mask', original, masked, ...mask, foreignKeys, scratchLimits } as const;
+    const { pages, warnings } = await this.#mask(setup, watch);
+    if (maxBytes != null && pages * PAGE_SIZE_BYTES > Math.max(maxBytes, original.sizeBytes)) {
+      throw new TidemarkError(
+        'TOO_LARGE',
+        `the masked copy exceeds the maximum size of ${formatBytes(maxBytes)}`,
+        {
+          nextStep: 'Make the mask write less, or raise the maximum size of the source.',
+        },
+      );
     }
+    return { volume: await this.#load(name, from, { ...masked, pages }, watch), warnings };
   }
 
   async #export(from: ResolvedPoint, path: string, { onProgress }: MaskObserver): Promise<ScratchKey> {

@@ -5,6 +5,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { join } from 'node:path';
 import { receiveScratch } from '../../../src/adapters/encryption/scratch-file.ts';
+import { closing, deferred } from '../../../src/base/cleanup.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import type { Lsn, VolumeId } from '../../../src/log/lsn.ts';
@@ -63,36 +64,33 @@ async function exportDatabase(
 ): Promise<void> {
   const isAsIs = flagParameter(search, 'as-is') === true;
   const { engine, lsn, release } = await exportSource(node, name, client.tenant);
-  try {
-    let functions: readonly string[] = [];
-    // The headers go out with the first chunk, so an export that fails before it gets an error response.
-    const begin = (length: number): void => {
-      response.writeHead(200, {
-        'content-type': 'application/vnd.sqlite3',
-        'content-length': length,
-        'tidemark-lsn': String(lsn),
-        ...(functions.length === 0 ? {} : { 'tidemark-sqlean-functions': functions.join(',') }),
-      });
-    };
-    for await (const chunk of engine.exportDatabase()) {
-      // Waiting for this before the export has taken its read point would make `lsn` too old.
-      if (!response.headersSent) {
-        const schema = await schemaOf(engine);
-        if (!isAsIs) await refuseDifferingIndex(engine, schema);
-        // A program that opens the file may need them.
-        functions = sqleanCallsIn(schema.map(({ sql }) => sql));
-      }
-      signal.throwIfAborted();
-      if (response.destroyed)
-        throw new TidemarkError('INTERRUPTED', 'the client disconnected during the export');
-      if (!response.headersSent) begin(databaseBytes(chunk));
-      if (!response.write(chunk)) await drained(response);
+  using _ = deferred(release);
+  let functions: readonly string[] = [];
+  // The headers go out with the first chunk, so an export that fails before it gets an error response.
+  const begin = (length: number): void => {
+    response.writeHead(200, {
+      'content-type': 'application/vnd.sqlite3',
+      'content-length': length,
+      'tidemark-lsn': String(lsn),
+      ...(functions.length === 0 ? {} : { 'tidemark-sqlean-functions': functions.join(',') }),
+    });
+  };
+  for await (const chunk of engine.exportDatabase()) {
+    // Waiting for this before the export has taken its read point would make `lsn` too old.
+    if (!response.headersSent) {
+      const schema = await schemaOf(engine);
+      if (!isAsIs) await refuseDifferingIndex(engine, schema);
+      // A program that opens the file may need them.
+      functions = sqleanCallsIn(schema.map(({ sql }) => sql));
     }
-    if (!response.headersSent) begin(0);
-    response.end();
-  } finally {
-    release();
+    signal.throwIfAborted();
+    if (response.destroyed)
+      throw new TidemarkError('INTERRUPTED', 'the client disconnected during the export');
+    if (!response.headersSent) begin(databaseBytes(chunk));
+    if (!response.write(chunk)) await drained(response);
   }
+  if (!response.headersSent) begin(0);
+  response.end();
 }
 
 async function refuseDifferingIndex(engine: Engine, schema: readonly SchemaText[]): Promise<void> {
@@ -105,21 +103,17 @@ async function refuseDifferingIndex(engine: Engine, schema: readonly SchemaText[
 }
 
 async function schemaOf(engine: Engine): Promise<readonly SchemaText[]> {
-  const connection = await engine.connect({ readonly: true, isInternal: true });
-  try {
-    const sql =
-      'SELECT CAST(type AS BLOB), CAST(name AS BLOB), CAST(tbl_name AS BLOB), CAST(sql AS BLOB) FROM sqlite_schema WHERE sql IS NOT NULL';
-    // A schema that SQLite cannot read gives no rows, and is still exported.
-    const [result] = await tryQueries(connection, [{ sql, args: [] }], 'strong');
-    return (result?.rows ?? []).map((row) => {
-      const [type = '', name = '', table = '', sql = ''] = row.map((bytes) =>
-        Buffer.from(bytes as Uint8Array).toString(),
-      );
-      return { type, name, table, sql };
-    });
-  } finally {
-    await connection.close();
-  }
+  await using connection = closing(await engine.connect({ readonly: true, isInternal: true }));
+  const sql =
+    'SELECT CAST(type AS BLOB), CAST(name AS BLOB), CAST(tbl_name AS BLOB), CAST(sql AS BLOB) FROM sqlite_schema WHERE sql IS NOT NULL';
+  // A schema that SQLite cannot read gives no rows, and is still exported.
+  const [result] = await tryQueries(connection, [{ sql, args: [] }], 'strong');
+  return (result?.rows ?? []).map((row) => {
+    const [type = '', name = '', table = '', sql = ''] = row.map((bytes) =>
+      Buffer.from(bytes as Uint8Array).toString(),
+    );
+    return { type, name, table, sql };
+  });
 }
 
 async function exportSource(
@@ -160,30 +154,26 @@ async function importDatabase(
   const { foreignKeys } = choices;
   const existing = await refuseUnlessEmpty(node, name, options);
   const isUnenforced = existing !== null && !(await node.timelines.settings(name)).foreignKeys;
-  const folder = await makeTempFolder('tidemark-import-', node.tempDirectory);
-  try {
-    const path = join(folder.path, 'upload.sqlite');
-    request.setTimeout(MAX_SILENCE_MS);
-    const scratch = await receiveScratch(request, path);
-    request.setTimeout(0);
-    const file = {
-      path,
-      scratch,
-      name: options.get('file')?.slice(0, MAX_NAME_LENGTH) || 'the file',
-      choices: isUnenforced ? { ...choices, foreignKeys: foreignKeys ?? false } : choices,
-    };
-    const into = { name, existing, foreignKeys, signal: closingOf(response) };
-    await reportProgress(node.runningOperations.begin('import', name), response, async (notify) => {
-      const report = (progress: TransferProgress): void =>
-        notify(progress, progress.doneBytes, progress.totalBytes);
-      const checking = setInterval(report, CHECK_REPORT_MS, { doneBytes: 0, totalBytes: scratch.sizeBytes });
-      const source = await node.openImport(file).finally(() => clearInterval(checking));
-      const { pages, lsn } = await loadDatabase(node, into, source, report).finally(() => source.close());
-      return { pages, lsn, notes: source.notes };
-    });
-  } finally {
-    await folder.remove();
-  }
+  await using folder = await makeTempFolder('tidemark-import-', node.tempDirectory);
+  const path = join(folder.path, 'upload.sqlite');
+  request.setTimeout(MAX_SILENCE_MS);
+  const scratch = await receiveScratch(request, path);
+  request.setTimeout(0);
+  const file = {
+    path,
+    scratch,
+    name: options.get('file')?.slice(0, MAX_NAME_LENGTH) || 'the file',
+    choices: isUnenforced ? { ...choices, foreignKeys: foreignKeys ?? false } : choices,
+  };
+  const into = { name, existing, foreignKeys, signal: closingOf(response) };
+  await reportProgress(node.runningOperations.begin('import', name), response, async (notify) => {
+    const report = (progress: TransferProgress): void =>
+      notify(progress, progress.doneBytes, progress.totalBytes);
+    const checking = setInterval(report, CHECK_REPORT_MS, { doneBytes: 0, totalBytes: scratch.sizeBytes });
+    const source = await node.openImport(file).finally(() => clearInterval(checking));
+    const { pages, lsn } = await loadDatabase(node, into, source, report).finally(() => source.close());
+    return { pages, lsn, notes: source.notes };
+  });
 }
 
 function choicesOf(options: URLSearchParams): ImportChoices {

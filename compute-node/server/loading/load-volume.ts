@@ -1,4 +1,5 @@
 /** Loads a database into a volume that is new or empty, for imports and restores. */
+import { closing } from '../../../src/base/cleanup.ts';
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import type { BulkLoadSettings } from '../../bulk-load/api.ts';
 import { bulkLoadDatabase } from '../../bulk-load/load-database.ts';
@@ -108,13 +109,9 @@ export async function refuseUnlessEmpty(
 
 export async function isEmpty(node: ComputeNode, name: string): Promise<boolean> {
   const { engine } = await node.volume(name);
-  const connection = await engine.connect({ readonly: true, isInternal: true });
-  try {
-    const [rows] = await runQueries(connection, [{ sql: 'SELECT count(*) FROM sqlite_schema', args: [] }]);
-    return rows?.[0]?.[0] === 0n;
-  } finally {
-    await connection.close();
-  }
+  await using connection = closing(await engine.connect({ readonly: true, isInternal: true }));
+  const [rows] = await runQueries(connection, [{ sql: 'SELECT count(*) FROM sqlite_schema', args: [] }]);
+  return rows?.[0]?.[0] === 0n;
 }
 
 /** Adds to the error that an empty volume remains. The file was accepted, so the import can be retried. */

@@ -41,12 +41,8 @@ export async function withUpload(
       new Uint8Array(bytes.subarray((first - 1) * PAGE_SIZE_BYTES, (first - 1 + pages) * PAGE_SIZE_BYTES));
     return received({ read, close: async () => {} }, bytes.length);
   }
-  const folder = await makeTempFolder('tidemark-import-', tempDirectory);
-  try {
-    const path = join(folder.path, 'upload.sqlite');
-    const { key, sizeBytes } = await receiveScratch(request, path);
-    await received(await openPages(path, key), sizeBytes);
-  } finally {
-    await folder.remove();
-  }
+  await using folder = await makeTempFolder('tidemark-import-', tempDirectory);
+  const path = join(folder.path, 'upload.sqlite');
+  const { key, sizeBytes } = await receiveScratch(request, path);
+  await received(await openPages(path, key), sizeBytes);
 }

@@ -9,6 +9,7 @@
  */
 import type { Logger } from '../../../src/adapters/logger.ts';
 import { within } from '../../../src/adapters/within.ts';
+import { deferred } from '../../../src/base/cleanup.ts';
 import { deadlinesOf } from '../../../src/base/deadlines.ts';
 import { Deposed } from '../../../src/base/deposed.ts';
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
@@ -198,17 +199,14 @@ export class PlannedFailovers {
     const to = nameOfIncarnation(next.computeId);
     logger.log('info', 'planned failover of a volume', { volume: name, to, cause });
     guard.directTo(next);
-    try {
-      await guard.drain(deadlinesOf(timers).drainMs);
-      await guard.close(
-        new Deposed('failover', `volume '${name}' has moved to compute node ${to} at ${next.url}`, {
-          nextStep: RETRY_ADVICE,
-        }),
-      );
-      await taking.isOver;
-    } finally {
-      guard.directTo(null);
-    }
+    using _ = deferred(() => guard.directTo(null));
+    await guard.drain(deadlinesOf(timers).drainMs);
+    await guard.close(
+      new Deposed('failover', `volume '${name}' has moved to compute node ${to} at ${next.url}`, {
+        nextStep: RETRY_ADVICE,
+      }),
+    );
+    await taking.isOver;
   }
 
   /**

@@ -4,6 +4,7 @@
  * additions give the same sum in any order.
  */
 import { crc32 } from 'node:zlib';
+import { deferred } from '../../../../src/base/cleanup.ts';
 import { shadowTest, VIRTUAL_TABLES } from '../../sql/virtual-table-definition.ts';
 import type { SqlHandle } from '../handle/sql-handle.ts';
 import { OPERATION, PreupdateHook } from '../sqlite/preupdate-hook.ts';
@@ -54,11 +55,8 @@ export class ChangeWatcher {
     const stop = this.#hook.listen(database, (operation, _schema, table, rowid) =>
       this.#add(changes, database, operation, this.#lib.string(table) ?? '', rowid),
     );
-    try {
-      return step();
-    } finally {
-      stop();
-    }
+    using _ = deferred(stop);
+    return step();
   }
 
   #add(changes: RowChanges, db: Pointer, operation: number, name: string, rowid: bigint): void {

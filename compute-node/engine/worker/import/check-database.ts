@@ -3,6 +3,7 @@
  * has computed, finds missing functions and modules, and converts other page sizes, reserved bytes and encodings. It
  * has its own worker and WebAssembly instance, and modifies neither the volume nor the file.
  */
+import { closing } from '../../../../src/base/cleanup.ts';
 import { PAGE_SIZE_BYTES } from '../../../../src/base/limits.ts';
 import { SqlFailure } from '../../api.ts';
 import type { Patches } from '../../database-file/patches.ts';
@@ -96,36 +97,32 @@ class Check {
     const rebuilt = utf16 === null || convertTo === null ? null : new NewFile(convertTo.path, convertTo.key);
     try {
       const reported = rebuilt === null || utf16 === null ? [] : this.#rebuild(file, utf16, rebuilt);
-      const db = this.#open(rebuilt ?? file);
-      try {
-        this.#refuseUnread(db);
-        if (!this.#isRestore && this.#setup.usesSqlean !== true) refuseSqleanNames(db);
-        const notes = [
-          ...reported,
-          ...this.#leaveOutModules(db),
-          ...this.#rebuildVectors(db),
-          ...reportMissingExtensions(db),
-          ...this.#rebuildComputed(db),
-        ];
-        const wrongResults = this.#isRestore ? [...refusingDamage(() => reportStoredColumns(db))] : [];
-        const unsearched = missingTokenizers(db);
-        for (const { table, because } of unsearched)
-          notes.push(`table ${table} can be read, but not searched or written to: ${because}`);
-        const standIns = new StandIns(this.#lib, db);
-        const except = new Set(unsearched.map(({ table }) => table));
-        const rowWarnings = this.#refuseDamaged(db, standIns, except, wrongResults);
-        notes.push(...rowWarnings, ...wrongResults);
-        notes.push(...this.#checkForeignKeys(db, standIns));
-        if (!this.#setup.isReadWhole) notes.push(NOT_READ_WHOLE);
-        const isConverted = convertTo !== null && rebuilt === null;
-        const pages = isConverted
-          ? this.#convert(db, standIns, convertTo)
-          : Number(db.query('PRAGMA page_count')[0]?.[0]);
-        const patches = convertTo === null ? { byOffset: file.byOffset } : NO_PATCHES;
-        return { kind: 'fits', pages, patches, notes: [...new Set(notes)], rowWarnings, wrongResults };
-      } finally {
-        db.close();
-      }
+      using db = closing(this.#open(rebuilt ?? file));
+      this.#refuseUnread(db);
+      if (!this.#isRestore && this.#setup.usesSqlean !== true) refuseSqleanNames(db);
+      const notes = [
+        ...reported,
+        ...this.#leaveOutModules(db),
+        ...this.#rebuildVectors(db),
+        ...reportMissingExtensions(db),
+        ...this.#rebuildComputed(db),
+      ];
+      const wrongResults = this.#isRestore ? [...refusingDamage(() => reportStoredColumns(db))] : [];
+      const unsearched = missingTokenizers(db);
+      for (const { table, because } of unsearched)
+        notes.push(`table ${table} can be read, but not searched or written to: ${because}`);
+      const standIns = new StandIns(this.#lib, db);
+      const except = new Set(unsearched.map(({ table }) => table));
+      const rowWarnings = this.#refuseDamaged(db, standIns, except, wrongResults);
+      notes.push(...rowWarnings, ...wrongResults);
+      notes.push(...this.#checkForeignKeys(db, standIns));
+      if (!this.#setup.isReadWhole) notes.push(NOT_READ_WHOLE);
+      const isConverted = convertTo !== null && rebuilt === null;
+      const pages = isConverted
+        ? this.#convert(db, standIns, convertTo)
+        : Number(db.query('PRAGMA page_count')[0]?.[0]);
+      const patches = convertTo === null ? { byOffset: file.byOffset } : NO_PATCHES;
+      return { kind: 'fits', pages, patches, notes: [...new Set(notes)], rowWarnings, wrongResults };
     } finally {
       rebuilt?.close();
       file.close();
@@ -147,31 +144,27 @@ class Check {
   }
 
   #rebuild(file: PatchedFile, utf16: Utf16, target: NewFile): readonly string[] {
-    const db = this.#open(target);
-    try {
-      // The rebuild computes stored columns again, and their functions may only share a name with SQLean's.
-      db.functions.withdraw();
-      // The source's schema cannot be parsed yet, which writable_schema tolerates.
-      db.execute(`PRAGMA page_size=${PAGE_SIZE_BYTES}; PRAGMA writable_schema=ON`);
-      this.#vfs.expectPlain(file);
-      db.execute("ATTACH 'file:old' AS old");
-      const standIns = new StandIns(this.#lib, db);
-      standIns.isOrdered = false;
-      let notes: readonly string[] = [];
-      const reason = resultOrError(() => {
-        notes = new Utf16Rebuild(this.#lib, db, standIns, utf16).run(this.#setup.isPartial);
-        return 'ok';
-      });
-      if (target.failure !== null) throw target.failure;
-      if (reason === 'ok' && standIns.calls === 0) return notes;
-      throw new FileRefused(
-        'UNSUPPORTED',
-        `is encoded as UTF-16 and cannot be converted to UTF-8: ${reason === 'ok' ? NEEDS_ITS_OWN : reason}`,
-        'Dump it with the program that created it, and load the dump into a new UTF-8 database.',
-      );
-    } finally {
-      db.close();
-    }
+    using db = closing(this.#open(target));
+    // The rebuild computes stored columns again, and their functions may only share a name with SQLean's.
+    db.functions.withdraw();
+    // The source's schema cannot be parsed yet, which writable_schema tolerates.
+    db.execute(`PRAGMA page_size=${PAGE_SIZE_BYTES}; PRAGMA writable_schema=ON`);
+    this.#vfs.expectPlain(file);
+    db.execute("ATTACH 'file:old' AS old");
+    const standIns = new StandIns(this.#lib, db);
+    standIns.isOrdered = false;
+    let notes: readonly string[] = [];
+    const reason = resultOrError(() => {
+      notes = new Utf16Rebuild(this.#lib, db, standIns, utf16).run(this.#setup.isPartial);
+      return 'ok';
+    });
+    if (target.failure !== null) throw target.failure;
+    if (reason === 'ok' && standIns.calls === 0) return notes;
+    throw new FileRefused(
+      'UNSUPPORTED',
+      `is encoded as UTF-16 and cannot be converted to UTF-8: ${reason === 'ok' ? NEEDS_ITS_OWN : reason}`,
+      'Dump it with the program that created it, and load the dump into a new UTF-8 database.',
+    );
   }
 
   #refuseUnread(db: PlainDatabase): void {
@@ -274,28 +267,24 @@ class Check {
   /** Writes the converted copy and returns its page count. */
   #convert(db: PlainDatabase, standIns: StandIns, to: NonNullable<CheckSetup['convertTo']>): number {
     standIns.calls = 0;
-    const target = new NewFile(to.path, to.key);
-    try {
-      const reason = resultOrError(() =>
-        standIns.during(() => {
-          target.truncate(0);
-          this.#vfs.expectPlain(target);
-          db.execute(CONVERT);
-          return 'ok';
-        }),
+    using target = closing(new NewFile(to.path, to.key));
+    const reason = resultOrError(() =>
+      standIns.during(() => {
+        target.truncate(0);
+        this.#vfs.expectPlain(target);
+        db.execute(CONVERT);
+        return 'ok';
+      }),
+    );
+    if (target.failure !== null) throw target.failure;
+    if (reason !== 'ok' || standIns.calls > 0) {
+      throw new FileRefused(
+        'UNSUPPORTED',
+        `cannot be converted to ${PAGE_SIZE_BYTES}-byte pages: ${reason === 'ok' ? NEEDS_ITS_OWN : reason}`,
+        `Convert a copy with the program that created it: PRAGMA journal_mode=DELETE; PRAGMA page_size=${PAGE_SIZE_BYTES}; VACUUM.`,
       );
-      if (target.failure !== null) throw target.failure;
-      if (reason !== 'ok' || standIns.calls > 0) {
-        throw new FileRefused(
-          'UNSUPPORTED',
-          `cannot be converted to ${PAGE_SIZE_BYTES}-byte pages: ${reason === 'ok' ? NEEDS_ITS_OWN : reason}`,
-          `Convert a copy with the program that created it: PRAGMA journal_mode=DELETE; PRAGMA page_size=${PAGE_SIZE_BYTES}; VACUUM.`,
-        );
-      }
-      return target.sizeBytes / PAGE_SIZE_BYTES;
-    } finally {
-      target.close();
     }
+    return target.sizeBytes / PAGE_SIZE_BYTES;
   }
 }
 

@@ -1,4 +1,5 @@
 /** Hides a store's latency by keeping several requests in flight. Results are yielded in order. */
+import { deferred } from '../../../../src/base/cleanup.ts';
 
 const IN_FLIGHT = 4;
 
@@ -10,15 +11,12 @@ export async function* readAhead<T, Result>(
 ): AsyncGenerator<Result> {
   const inFlight: Promise<Result>[] = [];
   let index = 0;
-  try {
-    for (const item of items) {
-      const result = act(item, index++);
-      // A rejection is thrown later, when this result is awaited.
-      result.catch(() => undefined);
-      if (inFlight.push(result) === maxInFlight) yield await (inFlight.shift() as Promise<Result>);
-    }
-    while (inFlight.length > 0) yield await (inFlight.shift() as Promise<Result>);
-  } finally {
-    await Promise.allSettled(inFlight);
+  await using _ = deferred(() => Promise.allSettled(inFlight));
+  for (const item of items) {
+    const result = act(item, index++);
+    // A rejection is thrown later, when this result is awaited.
+    result.catch(() => undefined);
+    if (inFlight.push(result) === maxInFlight) yield await (inFlight.shift() as Promise<Result>);
   }
+  while (inFlight.length > 0) yield await (inFlight.shift() as Promise<Result>);
 }

@@ -1,6 +1,7 @@
 /** Assembles a chosen state in a file, and checks it. This blocks its thread. */
 import { dirname } from 'node:path';
 import { freeSpaceOf, requireFreeSpace } from '../../../../src/adapters/free-space.ts';
+import { closing } from '../../../../src/base/cleanup.ts';
 import { isTidemarkError, TidemarkError } from '../../../../src/base/errors.ts';
 import { sqlSettingsOf } from '../../../../src/register/settings.ts';
 import type { CheckResult, CheckSetup } from '../../../engine/worker-messages.ts';
@@ -39,35 +40,31 @@ async function build(chosen: ChosenState, setup: Assembly, tools: Tools): Promis
   // Storage nodes may share the disk that holds temporary files.
   if (scratchKey !== null)
     requireFreeSpace(await freeSpaceOf(folder)(), route[0]?.sizeBytes ?? 0, dirname(folder));
-  const file = new PageFile(path, scratchKey);
-  try {
-    const state = await replay(survey, bound, file, {
-      onProgress: ({ doneBytes: done, totalBytes }) =>
-        report({ kind: 'progress', progress: { phase: 'reading', done, total: totalBytes ?? done } }),
-      onDamaged: ({ name }, why) => onDamaged(name, why),
-    });
-    const sizeBytes = file.finish();
-    // An empty volume may have been created only to receive the dropped one.
-    if (sizeBytes === 0 && chosen.hasPassedOver) throw severalVolumes(selection.name, holders);
-    if (setup.isChecked && sizeBytes > 0) notes.push(...(await check(setup, sizeBytes, tools)));
-    if (isPastEnd) notes.push(`the backup has no commit after ${stateText(state)}`);
-    const { profile, losses } = isOwnName ? profileOfRecovery(survey, holders) : profileOfCopy(survey);
-    const settings = sqlSettingsOf(survey.label ?? {});
-    // The limit is the tenant's, while the other settings go with the schema.
-    const { maxBytes } = sqlSettingsOf(presentOf(survey, holders)?.label ?? settings);
-    return {
-      id: survey.archive.id,
-      state,
-      sizeBytes,
-      ...settings,
-      maxBytes,
-      notes: [...notes, ...losses],
-      profile,
-      isPastEnd,
-    };
-  } finally {
-    file.close();
-  }
+  using file = closing(new PageFile(path, scratchKey));
+  const state = await replay(survey, bound, file, {
+    onProgress: ({ doneBytes: done, totalBytes }) =>
+      report({ kind: 'progress', progress: { phase: 'reading', done, total: totalBytes ?? done } }),
+    onDamaged: ({ name }, why) => onDamaged(name, why),
+  });
+  const sizeBytes = file.finish();
+  // An empty volume may have been created only to receive the dropped one.
+  if (sizeBytes === 0 && chosen.hasPassedOver) throw severalVolumes(selection.name, holders);
+  if (setup.isChecked && sizeBytes > 0) notes.push(...(await check(setup, sizeBytes, tools)));
+  if (isPastEnd) notes.push(`the backup has no commit after ${stateText(state)}`);
+  const { profile, losses } = isOwnName ? profileOfRecovery(survey, holders) : profileOfCopy(survey);
+  const settings = sqlSettingsOf(survey.label ?? {});
+  // The limit is the tenant's, while the other settings go with the schema.
+  const { maxBytes } = sqlSettingsOf(presentOf(survey, holders)?.label ?? settings);
+  return {
+    id: survey.archive.id,
+    state,
+    sizeBytes,
+    ...settings,
+    maxBytes,
+    notes: [...notes, ...losses],
+    profile,
+    isPastEnd,
+  };
 }
 
 async function check(

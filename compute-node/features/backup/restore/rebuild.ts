@@ -1,4 +1,5 @@
 /** Restores a point in time to a checked database file. It needs the store and the key, but no cluster. */
+import { addAbortListener } from 'node:events';
 import { access } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { startThread } from '../../../../src/adapters/node-flags.ts';
@@ -6,6 +7,7 @@ import { nodeClock } from '../../../../src/adapters/clock.ts';
 import { installDatabaseFile } from '../../../../src/adapters/durable-files.ts';
 import type { MasterKeys } from '../../../../src/adapters/encryption/master-keys.ts';
 import { newScratchKey } from '../../../../src/adapters/encryption/scratch-file.ts';
+import { closing } from '../../../../src/base/cleanup.ts';
 import { isTidemarkError, TidemarkError } from '../../../../src/base/errors.ts';
 import { PAGE_SIZE_BYTES } from '../../../../src/base/limits.ts';
 import type { ImportSource } from '../../../engine/api.ts';
@@ -54,19 +56,19 @@ export async function rebuildFile(options: RebuildOptions, path: string): Promis
   });
   const prefix = `.${basename(path)}.`;
   await removeAbandonedFolders(prefix, parent);
-  return inFolder(await makeTempFolder(prefix, parent), async (partial) => {
-    const rebuilt = await run(options, partial, null);
-    await installDatabaseFile(partial, path);
-    return rebuilt;
-  });
+  await using folder = await makeTempFolder(prefix, parent);
+  const partial = join(folder.path, 'database');
+  const rebuilt = await run(options, partial, null);
+  await installDatabaseFile(partial, path);
+  return rebuilt;
 }
 
 /** Restores to an encrypted temporary file, which is deleted when `use` ends. */
 export async function withRebuilt<T>(options: RebuildOptions, use: UseRebuilt<T>): Promise<T> {
-  return inFolder(await makeRestoreFolder(options.tempDirectory), async (path) => {
-    const key = newScratchKey();
-    return withPages(await run(options, path, key), path, key, use);
-  });
+  await using folder = await makeRestoreFolder(options.tempDirectory);
+  const path = join(folder.path, 'database');
+  const key = newScratchKey();
+  return await withPages(await run(options, path, key), path, key, use);
 }
 
 export async function makeRestoreFolder(tempDirectory: string | undefined): Promise<TempFolder> {
@@ -80,12 +82,8 @@ export async function withPages<T>(
   key: Uint8Array,
   use: UseRebuilt<T>,
 ): Promise<T> {
-  const file = await openPages(path, key);
-  try {
-    return await use(rebuilt, { ...file, pages: rebuilt.sizeBytes / PAGE_SIZE_BYTES, notes: rebuilt.notes });
-  } finally {
-    await file.close();
-  }
+  await using file = closing(await openPages(path, key));
+  return await use(rebuilt, { ...file, pages: rebuilt.sizeBytes / PAGE_SIZE_BYTES, notes: rebuilt.notes });
 }
 
 /** Runs a trial restore. Rejects only with errors that reveal nothing about the backup's condition. */
@@ -105,15 +103,6 @@ export async function tryRebuild(options: RebuildOptions): Promise<TrialOutcome>
   return { problem, damaged };
 }
 
-/** Removes `folder` when the work ends. */
-async function inFolder<T>(folder: TempFolder, work: (path: string) => Promise<T>): Promise<T> {
-  try {
-    return await work(join(folder.path, 'database'));
-  } finally {
-    await folder.remove();
-  }
-}
-
 async function run(options: RebuildOptions, path: string, scratchKey: Uint8Array | null): Promise<Rebuilt> {
   const { url, masters, selection, signal, isChecked = true, readsAll = false } = options;
   const masterKeys = masters?.ids.flatMap((id) => masters.get(id)?.bytes ?? []) ?? [];
@@ -130,28 +119,19 @@ async function run(options: RebuildOptions, path: string, scratchKey: Uint8Array
     isOwnName,
     isTrial: options.isTrial,
   };
-  const worker = startThread(WORKER_URL, { workerData: setup });
-  let interrupt = (): void => {};
-  try {
-    return await new Promise<Rebuilt>((resolve, reject) => {
-      interrupt = () =>
-        reject(
-          new TidemarkError('INTERRUPTED', 'the restore was interrupted; its partial output was removed'),
-        );
-      if (signal.aborted) interrupt();
-      signal.addEventListener('abort', interrupt);
-      worker.once('error', (cause: Error) =>
-        reject(new TidemarkError('INTERNAL', `the restore failed: ${cause.message}`, { cause })),
-      );
-      worker.on('message', (message: FromRebuild) => {
-        if (message.kind === 'progress') options.onProgress?.(message.progress);
-        else if (message.kind === 'damaged') options.onDamaged?.(message.piece, message.why);
-        else if (message.kind === 'done') resolve(message.rebuilt);
-        else reject(new TidemarkError(message.code, message.message, message));
-      });
-    });
-  } finally {
-    signal.removeEventListener('abort', interrupt);
-    await worker.terminate();
-  }
+  await using worker = startThread(WORKER_URL, { workerData: setup });
+  const { promise, resolve, reject } = Promise.withResolvers<Rebuilt>();
+  using _ = addAbortListener(signal, () =>
+    reject(new TidemarkError('INTERRUPTED', 'the restore was interrupted; its partial output was removed')),
+  );
+  worker.once('error', (cause: Error) =>
+    reject(new TidemarkError('INTERNAL', `the restore failed: ${cause.message}`, { cause })),
+  );
+  worker.on('message', (message: FromRebuild) => {
+    if (message.kind === 'progress') options.onProgress?.(message.progress);
+    else if (message.kind === 'damaged') options.onDamaged?.(message.piece, message.why);
+    else if (message.kind === 'done') resolve(message.rebuilt);
+    else reject(new TidemarkError(message.code, message.message, message));
+  });
+  return await promise;
 }

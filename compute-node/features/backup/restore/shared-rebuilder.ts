@@ -6,6 +6,7 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { newScratchKey } from '../../../../src/adapters/encryption/scratch-file.ts';
 import { totalBytes } from '../../../../src/backup/piece.ts';
+import { deferred } from '../../../../src/base/cleanup.ts';
 import { MIB } from '../../../../src/base/limits.ts';
 import { KeyedMutex } from '../../../cluster/io/keyed-mutex.ts';
 import type { TempFolder } from '../../../engine/scratch/temp-folder.ts';
@@ -48,16 +49,13 @@ export class SharedRebuilder {
     const path = join((await this.#folder).path, `${selection.name}.pages`);
     const scratchKey = newScratchKey();
     const { isChecked = true } = options;
-    try {
-      const rebuilt = await assemble(
-        chosen,
-        { selection, path, scratchKey, isChecked, readsAll: false, isOwnName: true },
-        { report: () => {}, checkDatabase: (setup) => this.#check(setup) },
-      );
-      return await withPages(rebuilt, path, scratchKey, use);
-    } finally {
-      await rm(path, { force: true });
-    }
+    await using _ = deferred(() => rm(path, { force: true }));
+    const rebuilt = await assemble(
+      chosen,
+      { selection, path, scratchKey, isChecked, readsAll: false, isOwnName: true },
+      { report: () => {}, checkDatabase: (setup) => this.#check(setup) },
+    );
+    return await withPages(rebuilt, path, scratchKey, use);
   }
 
   async close(): Promise<void> {

@@ -6,6 +6,7 @@
  * 1. Each key gets at most one change, and a changed key is a delete and an insert.
  * 2. Of two keys that a collation treats as equal, the delete comes before the insert.
  */
+import { closing } from '../../../../src/base/cleanup.ts';
 import { MIB } from '../../../../src/base/limits.ts';
 import { isSameValue, textOfRow } from '../../diff/rows.ts';
 import type { Cell } from '../../../engine/database-file/btree-page.ts';
@@ -104,17 +105,13 @@ function* matchedOnDisk(
   sizeBytes: number,
 ): Generator<DecodedRowChange> {
   const { scratch, maxMovedBytes } = step;
-  const spilled = new SpilledCells(scratch, Math.ceil(sizeBytes / maxMovedBytes), maxMovedBytes);
-  try {
-    for (const [pair, rows] of unmatched(step, pairs))
-      for (const keyed of keyedCells(pair, rows)) spilled.add(hashOfKey(rows[keyed[0]] as DecodedRow), keyed);
-    for (const group of spilled.groups()) {
-      const moved = new MovedRows();
-      for (const keyed of group) moved.add(keyed);
-      yield* moved.changes(step);
-    }
-  } finally {
-    spilled.close();
+  using spilled = closing(new SpilledCells(scratch, Math.ceil(sizeBytes / maxMovedBytes), maxMovedBytes));
+  for (const [pair, rows] of unmatched(step, pairs))
+    for (const keyed of keyedCells(pair, rows)) spilled.add(hashOfKey(rows[keyed[0]] as DecodedRow), keyed);
+  for (const group of spilled.groups()) {
+    const moved = new MovedRows();
+    for (const keyed of group) moved.add(keyed);
+    yield* moved.changes(step);
   }
 }
 

@@ -1,4 +1,5 @@
 /** A database in memory with a volume's schema and no rows. It reports what a statement would read and write. */
+import { deferred } from '../../../../src/base/cleanup.ts';
 import type { Row } from '../../diff/side.ts';
 import {
   type BatchEvent,
@@ -235,10 +236,9 @@ export class EmptyCopy implements SchemaEditor, Pick<Engine, 'connect'> {
 function record(work: () => void): readonly Access[] {
   const accesses: Access[] = [];
   recorded = accesses;
-  try {
-    work();
-    return accesses;
-  } finally {
+  using _ = deferred(() => {
     recorded = null;
-  }
+  });
+  work();
+  return accesses;
 }

@@ -1,4 +1,5 @@
 /** Helps to read and write the SQL of a deployment, and describes rows in its messages. */
+import { closing } from '../../../../src/base/cleanup.ts';
 import { TidemarkError } from '../../../../src/base/errors.ts';
 import { runQueries } from '../../diff/engine-side.ts';
 import type { Row } from '../../diff/side.ts';
@@ -42,12 +43,8 @@ export async function withConnection<T>(
   { readonly }: { readonly readonly: boolean },
   work: (connection: EngineConnection) => Promise<T>,
 ): Promise<T> {
-  const connection = await engine.connect({ readonly, isInternal: true });
-  try {
-    return await work(connection);
-  } finally {
-    await connection.close();
-  }
+  await using connection = closing(await engine.connect({ readonly, isInternal: true }));
+  return await work(connection);
 }
 
 export function pick<T>(values: readonly T[], indexes: readonly number[]): readonly T[] {

@@ -1,4 +1,5 @@
 /** Plans both directions of a deployment by given rules, and completes the rules with what the plans show. */
+import { closing } from '../../../../src/base/cleanup.ts';
 import { isTidemarkError, type TidemarkError } from '../../../../src/base/errors.ts';
 import { type FollowRules, otherSide, type Side } from '../../../../src/register/deployment.ts';
 import { type SideSchema, virtualTables } from '../plan/inspect.ts';
@@ -75,10 +76,6 @@ export function planning<T>(
 }
 
 export async function withMapper<T>(engine: Connectable, work: (mapper: Mapper) => Promise<T>): Promise<T> {
-  const mapper = await Mapper.open(engine);
-  try {
-    return await work(mapper);
-  } finally {
-    await mapper.close();
-  }
+  await using mapper = closing(await Mapper.open(engine));
+  return await work(mapper);
 }

@@ -1,4 +1,5 @@
 /** Tells a diff which columns were renamed between its two sides. It follows only renames that the history proves. */
+import { deferred } from '../../../../src/base/cleanup.ts';
 import { isSameName } from '../../../engine/sql/names.ts';
 import type { ComparedPoint, Comparer } from '../comparer.ts';
 import type { OldNames } from '../diff.ts';
@@ -66,14 +67,11 @@ async function followColumns(
   const point = await readCommonPoint(comparer.context, lineage, left.point, right.point);
   if (point === null || point === left.point || point === right.point) return between(left, right);
   const { side, close } = await comparer.openSide(point);
-  try {
-    const common = { point, side, schema: await readSchema(side) };
-    const [back, forward] = [await between(left, common), await between(common, right)];
-    return (table, column) => {
-      const original = back(table, column);
-      return original === null ? null : forward(table, original);
-    };
-  } finally {
-    await close();
-  }
+  await using _ = deferred(close);
+  const common = { point, side, schema: await readSchema(side) };
+  const [back, forward] = [await between(left, common), await between(common, right)];
+  return (table, column) => {
+    const original = back(table, column);
+    return original === null ? null : forward(table, original);
+  };
 }

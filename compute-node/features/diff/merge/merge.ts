@@ -19,6 +19,7 @@
  *    time, so that each sees the record of the one before.
  * 8. A migration that both sides have run is not applied again (shared/shared-migrations.ts).
  */
+import { deferred } from '../../../../src/base/cleanup.ts';
 import { badRequest, isTidemarkError, TidemarkError } from '../../../../src/base/errors.ts';
 import { KeyedMutex } from '../../../cluster/io/keyed-mutex.ts';
 import { type ConflictPolicy, type Engine, type MergeConnection, SqlFailure } from '../../../engine/api.ts';
@@ -103,33 +104,30 @@ async function mergeAlone(
     opened.push(resource);
     return resource;
   };
-  try {
-    const sides = {
-      base: kept(await differences.openSide(base)).side,
-      source: kept(await differences.openSide(theirs)).side,
-      target: sqlSide(kept(await engine.connect({ readonly: true, isInternal: true }))),
-    };
-    const connection = kept(await engine.connectToMerge());
-    for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt += 1) {
-      const outcome = await tryMerge({ differences, lineage, history, theirs, sides, connection }, request);
-      if (outcome !== null)
-        return {
-          ...outcome,
-          policy,
-          fromLsn: theirs.point.lsn,
-          base: { volume: base.name, lsn: base.point.lsn },
-        };
-    }
-    throw new TidemarkError(
-      'MERGE_CONFLICT',
-      `the schema of '${into}' or its rowids kept changing during the merge`,
-      {
-        nextStep: 'Merge again after its migration has finished.',
-      },
-    );
-  } finally {
-    await Promise.all(opened.map((resource) => resource.close()));
+  await using _ = deferred(() => Promise.all(opened.map((resource) => resource.close())));
+  const sides = {
+    base: kept(await differences.openSide(base)).side,
+    source: kept(await differences.openSide(theirs)).side,
+    target: sqlSide(kept(await engine.connect({ readonly: true, isInternal: true }))),
+  };
+  const connection = kept(await engine.connectToMerge());
+  for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt += 1) {
+    const outcome = await tryMerge({ differences, lineage, history, theirs, sides, connection }, request);
+    if (outcome !== null)
+      return {
+        ...outcome,
+        policy,
+        fromLsn: theirs.point.lsn,
+        base: { volume: base.name, lsn: base.point.lsn },
+      };
   }
+  throw new TidemarkError(
+    'MERGE_CONFLICT',
+    `the schema of '${into}' or its rowids kept changing during the merge`,
+    {
+      nextStep: 'Merge again after its migration has finished.',
+    },
+  );
 }
 
 interface OpenedMerge {

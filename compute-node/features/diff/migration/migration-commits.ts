@@ -1,5 +1,6 @@
 /** Recognizes the commits that changed the schema, `user_version` or a journal, and compares tables across them. */
 import { createHash } from 'node:crypto';
+import { closing } from '../../../../src/base/cleanup.ts';
 import { isSameName } from '../../../engine/sql/names.ts';
 import { SCHEMA_COOKIE_AT, USER_VERSION_AT, u32 } from '../../../engine/database-file/sqlite-header.ts';
 import type { ResolvedPoint } from '../../../timelines/point-in-time-resolver.ts';
@@ -65,18 +66,10 @@ export async function* compareByName(
   table: string,
   known: ComparedTable | null,
 ): AsyncGenerator<DiffEvent> {
-  const before = await reader.openSide(points[0]);
-  try {
-    const after = await reader.openSide(points[1]);
-    try {
-      const projection = known ?? (await projectionByName(before.side, after.side, table));
-      yield* reader.compare(...points, table, new Map(projection === null ? [] : [[table, projection]]));
-    } finally {
-      await after.close();
-    }
-  } finally {
-    await before.close();
-  }
+  await using before = closing(await reader.openSide(points[0]));
+  await using after = closing(await reader.openSide(points[1]));
+  const projection = known ?? (await projectionByName(before.side, after.side, table));
+  yield* reader.compare(...points, table, new Map(projection === null ? [] : [[table, projection]]));
 }
 
 /** Returns a comparison in which a new type or key is no change, or null if the plain comparison must do. */

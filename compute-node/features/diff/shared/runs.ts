@@ -4,6 +4,7 @@
  *
  * Invariant: only single commits that show a shared migration count as a run, because a merge leaves a run out.
  */
+import { deferred } from '../../../../src/base/cleanup.ts';
 import type { ResolvedPoint } from '../../../timelines/point-in-time-resolver.ts';
 import type { ConflictPolicy } from '../../../engine/api.ts';
 import type { DiffEvent } from '../diff.ts';
@@ -63,11 +64,8 @@ export async function readState(
   point: ResolvedPoint,
 ): Promise<State> {
   const { side, close } = await reader.openSide(point);
-  try {
-    return { point, version: await readVersion({ side, schema: await readSchema(side) }, journals) };
-  } finally {
-    await close();
-  }
+  await using _ = deferred(close);
+  return { point, version: await readVersion({ side, schema: await readSchema(side) }, journals) };
 }
 
 export async function findSharedRuns(

@@ -2,6 +2,7 @@
  * Collects the records of one commit of the primary region until its end arrives. A large commit moves to a
  * scratch file, and is then sent inside a span of this region's own log.
  */
+import { deferred } from '../../../../src/base/cleanup.ts';
 import { type HistoryRecord, historyRecordBytes } from '../../../../src/log/history-records.ts';
 import type { PageChange } from '../../../../src/log/record.ts';
 import { packChanges, unpackChanges } from '../../../engine/mtr-packing.ts';
@@ -61,12 +62,9 @@ export class CommitSpool {
     const size = { count: this.#count, highestPage: this.#highestPage };
     this.#file = null;
     this.clear();
-    try {
-      if (file === null) log.submit({ changes: records });
-      else await log.submitLarge({ ...size, parts: partsOf(file, partBytes, records) });
-    } finally {
-      file?.close();
-    }
+    using _ = deferred(() => file?.close());
+    if (file === null) log.submit({ changes: records });
+    else await log.submitLarge({ ...size, parts: partsOf(file, partBytes, records) });
   }
 
   clear(): void {

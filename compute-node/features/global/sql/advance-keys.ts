@@ -6,6 +6,7 @@
  * divided into blocks of the gap's size, which go to the slots of the roster in turn, and a counter moves to the start
  * of a block of this region.
  */
+import { closing } from '../../../../src/base/cleanup.ts';
 import { runQueries } from '../../diff/engine-side.ts';
 import type { Engine } from '../../../engine/api.ts';
 import { MAX_REGIONS } from '../link/limits.ts';
@@ -28,21 +29,17 @@ type Promoted = Pick<GlobalState, 'keyGap' | 'roster' | 'copy' | 'tails'>;
 
 /** Repeating it after a crash only leaves a larger gap. */
 export async function advanceKeys(engine: Engine, state: Promoted): Promise<void> {
-  const connection = await engine.connect({ readonly: false, isInternal: true });
-  try {
-    const [found] = await runQueries(connection, [
-      { sql: "SELECT 1 FROM sqlite_schema WHERE name = 'sqlite_sequence'", args: [] },
-    ]);
-    if (found?.length === 0) return;
-    await runQueries(connection, [
-      { sql: 'BEGIN IMMEDIATE', args: [] },
-      { sql: ADD_MISSING, args: [] },
-      ...updatesFor(state),
-      { sql: 'COMMIT', args: [] },
-    ]);
-  } finally {
-    await connection.close();
-  }
+  await using connection = closing(await engine.connect({ readonly: false, isInternal: true }));
+  const [found] = await runQueries(connection, [
+    { sql: "SELECT 1 FROM sqlite_schema WHERE name = 'sqlite_sequence'", args: [] },
+  ]);
+  if (found?.length === 0) return;
+  await runQueries(connection, [
+    { sql: 'BEGIN IMMEDIATE', args: [] },
+    { sql: ADD_MISSING, args: [] },
+    ...updatesFor(state),
+    { sql: 'COMMIT', args: [] },
+  ]);
 }
 
 function updatesFor({ keyGap, roster, copy, tails }: Promoted): { sql: string; args: bigint[] }[] {
