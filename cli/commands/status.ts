@@ -1,7 +1,7 @@
 /** `tidemark status` shows the cluster as one compute node sees it. */
 import { type Command, Option } from 'commander';
 import { isVolumePattern } from '../../src/access/roles.ts';
-import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
+import { badRequest, isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { VOLUME_NAME_PATTERN } from '../../src/base/limits.ts';
 import type { ClusterReport } from '../../compute-node/server/admin/api.ts';
 import { AdminClient } from '../../client/remote/admin.ts';
@@ -60,7 +60,7 @@ export function addStatusCommand(program: Command, context: CliContext): void {
     .action(async (place: string | undefined, flags: StatusFlags) => {
       if (flags.watch === true) {
         if (place !== undefined && !place.includes(':')) {
-          throw new TidemarkError('BAD_REQUEST', '--watch shows the whole cluster, and takes no volume', {
+          throw badRequest('--watch shows the whole cluster, and takes no volume', {
             nextStep: 'Omit the name, or give a compute node with --url.',
           });
         }

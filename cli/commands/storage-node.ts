@@ -8,7 +8,7 @@ import type { Logger } from '../../src/adapters/logger.ts';
 import { optimizeSooner, storageTiering } from '../../src/adapters/tiering.ts';
 import type { Tls } from '../../src/adapters/tls/tls.ts';
 import { scaledDeadlines } from '../../src/base/deadlines.ts';
-import { TidemarkError } from '../../src/base/errors.ts';
+import { badRequest } from '../../src/base/errors.ts';
 import { refuseMistypedVariables } from '../../src/base/variables.ts';
 import type { NodeId } from '../../src/log/lsn.ts';
 import { parseAz, parseHostPort, parseNodeId, parseNodeList } from '../../src/register/node-list.ts';
@@ -203,19 +203,15 @@ async function serveSeveral(
 ): Promise<Served> {
   const wrong = OF_ONE.find((name) => settings[name] !== undefined);
   if (wrong !== undefined) {
-    throw new TidemarkError(
-      'BAD_REQUEST',
-      `--${flagOf(SETTINGS[wrong])} cannot be used with more than one storage node`,
-      {
-        nextStep:
-          'Omit the flag, so that each node listens on its address in --nodes, or start one process per node.',
-      },
-    );
+    throw badRequest(`--${flagOf(SETTINGS[wrong])} cannot be used with more than one storage node`, {
+      nextStep:
+        'Omit the flag, so that each node listens on its address in --nodes, or start one process per node.',
+    });
   }
   const nodes = required(settings.nodes, SETTINGS.nodes);
   const unlisted = nodeIds.find((nodeId) => !nodes.some((node) => node.nodeId === nodeId));
   if (unlisted !== undefined) {
-    throw new TidemarkError('BAD_REQUEST', `storage node ${unlisted} is not in the node list`);
+    throw badRequest(`storage node ${unlisted} is not in the node list`);
   }
   await refuseIfOpen(nodeIds, settings, nodes);
   const dataDir = required(settings.dataDir, SETTINGS.dataDir);
@@ -342,5 +338,5 @@ function checkedAddress(options: { readonly allowPortZero?: boolean }): (value: 
 function parseNodeIds(list: string): readonly NodeId[] {
   const nodeIds = list.split(',').map(parseNodeId);
   if (new Set(nodeIds).size === nodeIds.length) return nodeIds;
-  throw new TidemarkError('BAD_REQUEST', `"${list}" lists a storage node twice`);
+  throw badRequest(`"${list}" lists a storage node twice`);
 }

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { makeTempFolder, removeAbandonedFolders } from '../../compute-node/engine/scratch/temp-folder.ts';
 import { MEMORY_SETTINGS } from '../process/memory-settings.ts';
 import type { Command } from 'commander';
-import { TidemarkError } from '../../src/base/errors.ts';
+import { badRequest } from '../../src/base/errors.ts';
 import { refuseMistypedVariables } from '../../src/base/variables.ts';
 import { DEFAULT_VOLUME, parseTarget } from '../../client/remote/target.ts';
 import type { CliContext } from '../terminal/context.ts';
@@ -138,7 +138,7 @@ async function up(flags: UpFlags, context: CliContext): Promise<void> {
   const backupUrl = flags.backup ?? (context.env.TIDEMARK_BACKUP || null);
   const backup = backupUrl === null ? '' : BACKUP_SETTINGS.backup.parse(backupUrl);
   if (flags.ephemeral === true && flags.data !== undefined) {
-    throw new TidemarkError('BAD_REQUEST', '--ephemeral and --data cannot be used together', {
+    throw badRequest('--ephemeral and --data cannot be used together', {
       nextStep: 'Omit one of them.',
     });
   }
@@ -485,6 +485,6 @@ function parsed<T>(flag: string, value: string | undefined, parse: (text: string
     return parse(value);
   } catch (cause) {
     const why = cause instanceof Error ? cause.message : String(cause);
-    throw new TidemarkError('BAD_REQUEST', `${flag}: ${why}`, { cause });
+    throw badRequest(`${flag}: ${why}`, { cause });
   }
 }

@@ -89,11 +89,9 @@ function withoutList(error: unknown): unknown {
 
 /** Returns the list that `saveJoinedNodes` left in the data directory, or null if it is missing or damaged. */
 export async function readJoinedNodes(dataDir: string): Promise<readonly ClusterNode[] | null> {
-  try {
-    return parseNodeList(await readFile(join(dataDir, JOINED_NODES_FILE), 'utf8'));
-  } catch {
-    return null;
-  }
+  return readFile(join(dataDir, JOINED_NODES_FILE), 'utf8')
+    .then(parseNodeList)
+    .catch(() => null);
 }
 
 /** The node must have claimed the directory before. A failure is only logged, so that a node with a full disk still starts. */

@@ -13,7 +13,7 @@
 import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { TidemarkError } from '../../src/base/errors.ts';
+import { badRequest, TidemarkError } from '../../src/base/errors.ts';
 import { freePorts, waitForFreePort } from './ports.ts';
 
 const FORMAT = 1;
@@ -68,13 +68,9 @@ export async function prepareLayout(
     return { directory, nodes, movedNodes: [], isNew: true };
   }
   if (storageNodes !== null && storageNodes !== kept.length) {
-    throw new TidemarkError(
-      'BAD_REQUEST',
-      `${directory} contains a cluster of ${kept.length} storage nodes`,
-      {
-        nextStep: 'Omit --storage-nodes, or choose another directory with --data DIR.',
-      },
-    );
+    throw badRequest(`${directory} contains a cluster of ${kept.length} storage nodes`, {
+      nextStep: 'Omit --storage-nodes, or choose another directory with --data DIR.',
+    });
   }
   const nodes = await refreshPorts(kept, host, avoidPorts, portWaitMs);
   const movedNodes = nodes.filter((node, i) => node.port !== kept[i]!.port).map(({ nodeId }) => nodeId);

@@ -2,7 +2,7 @@
  * Stops and starts the nodes of a local cluster on request. A process whose nodes are all stopped is killed. Any
  * other crashes the stopped ones itself (storage-node/host.ts), and leaves them out if it is restarted.
  */
-import { TidemarkError } from '../../src/base/errors.ts';
+import { badRequest, TidemarkError } from '../../src/base/errors.ts';
 import { WRITE_QUORUM } from '../../src/quorum/quorum.ts';
 import { errorOf } from './child.ts';
 import type { ClusterProcess, LocalCluster } from './cluster.ts';
@@ -57,7 +57,7 @@ export class NodeSwitch {
     const nodes = this.#cluster.processes.flatMap(({ nodeIds }) => nodeIds);
     const named = nodes.includes(name) ? [name] : this.#zones.get(name);
     if (named !== undefined) return named;
-    throw new TidemarkError('BAD_REQUEST', `the cluster has no node or zone '${name}'`, {
+    throw badRequest(`the cluster has no node or zone '${name}'`, {
       nextStep: `Its zones are ${[...this.#zones.keys()].join(', ')}, and its nodes are ${nodes.join(', ')}.`,
     });
   }

@@ -1,5 +1,5 @@
 /** Assigns the storage nodes of a local cluster to processes. */
-import { TidemarkError } from '../../src/base/errors.ts';
+import { badRequest } from '../../src/base/errors.ts';
 import type { ClusterNode } from '../../src/register/values.ts';
 
 /**
@@ -21,8 +21,7 @@ export function storageProcesses(nodes: readonly ClusterNode[], count: number): 
     return zones.map((zone) => ({ name: zone, nodes: nodes.filter(({ az }) => az === zone) }));
   }
   if (count === 1) return [{ name: 'storage', nodes }];
-  throw new TidemarkError(
-    'BAD_REQUEST',
+  throw badRequest(
     `${nodes.length} storage nodes in ${zones.length} zones cannot run in ${count} processes`,
     { nextStep: `Choose 1, ${zones.length} (one for each zone) or ${nodes.length} (one for each node).` },
   );

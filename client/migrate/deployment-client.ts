@@ -7,7 +7,7 @@ import type {
   Progress,
   Switched,
 } from '../../compute-node/features/deploy/api.ts';
-import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
+import { ignoring, orElse, TidemarkError } from '../../src/base/errors.ts';
 import { AdminClient } from '../remote/admin.ts';
 import { HranaSqlClient } from '../remote/hrana-client.ts';
 import { type Target, withVolume } from '../remote/target.ts';
@@ -64,10 +64,9 @@ export function remoteDeployment(target: Target, onActivity: (activity: string) 
   return {
     ...{ name, connectTo },
     status: () =>
-      admin.call('GET /-/deployments/NAME', { names }, NO_TIMEOUT).catch((error: unknown) => {
-        if (isTidemarkError(error, 'DEPLOYMENT_NOT_FOUND')) return null;
-        throw error;
-      }),
+      admin
+        .call('GET /-/deployments/NAME', { names }, NO_TIMEOUT)
+        .catch(orElse(null, 'DEPLOYMENT_NOT_FOUND')),
     create: (label, migration) =>
       admin.call(
         'POST /-/deployments/NAME',
@@ -90,9 +89,7 @@ export function remoteDeployment(target: Target, onActivity: (activity: string) 
     finishEarlier: () =>
       admin.call('POST /-/deployments/NAME/finish', { names, body: { isSelfEnding: true } }, NO_TIMEOUT),
     dropClone: (clone) =>
-      admin.call('DELETE /-/volumes/NAME', { names: [clone] }, NO_TIMEOUT).catch((error: unknown) => {
-        if (!isTidemarkError(error)) throw error;
-      }),
+      admin.call('DELETE /-/volumes/NAME', { names: [clone] }, NO_TIMEOUT).catch(ignoring()),
   };
 }
 

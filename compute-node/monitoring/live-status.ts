@@ -5,7 +5,7 @@
  */
 import { nodeTimers } from '../../src/adapters/timers.ts';
 import { within } from '../../src/adapters/within.ts';
-import { isTidemarkError } from '../../src/base/errors.ts';
+import { isTidemarkError, orElse } from '../../src/base/errors.ts';
 import { type Lsn, NO_LSN, type NodeId } from '../../src/log/lsn.ts';
 import { isVacated, type NodeLists } from '../../src/register/node-states.ts';
 import { callComputeNode, type Credentials } from '../cluster/io/compute-node-request.ts';
@@ -157,14 +157,9 @@ export async function liveStatusOfPrimary(
 ): Promise<LiveStatus | null> {
   const path = `/-/pulse?own=true&volume=${encodeURIComponent(volume)}`;
   const request = async (peer: Peer): Promise<LiveStatus | null> => {
-    try {
-      const nodeRequest = { path, body: null, credentials, timeoutMs: REQUEST_TIMEOUT_MS };
-      const liveStatus = (await callComputeNode(peer, nodeRequest)) as LiveStatus;
-      return liveStatus.role === 'holder' ? liveStatus : null;
-    } catch (error) {
-      if (!isTidemarkError(error)) throw error;
-      return null;
-    }
+    const nodeRequest = { path, body: null, credentials, timeoutMs: REQUEST_TIMEOUT_MS };
+    const liveStatus = (await callComputeNode(peer, nodeRequest).catch(orElse(null))) as LiveStatus | null;
+    return liveStatus?.role === 'holder' ? liveStatus : null;
   };
   const search = async (): Promise<LiveStatus | null> => {
     const known = primary === null ? null : await request(primary);

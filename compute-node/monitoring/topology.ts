@@ -3,7 +3,7 @@ import { type PageEnd, type PageRequest, pageOfNames, queryOfPage } from '../../
 import { matchesVolume } from '../../src/access/roles.ts';
 import { nodeTimers } from '../../src/adapters/timers.ts';
 import { within } from '../../src/adapters/within.ts';
-import { isTidemarkError } from '../../src/base/errors.ts';
+import { isTidemarkError, orElse } from '../../src/base/errors.ts';
 import type { Lsn } from '../../src/log/lsn.ts';
 import type { BalanceStatus } from '../features/balance/balancer.ts';
 import { callComputeNode, type Credentials } from '../cluster/io/compute-node-request.ts';
@@ -87,10 +87,7 @@ export async function readTopology(
   // Without a quorum this node still knows the running nodes, and the caller needs a quick response.
   const known = running.map(({ computeId, url }) => ({ incarnation: computeId, url, label: null }));
   const listing: Promise<readonly Omit<ComputeNodeEntry, 'seenAtMicros'>[]> = others.others();
-  const listed = await within(nodeTimers, timeoutMs, listing, known).catch((error: unknown) => {
-    if (!isTidemarkError(error)) throw error;
-    return known;
-  });
+  const listed = await within(nodeTimers, timeoutMs, listing, known).catch(orElse(known));
   const requested = listed.map(async ({ incarnation, url, label }): Promise<TopologyNode> => {
     const nodeRequest = {
       path: `/-/topology?${query}`,

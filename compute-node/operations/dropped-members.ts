@@ -12,7 +12,7 @@
  * 3. Only a committed manifest is installed.
  * 4. A newcomer that a writer added copies again. It counted in no quorum, so it may have missed the last commits.
  */
-import { isTidemarkError } from '../../src/base/errors.ts';
+import { ignoring } from '../../src/base/errors.ts';
 import type { Random } from '../../src/env/env.ts';
 import { compareEpochs, NO_EPOCH, sameEpoch } from '../../src/log/epoch.ts';
 import type { NodeId, PgIndex, VolumeId } from '../../src/log/lsn.ts';
@@ -169,7 +169,7 @@ export class DroppedMembers implements MembersAccess {
           clients
             .get(node)
             ?.call('install', { ...request, pg }, { timeoutMs: CALL_TIMEOUT_MS })
-            .catch(ignore),
+            .catch(ignoring()),
         ),
       );
     }
@@ -239,8 +239,4 @@ function isOutbid({ epoch }: ManifestValue, reports: Reports): boolean {
 
 function next(config: PgConfig, members: readonly NodeId[], proposed: readonly NodeId[] | null): PgConfig {
   return { ...config, configVersion: config.configVersion + 1, members, proposed };
-}
-
-function ignore(error: unknown): undefined {
-  if (!isTidemarkError(error)) throw error;
 }

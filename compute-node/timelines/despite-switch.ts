@@ -1,5 +1,5 @@
 /** Keeps a change of a volume's settings from being lost in a deployment's switch (deploy/settings.ts). */
-import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
+import { ignoring, isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import type { NamedVolume } from '../cluster/io/directory.ts';
 import { retryUntilDeadline } from '../cluster/io/retry.ts';
 import type { ComputeContext } from './context.ts';
@@ -36,9 +36,7 @@ export function despiteSwitch<T>(
     attempts += 1;
     if (attempts > PATIENT_ATTEMPTS) {
       // Opening the volume completes the switch or gives it up.
-      await volumes.get(name).catch((error: unknown) => {
-        if (!isTidemarkError(error)) throw error;
-      });
+      await volumes.get(name).catch(ignoring());
     }
     throw new TidemarkError(
       'OUTCOME_UNKNOWN',

@@ -4,7 +4,7 @@
  *
  * A drop succeeds only when the volume is fenced and its name is free. A repeated drop finishes an interrupted one.
  */
-import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
+import { isTidemarkError, orElse, TidemarkError } from '../../src/base/errors.ts';
 import { MOVED_OR_UNAVAILABLE } from '../../src/base/retry-codes.ts';
 import { deploymentOf, endsByItself } from '../../src/register/deployment.ts';
 import { modeRefusal } from '../../src/register/mode.ts';
@@ -122,12 +122,9 @@ export class Drops {
     }
     if (!retention.dropped) return;
     await this.#closeAtPrimary(named);
-    try {
-      if (!(await directory.names.drop(named))) return;
-    } catch (error) {
-      // The protection came after the mark, so its request has failed.
-      if (!isTidemarkError(error, 'VOLUME_PROTECTED')) throw error;
-    }
+
+    // The protection came after the mark, so its request has failed.
+    if (!(await directory.names.drop(named).catch(orElse(true, 'VOLUME_PROTECTED')))) return;
     await this.clearAway(named);
     await backups?.afterDrop(name);
   }

@@ -2,7 +2,7 @@
  * A snapshot is a named read point that is kept until it is dropped. It consists only of a pin in the
  * volume's retention register.
  */
-import { TidemarkError } from '../../src/base/errors.ts';
+import { orElse, TidemarkError } from '../../src/base/errors.ts';
 import { VOLUME_NAME_PATTERN } from '../../src/base/limits.ts';
 import { type PointInTime, parsePointInTime } from '../../src/timeline/point-in-time.ts';
 import { SNAPSHOT_PIN_PREFIX } from '../../src/timeline/resolve-point-in-time.ts';
@@ -92,12 +92,8 @@ export class Snapshots {
 
   /** Returns null if the snapshot was dropped meanwhile. */
   async #describe(volume: string, name: string): Promise<Snapshot | null> {
-    try {
-      return described(volume, name, await this.#resolver.resolveKept(volume, { kind: 'snapshot', name }));
-    } catch (error) {
-      if (error instanceof TidemarkError && error.code === 'SNAPSHOT_NOT_FOUND') return null;
-      throw error;
-    }
+    const resolving = this.#resolver.resolveKept(volume, { kind: 'snapshot', name });
+    return resolving.then((point) => described(volume, name, point), orElse(null, 'SNAPSHOT_NOT_FOUND'));
   }
 }
 

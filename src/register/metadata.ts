@@ -5,7 +5,7 @@
  */
 import { softCrc32 } from '../base/crc32.ts';
 import { encodeEnvelope, type Format, openEnvelope } from '../base/envelope.ts';
-import { isTidemarkError } from '../base/errors.ts';
+import { tryOr } from '../base/errors.ts';
 import { FieldReader } from '../base/field-reader.ts';
 import type { NodeId } from '../log/lsn.ts';
 import { COPIES, COPIES_PER_AZ } from '../quorum/quorum.ts';
@@ -49,12 +49,7 @@ export function encodeStamp(place: MetadataPlace): Uint8Array {
 /** Returns null if there is no stamp, or if it is unreadable. */
 export function decodeStamp(stamp: Uint8Array | undefined): MetadataPlace | null {
   if (stamp === undefined || stamp.length === 0) return null;
-  try {
-    return readPlace(openEnvelope(FORMAT, stamp, softCrc32), FORMAT.what);
-  } catch (error) {
-    if (isTidemarkError(error)) return null;
-    throw error;
-  }
+  return tryOr(() => readPlace(openEnvelope(FORMAT, stamp, softCrc32), FORMAT.what), null);
 }
 
 export function placeFields({ clusterId, generation, seats }: MetadataPlace): readonly unknown[] {

@@ -1,5 +1,5 @@
 /** Serves combined peeks. Like every reply of the acceptor, theirs waits until the state that it reports is durable. */
-import { isTidemarkError } from '../../src/base/errors.ts';
+import { tryOr } from '../../src/base/errors.ts';
 import type { PgIndex, VolumeId } from '../../src/log/lsn.ts';
 import { MAX_PEEKS, type SurveyReport } from '../../src/messages/peek.ts';
 import { decodeName } from '../../src/register/codec.ts';
@@ -36,10 +36,5 @@ function reportOf(ctx: NodeContext, volume: VolumeId | null): SurveyReport {
 
 function volumeNamed(registers: Registers, name: string): VolumeId | null {
   const { acceptedBallot, value } = registers.get(NAME_PREFIX + name);
-  try {
-    return acceptedBallot === null ? null : decodeName(value).volume;
-  } catch (error) {
-    if (isTidemarkError(error)) return null;
-    throw error;
-  }
+  return tryOr(() => (acceptedBallot === null ? null : decodeName(value).volume), null);
 }

@@ -6,7 +6,7 @@
  * bytes. A successful parse does not prove that the page is in a tree, so the caller must verify that.
  */
 import { countLeadingIndexes } from '../../../src/base/bisect.ts';
-import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
+import { TidemarkError, tryOr } from '../../../src/base/errors.ts';
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import { HEADER_BYTES, u16, u32 } from './sqlite-header.ts';
 
@@ -320,10 +320,5 @@ export function damaged(page: number): TidemarkError {
 
 /** Returns null if `read` meets a malformed page or record. */
 export function unlessDamaged<T>(read: () => T): T | null {
-  try {
-    return read();
-  } catch (error) {
-    if (isTidemarkError(error, 'CORRUPT')) return null;
-    throw error;
-  }
+  return tryOr(read, null, 'CORRUPT');
 }

@@ -6,7 +6,7 @@
  * 1. Only pages beyond the end of the newest state are erased, under the writer lock.
  * 2. No connection is reading meanwhile: its transaction could not write any more after this commit.
  */
-import { isTidemarkError } from '../../../src/base/errors.ts';
+import { tryOr } from '../../../src/base/errors.ts';
 import { toPageNumber } from '../../../src/log/lsn.ts';
 import { databasePages } from '../database-file/sqlite-header.ts';
 import { ReadAhead } from './vfs/read-ahead.ts';
@@ -40,10 +40,5 @@ function newestSize(volume: VolumeState): number | null {
     noteVersion: () => {},
     taken: newPageCounters(),
   };
-  try {
-    return databasePages(volume.source.read(1, volume.head(), reader));
-  } catch (error) {
-    if (!isTidemarkError(error)) throw error;
-    return null;
-  }
+  return tryOr(() => databasePages(volume.source.read(1, volume.head(), reader)), null);
 }

@@ -4,7 +4,7 @@
  * cloned, whose primary died, or that were closed while the store was unavailable.
  */
 import { within } from '../../../src/adapters/within.ts';
-import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
+import { ignoring, isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import { mayBeStandby } from '../../../src/register/deployment.ts';
 import type { VolumeId } from '../../../src/log/lsn.ts';
 import type { NamedVolume } from '../../cluster/io/directory.ts';
@@ -188,9 +188,7 @@ export class Backups implements VolumeWatcher, BackupHooks {
       for (const backup of await this.lineage.backupsNamed(name))
         if (backup.place.volume === volume) await backup.deleteAll();
     };
-    const discarding = discard().catch((error: unknown) => {
-      if (!isTidemarkError(error)) throw error;
-    });
+    const discarding = discard().catch(ignoring());
     return this.#within(this.#options.limits.retryMs, discarding, undefined);
   }
 

@@ -1,7 +1,7 @@
 /** Adds to a volume's backup status the times that the volumes before its switches make restorable under its name. */
 import { within } from '../../../src/adapters/within.ts';
 import type { StateRange } from '../../../src/backup/catalogue.ts';
-import { isTidemarkError } from '../../../src/base/errors.ts';
+import { ignoring } from '../../../src/base/errors.ts';
 import { type NameSwitch, switchesOf } from '../../../src/register/deployment.ts';
 import { readAhead } from './archive/read-ahead.ts';
 import type { VolumeBackupStatus } from './status.ts';
@@ -31,14 +31,8 @@ export async function withEarlierRanges(
     const earlier = ranges.filter(({ from }) => from.micros < (backup.restorable[0]?.from.micros ?? 0));
     extended[at] = { ...status, backup: { ...backup, restorable: [...earlier, ...backup.restorable] } };
   };
-  const extendAll = async (): Promise<void> => {
-    try {
-      for await (const _ of readAhead([...volumes.entries()], extend, SURVEYS_IN_FLIGHT));
-    } catch (error) {
-      if (!isTidemarkError(error)) throw error;
-    }
-  };
-  await within(timers, SURVEYS_TIMEOUT_MS, extendAll(), undefined);
+  const extending = Array.fromAsync(readAhead([...volumes.entries()], extend, SURVEYS_IN_FLIGHT));
+  await within(timers, SURVEYS_TIMEOUT_MS, extending.catch(ignoring()), undefined);
   isWanted = false;
   return [...extended];
 }

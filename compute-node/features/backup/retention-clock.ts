@@ -4,7 +4,7 @@
  */
 import { sortable } from '../../../src/backup/piece.ts';
 import { allowanceOf, type ClockReading, expiryHorizon, withReading } from '../../../src/backup/retention.ts';
-import { isTidemarkError } from '../../../src/base/errors.ts';
+import { ignoring } from '../../../src/base/errors.ts';
 import { putChecked } from './archive/put-checked.ts';
 import type { BackupContext } from './upload/context.ts';
 import { CLOCKS_FOLDER, clockNames, clustersWithClocks, readClock } from './archive/clock-objects.ts';
@@ -64,9 +64,7 @@ export class RetentionClock {
     if (hasJumped || monotonicMs - this.#savedAtMs >= limits.surveyMs / 2) {
       this.#savedAtMs = monotonicMs;
       // A failed save must not block expiry: a full store accepts nothing until something has expired.
-      await this.#save(readings).catch((error: unknown) => {
-        if (!isTidemarkError(error)) throw error;
-      });
+      await this.#save(readings).catch(ignoring());
     }
     return Math.min(expiryHorizon(readings, keepMicros), lineage.maxHorizonMicros);
   }

@@ -4,7 +4,7 @@
  */
 import { deadlinesOf } from '../../../src/base/deadlines.ts';
 import { Deposed } from '../../../src/base/deposed.ts';
-import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
+import { ignoring, isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import {
   deploymentOf,
   endsByItself,
@@ -81,10 +81,9 @@ export class Deployments {
       for await (const { name, volume } of selfEnding.due()) {
         if (task.isStopped) return;
         await task.attempt(async () => {
-          await this.finish(name, { isSelfEnding: true, volume }).catch((error: unknown) => {
-            if (!isTidemarkError(error, 'VOLUME_HELD') && !isTidemarkError(error, 'DEPLOYMENT_NOT_FOUND'))
-              throw error;
-          });
+          await this.finish(name, { isSelfEnding: true, volume }).catch(
+            ignoring('VOLUME_HELD', 'DEPLOYMENT_NOT_FOUND'),
+          );
         });
       }
     };
@@ -134,9 +133,7 @@ export class Deployments {
       await updateLive(context, live, { phase: 'following', rules, verification: null });
       watch.onProgress({ kind: 'plan', plan });
     });
-    await this.#catchUp(this.#requireFollowLoop(name), watch).catch((error: unknown) => {
-      if (!isTidemarkError(error, 'DEPLOYMENT_HALTED')) throw error;
-    });
+    await this.#catchUp(this.#requireFollowLoop(name), watch).catch(ignoring('DEPLOYMENT_HALTED'));
     return this.status(name);
   }
 

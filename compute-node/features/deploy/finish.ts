@@ -5,7 +5,7 @@
  * Invariant: the deployment is removed from the live volume's mode last, after the volume's record was renamed.
  * Until then, the cleanup of dropped volumes skips the volume, and its next primary resumes this procedure.
  */
-import { isTidemarkError } from '../../../src/base/errors.ts';
+import { ignoring } from '../../../src/base/errors.ts';
 import { deploymentOf, type LiveMember, standbyName } from '../../../src/register/deployment.ts';
 import type { NamedVolume } from '../../cluster/io/directory.ts';
 import { volumeDropped } from '../../log/write/writer-errors.ts';
@@ -68,12 +68,8 @@ export function dropStandby(context: DeployContext, member: LiveMember): Promise
   return unlessDropped(reading.then((standby) => drop(context, standby)));
 }
 
-async function unlessDropped(work: Promise<void>): Promise<void> {
-  try {
-    await work;
-  } catch (error) {
-    if (!isTidemarkError(error, 'VOLUME_DROPPED')) throw error;
-  }
+function unlessDropped(work: Promise<void>): Promise<void> {
+  return work.catch(ignoring('VOLUME_DROPPED'));
 }
 
 async function drop(context: DeployContext, standby: NamedVolume): Promise<void> {

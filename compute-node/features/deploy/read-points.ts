@@ -1,5 +1,5 @@
 /** Opens read-only connections to points in time of the two sides, for the commands that examine them. */
-import { isTidemarkError } from '../../../src/base/errors.ts';
+import { orElse } from '../../../src/base/errors.ts';
 import { type LiveMember, namingOf } from '../../../src/register/deployment.ts';
 import { readSchemaHistory } from '../diff/identity/history.ts';
 import { Lineage } from '../diff/lineage.ts';
@@ -46,10 +46,7 @@ export async function withBothSides<T>(
   const last = namingOf(live.mode)?.switches.at(-1);
   const earlier =
     last?.from === target.point.volume && plan.foreignKeys.length > 0
-      ? await timelines.resolve(standbyName, { kind: 'lsn', lsn: last.end.lsn }).catch((error: unknown) => {
-          if (isTidemarkError(error, 'GONE')) return null;
-          throw error;
-        })
+      ? await timelines.resolve(standbyName, { kind: 'lsn', lsn: last.end.lsn }).catch(orElse(null, 'GONE'))
       : null;
   return withPoints(context, async (open) =>
     work({

@@ -6,7 +6,7 @@
  * 1. From `beginReplay` until a comparison passes, the deployment's verification has not passed, so no switch begins.
  * 2. Meanwhile `verify` needs that replay. Only another replay or `follow` ends the requirement.
  */
-import { isTidemarkError } from '../../../src/base/errors.ts';
+import { ignoring } from '../../../src/base/errors.ts';
 import type { LiveMember } from '../../../src/register/deployment.ts';
 import type { OpenedVolume } from '../../volumes/registry.ts';
 import type { FinishedReplay } from './api.ts';
@@ -42,9 +42,7 @@ export async function beginReplay(
   );
   const earlier = member.verification?.replay;
   if (earlier !== undefined && (await directory.lookup(earlier.clone))?.volume === earlier.volume) {
-    await timelines.drop(earlier.clone, { volume: earlier.volume }).catch((error: unknown) => {
-      if (!isTidemarkError(error)) throw error;
-    });
+    await timelines.drop(earlier.clone, { volume: earlier.volume }).catch(ignoring());
   }
   const { volume } = await timelines.clone({ name, pointInTime: { kind: 'lsn', lsn } }, clone, {
     expiresInMs: CLONE_LIFETIME_MS,

@@ -5,7 +5,7 @@
  * The volume is frozen first, so no write can slip in. Whether it is dropped or made writable again then
  * depends only on its final state and its protection, and every node that opens it comes to the same result.
  */
-import { isTidemarkError } from '../../../src/base/errors.ts';
+import { orElse } from '../../../src/base/errors.ts';
 import type { VolumeMode } from '../../../src/register/mode.ts';
 import { modeOf } from '../../volumes/modes.ts';
 import type { OpenedVolume } from '../../volumes/registry.ts';
@@ -45,13 +45,7 @@ export async function settleReplaced(context: GlobalContext, frozen: OpenedVolum
 
 /** Returns false if the volume was protected after it was frozen. */
 async function releaseName({ directory }: GlobalContext, { name, log }: OpenedVolume): Promise<boolean> {
-  try {
-    await directory.names.release(name, log.volume);
-    return true;
-  } catch (error) {
-    if (!isTidemarkError(error, 'VOLUME_PROTECTED')) throw error;
-    return false;
-  }
+  return directory.names.release(name, log.volume).then(() => true, orElse(false, 'VOLUME_PROTECTED'));
 }
 
 function hasRecords({ log }: OpenedVolume): boolean {

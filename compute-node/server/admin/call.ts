@@ -1,6 +1,6 @@
 /** Parses an admin request into its route, names and parameters. */
 import type { IncomingMessage } from 'node:http';
-import { TidemarkError } from '../../../src/base/errors.ts';
+import { badRequest } from '../../../src/base/errors.ts';
 import { normalizeTarget, queryOf } from '../transport/request-target.ts';
 import type { RouteDeclaration } from './route.ts';
 import { ADMIN_ROUTES } from './routes.ts';
@@ -31,7 +31,7 @@ export function readCall(request: IncomingMessage): AdminCall {
   const declaration = DECLARATIONS.get(route);
   // An encoded slash or a literal NAME must not pass for a route's own words.
   if (declaration === undefined || words.some((word, at) => at % 2 === 0 && /\/|^NAME$/.test(word))) {
-    throw new TidemarkError('BAD_REQUEST', `there is no endpoint ${request.method} ${pathname}`, {
+    throw badRequest(`there is no endpoint ${request.method} ${pathname}`, {
       nextStep: 'See `tidemark --help` for the available operations.',
     });
   }
@@ -42,6 +42,6 @@ export function decodedSegment(segment: string): string {
   try {
     return decodeURIComponent(segment);
   } catch (cause) {
-    throw new TidemarkError('BAD_REQUEST', 'the path is not valid percent-encoding', { cause });
+    throw badRequest('the path is not valid percent-encoding', { cause });
   }
 }

@@ -6,7 +6,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { join } from 'node:path';
 import { receiveScratch } from '../../../src/adapters/encryption/scratch-file.ts';
 import { closing, deferred } from '../../../src/base/cleanup.ts';
-import { TidemarkError } from '../../../src/base/errors.ts';
+import { badRequest, TidemarkError } from '../../../src/base/errors.ts';
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import type { Lsn, VolumeId } from '../../../src/log/lsn.ts';
 import { splitPointInTime } from '../../../src/timeline/point-in-time.ts';
@@ -179,7 +179,7 @@ async function importDatabase(
 function choicesOf(options: URLSearchParams): ImportChoices {
   const textIndexes = options.get('text-indexes') ?? undefined;
   if (textIndexes !== undefined && textIndexes !== 'rebuild' && textIndexes !== 'keep')
-    throw new TidemarkError('BAD_REQUEST', 'text-indexes must be rebuild or keep');
+    throw badRequest('text-indexes must be rebuild or keep');
   return {
     isPartial: flagParameter(options, 'partial'),
     foreignKeys: flagParameter(options, 'foreign-keys'),

@@ -2,7 +2,7 @@
  * HTTP and JSON helpers for the admin routes. They throw errors, which the server turns into responses.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { TidemarkError } from '../../../src/base/errors.ts';
+import { badRequest, type TidemarkError } from '../../../src/base/errors.ts';
 import { reportError } from '../../session/errors.ts';
 import * as hrana from '../hrana/encode-result.ts';
 import { readBody } from '../hrana/http-body.ts';
@@ -35,7 +35,7 @@ export function flagParameter(query: URLSearchParams, name: string): boolean | u
 }
 
 export function bad(message: string): TidemarkError {
-  return new TidemarkError('BAD_REQUEST', message);
+  return badRequest(message);
 }
 
 export function sendJson(response: ServerResponse, status: number, body: unknown): void {

@@ -2,7 +2,7 @@
 import * as v from 'valibot';
 import { BOUND_ROLES } from '../../../src/access/binding.ts';
 import { EVERY_VOLUME, ROLES } from '../../../src/access/roles.ts';
-import { TidemarkError } from '../../../src/base/errors.ts';
+import { badRequest } from '../../../src/base/errors.ts';
 import { boundClaimsOf, claimsOf } from '../access/claims.ts';
 import type { TokenIssuer } from '../access/token-issuer.ts';
 import { groupName, offByDefault, oneOf, organizationName, text } from './body.ts';
@@ -78,7 +78,7 @@ export const TOKEN_ROUTES = {
 
 export function issuerOf({ tokenIssuer }: Identity): TokenIssuer {
   if (tokenIssuer != null) return tokenIssuer;
-  throw new TidemarkError('BAD_REQUEST', 'this compute node has no key with which to sign tokens', {
+  throw badRequest('this compute node has no key with which to sign tokens', {
     nextStep:
       'Create one with `tidemark token keygen`, and start every compute node with --token-signing-key FILE.',
   });

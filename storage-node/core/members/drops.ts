@@ -12,7 +12,7 @@
  * 2. A node that knows of the drop never acknowledges anything to the volume's writer again. Once three of six
  *    nodes know, the writer has no quorum.
  */
-import { isTidemarkError } from '../../../src/base/errors.ts';
+import { isTidemarkError, tryOr } from '../../../src/base/errors.ts';
 import { NO_EPOCH } from '../../../src/log/epoch.ts';
 import type { VolumeId } from '../../../src/log/lsn.ts';
 import type { Refusal } from '../../../src/messages/refusal.ts';
@@ -39,13 +39,8 @@ export function whyDropped(ctx: NodeContext, volume: VolumeId): Refusal | null {
  * only changes the members. It opens nothing for a writer, because appends and heartbeats stay refused.
  */
 export function movesDropped(retention: Uint8Array): boolean {
-  try {
-    const value = retention.length === 0 ? null : decodeRetention(retention);
-    return value?.dropped === true && !isOver(value);
-  } catch (error) {
-    if (!isTidemarkError(error)) throw error;
-    return false;
-  }
+  const value = retention.length === 0 ? null : tryOr(() => decodeRetention(retention), null);
+  return value?.dropped === true && !isOver(value);
 }
 
 export function onReportRetention(ctx: NodeContext, { to, body }: Request<'reportRetention'>): void {

@@ -15,7 +15,7 @@
  *    segment. (A fence or a bulk load can create a segment that has no manifest yet.)
  * 2. A tombstone is durable before the first entry is deleted.
  */
-import { isTidemarkError } from '../../../src/base/errors.ts';
+import { tryOr } from '../../../src/base/errors.ts';
 import { MIB } from '../../../src/base/limits.ts';
 import type { KvRange } from '../../../src/env/env.ts';
 import { compareEpochs, formatEpoch } from '../../../src/log/epoch.ts';
@@ -181,12 +181,7 @@ export function adoptManifest(
 
 /** Decodes a peer's manifest. Returns null if it is unreadable. */
 export function readManifest(bytes: Uint8Array): ManifestValue | null {
-  try {
-    return decodeManifest(bytes);
-  } catch (error) {
-    if (isTidemarkError(error)) return null;
-    throw error;
-  }
+  return tryOr(() => decodeManifest(bytes), null);
 }
 
 /** Leaves the PG if the committed manifest does not list this node as a host. Returns whether it left. */

@@ -13,7 +13,7 @@
  *    the GC horizon, could see. It may include other pages too.
  * 2. Entries are collected with the history below the GC horizon, except for those that follow a pin.
  */
-import { TidemarkError, isTidemarkError } from '../../../src/base/errors.ts';
+import { TidemarkError, tryOr } from '../../../src/base/errors.ts';
 import type { KvOp, KvRange } from '../../../src/env/env.ts';
 import { type Lsn, NO_LSN, type PageNumber } from '../../../src/log/lsn.ts';
 import type { ChangedPagesRequest } from '../../../src/messages/history.ts';
@@ -170,12 +170,7 @@ function* fromIndex(
 
 /** Returns null for a damaged entry, which counts as a hole. */
 export function decodedRound(values: ValueCodec, { key, value }: Entries[number]): RoundChanges | null {
-  try {
-    return values.decodeChanges(key, value);
-  } catch (error) {
-    if (!isTidemarkError(error)) throw error;
-    return null;
-  }
+  return tryOr(() => values.decodeChanges(key, value), null);
 }
 
 /** Finds the changed pages by scanning all stored entries from `firstPage` on. */

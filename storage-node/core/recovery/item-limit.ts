@@ -3,7 +3,7 @@
  * its peers. A full node refuses only the record with which every new volume begins. Existing volumes still get new
  * items, and can be dropped. Items share their memory with the records that segments hold, and come first.
  */
-import { isTidemarkError } from '../../../src/base/errors.ts';
+import { tryOr } from '../../../src/base/errors.ts';
 import type { Refusal } from '../../../src/messages/refusal.ts';
 import type { RegisterAcceptRequest } from '../../../src/messages/registers.ts';
 import { isNearItemLimit } from '../../../src/messages/status.ts';
@@ -76,10 +76,5 @@ export class ItemLimit {
 
 /** Returns whether the value is a record or a name that leads to a volume. */
 export function isLiveRecord(value: Uint8Array): boolean {
-  try {
-    return decodeName(value).volume !== null;
-  } catch (error) {
-    if (isTidemarkError(error)) return false;
-    throw error;
-  }
+  return tryOr(() => decodeName(value).volume !== null, false);
 }

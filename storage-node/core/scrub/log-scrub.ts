@@ -5,7 +5,7 @@
  *
  * (Chunks above `coalesced` are in memory. Startup detects their loss through the SCL.)
  */
-import { isTidemarkError } from '../../../src/base/errors.ts';
+import { isTidemarkError, tryOr } from '../../../src/base/errors.ts';
 import type { KvOp } from '../../../src/env/env.ts';
 import { type PackedBoxcar, unpackBoxcar } from '../../../src/log/codec.ts';
 import { type Lsn, NO_LSN, type NodeId } from '../../../src/log/lsn.ts';
@@ -147,12 +147,7 @@ export class LogWalk {
 }
 
 function decoded(ctx: NodeContext, bytes: Uint8Array): PackedBoxcar | null {
-  try {
-    return unpackBoxcar(bytes, ctx.crc32);
-  } catch (error) {
-    if (!isTidemarkError(error)) throw error;
-    return null;
-  }
+  return tryOr(() => unpackBoxcar(bytes, ctx.crc32), null);
 }
 
 function afterwards(isRepaired: boolean): string {

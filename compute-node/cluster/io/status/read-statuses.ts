@@ -1,4 +1,4 @@
-import { isTidemarkError } from '../../../../src/base/errors.ts';
+import { ignoring } from '../../../../src/base/errors.ts';
 import type { NodeId } from '../../../../src/log/lsn.ts';
 import type { StatusReply, StatusRequest } from '../../../../src/messages/status.ts';
 import type { StorageNodeClients } from '../registers.ts';
@@ -18,12 +18,8 @@ export async function readStatuses(
   await Promise.all(
     nodes.map(async (node) => {
       const nodeId = typeof node === 'string' ? node : node.nodeId;
-      try {
-        const status = await clients.get(nodeId)?.call('status', request, { timeoutMs });
-        if (status?.refusal === null) statuses.set(nodeId, status);
-      } catch (error) {
-        if (!isTidemarkError(error)) throw error;
-      }
+      const status = await clients.get(nodeId)?.call('status', request, { timeoutMs }).catch(ignoring());
+      if (status?.refusal === null) statuses.set(nodeId, status);
     }),
   );
   return statuses;

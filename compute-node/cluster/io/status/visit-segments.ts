@@ -1,5 +1,5 @@
 /** Walks through a storage node's segments without keeping more than one page of them in memory. */
-import { isTidemarkError } from '../../../../src/base/errors.ts';
+import { ignoring } from '../../../../src/base/errors.ts';
 import { StatusPages } from '../../../../src/messages/status-pages.ts';
 import type { SegmentStatus, StatusRequest } from '../../../../src/messages/status.ts';
 import type { StorageNodeClient } from '../../../../src/messages/transport.ts';
@@ -14,12 +14,7 @@ export async function visitSegments(
   const only = request.onlyVolume === undefined ? request.onlyVolumes : [request.onlyVolume];
   if (only?.length === 0) return true;
   for (const pages = new StatusPages(); !pages.isComplete;) {
-    const page = await client
-      ?.call('status', { ...request, ...pages.next }, { timeoutMs })
-      .catch((error: unknown) => {
-        if (!isTidemarkError(error)) throw error;
-        return undefined;
-      });
+    const page = await client?.call('status', { ...request, ...pages.next }, { timeoutMs }).catch(ignoring());
     if (page === undefined || !pages.accept(page)) return false;
     for (const segment of page.segments) visit(segment);
   }

@@ -6,7 +6,7 @@
  * the page that missed belong to nearby entries of the last index leaf. Pages may hold anything, so every result
  * is only a hint.
  */
-import { isTidemarkError } from '../../../../src/base/errors.ts';
+import { tryOr } from '../../../../src/base/errors.ts';
 import { BtreePage, type Cell, kindOfPage } from '../../database-file/btree-page.ts';
 import { compareKeys, decodeRecord, type RawValue } from '../../database-file/record.ts';
 import { childHolding, childrenOf, type LookUp } from './btree-page.ts';
@@ -135,10 +135,5 @@ function columnsOf(record: Uint8Array): number {
 }
 
 function valuesOf(record: Uint8Array, count: number): readonly RawValue[] {
-  try {
-    return decodeRecord(record, count);
-  } catch (error) {
-    if (isTidemarkError(error)) return [];
-    throw error;
-  }
+  return tryOr(() => decodeRecord(record, count), []);
 }

@@ -1,6 +1,6 @@
 /** Reads the clock readings of any cluster, `v1/clocks/CLUSTER-ID/ELAPSED_HASH`. They also show when it has run. */
 import type { ClockReading } from '../../../../src/backup/retention.ts';
-import { isTidemarkError } from '../../../../src/base/errors.ts';
+import { orElse } from '../../../../src/base/errors.ts';
 import type { Archive } from './archive.ts';
 import { dataKeyOf } from './codec.ts';
 
@@ -38,12 +38,9 @@ export async function readClock(archive: Archive, clusterId: string): Promise<St
   for (const name of await clockNames(archive, clusterId)) {
     const stored = await store.get(`${folder}/${name}`);
     if (stored === null || !name.endsWith(`_${await codec.hash(stored)}`)) continue;
-    try {
-      const readings = JSON.parse(new TextDecoder().decode(await codec.decode(stored, folder)));
-      return { readings, dataKey: dataKeyOf(stored) };
-    } catch (error) {
-      if (!isTidemarkError(error, 'WRONG_KEY') && !isTidemarkError(error, 'CORRUPT')) throw error;
-    }
+    const bytes = await codec.decode(stored, folder).catch(orElse(null, 'WRONG_KEY', 'CORRUPT'));
+    if (bytes !== null)
+      return { readings: JSON.parse(new TextDecoder().decode(bytes)), dataKey: dataKeyOf(stored) };
   }
   return { readings: [], dataKey: null };
 }

@@ -11,7 +11,7 @@
 import { randomBytes } from 'node:crypto';
 import type { MasterKey, MasterKeys } from '../../../../src/adapters/encryption/master-keys.ts';
 import { Vault } from '../../../../src/adapters/encryption/vault.ts';
-import { isTidemarkError, TidemarkError } from '../../../../src/base/errors.ts';
+import { TidemarkError, tryOr } from '../../../../src/base/errors.ts';
 import type { ObjectStore } from '../../../../src/env/object-store.ts';
 import { putChecked } from './put-checked.ts';
 
@@ -128,12 +128,10 @@ export class DataKeys {
   /** Unwraps the copy that is in the store now, bypassing the cache. */
   async #unwrapBy(wrap: Wrap): Promise<Vault | null> {
     const wrapped = await this.#store.get(keyOf(wrap));
-    try {
-      return wrapped === null || this.#masters === null ? null : Vault.unwrap(wrapped, this.#masters);
-    } catch (error) {
-      if (isTidemarkError(error)) return null;
-      throw error;
-    }
+    return tryOr(
+      () => (wrapped === null || this.#masters === null ? null : Vault.unwrap(wrapped, this.#masters)),
+      null,
+    );
   }
 
   async #wraps(): Promise<readonly Wrap[]> {

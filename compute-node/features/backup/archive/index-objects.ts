@@ -1,6 +1,6 @@
 /** Reads and writes the objects of a cluster's backup index, `v1/index/CLUSTER-ID/STAMP_HASH`. */
 import { sortable } from '../../../../src/backup/piece.ts';
-import { isTidemarkError } from '../../../../src/base/errors.ts';
+import { orElse } from '../../../../src/base/errors.ts';
 import type { VolumeId } from '../../../../src/log/lsn.ts';
 import type { Archive } from './archive.ts';
 import { readAhead } from './read-ahead.ts';
@@ -53,12 +53,8 @@ export class IndexObjects {
     const { store, codec } = this.#archive;
     const stored = await store.get(`${this.#folder}/${name}`);
     if (stored === null || !name.endsWith(`_${await codec.hash(stored)}`)) return [];
-    try {
-      return JSON.parse(new TextDecoder().decode(await codec.decode(stored, this.#folder)));
-    } catch (error) {
-      if (!isTidemarkError(error, 'WRONG_KEY') && !isTidemarkError(error, 'CORRUPT')) throw error;
-      return [];
-    }
+    const bytes = await codec.decode(stored, this.#folder).catch(orElse(null, 'WRONG_KEY', 'CORRUPT'));
+    return bytes === null ? [] : JSON.parse(new TextDecoder().decode(bytes));
   }
 }
 

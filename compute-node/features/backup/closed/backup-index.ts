@@ -6,7 +6,7 @@
  * (completeness.ts), and it never decides which pieces are deleted.
  */
 import { coalesced } from '../../../../src/adapters/coalesced.ts';
-import { isTidemarkError } from '../../../../src/base/errors.ts';
+import { ignoring } from '../../../../src/base/errors.ts';
 import type { VolumeId } from '../../../../src/log/lsn.ts';
 import { type IndexEntry, IndexObjects, MAX_INDEX_OBJECTS } from '../archive/index-objects.ts';
 import type { BackupLabel } from '../archive/label.ts';
@@ -88,7 +88,7 @@ export class BackupIndex {
 
   /** Reads what other nodes have stored, at most once between two calls of `outdate`. It ignores a store's errors. */
   async load(): Promise<void> {
-    this.#loading ??= this.#load().catch(ignoreStoreError);
+    this.#loading ??= this.#load().catch(ignoring());
     await this.#loading;
   }
 
@@ -98,7 +98,7 @@ export class BackupIndex {
 
   close(): Promise<void> {
     this.#saving.stop();
-    return this.save().catch(ignoreStoreError);
+    return this.save().catch(ignoring());
   }
 
   get #objects(): IndexObjects {
@@ -147,7 +147,7 @@ export class BackupIndex {
     for (const volume of volumes) if (listing.named(volume) === null) this.delete(volume);
     await this.#put(volumes);
     for (const name of replaced) this.#weights.set(name, 0);
-    await this.#objects.delete(replaced).catch(ignoreStoreError);
+    await this.#objects.delete(replaced).catch(ignoring());
   }
 
   async #put(volumes: readonly VolumeId[]): Promise<void> {
@@ -161,8 +161,4 @@ export class BackupIndex {
       this.#weights.set(name, OBJECT_WEIGHT + entries.length);
     }
   }
-}
-
-function ignoreStoreError(error: unknown): void {
-  if (!isTidemarkError(error)) throw error;
 }

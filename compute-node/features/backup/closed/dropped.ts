@@ -1,5 +1,5 @@
 /** Marks a backup when its volume is found to be dropped, and deletes the backup `keepMs` later. */
-import { isTidemarkError } from '../../../../src/base/errors.ts';
+import { ignoring, orElse } from '../../../../src/base/errors.ts';
 import { deploymentOf, namingOf } from '../../../../src/register/deployment.ts';
 import { readRetention } from '../../../cluster/io/volume-registers.ts';
 import type { VolumeArchive } from '../archive/volume-archive.ts';
@@ -59,11 +59,8 @@ async function maintainOne(
   hasNameMoved: boolean,
 ): Promise<Remaining> {
   const { archive, lineage, clock, retention, logger } = context;
-  const survey = await backup.survey().catch((error: unknown) => {
-    // The backup belongs to another cluster, which uses a different key.
-    if (isTidemarkError(error, 'WRONG_KEY')) return null;
-    throw error;
-  });
+  // With WRONG_KEY, the backup belongs to another cluster, which uses a different key.
+  const survey = await backup.survey().catch(orElse(null, 'WRONG_KEY'));
   if (survey?.label === null && survey.catalogue.pieces.length === 0) return clearUnbegun(context, backup);
   if (survey?.label?.clusterId !== lineage.id) return survey?.label == null ? UNSETTLED : NOTHING;
   const { label, catalogue } = survey;
@@ -93,9 +90,7 @@ async function maintainOne(
 
 /** Marks and expires the tenant record of a volume that lost its name before its first upload. */
 async function clearUnbegun(context: BackupContext, backup: VolumeArchive): Promise<Remaining> {
-  const record = await backup.record().catch((error: unknown) => {
-    if (!isTidemarkError(error, 'WRONG_KEY') && !isTidemarkError(error, 'CORRUPT')) throw error;
-  });
+  const record = await backup.record().catch(ignoring('WRONG_KEY', 'CORRUPT'));
   if (record?.clusterId !== context.lineage.id) return UNSETTLED;
   const mayGetNameBack = await isDeployed(context, backup);
   if (mayGetNameBack) return UNSETTLED;
@@ -116,10 +111,7 @@ async function deleteExpired(context: BackupContext, backup: VolumeArchive): Pro
   const deleteAll = (keepsRecord = false): Promise<Remaining> =>
     backup.deleteAll({ keepsRecord }).then(() => NOTHING);
   const clusterId = lineage.id;
-  const all = await readBackups(archive, backup.place.name).catch((error: unknown) => {
-    if (!isTidemarkError(error, 'WRONG_KEY')) throw error;
-    return null;
-  });
+  const all = await readBackups(archive, backup.place.name).catch(orElse(null, 'WRONG_KEY'));
   if (all === null) return deleteAll(true);
   const own = all.find((one) => one.archive.id === backup.id);
   const same = all.filter(({ tenantId }) => tenantId === own?.tenantId);

@@ -2,7 +2,7 @@
  * Notices when another compute node stops being the primary of a volume, whose backup may then be unfinished. A node
  * that dies loses all its volumes at once, so a few of each node's volumes stand for the rest.
  */
-import { isTidemarkError } from '../../../../src/base/errors.ts';
+import { orElse } from '../../../../src/base/errors.ts';
 import type { VolumeId } from '../../../../src/log/lsn.ts';
 import { rotate } from '../../../cluster/io/listing/agenda.ts';
 
@@ -36,10 +36,7 @@ export class OtherPrimaries {
   async takeReleased(primaryOf: (volume: VolumeId) => Promise<string | undefined>): Promise<VolumeId[]> {
     const released: VolumeId[] = [];
     const probe = async (volume: VolumeId, primary: string): Promise<void> => {
-      const found = await primaryOf(volume).catch((error: unknown) => {
-        if (!isTidemarkError(error)) throw error;
-        return primary;
-      });
+      const found = await primaryOf(volume).catch(orElse(primary));
       if (found === primary) return;
       this.delete(volume);
       released.push(volume);

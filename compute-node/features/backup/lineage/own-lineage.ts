@@ -20,7 +20,7 @@ import {
   withFootprint,
 } from '../../../../src/backup/lineage.ts';
 import { isCopyOf } from '../../../../src/adapters/cluster-names.ts';
-import { isTidemarkError, TidemarkError } from '../../../../src/base/errors.ts';
+import { ignoring, isTidemarkError, TidemarkError } from '../../../../src/base/errors.ts';
 import type { ObjectStore } from '../../../../src/env/object-store.ts';
 import { Archive } from '../archive/archive.ts';
 import { Footprints } from '../archive/footprints.ts';
@@ -207,9 +207,7 @@ export class OwnLineage implements BackupLineage {
     });
     this.#adopt(own, footprints);
     // A full store accepts nothing until the backup has deleted something, so this failure holds nothing up.
-    await this.#store(own, footprints).catch((error: unknown) => {
-      if (!isTidemarkError(error)) throw error;
-    });
+    await this.#store(own, footprints).catch(ignoring());
   }
 
   /** The nodes of a cluster take turns, so more of them cause no more footprints. */

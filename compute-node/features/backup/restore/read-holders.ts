@@ -7,7 +7,7 @@ import {
   type TenantHistory,
   type Viewpoint,
 } from '../../../../src/backup/choose-cluster.ts';
-import { isTidemarkError } from '../../../../src/base/errors.ts';
+import { isTidemarkError, orElse } from '../../../../src/base/errors.ts';
 import { tenantFields, tenantOf } from '../../../../src/register/tenant.ts';
 import type { Archive } from '../archive/archive.ts';
 import { clustersWithClocks, readClock } from '../archive/clock-objects.ts';
@@ -241,7 +241,4 @@ async function lastCommitMicros({ archive, catalogue, begunAtMicros }: StoredBac
   return 0;
 }
 
-function unlessWrongKey(error: unknown): null {
-  if (!isTidemarkError(error, 'WRONG_KEY')) throw error;
-  return null;
-}
+const unlessWrongKey = orElse(null, 'WRONG_KEY');

@@ -8,7 +8,7 @@ import { notePassingBuffers } from '../../../../src/adapters/process-memory.ts';
 import type { Piece, State } from '../../../../src/backup/piece.ts';
 import { isOnlyReopened, openingOf, openingsAfter, runsAround } from '../../../../src/backup/states.ts';
 import { StepWriter } from '../../../../src/backup/steps.ts';
-import { isTidemarkError } from '../../../../src/base/errors.ts';
+import { orElse } from '../../../../src/base/errors.ts';
 import type { Lsn } from '../../../../src/log/lsn.ts';
 import { isSealed, lastStateOf, type Run } from '../../../../src/log/run.ts';
 import { ANY_TIME } from '../../../../src/timeline/resolve-point-in-time.ts';
@@ -159,8 +159,5 @@ async function leap(
 
 /** Returns null if the storage nodes no longer have the data, or take too long to find it. */
 function unlessUnknown(copy: Promise<Piece>): Promise<Piece | null> {
-  return copy.catch((error: unknown) => {
-    if (isTidemarkError(error, 'GONE') || isTidemarkError(error, 'NO_QUORUM')) return null;
-    throw error;
-  });
+  return copy.catch(orElse(null, 'GONE', 'NO_QUORUM'));
 }

@@ -4,7 +4,7 @@
  * keep their bytes.
  */
 import { countLeadingIndexes } from '../../../../src/base/bisect.ts';
-import { isTidemarkError } from '../../../../src/base/errors.ts';
+import { tryOr } from '../../../../src/base/errors.ts';
 import type { Tree, TreeKey } from '../../diff/trees.ts';
 import { type BtreePage, type Cell, damaged } from '../../../engine/database-file/btree-page.ts';
 import { readNode } from './cells.ts';
@@ -114,12 +114,7 @@ export class PageLocator {
 
 /** Returns null if the page's first cell cannot be a cell of this tree. */
 function firstKeyOf(pages: StatePages, tree: Tree, node: BtreePage): TreeKey | null {
-  try {
-    return keyAt(pages, tree, node, 0);
-  } catch (error) {
-    if (isTidemarkError(error, 'CORRUPT')) return null;
-    throw error;
-  }
+  return tryOr(() => keyAt(pages, tree, node, 0), null, 'CORRUPT');
 }
 
 function keyAt(pages: StatePages, tree: Tree, node: BtreePage, index: number): TreeKey {

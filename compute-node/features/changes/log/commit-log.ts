@@ -9,7 +9,7 @@
  * 3. A request ends at a deployment's switch, and says so. The next one continues in the volume that had the name before.
  */
 import { openingOf, runsAround } from '../../../../src/backup/states.ts';
-import { isTidemarkError } from '../../../../src/base/errors.ts';
+import { isTidemarkError, orElse } from '../../../../src/base/errors.ts';
 import type { Clock } from '../../../../src/env/env.ts';
 import type { Lsn, VolumeId } from '../../../../src/log/lsn.ts';
 import { lastStateOf } from '../../../../src/log/run.ts';
@@ -279,12 +279,7 @@ class Search {
     const { since } = this.#request;
     // An LSN from before a clone's branch point would not resolve.
     if (since?.kind === 'lsn' && since.lsn < this.#retainedLsn()) return since.lsn;
-    try {
-      return since === null ? -1 : await this.#resolve(since);
-    } catch (error) {
-      if (isTidemarkError(error, 'GONE') || isTidemarkError(error, 'BEFORE_CREATION')) return -1;
-      throw error;
-    }
+    return since === null ? -1 : this.#resolve(since).catch(orElse(-1, 'GONE', 'BEFORE_CREATION'));
   }
 
   async #resolve(at: PointInTime): Promise<number> {

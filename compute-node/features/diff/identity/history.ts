@@ -3,7 +3,7 @@
  * with every such commit and with VACUUM, so a bisection finds them without reading the log. The same search finds
  * the commits that changed any other mark of a state.
  */
-import { isTidemarkError } from '../../../../src/base/errors.ts';
+import { orElse } from '../../../../src/base/errors.ts';
 import type { Lsn } from '../../../../src/log/lsn.ts';
 import { commonPoint, type LsnStretch, seenOnlyBy } from '../../../../src/timeline/ancestry.ts';
 import { ANY_TIME } from '../../../../src/timeline/resolve-point-in-time.ts';
@@ -209,11 +209,6 @@ class StepSearch {
   }
 }
 
-async function unlessGone<T>(read: () => Promise<T>): Promise<T | null> {
-  try {
-    return await read();
-  } catch (error) {
-    if (isTidemarkError(error, 'GONE') || isTidemarkError(error, 'VOLUME_DROPPED')) return null;
-    throw error;
-  }
+function unlessGone<T>(read: () => Promise<T>): Promise<T | null> {
+  return Promise.try(read).catch(orElse(null, 'GONE', 'VOLUME_DROPPED'));
 }

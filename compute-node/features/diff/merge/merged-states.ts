@@ -2,7 +2,7 @@
  * Answers which changes a state has: those of the commits that it descends from, and those that recorded merges
  * brought. A record counts only for states that descend from its commit, so a backtrack also undoes the record.
  */
-import { isTidemarkError } from '../../../../src/base/errors.ts';
+import { ignoring } from '../../../../src/base/errors.ts';
 import type { VolumeId } from '../../../../src/log/lsn.ts';
 import type { ReadPoint } from '../../../../src/log/run.ts';
 import { type MergeRecord, type MergesValue, withoutUndone } from '../../../../src/register/merges.ts';
@@ -32,9 +32,7 @@ export class MergedStates {
 
   /** Reads the ancestry and the merges of a state in a volume that neither side descends from, if it still exists. */
   async learn(point: ReadPoint): Promise<void> {
-    await this.#lineage.learn(point.volume).catch((error: unknown) => {
-      if (!isTidemarkError(error, 'VOLUME_DROPPED')) throw error;
-    });
+    await this.#lineage.learn(point.volume).catch(ignoring('VOLUME_DROPPED'));
     for (const { volume } of this.#lineage.pathAt(point)) await this.read(volume);
   }
 

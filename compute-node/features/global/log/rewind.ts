@@ -1,6 +1,6 @@
 /** Backtracks a volume that is not writable, to repeat a backtrack or to rejoin. */
 import { Deposed } from '../../../../src/base/deposed.ts';
-import { isTidemarkError } from '../../../../src/base/errors.ts';
+import { orElse } from '../../../../src/base/errors.ts';
 import type { Lsn } from '../../../../src/log/lsn.ts';
 import { headRun } from '../../../../src/timeline/visibility.ts';
 import { backtrackPin, changeRetention, pinPoint, unpin } from '../../../timelines/pins/pins.ts';
@@ -23,12 +23,7 @@ async function pinTarget({ context, log }: RegionLink, lsn: Lsn): Promise<void> 
 /** Pins a state with the data of `lsn` as a target. Returns its LSN, or null if no such state is retained. */
 export async function pinSameData(link: RegionLink, lsn: Lsn): Promise<Lsn | null> {
   for (const candidate of lsnsWithDataOf(link, lsn)) {
-    try {
-      await pinTarget(link, candidate);
-      return candidate;
-    } catch (error) {
-      if (!isTidemarkError(error, 'GONE')) throw error;
-    }
+    if (await pinTarget(link, candidate).then(() => true, orElse(false, 'GONE'))) return candidate;
   }
   return null;
 }

@@ -1,5 +1,5 @@
 /** Reads the sizes of databases from their first pages, straight from storage. That opens and wakes no volume. */
-import { isTidemarkError } from '../../../../src/base/errors.ts';
+import { orElse } from '../../../../src/base/errors.ts';
 import { PAGE_SIZE_BYTES } from '../../../../src/base/limits.ts';
 import { type Lsn, toPageNumber, type VolumeId } from '../../../../src/log/lsn.ts';
 import type { ReadPoint } from '../../../../src/log/run.ts';
@@ -54,7 +54,9 @@ export class DatabaseSizes {
   async ofNamed(named: NamedVolume): Promise<MeasuredSize | null> {
     const { volume } = named;
     const { volumes } = await survey(this.#context, [volume], Number.POSITIVE_INFINITY);
-    const manifest = await readManifest(this.#context.directory.registers, named).catch(nullIfGone);
+    const manifest = await readManifest(this.#context.directory.registers, named).catch(
+      orElse(null, 'GONE', 'VOLUME_DROPPED'),
+    );
     if (manifest === null) return null;
     const head = headRun(manifest.runs);
     if (isOrigin(manifest)) return this.ofNew(head.parent);
@@ -116,9 +118,4 @@ export class DatabaseSizes {
 function sclsFor({ runs, pgs }: ManifestValue, point: ReadPoint): Lsn[] {
   const run = runById(runs, point.run);
   return pgs.map(({ pg }) => Math.min(point.lsn, (run && closingTail(run, pg)) ?? point.lsn) as Lsn);
-}
-
-function nullIfGone(error: unknown): null {
-  if (isTidemarkError(error, 'GONE') || isTidemarkError(error, 'VOLUME_DROPPED')) return null;
-  throw error;
 }

@@ -1,6 +1,6 @@
 /** Counts and reports what each tenant uses (docs/operation/usage.md). */
 import { deadlinesOf } from '../../../../src/base/deadlines.ts';
-import { isTidemarkError, TidemarkError } from '../../../../src/base/errors.ts';
+import { orElse, TidemarkError } from '../../../../src/base/errors.ts';
 import type { VolumeId } from '../../../../src/log/lsn.ts';
 import { PURPOSE_MARKS } from '../../../../src/register/purpose.ts';
 import type { ComputeNodes } from '../../../cluster/io/compute-nodes.ts';
@@ -245,10 +245,7 @@ export class NodeUsage {
       for (const named of volumes) {
         const tenant = tenantKeyOf(named);
         if (isLate || rows.get(keyOf(tenant))?.steps.some(({ size }) => size !== null)) continue;
-        const size = await this.#sizes.ofNamed(named).catch((error: unknown) => {
-          if (!isTidemarkError(error)) throw error;
-          return null;
-        });
+        const size = await this.#sizes.ofNamed(named).catch(orElse(null));
         if (size === null) continue;
         this.#meter.record(tenant, size);
         mergeRows([sizeRow(tenant, hourOf(this.#nowMs), size)], rows);
