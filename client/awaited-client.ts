@@ -15,12 +15,12 @@ function wrapped<T extends object>(target: T): T {
     get(_, name) {
       const value = Reflect.get(target, name, target) as unknown;
       if (typeof value !== 'function') return value;
-      let method = methods.get(name);
-      if (method === undefined) {
-        method = (...args) => answered((value as Method).apply(target, args));
-        methods.set(name, method);
-      }
-      return method;
+      return methods.getOrInsertComputed(
+        name,
+        () =>
+          (...args) =>
+            answered((value as Method).apply(target, args)),
+      );
     },
   });
 }

@@ -80,7 +80,6 @@ import { SqlEngines } from './volumes/engines.ts';
 import type { VolumeModes } from './volumes/modes.ts';
 import type { VisitEnd } from './volumes/open.ts';
 import type { OpenedVolume } from './volumes/registry.ts';
-import type { LogLoan } from './log/volume-log.ts';
 import type { MovedVolume } from './volumes/routing/planned-failovers.ts';
 import { sessionsOf } from './connections.ts';
 import type { VolumeConnectOptions, VolumeSessions } from './session/volume-sessions.ts';
@@ -353,11 +352,6 @@ export class ComputeNode {
    */
   volume(name: string, tenant?: Tenant['id']): Promise<OpenedVolume> {
     return this.#parts.volumes.getFor(name, tenant);
-  }
-
-  /** Opens only the log of a closed volume. See `OpenVolumes.borrowLog`. */
-  borrowLog(name: string): LogLoan | null {
-    return this.#parts.volumes.borrowLog(name);
   }
 
   /** Finds a volume or a point in time for a client. See ResolveVolume. */

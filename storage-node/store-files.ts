@@ -5,14 +5,16 @@
 import { existsSync } from 'node:fs';
 import type { Encryptor } from '../src/adapters/encryption/vault.ts';
 import type { ReadFreeSpace } from '../src/adapters/free-space.ts';
-import type { Logger } from '../src/adapters/logger.ts';
 import { MIB } from '../src/base/limits.ts';
-import type { Clock } from '../src/env/env.ts';
 import type { VolumeId } from '../src/log/lsn.ts';
 import type { DataDirectory } from './adapters/data-directory.ts';
 import { EncryptedStore, type FileStore } from './adapters/encrypted-store.ts';
 import { LEVEL_DEFAULTS, LevelStore, type LevelStoreOptions } from './adapters/level-store.ts';
-import { type CheckedStore, checkedStore } from './adapters/leveldb-files/checked-store.ts';
+import {
+  checkedStore,
+  type CheckedStore,
+  type CheckOptions,
+} from './adapters/leveldb-files/checked-store.ts';
 import { ConfirmedStore } from './adapters/leveldb-files/confirmed-store.ts';
 import { LiveTables, type TableFiles } from './adapters/leveldb-files/live-tables.ts';
 import { TableErasure } from './adapters/leveldb-files/table-erasure.ts';
@@ -40,14 +42,10 @@ export const LOG_STORE = {
 /** A smaller journal flushes the log before such a buffer is full, so the tuning would only cost memory. */
 const TUNED_FROM_JOURNAL_BYTES = 32 * MIB;
 
-interface StoreFilesOptions {
+interface StoreFilesOptions extends CheckOptions {
   readonly directory: Pick<DataDirectory, 'storePath' | 'logStorePath'>;
   /** Encrypts the values. If it is null, they are stored unencrypted. */
   readonly encryptor: Encryptor | null;
-  /** True if a store existed before. */
-  readonly isExpected: boolean;
-  /** The tables of a larger part are checked after it has opened. By default, all are checked first. */
-  readonly deferAboveBytes?: number | undefined;
   /** The size of the node's journal. By default, it counts as small. */
   readonly journalBytes?: number;
   /** False if the node has too little memory for large write buffers. */
@@ -55,11 +53,8 @@ interface StoreFilesOptions {
   /** The size of each part's cache of blocks. */
   readonly blockCacheBytes?: number;
   readonly threads?: DiskThreads;
-  readonly logger: Logger;
-  readonly clock: Clock;
   /** Reads the disk's free space. */
   readonly readSpace: ReadFreeSpace;
-  readonly onProgress: (checkedBytes: number, totalBytes: number) => void;
 }
 
 /** The page store or the log store. */

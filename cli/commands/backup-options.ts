@@ -46,8 +46,10 @@ export async function withProgress<T>(
   const bars = new Map<string, ProgressBar>();
   try {
     return await work(({ phase, done, total }) => {
-      const bar = bars.get(phase) ?? new ProgressBar(stderr, `${LABELS[phase]} ${what}`, 'bytes');
-      bars.set(phase, bar);
+      const bar = bars.getOrInsertComputed(
+        phase,
+        () => new ProgressBar(stderr, `${LABELS[phase]} ${what}`, 'bytes'),
+      );
       // SQLite reports no progress during its integrity check.
       if (phase === 'checking') bar.update(total, null);
       else bar.update(done, total);

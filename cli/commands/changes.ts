@@ -6,7 +6,7 @@ import { type Command, Option } from 'commander';
 import { parseCursor } from '../../compute-node/features/changes/format/cursor.ts';
 import { goneIs } from '../../src/adapters/file-errors.ts';
 import { badRequest, type TidemarkError } from '../../src/base/errors.ts';
-import { followChanges } from '../../client/remote/changes.ts';
+import { type ChangesQuery, followChanges } from '../../client/remote/changes.ts';
 import { checkVolume } from '../../client/remote/target.ts';
 import type { CliContext, OutputStream } from '../terminal/context.ts';
 import { EXIT_INTERRUPTED, EXIT_OK } from '../terminal/exit.ts';
@@ -17,16 +17,10 @@ import { collect } from './repeated-option.ts';
 import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
 import { locate } from '../../client/remote/locate.ts';
 
-interface ChangesFlags extends TargetFlags {
-  readonly snapshot?: boolean;
-  readonly from?: string;
-  readonly table?: readonly string[];
+interface ChangesFlags extends TargetFlags, Omit<ChangesQuery, 'with-schema'> {
   readonly cursorFile?: string;
-  readonly net?: boolean;
   readonly format: string;
   readonly withSchema?: boolean;
-  readonly keyed?: boolean;
-  readonly tombstones?: boolean;
   readonly pipeTo?: string;
 }
 

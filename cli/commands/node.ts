@@ -3,6 +3,7 @@ import type { Command } from 'commander';
 import type { NodeSummary, OperationProgress } from '../../compute-node/operations/nodes.ts';
 import { AdminClient, type OperationEnd } from '../../client/remote/admin.ts';
 import { requestSwitch } from '../../client/local-cluster/control.ts';
+import { plural } from '../reports/differences-report.ts';
 import { switchedText } from '../reports/switch-report.ts';
 import { DATA_OPTION, directoryOf } from './data-option.ts';
 import type { CliContext } from '../terminal/context.ts';
@@ -125,7 +126,7 @@ function progressText(nodeId: string, progress: OperationProgress): string {
   if (progress.kind === 'registers') return `${progress.volume}: registers moved`;
   if (progress.kind === 'metadata') return `the cluster's metadata moved to ${progress.to}`;
   if (progress.kind === 'clearing')
-    return `${nodeId} is deleting ${count(progress.segments, 'segment')} that it no longer hosts`;
+    return `${nodeId} is deleting ${plural(progress.segments, 'segment')} that it no longer hosts`;
   const { volume, pg, phase, to, doneSegments, totalSegments } = progress;
   const what = `${volume} PG ${pg}`;
   const where = to === null ? '' : ` to ${to}`;
@@ -143,9 +144,9 @@ function progressText(nodeId: string, progress: OperationProgress): string {
 function endText({ node, movedSegments, revertedChanges, notes }: OperationEnd): string {
   const outcomes = [
     ...(revertedChanges > 0
-      ? [`${count(revertedChanges, 'change')} reverted; completed moves were not undone.`]
+      ? [`${plural(revertedChanges, 'change')} reverted; completed moves were not undone.`]
       : []),
-    ...(movedSegments > 0 ? [`${count(movedSegments, 'segment')} moved off ${node}.`] : []),
+    ...(movedSegments > 0 ? [`${plural(movedSegments, 'segment')} moved off ${node}.`] : []),
   ];
   const outcome = outcomes.join('\n') || `Nothing was left to do for ${node}.`;
   return `${[outcome, ...notes].join('\n')}\n`;
@@ -177,8 +178,4 @@ function stateText(node: NodeSummary, style: Style): string {
   if (hung !== null) return style.red(hung);
   if (!draining) return style.green('up');
   return segments === 0 ? style.yellow('drained') : style.yellow('draining');
-}
-
-function count(number: number, what: string): string {
-  return `${number} ${what}${number === 1 ? '' : 's'}`;
 }

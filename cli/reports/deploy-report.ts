@@ -123,6 +123,6 @@ export function progressText(progress: Extract<Progress, { kind: 'progress' }>):
   return `Verifying ${table}, table ${tablesDone + 1} of ${tables}; ${counted(rows, 'row')} so far`;
 }
 
-function counted(count: number, noun: string): string {
+export function counted(count: number, noun: string): string {
   return `${count.toLocaleString('en')} ${noun}${count === 1 ? '' : 's'}`;
 }

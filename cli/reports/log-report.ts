@@ -2,6 +2,7 @@
 import type { LogEntry } from '../../compute-node/features/changes/log/entries.ts';
 import type { Style } from '../terminal/style.ts';
 import { printableLine } from '../terminal/width.ts';
+import { counted } from './deploy-report.ts';
 
 const LSN_WIDTH = 'lsn:123456789'.length;
 
@@ -15,7 +16,7 @@ export function entryText(entry: LogEntry, { dim, red, yellow }: Style): string 
 }
 
 export function searchText(searched: number, reachedMicros: number | null): string {
-  return `Searched ${commitsText(searched)}${reachedMicros === null ? '' : `, back to ${timeText(reachedMicros)}`}`;
+  return `Searched ${counted(searched, 'commit')}${reachedMicros === null ? '' : `, back to ${timeText(reachedMicros)}`}`;
 }
 
 interface Footer {
@@ -30,7 +31,7 @@ interface Footer {
 
 /** Shows the commands that inspect and undo the first listed commit, and the one for the next page. */
 export function footerText({ volume, newest, searched, older, command }: Footer, { dim }: Style): string {
-  if (newest === null) return `No commit matches. Searched ${commitsText(searched)} of ${volume}.\n`;
+  if (newest === null) return `No commit matches. Searched ${counted(searched, 'commit')} of ${volume}.\n`;
   const hints: (readonly [string, string])[] = [];
   if (newest.previousLsn !== null) {
     const [before, after] = [`${volume}@lsn:${newest.previousLsn}`, `${volume}@lsn:${newest.lsn}`];
@@ -46,10 +47,6 @@ export function footerText({ volume, newest, searched, older, command }: Footer,
   const width = Math.max(...hints.map(([label]) => label.length));
   const lines = hints.map(([label, text]) => `${dim(label.padEnd(width))} ${printableLine(text)}\n`);
   return lines.length === 0 ? '' : `\n${lines.join('')}`;
-}
-
-function commitsText(count: number): string {
-  return `${count.toLocaleString('en')} ${count === 1 ? 'commit' : 'commits'}`;
 }
 
 function timeText(micros: number): string {

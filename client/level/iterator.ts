@@ -61,7 +61,7 @@ export class TableIterator<Database> extends AbstractIterator<Database, Uint8Arr
   /** A target before the range ends the iterator, as one after it does. */
   _seek(key: Uint8Array): void {
     const { start, isReversed } = this.#range;
-    const order = start === null ? 1 : compare(key, start.key) * (isReversed ? -1 : 1);
+    const order = start === null ? 1 : Buffer.compare(key, start.key) * (isReversed ? -1 : 1);
     const isBefore = order < 0 || (order === 0 && start?.isInclusive === false);
     this.#unread = isBefore
       ? null
@@ -69,9 +69,4 @@ export class TableIterator<Database> extends AbstractIterator<Database, Uint8Arr
     this.#buffered = [];
     this.#pageEntries = ENTRIES_AFTER_SEEK;
   }
-}
-
-function compare(a: Uint8Array, b: Uint8Array): number {
-  const at = a.findIndex((byte, i) => byte !== b[i]);
-  return at < 0 ? a.length - b.length : (a[at] ?? 0) - (b[at] ?? -1);
 }

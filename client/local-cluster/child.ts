@@ -4,6 +4,7 @@
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { closeSync, openSync, readFileSync } from 'node:fs';
+import { createInterface } from 'node:readline';
 import { withoutNodeFlags } from '../../src/adapters/node-flags.ts';
 import { type ErrorBody, TidemarkError } from '../../src/base/errors.ts';
 import {
@@ -152,16 +153,10 @@ export class Child {
 
   #firstLine(): Promise<ReadyLine | null> {
     return new Promise((resolve) => {
-      let text = '';
       const stdout = this.#process.stdout!;
-      stdout.setEncoding('utf8');
-      stdout.on('data', (chunk: string) => {
-        text += chunk;
-        for (let newline = text.indexOf('\n'); newline >= 0; newline = text.indexOf('\n')) {
-          const parsed = parseReadyLine(text.slice(0, newline));
-          text = text.slice(newline + 1);
-          if (parsed !== null) resolve(parsed);
-        }
+      createInterface({ input: stdout }).on('line', (line) => {
+        const parsed = parseReadyLine(line);
+        if (parsed !== null) resolve(parsed);
       });
       stdout.on('close', () => resolve(null));
       this.#process.on('error', () => resolve(null));

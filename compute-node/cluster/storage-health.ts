@@ -100,11 +100,11 @@ export class StorageHealth {
   }
 
   #of(node: NodeId): NodeHealth {
-    let health = this.#nodes.get(node);
-    if (health === undefined) {
-      health = { silentMs: 0, isAwaited: false, status: null, failing: null };
-      this.#nodes.set(node, health);
-    }
-    return health;
+    return this.#nodes.getOrInsertComputed(node, () => ({
+      silentMs: 0,
+      isAwaited: false,
+      status: null,
+      failing: null,
+    }));
   }
 }

@@ -8,7 +8,7 @@ import { EncodedColumns } from './json-values.ts';
 import { mentionsModel } from './model-calls.ts';
 import type { BatchDone, BatchSource } from './worker-messages.ts';
 
-export interface StatementUse {
+export interface StatementUse extends Omit<ThreadUse, 'unwritableMs'> {
   /** The SQL as sent, including its literals. */
   readonly sql: string;
   /** The result columns. */
@@ -18,17 +18,12 @@ export interface StatementUse {
   readonly isConflict?: boolean;
   /** The time from sending the statement to the engine until the client had the whole result. */
   readonly elapsedMs: number;
-  readonly storageMs: number;
-  readonly lockMs: number;
   readonly quorumMs: number;
   readonly clientMs: number;
   readonly modelMs: number;
   readonly rowsRead: number;
   readonly rowsReturned: number;
   readonly rowsWritten: number;
-  readonly pagesRead: number;
-  readonly pagesFromFile: number;
-  readonly pagesFetched: number;
   /** The size of the redo records, if the statement committed. */
   readonly redoBytes: number;
   /** True if the statement ran on one of Tidemark's own connections. */

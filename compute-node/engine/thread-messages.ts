@@ -33,13 +33,14 @@ export interface ThreadSetup {
   readonly maxStallMs: number;
 }
 
-/** See CoreOptions. */
 export interface VolumeSetup {
   readonly headLsn: Lsn;
   readonly limits: EngineLimits;
   readonly databaseName: string;
+  /** The error message for refused writes, or null to use SQLite's. */
   readonly readonlyReason: string | null;
   readonly isWrittenElsewhere: boolean;
+  /** The default for connections that have not set `PRAGMA foreign_keys`. */
   readonly enforcesForeignKeys: boolean;
 }
 

@@ -2,7 +2,6 @@
 import { type StartProgress, startProgressOf } from '../../src/adapters/grpc/starting-server.ts';
 import { within } from '../../src/adapters/within.ts';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
-import type { NodeId } from '../../src/log/lsn.ts';
 import type { Vote } from '../../src/messages/crash-vector.ts';
 import type { StatusReply } from '../../src/messages/status.ts';
 import type { StorageNodeClient } from '../../src/messages/transport.ts';
@@ -33,10 +32,7 @@ export interface ComputeNodeStatus {
   }[];
 }
 
-export interface StorageNodeStatus {
-  readonly nodeId: NodeId;
-  readonly az: string;
-  readonly address: string;
+export interface StorageNodeStatus extends ClusterNode {
   readonly reachable: boolean;
   readonly error: string | null;
   /** Set while the node is loading its store and cannot serve other requests yet. */

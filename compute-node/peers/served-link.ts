@@ -50,12 +50,7 @@ export class ServedFeeds {
   readonly #feeds = new Map<AdministeredLog, ServedFeed>();
 
   of(log: AdministeredLog): ServedFeed {
-    let feed = this.#feeds.get(log);
-    if (feed === undefined) {
-      feed = new ServedFeed(log, () => this.#feeds.delete(log));
-      this.#feeds.set(log, feed);
-    }
-    return feed;
+    return this.#feeds.getOrInsertComputed(log, () => new ServedFeed(log, () => this.#feeds.delete(log)));
   }
 
   replicasOf(log: AdministeredLog): number {

@@ -1,4 +1,5 @@
 /** Listens for other compute nodes on behalf of one that is embedded in an application and serves no clients. */
+import { once } from 'node:events';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import { type AddressInfo, connect, type Socket } from 'node:net';
 import { rest } from '../../src/adapters/guest.ts';
@@ -61,10 +62,8 @@ export async function listenForPeers(towards: string, tls: Tls | null): Promise<
     } else refuseSocket(socket, new TidemarkError('UNAVAILABLE', 'this process does not serve clients'));
   });
   const acceptor = tls === null ? null : acceptTls(server, tls, 'http/1.1');
-  await new Promise<void>((resolve, reject) => {
-    server.once('error', reject);
-    server.listen(0, host, resolve);
-  });
+  await once(server.listen(0, host), 'listening');
+
   server.unref();
   const { port } = server.address() as AddressInfo;
   return {

@@ -2,6 +2,7 @@
  * Sends the page's requests to the compute node that served it, with the user's token. The token is kept only
  * in this module's memory. Failures become an `ApiError`, which says what happened and what to do.
  */
+import type { HranaErrorBody } from '../../compute-node/server/hrana/encode-result.ts';
 
 /** Returns the base path. The page is served at `…/-/`, and a proxy may add any prefix. */
 export const root = (): string => location.pathname.replace(/-\/.*$/, '');
@@ -44,13 +45,7 @@ export class ApiError extends Error {
 /** The compute node itself sent no response. */
 class NoResponse extends ApiError {}
 
-export interface ErrorBody {
-  readonly message?: string;
-  readonly code?: string;
-  readonly extended_code?: string;
-  readonly nextStep?: string;
-  readonly offset?: number;
-}
+export type ErrorBody = Partial<HranaErrorBody>;
 
 export interface RequestOptions {
   readonly method?: 'GET' | 'POST' | 'PUT' | 'DELETE';

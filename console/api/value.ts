@@ -1,13 +1,9 @@
 /** Values in Hrana's encoding. Integers stay strings, because JavaScript would round them beyond 2^53. */
 import { encodeBlob } from '../../cli/shell/import/blobs.ts';
+import type { HranaValue } from '../../client/remote/hrana-values.ts';
 import type { SqlValue } from '../../compute-node/engine/api.ts';
 
-export type Value =
-  | { readonly type: 'null' }
-  | { readonly type: 'integer'; readonly value: string }
-  | { readonly type: 'float'; readonly value: number }
-  | { readonly type: 'text'; readonly value: string }
-  | { readonly type: 'blob'; readonly base64: string };
+export type Value = HranaValue;
 
 export function text(value: string): Value {
   return { type: 'text', value };

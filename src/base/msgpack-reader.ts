@@ -122,6 +122,6 @@ function unexpected(token: number, wanted: string): never {
   throw corrupt(`found type byte 0x${token.toString(16)} instead of ${wanted}`);
 }
 
-function corrupt(what: string): TidemarkError {
+export function corrupt(what: string): TidemarkError {
   return new TidemarkError('CORRUPT', `malformed MessagePack: ${what}`);
 }

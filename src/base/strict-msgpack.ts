@@ -11,7 +11,7 @@
  */
 import { Packr, RESET_BUFFER_MODE } from 'msgpackr';
 import { TidemarkError } from './errors.ts';
-import { MsgpackReader } from './msgpack-reader.ts';
+import { corrupt, MsgpackReader } from './msgpack-reader.ts';
 
 const packr = new Packr({ useRecords: false, int64AsType: 'number' });
 
@@ -110,8 +110,4 @@ function readText(reader: MsgpackReader, bytes: Uint8Array): string {
 /** The view is a plain Uint8Array even if the input is a Buffer. */
 function viewOf({ buffer, byteOffset }: Uint8Array, start: number, end: number): Uint8Array {
   return new Uint8Array(buffer, byteOffset + start, end - start);
-}
-
-function corrupt(what: string): TidemarkError {
-  return new TidemarkError('CORRUPT', `malformed MessagePack: ${what}`);
 }

@@ -40,10 +40,14 @@ export async function requireRoomToDivide(
   storePath: string,
   readSpace: ReadFreeSpace,
 ): Promise<void> {
-  const neededBytes = COPIES_OF_MOVED * (await sizeOfLog(pages));
+  await requireRoom(await sizeOfLog(pages), `the log out of ${storePath}`, readSpace);
+}
+
+export async function requireRoom(movedBytes: number, what: string, readSpace: ReadFreeSpace): Promise<void> {
+  const neededBytes = COPIES_OF_MOVED * movedBytes;
   const space = await readSpace().catch(() => null);
   if (space === null || space.freeBytes >= neededBytes) return;
-  throw new TidemarkError('DISK_FULL', `there is no room to move the log out of ${storePath}`, {
+  throw new TidemarkError('DISK_FULL', `there is no room to move ${what}`, {
     nextStep: `Free ${Math.ceil(neededBytes / MIB)} MiB on that disk, and start the node again. Nothing is lost.`,
   });
 }

@@ -15,7 +15,7 @@ import { fileSize, textOfFile } from '../../../client/text/text-file.ts';
 import type { ReadText } from '../../../client/text/text-reader.ts';
 import { layoutNotes, layoutOf } from './layout.ts';
 import { Loader } from './loader.ts';
-import type { ImportOptions } from './options.ts';
+import type { ImportWords } from './options.ts';
 import { planImport } from './plan.ts';
 import { ImportQuestion } from './question.ts';
 import { readRows } from './records.ts';
@@ -23,10 +23,7 @@ import { generatedColumns, tableColumns } from '../../../compute-node/features/d
 import { surveyFile } from './survey.ts';
 import { ImportRecord, type Unfinished } from './unfinished.ts';
 
-interface ImportRequest {
-  readonly path: string;
-  readonly table: string;
-  readonly options: ImportOptions;
+interface ImportRequest extends ImportWords {
   /** The shell's separator setting, which is tried before the others. */
   readonly separator: string | null;
   readonly signal: AbortSignal;

@@ -4,7 +4,7 @@
  */
 import { badRequest, isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import type { SqlClient, SqlStatement } from '../../../compute-node/features/dump/sql-client.ts';
-import type { ImportOptions } from './options.ts';
+import type { ImportWords } from './options.ts';
 import { optionsText } from './options-text.ts';
 import { type Plan, valuesOf } from './plan.ts';
 import type { FileRow } from './records.ts';
@@ -20,11 +20,8 @@ const PART_ROWS = 1_000_000;
 /** A mark is set every this many rows. A transaction that is still too large is split at a mark. */
 const MARKED_ROWS = 1_000;
 
-interface LoaderOptions {
+interface LoaderOptions extends ImportWords {
   readonly client: SqlClient;
-  readonly path: string;
-  readonly table: string;
-  readonly options: ImportOptions;
   readonly plan: Plan;
   readonly record: ImportRecord;
   /** True if an earlier import of this file left a progress record. */

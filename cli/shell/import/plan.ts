@@ -11,7 +11,7 @@ import { unescaped } from './export-format.ts';
 import type { Layout } from './layout.ts';
 import { type ColumnValues, quoted } from './column-values.ts';
 import { type Mark, NUMERIC_TYPE, readNumber } from './numbers.ts';
-import type { ImportOptions } from './options.ts';
+import type { ImportOptions, ImportWords } from './options.ts';
 import { isListed } from './options-text.ts';
 import { isExact, type Reading, readingsOf, TRUTH } from './readings.ts';
 import { ImportQuestion } from './question.ts';
@@ -33,16 +33,13 @@ export interface Plan {
   readonly create: string | null;
 }
 
-interface PlanRequest {
-  readonly path: string;
-  readonly table: string;
+interface PlanRequest extends ImportWords {
   /** The columns of the existing table, or an empty list if the table will be created. */
   readonly existing: readonly InsertableColumn[];
   /** The columns that the existing table computes. The file's values for them are left out. */
   readonly generated?: readonly string[];
   readonly layout: Layout;
   readonly survey: Survey;
-  readonly options: ImportOptions;
 }
 
 /** SQLite's limit. */

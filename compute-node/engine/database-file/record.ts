@@ -79,7 +79,7 @@ function compareValues(a: RawValue, b: RawValue, collation: string): number {
   const byKind = RANK[a.kind] - RANK[b.kind];
   if (byKind !== 0) return byKind;
   if (a.kind === 'text' && b.kind === 'text') return compareText(a.bytes, b.bytes, collation);
-  if (a.kind === 'blob' && b.kind === 'blob') return compareBytes(a.bytes, b.bytes);
+  if (a.kind === 'blob' && b.kind === 'blob') return Buffer.compare(a.bytes, b.bytes);
   if (isNumber(a) && isNumber(b)) return a.value < b.value ? -1 : a.value > b.value ? 1 : 0;
   return 0;
 }
@@ -93,21 +93,12 @@ function isNumber(value: RawValue): value is Extract<RawValue, { kind: 'integer'
 function compareText(a: Uint8Array, b: Uint8Array, collation: string): number {
   switch (collation.toUpperCase()) {
     case 'NOCASE':
-      return compareBytes(folded(a), folded(b)) || a.length - b.length;
+      return Buffer.compare(folded(a), folded(b)) || a.length - b.length;
     case 'RTRIM':
-      return compareBytes(trimmed(a), trimmed(b));
+      return Buffer.compare(trimmed(a), trimmed(b));
     default:
-      return compareBytes(a, b);
+      return Buffer.compare(a, b);
   }
-}
-
-function compareBytes(a: Uint8Array, b: Uint8Array): number {
-  const length = Math.min(a.length, b.length);
-  for (let i = 0; i < length; i += 1) {
-    const order = (a[i] as number) - (b[i] as number);
-    if (order !== 0) return order;
-  }
-  return a.length - b.length;
 }
 
 /** Converts ASCII letters to lower case. SQLite's NOCASE compares only the lengths after a shared NUL. */

@@ -107,17 +107,14 @@ const UNTYPED = new WeakMap<ComparedTable, ReadonlySet<string>>();
 
 /** Returns the columns that have no affinity on at least one side. */
 function untypedColumns(table: ComparedTable): ReadonlySet<string> {
-  let names = UNTYPED.get(table);
-  if (names === undefined) {
+  return UNTYPED.getOrInsertComputed(table, () => {
     const columns = table.shapes.flatMap(
       (shape) =>
         shape?.columns.filter(({ declaredType }) => affinityOf(declaredType, shape.isStrict) === 'none') ??
         [],
     );
-    names = new Set(columns.map(({ name }) => name));
-    UNTYPED.set(table, names);
-  }
-  return names;
+    return new Set(columns.map(({ name }) => name));
+  });
 }
 
 /** Converts a value of a column without affinity, whose declaration does not tell a real from an integer. */

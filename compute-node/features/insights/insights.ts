@@ -126,11 +126,10 @@ export class Insights {
     const nowMs = this.#options.nowMs();
     const minute = Math.floor(nowMs / MINUTE_MS);
     if (minute !== this.#minute) this.#beginMinute(minute);
-    let volume = this.#volumes.get(name);
-    if (volume === undefined) {
-      volume = new VolumeInsights(name, this.#options, this.#mayAdd);
-      this.#volumes.set(name, volume);
-    }
+    const volume = this.#volumes.getOrInsertComputed(
+      name,
+      () => new VolumeInsights(name, this.#options, this.#mayAdd),
+    );
     const isHeavy = volume.count(use, minute) >= HEAVY_MS;
     if (this.#listed?.has(name) === false) this.#unlisted.ever.add(use);
     if (this.#detailed.size < (isHeavy ? 2 : 1) * FIRST_VOLUMES) this.#detailed.add(volume);

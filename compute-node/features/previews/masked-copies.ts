@@ -150,21 +150,17 @@ export class MaskedCopies {
     };
     signal.throwIfAborted();
     report();
-    const worker = processMemoryBudget.startWorker(this.#options.workerUrl, setup);
+    await using worker = processMemoryBudget.startWorker(this.#options.workerUrl, setup);
     const timer = this.#context.timers.every(REPEAT_PROGRESS_MS, report);
-    try {
-      const result = await new Promise<MaskResult>((resolve, reject) => {
-        worker.once('message', resolve);
-        worker.on('error', reject);
-        worker.once('exit', () => reject(new Error('the thread that masks a copy exited without a result')));
-        signal.addEventListener('abort', () => reject(signal.reason));
-      });
-      if (result.kind === 'masked') return result;
-      throw new TidemarkError(result.code, result.message, { nextStep: result.nextStep });
-    } finally {
-      timer.cancel();
-      await worker.terminate();
-    }
+    using _ = deferred(() => timer.cancel());
+    const result = await new Promise<MaskResult>((resolve, reject) => {
+      worker.once('message', resolve);
+      worker.on('error', reject);
+      worker.once('exit', () => reject(new Error('the thread that masks a copy exited without a result')));
+      signal.addEventListener('abort', () => reject(signal.reason));
+    });
+    if (result.kind === 'masked') return result;
+    throw new TidemarkError(result.code, result.message, { nextStep: result.nextStep });
   }
 
   async #load(

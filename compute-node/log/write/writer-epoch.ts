@@ -40,10 +40,6 @@ export class EpochLifecycle {
     return this.#end !== null && this.#end.kind !== 'closed';
   }
 
-  get deposedBy(): Epoch | null {
-    return this.#end?.kind === 'deposed' ? this.#end.by : null;
-  }
-
   /** Throws if the writer was deposed, or the volume was dropped or closed. */
   checkIsOpen(): void {
     if (this.#end?.kind === 'deposed') throw deposedError(this.#writerEpoch.epoch, this.#end.by);

@@ -4,7 +4,6 @@ import type { StartProgress } from '../../../src/adapters/grpc/starting-server.t
 import { nodeTimers } from '../../../src/adapters/timers.ts';
 import { within } from '../../../src/adapters/within.ts';
 import type { Timers } from '../../../src/env/env.ts';
-import type { StatusReply } from '../../../src/messages/status.ts';
 import type { RedundancyReport } from '../../../src/quorum/redundancy.ts';
 import type { Protections, RecordedBackup } from '../../../src/register/protections.ts';
 import type { BackupStatus } from '../../features/backup/status.ts';
@@ -14,6 +13,7 @@ import type { RunningStatement } from '../../engine/running-batches.ts';
 import type { VolumeLogStatus } from '../../log/volume-log.ts';
 import type { LiveStatus } from '../../monitoring/live-status.ts';
 import type { StatusPage } from '../../monitoring/status-page.ts';
+import type { StorageNodeStatus } from '../../monitoring/status.ts';
 import type { TopologyNode } from '../../monitoring/topology.ts';
 import type { HistoryWindow, Timelines } from '../../timelines/api.ts';
 import { backupStatus, backupStatusOf } from './backup.ts';
@@ -83,18 +83,11 @@ export const STATUS_ROUTES = {
   }),
 };
 
-export interface NodeReport {
+export interface NodeReport extends Omit<StorageNodeStatus, 'nodeId' | 'error' | 'starting'> {
   readonly nodeId: string;
-  readonly az: string;
-  readonly address: string;
-  readonly reachable: boolean;
   readonly error?: string | null;
   /** The node's startup progress. */
   readonly starting?: StartProgress | null;
-  readonly status: StatusReply | null;
-  /** See NodeSummary. */
-  readonly lost?: true;
-  readonly vacated?: true;
 }
 
 export interface VolumeReport {

@@ -3,18 +3,13 @@ import { NO_LSN } from '../../../src/log/lsn.ts';
 import type { BatchEvent, Step } from '../../engine/api.ts';
 import { STRONG } from '../../session/consistency.ts';
 import { reportError } from '../../session/errors.ts';
-import type { SessionStream } from '../../session/session-stream.ts';
+import { ROLLBACK, type SessionStream } from '../../session/session-stream.ts';
 import { endsTransaction } from '../../engine/sql/transaction-statement.ts';
 import { failureOf, ResultCollector } from '../hrana/collect-result.ts';
 import type { BufferAccount } from '../hrana/buffer-budget.ts';
 import { noteIfBug, type ServerContext } from '../http/server-context.ts';
 import type { ReplicaConnection } from './client-connections.ts';
 import { type Executed, PROXY_ENCODING, withoutResults } from './results.ts';
-
-const ROLLBACK: Step = {
-  statement: { sql: 'ROLLBACK', args: [], namedArgs: [], wantRows: false, isUncounted: true },
-  condition: null,
-};
 
 export interface StepsOutcome extends Executed {
   readonly hasFailed: boolean;

@@ -47,8 +47,9 @@ export function acceptTls(
   const handshakers = new WeakMap<Certificates, TlsServer>();
   const shakeHands = (raw: Socket): void => {
     const { certificates } = tls;
-    const handshaker = handshakers.get(certificates) ?? handshakerOf(certificates, protocol, handOver);
-    handshakers.set(certificates, handshaker);
+    const handshaker = handshakers.getOrInsertComputed(certificates, () =>
+      handshakerOf(certificates, protocol, handOver),
+    );
     handshaker.emit('connection', raw);
   };
 

@@ -74,9 +74,7 @@ export class SegmentFiles {
   }
 
   fileOf(number: number): ExtentFile {
-    const file = this.files.get(number) ?? new ExtentFile(this, number);
-    this.files.set(number, file);
-    return file;
+    return this.files.getOrInsertComputed(number, () => new ExtentFile(this, number));
   }
 
   keyOf(kind: 'map' | 'file', number: number): Uint8Array {

@@ -18,8 +18,10 @@ export interface CheckedStore {
   settle(): void;
 }
 
-interface Options {
+export interface CheckOptions {
+  /** True if a store existed before. */
   readonly isExpected: boolean;
+  /** The tables of a larger part are checked after it has opened. By default, all are checked first. */
   readonly deferAboveBytes?: number | undefined;
   readonly logger: Logger;
   readonly clock: Clock;
@@ -29,7 +31,7 @@ interface Options {
 /** Checks and repairs the store in `directory`. It is safe to open afterwards, if `unchecked` confirms the reads. */
 export async function checkedStore(
   directory: string,
-  { isExpected, deferAboveBytes, logger, clock, onProgress }: Options,
+  { isExpected, deferAboveBytes, logger, clock, onProgress }: CheckOptions,
 ): Promise<CheckedStore> {
   const startedMs = clock.now().monotonicMs;
   const mibPerSecond = (bytes: number): number =>

@@ -6,6 +6,7 @@
 import { readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { KeyRange } from '../../core/api/effects.ts';
+import { after } from '../../core/api/keys.ts';
 import { type StoreListing, listStore } from '../store-listing.ts';
 import { type SurveyedLog, surveyLogs } from './store-logs.ts';
 import { findVersion } from './store-version.ts';
@@ -167,10 +168,4 @@ function suspectRangesOf(
     gte: fromKey ?? ref.smallest,
     lt: after(throughKey),
   }));
-}
-
-function after(key: Uint8Array): Uint8Array {
-  const longer = new Uint8Array(key.length + 1);
-  longer.set(key);
-  return longer;
 }

@@ -58,7 +58,10 @@ function decode(text: string): readonly KeyRange[] | null {
       ranges: unknown;
     };
     if (format !== FORMAT || crc32 !== checksum(ranges) || !Array.isArray(ranges)) return null;
-    return ranges.map(([gte, lt]: [string, string]) => ({ gte: fromHex(gte), lt: fromHex(lt) }));
+    return ranges.map(([gte, lt]: [string, string]) => ({
+      gte: Uint8Array.fromHex(gte),
+      lt: Uint8Array.fromHex(lt),
+    }));
   } catch {
     return null;
   }
@@ -66,8 +69,4 @@ function decode(text: string): readonly KeyRange[] | null {
 
 function checksum(ranges: unknown): number {
   return nodeCrc32(Buffer.from(JSON.stringify(ranges)));
-}
-
-function fromHex(hex: string): Uint8Array {
-  return Uint8Array.from(Buffer.from(hex, 'hex'));
 }

@@ -92,11 +92,7 @@ export class PeerNodes {
   readonly #nodes = new Map<NodeId, PeerNode>();
 
   get(nodeId: NodeId): PeerNode {
-    const known = this.#nodes.get(nodeId);
-    if (known !== undefined) return known;
-    const node = new PeerNode(nodeId);
-    this.#nodes.set(nodeId, node);
-    return node;
+    return this.#nodes.getOrInsertComputed(nodeId, () => new PeerNode(nodeId));
   }
 
   /** Like `get`, for an id that only a request names. */

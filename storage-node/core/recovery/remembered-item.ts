@@ -31,12 +31,7 @@ export class NodeSets {
   }
 
   parse(text: string): readonly NodeId[] {
-    let nodes = this.#byText.get(text);
-    if (nodes === undefined) {
-      nodes = text.split(',') as NodeId[];
-      this.#byText.set(text, nodes);
-    }
-    return nodes;
+    return this.#byText.getOrInsertComputed(text, () => text.split(',') as NodeId[]);
   }
 }
 

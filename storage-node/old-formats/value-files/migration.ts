@@ -12,7 +12,6 @@ import { existsSync } from 'node:fs';
 import { readdir, rm, rmdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { ReadFreeSpace } from '../../../src/adapters/free-space.ts';
-import { TidemarkError } from '../../../src/base/errors.ts';
 import { MIB } from '../../../src/base/limits.ts';
 import type { KvOp, KvRange } from '../../../src/env/env.ts';
 import type { KeyRange } from '../../core/api/effects.ts';
@@ -21,6 +20,7 @@ import { SHARED_THREADS } from '../../adapters/disk-isolation.ts';
 import type { FileStore } from '../../adapters/encrypted-store.ts';
 import { FileReader } from '../../adapters/file-reader.ts';
 import { SuspectRanges } from '../../adapters/leveldb-files/suspect-ranges.ts';
+import { requireRoom } from '../undivided-store.ts';
 import {
   decodePointer,
   decodeSummary,
@@ -34,8 +34,6 @@ import { ValueFile } from './value-file.ts';
 const NAME = /^(\d+)\.values$/;
 const KEYS_PER_STEP = 256;
 const MAX_BATCH_BYTES = 1 * MIB;
-/** LevelDB writes a moved value to its write-ahead log, and then to a table. */
-const COPIES_OF_MOVED = 2;
 
 interface MigrationOptions {
   readonly readSpace: ReadFreeSpace;
@@ -77,7 +75,7 @@ export async function migrateValueFiles(
   let doneBytes = 0;
   for (const source of sources) {
     const { number, file } = source;
-    await requireSpace(source, readSpace);
+    await requireRoom(liveBytesOf(source), `${source.file.path} into LevelDB`, readSpace);
     const loss = lossOf(source);
     const isReadable = await moveValues(store, source).finally(() => reader.open.close(file.path));
     if (loss !== null || !isReadable) {
@@ -129,15 +127,6 @@ function rangesOf({ summary }: Source): KvRange[] {
     const from = compareKeys(gte, summary.lowestKey) < 0 ? summary.lowestKey : gte;
     const to = compareKeys(summary.highestKey, lt) < 0 ? after(summary.highestKey) : lt;
     return compareKeys(from, to) < 0 ? [{ gte: from, lt: to }] : [];
-  });
-}
-
-async function requireSpace(source: Source, readSpace: ReadFreeSpace): Promise<void> {
-  const neededBytes = COPIES_OF_MOVED * liveBytesOf(source);
-  const space = await readSpace().catch(() => null);
-  if (space === null || space.freeBytes >= neededBytes) return;
-  throw new TidemarkError('DISK_FULL', `there is no room to move ${source.file.path} into LevelDB`, {
-    nextStep: `Free ${Math.ceil(neededBytes / MIB)} MiB on that disk, and start the node again. Nothing is lost.`,
   });
 }
 

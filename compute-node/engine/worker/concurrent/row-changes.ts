@@ -45,9 +45,7 @@ export class ChangeWatcher {
   }
 
   static of(lib: SqliteLibrary): ChangeWatcher {
-    const watcher = watchers.get(lib) ?? new ChangeWatcher(lib);
-    watchers.set(lib, watcher);
-    return watcher;
+    return watchers.getOrInsertComputed(lib, () => new ChangeWatcher(lib));
   }
 
   /** Calls `step`, and adds the rows that it changes on `handle` to `changes`. */
@@ -61,8 +59,7 @@ export class ChangeWatcher {
 
   #add(changes: RowChanges, db: Pointer, operation: number, name: string, rowid: bigint): void {
     const { c } = this.#lib;
-    const table = changes.get(name) ?? { inserted: [], modified: 0 };
-    changes.set(name, table);
+    const table = changes.getOrInsertComputed(name, () => ({ inserted: [], modified: 0 }));
     const count = c.sqlite3_preupdate_count(db);
     let change = `${operation} ${rowid}`;
     for (let i = 0; i < count; i += 1) {

@@ -37,9 +37,10 @@ export function alterColumn(lib: SqliteLibrary, editor: SchemaEditor, change: Co
     entry.schema,
   ]);
   const index = columns.findIndex(([name]) => isSameName(String(name), change.column));
-  if (index < 0) throw refusal(`no such column: "${change.column}"`);
+  if (index < 0) throw failure('SQLITE_ERROR', `no such column: "${change.column}"`);
   if (!isSameName(change.declared, change.column)) {
-    throw refusal(
+    throw failure(
+      'SQLITE_ERROR',
       `UPDATE cannot also rename column: "${change.column}" to "${change.declared}". Use ALTER TABLE RENAME instead`,
     );
   }
@@ -88,14 +89,17 @@ function findTable(editor: SchemaEditor, { schema, table }: ColumnChange): Entry
     if (row === undefined) continue;
     const [name, sql, kind] = row.map(String) as [string, string, string];
     if (kind === 'view' || kind === 'virtual') {
-      throw refusal(`cannot alter columns of ${kind === 'view' ? kind : 'virtual table'} "${name}"`);
+      throw failure(
+        'SQLITE_ERROR',
+        `cannot alter columns of ${kind === 'view' ? kind : 'virtual table'} "${name}"`,
+      );
     }
     const isShadow =
       kind === 'shadow' && (place === 'temp' || shadowTest(editor.queryRows(VIRTUAL_TABLES))(name));
-    if (isShadow || /^sqlite_/i.test(name)) throw refusal(`table ${name} may not be altered`);
+    if (isShadow || /^sqlite_/i.test(name)) throw failure('SQLITE_ERROR', `table ${name} may not be altered`);
     return { schema: place, name, sql };
   }
-  throw refusal(`no such table: ${schema === null ? '' : `${schema}.`}${table}`);
+  throw failure('SQLITE_ERROR', `no such table: ${schema === null ? '' : `${schema}.`}${table}`);
 }
 
 function writeEntry(lib: SqliteLibrary, editor: SchemaEditor, { schema, name }: Entry, sql: string): void {
@@ -124,7 +128,8 @@ function tryOut(
   index: number,
   { column, declaration }: ColumnChange,
 ): { readonly before: TableLayout; readonly after: TableLayout } {
-  const refuse = (why: string): SqlFailure => refusal(`error in adding ${declaration} to ${name}: ${why}`);
+  const refuse = (why: string): SqlFailure =>
+    failure('SQLITE_ERROR', `error in adding ${declaration} to ${name}: ${why}`);
   let after: TableLayout;
   try {
     after = layoutOf(lib, name, sql, index);
@@ -163,8 +168,4 @@ function withoutEnforcement(
     set(DBCONFIG_ENABLE_FKEY, foreignKeys);
     editor.execute(`PRAGMA ignore_check_constraints = ${checks ? 'OFF' : 'ON'}`);
   }
-}
-
-function refusal(message: string): SqlFailure {
-  return failure('SQLITE_ERROR', message);
 }

@@ -239,8 +239,11 @@ class Matches {
   }
 
   addHint(value: RemovedValue, isFilled: boolean): void {
-    const hints = this.#hints.get(value.source) ?? { values: new Set(), filledCells: 0, lastCell: 0 };
-    this.#hints.set(value.source, hints);
+    const hints = this.#hints.getOrInsertComputed(value.source, () => ({
+      values: new Set(),
+      filledCells: 0,
+      lastCell: 0,
+    }));
     if (hints.values.add(value).size * 2 > (this.#counts.get(value.source) ?? 0)) {
       this.proven.add(value.source);
       this.#hints.delete(value.source);

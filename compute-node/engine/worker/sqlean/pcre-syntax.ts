@@ -63,9 +63,7 @@ export function isWordCharacter(code: number): boolean {
 }
 
 function classTest(members: string): CharacterTest {
-  const test = classTests.get(members) ?? testOf(members);
-  classTests.set(members, test);
-  return test;
+  return classTests.getOrInsertComputed(members, () => testOf(members));
 }
 
 /** Returns a test for the members of a JavaScript class. */

@@ -34,9 +34,7 @@ export class PreupdateHook {
   }
 
   static of(lib: SqliteLibrary): PreupdateHook {
-    const hook = hooks.get(lib) ?? new PreupdateHook(lib);
-    hooks.set(lib, hook);
-    return hook;
+    return hooks.getOrInsertComputed(lib, () => new PreupdateHook(lib));
   }
 
   /** Returns the function that removes the listener. Call that before the connection is closed. */

@@ -46,9 +46,7 @@ export class RegexpFunctions {
   }
 
   static of(lib: SqliteLibrary): RegexpFunctions {
-    const functions = instances.get(lib) ?? new RegexpFunctions(lib);
-    instances.set(lib, functions);
-    return functions;
+    return instances.getOrInsertComputed(lib, () => new RegexpFunctions(lib));
   }
 
   /** Returns false if memory has run out. `mustStop` is polled during a search, like a progress handler. */

@@ -65,7 +65,6 @@ export interface SqliteExports {
   sqlite3_extended_errcode(db: Pointer): number;
   sqlite3_extended_result_codes(db: Pointer, on: number): number;
   sqlite3_errmsg(db: Pointer): Pointer;
-  sqlite3_errstr(code: number): Pointer;
   sqlite3_error_offset(db: Pointer): number;
   sqlite3_limit(db: Pointer, id: number, value: number): number;
   sqlite3_progress_handler(db: Pointer, ops: number, handler: Pointer, arg: Pointer): void;
@@ -372,11 +371,9 @@ export class SqliteLibrary {
 
   /** Returns the name of a result code, such as `SQLITE_CONSTRAINT_UNIQUE` or `SQLITE_BUSY`. */
   codeName(code: number): string {
-    let name = this.#codeNames.get(code);
-    if (name === undefined) {
-      name = this.sqlite3.capi.sqlite3_js_rc_str(code) ?? `SQLITE_ERROR_${code}`;
-      this.#codeNames.set(code, name);
-    }
-    return name;
+    return this.#codeNames.getOrInsertComputed(
+      code,
+      () => this.sqlite3.capi.sqlite3_js_rc_str(code) ?? `SQLITE_ERROR_${code}`,
+    );
   }
 }

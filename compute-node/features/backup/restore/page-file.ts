@@ -60,13 +60,11 @@ export class PageFile implements PageSink {
   }
 
   #frame(page: number): Uint8Array {
-    let frame = this.#dirty.get(page);
-    if (frame === undefined) {
-      frame = new Uint8Array(PAGE_SIZE_BYTES);
+    return this.#dirty.getOrInsertComputed(page, () => {
+      const frame = new Uint8Array(PAGE_SIZE_BYTES);
       this.#file.read(frame, offsetOf(page));
-      this.#dirty.set(page, frame);
-    }
-    return frame;
+      return frame;
+    });
   }
 
   #flush(): void {

@@ -185,12 +185,7 @@ export class DebeziumEncoder implements ChangeEncoder {
   }
 
   #formOf(table: StreamedTable): TableForm {
-    let form = this.#forms.get(table);
-    if (form === undefined) {
-      form = formOf(this.#volumeName, table);
-      this.#forms.set(table, form);
-    }
-    return form;
+    return this.#forms.getOrInsertComputed(table, () => formOf(this.#volumeName, table));
   }
 }
 

@@ -72,15 +72,10 @@ const QUOTED = new WeakMap<StreamedTable, QuotedNames>();
 
 /** Returns the table's names as JSON strings. */
 export function quotedNames(table: StreamedTable): QuotedNames {
-  let names = QUOTED.get(table);
-  if (names === undefined) {
-    names = {
-      table: JSON.stringify(table.name),
-      columns: table.columns.map(({ name }) => JSON.stringify(name)),
-    };
-    QUOTED.set(table, names);
-  }
-  return names;
+  return QUOTED.getOrInsertComputed(table, () => ({
+    table: JSON.stringify(table.name),
+    columns: table.columns.map(({ name }) => JSON.stringify(name)),
+  }));
 }
 
 export function keyJson(row: DecodedRow): string {

@@ -161,9 +161,7 @@ async function shared(
 ): Promise<VolumeId> {
   const key = `${name} ${identity} ${generation}`;
   if (running.has(key)) await running.get(key);
-  const next = running.get(key) ?? work().finally(() => running.delete(key));
-  running.set(key, next);
-  return next;
+  return running.getOrInsertComputed(key, () => work().finally(() => running.delete(key)));
 }
 
 export function tokenUnconfirmed(name: string, cause?: Error): TidemarkError {

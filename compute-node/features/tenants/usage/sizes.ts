@@ -54,9 +54,7 @@ export class DatabaseSizes {
   async ofNamed(named: NamedVolume): Promise<MeasuredSize | null> {
     const { volume } = named;
     const { volumes } = await survey(this.#context, [volume], Number.POSITIVE_INFINITY);
-    const manifest = await readManifest(this.#context.directory.registers, named).catch(
-      orElse(null, 'GONE', 'VOLUME_DROPPED'),
-    );
+    const manifest = await readManifest(this.#context.directory.registers, named).catch(nullIfGone);
     if (manifest === null) return null;
     const head = headRun(manifest.runs);
     if (isOrigin(manifest)) return this.ofNew(head.parent);
@@ -119,3 +117,5 @@ function sclsFor({ runs, pgs }: ManifestValue, point: ReadPoint): Lsn[] {
   const run = runById(runs, point.run);
   return pgs.map(({ pg }) => Math.min(point.lsn, (run && closingTail(run, pg)) ?? point.lsn) as Lsn);
 }
+
+const nullIfGone = orElse(null, 'GONE', 'VOLUME_DROPPED');

@@ -11,7 +11,7 @@ import type { VolumeWriter } from '../writer.ts';
 import type { FloorKeeper } from './floor-keeper.ts';
 import type { NodeNotices } from './node-notices.ts';
 
-interface WrittenPastOptions {
+export interface WrittenPastOptions {
   readonly writer: VolumeWriter;
   readonly floor: FloorKeeper;
   readonly notices: NodeNotices;
