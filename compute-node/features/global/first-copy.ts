@@ -79,7 +79,7 @@ export async function sendCopy(
       };
     }
     onProgress({ donePages: list.length, totalPages: list.length });
-    const { tokens: _, ...blocks } = await link.tenant.read(true);
+    const { tokens: _, ...blocks } = await link.tenant.read(false);
     yield { kind: 'end', ...((blocks.blockReads || blocks.blockWrites) && { blocks }) };
   }
   // Hold the GC horizon here: the other region pulls the log from this state once its copy is complete.
