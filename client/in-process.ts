@@ -10,6 +10,7 @@ import { randomBytes } from 'node:crypto';
 import { hostname } from 'node:os';
 import { resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { undoing } from '../src/base/cleanup.ts';
 import { type SharedDirectory, shareDirectory } from './local-cluster/share-directory.ts';
 import { keySourceIn } from '../src/adapters/encryption/key-source.ts';
 import type { CacheFileOptions } from '../compute-node/cache-setup.ts';
@@ -77,12 +78,7 @@ async function openClient(config: OpenConfig): Promise<Client> {
   };
   const reopen = async (): Promise<ClientNode> => startNode(config, splitSettings(settings.volume)[0]);
   const client = new InProcessClient({ settings, node: reopen(), reopen });
-  try {
-    return awaitedClient(await client.opened());
-  } catch (error) {
-    await client.close().catch(() => undefined);
-    throw error;
-  }
+  return awaitedClient(await client.opened().catch(undoing(() => client.close().catch(() => undefined))));
 }
 
 async function startNode(config: OpenConfig, volume: string): Promise<ClientNode> {
@@ -257,10 +253,7 @@ async function startMember(
     // The storage nodes of a shared directory all start together, with this release.
     isLevelRaised: shared !== null,
     logger: config.logger ?? silentLogger,
-  }).catch((error: unknown) => {
-    listener.close();
-    throw error;
-  });
+  }).catch(undoing(() => listener.close()));
   listener.open(node.linkAcceptor, async (request, response) => {
     // Most programs never get such a request, so they do not load its code.
     const { servePeerAdmin } = await import('../compute-node/server/peer-admin.ts');

@@ -9,6 +9,7 @@ import {
 } from '../../compute-node/engine/scratch/temp-folder.ts';
 import { firstWords } from '../../compute-node/engine/sql/words.ts';
 import type { OnEvent, SqlClient, SqlStatement } from '../../compute-node/features/dump/sql-client.ts';
+import { deferred } from '../../src/base/cleanup.ts';
 import { badRequest, TidemarkError } from '../../src/base/errors.ts';
 import { checkStatement } from './check-statement.ts';
 import type { TableLayout } from './copied-table.ts';
@@ -138,19 +139,16 @@ export class CopyClient implements SqlClient {
     const parts = await this.#session.connection.extractStatements(sql);
     for (let index = 0; index < parts.count; index += 1) {
       const statement = await parts.prepare(index);
-      try {
-        const type = statement.statementType;
-        requireHarmless(type, sql, this.#copy.path);
-        const [word = ''] = firstWords(sql, 1);
-        if (index === 0 && !UNCHECKED.test(word)) await checkStatement(this.#session, sql, this.tables);
-        // A COMMIT ends the transaction even if it fails.
-        const begins = /^(?:BEGIN|START)$/.test(word);
-        if (type === TRANSACTION && !begins) this.isAutocommit = true;
-        await this.#stream(statement, step, onEvent, signal);
-        if (begins) this.isAutocommit = false;
-      } finally {
-        statement.destroySync();
-      }
+      using _ = deferred(() => statement.destroySync());
+      const type = statement.statementType;
+      requireHarmless(type, sql, this.#copy.path);
+      const [word = ''] = firstWords(sql, 1);
+      if (index === 0 && !UNCHECKED.test(word)) await checkStatement(this.#session, sql, this.tables);
+      // A COMMIT ends the transaction even if it fails.
+      const begins = /^(?:BEGIN|START)$/.test(word);
+      if (type === TRANSACTION && !begins) this.isAutocommit = true;
+      await this.#stream(statement, step, onEvent, signal);
+      if (begins) this.isAutocommit = false;
     }
   }
 
@@ -164,34 +162,31 @@ export class CopyClient implements SqlClient {
     const startedMs = performance.now();
     signal.throwIfAborted();
     const result = await statement.stream();
-    try {
-      if (result.returnType === ResultReturnType.QUERY_RESULT) {
-        const types = result.columnTypes();
-        const isPlan = result.statementType === StatementType.EXPLAIN;
-        const names = isPlan ? ['plan'] : result.columnNames();
-        await onEvent({
-          kind: 'step-begin',
-          step,
-          columns: names.map((name) => ({ name, declaredType: null })),
-        });
-        for await (const chunk of result.yieldRows()) {
-          signal.throwIfAborted();
-          const rows = isPlan
-            ? chunk.flatMap(([, plan]) =>
-                String(plan)
-                  .trimEnd()
-                  .split('\n')
-                  .map((line) => [line]),
-              )
-            : chunk.map((row) => row.map((value, index) => sqlValueOf(value, types[index])));
-          await onEvent({ kind: 'rows', rows });
-        }
-      } else await result.fetchAllChunks();
-      const counts = { affectedRows: result.rowsChanged, lastInsertRowid: 0n, rowsRead: 0, rowsWritten: 0 };
-      await onEvent({ kind: 'step-end', step, ...counts, durationMs: performance.now() - startedMs });
-    } finally {
-      result.closeSync();
-    }
+    using _ = deferred(() => result.closeSync());
+    if (result.returnType === ResultReturnType.QUERY_RESULT) {
+      const types = result.columnTypes();
+      const isPlan = result.statementType === StatementType.EXPLAIN;
+      const names = isPlan ? ['plan'] : result.columnNames();
+      await onEvent({
+        kind: 'step-begin',
+        step,
+        columns: names.map((name) => ({ name, declaredType: null })),
+      });
+      for await (const chunk of result.yieldRows()) {
+        signal.throwIfAborted();
+        const rows = isPlan
+          ? chunk.flatMap(([, plan]) =>
+              String(plan)
+                .trimEnd()
+                .split('\n')
+                .map((line) => [line]),
+            )
+          : chunk.map((row) => row.map((value, index) => sqlValueOf(value, types[index])));
+        await onEvent({ kind: 'rows', rows });
+      }
+    } else await result.fetchAllChunks();
+    const counts = { affectedRows: result.rowsChanged, lastInsertRowid: 0n, rowsRead: 0, rowsWritten: 0 };
+    await onEvent({ kind: 'step-end', step, ...counts, durationMs: performance.now() - startedMs });
   }
 }
 

@@ -5,6 +5,7 @@ import { AdminClient } from '../../client/remote/admin.ts';
 import { locate } from '../../client/remote/locate.ts';
 import { isPattern } from '../../client/remote/select-volumes.ts';
 import { type Target, withVolume } from '../../client/remote/target.ts';
+import { endedBefore } from '../../client/remote/unreachable.ts';
 import type { FollowPlan, ListedDeployment, Progress } from '../../compute-node/features/deploy/api.ts';
 import { matchesVolume } from '../../src/access/roles.ts';
 import { badRequest, TidemarkError } from '../../src/base/errors.ts';
@@ -315,7 +316,5 @@ async function resultOf<End extends { readonly kind: 'end' }>(
     if (line.kind === 'plan') onPlan(line.plan);
     else onActivity(progressText(line));
   }
-  throw new TidemarkError('OUTCOME_UNKNOWN', 'the response from the compute node ended before its result', {
-    nextStep: 'Run `tidemark deploy status` before you retry.',
-  });
+  throw endedBefore('its result', 'OUTCOME_UNKNOWN', 'Run `tidemark deploy status` before you retry.');
 }

@@ -1,8 +1,10 @@
 /** `tidemark global` replicates a volume to other regions, and changes which region is its primary. */
 import type { Command } from 'commander';
+import { endedBefore } from '../../client/remote/unreachable.ts';
 import type { GlobalStatus, PageProgress } from '../../compute-node/features/global/api.ts';
 import { MAX_MAX_LAG_MS, MIN_MAX_LAG_MS } from '../../compute-node/features/global/link/limits.ts';
-import { badRequest, TidemarkError } from '../../src/base/errors.ts';
+import { deferred } from '../../src/base/cleanup.ts';
+import { badRequest } from '../../src/base/errors.ts';
 import { PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
 import { AdminClient } from '../../client/remote/admin.ts';
 import { checkVolume } from '../../client/remote/target.ts';
@@ -206,21 +208,16 @@ async function resultOf<End extends { readonly kind: 'end' }>(
 ): Promise<Omit<End, 'kind'>> {
   const bar = new ProgressBar(stderr, label, 'bytes');
   let loggedAtMs = performance.now();
-  try {
-    for await (const line of lines) {
-      if (line.kind === 'end') {
-        const { kind: _, ...result } = line;
-        return result;
-      }
-      bar.update(line.donePages * PAGE_SIZE_BYTES, line.totalPages * PAGE_SIZE_BYTES);
-      if (stderr.isTTY === true || performance.now() - loggedAtMs < LOGGED_PROGRESS_MS) continue;
-      stderr.write(`${label}: ${Math.floor((100 * line.donePages) / line.totalPages)}%\n`);
-      loggedAtMs = performance.now();
+  using _ = deferred(() => bar.clear());
+  for await (const line of lines) {
+    if (line.kind === 'end') {
+      const { kind: _, ...result } = line;
+      return result;
     }
-  } finally {
-    bar.clear();
+    bar.update(line.donePages * PAGE_SIZE_BYTES, line.totalPages * PAGE_SIZE_BYTES);
+    if (stderr.isTTY === true || performance.now() - loggedAtMs < LOGGED_PROGRESS_MS) continue;
+    stderr.write(`${label}: ${Math.floor((100 * line.donePages) / line.totalPages)}%\n`);
+    loggedAtMs = performance.now();
   }
-  throw new TidemarkError('OUTCOME_UNKNOWN', 'the response from the compute node ended before its result', {
-    nextStep: 'Run `tidemark global status` before you retry.',
-  });
+  throw endedBefore('its result', 'OUTCOME_UNKNOWN', 'Run `tidemark global status` before you retry.');
 }

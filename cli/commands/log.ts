@@ -1,7 +1,8 @@
 /** `tidemark log` lists a volume's commits, newest first, with what each one did. */
 import type { Command } from 'commander';
+import { endedBefore } from '../../client/remote/unreachable.ts';
 import type { LogEnd, LogEntry } from '../../compute-node/features/changes/log/entries.ts';
-import { TidemarkError } from '../../src/base/errors.ts';
+import type { TidemarkError } from '../../src/base/errors.ts';
 import { splitPointInTime } from '../../src/timeline/point-in-time.ts';
 import { AdminClient } from '../../client/remote/admin.ts';
 import { checkVolume, DEFAULT_URL, DEFAULT_VOLUME } from '../../client/remote/target.ts';
@@ -104,11 +105,5 @@ function filterWords({ table = [], kind = [], minRows, since, limit }: LogFlags)
 }
 
 function cutShort(): TidemarkError {
-  return new TidemarkError(
-    'UNAVAILABLE',
-    'the response from the compute node ended before the log was complete',
-    {
-      nextStep: 'Run the command again.',
-    },
-  );
+  return endedBefore('the log was complete', 'UNAVAILABLE', 'Run the command again.');
 }

@@ -114,12 +114,9 @@ export function addExportCommand(program: Command, context: CliContext): void {
         await locate(targetOf(flags, context)),
       ).exportDatabase(volume, flags.asIs);
       const bar = new ProgressBar(context.stderr, `Exporting ${volume}`, 'bytes');
-      let bytes = 0;
-      try {
-        bytes = await saveDatabase(path, body, sizeBytes, (done) => bar.update(done, sizeBytes));
-      } finally {
-        bar.clear();
-      }
+      const bytes = await saveDatabase(path, body, sizeBytes, (done) => bar.update(done, sizeBytes)).finally(
+        () => bar.clear(),
+      );
       const elapsedMs = performance.now() - startedMs;
       context.stdout.write(
         flags.json === true

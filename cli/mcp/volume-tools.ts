@@ -1,8 +1,9 @@
 /** The tools that use the admin API. Apart from `create_clone`, they call only routes that read. */
 import { checkVolume } from '../../client/remote/target.ts';
+import { endedBefore } from '../../client/remote/unreachable.ts';
 import { CHANGE_KINDS, type ChangeKind } from '../../compute-node/features/changes/log/entries.ts';
 import type { InsightsReport } from '../../compute-node/features/insights/report.ts';
-import { badRequest, TidemarkError } from '../../src/base/errors.ts';
+import { badRequest, type TidemarkError } from '../../src/base/errors.ts';
 import { formatTime } from '../../src/timeline/point-in-time.ts';
 import { durationMs } from '../terminal/points-in-time.ts';
 import { countParameter, PLACE, type Place, type ToolCall, textParameter, tool } from './tool.ts';
@@ -205,7 +206,5 @@ function timeOf(micros: number | null | undefined): string | undefined {
 }
 
 function endedEarly(): TidemarkError {
-  return new TidemarkError('UNAVAILABLE', 'the response from the compute node ended before it was complete', {
-    nextStep: 'Call the tool again.',
-  });
+  return endedBefore('it was complete', 'UNAVAILABLE', 'Call the tool again.');
 }

@@ -17,6 +17,7 @@ import { SharedRebuilder } from '../../compute-node/features/backup/restore/shar
 import type { NameState } from '../../compute-node/server/loading/install.ts';
 import { matchesVolume } from '../../src/access/roles.ts';
 import { nodeClock } from '../../src/adapters/clock.ts';
+import { closing, deferred } from '../../src/base/cleanup.ts';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { purposeByName } from '../../src/register/purpose.ts';
 import type { VolumeOutcome } from './report.ts';
@@ -51,47 +52,43 @@ type Outcome = Omit<VolumeOutcome, 'name'>;
 export async function recoverVolumes(recovery: Recovery): Promise<readonly VolumeOutcome[]> {
   const { url, masters, selection, client, signal } = recovery;
   const { archive } = await openArchive(url, masters);
-  const rebuilder = new SharedRebuilder();
+  using _ = deferred(() => archive.store.close());
+  await using rebuilder = closing(new SharedRebuilder());
   const nowMicros = nodeClock.now().wallMicros;
-  try {
-    // A wrong address or token thus fails once, and not for each volume.
-    const { clusterId } = await client.nameState(selection.name.replaceAll('*', 'x'));
-    const { fromCluster } = selection;
-    const lives = await readLives(archive);
-    if (fromCluster !== undefined && ![...lives.keys()].some((id) => isNamed({ clusterId: id }, selection))) {
-      throw new TidemarkError('NO_BACKUP', `${url} has no backup from cluster ${fromCluster}`, {
-        nextStep: `The clusters that have used it are: ${[...lives.keys()].join(', ') || 'none'}.`,
-      });
-    }
-    const view = { ownCluster: clusterId, isRecovery: true, lives };
-    const run = { ...recovery, archive, rebuilder, nowMicros, selection: { ...selection, ...view } };
-    const indexed = await readIndexedVolumes(archive, clusterId, fromCluster);
-    const known = new Set([...(await archive.names()), ...indexed.keys()]);
-    const names = [...known].filter((name) => matchesVolume(selection.name, name));
-    if (names.length === 0) {
-      throw new TidemarkError(
-        'NO_BACKUP',
-        `${url} has no backup of a volume that matches '${selection.name}'`,
-        {
-          nextStep: '`tidemark backup list URL` shows what can be restored.',
-        },
-      );
-    }
-    const outcomes: VolumeOutcome[] = [];
-    const waiting = names.values();
-    const work = async (): Promise<void> => {
-      for (const name of waiting) {
-        if (signal.aborted) return;
-        const outcome = { name, ...(await recoverOne(run, name, indexed.get(name)).catch(failure)) };
-        recovery.onOutcome(outcome, outcomes.push(outcome), names.length);
-      }
-    };
-    await Promise.all(Array.from({ length: recovery.jobs }, work));
-    return outcomes.sort((a, b) => (a.name < b.name ? -1 : 1));
-  } finally {
-    await rebuilder.close();
-    archive.store.close();
+  // A wrong address or token thus fails once, and not for each volume.
+  const { clusterId } = await client.nameState(selection.name.replaceAll('*', 'x'));
+  const { fromCluster } = selection;
+  const lives = await readLives(archive);
+  if (fromCluster !== undefined && ![...lives.keys()].some((id) => isNamed({ clusterId: id }, selection))) {
+    throw new TidemarkError('NO_BACKUP', `${url} has no backup from cluster ${fromCluster}`, {
+      nextStep: `The clusters that have used it are: ${[...lives.keys()].join(', ') || 'none'}.`,
+    });
   }
+  const view = { ownCluster: clusterId, isRecovery: true, lives };
+  const run = { ...recovery, archive, rebuilder, nowMicros, selection: { ...selection, ...view } };
+  const indexed = await readIndexedVolumes(archive, clusterId, fromCluster);
+  const known = new Set([...(await archive.names()), ...indexed.keys()]);
+  const names = [...known].filter((name) => matchesVolume(selection.name, name));
+  if (names.length === 0) {
+    throw new TidemarkError(
+      'NO_BACKUP',
+      `${url} has no backup of a volume that matches '${selection.name}'`,
+      {
+        nextStep: '`tidemark backup list URL` shows what can be restored.',
+      },
+    );
+  }
+  const outcomes: VolumeOutcome[] = [];
+  const waiting = names.values();
+  const work = async (): Promise<void> => {
+    for (const name of waiting) {
+      if (signal.aborted) return;
+      const outcome = { name, ...(await recoverOne(run, name, indexed.get(name)).catch(failure)) };
+      recovery.onOutcome(outcome, outcomes.push(outcome), names.length);
+    }
+  };
+  await Promise.all(Array.from({ length: recovery.jobs }, work));
+  return outcomes.sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
 async function recoverOne(run: Run, name: string, indexed: IndexedVolume | undefined): Promise<Outcome> {

@@ -4,7 +4,7 @@
  */
 import { isUtf8 } from 'node:buffer';
 import { readFileSync } from 'node:fs';
-import { badRequest } from '../../src/base/errors.ts';
+import { badRequest, unlessThrown } from '../../src/base/errors.ts';
 
 const REPLACED = '\ufffd';
 const SHOWN_CHARS = 20;
@@ -27,9 +27,5 @@ export function checkArguments(args: readonly string[], given: Uint8Array | null
 function givenBytes(): Uint8Array | null {
   // Windows passes arguments as UTF-16, so none is changed by decoding.
   if (process.platform === 'win32') return new Uint8Array(0);
-  try {
-    return readFileSync('/proc/self/cmdline');
-  } catch {
-    return null;
-  }
+  return unlessThrown(() => readFileSync('/proc/self/cmdline'), null);
 }

@@ -8,6 +8,7 @@ import { join, resolve } from 'node:path';
 import { containerMemoryBytes } from '../../src/adapters/container-memory.ts';
 import { makePrivate } from '../../src/adapters/durable-files.ts';
 import { fileError, isFileError } from '../../src/adapters/file-errors.ts';
+import { undoing } from '../../src/base/cleanup.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { CLOSE_PROCESS_TIMEOUT_MS, GIB } from '../../src/base/limits.ts';
 import { formatNodeList } from '../../src/register/node-list.ts';
@@ -140,12 +141,7 @@ export class LocalCluster {
       options.onEvent({ kind: 'prepared', layout });
       const cluster = new LocalCluster(options, layout, lock);
       whenStarted(cluster);
-      try {
-        await cluster.#startAll();
-      } catch (error) {
-        await cluster.stop();
-        throw error;
-      }
+      await cluster.#startAll().catch(undoing(() => cluster.stop()));
       return cluster;
     } catch (error) {
       lock.release();

@@ -1,6 +1,7 @@
 /** Asks SQLite's authorizer, on an empty copy of the schema, which columns a migration copies to other tables. */
 import { SqlFailure } from '../../compute-node/engine/api.ts';
 import { firstWords, verbOf } from '../../compute-node/engine/sql/api.ts';
+import { closing } from '../../src/base/cleanup.ts';
 import { queryOne, type SqlConnection } from './connection.ts';
 import { type Access, EmptyCopy, SCHEMA_QUERY } from '../../compute-node/features/deploy/online/api.ts';
 import type { MigrationStatement } from './script.ts';
@@ -17,24 +18,20 @@ export async function observe(
 ): Promise<readonly ObservedStatement[]> {
   if (!statements.some(({ sql }) => verbOf(sql) === 'DROP'))
     return statements.map(({ sql }) => ({ sql, reads: [] }));
-  const copy = await EmptyCopy.open([]);
-  try {
-    // The shadow tables of a virtual table fail here, because they already exist.
-    for (const [, sql] of await queryOne(before, SCHEMA_QUERY)) follow(copy, String(sql));
-    // This turns off the shortcut for INSERT … SELECT *, which reports no columns.
-    copy.execute('PRAGMA count_changes = ON');
-    return statements.map(({ sql }) => {
-      const accesses = follow(copy, sql);
-      const target = accesses.find(({ kind }) => kind !== 'read')?.table;
-      const reads = accesses.filter(({ kind, table }) => kind === 'read' && table !== target);
-      return {
-        sql,
-        reads: reads.map(({ table, column }) => ({ table: table.replace(/^\w+\./, ''), column })),
-      };
-    });
-  } finally {
-    copy.close();
-  }
+  using copy = closing(await EmptyCopy.open([]));
+  // The shadow tables of a virtual table fail here, because they already exist.
+  for (const [, sql] of await queryOne(before, SCHEMA_QUERY)) follow(copy, String(sql));
+  // This turns off the shortcut for INSERT … SELECT *, which reports no columns.
+  copy.execute('PRAGMA count_changes = ON');
+  return statements.map(({ sql }) => {
+    const accesses = follow(copy, sql);
+    const target = accesses.find(({ kind }) => kind !== 'read')?.table;
+    const reads = accesses.filter(({ kind, table }) => kind === 'read' && table !== target);
+    return {
+      sql,
+      reads: reads.map(({ table, column }) => ({ table: table.replace(/^\w+\./, ''), column })),
+    };
+  });
 }
 
 /**

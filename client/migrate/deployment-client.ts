@@ -7,10 +7,11 @@ import type {
   Progress,
   Switched,
 } from '../../compute-node/features/deploy/api.ts';
-import { ignoring, orElse, TidemarkError } from '../../src/base/errors.ts';
+import { ignoring, orElse } from '../../src/base/errors.ts';
 import { AdminClient } from '../remote/admin.ts';
 import { HranaSqlClient } from '../remote/hrana-client.ts';
 import { type Target, withVolume } from '../remote/target.ts';
+import { endedBefore } from '../remote/unreachable.ts';
 import type { Connect } from './connection.ts';
 
 export interface DeploymentClient {
@@ -57,9 +58,7 @@ export function remoteDeployment(target: Target, onActivity: (activity: string) 
       if ((error as NodeJS.ErrnoException).code !== 'ECONNRESET') throw error;
       cause = error;
     }
-    throw new TidemarkError('OUTCOME_UNKNOWN', 'the response from the compute node ended before its result', {
-      cause,
-    });
+    throw endedBefore('its result', 'OUTCOME_UNKNOWN', undefined, cause);
   };
   return {
     ...{ name, connectTo },

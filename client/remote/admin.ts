@@ -5,6 +5,7 @@
 import { request as httpRequest, type IncomingMessage } from 'node:http';
 import { request as httpsRequest } from 'node:https';
 import { Readable } from 'node:stream';
+import { text as readText } from 'node:stream/consumers';
 import type { ImportChoices } from '../../compute-node/engine/api.ts';
 import type { CommitTrace } from '../../compute-node/log/commit-trace.ts';
 import {
@@ -22,7 +23,7 @@ import { watchRequest } from '../../src/adapters/network/lost-machines.ts';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { refusalFromHttp } from './hrana-socket.ts';
 import { agentOf, originFor, type Target } from './target.ts';
-import { CONNECT_TIMEOUT_MS, unanswered, unreachable } from './unreachable.ts';
+import { CONNECT_TIMEOUT_MS, endedBefore, unanswered, unreachable } from './unreachable.ts';
 
 /** A database to upload to a compute node. */
 export interface SentDatabase {
@@ -168,12 +169,10 @@ export class AdminClient {
       if (progress.kind === 'end') return progress;
       onProgress(progress);
     }
-    throw new TidemarkError(
+    throw endedBefore(
+      'it reported the result',
       'UNAVAILABLE',
-      'the response from the compute node ended before it reported the result',
-      {
-        nextStep: `Run \`tidemark node ${how}\` again. Moves that have started continue, and the command does the remaining work.`,
-      },
+      `Run \`tidemark node ${how}\` again. Moves that have started continue, and the command does the remaining work.`,
     );
   }
 
@@ -186,12 +185,10 @@ export class AdminClient {
       if (progress.done) return progress;
       onProgress(progress);
     }
-    throw new TidemarkError(
+    throw endedBefore(
+      'it reported the result of the scrub',
       'UNAVAILABLE',
-      'the response from the compute node ended before it reported the result of the scrub',
-      {
-        nextStep: 'Run the command again. The storage nodes continue the scrub.',
-      },
+      'Run the command again. The storage nodes continue the scrub.',
     );
   }
 
@@ -275,12 +272,10 @@ export class AdminClient {
         onProgress(Number(message.doneBytes), message.totalBytes == null ? null : Number(message.totalBytes));
     }
     if (outcome === null) {
-      throw new TidemarkError(
+      throw endedBefore(
+        'it reported the result of the import',
         'OUTCOME_UNKNOWN',
-        'the response from the compute node ended before it reported the result of the import',
-        {
-          nextStep: `Check the contents of volume ${volume} before you import again.`,
-        },
+        `Check the contents of volume ${volume} before you import again.`,
       );
     }
     return outcome;
@@ -395,13 +390,6 @@ export class AdminClient {
     const why = 'code' in cause && cause.message === '' ? String(cause.code) : cause.message;
     return unreachable(this.#target.httpOrigin, why, cause);
   }
-}
-
-async function readText(response: IncomingMessage): Promise<string> {
-  let text = '';
-  response.setEncoding('utf8');
-  for await (const chunk of response) text += String(chunk);
-  return text;
 }
 
 async function* linesOf(response: IncomingMessage): AsyncGenerator<string> {

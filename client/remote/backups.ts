@@ -9,13 +9,13 @@ import type {
 } from '../../compute-node/features/backup/restore/messages.ts';
 import type { BackupStatus } from '../../compute-node/features/backup/status.ts';
 import type { PageEnd, PageQuery } from '../../src/access/paging.ts';
-import { TidemarkError } from '../../src/base/errors.ts';
 import { formatPointInTime } from '../../src/timeline/point-in-time.ts';
 import { type AdminClient, type SentDatabase, seenAs } from './admin.ts';
 import type { ImportSource } from '../../compute-node/engine/api.ts';
 import { encodeRequest, type ResponseOf } from '../../compute-node/server/admin/api.ts';
 import { PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
 import { sqlSettingsOf } from '../../src/register/settings.ts';
+import { endedBefore } from './unreachable.ts';
 
 /** Some requests have no timeout, because their duration grows with the amount of data. */
 const NO_TIMEOUT = 0;
@@ -98,13 +98,11 @@ export class BackupClient {
       if ((error as NodeJS.ErrnoException).code !== 'ECONNRESET') throw error;
       cause = error;
     }
-    throw new TidemarkError(
+    throw endedBefore(
+      'it reported the result of the restore',
       'OUTCOME_UNKNOWN',
-      'the response from the compute node ended before it reported the result of the restore',
-      {
-        cause,
-        nextStep: `Volume ${name} was restored either completely or not at all. Check it, and restore again if necessary.`,
-      },
+      `Volume ${name} was restored either completely or not at all. Check it, and restore again if necessary.`,
+      cause,
     );
   }
 }

@@ -2,9 +2,9 @@
 
 import type { DiffEventJson } from '../../compute-node/features/diff/json.ts';
 import type { BodyOf, LineOf, MergeJson, RestoreJson } from '../../compute-node/server/admin/api.ts';
-import { TidemarkError } from '../../src/base/errors.ts';
 import { AdminClient } from './admin.ts';
 import type { Target } from './target.ts';
+import { endedBefore } from './unreachable.ts';
 
 /** The timeout is long because the compute node may read a lot of data before it responds. */
 const RESPONSE_TIMEOUT_MS = 600_000;
@@ -41,13 +41,7 @@ export class DifferencesClient {
       yield event;
       if (event.kind === 'end') return;
     }
-    throw new TidemarkError(
-      'UNAVAILABLE',
-      'the response from the compute node ended before the diff was complete',
-      {
-        nextStep: 'Run the command again.',
-      },
-    );
+    throw endedBefore('the diff was complete', 'UNAVAILABLE', 'Run the command again.');
   }
 
   async changeset(compared: Compared): Promise<Changeset> {

@@ -10,10 +10,10 @@ import type {
   VolumeNode,
   VolumeSettings,
 } from '../../compute-node/timelines/api.ts';
-import { TidemarkError } from '../../src/base/errors.ts';
 import type { StoredPurpose } from '../../src/register/purpose.ts';
 import { AdminClient } from './admin.ts';
 import type { Target } from './target.ts';
+import { endedBefore } from './unreachable.ts';
 
 /** A change may first have to take over the volume and wait for a quorum. */
 const CHANGE_TIMEOUT_MS = 60_000;
@@ -64,13 +64,7 @@ export class TimelinesClient {
         return preview;
       }
     }
-    throw new TidemarkError(
-      'OUTCOME_UNKNOWN',
-      'the response from the compute node ended before the copy was complete',
-      {
-        nextStep: 'Run the command again with --reset.',
-      },
-    );
+    throw endedBefore('the copy was complete', 'OUTCOME_UNKNOWN', 'Run the command again with --reset.');
   }
 
   changeExpiry(

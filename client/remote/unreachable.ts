@@ -41,3 +41,16 @@ function certificateAdvice(code: string): string | null {
     ? 'Specify the CA that signed the certificate with --tls-ca FILE or TIDEMARK_TLS_CA.'
     : null;
 }
+
+/** Returns the error for a streamed response that has ended before `what`. */
+export function endedBefore(
+  what: string,
+  code: 'UNAVAILABLE' | 'OUTCOME_UNKNOWN',
+  nextStep?: string,
+  cause?: unknown,
+): TidemarkError {
+  return new TidemarkError(code, `the response from the compute node ended before ${what}`, {
+    nextStep,
+    cause,
+  });
+}

@@ -9,6 +9,7 @@
  * 3. A reader holds back the GC horizon only while it makes progress, so a stalled one cannot fill a disk.
  */
 import { runsAround } from '../../src/backup/states.ts';
+import { undoing } from '../../src/base/cleanup.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { type Lsn, NO_LSN, type PageNumber, toPageNumber } from '../../src/log/lsn.ts';
 import type { ReadPoint } from '../../src/log/run.ts';
@@ -71,13 +72,8 @@ export class RetainedState {
     reader: string,
   ): Promise<RetainedState> {
     const state = new RetainedState(context, log, lsn, reader);
-    try {
-      await state.#requireKept(state.#point);
-      return state;
-    } catch (error) {
-      await state.close();
-      throw error;
-    }
+    await state.#requireKept(state.#point).catch(undoing(() => state.close()));
+    return state;
   }
 
   private constructor(context: Context, log: AdministeredLog, lsn: Lsn, reader: string) {

@@ -21,7 +21,7 @@ import { CommitsDialog } from './commits-dialog.tsx';
 import { ConnectDialog } from './connect-dialog.tsx';
 import { Check, flagsOf, listOf, TextField } from './fields.tsx';
 import { MergeDialog, UndoDialog } from './merge-dialog.tsx';
-import { NodeDialog } from './node-dialogs.tsx';
+import { AddNode, DrainNode, RemoveNode, ReplaceNode, Scrub } from './node-dialogs.tsx';
 import { RestoreRowsDialog } from './restore-rows-dialog.tsx';
 
 const ImportDialog = lazy(async () => (await import('../transfer/import-dialog.tsx')).ImportDialog);
@@ -59,11 +59,15 @@ export function ActionDialogs() {
     case 'failover':
       return <FailOver {...wanted} />;
     case 'add-node':
+      return <AddNode />;
     case 'scrub':
+      return <Scrub />;
     case 'drain':
+      return <DrainNode {...wanted} />;
     case 'replace':
+      return <ReplaceNode {...wanted} />;
     case 'remove-node':
-      return <NodeDialog question={wanted} onClose={closeAction} />;
+      return <RemoveNode {...wanted} />;
     case 'commits':
       return <CommitsDialog {...wanted} />;
     case 'changes':
@@ -161,7 +165,6 @@ function CreateVolume() {
       verb="Create"
       isReady={NAME.test(name)}
       command={`tidemark volumes create ${name || 'NAME'}`}
-      onClose={closeAction}
       act={async (job) => {
         await admin.createVolume(name);
         await refreshVolumes();
@@ -197,7 +200,6 @@ function CloneVolume({ volume: given, at, reset: toReset }: Of<'clone'>) {
       isDangerous={isReplacing}
       nameToType={isReplacing ? name : undefined}
       command={`tidemark clone ${quoted(source)} ${name || 'NAME'}${reset ? ' --reset' : ''}${isMasked ? ` --mask mask.sql${flagsOf({ accept })}` : ''}`}
-      onClose={closeAction}
       act={async (job) => {
         const body = { source, name, reset };
         const made = await (isMasked
@@ -267,7 +269,6 @@ function TakeSnapshot({ volume, at }: Of<'snapshot'>) {
       verb="Create"
       isReady={NAME.test(name)}
       command={`tidemark snapshot create ${quoted(source)} ${name || 'NAME'}`}
-      onClose={closeAction}
       act={async () => {
         await admin.createSnapshot(volume, name, at);
         reloadData();
@@ -290,7 +291,6 @@ function DropSnapshot({ volume, name }: Of<'drop-snapshot'>) {
       isDangerous
       nameToType={name}
       command={`tidemark snapshot drop ${volume} ${quoted(name)}`}
-      onClose={closeAction}
       act={async () => {
         await admin.dropSnapshot(volume, name);
         reloadData();
@@ -308,7 +308,6 @@ function FailOver({ volume, to }: Of<'failover'>) {
       title={`Fail over ${volume} to ${to}`}
       verb="Fail over"
       command={`tidemark failover ${volume} --to ${quoted(to)}`}
-      onClose={closeAction}
       act={async () => {
         await admin.failOver(volume, to);
         reloadData();
@@ -332,7 +331,6 @@ function Backtrack({ volume, to, isForward = false }: Of<'backtrack'>) {
       isDangerous
       nameToType={volume}
       command={`tidemark backtrack ${volume} --to ${quoted(to)}${force.flag}`}
-      onClose={closeAction}
       act={async (job) => {
         const { undo, to: reached } = await admin
           .backtrack(volume, to, force.isChecked)
@@ -386,7 +384,6 @@ function ChangeWindow({ volume }: Of<'window'>) {
       isDangerous={isShorter}
       nameToType={isShorter ? volume : undefined}
       command={`tidemark window ${volume} ${hours ?? 24}h`}
-      onClose={closeAction}
       act={async () => {
         await admin.setWindow(volume, Math.round((hours ?? 0) * HOUR_MS));
         reloadData();
@@ -428,7 +425,6 @@ function DropVolume({ volume }: Of<'drop'>) {
       isReady={!snapshots.isWaiting}
       nameToType={volume}
       command={`tidemark drop ${volume} --force${skip.flag}`}
-      onClose={closeAction}
       act={async (job) => {
         const parent = volumes.value?.all.find(({ name }) => name === volume)?.parent?.name;
         await admin.dropVolume(volume, skip.isChecked).catch(skip.offerAfter);
@@ -479,7 +475,6 @@ function RestoreBackup({ volume, at }: Of<'restore'>) {
       verb="Restore"
       isReady={NAME.test(name)}
       command={`tidemark restore ${quoted(url)} ${quoted(`${volume}@${at}`)} ${name || 'NAME'}`}
-      onClose={closeAction}
       act={async (job) => {
         await lastOf(admin.restoreBackup(volume, at, name), job);
         await refreshVolumes();

@@ -3,34 +3,14 @@ import { useState } from 'preact/hooks';
 import { admin } from '../api/admin.ts';
 import { ActionDialog } from '../design/dialog.tsx';
 import { ErrorNotice } from '../design/error-notice.tsx';
-import type { NodeQuestion } from '../state/actions.ts';
 import { useRequest } from '../state/use-request.ts';
 import { notify } from '../state/notices.ts';
 import { reloadData } from '../state/revision.ts';
 import { drain, replace, scrub } from './node-work.ts';
 
-interface NodeDialogProps {
-  readonly question: NodeQuestion;
-  readonly onClose: () => void;
-}
-
-export function NodeDialog({ question, onClose }: NodeDialogProps) {
-  if (question.kind === 'add-node') return <AddNode onClose={onClose} />;
-  if (question.kind === 'scrub') return <Scrub onClose={onClose} />;
-  if (question.kind === 'drain') return <DrainNode nodeId={question.nodeId} onClose={onClose} />;
-  if (question.kind === 'remove-node') return <RemoveNode nodeId={question.nodeId} onClose={onClose} />;
-  return <ReplaceNode nodeId={question.nodeId} onClose={onClose} />;
-}
-
-function Scrub({ onClose }: { readonly onClose: () => void }) {
+export function Scrub() {
   return (
-    <ActionDialog
-      title="Check all data"
-      verb="Check"
-      command="tidemark scrub"
-      onClose={onClose}
-      act={async () => scrub()}
-    >
+    <ActionDialog title="Check all data" verb="Check" command="tidemark scrub" act={async () => scrub()}>
       <p>
         Every storage node verifies its data against its checksums and the other copies, and repairs any
         damage. Reads and writes continue.
@@ -39,7 +19,7 @@ function Scrub({ onClose }: { readonly onClose: () => void }) {
   );
 }
 
-function AddNode({ onClose }: { readonly onClose: () => void }) {
+export function AddNode() {
   const [node, setNode] = useState('');
   const isComplete = /^[^=@\s]+=[^=@\s]+@\S+:\d+$/.test(node);
   return (
@@ -48,7 +28,6 @@ function AddNode({ onClose }: { readonly onClose: () => void }) {
       verb="Add"
       isReady={isComplete}
       command={`tidemark node add ${node || 'NODE=AZ@HOST:PORT'}`}
-      onClose={onClose}
       act={async () => {
         await admin.addNode(node);
         reloadData();
@@ -77,13 +56,12 @@ function AddNode({ onClose }: { readonly onClose: () => void }) {
   );
 }
 
-function DrainNode({ nodeId, onClose }: { readonly nodeId: string; readonly onClose: () => void }) {
+export function DrainNode({ nodeId }: { readonly nodeId: string }) {
   return (
     <ActionDialog
       title={`Drain ${nodeId}`}
       verb="Drain"
       command={`tidemark node drain ${nodeId}`}
-      onClose={onClose}
       act={async () => drain(nodeId)}
     >
       <p>
@@ -94,13 +72,12 @@ function DrainNode({ nodeId, onClose }: { readonly nodeId: string; readonly onCl
   );
 }
 
-function RemoveNode({ nodeId, onClose }: { readonly nodeId: string; readonly onClose: () => void }) {
+export function RemoveNode({ nodeId }: { readonly nodeId: string }) {
   return (
     <ActionDialog
       title={`Remove ${nodeId}`}
       verb="Remove"
       command={`tidemark node remove ${nodeId}`}
-      onClose={onClose}
       act={async () => {
         await admin.removeNode(nodeId);
         reloadData();
@@ -115,12 +92,7 @@ function RemoveNode({ nodeId, onClose }: { readonly nodeId: string; readonly onC
   );
 }
 
-interface ReplaceNodeProps {
-  readonly nodeId: string;
-  readonly onClose: () => void;
-}
-
-function ReplaceNode({ nodeId, onClose }: ReplaceNodeProps) {
+export function ReplaceNode({ nodeId }: { readonly nodeId: string }) {
   const listed = useRequest(() => admin.nodes(), []);
   const nodes = listed.value ?? [];
   const az = nodes.find((node) => node.nodeId === nodeId)?.az;
@@ -137,7 +109,6 @@ function ReplaceNode({ nodeId, onClose }: ReplaceNodeProps) {
       verb="Replace"
       isReady={by !== ''}
       command={`tidemark node replace ${nodeId} ${by || 'NEW'}`}
-      onClose={onClose}
       act={async () => replace(nodeId, by)}
     >
       <p class="soft">

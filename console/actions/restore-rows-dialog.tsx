@@ -4,7 +4,7 @@ import { admin, type RestoreJson } from '../api/admin.ts';
 import { ApiError } from '../api/request.ts';
 import { quoted } from '../design/command.tsx';
 import { ActionDialog } from '../design/dialog.tsx';
-import { type Action, closeAction } from '../state/actions.ts';
+import type { Action } from '../state/actions.ts';
 import { rowsText } from '../transfer/copy.ts';
 import { notifyCommit } from './committed.ts';
 import { Check, Declarations, useDeclarations } from './fields.tsx';
@@ -25,7 +25,6 @@ export function RestoreRowsDialog({
       title={`Restore ${rowsText(count)}`}
       verb="Restore"
       command={`tidemark restore-rows ${from} ${quoted(select)}${overwrite ? ' --overwrite' : ''}${asIs ? ' --as-is' : ''}${declared.flags}`}
-      onClose={closeAction}
       act={async () => {
         const outcome = await admin.restoreRows({ from, select, overwrite, asIs, ...declared.body });
         const tables = outcome.tables ?? [outcome];

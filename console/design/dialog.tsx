@@ -1,6 +1,7 @@
 /** Modal dialogs. The browser keeps the focus inside them, and Escape closes them. */
 import type { ComponentChildren } from 'preact';
 import { useLayoutEffect, useId, useRef, useState } from 'preact/hooks';
+import { closeAction } from '../state/actions.ts';
 import { notifyEnd } from '../state/notices.ts';
 import { type Running, useWork, type Work } from '../state/work.ts';
 import { Command } from './command.tsx';
@@ -74,7 +75,8 @@ export function Dialog({ title, onClose, isWide = false, running = null, footer,
 
 interface ActionDialogProps {
   readonly title: string;
-  readonly onClose: () => void;
+  /** By default, the dialog is that of the open action. */
+  readonly onClose?: () => void;
   /** The label of the submit button. */
   readonly verb: string;
   /** Performs the action. The dialog closes if it succeeds. */
@@ -90,7 +92,8 @@ interface ActionDialogProps {
 
 /** A dialog with one action, which Enter submits. */
 export function ActionDialog(props: ActionDialogProps) {
-  const { title, onClose, verb, act, command, isReady = true, isDangerous = false, nameToType } = props;
+  const { title, verb, act, command, isReady = true, isDangerous = false, nameToType } = props;
+  const { onClose = closeAction } = props;
   const [typed, setTyped] = useState('');
   /** The command may change while it runs, for example when the list of volumes does. */
   const [submitted, setSubmitted] = useState<string | null>(null);

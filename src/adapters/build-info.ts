@@ -1,5 +1,6 @@
 /** Reads this build's version from package.json, the only place that records it. */
 import { readFileSync } from 'node:fs';
+import { unlessThrown } from '../base/errors.ts';
 
 /** package.json is two levels above src/adapters and three levels above dist/src/adapters. */
 const CANDIDATES = ['../../package.json', '../../../package.json'];
@@ -15,9 +16,8 @@ function readVersion(): string {
 }
 
 function tryRead(url: URL): { readonly name?: unknown; readonly version?: unknown } | null {
-  try {
-    return JSON.parse(readFileSync(url, 'utf8')) as { name?: unknown; version?: unknown };
-  } catch {
-    return null;
-  }
+  return unlessThrown(
+    () => JSON.parse(readFileSync(url, 'utf8')) as { name?: unknown; version?: unknown },
+    null,
+  );
 }

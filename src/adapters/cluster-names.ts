@@ -1,5 +1,6 @@
 /** The cluster names of data directories, and what a change of the cluster name says about a cluster. */
 import { realpathSync, statSync } from 'node:fs';
+import { unlessThrown } from '../base/errors.ts';
 
 const DIRECTORY_NAME = /^(.+) \((\d+:\d+)\)$/s;
 
@@ -31,9 +32,5 @@ export function isCopyOf(own: string, former: string): boolean {
   if (own === '' || former === '' || own === former) return false;
   const [, path, identity] = DIRECTORY_NAME.exec(former) ?? [];
   if (path === undefined) return true;
-  try {
-    return identityOf(path) === identity && !own.endsWith(` (${identity})`);
-  } catch {
-    return false;
-  }
+  return unlessThrown(() => identityOf(path) === identity && !own.endsWith(` (${identity})`), false);
 }

@@ -2,6 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { totalmem } from 'node:os';
 import { posix } from 'node:path';
+import { unlessThrown } from '../base/errors.ts';
 
 /** Returns the text of a file, or null if it cannot be read. */
 type ReadText = (path: string) => string | null;
@@ -43,9 +44,5 @@ function withAncestors(group: string): string[] {
 }
 
 function readText(path: string): string | null {
-  try {
-    return readFileSync(path, 'utf8');
-  } catch {
-    return null;
-  }
+  return unlessThrown(() => readFileSync(path, 'utf8'), null);
 }

@@ -37,12 +37,8 @@ export async function cutFile(path: string, lengthBytes: number): Promise<void> 
 
 /** Syncs a file's content or a directory's entries. */
 export async function sync(path: string): Promise<void> {
-  const file = await open(path, 'r');
-  try {
-    await file.sync();
-  } finally {
-    await file.close();
-  }
+  await using file = await open(path, 'r');
+  await file.sync();
 }
 
 /**

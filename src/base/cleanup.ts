@@ -17,3 +17,8 @@ export function deferred(cleanUp: () => unknown): Disposable;
 export function deferred(cleanUp: () => unknown): object {
   return { [Symbol.dispose]: cleanUp, [Symbol.asyncDispose]: cleanUp };
 }
+
+/** Returns a handler for `catch` that undoes what the failed work leaves behind, and rethrows its error. */
+export function undoing(undo: () => unknown): (error: unknown) => Promise<never> {
+  return (error) => Promise.try(undo).then(() => Promise.reject(error));
+}

@@ -12,6 +12,7 @@ import { FailedStatement } from '../../../client/migrate/connection.ts';
 import { HranaSqlClient } from '../../../client/remote/hrana-client.ts';
 import { type Target, withVolume } from '../../../client/remote/target.ts';
 import { mayAnalyze } from '../../../compute-node/engine/sql/text.ts';
+import { closing } from '../../../src/base/cleanup.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import {
   hasCodeIn,
@@ -129,23 +130,21 @@ export class StatementRun {
   ): Promise<readonly string[]> {
     const { target, suffix, sql } = this.#options;
     const { signal } = attempt;
-    const client = await HranaSqlClient.open(
-      withVolume(target, volume + suffix),
-      mayWrite ? { signal } : { signal, maxRole: 'read' },
+    using client = closing(
+      await HranaSqlClient.open(
+        withVolume(target, volume + suffix),
+        mayWrite ? { signal } : { signal, maxRole: 'read' },
+      ),
     );
     let columns: readonly string[] = [];
     this.#attempts.set(attempt, mayWrite);
-    try {
-      await client.run([{ sql }], async (event) => {
-        if (event.kind === 'step-error') throw new FailedStatement(event.error, event.step);
-        if (event.kind === 'step-begin') columns = event.columns.map(({ name }) => name);
-        else if (event.kind === 'rows') await rows.add(event.rows);
-        else if (event.kind === 'step-end' && columns.length === 0)
-          await rows.add([[BigInt(event.affectedRows)]]);
-      });
-    } finally {
-      client.close();
-    }
+    await client.run([{ sql }], async (event) => {
+      if (event.kind === 'step-error') throw new FailedStatement(event.error, event.step);
+      if (event.kind === 'step-begin') columns = event.columns.map(({ name }) => name);
+      else if (event.kind === 'rows') await rows.add(event.rows);
+      else if (event.kind === 'step-end' && columns.length === 0)
+        await rows.add([[BigInt(event.affectedRows)]]);
+    });
     return columns.length === 0 ? [CHANGES] : columns;
   }
 }

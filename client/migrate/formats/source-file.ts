@@ -3,6 +3,7 @@ import { createHash } from 'node:crypto';
 import { closeSync, openSync, readFileSync, readSync } from 'node:fs';
 import { legacyHookDecode } from '@exodus/bytes/encoding.js';
 import { fileError } from '../../../src/adapters/file-errors.ts';
+import { unlessThrown } from '../../../src/base/errors.ts';
 import { TextReader } from '../../text/text-reader.ts';
 
 /** This much of a file shows whether it is SQL. A database or an archive in the folder is not read in full. */
@@ -35,11 +36,7 @@ export class SourceFile {
 
   /** The text of a file that need not run, and so may have any encoding. It is empty if the file cannot be read. */
   get lenientText(): string {
-    try {
-      return this.#decodeLeniently(this.#read());
-    } catch {
-      return '';
-    }
+    return unlessThrown(() => this.#decodeLeniently(this.#read()), '');
   }
 
   /** The beginning of `lenientText`. */

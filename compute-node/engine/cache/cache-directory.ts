@@ -10,7 +10,7 @@ import { createHash, randomUUID } from 'node:crypto';
 import { lstat, mkdir, readdir, rm, rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { DAY_MS } from '../../../src/backup/limits.ts';
-import { TidemarkError } from '../../../src/base/errors.ts';
+import { TidemarkError, unlessThrown } from '../../../src/base/errors.ts';
 import type { VolumeId } from '../../../src/log/lsn.ts';
 import { INDEX_SUFFIX, KeptFile, PAGES_SUFFIX, touch } from './kept-file.ts';
 
@@ -140,9 +140,5 @@ async function isOwnFolder(path: string, changedBeforeMs = Number.POSITIVE_INFIN
 
 /** Several applications may share a folder. */
 function isOtherProcess(pid: number): boolean {
-  try {
-    return pid > 0 && pid !== process.pid && process.kill(pid, 0);
-  } catch {
-    return false;
-  }
+  return unlessThrown(() => pid > 0 && pid !== process.pid && process.kill(pid, 0), false);
 }

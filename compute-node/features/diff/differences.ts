@@ -2,7 +2,7 @@
  * Compares points in time of the volumes that this compute node can reach. It is also the entry point for
  * row restores (restore-rows.ts).
  */
-import { deferred } from '../../../src/base/cleanup.ts';
+import { deferred, undoing } from '../../../src/base/cleanup.ts';
 import { splitPointInTime } from '../../../src/timeline/point-in-time.ts';
 import type { ComputeContext } from '../../timelines/context.ts';
 import type { ResolvedPoint } from '../../timelines/point-in-time-resolver.ts';
@@ -89,13 +89,8 @@ export class Differences implements Comparer {
 
   async openSide(point: ResolvedPoint): Promise<OpenSide> {
     const { engine, log, release } = await this.#timelines.openPoint(point);
-    try {
-      const { side, close } = await openEngineSide(log, engine, this.#signal);
-      return { side, close: () => close().then(release) };
-    } catch (error) {
-      release();
-      throw error;
-    }
+    const { side, close } = await openEngineSide(log, engine, this.#signal).catch(undoing(release));
+    return { side, close: () => close().then(release) };
   }
 
   async restoreRows(request: RestoreRequest, follow: TableFollower): Promise<RestoreOutcome> {

@@ -7,6 +7,7 @@
  *    later records are deltas on those bytes.
  * 2. The new volume has its mode before its name, and its blocks with it, so no client can write to it or evade a block.
  */
+import { closing, deferred } from '../../../src/base/cleanup.ts';
 import { badRequest, isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import { BULK_LOADED_LSN } from '../../../src/register/bulk-loaded.ts';
@@ -86,12 +87,9 @@ export async function sendCopy(
   const hold = (): void => log.past.holdReadPoint(logReaderOf(copy), lsn, READER_EXPIRY_MS);
   const holding = context.timers.every(READER_EXPIRY_MS / 3, hold);
   hold();
-  try {
-    await context.regions.upload(to.region, name, frames());
-  } finally {
-    holding.cancel();
-    await source.close();
-  }
+  await using _source = closing(source);
+  using _ = deferred(() => holding.cancel());
+  await context.regions.upload(to.region, name, frames());
 }
 
 /** Bulk-loads the first copy, and discards it on any failure. Rejects with VOLUME_EXISTS if the name is taken. */

@@ -9,6 +9,7 @@
 import { type IncomingMessage, request as httpRequest } from 'node:http';
 import { request as httpsRequest } from 'node:https';
 import * as v from 'valibot';
+import { unlessThrown } from '../../../src/base/errors.ts';
 import { KIB, MIB, sizeText } from '../../../src/base/limits.ts';
 import type { ModelDeclaration } from './declarations.ts';
 import { watchRequest } from '../../../src/adapters/network/lost-machines.ts';
@@ -173,11 +174,7 @@ async function readUpTo(response: IncomingMessage, limitBytes: number): Promise<
 }
 
 function parseJson(text: string): unknown {
-  try {
-    return JSON.parse(text);
-  } catch {
-    return undefined;
-  }
+  return unlessThrown(() => JSON.parse(text), undefined);
 }
 
 function statusFailure(status: number, body: unknown, key: string | null, url: URL): EndpointFailure {

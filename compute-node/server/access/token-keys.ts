@@ -3,7 +3,7 @@
  * as libSQL's server accepts, the 32 bytes of an Ed25519 key in base64.
  */
 import { createPublicKey, type KeyObject, type webcrypto } from 'node:crypto';
-import { badRequest, TidemarkError } from '../../../src/base/errors.ts';
+import { badRequest, TidemarkError, unlessThrown } from '../../../src/base/errors.ts';
 
 export interface TokenKey {
   /** The key id (`kid`), by which a token can select the key. */
@@ -62,11 +62,10 @@ function keySet(text: string): readonly TokenKey[] {
   const found = keys.flatMap((jwk: (webcrypto.JsonWebKey & { readonly kid?: unknown }) | null) => {
     if (typeof jwk !== 'object' || jwk === null || (jwk.use ?? 'sig') !== 'sig') return [];
     if (jwk.d !== undefined) throw privateKey();
-    try {
-      return [usable(publicKey(jwk), typeof jwk.kid === 'string' ? jwk.kid : null, true)];
-    } catch {
-      return [];
-    }
+    return unlessThrown(
+      () => [usable(publicKey(jwk), typeof jwk.kid === 'string' ? jwk.kid : null, true)],
+      [],
+    );
   });
   if (found.length === 0) throw new NoKeys('none of its keys is supported');
   return found;

@@ -101,14 +101,10 @@ export async function whilePermitted(
   await requireUnblocked(route, call);
   const stopper = new AbortController();
   const stop = (refusal: Error): void => stopper.abort(refusal);
-  const watches: (() => void)[] = [];
-  try {
-    // The body, or an earlier attempt, may have taken long since the token was admitted.
-    if (client.binding !== undefined)
-      watches.push(node.tokens.watch(client.binding, await node.tokens.check(client.binding), stop));
-    for (const [volume] of accessesOf(route, call)) watches.push(node.blocks.watchReads(volume, stop));
-    await work(stopper.signal);
-  } finally {
-    for (const unwatch of watches) unwatch();
-  }
+  using watches = new DisposableStack();
+  // The body, or an earlier attempt, may have taken long since the token was admitted.
+  if (client.binding !== undefined)
+    watches.defer(node.tokens.watch(client.binding, await node.tokens.check(client.binding), stop));
+  for (const [volume] of accessesOf(route, call)) watches.defer(node.blocks.watchReads(volume, stop));
+  await work(stopper.signal);
 }

@@ -7,6 +7,7 @@
  * 2. Every response announces its length. The client takes a stream that ends early for a whole one, and
  *    would commit half a snapshot with its next update.
  */
+import { closing, deferred } from '../../../src/base/cleanup.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { MIB } from '../../../src/base/limits.ts';
 import type { CurrentState, PageUpdate } from '../../features/embedded-replicas/api.ts';
@@ -41,25 +42,21 @@ export async function handleFrames(call: ReplicaCall, form: keyof typeof FRAME_H
   // A snapshot always has a frame, which commits it.
   if (position === state.position && form === 'batch') return replyMessage(response, EMPTY);
   const account = context.budget.account(call.name, response);
-  let update: PageUpdate | null = null;
-  try {
-    if (!account.grow(UPDATE_BYTES)) throw tooManyUpdates();
-    update = await state.updateFrom(position);
-    if (form === 'batch' && update.pageCount > MAX_BATCH_PAGES)
-      return replyPrecondition(response, 'NEED_SNAPSHOT');
-    const { name: client, from } = call.caller;
-    context.audit?.record({
-      client,
-      from,
-      volumes: [name],
-      act: `POST /${name}/${call.path}`,
-      outcome: 'ok',
-    });
-    await sendFrames(call, state, update, form);
-  } finally {
-    update?.close();
-    account.release();
-  }
+
+  using _ = deferred(() => account.release());
+  if (!account.grow(UPDATE_BYTES)) throw tooManyUpdates();
+  using update = closing(await state.updateFrom(position));
+  if (form === 'batch' && update.pageCount > MAX_BATCH_PAGES)
+    return replyPrecondition(response, 'NEED_SNAPSHOT');
+  const { name: client, from } = call.caller;
+  context.audit?.record({
+    client,
+    from,
+    volumes: [name],
+    act: `POST /${name}/${call.path}`,
+    outcome: 'ok',
+  });
+  await sendFrames(call, state, update, form);
 }
 
 /** Returns the position that the replica has reached, or null if it is new. */

@@ -1,5 +1,6 @@
 /** Extracts the outcome of a proxied admin request from the response as it streams through. */
 import type { IncomingMessage } from 'node:http';
+import { unlessThrown } from '../../../src/base/errors.ts';
 
 /** An error is the whole response or its last line, and is far shorter than this. */
 const TAIL_BYTES = 64 * 1024;
@@ -25,9 +26,5 @@ export function watchOutcome(response: IncomingMessage): () => string {
 }
 
 function lastLineOf(text: string): LastLine | null {
-  try {
-    return JSON.parse(text.trimEnd().split('\n').at(-1) ?? '') as LastLine | null;
-  } catch {
-    return null;
-  }
+  return unlessThrown(() => JSON.parse(text.trimEnd().split('\n').at(-1) ?? '') as LastLine | null, null);
 }

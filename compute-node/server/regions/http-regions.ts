@@ -8,6 +8,7 @@ import { WebSocket } from 'ws';
 import type { Logger } from '../../../src/adapters/logger.ts';
 import { readPem } from '../../../src/adapters/tls/certificates.ts';
 import type { Tls } from '../../../src/adapters/tls/tls.ts';
+import { deferred } from '../../../src/base/cleanup.ts';
 import { type ErrorCode, isTidemarkError, messageAlone, TidemarkError } from '../../../src/base/errors.ts';
 import { unknownRegion } from '../../features/global/link/context.ts';
 import {
@@ -78,23 +79,19 @@ export class HttpRegions implements Regions {
         'POST',
         'application/json',
       );
-      const timer = setTimeout(
+      using _timer = setTimeout(
         () => request.destroy(new Error(`no response within ${timeoutMs} ms`)),
         timeoutMs,
       );
       const abort = (): void =>
         void request.destroy(new TidemarkError('INTERRUPTED', 'the request to another region was cancelled'));
       signal?.addEventListener('abort', abort);
-      try {
-        const responding = responseOf(request, message.to);
-        request.end(JSON.stringify(message));
-        const [reply] = await Array.fromAsync(readFrames(await responding, REGION_REPLY));
-        if (reply === undefined) throw new Error('the response is empty');
-        return reply;
-      } finally {
-        clearTimeout(timer);
-        signal?.removeEventListener('abort', abort);
-      }
+      using _ = deferred(() => signal?.removeEventListener('abort', abort));
+      const responding = responseOf(request, message.to);
+      request.end(JSON.stringify(message));
+      const [reply] = await Array.fromAsync(readFrames(await responding, REGION_REPLY));
+      if (reply === undefined) throw new Error('the response is empty');
+      return reply;
     });
   }
 

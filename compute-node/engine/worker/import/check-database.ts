@@ -92,41 +92,36 @@ class Check {
 
   run(): CheckResult {
     const { filePath, convertTo } = this.#setup;
-    const file = this.#settled(filePath);
+    using file = closing(this.#settled(filePath));
     const utf16 = relabelAsUtf8(file);
-    const rebuilt = utf16 === null || convertTo === null ? null : new NewFile(convertTo.path, convertTo.key);
-    try {
-      const reported = rebuilt === null || utf16 === null ? [] : this.#rebuild(file, utf16, rebuilt);
-      using db = closing(this.#open(rebuilt ?? file));
-      this.#refuseUnread(db);
-      if (!this.#isRestore && this.#setup.usesSqlean !== true) refuseSqleanNames(db);
-      const notes = [
-        ...reported,
-        ...this.#leaveOutModules(db),
-        ...this.#rebuildVectors(db),
-        ...reportMissingExtensions(db),
-        ...this.#rebuildComputed(db),
-      ];
-      const wrongResults = this.#isRestore ? [...refusingDamage(() => reportStoredColumns(db))] : [];
-      const unsearched = missingTokenizers(db);
-      for (const { table, because } of unsearched)
-        notes.push(`table ${table} can be read, but not searched or written to: ${because}`);
-      const standIns = new StandIns(this.#lib, db);
-      const except = new Set(unsearched.map(({ table }) => table));
-      const rowWarnings = this.#refuseDamaged(db, standIns, except, wrongResults);
-      notes.push(...rowWarnings, ...wrongResults);
-      notes.push(...this.#checkForeignKeys(db, standIns));
-      if (!this.#setup.isReadWhole) notes.push(NOT_READ_WHOLE);
-      const isConverted = convertTo !== null && rebuilt === null;
-      const pages = isConverted
-        ? this.#convert(db, standIns, convertTo)
-        : Number(db.query('PRAGMA page_count')[0]?.[0]);
-      const patches = convertTo === null ? { byOffset: file.byOffset } : NO_PATCHES;
-      return { kind: 'fits', pages, patches, notes: [...new Set(notes)], rowWarnings, wrongResults };
-    } finally {
-      rebuilt?.close();
-      file.close();
-    }
+    using rebuilt = utf16 && convertTo && closing(new NewFile(convertTo.path, convertTo.key));
+    const reported = rebuilt === null || utf16 === null ? [] : this.#rebuild(file, utf16, rebuilt);
+    using db = closing(this.#open(rebuilt ?? file));
+    this.#refuseUnread(db);
+    if (!this.#isRestore && this.#setup.usesSqlean !== true) refuseSqleanNames(db);
+    const notes = [
+      ...reported,
+      ...this.#leaveOutModules(db),
+      ...this.#rebuildVectors(db),
+      ...reportMissingExtensions(db),
+      ...this.#rebuildComputed(db),
+    ];
+    const wrongResults = this.#isRestore ? [...refusingDamage(() => reportStoredColumns(db))] : [];
+    const unsearched = missingTokenizers(db);
+    for (const { table, because } of unsearched)
+      notes.push(`table ${table} can be read, but not searched or written to: ${because}`);
+    const standIns = new StandIns(this.#lib, db);
+    const except = new Set(unsearched.map(({ table }) => table));
+    const rowWarnings = this.#refuseDamaged(db, standIns, except, wrongResults);
+    notes.push(...rowWarnings, ...wrongResults);
+    notes.push(...this.#checkForeignKeys(db, standIns));
+    if (!this.#setup.isReadWhole) notes.push(NOT_READ_WHOLE);
+    const isConverted = convertTo !== null && rebuilt === null;
+    const pages = isConverted
+      ? this.#convert(db, standIns, convertTo)
+      : Number(db.query('PRAGMA page_count')[0]?.[0]);
+    const patches = convertTo === null ? { byOffset: file.byOffset } : NO_PATCHES;
+    return { kind: 'fits', pages, patches, notes: [...new Set(notes)], rowWarnings, wrongResults };
   }
 
   #settled(path: string): PatchedFile {

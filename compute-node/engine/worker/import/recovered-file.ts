@@ -4,6 +4,7 @@
  */
 import { readFileSync, statSync } from 'node:fs';
 import type { ScratchKey } from '../../../../src/adapters/encryption/scratch-file.ts';
+import { closing } from '../../../../src/base/cleanup.ts';
 import { TidemarkError } from '../../../../src/base/errors.ts';
 import { MIB } from '../../../../src/base/limits.ts';
 import { MemoryFile } from '../vfs/memory-file.ts';
@@ -26,14 +27,10 @@ export function openRecovered(
   const file = new PatchedFile(path, scratch);
   try {
     vfs.expectPlain(file, companionsOf(path));
-    const db = PlainDatabase.open(lib, 'settled', VFS_NAME);
-    try {
-      // writable_schema tolerates an unreadable schema, and an exclusive lock makes shared memory
-      // unnecessary.
-      db.execute('PRAGMA writable_schema=ON; PRAGMA locking_mode=EXCLUSIVE; PRAGMA journal_mode=DELETE');
-    } finally {
-      db.close();
-    }
+    using db = closing(PlainDatabase.open(lib, 'settled', VFS_NAME));
+    // writable_schema tolerates an unreadable schema, and an exclusive lock makes shared memory
+    // unnecessary.
+    db.execute('PRAGMA writable_schema=ON; PRAGMA locking_mode=EXCLUSIVE; PRAGMA journal_mode=DELETE');
     return file;
   } catch (error) {
     file.close();

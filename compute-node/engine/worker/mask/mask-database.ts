@@ -6,6 +6,7 @@
  * live rows, so it has no free pages and no remains of old cells. Unlike VACUUM, that statement keeps every rowid.
  */
 import { scaledToMemory } from '../../../../src/adapters/process-memory.ts';
+import { closing } from '../../../../src/base/cleanup.ts';
 import { badRequest, isTidemarkError, TidemarkError } from '../../../../src/base/errors.ts';
 import { MIB, PAGE_SIZE_BYTES } from '../../../../src/base/limits.ts';
 import { SqlFailure } from '../../api.ts';
@@ -117,31 +118,26 @@ class Masking {
 
   run(removedValuesBytes: number): MaskResult {
     const { original, masked, accepted } = this.#setup;
-    const file = new NewFile(original.path, original.key, original.sizeBytes);
-    const target = new NewFile(masked.path, masked.key);
-    try {
-      // The target keeps the unmasked state until the rewrite empties it, which saves the space of a third file.
-      copy(file, target);
-      const trace = this.#connected(file, (db) => this.#runMask(db));
-      // The second connection has none of the mask's settings and temporary objects.
-      const warnings = this.#connected(file, (db) => {
-        const warnings = rebuildVectorIndexes(db);
-        scrubDerivedData(db);
-        db.functions.retrying(() => {
-          this.#vfs.expectPlain(target);
-          db.execute(`ATTACH 'file:unmasked' AS ${UNMASKED}`);
-        });
-        const found = withoutStatistics(db, () => findLeftovers(db, trace, accepted, removedValuesBytes));
-        if (found.length > 0) throw leftovers(found);
-        db.execute(`DETACH ${UNMASKED}`);
-        this.#rewrite(db, target);
-        return warnings;
+    using file = closing(new NewFile(original.path, original.key, original.sizeBytes));
+    using target = closing(new NewFile(masked.path, masked.key));
+    // The target keeps the unmasked state until the rewrite empties it, which saves the space of a third file.
+    copy(file, target);
+    const trace = this.#connected(file, (db) => this.#runMask(db));
+    // The second connection has none of the mask's settings and temporary objects.
+    const warnings = this.#connected(file, (db) => {
+      const warnings = rebuildVectorIndexes(db);
+      scrubDerivedData(db);
+      db.functions.retrying(() => {
+        this.#vfs.expectPlain(target);
+        db.execute(`ATTACH 'file:unmasked' AS ${UNMASKED}`);
       });
-      return { kind: 'masked', pages: target.sizeBytes / PAGE_SIZE_BYTES, warnings };
-    } finally {
-      target.close();
-      file.close();
-    }
+      const found = withoutStatistics(db, () => findLeftovers(db, trace, accepted, removedValuesBytes));
+      if (found.length > 0) throw leftovers(found);
+      db.execute(`DETACH ${UNMASKED}`);
+      this.#rewrite(db, target);
+      return warnings;
+    });
+    return { kind: 'masked', pages: target.sizeBytes / PAGE_SIZE_BYTES, warnings };
   }
 
   #connected<T>(file: NewFile, work: (db: PlainDatabase) => T): T {

@@ -2,6 +2,7 @@
  * Parses the part of PCRE2's syntax that can be matched in linear time, with its options UTF and UCP. A set of
  * characters becomes a JavaScript expression for one character, which supplies Unicode's properties.
  */
+import { unlessThrown } from '../../../../src/base/errors.ts';
 import { FunctionError } from './call.ts';
 import { foldedCase } from './letter-case.ts';
 
@@ -271,10 +272,6 @@ export class Parser {
 /** `name` is a general category, a binary property or a script. */
 function propertyOf(name: string): string | undefined {
   return [`\\p{${name === 'L&' ? 'LC' : name}}`, `\\p{Script_Extensions=${name}}`].find((members) => {
-    try {
-      return classTest(members) !== null;
-    } catch {
-      return false;
-    }
+    return unlessThrown(() => classTest(members) !== null, false);
   });
 }

@@ -4,17 +4,14 @@
  */
 import { readlinkSync } from 'node:fs';
 import { setPriority } from 'node:os';
+import { unlessThrown } from '../../../../src/base/errors.ts';
 
 /** These give a thread about a third and a thirtieth of a normal thread's CPU share, so it is never starved. */
 const NICENESS = { reader: 5, demoted: 15 } as const;
 
 /** Returns this thread's id in the operating system, or 0. */
 export function ownSystemId(): number {
-  try {
-    return Number(readlinkSync('/proc/thread-self').split('/').at(-1));
-  } catch {
-    return 0;
-  }
+  return unlessThrown(() => Number(readlinkSync('/proc/thread-self').split('/').at(-1)), 0);
 }
 
 /** Lowers a thread's priority permanently, because raising it again requires a privilege. */

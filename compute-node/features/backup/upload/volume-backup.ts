@@ -6,6 +6,7 @@
  */
 import type { State } from '../../../../src/backup/piece.ts';
 import { openingOf } from '../../../../src/backup/states.ts';
+import { undoing } from '../../../../src/base/cleanup.ts';
 import { isTidemarkError, type TidemarkError } from '../../../../src/base/errors.ts';
 import type { Lsn } from '../../../../src/log/lsn.ts';
 import { headRun } from '../../../../src/timeline/visibility.ts';
@@ -370,12 +371,9 @@ export class VolumeBackup {
       if (seen !== null && this.#isUntouched) return this.#rest(seen);
     }
     this.#endRest();
-    try {
-      await this.#runRound();
-    } catch (error) {
-      this.#supervisor.permits.trials.release(this.#onTrialGranted);
-      throw error;
-    }
+    await this.#runRound().catch(
+      undoing(() => this.#supervisor.permits.trials.release(this.#onTrialGranted)),
+    );
   }
 
   get #isUntouched(): boolean {

@@ -6,6 +6,7 @@
  * 2. An updated row keeps the data that only the standby has. A new row inherits nothing from a deleted one.
  * 3. No trigger and no foreign key action runs, except those of the plan.
  */
+import { undoing } from '../../../../src/base/cleanup.ts';
 import type { Lsn } from '../../../../src/log/lsn.ts';
 import { CURSOR_TABLE, type VolumeState } from '../../../../src/register/deployment.ts';
 import type { ReplayRow } from '../../changes/format/replay.ts';
@@ -80,10 +81,7 @@ export class Applier {
     const connection = await engine.connect({ readonly: false, isInternal: true, isApplier: true });
     const probe = await engine
       .connect({ readonly: true, isInternal: true, isProbe: true })
-      .catch(async (error: unknown) => {
-        await connection.close();
-        throw error;
-      });
+      .catch(undoing(() => connection.close()));
     const applier = new Applier(connection, probe, options);
     try {
       await runAll(

@@ -2,6 +2,7 @@
  * Works out how green must follow blue in an online migration, from the SQL and an empty copy of the schema. It takes
  * no longer for more rows. This folder runs in the client's process, and this file is its only entry.
  */
+import { closing } from '../../../../src/base/cleanup.ts';
 import { type ErrorCode, TidemarkError } from '../../../../src/base/errors.ts';
 import { SqlFailure } from '../../../engine/api.ts';
 import { firstWords } from '../../../engine/sql/words.ts';
@@ -104,23 +105,19 @@ async function withTrace<T>(
       nextStep,
     );
   }
-  const [before, after] = [await EmptyCopy.open(schema), await EmptyCopy.open(schema)];
-  try {
-    const trace = new Trace(after);
-    for (const statement of statements) {
-      try {
-        trace.add(statement);
-      } catch (cause) {
-        if (!(cause instanceof SqlFailure)) throw cause;
-        const nextStep =
-          'The statement fails on an empty copy of the schema. Correct it, and run the command again.';
-        throw new RejectedStatement(cause.error.code as ErrorCode, statement, cause.message, nextStep);
-      }
+  using before = closing(await EmptyCopy.open(schema));
+  using after = closing(await EmptyCopy.open(schema));
+  const trace = new Trace(after);
+  for (const statement of statements) {
+    try {
+      trace.add(statement);
+    } catch (cause) {
+      if (!(cause instanceof SqlFailure)) throw cause;
+      const nextStep =
+        'The statement fails on an empty copy of the schema. Correct it, and run the command again.';
+      throw new RejectedStatement(cause.error.code as ErrorCode, statement, cause.message, nextStep);
     }
-    trace.finish();
-    return await work({ before, after, trace });
-  } finally {
-    before.close();
-    after.close();
   }
+  trace.finish();
+  return await work({ before, after, trace });
 }
