@@ -129,9 +129,11 @@ function storageMetricsText(readings: readonly NodeReading[], tls: Tls | null = 
       'Uptime of the node.',
       perNode(({ uptimeMs }) => uptimeMs / 1_000),
     ),
-    counter('storage_cpu_seconds_total', 'CPU time of the process, including all nodes in it.', [
-      [{}, (user + system) / MICROS_PER_SECOND],
-    ]),
+    counter(
+      'storage_cpu_seconds_total',
+      'CPU time of the process, including all nodes in it.',
+      (user + system) / MICROS_PER_SECOND,
+    ),
     gauge(
       'storage_certificate_expiry_seconds',
       'Earliest expiry of the certificates of the process, as Unix time; only with TLS.',
@@ -140,7 +142,7 @@ function storageMetricsText(readings: readonly NodeReading[], tls: Tls | null = 
     counter(
       'storage_plain_accepted_total',
       'Connections and scrapes accepted without TLS because of --allow-plain.',
-      tls === null ? [] : [[{}, tls.plainAdmitted]],
+      tls?.plainAdmitted,
     ),
     gauge(
       'storage_memory_bytes',

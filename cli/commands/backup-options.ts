@@ -12,9 +12,7 @@ import type { CliContext } from '../terminal/context.ts';
 import { ProgressBar } from '../terminal/progress.ts';
 import { addTargetOptions, type TargetFlags } from './target-options.ts';
 
-export interface BackupFlags extends TargetFlags, EncryptionSettings {
-  readonly json?: boolean;
-}
+export interface BackupFlags extends TargetFlags, EncryptionSettings {}
 
 const LABELS = { reading: 'Reading', checking: 'Checking', sending: 'Sending', writing: 'Writing' } as const;
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;

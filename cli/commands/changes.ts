@@ -14,7 +14,7 @@ import { PipedCommand } from '../terminal/piped-command.ts';
 import { printable, printableJsonText } from '../terminal/width.ts';
 import { writeWhole } from '../text/write-file.ts';
 import { collect } from './repeated-option.ts';
-import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
+import { targetCommand, type TargetFlags, targetOf } from './target-options.ts';
 import { locate } from '../../client/remote/locate.ts';
 
 interface ChangesFlags extends TargetFlags, Omit<ChangesQuery, 'with-schema'> {
@@ -28,11 +28,8 @@ interface ChangesFlags extends TargetFlags, Omit<ChangesQuery, 'with-schema'> {
 const EXIT_TIMEOUT_MS = 2_000;
 
 export function addChangesCommand(program: Command, context: CliContext): void {
-  addTargetOptions(
-    program
-      .command('changes')
-      .description('Stream the row and schema changes of a volume, one JSON object per line.'),
-  )
+  targetCommand(program, 'changes')
+    .description('Stream the row and schema changes of a volume, one JSON object per line.')
     .argument('[VOLUME]', 'the volume (default: the one in the URL, or main)')
     .option('--snapshot', 'begin with all rows')
     .option('--from <CURSOR|WHEN>', 'start after a cursor or a point in time, such as -15m (default: now)')

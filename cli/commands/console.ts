@@ -6,7 +6,7 @@ import { AdminClient } from '../../client/remote/admin.ts';
 import { refusalFromHttp } from '../../client/remote/hrana-socket.ts';
 import { DEFAULT_VOLUME, type Target } from '../../client/remote/target.ts';
 import type { CliContext } from '../terminal/context.ts';
-import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
+import { targetCommand, type TargetFlags, targetOf } from './target-options.ts';
 import { locate } from '../../client/remote/locate.ts';
 
 const NOT_FOUND = 404;
@@ -16,13 +16,10 @@ interface ConsoleFlags extends TargetFlags {
 }
 
 export function addConsoleCommand(program: Command, context: CliContext): void {
-  addTargetOptions(
-    program
-      .command('console')
-      .description(
-        'Open the web console in a browser, to view data, run SQL, and inspect history and the cluster.',
-      ),
-  )
+  targetCommand(program, 'console')
+    .description(
+      'Open the web console in a browser, to view data, run SQL, and inspect history and the cluster.',
+    )
     .argument('[URL]', 'URL of a compute node, or of a volume or point in time on it')
     .option('--no-open', 'print the URL without opening a browser')
     .action(async (url: string | undefined, flags: ConsoleFlags) => {

@@ -34,8 +34,9 @@ import {
 import { collect } from './repeated-option.ts';
 import {
   addTargetOptions,
-  type TargetFlags,
   targetAndVolumes,
+  targetCommand,
+  type TargetFlags,
   targetOf,
   VOLUME_DEFAULT_HELP,
 } from './target-options.ts';
@@ -110,7 +111,7 @@ export function addDeployCommand(program: Command, context: CliContext): void {
     ),
   );
 
-  addTargetOptions(deploy.command('status'))
+  targetCommand(deploy, 'status')
     .description('Show the state, lag and verification of a deployment, or list the unfinished ones.')
     .argument('[VOLUME]', `volume that clients use, ${PATTERN_HELP}; default all`)
     .option('--json', 'print JSON')

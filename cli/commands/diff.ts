@@ -11,22 +11,18 @@ import { diffMarkdown } from '../reports/markdown-report.ts';
 import { type CliContext, paced } from '../terminal/context.ts';
 import { printable, printableJson } from '../terminal/width.ts';
 import { writeWhole } from '../text/write-file.ts';
-import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
+import { targetCommand, type TargetFlags, targetOf } from './target-options.ts';
 
 interface DiffFlags extends TargetFlags {
   readonly table?: string;
-  readonly json?: boolean;
   readonly markdown?: boolean;
   readonly changeset?: string;
   readonly force?: boolean;
 }
 
 export function addDiffCommand(program: Command, context: CliContext): void {
-  addTargetOptions(
-    program
-      .command('diff')
-      .description('Show the row and schema changes between two volumes or points in time.'),
-  )
+  targetCommand(program, 'diff')
+    .description('Show the row and schema changes between two volumes or points in time.')
     .argument('<FROM[@WHEN]>', 'volume or point in time: main, main@-15m, main@lsn:123, main@SNAPSHOT')
     .argument('<TO[@WHEN]>', 'the same volume, a clone of it, or the volume that it was cloned from')
     .option('--table <NAME>', 'compare only this table')

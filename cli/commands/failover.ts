@@ -2,27 +2,18 @@
 import type { Command } from 'commander';
 import { AdminClient } from '../../client/remote/admin.ts';
 import type { CliContext } from '../terminal/context.ts';
-import {
-  addTargetOptions,
-  type TargetFlags,
-  targetAndVolume,
-  VOLUME_DEFAULT_HELP,
-} from './target-options.ts';
+import { targetAndVolume, targetCommand, type TargetFlags, VOLUME_DEFAULT_HELP } from './target-options.ts';
 import { printable } from '../terminal/width.ts';
 
 interface FailoverFlags extends TargetFlags {
   readonly to?: string;
-  readonly json?: boolean;
 }
 
 export function addFailoverCommand(program: Command, context: CliContext): void {
-  addTargetOptions(
-    program
-      .command('failover')
-      .description(
-        'Make another compute node the primary of a volume, before you stop the current one. Clients see a pause. `tidemark status` shows each primary.',
-      ),
-  )
+  targetCommand(program, 'failover')
+    .description(
+      'Make another compute node the primary of a volume, before you stop the current one. Clients see a pause. `tidemark status` shows each primary.',
+    )
     .argument('[VOLUME]', `volume to fail over; ${VOLUME_DEFAULT_HELP}`)
     .option('--to <NODE>', 'compute node that becomes the primary; default: any node that responds')
     .option('--json', 'print JSON')

@@ -15,18 +15,18 @@ import type { CliContext } from '../terminal/context.ts';
 import { EXIT_FAILURE } from '../terminal/exit.ts';
 import { durationMs } from '../terminal/points-in-time.ts';
 import { ProgressBar } from '../terminal/progress.ts';
-import { printableFields, printableJson, printableLine } from '../terminal/width.ts';
+import { printableFields, printableLine } from '../terminal/width.ts';
 import {
-  addTargetOptions,
-  type TargetFlags,
+  printResult,
   targetAndVolume,
+  targetCommand,
+  type TargetFlags,
   targetOf,
   VOLUME_DEFAULT_HELP,
 } from './target-options.ts';
 import { locate } from '../../client/remote/locate.ts';
 
 interface GlobalFlags extends TargetFlags {
-  readonly json?: boolean;
   readonly yes?: boolean;
   /** One region for `switchover`, and any number for `add`. */
   readonly to?: string | readonly string[];
@@ -49,7 +49,7 @@ export function addGlobalCommand(program: Command, context: CliContext): void {
     .command('global')
     .description('Replicate a volume to other regions; switch over to one, or promote one after an outage.');
   const command = (word: string, description: string): Command =>
-    addTargetOptions(global.command(word)).description(description).option('--json', 'print JSON');
+    targetCommand(global, word).description(description).option('--json', 'print JSON');
   const sub = (word: string, description: string, action: Action): Command =>
     command(word, description)
       .argument('[VOLUME]', `name of the volume, which is the same in every region; ${VOLUME_DEFAULT_HELP}`)
@@ -59,7 +59,7 @@ export function addGlobalCommand(program: Command, context: CliContext): void {
         await action(new AdminClient(target), name, flags);
       });
   const print = <Result>(flags: GlobalFlags, result: Result, text: (result: Result) => string): void => {
-    context.stdout.write(flags.json === true ? `${printableJson(result)}\n` : text(printableFields(result)));
+    printResult(context, flags, result, text(printableFields(result)));
   };
   const isWanted = async (flags: GlobalFlags, question: string): Promise<boolean> => {
     if (flags.yes === true || (await isConfirmed(context, question))) return true;

@@ -1,12 +1,13 @@
 /** `tidemark health` checks one process and exits with 0 or 1, for use as a container health check. */
 import type { Command } from 'commander';
-import { TidemarkError } from '../../src/base/errors.ts';
+import { closing } from '../../src/base/cleanup.ts';
+import { TidemarkError, unlessThrown } from '../../src/base/errors.ts';
 import { parseHostPort } from '../../src/register/node-list.ts';
 import { hungDiskText, runsTwiceText, whyNotVoting } from '../../src/messages/voting.ts';
 import type { StatusReply } from '../../src/messages/status.ts';
 import { AdminClient } from '../../client/remote/admin.ts';
 import type { CliContext } from '../terminal/context.ts';
-import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
+import { targetCommand, type TargetFlags, targetOf } from './target-options.ts';
 import { silentLogger } from '../../src/adapters/logger.ts';
 import { totalsOf } from '../../src/messages/segment-totals.ts';
 import { addSharedFlags, resolveSharedSettings } from '../process/settings.ts';
@@ -17,17 +18,13 @@ import { printable } from '../terminal/width.ts';
 interface HealthFlags extends TargetFlags {
   readonly storageNode?: string;
   readonly voting?: boolean;
-  readonly json?: boolean;
 }
 
 const TIMEOUT_MS = 3_000;
 
 export function addHealthCommand(program: Command, context: CliContext): void {
-  const command = addTargetOptions(
-    program
-      .command('health')
-      .description('Check the health of a process. Exits with 0 if it is healthy, and 1 if not.'),
-  )
+  const command = targetCommand(program, 'health')
+    .description('Check the health of a process. Exits with 0 if it is healthy, and 1 if not.')
     .option('--storage-node <HOST:PORT>', 'check this storage node instead of the compute node')
     .option(
       '--voting',
@@ -64,12 +61,8 @@ async function computeHealth(flags: HealthFlags, context: CliContext): Promise<{
 
 /** A proxy may answer in the node's place, with any body. */
 function textIn(body: string, field: 'reason' | 'warning'): string | null {
-  try {
-    const text: unknown = JSON.parse(body)[field];
-    return typeof text === 'string' ? text : null;
-  } catch {
-    return null;
-  }
+  const text: unknown = unlessThrown(() => JSON.parse(body)[field], null);
+  return typeof text === 'string' ? text : null;
 }
 
 /** The node read its clock between `sentMs` and now. An old release tells no time. */
@@ -89,7 +82,7 @@ async function storageHealth(
   const { GrpcStorageNodeClient } = await import('../../src/adapters/grpc/client.ts');
   const { startProgressOf } = await import('../../src/adapters/grpc/starting-server.ts');
   const tls = await openMutualTls(settings, silentLogger);
-  const client = new GrpcStorageNodeClient({ address }, undefined, tls);
+  using client = closing(new GrpcStorageNodeClient({ address }, undefined, tls));
   try {
     const sentMs = Date.now();
     const status = await client.call(
@@ -110,8 +103,6 @@ async function storageHealth(
       cause: error,
       nextStep: 'Wait until the storage node has read its store.',
     });
-  } finally {
-    client.close();
   }
 }
 

@@ -7,23 +7,16 @@ import { AdminClient } from '../../client/remote/admin.ts';
 import { checkVolume } from '../../client/remote/target.ts';
 import { insightsText } from '../reports/insights-report.ts';
 import type { CliContext } from '../terminal/context.ts';
-import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
-import { printableJson } from '../terminal/width.ts';
+import { printResult, targetCommand, type TargetFlags, targetOf } from './target-options.ts';
 
 interface InsightsFlags extends TargetFlags {
   readonly last: string;
   readonly limit: string;
-  readonly json?: boolean;
 }
 
 export function addInsightsCommand(program: Command, context: CliContext): void {
-  addTargetOptions(
-    program
-      .command('insights')
-      .description(
-        'Show which statements take the most time and what they wait for, across all compute nodes.',
-      ),
-  )
+  targetCommand(program, 'insights')
+    .description('Show which statements take the most time and what they wait for, across all compute nodes.')
     .argument('[VOLUME]', 'show only this volume')
     .option('--last <TIME>', 'period to report, up to 1h', '15m')
     .option('--limit <N>', 'number of statements to list', '20')
@@ -35,9 +28,7 @@ export function addInsightsCommand(program: Command, context: CliContext): void 
       const query = { from: Date.now() - lengthMs(flags.last), volume };
       const client = new AdminClient(targetOf(flags, context));
       const report = (await client.call('GET /-/insights', { query })) as InsightsReport;
-      context.stdout.write(
-        flags.json === true ? `${printableJson(report)}\n` : insightsText(report, limit, context.style),
-      );
+      printResult(context, flags, report, insightsText(report, limit, context.style));
     });
 }
 

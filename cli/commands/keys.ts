@@ -10,7 +10,7 @@ import { AdminClient } from '../../client/remote/admin.ts';
 import { BackupClient } from '../../client/remote/backups.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { writeWhole } from '../text/write-file.ts';
-import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
+import { targetCommand, type TargetFlags, targetOf } from './target-options.ts';
 
 /** Only the owner may read or write a key file. */
 const KEY_MODE = 0o600;
@@ -61,30 +61,28 @@ export function addKeysCommand(program: Command, context: CliContext): void {
       );
     });
 
-  addTargetOptions(
-    keys
-      .command('retire')
-      .description(
-        'Remove all master keys except the newest from a file, once no storage node or backup needs them.',
-      )
-      .argument('<FILE>'),
-  ).action(async (file: string, flags: TargetFlags) => {
-    const { keys: known, text } = await readKeys(file);
-    const { id } = known.newest;
-    const admin = new AdminClient(targetOf(flags, context));
-    const report = await admin.status();
-    const { nodes, backup } = report;
-    refuseUnlessAllRespond(nodes);
-    refuseUnrelatedCluster(report, known, file);
-    refuseWhileNeeded(nodes, id);
-    refuseUnlessBackupIsOpen(report);
-    if (backup != null) await new BackupClient(admin).retireKeys(id, known.ids);
-    await replace(file, text, `${lineOfNewest(text)}\n`);
-    print(
-      `${file} now contains only master key ${id}.\n` +
-        'You still need an old key for copies of disks or backups made before the rotation, and for backups that this cluster does not write to.\n',
-    );
-  });
+  targetCommand(keys, 'retire')
+    .description(
+      'Remove all master keys except the newest from a file, once no storage node or backup needs them.',
+    )
+    .argument('<FILE>')
+    .action(async (file: string, flags: TargetFlags) => {
+      const { keys: known, text } = await readKeys(file);
+      const { id } = known.newest;
+      const admin = new AdminClient(targetOf(flags, context));
+      const report = await admin.status();
+      const { nodes, backup } = report;
+      refuseUnlessAllRespond(nodes);
+      refuseUnrelatedCluster(report, known, file);
+      refuseWhileNeeded(nodes, id);
+      refuseUnlessBackupIsOpen(report);
+      if (backup != null) await new BackupClient(admin).retireKeys(id, known.ids);
+      await replace(file, text, `${lineOfNewest(text)}\n`);
+      print(
+        `${file} now contains only master key ${id}.\n` +
+          'You still need an old key for copies of disks or backups made before the rotation, and for backups that this cluster does not write to.\n',
+      );
+    });
 }
 
 function refuseUnlessAllRespond(nodes: readonly NodeReport[]): void {
@@ -136,15 +134,12 @@ function refuseUnlessBackupIsOpen({ protections, backup, computeNodes: [own] }: 
 }
 
 async function readKeys(file: string): Promise<{ readonly keys: MasterKeys; readonly text: string }> {
-  let text: string;
-  try {
-    text = await readFile(file, 'utf8');
-  } catch (cause) {
-    throw new TidemarkError('IO_ERROR', `cannot read ${file}: ${(cause as Error).message}`, {
+  const text = await readFile(file, 'utf8').catch((cause: Error) => {
+    throw new TidemarkError('IO_ERROR', `cannot read ${file}: ${cause.message}`, {
       cause,
       nextStep: 'Create a key file with `tidemark keys create FILE`.',
     });
-  }
+  });
   return { keys: parseMasterKeys(text, file), text };
 }
 

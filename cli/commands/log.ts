@@ -2,7 +2,6 @@
 import type { Command } from 'commander';
 import { endedBefore } from '../../client/remote/unreachable.ts';
 import type { LogEnd, LogEntry } from '../../compute-node/features/changes/log/entries.ts';
-import type { TidemarkError } from '../../src/base/errors.ts';
 import { splitPointInTime } from '../../src/timeline/point-in-time.ts';
 import { AdminClient } from '../../client/remote/admin.ts';
 import { checkVolume, DEFAULT_URL, DEFAULT_VOLUME } from '../../client/remote/target.ts';
@@ -12,7 +11,7 @@ import { type CliContext, paced } from '../terminal/context.ts';
 import { shellWord } from '../terminal/shell-word.ts';
 import { printableJson } from '../terminal/width.ts';
 import { collect } from './repeated-option.ts';
-import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
+import { targetCommand, type TargetFlags, targetOf } from './target-options.ts';
 import { locate } from '../../client/remote/locate.ts';
 
 interface LogFlags extends TargetFlags {
@@ -21,7 +20,6 @@ interface LogFlags extends TargetFlags {
   readonly minRows?: number;
   readonly since?: string;
   readonly limit?: number;
-  readonly json?: boolean;
 }
 
 const DEFAULT_LIMIT = 20;
@@ -30,11 +28,8 @@ const PAGE_LIMIT = 500;
 const ERASE_LINE = '\r\u001b[2K';
 
 export function addLogCommand(program: Command, context: CliContext): void {
-  addTargetOptions(
-    program
-      .command('log')
-      .description('List the commits of a volume, newest first, with what each one changed.'),
-  )
+  targetCommand(program, 'log')
+    .description('List the commits of a volume, newest first, with what each one changed.')
     .argument('[VOLUME[@WHEN]]', `volume, or the point in time to start at (default ${DEFAULT_VOLUME})`)
     .option('--table <NAME>', 'list only changes to this table; may be repeated', collect)
     .option(
@@ -78,7 +73,7 @@ async function showLog(place: string | undefined, flags: LogFlags, context: CliC
         } else status(searchText(searched + line.searched, line.reachedMicros));
         if (line.kind === 'end') end = line;
       }
-      if (end === null) throw cutShort();
+      if (end === null) throw endedBefore('the log was complete', 'UNAVAILABLE', 'Run the command again.');
       searched += end.searched;
       switched ??= end.switch;
       at = end.next ?? undefined;
@@ -102,8 +97,4 @@ function filterWords({ table = [], kind = [], minRows, since, limit }: LogFlags)
   return Object.entries(options).flatMap(([option, values]) =>
     values.flatMap((value) => (value === undefined ? [] : [`--${option}`, String(value)])),
   );
-}
-
-function cutShort(): TidemarkError {
-  return endedBefore('the log was complete', 'UNAVAILABLE', 'Run the command again.');
 }

@@ -10,7 +10,7 @@ import { byteCount, wholeNumber } from '../process/settings.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { durationMs } from '../terminal/points-in-time.ts';
 import { collect } from './repeated-option.ts';
-import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
+import { targetCommand, type TargetFlags, targetOf } from './target-options.ts';
 import { locate } from '../../client/remote/locate.ts';
 
 interface McpFlags extends TargetFlags {
@@ -30,13 +30,10 @@ const MAX_TIMEOUT = '1d';
 const MAX_LIFETIME = '3650d';
 
 export function addMcpCommand(program: Command, context: CliContext): void {
-  addTargetOptions(
-    program
-      .command('mcp')
-      .description(
-        'Let a coding agent read volumes and try changes on clones, over the Model Context Protocol.',
-      ),
-  )
+  targetCommand(program, 'mcp')
+    .description(
+      'Let a coding agent read volumes and try changes on clones, over the Model Context Protocol.',
+    )
     .option(
       '--allow-writes <VOLUME>',
       'also allow writes to this volume, or to a pattern such as dev-*; may be repeated',

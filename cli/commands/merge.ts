@@ -7,10 +7,9 @@ import { splitPointInTime } from '../../src/timeline/point-in-time.ts';
 import { mergeText } from '../reports/differences-report.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { EXIT_FAILURE } from '../terminal/exit.ts';
-import { printableJson } from '../terminal/width.ts';
 import { addDeclarationOptions, type DeclarationFlags } from './declaration-options.ts';
 import { collect } from './repeated-option.ts';
-import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
+import { printResult, targetCommand, type TargetFlags, targetOf } from './target-options.ts';
 
 interface MergeFlags extends TargetFlags, DeclarationFlags {
   readonly base?: string;
@@ -18,15 +17,11 @@ interface MergeFlags extends TargetFlags, DeclarationFlags {
   readonly journal?: string[];
   readonly asIs?: boolean;
   readonly dryRun?: boolean;
-  readonly json?: boolean;
 }
 
 export function addMergeCommand(program: Command, context: CliContext): void {
-  const command = addTargetOptions(
-    program
-      .command('merge')
-      .description('Atomically apply to one volume the changes made in another since they diverged.'),
-  )
+  const command = targetCommand(program, 'merge')
+    .description('Atomically apply to one volume the changes made in another since they diverged.')
     .argument('<FROM[@WHEN]>', 'volume to take the changes from')
     .argument('<INTO>', 'volume to apply the changes to')
     .addOption(
@@ -59,15 +54,11 @@ export function addMergeCommand(program: Command, context: CliContext): void {
       const client = new DifferencesClient(targetOf(flags, context));
       const merged = await client.merge({
         ...{ from, into, policy, dryRun: isDryRun, renames: flags.rename, drops: flags.drop },
-        ...(flags.asIs === true ? { asIs: true } : {}),
-        ...(flags.journal === undefined ? {} : { journals: flags.journal }),
-        ...(base === undefined ? {} : { base }),
+        asIs: flags.asIs,
+        journals: flags.journal,
+        base,
       });
-      context.stdout.write(
-        flags.json === true
-          ? `${printableJson(merged)}\n`
-          : mergeText(merged, from, into, isDryRun, context.style),
-      );
+      printResult(context, flags, merged, mergeText(merged, from, into, isDryRun, context.style));
       if (merged.unsettled > 0) context.setExitCode(EXIT_FAILURE);
     });
 }

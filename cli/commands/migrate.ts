@@ -14,16 +14,15 @@ import { EXIT_FAILURE } from '../terminal/exit.ts';
 import { printableJson } from '../terminal/width.ts';
 import { addFolderOptions } from './folder-options.ts';
 import { addFollowOptions, type FollowFlags, followRequestOf } from './follow-options.ts';
-import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
+import { targetCommand, type TargetFlags, targetOf } from './target-options.ts';
 import { locate } from '../../client/remote/locate.ts';
 
 interface MigrateFlags extends TargetFlags, FolderOptions, RunOptions, FollowFlags {
   readonly yes?: boolean;
-  readonly json?: boolean;
 }
 
 export function addMigrateCommand(program: Command, context: CliContext): void {
-  const command = addTargetOptions(program.command('migrate'))
+  const command = targetCommand(program, 'migrate')
     .description('Apply the migrations in a folder to each volume that lacks them.')
     .argument(
       '<FOLDER>',

@@ -15,7 +15,6 @@ import { printableFields } from '../terminal/width.ts';
 import { hungDiskText } from '../../src/messages/voting.ts';
 
 interface NodeFlags extends TargetFlags {
-  readonly json?: boolean;
   readonly cancel?: boolean;
   readonly revert?: boolean;
 }

@@ -6,23 +6,18 @@ import { splitPointInTime } from '../../src/timeline/point-in-time.ts';
 import { restoreText } from '../reports/differences-report.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { EXIT_FAILURE } from '../terminal/exit.ts';
-import { printableJson } from '../terminal/width.ts';
 import { addDeclarationOptions, type DeclarationFlags } from './declaration-options.ts';
-import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
+import { printResult, targetCommand, type TargetFlags, targetOf } from './target-options.ts';
 
 interface RestoreFlags extends TargetFlags, DeclarationFlags {
   readonly overwrite?: boolean;
   readonly asIs?: boolean;
   readonly dryRun?: boolean;
-  readonly json?: boolean;
 }
 
 export function addRestoreRowsCommand(program: Command, context: CliContext): void {
-  const command = addTargetOptions(
-    program
-      .command('restore-rows')
-      .description('Restore selected rows from a point in time, and leave all other rows unchanged.'),
-  )
+  const command = targetCommand(program, 'restore-rows')
+    .description('Restore selected rows from a point in time, and leave all other rows unchanged.')
     .argument('<VOLUME@WHEN>', 'point in time that has the rows: main@-15m, main@lsn:123, main@SNAPSHOT')
     .argument(
       '<SELECT>',
@@ -46,9 +41,7 @@ export function addRestoreRowsCommand(program: Command, context: CliContext): vo
         renames: flags.rename,
         drops: flags.drop,
       });
-      context.stdout.write(
-        flags.json === true ? `${printableJson(restored)}\n` : restoreText(restored, isDryRun, context.style),
-      );
+      printResult(context, flags, restored, restoreText(restored, isDryRun, context.style));
       if (restored.different > restored.overwritten) context.setExitCode(EXIT_FAILURE);
     });
 }

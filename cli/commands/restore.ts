@@ -141,7 +141,7 @@ async function toFile(
   const path = resolve(file);
   if (statSync(path, { throwIfNoEntry: false })?.isDirectory())
     throw badRequest(`${path} is a directory`, { nextStep: 'Specify the path of a file.' });
-  if (flags.force !== true) await refuseExisting(path);
+  if (flags.force !== true) refuseExisting(path);
   const masters = await mastersOf(flags, context);
   return interruptible((signal) => rebuildFile({ ...restore, masters, signal }, path));
 }

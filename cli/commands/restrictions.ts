@@ -5,21 +5,21 @@ import { checkVolume } from '../../client/remote/target.ts';
 import type { VolumeRestrictions } from '../../compute-node/features/tenants/blocks/restrictions.ts';
 import type { Restrictions } from '../../src/register/tenant.ts';
 import type { CliContext } from '../terminal/context.ts';
-import { printableJson, printableLine } from '../terminal/width.ts';
-import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
+import { printableLine } from '../terminal/width.ts';
+import { printResult, targetCommand, type TargetFlags, targetOf } from './target-options.ts';
 import { locate } from '../../client/remote/locate.ts';
 
 interface RestrictionFlags extends TargetFlags {
   readonly writes?: boolean;
   readonly reason?: string;
-  readonly json?: boolean;
 }
 
 type ChangeOf = (flags: RestrictionFlags) => Partial<Restrictions>;
 
 export function addRestrictionCommands(program: Command, context: CliContext): void {
   const add = (name: string, description: string, changeOf?: ChangeOf): Command =>
-    addTargetOptions(program.command(name).description(description))
+    targetCommand(program, name)
+      .description(description)
       .argument('<VOLUME>')
       .option('--json', 'print JSON')
       .action(async (volume: string, flags: RestrictionFlags) => {
@@ -29,7 +29,7 @@ export function addRestrictionCommands(program: Command, context: CliContext): v
         const restrictions = await (changeOf === undefined
           ? admin.call('GET /-/volumes/NAME/restrictions', { names })
           : admin.call('PUT /-/volumes/NAME/restrictions', { names, body: changeOf(flags) }));
-        context.stdout.write(flags.json === true ? `${printableJson(restrictions)}\n` : render(restrictions));
+        printResult(context, flags, restrictions, render(restrictions));
       });
 
   add('block', 'Refuse reads and writes of a volume. An administrator can still export it.', (flags) => ({

@@ -12,20 +12,16 @@ import { EXIT_FAILURE } from '../terminal/exit.ts';
 import { tableText } from '../reports/table-text.ts';
 import { formatBytes } from '../../src/base/format-bytes.ts';
 import type { Style } from '../terminal/style.ts';
-import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
+import { targetCommand, type TargetFlags, targetOf } from './target-options.ts';
 import { printableFields } from '../terminal/width.ts';
 
 interface ScrubFlags extends TargetFlags {
-  readonly json?: boolean;
   readonly node?: string;
 }
 
 export function addScrubCommand(program: Command, context: CliContext): void {
-  addTargetOptions(
-    program
-      .command('scrub')
-      .description('Verify stored data against its checksums and its other copies, and repair any damage.'),
-  )
+  targetCommand(program, 'scrub')
+    .description('Verify stored data against its checksums and its other copies, and repair any damage.')
     .argument('[VOLUME]', 'scrub only this volume')
     .option('--node <ID>', 'scrub only this storage node')
     .option('--json', 'print one JSON object per line')
@@ -43,10 +39,7 @@ export function addScrubCommand(program: Command, context: CliContext): void {
         if (text !== shown) context.stderr.write(`${text}\n`);
         shown = text;
       };
-      const options = {
-        ...(volume === undefined ? {} : { volume }),
-        ...(flags.node === undefined ? {} : { node: flags.node }),
-      };
+      const options = { volume, node: flags.node };
       const end = await new AdminClient(targetOf(flags, context)).scrub(options, onProgress);
       context.stdout.write(
         isJson ? `${JSON.stringify(end)}\n` : endText(printableFields(end.nodes), context.style),

@@ -20,12 +20,7 @@ import {
   unchanged,
   type VolumesFlags,
 } from './on-volumes.ts';
-import {
-  addTargetOptions,
-  type TargetFlags,
-  targetAndVolumes,
-  VOLUME_DEFAULT_HELP,
-} from './target-options.ts';
+import { targetAndVolumes, targetCommand, type TargetFlags, VOLUME_DEFAULT_HELP } from './target-options.ts';
 
 type SnapshotFlags = TargetFlags & VolumesFlags;
 
@@ -34,7 +29,7 @@ export function addSnapshotCommand(program: Command, context: CliContext): void 
     .command('snapshot')
     .description('Create, list and drop snapshots, which are named points in time of a volume.');
   const sub = (name: string, description: string): Command =>
-    addVolumesOptions(addTargetOptions(snapshot.command(name))).description(description);
+    addVolumesOptions(targetCommand(snapshot, name)).description(description);
 
   sub('create', 'Create a snapshot, which keeps a point in time until you drop it.')
     .argument(

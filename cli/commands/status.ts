@@ -23,7 +23,6 @@ import { addTargetOptions, type TargetFlags, targetOf } from './target-options.t
 import { printableFields, printableJson } from '../terminal/width.ts';
 
 interface StatusFlags extends TargetFlags, PageFlags {
-  readonly json?: boolean;
   readonly watch?: boolean;
   readonly all?: boolean;
   readonly attention?: boolean;

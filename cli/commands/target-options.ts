@@ -14,6 +14,7 @@ import type { CliContext } from '../terminal/context.ts';
 import { isPattern } from '../../client/remote/select-volumes.ts';
 import { locate } from '../../client/remote/locate.ts';
 import { splitAddress } from '../../src/access/volume-domain.ts';
+import { printableJson } from '../terminal/width.ts';
 
 export interface TargetFlags {
   readonly url?: string;
@@ -21,6 +22,8 @@ export interface TargetFlags {
   readonly tlsCa?: string;
   /** Only commands that accept the node TLS settings have this flag. */
   readonly clusterCa?: string;
+  /** Most of these commands can print JSON. */
+  readonly json?: boolean;
 }
 
 export function addTargetOptions(command: Command): Command {
@@ -31,6 +34,16 @@ export function addTargetOptions(command: Command): Command {
       '--tls-ca <FILE>',
       "private CA that signed the compute node's certificate; makes https the default (TIDEMARK_TLS_CA)",
     );
+}
+
+/** Adds a subcommand that talks to a compute node. */
+export function targetCommand(parent: Command, name: string): Command {
+  return addTargetOptions(parent.command(name));
+}
+
+/** Prints `result` as one line if the command has `--json`, and otherwise `text`. */
+export function printResult({ stdout }: CliContext, flags: TargetFlags, result: unknown, text: string): void {
+  stdout.write(flags.json === true ? `${printableJson(result)}\n` : text);
 }
 
 export function targetOf(flags: TargetFlags, context: CliContext, url?: string): Target {

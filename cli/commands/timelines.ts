@@ -19,7 +19,7 @@ import type { CliContext } from '../terminal/context.ts';
 import { durationMs, lifetimeMs, pointInTimeText } from '../terminal/points-in-time.ts';
 import { ProgressBar } from '../terminal/progress.ts';
 import { shellWord } from '../terminal/shell-word.ts';
-import { printableJson, printableLine } from '../terminal/width.ts';
+import { printableLine } from '../terminal/width.ts';
 import { collect } from './repeated-option.ts';
 import {
   addVolumesOptions,
@@ -30,12 +30,8 @@ import {
   unchanged,
   type VolumesFlags,
 } from './on-volumes.ts';
-import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
+import { printResult, targetCommand, type TargetFlags, targetOf } from './target-options.ts';
 import { locate, printedUrl } from '../../client/remote/locate.ts';
-
-interface TimelineFlags extends TargetFlags {
-  readonly json?: boolean;
-}
 
 interface BacktrackFlags extends TargetFlags, VolumesFlags {
   readonly to: string;
@@ -48,7 +44,7 @@ interface DropFlags extends TargetFlags, VolumesFlags {
   readonly skipBackup?: boolean;
 }
 
-interface CloneFlags extends TimelineFlags {
+interface CloneFlags extends TargetFlags {
   readonly expiresIn?: string;
   readonly backup?: boolean;
   readonly reset?: boolean;
@@ -62,11 +58,8 @@ interface CloneFlags extends TimelineFlags {
 const MAX_MASK_BYTES = 60 * KIB;
 
 export function addTimelineCommands(program: Command, context: CliContext): void {
-  addTargetOptions(
-    program
-      .command('clone')
-      .description('Create a writable copy of a volume instantly, regardless of its size.'),
-  )
+  targetCommand(program, 'clone')
+    .description('Create a writable copy of a volume instantly, regardless of its size.')
     .argument('<SOURCE[@WHEN]>', 'volume or point in time: main, main@-15m, main@lsn:123, main@SNAPSHOT')
     .argument('<NEW>', 'name of the clone')
     .option(
@@ -86,7 +79,7 @@ export function addTimelineCommands(program: Command, context: CliContext): void
     .option('--json', 'print JSON')
     .action((source: string, name: string, flags: CloneFlags) => clone(source, name, flags, context));
 
-  addVolumesOptions(addTargetOptions(program.command('drop')))
+  addVolumesOptions(targetCommand(program, 'drop'))
     .description('Drop a volume. Its clones keep the data that they need. Only a backup can restore it.')
     .argument('<VOLUME>', `volume, ${PATTERN_HELP}`)
     .option('-y, --yes', 'skip the confirmation prompt')
@@ -94,7 +87,7 @@ export function addTimelineCommands(program: Command, context: CliContext): void
     .option('--skip-backup', 'drop the volume even if its backup lacks the latest commits')
     .action((wanted: string, flags: DropFlags) => drop(wanted, flags, context));
 
-  addVolumesOptions(addTargetOptions(program.command('backtrack')))
+  addVolumesOptions(targetCommand(program, 'backtrack'))
     .description('Rewind a volume to a point in time, instantly and in place, or move it forward again.')
     .argument('<VOLUME>', `volume, ${PATTERN_HELP}`)
     .requiredOption('--to <WHEN>', 'timestamp, relative time such as -15m, lsn:N or snapshot name')
@@ -106,22 +99,19 @@ export function addTimelineCommands(program: Command, context: CliContext): void
     .option('-y, --yes', 'do not ask before backtracking the volumes of a pattern')
     .action((wanted: string, flags: BacktrackFlags) => backtrack(wanted, flags, context));
 
-  addTargetOptions(
-    program
-      .command('window')
-      .description('Show or set the history window: how far back a volume can be read and backtracked.'),
-  )
+  targetCommand(program, 'window')
+    .description('Show or set the history window: how far back a volume can be read and backtracked.')
     .argument('<VOLUME>')
     .argument('[DURATION]', 'new window of up to 72h, such as 90m or 1d12h; 0 keeps no history')
     .option('--json', 'print JSON')
-    .action(async (name: string, duration: string | undefined, flags: TimelineFlags) => {
+    .action(async (name: string, duration: string | undefined, flags: TargetFlags) => {
       checkVolume(name);
       const client = new TimelinesClient(await locate(targetOf(flags, context)));
       const window =
         duration === undefined
           ? await client.window(name)
           : await client.setWindow(name, durationMs(duration));
-      print(context, flags, window, renderWindow(name, window));
+      printResult(context, flags, window, renderWindow(name, window));
     });
 }
 
@@ -225,7 +215,7 @@ async function clone(source: string, name: string, flags: CloneFlags, context: C
     flags.mask === undefined
       ? ['a clone', `shares unchanged data with ${from.name}`]
       : ['a masked copy', `cannot be merged into ${from.name}`];
-  print(
+  printResult(
     context,
     flags,
     made,
@@ -267,10 +257,6 @@ function maskedClone(
     .finally(() => {
       for (const bar of Object.values(bars)) bar.clear();
     });
-}
-
-function print(context: CliContext, flags: TimelineFlags, result: object, text: string): void {
-  context.stdout.write(flags.json === true ? `${printableJson(result)}\n` : text);
 }
 
 /** Returns the `--url` option that a printed command needs to reach the same compute node. */

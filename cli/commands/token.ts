@@ -15,7 +15,7 @@ import { BOUND_ROLES, type BoundRole, isBoundRole } from '../../src/access/bindi
 import { locate } from '../../client/remote/locate.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { durationMs } from '../terminal/points-in-time.ts';
-import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
+import { addTargetOptions, targetCommand, type TargetFlags, targetOf } from './target-options.ts';
 
 const DEFAULT_NAME = 'tidemark-token';
 /** The lifetime of the token with which the command asks for a binding. */
@@ -102,11 +102,11 @@ export function addTokenCommand(program: Command, context: CliContext): void {
     context.stdout.write(`${await createToken(flags, context)}\n`);
   });
 
-  addTargetOptions(token.command('revoke'))
+  targetCommand(token, 'revoke')
     .description('Revoke all bound tokens of a volume, and end their connections.')
     .argument('<VOLUME>', 'volume whose tokens are revoked')
     .option('--json', 'print JSON')
-    .action(async (volume: string, flags: TargetFlags & { readonly json?: boolean }) => {
+    .action(async (volume: string, flags: TargetFlags) => {
       const admin = new AdminClient(await locate(targetOf(flags, context)));
       const revoked = await admin.call('DELETE /-/volumes/NAME/tokens', { names: [volume] });
       context.stdout.write(

@@ -5,29 +5,19 @@ import { locate } from '../../client/remote/locate.ts';
 import { withVolume } from '../../client/remote/target.ts';
 import { traceText } from '../reports/trace-report.ts';
 import type { CliContext } from '../terminal/context.ts';
-import { printableJson } from '../terminal/width.ts';
-import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
-
-interface TraceFlags extends TargetFlags {
-  readonly json?: boolean;
-}
+import { printResult, targetCommand, type TargetFlags, targetOf } from './target-options.ts';
 
 export function addTraceCommand(program: Command, context: CliContext): void {
-  addTargetOptions(
-    program
-      .command('trace')
-      .description(
-        'Run and commit a statement, and show its redo records and the storage nodes that acknowledged them.',
-      ),
-  )
+  targetCommand(program, 'trace')
+    .description(
+      'Run and commit a statement, and show its redo records and the storage nodes that acknowledged them.',
+    )
     .argument('<VOLUME>', 'volume to run the statement on')
     .argument('<SQL>', 'one statement; its changes are real, and stay')
     .option('--json', 'print JSON')
-    .action(async (volume: string, sql: string, flags: TraceFlags) => {
+    .action(async (volume: string, sql: string, flags: TargetFlags) => {
       const target = withVolume(await locate(targetOf(flags, context)), volume);
       const commit = await new AdminClient(target).trace(sql);
-      context.stdout.write(
-        flags.json === true ? `${printableJson({ commit })}\n` : traceText(commit, context.style),
-      );
+      printResult(context, flags, { commit }, traceText(commit, context.style));
     });
 }

@@ -1,5 +1,6 @@
 /** `tidemark import` and `tidemark export` copy whole SQLite database files into and out of volumes. */
-import { type FileHandle, stat } from 'node:fs/promises';
+import { existsSync } from 'node:fs';
+import type { FileHandle } from 'node:fs/promises';
 import { basename, resolve } from 'node:path';
 import { type Command, Option } from 'commander';
 import { AdminClient } from '../../client/remote/admin.ts';
@@ -14,16 +15,15 @@ import { formatDuration, ProgressBar } from '../terminal/progress.ts';
 import { printable, printableJson } from '../terminal/width.ts';
 import { writeWhole } from '../text/write-file.ts';
 import {
-  addTargetOptions,
-  type TargetFlags,
   targetAndVolume,
+  targetCommand,
+  type TargetFlags,
   targetOf,
   VOLUME_DEFAULT_HELP,
 } from './target-options.ts';
 import { locate } from '../../client/remote/locate.ts';
 
 interface TransferFlags extends TargetFlags {
-  readonly json?: boolean;
   readonly force?: boolean;
   readonly asIs?: boolean;
   readonly partial?: boolean;
@@ -33,7 +33,8 @@ interface TransferFlags extends TargetFlags {
 }
 
 export function addImportCommand(program: Command, context: CliContext): void {
-  addTargetOptions(program.command('import').description('Load a SQLite database file into an empty volume.'))
+  targetCommand(program, 'import')
+    .description('Load a SQLite database file into an empty volume.')
     .argument('<FILE>', 'SQLite database file to import')
     .argument('[VOLUME]', `target volume, created if it does not exist; ${VOLUME_DEFAULT_HELP}`)
     .option(
@@ -97,9 +98,8 @@ export function addImportCommand(program: Command, context: CliContext): void {
 }
 
 export function addExportCommand(program: Command, context: CliContext): void {
-  addTargetOptions(
-    program.command('export').description('Write a volume or a point in time to a SQLite database file.'),
-  )
+  targetCommand(program, 'export')
+    .description('Write a volume or a point in time to a SQLite database file.')
     .argument('<VOLUME[@WHEN]>')
     .argument('<FILE>')
     .option('--force', 'overwrite the file if it exists')
@@ -108,7 +108,7 @@ export function addExportCommand(program: Command, context: CliContext): void {
     .action(async (volume: string, file: string, flags: TransferFlags) => {
       checkVolume(splitPointInTime(volume).name);
       const path = resolve(file);
-      if (flags.force !== true) await refuseExisting(path);
+      if (flags.force !== true) refuseExisting(path);
       const startedMs = performance.now();
       const { body, sizeBytes, lsn, sqleanFunctions } = await new AdminClient(
         await locate(targetOf(flags, context)),
@@ -131,12 +131,8 @@ export function addExportCommand(program: Command, context: CliContext): void {
     });
 }
 
-export async function refuseExisting(path: string): Promise<void> {
-  const exists = await stat(path).then(
-    () => true,
-    () => false,
-  );
-  if (exists) {
+export function refuseExisting(path: string): void {
+  if (existsSync(path)) {
     throw new TidemarkError('IO_ERROR', `${path} already exists`, {
       nextStep: 'Add --force to overwrite it.',
     });

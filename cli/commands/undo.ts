@@ -6,21 +6,18 @@ import type { ConflictPolicy } from '../../compute-node/engine/api.ts';
 import { undoText } from '../reports/differences-report.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { EXIT_FAILURE } from '../terminal/exit.ts';
-import { printableJson } from '../terminal/width.ts';
 import { addDeclarationOptions, type DeclarationFlags } from './declaration-options.ts';
-import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
+import { printResult, targetCommand, type TargetFlags, targetOf } from './target-options.ts';
 
 interface UndoFlags extends TargetFlags, DeclarationFlags {
   readonly policy: ConflictPolicy;
   readonly asIs?: boolean;
   readonly dryRun?: boolean;
-  readonly json?: boolean;
 }
 
 export function addUndoCommand(program: Command, context: CliContext): void {
-  const command = addTargetOptions(
-    program.command('undo').description('Revert one commit, and keep all later ones.'),
-  )
+  const command = targetCommand(program, 'undo')
+    .description('Revert one commit, and keep all later ones.')
     .argument('<VOLUME>', 'the volume')
     .argument('<LSN>', 'the commit, as `tidemark log` shows it: lsn:123 or 123', parseLsn)
     .addOption(
@@ -40,9 +37,7 @@ export function addUndoCommand(program: Command, context: CliContext): void {
       const { policy, asIs, dryRun = false, rename: renames, drop: drops } = flags;
       const client = new DifferencesClient(targetOf(flags, context));
       const undone = await client.undo({ volume, lsn, policy, asIs, dryRun, renames, drops });
-      context.stdout.write(
-        flags.json === true ? `${printableJson(undone)}\n` : undoText(undone, volume, dryRun, context.style),
-      );
+      printResult(context, flags, undone, undoText(undone, volume, dryRun, context.style));
       if (undone.unsettled > 0) context.setExitCode(EXIT_FAILURE);
     });
 }

@@ -7,22 +7,18 @@ import { type LevelReport, requireUnblocked } from '../../compute-node/cluster/l
 import { AdminClient } from '../../client/remote/admin.ts';
 import { isConfirmed } from '../terminal/confirm.ts';
 import type { CliContext } from '../terminal/context.ts';
-import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
+import { targetCommand, type TargetFlags, targetOf } from './target-options.ts';
 import { printableFields } from '../terminal/width.ts';
 
 interface UpgradeFlags extends TargetFlags {
   readonly yes?: boolean;
-  readonly json?: boolean;
 }
 
 export function addUpgradeCommand(program: Command, context: CliContext): void {
-  addTargetOptions(
-    program
-      .command('upgrade')
-      .description(
-        'Raise the cluster level once every process runs the new release. You cannot downgrade afterwards.',
-      ),
-  )
+  targetCommand(program, 'upgrade')
+    .description(
+      'Raise the cluster level once every process runs the new release. You cannot downgrade afterwards.',
+    )
     .option('--yes', 'skip the confirmation prompt')
     .option('--json', 'print JSON')
     .action(async (flags: UpgradeFlags) => {

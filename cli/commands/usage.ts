@@ -7,7 +7,7 @@ import { TidemarkError } from '../../src/base/errors.ts';
 import { createRenderer } from '../shell/render/create.ts';
 import { MODES, type Mode } from '../shell/render/renderer.ts';
 import type { CliContext } from '../terminal/context.ts';
-import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
+import { targetCommand, type TargetFlags, targetOf } from './target-options.ts';
 
 interface UsageFlags extends TargetFlags {
   readonly from?: string;
@@ -24,11 +24,8 @@ const COLUMNS = ['name', ...TOTALS, 'state', 'from', 'to', 'tenantId'];
 const TABLE_COLUMNS = COLUMNS.indexOf('from');
 
 export function addUsageCommand(program: Command, context: CliContext): void {
-  addTargetOptions(
-    program
-      .command('usage')
-      .description('Show the rows read and written, the statements and the size of each volume.'),
-  )
+  targetCommand(program, 'usage')
+    .description('Show the rows read and written, the statements and the size of each volume.')
     .argument('[PATTERN]', "a volume, or a pattern such as 'tenant-*'")
     .option('--from <TIME>', 'start, as a date or an RFC 3339 time (default: the start of the UTC month)')
     .option('--to <TIME>', 'end, which is not included (default: the end of the current UTC month)')

@@ -17,18 +17,14 @@ import { type CliContext, paced } from '../terminal/context.ts';
 import { lifetimeMs } from '../terminal/points-in-time.ts';
 import { printableJson } from '../terminal/width.ts';
 import { addPageOptions, nextPageText, type PageFlags } from './page-options.ts';
-import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
+import { addTargetOptions, targetCommand, type TargetFlags, targetOf } from './target-options.ts';
 
-interface VolumesFlags extends TargetFlags {
-  readonly json?: boolean;
-}
-
-interface ListFlags extends VolumesFlags, PageFlags {
+interface ListFlags extends TargetFlags, PageFlags {
   readonly order?: string;
   readonly purpose?: string;
 }
 
-interface SettingsFlags extends VolumesFlags {
+interface SettingsFlags extends TargetFlags {
   readonly foreignKeys?: Switch;
   readonly concurrentTransactions?: Switch;
   readonly maxSize?: string;
@@ -55,7 +51,8 @@ export function addVolumesCommand(program: Command, context: CliContext): void {
     .action(async (pattern: string | undefined, flags: ListFlags) => {
       await paced(context.stdout)(await listText(pattern, flags, context));
     });
-  addTargetOptions(volumes.command('create').description('Create an empty volume.'))
+  targetCommand(volumes, 'create')
+    .description('Create an empty volume.')
     .argument('<NAME>', 'volume name, of a–z, 0–9 and "-"')
     .addOption(foreignKeysOption().default('on'))
     .addOption(concurrentOption())
@@ -76,7 +73,8 @@ export function addVolumesCommand(program: Command, context: CliContext): void {
           : `Created volume ${name} at ${await printedUrl(target, name)}\n`,
       );
     });
-  addTargetOptions(volumes.command('set').description('Change the settings of a volume.'))
+  targetCommand(volumes, 'set')
+    .description('Change the settings of a volume.')
     .argument('<NAME>', 'a volume, or with only --group a pattern')
     .addOption(foreignKeysOption())
     .addOption(concurrentOption())

@@ -90,8 +90,7 @@ function treeRows(volumes: readonly VolumeNode[], style: Style): TreeRow[] {
   const roots: VolumeNode[] = [];
   for (const node of [...volumes].sort((a, b) => (a.name < b.name ? -1 : 1))) {
     if (node.parent === null) roots.push(node);
-    else if (children.has(node.parent.volume)) children.get(node.parent.volume)?.push(node);
-    else children.set(node.parent.volume, [node]);
+    else children.getOrInsert(node.parent.volume, []).push(node);
   }
   const rows: TreeRow[] = [];
   const addChildren = (volume: string, indent: string): void => {

@@ -8,6 +8,7 @@ import { AdminClient } from '../remote/admin.ts';
 import { HranaSqlClient } from '../remote/hrana-client.ts';
 import { type Target, withVolume } from '../remote/target.ts';
 import { TimelinesClient } from '../remote/timelines.ts';
+import { endedBefore } from '../remote/unreachable.ts';
 import type { AppliedMigration, ApplyOptions, Rehearsal, RowChanges, SchemaChange } from './api.ts';
 import { applyPending, type PendingHooks } from './apply-pending.ts';
 import type { MigrationFolder } from './folder.ts';
@@ -71,6 +72,5 @@ async function differences(
     } else if (line.kind === 'rest' && !isSameName(line.table, journal))
       rows.push({ table: line.table, inserted: line.inserts, changed: line.updates, deleted: line.deletes });
   }
-  const message = 'the response from the compute node ended before the diff was complete';
-  throw new TidemarkError('UNAVAILABLE', message, { nextStep: 'Run the command again.' });
+  throw endedBefore('the diff was complete', 'UNAVAILABLE', 'Run the command again.');
 }

@@ -1,10 +1,9 @@
 /** The compute node's Prometheus metrics. All but the report of the redundancy are read from memory. */
 import { requestBugCount } from '../../src/adapters/request-bugs.ts';
 import { counter, gauge, histogram, prometheusText, type Sample } from '../../src/base/prometheus.ts';
-import type { RedundancyReport, VolumeRedundancy } from '../../src/quorum/redundancy.ts';
+import type { RedundancyReport } from '../../src/quorum/redundancy.ts';
 import type { VolumeBackup } from '../features/backup/upload/volume-backup.ts';
 import { nameOfIncarnation } from '../cluster/incarnation.ts';
-import type { CacheFilesStatus } from '../engine/cache/cache-files.ts';
 import type { GlobalStatus } from '../features/global/api.ts';
 import type { ComputeNode } from '../node.ts';
 import type { PartitionWatch } from '../volumes/partitions/partition-watch.ts';
@@ -57,14 +56,10 @@ export function metricsText(
         return [{ volume: name, region, other_region: other }, pick({ ...status, ...secondary })];
       }),
     );
-  const ofCopies = (pick: (volumes: VolumeRedundancy) => number | null): readonly Sample[] => {
-    const value = redundancy?.volumes == null ? null : pick(redundancy.volumes);
-    return value === null ? [] : [[{}, value]];
-  };
+  const copies = redundancy?.volumes;
   const pool = node.sqlThreads;
   const files = node.cacheFiles?.status;
-  const ofFiles = (field: keyof CacheFilesStatus): readonly Sample[] =>
-    files === undefined ? [] : [[{}, files[field]]];
+
   const perBudget = (field: Exclude<keyof BudgetReading, 'budget'>): readonly Sample[] =>
     (budgets?.sizes ?? []).flatMap(({ budget, [field]: value }) =>
       value === undefined ? [] : [[{ budget }, value] as const],
@@ -72,13 +67,13 @@ export function metricsText(
   const perCount = (field: 'used' | 'limit'): readonly Sample[] =>
     (budgets?.counts ?? []).map((count) => [{ budget: count.budget }, count[field]]);
   return prometheusText([
-    gauge('up_seconds', 'Uptime of the process.', [[{}, process.uptime()]]),
-    counter('cpu_seconds_total', 'CPU time of the process.', [[{}, cpuSeconds()]]),
-    gauge('memory_bytes', 'Resident memory of the process.', [[{}, process.memoryUsage.rss()]]),
+    gauge('up_seconds', 'Uptime of the process.', process.uptime()),
+    counter('cpu_seconds_total', 'CPU time of the process.', cpuSeconds()),
+    gauge('memory_bytes', 'Resident memory of the process.', process.memoryUsage.rss()),
     gauge(
       'memory_limit_bytes',
       'Memory that the compute node may use (--memory-bytes).',
-      budgets === null ? [] : [[{}, budgets.memoryBytes]],
+      budgets?.memoryBytes,
     ),
     gauge(
       'budget_used_bytes',
@@ -110,12 +105,12 @@ export function metricsText(
     counter(
       'plain_accepted_total',
       'Requests and WebSockets accepted without TLS because of --allow-plain.',
-      tls === null ? [] : [[{}, tls.plainAdmitted]],
+      tls?.plainAdmitted,
     ),
     counter(
       'request_exceptions_total',
       'Requests that failed with an unexpected exception; each one is logged.',
-      [[{}, requestBugCount()]],
+      requestBugCount(),
     ),
     counter(
       'short_path_batches_total',
@@ -125,7 +120,7 @@ export function metricsText(
     gauge(
       'cluster_nodes_reachable',
       'Number of reachable storage nodes among the six metadata nodes.',
-      partitions === null ? [] : [[{}, partitions.reachable]],
+      partitions?.reachable,
     ),
     gauge(
       'cluster_disks_hung',
@@ -142,20 +137,16 @@ export function metricsText(
       '1 while everything has six copies; 0 if a copy is missing, or if that is unknown.',
       redundancy === null ? [] : [[{}, redundancy.state === 'complete' ? 1 : 0]],
     ),
-    gauge(
-      'metadata_copies',
-      'Copies of the metadata of the cluster that vote.',
-      redundancy === null ? [] : [[{}, redundancy.metadataCopies]],
-    ),
+    gauge('metadata_copies', 'Copies of the metadata of the cluster that vote.', redundancy?.metadataCopies),
     gauge(
       'degraded_groups',
       'Protection groups with fewer than six copies, including those of closed volumes; absent while unknown.',
-      ofCopies(({ degradedGroups }) => degradedGroups),
+      copies?.degradedGroups,
     ),
     gauge(
       'fewest_copies',
       'Fewest copies of any protection group, or of the registers of any volume; absent while unknown.',
-      ofCopies(({ fewestCopies }) => fewestCopies),
+      copies?.fewestCopies,
     ),
     gauge(
       'failed_storage_node',
@@ -172,15 +163,11 @@ export function metricsText(
       'Moves of copies between storage nodes that are planned or in progress, by reason: repair, drain or balance.',
       Object.entries(redundancy?.volumes?.moveCounts ?? {}).map(([reason, count]) => [{ reason }, count]),
     ),
-    gauge(
-      'copy_moves_remaining_bytes',
-      'Bytes that those moves still have to copy.',
-      ofCopies(({ bytesLeft }) => bytesLeft),
-    ),
+    gauge('copy_moves_remaining_bytes', 'Bytes that those moves still have to copy.', copies?.bytesLeft),
     gauge(
       'copy_moves_remaining_seconds',
       'Estimated time until those moves are done; absent until they have advanced.',
-      ofCopies(({ timeLeftMs }) => seconds(timeLeftMs)),
+      seconds(copies?.timeLeftMs ?? null),
     ),
     gauge(
       'clock_offset_seconds',
@@ -197,12 +184,16 @@ export function metricsText(
       '1 while this compute node is not ready because another can serve more.',
       partitions === null ? [] : [[{}, partitions.withdrawal === null ? 0 : 1]],
     ),
-    gauge('load', 'Time that SQL threads work per second, smoothed over a few seconds.', [
-      [{}, node.balancer.status.load],
-    ]),
-    counter('balancing_moves_total', 'Volumes given to other compute nodes to balance the load.', [
-      [{}, node.balancer.status.moved],
-    ]),
+    gauge(
+      'load',
+      'Time that SQL threads work per second, smoothed over a few seconds.',
+      node.balancer.status.load,
+    ),
+    counter(
+      'balancing_moves_total',
+      'Volumes given to other compute nodes to balance the load.',
+      node.balancer.status.moved,
+    ),
     gauge(
       'pin_space_used_ratio',
       'Used share of the space for the pins of snapshots and clones, from 0.1 on. At 1, new ones are refused.',
@@ -211,7 +202,7 @@ export function metricsText(
         ratio,
       ]),
     ),
-    gauge('streams', 'Open client streams.', [[{}, sessions.streams]]),
+    gauge('streams', 'Open client streams.', sessions.streams),
     gauge(
       'engines',
       'SQL engines by kind: for volumes, for past points in time, and spare ones.',
@@ -221,32 +212,34 @@ export function metricsText(
       [{ role: 'writer' }, pool.writers],
       [{ role: 'reader' }, pool.readers],
     ]),
-    gauge('sql_threads_limit', 'Maximum number of writer threads (--max-sql-threads).', [
-      [{}, pool.maxWriters],
-    ]),
-    gauge('sql_thread_waiting_volumes', 'Volumes with work that no SQL thread has started yet.', [
-      [{}, pool.waitingVolumes],
-    ]),
-    counter('sql_thread_moves_total', 'Moves of a volume from a busy SQL thread to another.', [
-      [{}, pool.moves],
-    ]),
+    gauge('sql_threads_limit', 'Maximum number of writer threads (--max-sql-threads).', pool.maxWriters),
+    gauge(
+      'sql_thread_waiting_volumes',
+      'Volumes with work that no SQL thread has started yet.',
+      pool.waitingVolumes,
+    ),
+    counter('sql_thread_moves_total', 'Moves of a volume from a busy SQL thread to another.', pool.moves),
     counter(
       'sql_thread_shared_turns_total',
       'Times that a volume was sent to take turns with others in one SQL thread.',
-      [[{}, pool.sharedTurns]],
+      pool.sharedTurns,
     ),
     counter(
       'sql_thread_refusals_total',
       'Times that the waiting work of a volume was refused with OVERLOADED for lack of a SQL thread.',
-      [[{}, pool.refusals]],
+      pool.refusals,
     ),
-    gauge('awake_volumes', 'Open volumes, read replicas and points in time that have a page cache.', [
-      [{}, pool.awakeVolumes],
-    ]),
-    counter('volume_wakes_total', 'Times that a sleeping or newly opened volume got a page cache.', [
-      [{}, pool.wakes],
-    ]),
-    gauge('websockets', 'Open WebSockets.', [[{}, sessions.webSockets]]),
+    gauge(
+      'awake_volumes',
+      'Open volumes, read replicas and points in time that have a page cache.',
+      pool.awakeVolumes,
+    ),
+    counter(
+      'volume_wakes_total',
+      'Times that a sleeping or newly opened volume got a page cache.',
+      pool.wakes,
+    ),
+    gauge('websockets', 'Open WebSockets.', sessions.webSockets),
     gauge(
       'vcl',
       'Volume complete LSN.',
@@ -293,9 +286,11 @@ export function metricsText(
       'Writes that an overloaded volume has refused, or dropped because their client had left.',
       summed('refusals'),
     ),
-    counter('append_messages_total', 'Messages with redo records, summed over all storage nodes.', [
-      [{}, node.appendsSent],
-    ]),
+    counter(
+      'append_messages_total',
+      'Messages with redo records, summed over all storage nodes.',
+      node.appendsSent,
+    ),
     counter('statements_total', 'Statements executed.', summed('statements')),
     histogram(
       'statement_seconds',
@@ -330,17 +325,17 @@ export function metricsText(
     gauge(
       'cache_files_bytes',
       'Disk space of all cache files, including those of closed volumes.',
-      ofFiles('bytes'),
+      files?.bytes,
     ),
     gauge(
       'cache_files_limit_bytes',
       'Disk space to which the cache files may grow at present.',
-      ofFiles('limitBytes'),
+      files?.limitBytes,
     ),
     counter(
       'cache_files_errors_total',
       'Failed reads and writes of cache files, and damaged pages in them. Storage serves those pages.',
-      ofFiles('errors'),
+      files?.errors,
     ),
     gauge(
       'storage_node_connected',
@@ -390,7 +385,7 @@ export function metricsText(
     gauge(
       'unforgotten_volumes',
       'Dropped volumes whose tombstones wait for their hour to pass, or for a storage node.',
-      [[{}, node.unforgottenVolumes]],
+      node.unforgottenVolumes,
     ),
     gauge(
       'backup_lag_seconds',

@@ -35,9 +35,7 @@ export class Sessions {
 
   /** Streams with a request running or waiting. */
   get busyCount(): number {
-    let count = 0;
-    for (const stream of this.#streams.items()) if (stream.isBusy) count += 1;
-    return count;
+    return [...this.#streams.items()].filter(({ isBusy }) => isBusy).length;
   }
 
   /** Opens a stream. Throws OVERLOADED at `maxStreams` if no stream can be evicted. */

@@ -11,12 +11,19 @@ export interface Metric {
   readonly samples: readonly Sample[];
 }
 
-export function gauge(name: string, help: string, samples: readonly Sample[]): Metric {
-  return { name: `tidemark_${name}`, type: 'gauge', help, samples };
+/** A metric without labels is given as its value, or as null or undefined while it has none. */
+type Values = readonly Sample[] | number | null | undefined;
+
+function samplesOf(values: Values): readonly Sample[] {
+  return typeof values === 'number' ? [[{}, values]] : (values ?? []);
 }
 
-export function counter(name: string, help: string, samples: readonly Sample[]): Metric {
-  return { name: `tidemark_${name}`, type: 'counter', help, samples };
+export function gauge(name: string, help: string, values: Values): Metric {
+  return { name: `tidemark_${name}`, type: 'gauge', help, samples: samplesOf(values) };
+}
+
+export function counter(name: string, help: string, values: Values): Metric {
+  return { name: `tidemark_${name}`, type: 'counter', help, samples: samplesOf(values) };
 }
 
 /** A histogram of durations. */

@@ -164,8 +164,7 @@ export class SqlThread {
 
   get isIdle(): boolean {
     if (this.#unreleasedAssignments > 0) return false;
-    for (const occupant of this.#occupants.values()) if (!occupant.isIdle()) return false;
-    return true;
+    return this.#occupants.values().every((occupant) => occupant.isIdle());
   }
 
   /** Returns the time since this method first saw the current claim, or 0 if there is none. */

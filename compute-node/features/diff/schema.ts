@@ -194,8 +194,11 @@ export async function readIndexes(side: DiffSide): Promise<readonly IndexShape[]
   );
   const indexes = new Map<string, IndexShape & { columns: KeyColumn[] }>();
   for (const [name, rootPage, ...column] of rows) {
-    const known = indexes.get(text(name)) ?? { name: text(name), rootPage: Number(rootPage), columns: [] };
-    indexes.set(known.name, known);
+    const known = indexes.getOrInsert(text(name), {
+      name: text(name),
+      rootPage: Number(rootPage),
+      columns: [],
+    });
     known.columns.push(keyColumn([column[0] ?? '', column[1] ?? 'BINARY', column[2] ?? 0n]));
   }
   return [...indexes.values()];

@@ -11,7 +11,7 @@ import {
 } from '../../../src/access/paging.ts';
 import { nodeTimers } from '../../../src/adapters/timers.ts';
 import { within } from '../../../src/adapters/within.ts';
-import { TidemarkError } from '../../../src/base/errors.ts';
+import { badRequest, TidemarkError } from '../../../src/base/errors.ts';
 import { MAX_WINDOW_MS } from '../../../src/base/limits.ts';
 import { MAX_BLOCK_REASON_CHARS } from '../../../src/register/tenant.ts';
 import { parsePointInTime } from '../../../src/timeline/point-in-time.ts';
@@ -31,7 +31,6 @@ import { refuseUnlessEmpty } from '../loading/load-volume.ts';
 import { withUpload } from '../loading/upload.ts';
 import { count, flag, groupName, maxSize, organizationName, parseBody, text } from './body.ts';
 import { closingOf, reportProgress } from './files.ts';
-import { bad } from './http.ts';
 import { type RouteContext, route, Streamed } from './route.ts';
 
 const REQUEST_TIMEOUT_MS = 1_500;
@@ -295,7 +294,7 @@ function jsonOf(parameter: string | null): JsonObject {
   try {
     return JSON.parse(parameter ?? '');
   } catch {
-    throw bad('the parameter "volume" must be JSON');
+    throw badRequest('the parameter "volume" must be JSON');
   }
 }
 

@@ -3,11 +3,11 @@
  * name.
  */
 import * as v from 'valibot';
+import { badRequest } from '../../../src/base/errors.ts';
 import { KIB, VOLUME_NAME_PATTERN } from '../../../src/base/limits.ts';
 import { refuseUnknown } from '../../../src/base/unknown-names.ts';
 import { MAX_ORGANIZATION_CHARS } from '../../../src/register/tenant.ts';
 import type { JsonObject } from '../hrana/json-read.ts';
-import { bad } from './http.ts';
 
 /** A non-empty string. JSON can express a lone surrogate, which UTF-8 cannot encode. */
 export const text: v.GenericSchema<string> = v.pipe(
@@ -89,6 +89,8 @@ export function parseBody(schema: v.GenericSchema, json: JsonObject): unknown {
   if (result.success) return result.output;
   const [issue] = result.issues;
   const field = v.getDotPath(issue);
-  if (field === null) throw bad(`the request body ${issue.message}`);
-  throw bad(`"${field}" ${issue.input === undefined ? 'is required in the request body' : issue.message}`);
+  if (field === null) throw badRequest(`the request body ${issue.message}`);
+  throw badRequest(
+    `"${field}" ${issue.input === undefined ? 'is required in the request body' : issue.message}`,
+  );
 }

@@ -1,13 +1,14 @@
 /** The route of the change stream (docs/guides/changes.md). Every compute node serves it itself. */
 import type { ServerResponse } from 'node:http';
 import { nodeTimers } from '../../../src/adapters/timers.ts';
+import { badRequest } from '../../../src/base/errors.ts';
 import type { Timer } from '../../../src/env/env.ts';
 import type { ContinuedStream } from '../../features/changes/switches.ts';
 import type { ChangeStreamOptions } from '../../features/changes/change-streams.ts';
 import type { ChangeFormat } from '../../features/changes/format/encoder.ts';
 import type { ChangeEvent } from '../../features/changes/format/events.ts';
 import { SessionError } from '../../session/errors.ts';
-import { bad, drained, errorBody, flagParameter } from './http.ts';
+import { drained, errorBody, flagParameter } from './http.ts';
 import { route, Streamed } from './route.ts';
 import type { ClusterClock } from '../../cluster/io/time/cluster-clock.ts';
 
@@ -50,10 +51,10 @@ function formatOf(search: URLSearchParams): ChangeFormat {
     (name) => flagParameter(search, name),
   );
   const withTombstones = flagParameter(search, 'tombstones');
-  if (withTombstones && !isKeyed) throw bad('"tombstones" needs "keyed"');
+  if (withTombstones && !isKeyed) throw badRequest('"tombstones" needs "keyed"');
   if (kind === 'debezium') return { kind, withSchema, isKeyed, withTombstones, withCursors };
-  if (kind !== 'tidemark') throw bad('"format" must be tidemark or debezium');
-  if (withSchema || isKeyed) throw bad('"with-schema" and "keyed" need the format debezium');
+  if (kind !== 'tidemark') throw badRequest('"format" must be tidemark or debezium');
+  if (withSchema || isKeyed) throw badRequest('"with-schema" and "keyed" need the format debezium');
   return { kind };
 }
 

@@ -1,5 +1,6 @@
 /** The admin routes for a volume's history: its timeline, its commits, and resolving a point in time. */
 import type { IncomingMessage } from 'node:http';
+import { badRequest } from '../../../src/base/errors.ts';
 import { toLsn } from '../../../src/log/lsn.ts';
 import { parsePointInTime } from '../../../src/timeline/point-in-time.ts';
 import { AGO_FROM } from '../../../src/timeline/resolve-point-in-time.ts';
@@ -9,7 +10,6 @@ import type { Commits, Timeline } from '../../timelines/history.ts';
 import type { PointInTimeJson } from '../../timelines/primary-access.ts';
 import { mayRead } from '../access/require.ts';
 import { backedUpTimes } from './backup.ts';
-import { bad } from './http.ts';
 import { route } from './route.ts';
 
 export const DEFAULT_COMMITS = 50;
@@ -48,7 +48,7 @@ function readCommits(
   const at = search.get('at');
   const before = numberIn(search, 'before');
   const limit = numberIn(search, 'limit') ?? DEFAULT_COMMITS;
-  if (limit > MAX_COMMITS) throw bad(`"limit" must be at most ${MAX_COMMITS}`);
+  if (limit > MAX_COMMITS) throw badRequest(`"limit" must be at most ${MAX_COMMITS}`);
   return timelines.commits(volume, {
     at: at === null ? null : parsePointInTime(at),
     before: before === null ? null : toLsn(before),
@@ -80,5 +80,5 @@ export function numberIn(search: URLSearchParams, name: string): number | null {
   if (text === null) return null;
   const number = /^\d{1,16}$/.test(text) ? Number(text) : 0;
   if (Number.isSafeInteger(number) && number > 0) return number;
-  throw bad(`"${name}" must be a whole number, at least 1`);
+  throw badRequest(`"${name}" must be a whole number, at least 1`);
 }

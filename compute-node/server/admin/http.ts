@@ -2,7 +2,7 @@
  * HTTP and JSON helpers for the admin routes. They throw errors, which the server turns into responses.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { badRequest, type TidemarkError } from '../../../src/base/errors.ts';
+import { badRequest } from '../../../src/base/errors.ts';
 import { reportError } from '../../session/errors.ts';
 import * as hrana from '../hrana/encode-result.ts';
 import { readBody } from '../hrana/http-body.ts';
@@ -31,11 +31,7 @@ export function flagParameter(query: URLSearchParams, name: string): boolean | u
   const value = query.get(name);
   if (value === null) return undefined;
   if (value === 'true' || value === 'false') return value === 'true';
-  throw bad(`"${name}" must be true or false`);
-}
-
-export function bad(message: string): TidemarkError {
-  return badRequest(message);
+  throw badRequest(`"${name}" must be true or false`);
 }
 
 export function sendJson(response: ServerResponse, status: number, body: unknown): void {

@@ -1,6 +1,7 @@
 /** Collects the last hour's statement durations and waits from all compute nodes that respond in time. */
 import { nodeTimers } from '../../../src/adapters/timers.ts';
 import { within } from '../../../src/adapters/within.ts';
+import { badRequest } from '../../../src/base/errors.ts';
 import { MINUTE_MS } from '../../features/insights/insights.ts';
 import {
   type InsightsReport,
@@ -11,7 +12,6 @@ import {
 } from '../../features/insights/report.ts';
 import type { ComputeNode } from '../../node.ts';
 import { SessionError } from '../../session/errors.ts';
-import { bad } from './http.ts';
 import { route } from './route.ts';
 
 const REQUEST_TIMEOUT_MS = 1_000;
@@ -64,5 +64,5 @@ function timeIn(search: URLSearchParams, name: string): number | null {
   const text = search.get(name);
   if (text === null) return null;
   if (/^\d{1,15}$/.test(text)) return Number(text);
-  throw bad(`"${name}" must be a time in milliseconds since the Unix epoch`);
+  throw badRequest(`"${name}" must be a time in milliseconds since the Unix epoch`);
 }

@@ -1,9 +1,9 @@
 /** The route of a volume's commit log (docs/guides/history.md). Every compute node serves it itself. */
+import { badRequest } from '../../../src/base/errors.ts';
 import { type PointInTime, parsePointInTime } from '../../../src/timeline/point-in-time.ts';
 import { commitLog, type LogRequest } from '../../features/changes/log/commit-log.ts';
 import { CHANGE_KINDS, type ChangeKind } from '../../features/changes/log/entries.ts';
 import { DEFAULT_COMMITS, MAX_COMMITS, numberIn } from './history.ts';
-import { bad } from './http.ts';
 import { jsonLines, route } from './route.ts';
 
 export const LOG_ROUTES = {
@@ -27,7 +27,7 @@ function logRequestOf(search: URLSearchParams): LogRequest {
   const pointInTime = (name: string): PointInTime | null =>
     search.has(name) ? parsePointInTime(search.get(name) ?? '') : null;
   const limit = numberIn(search, 'limit') ?? DEFAULT_COMMITS;
-  if (limit > MAX_COMMITS) throw bad(`"limit" must be at most ${MAX_COMMITS}`);
+  if (limit > MAX_COMMITS) throw badRequest(`"limit" must be at most ${MAX_COMMITS}`);
   return {
     at: pointInTime('at'),
     since: pointInTime('since'),
@@ -40,6 +40,6 @@ function logRequestOf(search: URLSearchParams): LogRequest {
 
 function changeKind(text: string): ChangeKind {
   const kind = CHANGE_KINDS.find((known) => known === text.trim().toLowerCase());
-  if (kind === undefined) throw bad(`"kind" must be one of ${CHANGE_KINDS.join(', ')}`);
+  if (kind === undefined) throw badRequest(`"kind" must be one of ${CHANGE_KINDS.join(', ')}`);
   return kind;
 }

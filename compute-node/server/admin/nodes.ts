@@ -4,11 +4,11 @@
  * membership change that a primary has already begun still continues.
  */
 import * as v from 'valibot';
+import { badRequest } from '../../../src/base/errors.ts';
 import { toPgIndex } from '../../../src/log/lsn.ts';
 import { parseNodeId, parseNodeList } from '../../../src/register/node-list.ts';
 import type { OperationProgress } from '../../operations/nodes.ts';
 import { count, offByDefault, text } from './body.ts';
-import { bad } from './http.ts';
 import { asOperation } from './operations.ts';
 import { jsonLines, route, type Streamed } from './route.ts';
 
@@ -33,7 +33,8 @@ export const NODE_ROUTES = {
     status: 201,
     handle: async ({ node, body }) => {
       const [added, ...more] = parseNodeList(body.node);
-      if (added === undefined || more.length > 0) throw bad('"node" must name exactly one storage node');
+      if (added === undefined || more.length > 0)
+        throw badRequest('"node" must name exactly one storage node');
       await node.operations.add(added);
       return added;
     },

@@ -3,6 +3,7 @@ import { type PageRequest, readChoice, readPageRequest } from '../../../src/acce
 import type { StartProgress } from '../../../src/adapters/grpc/starting-server.ts';
 import { nodeTimers } from '../../../src/adapters/timers.ts';
 import { within } from '../../../src/adapters/within.ts';
+import { badRequest } from '../../../src/base/errors.ts';
 import type { Timers } from '../../../src/env/env.ts';
 import type { RedundancyReport } from '../../../src/quorum/redundancy.ts';
 import type { Protections, RecordedBackup } from '../../../src/register/protections.ts';
@@ -17,7 +18,6 @@ import type { StorageNodeStatus } from '../../monitoring/status.ts';
 import type { TopologyNode } from '../../monitoring/topology.ts';
 import type { HistoryWindow, Timelines } from '../../timelines/api.ts';
 import { backupStatus, backupStatusOf } from './backup.ts';
-import { bad } from './http.ts';
 import { type Identity, route, type RouteContext } from './route.ts';
 import { runningStatements } from './statements.ts';
 
@@ -56,7 +56,7 @@ export const STATUS_ROUTES = {
     need: { query: { volume: 'read' } },
     handle: async ({ node, search, isOwn }): Promise<LiveStatusReport> => {
       const volume = search.get('volume') ?? '';
-      if (volume === '') throw bad('specify the volume: /-/pulse?volume=NAME');
+      if (volume === '') throw badRequest('specify the volume: /-/pulse?volume=NAME');
       const hosts = new Set(node.directory.cluster.nodes.map(({ address }) => address.replace(/:\d+$/, '')));
       return { ...(await node.monitor.liveStatus(volume, { own: isOwn })), isOnOneHost: hosts.size === 1 };
     },

@@ -3,6 +3,7 @@
  * users write them (src/timeline/point-in-time.ts), and `source` is VOLUME or VOLUME@WHEN.
  */
 import * as v from 'valibot';
+import { badRequest } from '../../../src/base/errors.ts';
 import { STORED_PURPOSES } from '../../../src/register/purpose.ts';
 import { parsePointInTime, splitPointInTime } from '../../../src/timeline/point-in-time.ts';
 import type { MaskObserver, MaskProgress } from '../../features/previews/masked-copies.ts';
@@ -13,7 +14,6 @@ import { LIFETIME_MS } from '../../timelines/clone-expiry.ts';
 import { createUnlessOwn } from '../../volumes/own-names.ts';
 import { requireVolume } from '../access/require.ts';
 import { count, flag, maxSize, offByDefault, oneOf, text, texts } from './body.ts';
-import { bad } from './http.ts';
 import { withProgress } from './progress-lines.ts';
 import { type RouteContext, route } from './route.ts';
 
@@ -49,7 +49,7 @@ export const TIMELINE_ROUTES = {
       const { source, name, reset, purpose, maxBytes, backup } = context.body;
       const expiresInMs = context.body.expiresInMs ?? undefined;
       if ((purpose ?? 'user') !== 'user' && (reset || backup || expiresInMs === undefined))
-        throw bad(
+        throw badRequest(
           `a clone with the purpose "${purpose}" needs "expiresInMs", and cannot have "reset" or "backup"`,
         );
       if (maxBytes !== undefined) requireVolume(context.client, 'admin', name);

@@ -5,14 +5,14 @@
 import * as v from 'valibot';
 import { DEFAULT_PAGE_ENTRIES, readPageRequest } from '../../../src/access/paging.ts';
 import { covers, EVERY_VOLUME, matchesVolume, roleAt } from '../../../src/access/roles.ts';
-import { TidemarkError } from '../../../src/base/errors.ts';
+import { badRequest, TidemarkError } from '../../../src/base/errors.ts';
 import type { VolumeId } from '../../../src/log/lsn.ts';
 import type { UsageCompleteness } from '../../features/tenants/usage/cluster-flush.ts';
 import { parseRange, type UsageRange } from '../../features/tenants/usage/range.ts';
 import { SessionError } from '../../session/errors.ts';
 import { requireCluster, requireVolume } from '../access/require.ts';
 import { text } from './body.ts';
-import { bad, flagParameter } from './http.ts';
+import { flagParameter } from './http.ts';
 import { route } from './route.ts';
 
 export const USAGE_ROUTES = {
@@ -82,6 +82,6 @@ function rangeIn(search: URLSearchParams, others: readonly string[], nowMs: numb
   const known = ['from', 'to', 'partial', ...others];
   for (const name of search.keys())
     if (!known.includes(name))
-      throw bad(`the parameter "${name.slice(0, 80)}" is not one of ${known.join(', ')}`);
+      throw badRequest(`the parameter "${name.slice(0, 80)}" is not one of ${known.join(', ')}`);
   return parseRange(search.get('from'), search.get('to'), nowMs);
 }

@@ -120,7 +120,6 @@ function actOf(sql: string): string {
 /** Lists the distinct kinds of statement in a script. */
 function scriptActs(sql: string): string {
   if (sql.length > MAX_SCRIPT_LENGTH) return 'a script';
-  const acts = new Set<string>();
-  for (const statement of statementsIn(sql)) acts.add(actOf(statement.sql));
+  const acts = new Set(Iterator.from(statementsIn(sql)).map((statement) => actOf(statement.sql)));
   return [...acts].join(', ') || '?';
 }

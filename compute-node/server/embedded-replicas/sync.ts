@@ -42,7 +42,6 @@ export async function handleFrames(call: ReplicaCall, form: keyof typeof FRAME_H
   // A snapshot always has a frame, which commits it.
   if (position === state.position && form === 'batch') return replyMessage(response, EMPTY);
   const account = context.budget.account(call.name, response);
-
   using _ = deferred(() => account.release());
   if (!account.grow(UPDATE_BYTES)) throw tooManyUpdates();
   using update = closing(await state.updateFrom(position));

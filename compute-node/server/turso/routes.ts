@@ -13,7 +13,7 @@ import { hideOwnVolume } from '../../volumes/own-names.ts';
 import { groupClaimsOf } from '../access/claims.ts';
 import { mayRead } from '../access/require.ts';
 import { parseBody } from '../admin/body.ts';
-import { bad, readJson } from '../admin/http.ts';
+import { readJson } from '../admin/http.ts';
 import { type RouteContext, type RouteDeclaration, route } from '../admin/route.ts';
 import { issuerOf } from '../admin/tokens.ts';
 import { hasBody } from '../transport/http-reply.ts';
@@ -229,7 +229,8 @@ function newTenantOf({
   part,
   body,
 }: RouteContext<InferOutput<typeof NEW_DATABASE>>): Partial<Tenant> | undefined {
-  if (body.group != null && body.group_id != null) throw bad('"group" and "group_id" exclude each other');
+  if (body.group != null && body.group_id != null)
+    throw badRequest('"group" and "group_id" exclude each other');
   const group = body.group ?? body.group_id;
   const { level } = node.directory;
   if (group) level.requireNewFormats('a group');

@@ -74,8 +74,7 @@ export class WsRequests<T extends Part> {
   /** True if a transaction or a cursor is open, which only the client's next messages can end. */
   get awaitsClient(): boolean {
     if (this.#cursors.size > 0) return true;
-    for (const entry of this.#streams.values()) if (entry?.stream.hasLiveTransaction) return true;
-    return false;
+    return this.#streams.values().some((entry) => entry?.stream.hasLiveTransaction);
   }
 
   /** Notes the LSN of a response that is being sent. */
