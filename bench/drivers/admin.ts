@@ -64,6 +64,11 @@ export class AdminDriver {
     return parseLines<T>(await this.#text('POST', path, body));
   }
 
+  /** Returns the last event, which follows those of progress. */
+  async last<T>(path: string, body: object): Promise<T> {
+    return (await this.events<T>(path, body)).at(-1) as T;
+  }
+
   /** Imports a database file into an empty volume. It calls `onRead` when it no longer needs the file. */
   async importFile(volume: string, filePath: string, onRead: () => void = () => {}): Promise<void> {
     const { size } = await stat(filePath);
@@ -99,8 +104,7 @@ export class AdminDriver {
 
   /** Restores a volume's backup as the new volume `name`. */
   async restore(volume: string, name: string): Promise<RebuiltState> {
-    const lines = await this.events<{ restored?: RebuiltState }>('/-/restores', { volume, name });
-    const restored = lines.at(-1)?.restored;
+    const { restored } = await this.last<{ restored?: RebuiltState }>('/-/restores', { volume, name });
     if (restored === undefined)
       throw new TidemarkError('UNAVAILABLE', `the restore of ${volume} ended early`);
     return restored;
@@ -142,27 +146,14 @@ export class AdminDriver {
   }
 }
 
-export class AdminFailure extends TidemarkError {
-  /** The code that the compute node reported. */
-  readonly remoteCode: string | undefined;
-
-  constructor(what: string, remoteCode: string | undefined) {
-    super('UNAVAILABLE', `the compute node ${what}`);
-    this.remoteCode = remoteCode;
-  }
-}
-
 async function responseText(response: IncomingMessage): Promise<string> {
   const text = Buffer.concat(await Array.fromAsync<Buffer>(response)).toString('utf8');
   const status = response.statusCode ?? 0;
-  if (status < 200 || status >= 300) {
-    const isJson = response.headers['content-type']?.startsWith('application/json') === true;
-    const body = (isJson ? JSON.parse(text) : {}) as { readonly code?: string; readonly error?: ErrorBody };
-    throw new AdminFailure(
-      `responded with status ${status}: ${text.slice(0, 2_000)}`,
-      (body.error ?? body).code,
+  if (status < 200 || status >= 300)
+    throw new TidemarkError(
+      'UNAVAILABLE',
+      `the compute node responded with status ${status}: ${text.slice(0, 2_000)}`,
     );
-  }
   return text;
 }
 
@@ -173,7 +164,7 @@ function parseLines<T>(text: string): readonly T[] {
     .filter((line) => line.trim() !== '')
     .map((line) => JSON.parse(line) as T & { readonly error?: Partial<ErrorBody> | null });
   for (const { error } of events) {
-    if (error != null) throw new AdminFailure(`failed: ${error.message ?? ''}`, error.code);
+    if (error != null) throw new TidemarkError('UNAVAILABLE', `the compute node failed: ${error.message}`);
   }
   return events;
 }

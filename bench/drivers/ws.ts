@@ -32,8 +32,6 @@ interface Waiting {
 }
 
 export class WsConnection {
-  bytesReceived = 0;
-  bytesSent = 0;
   readonly #socket: Socket;
   #buffered: Buffer = Buffer.alloc(0);
   #fragments: Buffer[] = [];
@@ -82,9 +80,7 @@ export class WsConnection {
     if (this.#closedBy !== null) return Promise.reject(this.#closedBy);
     return new Promise((resolve, reject) => {
       this.#waiting = { resolve, reject };
-      const frame = textFrame(text);
-      this.bytesSent += frame.length;
-      this.#socket.write(frame);
+      this.#socket.write(textFrame(text));
     });
   }
 
@@ -96,7 +92,6 @@ export class WsConnection {
   }
 
   #onData(chunk: Buffer): void {
-    this.bytesReceived += chunk.length;
     this.#buffered = this.#buffered.length === 0 ? chunk : Buffer.concat([this.#buffered, chunk]);
     for (;;) {
       const frame = readFrame(this.#buffered);

@@ -3,11 +3,12 @@
  * machine. A commit is acknowledged when the primary and three standbys have it on disk (`ANY 3`), which
  * makes four durable copies of six. It uses PostgreSQL's own programs, on loopback, in a temporary directory.
  */
-import { type ChildProcess, execFile, spawn } from 'node:child_process';
+import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { appendFileSync, chownSync, existsSync, mkdtempSync, readdirSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { freePorts } from '../../client/local-cluster/ports.ts';
 import { PostgresConnection, PostgresError } from '../drivers/postgres.ts';
@@ -57,20 +58,20 @@ export async function postgresWay(
     context.say('Skipping PostgreSQL, which is not installed (--peers install installs it).');
     return null;
   }
-  const start = (): Promise<PostgresGroup> => {
+  const start = (): Promise<readonly Server[]> => {
     context.say(`Starting PostgreSQL and ${STANDBYS} standbys…`);
-    return PostgresGroup.start(folder, context, cacheMib, route);
+    return startServers(folder, context, cacheMib, route);
   };
   const isShared = route === undefined && cacheMib === SHARED_BUFFERS_MIB;
-  const group = await (isShared ? context.keep('PostgreSQL', start) : start());
+  const servers = await (isShared ? context.keep('PostgreSQL', start) : start());
+  const connectTo = (index: number) => async (): Promise<SqlClient> =>
+    new PostgresClient(await PostgresConnection.open(servers[index]!.port));
   return {
     name: 'PostgreSQL',
-    port: group.port,
-    get pids() {
-      return group.pids;
-    },
-    connect: async () => new PostgresClient(await PostgresConnection.open(group.port)),
-    connectToStandby: async () => new PostgresClient(await PostgresConnection.open(group.standbyPorts[0]!)),
+    port: servers[0]!.port,
+    pids: servers.map(({ pid }) => pid),
+    connect: connectTo(0),
+    connectToStandby: connectTo(1),
     close: async () => {},
   };
 }
@@ -83,112 +84,60 @@ function programs(): string | null {
   return found.find((folder) => existsSync(join(folder, 'postgres'))) ?? null;
 }
 
-type Call = (name: string, args: readonly string[]) => Promise<void>;
-
-export class PostgresGroup {
-  /** The servers may read and write other files here too. */
-  readonly directory: string;
-  readonly dataDirectories: readonly string[];
-  readonly port: number;
-  readonly standbyPorts: readonly number[];
-  readonly #servers: readonly Server[];
-  readonly #call: Call;
-
-  private constructor(directory: string, servers: readonly Server[], callProgram: Call) {
-    this.directory = directory;
-    this.dataDirectories = servers.map(({ data }) => data);
-    this.port = servers[0]!.port;
-    this.standbyPorts = servers.slice(1).map(({ port }) => port);
-    this.#servers = servers;
-    this.#call = callProgram;
-  }
-
-  static async start(
-    folder: string,
-    context: SuiteScope,
-    cacheMib: number,
-    route?: ReplicationRoute,
-  ): Promise<PostgresGroup> {
-    const user = findUser('postgres');
-    const directory = mkdtempSync(join(tmpdir(), 'tidemark-bench-postgres-'));
-    context.closeLater(removeWithBenchmark(directory));
-    if (user !== null) chownSync(directory, user.uid, user.gid);
-    const names = Array.from({ length: STANDBYS }, (_, i) => `s${i + 1}`);
-    const primary = join(directory, 'primary');
-    await call(folder, user, 'initdb', [
-      '--pgdata',
-      primary,
-      '--username=bench',
-      '--auth=trust',
+/** Returns the primary, and then the standbys. */
+async function startServers(
+  folder: string,
+  context: SuiteScope,
+  cacheMib: number,
+  route?: ReplicationRoute,
+): Promise<readonly Server[]> {
+  const user = findUser('postgres');
+  const directory = mkdtempSync(join(tmpdir(), 'tidemark-bench-postgres-'));
+  context.closeLater(removeWithBenchmark(directory));
+  if (user !== null) chownSync(directory, user.uid, user.gid);
+  const names = Array.from({ length: STANDBYS }, (_, i) => `s${i + 1}`);
+  const primary = join(directory, 'primary');
+  await call(folder, user, 'initdb', ['--pgdata', primary, '--username=bench', '--auth=trust', '--no-sync']);
+  const ports = await freePorts('127.0.0.1', 1 + STANDBYS, new Set());
+  const port = ports[0]!;
+  appendFileSync(
+    join(primary, 'postgresql.conf'),
+    settings(directory, port, [
+      // The standbys inherit this with their copy of the file.
+      `shared_buffers = ${cacheMib}MB`,
+      "wal_level = 'replica'",
+      'max_wal_senders = 12',
+      'max_connections = 400',
+      `synchronous_standby_names = 'ANY ${SYNCED_STANDBYS} (${names.join(', ')})'`,
+      // The standbys do not exist yet.
+      'synchronous_commit = local',
+    ]),
+  );
+  const servers = [await startServer(folder, user, primary, port, context)];
+  const [delayedPort = port] = (await route?.delays.before([port], context)) ?? [];
+  for (const [index, name] of names.entries()) {
+    const primaryPort = index < (route?.nearStandbys ?? 0) ? port : delayedPort;
+    const data = join(directory, name);
+    await call(folder, user, 'pg_basebackup', [
+      `--dbname=host=127.0.0.1 port=${primaryPort} user=bench application_name=${name}`,
+      `--pgdata=${data}`,
+      '--checkpoint=fast',
+      '--write-recovery-conf',
       '--no-sync',
     ]);
-    const ports = await freePorts('127.0.0.1', 1 + STANDBYS, new Set());
-    const port = ports[0]!;
+    const standbyPort = ports[1 + index]!;
     appendFileSync(
-      join(primary, 'postgresql.conf'),
-      settings(directory, port, [
-        // The standbys inherit this with their copy of the file.
-        `shared_buffers = ${cacheMib}MB`,
-        "wal_level = 'replica'",
-        'max_wal_senders = 12',
-        'max_connections = 400',
-        `synchronous_standby_names = 'ANY ${SYNCED_STANDBYS} (${names.join(', ')})'`,
-        // The standbys do not exist yet.
-        'synchronous_commit = local',
-      ]),
+      join(data, 'postgresql.conf'),
+      settings(directory, standbyPort, [`cluster_name = '${name}'`]),
     );
-    const servers = [new Server(folder, user, primary, port, context)];
-    await servers[0]!.start();
-    const [delayedPort = port] = (await route?.delays.before([port], context)) ?? [];
-    for (const [index, name] of names.entries()) {
-      const primaryPort = index < (route?.nearStandbys ?? 0) ? port : delayedPort;
-      const data = join(directory, name);
-      await call(folder, user, 'pg_basebackup', [
-        `--dbname=host=127.0.0.1 port=${primaryPort} user=bench application_name=${name}`,
-        `--pgdata=${data}`,
-        '--checkpoint=fast',
-        '--write-recovery-conf',
-        '--no-sync',
-      ]);
-      const standbyPort = ports[1 + index]!;
-      appendFileSync(
-        join(data, 'postgresql.conf'),
-        settings(directory, standbyPort, [`cluster_name = '${name}'`]),
-      );
-      servers.push(new Server(folder, user, data, standbyPort, context));
-      await servers.at(-1)!.start();
-    }
-    const admin = await PostgresConnection.open(port);
-    await admin.execute([{ sql: 'ALTER SYSTEM SET synchronous_commit = on', args: [] }]);
-    await admin.execute([{ sql: 'SELECT pg_reload_conf()', args: [] }]);
-    await untilStreaming(admin);
-    admin.close();
-    return new PostgresGroup(directory, servers, (name, args) => call(folder, user, name, args));
+    servers.push(await startServer(folder, user, data, standbyPort, context));
   }
-
-  /** The primary comes first. */
-  get pids(): readonly number[] {
-    return this.#servers.map(({ pid }) => pid);
-  }
-
-  /** Runs one of PostgreSQL's client programs against the primary. */
-  callClient(name: string, args: readonly string[]): Promise<void> {
-    return this.#call(name, [
-      `--dbname=host=127.0.0.1 port=${this.port} user=bench dbname=postgres`,
-      ...args,
-    ]);
-  }
-
-  /** Restarts every server, and resolves when the standbys stream again. */
-  async restart(): Promise<void> {
-    for (const server of this.#servers) await server.stop();
-    // A standby that finds no primary would try again only after five seconds.
-    const [primary, ...standbys] = this.#servers;
-    await primary!.start();
-    await Promise.all(standbys.map((server) => server.start()));
-    const admin = await PostgresConnection.open(this.port);
-    await untilStreaming(admin).finally(() => admin.close());
-  }
+  const admin = await PostgresConnection.open(port);
+  await admin.execute([{ sql: 'ALTER SYSTEM SET synchronous_commit = on', args: [] }]);
+  await admin.execute([{ sql: 'SELECT pg_reload_conf()', args: [] }]);
+  await untilStreaming(admin);
+  admin.close();
+  return servers;
 }
 
 function settings(directory: string, port: number, more: readonly string[]): string {
@@ -208,54 +157,40 @@ async function untilStreaming(admin: PostgresConnection): Promise<void> {
   const sql = "SELECT 1 FROM pg_stat_replication WHERE state = 'streaming'";
   while ((await admin.execute([{ sql, args: [] }])) < STANDBYS) {
     if (performance.now() > deadlineMs) throw new Error("PostgreSQL's standbys did not start in time");
-    await new Promise((resolve) => setTimeout(resolve, 100));
+    await sleep(100);
   }
 }
 
-/** One server, which stops when its context ends. */
-class Server {
-  readonly data: string;
+interface Server {
+  readonly pid: number;
   readonly port: number;
-  readonly #spawn: () => ChildProcess;
-  #child: ChildProcess | null = null;
+}
 
-  constructor(folder: string, user: User | null, data: string, port: number, context: SuiteScope) {
-    this.data = data;
-    this.port = port;
-    this.#spawn = () => spawn(join(folder, 'postgres'), ['-D', data], { stdio: 'ignore', ...user });
-    context.closeLater(() => this.stop());
-  }
-
-  get pid(): number {
-    return this.#child!.pid!;
-  }
-
-  /** Resolves when the server accepts connections. */
-  async start(): Promise<void> {
-    const child = this.#spawn();
-    this.#child = child;
-    endWithBenchmark(child);
-    const deadlineMs = performance.now() + READY_TIMEOUT_MS;
-    for (;;) {
-      if (child.exitCode !== null)
-        throw new Error(`PostgreSQL exited with code ${child.exitCode} during startup`);
-      try {
-        (await PostgresConnection.open(this.port)).close();
-        return;
-      } catch (error) {
-        if (performance.now() > deadlineMs) throw error;
-        await new Promise((resolve) => setTimeout(resolve, 100));
-      }
-    }
-  }
-
-  async stop(): Promise<void> {
-    const child = this.#child;
-    if (child === null || child.exitCode !== null || child.signalCode !== null) return;
-    const gone = once(child, 'exit');
+/** Resolves when the server accepts connections. It stops when its context ends. */
+async function startServer(
+  folder: string,
+  user: User | null,
+  data: string,
+  port: number,
+  context: SuiteScope,
+): Promise<Server> {
+  const child = spawn(join(folder, 'postgres'), ['-D', data], { stdio: 'ignore', ...user });
+  const gone = once(child, 'exit');
+  endWithBenchmark(child);
+  context.closeLater(async () => {
     // SIGINT requests a fast shutdown. The clients have already disconnected.
     child.kill('SIGINT');
     await gone;
+  });
+  for (const deadlineMs = performance.now() + READY_TIMEOUT_MS; ; await sleep(100)) {
+    if (child.exitCode !== null)
+      throw new Error(`PostgreSQL exited with code ${child.exitCode} during startup`);
+    try {
+      (await PostgresConnection.open(port)).close();
+      return { pid: child.pid!, port };
+    } catch (error) {
+      if (performance.now() > deadlineMs) throw error;
+    }
   }
 }
 

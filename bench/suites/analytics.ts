@@ -6,18 +6,17 @@
  * are scattered updates and deletes.
  */
 import { execFile } from 'node:child_process';
-import { statSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { MIB } from '../../src/base/limits.ts';
-import { median } from '../contest.ts';
 import { WsConnection } from '../drivers/ws.ts';
 import { LIKE_UP, ownCluster } from '../own-cluster.ts';
-import { type PlainDatabase, valueIn } from '../plain-sqlite.ts';
-import { cpuTimeMs, processPeakBytes, untilAtRest } from '../process-io.ts';
+import { valueIn } from '../plain-sqlite.ts';
+import { processPeakBytes, untilAtRest } from '../process-io.ts';
 import { importEvents } from '../scan/events.ts';
 import type { Suite } from '../suite.ts';
-import { atLeast, atMost, ratio, type Target } from '../target.ts';
+import { atLeast, atMost } from '../target.ts';
+import { Timings } from '../timings.ts';
 
 const VOLUME = 'analyzed';
 const COMMITS = 1_000;
@@ -29,21 +28,9 @@ const digest = (groups: string): string =>
 const GROUP_BY = digest('SELECT kind AS name, sum(amount) AS total FROM event');
 const JOIN = digest(`SELECT country AS name, sum(amount) AS total
   FROM event JOIN (SELECT id, country FROM customer) AS customer ON customer.id = event.customer`);
-const QUERIES = [
-  { name: 'GROUP BY with a sum', sql: GROUP_BY },
-  { name: 'join with a sum by country', sql: JOIN },
-] as const;
-
-interface Run {
-  readonly result: string;
-  readonly queryMs: number;
-  readonly wholeMs: number;
-  readonly peakBytes: number | null;
-}
-
-interface Comparison extends Run {
-  readonly plainMs: number;
-}
+const REPORTS = { 'GROUP BY with a sum': GROUP_BY, 'join with a sum by country': JOIN };
+const COUNT = 'SELECT (SELECT count(*) FROM event) + (SELECT count(*) FROM customer)';
+const AFTER_COMMITS = `whole command with GROUP BY, after ${COMMITS} commits`;
 
 export const analytics: Suite = {
   name: 'analytics',
@@ -58,86 +45,38 @@ export const analytics: Suite = {
     const { plain, events, sizeBytes, rows } = await importEvents(context, { ...target, volume: VOLUME });
     const copy = join(context.scratch, 'copy.duckdb');
     const command = [own.commandPath, 'analyze', VOLUME, '--url', target.httpOrigin, '--copy', copy];
-    const pids = [...own.storagePids, own.pid('compute')];
-    const compare = async (sql: string): Promise<Comparison> => {
-      await untilAtRest(pids);
+    const timings = new Timings();
+    /** Times the query in both engines, or for Tidemark the whole command. Returns that command's peak memory. */
+    const compare = async (step: string, sql: string, part: 'queryMs' | 'wholeMs'): Promise<number> => {
+      await untilAtRest([...own.storagePids, ...own.computePids]);
       const run = await analyze(command, sql);
-      return { ...run, plainMs: timeInPlain(plain, sql, run.result) };
+      timings.add(step, run[part]);
+      const expected = await timings.time(`SQLite, ${step}`, () => valueIn(plain, sql));
+      if (run.result !== expected)
+        throw new Error(`the copy gave ${run.result}, and plain SQLite gave ${expected}`);
+      return run.peakBytes;
     };
-
-    await untilAtRest(pids);
     context.say('Loading the copy…');
-    const cpuMs = (): number[] => [own.storagePids, [own.pid('compute')]].map((some) => cpuTimeMs(some) ?? 0);
-    const cpuBeforeMs = cpuMs();
-    const load = await analyze(
-      command,
-      'SELECT (SELECT count(*) FROM event) + (SELECT count(*) FROM customer)',
-    );
-    const [storageMs, computeMs] = cpuMs().map((ms, index) => ms - (cpuBeforeMs[index] ?? 0));
-    if (load.result !== String(rows)) throw new Error(`the copy has ${load.result} rows, not ${rows}`);
-    const copyBytes = statSync(copy).size;
-
-    const reports = QUERIES.map((query) => ({ ...query, runs: [] as Comparison[] }));
-    const updates: Comparison[] = [];
+    const peakBytes = await compare('first load', COUNT, 'wholeMs');
     const writer = await WsConnection.open({ ...target, volume: VOLUME });
     context.closeLater(() => writer.close());
     for (let round = 0; round < context.load.rounds; round += 1) {
       context.say(`Round ${round + 1} of ${context.load.rounds}…`);
-      for (const { sql, runs } of reports) runs.push(await compare(sql));
+      for (const [step, sql] of Object.entries(REPORTS)) await compare(step, sql, 'queryMs');
       const statements = changesOf(round, events);
       for (const sql of statements) await writer.execute(sql);
       plain.exec(`BEGIN; ${statements.join(';')}; COMMIT`);
-      updates.push(await compare(GROUP_BY));
+      await compare(AFTER_COMMITS, GROUP_BY, 'wholeMs');
     }
-
-    const middle = <T>(runs: readonly T[], pick: (run: T) => number): number => median(runs.map(pick));
-    const compared = [
-      ...reports.map(({ name, runs }) => ({
-        name,
-        oursMs: middle(runs, (run) => run.queryMs),
-        plainMs: middle(runs, (run) => run.plainMs),
-      })),
-      {
-        name: `whole command with GROUP BY, after ${COMMITS.toLocaleString('en')} commits`,
-        oursMs: middle(updates, (run) => run.wholeMs),
-        plainMs: middle(updates, (run) => run.plainMs),
-      },
-    ];
-    const rowsPerSecond = (1_000 * rows) / load.wholeMs;
-    const peakMib = ratio(load.peakBytes, MIB);
-    const seconds = (ms = Number.NaN): string => (ms / 1_000).toFixed(ms < 10_000 ? 3 : 1);
-    return {
-      tables: [
-        {
-          title: `First load of ${rows.toLocaleString('en')} rows (${(sizeBytes / 1e6).toFixed(0)} MB)`,
-          head: ['seconds', 'compute node’s CPU, s', 'storage’s CPU, s', 'peak memory, MiB', 'copy, MB'],
-          rows: [
-            [
-              ...[load.wholeMs, computeMs, storageMs].map(seconds),
-              peakMib?.toFixed(0) ?? '',
-              (copyBytes / 1e6).toFixed(0),
-            ],
-          ],
-        },
-        {
-          title: `Reports, median of ${context.load.rounds}`,
-          head: ['', 'SQLite, s', 'analyze, s'],
-          rows: compared.map(({ name, oursMs, plainMs }) => [name, seconds(plainMs), seconds(oursMs)]),
-          note: "Each report is the first statement of a new process. Every result equals plain SQLite's.",
-        },
-      ],
-      targets: [
-        ...compared.map(
-          ({ name, oursMs, plainMs }, index): Target =>
-            index < QUERIES.length
-              ? atLeast(`${name}, times faster than SQLite`, 20, '×', ratio(plainMs, oursMs))
-              : atMost(`${name}, relative to SQLite's query`, 0.5, '×', ratio(oursMs, plainMs)),
-        ),
-        atLeast('first load', 100_000, 'rows/s', rowsPerSecond),
-        atMost('peak memory of the first load', 1_024, 'MiB', peakMib),
-      ],
-      results: { load, computeMs, storageMs, copyBytes, reports, updates },
-    };
+    const speedUp = (step: string): number => timings.medianMs(`SQLite, ${step}`) / timings.medianMs(step);
+    return timings.outcome(`${rows.toLocaleString('en')} rows in ${(sizeBytes / 1e6).toFixed(0)} MB`, [
+      ...Object.keys(REPORTS).map((step) =>
+        atLeast(`${step}, times faster than SQLite`, 20, '×', speedUp(step)),
+      ),
+      atLeast(`${AFTER_COMMITS}, times faster than SQLite's query`, 2, '×', speedUp(AFTER_COMMITS)),
+      atLeast('first load', 100_000, 'rows/s', (1_000 * rows) / timings.medianMs('first load')),
+      atMost('peak memory of the first load', 1_024, 'MiB', peakBytes / MIB || null),
+    ]);
   },
 };
 
@@ -154,6 +93,14 @@ function changesOf(round: number, events: number): string[] {
   });
 }
 
+interface Run {
+  readonly result: string;
+  readonly queryMs: number;
+  readonly wholeMs: number;
+  /** It is 0 where it cannot be read. */
+  readonly peakBytes: number;
+}
+
 async function analyze(command: readonly string[], sql: string): Promise<Run> {
   const startedMs = performance.now();
   const running = promisify(execFile)(process.execPath, [
@@ -166,7 +113,7 @@ async function analyze(command: readonly string[], sql: string): Promise<Run> {
     '-e',
     sql,
   ]);
-  let peakBytes: number | null = null;
+  let peakBytes = 0;
   const polling = setInterval(() => {
     peakBytes = processPeakBytes(running.child.pid ?? 0) ?? peakBytes;
   }, MEMORY_POLL_MS);
@@ -174,11 +121,4 @@ async function analyze(command: readonly string[], sql: string): Promise<Run> {
   const [result = '', timing = ''] = stdout.split('\n');
   const queryMs = Number(/Run time: ([\d.]+) ms/.exec(timing)?.[1]);
   return { result, queryMs, wholeMs: performance.now() - startedMs, peakBytes };
-}
-
-function timeInPlain(plain: PlainDatabase, sql: string, found: string): number {
-  const startedMs = performance.now();
-  const expected = valueIn(plain, sql);
-  if (found !== expected) throw new Error(`the copy gave ${found}, and plain SQLite gave ${expected}`);
-  return performance.now() - startedMs;
 }

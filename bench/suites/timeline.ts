@@ -100,9 +100,7 @@ function mask(admin: AdminDriver, { target, timings }: Volume): Promise<void> {
   const name = `${target.volume}-masked`;
   const sql = `UPDATE ${TABLE} SET v = 'changed' WHERE id <= ${CHANGED_ROWS}`;
   return timings.time('masked copy', async () => {
-    // Other rows have the same random texts.
-    const accept = [`${TABLE}.v`];
-    await admin.events('/-/masked-clones', { source: target.volume, name, mask: sql, accept });
+    await admin.events('/-/masked-clones', { source: target.volume, name, mask: sql });
     await requireChanged({ ...target, volume: name }, true);
   });
 }

@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { createClient } from '@libsql/client';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { writeDatabaseFile } from '../../bench/workloads/database-file.ts';
+import { writeTable } from '../../bench/imported-table.ts';
 import type { SegmentStatus } from '../../src/messages/status.ts';
 import { MAIN, RealCluster, STORAGE_NODES, type StorageNodeName } from '../support/processes/real-cluster.ts';
 import { storageStatus } from '../support/processes/storage-status.ts';
@@ -29,7 +29,7 @@ let rows: number;
 beforeAll(async () => {
   real = await RealCluster.start({ pgPages: PG_PAGES });
   file = join(real.directory, 'file.sqlite');
-  ({ rows } = await writeDatabaseFile(file, 't', LEAVES));
+  ({ rows } = writeTable(file, 't', LEAVES * 4_096));
 });
 afterAll(async () => {
   await real.destroy();
