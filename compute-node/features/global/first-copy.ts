@@ -12,6 +12,7 @@ import { badRequest, isTidemarkError, TidemarkError } from '../../../src/base/er
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import { BULK_LOADED_LSN } from '../../../src/register/bulk-loaded.ts';
 import { DEFAULT_MODE } from '../../../src/register/mode.ts';
+import { NO_RESTRICTIONS } from '../../../src/register/tenant.ts';
 import type { BulkLoad } from '../../bulk-load/api.ts';
 import { READER_EXPIRY_MS } from '../../log/write/io/floor-keeper.ts';
 import { RetainedState } from '../../timelines/retained-state.ts';
@@ -80,8 +81,9 @@ export async function sendCopy(
       };
     }
     onProgress({ donePages: list.length, totalPages: list.length });
-    const { tokens: _, ...blocks } = await link.tenant.read(false);
-    yield { kind: 'end', ...((blocks.blockReads || blocks.blockWrites) && { blocks }) };
+    const { blockReads, blockWrites, blockReason } = directory.tenants.known(name) ?? NO_RESTRICTIONS;
+    const blocks = { blockReads, blockWrites, blockReason };
+    yield { kind: 'end', ...((blockReads || blockWrites) && { blocks }) };
   }
   // Hold the GC horizon here: the other region pulls the log from this state once its copy is complete.
   const hold = (): void => log.past.holdReadPoint(logReaderOf(copy), lsn, READER_EXPIRY_MS);
