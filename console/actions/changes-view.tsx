@@ -1,6 +1,7 @@
 /** Shows the differences between two points in time: schema changes, and the changed rows of each table. */
 import { useState } from 'preact/hooks';
 import { admin, type DiffEventJson } from '../api/admin.ts';
+import { Button } from '../design/controls.tsx';
 import { ErrorNotice } from '../design/error-notice.tsx';
 import { NO_PAST } from '../frame/gate.tsx';
 import type { Cell } from '../grid/cell.ts';
@@ -115,14 +116,9 @@ export function ChangesView({ from, to, picked, onPick }: ChangesViewProps) {
               <code>
                 tidemark diff {from} {to} --table {table.name}
               </code>{' '}
-              <button
-                type="button"
-                class="button text"
-                disabled={changes.isWaiting}
-                onClick={() => setLimit(limit + MORE_ROWS)}
-              >
+              <Button look="text" disabled={changes.isWaiting} onClick={() => setLimit(limit + MORE_ROWS)}>
                 Show more
-              </button>
+              </Button>
             </p>
           )}
         </section>

@@ -1,6 +1,7 @@
 /** Shows what the commits of one action changed, without other clients' commits between them. */
 import { useState } from 'preact/hooks';
 import { Command } from '../design/command.tsx';
+import { Button } from '../design/controls.tsx';
 import { Dialog } from '../design/dialog.tsx';
 import { type Action, closeAction } from '../state/actions.ts';
 import { ChangesView } from './changes-view.tsx';
@@ -22,11 +23,7 @@ export function CommitsDialog({ volume, ranges }: Extract<Action, { readonly kin
           </div>
         );
       })}
-      {count < ranges.length && (
-        <button type="button" class="button" onClick={() => setCount(count + PAGE)}>
-          Show later commits
-        </button>
-      )}
+      {count < ranges.length && <Button onClick={() => setCount(count + PAGE)}>Show later commits</Button>}
     </Dialog>
   );
 }

@@ -2,6 +2,7 @@
 import { useState } from 'preact/hooks';
 import { root, tokenHeaders } from '../api/request.ts';
 import { Copyable, quoted } from '../design/command.tsx';
+import { Button } from '../design/controls.tsx';
 import { Dialog } from '../design/dialog.tsx';
 import { closeAction } from '../state/actions.ts';
 import { place, source } from '../state/place.ts';
@@ -47,15 +48,9 @@ export function ConnectDialog() {
       <Copyable text={url} what="the URL" />
       <div class="row">
         {(Object.keys(SNIPPETS) as Client[]).map((name) => (
-          <button
-            key={name}
-            type="button"
-            class="button"
-            aria-pressed={name === client}
-            onClick={() => setClient(name)}
-          >
+          <Button key={name} aria-pressed={name === client} onClick={() => setClient(name)}>
             {name}
-          </button>
+          </Button>
         ))}
       </div>
       <div class="snippet">

@@ -25,21 +25,6 @@ export function TextField({ label, hint, value, onInput }: TextFieldProps) {
   );
 }
 
-interface CheckProps {
-  readonly label: string;
-  readonly value: boolean;
-  readonly onChange: (isChecked: boolean) => void;
-}
-
-export function Check({ label, value, onChange }: CheckProps) {
-  return (
-    <label class="row">
-      <input type="checkbox" checked={value} onChange={(event) => onChange(event.currentTarget.checked)} />
-      {label}
-    </label>
-  );
-}
-
 /** What the user says has become of columns, when the history leaves that open. */
 export function useDeclarations() {
   const [renamed, setRenamed] = useState('');

@@ -3,6 +3,7 @@ import type { ComponentChildren } from 'preact';
 import { useLayoutEffect, useState } from 'preact/hooks';
 import { admin, type MergeJson } from '../api/admin.ts';
 import { Command, quoted } from '../design/command.tsx';
+import { Button, Check, Select } from '../design/controls.tsx';
 import { Dialog } from '../design/dialog.tsx';
 import { ErrorNotice } from '../design/error-notice.tsx';
 import { mayMerge } from '../frame/volume-tree.ts';
@@ -11,7 +12,7 @@ import { useRights } from '../state/rights.ts';
 import { useVolumesContaining } from '../state/volume-search.ts';
 import { useWork } from '../state/work.ts';
 import { notifyCommit } from './committed.ts';
-import { Check, Declarations, flagsOf, listOf, TextField, useDeclarations } from './fields.tsx';
+import { Declarations, flagsOf, listOf, TextField, useDeclarations } from './fields.tsx';
 import { MergeOutcome, OF_MERGE, OF_UNDO, type Words } from './merge-outcome.tsx';
 import { VolumeFilter } from './volume-filter.tsx';
 
@@ -145,22 +146,16 @@ function AfterDryRun(props: AfterDryRunProps) {
       running={running}
       footer={
         <>
-          <button
-            type="button"
-            class="button"
-            disabled={running !== null || volume === ''}
-            onClick={() => request(true)}
-          >
+          <Button disabled={running !== null || volume === ''} onClick={() => request(true)}>
             Dry run
-          </button>
-          <button
-            type="button"
-            class="button main"
+          </Button>
+          <Button
+            look="main"
             disabled={running !== null || !hasChanges || tried.unsettled > 0}
             onClick={() => request(false)}
           >
             {words.verb}
-          </button>
+          </Button>
         </>
       }
     >
@@ -168,17 +163,7 @@ function AfterDryRun(props: AfterDryRunProps) {
         {props.children}
         <label class="labelled">
           {words.question}
-          <select
-            class="field"
-            value={policy}
-            onChange={(event) => setPolicy(event.currentTarget.value as MergeJson['policy'])}
-          >
-            {Object.entries(words.policies).map(([name, text]) => (
-              <option key={name} value={name}>
-                {text}
-              </option>
-            ))}
-          </select>
+          <Select value={policy} options={Object.entries(words.policies)} onChoose={setPolicy} />
         </label>
         <details class="options" open={wasRefused || tried?.nextStep !== undefined}>
           <summary>Options</summary>

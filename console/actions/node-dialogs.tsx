@@ -1,6 +1,7 @@
 /** The dialogs for actions on storage nodes. Each one shows the equivalent command. */
 import { useState } from 'preact/hooks';
 import { admin } from '../api/admin.ts';
+import { Select } from '../design/controls.tsx';
 import { ActionDialog } from '../design/dialog.tsx';
 import { ErrorNotice } from '../design/error-notice.tsx';
 import { useRequest } from '../state/use-request.ts';
@@ -121,11 +122,7 @@ export function ReplaceNode({ nodeId }: { readonly nodeId: string }) {
       ) : (
         <label class="labelled">
           Replacement
-          <select class="field" value={by} onChange={(event) => setBy(event.currentTarget.value)}>
-            {takers.map((taker) => (
-              <option key={taker.nodeId}>{taker.nodeId}</option>
-            ))}
-          </select>
+          <Select value={by} options={takers.map((taker) => [taker.nodeId, taker.nodeId])} onChoose={setBy} />
         </label>
       )}
     </ActionDialog>

@@ -3,11 +3,12 @@ import { useState } from 'preact/hooks';
 import { admin, type RestoreJson } from '../api/admin.ts';
 import { ApiError } from '../api/request.ts';
 import { quoted } from '../design/command.tsx';
+import { Check } from '../design/controls.tsx';
 import { ActionDialog } from '../design/dialog.tsx';
 import type { Action } from '../state/actions.ts';
 import { rowsText } from '../transfer/copy.ts';
 import { notifyCommit } from './committed.ts';
-import { Check, Declarations, useDeclarations } from './fields.tsx';
+import { Declarations, useDeclarations } from './fields.tsx';
 import { keyText } from './row-keys.ts';
 
 const MAX_NAMED = 10;

@@ -5,6 +5,7 @@ import { closeAction } from '../state/actions.ts';
 import { notifyEnd } from '../state/notices.ts';
 import { type Running, useWork, type Work } from '../state/work.ts';
 import { Command } from './command.tsx';
+import { Button } from './controls.tsx';
 import { Icon } from './icon.tsx';
 import { ErrorNotice } from './error-notice.tsx';
 import { Progress } from './progress.tsx';
@@ -52,14 +53,9 @@ export function Dialog({ title, onClose, isWide = false, running = null, footer,
     >
       <header>
         <h2 id={id}>{title}</h2>
-        <button
-          type="button"
-          class="button plain icon"
-          aria-label="Close"
-          onClick={() => dialog.current?.close()}
-        >
+        <Button look="plain icon" aria-label="Close" onClick={() => dialog.current?.close()}>
           <Icon name="close" />
-        </button>
+        </Button>
       </header>
       <div class="body">{children}</div>
       {running !== null && (
@@ -122,9 +118,9 @@ export function ActionDialog(props: ActionDialogProps) {
       running={running}
       footer={
         <>
-          <button type="button" class="button plain" disabled={isBusy} onClick={onClose}>
+          <Button look="plain" disabled={isBusy} onClick={onClose}>
             Cancel
-          </button>
+          </Button>
           <button
             type="submit"
             form={form}

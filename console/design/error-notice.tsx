@@ -1,5 +1,6 @@
 /** Shows an error with its next step and its code. */
 import { sentence } from '../state/notices.ts';
+import { Button } from './controls.tsx';
 
 export function ErrorNotice({ error, again }: { readonly error: unknown; readonly again?: () => void }) {
   const { message, nextStep, code } = error as Error & { nextStep?: string | null; code?: string };
@@ -10,9 +11,9 @@ export function ErrorNotice({ error, again }: { readonly error: unknown; readonl
       <span class="row soft">
         {code !== undefined && <code>{code}</code>}
         {again !== undefined && (
-          <button type="button" class="button text" onClick={again}>
+          <Button look="text" onClick={again}>
             Try again
-          </button>
+          </Button>
         )}
       </span>
     </div>

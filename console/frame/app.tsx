@@ -1,6 +1,7 @@
 /** The page: the header, the volume list, and the screen that the URL selects. */
 import type { ComponentType } from 'preact';
 import { useLayoutEffect, useState } from 'preact/hooks';
+import { Button } from '../design/controls.tsx';
 import { Icon } from '../design/icon.tsx';
 import { ErrorNotice } from '../design/error-notice.tsx';
 import { DataScreen } from '../screens/data/data-screen.tsx';
@@ -105,9 +106,9 @@ function Console() {
   const Screen = SCREENS[here.screen];
   return (
     <div class={`console ${isSideToggled ? 'side-toggled' : ''}`}>
-      <button type="button" class="button skip" onClick={() => document.querySelector('main')?.focus()}>
+      <Button look="skip" onClick={() => document.querySelector('main')?.focus()}>
         Skip to content
-      </button>
+      </Button>
       <Head onVolumes={() => setSideToggled((before) => !before)} onSearch={() => setFinding(true)} />
       <Side onChosen={() => setSideToggled((before) => before && !isNarrow())} />
       {isSideToggled && (

@@ -1,6 +1,7 @@
 /** The Ctrl+K dialog, which finds any volume, table or action by a part of its name. */
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { VolumeNode } from '../api/admin.ts';
+import { MenuItem } from '../design/controls.tsx';
 import { type Action, openAction } from '../state/actions.ts';
 import { notices } from '../state/notices.ts';
 import { go, place, SCREENS, source } from '../state/place.ts';
@@ -79,10 +80,10 @@ export function Finder({ onClose }: { readonly onClose: () => void }) {
             role="option"
             aria-selected={i === active}
           >
-            <button type="button" class="choice" tabIndex={-1} onClick={() => choose(finding)}>
+            <MenuItem tabIndex={-1} onClick={() => choose(finding)}>
               <span>{finding.name}</span>
               <span>{finding.kind}</span>
-            </button>
+            </MenuItem>
           </li>
         ))}
         {found.length + gaps.length === 0 && (

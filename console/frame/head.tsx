@@ -1,5 +1,6 @@
 /** The header of every screen: the volume, the point in time, the screen tabs and the health status. */
 import { useState } from 'preact/hooks';
+import { Button } from '../design/controls.tsx';
 import { Icon } from '../design/icon.tsx';
 import { openAction } from '../state/actions.ts';
 import { heartbeat } from '../state/cluster.ts';
@@ -60,31 +61,24 @@ export function Head({ onVolumes, onSearch }: HeadProps) {
       )}
       {mayRead ? <HealthMark /> : <span class="health" />}
       {mayRead && (
-        <button type="button" class="button connect" onClick={() => openAction({ kind: 'connect' })}>
+        <Button look="connect" onClick={() => openAction({ kind: 'connect' })}>
           Connect
-        </button>
+        </Button>
       )}
-      <button
-        type="button"
-        class="button search"
-        onClick={onSearch}
-        aria-label="Find"
-        aria-keyshortcuts="Control+K Meta+K"
-      >
+      <Button look="search" onClick={onSearch} aria-label="Find" aria-keyshortcuts="Control+K Meta+K">
         <Icon name="search" />
         <span>Find</span>
         <kbd>Ctrl K</kbd>
-      </button>
+      </Button>
       {user.kind === 'open' && user.hasToken && (
-        <button
-          type="button"
-          class="button plain icon"
+        <Button
+          look="plain icon"
           aria-label="Sign out"
           title={`Sign out ${user.name}`}
           onClick={() => setLeaving(true)}
         >
           <Icon name="leave" />
-        </button>
+        </Button>
       )}
       {isLeaving && <SignOut onClose={() => setLeaving(false)} />}
     </header>

@@ -1,4 +1,5 @@
 /** Shows running actions, and notices about recent events, at the edge of the page. */
+import { Button } from '../design/controls.tsx';
 import { Icon } from '../design/icon.tsx';
 import { Progress } from '../design/progress.tsx';
 import { dismiss, notices } from '../state/notices.ts';
@@ -15,17 +16,17 @@ export function Notices() {
         <div key={id} class={`notice ${kind}`}>
           <div class="row">
             <p class="fills">{text}</p>
-            <button type="button" class="button plain icon" aria-label="Dismiss" onClick={() => dismiss(id)}>
+            <Button look="plain icon" aria-label="Dismiss" onClick={() => dismiss(id)}>
               <Icon name="close" />
-            </button>
+            </Button>
           </div>
           {detail !== null && <p>{detail}</p>}
           {actions.length > 0 && (
             <div class="row">
               {actions.map(({ label, run }) => (
-                <button key={label} type="button" class="button" onClick={run}>
+                <Button key={label} onClick={run}>
                   {label}
-                </button>
+                </Button>
               ))}
             </div>
           )}

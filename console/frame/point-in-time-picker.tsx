@@ -1,6 +1,7 @@
 /** The `now ▾` menu in the header, which selects a point in time. */
 import { useState } from 'preact/hooks';
 import { admin } from '../api/admin.ts';
+import { MenuItem } from '../design/controls.tsx';
 import { Icon } from '../design/icon.tsx';
 import { Popover } from '../design/popover.tsx';
 import { ErrorNotice } from '../design/error-notice.tsx';
@@ -80,44 +81,40 @@ function PointsInTime({ volume, close }: { readonly volume: string; readonly clo
         </button>
       </form>
       {error !== null && <ErrorNotice error={error} />}
-      <button
-        type="button"
-        class="choice"
+      <MenuItem
         onClick={() => {
           go({ ...place.value, pointInTime: null });
           close();
         }}
       >
         <b>Now</b>
-      </button>
+      </MenuItem>
       {WHILES.map(([at, label]) => (
-        <button key={at} type="button" class="choice" onClick={() => goTo(at)}>
+        <MenuItem key={at} onClick={() => goTo(at)}>
           <span>{label}</span>
           <code>{at}</code>
-        </button>
+        </MenuItem>
       ))}
       <Known request={snapshots} what="The list of snapshots">
         {(listed) =>
           listed.map(({ name, committedAtMicros }) => (
-            <button key={name} type="button" class="choice" onClick={() => goTo(name)}>
+            <MenuItem key={name} onClick={() => goTo(name)}>
               <span>{name}</span>
               <span>
                 {committedAtMicros === null ? 'snapshot' : `snapshot, ${agoText(committedAtMicros)}`}
               </span>
-            </button>
+            </MenuItem>
           ))
         }
       </Known>
-      <button
-        type="button"
-        class="choice"
+      <MenuItem
         onClick={() => {
           go({ screen: 'history' });
           close();
         }}
       >
         <span>Choose on the time axis</span>
-      </button>
+      </MenuItem>
     </div>
   );
 }

@@ -1,5 +1,6 @@
 /** The sidebar with the volume list. Typing filters it, and the arrow keys and Enter choose a volume. */
 import { useState, useEffect } from 'preact/hooks';
+import { Button } from '../design/controls.tsx';
 import { Icon } from '../design/icon.tsx';
 import { openAction } from '../state/actions.ts';
 import { volumes } from '../state/cluster.ts';
@@ -53,15 +54,14 @@ export function Side({ onChosen }: { readonly onChosen: () => void }) {
         <h2>Volumes</h2>
         {all.length >= FILTERED_FROM && <span class="soft number">{known?.total.toLocaleString('en')}</span>}
         {rights.canSomewhere('admin') && (
-          <button
-            type="button"
-            class="button plain icon"
+          <Button
+            look="plain icon"
             title="New volume"
             aria-label="New volume"
             onClick={() => openAction({ kind: 'create' })}
           >
             <Icon name="plus" />
-          </button>
+          </Button>
         )}
       </div>
       {all.length >= FILTERED_FROM && (

@@ -3,7 +3,7 @@
  * Password managers can fill it in.
  */
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
-import { Check } from '../actions/fields.tsx';
+import { Check } from '../design/controls.tsx';
 import { ActionDialog } from '../design/dialog.tsx';
 import { ErrorNotice } from '../design/error-notice.tsx';
 import { go } from '../state/place.ts';

@@ -5,6 +5,7 @@ import { ImportQuestion } from '../../cli/shell/import/question.ts';
 import { isSameName } from '../../compute-node/engine/sql/names.ts';
 import { notifyCommit } from '../actions/committed.ts';
 import type { ApiError } from '../api/request.ts';
+import { Button } from '../design/controls.tsx';
 import { Dialog } from '../design/dialog.tsx';
 import { ErrorNotice } from '../design/error-notice.tsx';
 import { Icon } from '../design/icon.tsx';
@@ -112,9 +113,9 @@ export function ImportDialog({ volume }: { readonly volume: string }) {
         title="Import a file"
         onClose={closeAction}
         footer={
-          <button type="button" class="button main" onClick={closeAction}>
+          <Button look="main" onClick={closeAction}>
             Done
-          </button>
+          </Button>
         }
       >
         <p>
@@ -139,12 +140,12 @@ export function ImportDialog({ volume }: { readonly volume: string }) {
       onClose={closeAction}
       footer={
         <>
-          <button type="button" class="button plain" onClick={closeAction}>
+          <Button look="plain" onClick={closeAction}>
             {running === null ? 'Cancel' : 'Hide'}
-          </button>
-          <button type="button" class="button main" disabled={!isReady} onClick={() => start(options)}>
+          </Button>
+          <Button look="main" disabled={!isReady} onClick={() => start(options)}>
             Import
-          </button>
+          </Button>
         </>
       }
     >
@@ -192,15 +193,10 @@ export function ImportDialog({ volume }: { readonly volume: string }) {
             <b>{(error as Error).message}.</b> Choose how to read the file:
           </p>
           {choices.map(({ label, options: response }) => (
-            <button
-              key={label}
-              type="button"
-              class="button answer"
-              onClick={() => start({ ...options, ...response })}
-            >
+            <Button key={label} look="answer" onClick={() => start({ ...options, ...response })}>
               <Icon name="right" />
               {label}
-            </button>
+            </Button>
           ))}
         </div>
       ) : (

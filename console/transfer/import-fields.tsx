@@ -1,6 +1,7 @@
 /** The options of an import. Their labels name the flags of the command line, because error messages refer to those. */
 import type { ImportOptions } from '../../cli/shell/import/options.ts';
 import { COMMON_ENCODINGS } from '../../client/text/text-reader.ts';
+import { Check, Select } from '../design/controls.tsx';
 import type { DatabaseOptions } from './import-database.ts';
 
 const SEPARATORS = {
@@ -23,17 +24,11 @@ export function OptionFields({ options, onChange }: OptionFieldsProps) {
       <div class="import">
         <label class="labelled">
           Separator (--separator)
-          <select
-            class="field"
+          <Select
             value={options.separator ?? ''}
-            onChange={(event) => onChange({ ...options, separator: event.currentTarget.value || null })}
-          >
-            {Object.entries(SEPARATORS).map(([value, name]) => (
-              <option key={value} value={value}>
-                {name}
-              </option>
-            ))}
-          </select>
+            options={Object.entries(SEPARATORS)}
+            onChoose={(separator) => onChange({ ...options, separator: separator || null })}
+          />
         </label>
         <label class="labelled">
           Encoding (--encoding)
@@ -52,22 +47,16 @@ export function OptionFields({ options, onChange }: OptionFieldsProps) {
             <option key={name} value={name} />
           ))}
         </datalist>
-        <label class="row">
-          <input
-            type="checkbox"
-            checked={options.header === false}
-            onChange={(event) => onChange({ ...options, header: event.currentTarget.checked ? false : null })}
-          />
-          The first row is data (--no-header)
-        </label>
-        <label class="row">
-          <input
-            type="checkbox"
-            checked={options.skipUnknown}
-            onChange={(event) => onChange({ ...options, skipUnknown: event.currentTarget.checked })}
-          />
-          Skip columns that the table does not have (--skip-unknown)
-        </label>
+        <Check
+          label="The first row is data (--no-header)"
+          value={options.header === false}
+          onChange={(isData) => onChange({ ...options, header: isData ? false : null })}
+        />
+        <Check
+          label="Skip columns that the table does not have (--skip-unknown)"
+          value={options.skipUnknown}
+          onChange={(skipUnknown) => onChange({ ...options, skipUnknown })}
+        />
       </div>
     </details>
   );
@@ -97,17 +86,11 @@ export function DatabaseFields({ options, onChange }: DatabaseFieldsProps) {
         {DATABASE_FIELDS.map(({ name, label, values }) => (
           <label key={name} class="labelled">
             {label} (--{name})
-            <select
-              class="field"
+            <Select
               value={options[name] ?? ''}
-              onChange={(event) => onChange({ ...options, [name]: event.currentTarget.value })}
-            >
-              {Object.entries({ '': 'Stop if it matters', ...values }).map(([value, text]) => (
-                <option key={value} value={value}>
-                  {text}
-                </option>
-              ))}
-            </select>
+              options={Object.entries({ '': 'Stop if it matters', ...values })}
+              onChoose={(value) => onChange({ ...options, [name]: value })}
+            />
           </label>
         ))}
       </div>

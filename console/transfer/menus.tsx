@@ -1,6 +1,7 @@
 /** The Copy and Export menus above a grid. */
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { ExportFormat } from '../../cli/shell/import/export-format.ts';
+import { Button, MenuItem } from '../design/controls.tsx';
 import { Icon } from '../design/icon.tsx';
 import { Popover } from '../design/popover.tsx';
 import type { Selection } from '../grid/grid.tsx';
@@ -34,10 +35,8 @@ export function CopyMenu({ source, selection }: CopyMenuProps) {
           ['json', `Copy ${rows} as JSON`, ''],
         ];
         return choices.map(([kind, name, hint]) => (
-          <button
+          <MenuItem
             key={kind}
-            type="button"
-            class="choice"
             onClick={() => {
               close();
               void copySelection(source, chosen, kind);
@@ -45,7 +44,7 @@ export function CopyMenu({ source, selection }: CopyMenuProps) {
           >
             <span>{name}</span>
             <span>{hint}</span>
-          </button>
+          </MenuItem>
         ));
       }}
     </Popover>
@@ -77,11 +76,7 @@ export function ExportMenu({ source, note }: { readonly source: ExportSource; re
     setRowCount(null);
   };
   if (rowCount !== null) {
-    return (
-      <button type="button" class="button" onClick={() => running.current?.abort()}>
-        Cancel export ({rowsText(rowCount)})
-      </button>
-    );
+    return <Button onClick={() => running.current?.abort()}>Cancel export ({rowsText(rowCount)})</Button>;
   }
   return (
     <Popover
@@ -97,10 +92,8 @@ export function ExportMenu({ source, note }: { readonly source: ExportSource; re
         <>
           <p class="menu-note">{note}</p>
           {FORMATS.map(([format, name, hint]) => (
-            <button
+            <MenuItem
               key={format}
-              type="button"
-              class="choice"
               onClick={() => {
                 close();
                 void start(format);
@@ -108,7 +101,7 @@ export function ExportMenu({ source, note }: { readonly source: ExportSource; re
             >
               <span>{name}</span>
               <span>{hint}</span>
-            </button>
+            </MenuItem>
           ))}
         </>
       )}

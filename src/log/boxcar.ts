@@ -1,12 +1,5 @@
-/** Provides helpers that inspect and group the records of boxcars. They never modify a record. */
-import { assert } from '../base/assert.ts';
+/** Groups records into boxcars, without modifying them. */
 import type { Boxcar, RedoRecord } from './record.ts';
-
-export function lastRecord(boxcar: Boxcar): RedoRecord {
-  const record = boxcar.records[boxcar.records.length - 1];
-  assert(record !== undefined, 'a boxcar must have at least one record');
-  return record;
-}
 
 /**
  * Groups ascending records of one PG and birth epoch into boxcars, starting a new one at every gap in the

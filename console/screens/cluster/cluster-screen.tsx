@@ -2,6 +2,7 @@
 import { stopDraining } from '../../actions/node-work.ts';
 import { admin, type ClusterReport, type NodeSummary, type LiveStatusNode } from '../../api/admin.ts';
 import { Line } from '../../charts/line.tsx';
+import { Button, MenuItem } from '../../design/controls.tsx';
 import { Popover } from '../../design/popover.tsx';
 import { ErrorNotice } from '../../design/error-notice.tsx';
 import { Known } from '../../frame/known.tsx';
@@ -51,12 +52,8 @@ export function ClusterScreen({ here }: { readonly here: Place }) {
         <Sentence volume={here.volume} />
         {isAdmin && (
           <div class="row wraps">
-            <button type="button" class="button" onClick={() => openAction({ kind: 'scrub' })}>
-              Check all data
-            </button>
-            <button type="button" class="button" onClick={() => openAction({ kind: 'add-node' })}>
-              Add a node
-            </button>
+            <Button onClick={() => openAction({ kind: 'scrub' })}>Check all data</Button>
+            <Button onClick={() => openAction({ kind: 'add-node' })}>Add a node</Button>
           </div>
         )}
       </header>
@@ -289,28 +286,26 @@ function NodeChoices({ nodeId, isDraining, isVacated, onChoice }: NodeChoicesPro
   return (
     <>
       {isDraining ? (
-        <button
-          type="button"
-          class="choice"
+        <MenuItem
           onClick={() => {
             stopDraining(nodeId);
             onChoice(null);
           }}
         >
           <span>Cancel drain</span>
-        </button>
+        </MenuItem>
       ) : (
-        <button type="button" class="choice" onClick={() => onChoice({ kind: 'drain', nodeId })}>
+        <MenuItem onClick={() => onChoice({ kind: 'drain', nodeId })}>
           <span>Drain</span>
-        </button>
+        </MenuItem>
       )}
-      <button type="button" class="choice" onClick={() => onChoice({ kind: 'replace', nodeId })}>
+      <MenuItem onClick={() => onChoice({ kind: 'replace', nodeId })}>
         <span>Replace</span>
-      </button>
+      </MenuItem>
       {isVacated && (
-        <button type="button" class="choice" onClick={() => onChoice({ kind: 'remove-node', nodeId })}>
+        <MenuItem onClick={() => onChoice({ kind: 'remove-node', nodeId })}>
           <span>Remove</span>
-        </button>
+        </MenuItem>
       )}
     </>
   );
@@ -347,14 +342,9 @@ function Statements({ mayEnd }: { readonly mayEnd: boolean }) {
             <code class="fills">{sql}</code>
             {waitsFor !== null && <span class="soft">waiting for {waitsFor}</span>}
             {mayEnd && (
-              <button
-                type="button"
-                class="button"
-                title={`tidemark kill ${id}`}
-                onClick={() => cancel(id).then(running.again)}
-              >
+              <Button title={`tidemark kill ${id}`} onClick={() => cancel(id).then(running.again)}>
                 Cancel
-              </button>
+              </Button>
             )}
           </li>
         ))}

@@ -2,6 +2,7 @@
  * Lists the compute nodes: the current volume's primary, its read replicas and their lag, and other volumes.
  */
 import { admin, type TopologyNode } from '../../api/admin.ts';
+import { Button } from '../../design/controls.tsx';
 import { Known } from '../../frame/known.tsx';
 import { openAction } from '../../state/actions.ts';
 import { useRequest, useRepeated } from '../../state/use-request.ts';
@@ -52,13 +53,9 @@ function Topology({ listed, volume }: { readonly listed: readonly TopologyNode[]
                 )}
               </span>
               {mayMove && node.reachable && held !== undefined && !node.volumes.includes(held) && (
-                <button
-                  type="button"
-                  class="button"
-                  onClick={() => openAction({ kind: 'failover', volume, to: node.computeId })}
-                >
+                <Button onClick={() => openAction({ kind: 'failover', volume, to: node.computeId })}>
                   Make primary
-                </button>
+                </Button>
               )}
             </li>
           ))}

@@ -1,5 +1,6 @@
 /** Shows the long-running operations of the whole cluster, including those started elsewhere. */
 import { admin, type OperationStatus } from '../../api/admin.ts';
+import { Button } from '../../design/controls.tsx';
 import { Known } from '../../frame/known.tsx';
 import { Store, useStore } from '../../state/store.ts';
 import { useRepeated, useRequest } from '../../state/use-request.ts';
@@ -41,9 +42,7 @@ export function Operations() {
               <div key={id} class="work failed" role="status">
                 <b>{title} failed</b>
                 <span class="fills">{error}</span>
-                <button type="button" class="button" onClick={() => dismissed.set([...hidden, id])}>
-                  Dismiss
-                </button>
+                <Button onClick={() => dismissed.set([...hidden, id])}>Dismiss</Button>
               </div>
             );
           }

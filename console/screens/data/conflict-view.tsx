@@ -1,4 +1,5 @@
 /** Names the row of a conflict, and shows its new values. */
+import { Button } from '../../design/controls.tsx';
 import { ErrorNotice } from '../../design/error-notice.tsx';
 import { WholeValue } from '../../grid/whole-value.tsx';
 import { useRequest } from '../../state/use-request.ts';
@@ -42,9 +43,9 @@ export function ConflictView({ volume, shape, edit, conflict, onKeep }: Conflict
       ))}
       {whole.error !== null && <ErrorNotice error={whole.error} again={whole.again} />}
       {(now !== null || edit.row === null) && (
-        <button type="button" class="button" onClick={onKeep}>
+        <Button onClick={onKeep}>
           {{ insert: 'Add it anyway', update: 'Keep my edit', delete: 'Delete it anyway' }[edit.kind]}
-        </button>
+        </Button>
       )}
     </div>
   );

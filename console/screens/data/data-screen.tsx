@@ -1,5 +1,6 @@
 /** The Data screen: the list of tables, and the rows of the selected one. */
 import { useState } from 'preact/hooks';
+import { Button } from '../../design/controls.tsx';
 import { ErrorNotice } from '../../design/error-notice.tsx';
 import { openAction } from '../../state/actions.ts';
 import { useRequest } from '../../state/use-request.ts';
@@ -68,11 +69,7 @@ function OneTable({
 function StrandedEdits({ volume, table }: { readonly volume: string; readonly table: string }) {
   const [edits, change] = usePendingEdits(volume, table);
   if (edits.size === 0) return null;
-  return (
-    <button type="button" class="button" onClick={() => change(() => new Map())}>
-      Discard its pending edits
-    </button>
-  );
+  return <Button onClick={() => change(() => new Map())}>Discard its pending edits</Button>;
 }
 
 /** Lists with at least this many tables get a filter field. */
@@ -151,13 +148,7 @@ function NoTables({ here }: { readonly here: Place }) {
           >
             Create a table
           </a>
-          <button
-            type="button"
-            class="button"
-            onClick={() => openAction({ kind: 'import', volume: here.volume })}
-          >
-            Import a file
-          </button>
+          <Button onClick={() => openAction({ kind: 'import', volume: here.volume })}>Import a file</Button>
         </>
       )}
     </div>

@@ -1,5 +1,6 @@
 /** The row filters, which appear as chips beside the table's name. */
 import { useState } from 'preact/hooks';
+import { Select } from '../../design/controls.tsx';
 import { Icon } from '../../design/icon.tsx';
 import { Popover } from '../../design/popover.tsx';
 import type { Table } from '../../state/schema.ts';
@@ -66,30 +67,18 @@ export function FilterForm({ table, onAdd }: FilterFormProps) {
             close();
           }}
         >
-          <select
-            class="field"
-            aria-label="Column"
+          <Select
+            label="Column"
             value={column}
-            onChange={(event) => setColumn(event.currentTarget.value)}
-          >
-            {table.columns.map(({ name }) => (
-              <option key={name} value={name}>
-                {name}
-              </option>
-            ))}
-          </select>
-          <select
-            class="field"
-            aria-label="Comparison"
+            options={table.columns.map(({ name }) => [name, name])}
+            onChoose={setColumn}
+          />
+          <Select
+            label="Comparison"
             value={operator}
-            onChange={(event) => setOperator(event.currentTarget.value as Filter['operator'])}
-          >
-            {Object.entries(OPERATORS).map(([name, sign]) => (
-              <option key={name} value={name}>
-                {sign}
-              </option>
-            ))}
-          </select>
+            options={Object.entries(OPERATORS)}
+            onChoose={setOperator}
+          />
           {needsValue(operator) && (
             <input
               class="field"

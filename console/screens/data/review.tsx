@@ -1,6 +1,7 @@
 /** The bar below the grid, and the dialog that shows the pending edits as SQL and writes them. */
 import { notifyCommit } from '../../actions/committed.ts';
 import { Command, quoted } from '../../design/command.tsx';
+import { Button } from '../../design/controls.tsx';
 import { Dialog } from '../../design/dialog.tsx';
 import { ErrorNotice } from '../../design/error-notice.tsx';
 import { Icon } from '../../design/icon.tsx';
@@ -47,12 +48,12 @@ export function Review(props: ReviewProps) {
           ) : (
             <Progress of={running} />
           )}
-          <button type="button" class="button plain" disabled={running !== null} onClick={discard}>
+          <Button look="plain" disabled={running !== null} onClick={discard}>
             Discard
-          </button>
-          <button type="button" class="button main" disabled={!mayWrite} onClick={() => setOpen(true)}>
+          </Button>
+          <Button look="main" disabled={!mayWrite} onClick={() => setOpen(true)}>
             Review
-          </button>
+          </Button>
         </div>
       )}
       {isOpen && <ReviewDialog {...props} />}
@@ -104,18 +105,12 @@ function ReviewDialog({ volume, shape, edits, change, writing, setOpen }: Review
       onClose={() => setOpen(false)}
       footer={
         <>
-          <button type="button" class="button plain" onClick={() => setOpen(false)}>
+          <Button look="plain" onClick={() => setOpen(false)}>
             {running === null ? 'Back' : 'Hide'}
-          </button>
-          <button
-            type="button"
-            class="button main"
-            disabled={running !== null || ready.length === 0}
-            autofocus
-            onClick={run}
-          >
+          </Button>
+          <Button look="main" disabled={running !== null || ready.length === 0} autofocus onClick={run}>
             {verb}
-          </button>
+          </Button>
         </>
       }
     >
@@ -132,14 +127,13 @@ function ReviewDialog({ volume, shape, edits, change, writing, setOpen }: Review
           {[...conflicts, ...ready].map((edit) => (
             <li key={edit.name}>
               <pre>{editSql(shape, edit)}</pre>
-              <button
-                type="button"
-                class="button plain icon"
+              <Button
+                look="plain icon"
                 aria-label="Remove this edit"
                 onClick={() => replace(edit.name, null)}
               >
                 <Icon name="close" />
-              </button>
+              </Button>
               {edit.conflict !== undefined && (
                 <ConflictView
                   volume={volume}

@@ -2,6 +2,7 @@
 import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { markInternal } from '../../../src/base/internal-sql.ts';
 import type { Value } from '../../api/value.ts';
+import { Button } from '../../design/controls.tsx';
 import { Icon } from '../../design/icon.tsx';
 import { ErrorNotice } from '../../design/error-notice.tsx';
 import { type CellLink, Grid, type Selection, type Spot } from '../../grid/grid.tsx';
@@ -230,22 +231,21 @@ export function TableRows({ from, shape, here }: TableRowsProps) {
         <span class="fills" />
         <FilterForm table={table} onAdd={(filter) => show({ filters: [...view.filters, filter] })} />
         {mayEdit && (
-          <button type="button" class="button" onClick={addRow} aria-label="Row" title="Add a row">
+          <Button onClick={addRow} aria-label="Row" title="Add a row">
             <Icon name="plus" />
             <span class="word">Row</span>
-          </button>
+          </Button>
         )}
         {mayEdit && (
-          <button
-            type="button"
-            class="button icon"
+          <Button
+            look="icon"
             title="Delete the selected rows"
             aria-label="Delete the selected rows"
             disabled={lines.length === 0}
             onClick={remove}
           >
             <Icon name="minus" />
-          </button>
+          </Button>
         )}
         <CopyMenu source={copied} selection={current} />
         <ExportMenu
@@ -253,20 +253,16 @@ export function TableRows({ from, shape, here }: TableRowsProps) {
           note={view.filters.length === 0 ? 'All rows of the table' : 'All rows that match the filters'}
         />
         {isNow && rights.can('write', here.volume) && (
-          <button
-            type="button"
-            class="button"
+          <Button
             title="Import a file"
             aria-label="Import"
             onClick={() => openAction({ kind: 'import', volume: here.volume })}
           >
             <Icon name="upload" />
             <span class="word">Import</span>
-          </button>
+          </Button>
         )}
-        <button type="button" class="button" onClick={() => setShowsSchema(true)}>
-          Schema
-        </button>
+        <Button onClick={() => setShowsSchema(true)}>Schema</Button>
         <a
           class="button"
           href={formatPlace(
@@ -275,9 +271,9 @@ export function TableRows({ from, shape, here }: TableRowsProps) {
         >
           SQL
         </a>
-        <button type="button" class="button icon" title="Reload" aria-label="Reload" onClick={reloadData}>
+        <Button look="icon" title="Reload" aria-label="Reload" onClick={reloadData}>
           <Icon name="again" />
-        </button>
+        </Button>
       </div>
       <Grid
         label={`Rows of ${table.name}`}
@@ -369,9 +365,9 @@ function CountText({ count }: { readonly count: Count | null }) {
   return (
     <span class="soft number">
       more than {COUNTED_ROWS.toLocaleString('en')} rows{' '}
-      <button type="button" class="button text" disabled={count.isCountingAll} onClick={count.countAll}>
+      <Button look="text" disabled={count.isCountingAll} onClick={count.countAll}>
         {count.isCountingAll ? 'Counting…' : 'Count all'}
-      </button>
+      </Button>
     </span>
   );
 }
@@ -394,9 +390,9 @@ function Foot({
     return (
       <p class="grid-foot waiting">
         Reading…{' '}
-        <button type="button" class="button text" onClick={rows.stop}>
+        <Button look="text" onClick={rows.stop}>
           Stop
-        </button>
+        </Button>
       </p>
     );
   }

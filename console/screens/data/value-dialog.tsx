@@ -2,6 +2,7 @@
 import { useLayoutEffect, useRef } from 'preact/hooks';
 import { NUMERIC_TYPE } from '../../../cli/shell/import/numbers.ts';
 import type { Value } from '../../api/value.ts';
+import { Button } from '../../design/controls.tsx';
 import { Dialog } from '../../design/dialog.tsx';
 import { ErrorNotice } from '../../design/error-notice.tsx';
 import { plainText } from '../../transfer/formats.ts';
@@ -58,30 +59,23 @@ export function ValueDialog(props: ValueDialogProps) {
         mayEdit && (
           <>
             {isJson && (
-              <button
-                type="button"
-                class="button"
+              <Button
                 disabled={problem !== null}
                 onClick={() => onType(withLineEnds(shown, indentJson(shown)))}
               >
                 Format
-              </button>
+              </Button>
             )}
             {isAsking ? (
               values.map((meant) => (
-                <button key={valueSql(meant)} type="button" class="button" onClick={() => apply(meant)}>
+                <Button key={valueSql(meant)} onClick={() => apply(meant)}>
                   {meant.type === 'text' ? 'Store as text' : `Store the number ${valueSql(meant)}`}
-                </button>
+                </Button>
               ))
             ) : (
-              <button
-                type="button"
-                class="button main"
-                disabled={!isChanged}
-                onClick={() => apply(values[0]!)}
-              >
+              <Button look="main" disabled={!isChanged} onClick={() => apply(values[0]!)}>
                 {problem === null ? 'Apply' : 'Apply as text'}
-              </button>
+              </Button>
             )}
           </>
         )

@@ -3,6 +3,7 @@ import { useRef, useState } from 'preact/hooks';
 import { ChangesView, nameOfChange } from '../../actions/changes-view.tsx';
 import { type PickedRow, selectsOf } from '../../actions/row-keys.ts';
 import { Command, quoted } from '../../design/command.tsx';
+import { Button, Select } from '../../design/controls.tsx';
 import { ErrorNotice } from '../../design/error-notice.tsx';
 import { openAction } from '../../state/actions.ts';
 import { go } from '../../state/place.ts';
@@ -82,32 +83,18 @@ function Filters({ volume, source, commits, filter, onChange }: FiltersProps) {
   );
   return (
     <div class="row wraps commit-filters">
-      <select
-        class="field"
-        aria-label="Table"
+      <Select
+        label="Table"
         value={filter.table ?? ''}
-        onChange={(event) => onChange({ ...filter, table: event.currentTarget.value || undefined })}
-      >
-        <option value="">All tables</option>
-        {tables.map((name) => (
-          <option key={name} value={name}>
-            {name}
-          </option>
-        ))}
-      </select>
-      <select
-        class="field"
-        aria-label="Kind of change"
+        options={[['', 'All tables'], ...tables.map((name) => [name, name] as const)]}
+        onChoose={(table) => onChange({ ...filter, table: table || undefined })}
+      />
+      <Select
+        label="Kind of change"
         value={filter.kind ?? ''}
-        onChange={(event) => onChange({ ...filter, kind: event.currentTarget.value || undefined })}
-      >
-        <option value="">All changes</option>
-        {Object.entries(KINDS).map(([kind, label]) => (
-          <option key={kind} value={kind}>
-            {label}
-          </option>
-        ))}
-      </select>
+        options={Object.entries({ '': 'All changes', ...KINDS })}
+        onChoose={(kind) => onChange({ ...filter, kind: kind || undefined })}
+      />
       {options.length > 0 && <Command text={`tidemark log ${volume}${options.join('')}`} />}
     </div>
   );
@@ -122,18 +109,12 @@ function SearchState({ log, isFiltered }: { readonly log: CommitLog; readonly is
     return (
       <div class="row">
         <span class="soft">{searched === 0 ? 'Reading commits' : progress}…</span>
-        <button type="button" class="button" onClick={log.stop}>
-          Stop
-        </button>
+        <Button onClick={log.stop}>Stop</Button>
       </div>
     );
   }
   if (!log.isComplete) {
-    return (
-      <button type="button" class="button" onClick={log.readOlder}>
-        Show older commits
-      </button>
-    );
+    return <Button onClick={log.readOlder}>Show older commits</Button>;
   }
   if (isFiltered)
     return <p class="soft">{`${commits.length === 0 ? 'No commit matches. ' : ''}${progress}.`}</p>;
@@ -184,9 +165,8 @@ function CommitRows({ volume, commit, mayWrite, mayBranch }: CommitRowsProps) {
       />
       <div class="row wraps">
         {mayWrite && picked.size > 0 && (
-          <button
-            type="button"
-            class="button main"
+          <Button
+            look="main"
             onClick={() =>
               openAction({
                 kind: 'restore-rows',
@@ -197,14 +177,14 @@ function CommitRows({ volume, commit, mayWrite, mayBranch }: CommitRowsProps) {
             }
           >
             Restore {picked.size === 1 ? '1 row' : `${picked.size} rows`}
-          </button>
+          </Button>
         )}
         {buttons.map(
           ([label, isOffered, run]) =>
             isOffered && (
-              <button key={label} type="button" class="button" onClick={run}>
+              <Button key={label} onClick={run}>
                 {label}
-              </button>
+              </Button>
             ),
         )}
       </div>

@@ -1,6 +1,7 @@
 /** The History screen, which selects a point in time and offers actions on it. */
 import { useState } from 'preact/hooks';
 import { VolumeFilter } from '../../actions/volume-filter.tsx';
+import { Button } from '../../design/controls.tsx';
 import { Icon } from '../../design/icon.tsx';
 import { lineageIn, mayMerge } from '../../frame/volume-tree.ts';
 import { Known } from '../../frame/known.tsx';
@@ -81,25 +82,19 @@ function VolumePast({ here, past, again }: VolumePastProps) {
           <small class="soft">{chosen !== null && agoText(chosen.micros)}</small>
         </h1>
         {picked !== null && (
-          <button type="button" class="button text" onClick={() => setChosen(null)}>
+          <Button look="text" onClick={() => setChosen(null)}>
             {pointInTime === null ? 'Back to now' : `Back to ${timeText(stamp)}`}
-          </button>
+          </Button>
         )}
         <div class="row" role="group" aria-label="Time range">
           {SPANS.map(([label, ms]) => (
-            <button
-              key={label}
-              type="button"
-              class="button plain"
-              aria-pressed={ms === spanMs}
-              onClick={() => setSpanMs(ms)}
-            >
+            <Button key={label} look="plain" aria-pressed={ms === spanMs} onClick={() => setSpanMs(ms)}>
               {label}
-            </button>
+            </Button>
           ))}
-          <button type="button" class="button plain icon" title="Reload" aria-label="Reload" onClick={again}>
+          <Button look="plain icon" title="Reload" aria-label="Reload" onClick={again}>
             <Icon name="again" />
-          </button>
+          </Button>
         </div>
       </div>
       <Axis
@@ -112,20 +107,17 @@ function VolumePast({ here, past, again }: VolumePastProps) {
       />
       <div class="row wraps">
         {chosen !== null && !isInBackup && (
-          <button
-            type="button"
-            class="button main"
+          <Button
+            look="main"
             onClick={() => {
               look(volume, chosen.at).then(() => go({ screen: 'data' }), notifyFailure);
             }}
           >
             View
-          </button>
+          </Button>
         )}
         {chosen !== null && !isInBackup && (
-          <button
-            type="button"
-            class="button"
+          <Button
             onClick={() =>
               openAction({
                 kind: 'changes',
@@ -136,51 +128,29 @@ function VolumePast({ here, past, again }: VolumePastProps) {
             }
           >
             What changed since
-          </button>
+          </Button>
         )}
         {rights.canSomewhere('branch') && !isInBackup && (
-          <button
-            type="button"
-            class="button"
-            onClick={() => openAction({ kind: 'clone', volume, at: chosen?.at ?? null })}
-          >
-            Clone
-          </button>
+          <Button onClick={() => openAction({ kind: 'clone', volume, at: chosen?.at ?? null })}>Clone</Button>
         )}
         {mayBranch && !isInBackup && (
-          <button
-            type="button"
-            class="button"
-            onClick={() => openAction({ kind: 'snapshot', volume, at: chosen?.at ?? null })}
-          >
+          <Button onClick={() => openAction({ kind: 'snapshot', volume, at: chosen?.at ?? null })}>
             Snapshot
-          </button>
+          </Button>
         )}
         {mayBranch && chosen !== null && !isInBackup && (
-          <button
-            type="button"
-            class="button"
-            onClick={() => openAction({ kind: 'backtrack', volume, to: chosen.at })}
-          >
-            Backtrack
-          </button>
+          <Button onClick={() => openAction({ kind: 'backtrack', volume, to: chosen.at })}>Backtrack</Button>
         )}
         {rights.can('admin', CLUSTER) && isInBackup && (
-          <button
-            type="button"
-            class="button main"
-            onClick={() => openAction({ kind: 'restore', volume, at: chosen.at })}
-          >
+          <Button look="main" onClick={() => openAction({ kind: 'restore', volume, at: chosen.at })}>
             Restore as a new volume
-          </button>
+          </Button>
         )}
         <span class="fills" />
         {!isInBackup && others.length > 0 && <CompareWith volume={volume} source={source} />}
         {!isInBackup &&
           others.some(({ name }) => rights.can('branch', name) && mayMerge(known, volume, name)) && (
-            <button type="button" class="button" onClick={() => openAction({ kind: 'merge', from: source })}>
-              Merge
-            </button>
+            <Button onClick={() => openAction({ kind: 'merge', from: source })}>Merge</Button>
           )}
         {rights.can('admin', volume) && <VolumeMenu volume={volume} />}
       </div>

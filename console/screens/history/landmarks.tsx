@@ -1,4 +1,5 @@
 /** Lists the points in time to return to: snapshots, and the states before backtracks. */
+import { Button } from '../../design/controls.tsx';
 import { openAction } from '../../state/actions.ts';
 import { timeText } from '../../state/point-in-time.ts';
 import { formatPlace, placeWith } from '../../state/place.ts';
@@ -26,22 +27,10 @@ export function Landmarks({ volume, past, mayBranch }: LandmarksProps) {
             <a href={linkTo(name)}>{name}</a>
             <span class="soft">{committedAtMicros !== null && timeText(committedAtMicros)}</span>
             {mayBranch && (
-              <button
-                type="button"
-                class="button"
-                onClick={() => openAction({ kind: 'backtrack', volume, to: name })}
-              >
-                Backtrack
-              </button>
+              <Button onClick={() => openAction({ kind: 'backtrack', volume, to: name })}>Backtrack</Button>
             )}
             {mayBranch && (
-              <button
-                type="button"
-                class="button"
-                onClick={() => openAction({ kind: 'drop-snapshot', volume, name })}
-              >
-                Drop
-              </button>
+              <Button onClick={() => openAction({ kind: 'drop-snapshot', volume, name })}>Drop</Button>
             )}
           </li>
         ))}
@@ -50,15 +39,13 @@ export function Landmarks({ volume, past, mayBranch }: LandmarksProps) {
             <a href={linkTo(`lsn:${leftLsn}`)}>Before the backtrack</a>
             <span class="soft">{timeText(micros)}</span>
             {mayBranch && (
-              <button
-                type="button"
-                class="button"
+              <Button
                 onClick={() =>
                   openAction({ kind: 'backtrack', volume, to: `lsn:${leftLsn}`, isForward: true })
                 }
               >
                 Go forward
-              </button>
+              </Button>
             )}
           </li>
         ))}

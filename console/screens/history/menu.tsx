@@ -1,5 +1,6 @@
 /** A menu of actions. A long menu has a filter field. */
 import { useState } from 'preact/hooks';
+import { MenuItem } from '../../design/controls.tsx';
 import { Popover } from '../../design/popover.tsx';
 import { type Action, openAction } from '../../state/actions.ts';
 
@@ -28,17 +29,15 @@ export function Menu({ label, choices }: MenuProps) {
             />
           )}
           {shown.map(([name, action]) => (
-            <button
+            <MenuItem
               key={name}
-              type="button"
-              class="choice"
               onClick={() => {
                 close();
                 openAction(action);
               }}
             >
               <span>{name}</span>
-            </button>
+            </MenuItem>
           ))}
         </>
       )}

@@ -3,6 +3,7 @@ import { useState } from 'preact/hooks';
 import { admin, type InsightsReport, type StatementReport } from '../../api/admin.ts';
 import { LAYERS, type Layer, Load, POINT_MS, type Stretch } from '../../charts/load.tsx';
 import { Line } from '../../charts/line.tsx';
+import { Button } from '../../design/controls.tsx';
 import { ErrorNotice } from '../../design/error-notice.tsx';
 import { Known } from '../../frame/known.tsx';
 import { useRequest, useRepeated } from '../../state/use-request.ts';
@@ -56,10 +57,9 @@ export function InsightsScreen({ here }: { readonly here: Place }) {
         <h1 class="fills">What {volume} waits for</h1>
         <div class="row" role="group" aria-label="Time range">
           {SPANS.map(([label, length]) => (
-            <button
+            <Button
               key={label}
-              type="button"
-              class="button plain"
+              look="plain"
               aria-pressed={minutes === length}
               onClick={() => {
                 setMinutes(length);
@@ -67,7 +67,7 @@ export function InsightsScreen({ here }: { readonly here: Place }) {
               }}
             >
               {label}
-            </button>
+            </Button>
           ))}
         </div>
       </header>
@@ -85,9 +85,9 @@ export function InsightsScreen({ here }: { readonly here: Place }) {
           ) : (
             <>
               {timeText(1_000 * selected.fromMs)} to {timeText(1_000 * selected.toMs)}{' '}
-              <button type="button" class="button text" onClick={() => setSelected(null)}>
+              <Button look="text" onClick={() => setSelected(null)}>
                 Show all
-              </button>
+              </Button>
             </>
           )}
         </li>

@@ -2,6 +2,7 @@
 import { useRef, useState } from 'preact/hooks';
 import type { Column, Result } from '../../api/sql.ts';
 import type { Value } from '../../api/value.ts';
+import { Button } from '../../design/controls.tsx';
 import { Dialog } from '../../design/dialog.tsx';
 import { ErrorNotice } from '../../design/error-notice.tsx';
 import { cellOf } from '../../grid/cell.ts';
@@ -113,9 +114,9 @@ function Steps({ steps, shown, onPick }: StepsProps) {
             <span class="soft number">{end === first + 1 ? end : `${first + 1}–${end}`}</span>
             <code>{step.piece.sql.slice(0, 200)}</code>
             {hasRows(step) && step !== shown && (
-              <button type="button" class="button text" onClick={() => onPick(step)}>
+              <Button look="text" onClick={() => onPick(step)}>
                 Show rows
-              </button>
+              </Button>
             )}
             <span class="fate">
               {changed > 0 && step.fate !== 'failed'

@@ -1,6 +1,7 @@
 /** The SQL screen: an editor, and the result of the statement at its cursor. */
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { ApiError } from '../../api/request.ts';
+import { Button, MenuItem } from '../../design/controls.tsx';
 import { ActionDialog } from '../../design/dialog.tsx';
 import { ErrorNotice } from '../../design/error-notice.tsx';
 import { Icon } from '../../design/icon.tsx';
@@ -143,21 +144,18 @@ export function SqlScreen({ here }: { readonly here: Place }) {
             Stop
           </button>
         ) : (
-          <button
-            type="button"
-            class="button main"
+          <Button
+            look="main"
             onClick={({ detail }) => detail < 2 && start(chosen())}
             title="Runs the selection, or the statement at the cursor (Ctrl Enter)"
           >
             <Icon name="play" />
             {nextPart === null ? 'Run' : `Run ${nextPart}`}
-          </button>
+          </Button>
         )}
         <kbd class="soft">Ctrl Enter</kbd>
         {nextPart !== null && (
-          <button
-            type="button"
-            class="button"
+          <Button
             disabled={running !== null}
             title="Runs every statement in order, and stops at the first error"
             onClick={({ detail }) =>
@@ -165,18 +163,16 @@ export function SqlScreen({ here }: { readonly here: Place }) {
             }
           >
             Run all
-          </button>
+          </Button>
         )}
         <span class="fills" />
-        <button
-          type="button"
-          class="button"
+        <Button
           title="Shows the query plan of the statement at the cursor"
           aria-pressed={planned !== null}
           onClick={() => setPlanned(planned === null ? toPlan() : null)}
         >
           Plan
-        </button>
+        </Button>
         <Past onChoose={insert} />
       </div>
       <section class="outcome" aria-label="Result" aria-live="polite">
@@ -218,29 +214,25 @@ function Past({ onChoose }: { readonly onChoose: (sql: string) => void }) {
         <div class="past-statements">
           {past.length === 0 && <p class="soft">No statements have been run in this browser yet.</p>}
           {past.map((sql) => (
-            <button
+            <MenuItem
               key={sql}
-              type="button"
-              class="choice"
               onClick={() => {
                 close();
                 onChoose(sql);
               }}
             >
               <code>{sql.replace(/\s+/g, ' ').slice(0, 200)}</code>
-            </button>
+            </MenuItem>
           ))}
           {past.length > 0 && (
-            <button
-              type="button"
-              class="choice"
+            <MenuItem
               onClick={() => {
                 statementHistory.write([]);
                 close();
               }}
             >
               <span class="soft">Clear the list</span>
-            </button>
+            </MenuItem>
           )}
         </div>
       )}

@@ -3,6 +3,7 @@ import type { VolumeOrder } from '../../../src/access/paging.ts';
 import { isVolumePattern } from '../../../src/access/roles.ts';
 import { restrictionsText } from '../../../src/register/restrictions-text.ts';
 import { admin, type VolumePage } from '../../api/admin.ts';
+import { Button } from '../../design/controls.tsx';
 import { Icon } from '../../design/icon.tsx';
 import { Known } from '../../frame/known.tsx';
 import { bytesText } from '../../grid/cell.ts';
@@ -61,22 +62,15 @@ export function VolumesScreen({ here }: { readonly here: Place }) {
             page.volumes.length > 0 &&
             `${count(before + 1)}–${count(before + page.volumes.length)} of ${count(page.total)}`}
         </span>
-        <button
-          type="button"
-          class="button"
-          disabled={after === undefined}
-          onClick={() => change({ pages: cursors.slice(0, -1).join() })}
-        >
+        <Button disabled={after === undefined} onClick={() => change({ pages: cursors.slice(0, -1).join() })}>
           Previous
-        </button>
-        <button
-          type="button"
-          class="button"
+        </Button>
+        <Button
           disabled={page?.next == null}
           onClick={() => page?.next != null && change({ pages: [...cursors, page.next].join() })}
         >
           Next
-        </button>
+        </Button>
       </div>
       <Known request={request} what="The list of volumes">
         {() => (
@@ -142,14 +136,13 @@ function Row({ volume }: { readonly volume: VolumePage['volumes'][number] }) {
       </td>
       <td>
         {mayDrop && (
-          <button
-            type="button"
-            class="button plain"
+          <Button
+            look="plain"
             aria-label={`Drop ${name}`}
             onClick={() => openAction({ kind: 'drop', volume: name })}
           >
             Drop
-          </button>
+          </Button>
         )}
       </td>
     </tr>

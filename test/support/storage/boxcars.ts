@@ -1,6 +1,5 @@
 /** Splits and joins boxcars for tests. */
 import { assert } from '../../../src/base/assert.ts';
-import { lastRecord } from '../../../src/log/boxcar.ts';
 import { recordSizeBytes } from '../../../src/log/codec.ts';
 import { sameEpoch } from '../../../src/log/epoch.ts';
 import type { Lsn } from '../../../src/log/lsn.ts';
@@ -65,6 +64,12 @@ function countUpTo(records: readonly RedoRecord[], lsn: Lsn): number {
 
 export function firstRecord(boxcar: Boxcar): RedoRecord {
   const record = boxcar.records[0];
+  assert(record !== undefined, 'a boxcar must have at least one record');
+  return record;
+}
+
+export function lastRecord(boxcar: Boxcar): RedoRecord {
+  const record = boxcar.records[boxcar.records.length - 1];
   assert(record !== undefined, 'a boxcar must have at least one record');
   return record;
 }

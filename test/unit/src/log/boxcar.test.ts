@@ -1,12 +1,13 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { chainsOf, lastRecord } from '../../../../src/log/boxcar.ts';
+import { chainsOf } from '../../../../src/log/boxcar.ts';
 import { recordSizeBytes } from '../../../../src/log/codec.ts';
 import { type VolumeId, toLsn, toPgIndex } from '../../../../src/log/lsn.ts';
 import {
   concatBoxcars,
   firstRecord,
   followsOn,
+  lastRecord,
   sliceBoxcar,
   splitBoxcar,
 } from '../../../support/storage/boxcars.ts';
