@@ -5,25 +5,19 @@ export interface Application {
   readonly title: string;
   /** Creates and fills the tables. */
   readonly schema: readonly string[];
-  readonly hasTokens: boolean;
   readonly cases: readonly Case[];
 }
 
 export interface Case {
   /** The name for --cases. */
   readonly name: string;
-  readonly client: 'light HTTP' | 'light WebSocket' | '@libsql/client';
   readonly volumes: number;
   readonly warmUpCalls: number;
-  /** The target for the CPU time per call, relative to PostgreSQL without prepared statements. */
-  readonly mostOfPostgres?: number;
   /** Returns a call with new values. */
   next(): Call;
 }
 
-export interface Call {
-  /** One statement is an `execute()`, and several are a `batch()` that only reads. */
-  readonly statements: readonly SqlStatement[];
+export interface Call extends SqlStatement {
   /** The number of rows in a correct response. */
   readonly rows: number;
 }
@@ -45,11 +39,11 @@ export interface System {
   /** The processes that run SQL, and those that keep the copies. Their child processes count too. */
   readonly sqlPids: readonly number[];
   readonly storagePids: readonly number[];
-  connect(what: Pick<Case, 'client' | 'volumes'>, clients: number): Promise<readonly Caller[]>;
+  connect(volumes: number, clients: number): Promise<readonly Caller[]>;
 }
 
 export function callOf(sql: string, args: SqlStatement['args'], rows: number): Call {
-  return { statements: [{ sql, args }], rows };
+  return { sql, args, rows };
 }
 
 export function times<T>(count: number, make: (index: number) => T): T[] {

@@ -66,9 +66,15 @@ export function cpuRatios(ours: Series, theirs: Series): number[] {
 }
 
 function targetsOf({ what, series }: Measured): Target[] {
-  if (what.mostOfPostgres === undefined) return [];
   const theirs = series.find(({ system }) => system === POSTGRES);
-  const found = theirs === undefined ? Number.NaN : median(cpuRatios(series[0]!, theirs));
-  const title = `${what.name}: CPU time relative to PostgreSQL, unprepared`;
-  return [atMost(title, what.mostOfPostgres, '×', Number.isFinite(found) ? found : null)];
+  if (theirs === undefined) return [];
+  const found = median(cpuRatios(series[0]!, theirs));
+  return [
+    atMost(
+      `${what.name}: CPU time relative to PostgreSQL, unprepared`,
+      1,
+      '×',
+      Number.isFinite(found) ? found : null,
+    ),
+  ];
 }

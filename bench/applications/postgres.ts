@@ -1,11 +1,8 @@
-/**
- * Serves an application from PostgreSQL, in two ways. ORMs send each statement unprepared and in its own round trip.
- * At its best, PostgreSQL has prepared statements, and gets a batch in one round trip.
- */
+/** Serves an application from PostgreSQL, in two ways: unprepared, as ORMs send statements, and with prepared ones. */
 import { PostgresConnection } from '../drivers/postgres.ts';
 import { postgresWay } from '../peers/postgres.ts';
 import type { SuiteContext } from '../suite.ts';
-import type { Row, SqlStatement } from '../ways/way.ts';
+import type { SqlStatement } from '../ways/way.ts';
 import { type Application, type Call, type Caller, type System, times } from './application.ts';
 
 export const POSTGRES = 'PostgreSQL';
@@ -41,7 +38,7 @@ export async function postgresSystems(context: SuiteContext, { schema }: Applica
     turnShare: TURN_SHARE,
     sqlPids: way.pids.slice(0, 1),
     storagePids: way.pids.slice(1),
-    connect: (_what, clients) => Promise.all(times(clients, () => callerAt(way.port, isPrepared))),
+    connect: (_volumes, clients) => Promise.all(times(clients, () => callerAt(way.port, isPrepared))),
   }));
 }
 
@@ -52,25 +49,13 @@ export function translate(sql: string): string {
 async function callerAt(port: number, isPrepared: boolean): Promise<Caller> {
   const connection = await PostgresConnection.open(port, isPrepared);
   const texts = new Map<string, string>();
-  const statementsOf = ({ statements }: Call): SqlStatement[] => {
-    const inner = statements.map(({ sql, args }) => {
-      return { sql: texts.getOrInsertComputed(sql, translate), args };
-    });
-    if (inner.length === 1) return inner;
-    return [{ sql: 'BEGIN READ ONLY', args: [] }, ...inner, { sql: 'COMMIT', args: [] }];
-  };
+  const statementOf = ({ sql, args }: Call): SqlStatement => ({
+    sql: texts.getOrInsertComputed(sql, translate),
+    args,
+  });
   return {
-    run: async (call) => {
-      if (isPrepared) return connection.execute(statementsOf(call));
-      let rows = 0;
-      for (const statement of statementsOf(call)) rows += await connection.execute([statement]);
-      return rows;
-    },
-    query: async (call) => {
-      const rows: Row[] = [];
-      for (const statement of statementsOf(call)) rows.push(...(await connection.query(statement)));
-      return rows;
-    },
+    run: (call) => connection.execute([statementOf(call)]),
+    query: (call) => connection.query(statementOf(call)),
     close: () => connection.close(),
   };
 }

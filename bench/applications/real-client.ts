@@ -14,16 +14,10 @@ export async function realCaller(volumes: readonly WsTarget[]): Promise<Caller> 
       ...(authToken === null ? {} : { authToken }),
     }),
   );
-  const send = async (call: Call): Promise<ResultSet[]> => {
-    const statements = call.statements.map(({ sql, args }) => ({ sql, args: [...args] }));
-    const client = anyOf(clients);
-    return statements.length === 1
-      ? [await client.execute(statements[0]!)]
-      : client.batch(statements, 'read');
-  };
+  const send = ({ sql, args }: Call): Promise<ResultSet> => anyOf(clients).execute({ sql, args: [...args] });
   return {
-    run: async (call) => (await send(call)).reduce((sum, { rows }) => sum + rows.length, 0),
-    query: async (call) => (await send(call)).flatMap(readRows),
+    run: async (call) => (await send(call)).rows.length,
+    query: async (call) => readRows(await send(call)),
     close: () => {
       for (const client of clients) client.close();
     },

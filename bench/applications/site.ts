@@ -95,11 +95,14 @@ function like(): Call {
   return callOf(LIKE, [`article-${99 + anyId(ARTICLES / SLUGS_PER_PREFIX)}%`], SLUGS_PER_PREFIX);
 }
 
+const MANY = `select ${quoted(ARTICLE)} from "articles", (values (1), (2), (3), (4), (5)) as "copy" where "id" <= ${ARTICLES} order by "id"`;
+
 function casesOf(group: string, volumes: number): Case[] {
-  const usual = { client: '@libsql/client', volumes, warmUpCalls: 2_000 } as const;
+  const usual = { volumes, warmUpCalls: 2_000 } as const;
   return [
     { ...usual, name: `${group}/point`, next: point },
     { ...usual, name: `${group}/page`, next: page },
+    { ...usual, name: `${group}/1000-rows`, next: () => callOf(MANY, [], 5 * ARTICLES), warmUpCalls: 300 },
     { ...usual, name: `${group}/document`, next: document, warmUpCalls: 1_200 },
     { ...usual, name: `${group}/like`, next: like },
     { ...usual, name: `${group}/insert`, next: insert, warmUpCalls: 800 },
@@ -109,6 +112,5 @@ function casesOf(group: string, volumes: number): Case[] {
 export const SITE: Application = {
   title: `A content site in one volume and in ${CUSTOMERS}, through @libsql/client with bound tokens`,
   schema: SCHEMA,
-  hasTokens: true,
   cases: [...casesOf('site', 1), ...casesOf(`${CUSTOMERS}-sites`, CUSTOMERS)],
 };

@@ -9,29 +9,27 @@ import { notOurs } from '../own-cluster.ts';
 import { untilAtRest } from '../process-io.ts';
 import type { SuiteContext } from '../suite.ts';
 import { HttpClient } from '../ways/http.ts';
-import { type Application, type Caller, type Case, type System, times } from './application.ts';
-import { lightHttpCaller, lightWsCallers } from './light-client.ts';
+import { type Application, type System, times } from './application.ts';
 import { realCaller } from './real-client.ts';
 
 const OURS = 'this release';
 const THEIRS = 'other release';
 
 const ZONES = 3;
-const CALLERS_PER_WEBSOCKET = 4;
 const CLONES_AT_ONCE = 8;
 const TEMPLATE = 'template';
 
 /** `release` is a built checkout, or undefined for this one. */
 export function withTidemark<T>(
   context: SuiteContext,
-  { schema, hasTokens }: Application,
+  { schema }: Application,
   release: string | undefined,
   work: (system: System) => Promise<T>,
 ): Promise<T> {
-  const authToken = hasTokens ? randomUUID() : null;
+  const authToken = randomUUID();
   const env = {
-    TIDEMARK_AUTH_TOKEN: authToken ?? '',
-    TIDEMARK_TOKEN_SIGNING_KEY: hasTokens ? writeSigningKey(context.scratch) : '',
+    TIDEMARK_AUTH_TOKEN: authToken,
+    TIDEMARK_TOKEN_SIGNING_KEY: writeSigningKey(context.scratch),
   };
   return context.withCluster({ release, env, storageProcesses: ZONES }, async ({ own, target }) => {
     if (own === null) throw notOurs('this suite reads the CPU time of the servers');
@@ -40,7 +38,6 @@ export function withTidemark<T>(
     const asApplication = async (volume: string): Promise<WsTarget> => {
       // This reads every page into the cache.
       await request(asAdmin(volume), 'PRAGMA quick_check');
-      if (!hasTokens) return asAdmin(volume);
       const path = `/-/volumes/${volume}/tokens`;
       const { token } = await admin.json<{ token: string }>('POST', path, { role: 'write' });
       return { ...target, volume, authToken: token };
@@ -68,8 +65,10 @@ export function withTidemark<T>(
         turnShare: 1,
         sqlPids: own.computePids,
         storagePids: own.storagePids,
-        connect: async (what, clients) =>
-          connect(what.client, what.volumes === 1 ? [main] : await cloned(what.volumes), clients),
+        connect: async (volumes, clients) => {
+          const caller = await realCaller(volumes === 1 ? [main] : await cloned(volumes));
+          return times(clients, () => caller);
+        },
       });
     } finally {
       admin.close();
@@ -82,23 +81,4 @@ export function writeSigningKey(directory: string): string {
   const { privateKey } = generateKeyPairSync('ed25519');
   writeFileSync(path, privateKey.export({ type: 'pkcs8', format: 'pem' }), { mode: 0o600 });
   return path;
-}
-
-async function connect(
-  client: Case['client'],
-  volumes: readonly WsTarget[],
-  count: number,
-): Promise<Caller[]> {
-  switch (client) {
-    case 'light HTTP':
-      return Promise.all(times(count, () => lightHttpCaller(volumes)));
-    case 'light WebSocket': {
-      const sockets = times(Math.ceil(count / CALLERS_PER_WEBSOCKET), () =>
-        lightWsCallers(volumes[0]!, CALLERS_PER_WEBSOCKET),
-      );
-      return (await Promise.all(sockets)).flat().slice(0, count);
-    }
-    case '@libsql/client':
-      return new Array<Caller>(count).fill(await realCaller(volumes));
-  }
 }

@@ -36,7 +36,7 @@ export async function requireEqualRows(systems: readonly System[], what: Case): 
     await withCallers(system, what, 1, async ([caller]) => {
       for (const [i, call] of calls.entries()) {
         // The id of a new row depends on the rows that its volume already has.
-        const from = call.statements[0]!.sql.startsWith('insert') ? 1 : 0;
+        const from = call.sql.startsWith('insert') ? 1 : 0;
         const found = (await caller!.query(call)).map((row) => row.slice(from).map(comparable));
         if (position === 0) expected.push(found);
         if (isDeepStrictEqual(found, expected[i])) continue;
@@ -74,7 +74,12 @@ export async function takeTurns(
   const sides: { system: System; callers: readonly Caller[]; found: Turn[]; pool: Histogram }[] = [];
   try {
     for (const system of systems) {
-      sides.push({ system, callers: await system.connect(what, clients), found: [], pool: new Histogram() });
+      sides.push({
+        system,
+        callers: await system.connect(what.volumes, clients),
+        found: [],
+        pool: new Histogram(),
+      });
     }
     // The first turn is not counted, because its connections are new.
     for (let i = 0; i <= turns; i += 1) {
@@ -140,7 +145,7 @@ async function withCallers(
   clients: number,
   work: (callers: readonly Caller[]) => Promise<void>,
 ): Promise<void> {
-  const callers = await system.connect(what, clients);
+  const callers = await system.connect(what.volumes, clients);
   try {
     await work(callers);
   } finally {

@@ -240,7 +240,7 @@ function refused(response: string): TidemarkError {
   }
 }
 
-export class ConnectionLost extends TidemarkError {
+class ConnectionLost extends TidemarkError {
   constructor(cause?: Error) {
     super('UNAVAILABLE', `the connection was lost${cause === undefined ? '' : `: ${cause.message}`}`, {
       cause,

@@ -6,8 +6,7 @@
  * Every response must have the right number of rows, and all systems must agree on the values of a few calls.
  * Each round adds two turns to the first. --seconds scales the turns, and --warm-up the number of calls before them.
  */
-import type { Application, Case, System } from '../applications/application.ts';
-import { FORUM } from '../applications/forum.ts';
+import type { Case, System } from '../applications/application.ts';
 import { type Measured, outcomeOf } from '../applications/outcome.ts';
 import { postgresSystems } from '../applications/postgres.ts';
 import { SITE } from '../applications/site.ts';
@@ -16,59 +15,46 @@ import { requireEqualRows, takeTurns, USUAL_CLIENTS, warmUp } from '../applicati
 import { chooseByName } from '../cases.ts';
 import type { Suite, SuiteContext } from '../suite.ts';
 
-const APPLICATIONS = [FORUM, SITE];
-const REAL_CLIENT = '@libsql/client';
 /** A turn takes this share of --seconds. A single client has no target, and gets shorter turns. */
 const TURN_SHARE = { several: 0.08, single: 0.03 };
-/** A new cluster gets this many point selects for each second of --warm-up, and a new real client that many. */
-const FIRST_CALLS = { cluster: 12_000, realClient: 1_500 };
+/** A new cluster gets this many point selects for each second of --warm-up. */
+const FIRST_CALLS = 12_000;
 
 export const applications: Suite = {
   name: 'applications',
   about: "the servers' CPU time for the statements of ORMs, on one volume and on 200, beside PostgreSQL",
   takes: ['cases', 'beside'],
   run: async (context) => {
-    const chosen = chooseByName(
-      APPLICATIONS.flatMap(({ cases }) => cases),
-      context.cases,
+    const cases = chooseByName(SITE.cases, context.cases);
+    const measure = (...releases: System[]): Promise<void> => measureCases(context, cases, releases);
+    await withTidemark(context, SITE, undefined, (ours) =>
+      context.beside === undefined
+        ? measure(ours)
+        : withTidemark(context, SITE, context.beside, (theirs) => measure(ours, theirs)),
     );
-    for (const application of APPLICATIONS) {
-      const cases = application.cases.filter((each) => chosen.includes(each));
-      if (cases.length === 0) continue;
-      const measure = (...releases: System[]): Promise<void> =>
-        measureCases(context, application, cases, releases);
-      await withTidemark(context, application, undefined, (ours) =>
-        context.beside === undefined
-          ? measure(ours)
-          : withTidemark(context, application, context.beside, (theirs) => measure(ours, theirs)),
-      );
-    }
     return { tables: [], targets: [], results: {} };
   },
 };
 
 async function measureCases(
   context: SuiteContext,
-  application: Application,
   cases: readonly Case[],
   releases: readonly System[],
 ): Promise<void> {
   const { load, say } = context;
-  const hasPeers = ({ volumes, client }: Case): boolean => volumes === 1 && client !== 'light WebSocket';
-  const peers = cases.some(hasPeers) ? await postgresSystems(context, application) : [];
+  const hasPeers = ({ volumes }: Case): boolean => volumes === 1;
+  const peers = cases.some(hasPeers) ? await postgresSystems(context, SITE) : [];
   const warmReleases = async (what: Case, calls: number): Promise<void> => {
     for (const release of releases) await warmUp(release, what, (calls * load.warmUpMs) / 1_000);
   };
   say('Warming up…');
-  const point = application.cases[0]!;
-  await warmReleases(lightened(point), FIRST_CALLS.cluster);
-  if (point.client === REAL_CLIENT) await warmReleases(point, FIRST_CALLS.realClient);
+  await warmReleases(SITE.cases[0]!, FIRST_CALLS);
   const measured: Measured[] = [];
   try {
     for (const what of cases) {
       say(`Measuring ${what.name}…`);
       const systems = hasPeers(what) ? [...releases, ...peers] : releases;
-      await warmReleases(lightened(what), what.warmUpCalls);
+      await warmReleases(what, what.warmUpCalls);
       await requireEqualRows(systems, what);
       for (const clients of load.clients ?? [USUAL_CLIENTS, 1]) {
         const turnMs = load.durationMs * (clients === 1 ? TURN_SHARE.single : TURN_SHARE.several);
@@ -77,11 +63,6 @@ async function measureCases(
       }
     }
   } finally {
-    context.found(outcomeOf(application.title, measured));
+    context.found(outcomeOf(SITE.title, measured));
   }
-}
-
-/** The light client warms a server up sooner, with the same bytes. */
-function lightened(what: Case): Case {
-  return what.client === REAL_CLIENT ? { ...what, client: 'light HTTP' } : what;
 }

@@ -9,7 +9,7 @@ export const RUNS = {
   zones: ['--quick'],
   tracker: [],
   select: ['--quick'],
-  applications: ['--cases', 'forum,site', '--clients', '16'],
+  applications: ['--cases', 'site', '--clients', '16'],
   'quorum-2': [],
   writers: ['--quick'],
   scan: ['--cases', 'statements', '--seconds', '0.6', '--warm-up', '0.2', '--rounds', '5'],
