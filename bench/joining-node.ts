@@ -1,4 +1,4 @@
-/** A compute node that a suite adds to its running cluster, and removes again as Kubernetes would. */
+/** A compute node that a suite adds to its running cluster. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
@@ -6,18 +6,12 @@ import { COMPUTE_NODE_ARGS } from '../client/local-cluster/cluster.ts';
 import { formatNodeList } from '../src/register/node-list.ts';
 import type { OwnCluster, SuiteContext } from './suite.ts';
 
-export interface JoiningNode {
-  readonly url: string;
-  /** Sends SIGTERM, and resolves when the node has handed its volumes over and exited. */
-  stop(): Promise<void>;
-}
-
-/** Resolves when the node is ready. */
+/** Resolves when the node is ready. It stops when the suite ends. */
 export async function joinComputeNode(
   context: SuiteContext,
   { commandPath, nodes, clusterName }: OwnCluster,
   args: readonly string[],
-): Promise<JoiningNode> {
+): Promise<{ readonly url: string }> {
   const command = [
     ...COMPUTE_NODE_ARGS,
     commandPath,
@@ -34,12 +28,11 @@ export async function joinComputeNode(
     env: { ...Object.fromEntries(env), TIDEMARK_CACHE_DIR: context.scratch },
   });
   const exited = once(child, 'exit');
-  const stop = async (): Promise<void> => {
+  context.closeLater(async () => {
     child.kill('SIGTERM');
     await exited;
-  };
-  context.closeLater(stop);
+  });
   for await (const line of createInterface({ input: child.stdout! }))
-    if (line.includes('"ready":true')) return { url: (JSON.parse(line) as { url: string }).url, stop };
+    if (line.includes('"ready":true')) return JSON.parse(line) as { url: string };
   throw new Error('a joining node exited before it was ready');
 }

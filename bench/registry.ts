@@ -4,7 +4,6 @@ import type { Suite } from './suite.ts';
 import { analytics } from './suites/analytics.ts';
 import { applications } from './suites/applications.ts';
 import { backup } from './suites/backup.ts';
-import { balancing } from './suites/balancing.ts';
 import { bulk } from './suites/bulk.ts';
 import { changes } from './suites/changes.ts';
 import { deploy } from './suites/deploy.ts';
@@ -13,7 +12,6 @@ import { failover } from './suites/failover.ts';
 import { keyValue } from './suites/key-value.ts';
 import { micro } from './suites/micro.ts';
 import { migrate } from './suites/migrate.ts';
-import { monitoring } from './suites/monitoring.ts';
 import { overload } from './suites/overload.ts';
 import { quorum } from './suites/quorum.ts';
 import { readReplicas } from './suites/read-replicas.ts';
@@ -45,7 +43,6 @@ export const SUITES: readonly Suite[] = [
   backup,
   failover,
   readReplicas,
-  balancing,
   regions,
   changes,
   migrate,
@@ -54,7 +51,6 @@ export const SUITES: readonly Suite[] = [
   vectors,
   analytics,
   keyValue,
-  monitoring,
   start,
   micro,
 ];

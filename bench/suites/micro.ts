@@ -1,10 +1,9 @@
 /**
- * Measures the work per redo record and per acknowledgement on one core, with tinybench. The effect of a code
+ * Measures the work per redo record on one core, with tinybench. The effect of a code
  * change shows here first.
  */
 import { Bench } from 'tinybench';
 import { logTasks } from '../micro/log-tasks.ts';
-import { quorumTasks } from '../micro/quorum-tasks.ts';
 import type { MicroResult, MicroTask } from '../micro/task.ts';
 import type { Suite } from '../suite.ts';
 
@@ -13,10 +12,10 @@ const FULL_MS = 300;
 
 export const micro: Suite = {
   name: 'micro',
-  about: 'the work per redo record and per acknowledgement, on one core',
+  about: 'the work per redo record, on one core',
   run: async ({ isQuick, say }) => {
     const results: MicroResult[] = [];
-    for (const task of [...logTasks(), ...quorumTasks()]) {
+    for (const task of logTasks()) {
       say(`${task.name}…`);
       results.push(await measureTask(task, isQuick ? QUICK_MS : FULL_MS));
     }
