@@ -25,7 +25,9 @@ async function seriesWith(count: number): Promise<readonly string[]> {
   const names = Array.from({ length: count }, (_, i) => `v${i}`);
   await Promise.all(names.map((name) => registry.get(name)));
   const lagging = names.map((name, lagMs) => ({ log: { name }, lagMs }));
-  const parts: Record<string | symbol, object> = {
+  const parts: Record<string | symbol, unknown> = {
+    appendsSent: 0,
+    unforgottenVolumes: 0,
     monitor: { series },
     insights: new Insights({ nowMs: () => 0 } as ConstructorParameters<typeof Insights>[0]),
     clock: { offsets: [] },
