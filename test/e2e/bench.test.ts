@@ -4,10 +4,10 @@ import { promisify } from 'node:util';
 import { expect, it } from 'vitest';
 import { MAIN } from '../support/processes/real-cluster.ts';
 
-it('measures distant zones, the client in process and the parts of a commit', async () => {
+it('measures distant zones, the client in process and both baselines', async () => {
   const amounts = ['--seconds', '0.3', '--warm-up', '0', '--rounds', '1', '--clients', '1'];
   const args = [MAIN, 'bench', '--full', ...amounts, '--peers', 'none', '--storage-processes', '1'];
   const { stdout } = await promisify(execFile)(process.execPath, args);
-  for (const part of ['Tidemark, in process', 'a round trip of 2 ms away', 'network: the round trip'])
+  for (const part of ['Tidemark, in process', 'a round trip of 2 ms away', 'Baseline, TCP', 'Baseline, gRPC'])
     expect(stdout).toContain(part);
 });
