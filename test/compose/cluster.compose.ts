@@ -136,7 +136,7 @@ describe('the compose file', () => {
       services.map(async (s) => run('docker', ['exec', await containerOf(s), 'id', '-u'])),
     );
     expect(users).toEqual(services.map(() => '1000'));
-    expect(await compose('exec', '-T', 'compute', 'node', '--version')).toMatch(/^v24\./);
+    expect(await compose('exec', '-T', 'compute', 'node', '--version')).toMatch(/^v26\./);
     const db = client();
     await db.execute('CREATE TABLE city(id INTEGER PRIMARY KEY, name TEXT, population INTEGER)');
     await db.execute('CREATE INDEX city_name ON city(name)');
