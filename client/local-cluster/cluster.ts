@@ -9,7 +9,7 @@ import { containerMemoryBytes } from '../../src/adapters/container-memory.ts';
 import { makePrivate } from '../../src/adapters/durable-files.ts';
 import { fileError, isFileError } from '../../src/adapters/file-errors.ts';
 import { undoing } from '../../src/base/cleanup.ts';
-import { TidemarkError } from '../../src/base/errors.ts';
+import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { CLOSE_PROCESS_TIMEOUT_MS, GIB } from '../../src/base/limits.ts';
 import { formatNodeList } from '../../src/register/node-list.ts';
 import type { NodeId } from '../../src/log/lsn.ts';
@@ -121,6 +121,7 @@ export class LocalCluster {
     directory: string,
     options: LocalClusterOptions,
     whenStarted: (cluster: LocalCluster) => void,
+    contestedPorts: readonly number[] = [],
   ): Promise<LocalCluster> {
     checkDirectory(directory);
     mkdirSync(directory, { recursive: true });
@@ -135,14 +136,21 @@ export class LocalCluster {
         directory,
         STORAGE_HOST,
         options.storageNodes,
-        new Set(portsOf(options)),
+        new Set([...portsOf(options), ...contestedPorts]),
         lock.wasStale ? PORT_WAIT_MS : 0,
       );
       options.onEvent({ kind: 'prepared', layout });
       const cluster = new LocalCluster(options, layout, lock);
       whenStarted(cluster);
-      await cluster.#startAll().catch(undoing(() => cluster.stop()));
-      return cluster;
+      try {
+        await cluster.#startAll().catch(undoing(() => cluster.stop()));
+        return cluster;
+      } catch (error) {
+        // A copy of the directory that starts at the same moment finds the same ports free.
+        if (contestedPorts.length > 0 || !isTakenPort(error, cluster.nodes)) throw error;
+        const ports = layout.nodes.map(({ port }) => port);
+        return await LocalCluster.#startIn(directory, options, whenStarted, ports);
+      }
     } catch (error) {
       lock.release();
       throw error;
@@ -375,6 +383,10 @@ function startedNodes(ready: Extract<ReadyLine, { ready: true }>): readonly stri
   const [failed] = ready.failed;
   if (failed !== undefined) throw errorOf(failed.error, failed.nodeId);
   return ready.nodes.map(({ nodeId }) => nodeId);
+}
+
+function isTakenPort(error: unknown, nodes: readonly ClusterNode[]): boolean {
+  return isTidemarkError(error, 'IN_USE') && nodes.some(({ address }) => error.message.endsWith(address));
 }
 
 /** Returns the ports of the compute nodes, where 0 means any free port. */

@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll } from 'vitest';
 import { buildChanged, clockAhead } from '../processes/changed-build.ts';
 import { TEST_DEADLINE_FACTOR } from '../processes/real-cluster.ts';
@@ -34,16 +35,21 @@ export class ShiftedBuild {
       {
         cwd,
         env: { ...process.env, TIDEMARK_DEADLINE_FACTOR: String(TEST_DEADLINE_FACTOR), ...env },
-        stdio: ['ignore', 'ignore', 'inherit'],
+        stdio: ['ignore', 'ignore', 'pipe'],
       },
     );
+    const errors = text(up.stderr);
     const ended = once(up, 'exit');
     this.#stops.push(() => {
       up.kill('SIGTERM');
       return ended;
     });
     const url = `http://127.0.0.1:${port}`;
-    await until(async () => (await fetch(`${url}/readyz`)).ok, `the cluster at ${url}`, { interval: 200 });
+    const hasEnded = () => up.exitCode !== null || up.signalCode !== null;
+    await until(async () => hasEnded() || (await fetch(`${url}/readyz`)).ok, `the cluster at ${url}`, {
+      interval: 200,
+    });
+    if (hasEnded()) throw new Error(`\`tidemark up\` ended: ${await errors}`);
     return url;
   }
 
