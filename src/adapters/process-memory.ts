@@ -45,9 +45,13 @@ const GATHERED_BYTES = 4 * MIB;
 const COLLECTION_INTERVAL_MS = 1_000;
 /** The data may still be in use at the first collection after its allocation. */
 const COLLECTIONS = 3;
+/** A collection stops its thread. Unless the process grows, the next one waits this many times as long, within a limit. */
+const REST_FACTOR = 30;
+const MAX_REST_MS = 10_000;
 
 let allowance = (getEnvironmentData(KEY) as MemoryAllowance | undefined) ?? UNLIMITED;
 let collectionsLeft = 0;
+let rest = { untilMs: 0, belowBytes: 0 };
 let passedBytes = 0;
 /** The last size that `mayGather` has checked. It spares a check for every row. */
 let grantedMib = 0;
@@ -66,7 +70,7 @@ export function scaledToMemory(bytes: number, scale: number = allowance.scale): 
   return Math.min(bytes, Math.ceil((bytes * scale) / MIB) * MIB);
 }
 
-/** Reports memory outside the heap that only a collection frees. One follows within a second if memory is short. */
+/** Reports memory outside the heap that only a collection frees. One follows soon if memory is short. */
 export function expectGarbage(): void {
   if (allowance.ceilingBytes === Number.POSITIVE_INFINITY) return;
   if (collectionsLeft === 0) setTimeout(collectIfShort, COLLECTION_INTERVAL_MS).unref();
@@ -131,8 +135,14 @@ export function hasSpareMemory(share = LENT_SHARE): boolean {
  */
 async function collectIfShort(): Promise<void> {
   const { ceilingBytes } = allowance;
-  const freeBytes = ceilingBytes - process.memoryUsage.rss();
-  if (freeBytes < Math.min(SHORT_BYTES, ceilingBytes / 2)) await collectGarbage();
-  collectionsLeft -= 1;
+  const residentBytes = process.memoryUsage.rss();
+  const startMs = performance.now();
+  const isResting = startMs < rest.untilMs && residentBytes < rest.belowBytes;
+  if (!isResting && ceilingBytes - residentBytes < Math.min(SHORT_BYTES, ceilingBytes / 2)) {
+    await collectGarbage();
+    const untilMs = startMs + Math.min(MAX_REST_MS, REST_FACTOR * (performance.now() - startMs));
+    rest = { untilMs, belowBytes: process.memoryUsage.rss() + MARGIN * ceilingBytes };
+  }
+  if (!isResting) collectionsLeft -= 1;
   if (collectionsLeft > 0) setTimeout(collectIfShort, COLLECTION_INTERVAL_MS).unref();
 }
