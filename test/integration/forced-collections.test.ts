@@ -27,7 +27,7 @@ beforeEach(() => {
   vi.spyOn(process.memoryUsage, 'rss').mockImplementation(() => residentBytes);
   vi.spyOn(Session.prototype, 'post').mockImplementation(() => {
     collections += 1;
-    return new Promise((resolve) => setTimeout(resolve, pauseMs));
+    return new Promise<never>((resolve) => setTimeout(resolve as () => void, pauseMs));
   });
 });
 
