@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { PassThrough } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll } from 'vitest';
 import { buildChanged, clockAhead } from '../processes/changed-build.ts';
@@ -38,7 +39,8 @@ export class ShiftedBuild {
         stdio: ['ignore', 'ignore', 'pipe'],
       },
     );
-    const errors = text(up.stderr);
+    up.stderr.pipe(process.stderr);
+    const errors = text(up.stderr.pipe(new PassThrough()));
     const ended = once(up, 'exit');
     this.#stops.push(() => {
       up.kill('SIGTERM');
