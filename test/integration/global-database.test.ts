@@ -132,6 +132,12 @@ it('copies a volume, serves it in both regions, and forwards writes with the rol
   expect(await tidemark('eu', 'global', 'status')).toMatch(/main +us +eu \(here\) +replicating/);
   await us.executeMultiple(`DELETE FROM big; ${FILL(9_000)}`);
   await expect(tidemark('eu', 'trace', 'main', 'DELETE FROM big')).rejects.toThrow(/was not run/);
+  // A strong read waits only for the commit timeout, and a busy machine takes longer to copy these rows.
+  await until(
+    async () => (await local('eu', 'main', 'SELECT max(id) FROM big'))[0] === '9000',
+    'the copy',
+    POLL,
+  );
 
   for (const scheme of ['http', 'ws']) {
     const eu = connect('eu', 'main', { scheme });
