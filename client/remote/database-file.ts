@@ -3,6 +3,7 @@
  * hot rollback journal that SQLite left beside the file. None of the files is modified.
  */
 import { type Stats, statSync } from 'node:fs';
+import { realpath } from 'node:fs/promises';
 import { PatchedFile } from '../../compute-node/engine/worker/import/patched-file.ts';
 import { openRecovered } from '../../compute-node/engine/worker/import/recovered-file.ts';
 import { SqliteLibrary } from '../../compute-node/engine/worker/sqlite/sqlite-library.ts';
@@ -17,6 +18,7 @@ const CHUNK_BYTES = MIB;
 const BESIDE = ['-wal', '-journal'] as const;
 
 export class DatabaseFile {
+  /** The path without symbolic links, because SQLite keeps its journals beside a link's target. */
   readonly path: string;
   readonly #file: PatchedFile;
   /** The inode, size and modification time of the file and its journals when it was opened. */
@@ -29,9 +31,11 @@ export class DatabaseFile {
   }
 
   /** Opens the file. Rejects with NOT_A_DATABASE, CORRUPT or IO_ERROR. */
-  static async open(path: string): Promise<DatabaseFile> {
+  static async open(name: string): Promise<DatabaseFile> {
+    // The inspection explains why a path cannot be resolved.
+    const path = await realpath(name).catch(() => name);
     const state = stateOf(path);
-    await inspectSqliteFile(path, path);
+    await inspectSqliteFile(path, name);
     const isAlone = BESIDE.every((end) => (statSync(path + end, { throwIfNoEntry: false })?.size ?? 0) === 0);
     if (isAlone) return new DatabaseFile(path, new PatchedFile(path), state);
     const lib = await SqliteLibrary.load();
@@ -42,7 +46,7 @@ export class DatabaseFile {
     } catch (error) {
       if (bugs.length > 0) throw bugs[0];
       if (!(error instanceof SqlFailure)) throw error;
-      throw new TidemarkError('CORRUPT', `${path} cannot be opened by SQLite: ${error.message}`, {
+      throw new TidemarkError('CORRUPT', `${name} cannot be opened by SQLite: ${error.message}`, {
         cause: error,
         nextStep:
           'Check the file with PRAGMA integrity_check in sqlite3. Its .recover command may salvage some data.',
