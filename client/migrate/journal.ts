@@ -1,5 +1,5 @@
 /** Compares a volume's journal with a folder, and refuses where it is unclear which migrations the volume lacks. */
-import { isInternalName, isSameName, quoted } from '../../compute-node/engine/sql/api.ts';
+import { foldName, isInternalName, isSameName, quoted } from '../../compute-node/engine/sql/api.ts';
 import type { TidemarkError } from '../../src/base/errors.ts';
 import { isJournalTable } from '../../src/base/journal-tables.ts';
 import type { JournalOptions } from './api.ts';
@@ -181,18 +181,42 @@ async function otherHistory(
   const marks = isJournalTable(journal) ? objects : [];
   for (const { type, name } of objects) {
     if (type !== 'table' || !isJournalTable(name, marks) || isSameName(name, journal)) continue;
-    if ((await queryOne(connection, `SELECT 1 FROM ${quoted(name)} LIMIT 1`)).length === 0) continue;
+    if (!(await hasRows(connection, name))) continue;
     return refusal(
       `the volume records its migrations in ${name}, and this folder's journal is ${journal}`,
       `Check the folder and --format. To change tools, ${advice}`,
     );
   }
   const numbered = migrations.find(({ name }) => userVersion !== 0n && numberOf(name) === userVersion);
-  if (numbered === undefined) return null;
-  return refusal(
-    `the volume has no journal, but its user_version is ${userVersion}, so it may already have ${numbered.name}`,
-    `To start the journal, ${advice}`,
-  );
+  const tables = objects.filter(({ type }) => type === 'table').map(({ name }) => name);
+  const evidence =
+    numbered === undefined
+      ? await builtTableWithRows(connection, tables, migrations)
+      : `its user_version is ${userVersion}, so it may already have ${numbered.name}`;
+  if (evidence === null) return null;
+  return refusal(`the volume has no journal, but ${evidence}`, `To start the journal, ${advice}`);
+}
+
+/** Describes one of the volume's `tables` that has rows, although the migrations would create it. */
+async function builtTableWithRows(
+  connection: SqlConnection,
+  tables: readonly string[],
+  migrations: readonly Migration[],
+): Promise<string | null> {
+  const own = tables.filter((table) => !isInternalName(table) && !isJournalTable(table));
+  if (own.length === 0) return null;
+  // A new volume needs no SQLite in the command, so it is loaded on demand.
+  const built = await (await import('./built-tables.ts')).builtTables(migrations);
+  for (const table of own) {
+    const migration = built.get(foldName(table));
+    if (migration !== undefined && (await hasRows(connection, table)))
+      return `it already has rows in table ${table}, which ${migration.name} creates`;
+  }
+  return null;
+}
+
+async function hasRows(connection: SqlConnection, table: string): Promise<boolean> {
+  return (await queryOne(connection, `SELECT 1 FROM ${quoted(table)} LIMIT 1`)).length > 0;
 }
 
 /** A pattern may match a tenant that was created after the others were migrated by other means. */

@@ -243,6 +243,40 @@ describe('the journal', () => {
     expect(await migrate(files, { baseline: '1' })).toEqual(['2']);
   });
 
+  it.each([
+    ['if it is missing', ['CREATE TABLE IF NOT EXISTS n (x);']],
+    ['anew', ['DROP TABLE IF EXISTS n; CREATE TABLE main."N" (x);']],
+    ['under another name', ['CREATE TABLE IF NOT EXISTS old (x);', 'ALTER TABLE old RENAME TO n;']],
+    ['and later renames it', ['CREATE TABLE IF NOT EXISTS n (x);', 'ALTER TABLE n RENAME TO later;']],
+    ['after --to', ['SELECT 1;', 'CREATE TABLE IF NOT EXISTS n (x);']],
+  ])('is not begun over rows in a table that the folder creates %s', async (_, scripts) => {
+    const { migrate, list } = await volumeWith(COUNTER);
+    const files = Object.fromEntries(scripts.map((sql, at) => [`${at + 1}.sql`, sql]));
+    await expect(migrate(files, { to: '1' })).rejects.toMatchObject(naming('--baseline'));
+    expect(list('SELECT name FROM sqlite_schema')).toBe('n');
+    expect(await migrate(files, { baseline: String(scripts.length) })).toEqual([]);
+    expect(list('SELECT x FROM n')).toBe('1');
+  });
+
+  it.each([
+    [
+      'rebuilds',
+      'CREATE TABLE b (x, y); INSERT INTO b SELECT x, 0 FROM n; DROP TABLE n; ALTER TABLE b RENAME TO n;',
+    ],
+    ['renames and replaces', 'ALTER TABLE n RENAME TO a; CREATE TABLE n (x); INSERT INTO n SELECT x FROM a;'],
+    ['hides for a moment', 'CREATE TEMP TABLE n (x);'],
+  ])('is begun by a file that %s a table with rows', async (_, sql) => {
+    const { migrate, list } = await volumeWith(COUNTER);
+    expect(await migrate({ '1.sql': sql })).toEqual(['1']);
+    expect(list('SELECT x FROM main.n')).toBe('1');
+  });
+
+  it('is begun over an empty table, or if the user says that no file has run', async () => {
+    const files = { '1.sql': 'CREATE TABLE IF NOT EXISTS n (x);' };
+    expect(await (await volumeWith('CREATE TABLE n (x)')).migrate(files)).toEqual(['1']);
+    expect(await (await volumeWith(COUNTER)).migrate(files, { baseline: 'none' })).toEqual(['1']);
+  });
+
   it('takes no baseline in an empty volume', async () => {
     const { migrate } = await volumeWith('');
     await expect(migrate({ '1.sql': COUNTER }, { baseline: '1' })).rejects.toThrow(/has no tables/);
