@@ -76,12 +76,14 @@ async function openClient(config: OpenConfig): Promise<Client> {
       config.concurrency === 0 ? Number.POSITIVE_INFINITY : (config.concurrency ?? DEFAULT_CONCURRENCY),
     level: config.consistency ?? 'strong',
   };
-  const reopen = async (): Promise<ClientNode> => startNode(config, splitSettings(settings.volume)[0]);
-  const client = new InProcessClient({ settings, node: reopen(), reopen });
+  const start = async (isFirst: boolean): Promise<ClientNode> =>
+    startNode(config, splitSettings(settings.volume)[0], isFirst);
+  const client = new InProcessClient({ settings, node: start(true), reopen: () => start(false) });
   return awaitedClient(await client.opened().catch(undoing(() => client.close().catch(() => undefined))));
 }
 
-async function startNode(config: OpenConfig, volume: string): Promise<ClientNode> {
+/** Only the first start of a client overrides protections, and `reconnect()` does not do so again. */
+async function startNode(config: OpenConfig, volume: string, isFirst: boolean): Promise<ClientNode> {
   checkOptionNames(config);
   if (config.nodes !== undefined && config.directory !== undefined) {
     throw badRequest('the options nodes and directory are mutually exclusive', {
@@ -97,7 +99,7 @@ async function startNode(config: OpenConfig, volume: string): Promise<ClientNode
   let shared: SharedDirectory | null = null;
   try {
     if (config.nodes !== undefined)
-      return await joinCluster(config, volume, nodeList(config.nodes), null, tls);
+      return await joinCluster(config, volume, { nodes: nodeList(config.nodes), shared, tls, isFirst });
     shared = await shareDirectory({
       directory: config.directory ?? DEFAULT_DIRECTORY,
       storageProcesses: config.storageProcesses,
@@ -109,7 +111,7 @@ async function startNode(config: OpenConfig, volume: string): Promise<ClientNode
         TIDEMARK_OVERRIDE_PROTECTION: overriddenIn(config).join(),
       },
     });
-    return await joinCluster(config, volume, shared.nodes, shared, tls);
+    return await joinCluster(config, volume, { nodes: shared.nodes, shared, tls, isFirst });
   } catch (error) {
     tls?.close();
     await shared?.leave();
@@ -179,17 +181,19 @@ function tlsOptionsOf(given: OpenTls): TlsOptions {
   return { own: { cert, key }, clusterCa, forClients: null, allowPlain: parseAllowPlain(allowPlain) };
 }
 
-async function joinCluster(
-  config: OpenConfig,
-  volume: string,
-  nodes: readonly ClusterNode[],
-  shared: SharedDirectory | null,
-  tls: Tls | null,
-): Promise<ClientNode> {
+interface JoinOptions {
+  readonly nodes: readonly ClusterNode[];
+  readonly shared: SharedDirectory | null;
+  readonly tls: Tls | null;
+  readonly isFirst: boolean;
+}
+
+async function joinCluster(config: OpenConfig, volume: string, options: JoinOptions): Promise<ClientNode> {
+  const { shared, tls } = options;
   const sessions = new Sessions(DEFAULT_SESSION_LIMITS, idleTimers);
   const computeId = config.computeId ?? freshComputeId();
   const kept = await KeptMember.start(sessions, (isRestart) =>
-    startMember(config, volume, { nodes, shared, tls, computeId, isRestart }),
+    startMember(config, volume, { ...options, computeId, isRestart }),
   );
   return {
     sessions,
@@ -204,10 +208,7 @@ async function joinCluster(
   };
 }
 
-interface MemberOptions {
-  readonly nodes: readonly ClusterNode[];
-  readonly shared: SharedDirectory | null;
-  readonly tls: Tls | null;
+interface MemberOptions extends JoinOptions {
   readonly computeId: string;
   readonly isRestart: boolean;
 }
@@ -215,7 +216,7 @@ interface MemberOptions {
 async function startMember(
   config: OpenConfig,
   volume: string,
-  { nodes, shared, tls, computeId, isRestart }: MemberOptions,
+  { nodes, shared, tls, isFirst, computeId, isRestart }: MemberOptions,
 ): Promise<Member> {
   const keySource = keySourceIn(process.env);
   const overridden = overriddenIn(config);
@@ -248,7 +249,7 @@ async function startMember(
     pgPages: DEFAULT_PG_PAGES,
     windowMs: DEFAULT_WINDOW_MS,
     backup: { ...config.backup, keySource },
-    protections: { overridden, isRestart },
+    protections: { overridden: isFirst ? overridden : [], isRestart },
     models,
     // The storage nodes of a shared directory all start together, with this release.
     isLevelRaised: shared !== null,

@@ -9,7 +9,8 @@ import type { ComputeNodeConfig } from '../../compute-node/server/start.ts';
 import { keySourceOf } from '../../src/adapters/encryption/key-source.ts';
 import { governHeapGrowth, limitThreadHeaps, V8_DECIDES } from '../../src/adapters/heap-growth.ts';
 import { COMPUTE_TIERING, optimizeSooner } from '../../src/adapters/tiering.ts';
-import { listenForAllEnd, parentMessage } from '../../client/local-cluster/notices.ts';
+import type { Logger } from '../../src/adapters/logger.ts';
+import { AWAIT_PARENT, listenForAllEnd, parentMessage } from '../../client/local-cluster/notices.ts';
 import { badRequest } from '../../src/base/errors.ts';
 import { refuseMistypedVariables } from '../../src/base/variables.ts';
 import { parseNodeList } from '../../src/register/node-list.ts';
@@ -50,6 +51,9 @@ function labelText(value: string): string {
   if (LABEL_PATTERN.test(value)) return value;
   throw badRequest(`"${value}" is not a valid label: use lower-case letters, digits and hyphens`);
 }
+
+/** How often a node that has stopped serving repeats why. */
+const STOPPED_REPORT_MS = 60_000;
 
 const SETTINGS = {
   computeId: {
@@ -338,11 +342,23 @@ export function addComputeNodeCommand(program: Command, context: CliContext): vo
       const { url, backupUrl, problem, failed, close } = await runComputeNode(config);
       governHeapGrowth(V8_DECIDES);
       optimizeSooner(COMPUTE_TIERING);
+      // Of all supervisors, only `up` leaves the override out when it restarts a node.
+      const mayExit = !rest.overrideProtection?.length || context.env[AWAIT_PARENT] !== undefined;
       return {
         ready: { ready: true, kind: 'compute-node', url, backup: backupUrl, warning: problem },
-        failed,
+        failed: mayExit ? failed : failed.then((error) => stayStopped(error, logger)),
         close: () => close({ handsOver: !doAllEnd() }),
       };
     });
+  });
+}
+
+/** Keeps the process alive until a signal, so that Docker or systemd does not start it again with its override. */
+function stayStopped(error: unknown, logger: Logger): Promise<never> {
+  const nextStep = 'Stop this process, and start it without --override-protection.';
+  return new Promise(() => {
+    const report = (): void => logger.log('error', 'cannot go on serving', { error, nextStep });
+    report();
+    setInterval(report, STOPPED_REPORT_MS);
   });
 }

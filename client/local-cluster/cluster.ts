@@ -207,7 +207,7 @@ export class LocalCluster {
     const ports = this.urls.map((url) => Number(new URL(url).port));
     await this.#stopCompute();
     rmSync(this.#cacheDirectory, { recursive: true, force: true });
-    await Promise.all(ports.map((port, i) => this.#startCompute(i, port, Promise.resolve())));
+    await Promise.all(ports.map((port, i) => this.#startCompute(i, this.#restartSpec(i, port))));
   }
 
   /** Restarts dead compute nodes immediately, without waiting for the backoff. */
@@ -237,7 +237,9 @@ export class LocalCluster {
     const storage = this.#startStorage();
     // The compute nodes are spawned now, so that they load their code while the storage nodes start.
     const compute = Promise.all(
-      portsOf(this.#options).map((port, i) => this.#startCompute(i, port, storage)),
+      portsOf(this.#options).map((port, i) =>
+        this.#startCompute(i, { ...this.#computeSpec(i, port), startsAfter: storage }),
+      ),
     );
     compute.catch(() => undefined);
     await storage;
@@ -264,11 +266,8 @@ export class LocalCluster {
     await Promise.all(this.#compute.map(({ supervisor }) => supervisor.stop(COMPUTE_STOP_MS, true)));
   }
 
-  async #startCompute(index: number, port: number, startsAfter: Promise<void>): Promise<void> {
-    const supervisor = new Supervisor(
-      { ...this.#computeSpec(index, port), startsAfter },
-      this.#options.onEvent,
-    );
+  async #startCompute(index: number, spec: ChildSpec): Promise<void> {
+    const supervisor = new Supervisor(spec, this.#options.onEvent);
     const compute: ComputeProcess = { supervisor, nodeIds: [supervisor.spec.name], url: '' };
     this.#compute[index] = compute;
     const ready = await supervisor.start();
@@ -276,14 +275,7 @@ export class LocalCluster {
       throw new TidemarkError('INTERNAL', 'the compute node reported the wrong process kind at startup');
     compute.url = ready.url;
     // A restart after a crash keeps the port that clients know.
-    if (port === 0) {
-      const { spec } = supervisor;
-      const chosen = new URL(ready.url).port;
-      supervisor.spec = {
-        ...spec,
-        args: spec.args.map((arg) => (arg === '--port=0' ? `--port=${chosen}` : arg)),
-      };
-    }
+    supervisor.spec = this.#restartSpec(index, Number(new URL(ready.url).port));
     this.#options.onEvent({ ...ready, kind: 'compute-node-ready' });
   }
 
@@ -325,6 +317,16 @@ export class LocalCluster {
     return {
       ...spec,
       env: { ...spec.env, TIDEMARK_CACHE_DIR: spec.env.TIDEMARK_CACHE_DIR || this.#cacheDirectory },
+    };
+  }
+
+  /** An override acts once. A restart with it would undo a protection that another node has turned on since. */
+  #restartSpec(index: number, port: number): ChildSpec {
+    const spec = this.#computeSpec(index, port);
+    return {
+      ...spec,
+      env: { ...spec.env, TIDEMARK_OVERRIDE_PROTECTION: '' },
+      startsAfter: Promise.resolve(),
     };
   }
 

@@ -95,6 +95,14 @@ describe('a local cluster', () => {
     expect(events.filter((event) => 'name' in event).map(({ name }) => name)).toEqual(['az2', 'az2']);
   });
 
+  it('gives an override of protections only to the first start of a compute node', async () => {
+    const cluster = await start({ TIDEMARK_OVERRIDE_PROTECTION: 'tokens' }, { storageProcesses: 1 });
+    process.kill(cluster.pids.get('compute')!, 'SIGKILL');
+    await until(() => events.some((event) => event.kind === 'restarted'), 'restarted');
+    await cluster.restartCompute();
+    expect(readFileSync(join(folder, 'fake/overrides-compute'), 'utf8')).toBe('tokens;;;');
+  });
+
   it('runs them in the requested number of processes, if that divides them evenly', async () => {
     expect([...(await start({}, { storageProcesses: 1 })).pids.keys()]).toEqual(['storage', 'compute']);
     await expect(start({}, { data: 'other', storageProcesses: 4 })).rejects.toMatchObject({

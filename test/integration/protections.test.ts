@@ -102,6 +102,27 @@ it(
     await startWith({ TIDEMARK_OVERRIDE_PROTECTION: 'tokens' });
     await startWith({});
     expect(await sql('SELECT body FROM secret')).toBe('private');
+
+    // An override acts once: neither a program's reconnect() nor a supervisor repeats it.
+    await startWith({ TIDEMARK_OVERRIDE_PROTECTION: 'tokens' });
+    const nodes = STORAGE_NODES.map((node) => real!.listEntry(node)).join();
+    const { open } = await builtPackage();
+    const program = await open({
+      nodes,
+      overrideProtection: ['tokens'],
+      deadlineFactor: TEST_DEADLINE_FACTOR,
+    });
+    onTestFinished(() => program.close());
+    await startWith({ TIDEMARK_AUTH_TOKEN: 'again' }, 'compute-2');
+    await expect
+      .poll(() => real!.log('compute-1'), POLLING)
+      .toContain('start it without --override-protection');
+    await expect(sql('SELECT body FROM secret')).rejects.toThrow();
+    await program.reconnect();
+    await program.execute('SELECT 1');
+    await program.close();
+    expect(real.isRunning('compute-1')).toBe(true);
+    await expect(startWith({})).rejects.toThrow(/requires tokens/);
   },
   LIMIT_MS,
 );

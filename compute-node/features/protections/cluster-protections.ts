@@ -68,6 +68,8 @@ export class ClusterProtections {
   /** The value of which `#problem` speaks. */
   #followed: Protections | null = null;
   #isRecorded: boolean;
+  /** The record that the start found, if it failed to replace it. */
+  readonly #unreplaced: Protections | null;
   #problem: string | null;
   #reviews = 0;
   #timer: Timer | null = null;
@@ -83,7 +85,12 @@ export class ClusterProtections {
       const destination = await destinationOf(decision, options);
       const outcome = await replaceRecord(options.directory, recorded, decision.record);
       if (outcome !== 'changed meanwhile')
-        return new ClusterProtections(options, decision, destination, outcome === 'recorded');
+        return new ClusterProtections(
+          options,
+          decision,
+          destination,
+          outcome === 'recorded' ? null : recorded,
+        );
       destination?.close();
     }
   }
@@ -92,8 +99,10 @@ export class ClusterProtections {
     options: ProtectionsOptions,
     decision: Decision,
     destination: BackupDestination | null,
-    isRecorded: boolean,
+    unreplaced: Protections | null,
   ) {
+    const isRecorded = unreplaced === null;
+    this.#unreplaced = unreplaced;
     this.#options = options;
     this.destination = destination;
     this.#backup = decision.backup;
@@ -142,9 +151,9 @@ export class ClusterProtections {
 
   async #review(): Promise<void> {
     const { directory, tokens, logger } = this.#options;
-    const own = ownSettingsOf(this.#options);
     const recorded = await readRecord(directory);
-    if (tokens === null && recorded.tokens !== null && !this.#awaitsOverride)
+    const own = { ...ownSettingsOf(this.#options), overridden: this.#awaitedOverrides(recorded) };
+    if (tokens === null && recorded.tokens !== null && !own.overridden.includes('tokens'))
       return this.#outdating.resolve(errorOf(() => tokensOf(recorded.tokens, tokens)));
     if (!this.#isRecorded) return this.#recordLate(recorded, own);
     const isSurvey = this.#reviews++ % REVIEWS_PER_SURVEY === 0;
@@ -164,8 +173,16 @@ export class ClusterProtections {
     await this.#noteAddresses(own.home);
   }
 
-  get #awaitsOverride(): boolean {
-    return !this.#isRecorded && this.#options.overridden?.includes('tokens') === true;
+  /** An override that is not recorded yet holds only against the protection that the start found. */
+  #awaitedOverrides(recorded: Protections): readonly ProtectionName[] {
+    const found = this.#unreplaced;
+    if (this.#isRecorded || found === null) return [];
+    const isUnchanged = {
+      tokens: isDeepStrictEqual(found.tokens, recorded.tokens),
+      backup: isSameBackup(found.backup, recorded.backup),
+      encryption: found.isEncrypted === recorded.isEncrypted,
+    };
+    return (this.#options.overridden ?? []).filter((name) => isUnchanged[name]);
   }
 
   /** A cluster that has no room for the record must still start, so that volumes can be dropped. */

@@ -12,6 +12,7 @@ const name = flag('node-id') ?? 'compute';
 const folder = process.env.FAKE_FOLDER;
 mkdirSync(folder, { recursive: true });
 appendFileSync(`${folder}/events`, `start ${name} ${process.pid}\n`);
+appendFileSync(`${folder}/overrides-${name}`, `${process.env.TIDEMARK_OVERRIDE_PROTECTION};`);
 
 const failures = `${folder}/failures-${name}`;
 const failed = existsSync(failures) ? Number(readFileSync(failures, 'utf8')) : 0;
