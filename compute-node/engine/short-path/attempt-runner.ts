@@ -5,7 +5,7 @@
  * Invariants
  * 1. An attempt succeeds whole, or leaves no trace. It reports no error: the writer thread runs the batch again.
  * 2. What SQLite commits is only staged. A handle whose commit is not submitted is closed, because its cache is wrong.
- * 3. A handle serves one schema, which it has parsed as it opened.
+ * 3. A handle serves one schema and its statistics, which it has loaded as it opened.
  * 4. A transaction stays open only if the writer thread can repeat all of it exactly.
  */
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
@@ -58,6 +58,8 @@ export interface AttemptedVolume {
   readonly enforcesForeignKeys: boolean;
   readonly maxBytes: number | null;
   readonly vdl: Lsn;
+  /** The newest commit that has changed the planner's statistics without the schema. */
+  readonly statisticsLsn: Lsn;
 }
 
 export interface ShortBatch {
@@ -65,6 +67,7 @@ export interface ShortBatch {
   readonly run: number;
   readonly source: Extract<BatchSource, { readonly kind: 'steps' }>;
   readonly memory: ClientMemory | null;
+  readonly enforcesForeignKeys: boolean;
   readonly plan: BatchPlan;
   readonly nowMs: number;
   /** False while a concurrent transaction might have to know the time that the batch has seen. */
@@ -115,6 +118,8 @@ export class AttemptRunner implements HandleUser {
   /** The schema cookie of the handles, and the newest read point that is known to have it. */
   #cookie = -1;
   #cookieAt = -1;
+  /** The volume's `statisticsLsn` that the handles have, or -1 if they were opened before it. */
+  #statistics = -1;
   #writes = false;
   #staged: Staged | null = null;
   /** The text that is running. */
@@ -202,13 +207,17 @@ export class AttemptRunner implements HandleUser {
   /** Returns false if the read point's first page is not in memory, or its schema would end the open transaction. */
   #moveTo(at: Lsn): boolean {
     this.givenReadPoint = at;
-    if (at === this.#cookieAt) return true;
+    const { statisticsLsn } = this.#volume;
+    const statistics = at >= statisticsLsn ? statisticsLsn : -1;
+    if (at === this.#cookieAt && statistics === this.#statistics) return true;
     const first = this.#volume.pages.peek(1, at);
     if (first === null) return false;
     const cookie = u32(first, SCHEMA_COOKIE_AT);
-    if (cookie !== this.#cookie && this.#held !== null) return false;
-    if (cookie !== this.#cookie) this.close();
+    const isStale = cookie !== this.#cookie || statistics !== this.#statistics;
+    if (isStale && this.#held !== null) return false;
+    if (isStale) this.close();
     this.#cookie = cookie;
+    this.#statistics = statistics;
     this.#cookieAt = at;
     return true;
   }
@@ -258,7 +267,6 @@ export class AttemptRunner implements HandleUser {
       posted = message as OutputMessage;
     };
     const output = new Output(post, client.id, batch.run, source.jsonForm);
-    const hasKeys = batch.memory?.foreignKeys ?? this.#volume.enforcesForeignKeys;
     const recorded: MovedStatement[] = [];
     const time = { sinceMs: nowMs - lockMs, lockMs };
     let statements = 0;
@@ -268,7 +276,7 @@ export class AttemptRunner implements HandleUser {
         continue;
       }
       const { statement } = source.steps[i] as Step;
-      const text = this.#checked(handle, statement.sql, hasKeys);
+      const text = this.#checked(handle, statement.sql, batch.enforcesForeignKeys);
       if (text.program == null) return 'unfit';
       if (text.program.readsClock && !mayReadClock) return 'busy';
       const record = plan.staysOpen && !handle.isAutocommit ? recorded : null;
@@ -302,6 +310,8 @@ export class AttemptRunner implements HandleUser {
     this.sqlite.allowGrowth(ATTEMPT.prepareBytes);
     if (text.program !== undefined && (text.hasKeys || !hasKeys)) return text;
     text.program = handle.keepingCounts(() => this.sqlite.programs.check(handle, sql));
+    // Only the writer thread can tell all handles that their statistics are outdated.
+    if (handle.changesStatistics) text.program = null;
     text.hasKeys = hasKeys;
     return text;
   }
@@ -321,7 +331,7 @@ export class AttemptRunner implements HandleUser {
     const statement = handle.prepare(request.sql);
     const valueBytes = Math.min(text.program?.valueBytes ?? 0, this.#env.limits.maxRowBytes);
     const usualBytes = sqlite.lib.c.sqlite3_limit(handle.database, LIMIT.length, valueBytes);
-    const inputs = record && new StatementInputs();
+    const first = record && { inputs: new StatementInputs(), changes: new Map() };
     const kept: SqlValue[][] = [];
     let isBetweenRows = false;
     try {
@@ -334,11 +344,11 @@ export class AttemptRunner implements HandleUser {
       let rows = 0;
       for (; ; rows += 1) {
         isBetweenRows =
-          inputs === null ? handle.step(statement) : sqlite.inputs.step(handle, statement, inputs);
+          first === null ? handle.step(statement) : sqlite.inputs.step(handle, statement, first.inputs, first.changes);
         if (rows === 0) output.begin(step, statement);
         if (!isBetweenRows) break;
         if (request.wantRows) output.row(statement, null);
-        if (request.wantRows && inputs !== null) kept.push(statement.row());
+        if (request.wantRows && first !== null) kept.push(statement.row());
         if (output.bytes > ATTEMPT.outputBytes) sqlite.failure ??= 'large';
         if (sqlite.failure !== null) throw GIVEN_UP;
         isBetweenRows = false;
@@ -361,8 +371,9 @@ export class AttemptRunner implements HandleUser {
       time.sinceMs = nowMs;
       time.lockMs = 0;
       text.forgive();
-      if (inputs === null) return true;
-      record?.push({ request, timeMs: inputs.timeMs, rows: kept, outcome: outcomeOf(handle, statement) });
+      if (first === null) return true;
+      const { inputs, changes } = first;
+      record?.push({ request, timeMs: inputs.timeMs, rows: kept, changes, outcome: outcomeOf(handle, statement) });
       // In the writer thread, the journal draws from the same random numbers, so the statement would get others.
       text.isRandom ||= inputs.seed !== null;
       return !text.isRandom;

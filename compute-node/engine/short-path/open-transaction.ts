@@ -1,10 +1,10 @@
 /** What the writer thread needs to repeat a transaction that is open on the main thread between two batches. */
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
-import type { SqlValue, Statement, Step } from '../api.ts';
+import type { SqlValue, Statement } from '../api.ts';
 import type { ClientMemory } from '../client-memory.ts';
 import { beginsForLibrary, isLoneBegin } from '../worker/library-transactions.ts';
 import type { MovedStatement, MovedTransaction } from '../worker-messages.ts';
-import type { BatchPlan } from './plan.ts';
+import type { ShortBatch } from './attempt-runner.ts';
 import type { HeldPages } from './short-pages.ts';
 
 const VALUE_BYTES = 24;
@@ -14,15 +14,17 @@ export class OpenTransaction {
   readonly start: ClientMemory | null;
   readonly statements: MovedStatement[] = [];
   holdsWriterLock = false;
+  readonly #enforcesForeignKeys: boolean;
   readonly #opening: MovedTransaction['opening'];
   #openedBy: MovedTransaction['openedBy'];
   readonly #sinceMs = performance.now();
   readonly #held: HeldPages;
   #pages = 0;
 
-  /** `steps` are the first batch. The record counts towards `held` until `release`. */
-  constructor(start: ClientMemory | null, steps: readonly Step[], plan: BatchPlan, held: HeldPages) {
-    this.start = start;
+  /** The record counts towards `held` until `release`. */
+  constructor({ memory, source: { steps }, plan, enforcesForeignKeys }: ShortBatch, held: HeldPages) {
+    this.start = memory;
+    this.#enforcesForeignKeys = enforcesForeignKeys;
     this.#held = held;
     this.#opening = plan.isImmediate ? 'BEGIN IMMEDIATE' : 'BEGIN';
     this.#openedBy = beginsForLibrary(steps, 0) ? 'library' : isLoneBegin(steps) ? 'lone-begin' : 'sql';
@@ -51,7 +53,7 @@ export class OpenTransaction {
   get moved(): MovedTransaction {
     const { statements, holdsWriterLock } = this;
     const ageMs = performance.now() - this.#sinceMs;
-    return { opening: this.#opening, openedBy: this.#openedBy, statements, holdsWriterLock, ageMs };
+    return { opening: this.#opening, openedBy: this.#openedBy, enforcesForeignKeys: this.#enforcesForeignKeys, statements, holdsWriterLock, ageMs };
   }
 
   release(): void {

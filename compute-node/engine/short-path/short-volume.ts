@@ -9,7 +9,7 @@
  * 4. While a transaction is open on the main thread, nothing else commits.
  */
 import { performance } from 'node:perf_hooks';
-import type { Lsn } from '../../../src/log/lsn.ts';
+import { type Lsn, NO_LSN } from '../../../src/log/lsn.ts';
 import type { EngineSettings } from '../../../src/register/settings.ts';
 import type { VolumeLog } from '../../log/volume-log.ts';
 import type { EngineLimits } from '../api.ts';
@@ -86,6 +86,7 @@ export class ShortVolume implements Guest {
   readonly pages: ShortPages;
   enforcesForeignKeys = true;
   maxBytes: number | null = null;
+  statisticsLsn = NO_LSN;
   runner: AttemptRunner | null = null;
   usedAtMs = 0;
   readonly #path: ShortPath;
@@ -220,7 +221,8 @@ export class ShortVolume implements Guest {
     if (this.#path.isSaturated) return 'saturated';
     const mayReadClock = this.#options.threads.writer.isQuiet;
     const lockMs = nowMs - (sinceMs ?? nowMs);
-    const batch = { client, run, source, memory, plan, nowMs, lockMs, mayReadClock, continues: own !== null };
+    const enforcesForeignKeys = memory?.foreignKeys ?? this.enforcesForeignKeys;
+    const batch = { client, run, source, memory, enforcesForeignKeys, plan, nowMs, lockMs, mayReadClock, continues: own !== null };
     const outcome = this.#attempt(runner, batch);
     const { spentMs } = runner.sqlite;
     this.#untilMs.paused = this.#path.pausedUntilMs(this.#untilMs.paused, spentMs, nowMs);
@@ -274,7 +276,7 @@ export class ShortVolume implements Guest {
     if (plan.staysOpen) {
       this.#open ??= {
         client,
-        record: new OpenTransaction(batch.memory, batch.source.steps, plan, this.#path.held),
+        record: new OpenTransaction(batch, this.#path.held),
         timer: this.#moveAfter(this.#path.limits.openMs),
       };
       this.#open.record.add(success.recorded, output.bytes, output.done?.holdsWriterLock === true);

@@ -213,7 +213,7 @@ export class MissReruns extends PlainStrategy implements MissPolicy {
   #choosePlan(running: Running): Plan | null {
     const { handle, isQuery } = running;
     if (isLoadingSchema(handle)) return null;
-    if (handle.hasAnalyzed) return null;
+    if (handle.changesStatistics) return null;
     if (isQuery && mayHaveWritten(handle, running.totalChanges)) return null;
     const [unit, statement] = [this.#unit, this.#statement as Start];
     const { transcript } = this.#connection;

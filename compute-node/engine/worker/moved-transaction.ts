@@ -1,10 +1,12 @@
 /**
- * Continues a transaction that has begun on the main thread. Nothing has been committed since, so its statements repeat
- * their results here. They are compared all the same, because two handles may have different statistics.
+ * Continues a transaction that has begun on the main thread. Nothing has been committed since, and its other inputs
+ * travel with it, so its statements repeat their results and changes here. Both are compared all the same, so that an
+ * input which does not travel can only lose the transaction.
  */
-import type { MovedTransaction } from '../worker-messages.ts';
-import { repeatsResults } from './concurrent/replay.ts';
+import type { MovedStatement, MovedTransaction } from '../worker-messages.ts';
+import { repeatsExactly } from './concurrent/replay.ts';
 import { StatementInputs } from './concurrent/statement-inputs.ts';
+import type { Transcript } from './concurrent/transcript.ts';
 import type { Connection } from './connection.ts';
 import type { SqlHandle } from './handle/sql-handle.ts';
 import { stopIfBlocked } from './write-block.ts';
@@ -15,19 +17,21 @@ export function continueTransaction(
   env: WriteEnvironment,
   connection: Connection,
   handle: SqlHandle,
-  { opening, openedBy, statements, holdsWriterLock, ageMs }: MovedTransaction,
+  { opening, openedBy, enforcesForeignKeys, statements, holdsWriterLock, ageMs }: MovedTransaction,
 ): void {
   const { concurrency, writerLock, admission, limits } = env;
   if (holdsWriterLock && !writerLock.acquire(connection, env.nowMs())) return;
-  const transcript = concurrency.beginDeferred(handle, opening);
-  connection.transcript = transcript;
-  for (const { request, timeMs, rows, outcome } of statements) {
-    const inputs = Object.assign(new StatementInputs(), { timeMs });
-    transcript.beginStatement(request);
-    for (const row of rows) transcript.addRow(row);
-    transcript.endStatement({ request, inputs, reservation: null, changes: new Map(), outcome });
+  let isSame = false;
+  try {
+    handle.beginAgain(opening, enforcesForeignKeys);
+    const transcript = concurrency.beginDeferred(handle, opening);
+    connection.transcript = transcript;
+    for (const statement of statements) record(transcript, statement);
+    isSame = transcript.statements.every((recorded) => repeatsExactly(concurrency, handle, recorded));
+  } finally {
+    if (!isSame) handle.rollback();
   }
-  if (!repeatsResults(concurrency, handle, transcript)) return;
+  if (!isSame) return;
   connection.lost = null;
   connection.openedBy = openedBy;
   connection.settle(limits.transactionTimeoutMs - ageMs);
@@ -36,4 +40,11 @@ export function continueTransaction(
     admission.noteLocked(connection.ticket);
   }
   stopIfBlocked(connection);
+}
+
+function record(transcript: Transcript, { request, timeMs, rows, outcome, changes }: MovedStatement): void {
+  const inputs = Object.assign(new StatementInputs(), { timeMs });
+  transcript.beginStatement(request);
+  for (const row of rows) transcript.addRow(row);
+  transcript.endStatement({ request, inputs, reservation: null, changes, outcome });
 }

@@ -19,6 +19,7 @@ const SCHEMA = [
   'CREATE TABLE late (k TEXT PRIMARY KEY, parent REFERENCES "odd parent" DEFERRABLE INITIALLY DEFERRED) WITHOUT ROWID',
   'CREATE TABLE log (what)',
   'CREATE INDEX by_parent ON child (parent, size)',
+  'CREATE INDEX by_size ON child (size DESC)',
   'CREATE VIRTUAL TABLE search USING fts5 (body)',
   `CREATE TRIGGER logged AFTER INSERT ON child BEGIN INSERT INTO log VALUES (new.id); SELECT RAISE(FAIL, 'thirteen') WHERE new.parent = 13; END`,
   'CREATE VIEW families AS SELECT p.id, json_group_array(c.id) AS children FROM "odd parent" p JOIN child c ON c.parent = p.id GROUP BY 1',
@@ -34,7 +35,11 @@ const CHANGES = [
   'PRAGMA foreign_keys = ON',
   'PRAGMA recursive_triggers = ON',
   'VACUUM',
+  'ANALYZE',
+  'ANALYZE',
+  "UPDATE sqlite_stat1 SET stat = iif(idx = 'by_parent', '900 900 900', '900 1')",
 ];
+const BLOCK = { code: 'VOLUME_BLOCKED', message: 'blocked', extendedCode: null, offset: null };
 const TABLES = ['"odd parent"', 'child', 'late', 'log', 'search', 'sqlite_sequence'];
 const CONNECTIONS = 6;
 
@@ -62,6 +67,8 @@ function read(random: SeededRandom): Step {
       ['SELECT id FROM "odd parent" WHERE name LIKE ? ORDER BY id', random.pick(['a%', 'A%', '%1'])],
       'SELECT last_insert_rowid(), changes(), total_changes()',
       'SELECT * FROM families ORDER BY id',
+      // The statistics decide the order.
+      'SELECT id FROM child WHERE parent BETWEEN 0 AND 99 AND size BETWEEN 0 AND 1e9',
       'SELECT count(*), sum(size) FROM child',
       'SELECT count(*) FROM log',
       "SELECT count(*) FROM search WHERE search MATCH 'ab'",
@@ -87,6 +94,7 @@ function write(random: SeededRandom): Step {
       ['INSERT INTO late VALUES (?, ?) ON CONFLICT DO UPDATE SET parent = excluded.parent', name, id],
       ['WITH old AS (SELECT ?) DELETE FROM "odd parent" WHERE id IN old', id],
       'INSERT INTO log VALUES (last_insert_rowid())',
+      'INSERT INTO log SELECT id FROM child WHERE parent BETWEEN 0 AND 99 AND size BETWEEN 0 AND 1e9 LIMIT 1',
       'UPDATE log SET what = what WHERE rowid = 1',
     ]),
   );
@@ -213,13 +221,25 @@ async function compare(seed: number): Promise<void> {
   const applySettings = (): void => {
     for (const { tenant } of sides) tenant.engine.applySettings(settings);
   };
+  /** Changes one of the things besides the rows on which a statement depends. */
+  const changeInputs = async (other: number, isLocked: boolean): Promise<void> => {
+    const input = random.pick(['none', 'keys', 'keys', 'block', 'schema']);
+    if (input === 'keys') settings = { ...settings, foreignKeys: !settings.foreignKeys };
+    if (input === 'schema' && !isLocked) await both(other, [stepOf(random.pick(CHANGES))]);
+    else if (input === 'block') {
+      // A block that is lifted before the thread's next turn ends no transaction, so a read waits for that turn.
+      for (const { tenant } of sides) tenant.engine.applyBlock({ error: BLOCK, includesReads: false });
+      await both(other, [stepOf('PRAGMA user_version')]);
+      for (const { tenant } of sides) tenant.engine.applyBlock(null);
+    } else applySettings();
+  };
   /** Runs the transaction once with a move before each of its requests, and once with other clients in between. */
   const runInteractive = async (index: number, requests: readonly Step[][]): Promise<void> => {
     const other = (index % (CONNECTIONS - 1)) + 1;
     for (let moveAt = 1; moveAt <= requests.length; moveAt += 1) {
       let waiting: Promise<unknown> | null = null;
       for (const [i, steps] of requests.entries()) {
-        if (i === moveAt) applySettings();
+        if (i === moveAt) await changeInputs(other, sides[1]?.connections[index]?.holdsWriterLock === true);
         await both(index, steps);
         const isLocked = sides[1]?.connections[index]?.holdsWriterLock === true;
         if (!isLocked) {
@@ -232,6 +252,7 @@ async function compare(seed: number): Promise<void> {
         if (isLocked && !between[0]?.statement.sql.startsWith('SELECT')) waiting = started;
         else await started;
       }
+      for (const table of TABLES.slice(0, 4)) await both(other, [stepOf(`SELECT * FROM ${table}`)]);
       await release();
     }
   };

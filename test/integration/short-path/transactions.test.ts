@@ -133,6 +133,56 @@ describe('its move', () => {
     expect(await other(ALL)).toEqual(drawn);
   });
 
+  it.each([true, false])('keeps foreign keys at %s when the volume changes them', async (foreignKeys) => {
+    const { engine, run, here, other, outcomeOf } = await start();
+    await run('CREATE TABLE child (t REFERENCES t ON DELETE CASCADE)');
+    engine.applySettings({ ...sqlSettingsOf({}), foreignKeys });
+    await expect.poll(() => outcomeOf('REPLACE INTO t VALUES (1, 1)')).toBe('taken');
+    await here('INSERT INTO child VALUES (1)', 'BEGIN IMMEDIATE', 'REPLACE INTO t VALUES (1, 2)');
+    engine.applySettings({ ...sqlSettingsOf({}), foreignKeys: !foreignKeys });
+    await run('COMMIT');
+    expect(
+      await other('SELECT count(*), foreign_keys FROM pragma_foreign_keys LEFT JOIN child WHERE t'),
+    ).toEqual(foreignKeys ? [0n, null] : [1n, 1n]);
+  });
+
+  it.each([
+    'ANALYZE',
+    "UPDATE sqlite_stat1 SET stat = iif(idx = 'by_a', '60 60 1', '60 1 1')",
+    'BEGIN; ANALYZE; ROLLBACK',
+  ])('has the plans of its first run after %s', async (sql) => {
+    const { connection, run, here, outcomeOf, move } = await start();
+    const script = (text: string) => connection.runScript(text, { consistency: 'strong' });
+    const unordered = 'SELECT id FROM job WHERE a = 0 AND b = 0';
+    await script(`CREATE TABLE job (id INTEGER PRIMARY KEY, a, b, up, down);
+      CREATE INDEX by_a ON job (a, up); CREATE INDEX by_b ON job (b, down);
+      INSERT INTO job SELECT value, value / 3, 0, value, -value FROM generate_series(1, 60); ANALYZE;
+      UPDATE job SET a = 0, b = id / 3`);
+    await expect.poll(() => outcomeOf(unordered)).toBe('taken');
+    await script(sql.startsWith('UPDATE') ? 'SELECT 1' : sql);
+    await expect.poll(() => outcomeOf('DELETE FROM t')).toBe('taken');
+    if (sql.startsWith('UPDATE')) expect(await outcomeOf(sql)).toBe('unfit');
+    await expect.poll(() => outcomeOf('DELETE FROM t')).toBe('taken');
+    await here('BEGIN IMMEDIATE', unordered);
+    move();
+    expect(await run(unordered)).toEqual(sql.endsWith('ROLLBACK') ? [1n, 2n] : [2n, 1n]);
+    await run('COMMIT');
+  });
+
+  it('repeats a DELETE of all rows, which SQLite may do without visiting them', async () => {
+    const { engine, run, here, other } = await start();
+    // The writer thread keeps this statement, and compiles it again for the transaction's foreign keys.
+    await valuesOf(await engine.connectToMerge(), 'DELETE FROM t');
+    engine.applySettings({ ...sqlSettingsOf({}), foreignKeys: false });
+    await expect
+      .poll(async () => (await Promise.allSettled([here(insert('1'))]))[0].status)
+      .toBe('fulfilled');
+    await here('BEGIN IMMEDIATE', 'DELETE FROM t');
+    engine.applySettings(sqlSettingsOf({}));
+    await run('COMMIT');
+    expect(await other(ALL)).toEqual([]);
+  });
+
   it("comes before another's write, which then waits or fails as ever", async () => {
     const { run, here, connect, other } = await start();
     const impatient = await connect();

@@ -1,7 +1,8 @@
 /**
  * Runs random concurrent, deferred and immediate transactions in random interleavings, and then runs the
  * committed ones one after another in commit order. Every result and the final state must be the same. A
- * transaction that only read takes its place in that order at its snapshot.
+ * transaction that only read takes its place in that order at its snapshot. An operator changes the volume's foreign
+ * keys, statistics and indexes between any two steps.
  */
 import { deepStrictEqual } from 'node:assert/strict';
 import { CoreHarness, resultsOf, SMALL_LIMITS, type StepResult } from './core-harness.ts';
@@ -14,11 +15,13 @@ const MAX_EXTENSION = 10;
 const SCHEMA = `
   CREATE TABLE r (id INTEGER PRIMARY KEY, k UNIQUE, v, pad);
   CREATE TABLE child (id INTEGER PRIMARY KEY AUTOINCREMENT, r REFERENCES r DEFERRABLE INITIALLY DEFERRED);
+  CREATE TABLE part (r REFERENCES r ON DELETE CASCADE);
   CREATE TABLE log (what);
   CREATE TRIGGER logs AFTER UPDATE ON r BEGIN INSERT INTO log VALUES (new.id || ':' || new.v); END`;
 const STATE = [
   'SELECT id, k, v, length(pad) FROM r',
   'SELECT * FROM child',
+  'SELECT r FROM part ORDER BY r',
   'SELECT rowid, * FROM log',
   'PRAGMA integrity_check',
 ];
@@ -32,12 +35,16 @@ const BEGINS = [
 ];
 /** Stands for a key that the engine chooses. The serial run uses the key that the client received. */
 const ANY_KEY = 'NULL /* key */';
+/** They change plans, and no result of a statement here. */
+const TUNINGS = ['ANALYZE', 'CREATE INDEX by_r ON part (r)', 'DROP INDEX by_r'];
 const CREATE_EXTRA = 'CREATE TABLE IF NOT EXISTS extra (x)';
 const DROP_EXTRA = 'DROP TABLE IF EXISTS extra';
 
 interface Transaction {
   readonly results: { readonly sql: string; readonly result: StepResult }[];
   readonly isDeferred: boolean;
+  /** The volume's setting when the transaction began. */
+  readonly foreignKeys: boolean;
   firstReadStep: number | null;
   /** It does not count a deferred transaction's DDL statements, which write only if they have something to do. */
   hasWritten: boolean;
@@ -63,11 +70,16 @@ export async function compareWithSerialRun(seed: number, steps = 600): Promise<S
   const open = new Map<number, Transaction>();
   const turns: Turn[] = [];
   let conflicts = 0;
+  let foreignKeys = true;
+  const operator = h.connect();
 
   // A run without a conflict would prove little, so it continues until it has had one.
   for (let step = 0; step < steps * (conflicts === 0 ? MAX_EXTENSION : 1); step += 1) {
     if (random.chance(0.05)) h.volume.hold();
     if (random.chance(0.2)) h.volume.release();
+    if (random.chance(0.03)) foreignKeys = !foreignKeys;
+    h.configure({ foreignKeys });
+    if (random.chance(0.03)) h.run(operator, random.pick(TUNINGS));
     const client = random.pick(clients);
     const transaction = open.get(client);
     if (transaction === undefined) {
@@ -76,6 +88,7 @@ export async function compareWithSerialRun(seed: number, steps = 600): Promise<S
         open.set(client, {
           results: [],
           isDeferred: begin === 'BEGIN',
+          foreignKeys,
           firstReadStep: null,
           hasWritten: begin === 'BEGIN IMMEDIATE',
         });
@@ -99,6 +112,8 @@ export async function compareWithSerialRun(seed: number, steps = 600): Promise<S
     } else if (sql !== 'COMMIT' && result.error?.code !== 'SQLITE_BUSY') {
       transaction.results.push({ sql, result });
       const isDdl = sql === CREATE_EXTRA || sql === DROP_EXTRA;
+      // Any error fixes the snapshot of a concurrent transaction.
+      if (result.error !== null && !transaction.isDeferred) transaction.firstReadStep ??= step;
       if (sql.startsWith('SELECT') || (isDdl && transaction.isDeferred)) transaction.firstReadStep ??= step;
       else if (!/^(?:SAVEPOINT|ROLLBACK|RELEASE)/.test(sql)) transaction.hasWritten = true;
     }
@@ -113,6 +128,7 @@ export async function compareWithSerialRun(seed: number, steps = 600): Promise<S
   for (const { transaction, isSnapshot } of turns.sort((a, b) => a.step - b.step)) {
     if (committed.has(transaction) || (isSnapshot && writes(transaction, serial, only))) continue;
     committed.add(transaction);
+    serial.configure({ foreignKeys: transaction.foreignKeys });
     serial.ok(only, 'BEGIN IMMEDIATE');
     for (const { sql, result } of transaction.results) {
       const keys = result.rows.map(([key]) => String(key));
@@ -156,6 +172,7 @@ function randomStatement(random: SeededRandom): string {
     `UPDATE r SET v = ${random.below(3)}, pad = ${pad} WHERE id = ${key()} RETURNING k`,
     `DELETE FROM r WHERE id = ${key()}`,
     `DELETE FROM child WHERE r = ${key()}`,
+    `INSERT INTO part SELECT id FROM r WHERE id = ${key()}`,
     `INSERT ${random.pick(['', '', 'OR IGNORE', 'OR ROLLBACK'])} INTO r VALUES (${key()}, ${key()}, 0, ${pad})`,
     `INSERT INTO r VALUES (${key()}, ${key()}, 0, ${pad}) ON CONFLICT DO UPDATE SET v = v + 2`,
     `REPLACE INTO child VALUES (${ANY_KEY}, NULL), (${ANY_KEY}, ${random.chance(0.5) ? key() : 'NULL'}) RETURNING id`,

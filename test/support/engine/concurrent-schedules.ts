@@ -387,6 +387,19 @@ export const SCHEDULES: Readonly<Record<string, string>> = {
     b: CREATE INDEX by_who ON p (who)
     a: COMMIT
     b: SELECT id FROM p INDEXED BY by_who WHERE who = 'a' => 1`,
+  'a new trigger conflicts with a write that would fire it': `${BOTH}
+    a: UPDATE t SET v = 2 WHERE id = 1
+    b: INSERT INTO p (who) VALUES ('b')
+    c: CREATE TRIGGER logs AFTER UPDATE ON t BEGIN INSERT INTO auto (who) VALUES (new.v); END
+    a: COMMIT => conflict
+    b: COMMIT
+    c: SELECT count(*) FROM auto => 0`,
+  'a new foreign key conflicts with a write that would cascade': `
+    a: BEGIN CONCURRENT
+    a: DELETE FROM t WHERE id = 1
+    b script: CREATE TABLE part (t REFERENCES t ON DELETE CASCADE); INSERT INTO part VALUES (1)
+    a: COMMIT => conflict
+    b: SELECT count(*) FROM part => 1`,
   'a schema change takes the lock': takesLock('a: CREATE TABLE x (y)'),
   'a PRAGMA takes the lock': takesLock('a: PRAGMA user_version = 3'),
   'a script takes the lock': takesLock('a script: SELECT 1; SELECT 2'),

@@ -3,11 +3,9 @@ import type { Lsn } from '../../../../src/log/lsn.ts';
 import type { KnownSchemas, SchemaVersion } from '../handle/schema-versions.ts';
 import type { SqlHandle } from '../handle/sql-handle.ts';
 import type { SqliteLibrary } from '../sqlite/sqlite-library.ts';
-import type { PreparedStatement } from '../sqlite/statement.ts';
 import { Contention } from './contention.ts';
 import { ReservedRowids } from './reserved-rowids.ts';
-import { ChangeWatcher, type RowChanges } from './row-changes.ts';
-import { InputSource, PublicTime, type StatementInputs } from './statement-inputs.ts';
+import { InputSource, PublicTime } from './statement-inputs.ts';
 import { TableScans } from './table-scans.ts';
 import { Transcript, type TranscriptMemory } from './transcript.ts';
 
@@ -63,29 +61,17 @@ export class Concurrency {
     this.#inputs = InputSource.of(lib);
   }
 
-  /** Steps a statement with the given inputs, and adds the rows that it changes to `changes`. */
-  step(
-    handle: SqlHandle,
-    statement: PreparedStatement,
-    inputs: StatementInputs,
-    changes: RowChanges | null,
-  ): boolean {
-    const step = (): boolean => this.#inputs.step(handle, statement, inputs);
-    if (changes === null || !statement.changesRows) return step();
-    return ChangeWatcher.of(handle.library).watch(handle, changes, step);
-  }
-
   /** Makes the handle's new, empty transaction concurrent. */
   beginConcurrent(handle: SqlHandle, isWriterLockHeld: boolean): Transcript {
     const opening = withDeferredKeys(handle, 'BEGIN IMMEDIATE');
     if (this.#open === 0 && !isWriterLockHeld) this.rowids.reset();
     this.#open += 1;
-    return new Transcript(opening, handle.memory, handle.file, this.#memory);
+    return new Transcript(opening, handle.memory, handle, this.#memory);
   }
 
   /** Starts to record the deferred transaction that the statement `opening` has begun. */
   beginDeferred(handle: SqlHandle, opening: string): Transcript {
-    return new Transcript(withDeferredKeys(handle, opening), null, handle.file, this.#memory);
+    return new Transcript(withDeferredKeys(handle, opening), null, handle, this.#memory);
   }
 
   end(transcript: Transcript): void {

@@ -11,7 +11,8 @@
 import { isRepeatableError, type RecordedStatement } from './transcript.ts';
 import { asSqlFailure } from '../sqlite/sql-errors.ts';
 import type { SqlHandle } from '../handle/sql-handle.ts';
-import { isSameChanges, type RowChanges } from './row-changes.ts';
+import type { RowChanges } from '../../worker-messages.ts';
+import { isSameChanges } from './row-changes.ts';
 import type { TableScans } from './table-scans.ts';
 
 /** What the replay of one statement has found. */
@@ -52,12 +53,25 @@ export function isOrderIrrelevant(
   reruns: readonly Rerun[],
   tables: ReadonlySet<string>,
 ): boolean {
+  return (
+    holds(() =>
+      reruns.every(
+        ({ recorded }) => !scans.of(handle, recorded.request.sql, false).some((table) => tables.has(table)),
+      ),
+    ) && hasSameChanges(handle, reruns)
+  );
+}
+
+/** Returns true if the replay that has just ended on `handle` has made the changes of the run before it. */
+export function hasSameChanges(handle: SqlHandle, reruns: readonly Rerun[]): boolean {
+  return holds(() =>
+    reruns.every(({ recorded, changes }) => isSameChanges(handle, recorded.changes, changes)),
+  );
+}
+
+function holds(check: () => boolean): boolean {
   try {
-    return reruns.every(
-      ({ recorded, changes }) =>
-        !scans.of(handle, recorded.request.sql, false).some((table) => tables.has(table)) &&
-        isSameChanges(handle, recorded.changes, changes),
-    );
+    return check();
   } catch (thrown) {
     // A user's table with the name of a PRAGMA function breaks the queries.
     if (isRepeatableError(asSqlFailure(thrown).error)) return false;

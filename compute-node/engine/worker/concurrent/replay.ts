@@ -15,8 +15,15 @@ import type { SqlHandle } from '../handle/sql-handle.ts';
 import { asSqlFailure, failure } from '../sqlite/sql-errors.ts';
 import type { PreparedStatement } from '../sqlite/statement.ts';
 import type { Concurrency } from './concurrency.ts';
-import { hasOvertakenRowid, isOrderIrrelevant, overtakenTables, type Rerun } from './overtaking.ts';
+import {
+  hasOvertakenRowid,
+  hasSameChanges,
+  isOrderIrrelevant,
+  overtakenTables,
+  type Rerun,
+} from './overtaking.ts';
 import { isBelowNewest } from './reserved-rowids.ts';
+import { isIdentical } from './row-changes.ts';
 import {
   isRepeatableError,
   type Outcome,
@@ -44,10 +51,7 @@ export function replayConcurrent(
     return;
   }
 
-  if (
-    !canMatch(concurrency, transcript, handle.schemaVersion) ||
-    !replayInOrder(concurrency, connection, handle, transcript)
-  )
+  if (!replayInOrder(concurrency, connection, handle, transcript, handle.schemaVersion))
     loseToConflict(concurrency, connection, handle);
 }
 
@@ -63,10 +67,8 @@ export function resumeConcurrent(
   const { transcript } = connection;
   if (transcript === null) return;
   transcript.attach(handle.file);
-  if (
-    !canMatch(concurrency, transcript, transcript.suspendedAt) ||
-    !replayInOrder(concurrency, connection, handle, transcript, 'BEGIN')
-  )
+  const opening = openingWithoutLock(transcript);
+  if (!replayInOrder(concurrency, connection, handle, transcript, transcript.suspendedAt, opening))
     loseToConflict(concurrency, connection, handle);
 }
 
@@ -80,10 +82,8 @@ export function refreshConcurrent(
   handle: SqlHandle,
   transcript: Transcript,
 ): void {
-  if (
-    !canMatch(concurrency, transcript, handle.schemaVersion) ||
-    !replayInOrder(concurrency, connection, handle, transcript, openingWithoutLock(transcript))
-  )
+  const opening = openingWithoutLock(transcript);
+  if (!replayInOrder(concurrency, connection, handle, transcript, handle.schemaVersion, opening))
     loseToConflict(concurrency, connection, handle);
 }
 
@@ -121,18 +121,23 @@ export function refuseOvertakenScan(
     loseToConflict(concurrency, connection, handle);
 }
 
-/** Replays a concurrent transaction. Returns true if its results match and its kept values do no harm. */
+/** Replays a concurrent transaction that has run on `schema`. Returns true if its results match and its kept values do no harm. */
 function replayInOrder(
   concurrency: Concurrency,
   connection: TransactionOwner,
   handle: SqlHandle,
   transcript: Transcript,
+  schema: SchemaVersion | null,
   opening = transcript.opening,
 ): boolean {
+  const hasNewSchema = schema !== concurrency.newestSchema;
+  if (!transcript.isRepeatable || (transcript.dependsOnSchema && hasNewSchema)) return false;
   const isNewest = handle.isWriting && handle.file.isNewest;
   const latestTimeMs = isNewest ? 0 : concurrency.inputs.publicTime.latestMs;
   let reruns = replay(concurrency, handle, transcript, opening);
   if (reruns === null) return false;
+  // No result shows what a new trigger, foreign key or query plan has added to a write.
+  if (hasNewSchema && !hasSameChanges(handle, reruns)) return false;
   let tables = overtakenTables(reruns, latestTimeMs);
   if (tables !== null && !isOrderIrrelevant(concurrency.scans, handle, reruns, tables)) {
     if (reruns.some(hasOvertakenRowid)) return false;
@@ -145,11 +150,6 @@ function replayInOrder(
   for (const { recorded, changes } of reruns) recorded.changes = changes;
   connection.overtakenTables = tables;
   return true;
-}
-
-/** Returns false if the client, which ran on `schema`, has learned something that a replay cannot check. */
-function canMatch(concurrency: Concurrency, transcript: Transcript, schema: SchemaVersion | null): boolean {
-  return transcript.isRepeatable && (!transcript.dependsOnSchema || schema === concurrency.newestSchema);
 }
 
 /** Returns true if `replayDeferred` may succeed. Statements are already prepared for the old schema. */
@@ -178,17 +178,18 @@ export function replayDeferred(
   replayAt(readPoint, concurrency, connection, handle, transcript);
 }
 
-/** Begins a transaction, and runs the transcript's statements. If a result differs, it rolls back and returns false. */
-export function repeatsResults(concurrency: Concurrency, handle: SqlHandle, transcript: Transcript): boolean {
-  let isSame = false;
-  try {
-    handle.setReadMode('head');
-    handle.execute(transcript.opening);
-    isSame = transcript.statements.every((recorded) => matches(concurrency, handle, rerunOf(recorded)));
-    return isSame;
-  } finally {
-    if (!isSame) handle.rollback();
-  }
+/** Runs a statement again on the state of its first run. Returns true if it has the same results and changes. */
+export function repeatsExactly(
+  concurrency: Concurrency,
+  handle: SqlHandle,
+  recorded: RecordedStatement,
+): boolean {
+  const rerun = rerunOf(recorded);
+  const { outcome } = recorded;
+  return (
+    matches(concurrency, handle, rerun) &&
+    isIdentical(recorded.changes, rerun.changes, outcome.kind === 'ok' ? outcome.affectedRows : 0)
+  );
 }
 
 function rerunOf(recorded: RecordedStatement): Rerun {
@@ -226,8 +227,7 @@ function replay(
   try {
     handle.rollbackTransaction();
     if (transcript.start !== null) handle.restoreCounts(transcript.start);
-    handle.setReadMode('head');
-    handle.execute(opening);
+    handle.beginAgain(opening, transcript.enforcesForeignKeys);
     const reruns = transcript.statements.map(rerunOf);
     const differing = reruns.findIndex((rerun) => !matches(concurrency, handle, rerun));
     if (differing < 0) return reruns;
@@ -256,7 +256,7 @@ function matches(concurrency: Concurrency, handle: SqlHandle, rerun: Rerun): boo
     }
     statement.bind(request);
     inputs.seedings = 0;
-    while (concurrency.step(handle, statement, inputs, rerun.changes)) {
+    while (concurrency.inputs.step(handle, statement, inputs, rerun.changes)) {
       if (!request.wantRows) continue;
       if (!isSameRow(statement.row(), rows[count])) return false;
       count += 1;

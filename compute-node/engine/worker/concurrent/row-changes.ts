@@ -3,9 +3,11 @@
  * that two runs of it can be compared. A number that an UPDATE changes counts by its difference, because
  * additions give the same sum in any order.
  */
+import { isDeepStrictEqual } from 'node:util';
 import { crc32 } from 'node:zlib';
 import { deferred } from '../../../../src/base/cleanup.ts';
 import { shadowTest, VIRTUAL_TABLES } from '../../sql/virtual-table-definition.ts';
+import type { RowChanges } from '../../worker-messages.ts';
 import type { SqlHandle } from '../handle/sql-handle.ts';
 import { OPERATION, PreupdateHook } from '../sqlite/preupdate-hook.ts';
 import type { Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
@@ -17,16 +19,6 @@ const TYPE_TEXT = 3;
 const TYPE_BLOB = 4;
 /** The same addition to two different reals is rounded differently. */
 const DIFFERENCE_DIGITS = 6;
-
-export interface TableChanges {
-  /** A checksum for each column of the inserted rows. It is empty if no row was inserted. */
-  readonly inserted: number[];
-  /** A checksum of the updates and deletions. */
-  modified: number;
-}
-
-/** The changes of one statement, by the table's declared name. */
-export type RowChanges = Map<string, TableChanges>;
 
 /** A number, or a description of any other value. */
 type Value = bigint | number | string;
@@ -93,6 +85,13 @@ function differenceOf(before: Value, after: Value): string {
   if (typeof before === 'string' || typeof after === 'string') return `${before} ${after}`;
   if (typeof before === 'bigint' && typeof after === 'bigint') return String(after - before);
   return String(Number((Number(after) - Number(before)).toPrecision(DIFFERENCE_DIGITS)));
+}
+
+/** Compares two runs of a statement on one state, which have reported the same number of affected rows. */
+export function isIdentical(first: RowChanges, second: RowChanges, affectedRows: number): boolean {
+  // SQLite empties a whole table unseen, unless it has compiled the DELETE while a listener was there.
+  const hasEmptiedTable = affectedRows > 0 && first.size + second.size === 1;
+  return hasEmptiedTable || isDeepStrictEqual(first, second);
 }
 
 /** Returns true if two runs of a statement made the same changes, apart from the rowids of new rows. */

@@ -6,10 +6,12 @@
  * `random()` and `randomblob()` remain SQLite's own functions, and one seed reproduces any amount of output.
  */
 import { randomBytes, randomFillSync } from 'node:crypto';
+import type { RowChanges } from '../../worker-messages.ts';
 import type { SqlHandle } from '../handle/sql-handle.ts';
 import { noMemory } from '../sqlite/sql-errors.ts';
 import type { Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
 import type { PreparedStatement } from '../sqlite/statement.ts';
+import { ChangeWatcher } from './row-changes.ts';
 
 /** The SQL function that returns the first rowid reserved for the running statement. */
 export const ROWID_FUNCTION = 'tidemark_reserved_rowid';
@@ -90,8 +92,8 @@ export class InputSource {
     this.#handlesWithFunction.add(handle);
   }
 
-  /** Steps a statement with the given inputs. Returns true if a row is available. */
-  step(handle: SqlHandle, statement: PreparedStatement, inputs: StatementInputs): boolean {
+  /** Steps a statement with the given inputs, and adds the rows that it changes to `changes`. Returns true if a row is available. */
+  step(handle: SqlHandle, statement: PreparedStatement, inputs: StatementInputs, changes: RowChanges | null): boolean {
     const { c } = this.#lib;
     const { seedings } = inputs;
     const outer = this.#current;
@@ -100,7 +102,8 @@ export class InputSource {
     this.#isPrivate = handle.file.isPrivate;
     c.sqlite3_randomness(0, 0);
     try {
-      return handle.step(statement);
+      if (changes === null || !statement.changesRows) return handle.step(statement);
+      return ChangeWatcher.of(this.#lib).watch(handle, changes, () => handle.step(statement));
     } finally {
       this.#current = outer;
       this.#isPrivate = wasPrivate;

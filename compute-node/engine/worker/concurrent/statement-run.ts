@@ -3,13 +3,13 @@
  * transcript, or an INSERT that must avoid the rowids of concurrent transactions.
  */
 import type { SqlValue, Statement } from '../../api.ts';
+import type { RowChanges } from '../../worker-messages.ts';
 import type { SqlHandle } from '../handle/sql-handle.ts';
 import { asSqlFailure, PAGE_WANTED, TIME_SLICE_EXCEEDED } from '../sqlite/sql-errors.ts';
 import type { PreparedStatement } from '../sqlite/statement.ts';
 import type { Concurrency } from './concurrency.ts';
 import { outcomeOf } from './replay.ts';
 import type { Reservation } from './reserved-rowids.ts';
-import type { RowChanges } from './row-changes.ts';
 import { StatementInputs } from './statement-inputs.ts';
 import type { Outcome, TransactionOwner } from './transcript.ts';
 
@@ -63,7 +63,7 @@ export class StatementRun {
 
   step(): boolean {
     const changes = this.#handle.file.isPrivate ? this.#changes : null;
-    return this.#concurrency.step(this.#handle, this.statement, this.#inputs, changes);
+    return this.#concurrency.inputs.step(this.#handle, this.statement, this.#inputs, changes);
   }
 
   /** Throws TIME_SLICE_EXCEEDED if a concurrent transaction has exceeded a limit. */

@@ -10,11 +10,11 @@ import { MIB, PAGE_SIZE_BYTES } from '../../../../src/base/limits.ts';
 import type { Lsn } from '../../../../src/log/lsn.ts';
 import type { SqlError, SqlFailure, SqlValue, Statement } from '../../api.ts';
 import type { ClientMemory } from '../../client-memory.ts';
-import type { StatementSuccess } from '../../worker-messages.ts';
+import type { RowChanges, StatementSuccess } from '../../worker-messages.ts';
 import type { SchemaVersion } from '../handle/schema-versions.ts';
+import type { SqlHandle } from '../handle/sql-handle.ts';
 import type { VolumeFile } from '../vfs/volume-file.ts';
 import type { Reservation } from './reserved-rowids.ts';
-import type { RowChanges } from './row-changes.ts';
 import type { StatementInputs } from './statement-inputs.ts';
 
 /** These limits bound a transaction's memory, and the time for which its replay holds the writer lock. */
@@ -82,6 +82,8 @@ export class Transcript {
   readonly opening: string;
   /** The client's state when a concurrent transaction began, or null for a deferred transaction. */
   readonly start: ClientMemory | null;
+  /** The volume's setting may change before the replay. */
+  readonly enforcesForeignKeys: boolean;
   readonly statements: RecordedStatement[] = [];
   /** True if the client learned something about the schema that no recorded statement shows. */
   dependsOnSchema = false;
@@ -100,11 +102,12 @@ export class Transcript {
   #spilledBytes = 0;
   #progressCalls = 0;
 
-  constructor(opening: string, start: ClientMemory | null, file: VolumeFile, memory: TranscriptMemory) {
+  constructor(opening: string, start: ClientMemory | null, handle: SqlHandle, memory: TranscriptMemory) {
     this.opening = opening;
     this.start = start;
+    this.enforcesForeignKeys = handle.enforcesForeignKeys;
     this.#memory = memory;
-    this.attach(file);
+    this.attach(handle.file);
   }
 
   get isConcurrent(): boolean {

@@ -54,8 +54,12 @@ export class ForeignKeys {
   /** Applies the client's setting, or else the volume's. Call it outside a transaction. */
   follow(database: Pointer): void {
     this.#ignored = null;
-    // SQLite expires the connection's statements if this changes the flag.
-    this.#config(database, (this.#own ?? this.#ofVolume()) ? 1 : 0);
+    this.enforce(database, this.#own ?? this.#ofVolume());
+  }
+
+  /** Sets the flag until the next `follow`. SQLite expires the connection's statements if that changes it. */
+  enforce(database: Pointer, isOn: boolean): void {
+    this.#config(database, Number(isOn));
   }
 
   /** Records the value that the client has just set. Call it outside a transaction. */

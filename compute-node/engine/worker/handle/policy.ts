@@ -22,6 +22,8 @@ const ACTION = {
 export const READ = 20;
 /** The virtual table that lists the connection's prepared statements with their SQL. */
 export const STATEMENTS_TABLE = 'sqlite_stmt';
+/** The table in which ANALYZE stores the planner's statistics. */
+export const STATISTICS_TABLE = 'sqlite_stat1';
 
 export type Verdict =
   | { readonly kind: 'allowed' }
@@ -69,7 +71,7 @@ const INCREMENTAL_VACUUM = 'incremental_vacuum';
  * The actions INSERT, UPDATE and DELETE. They cannot be refused here, because virtual tables such as R-trees
  * prepare them even for a read. Instead, a read-only client gets a read-only handle, which cannot run them.
  */
-const ROW_CHANGES: ReadonlySet<number> = new Set(STATEMENTS['INSERT, REPLACE, UPDATE, DELETE'].actions);
+export const ROW_CHANGES: ReadonlySet<number> = new Set(STATEMENTS['INSERT, REPLACE, UPDATE, DELETE'].actions);
 /** The actions that each role is refused, with the role that they require. */
 const REFUSED: Readonly<Record<SqlRole, ReadonlyMap<number, Role>>> = {
   read: refusedTo('read'),

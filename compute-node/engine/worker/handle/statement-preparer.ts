@@ -113,7 +113,8 @@ export class StatementPreparer {
     if (
       isWorthCaching(statement.kind) &&
       this.#parts.dialect.mayCache(statement) &&
-      !this.#parts.authorizer.showsStatements
+      !this.#parts.authorizer.showsStatements &&
+      !this.#parts.authorizer.changesStatistics
     )
       this.#parts.statements.keep(sql, statement);
     if (statement.isKept) statement.keepPlan(this.#env.planMasks);

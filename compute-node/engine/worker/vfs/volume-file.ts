@@ -58,6 +58,8 @@ export interface VolumeView {
   submitLarge(commit: LargeCommit): Lsn;
   /** Records that the newest MTR, at `cpl`, changed the schema. */
   schemaChanged(cpl: Lsn): void;
+  /** Records that it changed the planner's statistics, which SQLite caches with the schema but does not mark in the header. */
+  statisticsChanged?(cpl: Lsn): void;
   /** These two record that a connection has taken or released a read point. */
   readPointTaken(file: VolumeFile): void;
   readPointLeft(file: VolumeFile): void;
@@ -65,6 +67,7 @@ export interface VolumeView {
 
 /** The callbacks of the connection that owns the file. */
 export interface VolumeFileOwner {
+  readonly changesStatistics?: boolean;
   /** Returns the read point for the next xLock(SHARED). */
   nextReadPoint(): Lsn;
   holdsWriterLock(): boolean;
@@ -284,6 +287,7 @@ export class VolumeFile implements Reader {
     this.noteVersion(this.#readPoint);
     if (this.#readPoint === baseLsn) return;
     if (changesSchema) this.#view.schemaChanged(this.#readPoint);
+    else if (this.#owner.changesStatistics === true) this.#view.statisticsChanged?.(this.#readPoint);
     this.#baseSizePages = newSize;
     this.knownSizePages = newSize;
     this.#owner.committed(this.#readPoint, this.#readPoint - baseLsn);

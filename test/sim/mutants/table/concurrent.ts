@@ -20,6 +20,13 @@ export const CONCURRENT_MUTANTS: readonly Mutant[] = [
     'return true;',
   ),
   mutant(
+    'new-schema-changes-other-rows',
+    'A replay under another schema must make the same changes.',
+    REPLAY,
+    'hasNewSchema && !hasSameChanges(handle, reruns)',
+    'false',
+  ),
+  mutant(
     'affected-rows-not-compared',
     'A replay compares the number of affected rows.',
     REPLAY,

@@ -56,7 +56,7 @@ export const MISS_MUTANTS: readonly Mutant[] = [
       'rerun-after-analyze',
       'A transaction in which a statement has gathered statistics does not run again.',
       RERUNS,
-      'if (handle.hasAnalyzed) return null;',
+      'if (handle.changesStatistics) return null;',
     ],
     [
       'rerun-without-statistics',

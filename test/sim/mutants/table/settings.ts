@@ -29,7 +29,7 @@ export const SETTING_MUTANTS: readonly Mutant[] = [
     'failed-pragma-reaches-next-client',
     "A handle gets its client's foreign_keys, whatever SQLite has parsed before.",
     [PRAGMAS, 'any PRAGMA that fails to parse'],
-    ['engine/worker/handle/foreign-keys.ts', '(this.#own ?? this.#ofVolume()) ? 1 : 0', 'QUERY'],
+    ['engine/worker/handle/foreign-keys.ts', 'this.enforce(database, this.#own ?? this.#ofVolume());', ''],
   ),
   mutant(
     'statement-outlives-foreign-keys',

@@ -1,4 +1,5 @@
 /** What the writer thread makes of a transaction that has begun on the main thread. */
+import { crc32 } from 'node:zlib';
 import { expect, it } from 'vitest';
 import type { SqlValue } from '../../../../../compute-node/engine/api.ts';
 import type { MovedTransaction } from '../../../../../compute-node/engine/worker-messages.ts';
@@ -8,7 +9,7 @@ const LOST = { code: 'TRANSACTION_LOST', message: 'lost', extendedCode: null, of
 const TIME_MS = 1_000_000_000_000;
 
 /** Starts to move a transaction that has stored the time, and whose client has seen `seen`. */
-async function moving(seen: SqlValue, openedBy: MovedTransaction['openedBy'] = 'sql') {
+async function moving(seen: SqlValue, openedBy: MovedTransaction['openedBy'] = 'sql', stored = SEEN) {
   const h = await CoreHarness.create();
   const [client, other] = [h.connect(), h.connect()];
   h.ok(other, 'CREATE TABLE t (id INTEGER PRIMARY KEY, v)');
@@ -19,7 +20,8 @@ async function moving(seen: SqlValue, openedBy: MovedTransaction['openedBy'] = '
     affectedRows: 1,
     lastInsertRowid: 1n,
   } as const;
-  const statements = [{ request, rows: [[seen]], outcome, timeMs: TIME_MS }];
+  const changes = new Map([['t', { inserted: [crc32('1,'), crc32(`${stored},`)], modified: 0 }]]);
+  const statements = [{ request, rows: [[seen]], outcome, changes, timeMs: TIME_MS }];
   h.core.accept({
     kind: 'resume',
     connection: client,
@@ -28,6 +30,7 @@ async function moving(seen: SqlValue, openedBy: MovedTransaction['openedBy'] = '
   const transaction = {
     opening: 'BEGIN IMMEDIATE',
     openedBy,
+    enforcesForeignKeys: true,
     statements,
     holdsWriterLock: true,
     ageMs: 0,
@@ -48,6 +51,11 @@ it('commits nothing if a result differs', async () => {
   const { h, client, stored } = await moving(SEEN + 1n);
   for (const sql of ['INSERT INTO t VALUES (2, 2)', 'COMMIT']) expect(h.errorOf(client, sql)).toEqual(LOST);
   expect(stored()).toEqual([]);
+});
+
+it('commits nothing if it has changed other rows than in its first run', async () => {
+  const { h, client, stored } = await moving(SEEN, 'sql', SEEN + 1n);
+  expect([h.errorOf(client, 'COMMIT'), stored()]).toEqual([LOST, []]);
 });
 
 it('obeys a block that has come before the replay', async () => {

@@ -33,6 +33,7 @@ function play(seed: number): void {
     isWrittenElsewhere: false,
     onSubmit: () => {},
     onSubmitLarge: () => {},
+    onStatisticsChanged: () => {},
   });
   const fetches: { page: number; at: number }[] = [];
   const commit = (): [PageChange[], Uint8Array[]] => {

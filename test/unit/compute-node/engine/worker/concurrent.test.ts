@@ -21,6 +21,19 @@ describe('schedules', () => {
   it.each(Object.keys(SCHEDULES))('%s', (name) => runSchedule(SCHEDULES[name] ?? ''));
 });
 
+it.each([true, false])('keeps foreign keys at %s while it has given up its handle', async (foreignKeys) => {
+  const { h, a, b } = await withTable();
+  h.ok(a, 'CREATE TABLE part (t REFERENCES t ON DELETE CASCADE)', 'INSERT INTO part VALUES (1)');
+  h.configure({ foreignKeys });
+  h.ok(a, 'BEGIN CONCURRENT', 'REPLACE INTO t VALUES (1, 2)');
+  for (let i = 0; i < 256; i += 1) h.ok(h.connect(), 'BEGIN CONCURRENT', 'SELECT v FROM t');
+  h.configure({ foreignKeys: !foreignKeys });
+  h.ok(a, 'COMMIT');
+  expect(h.core.statistics.replays).toBeGreaterThan(0);
+  expect(h.rows(b, 'SELECT count(*) FROM part')).toEqual([[foreignKeys ? 0n : 1n]]);
+  expect(h.rows(a, 'PRAGMA foreign_keys')).toEqual([[foreignKeys ? 0n : 1n]]);
+});
+
 describe('random transactions', () => {
   it('give the results of a serial run in commit order', async () => {
     for (let seed = 1; seed <= scaledRuns(40); seed += 1) {
