@@ -37,6 +37,7 @@ interface BacktrackFlags extends TargetFlags, VolumesFlags {
   readonly to: string;
   readonly force?: boolean;
   readonly again?: boolean;
+  readonly undo?: boolean;
 }
 
 interface DropFlags extends TargetFlags, VolumesFlags {
@@ -96,6 +97,7 @@ export function addTimelineCommands(program: Command, context: CliContext): void
       '--again',
       'with a pattern, also backtrack the volumes that the same command has backtracked before',
     )
+    .option('--undo', "undo a pattern's backtrack to WHEN: each volume returns to where it was just before")
     .option('-y, --yes', 'do not ask before backtracking the volumes of a pattern')
     .action((wanted: string, flags: BacktrackFlags) => backtrack(wanted, flags, context));
 
@@ -147,21 +149,18 @@ async function backtrack(wanted: string, flags: BacktrackFlags, context: CliCont
   const pointInTime = parsePointInTime(flags.to);
   let to = isMany ? fixedTime(pointInTime) : flags.to;
   const target = await locate(targetOf(flags, context));
-  let startedAt: string | null = null;
+  const isUndo = flags.undo === true;
+  const options = {
+    force: flags.force === true,
+    ...((isMany || isUndo) && { once: flags.to, again: flags.again === true, undo: flags.undo }),
+  };
   const work = async (name: string): Promise<Outcome> => {
-    startedAt ??= new Date().toISOString();
-    const result = await new TimelinesClient(target).backtrack(
-      name,
-      to,
-      flags.force === true,
-      isMany ? flags.to : undefined,
-      flags.again,
-    );
+    const result = await new TimelinesClient(target).backtrack(name, to, options);
     const { repeats, undo } = result;
     if (repeats !== undefined) {
       // The rest goes to the same time as the volumes of the interrupted run.
-      to = repeats.to;
-      const why = `was backtracked to ${to} at ${formatTime(repeats.atMicros)}, and keeps its writes since; --again discards them`;
+      if (!isUndo) to = repeats.to;
+      const why = `was backtracked to ${repeats.to} at ${formatTime(repeats.atMicros)}, and keeps its writes since; --again discards them`;
       return { ...unchanged(name, why), result };
     }
     const done = `Backtracked volume ${name} to ${pointInTimeText(result.to.point.lsn, result.to.committedAtMicros)}.`;
@@ -171,17 +170,14 @@ async function backtrack(wanted: string, flags: BacktrackFlags, context: CliCont
       text: isMany ? `${done} It was at ${undo}.\n` : `${done}\nIt was at ${undo}. ${undoing}\n`,
     };
   };
+  const aim = isUndo ? `where they were before the backtrack to ${flags.to}` : to;
   const question = (volumes: string): string | null =>
-    isMany ? `Backtrack ${volumes} to ${to}, which undoes their later writes?` : null;
+    isMany ? `Backtrack ${volumes} to ${aim}, which undoes their later writes?` : null;
   const outcomes = await onVolumes(context, flags, { target, wanted, question, work });
-  if (
-    isMany &&
-    flags.json !== true &&
-    outcomes.length > 0 &&
-    outcomes.every(({ state }) => state === undefined)
-  )
+  const isComplete = outcomes.length > 0 && outcomes.every(({ state }) => state === undefined);
+  if (isMany && !isUndo && isComplete && flags.json !== true)
     context.stdout.write(
-      `To undo it for all: tidemark backtrack ${shellWord(wanted)} --to ${startedAt}${urlOption(target)}\n`,
+      `To undo it for all: tidemark backtrack ${shellWord(wanted)} --to ${shellWord(flags.to)} --undo${urlOption(target)}\n`,
     );
 }
 

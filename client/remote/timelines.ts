@@ -4,6 +4,7 @@ import type { Preview } from '../../compute-node/features/previews/previews.ts';
 import type { AdminRequest, AdminRoute, BodyOf, ResponseOf } from '../../compute-node/server/admin/api.ts';
 import type {
   Backtracked,
+  BacktrackOptions,
   Clone,
   HistoryWindow,
   Snapshot,
@@ -79,10 +80,10 @@ export class TimelinesClient {
     return this.#change('DELETE /-/volumes/NAME', { names: [volume], query });
   }
 
-  backtrack(volume: string, to: string, force = false, once?: string, again?: boolean): Promise<Backtracked> {
+  backtrack(volume: string, to: string, options: BacktrackOptions = {}): Promise<Backtracked> {
     return this.#change('POST /-/volumes/NAME/backtrack', {
       names: [volume],
-      body: { to, once, again, ...(force && { force }) },
+      body: { to, ...options },
     });
   }
 

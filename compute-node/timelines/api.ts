@@ -70,6 +70,8 @@ export interface BacktrackOptions {
   readonly once?: string | undefined;
   /** Repeats it nevertheless. */
   readonly again?: boolean;
+  /** Goes back to where the volume was before its last backtrack, which must have had the key `once`. */
+  readonly undo?: boolean | undefined;
 }
 
 export interface Backtracked {

@@ -13,7 +13,7 @@
  * 4. Only the run in which the volume was found writable is undone. After another takeover, the checks run again.
  * 5. A backtrack with `once` is noted before it begins, so that its repetition finds it wherever it was interrupted.
  */
-import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
+import { badRequest, isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { KIB } from '../../src/base/limits.ts';
 import type { Lsn } from '../../src/log/lsn.ts';
 import { isSealed } from '../../src/log/run.ts';
@@ -21,12 +21,13 @@ import { encodeManifest } from '../../src/register/manifest-codec.ts';
 import { DEFAULT_MODE, requireWritable } from '../../src/register/mode.ts';
 import type { ManifestValue } from '../../src/register/values.ts';
 import { leftBehind } from '../../src/timeline/ancestry.ts';
-import { formatPointInTime, type PointInTime } from '../../src/timeline/point-in-time.ts';
+import { formatPointInTime, type PointInTime, parsePointInTime } from '../../src/timeline/point-in-time.ts';
 import { headRun } from '../../src/timeline/visibility.ts';
 import { atPrimary } from '../cluster/io/at-primary.ts';
 import type { NamedVolume } from '../cluster/io/directory.ts';
 import { KeyedMutex } from '../cluster/io/keyed-mutex.ts';
 import { VolumeHeld, type VolumePrimary } from '../cluster/io/primary-survey.ts';
+import { readManifest } from '../cluster/io/volume-registers.ts';
 import type { Backtracked, BacktrackOptions } from './api.ts';
 import type { ComputeContext } from './context.ts';
 import { beforeSwitch } from './name-history.ts';
@@ -73,7 +74,9 @@ export class Backtracks {
     const first = await volumes.lookup(name);
     const here = async (): Promise<Backtracked> => {
       await volumes.get(name);
-      return this.#mutex.take(name, () => this.#backtrack(first, to, options));
+      return this.#mutex.take(name, () =>
+        options.undo === true ? this.#undo(first, options) : this.#backtrack(first, to, options),
+      );
     };
     return atPrimary(this.#context, here, (primary) => this.#forward(primary, first, to, options));
   }
@@ -92,6 +95,27 @@ export class Backtracks {
   ): Promise<Backtracked> {
     await lookUpAgain(this.#context.directory, first);
     return this.#context.primaries.backtrack(primary, first.name, to, options);
+  }
+
+  /** The undo is a backtrack with a key of its own, so it can be repeated too. */
+  async #undo(
+    first: NamedVolume,
+    { undo: _, once = '', ...options }: BacktrackOptions,
+  ): Promise<Backtracked> {
+    const { name } = first;
+    const { directory, readMode } = this.#context;
+    const named = await lookUpAgain(directory, first);
+    const last = (await readMode?.(named.volume))?.features.backtrack as BacktrackNote | undefined;
+    const undoKey = `undo of ${once}`;
+    let before = last?.once === undoKey ? last.to : null;
+    if (last?.once === once)
+      before = last.undo ?? undoOfInterrupted(name, last, await readManifest(directory.registers, named));
+    if (before === null) {
+      throw badRequest(`the last backtrack of volume '${name}' was not that of a pattern to ${once}`, {
+        nextStep: `To undo an earlier backtrack, give the LSN that it printed: \`tidemark backtrack ${name} --to lsn:N\`.`,
+      });
+    }
+    return this.#backtrack(first, parsePointInTime(before), { ...options, once: undoKey });
   }
 
   async #backtrack(first: NamedVolume, to: PointInTime, options: BacktrackOptions): Promise<Backtracked> {

@@ -147,6 +147,29 @@ it('backtracks all to a snapshot, and does not undo newer writes when it is repe
   expect(await sql('web-1', IDS)).toBe('1 2');
 });
 
+it('undoes the backtrack of a pattern, each volume to its own LSN', async () => {
+  await create('busy-1', 'busy-2');
+  await output('snapshot', 'create', 'busy-*', 'start');
+  await sql('busy-1', "INSERT INTO note VALUES (3, 'c')");
+  await output('backtrack', 'busy*1', '--to', 'start', '--yes');
+  // No single time has both inserts.
+  await sql('busy-2', "INSERT INTO note VALUES (4, 'd')");
+  expect(await output('backtrack', 'busy*2', '--to', 'start', '--yes')).toContain(
+    "To undo it for all: tidemark backtrack 'busy*2' --to start --undo",
+  );
+  const undo = ['backtrack', 'busy-*', '--to', 'start', '--undo', '--yes'];
+  await output(...undo);
+  expect([await sql('busy-1', IDS), await sql('busy-2', IDS)]).toEqual(['1 2 3', '1 2 4']);
+
+  await sql('busy-1', "INSERT INTO note VALUES (5, 'e')");
+  await output('backtrack', 'busy-2', '--to', 'start');
+  expect(await tidemark(...undo)).toEqual({
+    code: 1,
+    text: expect.stringMatching(/1 unchanged, 1 failed.*last backtrack of volume 'busy-2' was not/s),
+  });
+  expect([await sql('busy-1', IDS), await sql('busy-2', IDS)]).toEqual(['1 2 3 5', '1 2']);
+});
+
 it('moves the old side of a finished deployment off a storage node', async () => {
   await create('moved');
   const before = new Date().toISOString();

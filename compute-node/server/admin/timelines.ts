@@ -129,12 +129,14 @@ export const TIMELINE_ROUTES = {
       force: offByDefault,
       once: v.optional(v.pipe(text, v.maxLength(200))),
       again: offByDefault,
+      undo: v.optional(flag),
     }),
     handle: async ({ node, name: volume, body }) => {
       const { to, ...done } = await node.timelines.backtrack(volume, parsePointInTime(body.to), {
         force: body.force,
         once: body.once,
         again: body.again,
+        undo: body.undo,
       });
       return { ...done, to: pointInTimeBody(to) };
     },
