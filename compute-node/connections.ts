@@ -2,7 +2,7 @@
  * Builds a client's connection to a volume, or to a read-only point in time `NAME@WHEN`. Later sessions
  * refer to that point by its volume and LSN, so a stream keeps reading the same state however long it lives.
  */
-import { type Role, roleAt } from '../src/access/roles.ts';
+import { lowerRole, type Role, roleAt } from '../src/access/roles.ts';
 import { deferred } from '../src/base/cleanup.ts';
 import { type CodeSet, hasCodeIn } from '../src/base/retry-codes.ts';
 import { type PointInTime, splitPointInTime } from '../src/timeline/point-in-time.ts';
@@ -25,9 +25,9 @@ import { type Locator, localLocator, RoutedConnection } from './volumes/routing/
 const NEVER_HAD_POINT: CodeSet = new Set(['IN_FUTURE', 'BEFORE_CREATION', 'CUT']);
 
 export async function sessionsOf(
-  { context, catalog, locator, timelines, tokens, blocks, usage }: NodeParts,
+  { context, catalog, locator, timelines, tokens, copies, blocks, usage }: NodeParts,
   text: string,
-  { isNearby, grants, client }: VolumeConnectOptions = EMBEDDED_CONNECT_OPTIONS,
+  { isNearby, grants, tokenGrants = grants, client }: VolumeConnectOptions = EMBEDDED_CONNECT_OPTIONS,
 ): Promise<VolumeSessions> {
   const binding = client?.binding;
   const token = binding && { tokens, binding, tenant: await tokens.check(binding) };
@@ -35,6 +35,11 @@ export async function sessionsOf(
   const { name, pointInTime } = splitPointInTime(text);
   const role = roleAt(grants, name);
   if (role === null) throw noRole('read', name, null);
+  const clientsCopies = {
+    require: (other: string, needed: Role, mayBeFree: boolean) =>
+      copies.require(tokenGrants, other, needed, mayBeFree),
+    readable: () => copies.readable(tokenGrants),
+  };
   const volumes = {
     create: (other: string) => catalog.create(other),
     purpose: (other: string) => readPurpose(context.directory, other),
@@ -45,13 +50,26 @@ export async function sessionsOf(
    * the routing, in this order. Usage thus counts only what an engine has run. A server may add its audit log in front.
    */
   const chain = async (to: Locator, at: PointInTime | null): Promise<EngineConnection> => {
-    const route = async (): Promise<EngineConnection> =>
-      usage.counted(name, await RoutedConnection.open(to, context.clock, name, { isNearby, role, tenant }));
+    const route = async (): Promise<EngineConnection> => {
+      const access = at === null ? await clientsCopies.require(name, 'read', false) : { role };
+      const options = {
+        isNearby,
+        role: lowerRole(role, access.role) ?? 'read',
+        tenant: tenant ?? access.tenant,
+      };
+      return usage.counted(name, await RoutedConnection.open(to, context.clock, name, options));
+    };
     const statements = { timelines, catalog: volumes, blocks, volume: name, pointInTime: at, grants, tenant };
-    return new GuardedConnection(blocks, name, await TimelineConnection.open(route, statements), token);
+    return new GuardedConnection(
+      blocks,
+      name,
+      await TimelineConnection.open(route, { ...statements, copies: clientsCopies }),
+      token,
+    );
   };
 
   if (pointInTime === null) return { name, connect: () => chain(locator, null) };
+  await clientsCopies.require(name, 'read', false);
   const opened = await timelines.open(name, pointInTime);
   const { lsn } = opened.point;
   const past = pastLocator(timelines, name, opened, role);

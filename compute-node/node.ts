@@ -85,6 +85,7 @@ import { sessionsOf } from './connections.ts';
 import type { VolumeConnectOptions, VolumeSessions } from './session/volume-sessions.ts';
 import type { Blocks } from './features/tenants/blocks/blocks.ts';
 import type { TenantRestrictions } from './features/tenants/blocks/restrictions.ts';
+import type { CopyRights } from './features/tenants/copy-rights.ts';
 import type { BoundTokens } from './features/tenants/tokens/bound-tokens.ts';
 import { ClusterClock } from './cluster/io/time/cluster-clock.ts';
 
@@ -135,6 +136,7 @@ export class ComputeNode {
   readonly deployments: Deployments;
   readonly global: GlobalDatabases;
   readonly tokens: BoundTokens;
+  readonly copies: CopyRights;
   /** Serves libSQL's embedded replicas. */
   readonly replicaSource: ReplicaSource;
   /** The node's owner must act when it is `outdated`. */
@@ -310,6 +312,7 @@ export class ComputeNode {
     this.deployments = parts.deployments;
     this.global = parts.global;
     this.tokens = parts.tokens;
+    this.copies = parts.copies;
     this.backup = destination === null || backups === undefined ? null : { destination, volumes: backups };
     const serve: LinkAcceptor['serve'] = (channel) => parts.servedLinks.serve(channel);
     this.linkAcceptor = { incarnation: computeId, secret, serve, logger };

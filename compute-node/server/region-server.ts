@@ -69,14 +69,16 @@ export async function acceptRegionSql(
 }
 
 async function authorize(
-  { auth, origins }: ServerContext,
+  { auth, origins, copies }: ServerContext,
   name: string,
   request: IncomingMessage,
   socket: Socket,
 ): Promise<void> {
   origins.checkAdminRequest(request);
   const client = await auth.checkHeader(request.headers.authorization);
-  requireVolume(client, ROUTES['WebSocket /-/global/NAME/sql'].volume, name);
+  const needed = ROUTES['WebSocket /-/global/NAME/sql'].volume;
+  requireVolume(client, needed, name);
+  await copies?.().require(client.grants, name, needed);
   if (socket.destroyed) return;
   const stopWatching = auth.watchKey(client, () => socket.destroy());
   const expiry = setInterval(() => {

@@ -19,6 +19,7 @@ import type { UnnamedRules } from './http/unnamed-volume.ts';
 import type { HasVolume } from './http/volume-target.ts';
 import type { Tls } from '../../src/adapters/tls/tls.ts';
 import type { VolumeDomain } from '../../src/access/volume-domain.ts';
+import type { CopyRights } from '../features/tenants/copy-rights.ts';
 import type { BoundTokens } from '../features/tenants/tokens/bound-tokens.ts';
 
 export interface HttpServerOptions {
@@ -68,6 +69,8 @@ export interface HttpServerOptions {
   readonly auth: { readonly token: string | null; readonly tokens?: Tokens | null } | null;
   /** Without it, bound tokens are refused. */
   readonly boundTokens?: () => BoundTokens;
+  /** A server without a cluster has no copies. */
+  readonly copies?: () => CopyRights;
   /** Auditing is disabled if this is absent. */
   readonly audit?: AuditLog | null;
   /** The URL at which others reach this server, if it differs from the listening address. */

@@ -244,6 +244,7 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
         ? refuseSocket(socket, starting())
         : peerServer.accept(node.linkAcceptor, request, socket, head),
     boundTokens: () => opened().tokens,
+    copies: () => opened().copies,
     globalDatabases: () => opened().global,
     metrics: async () => {
       const { monitor } = opened();

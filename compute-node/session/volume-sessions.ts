@@ -26,6 +26,8 @@ export interface VolumeConnectOptions {
   readonly isNearby: boolean;
   /** The client's rights, on this volume and on others. */
   readonly grants: readonly Grant[];
+  /** The rights of the client's token, if the client has given some of them up. */
+  readonly tokenGrants?: readonly Grant[];
   /** The client's name and address, for the audit log, and the binding of its token. */
   readonly client?: {
     readonly name: string;

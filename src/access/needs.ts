@@ -15,8 +15,11 @@ export type Need =
   | { readonly anyToken: true }
   /** The request concerns the cluster, so it requires the role on all volumes. */
   | { readonly cluster: Role }
-  /** The role is required on the volume named in the path, and on that name with each of the `suffixes`. */
-  | { readonly volume: Role; readonly suffixes?: readonly string[] }
+  /**
+   * The role is required on the volume named in the path, and on that name with each of the `suffixes`. `mayBeFree`
+   * marks a route that also works if no volume has the name.
+   */
+  | { readonly volume: Role; readonly suffixes?: readonly string[]; readonly mayBeFree?: true }
   /** The role is required on the volume named by this query parameter. */
   | { readonly query: Readonly<Record<string, Role>> }
   /**

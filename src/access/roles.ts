@@ -41,6 +41,10 @@ export function covers(role: Role | null, needed: Role): boolean {
   return role !== null && ROLES.indexOf(role) >= ROLES.indexOf(needed);
 }
 
+export function lowerRole(a: Role | null, b: Role | null): Role | null {
+  return a === null || covers(b, a) ? a : b;
+}
+
 /** Returns the highest role that the grants give on `volume`, or null if they give none. */
 export function roleAt(grants: readonly Grant[], volume: string): Role | null {
   let highest: Role | null = null;

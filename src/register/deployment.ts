@@ -211,6 +211,8 @@ export interface Naming {
   readonly periods: readonly LivePeriod[];
   /** The latest moves of the live name, oldest first. */
   readonly switches: readonly NameSwitch[];
+  /** Present in a standby that the end of its deployment has kept: the live name. */
+  readonly standbyOf?: string;
 }
 
 /** The table in which the standby records how far it has followed. Change streams omit it. */

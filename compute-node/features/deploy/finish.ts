@@ -45,7 +45,8 @@ async function release(context: DeployContext, live: OpenedVolume): Promise<void
   const { name } = standby;
   if (standby.unrestricted === undefined) return;
   await dropCursor(standby.unrestricted);
-  await context.modes.change(standby, withMember(modeOf(standby), 'writable', null, { ...NO_NAMING, name }));
+  const naming = { ...NO_NAMING, name, standbyOf: live.name };
+  await context.modes.change(standby, withMember(modeOf(standby), 'writable', null, naming));
 }
 
 /** Takes the name from a standby that has been live, and keeps its history (timelines/history-expiry/earlier-volumes.ts). */

@@ -1,6 +1,7 @@
 /** Authorizes admin requests, and reports a client's rights. */
 import type { Need } from '../../../src/access/needs.ts';
 import { covers, EVERY_VOLUME, type Grant, type Role, ROLES, roleAt } from '../../../src/access/roles.ts';
+import { splitPointInTime } from '../../../src/timeline/point-in-time.ts';
 import type { AccessClient } from '../access/caller.ts';
 import { requireCluster, requireVolume } from '../access/require.ts';
 import type { JsonObject } from '../hrana/json-read.ts';
@@ -33,6 +34,27 @@ export async function requireRoles(
     ([field]) => fieldOf(body, field) !== undefined,
   );
   requireNamed(client, { ...need.body, ...Object.fromEntries(optional) }, body);
+}
+
+/**
+ * Rejects with FORBIDDEN if the request names one of Tidemark's copies, and the client lacks the rights on its source.
+ * Call it when the body has arrived, because a name can pass to a copy meanwhile.
+ */
+export async function requireCopyRights(
+  { node, client: { grants }, name, search }: Pick<RouteContext, 'node' | 'client' | 'name' | 'search'>,
+  need: Need,
+  body: JsonObject,
+): Promise<void> {
+  if (covers(roleAt(grants, EVERY_VOLUME), 'admin')) return;
+  if ('volume' in need)
+    await node.copies.require(grants, splitPointInTime(name).name, need.volume, need.mayBeFree);
+  const roles = 'query' in need ? need.query : 'body' in need ? { ...need.body, ...need.optional } : {};
+  for (const [field, role] of Object.entries(roles)) {
+    const volume = fieldOf('query' in need ? Object.fromEntries(search) : body, field);
+    if (typeof volume !== 'string' || volume === '') continue;
+    // The field `name` has the name of a new volume.
+    await node.copies.require(grants, splitPointInTime(volume).name, role, field === 'name');
+  }
 }
 
 function requireNamed(

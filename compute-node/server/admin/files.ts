@@ -47,7 +47,7 @@ export const FILE_ROUTES = {
   // `?file=` names the file in error messages, and `choicesOf` reads the other parameters.
   'PUT /-/volumes/NAME/database': route({
     what: 'imports a SQLite file, and creates the volume if needed',
-    need: { volume: 'admin' },
+    need: { volume: 'admin', mayBeFree: true },
     body: 'raw',
     query: ['file', 'partial', 'foreign-keys', 'sqlean', 'restore', 'text-indexes', 'new', 'if-tenant'],
     forward: 'primary',

@@ -12,7 +12,7 @@ import { count, offByDefault, text } from './body.ts';
 import { type OperationListing, withProgress } from './progress-lines.ts';
 import { route, Streamed } from './route.ts';
 
-const AT_PRIMARY = { need: { volume: 'admin' }, forward: 'primary' } as const;
+const AT_PRIMARY = { need: { volume: 'admin', mayBeFree: true }, forward: 'primary' } as const;
 const DEFAULT_KEY_GAP = 1_000_000;
 /** The first copy is given up after this long without data. */
 const MAX_SILENCE_MS = 60_000;
@@ -97,7 +97,7 @@ export const GLOBAL_ROUTES = {
     },
   }),
   'PUT /-/global/NAME/copy': route({
-    need: { volume: 'admin' },
+    need: { volume: 'admin', mayBeFree: true },
     what: 'receives the first copy from the primary region',
     body: 'raw',
     handle: async ({ node, name, request }) => {

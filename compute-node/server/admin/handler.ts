@@ -12,7 +12,7 @@ import type { ComputeNode } from '../../node.ts';
 import { type AccessClient, ANONYMOUS_CLIENT } from '../access/caller.ts';
 import type { JsonObject } from '../hrana/json-read.ts';
 import { hasBody } from '../transport/http-reply.ts';
-import { requireRoles } from './access.ts';
+import { requireCopyRights, requireRoles } from './access.ts';
 import { atPrimary, type ProxyToPrimary } from './at-primary.ts';
 import { parseBody, refuseUnknownFields } from './body.ts';
 import { readCall } from './call.ts';
@@ -97,6 +97,7 @@ export async function admitCall(
   const schema = declaration.body === 'raw' ? undefined : declaration.body;
   const json = schema === undefined ? null : await readBody();
   await declaration.precondition?.({ node, name, part });
+  await requireCopyRights({ node, client, name, search }, declaration.need, json ?? {});
   if (schema === undefined || json === null) return { json, body: undefined };
   refuseUnknownFields(schema, json);
   return { json, body: parseBody(schema, json) };

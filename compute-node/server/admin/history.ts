@@ -8,7 +8,6 @@ import { RECIPIENT_HEADER } from '../../cluster/io/compute-node-request.ts';
 import type { ComputeNode } from '../../node.ts';
 import type { Commits, Timeline } from '../../timelines/history.ts';
 import type { PointInTimeJson } from '../../timelines/primary-access.ts';
-import { mayRead } from '../access/require.ts';
 import { backedUpTimes } from './backup.ts';
 import { route } from './route.ts';
 
@@ -26,9 +25,10 @@ export const HISTORY_ROUTES = {
     need: { volume: 'read' },
     handle: async ({ node, name, client }): Promise<Timeline> => {
       const timeline = await node.timelines.timeline(name);
+      const isReadable = await node.copies.readable(client.grants);
       return {
         ...timeline,
-        clones: timeline.clones.filter((clone) => mayRead(client, clone.name)),
+        clones: timeline.clones.filter((clone) => isReadable(clone.name)),
         backups: await backedUpTimes(node, name),
       };
     },

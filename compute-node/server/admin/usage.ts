@@ -18,7 +18,7 @@ import { route } from './route.ts';
 export const USAGE_ROUTES = {
   'GET /-/volumes/NAME/usage': route({
     what: 'returns its usage',
-    need: { volume: 'read' },
+    need: { volume: 'read', mayBeFree: true },
     handle: async ({ node, client, name, search }) => {
       const tenantId = search.get('tenant') as VolumeId | null;
       if (tenantId !== null) {
@@ -34,9 +34,10 @@ export const USAGE_ROUTES = {
     need: { anyToken: true },
     handle: async ({ node, client: { grants, binding }, search }) => {
       const { pattern = EVERY_VOLUME, after, limit = DEFAULT_PAGE_ENTRIES } = readPageRequest(search) ?? {};
+      const isReadable = await node.copies.readable(grants);
       const page = await node.usage.page({
         range: rangeIn(search, ['pattern', 'limit', 'after', 'all'], node.clock.nowMs()),
-        isWanted: (name) => matchesVolume(pattern, name) && roleAt(grants, name) !== null,
+        isWanted: (name) => matchesVolume(pattern, name) && isReadable(name),
         includesDropped: binding === undefined,
         hidesDropped: (name) => !covers(roleAt(grants, name), 'admin'),
         includesAuxiliary: flagParameter(search, 'all') ?? !pattern.includes('*'),

@@ -8,7 +8,7 @@ import type { VolumeSummary } from '../../features/tenants/list/volume-list.ts';
 import { createUnlessOwn } from '../../volumes/own-names.ts';
 import { readableVolumes, type TreePage } from '../../timelines/volume-tree.ts';
 import type { CatalogEntry } from '../../volumes/catalog.ts';
-import { mayRead, requireVolume } from '../access/require.ts';
+import { requireVolume } from '../access/require.ts';
 import { count, flag, maxSize, text } from './body.ts';
 import { type RouteContext, route } from './route.ts';
 
@@ -43,9 +43,10 @@ export const VOLUME_ROUTES = {
       search,
     }): Promise<Pick<TreePage, 'volumes'> & Partial<PageEnd>> => {
       const request = readPageRequest(search, { filters: ['sizes'] });
-      if (request === null) return { volumes: readableVolumes(await node.timelines.volumes(), grants) };
+      const isReadable = await node.copies.readable(grants);
+      if (request === null) return { volumes: readableVolumes(await node.timelines.volumes(), isReadable) };
       const hasSizes = readChoice(search, 'sizes', ['true', 'false']) !== 'false';
-      return node.timelines.volumePage(request, { grants, hasSizes });
+      return node.timelines.volumePage(request, { isReadable, hasSizes });
     },
   }),
   'POST /-/volumes': route({
@@ -91,7 +92,10 @@ export const VOLUME_ROUTES = {
     need: { volume: 'schema' },
     body: v.object(SETTINGS),
     handle: async ({ node, client, name, body }) => {
-      if (body.maxBytes !== undefined) requireVolume(client, 'admin', name);
+      if (body.maxBytes !== undefined) {
+        requireVolume(client, 'admin', name);
+        await node.copies.require(client.grants, name, 'admin');
+      }
       return node.timelines.changeSettings(name, body, client.tenant);
     },
   }),
@@ -129,7 +133,7 @@ async function listVolumes(
   context: RouteContext,
 ): Promise<VolumePage | { readonly volumes: readonly CatalogEntry[] }> {
   const { node, client, search } = context;
-  const isReadable = (name: string): boolean => mayRead(client, name);
+  const isReadable = await node.copies.readable(client.grants);
   const request = readPageRequest(search, { orders: VOLUME_ORDERS, filters: ['purpose', 'restricted'] });
   if (request === null) return { volumes: (await node.volumes()).filter(({ name }) => isReadable(name)) };
   const { volumes, ...end } = await node.volumeList.page(request, {

@@ -51,6 +51,7 @@ export class ReplicaEndpoints {
     const startedMs = performance.now();
     const body = await readBody(request, maxBytes);
     const { name, pointInTime } = splitPointInTime(volume);
+    await context.copies?.().require(caller.grants, name, 'read');
     const call: ReplicaCall = {
       context,
       source,

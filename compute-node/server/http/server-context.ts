@@ -16,6 +16,7 @@ import type { RequestProxy } from '../peers/proxy-request.ts';
 import type { BufferBudget } from '../hrana/buffer-budget.ts';
 import type { HasVolume } from './volume-target.ts';
 import type { Tls } from '../../../src/adapters/tls/tls.ts';
+import type { CopyRights } from '../../features/tenants/copy-rights.ts';
 import type { BoundTokens } from '../../features/tenants/tokens/bound-tokens.ts';
 import type { UnnamedRules } from './unnamed-volume.ts';
 import type { VolumeHosts } from './volume-hosts.ts';
@@ -48,6 +49,8 @@ export interface ServerContext {
   readonly auth: Auth;
   /** Throws UNAVAILABLE while the compute node is starting. */
   readonly boundTokens: () => BoundTokens;
+  /** Throws likewise. Null without a cluster. */
+  readonly copies: (() => CopyRights) | null;
   /** Null if auditing is disabled. */
   readonly audit: AuditLog | null;
   readonly origins: Origins;

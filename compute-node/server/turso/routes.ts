@@ -11,7 +11,6 @@ import { NO_RESTRICTIONS, type Restrictions, type Tenant } from '../../../src/re
 import { lookUpAgain } from '../../timelines/same-tenant.ts';
 import { hideOwnVolume } from '../../volumes/own-names.ts';
 import { groupClaimsOf } from '../access/claims.ts';
-import { mayRead } from '../access/require.ts';
 import { parseBody } from '../admin/body.ts';
 import { readJson } from '../admin/http.ts';
 import { type RouteContext, type RouteDeclaration, route } from '../admin/route.ts';
@@ -58,8 +57,9 @@ export const TURSO_ROUTES: Readonly<Record<string, RouteDeclaration>> = {
       const { group } = parseQuery(GROUP_FILTER, context);
       const { level } = context.node.directory;
       if (group !== undefined) level.requireNewFormats('a group');
+      const isReadable = await context.node.copies.readable(context.client.grants);
       const databases = (await context.node.volumeList.all())
-        .filter(({ name, purpose }) => purpose === 'user' && mayRead(context.client, name))
+        .filter(({ name, purpose }) => purpose === 'user' && isReadable(name))
         .filter((volume) => !level.hasNewFormats || volume.organization === context.part)
         .filter((volume) => group === undefined || volume.group === group)
         .map((volume) => databaseOf(context, volume.name, volume.tenantId, volume));

@@ -269,6 +269,7 @@ export class WsConnection<T extends Part> {
       const connect = connector(this.#context.resolveVolume, volume, {
         isNearby: place !== null,
         grants: maxRole === null ? client.grants : narrowGrants(client.grants, name, maxRole),
+        tokenGrants: client.grants,
         client: { name: client.name, from: this.#options.from, binding: client.binding },
       });
       this.#requests.connect = () => nextRound().then(connect);

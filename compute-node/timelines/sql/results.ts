@@ -16,7 +16,7 @@ import {
 import type { Purpose } from '../../../src/register/purpose.ts';
 import type { VolumeId } from '../../../src/log/lsn.ts';
 import type { Column, SqlValue } from '../../engine/api.ts';
-import { noRole } from '../../session/errors.ts';
+import { noRole, SessionError } from '../../session/errors.ts';
 import type { ResolvedPointInTime, Snapshot, Timelines } from '../api.ts';
 import { LIFETIME_MS } from '../clone-expiry.ts';
 import { createUnlessOwn } from '../../volumes/own-names.ts';
@@ -38,6 +38,11 @@ export interface StatementContext {
   readonly pointInTime: PointInTime | null;
   /** The client's roles, and the volumes that they apply to. */
   readonly grants: readonly Grant[];
+  /** What the client may do with Tidemark's own copies of volumes (features/tenants/copy-rights.ts). */
+  readonly copies?: {
+    require(name: string, needed: Role, mayBeFree: boolean): Promise<unknown>;
+    readable(): Promise<(name: string) => boolean>;
+  };
   /** The tenant of a bound token. The client reaches no volume of another. */
   readonly tenant?: VolumeId | undefined;
 }
@@ -88,6 +93,7 @@ export async function runTimelineStatement(
 ): Promise<readonly Row[]> {
   checkRoles(statement, context);
   try {
+    await checkCopies(statement, context);
     return await perform(statement, context);
   } catch (error) {
     if (await isNothingToDo(statement, error, context)) return [];
@@ -162,8 +168,12 @@ async function perform(statement: TimelineStatement, context: StatementContext):
         [name, BigInt(to.point.lsn), timeText(to.committedAtMicros), undo, forwardStatement(name, undo)],
       ];
     }
-    case 'show-volumes':
-      return readableVolumes(await timelines.volumes(), grants).map((node) => [
+    case 'show-volumes': {
+      const all = await timelines.volumes();
+      const isShown = await context.copies?.readable();
+      const isReadable = (name: string): boolean =>
+        roleAt(grants, name) !== null && isShown?.(name) !== false;
+      return readableVolumes(all, isReadable).map((node) => [
         node.name,
         String(node.volume),
         node.parent?.name ?? null,
@@ -179,6 +189,7 @@ async function perform(statement: TimelineStatement, context: StatementContext):
         timeText(node.expiresAtMicros ?? null),
         node.isOverdue ? 1n : 0n,
       ]);
+    }
     case 'show-snapshots':
       return (await timelines.snapshots(statement.of ?? volume)).map(snapshotRow);
     default:
@@ -203,6 +214,20 @@ function checkRoles(statement: TimelineStatement, { volume, grants }: StatementC
     if (covers(has, needed)) continue;
     const { message, nextStep } = noRole(needed, on, has);
     throw sqlFailure('SQLITE_AUTH', message, { nextStep });
+  }
+}
+
+async function checkCopies(
+  statement: TimelineStatement,
+  { volume, copies }: StatementContext,
+): Promise<void> {
+  const created =
+    statement.kind === 'create-volume' || statement.kind === 'create-clone' ? statement.name : null;
+  for (const [on, needed] of neededRoles(statement, volume)) {
+    await copies?.require(on, needed, on === created).catch((error: unknown) => {
+      if (!(error instanceof SessionError)) throw error;
+      throw sqlFailure('SQLITE_AUTH', error.message, { nextStep: error.nextStep });
+    });
   }
 }
 

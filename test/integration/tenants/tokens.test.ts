@@ -8,12 +8,15 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, it } from 'vitest';
+import { claimsOf } from '../../../compute-node/server/access/claims.ts';
+import type { Role } from '../../../src/access/roles.ts';
 import { RawWs } from '../../support/clients/hrana-server.ts';
 import { MAIN, RealCluster } from '../../support/processes/real-cluster.ts';
-import { ed25519 } from '../../support/clients/token-maker.ts';
+import { ed25519, inSeconds, sign } from '../../support/clients/token-maker.ts';
 import { eventually } from '../../support/until.ts';
 
 const ADMIN = 'administrators-own';
+const KEYS = ed25519();
 const [FIRST, SECOND] = ['compute-1', 'compute-2'];
 
 let folder: string;
@@ -21,7 +24,7 @@ let cluster: RealCluster;
 
 beforeAll(async () => {
   folder = await mkdtemp(join(tmpdir(), 'tidemark-bound-'));
-  await writeFile(join(folder, 'key'), ed25519().privateKey.export({ type: 'pkcs8', format: 'pem' }));
+  await writeFile(join(folder, 'key'), KEYS.privateKey.export({ type: 'pkcs8', format: 'pem' }));
   const environment = {
     TIDEMARK_AUTH_TOKEN: ADMIN,
     TIDEMARK_AUTH_AUDIENCE: 'db',
@@ -197,4 +200,92 @@ it('binds a token that the command signs itself, with no other credential', asyn
   await admin('DELETE /-/volumes/signed?force=true');
   await create('signed', 'later');
   expect(await select(token, 'signed')).toContain('was dropped');
+});
+
+function tokenFor(roles: Record<string, Role>): Promise<string> {
+  const grants = Object.entries(roles).map(([volumes, role]) => ({ volumes, role }));
+  return sign(KEYS, { ...claimsOf(grants), aud: 'db', exp: inSeconds(3_600) });
+}
+
+it("gives a pattern none of Tidemark's copies without the rights on their source", async () => {
+  await create('store', 'private');
+  await create('store-pr-old', 'masked');
+  await admin('POST /-/volumes/store/snapshots', { name: 'first' });
+  const copy = (source: string, name: string, purpose: string) =>
+    admin('POST /-/clones', { source, name, purpose, expiresInMs: 3_600_000 });
+  await copy('store', 'store-rehearsal-0123abcd', 'rehearsal');
+  await copy('store', 'mcp-0123456789', 'scratch');
+  await copy('mcp-0123456789', 'mcp-abcdef0123', 'scratch');
+  await copy('store-pr-old', 'mcp-aaaaaaaaaa', 'scratch');
+  const developer = await tokenFor({ 'store-*': 'admin', 'mcp-*': 'branch' });
+
+  async function expectClosed(name: string): Promise<void> {
+    for (const node of [FIRST, SECOND])
+      expect(await select(developer, name, node), name).toContain('FORBIDDEN');
+    for (const [route, body] of [
+      [`GET /${name}/dump`],
+      [`POST /${name}@-0s/v1/execute`, { stmt: { sql: 'SELECT a FROM t' } }],
+      [`POST /${name}/wal_log.ReplicationLog/Hello`],
+      [`GET /-/volumes/${name}/database`],
+      [`GET /-/volumes/${name}/changes`],
+      [`GET /-/insights?volume=${name}`],
+      ['POST /-/clones', { source: name, name: 'store-mine' }],
+      ['POST /-/diff', { from: 'store-pr-old', to: name }],
+      ['POST /store-pr-old/', { statements: [`CREATE CLONE "store-mine" FROM "${name}"`] }],
+    ] as const) {
+      const response = await send(developer, route, body);
+      const refusal =
+        decodeURIComponent(response.headers.get('grpc-message') ?? '') + (await response.text());
+      expect(refusal, route).toContain('copy of another volume');
+    }
+    const socket = await RawWs.open(`ws://${cluster.addressOf(SECOND)}/${name}/`, ['hrana3'], {
+      jwt: developer,
+      max_role: 'read',
+    });
+    const opened = await socket.ask({ type: 'open_stream', stream_id: 1 });
+    const read = await socket.ask({ type: 'execute', stream_id: 1, stmt: { sql: 'SELECT a FROM t' } });
+    expect(JSON.stringify([opened, read])).toContain('copy of another volume');
+    socket.close();
+    for (const [route, body] of [
+      ['GET /-/volumes'],
+      ['GET /-/volumes?limit=100'],
+      ['GET /-/tree'],
+      ['POST /store-pr-old/', { statements: ['SHOW VOLUMES'] }],
+    ] as const) {
+      const list = await (await send(developer, route, body)).text();
+      expect([list.includes('store-pr-old'), list.includes(name)], route).toEqual([true, false]);
+    }
+  }
+
+  for (const name of ['store-rehearsal-0123abcd', 'mcp-0123456789', 'mcp-abcdef0123'])
+    await expectClosed(name);
+  for (const name of ['store-pr-old', 'mcp-aaaaaaaaaa'])
+    expect(await select(developer, name)).toContain('masked');
+  expect(await select(developer, 'store-green')).toContain('VOLUME_NOT_FOUND');
+
+  await admin('POST /-/deployments/store', {});
+  await expectClosed('store-green');
+  const reader = await tokenFor({ 'store-*': 'admin', 'mcp-*': 'branch', store: 'read' });
+  const insert = async (name: string) =>
+    (
+      await send(reader, `POST /${name}/v1/execute`, { stmt: { sql: "INSERT INTO t VALUES ('new')" } })
+    ).text();
+  expect(await select(reader, 'store-green')).toContain('private');
+  expect(await insert('mcp-abcdef0123')).toContain('"affected_row_count":1');
+  expect(await select(await tokenFor({ 'store-green': 'read' }), 'store-green')).toContain('private');
+
+  for (const step of ['follow', 'verify', 'switch']) await admin(`POST /-/deployments/store/${step}`, {});
+  await expectClosed('store-old');
+  expect((await send(developer, 'POST /-/volumes/store-old/tokens', {})).status).toBe(403);
+  // The end of the deployment keeps green as an ordinary volume.
+  await admin('POST /-/deployments/store/rollback', { discardWrites: true });
+  await expectClosed('store-green');
+  expect(await insert('store-green')).toContain('SQLITE_AUTH');
+
+  await admin('POST /-/clones', { source: 'store', name: 'store2', reset: true });
+  await admin('POST /-/volumes/store2/snapshots', { name: 'kept' });
+  await admin('POST /-/clones', { source: 'store', name: 'store2', reset: true });
+  const [keeper = ''] = /store2-kept-\w+/.exec(await admin('GET /-/volumes')) ?? [];
+  expect(await select(await tokenFor({ 'store2-*': 'read' }), keeper)).toContain('FORBIDDEN');
+  expect(await select(await tokenFor({ 'store2*': 'read' }), keeper)).toContain('private');
 });

@@ -3,9 +3,11 @@ import { expect, it } from 'vitest';
 import { ANONYMOUS_CLIENT } from '../../../../../compute-node/server/access/caller.ts';
 import type { RouteContext } from '../../../../../compute-node/server/admin/route.ts';
 import { USAGE_ROUTES } from '../../../../../compute-node/server/admin/usage.ts';
+import { CopyRights } from '../../../../../compute-node/features/tenants/copy-rights.ts';
 import type { UsagePageRequest } from '../../../../../compute-node/features/tenants/usage/usage.ts';
 
 const clock = { nowMs: Date.now };
+const copies = new CopyRights({ listing: { names: { list: async () => [] } } } as never);
 const usage = {
   report: () => ({ isComplete: true }),
   page: ({ isWanted, includesDropped, hidesDropped }: UsagePageRequest) => ({
@@ -24,7 +26,12 @@ it.each([
   async (volumes, role, names, dropped, binding) => {
     const client = { ...ANONYMOUS_CLIENT, grants: [{ volumes, role }], binding };
     const search = new URLSearchParams('partial=true');
-    const context = { node: { usage, clock }, client, name: 'acme', search } as unknown as RouteContext;
+    const context = {
+      node: { usage, clock, copies },
+      client,
+      name: 'acme',
+      search,
+    } as unknown as RouteContext;
     expect(await USAGE_ROUTES['GET /-/usage'].handle(context)).toEqual({
       names,
       dropped,
@@ -41,7 +48,11 @@ it.each(['GET /-/usage', 'GET /-/volumes/NAME/usage'] as const)(
   '%s refuses a misspelled parameter',
   async (route) => {
     const search = new URLSearchParams('form=2027-01-01');
-    const context = { node: { usage, clock }, client: ANONYMOUS_CLIENT, search } as unknown as RouteContext;
+    const context = {
+      node: { usage, clock, copies },
+      client: ANONYMOUS_CLIENT,
+      search,
+    } as unknown as RouteContext;
     await expect(async () => USAGE_ROUTES[route].handle(context)).rejects.toThrow(
       '"form" is not one of from, to',
     );
@@ -57,7 +68,7 @@ it.each([
   const ask = (text: string, differences: object) => {
     const report = () => ({ isComplete: true, omittedTenants: 0, ...differences });
     return USAGE_ROUTES[route].handle({
-      node: { usage: { report, page: report }, clock },
+      node: { usage: { report, page: report }, clock, copies },
       client: { grants: [{ volumes: 'ac*', role: 'read' }] },
       search: new URLSearchParams(text),
     } as unknown as RouteContext);
