@@ -8,15 +8,15 @@ import { mergeText } from '../reports/differences-report.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { EXIT_FAILURE } from '../terminal/exit.ts';
 import { addDeclarationOptions, type DeclarationFlags } from './declaration-options.ts';
+import { addDryRunOptions, type ExpectFlags, expectLine } from './expect-option.ts';
 import { collect } from './repeated-option.ts';
 import { printResult, targetCommand, type TargetFlags, targetOf } from './target-options.ts';
 
-interface MergeFlags extends TargetFlags, DeclarationFlags {
+interface MergeFlags extends TargetFlags, DeclarationFlags, ExpectFlags {
   readonly base?: string;
   readonly policy: ConflictPolicy;
   readonly journal?: string[];
   readonly asIs?: boolean;
-  readonly dryRun?: boolean;
 }
 
 export function addMergeCommand(program: Command, context: CliContext): void {
@@ -42,8 +42,8 @@ export function addMergeCommand(program: Command, context: CliContext): void {
     .option(
       '--as-is',
       'declare that the schema changes came without statements that convert, fill or delete rows',
-    )
-    .option('--dry-run', 'show what would change without applying it')
+    );
+  addDryRunOptions(command)
     .option('--json', 'print JSON')
     .action(async (from: string, into: string, flags: MergeFlags) => {
       checkVolume(splitPointInTime(from).name);
@@ -57,8 +57,14 @@ export function addMergeCommand(program: Command, context: CliContext): void {
         asIs: flags.asIs,
         journals: flags.journal,
         base,
+        expect: flags.expect,
       });
-      printResult(context, flags, merged, mergeText(merged, from, into, isDryRun, context.style));
+      printResult(
+        context,
+        flags,
+        merged,
+        mergeText(merged, from, into, isDryRun, context.style) + expectLine(merged),
+      );
       if (merged.unsettled > 0) context.setExitCode(EXIT_FAILURE);
     });
 }

@@ -7,12 +7,14 @@ import { restoreText } from '../reports/differences-report.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { EXIT_FAILURE } from '../terminal/exit.ts';
 import { addDeclarationOptions, type DeclarationFlags } from './declaration-options.ts';
+import { addDryRunOptions, type ExpectFlags, expectLine } from './expect-option.ts';
 import { printResult, targetCommand, type TargetFlags, targetOf } from './target-options.ts';
 
-interface RestoreFlags extends TargetFlags, DeclarationFlags {
+interface RestoreFlags extends TargetFlags, DeclarationFlags, ExpectFlags {
   readonly overwrite?: boolean;
   readonly asIs?: boolean;
-  readonly dryRun?: boolean;
+  readonly newIds?: boolean;
+  readonly exact?: boolean;
 }
 
 export function addRestoreRowsCommand(program: Command, context: CliContext): void {
@@ -25,8 +27,13 @@ export function addRestoreRowsCommand(program: Command, context: CliContext): vo
     );
   addDeclarationOptions(command)
     .option('--overwrite', 'also restore rows that now have different values')
-    .option('--as-is', 'declare that the rows need no conversion, although a migration has not seen them')
-    .option('--dry-run', 'show what would change without applying it')
+    .option('--new-ids', 'insert those rows under new ids instead, and keep the rows that have their ids now')
+    .option(
+      '--exact',
+      'make whole tables what they were: overwrite rows, and delete those that were added since',
+    )
+    .option('--as-is', 'declare that the rows need no conversion, although a migration has not seen them');
+  addDryRunOptions(command)
     .option('--json', 'print JSON')
     .action(async (from: string, select: string, flags: RestoreFlags) => {
       checkVolume(splitPointInTime(from).name);
@@ -37,11 +44,17 @@ export function addRestoreRowsCommand(program: Command, context: CliContext): vo
         select,
         overwrite: flags.overwrite === true,
         dryRun: isDryRun,
+        ...{ newIds: flags.newIds, exact: flags.exact, expect: flags.expect },
         ...(flags.asIs === true && { asIs: true }),
         renames: flags.rename,
         drops: flags.drop,
       });
-      printResult(context, flags, restored, restoreText(restored, isDryRun, context.style));
+      printResult(
+        context,
+        flags,
+        restored,
+        restoreText(restored, isDryRun, context.style) + expectLine(restored),
+      );
       if (restored.different > restored.overwritten) context.setExitCode(EXIT_FAILURE);
     });
 }

@@ -7,12 +7,13 @@ import { undoText } from '../reports/differences-report.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { EXIT_FAILURE } from '../terminal/exit.ts';
 import { addDeclarationOptions, type DeclarationFlags } from './declaration-options.ts';
+import { addDryRunOptions, type ExpectFlags, expectLine } from './expect-option.ts';
 import { printResult, targetCommand, type TargetFlags, targetOf } from './target-options.ts';
 
-interface UndoFlags extends TargetFlags, DeclarationFlags {
+interface UndoFlags extends TargetFlags, DeclarationFlags, ExpectFlags {
   readonly policy: ConflictPolicy;
   readonly asIs?: boolean;
-  readonly dryRun?: boolean;
+  readonly newIds?: boolean;
 }
 
 export function addUndoCommand(program: Command, context: CliContext): void {
@@ -29,15 +30,21 @@ export function addUndoCommand(program: Command, context: CliContext): void {
         .default('abort'),
     );
   addDeclarationOptions(command)
-    .option('--as-is', 'declare that the rows need no conversion, although a migration has not seen them')
-    .option('--dry-run', 'show what would change without applying it')
+    .option('--new-ids', 'bring a deleted row back under a new id if another row has taken its own')
+    .option('--as-is', 'declare that the rows need no conversion, although a migration has not seen them');
+  addDryRunOptions(command)
     .option('--json', 'print JSON')
     .action(async (volume: string, lsn: number, flags: UndoFlags) => {
       checkVolume(volume);
-      const { policy, asIs, dryRun = false, rename: renames, drop: drops } = flags;
+      const { policy, asIs, newIds, expect, dryRun = false, rename: renames, drop: drops } = flags;
       const client = new DifferencesClient(targetOf(flags, context));
-      const undone = await client.undo({ volume, lsn, policy, asIs, dryRun, renames, drops });
-      printResult(context, flags, undone, undoText(undone, volume, dryRun, context.style));
+      const undone = await client.undo({ volume, lsn, policy, asIs, newIds, expect, dryRun, renames, drops });
+      printResult(
+        context,
+        flags,
+        undone,
+        undoText(undone, volume, dryRun, context.style) + expectLine(undone),
+      );
       if (undone.unsettled > 0) context.setExitCode(EXIT_FAILURE);
     });
 }

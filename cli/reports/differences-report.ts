@@ -9,15 +9,18 @@ import { printableLine } from '../terminal/width.ts';
 const MAX_VALUE_CHARS = 60;
 const CONTEXT_CHARS = 15;
 const MAX_KEYS_SHOWN = 20;
+const NEW_IDS_HINT = '  If new rows have taken the ids of deleted ones, --new-ids keeps both.\n';
 /** How a conflict is described. */
 const OF_MERGE = {
   ...{ changed: 'changed on both sides', gone: 'deleted in the target', exists: 'inserted on both sides' },
   ...{ ours: 'in the target', theirs: 'in the source', deleted: 'deleted by the merge' },
+  equal: 'changed in the same way on both sides',
   sides: ['the source', 'the target'],
 };
 const OF_UNDO: typeof OF_MERGE = {
   ...{ changed: 'changed again', gone: 'deleted since', exists: 'has a new row with that key' },
   ...{ ours: 'now', theirs: 'before the commit', deleted: 'and the undo would delete it' },
+  equal: 'changed back to its old values since',
   sides: ['the undo', 'a later commit'],
 };
 
@@ -167,17 +170,29 @@ export function undoText(undo: MergeJson, volume: string, isDryRun: boolean, sty
   const hint = isOpenToPolicy
     ? '--policy ours keeps these rows as they are now and undoes the rest; --policy theirs undoes them too.'
     : 'Change these rows first, or undo the later commits.';
+  const forTakenIds = undo.takenIds > 0 && undo.newIds === undefined ? NEW_IDS_HINT : '';
   const outcome = applied
     ? style.green(`Undone in ${volume} (LSN ${lsn}).\n`)
     : unsettled === 0 && isDryRun
       ? 'Dry run: the commit would be undone; nothing was changed.\n'
-      : `${style.red(`Nothing was undone: ${plural(unsettled, 'conflict')}.`)}\n  ${hint}\n`;
+      : `${style.red(`Nothing was undone: ${plural(unsettled, 'conflict')}.`)}\n  ${hint}\n${forTakenIds}`;
   return [
     `To undo lsn:${undo.base.lsn} of ${volume}:\n`,
     ...changeLines(undo, style),
+    ...newIdLines(undo),
     ...conflictLines(undo, 'Conflicts with later commits', (one) => conflictText(one, undo, style, OF_UNDO)),
     outcome,
   ].join('');
+}
+
+function newIdLines({ newIds = [], takenIds }: Pick<MergeJson, 'newIds' | 'takenIds'>): readonly string[] {
+  const shown = newIds.slice(0, MAX_KEYS_SHOWN);
+  const more =
+    shown.length > 0 && takenIds > shown.length ? [`  … and ${takenIds - shown.length} more\n`] : [];
+  return [
+    ...shown.map(({ table, from, to }) => `  ${printableLine(table)} ${from} gets the new id ${to}\n`),
+    ...more,
+  ];
 }
 
 function outcomeText(merge: MergeJson, into: string, isDryRun: boolean, { green, red }: Style): string {
@@ -197,6 +212,8 @@ function outcomeText(merge: MergeJson, into: string, isDryRun: boolean, { green,
       (merge.policy === 'abort' && others.every(({ reason }) => reason === undefined)
         ? `  --policy theirs takes the rows of the merged volume, --policy ours keeps those of ${into}.\n`
         : dropped.length === 0 && '  No policy can resolve these conflicts; change the rows first.\n'),
+    merge.conflicts.some(({ isEqual }) => isEqual) &&
+      '  Either policy counts the same change once. If both must count, as two sales do, correct those rows afterwards.\n',
     merge.nextStep !== undefined && `  ${printableLine(merge.nextStep)}\n`,
   ]
     .filter(Boolean)
@@ -232,7 +249,7 @@ function conflictText(
     ? 'depends on which side ran the migration'
     : conflict.kind === 'constraint'
       ? 'violates a constraint'
-      : words[conflict.kind as 'changed' | 'gone' | 'exists'];
+      : words[conflict.isEqual ? 'equal' : (conflict.kind as 'changed' | 'gone' | 'exists')];
   const differing = conflict.columns.flatMap((name, index) => {
     const [ours, theirs] = [conflict.ours?.[index] ?? null, conflict.theirs?.[index] ?? null];
     if (conflict.ours === null || conflict.theirs === null) return [];
@@ -252,10 +269,10 @@ function conflictText(
 
 export function restoreText({ tables, ...all }: RestoreJson, isDryRun: boolean, style: Style): string {
   // If a table has prevented the restore, the others have nothing to report.
-  return (tables ?? [all])
+  const texts = (tables ?? [all])
     .filter((one) => all.different === all.overwritten || one.different > 0)
-    .map((one) => restoredTableText({ ...all, ...one }, isDryRun, style))
-    .join('');
+    .map((one) => restoredTableText({ ...all, ...one }, isDryRun, style));
+  return [...(all.different === all.overwritten ? newIdLines(all) : []), ...texts].join('');
 }
 
 function restoredTableText(restore: RestoreJson, isDryRun: boolean, { green, red, dim }: Style): string {
@@ -265,8 +282,9 @@ function restoredTableText(restore: RestoreJson, isDryRun: boolean, { green, red
     unchanged === 0
       ? ''
       : `, ${plural(unchanged, 'row')} already as ${unchanged === 1 ? 'it was' : 'they were'}`;
-  if (restore.found === 0) return 'The SELECT found no rows at that point in time.\n';
-  const done = `${plural(inserted, 'row')} inserted, ${overwritten} overwritten in ${table}${there}`;
+  const deleted = restore.deleted > 0 ? `, ${restore.deleted} deleted` : '';
+  if (restore.found === 0 && deleted === '') return 'The SELECT found no rows at that point in time.\n';
+  const done = `${plural(inserted, 'row')} inserted, ${overwritten} overwritten${deleted} in ${table}${there}`;
   const omitted = restore.omittedColumns.map(printableLine).join(', ');
   const note =
     omitted === '' ? '' : `Not restored, because ${table} no longer has these columns: ${omitted}.\n`;
@@ -283,7 +301,7 @@ function restoredTableText(restore: RestoreJson, isDryRun: boolean, { green, red
   return (
     `${red(`Nothing was restored: ${plural(different, 'row')} of ${table} now ${different === 1 ? 'has' : 'have'} different values.`)}\n` +
     keys.map((key) => `  ${key}\n`).join('') +
-    `${more}  Add --overwrite to restore the old values.\n`
+    `${more}  Add --overwrite to restore the old values.\n${restore.takenIds > 0 ? NEW_IDS_HINT : ''}`
   );
 }
 

@@ -64,6 +64,13 @@ function cannotCarry(change: string): TidemarkError {
   });
 }
 
+interface UpdateChecks {
+  /** The columns that an update also checks and sets, if it leaves them unchanged. */
+  readonly guarded?: readonly string[];
+  /** Marks the update as indirect, so that a merge accepts a row that already has its result. */
+  readonly mayBeThere?: boolean;
+}
+
 export class ChangesetWriter {
   /** The full chunks. A separate buffer for each value would cost many times the value's size. */
   readonly #chunks: Uint8Array[] = [];
@@ -77,10 +84,14 @@ export class ChangesetWriter {
   }
 
   /**
-   * The changes of one table must be added consecutively. An update also checks and sets the `guarded` columns, if
-   * it leaves them unchanged. Throws TOO_LARGE, or UNSUPPORTED for a row that the format cannot identify.
+   * The changes of one table must be added consecutively. Throws TOO_LARGE, or UNSUPPORTED for a row that the format
+   * cannot identify.
    */
-  add(table: ComparedTable, change: RowChange, guarded: readonly string[] = []): void {
+  add(
+    table: ComparedTable,
+    change: RowChange,
+    { guarded = [], mayBeThere = false }: UpdateChecks = {},
+  ): void {
     const because = cannotHold(table, change);
     if (because !== null) {
       throw new TidemarkError('UNSUPPORTED', `a row of table '${table.name}' changed ${because}`, {
@@ -90,7 +101,7 @@ export class ChangesetWriter {
     if (this.#table !== table) this.#startTable(table);
     const before = withRowid(table, change, change.before);
     const after = withRowid(table, change, change.after);
-    this.#put(Uint8Array.of(OPERATION[change.kind], 0));
+    this.#put(Uint8Array.of(OPERATION[change.kind], Number(mayBeThere)));
     if (change.kind !== 'update') {
       for (const value of (change.kind === 'insert' ? after : before) ?? []) this.#value(value);
       return;

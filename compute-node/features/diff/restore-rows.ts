@@ -13,20 +13,28 @@ import { type EngineConnection, SqlFailure } from '../../engine/api.ts';
 import type { Comparer, PresentTable, TableFollower } from './comparer.ts';
 import { runQueries, sqlSide } from './engine-side.ts';
 import { noSuchTable } from './missing-table.ts';
-import { isSameValue, textOfRow } from './rows.ts';
+import type { NewId } from './new-ids.ts';
 import { type RestoreSelect, parseSelects, selectOf } from './restore-select.ts';
+import {
+  MAX_ROWS,
+  type RestoreChoices,
+  type RestorePlan,
+  type Selection,
+  type TableOutcome,
+  writeSelections,
+} from './restore-writes.ts';
+import { confirmSeen, type Expected, resolveSeen, type SeenOutcome } from './seen.ts';
 import { type Schema, type TableShape, readSchema } from './schema.ts';
 import { isInternalName, isSameName, quoted } from '../../engine/sql/names.ts';
-import { type DiffSide, type Query, type Row, queryOne } from './side.ts';
+import { type DiffSide, type Row, queryOne } from './side.ts';
 import { stoppedBy } from './stopped-connection.ts';
 
-export interface RestoreRequest {
+export interface RestoreRequest extends RestoreChoices {
   /** The point in time to restore from, as NAME@WHEN. */
   readonly from: string;
   /** One or more `SELECT * FROM table …` statements, which run at that point in time. */
   readonly select: string;
-  /** If true, existing rows that differ are reset to their old values. */
-  readonly overwrite: boolean;
+  readonly expect?: Expected | undefined;
   readonly dryRun: boolean;
   /** The tenant of a bound token. The client reaches no volume of another. */
   readonly tenant?: VolumeId | undefined;
@@ -42,28 +50,13 @@ export interface RestoreOutcome extends TableOutcome {
   readonly lsn: Lsn | null;
   /** Present if there are several SELECTs: the outcome of each. */
   readonly tables?: readonly TableOutcome[];
+  /** The first 1,000 new ids, if they were asked for. */
+  readonly newIds?: readonly NewId[];
+  readonly seen: SeenOutcome;
 }
 
-export interface TableOutcome {
-  readonly table: string;
-  readonly keyColumns: readonly string[];
-  /** The columns that have been dropped since. */
-  readonly omittedColumns: readonly string[];
-  /** The number of rows that the SELECT found. */
-  readonly found: number;
-  readonly inserted: number;
-  readonly overwritten: number;
-  readonly unchanged: number;
-  /** The number of rows that exist with different values. `differentKeys` lists the first 1,000. */
-  readonly different: number;
-  readonly differentKeys: readonly Row[];
-}
-
-const MAX_ROWS = 100_000;
 const MAX_BYTES = 128 * MIB;
-const MAX_REPORTED = 1_000;
-const ROWS_PER_BATCH = 200;
-const COUNTS = ['found', 'inserted', 'overwritten', 'unchanged', 'different'] as const;
+const COUNTS = ['found', 'inserted', 'overwritten', 'unchanged', 'deleted', 'different', 'takenIds'] as const;
 const STRONG = { consistency: 'strong' } as const;
 
 export async function restoreRows(
@@ -78,8 +71,9 @@ export async function restoreRows(
     });
   }
   const selects = parseSelects(request.select);
+  checkChoices(request, selects);
   const { engine } = await differences.context.volumes.getFor(name, request.tenant);
-  const point = await differences.resolve(request.from);
+  const point = await resolveSeen(differences, request.from, request.expect?.from);
   const { side, close } = await differences.openSide(point);
   await using _ = deferred(close);
   const schema = await readSchema(side);
@@ -92,11 +86,37 @@ export async function restoreRows(
   for (const select of selects) {
     const past = tableOf(schema, select.table, request.from);
     const followed = await follow(past, { point, side, schema }, now);
-    if (followed === null) throw noSuchTable(past.name, now.schema.tables.keys(), name);
+    if (followed === null) throw tableIsGone(past.name, name);
     const plan = planOf(past, followed);
     selections.push({ plan, rows: await selectRows(side, plan, select, size) });
   }
-  return await restore(stoppedBy(request.signal, connection), selections, request);
+  const confirm = async (digest: string): Promise<SeenOutcome> => {
+    const target = (await differences.resolve(name)).point;
+    return confirmSeen(name, { target, source: point.point, digest }, request.expect);
+  };
+  return await restore(
+    stoppedBy(request.signal, connection),
+    { schema: now.schema, selections, confirm },
+    request,
+  );
+}
+
+function checkChoices({ overwrite, newIds, exact }: RestoreChoices, selects: readonly RestoreSelect[]): void {
+  if (newIds && (overwrite || exact))
+    throw badRequest(
+      '--new-ids keeps the rows that have the old ids, so it excludes --overwrite and --exact',
+    );
+  if (exact && selects.some(({ rest }) => rest !== '')) {
+    throw badRequest('--exact restores whole tables, so its SELECT cannot have a condition', {
+      nextStep: 'Write only SELECT * FROM a table, or use --overwrite.',
+    });
+  }
+}
+
+function tableIsGone(table: string, volume: string): TidemarkError {
+  return badRequest(`there is no table '${table}' in ${volume} any more`, {
+    nextStep: `If it was dropped, \`tidemark undo ${volume} lsn:N\` brings it back with its rows, indexes and triggers. \`tidemark log ${volume} --kind schema\` shows the LSN.`,
+  });
 }
 
 function tableOf({ tables }: Schema, name: string, where: string): TableShape {
@@ -106,24 +126,6 @@ function tableOf({ tables }: Schema, name: string, where: string): TableShape {
   throw badRequest(`table '${name}' in ${where} is internal to SQLite or to a virtual table`, {
     nextStep: 'Specify a user table.',
   });
-}
-
-interface RestorePlan {
-  readonly table: TableShape;
-  /** The columns that exist both at the point in time and now. */
-  readonly columns: readonly string[];
-  readonly omittedColumns: readonly string[];
-  /** The columns that identify a row: the primary key, or the name of the rowid. */
-  readonly keyColumns: readonly string[];
-  /** The names that are inserted: the rowid if there is no primary key, then `columns`. */
-  readonly values: readonly string[];
-  /** The names that the table, `values` and `keyColumns` had at the point in time. */
-  readonly past: Pick<RestorePlan, 'table' | 'values' | 'keyColumns'>;
-}
-
-interface Selection {
-  readonly plan: RestorePlan;
-  readonly rows: readonly Row[];
 }
 
 function planOf(past: TableShape, { present, names }: PresentTable): RestorePlan {
@@ -194,24 +196,44 @@ async function selectRows(
   );
 }
 
+interface PreparedRestore {
+  readonly schema: Schema;
+  readonly selections: readonly Selection[];
+  /** Rejects if the outcome is not the expected one. */
+  confirm(digest: string): Promise<SeenOutcome>;
+}
+
 async function restore(
   connection: EngineConnection,
-  selections: readonly Selection[],
-  { overwrite, dryRun, beforeCommit }: RestoreRequest,
+  { schema, selections, confirm }: PreparedRestore,
+  request: RestoreRequest,
 ): Promise<RestoreOutcome> {
+  const { dryRun, beforeCommit } = request;
   // Defer foreign key checks, because restored rows may refer to each other in any order.
   await connection.runScript('BEGIN IMMEDIATE; PRAGMA defer_foreign_keys = ON', STRONG);
   let isOver = false;
   try {
-    const tables: TableOutcome[] = [];
-    for (const selection of selections) tables.push(await writeRows(connection, selection, overwrite));
+    const { tables, digest, ...ofNewIds } = await writeSelections(
+      sqlSide(connection),
+      schema,
+      selections,
+      request,
+    );
+    const seen = await confirm(digest);
     const total = { ...tables[0]! };
     for (const name of COUNTS) total[name] = tables.reduce((sum, one) => sum + one[name], 0);
-    const applied = !dryRun && (overwrite || total.different === 0);
+    const applied = !dryRun && total.different === total.overwritten;
     await beforeCommit?.();
     isOver = true;
     const { lsn } = await connection.runScript(applied ? 'COMMIT' : 'ROLLBACK', STRONG);
-    return { applied, ...total, lsn: applied ? lsn : null, ...(tables.length > 1 && { tables }) };
+    return {
+      applied,
+      ...total,
+      ...ofNewIds,
+      lsn: applied ? lsn : null,
+      seen,
+      ...(tables.length > 1 && { tables }),
+    };
   } catch (error) {
     const missing = isForeignKeyError(error) ? await missingParents(connection, selections) : [];
     if (!isOver || missing.length > 0) await connection.runScript('ROLLBACK', STRONG).catch(() => {});
@@ -233,55 +255,6 @@ async function restore(
   }
 }
 
-async function writeRows(
-  connection: EngineConnection,
-  { plan, rows }: Selection,
-  overwrite: boolean,
-): Promise<TableOutcome> {
-  const counts = { inserted: 0, overwritten: 0, unchanged: 0, different: 0 };
-  const differentKeys: Row[] = [];
-  const places = plan.keyColumns.map((name) => plan.values.indexOf(name));
-  const keyOf = (row: Row): Row => places.map((place) => row[place] ?? null);
-  const wanted = distinct(rows, keyOf);
-  for (let at = 0; at < wanted.length; at += ROWS_PER_BATCH) {
-    const batch = wanted.slice(at, at + ROWS_PER_BATCH);
-    const there = await runQueries(
-      connection,
-      batch.map((row) => readQuery(plan, keyOf(row))),
-    );
-    const writes: Query[] = [];
-    for (const [index, row] of batch.entries()) {
-      const present = there[index]?.[0];
-      if (present === undefined) {
-        counts.inserted += 1;
-        writes.push(insertQuery(plan, row));
-      } else if (row.every((value, place) => isSameValue(value, present[place] ?? null))) {
-        counts.unchanged += 1;
-      } else {
-        counts.different += 1;
-        if (differentKeys.length < MAX_REPORTED) differentKeys.push(keyOf(row));
-        if (!overwrite) continue;
-        counts.overwritten += 1;
-        writes.push(updateQuery(plan, row, keyOf(row)));
-      }
-    }
-    const written = await runQueries(connection, writes);
-    if (written.some((returned) => returned.length === 0)) throw skippedByTrigger(plan.table.name);
-  }
-  const { table, keyColumns, omittedColumns } = plan;
-  return { table: table.name, keyColumns, omittedColumns, found: wanted.length, ...counts, differentKeys };
-}
-
-function skippedByTrigger(table: string): TidemarkError {
-  return new TidemarkError(
-    'MERGE_CONFLICT',
-    `no rows were restored: a trigger on '${table}' skips or removes some of them`,
-    {
-      nextStep: 'Exclude those rows from the SELECT, or drop the trigger while you restore them.',
-    },
-  );
-}
-
 function isForeignKeyError(error: unknown): boolean {
   return error instanceof SqlFailure && /\bFOREIGN KEY constraint failed\b/.test(error.message);
 }
@@ -294,36 +267,4 @@ async function missingParents(
   const sql = 'SELECT DISTINCT parent FROM pragma_foreign_key_check(?1) ORDER BY parent';
   const queries = selections.map(({ plan }) => ({ sql, args: [plan.table.name] }));
   return [...new Set((await runQueries(connection, queries)).flat().map(([parent]) => String(parent)))];
-}
-
-/** Removes duplicates, because a join can return a row more than once. */
-function distinct(rows: readonly Row[], keyOf: (row: Row) => Row): readonly Row[] {
-  const byKey = new Map(rows.map((row) => [textOfRow(keyOf(row)), row]));
-  return [...byKey.values()];
-}
-
-function readQuery({ table, values, keyColumns }: RestorePlan, key: Row): Query {
-  const where = keyColumns.map((name, index) => `${quoted(name)} IS ?${index + 1}`).join(' AND ');
-  return {
-    sql: `SELECT ${values.map(quoted).join(', ')} FROM ${quoted(table.name)} WHERE ${where}`,
-    args: key,
-  };
-}
-
-/** OR ABORT overrides the schema's ON CONFLICT clause, so a restored row never replaces an existing one. */
-function insertQuery({ table, values }: RestorePlan, row: Row): Query {
-  const parameters = values.map((_, index) => `?${index + 1}`).join(', ');
-  return {
-    sql: `INSERT OR ABORT INTO ${quoted(table.name)} (${values.map(quoted).join(', ')}) VALUES (${parameters}) RETURNING 1`,
-    args: row,
-  };
-}
-
-function updateQuery({ table, columns, keyColumns, values }: RestorePlan, row: Row, key: Row): Query {
-  const set = columns.map((name, index) => `${quoted(name)} = ?${index + 1}`).join(', ');
-  const where = keyColumns
-    .map((name, index) => `${quoted(name)} IS ?${columns.length + index + 1}`)
-    .join(' AND ');
-  const args = [...columns.map((name) => row[values.indexOf(name)] ?? null), ...key];
-  return { sql: `UPDATE OR ABORT ${quoted(table.name)} SET ${set} WHERE ${where} RETURNING 1`, args };
 }

@@ -22,14 +22,23 @@ import { merge } from '../../features/diff/merge/merge.ts';
 import type { MergeOutcome } from '../../features/diff/merge/outcome.ts';
 import { undo } from '../../features/diff/merge/undo.ts';
 import { tableFollower } from '../../features/diff/migration/follow-table.ts';
-import type { RestoreOutcome, TableOutcome } from '../../features/diff/restore-rows.ts';
+import type { NewId } from '../../features/diff/new-ids.ts';
+import type { RestoreOutcome } from '../../features/diff/restore-rows.ts';
+import type { TableOutcome } from '../../features/diff/restore-writes.ts';
 import { mayRead } from '../access/require.ts';
 import { count, offByDefault, oneOf, text, texts } from './body.ts';
 import { jsonLines, type RouteContext, route, Streamed } from './route.ts';
 
 const CHANGESET_TYPE = 'application/vnd.sqlite3.changeset';
 const HIDDEN_VOLUME = '(another volume)';
-const DECLARATIONS = { asIs: offByDefault, renames: texts, drops: texts };
+const SEEN_STATE = v.object({ volume: text, lsn: count });
+const EXPECTED = v.object({
+  volume: text,
+  lsn: v.optional(count),
+  from: v.optional(SEEN_STATE),
+  digest: v.optional(text),
+});
+const DECLARATIONS = { asIs: offByDefault, renames: texts, drops: texts, expect: v.optional(EXPECTED) };
 const MERGE_OPTIONS = {
   policy: v.nullish(oneOf(['abort', 'ours', 'theirs']), 'abort'),
   dryRun: offByDefault,
@@ -79,7 +88,13 @@ export const DIFF_ROUTES = {
   'POST /-/undo': route({
     what: 'reverts a commit',
     need: { body: { volume: 'branch' } },
-    body: v.object({ volume: text, lsn: count, firstLsn: v.optional(count), ...MERGE_OPTIONS }),
+    body: v.object({
+      volume: text,
+      lsn: count,
+      firstLsn: v.optional(count),
+      newIds: offByDefault,
+      ...MERGE_OPTIONS,
+    }),
     forward: 'primary',
     handle: ({ body, ...call }) => mergeInto(body.volume, call, (differences) => undo(differences, body)),
   }),
@@ -90,6 +105,8 @@ export const DIFF_ROUTES = {
       from: text,
       select: text,
       overwrite: offByDefault,
+      newIds: offByDefault,
+      exact: offByDefault,
       dryRun: offByDefault,
       ...DECLARATIONS,
     }),
@@ -99,9 +116,10 @@ export const DIFF_ROUTES = {
       const differences = node.differences.until(signal);
       const follow = tableFollower(differences, splitPointInTime(body.from).name, body);
       const outcome = await differences.restoreRows({ ...body, tenant, signal, beforeCommit }, follow);
-      const rowsWritten = outcome.applied ? outcome.inserted + outcome.overwritten : 0;
+      const rowsWritten = outcome.applied ? outcome.inserted + outcome.overwritten + outcome.deleted : 0;
       node.usage.countRows(splitPointInTime(body.from).name, outcome.found, rowsWritten);
-      return { ...outcome, ...tableToJson(outcome), tables: outcome.tables?.map(tableToJson) };
+      const newIds = outcome.newIds?.map(newIdToJson);
+      return { ...outcome, ...tableToJson(outcome), tables: outcome.tables?.map(tableToJson), newIds };
     },
   }),
 };
@@ -112,7 +130,16 @@ export interface ConflictJson extends Omit<MergeOutcome['conflicts'][number], 'k
   readonly theirs: RowJson | null;
 }
 
-export interface MergeJson extends Omit<MergeOutcome, 'conflicts' | 'numbers'> {
+/** An id beyond 2^53 is a string. */
+export interface NewIdJson {
+  readonly table: string;
+  readonly from: number | string;
+  readonly to: number | string;
+}
+
+/** A node of the previous release leaves out `seen` and `takenIds`. */
+export interface MergeJson extends Omit<MergeOutcome, 'conflicts' | 'numbers' | 'newIds'> {
+  readonly newIds?: readonly NewIdJson[] | undefined;
   readonly numbers: readonly NumberJson[];
   readonly conflicts: readonly ConflictJson[];
 }
@@ -121,8 +148,15 @@ interface RestoredTableJson extends Omit<TableOutcome, 'differentKeys'> {
   readonly differentKeys: readonly RowJson[];
 }
 
-export interface RestoreJson extends RestoredTableJson, Pick<RestoreOutcome, 'applied' | 'lsn'> {
+export interface RestoreJson extends RestoredTableJson, Pick<RestoreOutcome, 'applied' | 'lsn' | 'seen'> {
+  readonly newIds?: readonly NewIdJson[] | undefined;
   readonly tables?: readonly RestoredTableJson[] | undefined;
+}
+
+function newIdToJson({ table, from, to }: NewId): NewIdJson {
+  const toJson = (id: bigint): number | string =>
+    Number.isSafeInteger(Number(id)) ? Number(id) : String(id);
+  return { table, from: toJson(from), to: toJson(to) };
 }
 
 function tableToJson(outcome: TableOutcome): RestoredTableJson {
@@ -167,6 +201,7 @@ async function mergeInto(
     ...outcome,
     // Two clones have their base in a third volume, which the client may have no role on.
     base: mayRead(client, outcome.base.volume) ? outcome.base : { ...outcome.base, volume: HIDDEN_VOLUME },
+    newIds: outcome.newIds?.map(newIdToJson),
     numbers: outcome.numbers.map(numberToJson),
     conflicts: outcome.conflicts.map((conflict) => ({
       ...conflict,

@@ -186,6 +186,12 @@ export const ERRORS: Readonly<Record<ErrorCode | SessionErrorCode | EngineSqlCod
     advice:
       'Do what the message says, such as running `tidemark migrate`, or merging again with `--rename`, `--drop`, `--as-is` or `--base`.',
   },
+  PREVIEW_OUTDATED: {
+    status: 409,
+    meaning:
+      'A merge, an undo or a row restore would no longer do what its dry run showed, or a name has passed to another volume. Nothing was applied.',
+    advice: 'Repeat the dry run, and check what it shows now.',
+  },
   MIGRATION_REFUSED: {
     status: 409,
     meaning:

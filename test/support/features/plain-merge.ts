@@ -63,6 +63,9 @@ export class Branches {
   /** The target's states after merges, and whether those carried what may be a migration, as a volume records them. */
   readonly #merges = new Map<Uint8Array, boolean>();
 
+  /** The source's states that merges have brought. */
+  readonly #mergedSources: Uint8Array[] = [];
+
   private constructor([base, source, target]: PlainDatabase[], states: States) {
     [this.base, this.source, this.target] = [base!, source!, target!];
     this.#states = states;
@@ -181,6 +184,7 @@ export class Branches {
       return await merge(differences, request, async (_context, _lineage, { base }) => ({
         base: base!,
         isUndo: false,
+        mergedSince: this.#mergedSources.map((bytes) => ({ bytes }) as never),
         schemaSteps: async (since, side) => {
           const states = statesOf(side);
           const { bytes = states[0]! } = since as Partial<PastPoint>;
@@ -195,6 +199,7 @@ export class Branches {
         }),
         recordIntention: async (_target, hasMigratedRows) => async (commit) => {
           const lsn = await commit();
+          this.#mergedSources.push(snapshots.source.bytes);
           this.#states.target.push(target.bytes());
           this.#merges.set(this.#states.target.at(-1)!, hasMigratedRows);
           return { lsn, isRecorded: false };

@@ -2,11 +2,11 @@
  * Applies a changeset of SQLite's session extension in an open transaction and reports the conflicts. The
  * conflict policy is fixed in advance, because SQLite's callback must return synchronously.
  *
- * A change that the database already has is not a conflict, regardless of who made it: deleting a missing
- * row, inserting an identical row, or updating a row that already has the new values.
+ * Deleting a missing row and inserting an identical row are no conflicts. Updating a row that already has the new
+ * values is one, unless the changeset marks that update as indirect.
  */
 import { TidemarkError } from '../../../../src/base/errors.ts';
-import type { ChangesetConflict, ConflictPolicy, SqlValue } from '../../api.ts';
+import type { ChangesetConflict, ChangesetOutcome, ConflictPolicy, SqlValue } from '../../api.ts';
 import { decodeExactText } from '../../exact-text.ts';
 import { CODE_IO } from '../sqlite/sql-errors.ts';
 import type { Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
@@ -26,16 +26,16 @@ const DBCONFIG_DEFENSIVE = 1010;
 /** At most this many conflicts are reported in detail. The rest are only counted. */
 const MAX_REPORTED = 1_000;
 
-interface AppliedChangeset {
+interface AppliedChangeset extends ChangesetOutcome {
   readonly code: number;
-  readonly conflicts: readonly ChangesetConflict[];
-  readonly conflictCount: number;
 }
 
 interface Applying {
   readonly policy: ConflictPolicy;
   readonly conflicts: ChangesetConflict[];
+  readonly equal: ChangesetConflict[];
   count: number;
+  equalCount: number;
 }
 
 /** The changeset that SQLite is reading. */
@@ -63,14 +63,15 @@ export class ChangesetApplier {
     this.#callback ??= lib.callback('i(pip)', (_context: Pointer, kind: number, change: Pointer) =>
       this.#onConflict(kind, change),
     );
-    const applying: Applying = { policy, conflicts: [], count: 0 };
+    const applying: Applying = { policy, conflicts: [], equal: [], count: 0, equalCount: 0 };
     this.#applying = applying;
     capi.sqlite3_db_config(db, DBCONFIG_ENABLE_TRIGGER as never, 0, 0);
     // The shadow tables of virtual tables are writable only with defensive mode off.
     capi.sqlite3_db_config(db, DBCONFIG_DEFENSIVE as never, 0, 0);
     try {
       const code = this.#stream(db, changeset, this.#callback);
-      return { code, conflicts: applying.conflicts, conflictCount: applying.count };
+      const conflicts = [...applying.conflicts, ...applying.equal].slice(0, MAX_REPORTED);
+      return { code, conflicts, conflictCount: applying.count, equalCount: applying.equalCount };
     } finally {
       capi.sqlite3_db_config(db, DBCONFIG_DEFENSIVE as never, 1, 0);
       capi.sqlite3_db_config(db, DBCONFIG_ENABLE_TRIGGER as never, 1, 0);
@@ -132,7 +133,7 @@ export class ChangesetApplier {
       });
       return RESPONSE.omit;
     }
-    const { operation, table, columns, isKey } = this.#read(change);
+    const { operation, table, columns, isKey, isIndirect } = this.#read(change);
     if (kind === CONFLICT.notFound && operation === OPERATION.delete) return RESPONSE.omit;
     const ofEach = (read: (index: number) => SqlValue | undefined): (SqlValue | undefined)[] =>
       Array.from({ length: columns }, (_, index) => read(index));
@@ -147,11 +148,11 @@ export class ChangesetApplier {
         ? []
         : ofEach((index) => this.#value(c.sqlite3changeset_new, change, index));
     const ours = hasRow ? ofEach((index) => this.#value(c.sqlite3changeset_conflict, change, index)) : null;
-    const exists =
+    const isEqual =
       ours !== null &&
       operation !== OPERATION.delete &&
       after.every((value, index) => value === undefined || isSame(value, ours[index]));
-    if (exists) return RESPONSE.omit;
+    if (isEqual && (operation === OPERATION.insert || isIndirect)) return RESPONSE.omit;
     const row = operation === OPERATION.insert ? after : before;
     this.#report(applying, {
       kind: NAME_OF[kind as keyof typeof NAME_OF] ?? 'constraint',
@@ -161,13 +162,16 @@ export class ChangesetApplier {
       ours: ours?.map((value) => value ?? null) ?? null,
       theirs:
         operation === OPERATION.delete ? null : after.map((value, index) => value ?? ours?.[index] ?? null),
+      ...(isEqual && { isEqual }),
     });
-    return hasRow && applying.policy === 'theirs' ? RESPONSE.replace : RESPONSE.omit;
+    return hasRow && !isEqual && applying.policy === 'theirs' ? RESPONSE.replace : RESPONSE.omit;
   }
 
   #report(applying: Applying, conflict: ChangesetConflict): void {
     applying.count += 1;
-    if (applying.conflicts.length < MAX_REPORTED) applying.conflicts.push(conflict);
+    if (conflict.isEqual) applying.equalCount += 1;
+    const list = conflict.isEqual ? applying.equal : applying.conflicts;
+    if (list.length < MAX_REPORTED) list.push(conflict);
   }
 
   #read(change: Pointer): {
@@ -175,17 +179,19 @@ export class ChangesetApplier {
     readonly table: string;
     readonly columns: number;
     readonly isKey: readonly boolean[];
+    readonly isIndirect: boolean;
   } {
     const lib = this.#lib;
     const { out } = lib;
-    lib.c.sqlite3changeset_op(change, out, out + 4, out + 8, 0);
+    lib.c.sqlite3changeset_op(change, out, out + 4, out + 8, out + 12);
     const table = lib.string(lib.pointer(out)) ?? '';
     const columns = lib.pointer(out + 4);
     const operation = lib.pointer(out + 8);
+    const isIndirect = lib.pointer(out + 12) !== 0;
     lib.c.sqlite3changeset_pk(change, out, 0);
     const keyAt = lib.pointer(out);
     const isKey = Array.from({ length: columns }, (_, index) => lib.heap[keyAt + index] !== 0);
-    return { operation, table, columns, isKey };
+    return { operation, table, columns, isKey, isIndirect };
   }
 
   /** Returns a column's value, or undefined if the change does not include the column. */

@@ -1,24 +1,37 @@
 /** Applies the source's row changes to the target as a changeset, in the open transaction. */
 import type { ChangesetConflict, ConflictPolicy, MergeConnection } from '../../../engine/api.ts';
 import { changesetColumns } from '../changeset.ts';
+import { sqlSide } from '../engine-side.ts';
+import { queryOne } from '../side.ts';
 import { type MergeChanges, rowName } from './changes.ts';
 import { MergeChangeset } from './merge-changeset.ts';
 import type { Conflicts, MergeConflict } from '../migration/conflicts.ts';
 
 export type AppliedRows = Omit<Conflicts, 'add'>;
 
+const NO_CONFLICTS: AppliedRows = { listed: [], count: 0, unsettled: 0 };
+
 export async function applyChanges(
   connection: MergeConnection,
   { changeset, tables, updated }: MergeChanges,
-  policy: ConflictPolicy,
+  { policy, isUndo }: { readonly policy: ConflictPolicy; readonly isUndo: boolean },
 ): Promise<AppliedRows> {
-  if (changeset.isEmpty) return { listed: [], count: 0, unsettled: 0 };
+  if (changeset.isEmpty) return NO_CONFLICTS;
+  const writtenBefore = isUndo ? await writtenRows(connection) : null;
   const reported = await changeset.apply(policy);
+  // An undo that finds all its rows as they were before the commit has nothing to count twice.
+  if (
+    isUndo &&
+    reported.conflictCount === reported.equalCount &&
+    (await writtenRows(connection)) === writtenBefore
+  )
+    return NO_CONFLICTS;
   const byName = new Map([...tables.keys()].map((table) => [table.name, table]));
   let { conflictCount } = reported;
   let unsettled = policy === 'abort' ? conflictCount : count(reported.conflicts, UNSETTLED[policy]);
   // The kinds of conflicts beyond the reported list are unknown, so all conflicts count as unresolved.
-  if (policy !== 'abort' && conflictCount > reported.conflicts.length) unsettled = conflictCount;
+  if (policy !== 'abort' && conflictCount - reported.equalCount > reported.conflicts.length)
+    unsettled = conflictCount;
   if (policy === 'theirs' && unsettled === 0) {
     const again = new MergeChangeset(connection);
     for (const conflict of reported.conflicts) {
@@ -43,6 +56,10 @@ export async function applyChanges(
     return { ...conflict, keyColumns, columns };
   });
   return { listed: conflicts, count: conflictCount, unsettled };
+}
+
+async function writtenRows(connection: MergeConnection): Promise<unknown> {
+  return (await queryOne(sqlSide(connection), 'SELECT total_changes()'))[0]?.[0];
 }
 
 /** The kinds of conflict that each policy cannot resolve. */

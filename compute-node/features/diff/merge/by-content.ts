@@ -22,7 +22,7 @@ import {
 } from '../rows.ts';
 import type { TableShape } from '../schema.ts';
 import type { DiffSide, Query, Row } from '../side.ts';
-import { runWithoutTriggers } from './without-triggers.ts';
+import { runWithoutTriggers } from '../without-triggers.ts';
 
 type Edit = Pick<RowChange, 'before' | 'after'>;
 

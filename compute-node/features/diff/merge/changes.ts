@@ -10,6 +10,7 @@ import { type ComparedTable, type RowChange, isSameValue, sizeOfRow, textOfRow }
 import type { Row } from '../side.ts';
 import { ContentChanges } from './by-content.ts';
 import { MergeChangeset } from './merge-changeset.ts';
+import type { MergedBefore } from './merged-before.ts';
 
 export interface MergeChanges {
   readonly changeset: MergeChangeset;
@@ -20,26 +21,36 @@ export interface MergeChanges {
   readonly numbers: readonly NumberChange[];
   readonly tables: ReadonlyMap<ComparedTable, { inserts: number; updates: number; deletes: number }>;
   /** The updated rows as `from` has them. Policy `theirs` reinserts those that the target has deleted. */
-  readonly updated: ReadonlyMap<string, { readonly table: ComparedTable; readonly change: RowChange }>;
+  readonly updated: Map<string, { readonly table: ComparedTable; readonly change: RowChange }>;
+  /** The inserts and updates that are not in the changeset yet (returning-rows.ts). */
+  readonly held: ReadonlyMap<ComparedTable, readonly RowChange[]>;
 }
 
-/** The memory limit for whole updated rows. The changeset holds only their changed columns. */
+export interface ChangeRules {
+  readonly policy: ConflictPolicy;
+  /** The tables whose rows are matched by content, and whether the source may have renumbered them. */
+  readonly renumbered: ReadonlyMap<string, boolean>;
+  readonly isMergedBefore: MergedBefore;
+  readonly newIds: boolean;
+}
+
+/** The memory limit for whole rows. The changeset holds only their changed columns. */
 const MAX_UPDATED_BYTES = 256 * MIB;
 
-function tooManyUpdates(): TidemarkError {
+function tooManyUpdates(newIds: boolean): TidemarkError {
   const size = `${scaledToMemory(MAX_UPDATED_BYTES) / MIB} MiB`;
   return new TidemarkError('TOO_LARGE', `the updated rows exceed ${size}`, {
-    nextStep: 'Merge an earlier point in time first, or use --policy abort or --policy ours.',
+    nextStep: newIds
+      ? 'Bring the rows back in parts, with `tidemark restore-rows --new-ids`.'
+      : 'Merge an earlier point in time first, or use --policy abort or --policy ours.',
   });
 }
 
-/** `renumbered` has the tables whose rows are matched by content, and says if the source may have renumbered them. */
 export async function collectChanges(
   connection: MergeConnection,
   events: AsyncIterable<DiffEvent>,
   projector: Projector,
-  policy: ConflictPolicy,
-  renumbered: ReadonlyMap<string, boolean>,
+  { policy, renumbered, isMergedBefore, newIds }: ChangeRules,
 ): Promise<MergeChanges> {
   const changeset = new MergeChangeset(connection);
   const shadows = new Map<string, MergeChangeset>();
@@ -47,6 +58,7 @@ export async function collectChanges(
   const numbers: NumberChange[] = [];
   const tables = new Map<ComparedTable, { inserts: number; updates: number; deletes: number }>();
   const updated = new Map<string, { table: ComparedTable; change: RowChange }>();
+  const held = new Map<ComparedTable, RowChange[]>();
   let updatedBytes = 0;
   for await (const event of projector.project(events)) {
     if (event.kind === 'number') numbers.push(event.change);
@@ -69,12 +81,19 @@ export async function collectChanges(
       if (own.isFull) await own.stage();
       continue;
     }
-    changeset.writer.add(table, change, guardedColumns(table, change));
-    if (changeset.isFull) await changeset.stage();
-    if (policy !== 'theirs' || change.kind !== 'update' || change.after === null) continue;
-    updated.set(rowName(table.name, change.key), { table, change: { ...change, before: null } });
-    updatedBytes += sizeOfRow(change.after);
-    if (!mayGather(updatedBytes, MAX_UPDATED_BYTES)) throw tooManyUpdates();
+    if (newIds && change.after !== null) {
+      held.getOrInsert(table, []).push(change);
+      updatedBytes += sizeOfRow(change.before ?? []) + sizeOfRow(change.after);
+    } else {
+      const mayBeThere = change.kind === 'update' && (await isMergedBefore(table.name, change));
+      changeset.writer.add(table, change, { guarded: guardedColumns(table, change), mayBeThere });
+      if (changeset.isFull) await changeset.stage();
+    }
+    if (policy === 'theirs' && change.kind === 'update' && change.after !== null) {
+      updated.set(rowName(table.name, change.key), { table, change: { ...change, before: null } });
+      updatedBytes += sizeOfRow(change.after);
+    }
+    if (!mayGather(updatedBytes, MAX_UPDATED_BYTES)) throw tooManyUpdates(newIds);
   }
   for (const [table, counts] of tables) {
     for (const { before, after } of byContent.get(table.name)?.edits() ?? [])
@@ -84,14 +103,14 @@ export async function collectChanges(
     tables.delete(table);
     byContent.delete(table.name);
   }
-  return { changeset, shadows, byContent, numbers, tables, updated };
+  return { changeset, shadows, byContent, numbers, tables, updated, held };
 }
 
 /**
  * SQLite reuses rowids, so in a table without a key, what looks like an update may be another row. The two sides'
  * changes to such a row are therefore never combined, unless the source only filled new columns.
  */
-function guardedColumns(
+export function guardedColumns(
   { keyColumns, columns, expressions }: ComparedTable,
   { before, after }: RowChange,
 ): readonly string[] {

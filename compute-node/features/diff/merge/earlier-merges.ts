@@ -5,7 +5,7 @@
  * Invariant: if the records leave open which changes a side has, the user must choose the base. The next merge that
  * omits no change settles the question.
  */
-import { isTidemarkError, TidemarkError } from '../../../../src/base/errors.ts';
+import { isTidemarkError, orElse, TidemarkError } from '../../../../src/base/errors.ts';
 import type { VolumeId } from '../../../../src/log/lsn.ts';
 import type { ReadPoint } from '../../../../src/log/run.ts';
 import { namingOf } from '../../../../src/register/deployment.ts';
@@ -44,6 +44,8 @@ interface Doubt {
   readonly problem: string;
   readonly point: ReadPoint | null;
   readonly isPartial: boolean;
+  /** True if the merge was complete, and only a deployment has taken its commit away. */
+  readonly isBeforeSwitch?: boolean;
 }
 
 export class EarlierMerges {
@@ -129,6 +131,21 @@ export class EarlierMerges {
         },
       );
     }
+  }
+
+  /** Returns the states that both sides have through a merge and `base` lacks, as far as they can still be read. */
+  async mergedSince(base: ResolvedPoint): Promise<readonly ResolvedPoint[]> {
+    await this.#lineage.pathOf(base);
+    const beforeSwitch = this.#doubts().flatMap(
+      ({ point, isBeforeSwitch }) => (isBeforeSwitch && point) || [],
+    );
+    const found: ResolvedPoint[] = [];
+    for (const point of [...this.#shared, ...beforeSwitch]) {
+      if (this.#states.has(base.point, point)) continue;
+      const state = await this.#lineage.resolve(point).catch(orElse(null, 'GONE', 'VOLUME_DROPPED'));
+      if (state !== null) found.push(state);
+    }
+    return found;
   }
 
   /** Returns true if a merge from `base` reverts commits of the target. */
@@ -248,7 +265,7 @@ export class EarlierMerges {
         : isPartial
           ? 'was undone, or left out some changes'
           : 'was made before the switch of a deployment';
-      doubts.push({ problem, point, isPartial });
+      doubts.push({ problem, point, isPartial, isBeforeSwitch: !isPending && !isPartial });
     }
     const isUnseen = ({ volume, lsn }: MergeRecord['at']): boolean =>
       !other.path.some((stretch) => stretch.volume === volume && stretch.lastLsn >= lsn);

@@ -18,6 +18,8 @@ export interface MergeHistory {
   readonly base: ResolvedPoint;
   /** True if the source precedes the base in the target's own history, so that the merge reverts commits. */
   readonly isUndo: boolean;
+  /** The states that both sides have through a merge, although the chosen base lacks them. */
+  readonly mergedSince: readonly ResolvedPoint[];
   /** Returns the commits that changed the schema between a base and a side. */
   schemaSteps(since: ResolvedPoint, side: ResolvedPoint): Promise<SchemaHistory>;
   /** Returns the side's commits that changed the schema, `user_version` or a journal, and that a base lacks. */
@@ -49,6 +51,7 @@ export async function readMergeHistory(
   return {
     base,
     isUndo,
+    mergedSince: chosen === null || isUndo ? [] : await earlier.mergedSince(base),
     schemaSteps: (since, side) => readSchemaHistory(context, lineage, since, side),
     commonPoint: (a, b) => readCommonPoint(context, lineage, a, b),
     migrationSteps: async (since, side, journals) => {

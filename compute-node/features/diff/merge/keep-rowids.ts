@@ -9,7 +9,7 @@ import { allRowsOf } from '../migration/projector.ts';
 import type { ComparedTable } from '../rows.ts';
 import type { TableShape } from '../schema.ts';
 import { type DiffSide, type Row, queryOne } from '../side.ts';
-import { runWithoutTriggers } from './without-triggers.ts';
+import { runWithoutTriggers } from '../without-triggers.ts';
 
 /** Compares one table of the base with the source. */
 export type SourceChanges = (table: string, projections: Projections) => AsyncIterable<DiffEvent>;

@@ -1,8 +1,8 @@
 /**
  * Merges one volume into another. The source's changes since the two diverged are applied to the target in
  * one transaction: first its schema changes (migration/plan.ts), then its rows, as a changeset of SQLite's session
- * extension. A change on both sides is a conflict unless both made the same change. The policy decides how
- * conflicts are resolved.
+ * extension. A row that both sides have updated is a conflict even if the results are equal, because two
+ * decrements would count as one. The policy decides how conflicts are resolved.
  *
  * Invariants
  * 1. A merge is atomic. If it is not applied, its transaction is rolled back.
@@ -40,9 +40,12 @@ import { droppedTables, type MergeInputs, type MigrationPlan, planMigration } fr
 import { Projector } from '../migration/projector.ts';
 import { isSameVersion, readVersion, requireSameJournals } from '../migration/versions.ts';
 import { readSchema, type SchemaOnSide } from '../schema.ts';
+import { confirmSeen, type Expected, outdated, requireSeenVolume, resolveSeen } from '../seen.ts';
 import type { DiffSide } from '../side.ts';
 import { collectChanges } from './changes.ts';
 import { type MergeHistory, readMergeHistory } from './history.ts';
+import { mergedBefore } from './merged-before.ts';
+import { sees } from './merged-states.ts';
 import type { MergeOutcome } from './outcome.ts';
 import { findStartingPoint } from './starting-point.ts';
 import { mergeInTransaction, schemaVersionOf } from './transaction.ts';
@@ -60,6 +63,9 @@ export interface MergeRequest extends Partial<Declarations> {
   readonly asIs?: boolean;
   /** The tables in which the application records its migrations, besides those that are known as journals. */
   readonly journals?: readonly string[];
+  /** Only for an undo: a row whose rowid is taken gets a new one. */
+  readonly newIds?: boolean;
+  readonly expect?: Expected | undefined;
 }
 
 /** How often a merge is planned, if the target changes in a way that outdates the plan before the merge gets the writer lock. */
@@ -93,9 +99,16 @@ async function mergeAlone(
   request: MergeRequest,
   readHistory: typeof readMergeHistory,
 ): Promise<MergeOutcome> {
-  const { into, policy } = request;
-  const [theirs, ours] = await Promise.all([differences.resolve(request.from), differences.resolve(into)]);
+  const { from, into, policy, expect } = request;
+  const [theirs, ours] = await Promise.all([
+    resolveSeen(differences, from, expect?.from),
+    differences.resolve(into),
+  ]);
+  requireSeenVolume(into, ours.point, expect);
   const lineage = new Lineage(differences.context.directory);
+  const followsSource = expect?.from !== undefined && !from.includes('@');
+  if (followsSource && !sees(await lineage.pathOf(await differences.resolve(from)), theirs.point))
+    throw outdated(`'${from}' has been backtracked since the preview`);
   const chosen = request.base === null ? null : await differences.resolve(request.base);
   const history = await readHistory(differences.context, lineage, { theirs, ours, base: chosen });
   const { base } = history;
@@ -149,6 +162,7 @@ async function tryMerge(
     policy,
     dryRun,
     asIs = false,
+    newIds = false,
     renames = [],
     drops = [],
     journals: declared = [],
@@ -225,7 +239,7 @@ async function tryMerge(
       if (await hasRowChanges(targetChanges('base', name))) renumbered.set(name, isRenumbered.source);
       else untouched.push(name);
     }
-    const projector = new Projector(plan, sides, policy, new Set(renumbered.keys()));
+    const projector = new Projector(plan, sides, policy, new Set(renumbered.keys()), newIds);
     const missed = new MissedRows({
       ...{ plan, versions, names, isUndo, reader, journals, unshared: migrated },
       targetChanges: (table, projections) => reader.compare(base, ours, table, projections),
@@ -238,30 +252,28 @@ async function tryMerge(
     const skipped = [...separated, ...lists].map((name) => [name, null] as const);
     const compared = new Map([...projector.projections, ...skipped]);
     const events = ownChanges(reader.compare(base, theirs, null, compared));
-    const changes = await collectChanges(
-      connection,
-      missed.watchSource(events),
-      projector,
-      policy,
-      renumbered,
-    );
+    const isMergedBefore = mergedBefore(reader, history.mergedSince, theirs);
+    const rules = { policy, renumbered, isMergedBefore, newIds };
+    const changes = await collectChanges(connection, missed.watchSource(events), projector, rules);
     await missed.examine();
     let locked = ours;
     const outcome = await mergeInTransaction(connection, {
       ...{ sides, plan, projector, changes, policy, dryRun, schemaVersion, untouched, targetChanges },
-      shared: { conflicts, tables: separated },
+      ...{ isUndo, newIds, shared: { conflicts, tables: separated } },
       sourceChanges: (table, projections) => reader.compare(base, theirs, table, projections),
       checkMissedRows: async () => {
-        const now = await differences.resolve(into);
+        locked = await differences.resolve(into);
         if (!isSameVersion(versions.target, await readVersion(target, journals))) return false;
-        if (!samePoint(now.point, ours.point))
-          await missed.conclude(differences.comparePoints(lineage, ours, now, null));
+        if (!samePoint(locked.point, ours.point))
+          await missed.conclude(differences.comparePoints(lineage, ours, locked, null));
         return true;
       },
-      recordIntention: async () => {
-        locked = await differences.resolve(into);
-        return history.recordIntention(locked, !isUndo && unshared.source !== null);
+      confirm: (digest) => {
+        digest.add([history.base.point.lsn]);
+        const found = { target: locked.point, source: theirs.point, digest: digest.finish() };
+        return confirmSeen(into, found, request.expect);
       },
+      recordIntention: () => history.recordIntention(locked, !isUndo && unshared.source !== null),
     });
     if (outcome === null) return null;
     return {

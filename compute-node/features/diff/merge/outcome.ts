@@ -2,7 +2,9 @@
 import type { Lsn } from '../../../../src/log/lsn.ts';
 import type { ConflictPolicy } from '../../../engine/api.ts';
 import { type MergeConflict, NO_VALUES } from '../migration/conflicts.ts';
+import type { NewId } from '../new-ids.ts';
 import type { NumberChange } from '../numbers.ts';
+import type { SeenOutcome } from '../seen.ts';
 import type { DanglingRow } from './dangling-rows.ts';
 import type { ReassignedRow } from './reassigned-rows.ts';
 
@@ -41,6 +43,11 @@ export interface MergeOutcome {
   readonly isRecorded: boolean;
   /** The LSN of the merge's commit, or null if there is none. */
   readonly lsn: Lsn | null;
+  /** How many of the rows to insert have a rowid that another row has taken. */
+  readonly takenIds: number;
+  /** The first 1,000 ids that an undo gave to those rows, if it was asked to. */
+  readonly newIds?: readonly NewId[];
+  readonly seen: SeenOutcome;
   /** Set if an undo was applied, but found nothing left to change. */
   readonly wroteNothing?: true;
 }

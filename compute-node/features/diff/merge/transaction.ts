@@ -10,16 +10,25 @@ import { hasRowChanges, lostTargetWrites } from '../migration/lost-writes.ts';
 import { Migrator } from '../migration/migrator.ts';
 import type { MigrationPlan } from '../migration/plan.ts';
 import type { Projector } from '../migration/projector.ts';
+import { canTakeNewIds } from '../new-ids.ts';
 import { isSameValue } from '../rows.ts';
 import { readSchema, type Schema } from '../schema.ts';
+import { OutcomeDigest, type SeenOutcome } from '../seen.ts';
 import { type DiffSide, queryOne, type Row } from '../side.ts';
 import { type AppliedRows, applyChanges } from './apply-rows.ts';
 import { danglingRows, newDanglingRows, without } from './dangling-rows.ts';
 import { refuseIncompatibleTables } from './fit.ts';
 import { mergeNumbers } from './numbers.ts';
-import { danglingConflict, type MergeOutcome, numberConflict, reassignedConflict } from './outcome.ts';
+import {
+  danglingConflict,
+  type MergeOutcome,
+  numberConflict,
+  reassignedConflict,
+  type TableCounts,
+} from './outcome.ts';
 import { type ContestedReference, contestedReferences, reassignedRows } from './reassigned-rows.ts';
 import type { RecordedCommit } from './recorded-commit.ts';
+import { addReturningRows } from './returning-rows.ts';
 import { type VirtualInputs, VirtualTables } from './virtual-tables.ts';
 
 /** While the merge holds the writer lock, `sides.target` reads the target as it was before the merge. */
@@ -28,12 +37,16 @@ export interface PreparedMerge extends VirtualInputs {
   /** The conflicts of migrations that both sides have run, and the tables in which their changes were left out. */
   readonly shared: { readonly conflicts: Conflicts; readonly tables: readonly string[] };
   readonly dryRun: boolean;
+  readonly isUndo: boolean;
+  readonly newIds: boolean;
   /** The target's schema version that the plan was made for. */
   readonly schemaVersion: SqlValue;
   /** The renumbered tables that can be merged by rowid only while the target has not changed them. */
   readonly untouched: readonly string[];
   /** Throws if a migration has missed rows. Returns false if the target was migrated since the plan. */
   checkMissedRows(): Promise<boolean>;
+  /** Throws if the outcome is not the expected one. `digest` has its counts and conflicts. */
+  confirm(digest: OutcomeDigest): SeenOutcome;
   recordIntention(): Promise<RecordedCommit>;
 }
 
@@ -76,14 +89,18 @@ export async function mergeInTransaction(
     const loose =
       plan.changes.length === 0 && !plan.altersTables ? plan.schemas.target : await readSchema(side);
     refuseIncompatibleTables(ordinary, loose.tables, migrator.created, plan.into);
-    const rows = await applyChanges(connection, changes, policy);
+    // A table that is being rebuilt has no foreign keys yet.
+    const keyed = { ...loose, foreignKeys: [...loose.foreignKeys, ...plan.schemas.target.foreignKeys] };
+    const ids = merge.newIds ? await addReturningRows(side, keyed, changes) : null;
+    const rows = await applyChanges(connection, changes, merge);
+    const decided = [...rows.listed, ...merge.shared.conflicts.listed].filter(({ isEqual }) => !isEqual);
     for (const shape of loose.tables.values())
       await changes.byContent.get(shape.name)?.apply(sides.base, side, shape);
     const violations = await migrator.afterRows(changes.numbers);
     const schema = loose === plan.schemas.target ? loose : await readSchema(side);
     await refuseBrokenDependents(side, plan);
     if (plan.changes.length > 0) await refuseUnindexedForeignKeys(side, schema, sides);
-    const overruled = [...rows.listed, ...merge.shared.conflicts.listed].map(({ table }) => table);
+    const overruled = [...decided.map(({ table }) => table), ...(ids?.tables ?? [])];
     if (rows.unsettled + violations.count === 0)
       await virtualTables.apply(side, schema, new Set([...overruled, ...merge.shared.tables]));
     const numbers = await mergeNumbers(side, schema, changes.numbers, policy);
@@ -98,11 +115,15 @@ export async function mergeInTransaction(
       lost,
       violations,
       Conflicts.of(orphans.map(danglingConflict), false),
-      await findReassigned(side, schema, [...rows.listed, ...merge.shared.conflicts.listed], merge),
+      await findReassigned(side, schema, decided, merge),
     ];
     const ofNumbers = Conflicts.of(numbers.conflicts.map(numberConflict), policy !== 'abort');
     const isDangling = rows.listed.some(({ kind }) => kind === 'foreign-key');
     const dangling = isDangling ? await danglingRows(side) : [];
+    const tables = [...changes.tables].map(([{ name }, counts]) => ({ table: name, ...counts }));
+    const digest = digestOf(tables, plan, [ofNumbers, rows, ...others]);
+    for (const { table, from } of ids?.all() ?? []) digest.add([table, from]);
+    const seen = merge.confirm(digest);
     const isApplied = !merge.dryRun && [ofNumbers, rows, ...others].every(({ unsettled }) => unsettled === 0);
     const recorded = isApplied ? await keepingAlive(side, merge.recordIntention) : null;
     isOpen = false;
@@ -119,7 +140,7 @@ export async function mergeInTransaction(
     ];
     return {
       applied: isApplied,
-      tables: [...changes.tables].map(([{ name }, counts]) => ({ table: name, ...counts })),
+      tables,
       schema: plan.changes.map(({ kind, object: { type, name } }) => ({ kind, type, name })),
       migrations: plan.tables.flatMap(({ migrations }) => migrations),
       numbers: numbers.set,
@@ -129,10 +150,38 @@ export async function mergeInTransaction(
       warnings: [],
       isRecorded: committed?.isRecorded ?? false,
       lsn: committed?.lsn ?? null,
+      takenIds: ids?.count ?? countTakenIds(rows.listed, keyed),
+      ...(ids !== null && { newIds: ids.listed }),
+      seen,
     };
   } finally {
     if (isOpen) await connection.runScript('ROLLBACK', STRONG).catch(() => {});
   }
+}
+
+function digestOf(
+  tables: readonly TableCounts[],
+  plan: MigrationPlan,
+  checks: readonly AppliedRows[],
+): OutcomeDigest {
+  const digest = new OutcomeDigest();
+  for (const { table, inserts, updates, deletes } of tables) digest.add([table, inserts, updates, deletes]);
+  for (const { kind, object } of plan.changes) digest.add([kind, object.sql]);
+  for (const { listed, count } of checks) {
+    digest.add([count]);
+    for (const conflict of listed) {
+      const { kind, table, key, ours } = withoutPlaceholders(conflict, plan);
+      digest.add([kind, table], key, ours ?? []);
+    }
+  }
+  return digest;
+}
+
+function countTakenIds(conflicts: readonly MergeConflict[], schema: Schema): number {
+  return conflicts.filter(({ kind, table }) => {
+    const shape = kind === 'exists' ? schema.tables.get(table ?? '') : undefined;
+    return shape !== undefined && canTakeNewIds(schema, shape);
+  }).length;
 }
 
 /** A changeset reports all its dangling references as one conflict, which the named rows replace. */

@@ -4,6 +4,7 @@ import { badRequest, isTidemarkError, type TidemarkError } from '../../../../src
 import type { Lsn } from '../../../../src/log/lsn.ts';
 import type { Comparer } from '../comparer.ts';
 import { Lineage } from '../lineage.ts';
+import { requireSeenVolume } from '../seen.ts';
 import { type MergeRequest, merge } from './merge.ts';
 import { sees } from './merged-states.ts';
 import type { MergeOutcome } from './outcome.ts';
@@ -16,10 +17,14 @@ export interface UndoRequest extends Omit<MergeRequest, 'from' | 'into' | 'base'
 }
 
 export async function undo(differences: Comparer, request: UndoRequest): Promise<MergeOutcome> {
+  const { volume, expect } = request;
+  if (expect !== undefined) requireSeenVolume(volume, (await differences.resolve(volume)).point, expect);
   return merge(differences, {
     ...request,
     ...(await undoPoints(differences, request)),
-    into: request.volume,
+    into: volume,
+    // The commit says which state is the source.
+    expect: expect && { ...expect, from: undefined },
   });
 }
 

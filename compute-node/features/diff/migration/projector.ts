@@ -54,14 +54,19 @@ export class Projector {
   readonly #sides: MergeInputs;
   readonly #policy: ConflictPolicy;
   readonly #byContent: ReadonlySet<string>;
+  readonly #newIds: boolean;
   readonly #backfilled = { source: new Map<ColumnPlan, boolean>(), target: new Map<ColumnPlan, boolean>() };
 
-  /** `byContent` names the tables in which a rowid does not find the target's row. */
+  /**
+   * `byContent` names the tables in which a rowid does not find the target's row. With `newIds`, the row that has an
+   * insert's key is another one.
+   */
   constructor(
     migration: MigrationPlan,
     sides: MergeInputs,
     policy: ConflictPolicy,
     byContent: ReadonlySet<string>,
+    newIds = false,
   ) {
     const { tables, schemas } = migration;
     this.#migration = migration;
@@ -69,6 +74,7 @@ export class Projector {
     this.#sides = sides;
     this.#policy = policy;
     this.#byContent = byContent;
+    this.#newIds = newIds;
     const dropped = [...schemas.base.tables.keys()].filter((name) => !schemas.source.tables.has(name));
     const newShadows = schemas.source.objects
       .filter((object) => isVirtual(object) && !schemas.base.objects.some(({ sql }) => sql === object.sql))
@@ -121,7 +127,8 @@ export class Projector {
     batch.bytes = 0;
     const current = await this.#currentRows(plan, changes);
     for (const [index, change] of changes.entries()) {
-      const adjusted = await this.#adjust(plan, change, change.hasNullKey ? undefined : current[index]);
+      const isUnmatched = change.hasNullKey || (this.#newIds && change.kind === 'insert');
+      const adjusted = await this.#adjust(plan, change, isUnmatched ? undefined : current[index]);
       yield adjusted === null ? { kind: 'skipped', table, change } : { kind: 'row', table, change: adjusted };
     }
   }
@@ -156,7 +163,13 @@ export class Projector {
         else if (column.isVolatile)
           after[index] = await defaultOf(this.#sides.source, plan.merged, column.merged);
         if (before !== null) before[index] = after[index] ?? null;
-      } else if (before !== null && own !== undefined && isSameValue(own, after[index] ?? null)) {
+      } else if (
+        column.base === null &&
+        before !== null &&
+        own !== undefined &&
+        isSameValue(own, after[index] ?? null)
+      ) {
+        // Both sides have added the column, and filled it alike.
         before[index] = own;
       }
     }

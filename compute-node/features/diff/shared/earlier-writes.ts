@@ -35,6 +35,7 @@ export async function earlierWrites(
   const carried = new Map<string, RowDiff>();
   const keys = await changes.source.keysOf(inputs.differences());
   const baseColumns = states.base.version.schema.tables.get(name)?.columns.map((one) => one.name) ?? [];
+  const conflicting = new Set<string>();
   for await (const event of keys.size === 0 ? [] : inputs.differences()) {
     const { table, change } = event;
     const key = textOfRow(change.key);
@@ -50,6 +51,7 @@ export async function earlierWrites(
     const isNew = change.kind === 'update' && theirs?.isInserted;
     if (theirs && (ours || (isNew && (await migrated('target'))?.isInserted))) {
       const combined = ours ? combine(event, { source: theirs.columns, target: ours.columns }, runs) : null;
+      if (combined === null) conflicting.add(key);
       if (combined === null)
         conflicts.add(
           isNew ? { ...conflict, kind: 'exists', operation: 'insert' } : conflict,
@@ -79,6 +81,18 @@ export async function earlierWrites(
     const isCarried = kept === 'source' && policy === 'theirs';
     if (isCarried) carry(change);
     conflicts.add(conflict, isCarried || policy === 'ours');
+  }
+  // The same update on both sides leaves no difference.
+  for await (const { table, change } of changes.source.rows('own', name)) {
+    const key = textOfRow(change.key);
+    const ours = change.kind === 'update' ? (await changes.target.written('own', name)).get(key) : undefined;
+    const isOfBoth = (column: string): boolean =>
+      baseColumns.includes(column) && ours?.columns.includes(column) === true;
+    if (conflicting.has(key) || ours?.isInserted !== false || !changedColumns(table, change).some(isOfBoth))
+      continue;
+    conflicting.add(key);
+    const { isOfSharedMigration: _, ...conflict } = conflictOf(table, change);
+    conflicts.add({ ...conflict, ours: change.after, isEqual: true }, policy !== 'abort');
   }
   return carried;
 }

@@ -5,6 +5,8 @@ import { PLAIN } from '../../../../cli/terminal/style.ts';
 import type { MergeJson, RestoreJson } from '../../../../compute-node/server/admin/diff.ts';
 import type { Lsn } from '../../../../src/log/lsn.ts';
 
+const SEEN = { volume: 'a', lsn: 2, from: { volume: 'b', lsn: 1 }, digest: 'c' };
+
 describe('a diff as text', () => {
   test('shows rows by key, what changed in them, and counts', () => {
     const text = new DiffText(PLAIN);
@@ -49,6 +51,8 @@ log (rowid)
 const MERGE: MergeJson = {
   fromLsn: 9 as Lsn,
   isRecorded: true,
+  takenIds: 0,
+  seen: SEEN,
   migrations: [],
   warnings: [],
   applied: false,
@@ -120,6 +124,9 @@ describe('a row restore as text', () => {
     unchanged: 1,
     different: 1,
     omittedColumns: [],
+    deleted: 0,
+    takenIds: 0,
+    seen: SEEN,
     differentKeys: [[9]],
     lsn: null,
   };

@@ -349,11 +349,13 @@ describe('a changeset', () => {
     ]);
   });
 
-  test('reports no conflict for changes that are already applied', async () => {
+  test('reports only the update among changes that are already applied', async () => {
     const change =
       "UPDATE t SET a = 'x' WHERE id = 1; DELETE FROM t WHERE id = 2; INSERT INTO t VALUES (3, 'e', 'f')";
-    const { code, conflictCount } = await applied(BEFORE, change, change, 'abort');
-    expect({ code, conflictCount }).toEqual({ code: 0, conflictCount: 0 });
+    expect(await applied(BEFORE, change, change, 'abort')).toMatchObject({
+      code: 0,
+      conflicts: [{ key: [1n], isEqual: true }],
+    });
   });
 
   test('reports conflicts with the values of each side', async () => {

@@ -114,6 +114,7 @@ const readHistory: typeof readMergeHistory = async (_context, _lineage, { base }
   return {
     base: base!,
     isUndo: false,
+    mergedSince: [],
     commonPoint: async () => null,
     schemaSteps: async (_since, side) => ({
       steps: [{ before: pagesOf(base!), after: pagesOf(side), changedPages: async () => ALL_PAGES }],

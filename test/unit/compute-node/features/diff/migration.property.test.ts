@@ -134,7 +134,8 @@ test.each(Array.from({ length: SEEDS }, (_, index) => index + 1))(
       expect(contentsOf(branches.target)).toEqual(before);
       const outcome = await branches.merge('abort', false, options);
       expect(outcome.conflicts, migration).toEqual([]);
-      expect(outcome).toEqual({ ...dryRun, applied: true, lsn: 1 });
+      expect(outcome).toEqual({ ...dryRun, applied: true, lsn: 1, seen: outcome.seen });
+      expect(outcome.seen.digest).toBe(dryRun.seen.digest);
       expect(contentsOf(branches.target), migration).toEqual(contentsOf(model));
       expect(await branches.merge('abort', false, options), migration).toMatchObject({
         applied: true,

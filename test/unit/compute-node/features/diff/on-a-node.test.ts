@@ -9,6 +9,7 @@ import { stepOf } from '../../../../../compute-node/features/diff/engine-side.ts
 import { type MergeRequest, merge } from '../../../../../compute-node/features/diff/merge/merge.ts';
 import { type UndoRequest, undo } from '../../../../../compute-node/features/diff/merge/undo.ts';
 import { tableFollower } from '../../../../../compute-node/features/diff/migration/follow-table.ts';
+import type { RestoreRequest } from '../../../../../compute-node/features/diff/restore-rows.ts';
 import { ComputeNode } from '../../../../../compute-node/node.ts';
 import { DIFF_ROUTES, type MergeJson } from '../../../../../compute-node/server/admin/diff.ts';
 import { silentLogger } from '../../../../../src/adapters/logger.ts';
@@ -263,6 +264,235 @@ it('restores a row into a renamed column of a renamed table', async () => {
     tableFollower(node.differences, main, { renames: [], drops: [] }),
   );
   expect(await rows(main, 'u')).toBe('1a 2b');
+});
+
+const restored = (from: string, select: string, options: Partial<RestoreRequest> = {}) =>
+  node.differences.restoreRows(
+    { from, select, overwrite: false, dryRun: false, ...options },
+    tableFollower(node.differences, from.replace(/@.*/, ''), { renames: [], drops: [] }),
+  );
+const OUTDATED = { code: 'PREVIEW_OUTDATED' };
+
+describe('a request that expects its dry run', () => {
+  it("merges what that showed, despite both sides' later commits", async () => {
+    const main = await create();
+    const work = await clone(main);
+    await run(work, "UPDATE t SET v = 'x' WHERE id = 1");
+    const { seen } = await merged(work, main, { dryRun: true });
+    await run(work, 'DELETE FROM t WHERE id = 2');
+    await run(main, "INSERT INTO t VALUES (3, 'c')");
+    const strict = { volume: seen.volume, lsn: seen.lsn };
+    await expect(merged(work, main, { expect: strict })).rejects.toMatchObject(OUTDATED);
+    await merged(work, main, { expect: seen });
+    expect(await rows(main)).toBe('1x 2b 3c');
+    await merged(work, main);
+    expect(await rows(main)).toBe('1x 3c');
+  });
+
+  it.each([1, 2])(
+    'overwrites only the conflicts that it listed, and not row %i as changed since',
+    async (id) => {
+      const main = await create();
+      const work = await clone(main);
+      await run(work, "UPDATE t SET v = 'x'");
+      await run(main, "UPDATE t SET v = 'y' WHERE id = 1");
+      const { seen } = await merged(work, main, { dryRun: true });
+      await run(main, `UPDATE t SET v = 'z' WHERE id = ${id}`);
+      await expect(merged(work, main, { policy: 'theirs', expect: seen })).rejects.toMatchObject(OUTDATED);
+      expect(await rows(main)).toContain('z');
+      const again = await merged(work, main, { dryRun: true });
+      await merged(work, main, { policy: 'theirs', expect: again.seen });
+      expect(await rows(main)).toBe('1x 2x');
+    },
+  );
+
+  it('refuses a source that was backtracked', async () => {
+    const main = await create();
+    const work = await clone(main);
+    const lsn = await run(work, "INSERT INTO t VALUES (3, 'c')");
+    await run(work, 'DELETE FROM t');
+    const { seen } = await merged(work, main, { dryRun: true });
+    await node.timelines.backtrack(work, { kind: 'lsn', lsn });
+    await expect(merged(work, main, { expect: seen })).rejects.toMatchObject(OUTDATED);
+  });
+
+  it('leaves the next volume of a name alone, which has the same LSNs', async () => {
+    const main = await create();
+    const work = await clone(main);
+    const { volume } = await node.directory.lookup(work).then((named) => named!);
+    expect((await merged(main, work, { dryRun: true })).seen.volume).toBe(volume);
+    const lsn = await run(work, "INSERT INTO t VALUES (3, 'c')");
+    const ofMerge = await merged(work, main, { dryRun: true });
+    const ofRestore = await restored(`${work}@lsn:${lsn}`, 'SELECT * FROM t', { dryRun: true });
+    await node.timelines.drop(work, { force: true });
+    await node.timelines.clone({ name: main, pointInTime: null }, work);
+    expect(await run(work, "INSERT INTO t VALUES (3, 'd')")).toBe(lsn);
+    await expect(undone(work, lsn, { expect: { volume } })).rejects.toMatchObject(OUTDATED);
+    await expect(merged(work, main, { expect: ofMerge.seen })).rejects.toMatchObject(OUTDATED);
+    await expect(
+      restored(`${work}@lsn:${lsn}`, 'SELECT * FROM t', { expect: ofRestore.seen }),
+    ).rejects.toMatchObject(OUTDATED);
+    expect([await rows(main), await rows(work)]).toEqual(['1a 2b', '1a 2b 3d']);
+  });
+
+  it('restores the rows that it showed, over the values that it showed', async () => {
+    const main = await create();
+    const from = `${main}@lsn:${await run(main, "INSERT INTO t VALUES (3, 'c')")}`;
+    await run(main, "UPDATE t SET v = 'x' WHERE id = 1");
+    const { seen } = await restored(from, 'SELECT * FROM t', { dryRun: true });
+    await run(main, "UPDATE t SET v = 'y' WHERE id = 1");
+    const overwrite = () => restored(`${main}@-0s`, 'SELECT * FROM t', { overwrite: true, expect: seen });
+    await expect(overwrite()).rejects.toMatchObject(OUTDATED);
+    await run(main, "UPDATE t SET v = 'x' WHERE id = 1; INSERT INTO t VALUES (4, 'd')");
+    await overwrite();
+    expect(await rows(main)).toBe('1a 2b 3c 4d');
+  });
+});
+
+describe('a deleted row whose id is taken', () => {
+  const SHOP = `CREATE TABLE t (id INTEGER PRIMARY KEY, v); INSERT INTO t VALUES (1, 'a'), (2, 'b');
+    CREATE TABLE line (t REFERENCES t ON DELETE CASCADE, n, PRIMARY KEY (t, n)); INSERT INTO line VALUES (2, 7);
+    CREATE TABLE note (t, n, FOREIGN KEY (t, n) REFERENCES line ON DELETE CASCADE); INSERT INTO note VALUES (2, 7)`;
+  const SUCCESSORS =
+    "INSERT INTO t (v) VALUES ('new'); INSERT INTO line VALUES (2, 7); INSERT INTO note VALUES (2, 7)";
+  const contents = async (main: string) => [
+    await rows(main),
+    await rows(main, 'line'),
+    await rows(main, 'note'),
+  ];
+
+  it.each(['undo', 'restore'])('comes back with its children under a new id, by %s', async (how) => {
+    const main = await create(SHOP);
+    const lsn = await run(main, 'PRAGMA foreign_keys = ON; DELETE FROM t WHERE id = 2');
+    await run(main, SUCCESSORS);
+    const bringBack = (newIds: boolean) =>
+      how === 'undo'
+        ? undone(main, lsn, { newIds })
+        : restored(`${main}@lsn:${lsn - 1}`, 'SELECT * FROM note; SELECT * FROM line; SELECT * FROM t', {
+            newIds,
+          });
+    expect(await bringBack(false)).toMatchObject({ applied: false, takenIds: 1 });
+    const { applied, newIds } = await bringBack(true);
+    expect([applied, newIds?.map(({ table, from, to }) => `${table} ${from} ${to}`).sort()]).toEqual([
+      true,
+      ['note 1 2', 't 2 3'],
+    ]);
+    expect(await contents(main)).toEqual(['1a 2new 3b', '27 37', '27 37']);
+  });
+
+  it('is found by its index and by the rows that lost it, and takes no value from its successor', async () => {
+    const main =
+      await create(`${TABLE}; CREATE TABLE pet (id INTEGER PRIMARY KEY, t REFERENCES t ON DELETE SET NULL);
+      INSERT INTO pet VALUES (1, 2);
+      CREATE VIRTUAL TABLE words USING fts5(v, content=t, content_rowid=id); INSERT INTO words (words) VALUES ('rebuild');
+      CREATE TRIGGER added AFTER INSERT ON t BEGIN INSERT INTO words (rowid, v) VALUES (new.id, new.v); END;
+      CREATE TRIGGER gone AFTER DELETE ON t BEGIN INSERT INTO words (words, rowid, v) VALUES ('delete', old.id, old.v); END`);
+    const lsn = await run(main, 'PRAGMA foreign_keys = ON; DELETE FROM t WHERE id = 2');
+    await run(main, "ALTER TABLE t ADD w DEFAULT '-'; INSERT INTO t (v, w) VALUES ('new', '!')");
+    await undone(main, lsn, { newIds: true, asIs: true });
+    expect([await rows(main), await rows(main, 'pet')]).toEqual(['1a- 2new! 3b-', '13']);
+    expect(await sql(node, main, "SELECT rowid FROM words('b')")).toEqual([[3n]]);
+  });
+});
+
+describe('a whole table', () => {
+  it('comes back as it was when its drop is undone, which a row restore advises', async () => {
+    const main =
+      await create(`CREATE TABLE t (id INTEGER PRIMARY KEY AUTOINCREMENT, v UNIQUE, twice AS (v || v) STORED);
+      INSERT INTO t (v) VALUES ('a'), ('b'), ('c'); DELETE FROM t WHERE id <> 2; CREATE INDEX i ON t (twice);
+      CREATE TRIGGER r AFTER INSERT ON t BEGIN UPDATE t SET v = 'fired'; END;
+      CREATE TABLE u (v); INSERT INTO u (rowid, v) VALUES (9, 1.0), (4, x'00')`);
+    const all = async () => [
+      await sql(node, main, 'SELECT type, name, sql FROM sqlite_schema ORDER BY name'),
+      ...[
+        await rows(main),
+        await rows(main, 'sqlite_sequence'),
+        await sql(node, main, 'SELECT rowid, quote(v) FROM u'),
+      ],
+    ];
+    const before = await all();
+    const lsn = await run(main, 'BEGIN; DROP TABLE t; DROP TABLE u; COMMIT');
+    await expect(restored(`${main}@lsn:${lsn - 1}`, 'SELECT * FROM t')).rejects.toMatchObject({
+      nextStep: expect.stringContaining(`tidemark undo ${main}`),
+    });
+    await undone(main, lsn);
+    expect(await all()).toEqual(before);
+  });
+
+  it('is restored exactly, whatever its triggers do, and takes no rows of other tables with it', async () => {
+    const main = await create(`${TABLE}; CREATE UNIQUE INDEX i ON t (v); CREATE TABLE audit (id);
+      CREATE TABLE child (id INTEGER PRIMARY KEY, t REFERENCES t ON DELETE CASCADE); INSERT INTO child VALUES (1, 1);
+      CREATE TABLE toy (child REFERENCES child ON DELETE CASCADE); INSERT INTO toy VALUES (1)`);
+    const trigger =
+      "CREATE TRIGGER r AFTER INSERT ON t BEGIN UPDATE t SET v = v || '!' WHERE id = new.id; INSERT INTO audit VALUES (new.id); END";
+    const from = `${main}@lsn:${await run(main, trigger)}`;
+    await run(
+      main,
+      "DELETE FROM t WHERE id = 2; INSERT INTO t VALUES (3, 'c'); UPDATE t SET v = 'b' WHERE id = 3; UPDATE child SET t = 3",
+    );
+    const exact = (...tables: string[]) =>
+      restored(from, tables.map((table) => `SELECT * FROM ${table}`).join(';'), { exact: true });
+    await expect(exact('t WHERE id = 1')).rejects.toMatchObject({ code: 'BAD_REQUEST' });
+    await expect(exact('t')).rejects.toThrow("rows of 'child' refer");
+    await expect(exact('t', 'child')).rejects.toThrow("rows of 'toy' refer");
+    expect(await exact('t', 'child', 'toy')).toMatchObject({ applied: true, deleted: 1 });
+    const tables = await Promise.all(['t', 'child', 'toy', 'audit'].map((table) => rows(main, table)));
+    expect(tables).toEqual(['1a 2b', '11', '1', '2 3']);
+  });
+});
+
+describe('the same update on both sides', () => {
+  const STOCK = 'CREATE TABLE t (id INTEGER PRIMARY KEY, v); INSERT INTO t VALUES (1, 10), (2, 10)';
+  const SALE = 'UPDATE t SET v = v - 1 WHERE id = 1';
+  const MIGRATION = migration('ALTER TABLE t ADD w; UPDATE t SET w = id');
+  const CONFLICT = { applied: false, unsettled: 1, conflicts: [{ key: [1n], isEqual: true }] };
+
+  it.each([
+    [SALE, SALE],
+    [SALE, `ALTER TABLE t ADD w; ${SALE}`],
+    [`${SALE}; ${MIGRATION}`, `${SALE}; ${MIGRATION}`],
+    [`${MIGRATION}; ${SALE}`, `${SALE}; ${MIGRATION}`],
+    [`${SALE}; ${MIGRATION}`, `${MIGRATION}; ${SALE}`],
+  ])('is a conflict: %s | %s', async (ofWork, ofMain) => {
+    const main = await create(STOCK);
+    const work = await clone(main);
+    await Promise.all([run(work, ofWork), run(main, ofMain)]);
+    const asIs = !ofMain.includes('BEGIN');
+    expect(await merged(work, main, { asIs })).toMatchObject(CONFLICT);
+    expect(await merged(work, main, { asIs, policy: 'ours' })).toMatchObject({ applied: true });
+  });
+
+  it('is no conflict if a recorded merge has brought it, whatever the base', async () => {
+    const main = await create(STOCK);
+    const base = `${main}@lsn:${await run(main, 'CREATE TABLE other (a)')}`;
+    const work = await clone(main);
+    await run(work, 'UPDATE t SET v = v - 1');
+    await merged(work, main);
+    expect(await merged(work, main, { base, dryRun: true })).toMatchObject({ conflictCount: 0 });
+    await Promise.all([run(work, SALE), run(main, SALE)]);
+    expect(await merged(work, main, { base })).toMatchObject(CONFLICT);
+  });
+
+  it('is settled by a policy in more rows than are listed', async () => {
+    const main = await create(
+      `${STOCK}; WITH RECURSIVE n(i) AS (SELECT 3 UNION ALL SELECT i + 1 FROM n LIMIT 1500) INSERT INTO t SELECT i, 1 FROM n`,
+    );
+    const work = await clone(main);
+    await Promise.all([work, main].map((name) => run(name, 'UPDATE t SET v = 0')));
+    expect(await merged(work, main, { policy: 'theirs' })).toMatchObject({
+      applied: true,
+      conflictCount: 1502,
+    });
+  });
+
+  it('stops an undo, unless that has nothing left to change', async () => {
+    const main = await create(STOCK);
+    const lsn = await run(main, `BEGIN; ${SALE}; INSERT INTO t VALUES (3, 'sale'); COMMIT`);
+    await run(main, 'UPDATE t SET v = v + 1 WHERE id = 1');
+    expect(await undone(main, lsn)).toMatchObject(CONFLICT);
+    await run(main, 'DELETE FROM t WHERE id = 3');
+    expect(await undone(main, lsn)).toMatchObject({ wroteNothing: true, conflictCount: 0 });
+  });
 });
 
 it('resumes a change stream only for tables that exist at its cursor or now', async () => {

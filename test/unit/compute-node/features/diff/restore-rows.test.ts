@@ -69,7 +69,7 @@ async function restored(
       context: {
         volumes: { getFor: async () => ({ engine: { connect: async () => connectionOf(database) } }) },
       },
-      resolve: async () => ({}),
+      resolve: async () => ({ point: {} }),
       openSide: async () => ({ side: sideOf(past), close: async () => past.database.close() }),
     } as unknown as Differences;
     const request = {

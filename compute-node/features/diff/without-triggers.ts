@@ -1,6 +1,6 @@
-/** Runs a merge's own statements on a table. No trigger may fire, because the merged changes contain its effects. */
-import { quoted } from '../../../engine/sql/names.ts';
-import { type DiffSide, type Query, queryOne } from '../side.ts';
+/** Runs statements on a table without firing its triggers, for changes that already contain their effects. */
+import { quoted } from '../../engine/sql/names.ts';
+import { type DiffSide, type Query, queryOne } from './side.ts';
 
 const BATCH_STATEMENTS = 200;
 
