@@ -14,7 +14,13 @@ export function addDryRunOptions(command: Command): Command {
 }
 
 /** Returns the last line of a run that has changed nothing. A node of the previous release has no `seen`. */
-export function expectLine({ applied, seen }: { readonly applied: boolean; readonly seen?: SeenOutcome }): string {
+export function expectLine({
+  applied,
+  seen,
+}: {
+  readonly applied: boolean;
+  readonly seen?: SeenOutcome;
+}): string {
   if (applied || seen === undefined) return '';
   const { volume, lsn, from, digest } = seen;
   return `To apply only what is shown here, add --expect ${[volume, lsn, from.volume, from.lsn, digest].join(':')}\n`;

@@ -3,7 +3,8 @@
  * after they leave the history window.
  */
 import type { Command } from 'commander';
-import { isTidemarkError } from '../../src/base/errors.ts';
+import { isTidemarkError, orElse } from '../../src/base/errors.ts';
+import type { ReadPoint } from '../../src/log/run.ts';
 import { formatPointInTime, splitPointInTime } from '../../src/timeline/point-in-time.ts';
 import { AdminClient } from '../../client/remote/admin.ts';
 import { isPattern } from '../../client/remote/select-volumes.ts';
@@ -12,6 +13,7 @@ import type { CliContext } from '../terminal/context.ts';
 import { pointInTimeText } from '../terminal/points-in-time.ts';
 import { renderSnapshots } from '../reports/timelines-report.ts';
 import {
+  addContinueOption,
   addVolumesOptions,
   fixedTime,
   onVolumes,
@@ -31,7 +33,7 @@ export function addSnapshotCommand(program: Command, context: CliContext): void 
   const sub = (name: string, description: string): Command =>
     addVolumesOptions(targetCommand(snapshot, name)).description(description);
 
-  sub('create', 'Create a snapshot, which keeps a point in time until you drop it.')
+  addContinueOption(sub('create', 'Create a snapshot, which keeps a point in time until you drop it.'))
     .argument(
       '<VOLUME[@WHEN]>',
       `volume ${PATTERN_HELP}, or a point in time in its history window: main, main@-15m, main@lsn:123`,
@@ -81,9 +83,25 @@ async function create(
 ): Promise<void> {
   const { name: given, pointInTime } = splitPointInTime(source);
   const [target, wanted] = await targetAndVolumes(flags, context, given);
-  const at = pointInTime && (isPattern(wanted) ? fixedTime(pointInTime) : formatPointInTime(pointInTime));
-  const pointOf = (volume: string, when: string) =>
-    new AdminClient(target).call('GET /-/volumes/NAME/moment', { names: [volume], query: { at: when } });
+  const startedAtMs = flags.continue ?? Date.now();
+  const at =
+    pointInTime && (isPattern(wanted) ? fixedTime(pointInTime, startedAtMs) : formatPointInTime(pointInTime));
+  const pointOf = (volume: string, when: string | null) =>
+    new AdminClient(target).call('GET /-/volumes/NAME/moment', {
+      names: [volume],
+      query: when === null ? {} : { at: when },
+    });
+  /** Returns true if an existing snapshot is what this run would have made, and not one of an earlier release. */
+  const isOfThisRun = async (volume: string, snapshot: ReadPoint): Promise<boolean> => {
+    const isContinued = at === null && flags.continue !== undefined;
+    const when = isContinued ? new Date(startedAtMs).toISOString() : at;
+    const wanted = await pointOf(volume, when).catch(orElse(null, 'BEFORE_CREATION'));
+    if (wanted === null) return isContinued && (await pointOf(volume, null)).volume === snapshot.volume;
+    return (
+      wanted.volume === snapshot.volume &&
+      (isContinued ? snapshot.lsn >= wanted.lsn : snapshot.lsn === wanted.lsn)
+    );
+  };
   const work = async (volume: string): Promise<Outcome> => {
     try {
       const result = await new TimelinesClient(target).createSnapshot(volume, name, at);
@@ -94,10 +112,11 @@ async function create(
       };
     } catch (error) {
       if (!isPattern(wanted) || !isTidemarkError(error, 'SNAPSHOT_EXISTS')) throw error;
-      const { lsn, committedAtMicros } = await pointOf(volume, name);
-      if (at !== null && (await pointOf(volume, at)).lsn !== lsn) throw error;
-      return unchanged(volume, `already has snapshot ${name}, at ${pointInTimeText(lsn, committedAtMicros)}`);
+      const existing = await pointOf(volume, name);
+      if (!(await isOfThisRun(volume, existing))) throw error;
+      const when = pointInTimeText(existing.lsn, existing.committedAtMicros);
+      return unchanged(volume, `already has snapshot ${name}, at ${when}`);
     }
   };
-  await onVolumes(context, flags, { target, wanted, work });
+  await onVolumes(context, flags, { target, wanted, work, startedAtMs });
 }

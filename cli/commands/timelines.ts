@@ -8,7 +8,7 @@ import { isPattern } from '../../client/remote/select-volumes.ts';
 import { TimelinesClient } from '../../client/remote/timelines.ts';
 import { readScript } from '../../client/text/text-file.ts';
 import type { Preview } from '../../compute-node/features/previews/previews.ts';
-import type { Clone } from '../../compute-node/timelines/api.ts';
+import type { Backtracked, Clone } from '../../compute-node/timelines/api.ts';
 import { badRequest, isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { formatBytes } from '../../src/base/format-bytes.ts';
 import { KIB } from '../../src/base/limits.ts';
@@ -22,6 +22,7 @@ import { shellWord } from '../terminal/shell-word.ts';
 import { printableLine } from '../terminal/width.ts';
 import { collect } from './repeated-option.ts';
 import {
+  addContinueOption,
   addVolumesOptions,
   fixedTime,
   onVolumes,
@@ -88,14 +89,14 @@ export function addTimelineCommands(program: Command, context: CliContext): void
     .option('--skip-backup', 'drop the volume even if its backup lacks the latest commits')
     .action((wanted: string, flags: DropFlags) => drop(wanted, flags, context));
 
-  addVolumesOptions(targetCommand(program, 'backtrack'))
+  addContinueOption(addVolumesOptions(targetCommand(program, 'backtrack')))
     .description('Rewind a volume to a point in time, instantly and in place, or move it forward again.')
     .argument('<VOLUME>', `volume, ${PATTERN_HELP}`)
     .requiredOption('--to <WHEN>', 'timestamp, relative time such as -15m, lsn:N or snapshot name')
     .option('--force', "backtrack a global volume even if that may end a region's replication")
     .option(
       '--again',
-      'with a pattern, also backtrack the volumes that the same command has backtracked before',
+      'with a pattern, also backtrack the volumes that an earlier run has backtracked to WHEN',
     )
     .option('--undo', "undo a pattern's backtrack to WHEN: each volume returns to where it was just before")
     .option('-y, --yes', 'do not ask before backtracking the volumes of a pattern')
@@ -147,22 +148,31 @@ async function backtrack(wanted: string, flags: BacktrackFlags, context: CliCont
   const isMany = isPattern(wanted);
   if (!isMany) checkVolume(wanted);
   const pointInTime = parsePointInTime(flags.to);
-  let to = isMany ? fixedTime(pointInTime) : flags.to;
+  const startedAtMs = flags.continue ?? Date.now();
+  const to = isMany ? fixedTime(pointInTime, startedAtMs) : flags.to;
   const target = await locate(targetOf(flags, context));
   const isUndo = flags.undo === true;
-  const options = {
-    force: flags.force === true,
-    ...((isMany || isUndo) && { once: flags.to, again: flags.again === true, undo: flags.undo }),
-  };
+  const request = (name: string, again: boolean): Promise<Backtracked> =>
+    new TimelinesClient(target).backtrack(name, to, {
+      force: flags.force === true,
+      ...((isMany || isUndo) && { once: flags.to, again, undo: flags.undo }),
+    });
   const work = async (name: string): Promise<Outcome> => {
-    const result = await new TimelinesClient(target).backtrack(name, to, options);
-    const { repeats, undo } = result;
-    if (repeats !== undefined) {
-      // The rest goes to the same time as the volumes of the interrupted run.
-      if (!isUndo) to = repeats.to;
-      const why = `was backtracked to ${repeats.to} at ${formatTime(repeats.atMicros)}, and keeps its writes since; --again discards them`;
-      return { ...unchanged(name, why), result };
+    let result = await request(name, flags.again === true && flags.continue === undefined);
+    if (result.repeats !== undefined) {
+      const { to, atMicros } = result.repeats;
+      const earlier = `was backtracked to ${to} at ${formatTime(atMicros)}`;
+      if (flags.continue !== undefined && atMicros >= startedAtMs * 1_000)
+        return { ...unchanged(name, `${earlier}, and keeps its writes since`), result };
+      if (flags.again !== true) {
+        throw badRequest(`it ${earlier} by an earlier run, and was left as it is`, {
+          nextStep:
+            'To discard its writes since, add --again. To continue that run, add the --continue that it printed.',
+        });
+      }
+      result = await request(name, true);
     }
+    const { undo } = result;
     const done = `Backtracked volume ${name} to ${pointInTimeText(result.to.point.lsn, result.to.committedAtMicros)}.`;
     const undoing = `To undo the backtrack:\n  tidemark backtrack ${name} --to ${undo}${urlOption(target)}`;
     return {
@@ -173,8 +183,8 @@ async function backtrack(wanted: string, flags: BacktrackFlags, context: CliCont
   const aim = isUndo ? `where they were before the backtrack to ${flags.to}` : to;
   const question = (volumes: string): string | null =>
     isMany ? `Backtrack ${volumes} to ${aim}, which undoes their later writes?` : null;
-  const outcomes = await onVolumes(context, flags, { target, wanted, question, work });
-  const isComplete = outcomes.length > 0 && outcomes.every(({ state }) => state === undefined);
+  const states = await onVolumes(context, flags, { target, wanted, question, work, startedAtMs });
+  const isComplete = states.length > 0 && states.every((state) => state === 'done' || state === 'unchanged');
   if (isMany && !isUndo && isComplete && flags.json !== true)
     context.stdout.write(
       `To undo it for all: tidemark backtrack ${shellWord(wanted)} --to ${shellWord(flags.to)} --undo${urlOption(target)}\n`,

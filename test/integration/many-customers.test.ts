@@ -132,18 +132,30 @@ it('rolls back one migration of all, lists what is unfinished, and drops all', a
   expect(await admin('GET', 'volumes')).not.toContain('app-');
 });
 
-it('backtracks all to a snapshot, and does not undo newer writes when it is repeated', async () => {
+it('skips the volumes of its own run, and fails for those of an earlier one', async () => {
   await create('web-1');
-  await output('snapshot', 'create', 'web-*', 'good');
+  const firstRun = JSON.parse(await output('snapshot', 'create', 'web-*', 'good', '--json')).startedAt;
   await create('web-2');
-  expect(await output('snapshot', 'create', 'web-*', 'good')).toContain('1 done, 1 unchanged');
+  await sql('web-1', "INSERT INTO note VALUES (9, 'z')");
+  expect(await output('snapshot', 'create', 'web-*', 'good', '--continue', firstRun)).toContain(
+    '1 done, 1 unchanged',
+  );
+  const next = await tidemark('snapshot', 'create', 'web-*', 'good');
+  expect(next).toEqual({ code: 1, text: expect.stringContaining('1 unchanged, 1 failed') });
+  const [, nextRun = ''] = /--continue (\S+Z)/.exec(next.text) ?? [];
+  expect((await tidemark('snapshot', 'create', 'web-*', 'good', '--continue', nextRun)).text).toContain(
+    'failed for web-1',
+  );
+
   await sql('web-2', 'DELETE FROM note');
   expect((await tidemark('backtrack', 'web-*', '--to', 'good')).text).toContain('Add --yes');
-  await output('backtrack', 'web*1', '--to', 'good', '--yes');
+  const backtrack = ['backtrack', 'web-*', '--to', 'good', '--yes'];
+  const { startedAt } = JSON.parse(await output(...backtrack.with(1, 'web*1'), '--json'));
   await sql('web-1', "INSERT INTO note VALUES (3, 'c')");
-  expect(await output('backtrack', 'web-*', '--to', 'good', '--yes')).toContain('1 done, 1 unchanged');
+  expect(await output(...backtrack, '--continue', startedAt)).toContain('1 done, 1 unchanged');
+  expect(await tidemark(...backtrack)).toEqual({ code: 1, text: expect.stringContaining('add --again') });
   expect([await sql('web-1', IDS), await sql('web-2', IDS)]).toEqual(['1 2 3', '1 2']);
-  await output('backtrack', 'web-*', '--to', 'good', '--yes', '--again');
+  await output(...backtrack, '--again', '--continue', new Date().toISOString());
   expect(await sql('web-1', IDS)).toBe('1 2');
 });
 
@@ -165,7 +177,7 @@ it('undoes the backtrack of a pattern, each volume to its own LSN', async () => 
   await output('backtrack', 'busy-2', '--to', 'start');
   expect(await tidemark(...undo)).toEqual({
     code: 1,
-    text: expect.stringMatching(/1 unchanged, 1 failed.*last backtrack of volume 'busy-2' was not/s),
+    text: expect.stringMatching(/2 failed.*by an earlier run.*last backtrack of volume 'busy-2' was not/s),
   });
   expect([await sql('busy-1', IDS), await sql('busy-2', IDS)]).toEqual(['1 2 3 5', '1 2']);
 });
