@@ -28,6 +28,7 @@ it.each([
   const node = {
     timelines: { volumePage: async () => ({ volumes: VOLUMES }) },
     previews: { make },
+    copies: { readable: async () => () => true },
     blocks: memoryBlocks(),
   };
   const identity = { computeId: 'c1', version: '0', url: '', uptimeMs: 0 };

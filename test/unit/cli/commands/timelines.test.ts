@@ -24,7 +24,13 @@ beforeEach(async () => {
   const identity = { computeId: 'c1', version: '0', url: '', uptimeMs: 0 };
   const volumeList = { page: async () => ({ volumes: [], next: null, total: 0 }) };
   const admin = adminHandler(
-    { volumeList, timelines, blocks: memoryBlocks(), purpose: async () => 'user' } as unknown as ComputeNode,
+    {
+      volumeList,
+      timelines,
+      copies: { readable: async () => () => true },
+      blocks: memoryBlocks(),
+      purpose: async () => 'user',
+    } as unknown as ComputeNode,
     identity,
   );
   server = createServer((request, response) => {
