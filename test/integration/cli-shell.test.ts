@@ -302,7 +302,7 @@ describe('.import', () => {
   });
 
   it.each([
-    ['ragged.csv', 'a,b\n1,2\n3\n', 'ragged.csv:3: the row has 1 fields'],
+    ['ragged.csv', 'a,b\n1,2\n3,4,5\n', 'ragged.csv:3: the row has 3 fields'],
     ['twice.csv', 'a,A\n1,2\n', 'names "A" twice'],
     ['none.csv', '', 'contains no rows'],
     ['bad.json', '[{"a":1},{"a":]', 'line 1'],

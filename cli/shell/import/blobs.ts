@@ -6,7 +6,10 @@ import type { SqlValue } from '../../../compute-node/engine/api.ts';
 
 export type BlobEncoding = 'hexadecimal' | 'base64';
 
-const BINARY_TYPE = /blob|binary|bytea/i;
+/** SQLite's rules of affinity give a type with one of these words to integers or text, whatever else it says. */
+const OUTRANKS_BLOB = /int|char|clob|text/i;
+/** Other databases' names for blobs count as whole words, because BINARY_DOUBLE holds numbers. */
+const BINARY_TYPE = /blob|^(?:long\s*)?(?:(?:var)?binary|bytea)\b(?!.*(?:real|floa|doub))/i;
 const VECTOR_TYPE = /^(?:F(?:1BIT|8|B?16|32|64)_BLOB|FLOAT(?:1BIT|8|B?16|32|64))\s*\(\s*\d+\s*\)$/i;
 /** The console exports a blob as `x'00ff'` in CSV and as `{"base64":"AP8="}` in JSON. These match both forms. */
 const WRAPPED = { hexadecimal: /^x'([^']*)'$/i, base64: /^\{"base64":"([^"]*)"\}$/ } as const;
@@ -18,7 +21,7 @@ export function isVectorType(type: string): boolean {
 }
 
 export function isBlobType(type: string): boolean {
-  return BINARY_TYPE.test(type) || isVectorType(type);
+  return (BINARY_TYPE.test(type) && !OUTRANKS_BLOB.test(type)) || isVectorType(type);
 }
 
 export function isEncodedBlob(text: string, encoding: BlobEncoding): boolean {

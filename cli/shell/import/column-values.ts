@@ -3,6 +3,7 @@ import type { SqlValue } from '../../../compute-node/engine/api.ts';
 import { realText } from '../../../compute-node/features/dump/literals.ts';
 import { unescaped } from './export-format.ts';
 import { type Mark, readNumber, type WrittenNumber } from './numbers.ts';
+import { Spellings } from './spellings.ts';
 
 export interface Example {
   readonly line: number;
@@ -55,6 +56,8 @@ export class ColumnValues {
   /** The first values that are no numbers, with how often each occurs. */
   readonly words = new Map<string, Example & { count: number }>();
   readonly units = new Set<string>();
+  /** How its numbers are written, if the point is the decimal mark. */
+  readonly spellings = new Spellings();
   /** The types of the values of an export, of which nothing else is recorded. */
   readonly types = new Set<'INTEGER' | 'REAL' | 'TEXT' | 'BLOB'>();
   /** The first text with an apostrophe like those of CSV for spreadsheets, and whether text has any other in front. */
@@ -98,6 +101,7 @@ export class ColumnValues {
     if (point !== null && comma !== null) this.#note('any', 'two-ways', example);
     this.#noteNumber(hasMark ? '.' : 'any', point, example);
     if (hasMark) this.#noteNumber(',', comma, example);
+    if (point !== null && !/e/i.test(value)) this.spellings.add(Number(point.value), point.fraction, example);
     return Number(number.value);
   }
 

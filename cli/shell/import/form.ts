@@ -51,10 +51,17 @@ export function findForm(
     if (best.form.separator !== first) refuseAmbiguity(best, even);
     return best;
   }
-  // No separator fits every row. Use the one that fits most, or fall back to the comma.
+  // No separator fits every row. Use the one that fits most, or one that leaves only short rows, or else the comma.
   const comma = cuts.find(({ form }) => form.separator === ',')!;
   const [uneven] = several.filter(({ regular }) => regular > 0.5).sort((a, b) => b.regular - a.regular);
-  return uneven ?? comma;
+  return uneven ?? cuts.map(withShortRows).find((one) => one !== null) ?? comma;
+}
+
+/** Returns the cut as a table whose rows may omit their last fields, or null if it is none. */
+function withShortRows({ form, rows }: Cut): Found | null {
+  const [columnCount = 0, ...counts] = rows.map(({ fields }) => fields.length);
+  if (!counts.some((count) => count > 1) || counts.some((count) => count > columnCount)) return null;
+  return { form: { ...form, hasOneColumn: false }, rows, columnCount };
 }
 
 /** Throws an ImportQuestion for rows like `1;2,5`, whose comma may be a decimal comma or a separator. */

@@ -15,8 +15,12 @@ export interface WrittenNumber {
   readonly isRounded: boolean;
 }
 
-/** Other types, such as DATETIME, have a numeric affinity too, but are meant for text as well. */
-export const NUMERIC_TYPE = /int(?:eger|\d|\b)|real|floa|doub|\b(?:num|dec)|money|bool/i;
+/**
+ * As in SQLite's rules of affinity, INT outranks the words for text and blobs, and those outrank the rest. Other
+ * types, such as DATETIME, have a numeric affinity too, but are meant for text as well.
+ */
+export const NUMERIC_TYPE =
+  /int(?:eger|\d|\b)|^(?!.*(?:char|clob|text|blob)).*(?:real|floa|doub|\b(?:num|dec)|money|bool)/is;
 
 const UNIT = String.raw`\p{Sc}|%|EUR|USD|GBP|CHF`;
 const PARTS = new RegExp(

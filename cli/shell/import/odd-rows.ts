@@ -11,6 +11,8 @@ export interface SurveyedRow {
   readonly line: number;
   readonly values: FileRow['values'];
   readonly numbers: readonly number[];
+  /** True if the file omits its last fields, which are then NULL. */
+  readonly isShort: boolean;
 }
 
 export interface OddRow {
@@ -33,10 +35,12 @@ const LOOKS: Readonly<Record<RowKind, string>> = {
   headers: 'repeats the header',
   notes: 'looks like a note below the table',
   empty: 'has no values',
+  short: 'lacks the last fields of a row',
 };
 
 export class OddRows {
   readonly #found: OddRow[] = [];
+  readonly #short: OddRow[] = [];
   readonly #header: FileRow['values'] | null;
   #first: SurveyedRow | null = null;
   /** The latest row with several values, which is not yet in the sums, and the rows after it. */
@@ -53,6 +57,7 @@ export class OddRows {
   add(row: SurveyedRow): void {
     const { values } = row;
     const filled = values.filter((value) => value !== null && value !== '').length;
+    if (row.isShort && filled > 0) this.#short.push({ kind: 'short', index: row.index, line: row.line });
     if (filled === 0 && values.length > 1) this.#note('empty', row);
     else if (filled > 1 && this.#header?.every((name, i) => name === values[i])) this.#note('headers', row);
     else {
@@ -74,7 +79,7 @@ export class OddRows {
   /** Returns the odd rows in the order of the file. Call it once, after the last row. */
   end(columns: readonly ColumnValues[]): readonly OddRow[] {
     const [first, last] = [this.#first, this.#last];
-    if (first === null || last === null) return [];
+    if (first === null || last === null) return this.#short;
     if (this.#header !== null && isUnitsRow(first, columns)) this.#note('units', first);
     if (this.#rowCount > 0 && this.#isLastTotal(last)) this.#note('totals', last);
     const hasOnlyNumbers = columns[0]?.wordCount === this.#trailing.length;
@@ -83,7 +88,10 @@ export class OddRows {
       if (row.values[0] === null) this.#note('empty', row);
       else if (row.values.length > 1 && (hasOnlyNumbers || isApart)) this.#note('notes', row);
     }
-    return this.#found.sort((a, b) => a.index - b.index);
+    // A total or a note is often short, and needs no second question.
+    const known = new Set(this.#found.map(({ index }) => index));
+    const short = this.#short.filter(({ index }) => !known.has(index));
+    return [...this.#found, ...short].sort((a, b) => a.index - b.index);
   }
 
   #note(kind: RowKind, { index, line }: SurveyedRow): void {
@@ -147,7 +155,10 @@ export function rowsToSkip(
   const them = more === 0 ? 'it' : 'them';
   throw new ImportQuestion(`line ${line} ${LOOKS[kind]}${more === 0 ? '' : `, like ${more} more`}`, [
     { label: `leave ${them} out`, options: { skipRows: [...skipRows, kind] } },
-    { label: `import ${them} as data`, options: { keepRows: [...keepRows, kind] } },
+    {
+      label: `import ${them} ${kind === 'short' ? 'with NULL for those fields' : 'as data'}`,
+      options: { keepRows: [...keepRows, kind] },
+    },
   ]);
 }
 

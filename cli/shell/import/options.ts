@@ -6,7 +6,7 @@ import { fileOf, parseOptions } from '../../text/words.ts';
 export type Format = 'csv' | 'json';
 
 /** The kinds of rows that may not be data (odd-rows.ts). */
-const ROW_KINDS = ['totals', 'units', 'headers', 'notes', 'empty'] as const;
+const ROW_KINDS = ['totals', 'units', 'headers', 'notes', 'empty', 'short'] as const;
 export type RowKind = (typeof ROW_KINDS)[number];
 
 export interface ImportOptions {

@@ -287,14 +287,17 @@ function byName({ survey, existing, generated = [], table, options }: PlanReques
   });
 }
 
-function inOrder({ path, survey, existing, table }: PlanRequest): Match[] {
+function inOrder({ path, survey, existing, table, options }: PlanRequest): Match[] {
   // Rows may end with a separator.
   const last = survey.columns.findLastIndex(({ values }, i) => !values.isEmpty || i < existing.length);
   const columns = survey.columns.slice(0, last + 1);
-  if (columns.length === existing.length) return columns.map((from, i) => ({ from, to: existing[i]! }));
+  const isShort = columns.length < existing.length;
+  if (columns.length === existing.length || (isShort && options.keepRows.includes('short')))
+    return columns.map((from, i) => ({ from, to: existing[i]! }));
+  const ifShort = isShort ? ' To fill only the first columns, add --keep-rows short.' : '';
   throw badRequest(
     `${path} has ${columns.length} fields per row, but table ${table} has ${existing.length} columns`,
-    { nextStep: 'Name the columns in a header row, or import into a new table.' },
+    { nextStep: `Name the columns in a header row, or import into a new table.${ifShort}` },
   );
 }
 

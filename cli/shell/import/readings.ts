@@ -39,8 +39,6 @@ interface Context {
 /** Words count as exceptions in a column that has at least this many numbers for each of them. */
 const NUMBERS_PER_WORD = 3;
 const MAX_NAMED_COLUMNS = 5;
-const VERSION_NAME = /version|release|revision|chapter|section/i;
-const AMOUNT_NAME = /price|amount|cost|total|balance/i;
 export const TRUTH = /^(?:true|false)$/i;
 
 /** Throws an ImportQuestion if the options do not decide every column. */
@@ -150,17 +148,22 @@ function doubtAboutForm({ name, values, declared }: Candidate, mark: Mark, conte
   // A column for fractions is meant to round.
   if (tooLong && /int/i.test(declared ?? ''))
     return { name, what: tooLong, choices: [asNumbers(rounded, mark, { numbers: true })], isNeverText: true };
-  const example = find('unit') ?? (declared === null ? possibleText(name, find, context) : undefined);
+  const example = find('unit') ?? (declared === null ? possibleText(find, context) : undefined);
+  // No code is negative.
+  const clash = declared === null && mark === '.' && !find('negative') ? values.spellings.clash : null;
+  if (!example && clash?.[1] !== undefined) {
+    const what = `has both ${clash.map(quoted).join(' and ')}, which may be different codes`;
+    return { name, what, choices: [asNumbers(clash[1], mark, { numbers: true })] };
+  }
   return example ? like(name, example, [asNumbers(example, mark, { numbers: true })]) : null;
 }
 
 /** Returns a value that may be a version or an identifier, or that JSON declares to be a string. */
-function possibleText(name: string, find: ColumnValues['find'], context: Context): Example | undefined {
+function possibleText(find: ColumnValues['find'], context: Context): Example | undefined {
   if (context.isJson) return find('string');
   if (find('code')) return find('code');
   if (find('negative')) return undefined;
-  const isVersion =
-    VERSION_NAME.test(name) || (find('tenths') && !find('decimal') && !AMOUNT_NAME.test(name));
+  const isVersion = find('tenths') && !find('decimal');
   if (find('padded')) return isVersion && find('padded')?.value.includes('.') ? find('padded') : undefined;
   return find('fraction') ? undefined : find('maybe-code');
 }

@@ -75,7 +75,8 @@ async function pass(
       if (index === 0 && row.names === null) columns.begin(row, hasNames);
       if (index === 0 && hasNames) oddRows = new OddRows(row.values);
       if (skipped.has(index)) continue;
-      if (row.names === null && row.values.length !== columns.count) throw ragged(row, columns.count, path);
+      if (row.names === null && !hasNames && options.keepRows.includes('short')) columns.widenFor(row);
+      if (row.names === null && !columns.fits(row)) throw ragged(row, columns.count, path, hasNames);
       const surveyed = columns.add(row, index);
       if (layout.exported === undefined) oddRows.add(surveyed);
     }
@@ -119,6 +120,17 @@ class ColumnList {
     }
   }
 
+  /** Without a header, the first row may be one of the short ones. */
+  widenFor({ values }: FileRow): void {
+    while (this.count < values.length) this.#new(null);
+  }
+
+  /** A row of a CSV file may be short, or end with surplus separators. An export has neither. */
+  fits({ values }: FileRow): boolean {
+    if (values.length === this.count) return true;
+    return !this.#isExport && values.slice(this.count).every((value) => value === null);
+  }
+
   add(row: FileRow, index: number): SurveyedRow {
     const { line, names } = row;
     const columns = names?.map((name) => this.#byName.get(name) ?? this.#newKey(name, line)) ?? this.#columns;
@@ -135,7 +147,7 @@ class ColumnList {
       numbers[column.index] = column.values.add(value, line);
       if (typeof value === 'string') noteBlobForm(column, value, row);
     }
-    return { index, line, values, numbers };
+    return { index, line, values, numbers, isShort: names === null && row.values.length < this.count };
   }
 
   /** Returns the columns, without the unnamed empty ones that trailing separators produce. */
@@ -177,11 +189,14 @@ function noteBlobForm(column: Column, value: string, { line, names }: FileRow): 
   if (column.firstNonVector === null && !/^\s*\[/.test(value)) column.firstNonVector = { line, value };
 }
 
-function ragged({ line, values }: FileRow, expected: number, path: string): TidemarkError {
+function ragged({ line, values }: FileRow, expected: number, path: string, hasNames: boolean): TidemarkError {
   const text = values.join(' ').replaceAll(/\s+/g, ' ').trim();
   const shown = text.length <= 40 ? text : `${text.slice(0, 39)}…`;
+  const ifShort = hasNames ? '' : ' If the first row omits its last fields, add --keep-rows short.';
   return badRequest(
     `${path}:${line}: the row has ${values.length} fields, but the first row has ${expected}: ${shown}`,
-    { nextStep: 'Nothing was imported. Fix that row, or specify the separator with --separator TEXT.' },
+    {
+      nextStep: `Nothing was imported. Fix that row, or specify the separator with --separator TEXT.${ifShort}`,
+    },
   );
 }

@@ -59,8 +59,8 @@ describe('a new table', () => {
       [9.5, 12, 3.25],
     ],
     [
-      ['2', '2.0', '+5', ' 1e3 ', '.5'],
-      [2, 2, 5, 1000, 0.5],
+      ['2', '3.0', '+5', ' 1e3 ', '.5', '0', '0.00'],
+      [2, 3, 5, 1000, 0.5, 0, 0],
     ],
     [
       ['1,250.75', '1,200', '12,34,567'],
@@ -111,6 +111,9 @@ describe('a new table', () => {
     [['1.250', '12,50', '1 000,5'], '--decimal ,', [1250, 12.5, 1000.5]],
     [['1.10', '1.9'], '--text v', ['1.10', '1.9']],
     [['1.10', '1.9'], '--numbers', [1.1, 1.9]],
+    [['310.1', '310.10', '310.01'], '--text v', ['310.1', '310.10', '310.01']],
+    [['250', '250.00', '250.01'], '--text v', ['250', '250.00', '250.01']],
+    [['1.125', '1.1250'], '--numbers', [1.125, 1.125]],
     [['009.50', '100.00'], '--numbers', [9.5, 100]],
     [['12E3', '140'], '--text v', ['12E3', '140']],
     [['$12.50', '($3.00)'], '--numbers', [12.5, -3]],
@@ -123,6 +126,17 @@ describe('a new table', () => {
     [['1e999', '1.5'], '--text v', ['1e999', '1.5']],
   ])('needs for %j the option %s', async (written, options, values) => {
     expect(await loadAsAdvised(csvOf(written), options)).toEqual(values);
+  });
+
+  it('asks about codes that clash only after many others', async () => {
+    const codes = [...Array.from({ length: 3_000 }, (_, i) => `${i}.01`), '4000.1', '4000.10'];
+    expect(await loadAsAdvised(csvOf(codes), '--text v')).toEqual(codes);
+  });
+
+  it.each(['conversion_rate', 'version', 'load_balancer', 'price'])('ignores the name %s', async (name) => {
+    expect((await run(`a,${name}\nx,1.10\ny,1.9\n`)).err).toContain(`--text ${name} (`);
+    expect((await run(`a,${name}\nx,1.10\ny,1.45\n`)).err).toBe('');
+    expect(await valuesOf(`SELECT ${name} FROM t`)).toEqual([1.1, 1.45]);
   });
 
   it('keeps every spelling with --no-numbers', async () => {
@@ -162,6 +176,11 @@ describe('an existing table', () => {
     ['REAL', ['1 200', '9.50', '007'], [1200, 9.5, 7]],
     ['BOOLEAN', ['true', 'FALSE', '1'], [1n, 0n, 1n]],
     ['DATETIME', ['2024-01-31 10:00'], ['2024-01-31 10:00']],
+    ['BINARY_DOUBLE', ['20', '1250'], [20, 1250]],
+    ['BINARY_INTEGER', ['20'], [20n]],
+    ['BLOB SUB_TYPE TEXT', ['cafe'], ['cafe']],
+    ['DECIMAL_TEXT', ['9.50', '007'], ['9.50', '007']],
+    ['VARBINARY(1)', ['20'], [Uint8Array.of(0x20)]],
     ['TEXT', ['1,200', '9.50'], ['1,200', '9.50']],
   ])('reads a column of the type %s', async (type, written, values) => {
     await here.script(`CREATE TABLE t (item, v ${type});`);
@@ -197,8 +216,25 @@ describe('rows that may not be data', () => {
     ['id,w,v\n1,x,1\n2,x,5\n3,x,2\nSource: shop,,\n', 'notes'],
     ['item,v\na,1\n,\nb,5\nc,2\n,\n', 'empty'],
     ['v\n1\n5\n2\n\n', 'empty'],
+    ['item,w,v\na,x,1\n,\nb,x,5\n,,,,\nc,x,2,\n', 'empty'],
+    ['id,w,v\n1,x,1\n2,x,5\n3,x,2\nSource: shop\n', 'notes'],
+    ['item,w,v\na,x,1\nb,x,5\nc,x,2\nd,x', 'short'],
   ])('in %j are %s', async (text, kind) => {
     expect(await loadAsAdvised(text, `--skip-rows ${kind}`)).toEqual([1n, 5n, 2n]);
+  });
+
+  it.each([
+    'name,v,ended\nash,1,x\nbirch,5\ncedar\n',
+    'name;v;ended\nash;1;x\nbirch;5\ncedar\n',
+    'name\tv\tended\nash\t1\nbirch\t5\ncedar\n',
+  ])('in %j lack their last fields', async (text) => {
+    expect(await loadAsAdvised(text, '--keep-rows short')).toEqual([1n, 5n, null]);
+  });
+
+  it.each(['1\n2,5\n', '1\n2,5,x\n'])('in %j are short without a header', async (text) => {
+    await here.script('CREATE TABLE t (id, v INT, w);');
+    expect((await run(text, '--no-header')).err).toContain('--keep-rows short');
+    expect(await load(text, '--no-header --keep-rows short')).toEqual([null, 5n]);
   });
 
   it('are imported on request', async () => {
