@@ -6,7 +6,7 @@ import { type Command, Option } from 'commander';
 import { AdminClient } from '../../client/remote/admin.ts';
 import { DatabaseFile } from '../../client/remote/database-file.ts';
 import { checkVolume } from '../../client/remote/target.ts';
-import { installDatabaseFile } from '../../src/adapters/durable-files.ts';
+import { installDatabaseFile } from '../../src/adapters/replace-database.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { formatBytes } from '../../src/base/format-bytes.ts';
 import { splitPointInTime } from '../../src/timeline/point-in-time.ts';

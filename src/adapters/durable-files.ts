@@ -5,7 +5,7 @@
  * sync is never retried: Linux marks the pages that it could not write as clean, so the next sync would
  * succeed without them.
  */
-import { chmod, mkdir, open, rename, rm, stat, truncate } from 'node:fs/promises';
+import { chmod, mkdir, open, rename, stat, truncate } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 
 /** Replaces `path` atomically: even after a power failure, it holds either the old or the new content. */
@@ -17,14 +17,6 @@ export async function replaceFile(path: string, bytes: Uint8Array, temporary = `
   } finally {
     await file.close();
   }
-  await rename(temporary, path);
-  await sync(dirname(path));
-}
-
-/** Moves a complete, synced SQLite database to `path`. */
-export async function installDatabaseFile(temporary: string, path: string): Promise<void> {
-  // SQLite would apply the journals of an older file of that name to this one.
-  for (const end of ['-wal', '-shm', '-journal']) await rm(path + end, { force: true });
   await rename(temporary, path);
   await sync(dirname(path));
 }

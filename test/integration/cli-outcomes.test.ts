@@ -3,16 +3,18 @@
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
+import { mkdtemp, readdir, readFile, rm, stat, symlink, writeFile } from 'node:fs/promises';
 import { createServer, type RequestListener } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { DatabaseSync } from 'node:sqlite';
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { writeWhole } from '../../cli/text/write-file.ts';
 import { newKeyText, parseMasterKeys } from '../../src/adapters/encryption/master-keys.ts';
 import { startTestServer } from '../support/clients/hrana-server.ts';
 import { MAIN } from '../support/processes/real-cluster.ts';
+import { copyInUse, readDatabase } from '../support/sqlite/database-files.ts';
 
 vi.setConfig({ testTimeout: 120_000 });
 let folder: string;
@@ -96,6 +98,38 @@ describe('output files', () => {
     const url = await serve((_, response) => response.end('new'));
     expect((await tidemark(url, ['export', 'main', 'a.db', '--force'])).code).toBe(0);
     expect(await readdir(folder)).toEqual(['a.db']);
+    expect(await readFile(join(folder, 'a.db'), 'utf8')).toBe('new');
+  });
+
+  it.each([
+    ['is open in WAL mode', 'PRAGMA journal_mode = WAL; CREATE TABLE t (a); BEGIN'],
+    ['has a transaction', 'CREATE TABLE t (a); BEGIN IMMEDIATE'],
+  ])('neither an export nor a restore replaces a database that %s', async (_, script) => {
+    const program = new DatabaseSync(join(folder, 'a.db'));
+    program.exec(script);
+    await symlink('a.db', join(folder, 'link.db'));
+    const url = await serve((_, response) => response.end('new'));
+    for (const args of [
+      ['export', 'main', 'a.db'],
+      ['restore', folder, 'main', '--file', 'link.db'],
+    ])
+      expect(await tidemark(url, [...args, '--force'])).toEqual({
+        code: 1,
+        text: expect.stringContaining('IN_USE'),
+      });
+    program.exec('INSERT INTO t VALUES (1); COMMIT');
+    program.close();
+    expect(readDatabase(join(folder, 'a.db'), 'SELECT a FROM t')).toEqual([[1]]);
+  });
+
+  it('export replaces a database that no program uses, with the log that a crash has left', async () => {
+    copyInUse(join(folder, 'used.db'), join(folder, 'a.db'), 'PRAGMA journal_mode = WAL; CREATE TABLE t (a)');
+    const url = await serve((_, response) => response.end('new'));
+    expect(await tidemark(url, ['export', 'main', 'a.db', '--force'])).toEqual({
+      code: 0,
+      text: expect.stringMatching(/^3 B into a.db .*\n$/),
+    });
+    expect((await readdir(folder)).filter((name) => name.startsWith('a.db'))).toEqual(['a.db']);
     expect(await readFile(join(folder, 'a.db'), 'utf8')).toBe('new');
   });
 

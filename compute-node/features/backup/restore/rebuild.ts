@@ -1,10 +1,10 @@
 /** Restores a point in time to a checked database file. It needs the store and the key, but no cluster. */
 import { addAbortListener } from 'node:events';
-import { access } from 'node:fs/promises';
+import { access, realpath } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { startThread } from '../../../../src/adapters/node-flags.ts';
 import { nodeClock } from '../../../../src/adapters/clock.ts';
-import { installDatabaseFile } from '../../../../src/adapters/durable-files.ts';
+import { installDatabaseFile, lockDatabase } from '../../../../src/adapters/replace-database.ts';
 import type { MasterKeys } from '../../../../src/adapters/encryption/master-keys.ts';
 import { newScratchKey } from '../../../../src/adapters/encryption/scratch-file.ts';
 import { closing } from '../../../../src/base/cleanup.ts';
@@ -48,8 +48,11 @@ export type UseRebuilt<T> = (rebuilt: Rebuilt, source: ImportSource) => Promise<
 const WORKER_URL = new URL('./worker.js', import.meta.url);
 const RESTORE_PREFIX = 'tidemark-restore-';
 
-/** Restores to `path`. The file appears only when it is complete, checked and flushed. */
-export async function rebuildFile(options: RebuildOptions, path: string): Promise<Rebuilt> {
+/** Restores to a file, or to the target of a link. It appears only when it is complete, checked and flushed. */
+export async function rebuildFile(options: RebuildOptions, file: string): Promise<Rebuilt> {
+  const path = await realpath(file).catch(() => file);
+  // A file that is in use is refused before a long restore, and again after it.
+  (await lockDatabase(path))?.[Symbol.dispose]();
   const parent = dirname(path);
   await access(parent).catch((cause: Error) => {
     throw cannotWriteTo(parent, cause);
