@@ -35,9 +35,10 @@ export class DatabaseFile {
     // The inspection explains why a path cannot be resolved.
     const path = await realpath(name).catch(() => name);
     const state = stateOf(path);
-    await inspectSqliteFile(path, name);
+    const { isInWalMode } = await inspectSqliteFile(path, name);
     const isAlone = BESIDE.every((end) => (statSync(path + end, { throwIfNoEntry: false })?.size ?? 0) === 0);
-    if (isAlone) return new DatabaseFile(path, new PatchedFile(path), state);
+    // The recovery also ends WAL mode, which tells the compute node that no commit is left behind.
+    if (isAlone && !isInWalMode) return new DatabaseFile(path, new PatchedFile(path), state);
     const lib = await SqliteLibrary.load();
     const bugs: unknown[] = [];
     const vfs = installVfs(lib, (error) => bugs.push(error));

@@ -10,8 +10,8 @@ import { open } from 'node:fs/promises';
 import { join } from 'node:path';
 import { newScratchKey, readScratch } from '../../src/adapters/encryption/scratch-file.ts';
 import { readUpTo } from '../../src/adapters/read-file.ts';
-import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
-import { MIB, PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
+import { badRequest, isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
+import { PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
 import { type Lsn, toPageNumber } from '../../src/log/lsn.ts';
 import type { PageChange } from '../../src/log/record.ts';
 import type { VolumeLog } from '../log/volume-log.ts';
@@ -19,7 +19,7 @@ import { obstacleError } from '../log/write-obstacle.ts';
 import type { ImportFile, ImportSource, TransferProgress } from './api.ts';
 import { processMemoryBudget } from './wasm/memory-budget.ts';
 import { applyPatches } from './database-file/patches.ts';
-import { inspectSqliteFile, type SqliteFileShape } from './database-file/sqlite-file.ts';
+import { inspectSqliteFile } from './database-file/sqlite-file.ts';
 import {
   CHANGE_COUNTER_AT,
   LOCK_BYTE_PAGE,
@@ -36,8 +36,6 @@ import type { CheckResult, CheckSetup } from './worker-messages.ts';
 const PAGES_PER_MTR = 256;
 /** The limit on pages that are submitted but not yet durable. */
 const MAX_PAGES_IN_FLIGHT = 4_096;
-/** SQLite's quick check reads the whole file, so it is skipped for files larger than this. */
-const MAX_CHECKED_BYTES = 256 * MIB;
 const WRITABLE_TIMEOUT_MS = 30_000;
 
 const AT = {
@@ -67,6 +65,7 @@ export async function openImport(file: ImportFile, workerUrl: URL): Promise<Impo
   const { scratch = null } = file;
   const shape = await inspectSqliteFile(file.path, file.name, scratch);
   if (shape.sizeBytes === 0) return EMPTY;
+  if (shape.isInWalMode && scratch !== null && !file.choices?.isCheckpointed) throw mayLackCommits(file.name);
   const folder = shape.isOurFormat ? null : await makeTempFolder('tidemark-convert-', file.tempDirectory);
   const leave = async (): Promise<void> => {
     await folder?.remove();
@@ -74,7 +73,7 @@ export async function openImport(file: ImportFile, workerUrl: URL): Promise<Impo
   try {
     const convertTo =
       folder === null ? null : { path: join(folder.path, 'converted.sqlite'), key: newScratchKey() };
-    const { pages, patches, notes } = await check(file, shape, convertTo, workerUrl);
+    const { pages, patches, notes } = await check(file, convertTo, workerUrl);
     const handle = await openPages(convertTo?.path ?? file.path, (convertTo ?? scratch)?.key ?? null);
     const storedPages = convertTo === null ? Math.floor(shape.sizeBytes / PAGE_SIZE_BYTES) : pages;
     return {
@@ -97,6 +96,17 @@ export async function openImport(file: ImportFile, workerUrl: URL): Promise<Impo
     await leave();
     throw error;
   }
+}
+
+/** An upload has no -wal file beside it, and nothing in the database says whether there was one. */
+function mayLackCommits(name: string): TidemarkError {
+  return badRequest(
+    `${name} is in WAL mode, so its newest commits may be in a -wal file, which was not uploaded`,
+    {
+      nextStep:
+        'Use `tidemark import`, which reads both files. If no program has the database open and there is no -wal file, upload it with checkpointed=true.',
+    },
+  );
 }
 
 /** Opens a file for reading pages. `key` decrypts a scratch file and is null for an ordinary one. */
@@ -192,7 +202,6 @@ export function adoptHeader(page1: Uint8Array, pages: number, present: PresentHe
 
 async function check(
   { path, scratch = null, name, choices }: ImportFile,
-  shape: SqliteFileShape,
   convertTo: CheckSetup['convertTo'],
   workerUrl: URL,
 ): Promise<Extract<CheckResult, { readonly kind: 'fits' }>> {
@@ -201,7 +210,6 @@ async function check(
     filePath: path,
     scratch,
     convertTo,
-    isReadWhole: shape.sizeBytes <= MAX_CHECKED_BYTES,
     ...choices,
   };
   await using worker = processMemoryBudget.startWorker(workerUrl, setup);

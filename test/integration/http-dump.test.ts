@@ -148,6 +148,25 @@ describe('the name of the volume', () => {
   });
 });
 
+it('refuses an upload that is truncated, or that may have left its -wal file behind', async () => {
+  const file = Buffer.from(await (await fetch(`${first}/-/volumes/tenant/database`)).arrayBuffer());
+  const upload = async (body: Buffer, query = '') => {
+    const response = await fetch(`${second}/-/volumes/uploaded/database${query}`, { method: 'PUT', body });
+    return { status: response.status, text: await response.text() };
+  };
+  for (const length of [50, 4096, file.length - 1])
+    expect(await upload(file.subarray(0, length))).toEqual({
+      status: 422,
+      text: expect.stringContaining('is damaged'),
+    });
+  // These two bytes of the header are all that WAL mode changes.
+  file.fill(2, 18, 20);
+  expect(await upload(file)).toEqual({ status: 400, text: expect.stringContaining('checkpointed=true') });
+  expect((await get(`${first}/uploaded/dump`)).status).toBe(404);
+  expect((await upload(file, '?checkpointed=true')).text).toContain('"done":true');
+  expect((await get(`${first}/uploaded/dump`)).text).toContain('in tenant');
+});
+
 it('refuses a dry run option that is not a boolean', async () => {
   const merge = { from: 'tenant', into: 'main', base: 'tenant@lsn:0', dryRun: 'true' };
   expect((await postJson(`${first}/-/merge`, merge)).body.message).toContain(

@@ -13,16 +13,20 @@ export interface SqliteFileShape {
   readonly sizeBytes: number;
   /** True if the pages can be imported without conversion. */
   readonly isOurFormat: boolean;
+  /** True if the newest commits may be in a write-ahead log beside the file. */
+  readonly isInWalMode: boolean;
 }
 
 const AT = {
   pageSize: 16,
+  readVersion: 19,
   reserved: 20,
   pages: 28,
   freelistPages: 36,
   encoding: 56,
 };
 const UTF8 = 1;
+const WAL_VERSION = 2;
 
 /**
  * Inspects the file's header. `name` is used in errors, and `scratch` is the key of a scratch file. Throws
@@ -50,7 +54,9 @@ export async function inspectSqliteFile(
           nextStep: 'Check the path and its permissions.',
         });
   }
-  return sizeBytes === 0 ? { sizeBytes, isOurFormat: true } : shapeOf(name, head, sizeBytes);
+  return sizeBytes === 0
+    ? { sizeBytes, isOurFormat: true, isInWalMode: false }
+    : shapeOf(name, head, sizeBytes);
 }
 
 function shapeOf(name: string, header: Uint8Array, sizeBytes: number): SqliteFileShape {
@@ -83,7 +89,7 @@ function shapeOf(name: string, header: Uint8Array, sizeBytes: number): SqliteFil
   if (u32(header, AT.freelistPages) >= pages) throw corrupt(name, 'its freelist is longer than the file');
   const isOurFormat =
     pageSizeBytes === PAGE_SIZE_BYTES && header[AT.reserved] === 0 && u32(header, AT.encoding) <= UTF8;
-  return { sizeBytes, isOurFormat };
+  return { sizeBytes, isOurFormat, isInWalMode: header[AT.readVersion] === WAL_VERSION };
 }
 
 /** Guesses from its first bytes what a file that is not a database contains. */

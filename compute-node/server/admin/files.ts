@@ -6,7 +6,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { join } from 'node:path';
 import { receiveScratch } from '../../../src/adapters/encryption/scratch-file.ts';
 import { closing, deferred } from '../../../src/base/cleanup.ts';
-import { badRequest, TidemarkError } from '../../../src/base/errors.ts';
+import { badRequest, isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import type { Lsn, VolumeId } from '../../../src/log/lsn.ts';
 import { splitPointInTime } from '../../../src/timeline/point-in-time.ts';
@@ -20,6 +20,7 @@ import type { ComputeNode } from '../../node.ts';
 import type { RunningOperation } from '../../operations/running-operations.ts';
 import { loadDatabase, refuseUnlessEmpty } from '../loading/load-volume.ts';
 import { MAX_SILENCE_MS } from '../loading/upload.ts';
+import { HttpError } from '../hrana/protocol-error.ts';
 import { drained, errorBody, flagParameter } from './http.ts';
 import { type RouteContext, route, Streamed } from './route.ts';
 
@@ -49,7 +50,17 @@ export const FILE_ROUTES = {
     what: 'imports a SQLite file, and creates the volume if needed',
     need: { volume: 'admin', mayBeFree: true },
     body: 'raw',
-    query: ['file', 'partial', 'foreign-keys', 'sqlean', 'restore', 'text-indexes', 'new', 'if-tenant'],
+    query: [
+      'file',
+      'partial',
+      'foreign-keys',
+      'sqlean',
+      'restore',
+      'text-indexes',
+      'checkpointed',
+      'new',
+      'if-tenant',
+    ],
     forward: 'primary',
     handle: ({ node, name, search, request }) =>
       new Streamed<TransferProgress | ImportEnd>((response) =>
@@ -170,10 +181,19 @@ async function importDatabase(
     const report = (progress: TransferProgress): void =>
       notify(progress, progress.doneBytes, progress.totalBytes);
     const checking = setInterval(report, CHECK_REPORT_MS, { doneBytes: 0, totalBytes: scratch.sizeBytes });
-    const source = await node.openImport(file).finally(() => clearInterval(checking));
+    const source = await node
+      .openImport(file)
+      .catch(blameUpload)
+      .finally(() => clearInterval(checking));
     const { pages, lsn } = await loadDatabase(node, into, source, report).finally(() => source.close());
     return { pages, lsn, notes: source.notes };
   });
+}
+
+/** A damaged upload is the client's fault, unlike the damaged storage that has the same code. */
+function blameUpload(error: unknown): never {
+  if (!isTidemarkError(error, 'CORRUPT')) throw error;
+  throw new HttpError(error.code, error.message, error.nextStep ?? '', { status: 422 });
 }
 
 function choicesOf(options: URLSearchParams): ImportChoices {
@@ -184,6 +204,7 @@ function choicesOf(options: URLSearchParams): ImportChoices {
     isPartial: flagParameter(options, 'partial'),
     foreignKeys: flagParameter(options, 'foreign-keys'),
     usesSqlean: flagParameter(options, 'sqlean'),
+    isCheckpointed: flagParameter(options, 'checkpointed'),
     isRestore: flagParameter(options, 'restore'),
     textIndexes,
   };

@@ -316,7 +316,8 @@ export const ERRORS: Readonly<Record<ErrorCode | SessionErrorCode | EngineSqlCod
   CORRUPT: {
     status: 500,
     meaning: 'A checksum or a format check failed.',
-    advice: 'Run `tidemark scrub`. For an imported file, run `PRAGMA integrity_check`.',
+    advice:
+      'Run `tidemark scrub`. For an imported file, which gets status 422, run `PRAGMA integrity_check`.',
   },
   WRONG_CLUSTER: {
     status: 500,

@@ -41,8 +41,6 @@ const NO_PATCHES: Patches = { byOffset: new Map() };
 /** SQLite parses the schema when it opens a database, and this error names the entry that failed. */
 const UNREAD_ENTRY = /^malformed database schema \((.*)\) - (.*(?:syntax error|unrecognized|unknown).*)$/s;
 
-const NOT_READ_WHOLE =
-  'only the header and the schema of this large file were checked, its foreign keys and its computed indexes; run PRAGMA quick_check on the volume to check its rows';
 const NEEDS_ITS_OWN = 'the conversion requires custom functions or collations that are not available';
 
 export type DatabaseChecker = (setup: CheckSetup) => CheckResult;
@@ -115,7 +113,6 @@ class Check {
     const rowWarnings = this.#refuseDamaged(db, standIns, except, wrongResults);
     notes.push(...rowWarnings, ...wrongResults);
     notes.push(...this.#checkForeignKeys(db, standIns));
-    if (!this.#setup.isReadWhole) notes.push(NOT_READ_WHOLE);
     const isConverted = convertTo !== null && rebuilt === null;
     const pages = isConverted
       ? this.#convert(db, standIns, convertTo)
@@ -204,7 +201,6 @@ class Check {
 
   #checkForeignKeys(db: PlainDatabase, standIns: StandIns): readonly string[] {
     const isDecided = this.#isRestore || this.#setup.foreignKeys !== undefined;
-    if (isDecided && !this.#setup.isReadWhole) return [];
     const notes = refusingDamage(() => brokenKeys(db, standIns));
     if (!isDecided) refuseBrokenKeys(notes);
     return notes;
@@ -231,7 +227,6 @@ class Check {
     except: ReadonlySet<string>,
     wrongResults: string[],
   ): readonly string[] {
-    if (!this.#setup.isReadWhole) return [];
     const tables =
       except.size === 0 ? [null] : db.query("SELECT name FROM sqlite_schema WHERE type = 'table'").flat();
     const warnings: string[] = [];

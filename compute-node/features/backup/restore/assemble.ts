@@ -78,7 +78,6 @@ async function check(
     filePath: path,
     scratch: scratchKey === null ? null : { key: scratchKey, sizeBytes },
     convertTo: null,
-    isReadWhole: true,
     isThorough: true,
     isPartial: true,
   });

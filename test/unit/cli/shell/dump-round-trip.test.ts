@@ -90,7 +90,6 @@ it.each(
     filePath,
     scratch: null,
     convertTo: null,
-    isReadWhole: true,
     isPartial: true,
   });
   if (checked.kind !== 'fits') throw new Error(checked.why);

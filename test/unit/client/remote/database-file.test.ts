@@ -13,7 +13,7 @@ function linkedDatabase(script: string) {
   mkdirSync(join(folder, 'shared'));
   const database = new DatabaseSync(join(folder, 'shared/app.db'));
   onTestFinished(() => {
-    database.close();
+    if (database.isOpen) database.close();
     rmSync(folder, { recursive: true });
   });
   database.exec(`CREATE TABLE sale (note); INSERT INTO sale VALUES ('first'); ${script}`);
@@ -43,6 +43,13 @@ it.each([
   const { folder } = linkedDatabase(script);
   writeFileSync(join(folder, 'sent.db'), Buffer.concat([...(await opened(folder)).chunks()]));
   expect(readDatabase(join(folder, 'sent.db'), 'SELECT note FROM sale').flat()).toEqual(notes);
+});
+
+it('sends a closed database out of WAL mode, so that the compute node need not ask for its log', async () => {
+  const { folder, database } = linkedDatabase('PRAGMA journal_mode = WAL');
+  database.close();
+  const [head] = (await opened(folder)).chunks();
+  expect([...head!.subarray(18, 20)]).toEqual([1, 1]);
 });
 
 it("notices a commit to the log beside a link's target", async () => {

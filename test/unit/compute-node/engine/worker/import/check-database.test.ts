@@ -30,7 +30,6 @@ async function check(path: string, isPartial = false, isThorough = false): Promi
     filePath: path,
     scratch: null,
     convertTo,
-    isReadWhole: true,
     isThorough,
     isPartial,
   });
@@ -331,18 +330,9 @@ describe('a check that is not complete', () => {
     );
     const budget = new MemoryBudget();
     budget.setLimit(1_024);
-    expect(
-      await checkDatabase({ ...setup, filePath, isReadWhole: true }, new MemoryShare(budget.takeSlot())),
-    ).toMatchObject({
+    expect(await checkDatabase({ ...setup, filePath }, new MemoryShare(budget.takeSlot()))).toMatchObject({
       code: 'OVERLOADED',
       why: expect.stringContaining('--sql-memory-bytes'),
-    });
-  });
-
-  it('says that the rows were not read', async () => {
-    const filePath = writeDatabase(at('large'), 'CREATE TABLE t (a)');
-    expect(await checkDatabase({ ...setup, filePath, isReadWhole: false })).toMatchObject({
-      notes: [expect.stringContaining('only the header and the schema')],
     });
   });
 });

@@ -20,7 +20,6 @@ const check = (filePath: string, more: Partial<CheckSetup> = {}) =>
     filePath,
     scratch: null,
     convertTo: null,
-    isReadWhole: true,
     isPartial: false,
     ...more,
   });
@@ -41,7 +40,7 @@ const TABLE = 'CREATE TABLE t (x REAL, s TEXT)';
 const rebuilt = (name: string): string =>
   `index ${name} of table t was rebuilt, because its entries differ from what this SQLite computes`;
 
-describe.each([true, false])('an index that differs, with isReadWhole %s', (isReadWhole) => {
+describe('an index that differs', () => {
   it.each([
     ['the text of a REAL', `${TABLE}; CREATE UNIQUE INDEX i ON t (x || '')`, ''],
     ['JSON', `${TABLE}; CREATE INDEX i ON t (json_array(x))`, ''],
@@ -61,8 +60,8 @@ describe.each([true, false])('an index that differs, with isReadWhole %s', (isRe
       `${schema}; CREATE INDEX sound ON t (length(s)); CREATE TABLE dbstat (a); ${FILL}`,
       change,
     );
-    const { h, a, notes } = await imported(path, { isReadWhole });
-    expect(notes.filter((note) => !note.startsWith('only the header'))).toEqual([rebuilt('i')]);
+    const { h, a, notes } = await imported(path);
+    expect(notes).toEqual([rebuilt('i')]);
     expect(h.rows(a, 'PRAGMA integrity_check')).toEqual([['ok']]);
   });
 });
@@ -114,7 +113,7 @@ describe('an import', () => {
     const path = fileOf(`${TABLE}; CREATE INDEX i ON t (x || ''); ${FILL}; ${other}`, swap);
     for (const isThorough of [false, true])
       expect(check(path, { isThorough })).toMatchObject({ code: 'CORRUPT' });
-    expect(check(path, { isReadWhole: false })).toMatchObject({
+    expect(check(path)).toMatchObject({
       why: expect.stringContaining('wrong # of entries in index i'),
     });
   });
@@ -177,7 +176,7 @@ describe('an import', () => {
   });
 });
 
-describe.each([true, false])('a file that violates its foreign keys, with isReadWhole %s', (isReadWhole) => {
+describe('a file that violates its foreign keys', () => {
   it.each([
     ['id INTEGER PRIMARY KEY', 'boat refer to missing rows of owner: 2 in total, the first at rowid 7'],
     ['id', 'foreign key mismatch'],
@@ -186,7 +185,7 @@ describe.each([true, false])('a file that violates its foreign keys, with isRead
       `PRAGMA foreign_keys = OFF; CREATE TABLE owner (${key}); INSERT INTO owner VALUES (1);
        CREATE TABLE boat (id INTEGER PRIMARY KEY, owner REFERENCES owner (id)); INSERT INTO boat VALUES (6, 1), (7, 2), (8, 3)`,
     );
-    expect(check(path, { isReadWhole })).toMatchObject({
+    expect(check(path)).toMatchObject({
       why: expect.stringContaining(why),
       nextStep: expect.stringContaining('--foreign-keys off'),
     });
@@ -196,7 +195,7 @@ describe.each([true, false])('a file that violates its foreign keys, with isRead
       { isRestore: true },
       { isThorough: true },
     ])
-      expect(check(path, { isReadWhole, ...more })).toMatchObject({ kind: 'fits' });
+      expect(check(path, more)).toMatchObject({ kind: 'fits' });
   });
 });
 

@@ -32,7 +32,6 @@ async function check(filePath: string, setup: Partial<CheckSetup> = {}) {
     filePath,
     scratch: null,
     convertTo: null,
-    isReadWhole: true,
     isThorough: true,
     isPartial: false,
     ...setup,

@@ -89,7 +89,6 @@ describe("an application's own function with one of the names", () => {
   const CHECK = {
     kind: 'check',
     scratch: null,
-    isReadWhole: true,
     usesSqlean: true,
   } as const;
 
