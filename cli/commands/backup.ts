@@ -3,7 +3,11 @@ import type { Command } from 'commander';
 import { openArchive } from '../../compute-node/features/backup/archive/archive.ts';
 import { listEntryOf, summaryOf } from '../../compute-node/features/backup/archive/summary.ts';
 import { tryRebuild } from '../../compute-node/features/backup/restore/rebuild.ts';
-import { TidemarkError } from '../../src/base/errors.ts';
+import { openObjectStore } from '../../src/adapters/object-store/open.ts';
+import { nodeTimers } from '../../src/adapters/timers.ts';
+import { within } from '../../src/adapters/within.ts';
+import { closing } from '../../src/base/cleanup.ts';
+import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { AdminClient } from '../../client/remote/admin.ts';
 import { BackupClient } from '../../client/remote/backups.ts';
 import { checkVolume, DEFAULT_VOLUME, type Target } from '../../client/remote/target.ts';
@@ -33,6 +37,8 @@ interface Trial {
   readonly run: () => Promise<{ readonly problem: string | null }>;
 }
 
+/** A store that does not respond delays `up` by this long. */
+const LOOK_TIMEOUT_MS = 5_000;
 const URL_HELP =
   "backup to read directly, without a cluster: a directory or s3://BUCKET/PREFIX; default: the cluster's backup";
 
@@ -105,16 +111,43 @@ export function addBackupCommand(program: Command, context: CliContext): void {
     });
 }
 
-/**
- * Flushes the first backup and describes the result for `tidemark up`. A broken backup store does not stop
- * the cluster, so the user would otherwise not notice it.
- */
-export async function firstBackupText(target: Target, { errorStyle }: CliContext): Promise<string> {
+export interface FirstBackup {
+  readonly isFailing: boolean;
+  readonly text: string;
+}
+
+/** Flushes the first backup for `tidemark up`. A broken store does not stop the cluster, so it would go unnoticed. */
+export async function firstBackup(
+  target: Target,
+  url: string,
+  { errorStyle }: CliContext,
+): Promise<FirstBackup> {
   const client = new BackupClient(new AdminClient(target));
   const isCurrent = await client.flush(DEFAULT_VOLUME).catch(() => false);
+  if (isCurrent) return { isFailing: false, text: `Backing up to ${printable(url)}.\n` };
   const status = await client.status().catch(() => null);
-  if (status === null) return '';
-  return isCurrent ? `Backing up to ${printable(status.url)}.\n` : backupStatusText(status, errorStyle);
+  if (status !== null)
+    return {
+      isFailing: status.volumes.some(({ error }) => error !== null),
+      text: backupStatusText(status, errorStyle),
+    };
+  // The compute node requires a token that the command does not have.
+  const problem = await within(nodeTimers, LOOK_TIMEOUT_MS, problemOf(url), `${url} does not respond`);
+  return {
+    isFailing: problem !== null,
+    text: problem === null ? '' : `${errorStyle.red(printable(problem))}\n`,
+  };
+}
+
+async function problemOf(url: string): Promise<string | null> {
+  try {
+    using store = closing(await openObjectStore(url));
+    await store.list('v1');
+    return null;
+  } catch (error) {
+    if (!isTidemarkError(error)) throw error;
+    return `${error.message}. ${error.nextStep ?? ''}`.trim();
+  }
 }
 
 /** Returns trial restores that run on each volume's primary, which records the result and repairs damage. */

@@ -230,19 +230,22 @@ async function up(flags: UpFlags, context: CliContext): Promise<void> {
     stopControl = await serveControl(started, (switched) => reporter.onSwitched(switched));
     if (keySourceIn({ ...context.env, ...encryptionVariables(flags) }) !== null)
       reporter.warnUnlessEncrypted();
-    reporter.ready(
-      started.urls,
-      volumeDomain === '' ? null : servedAt(parseVolumeDomain(volumeDomain), publicUrl || started.url),
-      flags.sql === true,
-      tlsSettings.httpsCert === undefined ? tlsSettings.clusterCa : undefined,
-    );
     const target = parseTarget(
       connectUrl(started.url),
       auth.authToken ?? null,
       tls === null ? undefined : pinnedAgent(tls),
     );
-    if (reporter.hasBackup)
-      context.stderr.write(await (await import('./backup.ts')).firstBackupText(target, context));
+    const { backupUrl: store } = reporter;
+    const first =
+      store === null ? null : await (await import('./backup.ts')).firstBackup(target, store, context);
+    reporter.ready(
+      started.urls,
+      volumeDomain === '' ? null : servedAt(parseVolumeDomain(volumeDomain), publicUrl || started.url),
+      flags.sql === true,
+      tlsSettings.httpsCert === undefined ? tlsSettings.clusterCa : undefined,
+      first?.isFailing === true,
+    );
+    if (first !== null) context.stderr.write(first.text);
     if (flags.sql !== true) {
       await stop.requested;
       return;
@@ -304,7 +307,7 @@ const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
 
 /** Prints the progress and events of `up`. On a terminal, startup progress updates a single line. */
 class Reporter {
-  hasBackup = false;
+  backupUrl: string | null = null;
   readonly #warnings = new Set<string>();
   readonly #output: CliContext['stdout'];
   readonly #context: CliContext;
@@ -345,7 +348,7 @@ class Reporter {
         if (event.ready === event.total) this.#progress('Starting the compute node', false);
         return;
       case 'compute-node-ready':
-        this.hasBackup ||= event.backup !== undefined;
+        this.backupUrl ??= event.backup ?? null;
         if (event.warning !== undefined) this.#warn(`Warning: ${printable(event.warning)}`);
         return;
       case 'notice':
@@ -400,6 +403,7 @@ class Reporter {
     domain: VolumeDomain | null,
     hasShell: boolean,
     ca: string | undefined,
+    isBackupFailing: boolean,
   ): void {
     this.#clearLine();
     this.#isStarting = false;
@@ -420,7 +424,8 @@ class Reporter {
       this.#output.write(`  To trust the certificate in Node.js, set NODE_EXTRA_CA_CERTS=${ca}\n\n`);
     const trust = ca === undefined ? '' : ` --tls-ca ${ca}`;
     const hint = hasShell ? '' : ` Shell: tidemark sql ${main}${trust}. Ctrl-C stops.`;
-    this.#output.write(`Ready in ${seconds} s. Logs: ${join(this.#directory, 'logs')}.${hint}\n`);
+    const but = isBackupFailing ? this.#context.style.red(', but the backup is failing') : '';
+    this.#output.write(`Ready in ${seconds} s${but}. Logs: ${join(this.#directory, 'logs')}.${hint}\n`);
     this.#disks(true);
   }
 

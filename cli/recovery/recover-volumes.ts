@@ -29,7 +29,7 @@ import {
 } from '../../compute-node/features/backup/restore/candidates.ts';
 import { readHolders, readLives } from '../../compute-node/features/backup/restore/read-holders.ts';
 import { withoutKeeperSuffix } from '../../compute-node/timelines/keepers.ts';
-import { chooseHistory, isNamed } from '../../src/backup/choose-cluster.ts';
+import { isNamed } from '../../src/backup/choose-cluster.ts';
 import { formatPointInTime } from '../../src/timeline/point-in-time.ts';
 
 /** The name in `selection` is the pattern. */
@@ -176,18 +176,17 @@ function choose(
 }
 
 function reasonToSkip(
-  { archive, label, tenant, tenantId }: Holder,
+  { archive, label, tenant, tenantId, history }: Holder,
   all: readonly Holder[],
   droppedTenantId: string | null,
 ): string | null {
   if (tenantId === droppedTenantId) return 'the volume has been dropped in this cluster';
   const { name } = archive.place;
-  // Naming a cluster settles a doubt, but does not undo an erasure that is beyond doubt.
-  const current = chooseHistory(name, historiesOf(all), {}).current.filter(
-    (one) => one.tenantId === tenantId,
+  // Naming a cluster does not undo an erasure that came after its end.
+  const erasure = historiesOf(all).find(
+    (one) => one.tenantId === tenantId && one.isDropped && one.writtenAtMicros > history.aliveAtMicros,
   );
-  if (current.every(({ isDropped }) => isDropped))
-    return `the volume has been dropped in cluster ${current[0]?.clusterId}`;
+  if (erasure !== undefined) return `the volume has been dropped in cluster ${erasure.clusterId}`;
   const kept = withoutKeeperSuffix(name);
   const [snapshot, ...others] = label?.snapshots ?? [];
   const isTemporary = tenant === null || (label?.hasExpiry === true && !tenant.state.deleteProtection);

@@ -1,22 +1,17 @@
 /**
- * Decides whose backup a name means when several clusters have used one store. Nothing tells a cluster whether its
- * recovery follows a loss or is a drill, so the choice rests on what each cluster did afterwards.
+ * Decides whose backup a name means when several clusters have used one store. Nothing in the store tells a recovery
+ * after a loss from a drill, so only the user can choose between the clusters that have a tenant.
  *
  * Invariants
  * 1. The cluster that the user names comes first, and then the cluster that restores.
- * 2. A recovery succeeds a cluster that has shown no sign of life since.
- * 3. If both clusters went on, neither one's changes are passed over silently: the result has both. A drop is passed
- *    over only if the earlier cluster has changed the tenant too, and has outlived that drop.
- * 4. An incomplete backup decides the tenant's state, but takes its rows from the backup before it.
+ * 2. Otherwise no cluster's backup of a tenant is passed over: the result has them all.
+ * 3. An incomplete backup decides the tenant's state, but takes its rows from the backup before it.
  */
-import { DAY_MS } from './limits.ts';
 import { exactId } from './lineage.ts';
 
 export interface ClusterLife {
   /** When the cluster last stored anything. */
   readonly aliveAtMicros: number;
-  /** When it last created or changed any tenant. */
-  readonly workedAtMicros: number;
 }
 
 /** What one cluster's backups say of one tenant of the name. */
@@ -59,8 +54,6 @@ export interface HistoryChoice {
 
 /** Every cluster creates this volume by itself. */
 const AUTOMATIC_NAME = 'main';
-/** A cluster that is still in use this long after the other one has ended is taken for its successor. */
-const SETTLED_MICROS = DAY_MS * 1_000;
 
 export function chooseHistory(name: string, all: readonly TenantHistory[], view: Viewpoint): HistoryChoice {
   const histories = all.toSorted((a, b) => a.begunAtMicros - b.begunAtMicros);
@@ -90,55 +83,17 @@ export function chooseHistory(name: string, all: readonly TenantHistory[], view:
   const sources = chosen.flatMap((one) => {
     if (one.isComplete || one.isDropped) return one;
     const before = histories.filter((other) => other.isComplete && precedes(other, one));
-    return before.length > 0 ? currentOf(before, {}) : one;
+    return before.length > 0 ? before : one;
   });
   return { current, chosen, sources, drills };
 }
 
-/** `histories` are of one tenant, oldest first. */
+/** `histories` are of one tenant. */
 function currentOf(histories: readonly TenantHistory[], view: Viewpoint): readonly TenantHistory[] {
   const named = histories.filter((one) => isNamed(one, view));
   if (named.length > 0) return named;
   const own = histories.find(({ clusterId }) => clusterId === view.ownCluster);
-  // A drill is repeated by dropping its copy, which has become outdated.
-  const isRepeated =
-    own?.isDropped === true &&
-    histories.some((one) => precedes(one, own) && !one.isDropped && one.writtenAtMicros > own.begunAtMicros);
-  if (own !== undefined && !isRepeated) return [own];
-  const others = histories.filter((one) => one !== own);
-  let left: readonly TenantHistory[] = [];
-  for (const next of others) {
-    if (left.length > 0 && left.every((one) => survivorOf(one, next) === one)) continue;
-    left = [...left.filter((one) => survivorOf(one, next) !== next), next];
-  }
-  // A cluster that looked like a drill may have been the successor, and the latest one a drill beside it.
-  return others.filter((one) =>
-    left.some((other) => other === one || (precedes(one, other) && survivorOf(one, other) === null)),
-  );
-}
-
-/** Returns the history that has the tenant's present state, or null if only the user can know. */
-function survivorOf(earlier: TenantHistory, later: TenantHistory): TenantHistory | null {
-  const forkMicros = later.begunAtMicros;
-  if (earlier.aliveAtMicros <= forkMicros) return later;
-  const differs = earlier.access !== later.access;
-  const hasEarlierAccess = differs && earlier.accessAtMicros > forkMicros;
-  const hasLaterAccess = differs && (later.accessAtMicros > forkMicros || !hasEarlierAccess);
-  const hasEarlierChanged = earlier.isDropped || earlier.writtenAtMicros > forkMicros || hasEarlierAccess;
-  const hasLaterChanged = later.isDropped || later.writtenAtMicros > forkMicros || hasLaterAccess;
-  // The tenant may have been dropped because it has moved to the later cluster.
-  if (earlier.isDropped && !later.isDropped && later.workedAtMicros > earlier.writtenAtMicros) return null;
-  if (hasEarlierChanged) {
-    const isDiscarded = later.isDropped && earlier.aliveAtMicros > later.writtenAtMicros;
-    return !hasLaterChanged || isDiscarded ? earlier : null;
-  }
-  // In a planned move, the earlier cluster idles until it is stopped, and the work goes on in the later one.
-  const goneOnMicros = hasLaterChanged
-    ? Math.max(later.writtenAtMicros, later.accessAtMicros)
-    : later.workedAtMicros;
-  const marginMicros = earlier.workedAtMicros > forkMicros ? SETTLED_MICROS : 0;
-  if (goneOnMicros > earlier.aliveAtMicros + marginMicros) return later;
-  return hasLaterChanged ? null : earlier;
+  return own === undefined ? histories : [own];
 }
 
 /** Chooses among tenants. It never separates two histories of one tenant. */

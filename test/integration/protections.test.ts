@@ -216,3 +216,17 @@ it(
   },
   LIMIT_MS,
 );
+
+it(
+  "refuses a key in another cluster's unencrypted store, and says at once that a store is unusable",
+  async () => {
+    await up('--data=production --backup=store');
+    await tidemark(['keys', 'create', 'master.key']);
+    const drill = '--data=drill --encryption-key-file=master.key';
+    await expect(up(`${drill} --backup=store`)).rejects.toThrow(/would stop its uploads/);
+    expect(existsSync(join(folder, 'store/v1/keys'))).toBe(false);
+    expect(await up(`${drill} --backup=master.key/store`)).toMatch(/Ready in .*, but the backup is failing/);
+    expect(await up(`${drill} --backup=store --override-protection=backup`)).toContain('Backing up to');
+  },
+  LIMIT_MS,
+);

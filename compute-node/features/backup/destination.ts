@@ -17,7 +17,7 @@ import type { BackupStatus } from './status.ts';
 import type { TrialOutcome } from './upload/context.ts';
 import { withoutKeeperSuffix } from '../../timelines/keepers.ts';
 import { WITHOUT_LIVES } from './restore/read-holders.ts';
-import { refuseKeysOfOthers } from './shared-keys.ts';
+import { refuseFirstKeyAmongOthers, refuseKeysOfOthers } from './shared-keys.ts';
 
 export class BackupDestination {
   readonly archive: Archive;
@@ -120,6 +120,15 @@ export class BackupDestination {
     const seed = this.#seeds.then(restore);
     this.#seeds = seed.catch(() => undefined);
     return seed;
+  }
+
+  /**
+   * Keeps this cluster from being the first to encrypt in a store that others use. Rejects with IN_USE or an error of
+   * the store, and the rule holds for later uploads either way.
+   */
+  spareOtherClusters(ownCluster: string): Promise<void> {
+    this.#keys.beforeFirstKey = () => refuseFirstKeyAmongOthers(this.archive, ownCluster);
+    return this.#keys.checkFirstKey();
   }
 
   /** See DataKeys. */

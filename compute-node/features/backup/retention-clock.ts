@@ -69,7 +69,7 @@ export class RetentionClock {
     return Math.min(expiryHorizon(readings, keepMicros), lineage.maxHorizonMicros);
   }
 
-  /** Stores a reading while another cluster uses the store, so that a restore can tell a drill from a successor. */
+  /** Stores a reading while another cluster uses the store, so that a restore can show which of them ran last. */
   async showLife(): Promise<void> {
     const { archive, clock, limits, lineage } = this.#context;
     if (!Number.isFinite(limits.lifeMs)) return;

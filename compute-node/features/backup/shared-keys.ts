@@ -1,11 +1,27 @@
-/** The wrapped data keys are the only objects that clusters share, so a drill must not delete those of production. */
+/** The wrapped data keys are the only objects that clusters share, so a drill must neither add the first nor delete production's. */
 import { clusterOfLineage } from '../../../src/backup/lineage.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import type { Archive } from './archive/archive.ts';
 import { clustersWithClocks, readClock } from './archive/clock-objects.ts';
+import { clustersWithFootprints } from './archive/footprints.ts';
 
 /** A running cluster of any release stores a clock reading every hour. */
 const SILENCE_MICROS = 2 * 3_600_000_000;
+
+/** Rejects with IN_USE if another cluster has used the store. A first data key would stop that cluster's uploads. */
+export async function refuseFirstKeyAmongOthers(archive: Archive, ownCluster: string): Promise<void> {
+  const { url } = archive.store;
+  const clusters = [...(await clustersWithFootprints(archive)), ...(await clustersWithClocks(archive))];
+  const other = clusters.find((id) => clusterOfLineage(id) !== ownCluster);
+  if (other === undefined) return;
+  throw new TidemarkError(
+    'IN_USE',
+    `cluster ${other} backs up to ${url} without encryption, and this cluster's master key would stop its uploads`,
+    {
+      nextStep: `Give this cluster another --backup; a restore can still read that store. If the other cluster is gone for good, start once with --override-protection backup --backup ${url}.`,
+    },
+  );
+}
 
 /** Rejects with IN_USE if an older cluster or a copy runs beside this one, and encrypts under one of the `retired` master keys. */
 export async function refuseKeysOfOthers(

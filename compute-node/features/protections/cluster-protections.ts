@@ -28,7 +28,7 @@ import { isStoragePlain } from '../../cluster/io/status/storage-encryption.ts';
 import { limitsOf } from '../backup/config.ts';
 import type { BackupDestination } from '../backup/destination.ts';
 import { homeOf, kinshipOf } from './home.ts';
-import { lookInto, openRecordedStore, type StoreOptions } from './recorded-store.ts';
+import { lookInto, openRecordedStore, refuseToLockOthersOut, type StoreOptions } from './recorded-store.ts';
 import { type Decision, decide, noMasterKey, type OwnSettings, TO_END_BACKUP, tokensOf } from './rules.ts';
 
 /** A running node follows a change of the record within this time. */
@@ -297,7 +297,10 @@ async function destinationOf(
 ): Promise<BackupDestination | null> {
   if (backup === null) return null;
   if (!backup.isEncrypted && !(await isStoragePlain(options.clients))) throw noMasterKey();
-  return openRecordedStore(backup, options);
+  const destination = await openRecordedStore(backup, options);
+  if (!options.overridden?.includes('backup'))
+    await refuseToLockOthersOut(destination, options.directory.cluster.clusterId, options.timers);
+  return destination;
 }
 
 async function readRecord({ registers, metadata }: VolumeDirectory): Promise<Protections> {

@@ -49,6 +49,23 @@ export async function openRecordedStore(
   });
 }
 
+/** Closes the destination and rejects with IN_USE if its master key would stop another cluster's uploads. */
+export async function refuseToLockOthersOut(
+  destination: BackupDestination,
+  clusterId: string,
+  timers: Timers,
+): Promise<void> {
+  const checking = destination.spareOtherClusters(clusterId).then(
+    () => null,
+    (error: unknown) => error,
+  );
+  const error = await within(timers, LOOK_TIMEOUT_MS, checking, null);
+  // A store that is away is checked before the first upload.
+  if (error === null || (isTidemarkError(error) && error.code !== 'IN_USE')) return;
+  destination.close();
+  throw error;
+}
+
 export async function lookInto(
   destination: BackupDestination,
   checksKey = false,

@@ -253,13 +253,13 @@ async function restoreBackup(
     const onProgress = (progress: RestoreProgress): void => notify(progress, progress.done, progress.total);
     const restored: RebuiltState = await withRebuilt(
       {
-        ...(await destination.rebuildOf(options, signal)),
+        ...(await destination.rebuildOf({ ...options, hasCaughtUp: isCurrent }, signal)),
         nowMicros: node.clock.now().wallMicros,
         isChecked: check,
         isOwnName: name === volume,
         onProgress,
       },
-      async ({ profile, isPastEnd: _, ...rebuilt }, source) => {
+      async ({ profile, ...rebuilt }, source) => {
         const notes = await installRestored(
           node,
           { name, existing, signal },

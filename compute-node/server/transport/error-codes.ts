@@ -216,8 +216,10 @@ export const ERRORS: Readonly<Record<ErrorCode | SessionErrorCode | EngineSqlCod
   },
   BACKUP_BEHIND: {
     status: 409,
-    meaning: 'The volume was not dropped or replaced, because its backup lacks commits.',
-    advice: 'Retry when the backup is up to date, or drop the volume with `--skip-backup`.',
+    meaning:
+      'A drop, a reset or the restore of a recent time was refused, because the backup may lack commits.',
+    advice:
+      'Retry when the backup is up to date. Otherwise drop with `--skip-backup`, or restore without a time.',
   },
   IN_USE: {
     status: 409,

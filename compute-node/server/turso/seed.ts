@@ -37,7 +37,7 @@ export async function seedFromBackup(
   // The volumes before a masked one may have had the original values.
   const { isMasked } = await readAncestry(originsIn(directory), named.volume);
   const owner = { volume: named.volume, tenantId: isMasked === true ? null : tenantOf(named).id };
-  const isCurrent = await backup.volumes.catchUpAnywhere(from.name);
+  const hasCaughtUp = await backup.volumes.catchUpAnywhere(from.name);
 
   const closing = new AbortController();
   const signal = AbortSignal.any([closing.signal, revoked]);
@@ -48,12 +48,10 @@ export async function seedFromBackup(
   const restore = async (): Promise<unknown> =>
     withRebuilt(
       {
-        ...(await backup.destination.rebuildOf({ ...from, id: null, owner }, signal)),
+        ...(await backup.destination.rebuildOf({ ...from, id: null, owner, hasCaughtUp }, signal)),
         nowMicros: node.clock.now().wallMicros,
       },
       async (rebuilt, pages) => {
-        if (rebuilt.isPastEnd && !isCurrent)
-          throw refused('The backup has not reached that time: see `tidemark backup status`.');
         await lookUpAgain(directory, named);
         await node.blocks.require(from.name, 'read');
         const limit =
@@ -65,6 +63,8 @@ export async function seedFromBackup(
   try {
     await backup.destination.queueSeed(restore);
   } catch (error) {
+    if (isTidemarkError(error, 'BACKUP_BEHIND'))
+      throw refused('The backup has not reached that time: see `tidemark backup status`.');
     if (!isTidemarkError(error, 'NO_BACKUP')) throw error;
     throw refused('The backup does not have that time either: see `tidemark backup list`.');
   } finally {

@@ -78,19 +78,14 @@ afterAll(async () => {
   rmSync(folder, { recursive: true });
 });
 
-it("recovers production's state, and shows both clusters for what the drill has changed", async () => {
+it('shows both clusters for every customer that the drill has too', async () => {
   const both = expect.stringMatching(`cluster ${production}.*cluster ${drill}`);
   expect(await recover()).toEqual({
     code: 1,
-    blocked: 'restored',
-    changed: both,
-    erased: 'dropped',
-    idle: 'restored',
-    main: 'restored',
-    paying: both,
+    ...Object.fromEntries(
+      ['blocked', 'changed', 'erased', 'idle', 'main', 'paying'].map((name) => [name, both]),
+    ),
   });
-  expect(await rowsOf('idle')).toBe('real');
-  await expect(rowsOf('blocked')).rejects.toThrow(/VOLUME_BLOCKED/);
 });
 
 it('needs no choice for a time before the drill', async () => {
@@ -108,7 +103,8 @@ it('takes the cluster that the user names, but revives no erased customer', asyn
     erased: 'skipped',
   });
   expect(await recover('--from-cluster', production)).toMatchObject({ code: 0, erased: 'dropped' });
-  expect([await rowsOf('changed'), await rowsOf('paying')]).toEqual(['real', 'real']);
+  for (const name of ['changed', 'paying', 'idle']) expect(await rowsOf(name)).toBe('real');
+  await expect(rowsOf('blocked')).rejects.toThrow(/VOLUME_BLOCKED/);
   await call('POST', 'restores', { volume: 'changed', name: 'copy', fromCluster: drill });
   expect(await rowsOf('copy')).toBe('drill');
 });

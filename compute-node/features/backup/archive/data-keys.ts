@@ -36,6 +36,8 @@ export class DataKeys {
   #masters: MasterKeys | null;
   #current: DataKey | null = null;
   #preparing: Promise<void> | null = null;
+  /** Runs before the store gets its first data key, and may reject to prevent that. */
+  beforeFirstKey: () => Promise<void> = async () => {};
 
   constructor(store: ObjectStore, masters: MasterKeys | null) {
     this.#store = store;
@@ -72,6 +74,11 @@ export class DataKeys {
     throw this.#wrongKey((await this.#wraps()).filter((wrap) => wrap.id === id));
   }
 
+  /** Rejects as `beforeFirstKey` would, and writes nothing. */
+  async checkFirstKey(): Promise<void> {
+    if (this.#masters !== null && (await this.#wraps()).length === 0) await this.beforeFirstKey();
+  }
+
   /** Rejects with WRONG_KEY if the store has data keys, and only for other master keys than this node's. */
   async refuseOtherMasters(): Promise<void> {
     const own = this.#masters?.ids;
@@ -100,6 +107,7 @@ export class DataKeys {
       return;
     }
     const { newest } = this.#masters;
+    if (wraps.length === 0 && this.#vaults.size === 0) await this.beforeFirstKey();
     for (const { id } of wraps) await this.#unwrap(id);
     if (![...this.#vaults.keys()].some((id) => id.startsWith(newest.id)))
       this.#vaults.set(newest.id + randomBytes(DATA_KEY_ID_BYTES / 2).toString('hex'), Vault.create());

@@ -10,13 +10,19 @@ import {
 import { isTidemarkError } from '../../../../src/base/errors.ts';
 import type { Archive } from './archive.ts';
 
+const FOLDER = 'v1/footprints';
+
+export async function clustersWithFootprints({ store }: Archive): Promise<readonly string[]> {
+  return (await store.list(FOLDER)).folders;
+}
+
 export class Footprints {
   readonly #archive: Archive;
   readonly #folder: string;
 
   constructor(archive: Archive, clusterId: string) {
     this.#archive = archive;
-    this.#folder = `v1/footprints/${clusterId}`;
+    this.#folder = `${FOLDER}/${clusterId}`;
   }
 
   async list(after?: string): Promise<readonly Footprint[]> {

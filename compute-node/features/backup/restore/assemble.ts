@@ -63,7 +63,6 @@ async function build(chosen: ChosenState, setup: Assembly, tools: Tools): Promis
     maxBytes,
     notes: [...notes, ...losses],
     profile,
-    isPastEnd,
   };
 }
 

@@ -93,7 +93,18 @@ function lastOf(histories: readonly TenantHistory[], all: readonly Holder[]): re
   return preferring(last, ({ droppedAtMicros }) => droppedAtMicros === null);
 }
 
-function requireOneCluster(name: string, histories: readonly TenantHistory[], all: readonly Holder[]): void {
+/** Returns the histories that may have the present state of this backup's tenant. Lineages have rules of their own. */
+export function rivalsOf({ tenantId }: Holder, all: readonly Holder[]): readonly TenantHistory[] {
+  return historiesOf(
+    all.filter((one) => one.isCurrent && one.tenantId === tenantId && one.shared === undefined),
+  );
+}
+
+export function requireOneCluster(
+  name: string,
+  histories: readonly TenantHistory[],
+  all: readonly Holder[],
+): void {
   const clusters = new Set(histories.map(({ clusterId }) => clusterId));
   if (clusters.size > 1)
     throw severalVolumes(
@@ -109,7 +120,7 @@ export function severalVolumes(name: string, all: readonly Holder[]): TidemarkEr
     .map(isShared ? describedWithCluster : described);
   return badRequest(`the backup contains several volumes named '${name}': ${list.join('; ')}`, {
     nextStep: isShared
-      ? 'Select a cluster with --from-cluster ID, or one backup with --id. The list begins with the oldest, so a drill comes after the cluster that it copied.'
+      ? 'Select a cluster with --from-cluster ID, or one backup with --id. The list begins with the oldest, so a drill or a successor comes after the cluster that it recovered from.'
       : 'Select one with --id.',
   });
 }

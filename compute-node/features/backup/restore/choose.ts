@@ -16,16 +16,19 @@ import {
   newestHolders,
   notesOnOtherClusters,
   ofNamedTenants,
+  requireOneCluster,
+  rivalsOf,
   severalVolumes,
 } from './candidates.ts';
 import { type Holder, hasContent, isSameTenant, livingHolders, mayHaveBeenReset } from './holders.ts';
 import { keepersOf } from './kept-snapshots.ts';
 import { requireOwnPresent, requireOwnState } from './lineages.ts';
 import { presentOf } from './profile.ts';
-import { readHolders, type StoreView } from './read-holders.ts';
+import { requireReached, type UploadView } from './reached.ts';
+import { readHolders } from './read-holders.ts';
 import { summaryOf } from '../archive/summary.ts';
 
-export interface RestoreSelection extends StoreView {
+export interface RestoreSelection extends UploadView {
   readonly name: string;
   /** The point in time to restore, or null for the newest state. */
   readonly pointInTime: PointInTime | null;
@@ -56,7 +59,7 @@ type FixedPointInTime = Exclude<PointInTime, { readonly kind: 'ago' }>;
 
 const SEE_LIST = '`tidemark backup list` shows what can be restored.';
 
-/** Rejects with NO_BACKUP, CORRUPT, SNAPSHOT_NOT_FOUND, IN_FUTURE, CLOCK_SKEW or BAD_REQUEST. */
+/** Rejects with NO_BACKUP, BACKUP_BEHIND, CORRUPT, SNAPSHOT_NOT_FOUND, IN_FUTURE, CLOCK_SKEW or BAD_REQUEST. */
 export async function chooseState(
   archive: Archive,
   selection: RestoreSelection,
@@ -84,6 +87,7 @@ export async function chooseAmong(
   );
   const found = await findState(archive, allowed, selection, nowMicros);
   const { survey } = found;
+  if (id === null) requireSettledTenant(survey, holders, selection);
   const { hasPassedOver, notes } = judgeTenant(survey, holders, selection);
   const present = presentOf(survey, holders);
   const isFallback = id === null && pointInTime === null && present !== null && present !== survey;
@@ -96,6 +100,17 @@ export async function chooseAmong(
       ? []
       : notesOnOtherClusters(survey, holders);
   return { ...found, holders, hasPassedOver, notes: [...notes, ...more] };
+}
+
+/** Throws BAD_REQUEST if the state was found in one cluster's backup, but the result would differ with another's. */
+function requireSettledTenant(survey: Holder, holders: readonly Holder[], selection: RestoreSelection): void {
+  const rivals = rivalsOf(survey, holders);
+  const isDisputed = rivals.some(
+    ({ access, isDropped }) => access !== rivals[0]?.access || isDropped !== rivals[0].isDropped,
+  );
+  // All clusters count LSNs from the same start, and a volume under its own name gets the newest tokens and blocks.
+  if (selection.pointInTime?.kind === 'lsn' || (selection.isOwnName === true && isDisputed))
+    requireOneCluster(selection.name, rivals, holders);
 }
 
 /** Throws BAD_REQUEST if the backup may be of another customer than the one that has the name now. */
@@ -181,8 +196,10 @@ async function findState(
     );
   // A snapshot or an LSN that exists in only one of the backups identifies that backup.
   const isReported = pointInTime?.kind === 'snapshot' || pointInTime?.kind === 'lsn';
-  if (others.length === 0 && (isReported || outcomes.length === 1)) return first;
-  throw severalVolumes(selection.name, all);
+  if (others.length > 0 || (!isReported && outcomes.length > 1)) throw severalVolumes(selection.name, all);
+  if (first.isPastEnd && pointInTime?.kind === 'time')
+    await requireReached(archive, first.survey, pointInTime.micros, selection);
+  return first;
 }
 
 function candidatesOf(

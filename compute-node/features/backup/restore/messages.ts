@@ -44,7 +44,6 @@ export interface RebuiltState extends StoredSettings {
 
 export interface Rebuilt extends RebuiltState {
   readonly profile: VolumeProfile;
-  readonly isPastEnd: boolean;
 }
 
 export type FromRebuild =

@@ -7,10 +7,12 @@ import {
   type TenantHistory,
   type Viewpoint,
 } from '../../../../src/backup/choose-cluster.ts';
+import { clusterOfLineage, lineageId } from '../../../../src/backup/lineage.ts';
 import { isTidemarkError, orElse } from '../../../../src/base/errors.ts';
 import { tenantFields, tenantOf } from '../../../../src/register/tenant.ts';
 import type { Archive } from '../archive/archive.ts';
 import { clustersWithClocks, readClock } from '../archive/clock-objects.ts';
+import { Footprints } from '../archive/footprints.ts';
 import { IndexObjects, lastStampOf } from '../archive/index-objects.ts';
 import { readAhead } from '../archive/read-ahead.ts';
 import type { TenantRecord } from '../archive/tenant-record.ts';
@@ -86,12 +88,21 @@ export async function readLives(archive: Archive): Promise<ClusterLives> {
   const lives = new Map<string, ClusterLife>();
   for (const [clusterId, workedAtMicros] of worked) {
     if (clusterId === null) continue;
-    const { readings } = await readClock(archive, clusterId);
-    const indexedMicros = lastStampOf(await new IndexObjects(archive, clusterId).names());
-    const aliveAtMicros = Math.max(workedAtMicros, indexedMicros, readings.at(-1)?.wallMicros ?? 0);
-    lives.set(clusterId, { aliveAtMicros, workedAtMicros });
+    lives.set(clusterId, {
+      aliveAtMicros: Math.max(workedAtMicros, await lastSeenMicros(archive, clusterId)),
+    });
   }
   return lives;
+}
+
+/** Returns the time of the cluster's newest clock reading, index object or footprint, or 0. */
+export async function lastSeenMicros(archive: Archive, clusterId: string): Promise<number> {
+  const { readings } = await readClock(archive, clusterId);
+  const indexedMicros = lastStampOf(await new IndexObjects(archive, clusterId).names());
+  const cluster = clusterOfLineage(clusterId);
+  const footprints = await new Footprints(archive, cluster).list();
+  const own = footprints.filter(({ number }) => lineageId(cluster, number) === clusterId);
+  return Math.max(readings.at(-1)?.wallMicros ?? 0, indexedMicros, ...own.map(({ atMicros }) => atMicros));
 }
 
 /** A backup under an unknown key is another cluster's, and does not matter if the wanted cluster has the volume. */
@@ -178,9 +189,9 @@ function historyOf(
     ...(commits ?? []),
     ...later.map((one) => one.begunAtMicros),
   );
-  const life = lives?.get(clusterId);
-  const workedAtMicros = Math.max(
-    life?.workedAtMicros ?? 0,
+  const aliveAtMicros = Math.max(
+    lives?.get(clusterId)?.aliveAtMicros ?? 0,
+    last.catalogue.newest?.micros ?? 0,
     begunAtMicros,
     writtenAtMicros,
     last.recordedAtMicros,
@@ -190,8 +201,7 @@ function historyOf(
   const awaitsRows =
     isEmpty && isAdopted(first) && (first.label?.checkedLsn ?? -1) <= (first.catalogue.newest?.lsn ?? -1);
   return {
-    ...{ clusterId, tenantId, begunAtMicros, writtenAtMicros, workedAtMicros },
-    aliveAtMicros: Math.max(life?.aliveAtMicros ?? 0, workedAtMicros, last.catalogue.newest?.micros ?? 0),
+    ...{ clusterId, tenantId, begunAtMicros, writtenAtMicros, aliveAtMicros },
     access: JSON.stringify(tenantFields(state)),
     accessAtMicros: last.recordedAtMicros,
     isDropped: living === undefined,

@@ -59,6 +59,8 @@ it('is backed up on request, also after a reset', async () => {
   const names = ['open-asked', 'open-preview'];
   for (const name of names) await node.write(name, 8);
   await pass(60_000);
+  await node.write('open', 9);
+  await pass(20_000);
   for (const name of names) expect(await restoredAt(name, { kind: 'ago', micros: 30_000_000 })).toBe(8);
 });
 

@@ -7,7 +7,10 @@ import { DataKeys } from '../../../../../compute-node/features/backup/archive/da
 import { livingHolders } from '../../../../../compute-node/features/backup/restore/holders.ts';
 import { readHolders, readLives } from '../../../../../compute-node/features/backup/restore/read-holders.ts';
 import { RetentionClock } from '../../../../../compute-node/features/backup/retention-clock.ts';
-import { refuseKeysOfOthers } from '../../../../../compute-node/features/backup/shared-keys.ts';
+import {
+  refuseFirstKeyAmongOthers,
+  refuseKeysOfOthers,
+} from '../../../../../compute-node/features/backup/shared-keys.ts';
 import { MasterKeys, masterKey } from '../../../../../src/adapters/encryption/master-keys.ts';
 import { silentLogger } from '../../../../../src/adapters/logger.ts';
 import { DAY_MS, DEFAULT_BACKUP_LIMITS } from '../../../../../src/backup/limits.ts';
@@ -60,7 +63,8 @@ it.each(['had ended before', 'ran after'])(
     );
     expect(rows).not.toEqual([]);
     expect(missing()).toEqual(end === 'ran after' ? [] : rows);
-    if (end !== 'ran after') expect(livingHolders(await readHolders(archive, 'closed'))).toEqual([]);
+    if (end !== 'ran after')
+      expect(livingHolders(await readHolders(archive, 'closed', { fromCluster: clusterId }))).toEqual([]);
   },
 );
 
@@ -116,4 +120,17 @@ it('retires no master key that an older, running cluster uses', async () => {
   await runAt('old_123456', 50);
   await expect(refuseKeysOfOthers(archive, 'old', [key.id], 60)).rejects.toMatchObject({ code: 'IN_USE' });
   await refuseKeysOfOthers(archive, 'old', [key.id], DAY_MS * 1_000);
+});
+
+it('adds no first key to a store that another cluster uses without one', async () => {
+  const production = new SharedStore();
+  await production.showLife('production');
+  const keysOf = (clusterId: string): DataKeys => {
+    const keys = new DataKeys(production.store, new MasterKeys([masterKey(randomBytes(32))]));
+    keys.beforeFirstKey = () => refuseFirstKeyAmongOthers(production.archive, clusterId);
+    return keys;
+  };
+  await expect(keysOf('drill').toWrite()).rejects.toMatchObject({ code: 'IN_USE' });
+  await production.archive.codec.prepare();
+  expect(await keysOf('production').toWrite()).not.toBeNull();
 });

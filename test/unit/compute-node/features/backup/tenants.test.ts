@@ -159,7 +159,7 @@ it("keeps the drop of a recovered tenant for as long as the lost cluster's backu
   await lost.putLabel({ ...label!, clusterId: 'lost', begunAtMicros: 0 });
   await cluster.finish(node.timelines.drop('closed', { force: true }));
   await pass(6 * WEEK_MS);
-  const holders = await readHolders(archive, 'closed');
+  const holders = await readHolders(archive, 'closed', { fromCluster: label!.clusterId });
   expect(holders.map(({ catalogue }) => catalogue.pieces)).toEqual([[], []]);
   expect(livingHolders(holders)).toEqual([]);
 });

@@ -73,10 +73,10 @@ it('names the nearest points in time when the requested one is unavailable', asy
   await expect(choose(archive, NOW + 1)).rejects.toMatchObject({ code: 'IN_FUTURE' });
 });
 
-it('resolves a time after the last commit to that commit, unless later ones are known', async () => {
+it('refuses a time after the last commit, and says so if later ones are known', async () => {
   const archive = await archiveOf({ a: [[10, 20]] });
-  const { survey, ...chosen } = await choose(archive, 50);
-  expect(chosen).toMatchObject({ bound: { by: 'lsn', value: 20 }, isPastEnd: true });
+  await expect(choose(archive, 50)).rejects.toMatchObject({ code: 'BACKUP_BEHIND' });
+  const { survey } = await choose(archive, null);
   await survey.archive.putLog({ from: state(30), to: state(40), level: 0 }, new Uint8Array(0));
   await expect(choose(archive, 50)).rejects.toMatchObject({ code: 'NO_BACKUP' });
 });
@@ -85,7 +85,7 @@ it('never mistakes the empty main of a new cluster for the lost one', async () =
   const archive = await archiveOf({ lost: [[10, 20]], new: [[30, 31]] });
   await expect(choose(archive, null)).rejects.toThrow(/several volumes/);
   await expect(choose(archive, 50)).rejects.toThrow(/several volumes/);
-  expect((await choose(archive, 25)).survey.archive.id).toBe('lost.1');
+  expect((await choose(archive, 15)).survey.archive.id).toBe('lost.1');
   expect((await choose(archive, null, 'lo')).survey.archive.id).toBe('lost.1');
 });
 

@@ -3,7 +3,7 @@ import { beforeEach, expect, it } from 'vitest';
 import { IndexObjects } from '../../../../../../compute-node/features/backup/archive/index-objects.ts';
 import { seenIn } from '../../../../../../compute-node/features/backup/archive/seen.ts';
 import { readIndexedVolumes } from '../../../../../../compute-node/features/backup/restore/indexed-volumes.ts';
-import { DAY_MS } from '../../../../../../src/backup/limits.ts';
+import { readLives } from '../../../../../../compute-node/features/backup/restore/read-holders.ts';
 import { TidemarkError } from '../../../../../../src/base/errors.ts';
 import { SharedStore, type StoredVolume } from '../../../../../support/features/shared-store.ts';
 
@@ -28,7 +28,7 @@ it('gives a cluster its own backup, although it has been silent since the drill'
   await shared.log(drill);
   await shared.change(drill, tokens(1));
   for (const when of [{}, now()]) {
-    expect(await shared.restore('shop', { ...when, ownCluster: 'old' })).toMatchObject({
+    expect(await shared.restore('shop', { ...when, ownCluster: 'old', hasCaughtUp: true })).toMatchObject({
       cluster: 'old',
       tenant: tokens(0),
     });
@@ -50,41 +50,51 @@ it('shows both clusters if both went on, except for a time before they parted', 
 
 it.each(['block', 'revocation', 'drop'])("takes another customer's %s as a sign of life", async (kind) => {
   const other = await shared.begin('old', 'other');
-  const drill = await shared.recover('new', old);
   await shared.change(other, kind === 'block' ? { blockReads: true } : tokens(1), kind === 'drop');
-  await shared.drop(drill);
-  await expect(clusterOf()).rejects.toMatchObject(ASKS);
+  expect((await readLives(shared.archive)).get('old')).toEqual({ aliveAtMicros: shared.nowMicros });
 });
 
-it.each([false, true])('follows a planned move (gradual: %s)', async (isGradual) => {
-  const moved = await shared.recover('new', old);
-  await (isGradual ? shared.begin('old', 'other') : shared.showLife('old'));
-  if (isGradual) shared.nowMicros += DAY_MS * 1_000;
-  await shared.log(moved);
-  expect(await clusterOf()).toBe('new');
+it.each(['nothing', 'write', 'drop'])(
+  'never takes a drill for a successor, or the reverse (the later cluster did: %s)',
+  async (change) => {
+    const later = await shared.recover('new', old);
+    if (change !== 'nothing') await (change === 'write' ? shared.log(later) : shared.drop(later));
+    await expect(clusterOf()).rejects.toMatchObject(ASKS);
+    await shared.showLife('old');
+    await shared.showLife('new');
+    await expect(clusterOf()).rejects.toMatchObject(ASKS);
+    for (const id of ['old', 'new'])
+      for (const view of [{ fromCluster: id }, { ownCluster: id }]) expect(await clusterOf(view)).toBe(id);
+  },
+);
+
+it('lets neither an LSN nor an early time choose the cluster that has the tokens and blocks', async () => {
+  const before = now();
+  const later = await shared.recover('new', old);
+  await shared.log(later);
+  await expect(clusterOf({ pointInTime: { kind: 'lsn', lsn: later.newest.lsn } })).rejects.toMatchObject(
+    ASKS,
+  );
+  expect(await clusterOf({ ...before, isOwnName: true })).toBe('old');
+  await shared.change(later, { blockReads: true });
+  await expect(clusterOf({ ...before, isOwnName: true })).rejects.toMatchObject(ASKS);
+  expect(await shared.restore('shop', { ...before, isOwnName: true, fromCluster: 'new' })).toMatchObject({
+    cluster: 'old',
+    tenant: { blockReads: true },
+  });
 });
 
-it('asks about a customer that was dropped after its move, or that a drill has changed since', async () => {
-  await shared.recover('new', old);
+it('gives the newest state for a later time only if the backup has reached that time', async () => {
+  shared.nowMicros += 60_000_000;
+  const later = now();
+  const behind = { code: 'BACKUP_BEHIND', nextStep: expect.stringContaining('1970-01-01T00:01:00Z') };
+  await expect(clusterOf(later)).rejects.toMatchObject(behind);
+  await expect(clusterOf({ ...later, ownCluster: 'new', hasCaughtUp: true })).rejects.toMatchObject(behind);
+  expect(await clusterOf({ ...later, ownCluster: 'old', hasCaughtUp: true })).toBe('old');
   await shared.showLife('old');
-  await shared.log(await shared.recover('newer', old));
-  await shared.showLife('new');
-  await expect(clusterOf()).rejects.toThrow(/cluster new,.*cluster newer/);
-  const other = await shared.begin('old', 'other');
-  await shared.recover('new', other);
-  await shared.drop(other);
-  await shared.begin('new', 'third');
-  await expect(clusterOf({}, 'other')).rejects.toMatchObject(ASKS);
-});
-
-it('passes over a drop only for a cluster that has written and outlived it', async () => {
-  const drill = await shared.recover('new', old);
-  await shared.log(old);
-  await shared.drop(drill);
-  await expect(clusterOf()).rejects.toMatchObject(ASKS);
-  expect(await clusterOf({ ownCluster: 'new' })).toBe('old');
-  await shared.showLife('old');
-  expect(await clusterOf()).toBe('old');
+  expect(await clusterOf(later)).toBe('old');
+  for (const ownCluster of ['old', undefined])
+    await expect(clusterOf({ ...later, ownCluster, hasCaughtUp: false })).rejects.toMatchObject(behind);
 });
 
 it.each([tokens(1), { tokens: null }])(
@@ -92,7 +102,7 @@ it.each([tokens(1), { tokens: null }])(
   async (last) => {
     await shared.recover('new', old);
     await shared.change(old, last, true);
-    expect((await shared.restore('shop')).tenant).toBeNull();
+    expect((await shared.restore('shop', { fromCluster: 'old' })).tenant).toBeNull();
     expect((await shared.restore('shop', { fromCluster: 'new' })).tenant).toMatchObject(last);
   },
 );
@@ -105,7 +115,7 @@ it.each(['recovery', 'reset'])(
       await (kind === 'reset' ? shared.reset(old, start) : shared.recover('new', old, start)),
       tokens(1),
     );
-    expect(await shared.restore('shop')).toMatchObject({
+    expect(await shared.restore('shop', kind === 'reset' ? {} : { fromCluster: 'new' })).toMatchObject({
       id: old.backup.id,
       tenant: tokens(1),
       notes: [expect.stringContaining('no copy of the rows')],
@@ -115,7 +125,7 @@ it.each(['recovery', 'reset'])(
 
 it('falls back if a volume that existed has its new tenant, but not yet its rows', async () => {
   await shared.change(await shared.begin('new', 'shop', { upload: 'empty' }), old.tenant);
-  expect(await clusterOf()).toBe('old');
+  expect(await clusterOf({ fromCluster: 'new' })).toBe('old');
 });
 
 it.each(['masked', 'damaged'])('only names the earlier backup of a %s volume', async (kind) => {
@@ -131,6 +141,7 @@ it("ignores another cluster's main only while it is unused", async () => {
   await shared.begin('old', 'main');
   const rival = await shared.begin('new', 'main', { upload: 'empty' });
   await shared.log(rival, 'opening');
+  await shared.showLife('old');
   for (const when of [{}, now()]) expect(await clusterOf(when, 'main')).toBe('old');
   await expect(clusterOf({ ownCluster: 'new' }, 'main')).rejects.toMatchObject(ASKS);
   await shared.log(rival);

@@ -22,7 +22,7 @@ class World {
   readonly rows = new Map<string, number>();
   /** The rows that production has last uploaded for each name. */
   readonly truth = new Map<string, number>();
-  /** The names that a drill has changed, or whose drop a drill has worked on after. Only these may need a choice. */
+  /** The names that a second cluster has recovered. Only these may need a choice. */
   readonly doubtful = new Set<string>();
   production: Cluster = { id: 'first', volumes: new Map() };
   drills: Cluster[] = [];
@@ -51,10 +51,6 @@ class World {
       await shared.drop(volume);
       cluster.volumes.delete(name);
     }
-    if (cluster === this.production) return;
-    this.doubtful.add(name);
-    for (const [other, { tenant }] of cluster.volumes)
-      if (this.production.volumes.get(other)?.tenant.id !== tenant.id) this.doubtful.add(other);
   }
 
   async recover(role: string, upload: 'rows' | 'nothing' = 'rows'): Promise<Cluster> {
@@ -63,6 +59,7 @@ class World {
     for (const [name, from] of this.production.volumes) {
       const volume = await this.shared.recover(cluster.id, from, { upload });
       cluster.volumes.set(name, volume);
+      this.doubtful.add(name);
       if (upload === 'rows') this.rows.set(volume.backup.id, this.truth.get(name)!);
     }
     return cluster;
@@ -130,7 +127,7 @@ async function run(seed: number): Promise<number> {
   return asked + (await world.check());
 }
 
-it("gives production's rows and tenants, and asks only about what a drill has changed", async () => {
+it("gives production's rows and tenants, and asks only about what several clusters have", async () => {
   let asked = 0;
   for (let seed = 1; seed <= Number(process.env.HISTORY_SEEDS ?? 40); seed += 1) asked += await run(seed);
   expect(asked).toBeGreaterThan(0);
