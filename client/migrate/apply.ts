@@ -4,7 +4,8 @@
  * Invariants
  * 1. The migration and its journal row commit together.
  * 2. The journal is read again under the writer lock, so of several commands only one applies the migration.
- * 3. Foreign keys are off unless the file or the user turns them on, and a new violation prevents the commit.
+ * 3. Foreign keys are off unless the file or the user turns them on, and a new violation prevents the commit. So does
+ *    a key that loses its parent table, unless a later file repairs it.
  */
 import type { SqlStatement } from '../../compute-node/features/dump/sql-client.ts';
 import { changesExistingRows, quoted } from '../../compute-node/engine/sql/api.ts';
@@ -13,7 +14,7 @@ import { isJournalTable, JOURNAL_MARK_PREFIX } from '../../src/base/journal-tabl
 import { MIGRATION_RETRIES } from '../../src/base/retry-codes.ts';
 import type { ApplyOptions, JournalOptions } from './api.ts';
 import { FailedStatement, forSmallResults, queryAll, runAll, type SqlConnection } from './connection.ts';
-import { watchDanglingKeys } from './dangling-keys.ts';
+import { type DanglingKey, danglingText, lastingKeys, watchDanglingKeys } from './dangling-keys.ts';
 import { FileError } from './formats/errors.ts';
 import type { MigrationFolder } from './folder.ts';
 import { ForeignKeyCheck, type Violations } from './foreign-keys.ts';
@@ -87,7 +88,13 @@ export async function applyMigration(
         `${file}: a foreign key of table ${table} refers to no unique index, so writes to it will fail.`,
       );
   }
-  for (const text of await newDanglingKeys()) hooks.onNotice(`${file}: ${text}`);
+  const dangling = await newDanglingKeys();
+  if (volumeEnforces === 1n && options.foreignKeys !== 'off') {
+    const later = folder.migrations.slice(folder.migrations.indexOf(migration) + 1);
+    const [lasting] = await lastingKeys(connection, dangling, later);
+    if (lasting !== undefined) throw danglingError(file, lasting);
+  }
+  for (const key of dangling) hooks.onNotice(`${file}: ${danglingText(key)}.`);
   if (repeat && (await hasChangedRows())) throw repeat.error;
   if (repeat) hooks.onNotice(`${file} repeats ${repeat.other.name}, and changes no existing row.`);
 
@@ -185,6 +192,15 @@ function inFile(error: unknown, file: string, line: number | null): unknown {
   if (!(error instanceof FailedStatement) || MIGRATION_RETRIES.has(error.code)) return error;
   const nextStep = error.nextStep ?? 'Remove the cause, and run the command again.';
   return new FileError(error.code, { file, line }, error.message, nextStep, error);
+}
+
+function danglingError(file: string, key: DanglingKey): FileError {
+  return new FileError(
+    'MIGRATION_REFUSED',
+    { file, line: null },
+    `after the migration, ${danglingText(key)}`,
+    `A key follows a renamed table, so a rebuild must create the new table first, and rename that. Otherwise create ${key.parent} or rebuild ${key.child}, in this file or a later one. To keep the key as it is, pass --foreign-keys off.`,
+  );
 }
 
 function violationError(file: string, { child, parent, rows }: Violations, needsKeysOff: boolean): FileError {

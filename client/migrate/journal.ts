@@ -206,7 +206,7 @@ async function builtTableWithRows(
   const own = tables.filter((table) => !isInternalName(table) && !isJournalTable(table));
   if (own.length === 0) return null;
   // A new volume needs no SQLite in the command, so it is loaded on demand.
-  const built = await (await import('./built-tables.ts')).builtTables(migrations);
+  const built = await (await import('./schema-trial.ts')).builtTables(migrations);
   for (const table of own) {
     const migration = built.get(foldName(table));
     if (migration !== undefined && (await hasRows(connection, table)))

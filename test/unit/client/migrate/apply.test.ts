@@ -66,28 +66,34 @@ describe('foreign keys', () => {
     expect(list('SELECT * FROM member')).toBe('1 2 9');
   });
 
-  it.each(['check', 'off'] as const)(
-    'get one note when they lose their parent table (%s)',
-    async (foreignKeys) => {
-      const { volume } = await volumeWith(`${TEAMS} DELETE FROM member`);
-      const renameFirst =
-        'ALTER TABLE team RENAME TO old; CREATE TABLE team(id INTEGER PRIMARY KEY, title); DROP TABLE old';
-      const folder = await readFolder(
-        folderWith({ '1.sql': REBUILD, '2.sql': renameFirst, '3.sql': REBUILD }),
-        {},
-      );
-      const notices: string[] = [];
-      await applyPending(
-        volume.connect,
-        folder,
-        { foreignKeys },
-        { onNotice: (text) => void notices.push(text) },
-      );
-      expect(notices).toEqual([
-        expect.stringMatching(/2\.sql: .* table member refers to table old, which does not exist/),
-      ]);
-    },
-  );
+  const RENAME_FIRST =
+    'ALTER TABLE team RENAME TO old; CREATE TABLE team(id INTEGER PRIMARY KEY, title); DROP TABLE old';
+
+  it.each([
+    RENAME_FIRST,
+    `PRAGMA foreign_keys = ON; DROP TABLE team`,
+    'CREATE TABLE badge (team REFERENCES taem)',
+  ])('roll back a migration that leaves one without its parent table: %#', async (sql) => {
+    const { migrate, list } = await volumeWith(`${TEAMS} DELETE FROM member`);
+    const before = list('SELECT sql FROM sqlite_schema');
+    const files = { '1.sql': sql, '2.sql': 'CREATE TABLE other (a)' };
+    await expect(migrate(files)).rejects.toMatchObject(naming('--foreign-keys off'));
+    expect(list('SELECT sql FROM sqlite_schema')).toBe(before);
+    expect(await migrate(files, { foreignKeys: 'off' })).toEqual(['1', '2']);
+  });
+
+  it.each([
+    ['CREATE TABLE badge (kind REFERENCES kind)', 'CREATE TABLE kind (id INTEGER PRIMARY KEY)'],
+    [RENAME_FIRST, 'DROP TABLE member; CREATE TABLE member (team REFERENCES team)'],
+  ])('may lack their parent table until a later file: %#', async (first, second) => {
+    const { migrate } = await volumeWith(`${TEAMS} DELETE FROM member`);
+    expect(await migrate({ '1.sql': first, '2.sql': second })).toEqual(['1', '2']);
+  });
+
+  it('may go on lacking their parent table, also in a renamed table', async () => {
+    const { migrate } = await volumeWith('CREATE TABLE badge (kind REFERENCES kind)');
+    expect(await migrate({ '1.sql': 'ALTER TABLE badge RENAME TO award' })).toEqual(['1']);
+  });
 
   it('let an old violation stay in a renamed table', async () => {
     const { migrate } = await volumeWith(TEAMS + ORPHAN);
