@@ -1,5 +1,5 @@
 /** `tidemark changes` prints a volume's change stream (docs/guides/changes.md). */
-import { fdatasync } from 'node:fs';
+import { fdatasync, fstatSync } from 'node:fs';
 import { access, constants, readFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { type Command, Option } from 'commander';
@@ -60,6 +60,7 @@ async function printChanges(
   if (format !== 'debezium' && (withSchema === true || keyed === true))
     throw badRequest('--with-schema and --keyed need --format debezium');
   if (tombstones === true && keyed !== true) throw badRequest('--tombstones needs --keyed');
+  if (flags.cursorFile !== undefined && pipeTo === undefined) refusePipe(context.stdout);
   const target = await locate(targetOf(flags, context));
   const volume = name ?? target.volume;
   checkVolume(volume);
@@ -96,6 +97,20 @@ async function printChanges(
   } finally {
     await (command?.flush() ?? Promise.resolve()).finally(() => file?.saved());
   }
+}
+
+/** Lines in a pipe are lost with their reader, and the cursor would already have passed them. */
+function refusePipe(stdout: OutputStream): void {
+  const { fd } = stdout as { readonly fd?: number };
+  const stats = fd === undefined ? null : fstatSync(fd);
+  if (stats === null || !(stats.isFIFO() || stats.isSocket())) return;
+  throw badRequest(
+    '--cursor-file cannot be used with a pipe, because its reader confirms nothing and may lose changes',
+    {
+      nextStep:
+        "Pass the consumer as --pipe-to 'COMMAND', or append the output to a file. A consumer can also store each cursor itself, and pass it to --from.",
+    },
+  );
 }
 
 function flush(stdout: OutputStream, text: string): Promise<void> {
@@ -149,7 +164,7 @@ class CursorFile {
   async #write(): Promise<void> {
     const cursor = this.#newest;
     if (cursor === this.#written) return;
-    // If the output is a file, its lines must survive a power cut before the cursor does. A pipe cannot be synced.
+    // If the output is a file, its lines must survive a power cut before the cursor does.
     const { fd } = this.#stdout as { readonly fd?: number };
     if (fd !== undefined) await new Promise((resolve) => fdatasync(fd, resolve));
     await writeWhole(this.#path, (handle) => handle.writeFile(`${cursor}\n`));

@@ -266,16 +266,22 @@ describe('tidemark changes', () => {
         't',
         '--cursor-file',
         file,
+        '--pipe-to',
+        'cat',
       );
       const consumer = consume(child.stdout, mirror);
       await sql('files', 'insert into other values (1)');
       await sql('files', `update t set v = ${round}`);
       await consumer.expectInStep('files');
+      await expect
+        .poll(async () => (await readFile(file, 'utf8').catch(() => '')) === `${mirror.cursor}\n`)
+        .toBe(true);
       child.kill('SIGTERM');
       expect(await exited).toEqual({ code: 0, stderr: '' });
-      expect(await readFile(file, 'utf8')).toBe(`${mirror.cursor}\n`);
     }
     expect(mirror.tableNames).toEqual(['t']);
+    const piped = await tidemark('changes', 'files', '--cursor-file', file).exited;
+    expect(piped).toEqual({ code: 2, stderr: expect.stringContaining('--pipe-to') });
   });
 
   it("prints only rows in Debezium's format, and stops at a dropped table", async () => {
