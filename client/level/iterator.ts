@@ -1,9 +1,16 @@
 /**
- * Reads a range of keys page by page. Each page is one statement that continues after the last key, so an
- * iterator holds no transaction and survives a failover, but it sees commits between its pages.
+ * Reads a range of keys page by page. Each page is one statement that continues after the last key. All of
+ * them run in one read transaction, which lasts from the first read until the iterator is closed.
  */
 import { AbstractIterator, type AbstractIteratorOptions } from 'abstract-level';
-import { type Entry, type Range, type RangeOptions, rangeOf, type Table } from './table.ts';
+import {
+  type Entry,
+  type Range,
+  type RangeOptions,
+  rangeOf,
+  type SqlTransaction,
+  type Table,
+} from './table.ts';
 
 const PAGE_ENTRIES = 1_000;
 /** A seek is often followed by a few reads and another seek, so pages start small after it and then grow. */
@@ -27,6 +34,7 @@ export class TableIterator<Database> extends AbstractIterator<Database, Uint8Arr
   #unread: Range | null;
   #buffered: Entry[] = [];
   #pageEntries = PAGE_ENTRIES;
+  #snapshot: SqlTransaction | null = null;
 
   constructor(database: Database, table: Table, options: IteratorOptions) {
     super(database, options as AbstractIteratorOptions<Uint8Array, Uint8Array>);
@@ -45,7 +53,8 @@ export class TableIterator<Database> extends AbstractIterator<Database, Uint8Arr
   /** The last key of a page is copied, because the caller may change the one that it gets. */
   async _nextv(size: number): Promise<Entry[]> {
     if (this.#buffered.length === 0 && this.#unread !== null) {
-      const { entries, isLast } = await this.#table.page(this.#unread, {
+      this.#snapshot ??= await this.#table.snapshot();
+      const { entries, isLast } = await this.#table.page(this.#snapshot, this.#unread, {
         entries: Math.min(Math.max(size, this.#pageEntries), PAGE_ENTRIES, this.limit - this.count),
         bytes: this.#pageBytes,
         hasValues: this.#hasValues,
@@ -56,6 +65,10 @@ export class TableIterator<Database> extends AbstractIterator<Database, Uint8Arr
       this.#pageEntries = Math.min(PAGE_GROWTH * this.#pageEntries, PAGE_ENTRIES);
     }
     return this.#buffered.splice(0, size);
+  }
+
+  async _close(): Promise<void> {
+    this.#snapshot?.close();
   }
 
   /** A target before the range ends the iterator, as one after it does. */

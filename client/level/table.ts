@@ -13,6 +13,12 @@ export interface SqlResult {
 export interface SqlClient {
   execute(statement: SqlStatement): Promise<SqlResult>;
   batch(statements: SqlStatement[], mode: 'read' | 'write'): Promise<readonly SqlResult[]>;
+  transaction(mode: 'read'): Promise<SqlTransaction>;
+}
+
+export interface SqlTransaction {
+  execute(statement: SqlStatement): Promise<SqlResult>;
+  close(): void;
 }
 
 export type Operation =
@@ -112,11 +118,17 @@ export class Table {
     });
   }
 
+  /** Begins a transaction in which all pages show one snapshot. The caller must close it. */
+  snapshot(): Promise<SqlTransaction> {
+    return this.#client.transaction('read');
+  }
+
   /**
    * Returns the first entries of the range. `isLast` is true if the range has no others. The statement adds up
    * the sizes first, so that large values cannot exceed the limit of one response.
    */
   async page(
+    snapshot: SqlTransaction,
     range: Range,
     limits: PageLimits,
   ): Promise<{ readonly entries: Entry[]; readonly isLast: boolean }> {
@@ -129,7 +141,7 @@ export class Table {
       SELECT k, sum(size) OVER (${order}) - size AS bytes_before, count(*) OVER () AS found
       FROM (SELECT k, ${size} AS size FROM ${this.#quoted} WHERE ${where} ${order} LIMIT ?)
     ) AS page WHERE bytes_before <= ? ${order}`;
-    const { rows } = await this.#client.execute({
+    const { rows } = await snapshot.execute({
       sql,
       args: [...args, BigInt(limits.entries), BigInt(limits.bytes)],
     });

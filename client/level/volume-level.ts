@@ -16,6 +16,7 @@ const MANIFEST = {
   errorIfExists: true,
   has: true,
   seek: true,
+  // That would promise a snapshot from the iterator's creation, and not only from its first read.
   implicitSnapshots: false,
 };
 

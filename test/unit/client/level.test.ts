@@ -1,5 +1,8 @@
 /** `tidemark/level` through `@libsql/client`: on a local database, and on a server whose engine is in memory. */
+import { mkdtempSync, rmSync } from 'node:fs';
 import { createRequire } from 'node:module';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { type Client, createClient } from '@libsql/client';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type SqlClient, VolumeLevel } from '../../../client/level/volume-level.ts';
@@ -20,10 +23,17 @@ afterAll(async () => {
   await server.close();
 });
 
+// Unlike the server's engine, a file in WAL mode takes writes beside a read transaction, as a volume does.
+const folder = mkdtempSync(join(tmpdir(), 'tidemark-level-'));
+const local = createClient({ url: `file:${join(folder, 'suite.db')}` });
+beforeAll(() => local.execute('PRAGMA journal_mode = WAL'));
+afterAll(() => {
+  local.close();
+  rmSync(folder, { recursive: true });
+});
+
 describe("abstract-level's own suite", () => {
   // Its thousands of statements would take many seconds over a network.
-  const local = createClient({ url: ':memory:' });
-  afterAll(() => local.close());
   createRequire(import.meta.url)('abstract-level/test')({
     test: tape,
     factory: (options?: object) => new VolumeLevel(local, `suite ${tables++}`, options),
@@ -42,14 +52,32 @@ describe('VolumeLevel', () => {
     expect((await db.values({ gt: '0009', limit: 1_500 }).all()).at(-1)).toBe(1_509);
   });
 
+  it('iterates over one snapshot, across pages and seeks', async () => {
+    const db = new VolumeLevel<string, number>(local, 'balances', { valueEncoding: 'json' });
+    await db.batch(Array.from({ length: 1_500 }, (_, i) => ({ type: 'put', key: keyOf(i), value: 1 })));
+    const values = db.values();
+    expect(await values.next()).toBe(1);
+    await db.batch([0, 1_499].map((i) => ({ type: 'put', key: keyOf(i), value: 2 })));
+    values.seek(keyOf(0));
+    expect(await values.all()).toEqual(Array(1_500).fill(1));
+    expect(await db.values({ limit: 1 }).all()).toEqual([2]);
+  });
+
   it('fetches few entries after a seek, and more as the reader goes on', async () => {
     const fetched: number[] = [];
-    const execute: SqlClient['execute'] = async (statement) => {
-      const result = await client.execute(statement);
-      fetched.push(result.rows.length);
-      return result;
+    const transaction: SqlClient['transaction'] = async (mode) => {
+      const begun = await client.transaction(mode);
+      const execute: SqlClient['execute'] = async (statement) => {
+        const result = await begun.execute(statement);
+        fetched.push(result.rows.length);
+        return result;
+      };
+      return { execute, close: () => begun.close() };
     };
-    const db = new VolumeLevel({ execute, batch: client.batch.bind(client) }, 'sought');
+    const db = new VolumeLevel(
+      { execute: client.execute.bind(client), batch: client.batch.bind(client), transaction },
+      'sought',
+    );
     await db.batch(Array.from({ length: 1_500 }, (_, i) => ({ type: 'put', key: keyOf(i), value: '' })));
     fetched.length = 0;
     const keys = db.keys();
@@ -83,7 +111,7 @@ describe('VolumeLevel', () => {
       writes.push(statement.sql);
       return Promise.reject(Object.assign(new Error('unknown'), { code: 'OUTCOME_UNKNOWN' }));
     };
-    const db = new VolumeLevel({ execute, batch: client.batch });
+    const db = new VolumeLevel({ execute, batch: client.batch, transaction: client.transaction });
     expect(await db.get('a')).toBe('b');
     await expect(db.put('a', 'c')).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' });
     expect(writes).toHaveLength(1);
