@@ -48,7 +48,10 @@ export function acceptTls(
   const shakeHands = (raw: Socket): void => {
     const { certificates } = tls;
     const handshaker = handshakers.getOrInsertComputed(certificates, () =>
-      handshakerOf(certificates, protocol, handOver),
+      handshakerOf(certificates, protocol, (socket) => {
+        if (members.has(socket)) tls.noteMember(socket, certificates);
+        if (!socket.destroyed) handOver(socket);
+      }),
     );
     handshaker.emit('connection', raw);
   };

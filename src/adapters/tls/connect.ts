@@ -30,9 +30,10 @@ export function isPlaintextResponse({ message }: Error): boolean {
  */
 export async function secure(raw: Socket, tls: Tls, protocol: Protocol, late: AbortSignal): Promise<Socket> {
   const { remoteAddress, remotePort } = raw;
+  const { certificates } = tls;
   const socket = connectTls({
     socket: raw,
-    secureContext: tls.certificates.context,
+    secureContext: certificates.context,
     servername: MEMBER_NAME,
     ALPNProtocols: [protocol],
     // This is explicit so that NODE_TLS_REJECT_UNAUTHORIZED cannot override it.
@@ -40,7 +41,9 @@ export async function secure(raw: Socket, tls: Tls, protocol: Protocol, late: Ab
     checkServerIdentity: () => undefined,
   });
   try {
-    return await when(socket, 'secureConnect', late);
+    await when(socket, 'secureConnect', late);
+    tls.noteMember(socket, certificates);
+    return socket;
   } catch (error) {
     const cause = error as NodeJS.ErrnoException;
     if (socket.authorizationError) {

@@ -3,17 +3,21 @@
  *
  * Invariants
  * 1. The active certificates have passed `checkCertificates`. Files that fail the check change nothing.
- * 2. New certificates apply to new connections. Open connections are unaffected.
+ * 2. New certificates apply to new connections. An open one ends only if the CA of its peer is removed.
  */
+import type { X509Certificate } from 'node:crypto';
+import type { TLSSocket } from 'node:tls';
 import { isDeepStrictEqual } from 'node:util';
 import type { Logger } from '../logger.ts';
 import {
   type Certificates,
   checkCertificates,
   expiryMsOf,
+  parseCertificates,
   readTlsFiles,
   type TlsFiles,
 } from './certificates.ts';
+import { MemberSockets } from './member-sockets.ts';
 import type { AllowPlain, TlsOptions } from './options.ts';
 
 /**
@@ -31,6 +35,7 @@ export class Tls {
   readonly allowPlain: AllowPlain;
   readonly #paths: TlsFiles;
   readonly #logger: Logger;
+  readonly #members = new MemberSockets();
   #certificates: Certificates;
   #timer: NodeJS.Timeout | null = null;
   #loggedProblem: string | null = null;
@@ -82,6 +87,12 @@ export class Tls {
     return isAllowed;
   }
 
+  /** Notes a connection whose peer was verified with these certificates, which may have been replaced meanwhile. */
+  noteMember(socket: TLSSocket, verifiedWith: Certificates): void {
+    this.#members.add(socket);
+    if (verifiedWith !== this.#certificates) this.#endUntrusted(verifiedWith);
+  }
+
   logRefusal(from: string | undefined, why: string): void {
     if (performance.now() - this.#loggedRefusalMs < REFUSAL_LOG_PAUSE_MS) return;
     this.#loggedRefusalMs = performance.now();
@@ -93,8 +104,10 @@ export class Tls {
     try {
       const pem = await readTlsFiles(this.#paths);
       if (!isDeepStrictEqual(pem, this.#certificates.pem)) {
+        const before = this.#certificates;
         this.#certificates = await checkCertificates(this.#paths, pem);
         this.#logger.log('info', 'loaded new certificates', { expires: this.#expiryText });
+        this.#endUntrusted(before);
       }
       this.#loggedProblem = null;
     } catch (error) {
@@ -108,6 +121,15 @@ export class Tls {
   close(): void {
     if (this.#timer !== null) clearTimeout(this.#timer);
     this.#timer = null;
+  }
+
+  #endUntrusted(before: Certificates): void {
+    const authoritiesOf = ({ pem }: Certificates): readonly X509Certificate[] =>
+      pem.clusterCa === null ? [] : parseCertificates(this.#paths.clusterCa ?? '', pem.clusterCa);
+    const trusted = authoritiesOf(this.#certificates);
+    if (authoritiesOf(before).every((old) => trusted.some(({ raw }) => raw.equals(old.raw)))) return;
+    const connections = this.#members.endUnlessSignedBy(trusted);
+    this.#logger.log('info', 'ended the connections that a removed CA may have admitted', { connections });
   }
 
   get #expiryText(): string {

@@ -6,7 +6,7 @@ import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { createServer, type IncomingMessage } from 'node:http';
 import { Agent, get } from 'node:https';
-import { type AddressInfo, connect } from 'node:net';
+import { type AddressInfo, connect, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
@@ -20,6 +20,7 @@ import { listenWhileStarting } from '../../../src/adapters/grpc/starting-server.
 import { createLogger, silentLogger } from '../../../src/adapters/logger.ts';
 import { acceptTls, whyNoMember } from '../../../src/adapters/tls/accept.ts';
 import { PeerAgents, pinnedAgent } from '../../../src/adapters/tls/agents.ts';
+import { connectPlain, secure } from '../../../src/adapters/tls/connect.ts';
 import { plainWarning, type TlsOptions } from '../../../src/adapters/tls/options.ts';
 import { Tls } from '../../../src/adapters/tls/tls.ts';
 import type { NodeId } from '../../../src/log/lsn.ts';
@@ -174,6 +175,36 @@ it('a CA that was removed from the file no longer admits any process', async () 
   await tls.reload();
   expect((await request(url, agent)).answer).toContain('only certificates');
 });
+
+it.each(['accepted', 'made'])(
+  'a connection that a process has %s ends with the CA of its peer',
+  async (side) => {
+    const directory = folder();
+    const tls = await opened(writeTlsFiles(directory, signedBy(ca), [ca, otherCa]));
+    const connectTo = async (peer: Tls): Promise<Socket> => {
+      const { url } = await serve(side === 'accepted' ? tls : peer);
+      const late = AbortSignal.timeout(60_000);
+      const raw = await connectPlain('127.0.0.1', Number(new URL(url).port), late);
+      const socket = await secure(raw, side === 'accepted' ? peer : tls, 'http/1.1', late);
+      onTestFinished(() => void socket.destroy());
+      expect(await answerOn(socket)).toContain('member');
+      return socket;
+    };
+    const answerOn = async (socket: Socket): Promise<string> => {
+      socket.write('GET / HTTP/1.1\r\nhost: x\r\n\r\n');
+      return String(await once(socket, 'data'));
+    };
+    const [kept, foreign] = [
+      await connectTo(await opened(member)),
+      await connectTo(await opened(KINDS.foreign)),
+    ];
+    const closed = new Promise((resolve) => foreign.on('close', resolve));
+    writeTlsFiles(directory, signedBy(ca), [ca]);
+    await tls.reload();
+    await closed;
+    expect(await answerOn(kept)).toContain('member');
+  },
+);
 
 it('warns of a certificate near its expiry, and of plain ports beyond loopback', async () => {
   const lines: string[] = [];
