@@ -7,9 +7,9 @@ import { callsIn } from '../../engine/sql/calls.ts';
 import { foldName, quoted } from '../../engine/sql/names.ts';
 import { isName, listAt } from '../../engine/sql/syntax.ts';
 import { type Token, tokensOf } from '../../engine/sql/tokens.ts';
+import { type ReplicatedDefinition, findTooDeep } from './deep-nesting.ts';
 
 const MAX_ARGUMENTS = 127;
-const PARSER_STACK_ENTRIES = 100;
 /** A gRPC message is cut after 300 characters. */
 const MAX_NAME_CHARS = 64;
 /** The functions that take any number of arguments. */
@@ -20,18 +20,10 @@ const UNSTABLE =
 /** After one of these words, a name with parentheses is a table with its columns. */
 const BEFORE_NAMES: ReadonlySet<string> = new Set(['table', 'view', 'on', 'into', 'references']);
 
-interface Definition {
-  readonly type: string;
-  readonly name: string;
-  readonly sql: string;
-}
-
 /** An open parenthesis. */
 interface Group {
   /** The function that it calls, in lower case, or null. */
   readonly callee: string | null;
-  /** The least number of entries that the parser's stack has inside it. */
-  readonly stackEntries: number;
   /** True where SQLite checks function calls while it loads the schema. */
   readonly isResolved: boolean;
   /** True where it accepts only deterministic ones: in an index or a generated column. */
@@ -40,21 +32,24 @@ interface Group {
 }
 
 /** Returns the error for a sync of this schema, or null if replicas can read it. */
-export function refusalOf(schema: readonly Definition[]): TidemarkError | null {
+export async function refusalOf(schema: readonly ReplicatedDefinition[]): Promise<TidemarkError | null> {
   for (const object of schema) {
     const syntax = newerSyntaxIn(object);
-    if (syntax === null) continue;
-    const name = quoted(object.name.slice(0, MAX_NAME_CHARS));
-    return new TidemarkError(
-      'UNSUPPORTED',
-      `an embedded replica runs SQLite 3.45, which cannot read the ${object.type} ${name}: it has ${syntax}`,
-      { nextStep: 'Rewrite or drop it through an ordinary client, then sync again.' },
-    );
+    if (syntax !== null) return refusal(object, syntax);
   }
-  return null;
+  const deep = await findTooDeep(schema);
+  return deep === undefined ? null : refusal(deep, 'too many nested expressions or queries');
 }
 
-function newerSyntaxIn({ type, sql }: Definition): string | null {
+function refusal({ type, name }: ReplicatedDefinition, syntax: string): TidemarkError {
+  return new TidemarkError(
+    'UNSUPPORTED',
+    `an embedded replica runs SQLite 3.45, which cannot read the ${type} ${quoted(name.slice(0, MAX_NAME_CHARS))}: it has ${syntax}`,
+    { nextStep: 'Rewrite or drop it through an ordinary client, then sync again.' },
+  );
+}
+
+function newerSyntaxIn({ type, sql }: ReplicatedDefinition): string | null {
   const tokens = tokensOf(sql);
   /** Keywords, names without quotes and symbols, in lower case. */
   const words = tokens.map(({ kind, text }) => (kind === 'word' || kind === 'symbol' ? foldName(text) : ''));
@@ -80,24 +75,19 @@ function followsTarget(words: readonly string[], at: number): boolean {
 
 function newerCallIn(type: string, tokens: readonly Token[], words: readonly string[]): string | null {
   const isResolved = type === 'table' || type === 'index';
-  const groups: Group[] = [
-    { callee: null, stackEntries: 0, isResolved, isComputed: type === 'index', items: 0 },
-  ];
+  const groups: Group[] = [{ callee: null, isResolved, isComputed: type === 'index', items: 0 }];
   const { functions } = callsIn(tokens);
   for (const [i, word] of words.entries()) {
     const group = groups.at(-1) as Group;
     if (word === ',') group.items += 1;
     else if (word === '(') {
       const before = words[i - 1] ?? '';
-      const stackEntries = group.stackEntries + (before === '(' ? 1 : /^(?:not|[-+~])$/.test(before) ? 2 : 3);
-      if (stackEntries > PARSER_STACK_ENTRIES) return 'too many nested parentheses';
       const callee = functions.get(i - 1) ?? '';
       if (group.isComputed && UNSTABLE.test(callee)) return `${callee}(), which libSQL does not allow there`;
       if (group.isResolved && callee === 'log' && listAt(tokens, i).items.length > 1)
         return 'log() with two arguments';
       groups.push({
         callee: calleeAt(tokens, words, i - 1),
-        stackEntries,
         isResolved: group.isResolved && before !== 'default',
         isComputed: group.isComputed || (type === 'table' && groups.length === 2 && before === 'as'),
         items: 1,

@@ -131,7 +131,7 @@ async function checkSchema(
     const readPages = async (pages: readonly number[]): Promise<(Uint8Array | null)[]> =>
       (await read(pages.map(toPageNumber))).map(({ data }) => (data.length === 0 ? null : data));
     const entries = await readEntries({ readPages });
-    schema = { refusal: refusalOf(entries), indexes: indexedRealsOf(entries) };
+    schema = { refusal: await refusalOf(entries), indexes: indexedRealsOf(entries) };
     // The protocol has no warnings, and a replica may never read what needs a function.
     const functions = sqleanCallsIn(entries.map(({ sql }) => sql));
     if (functions.length > 0)

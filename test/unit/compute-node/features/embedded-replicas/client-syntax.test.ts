@@ -46,7 +46,14 @@ it.each([
   nested('(', 110),
   nested('abs(', 25),
   nested('abs(', 40),
-])('refuses exactly what libSQL cannot parse: %s', (sql) => {
+  ...[16, 17].map((count) => nested('(SELECT ', count)),
+  ...[8, 9].map((count) => view(`${'(WITH q AS (SELECT '.repeat(count)}1${') SELECT 1)'.repeat(count)}`)),
+  ...[21, 22].map((count) =>
+    trigger(`UPDATE t SET a = ${'CASE WHEN 1 THEN 2 ELSE '.repeat(count)}1${' END'.repeat(count)}`),
+  ),
+  ...[85, 86].map((count) => `CREATE INDEX x ON t (a) WHERE ${'NOT '.repeat(count)}a`),
+  ...[92, 93].map((count) => `CREATE TABLE x (a CHECK (${'NOT '.repeat(count)}a))`),
+])('refuses exactly what libSQL cannot parse: %s', async (sql) => {
   const ours = PlainDatabase.open(lib, ':memory:');
   ours.execute(`CREATE TABLE t (a); ${sql}`);
   const [type, table, stored] =
@@ -60,7 +67,7 @@ it.each([
     .run(type, table, rootPage(client, sql), stored);
   client.exec('PRAGMA writable_schema = RESET');
   const read = (): unknown => client.prepare('SELECT * FROM t').all();
-  const refusal = refusalOf([{ type: type ?? '', name: 'x', sql: stored ?? '' }]);
+  const refusal = await refusalOf([{ type: type ?? '', name: 'x', table: table ?? '', sql: stored ?? '' }]);
   if (refusal === null) expect(read()).toEqual([]);
   else {
     expect(read).toThrow(
