@@ -2,15 +2,26 @@
  * Turns a rebuilt database into a volume.
  *
  * Invariant: one write gives a new volume its name and its tenant, after all else is stored. So no client sees it without
- * its blocks, and a name that has the backup's tenant proves a complete restore.
+ * its blocks, and a name that has the backup's tenant proves a complete restore. An empty volume that exists
+ * gets the blocks before the rows, and the tenant after them.
  */
+import { isDeepStrictEqual } from 'node:util';
 import { nodeRandom } from '../../../src/adapters/random.ts';
-import { TidemarkError } from '../../../src/base/errors.ts';
+import { nodeTimers } from '../../../src/adapters/timers.ts';
+import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import { readLineageId } from '../../features/backup/lineage/register.ts';
 import type { VolumeId } from '../../../src/log/lsn.ts';
 import { type StoredSettings, sqlSettingsOf } from '../../../src/register/settings.ts';
-import { isRestricted, type Tenant, tenantOf, withRevocationsOf } from '../../../src/register/tenant.ts';
+import {
+  isRestricted,
+  TENANT_TERM_MS,
+  type Tenant,
+  tenantFields,
+  tenantOf,
+  withRevocationsOf,
+} from '../../../src/register/tenant.ts';
 import type { NamedVolume } from '../../cluster/io/directory.ts';
+import { pause } from '../../cluster/io/pause.ts';
 import type { VolumeProfile } from '../../features/backup/restore/profile.ts';
 import { restoreSettings } from '../../features/backup/restore/settings.ts';
 import type { ImportSource, TransferProgress } from '../../engine/api.ts';
@@ -68,18 +79,27 @@ export async function installRestored(
   const { tenant, windowMs, origin } = profile;
   if ((tenant?.group ?? tenant?.organization) !== undefined)
     node.directory.level.requireNewFormats(`the group of volume '${name}'`);
-  if (existing?.tenant !== undefined && existing.tenant.id !== tenant?.id && isRestricted(tenant)) {
-    throw new TidemarkError(
-      'VOLUME_EXISTS',
-      `the empty volume '${name}' has tokens or restrictions of its own, and cannot take the backup's blocks and protection`,
-      { nextStep: 'Drop it and repeat the command, or restore the backup under another name.' },
-    );
-  }
+  if (existing?.tenant !== undefined && existing.tenant.id !== tenant?.id && isRestricted(tenant))
+    throw hasOwnTenant(name);
   if (existing !== null) {
-    const { volume } = await loadDatabase(node, { ...target, foreignKeys }, source, onProgress);
+    const blocked = existing.tenant === undefined ? blockedLike(tenant, existing) : null;
+    const beforeWrite = (): Promise<void> => blockFirst(node, existing, blocked);
+    const { volume } = await loadDatabase(
+      node,
+      { ...target, foreignKeys, beforeWrite },
+      source,
+      onProgress,
+    ).catch(async (error: unknown) => {
+      // The rows may still appear after a commit whose outcome is unknown.
+      if (!isTidemarkError(error, 'OUTCOME_UNKNOWN')) await unblockIfEmpty(node, existing, blocked);
+      throw error;
+    });
     const loaded = await requireNamed(node, name, volume);
     await restoreSettings(restored, (settings) => node.timelines.changeSettings(loaded, settings));
-    return [...(await adoptOrigin(node, loaded, profile)), ...(await adoptTenant(node, loaded, profile))];
+    return [
+      ...(await adoptOrigin(node, loaded, profile)),
+      ...(await adoptTenant(node, loaded, profile, blocked)),
+    ];
   }
   const first = {
     ...sqlSettingsOf(restored),
@@ -93,6 +113,53 @@ export async function installRestored(
   if (source.pages === 0) await node.createVolume(name, first);
   else await loadDatabase(node, { ...target, foreignKeys, first }, source, onProgress);
   return [];
+}
+
+/** Returns the empty volume's own tenant with the blocks of the restored one, or null if that has none. */
+function blockedLike(restored: Tenant | null, existing: NamedVolume): Tenant | null {
+  if (restored === null || !(restored.blockReads || restored.blockWrites)) return null;
+  const { blockReads, blockWrites, blockReason } = restored;
+  return { ...tenantOf(existing), blockReads, blockWrites, blockReason };
+}
+
+/** Resolves when every compute node obeys the blocks. */
+async function blockFirst(
+  node: ComputeNode,
+  { name, volume }: NamedVolume,
+  blocked: Tenant | null,
+): Promise<void> {
+  if (blocked === null) return;
+  const named = await node.directory.names.change(name, (current) =>
+    current.volume === volume && current.tenant === undefined ? { ...current, tenant: blocked } : null,
+  );
+  if (!isSameState(named.tenant, blocked)) throw hasOwnTenant(name);
+  await pause(nodeTimers, TENANT_TERM_MS);
+}
+
+/** Lets a restore that has failed be repeated. */
+async function unblockIfEmpty(
+  node: ComputeNode,
+  { name }: NamedVolume,
+  blocked: Tenant | null,
+): Promise<void> {
+  if (blocked === null || !(await isEmpty(node, name))) return;
+  await node.directory.names.change(name, ({ tenant, ...rest }) =>
+    isSameState(tenant, blocked) ? rest : null,
+  );
+}
+
+function isSameState(tenant: Tenant | undefined, blocked: Tenant | null): boolean {
+  return (
+    tenant !== undefined && blocked !== null && isDeepStrictEqual(tenantFields(tenant), tenantFields(blocked))
+  );
+}
+
+function hasOwnTenant(name: string): TidemarkError {
+  return new TidemarkError(
+    'VOLUME_EXISTS',
+    `the empty volume '${name}' has tokens or restrictions of its own, and cannot take the backup's blocks and protection`,
+    { nextStep: 'Drop it and repeat the command, or restore the backup under another name.' },
+  );
 }
 
 /** Links a volume that existed before the restore to its former source and clones, unless it has links of its own. */
@@ -117,13 +184,16 @@ async function adoptTenant(
   node: ComputeNode,
   loaded: NamedVolume,
   profile: VolumeProfile,
+  blocked: Tenant | null,
 ): Promise<readonly string[]> {
   const { tenant, windowMs } = profile;
   if (tenant === null) return [];
   const { name, volume } = loaded;
   if (windowMs !== undefined) await node.timelines.setWindow(loaded, windowMs);
   const named = await node.directory.names.change(name, (current) =>
-    current.volume === volume && current.tenant === undefined ? { ...current, tenant } : null,
+    current.volume === volume && (current.tenant === undefined || isSameState(current.tenant, blocked))
+      ? { ...current, tenant }
+      : null,
   );
   if (named.tenant?.id !== tenant.id)
     return ['the id, bound tokens, blocks and protection are not restored, because the target has its own'];

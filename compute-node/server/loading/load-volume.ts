@@ -19,6 +19,8 @@ interface LoadedInto {
   readonly foreignKeys: boolean | undefined;
   /** What else a bulk-loaded volume has from the start. */
   readonly first?: BulkLoadSettings;
+  /** Runs before the first page is written to an existing volume, which has been checked for blocks by then. */
+  readonly beforeWrite?: () => Promise<void>;
   /** Aborts the load when the client disconnects, since it would not learn the outcome. */
   readonly signal: AbortSignal;
 }
@@ -63,7 +65,7 @@ export async function loadDatabase(
 async function loadThroughLog(
   node: ComputeNode,
   earlier: NamedVolume,
-  { name, foreignKeys, signal }: LoadedInto,
+  { name, foreignKeys, signal, beforeWrite }: LoadedInto,
   source: ImportSource,
   onProgress: (progress: TransferProgress) => void,
 ): Promise<Loaded> {
@@ -74,6 +76,7 @@ async function loadThroughLog(
   if (foreignKeys !== undefined) await node.timelines.changeSettings(named, { foreignKeys });
   const { engine, log } = await node.volume(name);
   if (log.volume !== named.volume) throw droppedWhileWaiting(name);
+  await beforeWrite?.();
   return { ...(await engine.importDatabase(source, onProgress)), volume: log.volume };
 }
 

@@ -9,6 +9,8 @@ import { loadDatabase, refuseUnlessEmpty } from '../../../compute-node/server/lo
 import { PointInTimeResolver } from '../../../compute-node/timelines/point-in-time-resolver.ts';
 import { silentLogger } from '../../../src/adapters/logger.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
+import type { VolumeId } from '../../../src/log/lsn.ts';
+import { tenantOf } from '../../../src/register/tenant.ts';
 import { splitPointInTime } from '../../../src/timeline/point-in-time.ts';
 import { InProcessCluster, sql } from '../../support/processes/in-process-cluster.ts';
 
@@ -64,6 +66,21 @@ it('refuses an import or a restore whose empty target has passed to another cust
   await expect(node.timelines.setWindow(target.existing!, 0)).rejects.toMatchObject(DROPPED);
   expect(await tables('clinic')).toEqual([]);
   expect(await node.timelines.settings('clinic')).toMatchObject({ foreignKeys: true });
+});
+
+it('blocks an empty target before it gets the rows of a blocked customer, and not after a failure', async () => {
+  const target = await emptyTarget('unpaid');
+  const tenant = { ...tenantOf({ volume: 'customer' as VolumeId }), blockReads: true };
+  const restored = { foreignKeys: false, profile: { tenant, origin: {} } };
+  const broken = { ...source, read: () => Promise.reject(new TidemarkError('IO_ERROR', 'broken')) };
+  await expect(installRestored(node, target, restored, broken, () => {})).rejects.toThrow('broken');
+  expect((await node.directory.lookup('unpaid'))?.tenant).toBeUndefined();
+  const read: ImportSource['read'] = async (first, count) => {
+    await expect(node.blocks.require('unpaid', 'read')).rejects.toMatchObject({ code: 'VOLUME_BLOCKED' });
+    return source.read(first, count);
+  };
+  expect(await installRestored(node, target, restored, { ...source, read }, () => {})).toEqual([]);
+  expect((await node.directory.lookup('unpaid'))?.tenant).toMatchObject(tenant);
 });
 
 it('refuses an import whose target changes hands just before it opens', async () => {
