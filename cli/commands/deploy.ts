@@ -178,7 +178,7 @@ export function addDeployCommand(program: Command, context: CliContext): void {
         finishedText,
       );
     },
-  }).option('--force', 'drop a green that was never live even if it has snapshots');
+  }).option('--force', 'drop green even if it has snapshots, or writes that a rollback has left in it');
 }
 
 async function runStep(

@@ -26,6 +26,7 @@ import { ClonePins, type GroupLimits } from './pins/clone-pins.ts';
 import { PinSpace } from './pins/pin-space.ts';
 import type { ComputeContext } from './context.ts';
 import { despiteReset } from './despite-reset.ts';
+import { despiteSwitch } from './despite-switch.ts';
 import { Drops } from './drops.ts';
 import { type Commits, type CommitsOptions, Histories, type Timeline } from './history.ts';
 import { HistoryExpiry } from './history-expiry/history-expiry.ts';
@@ -151,7 +152,8 @@ export class TimelinesOnNode implements Timelines {
   }
 
   changeExpiry(name: string, afterMs: number | null): Promise<number | null> {
-    const change = (): Promise<number | null> => changeExpiry(this.#context, name, afterMs);
+    const change = (): Promise<number | null> =>
+      despiteSwitch(this.#context, name, (named) => changeExpiry(this.#context, named, afterMs));
     return this.#backedUp(name, despiteReset(this.#context, name, change));
   }
 

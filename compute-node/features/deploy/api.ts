@@ -60,7 +60,7 @@ export interface CreateRequest {
 }
 
 export interface FinishRequest {
-  /** Drops a green that was never live even if it has snapshots. */
+  /** Drops green even if it has snapshots and was never live, or has writes that a rollback left in it. */
   readonly force?: boolean;
   /** Ends only the deployment with this label, before its switch. */
   readonly label?: string | undefined;

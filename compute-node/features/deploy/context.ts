@@ -7,6 +7,7 @@ import type { TimelinesOnNode } from '../../timelines/timelines.ts';
 import type { VolumeModes } from '../../volumes/modes.ts';
 import type { OpenedVolume } from '../../volumes/registry.ts';
 import type { Applier } from './apply/applier.ts';
+import type { ApplyPlan } from './plan/plan.ts';
 import type { Connectable } from './plan/sql.ts';
 import type { FollowRequest } from './rules/follow.ts';
 import type { CheckedRules, recheckRules } from './rules/rules.ts';
@@ -34,6 +35,8 @@ export interface DeploySql {
   /** Makes a draft record its clients' statements. */
   recordingWrites?(modes: VolumeModes, draft: OpenedVolume): OpenedVolume;
   stopRecording(live: OpenedVolume): void;
+  /** Returns the tables in which a rollback has left writes in green. */
+  leftWrites?(context: DeployContext, member: LiveMember, plan: ApplyPlan | null): Promise<readonly string[]>;
   readonly recheckRules: typeof recheckRules;
   openSession(options: SessionOptions): Promise<FollowSession>;
   /** Opens a reader of the live volume's changes after `cursor`. */

@@ -12,7 +12,9 @@ import { deploymentOf, type LiveMember, namingOf, standbyName } from '../../../s
 import { DEFAULT_MODE, modeRefusal } from '../../../src/register/mode.ts';
 import { cursorAt } from '../changes/start-position.ts';
 import { volumeDropped } from '../../log/write/writer-errors.ts';
+import { readRetention } from '../../cluster/io/volume-registers.ts';
 import { newVolumeId } from '../../timelines/clone.ts';
+import { LIFETIME_MS } from '../../timelines/clone-expiry.ts';
 import type { ResolvedPoint } from '../../timelines/point-in-time-resolver.ts';
 import { modeOf } from '../../volumes/modes.ts';
 import type { OpenedVolume } from '../../volumes/registry.ts';
@@ -67,7 +69,10 @@ export async function create(
     generation,
     ...(migration === undefined && { writes: [] }),
   } as const;
+  // No volume gains an expiry later. The switch moves this one to the time that the live volume has by then.
+  const expires = (await readRetention(directory.registers, named)).expiresAtMicros !== undefined;
   const clone = await timelines.clone({ name, pointInTime: null }, green, {
+    ...(expires && { expiresInMs: LIFETIME_MS.max }),
     volume: creating.standby,
     mode: modes.withId(withMember(DEFAULT_MODE, 'writable', draft, { ...NO_NAMING, name: green })),
   });

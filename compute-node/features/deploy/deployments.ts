@@ -4,7 +4,7 @@
  */
 import { deadlinesOf } from '../../../src/base/deadlines.ts';
 import { Deposed } from '../../../src/base/deposed.ts';
-import { ignoring, isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
+import { ignoring, isTidemarkError, orElse, TidemarkError } from '../../../src/base/errors.ts';
 import {
   deploymentOf,
   endsByItself,
@@ -39,6 +39,7 @@ import { requireReplay } from './check/inputs.ts';
 import { type VerifyProgress, verify } from './check/verify.ts';
 import type { DeployContext } from './context.ts';
 import { create } from './create.ts';
+import { directWriteProblems } from './direct-writes.ts';
 import { withWritesOf } from './draft-writes.ts';
 import type { FollowLoop } from './follow-loop.ts';
 import { changeRole, holdStandby, liveOf, standbyNameOf, updateLive } from './members.ts';
@@ -174,7 +175,11 @@ export class Deployments {
     };
     const byReplay = await compareReplay(this.#context, member, replay, { ...watch, onProgress });
     await this.#catchUp(loop, watch);
-    const indexProblems = await this.#reportingLag(loop, watch, () => loop.checkIndexes());
+    const indexProblems = await this.#reportingLag(loop, watch, async () => [
+      ...(await loop.checkIndexes()),
+      // A replay compares every row of the indexes.
+      ...(byReplay === null ? await directWriteProblems(this.#context, loop) : []),
+    ]);
     const byMaps = await withBothSides(this.#context, loop, (sides) =>
       verify({
         ...{ ...sides, indexProblems, expectsDefaults: !member.hasSwitched, signal: watch.signal },
@@ -317,6 +322,8 @@ export class Deployments {
           `Clone those that you need (\`tidemark clone ${dropped}@SNAPSHOT NEW\`), then add --force.`,
         );
       }
+      if (!force && isNamed && member.hasSwitched && member.side === 'blue')
+        await this.#refuseLeftWrites(member);
       // A standby that has never been live has no commits of clients.
       if (isNamed && member.hasSwitched && !skipBackup) await this.#context.backups?.beforeDrop(dropped);
       await updateLive(this.#context, live, { phase: 'finishing' });
@@ -417,7 +424,7 @@ export class Deployments {
         tables.length === 0
           ? []
           : await withBothSides(this.#context, loop, (sides) => foreignKeyProblems(sides, tables));
-      return [...ofKeys, ...(await loop.checkIndexes())];
+      return [...ofKeys, ...(await loop.checkIndexes()), ...(await directWriteProblems(this.#context, loop))];
     });
   }
 
@@ -453,6 +460,21 @@ export class Deployments {
     throw notReady(
       `the backup of '${green}' is not complete yet`,
       'Retry when `tidemark backup status` shows that it is current.',
+    );
+  }
+
+  async #refuseLeftWrites(member: LiveMember): Promise<void> {
+    const context = this.#context;
+    const loop = this.#supervisor.followLoopOf(member.name);
+    // A step opens the loop's session, which has the plan.
+    await loop?.catchUp(new AbortController().signal).catch(ignoring('DEPLOYMENT_HALTED'));
+    const plan = await loop?.betweenSteps(async (found) => found).catch(orElse(null, 'DEPLOYMENT_HALTED'));
+    const tables = (await context.sql.leftWrites?.(context, member, plan ?? null)) ?? [];
+    if (tables.length === 0) return;
+    const green = standbyNameOf(member);
+    throw notReady(
+      `finishing drops '${green}', which has writes from before the rollback that blue lacks, in ${tables.map((name) => `'${name}'`).join(', ')}`,
+      `Switch again, or keep them in a clone (\`tidemark clone ${green} NEW\`) and add --force.`,
     );
   }
 

@@ -44,7 +44,7 @@ class DraftEngine extends WrappedEngine {
 
   override async connect(options: ConnectOptions): Promise<EngineConnection> {
     const connection = await super.connect(options);
-    return options.readonly || options.isInternal
+    return options.readonly || options.isInternal || options.role === 'read'
       ? connection
       : new DraftConnection(connection, this.#record);
   }

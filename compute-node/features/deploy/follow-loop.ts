@@ -57,6 +57,8 @@ export class FollowLoop {
   readonly standbyName: string;
   readonly #context: DeployContext;
   readonly #working: Set<FollowLoop>;
+  /** The LSN up to which the live volume is known to have no write that the standby misses (direct-writes.ts). */
+  checkedWritesLsn = 0;
   readonly #mutex = new KeyedMutex();
   /** The resources of the session, which may be only partly open. */
   readonly #resources: { close(): Promise<void> }[] = [];

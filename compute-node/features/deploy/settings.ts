@@ -1,12 +1,12 @@
 /**
  * Carries a volume's settings across a switch. Each setting that has changed since the deployment began, or since
  * the last switch, is copied to the successor. The successor keeps its own value of the others, so a migration can
- * change a setting too. An expiry is not copied, and the successor loses its own (timelines/clone-expiry.ts).
+ * change a setting too. The successor always gets the expiry, or loses its own (timelines/clone-expiry.ts).
  *
  * Invariant: no acknowledged change of a setting is lost. The settings are read after the freeze, and a change that
  * finds its volume frozen afterwards is repeated on the successor (timelines/despite-switch.ts).
  */
-import type { CarriedSettings, LiveMember } from '../../../src/register/deployment.ts';
+import { type CarriedSettings, deploymentOf, type LiveMember } from '../../../src/register/deployment.ts';
 import { mapSettings, sqlSettingsOf } from '../../../src/register/settings.ts';
 import type { NamedVolume } from '../../cluster/io/directory.ts';
 import type { OpenedVolume } from '../../volumes/registry.ts';
@@ -28,7 +28,7 @@ export async function readSettings(
 }
 
 /**
- * Sets the successor's history window and removes its expiry. Returns all settings with which it becomes live. The
+ * Sets the successor's history window and expiry. Returns all settings with which it becomes live. The
  * caller commits the other settings together with the successor's mode.
  */
 export async function carrySettings(
@@ -42,7 +42,7 @@ export async function carrySettings(
   const [now, own] = await Promise.all([
     readSettings(context, namedOf(frozen.log)),
     readSettings(context, successor),
-    removeExpiry(context, successor),
+    carryExpiry(context, frozen, successor),
   ]);
   const carried = <Key extends keyof CarriedSettings>(key: Key): CarriedSettings[Key] =>
     now[key] === atStart[key] ? own[key] : now[key];
@@ -54,4 +54,24 @@ export async function carrySettings(
     );
   }
   return { ...mapSettings(carried), windowMs };
+}
+
+async function carryExpiry(
+  context: DeployContext,
+  frozen: OpenedVolume,
+  successor: NamedVolume,
+): Promise<void> {
+  const { registers, settings } = context.directory;
+  const [{ expiresAtMicros }, own] = await Promise.all([
+    readRetention(registers, namedOf(frozen.log)),
+    readRetention(registers, successor),
+  ]);
+  if (own.expiresAtMicros === undefined) return;
+  if (expiresAtMicros === undefined) return removeExpiry(context, successor);
+  // A process that has stalled may have read an expiry that a client set after the switch, and must not undo that.
+  const stored = deploymentOf(await settings.readMode(successor.volume));
+  if (stored === null || stored.generation > (liveOf(frozen) as LiveMember).generation) return;
+  await changeRetention(registers, successor, (current) =>
+    current.expiresAtMicros === own.expiresAtMicros ? { ...current, expiresAtMicros } : null,
+  );
 }

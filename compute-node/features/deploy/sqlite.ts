@@ -6,6 +6,7 @@ import type { OpenedVolume } from '../../volumes/registry.ts';
 import type { DeploySql } from './context.ts';
 import { recordingWrites } from './draft-writes.ts';
 import { runAll, withConnection } from './plan/sql.ts';
+import { leftWrites } from './left-writes.ts';
 import { withMigration } from './read-points.ts';
 import { checkRules, recheckRules } from './rules/rules.ts';
 import { Session } from './session.ts';
@@ -21,6 +22,7 @@ export function deployWithSqlite(changes: Pick<ChangeStreams, 'openNet'>, scratc
     startRecording,
     recordingWrites,
     stopRecording: ({ engine }) => engine.recordFates(false),
+    leftWrites,
     recheckRules,
     openSession: (options) => Session.open(options, { scratch, memoryBytes: STEP_MEMORY_BYTES }),
     openChanges: (name, cursor) => changes.openNet(name, cursor),

@@ -4,7 +4,8 @@
  * Invariants
  * 1. The switch is decided only after the standby has applied the frozen volume's final state, and its foreign keys
  *    and indexes are valid in that state (check/soundness.ts). No input of an unproven statement has changed
- *    between the replay and that state (check/inputs.ts).
+ *    between the replay and that state (check/inputs.ts), and the standby misses no row of a virtual table
+ *    (direct-writes.ts).
  * 2. One compare-and-set on the frozen volume's mode decides between switching and giving up. Whichever node opens
  *    that volume afterwards completes the switch, and every later step can be repeated.
  * 3. The successor has no name when it becomes writable, so a client of its old name never writes to it.
@@ -32,6 +33,7 @@ import { modeChanged, modeOf, type NextMode } from '../../volumes/modes.ts';
 import type { OpenedVolume } from '../../volumes/registry.ts';
 import { dropCursor } from './apply/applier.ts';
 import type { DeployContext } from './context.ts';
+import { directWriteProblems } from './direct-writes.ts';
 import type { FollowLoop } from './follow-loop.ts';
 import {
   holdStandby,
@@ -74,6 +76,7 @@ export async function decide(
       await loop.catchUp(signal);
       requireSound(member, await loop.recheckIndexes());
       await loop.checkInputs();
+      requireSound(member, await directWriteProblems(context, loop));
     });
   }
   await updateLive(context, frozen, { phase: 'decided', keepsStandby: loop === null });

@@ -34,6 +34,105 @@ import {
 export function ownDeploymentsSuite(): void {
   afterEach(closeAll);
 
+  const SITE = `CREATE TABLE post (id INTEGER PRIMARY KEY, title); CREATE VIRTUAL TABLE search USING fts5(body);
+    INSERT INTO search (rowid, body) VALUES (500, 'manual')`;
+  const added = (values: string, when = '') =>
+    `DROP TRIGGER IF EXISTS added; CREATE TRIGGER added AFTER INSERT ON post ${when} BEGIN INSERT INTO search ${values}; END`;
+  const REMOVED =
+    'CREATE TRIGGER removed AFTER DELETE ON post BEGIN DELETE FROM search WHERE rowid = old.id; END';
+
+  it('does not switch while green misses a direct write to an index, also one just before the freeze', async () => {
+    const entry = '(rowid, body) VALUES (new.id, new.title)';
+    await create('site', `${SITE}; ${added(entry)}; ${REMOVED}`, added(entry, "WHEN new.title <> 'draft'"));
+    await follow('site');
+    await run(
+      'site',
+      "INSERT INTO post VALUES (1, 'draft'), (2, 'news'), (3, 'gone'); DELETE FROM post WHERE id = 3",
+    );
+    for (const [write, problem, repair] of [
+      [
+        "UPDATE search SET body = 'x' WHERE rowid = 500",
+        /500 is outdated/,
+        "UPDATE search SET body = 'manual' WHERE rowid = 500",
+      ],
+      [
+        'DELETE FROM search WHERE rowid = 500',
+        /500 is not deleted/,
+        "INSERT INTO search (rowid, body) VALUES (500, 'manual')",
+      ],
+    ] as const) {
+      await run('site', write);
+      expect(JSON.stringify(await problems('site'))).toMatch(problem);
+      await run('site', repair);
+    }
+    expect(await problems('site')).toEqual([]);
+    beforeNext(VolumeModes.prototype, 'change', () =>
+      run('site', "INSERT INTO search (rowid, body) VALUES (900, 'invoice')"),
+    );
+    await expect(moveFrom('blue', 'site')).rejects.toThrow(/row 900 is missing/);
+    await run('site', 'DELETE FROM search WHERE rowid = 900');
+    await moveFrom('blue', 'site');
+    expect(await rows('site', 'SELECT body FROM search')).toEqual(['news', 'manual']);
+  });
+
+  it('counts the rows of an index whose triggers set no rowids', async () => {
+    const removed = REMOVED.replace('rowid = old.id', 'body = old.title');
+    await create(
+      'blog',
+      `${SITE}; ${added('VALUES (new.title)')}; ${removed}`,
+      added('VALUES (trim(new.title))'),
+    );
+    await follow('blog');
+    await run('blog', "INSERT INTO post VALUES (1, 'news')");
+    expect(await problems('blog')).toEqual([]);
+    await run('blog', "INSERT INTO search VALUES ('invoice')");
+    expect(JSON.stringify(await problems('blog'))).toContain('2 rows instead of 3');
+  });
+
+  it.each([
+    ['refunds', 'INSERT INTO refunds VALUES (2)'],
+    ['users', "INSERT INTO users (id, tier) VALUES (7, 'gold')"],
+    ['notes', "INSERT INTO notes VALUES ('note')"],
+    ['nothing', 'INSERT INTO users (id) VALUES (7)'],
+  ])('asks before it finishes if a rollback has left writes in %s', async (table, write) => {
+    const name = `left-${table}`;
+    await create(
+      name,
+      USERS,
+      `ALTER TABLE users ADD tier DEFAULT 'free'; CREATE VIRTUAL TABLE notes USING fts5(body);
+      CREATE TABLE refunds (cents); INSERT INTO refunds VALUES (1)`,
+    );
+    await follow(name, { own: ['refunds'] });
+    await switchOver(name);
+    await run(name, write);
+    await moveFrom('green', name);
+    if (table !== 'nothing')
+      await expect(node.deployments.finish(name)).rejects.toThrow(new RegExp(`lacks, in '${table}'$`));
+    await node.deployments.finish(name, { force: table !== 'nothing' });
+    expect(await namesOf(name)).toEqual([name]);
+  });
+
+  it("keeps a clone's expiry with its name, as it was last set", async () => {
+    await node.createVolume('original');
+    await run('original', USERS);
+    await node.timelines.clone({ name: 'original', pointInTime: null }, 'preview', {
+      expiresInMs: 3_600_000,
+    });
+    const expiry = async () =>
+      (await node.timelines.volumes()).find(({ name }) => name === 'preview')?.expiresAtMicros;
+    await node.deployments.create('preview');
+    await follow('preview');
+    const extended = await node.timelines.changeExpiry('preview', 7_200_000);
+    await switchOver('preview');
+    expect(await expiry()).toBe(extended);
+    const again = await node.timelines.changeExpiry('preview', 9_000_000);
+    await moveFrom('green', 'preview');
+    expect(await expiry()).toBe(again);
+    await node.timelines.changeExpiry('preview', null);
+    await moveFrom('blue', 'preview');
+    expect(await expiry()).toBeUndefined();
+  });
+
   it('does not begin on a volume that another feature manages', async () => {
     await node.createVolume('managed');
     const manager = { role: 'is replicated to another region', nextStep: 'Detach it.' };

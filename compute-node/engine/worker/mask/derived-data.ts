@@ -13,6 +13,7 @@ import type { PlainDatabase } from '../sqlite/plain-database.ts';
 const SAMPLE_TABLES =
   "SELECT name FROM sqlite_schema WHERE type = 'table' AND name IN ('sqlite_stat2', 'sqlite_stat3', 'sqlite_stat4')";
 const INDEXED = 'temp._tidemark_indexed';
+const WORDS = 'temp._tidemark_words';
 /** An R-tree node has a header that ends with its number of cells, and each cell has a rowid and the coordinates. */
 const NODE = { headerBytes: 4, countAt: 2, rowidBytes: 8, coordinateBytes: 4 } as const;
 
@@ -36,15 +37,20 @@ export function scrubDerivedData(db: PlainDatabase): void {
   }
 }
 
-/** An index of external content may leave rows out on purpose, such as drafts. Its table of sizes lists the others. */
+/** An index of external content may leave rows out on purpose, such as drafts. Its table of sizes lists the others, or else its words do. */
 function rebuild(db: PlainDatabase, index: string, { columns, options }: VirtualTableDefinition): void {
   const { content, content_rowid: key = 'rowid', columnsize } = options;
   const [table, names] = [`main.${quoted(index)}`, columns.map(quoted).join()];
   const command = (text: string): string => `INSERT INTO ${table}(${quoted(index)}) VALUES ('${text}');`;
+  const listRows =
+    columnsize === '0'
+      ? `CREATE VIRTUAL TABLE ${WORDS} USING fts5vocab(main, ${quoted(index)}, instance);
+        CREATE TABLE ${INDEXED} AS SELECT DISTINCT doc FROM ${WORDS}; DROP TABLE ${WORDS}`
+      : `CREATE TABLE ${INDEXED} AS SELECT id FROM ${quoted(`${index}_docsize`)}`;
   try {
-    if (!content || columnsize === '0') db.execute(command(content === '' ? 'delete-all' : 'rebuild'));
+    if (!content) db.execute(command(content === '' ? 'delete-all' : 'rebuild'));
     else
-      db.execute(`CREATE TEMP TABLE ${INDEXED} AS SELECT id FROM ${quoted(`${index}_docsize`)}; ${command('delete-all')}
+      db.execute(`${listRows}; ${command('delete-all')}
         INSERT INTO ${table}(rowid, ${names}) SELECT ${[key, ...columns].map((name) => `c.${quoted(name)}`)}
           FROM main.${quoted(content)} AS c WHERE c.${quoted(key)} IN ${INDEXED};
         DROP TABLE ${INDEXED}`);

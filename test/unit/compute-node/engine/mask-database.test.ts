@@ -61,18 +61,21 @@ it.each(['', ', columnsize=0', ', contentless_delete=1'])(
   },
 );
 
-it.each(['post', 'posts'])('adds no row to an index of %s that leaves some out', async (content) => {
-  const copy = await mask(
-    `CREATE TABLE post(id INTEGER PRIMARY KEY, body, author, is_draft); CREATE VIEW posts AS SELECT * FROM post;
+it.each(['post', 'posts', 'post, columnsize=0', 'posts, columnsize=0, detail=none'])(
+  'adds no row to an index of %s that leaves some out',
+  async (content) => {
+    const copy = await mask(
+      `CREATE TABLE post(id INTEGER PRIMARY KEY, body, author, is_draft); CREATE VIEW posts AS SELECT * FROM post;
      INSERT INTO post VALUES (1, 'news', 'quokka', 0), (2, 'news', 'quokka', 1), (3, 'news', 'quokka', 0);
      CREATE VIRTUAL TABLE search USING fts5(body, author, content=${content}, content_rowid=id);
      INSERT INTO search(rowid, body, author) SELECT id, body, author FROM post WHERE NOT is_draft`,
-    "UPDATE post SET author = 'hidden'",
-  );
-  copy.expectSame("SELECT rowid FROM search('news')");
-  expect(copy.rows("SELECT rowid FROM search('hidden')")).toEqual([[1], [3]]);
-  expect(copy.bytes.includes('quokka')).toBe(false);
-});
+      "UPDATE post SET author = 'hidden'",
+    );
+    copy.expectSame("SELECT rowid FROM search('news')");
+    expect(copy.rows("SELECT rowid FROM search('hidden')")).toEqual([[1], [3]]);
+    expect(copy.bytes.includes('quokka')).toBe(false);
+  },
+);
 
 it('removes samples of index keys, and the remains of cells in R-trees', async () => {
   const coordinate = Buffer.alloc(4);
