@@ -18,7 +18,7 @@ export interface SecondaryStatus {
     | 'promoting'
     | 'rejoining'
     | 'stale';
-  /** The age of the oldest commit that the secondary region may lack. */
+  /** The age of the oldest commit that the secondary region may lack. With `lastContactMs` null, it is a lower bound. */
   readonly lagMs: number;
   /**
    * The time since the region's last message, or null if none has come since the volume was opened. The region that

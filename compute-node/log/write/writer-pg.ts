@@ -161,6 +161,7 @@ export class PgStream {
   release(): void {
     let upTo = this.#hardening;
     for (const lane of this.lanes) if (lane.isCounted) upTo = Math.min(upTo, lane.ackedOrdinal);
+    for (const lane of this.lanes) lane.beforeRelease(upTo);
     this.buffer.releaseBefore(upTo);
   }
 

@@ -16,6 +16,8 @@ export class Contact {
   /** The region's latest view, or null before the first. */
   view: View | null = null;
   heardAtMs: number | null = null;
+  /** When the commit was made with which the region's latest pull began. It dates a lag from before the opening. */
+  pulledCommitMs: number | null = null;
   readonly #createdAtMs: number;
 
   constructor(copy: CopyId, nowMs: number) {
@@ -34,6 +36,8 @@ export class Contact {
   }
 
   lagMs(nowMs: number): number {
-    return nowMs - Math.max(this.#createdAtMs, this.lag.oldestMs ?? nowMs);
+    const oldestMs = this.lag.oldestMs ?? nowMs;
+    if (oldestMs >= this.#createdAtMs) return nowMs - oldestMs;
+    return nowMs - Math.min(this.#createdAtMs, this.pulledCommitMs ?? nowMs);
   }
 }

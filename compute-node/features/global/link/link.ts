@@ -136,8 +136,12 @@ export class RegionLink extends Tasks {
   get lagMs(): number {
     if (isSource(this.state.phase)) return 0;
     const { primary, nowMs } = this;
-    const hasContact = this.agreedView(primary) !== null && !primary.isSilent(nowMs);
-    return Math.round(Math.max(primary.lagMs(nowMs), hasContact ? 0 : primary.silentMs(nowMs)));
+    const view = this.agreedView(primary);
+    const hasContact = view !== null && !primary.isSilent(nowMs);
+    // The primary region also knows the age of the commits from before this volume was opened.
+    const reportedMs =
+      view === null || primary.lag.oldestMs === null ? 0 : view.lagMs + primary.silentMs(nowMs);
+    return Math.round(Math.max(primary.lagMs(nowMs), reportedMs, hasContact ? 0 : primary.silentMs(nowMs)));
   }
 
   get tails(): readonly NonNullable<View['tail']>[] {
@@ -187,7 +191,10 @@ export class RegionLink extends Tasks {
       this.settings.read(isLast ? 0 : undefined),
       this.tenant.read(isLast),
     ]);
-    const { state, position, stalled, lagMs, tail, log } = this;
+    const { state, position, stalled, tail, log } = this;
+    const lagMs = isSource(state.phase)
+      ? Math.round(this.#contacts.get(to)?.lagMs(this.nowMs) ?? 0)
+      : this.lagMs;
     const { pair, copy, roster, phase, number, primary, promotion, lastOffer, offeredTo, armed, stale } =
       state;
     const view = {

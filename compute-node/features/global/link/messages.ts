@@ -48,7 +48,7 @@ export interface View
   readonly end: StateWithData | null;
   /** True if the receiver may serve a strong read once it has `lsn`. */
   readonly isCurrent: boolean;
-  /** A secondary region's lag, as far as it knows. */
+  /** A secondary region's own lag, or from the primary region that of the receiver, as far as the sender knows. */
   readonly lagMs: number;
   readonly tail: { readonly snapshot: string; readonly base: string | null } | null;
   readonly tenant: SharedTenant;

@@ -40,6 +40,7 @@ export function logReaderOf(copy: CopyId): string {
 }
 
 export class LogSource {
+  readonly #receiver: CopyId;
   readonly #reader: string;
   readonly #link: RegionLink;
   /** The puller of the previous response. It may already have records for the next one. */
@@ -47,6 +48,7 @@ export class LogSource {
   #heldLsn = -1;
 
   constructor(link: RegionLink, receiver: CopyId) {
+    this.#receiver = receiver;
     this.#reader = logReaderOf(receiver);
     this.#link = link;
   }
@@ -80,10 +82,18 @@ export class LogSource {
     const following = fork === null ? [] : [nextTenure(link, fork)];
     const lastLsn = fork?.lsn ?? end.lsn;
     const { run, records, isComplete } = await this.#records(end, after.lsn, lastLsn);
+    if (fork === null) this.#dateLag(records);
     const bytes = encodeHistoryRecords(records);
     if (!isComplete) return { bytes };
     const openings = this.#openingsAfter(end, run).filter(({ lsn }) => lsn <= lastLsn);
     return { bytes, openings: openings.length > 0 ? openings : following };
+  }
+
+  #dateLag(records: readonly HistoryRecord[]): void {
+    const micros = records.find(({ commitTimeMicros }) => commitTimeMicros > 0)?.commitTimeMicros;
+    if (micros === undefined) return;
+    const { wallMicros, monotonicMs } = this.#link.context.clock.now();
+    this.#link.contact(this.#receiver).pulledCommitMs = monotonicMs - (wallMicros - micros) / 1_000;
   }
 
   /** Reads an earlier tenure of another region. */

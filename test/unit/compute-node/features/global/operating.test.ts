@@ -20,6 +20,7 @@ import {
   unusedRegions,
   write,
 } from '../../../../support/features/memory-regions.ts';
+import { setWallClock } from '../../../../support/features/region-cases/steps.ts';
 import { eventually, untilTruthy } from '../../../../support/until.ts';
 import { closeVolume } from '../../../../support/compute/close-volume.ts';
 
@@ -246,3 +247,24 @@ it.each(['us', 'eu'] as const)(
     expect(settings.concurrentTransactions).toBe(true);
   },
 );
+
+it('dates a lag by its oldest commit in both regions, also after the volume was opened again', async () => {
+  const { us, eu, add } = await twoRegions();
+  await add();
+  const respond = us.global.respond.bind(us.global);
+  const mend = cut(us, eu);
+  await write(us, 2, 7);
+  await closeVolume(us.volumes, 'main', new TidemarkError('DEPOSED', 'stopped'));
+  await us.open();
+  setWallClock(us, Date.now() + 3_600_000);
+  vi.spyOn(us.global, 'respond').mockImplementation(async (name, request) => {
+    const reply = await respond(name, request);
+    if (request.question.kind === 'pull') throw new TidemarkError('UNAVAILABLE', 'the response is lost');
+    return reply;
+  });
+  mend();
+  const lagIn = async ({ global }: Region) => (await global.status('main')).secondaries[0]?.lagMs;
+  for (const region of [us, eu]) await expect.poll(() => lagIn(region)).toBeGreaterThanOrEqual(3_600_000);
+  vi.restoreAllMocks();
+  for (const region of [us, eu]) await expect.poll(() => lagIn(region)).toBe(0);
+});
