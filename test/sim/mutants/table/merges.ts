@@ -37,6 +37,10 @@ export const MERGE_MUTANTS: readonly Mutant[] = [
     'restore-checks-first-table',
     'A different row in any table prevents the whole restore.',
     ['restore-rows', 'together or not at all'],
-    ['restore-rows.ts', 'total.different === 0', 'tables[0]?.different === 0'],
+    [
+      'restore-rows.ts',
+      'total.different === total.overwritten',
+      'tables[0]?.different === tables[0]?.overwritten',
+    ],
   ),
 ];

@@ -115,7 +115,10 @@ describe("the primary region's GC horizon", () => {
     for (const byte of [1, 2]) await write(us, 2, byte);
     const held = await watchHolds(us);
     const state = { copy: US, primary: US, earlier: [] };
-    const source = new LogSource({ log, state, context: us.context } as unknown as RegionLink, EU);
+    const source = new LogSource(
+      { log, state, context: us.context, contact: () => ({}) } as unknown as RegionLink,
+      EU,
+    );
     for (const applied of [0, 0, 1, 0, 1, 2, 2])
       await source.read(pullAfter(headState(log.past.manifest, toLsn(first + applied))));
     expect(held.map((lsn) => lsn - first)).toEqual([0, 1, 2, 2]);
