@@ -1,7 +1,7 @@
 /**
  * Hashes SQL without the contents of its strings, numbers and comments. Texts with the same fingerprint have the same
  * pattern, so only the first is tokenized, and the cache of patterns keeps no text. A collision would only count a
- * statement under another pattern.
+ * statement under another pattern. A number that may be a column's position, as in `ORDER BY 2`, is hashed whole.
  */
 import { randomInt } from 'node:crypto';
 import { MAX_READ_CHARACTERS } from './pattern.ts';
@@ -20,10 +20,18 @@ export function fingerprintOf(sql: string): number {
   const DASH = 0x2d;
   const SLASH = 0x2f;
   const STAR = 0x2a;
+  const COMMA = 0x2c;
+  const LOWER_B = 0x62;
+  const LOWER_Y = 0x79;
+  const LOWER_CASE = 0x20;
   const end = bytes.write(sql.slice(0, MAX_READ_CHARACTERS));
   let low = (SEED + Number(sql.length > MAX_READ_CHARACTERS)) | 0;
   let high = 0;
   let isInWord = false;
+  /** True once a word has ended in "by". */
+  let isAfterBy = false;
+  /** The last byte that was hashed and is no space. */
+  let last = NONE;
   /** The byte that closes the current quoted name. */
   let closing = NONE;
   for (let at = 0; at < end;) {
@@ -32,8 +40,11 @@ export function fingerprintOf(sql: string): number {
       if (code === closing) closing = NONE;
     } else if (isLetter(code)) isInWord = true;
     else if (isDigit(code)) {
+      isInWord ||= isAfterBy && (last === COMMA || (last | LOWER_CASE) === LOWER_Y);
       if (!isInWord) for (code = ZERO; isDigit(bytes[at] as number);) at += 1;
     } else {
+      isAfterBy ||=
+        isInWord && (last | LOWER_CASE) === LOWER_Y && ((bytes[at - 3] as number) | LOWER_CASE) === LOWER_B;
       isInWord = false;
       if (code === QUOTE) {
         while (at < end && (bytes[at] !== QUOTE || bytes[at + 1] === QUOTE))
@@ -44,6 +55,7 @@ export function fingerprintOf(sql: string): number {
         code = SPACE;
       } else closing = closingQuoteOf(code);
     }
+    if (code > SPACE) last = code;
     low = Math.imul(low ^ code, 0x0100_0193);
     high = (high + (low ^ (low >>> 15))) | 0;
   }

@@ -2,7 +2,7 @@
  * Normalizes SQL into a pattern: every literal and parameter becomes `?`, lists of them are collapsed, and
  * comments are removed. Statements that differ only in those parts share one pattern.
  *
- * Invariant: a pattern contains no literal. SQLite treats an unknown double-quoted name as a string, so such
+ * Invariant: a pattern contains no literal, except for a column's position in ORDER BY or GROUP BY. SQLite treats an unknown double-quoted name as a string, so such
  * a token is kept only if the syntax requires a name there or it is a known name.
  */
 import { keywordOf, nestingOf } from '../../engine/sql/syntax.ts';
@@ -19,6 +19,10 @@ const BEFORE_NAMES: ReadonlySet<string> = new Set(
 /** The keywords that end a `SET` clause. */
 const AFTER_SET: ReadonlySet<string> = new Set(['WHERE', 'FROM', 'RETURNING']);
 
+/** The keywords that end the terms of an ORDER BY or a GROUP BY. */
+const AFTER_TERMS = /^(?:LIMIT|HAVING|WINDOW|UNION|EXCEPT|INTERSECT|RETURNING|ON|ROWS|RANGE|GROUPS)$/;
+const AFTER_POSITION = /^(?:[,)]|ASC|DESC|COLLATE|NULLS|ORDER)$/;
+
 /** The names of tables, columns and aliases that have been seen so far. */
 interface KnownNames {
   has(name: string): boolean;
@@ -33,6 +37,7 @@ export function patternOf(sql: string, names: KnownNames): string {
   const whole = isCut ? tokens.slice(0, -1) : tokens;
   let text = '';
   const places = new NamePlaces();
+  const positions = positionsIn(whole);
   for (let i = 0; i < whole.length; i += 1) {
     const token = whole[i] as Token;
     // The text after an unclosed quote may be a literal.
@@ -42,7 +47,7 @@ export function patternOf(sql: string, names: KnownNames): string {
     }
     const before = whole[i - 1];
     const isApart = before !== undefined && token.at > before.end;
-    let shown = shownOf(sql, token);
+    let shown = positions.has(token) ? token.text : shownOf(sql, token);
     if (shown === null) {
       const name = token.text;
       const isPlace = places.isName(token, before, whole[i + 1]);
@@ -74,6 +79,27 @@ function shownOf(sql: string, token: Token): string | null {
     default:
       return token.text;
   }
+}
+
+/** Returns the numbers that stand for a column of the result, as in `ORDER BY 2`. No result has 10,000 columns. */
+function positionsIn(tokens: readonly Token[]): ReadonlySet<Token> {
+  const positions = new Set<Token>();
+  /** For each open parenthesis, and the statement around them, whether its terms are being read. */
+  const isInTerms = [false];
+  for (const [i, token] of tokens.entries()) {
+    const word = keywordOf(token);
+    if (word === '(') isInTerms.push(false);
+    else if (word === ')') isInTerms.pop();
+    else if (word === 'BY' || token.kind === 'semicolon' || AFTER_TERMS.test(word))
+      isInTerms.splice(-1, 1, word === 'BY' && keywordOf(tokens[i - 1]) !== 'PARTITION');
+    else if (isInTerms.at(-1) && token.kind === 'number' && /^\d{1,4}$/.test(token.text)) {
+      const next = tokens[i + 1];
+      const after = next === undefined || next.kind === 'semicolon' ? ')' : keywordOf(next);
+      const endsTerm = AFTER_POSITION.test(after) || AFTER_TERMS.test(after);
+      if (endsTerm && /^(?:BY|,)$/.test(keywordOf(tokens[i - 1]))) positions.add(token);
+    }
+  }
+  return positions;
 }
 
 /** Recognizes the positions where the syntax allows only a name. */

@@ -115,9 +115,11 @@ export class Totals implements Sums {
   /** Estimates the duration that `percent` percent of the calls did not exceed. */
   percentileMs(percent: number): number {
     let left = Math.ceil((this.calls * percent) / 100);
+    // This call and the slower ones cannot have taken longer than all together.
+    const mostMs = this.totalMs / (this.calls - left + 1);
     for (const [i, count] of this.#buckets.entries()) {
       left -= count;
-      if (left <= 0) return 2 ** ((i + 0.5) / BUCKETS_PER_OCTAVE) / MICROS_PER_MS;
+      if (left <= 0) return Math.min(mostMs, 2 ** ((i + 0.5) / BUCKETS_PER_OCTAVE) / MICROS_PER_MS);
     }
     return 0;
   }

@@ -77,6 +77,12 @@ describe('insights', () => {
     expect(report('other').statements).toEqual([]);
   });
 
+  it('report no percentile above the total', () => {
+    const { insights, report } = setUp();
+    insights.meterOf('main').took(use('SELECT 1', { elapsedMs: 8.2 }));
+    expect(report('main').statements).toMatchObject([{ totalMs: 8.2, p50Ms: 8.2, p95Ms: 8.2 }]);
+  });
+
   it('keep a limited number of patterns per minute, for an hour', () => {
     const { insights, report, pass } = setUp();
     const meter = insights.meterOf('main');

@@ -16,6 +16,12 @@ describe('a pattern', () => {
     ['select 1 -- the secret\n + /* secret */ 2', 'select ? + ?'],
     ['INSERT INTO t VALUES (1, ?2), (:a, $b), (1,2)', 'INSERT INTO t VALUES (?, …), …'],
     ["select 'it''s secret' || 'a", 'select ? || …'],
+    [
+      'select a, 5 from t group by 1 order by 2 desc, 1 limit 3, 4',
+      'select a, ? from t group by 1 order by 2 desc, 1 limit ?, …',
+    ],
+    ['select * from t order by 7 + a, a in (5, 6), 123456', 'select * from t order by ? + a, a in (?, …), ?'],
+    ['select (select a from t order by 1), 7', 'select (select a from t order by 1), ?'],
     ['select `a`, [b c] from t', 'select `a`, [b c] from t'],
   ])('of %s is %s', (sql, expected) => expect(pattern(sql)).toBe(expected));
 
@@ -54,6 +60,15 @@ describe('a pattern', () => {
       `select t1.a /* ${text} */, '${text}', ${n}.${n} -- ${text}\nfrom t1`;
     expect(fingerprintOf(sql('a', 1))).toBe(fingerprintOf(sql(`it''s "long`, 4_711)));
   });
+
+  it.each(['order by N', 'GROUP BY\n/* c */ N', 'order by(a),N desc', 'order by a -- c\n, 1N'])(
+    'has a fingerprint for each position in %j',
+    (terms) => {
+      const [first, second] = ['1', '2'].map((n) => `select * from t ${terms.replace('N', n)}`);
+      expect(pattern(first!)).not.toBe(pattern(second!));
+      expect(fingerprintOf(first!)).not.toBe(fingerprintOf(second!));
+    },
+  );
 
   it('shares its fingerprint with no other pattern', () => {
     const names = [
