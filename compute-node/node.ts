@@ -334,6 +334,7 @@ export class ComputeNode {
       deadlines: this.deadlines,
       balancer: this.balancer,
       clock: this.clock,
+      clusterName: options.clusterName,
       metricsVolumes: options.metricsVolumes,
       globalVolumes: () => this.global.held,
       globalVolume: (name) => this.global.heldStatus(name),

@@ -14,6 +14,7 @@ import {
   type VolumeRedundancy,
 } from '../../src/quorum/redundancy.ts';
 import { formatDuration } from '../terminal/progress.ts';
+import { shellWord } from '../terminal/shell-word.ts';
 import type { Style } from '../terminal/style.ts';
 import { tableText } from './table-text.ts';
 
@@ -35,7 +36,11 @@ export function redundancySection(report: RedundancyReport, url: string, style: 
     ]),
     ...(volumes === null
       ? []
-      : [obstacles(volumes, url, style), worstGroups(volumes, style), moves(volumes, style)]),
+      : [
+          obstacles(volumes, url, report.clusterName, style),
+          worstGroups(volumes, style),
+          moves(volumes, style),
+        ]),
     lines(
       vacatedNodes.map(
         (node) => `Nothing is left on ${node}. To retire it, run \`tidemark node remove ${node}\`.`,
@@ -54,8 +59,15 @@ export function redundancyColor(
     : style.yellow;
 }
 
-function obstacles({ obstacles: all }: VolumeRedundancy, url: string, style: Style): string {
-  const commands = spareCommands(all, url).map((command) => `  ${command}`);
+function obstacles(
+  { obstacles: all }: VolumeRedundancy,
+  url: string,
+  clusterName: string | undefined,
+  style: Style,
+): string {
+  const commands = spareCommands(all, url, clusterName && shellWord(clusterName)).map(
+    (command) => `  ${command}`,
+  );
   return lines([
     ...all.map((obstacle) => style.red(obstacleText(obstacle))),
     ...(commands.length === 0

@@ -48,6 +48,7 @@ interface MonitorOptions {
   readonly balancer: Pick<Balancer, 'status'>;
   readonly surveying: SurveyContext;
   readonly healer: Healer | null;
+  readonly clusterName: string | undefined;
   readonly metricsVolumes: number | undefined;
   readonly deployments: Pick<Deployments, 'halts'>;
   readonly globalVolumes: () => readonly GlobalStatus[];
@@ -75,10 +76,11 @@ export class Monitor {
   constructor(options: MonitorOptions) {
     this.#options = options;
     this.series = new VolumeSeries(options.volumes, nodeClock, options.metricsVolumes);
-    const { surveying, healer, clients } = options;
+    const { surveying, healer, clients, clusterName } = options;
     this.#redundancy = new RedundancyWatch({
       ...surveying,
       healer,
+      clusterName,
       survey: (responding) =>
         surveyCluster({
           ...surveying,

@@ -12,6 +12,8 @@ export interface RedundancyReport {
   readonly vacatedNodes: readonly string[];
   /** Null while the volumes cannot be counted. */
   readonly volumes: VolumeRedundancy | null;
+  /** The name that a new storage node must be given. It is present if the cluster has one and there are obstacles. */
+  readonly clusterName?: string;
 }
 
 export interface FailedNode {
@@ -125,13 +127,18 @@ export function obstacleText(obstacle: RepairObstacle): string {
   return `At risk: ${listOf(segments, 'segment', registers, hasMetadata)} on ${nodeId} cannot be replaced, because ${why}.`;
 }
 
-/** Returns the commands that start and add the nodes that are missing, two for each. `url` is a compute node's. */
-export function spareCommands(obstacles: readonly RepairObstacle[], url: string): readonly string[] {
+/** Returns the commands that start and add the nodes that are missing, two for each. `url` is a compute node's, and both texts are quoted for a shell. */
+export function spareCommands(
+  obstacles: readonly RepairObstacle[],
+  url: string,
+  clusterName?: string,
+): readonly string[] {
+  const named = clusterName === undefined ? '' : ` --cluster-name ${clusterName}`;
   const zones = new Map(
     obstacles.flatMap(({ newNodeId, az }) => (newNodeId === null ? [] : [[newNodeId, az]])),
   );
   return [...zones].flatMap(([id, az]) => [
-    `tidemark storage-node --join ${url} --node-id ${id} --az ${az} --listen HOST:7100 --data DIR`,
+    `tidemark storage-node --join ${url}${named} --node-id ${id} --az ${az} --listen HOST:7100 --data DIR`,
     `tidemark node add ${id}=${az}@HOST:7100 --url ${url}`,
   ]);
 }

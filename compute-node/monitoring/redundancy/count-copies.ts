@@ -46,6 +46,8 @@ export function countCopies(survey: CountedSurvey, { voting, silent, mayBalance 
   const moves = movesOf(plan, survey);
   const moveCounts = { repair: 0, drain: 0, balance: 0 };
   for (const { reason } of moves) moveCounts[reason] += 1;
+  const waiting = waitingDrainMoves(survey, moves);
+  moveCounts.drain += waiting.length;
   // An operator can add a spare node before the repair starts.
   const nodes = survey.nodes.map((node) => (silent.has(node.nodeId) ? { ...node, isLost: true } : node));
   const { obstacles } =
@@ -59,9 +61,22 @@ export function countCopies(survey: CountedSurvey, { voting, silent, mayBalance 
     moves: moves
       .toSorted((a, b) => Number(a.phase === 'waiting') - Number(b.phase === 'waiting'))
       .slice(0, MAX_LISTED_MOVES),
-    bytesLeft: Math.round(moves.reduce((sum, { bytes, copiedShare }) => sum + bytes * (1 - copiedShare), 0)),
+    bytesLeft: Math.round(
+      [...moves, ...waiting].reduce((sum, { bytes, copiedShare }) => sum + bytes * (1 - copiedShare), 0),
+    ),
     obstacles: withNewNodes(obstacles, survey.nodes),
   };
+}
+
+/**
+ * Returns the moves that running drains have not begun, which no healer plans. They are only counted, because their
+ * command may have named another taker.
+ */
+function waitingDrainMoves(survey: CountedSurvey, begun: readonly CopyMove[]): readonly CopyMove[] {
+  const draining = new Set(begun.flatMap(({ reason, from }) => (reason === 'drain' ? (from as NodeId) : [])));
+  return [...draining]
+    .flatMap((node) => movesOf(planMoves(survey, { kind: 'empty', node, taker: undefined }), survey))
+    .filter(({ phase }) => phase === 'waiting');
 }
 
 function movesOf({ metadata, waves }: MovePlan, survey: CountedSurvey): readonly CopyMove[] {

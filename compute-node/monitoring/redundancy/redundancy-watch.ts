@@ -50,6 +50,7 @@ type Responses = ReadonlyMap<NodeId, StatusReply>;
 
 export interface RedundancySources {
   readonly directory: Pick<VolumeDirectory, 'cluster' | 'metadata'>;
+  readonly clusterName: string | undefined;
   readonly healer: Pick<Healer, 'watch' | 'repairAfterMs'> | null;
   /** Surveys the cluster without waiting for any other nodes than these. */
   readonly survey: (responding: readonly NodeId[]) => Promise<CountedSurvey>;
@@ -92,12 +93,14 @@ export class RedundancyWatch {
       );
     const volumes = hasQuorum ? await this.#volumes(isCalm, responses, voting, failedNodes) : null;
     const isComplete = volumes?.fewestCopies === COPIES && metadataCopies === COPIES;
+    const { clusterName } = this.#sources;
     return {
       state: volumes === null ? 'unknown' : isComplete ? 'complete' : 'degraded',
       metadataCopies,
       failedNodes,
       vacatedNodes: cluster.vacated ?? [],
       volumes,
+      ...(clusterName && volumes?.obstacles.length ? { clusterName } : {}),
     };
   }
 

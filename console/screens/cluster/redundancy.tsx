@@ -37,7 +37,7 @@ function Report({ report }: { readonly report: RedundancyReport }) {
       {report.failedNodes.map((node) => (
         <p key={node.nodeId}>{failedNodeText(node, roughDuration)}</p>
       ))}
-      {report.volumes !== null && <Volumes volumes={report.volumes} />}
+      {report.volumes !== null && <Volumes volumes={report.volumes} clusterName={report.clusterName} />}
       {report.vacatedNodes.map((nodeId) => (
         <p key={nodeId} class="soft">
           Nothing is left on {nodeId}. Its menu can remove it from the cluster.
@@ -47,9 +47,19 @@ function Report({ report }: { readonly report: RedundancyReport }) {
   );
 }
 
-function Volumes({ volumes }: { readonly volumes: VolumeRedundancy }) {
+function Volumes({
+  volumes,
+  clusterName,
+}: {
+  readonly volumes: VolumeRedundancy;
+  readonly clusterName: string | undefined;
+}) {
   const { obstacles, worstGroups, degradedGroups, moves } = volumes;
-  const commands = spareCommands(obstacles, quoted(location.origin + root().slice(0, -1)));
+  const commands = spareCommands(
+    obstacles,
+    quoted(location.origin + root().slice(0, -1)),
+    clusterName && quoted(clusterName),
+  );
   return (
     <>
       {obstacles.map(obstacleText).map((text) => (

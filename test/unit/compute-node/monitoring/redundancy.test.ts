@@ -240,3 +240,15 @@ it('estimates by the slower measure, and forgets a rate when work is added or st
   expect([observe(0, 100, 1_000), observe(10, 50, 900), observe(20, 80, 100)]).toEqual([null, 90_000, null]);
   expect([observe(30, 70, 10), observe(200, 70, 10)]).toEqual([70_000, null]);
 });
+
+it('counts all moves of a running drain, and not only those that have begun', async () => {
+  const world = clusterOf(['az1-c']);
+  world.cluster.draining = ['az1-a'];
+  world.statuses['az1-c'] = { totals: { notVoting: 1, hydrating: 1 } };
+  world.volumes = [volumeOn('a', SIX, REPAIRED), volumeOn('b'), volumeOn('c')];
+  // Three segments, the registers of three volumes, and the metadata.
+  expect((await world.report()).volumes).toMatchObject({
+    moveCounts: { drain: 7 },
+    moves: [{ volume: 'a' }],
+  });
+});
