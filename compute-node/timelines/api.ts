@@ -42,6 +42,8 @@ export interface Snapshot {
   readonly volume: string;
   readonly lsn: Lsn;
   readonly committedAtMicros: number | null;
+  /** Present if the snapshot is from before a reset or a deployment's switch, so that no backtrack reaches it. */
+  readonly isOfEarlierVolume?: true;
 }
 
 export interface Clone {

@@ -81,7 +81,13 @@ export class Snapshots {
       name.startsWith(SNAPSHOT_PIN_PREFIX) ? [name.slice(SNAPSHOT_PIN_PREFIX.length)] : [],
     );
     const snapshots: Snapshot[] = (await keptSnapshots(this.#context, named)).map(
-      ({ name, lsn, committedAtMicros }) => ({ name, volume, lsn, committedAtMicros }),
+      ({ name, lsn, committedAtMicros }) => ({
+        name,
+        volume,
+        lsn,
+        committedAtMicros,
+        isOfEarlierVolume: true,
+      }),
     );
     for (let at = 0; at < names.length; at += LIST_CONCURRENCY) {
       const some = names.slice(at, at + LIST_CONCURRENCY).map((name) => this.#describe(volume, name));
@@ -100,9 +106,9 @@ export class Snapshots {
 function described(
   volume: string,
   name: string,
-  { point, committedAtMicros }: Pick<ResolvedPoint, 'point' | 'committedAtMicros'>,
+  { point, committedAtMicros, isEarlier }: Pick<ResolvedPoint, 'point' | 'committedAtMicros' | 'isEarlier'>,
 ): Snapshot {
-  return { name, volume, lsn: point.lsn, committedAtMicros };
+  return { name, volume, lsn: point.lsn, committedAtMicros, ...(isEarlier && { isOfEarlierVolume: true }) };
 }
 
 /** Throws BAD_NAME for an invalid name, or one that parses as a time and so could never be looked up. */
