@@ -11,7 +11,7 @@ import { type Action, action, closeAction, openAction } from '../state/actions.t
 import { refreshVolumes, volumes } from '../state/cluster.ts';
 import { notify, notifyEnd, sentence } from '../state/notices.ts';
 import { go, place } from '../state/place.ts';
-import { reloadData } from '../state/revision.ts';
+import { noteRewind, reloadData } from '../state/revision.ts';
 import { useStore } from '../state/store.ts';
 import { useTyped } from '../state/typed.ts';
 import { useRequest } from '../state/use-request.ts';
@@ -208,9 +208,11 @@ function CloneVolume({ volume: given, at, reset: toReset }: Of<'clone'>) {
           : admin.clone(body));
         setMask(null);
         await refreshVolumes();
-        reloadData();
+        if (made.wasReset) noteRewind();
+        else reloadData();
         notify(`${made.wasReset ? 'Reset' : 'Cloned'} ${name} from ${source}`);
-        if (made.warnings.length > 0) notifyEnd(`Warning: ${made.warnings.map(sentence).join(' ')}`);
+        if (made.warnings.length > 0)
+          notifyEnd(`Warning: ${made.warnings.map((warning) => sentence(warning)).join(' ')}`);
         if (job.isWatched()) go({ volume: name, pointInTime: null, screen: place.value.screen });
       }}
     >
@@ -336,7 +338,7 @@ function Backtrack({ volume, to, isForward = false }: Of<'backtrack'>) {
         const { undo, to: reached } = await admin
           .backtrack(volume, to, force.isChecked)
           .catch(force.offerAfter);
-        reloadData();
+        noteRewind();
         if (job.isWatched()) go({ ...place.value, pointInTime: null });
         notify(`${volume} now has its state as of ${to}`, [
           {
@@ -440,6 +442,7 @@ function DropVolume({ volume }: Of<'drop'>) {
             ...(here.screen === 'volumes' ? { query: here.query } : { screen: 'data' }),
           });
         }
+        reloadData();
       }}
     >
       <p>

@@ -1,5 +1,5 @@
 /** Shows the differences between two points in time: schema changes, and the changed rows of each table. */
-import { useState } from 'preact/hooks';
+import { useRef, useState } from 'preact/hooks';
 import { admin, type DiffEventJson } from '../api/admin.ts';
 import { Button } from '../design/controls.tsx';
 import { ErrorNotice } from '../design/error-notice.tsx';
@@ -8,10 +8,12 @@ import type { Cell } from '../grid/cell.ts';
 import { CellView } from '../grid/cell-view.tsx';
 import { useRequest } from '../state/use-request.ts';
 import { hasQuorum } from '../state/cluster.ts';
+import { notifyFailure } from '../state/notices.ts';
 import { useStore } from '../state/store.ts';
 import './changes.css';
 
 type RowChange = Extract<DiffEventJson, { kind: 'insert' | 'update' | 'delete' }>;
+type RowKey = Pick<RowChange, 'table' | 'key'>;
 type RowJson = NonNullable<RowChange['after']>;
 
 interface ChangedTable {
@@ -24,6 +26,8 @@ interface ChangedTable {
   readonly order: readonly number[];
   /** The total number of changed rows, including those that are not shown. */
   readonly count: number;
+  /** How many of those were deleted. */
+  readonly deletedCount: number;
 }
 
 interface Changes {
@@ -33,16 +37,18 @@ interface Changes {
 
 const ROWS_PER_TABLE = 100;
 const MORE_ROWS = 1_000;
+/** A restore names each row by its key, in one request. */
+const MAX_PICKED = 20_000;
 
 interface ChangesViewProps {
   readonly from: string;
   readonly to: string;
   /** The deleted rows that are selected for restoring. */
-  readonly picked?: ReadonlySet<string>;
-  readonly onPick?: (table: ChangedTable, rows: readonly RowChange[], isPicked: boolean) => void;
+  readonly picked?: ReadonlyMap<string, { readonly table: string }>;
+  readonly onPick?: (table: ChangedTable, rows: readonly RowKey[], isPicked: boolean) => void;
 }
 
-export function nameOfChange({ table, key }: RowChange): string {
+export function nameOfChange({ table, key }: RowKey): string {
   return JSON.stringify([table, key]);
 }
 
@@ -83,13 +89,8 @@ export function ChangesView({ from, to, picked, onPick }: ChangesViewProps) {
               <thead>
                 <tr>
                   <th class="sign" aria-label="Change">
-                    {onPick !== undefined && table.deleted.length > 1 && (
-                      <input
-                        type="checkbox"
-                        aria-label={`Restore all listed rows of ${table.name}`}
-                        checked={table.deleted.every((row) => picked?.has(nameOfChange(row)))}
-                        onChange={(event) => onPick(table, table.deleted, event.currentTarget.checked)}
-                      />
+                    {onPick !== undefined && table.deletedCount > 1 && (
+                      <PickAll from={from} to={to} table={table} picked={picked} onPick={onPick} />
                     )}
                   </th>
                   {table.order.map((i) => (
@@ -125,6 +126,45 @@ export function ChangesView({ from, to, picked, onPick }: ChangesViewProps) {
       ))}
     </div>
   );
+}
+
+/** Ticks all deleted rows of a table, including those that are not listed. */
+function PickAll({ from, to, table, picked, onPick }: ChangesViewProps & { readonly table: ChangedTable }) {
+  const [isReading, setReading] = useState(false);
+  const latest = useRef(onPick);
+  latest.current = onPick;
+  const keys = useRef<readonly RowKey[]>([]);
+  const count = [...(picked?.values() ?? [])].filter((row) => row.table === table.name).length;
+  const pickAll = async (): Promise<void> => {
+    if (table.deletedCount > MAX_PICKED)
+      throw new Error(
+        `at most ${MAX_PICKED.toLocaleString('en')} rows can be ticked; to get all back, choose Undo this commit`,
+      );
+    if (table.deleted.length < table.deletedCount && keys.current.length === 0)
+      keys.current = await readDeletedKeys(from, to, table.name);
+    latest.current?.(table, [...table.deleted, ...keys.current], true);
+  };
+  return (
+    <input
+      type="checkbox"
+      aria-label={`Restore all deleted rows of ${table.name}`}
+      checked={isReading || count === table.deletedCount}
+      disabled={isReading}
+      onChange={async (event) => {
+        if (!event.currentTarget.checked) return onPick?.(table, [...table.deleted, ...keys.current], false);
+        setReading(true);
+        await pickAll().catch(notifyFailure);
+        setReading(false);
+      }}
+    />
+  );
+}
+
+async function readDeletedKeys(from: string, to: string, table: string): Promise<readonly RowKey[]> {
+  const keys: RowKey[] = [];
+  for await (const event of admin.diff(from, to, { table }))
+    if (event.kind === 'delete') keys.push({ table, key: event.key });
+  return keys;
 }
 
 const SIGNS = { insert: '+', update: '~', delete: '−' } as const;
@@ -212,21 +252,25 @@ async function readChanges(
   const schema: Changes['schema'][number][] = [];
   const tables = new Map<
     string,
-    Omit<ChangedTable, 'order' | 'deleted'> & { rows: RowChange[]; count: number }
+    Omit<ChangedTable, 'order' | 'deleted'> & { rows: RowChange[]; count: number; deletedCount: number }
   >();
   for await (const event of admin.diff(from, to, { rowsPerTable }, signal)) {
     if (event.kind === 'schema') schema.push(event);
     if (event.kind === 'table') {
       const { table: name, columns, keyColumns } = event;
-      tables.set(name, { name, columns, keyColumns, rows: [], count: 0 });
+      tables.set(name, { name, columns, keyColumns, rows: [], count: 0, deletedCount: 0 });
     }
     if (event.kind === 'insert' || event.kind === 'update' || event.kind === 'delete') {
       const table = tables.get(event.table)!;
       table.count++;
+      if (event.kind === 'delete') table.deletedCount++;
       table.rows.push(event);
     }
-    if (event.kind === 'rest')
-      tables.get(event.table)!.count += event.inserts + event.updates + event.deletes;
+    if (event.kind === 'rest') {
+      const table = tables.get(event.table)!;
+      table.count += event.inserts + event.updates + event.deletes;
+      table.deletedCount += event.deletes;
+    }
   }
   return {
     schema,

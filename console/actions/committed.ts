@@ -2,7 +2,7 @@
 import { admin, type MergeJson } from '../api/admin.ts';
 import { ApiError, committing } from '../api/request.ts';
 import { openAction } from '../state/actions.ts';
-import { type Notice, notify, notifyFailure, withdrawActions } from '../state/notices.ts';
+import { dismissTopic, type Notice, notify, notifyFailure, withdrawActions } from '../state/notices.ts';
 import { reloadData } from '../state/revision.ts';
 import { currentRights } from '../state/rights.ts';
 import { startWork } from '../state/work.ts';
@@ -14,9 +14,13 @@ type Range = readonly [number, number];
 export function notifyCommit(volume: string, text: string, commits: number | readonly number[] | null): void {
   reloadData();
   withdrawActions();
+  dismissTopic(refusedUndoIn(volume));
   const lsns = [commits ?? []].flat();
   notify(text, lsns.length === 0 ? [] : actionsFor(volume, lsns));
 }
+
+/** The topic of "Nothing was undone", which the volume's next commit outdates. */
+const refusedUndoIn = (volume: string): string => `refused undo ${volume}`;
 
 function actionsFor(volume: string, lsns: readonly number[]): Notice['actions'] {
   const show = (): void =>
@@ -100,6 +104,7 @@ async function undo(
           ),
           ...(mayKeep ? [{ label: 'Undo the other rows', run: () => void undo(volume, left, 'ours') }] : []),
         ],
+        count === 0 && !isUnknown ? refusedUndoIn(volume) : undefined,
       );
     }
     const done = made.length === 0 ? 'Nothing is left to undo' : 'Undone';

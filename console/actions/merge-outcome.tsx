@@ -1,5 +1,7 @@
 /** Shows what the dry run of a merge or an undo would change, and names the rows that conflict. */
+import { useLayoutEffect, useRef } from 'preact/hooks';
 import type { MergeJson } from '../api/admin.ts';
+import { Prose } from '../design/prose.tsx';
 import { keyText } from './row-keys.ts';
 
 type Conflict = MergeJson['conflicts'][number];
@@ -46,8 +48,11 @@ export function MergeOutcome({ outcome, words }: { readonly outcome: MergeJson; 
   const shown = conflicts.slice(0, MAX_SHOWN);
   const remedy =
     policy === 'abort' ? 'Choose what happens to them, and repeat the dry run.' : 'Change them first.';
+  const box = useRef<HTMLDivElement>(null);
+  // The button that applies the changes is always in view, so what it would do must be too.
+  useLayoutEffect(() => box.current?.scrollIntoView({ block: 'start' }), [outcome]);
   return (
-    <div class="outcome" role="status">
+    <div ref={box} class="outcome" role="status">
       <h3>
         {unsettled > 0
           ? 'Conflicts prevent these changes'
@@ -70,7 +75,9 @@ export function MergeOutcome({ outcome, words }: { readonly outcome: MergeJson; 
         ))}
       </ul>
       {[...migrations.map((line) => `Recognized: ${line}`), ...outcome.warnings].map((line) => (
-        <p key={line}>{line}</p>
+        <p key={line}>
+          <Prose text={line} />
+        </p>
       ))}
       {conflictCount > 0 && (
         <>
@@ -95,7 +102,11 @@ export function MergeOutcome({ outcome, words }: { readonly outcome: MergeJson; 
           </ul>
         </>
       )}
-      {unsettled > 0 && <p>{outcome.nextStep ?? remedy}</p>}
+      {unsettled > 0 && (
+        <p>
+          <Prose text={outcome.nextStep ?? remedy} />
+        </p>
+      )}
     </div>
   );
 }

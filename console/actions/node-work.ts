@@ -25,7 +25,7 @@ export function scrub(): void {
 
 /** `outcomeOf` returns null for every step but the last. */
 function watch<T>(title: string, steps: AsyncIterable<T>, outcomeOf: (step: T) => string | null): void {
-  void startWork(title, { title, knowsOutcome: true }, async () => {
+  void startWork(title, { title, knowsOutcome: true, isRepeatable: true }, async () => {
     try {
       for await (const step of steps) {
         const outcome = outcomeOf(step);

@@ -24,6 +24,13 @@ export function tokenHeaders(shown = token): Record<string, string> {
   return shown === null ? {} : { authorization: `Bearer ${shown}` };
 }
 
+const START_NODES = 'start those that the Cluster screen shows as unreachable, then try again';
+
+/** Leaves out each node's error and the votes of a register. The Cluster screen says what is wrong with which node. */
+export function withoutQuorumDetails(message: string): string {
+  return message.replace(/^(too few storage nodes are available): .*/s, '$1');
+}
+
 export class ApiError extends Error {
   readonly code: string;
   readonly status: number;
@@ -33,11 +40,17 @@ export class ApiError extends Error {
 
   constructor(status: number, body: ErrorBody) {
     const nextStep = body.nextStep ?? null;
-    super(withoutNextStep(body.message ?? `the compute node responded with status ${status}`, nextStep));
+    const message = withoutNextStep(
+      body.message ?? `the compute node responded with status ${status}`,
+      nextStep,
+    );
+    super(withoutQuorumDetails(message));
     this.name = 'ApiError';
     this.status = status;
     this.code = body.extended_code ?? body.code ?? 'UNAVAILABLE';
-    this.nextStep = nextStep;
+    this.nextStep = nextStep?.startsWith('Start the storage nodes that did not respond')
+      ? START_NODES
+      : nextStep;
     this.offset = body.offset ?? null;
   }
 }

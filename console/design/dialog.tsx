@@ -14,16 +14,21 @@ interface DialogProps {
   readonly title: string;
   readonly onClose: () => void;
   readonly isWide?: boolean;
+  /** True if the dialog opens with text that the user has typed before. */
+  readonly hasInput?: boolean;
   /** The dialog's running action, from `useWork`. Closing the dialog only hides it. */
   readonly running?: Running | null;
   readonly footer?: ComponentChildren;
   readonly children: ComponentChildren;
 }
 
-export function Dialog({ title, onClose, isWide = false, running = null, footer, children }: DialogProps) {
+/** A click beside the dialog closes it, unless that would lose what the user has entered. */
+export function Dialog(props: DialogProps) {
+  const { title, onClose, isWide = false, hasInput = false, running = null, footer, children } = props;
   const dialog = useRef<HTMLDialogElement>(null);
   const id = useId();
   const isPressedOutside = useRef(false);
+  const hasEntered = useRef(false);
   useLayoutEffect(() => {
     const before = document.activeElement;
     dialog.current?.showModal();
@@ -43,12 +48,16 @@ export function Dialog({ title, onClose, isWide = false, running = null, footer,
       class={isWide ? 'wide' : ''}
       aria-labelledby={id}
       onClose={onClose}
+      onInput={() => {
+        hasEntered.current = true;
+      }}
       // A selection of text that is dragged beyond the dialog also ends in a click.
       onPointerDown={(event) => {
         isPressedOutside.current = event.target === dialog.current;
       }}
       onClick={(event) => {
-        if (event.target === dialog.current && isPressedOutside.current) dialog.current?.close();
+        const isOutside = event.target === dialog.current && isPressedOutside.current;
+        if (isOutside && !hasInput && !hasEntered.current) dialog.current?.close();
       }}
     >
       <header>

@@ -5,6 +5,7 @@ import { Button } from '../design/controls.tsx';
 import { Icon } from '../design/icon.tsx';
 import { ErrorNotice } from '../design/error-notice.tsx';
 import { DataScreen } from '../screens/data/data-screen.tsx';
+import { editedTables } from '../screens/data/pending-edits.ts';
 import { usePoll } from '../state/use-request.ts';
 import { action } from '../state/actions.ts';
 import { readOnlyReasonOf, refreshVolumes, fetchLiveStatus, volumes } from '../state/cluster.ts';
@@ -12,7 +13,7 @@ import { isSettled, settleAddress, stamps, timeText } from '../state/point-in-ti
 import { notifyFailure } from '../state/notices.ts';
 import { go, type Place, place, type Screen } from '../state/place.ts';
 import { useRights } from '../state/rights.ts';
-import { session, tokenQuestion } from '../state/session.ts';
+import { isUnnamed, ownerOf, session, tokenQuestion } from '../state/session.ts';
 import { useStore } from '../state/store.ts';
 import { hasUnstoredText } from '../state/typed.ts';
 import { running } from '../state/work.ts';
@@ -27,8 +28,7 @@ import './app.css';
 
 const LIVE_STATUS_MS = 1_000;
 /** The list is also refreshed for another volume, and when the window regains focus. */
-const VOLUMES_MS = 60_000;
-const RETRY_MS = 5_000;
+const VOLUMES_MS = 5_000;
 
 interface ScreenProps {
   readonly here: Place;
@@ -51,7 +51,7 @@ export function App() {
   const question = useStore(tokenQuestion);
   useLayoutEffect(() => {
     addEventListener('beforeunload', (event) => {
-      if (running.value.size > 0 || hasUnstoredText()) event.preventDefault();
+      if (running.value.size > 0 || hasUnstoredText() || needsRenewal()) event.preventDefault();
     });
   }, []);
   return (
@@ -60,6 +60,11 @@ export function App() {
       {question !== null && <SignIn refusal={question.error} />}
     </>
   );
+}
+
+/** After a reload, no other token can claim the edits of one that has no subject. */
+function needsRenewal(): boolean {
+  return tokenQuestion.value !== null && isUnnamed(ownerOf()) && editedTables().length > 0;
 }
 
 function Connecting({ error }: { readonly error: Error | null }) {
@@ -77,8 +82,7 @@ function Console() {
   const [isFinding, setFinding] = useState(false);
   /** The sidebar is shown in wide windows and hidden in narrow ones. This flag inverts that. */
   const [isSideToggled, setSideToggled] = useState(false);
-  const hasListFailed = useStore(volumes)?.error != null;
-  usePoll(refreshVolumes, hasListFailed ? RETRY_MS : VOLUMES_MS, [hasListFailed, here.volume]);
+  usePoll(refreshVolumes, VOLUMES_MS, [here.volume]);
   const mayRead = useRights().has('read', here.volume);
   usePoll(async () => mayRead && fetchLiveStatus(here.volume), LIVE_STATUS_MS, [here.volume]);
   useLayoutEffect(() => {

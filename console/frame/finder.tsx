@@ -9,6 +9,7 @@ import { CLUSTER, useRights } from '../state/rights.ts';
 import { type Table, useSchema } from '../state/schema.ts';
 import { useStore } from '../state/store.ts';
 import { useVolumesContaining } from '../state/volume-search.ts';
+import { useEnter } from './enter-key.ts';
 import { TITLES } from './head.tsx';
 import { mayMerge } from './volume-tree.ts';
 import './finder.css';
@@ -42,10 +43,13 @@ export function Finder({ onClose }: { readonly onClose: () => void }) {
     onClose();
     finding.run();
   };
+  const isSearched = (volumes.isSettled || volumes.error !== null) && schema !== null;
+  const isMeant = active > 0 || found[0]?.name.toLowerCase() === wanted.trim().toLowerCase();
+  const enter = useEnter(wanted, isSearched || isMeant, () => choose(found[active]));
   const onKeyDown = (event: KeyboardEvent): void => {
     const step = event.key === 'ArrowDown' ? 1 : event.key === 'ArrowUp' ? -1 : 0;
     if (step !== 0) setActive((active + step + found.length) % Math.max(1, found.length));
-    else if (event.key === 'Enter') choose(found[active]);
+    else if (event.key === 'Enter') enter((event.currentTarget as HTMLInputElement).value);
     else return;
     event.preventDefault();
   };

@@ -2,6 +2,7 @@
 import { Button } from '../design/controls.tsx';
 import { Icon } from '../design/icon.tsx';
 import { Progress } from '../design/progress.tsx';
+import { Prose } from '../design/prose.tsx';
 import { dismiss, notices } from '../state/notices.ts';
 import { useStore } from '../state/store.ts';
 import { running, watchedKeys } from '../state/work.ts';
@@ -15,12 +16,18 @@ export function Notices() {
       {shown.map(({ id, kind, text, detail, actions }) => (
         <div key={id} class={`notice ${kind}`}>
           <div class="row">
-            <p class="fills">{text}</p>
+            <p class="fills">
+              <Prose text={text} />
+            </p>
             <Button look="plain icon" aria-label="Dismiss" onClick={() => dismiss(id)}>
               <Icon name="close" />
             </Button>
           </div>
-          {detail !== null && <p>{detail}</p>}
+          {detail !== null && (
+            <p>
+              <Prose text={detail} />
+            </p>
+          )}
           {actions.length > 0 && (
             <div class="row">
               {actions.map(({ label, run }) => (

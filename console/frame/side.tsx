@@ -9,6 +9,7 @@ import { useRights } from '../state/rights.ts';
 import { useStore } from '../state/store.ts';
 import { useVolumesContaining } from '../state/volume-search.ts';
 import { useWindowed } from '../state/windowed.ts';
+import { useEnter } from './enter-key.ts';
 import { linesOf } from './volume-tree.ts';
 import './side.css';
 
@@ -35,6 +36,9 @@ export function Side({ onChosen }: { readonly onChosen: () => void }) {
     go({ volume: name, pointInTime: null, screen: here.screen });
     onChosen();
   };
+  const enter = useEnter(wanted, isSettled || error !== null, () => {
+    if (isSettled && lines[active] !== undefined) choose(lines[active].volume.name);
+  });
   const onKeyDown = (event: KeyboardEvent): void => {
     const step = event.key === 'ArrowDown' ? 1 : event.key === 'ArrowUp' ? -1 : 0;
     if (step !== 0) {
@@ -42,8 +46,8 @@ export function Side({ onChosen }: { readonly onChosen: () => void }) {
       setActive(next);
       bringIntoView(next);
       event.preventDefault();
-    } else if (event.key === 'Enter' && isSettled && lines[active] !== undefined) {
-      choose(lines[active].volume.name);
+    } else if (event.key === 'Enter') {
+      enter((event.currentTarget as HTMLInputElement).value);
     } else if (event.key === 'Escape') {
       setWanted('');
     }

@@ -3,14 +3,20 @@
  * Password managers can fill it in.
  */
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
-import { Check } from '../design/controls.tsx';
 import { ActionDialog } from '../design/dialog.tsx';
 import { ErrorNotice } from '../design/error-notice.tsx';
+import { editedTables } from '../screens/data/pending-edits.ts';
 import { go } from '../state/place.ts';
 import { isUnnamed, ownerOf, signIn, signOut } from '../state/session.ts';
 import { useStore } from '../state/store.ts';
-import { forgetOwnText } from '../state/typed.ts';
+import { forgetOwnText, typedEntries } from '../state/typed.ts';
 import { running } from '../state/work.ts';
+
+/** Only the user knows whether a token without a subject renews the last one, so neither answer is preset. */
+const RENEWALS = [
+  [true, 'Keep my scripts and pending edits'],
+  [false, 'Start without them'],
+] as const;
 
 /** Covers the page and its dialogs, which keep their state behind it. */
 export function SignIn({ refusal }: { readonly refusal: Error | null }) {
@@ -19,6 +25,7 @@ export function SignIn({ refusal }: { readonly refusal: Error | null }) {
   const [isBusy, setBusy] = useState(false);
   const [error, setError] = useState(refusal);
   const dialog = useRef<HTMLDialogElement>(null);
+  const edited = editedTables().map(({ volume, table }) => `${table} of ${volume}`);
   const cover = (): void => dialog.current?.showModal();
   useLayoutEffect(() => {
     const element = dialog.current;
@@ -64,9 +71,20 @@ export function SignIn({ refusal }: { readonly refusal: Error | null }) {
             onInput={(event) => setToken(event.currentTarget.value)}
           />
         </label>
-        {isUnnamed(ownerOf()) && (
-          <Check label="Keep my scripts and pending edits" value={isRenewal} onChange={setRenewal} />
+        {edited.length > 0 && (
+          <p role="status">
+            <b>Edits are pending in {edited.join(', ')}.</b>{' '}
+            {!isUnnamed(ownerOf()) && `They show again only for a token of ${ownerOf()}.`}
+          </p>
         )}
+        {isUnnamed(ownerOf()) &&
+          typedEntries().length > 0 &&
+          RENEWALS.map(([keeps, label]) => (
+            <label key={label} class="row">
+              <input type="radio" name="renewal" required onChange={() => setRenewal(keeps)} />
+              {label}
+            </label>
+          ))}
         {error !== null && <ErrorNotice error={error} />}
         <button type="submit" class="button main" disabled={isBusy || token.trim() === ''}>
           Sign in

@@ -3,42 +3,42 @@
  * component handles other keys.
  */
 import type { ComponentChildren } from 'preact';
-import { useEffect, useId, useMemo, useState } from 'preact/hooks';
+import { useEffect, useId, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { Icon } from '../design/icon.tsx';
 import { useWindowed } from '../state/windowed.ts';
-import { bytesText, type Cell } from './cell.ts';
+import type { Cell } from './cell.ts';
 import { CellView } from './cell-view.tsx';
+import {
+  type GridColumn,
+  isOfNumbers,
+  keysText,
+  showColumn,
+  sumOf,
+  useRenderedColumns,
+  widthsOf,
+} from './columns.ts';
+import { anchorOf, type Choice, choiceOf, type Selection, type Spot, selectionOf } from './selection.ts';
 import './grid.css';
 
-interface GridColumn {
-  readonly name: string;
-  readonly type: string;
-  readonly isPrimaryKey?: boolean;
-  /** The table that the column's foreign key refers to. */
-  readonly references?: string;
-  readonly sorted?: 'up' | 'down' | null;
-}
-
-export interface Spot {
-  readonly row: number;
-  readonly column: number;
-}
-
-export interface Selection {
-  readonly spot: Spot;
-  /** The first and last selected row, or null if only the current cell is selected. */
-  readonly rows: readonly [first: number, last: number] | null;
-}
-
 export interface CellLink {
-  readonly href: string;
   readonly label: string;
+  /** The address, or a function that goes there if the cell does not hold all that the address needs. */
+  readonly target: string | (() => void);
 }
+
+/** One of the two ends of the rows. */
+export type End = 'first' | 'last';
 
 interface GridProps {
   readonly label: string;
   readonly columns: readonly GridColumn[];
   readonly rows: readonly (readonly Cell[])[];
+  /** Identifies each row, wherever it moves. Without names, the rows must never change. */
+  readonly names?: readonly string[];
+  /** The rows of another subject, such as another sort, are shown from `origin` on, and none of them is selected. */
+  readonly subject?: unknown;
+  readonly origin?: End;
+  readonly isBusy?: boolean;
   readonly classOfRow?: (row: number) => string;
   readonly isChanged?: (spot: Spot) => boolean;
   readonly onSort?: (column: number) => void;
@@ -46,8 +46,10 @@ interface GridProps {
   readonly onOpen?: (spot: Spot) => void;
   /** Returns true if the parent component handled the key. */
   readonly onKey?: (event: KeyboardEvent, spot: Spot) => boolean;
-  /** Called when the last rows are almost visible. */
+  /** Called when the rows that are farthest from `origin` are almost visible. */
   readonly onNearEnd?: () => void;
+  /** Called when a key moves to the first or last row, which may not be loaded. */
+  readonly onJump?: (end: End) => void;
   /** An editor that replaces one cell. */
   readonly editor?: (Spot & { readonly view: ComponentChildren }) | null;
   /** Receives the current selection, or null while there are no rows. */
@@ -62,61 +64,80 @@ interface GridProps {
 const LINE_PX = 32;
 const HEAD_PX = 34;
 const NEAR_END_LINES = 40;
-const PADDING_PX = 28;
-/** The width reserved in a column header for the sort arrow. */
-const ARROW_PX = 18;
-const LINK_PX = 24;
-const MIN_WIDTH_PX = 64;
-const MAX_WIDTH_PX = 360;
-const MEASURED_ROWS = 60;
-const MEASURED_CHARACTERS = 60;
+/** With Ctrl, these keys move to the first or last row. */
+const JUMPS: Readonly<Record<string, End>> = {
+  Home: 'first',
+  ArrowUp: 'first',
+  End: 'last',
+  ArrowDown: 'last',
+};
+const NO_CHOICE: Choice = { spot: { row: 0, column: 0 }, current: null, selected: null };
 
 export function Grid(props: GridProps) {
-  const { label, columns, rows, onOpen, onKey, onSort, onNearEnd, editor = null } = props;
+  const { label, columns, rows, subject, origin = 'first', onOpen, onKey, onSort, editor = null } = props;
   const id = useId();
-  const [chosen, setSpot] = useState<Spot>({ row: 0, column: 0 });
-  // Rows may have been removed since the cell was selected.
-  const spot = { ...chosen, row: Math.max(0, Math.min(chosen.row, rows.length - 1)) };
-  /** The row at which a selection of rows began. */
-  const [anchor, setAnchor] = useState<number | null>(null);
-  const start = anchor === null ? null : Math.min(anchor, rows.length - 1);
-  const range = start === null ? null : ([Math.min(start, spot.row), Math.max(start, spot.row)] as const);
-  const selection: Selection = { spot, rows: range };
+  const names = useMemo(() => props.names ?? rows.map((_, row) => String(row)), [props.names, rows.length]);
+  const [choice, setChoice] = useState(NO_CHOICE);
+  const selection = useMemo(() => selectionOf(choice, names), [choice, names]);
+  const { spot, rows: range } = selection;
   if (props.selection !== undefined) props.selection.current = rows.length === 0 ? null : selection;
-  const extend = (isExtending: boolean): void => setAnchor(isExtending ? (anchor ?? spot.row) : null);
   const { box, from, to, bringIntoView } = useWindowed<HTMLDivElement>(rows.length, LINE_PX, HEAD_PX);
+  // The columns keep their widths while other rows load.
+  const measured = useRef(rows);
+  if (rows.length > 0) measured.current = rows;
   const widths = useMemo(
-    () => widthsOf(columns, rows),
-    [columns.map(({ name }) => name).join('\0'), rows[0], rows.length],
+    () => widthsOf(columns, measured.current),
+    [columns.map(({ name }) => name).join('\0'), measured.current[0], measured.current.length],
   );
-  const width = widths.reduce((sum, one) => sum + one, 0);
-  useEffect(() => {
-    if (to >= rows.length - NEAR_END_LINES) onNearEnd?.();
-  }, [to, rows.length]);
+  const width = sumOf(widths);
+  const [fromColumn, toColumn] = useRenderedColumns(box, widths);
 
-  // The selection follows the editor, so navigation continues from the edited cell.
-  useEffect(() => {
-    if (editor !== null) move(editor);
-  }, [editor?.row, editor?.column]);
-
-  const move = (next: Spot): void => {
+  const move = (next: Spot, anchor: number | null = null): void => {
     const row = Math.max(0, Math.min(rows.length - 1, next.row));
     const column = Math.max(0, Math.min(columns.length - 1, next.column));
-    setSpot({ row, column });
+    setChoice(choiceOf(names, { row, column }, anchor));
     bringIntoView(row);
     showColumn(box.current, widths, column);
   };
+  const shown = useRef({ subject, names });
+  useLayoutEffect(() => {
+    const before = shown.current;
+    shown.current = { subject, names };
+    if (before.subject !== subject || before.names.length === 0) {
+      const row = origin === 'first' ? 0 : Math.max(0, names.length - 1);
+      setChoice(({ spot: { column } }) => ({ ...NO_CHOICE, spot: { row, column } }));
+      bringIntoView(row);
+    } else if (origin === 'last') {
+      // The rows in view keep their place when earlier ones are added above them.
+      const top = Math.min(before.names.length - 1, Math.floor(box.current!.scrollTop / LINE_PX) + 1);
+      const moved = names.indexOf(before.names[top]!) - top;
+      if (moved > 0) box.current!.scrollTop += moved * LINE_PX;
+      setChoice((old) => ({ ...old, spot: { ...old.spot, row: old.spot.row + Math.max(0, moved) } }));
+    }
+  }, [subject, names]);
+  useEffect(() => {
+    const isNear =
+      origin === 'first'
+        ? to >= rows.length - NEAR_END_LINES
+        : box.current!.scrollTop < NEAR_END_LINES * LINE_PX;
+    if (isNear) props.onNearEnd?.();
+  }, [from, to, rows.length]);
+
+  // The selection follows the editor, so navigation continues from the edited cell.
+  useLayoutEffect(() => {
+    if (editor !== null) move(editor);
+  }, [editor?.row, editor?.column]);
+
   /** Returns true if the key selects, copies or follows a link. */
   const onCommand = ({ key, ctrlKey, metaKey, shiftKey, altKey }: KeyboardEvent): boolean => {
     const letter = (ctrlKey || metaKey) && !shiftKey ? key.toLowerCase() : null;
     const link = key === 'Enter' && altKey ? props.linkOf?.(spot) : null;
     if (letter === 'c' && props.onCopy !== undefined) props.onCopy(selection);
-    else if (letter === 'a') {
-      setAnchor(rows.length - 1);
-      move({ ...spot, row: 0 });
-    } else if (key === ' ' && shiftKey) extend(true);
-    else if (key === 'Escape' && range !== null) extend(false);
-    else if (link != null) location.hash = link.href;
+    else if (letter === 'a') move({ ...spot, row: 0 }, rows.length - 1);
+    else if (key === ' ' && shiftKey) move(spot, anchorOf(selection));
+    else if (key === 'Escape' && range !== null) move(spot);
+    else if (typeof link?.target === 'string') location.hash = link.target;
+    else if (link != null) link.target();
     else return false;
     return true;
   };
@@ -130,8 +151,9 @@ export function Grid(props: GridProps) {
     const page = Math.floor((box.current?.clientHeight ?? 0) / LINE_PX) - 2;
     const next = spotAfter(event, spot, { page, lastRow: rows.length - 1, lastColumn: columns.length - 1 });
     if (next !== null) {
-      extend(event.shiftKey);
-      move(next);
+      move(next, event.shiftKey ? anchorOf(selection) : null);
+      const end = JUMPS[event.key];
+      if (end !== undefined && (event.ctrlKey || event.metaKey) && !event.shiftKey) props.onJump?.(end);
     } else if (event.key === 'Enter') onOpen?.(spot);
     else return;
     event.preventDefault();
@@ -144,6 +166,7 @@ export function Grid(props: GridProps) {
       role="grid"
       aria-label={label}
       aria-multiselectable
+      aria-busy={props.isBusy}
       aria-rowcount={rows.length + 1}
       aria-colcount={columns.length}
       aria-activedescendant={rows.length > 0 ? `${id}-${spot.row}-${spot.column}` : undefined}
@@ -155,7 +178,7 @@ export function Grid(props: GridProps) {
           <div
             key={column}
             role="columnheader"
-            class={`grid-title ${isOfNumbers(column, rows) ? 'digits' : ''}`}
+            class={`grid-title ${isOfNumbers(column, measured.current) ? 'digits' : ''}`}
             style={{ width: `${widths[column]}px` }}
             aria-sort={sorted === null ? undefined : sorted === 'up' ? 'ascending' : 'descending'}
             title={[name, type, isPrimaryKey && 'primary key', references && `references ${references}`]
@@ -185,9 +208,10 @@ export function Grid(props: GridProps) {
             role="row"
             aria-rowindex={row + 2}
             aria-selected={range !== null && row >= range[0] && row <= range[1]}
-            style={{ minWidth: `${width}px` }}
+            style={{ minWidth: `${width}px`, paddingLeft: `${sumOf(widths.slice(0, fromColumn))}px` }}
           >
-            {cells.map((cell, column) => {
+            {cells.slice(fromColumn, toColumn).map((cell, at) => {
+              const column = fromColumn + at;
               const isHere = row === spot.row && column === spot.column;
               const isEdited = editor?.row === row && editor.column === column;
               const link = isEdited ? null : props.linkOf?.({ row, column });
@@ -199,11 +223,15 @@ export function Grid(props: GridProps) {
                   tabIndex={-1}
                   // The grid keeps the keyboard focus, even after a click on a cell.
                   onFocus={(event) => event.target === event.currentTarget && box.current?.focus()}
-                  class={classOf(cell, isHere, props.isChanged?.({ row, column }) ?? false)}
+                  class={classOf(
+                    cell,
+                    isHere,
+                    selection.isChosen,
+                    props.isChanged?.({ row, column }) ?? false,
+                  )}
                   style={{ width: `${widths[column]}px` }}
                   onClick={(event) => {
-                    extend(event.shiftKey);
-                    setSpot({ row, column });
+                    setChoice(choiceOf(names, { row, column }, event.shiftKey ? anchorOf(selection) : null));
                     // Touch screens have no double click, so a second tap opens the cell.
                     if (isHere && 'pointerType' in event && event.pointerType === 'touch')
                       onOpen?.({ row, column });
@@ -211,17 +239,7 @@ export function Grid(props: GridProps) {
                   onDblClick={() => onOpen?.({ row, column })}
                 >
                   {isEdited ? editor.view : <CellView cell={cell} type={props.columns[column]?.type} />}
-                  {link != null && (
-                    <a
-                      class="grid-link"
-                      href={link.href}
-                      tabIndex={-1}
-                      title={link.label}
-                      aria-label={link.label}
-                    >
-                      <Icon name="right" />
-                    </a>
-                  )}
+                  {link != null && <LinkView {...link} />}
                 </div>
               );
             })}
@@ -231,6 +249,19 @@ export function Grid(props: GridProps) {
       <div style={{ height: `${(rows.length - to) * LINE_PX}px` }} />
       {props.footer}
     </div>
+  );
+}
+
+function LinkView({ label, target }: CellLink) {
+  const shared = { class: 'grid-link', tabIndex: -1, title: label, 'aria-label': label };
+  return typeof target === 'string' ? (
+    <a {...shared} href={target}>
+      <Icon name="right" />
+    </a>
+  ) : (
+    <button {...shared} type="button" role="link" onClick={target}>
+      <Icon name="right" />
+    </button>
   );
 }
 
@@ -245,13 +276,17 @@ function Title({ column }: { readonly column: GridColumn }) {
   );
 }
 
-function keysText({ isPrimaryKey, references }: GridColumn): string {
-  return [isPrimaryKey && 'PK', references !== undefined && 'FK'].filter(Boolean).join(' ');
-}
-
-function classOf(cell: Cell, isHere: boolean, isChanged: boolean): string {
+function classOf(cell: Cell, isHere: boolean, isChosen: boolean, isChanged: boolean): string {
   const isNumber = cell.type === 'integer' || cell.type === 'float';
-  return `grid-cell${isNumber ? ' digits' : ''}${isHere ? ' here' : ''}${isChanged ? ' changed' : ''}`;
+  return [
+    'grid-cell',
+    isNumber && 'digits',
+    isHere && 'here',
+    isHere && isChosen && 'chosen',
+    isChanged && 'changed',
+  ]
+    .filter(Boolean)
+    .join(' ');
 }
 
 /** Returns the cell that the key moves to, or null if it is not a navigation key. */
@@ -285,43 +320,4 @@ function spotAfter(
     default:
       return null;
   }
-}
-
-function widthsOf(columns: readonly GridColumn[], rows: readonly (readonly Cell[])[]): readonly number[] {
-  const ruler = document.createElement('canvas').getContext('2d')!;
-  const family = getComputedStyle(document.body).fontFamily;
-  return columns.map((title, column) => {
-    ruler.font = `600 12px ${family}`;
-    let widest = ruler.measureText(`${title.name} ${keysText(title)} ${title.type}`).width + ARROW_PX;
-    ruler.font = `13px ${family}`;
-    for (const cells of [...rows.slice(0, MEASURED_ROWS), ...rows.slice(-MEASURED_ROWS)])
-      widest = Math.max(
-        widest,
-        ruler.measureText(shownText(cells[column])).width + (title.references === undefined ? 0 : LINK_PX),
-      );
-    return Math.round(Math.max(MIN_WIDTH_PX, Math.min(MAX_WIDTH_PX, widest + PADDING_PX)));
-  });
-}
-
-function shownText(cell: Cell | undefined): string {
-  if (cell === undefined) return '';
-  if (cell.type === 'blob') return bytesText(cell.sizeBytes);
-  return 'text' in cell ? cell.text.slice(0, MEASURED_CHARACTERS) : 'default';
-}
-
-/** Numeric columns and their headers are right-aligned. */
-function isOfNumbers(column: number, rows: readonly (readonly Cell[])[]): boolean {
-  const first = rows
-    .slice(0, MEASURED_ROWS)
-    .map((cells) => cells[column])
-    .find((cell) => cell?.type !== 'null' && cell?.type !== 'default');
-  return first?.type === 'integer' || first?.type === 'float';
-}
-
-function showColumn(box: HTMLElement | null, widths: readonly number[], column: number): void {
-  if (box === null) return;
-  const left = widths.slice(0, column).reduce((sum, one) => sum + one, 0);
-  const right = left + widths[column]!;
-  if (left < box.scrollLeft) box.scrollLeft = left;
-  else if (right > box.scrollLeft + box.clientWidth) box.scrollLeft = right - box.clientWidth;
 }

@@ -42,16 +42,25 @@ export function distinct(nodes: readonly VolumeNode[]): readonly VolumeNode[] {
 /** Each ancestor beyond the first page takes a request. */
 const MAX_LINEAGE = 4;
 
+/** Counts the refreshes, so that a slow response never replaces a newer one. */
+let [lastBegun, lastShown] = [0, 0];
+
 export async function refreshVolumes(): Promise<void> {
+  const own = ++lastBegun;
+  const show = (list: Volumes): void => {
+    if (own < lastShown) return;
+    lastShown = own;
+    volumes.set(list);
+  };
   try {
     const { volumes: first, next, total = first.length } = await admin.tree();
     const isPartial = next != null;
     const { volume } = place.value;
     const lineage = isPartial ? await lineageOf(volume, first) : [];
     if (volume !== place.value.volume) return await refreshVolumes();
-    volumes.set({ all: distinct([...first, ...lineage]), total, isPartial, error: null });
+    show({ all: distinct([...first, ...lineage]), total, isPartial, error: null });
   } catch (error) {
-    volumes.set({ all: [], total: 0, isPartial: false, ...volumes.value, error: error as Error });
+    show({ all: [], total: 0, isPartial: false, ...volumes.value, error: error as Error });
   }
 }
 

@@ -9,6 +9,8 @@ export interface Notice {
   /** True if only the user removes the notice. */
   readonly stays: boolean;
   readonly actions: readonly { readonly label: string; readonly run: () => void }[];
+  /** Names what has failed, so that a later attempt can remove the notice. */
+  readonly topic?: string | undefined;
 }
 
 const SHOWN_MS = 12_000;
@@ -28,8 +30,13 @@ export function notifyEnd(text: string): void {
   show({ kind: 'done', text, detail: null, actions: [], stays: true });
 }
 
-/** Reports an error, of the action `title` if there is one. The notice stays until it is dismissed. */
-export function notifyFailure(error: unknown, title?: string, actions: Notice['actions'] = []): void {
+/** Reports an error, of the action `title` if there is one. The notice stays until it is dismissed or outdated. */
+export function notifyFailure(
+  error: unknown,
+  title?: string,
+  actions: Notice['actions'] = [],
+  topic?: string,
+): void {
   const { message, nextStep } = error as Error & { readonly nextStep?: string | null };
   show({
     kind: 'failed',
@@ -37,11 +44,16 @@ export function notifyFailure(error: unknown, title?: string, actions: Notice['a
     detail: nextStep ? sentence(nextStep) : null,
     actions,
     stays: true,
+    topic,
   });
 }
 
 export function dismiss(id: number): void {
   notices.set(notices.value.filter((notice) => notice.id !== id));
+}
+
+export function dismissTopic(topic: string): void {
+  notices.set(notices.value.filter((notice) => notice.topic !== topic));
 }
 
 /** Removes the offer to undo an earlier write, which the user could take for the latest one. */
@@ -53,9 +65,10 @@ export function withdrawActions(): void {
   );
 }
 
-/** Capitalizes an error message and ends it with a full stop. */
-export function sentence(text: string): string {
-  const begun = text.charAt(0).toUpperCase() + text.slice(1);
+/** Ends a message with a full stop, and capitalizes it unless it begins with a name, such as `az1-a` or `data.csv`. */
+export function sentence(text: string, name?: string): string {
+  const beginsWithWord = /^[a-z']+(?:[,:]? |$)/.test(text) && !(name && text.startsWith(name));
+  const begun = beginsWithWord ? text.charAt(0).toUpperCase() + text.slice(1) : text;
   return /[.!?…]$/.test(begun) ? begun : `${begun}.`;
 }
 

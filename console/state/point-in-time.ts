@@ -3,7 +3,7 @@
  * screens and requests see the same state.
  */
 import { admin } from '../api/admin.ts';
-import { go, place } from './place.ts';
+import { go, type Place, place } from './place.ts';
 import { Store } from './store.ts';
 
 /** Commit timestamps by VOLUME@lsn:N. A timestamp is null if it is unknown. */
@@ -15,10 +15,10 @@ export function isSettled(pointInTime: string | null): boolean {
   return pointInTime === null || SETTLED.test(pointInTime);
 }
 
-/** Switches all screens to a point in time. Rejects with ApiError if it cannot be read. */
-export async function look(volume: string, at: string): Promise<void> {
+/** Switches all screens to a point in time, and goes to `where`, in one step of the browser's history. Rejects with ApiError if it cannot be read. */
+export async function look(volume: string, at: string, where: Partial<Place> = place.value): Promise<void> {
   const pointInTime = await settle(volume, withZone(at));
-  go({ ...place.value, volume, pointInTime });
+  go({ ...where, volume, pointInTime });
 }
 
 const TIME_WITHOUT_ZONE = /^(\d{4}-\d{2}-\d{2})(?:[T ](\d{2}:\d{2})(:\d{2}(?:\.\d+)?)?)?$/i;

@@ -31,11 +31,9 @@ export function keepTyped<T = string>(volume: string, name: string, value: T | n
   keep(keyOf(volume, name), value);
 }
 
-/** Returns the names of the values that the user has for a volume. */
-export function typedNames(volume: string): readonly string[] {
-  return ownKeys([...keysIn('sessionStorage'), ...unstored]).flatMap(([, of, name]) =>
-    of === volume ? [name] : [],
-  );
+/** Lists the values that the user has in this tab. A shared list has no volume. */
+export function typedEntries(): readonly { readonly volume: string | null; readonly name: string }[] {
+  return ownKeys([...keysIn('sessionStorage'), ...unstored]).map(([, volume, name]) => ({ volume, name }));
 }
 
 /** Like `useState`. The setter stays with this owner, so a running action may call it later. */

@@ -60,7 +60,7 @@ export function useRepeated<T>(
     if (isWaiting || !isWanted) return;
     const timer = setInterval(() => document.hidden || again(), intervalMs);
     return () => clearInterval(timer);
-  }, [isWaiting, isWanted]);
+  }, [isWaiting, isWanted, intervalMs]);
   return response;
 }
 

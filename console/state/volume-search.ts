@@ -2,10 +2,12 @@
 import { isVolumePattern } from '../../src/access/roles.ts';
 import { admin, type VolumeNode } from '../api/admin.ts';
 import { distinct, volumes } from './cluster.ts';
+import { revision } from './revision.ts';
 import { useStore } from './store.ts';
-import { useRequest } from './use-request.ts';
+import { useRepeated, useRequest } from './use-request.ts';
 
 const TYPING_PAUSE_MS = 120;
+const REFRESH_MS = 5_000;
 const MAX_PATTERN_CHARS = 63;
 
 interface FoundVolumes {
@@ -36,14 +38,15 @@ export async function afterTyping(signal: AbortSignal): Promise<void> {
 export function useVolumes(patterns: readonly string[]): FoundVolumes {
   const known = useStore(volumes);
   const wanted = known?.isPartial === true ? patterns.filter(isVolumePattern) : [];
-  const { value: pages, error } = useRequest(
+  const request = useRequest(
     async (signal) => {
       if (wanted.length > 0) await afterTyping(signal);
       return Promise.all(wanted.map((pattern) => admin.tree(pattern)));
     },
     wanted,
-    known?.total,
+    useStore(revision),
   );
+  const { value: pages, error } = useRepeated(request, REFRESH_MS, wanted.length > 0);
   return {
     all: distinct([...(known?.all ?? []), ...(pages ?? []).flatMap((page) => page.volumes)]),
     isSettled: wanted.length === 0 || pages !== null,

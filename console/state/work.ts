@@ -3,8 +3,8 @@
  * action that no dialog or screen shows, and so every failure that none can show.
  */
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
-import { orUnknownOutcome } from '../api/request.ts';
-import { notify, notifyFailure } from './notices.ts';
+import { type ApiError, orUnknownOutcome } from '../api/request.ts';
+import { dismissTopic, notify, notifyFailure } from './notices.ts';
 import { Store, useStore } from './store.ts';
 
 export interface WorkOptions {
@@ -14,6 +14,8 @@ export interface WorkOptions {
   readonly canStop?: boolean;
   /** Set it if the work only reads, or wraps its commit in `committing`. Else a lost response is OUTCOME_UNKNOWN. */
   readonly knowsOutcome?: boolean;
+  /** Set it if a repetition settles an unknown outcome. Otherwise the notice about that outlasts the next attempt. */
+  readonly isRepeatable?: boolean;
 }
 
 export interface Job {
@@ -46,7 +48,7 @@ interface Watcher {
 /** Does nothing while an action with that key runs. Resolves to true if the work succeeded, and never rejects. */
 export async function startWork(
   key: string,
-  { title, canStop = false, knowsOutcome = false }: WorkOptions,
+  { title, canStop = false, knowsOutcome = false, isRepeatable = false }: WorkOptions,
   work: Work,
   watcher?: Watcher,
 ): Promise<boolean> {
@@ -62,15 +64,17 @@ export async function startWork(
     controller.abort();
   };
   const isWatched = (): boolean => watcher?.isMounted() ?? false;
+  dismissTopic(key);
   update({ title, progress: null, stop: canStop ? stop : null });
   try {
     await work({ signal, isWatched, report: (progress) => void (signal.aborted || update({ progress })) });
     return true;
   } catch (failure) {
     const error = knowsOutcome ? failure : orUnknownOutcome(failure);
+    const isInDoubt = !isRepeatable && (error as ApiError).code === 'OUTCOME_UNKNOWN';
     if (signal.aborted && (error as Error).name === 'AbortError') notify(`${title}: stopped`);
     else if (isWatched()) watcher?.showError(error);
-    else notifyFailure(error, title);
+    else notifyFailure(error, title, [], isInDoubt ? undefined : key);
     return false;
   } finally {
     isOver = true;

@@ -1,6 +1,6 @@
 /** Copies the current cell or the selected rows of a grid. */
 import { copyText } from '../design/clipboard.ts';
-import type { Selection } from '../grid/grid.tsx';
+import type { Selection } from '../grid/selection.ts';
 import { notify, notifyFailure } from '../state/notices.ts';
 import { formatRows, plainText, type Row, tabSeparated } from './formats.ts';
 

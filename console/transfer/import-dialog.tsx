@@ -5,10 +5,11 @@ import { ImportQuestion } from '../../cli/shell/import/question.ts';
 import { isSameName } from '../../compute-node/engine/sql/names.ts';
 import { notifyCommit } from '../actions/committed.ts';
 import type { ApiError } from '../api/request.ts';
-import { Button } from '../design/controls.tsx';
+import { Button, Check } from '../design/controls.tsx';
 import { Dialog } from '../design/dialog.tsx';
 import { ErrorNotice } from '../design/error-notice.tsx';
 import { Icon } from '../design/icon.tsx';
+import { Prose } from '../design/prose.tsx';
 import { closeAction } from '../state/actions.ts';
 import { readOnlyReasonOf, refreshVolumes } from '../state/cluster.ts';
 import { notify, notifyEnd } from '../state/notices.ts';
@@ -18,7 +19,7 @@ import { useSchema } from '../state/schema.ts';
 import { useVolumes } from '../state/volume-search.ts';
 import { useWork } from '../state/work.ts';
 import { rowsText } from './copy.ts';
-import { DatabaseFields, OptionFields } from './import-fields.tsx';
+import { DatabaseFields, OptionFields, withFieldNames } from './import-fields.tsx';
 import { type DatabaseOptions, type FileKind, importDatabase, kindOfFile } from './import-database.ts';
 import { DETECTED, importRows, type Progress } from './import-rows.ts';
 import './import.css';
@@ -68,7 +69,9 @@ export function ImportDialog({ volume }: { readonly volume: string }) {
   })();
   // After an unknown outcome, a second click could import every row twice. Another file or name allows it.
   const isInDoubt = (error as ApiError | null)?.code === 'OUTCOME_UNKNOWN';
-  const isReady = !isInDoubt && chosen !== null && name !== '' && obstacle === null && running === null;
+  const mayLackCommits = chosen?.kind === 'sqlite-wal' && databaseOptions.checkpointed !== 'true';
+  const isReady =
+    !isInDoubt && !mayLackCommits && chosen !== null && name !== '' && obstacle === null && running === null;
 
   const choose = async (file: File | undefined): Promise<void> => {
     clearError();
@@ -122,12 +125,17 @@ export function ImportDialog({ volume }: { readonly volume: string }) {
           <b>The file was imported.</b>
         </p>
         {notes.map((note) => (
-          <p key={note}>{note}</p>
+          <p key={note}>
+            <Prose text={note} />
+          </p>
         ))}
       </Dialog>
     );
   }
   const choices = error instanceof ImportQuestion ? error.choices : [];
+  const failure = error as ApiError | null;
+  const nextStep = failure?.nextStep && withFieldNames(failure.nextStep);
+  const advisesOption = choices.length === 0 && nextStep !== failure?.nextStep;
   const hint = isDatabase
     ? 'The file becomes a new volume.'
     : existing === undefined
@@ -178,13 +186,27 @@ export function ImportDialog({ volume }: { readonly volume: string }) {
             <option key={table.name} value={table.name} />
           ))}
         </datalist>
-        {chosen?.kind === 'text' && <OptionFields options={options} onChange={setOptions} />}
-        {isDatabase && <DatabaseFields options={databaseOptions} onChange={setDatabaseOptions} />}
+        {chosen?.kind === 'text' && (
+          <OptionFields isOpen={advisesOption} options={options} onChange={setOptions} />
+        )}
+        {isDatabase && (
+          <DatabaseFields isOpen={advisesOption} options={databaseOptions} onChange={setDatabaseOptions} />
+        )}
         {chosen?.kind === 'sqlite-wal' && (
-          <p>
-            This database is in WAL mode, and commits that are still in its <code>-wal</code> file are not
-            uploaded. Close the programs that use it first, or use <code>tidemark import</code>.
-          </p>
+          <>
+            <p>
+              <b>The newest commits of this database may be in {chosen.file.name}-wal</b>, which the browser
+              does not upload. Close the programs that use it and choose the file again, or run{' '}
+              <code>tidemark import</code>, which reads both files.
+            </p>
+            <Check
+              label={`No program has the database open, and there is no ${chosen.file.name}-wal beside it`}
+              value={!mayLackCommits}
+              onChange={(isChecked) =>
+                setDatabaseOptions({ ...databaseOptions, checkpointed: isChecked ? 'true' : '' })
+              }
+            />
+          </>
         )}
       </fieldset>
       {choices.length > 0 ? (
@@ -200,7 +222,12 @@ export function ImportDialog({ volume }: { readonly volume: string }) {
           ))}
         </div>
       ) : (
-        error !== null && <ErrorNotice error={error} />
+        failure !== null && (
+          <ErrorNotice
+            error={{ message: failure.message, code: failure.code, nextStep }}
+            about={chosen?.file.name}
+          />
+        )
       )}
     </Dialog>
   );

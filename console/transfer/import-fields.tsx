@@ -1,4 +1,4 @@
-/** The options of an import. Their labels name the flags of the command line, because error messages refer to those. */
+/** The options of an import. Their labels name the flags of the command line. */
 import type { ImportOptions } from '../../cli/shell/import/options.ts';
 import { COMMON_ENCODINGS } from '../../client/text/text-reader.ts';
 import { Check, Select } from '../design/controls.tsx';
@@ -13,13 +13,14 @@ const SEPARATORS = {
 } as const;
 
 interface OptionFieldsProps {
+  readonly isOpen: boolean;
   readonly options: ImportOptions;
   readonly onChange: (options: ImportOptions) => void;
 }
 
-export function OptionFields({ options, onChange }: OptionFieldsProps) {
+export function OptionFields({ isOpen, options, onChange }: OptionFieldsProps) {
   return (
-    <details>
+    <details open={isOpen}>
       <summary>Options</summary>
       <div class="import">
         <label class="labelled">
@@ -73,14 +74,32 @@ const DATABASE_FIELDS = [
   { name: 'partial', label: 'Unsupported virtual tables', values: { true: 'Skip' } },
 ] as const;
 
+const FIELD_OF_FLAG: Readonly<Record<string, string>> = {
+  separator: 'Separator',
+  encoding: 'Encoding',
+  'no-header': 'The first row is data',
+  'skip-unknown': 'Skip columns that the table does not have',
+  ...Object.fromEntries(DATABASE_FIELDS.map(({ name, label }) => [name, label])),
+};
+
+/** Rewrites advice for the command line, so that it names the dialog's fields. */
+export function withFieldNames(advice: string): string {
+  return advice.replace(
+    /`?--([a-z-]+)(?: [A-Z]+\b|( [^\s`]+)(?=`))?`?/g,
+    (whole, flag: string, value = '') =>
+      Object.hasOwn(FIELD_OF_FLAG, flag) ? `the option “${FIELD_OF_FLAG[flag]}”${value}` : whole,
+  );
+}
+
 interface DatabaseFieldsProps {
+  readonly isOpen: boolean;
   readonly options: DatabaseOptions;
   readonly onChange: (options: DatabaseOptions) => void;
 }
 
-export function DatabaseFields({ options, onChange }: DatabaseFieldsProps) {
+export function DatabaseFields({ isOpen, options, onChange }: DatabaseFieldsProps) {
   return (
-    <details>
+    <details open={isOpen}>
       <summary>Options</summary>
       <div class="import">
         {DATABASE_FIELDS.map(({ name, label, values }) => (

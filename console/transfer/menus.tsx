@@ -4,7 +4,7 @@ import type { ExportFormat } from '../../cli/shell/import/export-format.ts';
 import { Button, MenuItem } from '../design/controls.tsx';
 import { Icon } from '../design/icon.tsx';
 import { Popover } from '../design/popover.tsx';
-import type { Selection } from '../grid/grid.tsx';
+import type { Selection } from '../grid/selection.ts';
 import { notify, notifyFailure } from '../state/notices.ts';
 import { type CopyKind, type CopySource, copySelection, rowsText } from './copy.ts';
 import { type ExportSource, exportRows } from './export.ts';

@@ -33,6 +33,11 @@ it.skipIf(isSkipped)(
     await page.getByRole('slider', { name: 'Point in time' }).press('Home');
     await button(page, 'Restore as a new volume').click();
     await page.getByRole('dialog').getByText(store).waitFor();
+    const name = page.getByLabel('Name of the new volume');
+    await name.fill('shop');
+    await button(page.getByRole('dialog'), 'Restore').click();
+    await page.getByRole('alert').getByText('VOLUME_EXISTS').waitFor();
+    await name.fill('shop-restored');
     await button(page.getByRole('dialog'), 'Restore').click();
     await page.getByRole('gridcell', { name: 'Lisbon' }).waitFor();
     expect(await cluster.sql('SELECT name FROM city', 'shop-restored/')).toEqual([['Lisbon']]);

@@ -139,8 +139,8 @@ describe.skipIf(isSkipped)('the basics of the console', () => {
       Buffer.from(`name;zip;price;n\r\nMüller;01067;12,50;${BIG}\r\n"Köln; Süd";50667;3,10;\r\n`, 'latin1'),
     );
     await importButton(page).click();
-    await page.getByText('shop.csv is not UTF-8 text (see line 2)').waitFor();
-    await page.getByText('Options', { exact: true }).click();
+    await page.getByText(/^shop\.csv is not UTF-8 text \(see line 2\)/).waitFor();
+    await page.getByText('Name its encoding with the option “Encoding”, such as').waitFor();
     await page.getByLabel('Encoding (--encoding)').fill('windows-1252');
     await importButton(page).click();
     await button(page, 'numbers, such as 12.5').click();

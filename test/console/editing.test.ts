@@ -289,6 +289,164 @@ describe.skipIf(isSkipped)('the Data screen', () => {
     ]);
   });
 
+  it('never passes a selection on to other rows', async () => {
+    await open(
+      'picked',
+      '(id INTEGER PRIMARY KEY, name TEXT)',
+      "SELECT value, 'n' || (20 - value) FROM generate_series(1, 9)",
+    );
+    const selected = page.locator('[role=row][aria-selected=true]');
+    const select = async (first: string, last: string): Promise<void> => {
+      await cell(first).click();
+      await cell(last).click({ modifiers: ['Shift'] });
+    };
+    await select('n17', 'n15');
+    await shown('9 rows');
+    await button(page.getByRole('grid'), 'name TEXT').click();
+    await page.getByRole('row').nth(1).getByText('n11').waitFor();
+    await button(page, 'Delete the selected rows').click();
+    await shown('Select the rows to delete first');
+    await select('n12', 'n13');
+    await button(page, 'Row').click();
+    await page.getByRole('grid').getByRole('textbox').press('Escape');
+    await button(page, 'Delete the selected rows').click();
+    await page.locator('.grid-row.new').waitFor({ state: 'detached' });
+    expect(await page.locator('.grid-row.deleted').or(selected).count()).toBe(0);
+    await select('n12', 'n13');
+    await cluster.sql("INSERT INTO picked(name) VALUES ('n10')");
+    await button(page, 'Reload').click();
+    await cell('n10').waitFor();
+    await button(page, 'Delete the selected rows').click();
+    await write();
+    await shown('2 rows of picked written');
+    expect(await cluster.sql("SELECT name FROM picked WHERE name < 'n15' ORDER BY 1")).toEqual([
+      ['n10'],
+      ['n11'],
+      ['n14'],
+    ]);
+  });
+
+  it('shows no old rows under a new filter, asks what a number means, and starts at the first row', async () => {
+    await open(
+      'sale',
+      '(id INTEGER PRIMARY KEY, total REAL)',
+      'SELECT value, 2 * value FROM generate_series(1, 900)',
+    );
+    const grid = page.getByRole('grid');
+    await shown('900 rows');
+    await grid.evaluate((box) => box.scrollTo(0, 3_200));
+    await cell('110').waitFor();
+    const slow = Promise.withResolvers<void>();
+    await page.route('**/pipeline', (route) => slow.promise.then(() => route.continue()));
+    await button(page, 'Filter').click();
+    await page.getByLabel('Column', { exact: true }).selectOption('total');
+    await page.getByLabel('Comparison').selectOption('more');
+    await page.getByLabel('Value').fill('1,000');
+    await page.keyboard.press('Enter');
+    await button(page, 'Compare with the number 1000').click();
+    await shown('Reading…');
+    expect(await page.getByRole('gridcell').or(page.getByText('900 rows')).count()).toBe(0);
+    slow.resolve();
+    await shown('400 rows');
+    await cell('501').waitFor();
+    expect(await grid.evaluate((box) => box.scrollTop)).toBe(0);
+  });
+
+  it('jumps to the last row, and reads upwards from there without losing its place', async () => {
+    await open('long', '(id INTEGER PRIMARY KEY)', 'SELECT value FROM generate_series(1, 900)');
+    const grid = page.getByRole('grid');
+    const current = (text: string) =>
+      page.locator('.grid-cell.here', { hasText: new RegExp(`^${text}$`) }).waitFor();
+    await grid.press('Control+End');
+    await current('900');
+    await grid.evaluate((box) => box.scrollTo(0, 0));
+    await expect.poll(() => grid.getAttribute('aria-rowcount')).toBe('401');
+    await cell('701').click();
+    await page.keyboard.press('ArrowUp');
+    await current('700');
+    await grid.press('Control+Home');
+    await current('1');
+  });
+
+  it('counts the rows that follow a deletion, and writes only what it has counted', async () => {
+    await open('buyer', '(id INTEGER PRIMARY KEY, name TEXT)', "VALUES (1, 'Ann'), (2, 'Bob')");
+    for (const sql of [
+      'CREATE TABLE "order"(id INTEGER PRIMARY KEY, buyer REFERENCES Buyer ON DELETE CASCADE)',
+      'CREATE TABLE parcel(of REFERENCES "order" ON DELETE SET NULL)',
+      'CREATE TABLE trace(id)',
+      'CREATE TRIGGER traced AFTER DELETE ON buyer BEGIN INSERT INTO trace VALUES (old.id); END',
+      'INSERT INTO "order" VALUES (1, 1), (2, 1), (3, 2)',
+      'INSERT INTO parcel VALUES (1)',
+    ])
+      await cluster.sql(sql);
+    await page.reload();
+    await remove('Ann');
+    await button(page, 'Review').click();
+    const effects = page.locator('.side-effects li');
+    await expect
+      .poll(() => effects.allTextContents())
+      .toEqual(['order: 2 deleted', 'parcel: 1 changed', 'trace: 1 inserted']);
+    await cluster.sql('INSERT INTO "order" VALUES (4, 1)');
+    await button(page, 'Write').click();
+    await effects.getByText('order: 3 deleted').waitFor();
+    expect(await cluster.sql('SELECT count(*) FROM "order"')).toEqual([[4]]);
+    await button(page, 'Write').click();
+    await shown('1 row of buyer written, and with that order: 3 deleted');
+    expect(await cluster.sql('SELECT id FROM "order"')).toEqual([[3]]);
+  });
+
+  it('counts a row that a constraint replaces', async () => {
+    await open(
+      'chair',
+      '(id INTEGER PRIMARY KEY, guest TEXT UNIQUE ON CONFLICT REPLACE)',
+      "VALUES (1, 'Ann'), (2, 'Bob')",
+    );
+    await type('Bob', 'Ann');
+    await addRow('Cy');
+    await write();
+    await shown('2 rows of chair written, and with that chair: 1 deleted');
+  });
+
+  it('follows a foreign key of blobs, and names the row whose foreign key fails', async () => {
+    await cluster.sql('CREATE TABLE maker(id BLOB PRIMARY KEY, name TEXT) WITHOUT ROWID');
+    await cluster.sql("INSERT INTO maker VALUES (x'01', 'Acme'), (x'02', 'Bolt')");
+    await open('tool', '(id INTEGER PRIMARY KEY, maker BLOB REFERENCES maker)', "VALUES (7, x'02')");
+    await page.getByRole('link', { name: 'Show the row in maker' }).click();
+    await cell('Bolt').waitFor();
+    expect(await cell('Acme').count()).toBe(0);
+    await remove('Bolt');
+    await write();
+    await shown("the row of tool with id = 7 needs a row of maker with id = x'02'");
+  });
+
+  it('keeps typed text at a click beside it, stores empty text, and reviews from within a cell', async () => {
+    await open('memo', '(a TEXT, b TEXT, c TEXT)', "VALUES ('one', NULL, 'two')");
+    await cell('one').click();
+    await page.keyboard.press('Shift+Enter');
+    await page.getByRole('textbox', { name: 'a', exact: true }).fill('a long text');
+    await page.mouse.click(5, 5);
+    await button(page, 'Apply').click();
+    await cell('NULL').click();
+    await page.keyboard.press('Shift+Enter');
+    await button(page, 'Store empty text').click();
+    await cell('two').dblclick();
+    await page.getByRole('grid').getByRole('textbox').fill('three');
+    await page.keyboard.press('Control+s');
+    await button(page, 'Write').click();
+    await shown('1 row of memo written');
+    expect(await cluster.sql('SELECT * FROM memo')).toEqual([['a long text', '', 'three']]);
+  });
+
+  it('shows and edits a table of 1,100 columns', async () => {
+    const names = Array.from({ length: 1_100 }, (_, i) => `c${i}`);
+    await open('broad', `(${names.join()})`, `VALUES ('${names.join("', '")}')`);
+    await page.getByRole('grid').press('End');
+    await type('c1099', 'last');
+    await write();
+    await shown('1 row of broad written');
+    expect(await cluster.sql('SELECT c1099 FROM broad')).toEqual([['last']]);
+  });
+
   it('filters and sorts by any column, and keeps its place after a write', async () => {
     await open(
       'odd',
@@ -296,10 +454,6 @@ describe.skipIf(isSkipped)('the Data screen', () => {
       "SELECT '' || (90000 + value), 'd' || (2000 - value) FROM generate_series(1, 450)",
     );
     const grid = page.getByRole('grid');
-    for (const count of ['401', '451']) {
-      await grid.press('Control+End');
-      await expect.poll(() => grid.getAttribute('aria-rowcount')).toBe(count);
-    }
     await grid.press('Control+End');
     await type('d1550', 'd0');
     await cluster.sql(`UPDATE odd SET "-delta" = 'reloaded' WHERE rowid = 449`);

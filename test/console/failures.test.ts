@@ -84,6 +84,10 @@ describe.skipIf(isSkipped)('the console during failures', () => {
     await button(page.getByRole('dialog'), 'Drain').click();
     await page.locator('.notices').getByText('no other storage node in az1').waitFor();
     expect(await (await fetch(`${cluster.url()}/-/nodes`)).text()).not.toContain('"draining":true');
+    await page.locator('.notices code', { hasText: /^tidemark node add$/ }).waitFor();
+    // Only another client's failure is listed above the nodes.
+    await (await fetch(`${cluster.url()}/-/nodes/az2-a/drain`, { method: 'POST', body: '{}' })).text();
+    await page.getByText('Draining az2-a failed').waitFor();
     await button(page.locator('.work.failed'), 'Dismiss').click();
     await page.locator('.work.failed').waitFor({ state: 'detached' });
     await button(page, 'Add a node').click();
@@ -107,6 +111,53 @@ describe.skipIf(isSkipped)('the console during failures', () => {
       await Promise.all(SEPARATE.map((node) => cluster.startStorage(node)));
     }
     await page.getByText('Lisbon').waitFor();
+  });
+
+  it('says once and plainly that a scrub lacks a quorum, until a later one succeeds', async () => {
+    const page = await open('#/main/cluster');
+    const scrub = async (): Promise<void> => {
+      await button(page, 'Check all data').click();
+      await button(page, 'Check').click();
+    };
+    await page.getByText('Safe on 6 of 6 nodes').waitFor();
+    await Promise.all(SEPARATE.map((node) => cluster.signal(node, 'SIGKILL')));
+    try {
+      await scrub();
+      await page.getByText('Checking all data: too few storage nodes are available.').waitFor();
+      await page.waitForResponse('**/-/operations');
+      await page.waitForResponse('**/-/operations');
+      expect(await page.locator('.work.failed', { hasText: 'Checking' }).count()).toBe(0);
+      expect(await page.locator('.notices').textContent()).not.toMatch(/ECONN|promised|`/);
+    } finally {
+      await Promise.all(SEPARATE.map((node) => cluster.startStorage(node)));
+    }
+    await page.getByText('Safe on 6 of 6 nodes').waitFor();
+    await scrub();
+    await page.getByText('All data checked').waitFor();
+    expect(await page.locator('.failed', { hasText: 'Checking' }).count()).toBe(0);
+  });
+
+  it('shows a crashed compute node as unreachable, and the one that takes over as the primary', async () => {
+    await cluster.startCompute('compute-3');
+    const create = { statements: ["CREATE TABLE t AS SELECT 'kept' AS a"] };
+    await post('-/volumes', { name: 'moved' });
+    await post('-/volumes/moved/failover', { to: 'compute-3' });
+    await postJson(`${cluster.url('compute-3')}/moved/`, create);
+    const page = await open('#/moved/cluster');
+    const lineOf = (name: string) =>
+      page
+        .getByRole('region', { name: 'Compute nodes' })
+        .getByRole('listitem')
+        .filter({ has: page.getByText(name, { exact: true }) });
+    await lineOf('compute-3').getByText('primary of moved').waitFor();
+    await cluster.signal('compute-3', 'SIGKILL');
+    await lineOf('compute-3').getByText('unreachable').waitFor();
+    expect(await button(lineOf('compute-3'), 'Make primary').count()).toBe(0);
+    await page.getByRole('link', { name: 'Data' }).click();
+    await page.getByRole('gridcell', { name: 'kept' }).waitFor();
+    await page.getByRole('link', { name: 'Cluster' }).click();
+    await page.getByText('primary of moved', { exact: true }).waitFor();
+    expect(await lineOf('compute-3').getByText('primary of').count()).toBe(0);
   });
 
   it('shows no state as healthy once its compute node is killed, and says what became of a scrub', async () => {

@@ -223,7 +223,14 @@ describe.skipIf(isSkipped)('the console in hard cases', () => {
     await names.first().click();
     await page.getByRole('grid').waitFor();
 
-    await find(page, 'app-88');
+    // Enter waits for the search that has not been answered yet.
+    await side.getByRole('searchbox').fill('app-87');
+    await page.keyboard.press('Enter');
+    await page.waitForURL(/#\/app-87\//);
+    await page.keyboard.press('Control+k');
+    await page.getByRole('combobox', { name: 'Find' }).fill('app-88');
+    await page.keyboard.press('Enter');
+    await page.waitForURL(/#\/app-88\//);
     await find(page, 'Clone app-88');
     await page.getByRole('dialog').getByRole('checkbox').check();
     await page.getByRole('dialog').getByRole('textbox').first().fill('app-99');
@@ -245,10 +252,12 @@ describe.skipIf(isSkipped)('the console in hard cases', () => {
     await page.getByText('more than 10,000 rows').waitFor();
     const grid = page.getByRole('grid');
     await grid.getByText('1000000').waitFor();
-    await grid.press('Control+End');
+    await grid.evaluate((box) => box.scrollTo(0, box.scrollHeight));
     await expect.poll(() => grid.getAttribute('aria-rowcount')).toBe('401');
     expect(await grid.getByRole('row').count()).toBeLessThan(80);
     expect(requested.join()).toContain('"999801"');
+    await grid.press('Control+End');
+    await grid.getByRole('row').last().getByText('1', { exact: true }).first().waitFor();
     expect(requested.join()).not.toMatch(/OFFSET/i);
     await button(page, 'Count all').click();
     await page.getByText('1,000,000 rows').waitFor();

@@ -94,9 +94,8 @@ describe.skipIf(isSkipped)('the actions of the console', () => {
       await button(dialog, 'Undo').click();
       await notice(page, 'Undone, except for 1 conflicting row');
     } else {
-      await button(page, 'Show more').click();
-      await page.getByRole('cell', { name: '500', exact: true }).waitFor();
-      await page.getByLabel('Restore all listed rows of n').check();
+      await page.getByLabel('Restore all deleted rows of n').check();
+      await button(page, 'Restore 500 rows').waitFor();
       await page.getByLabel('Restore this row').first().uncheck();
       await button(page, 'Restore 499 rows').click();
       await button(dialog, 'Restore').click();
@@ -124,6 +123,60 @@ describe.skipIf(isSkipped)('the actions of the console', () => {
     await page.getByLabel('Table', { exact: true }).selectOption('item');
     await button(page, 'View before').click();
     await page.getByRole('gridcell', { name: 'cup' }).waitFor();
+  });
+
+  it('returns to the present after a backtrack to a time on the axis', async () => {
+    const sql = await clone('axis', ["INSERT INTO owner VALUES (3, 'Cy')", 'DELETE FROM owner']);
+    const { page, dialog } = await open('#/axis/history');
+    await page.getByRole('slider').press('ArrowLeft');
+    await button(page, 'Backtrack').click();
+    await dialog.getByLabel('Type axis to confirm').fill('axis');
+    await button(dialog, 'Backtrack').click();
+    await notice(page, 'axis now has its state');
+    await sql("INSERT INTO owner VALUES (9, 'Zed')");
+    await button(page, 'Snapshot').click();
+    await dialog.getByRole('textbox', { name: 'Name' }).fill('after');
+    await button(dialog, 'Create').click();
+    await notice(page, 'Created snapshot');
+    expect(await cluster.sql('SELECT max(id) FROM owner', 'axis@after/')).toEqual([[9]]);
+  });
+
+  it("shows other clients' commits, but does not move an open one, to which Back returns", async () => {
+    const sql = await clone('live', ['DELETE FROM item']);
+    const { page } = await open('#/live/history');
+    await button(page, /item: 2 deleted/).waitFor();
+    await sql("INSERT INTO owner VALUES (3, 'Cy')");
+    await button(page, /owner: 1 inserted/).waitFor();
+    await button(page, /item: 2 deleted/).click();
+    await sql("UPDATE owner SET name = 'Di' WHERE id = 3");
+    await button(page, 'Show the newer commits').click();
+    await button(page, /owner: 1 updated/).waitFor();
+    await page.getByLabel('Kind of change').selectOption('delete');
+    await button(page, 'View before').click();
+    await page.getByRole('gridcell', { name: 'cup' }).waitFor();
+    await page.goBack();
+    await page.getByLabel('Restore all deleted rows of item').waitFor();
+    expect(await page.getByLabel('Kind of change').inputValue()).toBe('delete');
+    expect(page.url()).toContain('#/live/history');
+    await page.goForward();
+    await page.getByRole('link', { name: 'History' }).click();
+    await button(page, /item: 2 deleted/).click();
+    await button(page, 'Return to the present to restore or undo').click();
+    await button(page, 'Undo this commit').waitFor();
+  });
+
+  it('offers a clone instead of a backtrack for a snapshot from before a reset', async () => {
+    await clone('again', ['DELETE FROM item']);
+    await cluster.admin('POST', 'volumes/again/snapshots', { name: 'old' });
+    await cluster.admin('POST', 'clones', { source: 'main', name: 'again', reset: true });
+    const { page, dialog } = await open('#/again/history');
+    await page.getByText('Snapshots and backtracks').click();
+    await button(page.locator('.landmarks'), 'Clone').click();
+    expect(await button(page.locator('.landmarks'), 'Backtrack').count()).toBe(0);
+    await dialog.getByLabel('Name of the clone').fill('from-old');
+    await button(dialog, 'Clone').click();
+    await notice(page, 'Cloned from-old');
+    expect(await cluster.sql('SELECT count(*) FROM item', 'from-old/')).toEqual([[0]]);
   });
 
   it('merges only what a dry run with the same choices has shown, also after an undo', async () => {
@@ -267,6 +320,8 @@ describe.skipIf(isSkipped)('the actions of the console', () => {
   it.each([
     ["SELECT id FROM owner INDEXED BY some WHERE name > 'A'", 'SCAN owner USING', 0],
     ['SELECT * FROM item NOT INDEXED', 'SCAN item', 1],
+    ['SELECT * FROM item ORDER BY owner', 'SCAN item USING', 1],
+    ['SELECT * FROM owner ORDER BY id LIMIT 1', 'SCAN owner', 0],
     ['SELECT * FROM owner WHERE id < ?', 'The plan depends on the values', 0],
   ])('plans %s with "%s" and %i full scans', async (sql, shown, scans) => {
     const { page } = await open(`#/main/sql?q=${encodeURIComponent(sql)}`);
@@ -286,11 +341,16 @@ describe.skipIf(isSkipped)('the actions of the console', () => {
     await dialog.getByText('It has these snapshots: release').waitFor();
     expect(await dialog.getByRole('checkbox').count()).toBe(0);
     await page.keyboard.type('spent');
+    // The number of volumes stays the same.
+    await cluster.admin('POST', 'volumes', { name: 'spawned' });
     await button(dialog, 'Drop').click();
     await dialog.getByRole('checkbox', { name: '--skip-backup' }).check();
     await button(dialog, 'Drop').click();
     await button(page, 'Drop spent').waitFor({ state: 'detached' });
     await notice(page, 'Dropped spent');
+    await cluster.admin('POST', 'volumes', { name: 'aaa' });
+    await page.getByRole('navigation', { name: 'Volumes' }).getByText('aaa').waitFor();
+    await button(page, 'Drop aaa').waitFor();
     await expect(cluster.sql('SELECT 1', 'spent/')).rejects.toThrow();
   });
 });

@@ -28,6 +28,7 @@ describe.skipIf(isSkipped)('the owners in the console', () => {
   const cli = (...args: string[]): string =>
     execFileSync(process.execPath, [MAIN, 'token', ...args], {
       cwd: keys,
+      env: { ...process.env, TIDEMARK_AUTH_TOKEN: TOKEN },
       encoding: 'utf8',
       stdio: 'pipe',
     }).trim();
@@ -132,6 +133,7 @@ describe.skipIf(isSkipped)('the owners in the console', () => {
     await signIn(renewed);
     expect(await editor().textContent()).toContain('secret');
     replaceKey();
+    await page.getByLabel('Start without them').check();
     await signIn(token('read'));
     expect(await recent()).toEqual([]);
     expect(await editor().textContent()).toBe('');
@@ -143,6 +145,63 @@ describe.skipIf(isSkipped)('the owners in the console', () => {
     await signIn(token('read'));
     await editor().waitFor();
     expect(await page.getByText('secret').count()).toBe(0);
+  });
+
+  it('names pending edits when a token without a subject ends, and signs in only after a choice', async () => {
+    await signIn(token('write'));
+    await page.getByRole('link', { name: 'Data' }).click();
+    await page.getByText('Lisbon').dblclick();
+    await page.keyboard.type('Lisboa\n');
+    await page.getByRole('heading', { name: 'city' }).click();
+    replaceKey();
+    await page.getByText('Edits are pending in city of main').waitFor();
+    const renewed = token('write');
+    await page.getByLabel('Token').fill(renewed);
+    await page.keyboard.press('Enter');
+    await page.locator('[name=renewal]:user-invalid').first().waitFor();
+    await page.getByLabel('Keep my scripts').check();
+    await signIn(renewed);
+    await page.keyboard.press('Control+s');
+    await page.getByRole('dialog').getByText("SET name = 'Lisboa'").first().waitFor();
+  });
+
+  it('shows a bound token its volume alone, and keeps its edits when it is revoked', async () => {
+    await cluster.admin('POST', 'clones', { source: 'main', name: 'acme' });
+    const bound = (): string =>
+      cli(
+        'create',
+        '--volume',
+        'acme',
+        '--role',
+        'write',
+        '--expires',
+        '1h',
+        '--subject',
+        'ann',
+        '--url',
+        cluster.url,
+      );
+    await page.goto(`${cluster.url}/-/?bound#/main`);
+    await signIn(bound());
+    await page.waitForURL(/#\/acme\//);
+    expect(await page.getByRole('navigation', { name: 'Volumes' }).getByRole('link').allInnerTexts()).toEqual(
+      ['acme'],
+    );
+    await page.getByText('Lisbon').dblclick();
+    await page.keyboard.type('Lisboa\n');
+    await cluster.admin('DELETE', 'volumes/acme/tokens');
+    const form = page.getByRole('dialog', { name: 'Sign in' });
+    await form
+      .getByRole('alert')
+      .getByText(/revoked/)
+      .first()
+      .waitFor();
+    await form.getByText('They show again only for a token of ann').waitFor();
+    await signIn(bound());
+    await button(page, 'Review').click();
+    await button(page, 'Write').click();
+    await page.getByText('1 row of city written').waitFor();
+    expect(await cluster.sql('SELECT name FROM city', 'acme/')).toEqual([['Lisboa']]);
   });
 
   it('runs an action once, and shows its progress and outcome after its dialog has closed', async () => {

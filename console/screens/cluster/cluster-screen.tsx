@@ -4,6 +4,7 @@ import { admin, type ClusterReport, type NodeSummary, type LiveStatusNode } from
 import { Line } from '../../charts/line.tsx';
 import { Button, MenuItem } from '../../design/controls.tsx';
 import { Popover } from '../../design/popover.tsx';
+import { Prose } from '../../design/prose.tsx';
 import { ErrorNotice } from '../../design/error-notice.tsx';
 import { Known } from '../../frame/known.tsx';
 import { bytesText } from '../../grid/cell.ts';
@@ -24,7 +25,8 @@ import { COMMIT_RATE_MS, useCommitRate } from './commit-rate.ts';
 import '../../charts/charts.css';
 import './cluster.css';
 
-const NODES_MS = 10_000;
+const NODES_MS = 3_000;
+const STATUS_MS = 10_000;
 const STATEMENTS_MS = 2_000;
 
 export function ClusterScreen({ here }: { readonly here: Place }) {
@@ -44,7 +46,7 @@ export function ClusterScreen({ here }: { readonly here: Place }) {
   const wantsErrors = seesCluster && !known.every((node) => responds(node) || node.summary?.vacated);
   const status = useRepeated(
     useRequest(async () => (wantsErrors ? admin.status(here.volume) : null), [wantsErrors]),
-    NODES_MS,
+    STATUS_MS,
   );
   return (
     <div class="cluster">
@@ -129,7 +131,7 @@ function Sentence({ volume }: { readonly volume: string }) {
       {liveStatus.obstacle !== null && (
         <p>
           {sentence(`cause: ${liveStatus.obstacle.why}`)}{' '}
-          {liveStatus.obstacle.nextStep != null && sentence(liveStatus.obstacle.nextStep)}
+          {liveStatus.obstacle.nextStep != null && <Prose text={sentence(liveStatus.obstacle.nextStep)} />}
         </p>
       )}
       <figure class="pace">
@@ -189,7 +191,8 @@ function stateText(
   if (isDiskHung({ liveStatus, summary })) return 'its disk is hung';
   if (liveStatus?.isDiskFull) return 'its disk is nearly full';
   if (summary?.runsTwice) return 'its id runs twice';
-  if (summary?.draining) return summary.vacated || summary.segments === 0 ? 'drained' : 'draining';
+  // A volume that has no pages yet has no segment, but still counts on the node.
+  if (summary?.draining) return summary.vacated && summary.segments === 0 ? 'drained' : 'draining';
   if (!isLagKnown) return 'reachable';
   if (liveStatus === null) return 'no segments of this volume';
   return liveStatus.lagRecords > 0

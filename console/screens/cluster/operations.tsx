@@ -1,7 +1,11 @@
 /** Shows the long-running operations of the whole cluster, including those started elsewhere. */
+import { useLayoutEffect } from 'preact/hooks';
 import { admin, type OperationStatus } from '../../api/admin.ts';
+import { withoutQuorumDetails } from '../../api/request.ts';
 import { Button } from '../../design/controls.tsx';
+import { Prose } from '../../design/prose.tsx';
 import { Known } from '../../frame/known.tsx';
+import { notices } from '../../state/notices.ts';
 import { Store, useStore } from '../../state/store.ts';
 import { useRepeated, useRequest } from '../../state/use-request.ts';
 
@@ -29,9 +33,25 @@ export function Operations() {
   const operations = useRequest(() => admin.operations(), []);
   useRepeated(operations, AGAIN_MS);
   const hidden = useStore(dismissed);
-  const shown = (operations.value ?? []).filter(
-    ({ id, endedAtMicros, error }) => endedAtMicros === null || (error !== null && !hidden.includes(id)),
+  const noticed = useStore(notices);
+  const all = operations.value ?? [];
+  // The failure of an operation that this page has started has a notice already.
+  const reported = all.flatMap(({ id, error }) =>
+    error !== null &&
+    !hidden.includes(id) &&
+    noticed.some(({ text }) => text.includes(withoutQuorumDetails(error)))
+      ? id
+      : [],
   );
+  useLayoutEffect(() => {
+    if (reported.length > 0) dismissed.set([...hidden, ...reported]);
+  });
+  /** A failure goes once the operation has been started again. */
+  const isNews = ({ id, kind, target, error }: OperationStatus): boolean =>
+    error !== null &&
+    ![...hidden, ...reported].includes(id) &&
+    all.find((newest) => newest.kind === kind && newest.target === target)?.id === id;
+  const shown = all.filter((operation) => operation.endedAtMicros === null || isNews(operation));
   return (
     <Known request={operations} what="The list of operations">
       {() =>
@@ -41,7 +61,9 @@ export function Operations() {
             return (
               <div key={id} class="work failed" role="status">
                 <b>{title} failed</b>
-                <span class="fills">{error}</span>
+                <span class="fills">
+                  <Prose text={withoutQuorumDetails(error)} />
+                </span>
                 <Button onClick={() => dismissed.set([...hidden, id])}>Dismiss</Button>
               </div>
             );

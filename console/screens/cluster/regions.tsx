@@ -1,5 +1,6 @@
 /** Lists the volumes that are replicated between regions, with one line for each secondary region. */
 import type { GlobalStatus, SecondaryStatus } from '../../../compute-node/features/global/api.ts';
+import { Prose } from '../../design/prose.tsx';
 import { sentence } from '../../state/notices.ts';
 
 export function Regions({ statuses }: { readonly statuses: readonly GlobalStatus[] }) {
@@ -17,7 +18,9 @@ export function Regions({ statuses }: { readonly statuses: readonly GlobalStatus
                 {secondary.state}, {secondary.lastContactMs === null && 'at least '}
                 {secondary.lagMs.toLocaleString('en')} ms behind
               </span>
-              <span class="soft fills">{noteText(secondary)}</span>
+              <span class="soft fills">
+                <Prose text={noteText(secondary)} />
+              </span>
             </li>
           )),
         )}

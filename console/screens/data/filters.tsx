@@ -1,10 +1,12 @@
 /** The row filters, which appear as chips beside the table's name. */
 import { useState } from 'preact/hooks';
-import { Select } from '../../design/controls.tsx';
+import { Button, Select } from '../../design/controls.tsx';
 import { Icon } from '../../design/icon.tsx';
 import { Popover } from '../../design/popover.tsx';
 import type { Table } from '../../state/schema.ts';
-import { type Filter, OPERATORS } from './paging.ts';
+import { readingsOf } from './filter-readings.ts';
+import { type Filter, OPERATORS } from './filter-sql.ts';
+import type { ShownRow } from './paging.ts';
 
 interface FilterChipsProps {
   readonly filters: readonly Filter[];
@@ -38,15 +40,41 @@ function needsValue(operator: Filter['operator']): boolean {
   return operator !== 'null' && operator !== 'not null';
 }
 
+function meaningText({ value, as }: Filter): string {
+  if (as === 'text') return 'Compare as text';
+  return `Compare with the ${as === 'time' ? 'year' : 'number'} ${value}`;
+}
+
 interface FilterFormProps {
   readonly table: Table;
+  /** Some rows of the table, which show what its columns hold. */
+  readonly rows: readonly ShownRow[];
   readonly onAdd: (filter: Filter) => void;
 }
 
-export function FilterForm({ table, onAdd }: FilterFormProps) {
+export function FilterForm({ table, rows, onAdd }: FilterFormProps) {
   const [column, setColumn] = useState(table.columns[0]?.name ?? '');
   const [operator, setOperator] = useState<Filter['operator']>('is');
   const [value, setValue] = useState('');
+  const typed = { column, operator, value };
+  /** The possible meanings of a filter that the user has submitted. */
+  const [asked, setAsked] = useState<{ readonly about: string; readonly filters: readonly Filter[] } | null>(
+    null,
+  );
+  const choices = asked?.about === JSON.stringify(typed) ? asked.filters : [];
+  const add = (filter: Filter, close: () => void): void => {
+    onAdd(filter);
+    setValue('');
+    setAsked(null);
+    close();
+  };
+  const submit = (close: () => void): void => {
+    const index = table.columns.findIndex(({ name }) => name === column);
+    const cells = rows.map((row) => row.cells[index]!);
+    const { filters, isDoubtful } = readingsOf(typed, table.columns[index]!.type, cells);
+    if (isDoubtful) setAsked({ about: JSON.stringify(typed), filters });
+    else add(filters[0]!, close);
+  };
   return (
     <Popover
       hint="Filter"
@@ -62,9 +90,7 @@ export function FilterForm({ table, onAdd }: FilterFormProps) {
           class="filter-form"
           onSubmit={(event) => {
             event.preventDefault();
-            onAdd({ column, operator, value });
-            setValue('');
-            close();
+            submit(close);
           }}
         >
           <Select
@@ -89,7 +115,13 @@ export function FilterForm({ table, onAdd }: FilterFormProps) {
               onInput={(event) => setValue(event.currentTarget.value)}
             />
           )}
-          <button type="submit" class="button main">
+          {choices.length > 0 && <p role="status">Choose what “{value}” means here, or correct it.</p>}
+          {choices.map((filter) => (
+            <Button key={meaningText(filter)} onClick={() => add(filter, close)}>
+              {meaningText(filter)}
+            </Button>
+          ))}
+          <button type="submit" class="button main" hidden={choices.length > 0}>
             Filter
           </button>
         </form>

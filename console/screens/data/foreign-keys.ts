@@ -1,13 +1,8 @@
 /** A table's foreign keys, and the filters that find the row which a key refers to. */
 import { execute } from '../../api/sql.ts';
-import { text } from '../../api/value.ts';
-import type { Cell } from '../../grid/cell.ts';
-
-interface EqualityFilter {
-  readonly column: string;
-  readonly operator: 'is';
-  readonly value: string;
-}
+import { text, type Value } from '../../api/value.ts';
+import type { Filter } from './filter-sql.ts';
+import { valueSql } from './literal.ts';
 
 export interface ForeignKey {
   readonly parent: string;
@@ -40,16 +35,15 @@ export async function readForeignKeys(
   return [...keys.values()];
 }
 
-/** Returns null if a value of the key is NULL, a blob, or too long for the grid. */
-export function parentFilters(
-  { columns }: ForeignKey,
-  cells: readonly Cell[],
-): readonly EqualityFilter[] | null {
-  const filters: EqualityFilter[] = [];
-  for (const { index, to } of columns) {
-    const cell = cells[index];
-    if (cell === undefined || !('text' in cell) || (cell.type === 'text' && cell.isCut)) return null;
-    filters.push({ column: to, operator: 'is', value: cell.text });
-  }
-  return filters;
+/** `values` are those of the key's columns, in their order. */
+export function parentFilters({ columns }: ForeignKey, values: readonly Value[]): readonly Filter[] {
+  return columns.map(({ to: column }, i) => {
+    const value = values[i]!;
+    const filter = {
+      column,
+      operator: 'is',
+      value: value.type === 'text' ? value.value : valueSql(value),
+    } as const;
+    return value.type === 'blob' ? { ...filter, as: 'blob' } : filter;
+  });
 }

@@ -7,12 +7,12 @@
  * one letter per column for its type, which is `c` for a text that is cut; and digests of values that are not shown whole.
  */
 import type { Result, Statement } from '../../api/sql.ts';
-import { text, type Value } from '../../api/value.ts';
+import type { Value } from '../../api/value.ts';
 import { type Cell, cellOf } from '../../grid/cell.ts';
 import type { TableColumn } from '../../state/schema.ts';
+import { type Filter, filterSql } from './filter-sql.ts';
 import { nameSql, valueSql } from './literal.ts';
 import type { Shape } from './shape.ts';
-import { isTextType, isUntyped, typedNumber } from './typed-value.ts';
 
 const PAGE_ROWS = 200;
 /** The row limit for views and tables that have no key to page by. */
@@ -23,28 +23,11 @@ const SHOWN_CHARACTERS = 400;
 const HASHED_BYTES = 65_536;
 export const COUNTED_ROWS = 10_000;
 
-export const OPERATORS = {
-  is: '=',
-  'is not': '≠',
-  less: '<',
-  more: '>',
-  'at most': '≤',
-  'at least': '≥',
-  contains: 'contains',
-  begins: 'begins with',
-  null: 'is NULL',
-  'not null': 'is not NULL',
-} as const;
-
-export interface Filter {
-  readonly column: string;
-  readonly operator: keyof typeof OPERATORS;
-  readonly value: string;
-}
-
 export interface View {
   readonly filters: readonly Filter[];
   readonly sort: { readonly column: string; readonly isDown: boolean } | null;
+  /** True if the pages begin with the last row, and go towards the first. */
+  readonly isBackwards?: boolean;
 }
 
 export interface ShownRow {
@@ -105,7 +88,7 @@ export async function readPage(shape: Shape, view: View, from: Anchor | null, ru
 function pageQuery(shape: Shape, view: View, { phase, after }: Anchor, limit: number): Statement {
   const { keys, table } = shape;
   const { sort } = view;
-  const isDown = sort?.isDown ?? false;
+  const isDown = isDescending(view);
   const column = phase === 'all' ? null : nameSql(sort!.column);
   const wheres = view.filters.map((filter) => filterSql(filter, table.columns));
   if (phase === 'null') wheres.push({ sql: `${column} IS NULL`, args: [] });
@@ -202,11 +185,16 @@ function shownCell(value: Value, type: string): Cell {
     : cellOf(value);
 }
 
-function phasesOf({ table, keys }: Shape, { sort }: View): readonly Phase[] {
+function phasesOf({ table, keys }: Shape, view: View): readonly Phase[] {
+  const { sort } = view;
   if (sort === null || keys.length === 0 || nameSql(sort.column) === keys[0]) return ['all'];
   const isNotNull = table.columns.find(({ name }) => name === sort.column)?.isNotNull ?? false;
   if (isNotNull) return ['value'];
-  return sort.isDown ? ['value', 'null'] : ['null', 'value'];
+  return isDescending(view) ? ['value', 'null'] : ['null', 'value'];
+}
+
+function isDescending({ sort, isBackwards = false }: View): boolean {
+  return (sort?.isDown ?? false) !== isBackwards;
 }
 
 function sortedOf({ keys }: Shape, row: readonly Value[]): Value {
@@ -230,7 +218,7 @@ function shownSql(columns: readonly TableColumn[]): readonly string[] {
     (name) =>
       `CASE WHEN typeof(${name}) = 'text' AND octet_length(${name}) > octet_length(substr(${name}, 1, ${SHOWN_CHARACTERS})) THEN 'c' ELSE substr(typeof(${name}), 1, 1) END`,
   );
-  return [...values, letters.join(' || ')];
+  return [...values, concatenated(letters)];
 }
 
 /** Joins the digests with commas. Without a hash function, a value stands for itself. */
@@ -241,7 +229,7 @@ function digestsSql({ table, keys, canHash }: Shape, isOfPage: boolean): string 
     const size = isOfPage ? ` AND octet_length(${name}) BETWEEN ${least} AND ${HASHED_BYTES}` : '';
     return `iif(typeof(${name}) IN ('text', 'blob')${size}, hex(${canHash ? `crypto_sha256(${name})` : name}) || '.,', ',')`;
   };
-  return table.columns.map(({ name }) => digestSql(nameSql(name))).join(' || ');
+  return concatenated(table.columns.map(({ name }) => digestSql(nameSql(name))));
 }
 
 function afterSql(
@@ -265,41 +253,9 @@ function whereSql(wheres: readonly Statement[]): readonly string[] {
   return wheres.length === 0 ? [] : [`WHERE ${wheres.map(({ sql }) => sql).join(' AND ')}`];
 }
 
-const COMPARED = {
-  is: '=',
-  'is not': 'IS NOT',
-  less: '<',
-  more: '>',
-  'at most': '<=',
-  'at least': '>=',
-} as const;
-
-function filterSql({ column, operator, value }: Filter, columns: readonly TableColumn[]): Statement {
-  const name = nameSql(column);
-  const typed = columns.find((known) => known.name === column);
-  switch (operator) {
-    case 'null':
-      return { sql: `${name} IS NULL` };
-    case 'not null':
-      return { sql: `${name} IS NOT NULL` };
-    case 'contains':
-      return { sql: `${name} LIKE ? ESCAPE '\\'`, args: [text(`%${unlike(value)}%`)] };
-    case 'begins':
-      return { sql: `${name} LIKE ? ESCAPE '\\'`, args: [text(`${unlike(value)}%`)] };
-    default:
-      return { sql: comparisonSql(name, operator, value, typed?.type ?? ''), args: [text(value)] };
-  }
-}
-
-/** A column with a type converts the text itself. In any other, 90210 finds both the number and the text. */
-function comparisonSql(name: string, operator: keyof typeof COMPARED, value: string, type: string): string {
-  const sign = COMPARED[operator];
-  const number = isUntyped(type) && !isTextType(type) ? typedNumber(value) : null;
-  if (number === null) return `${name} ${sign} ?`;
-  if (operator === 'is') return `${name} IN (?, ${valueSql(number)})`;
-  return `${name} ${sign} iif(typeof(${name}) = 'text', ?, ${valueSql(number)})`;
-}
-
-function unlike(letters: string): string {
-  return letters.replace(/[\\%_]/g, '\\$&');
+/** SQLite limits the depth of an expression, so the parts are joined as a balanced tree. */
+function concatenated(parts: readonly string[]): string {
+  if (parts.length === 1) return parts[0]!;
+  const half = Math.floor(parts.length / 2);
+  return `(${concatenated(parts.slice(0, half))} || ${concatenated(parts.slice(half))})`;
 }

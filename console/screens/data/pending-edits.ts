@@ -1,7 +1,7 @@
 /** Keeps pending edits, and the text in the value editor, with the user's other typed text. */
 import { useMemo } from 'preact/hooks';
 import { numberText } from '../../../cli/shell/import/export-format.ts';
-import { readTyped, typedNames, useTyped } from '../../state/typed.ts';
+import { readTyped, typedEntries, useTyped } from '../../state/typed.ts';
 import type { Edits, Target } from './edits.ts';
 
 const EDITS = 'edits ';
@@ -34,7 +34,14 @@ export function useDraft(
 
 export function useEditedTables(volume: string): readonly string[] {
   useTyped(volume, EDITS);
-  return typedNames(volume).flatMap((name) => (name.startsWith(EDITS) ? [name.slice(EDITS.length)] : []));
+  return editedTables().flatMap((edited) => (edited.volume === volume ? edited.table : []));
+}
+
+/** Returns the tables of all volumes in which the user has pending edits. */
+export function editedTables(): readonly { readonly volume: string | null; readonly table: string }[] {
+  return typedEntries().flatMap(({ volume, name }) =>
+    name.startsWith(EDITS) ? { volume, table: name.slice(EDITS.length) } : [],
+  );
 }
 
 /** JSON has no maps, and neither infinities nor a negative zero. */

@@ -1,4 +1,5 @@
 /** The bar below the grid, and the dialog that shows the pending edits as SQL and writes them. */
+import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { notifyCommit } from '../../actions/committed.ts';
 import { Command, quoted } from '../../design/command.tsx';
 import { Button } from '../../design/controls.tsx';
@@ -7,13 +8,15 @@ import { ErrorNotice } from '../../design/error-notice.tsx';
 import { Icon } from '../../design/icon.tsx';
 import { Progress } from '../../design/progress.tsx';
 import { reloadData } from '../../state/revision.ts';
+import { useRequest } from '../../state/use-request.ts';
 import type { useWork } from '../../state/work.ts';
 import { rowsText } from '../../transfer/copy.ts';
 import { ConflictView } from './conflict-view.tsx';
 import { type Edit, type Edits, editSql, inWritingOrder, mapEdits } from './edits.ts';
 import type { ChangeEdits } from './pending-edits.ts';
 import type { Shape } from './shape.ts';
-import { write } from './write.ts';
+import { type SideEffect, sideEffectLines, trySideEffects } from './side-effects.ts';
+import { UnseenSideEffects, write } from './write.ts';
 
 interface ReviewProps {
   readonly volume: string;
@@ -69,15 +72,38 @@ function ReviewDialog({ volume, shape, edits, change, writing, setOpen }: Review
     shape,
     [...edits.values()].filter(({ conflict }) => conflict === undefined),
   );
+  const writes = ready.map((edit) => ({ sql: editSql(shape, edit), kind: edit.kind }));
+  const script = ['BEGIN;', ...writes.map(({ sql }) => sql), 'COMMIT;'].join(' ');
+  // If the trial fails, so will the write, which explains the error.
+  const isTried = shape.hasSideEffects === true && writes.length > 0;
+  const trial = useRequest(async () => (isTried ? trySideEffects(volume, table, writes) : []), [script]);
+  const isTrying = isTried && trial.isWaiting;
+  /** What a refused write has found, which is newer than the trial. */
+  const [found, setFound] = useState<{ script: string; effects: readonly SideEffect[] } | null>(null);
+  const effects = found?.script === script ? found.effects : (trial.value ?? []);
+  const footer = useRef<HTMLSpanElement>(null);
+  useLayoutEffect(() => {
+    if (!isTrying) footer.current?.querySelector<HTMLElement>('.main')?.focus();
+  }, [isTrying]);
   const run = (): void =>
     void writing.start({ title: `Writing to ${table}`, knowsOutcome: true }, async () => {
       change((all) => mapEdits(all, (edit) => ({ ...edit, isSubmitted: true })));
-      const { rowCount, earlierCount, conflictCount, commitLsn } = await write(volume, shape, ready, change);
+      const { rowCount, earlierCount, conflictCount, commitLsn } = await write(
+        volume,
+        shape,
+        ready,
+        effects,
+        change,
+      ).catch((failure: unknown) => {
+        if (failure instanceof UnseenSideEffects) setFound({ script, effects: failure.effects });
+        throw failure;
+      });
+      const others = effects.length === 0 ? '' : `, and with that ${sideEffectLines(effects).join('; ')}`;
       const earlier = `${rowsText(earlierCount)} of ${table} had been written already`;
       if (rowCount > 0)
         notifyCommit(
           volume,
-          `${rowsText(rowCount)} of ${table} written${earlierCount > 0 ? `; ${earlier}` : ''}`,
+          `${rowsText(rowCount)} of ${table} written${others}${earlierCount > 0 ? `; ${earlier}` : ''}`,
           commitLsn,
         );
       else if (earlierCount > 0) notifyCommit(volume, earlier, null);
@@ -94,7 +120,6 @@ function ReviewDialog({ volume, shape, edits, change, writing, setOpen }: Review
     change((all) => mapEdits(all, (edit) => (edit.name === name ? next : edit)));
     writing.clearError();
   };
-  const script = ['BEGIN;', ...ready.map((edit) => editSql(shape, edit)), 'COMMIT;'].join(' ');
   const verb =
     conflicts.length > 0 && ready.length > 0 ? `Write the other ${rowsText(ready.length)}` : 'Write';
   return (
@@ -104,14 +129,19 @@ function ReviewDialog({ volume, shape, edits, change, writing, setOpen }: Review
       running={running}
       onClose={() => setOpen(false)}
       footer={
-        <>
+        <span ref={footer} class="row">
           <Button look="plain" onClick={() => setOpen(false)}>
             {running === null ? 'Back' : 'Hide'}
           </Button>
-          <Button look="main" disabled={running !== null || ready.length === 0} autofocus onClick={run}>
+          <Button
+            look="main"
+            disabled={running !== null || ready.length === 0 || isTrying}
+            autofocus
+            onClick={run}
+          >
             {verb}
           </Button>
-        </>
+        </span>
       }
     >
       {error === null ? (
@@ -121,6 +151,17 @@ function ReviewDialog({ volume, shape, edits, change, writing, setOpen }: Review
         </p>
       ) : (
         <ErrorNotice error={error} />
+      )}
+      {isTrying && <p class="soft">Counting the rows that constraints and triggers would change…</p>}
+      {effects.length > 0 && (
+        <div class="side-effects" role="status">
+          <b>Constraints and triggers also change these rows</b>
+          <ul>
+            {sideEffectLines(effects).map((line) => (
+              <li key={line}>{line}</li>
+            ))}
+          </ul>
+        </div>
       )}
       <fieldset class="review" disabled={running !== null}>
         <ul>

@@ -1,5 +1,5 @@
 /** Loads a table's rows page by page as the user scrolls. */
-import { useCallback, useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { useCallback, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { CLOSE, execute, marked, pipeline, type Result } from '../../api/sql.ts';
 import {
   type Anchor,
@@ -23,21 +23,22 @@ export interface Rows {
 }
 
 interface State {
+  /** The function that has read the rows. Another one stands for another table, filter or sort. */
+  readonly reader: unknown;
+  /** The rows in the order of reading. */
   readonly all: readonly ShownRow[];
   readonly next: Anchor | null;
   readonly isBegun: boolean;
   readonly error: Error | null;
 }
 
-const NOTHING: State = { all: [], next: null, isBegun: false, error: null };
+const NOTHING: State = { reader: null, all: [], next: null, isBegun: false, error: null };
 
 /** The rows are reloaded when `round` changes, as far as they were loaded, so that the grid keeps its place. */
 export function useRows(source: string, shape: Shape, view: View, round: number): Rows {
-  const [state, setState] = useState<State>(NOTHING);
+  const [stored, setState] = useState<State>(NOTHING);
   const [isReading, setReading] = useState(false);
   const reading = useRef<AbortController | null>(null);
-  const latest = useRef(state);
-  latest.current = state;
 
   const read = useCallback(
     async (before: State, wanted = 0): Promise<void> => {
@@ -56,11 +57,11 @@ export function useRows(source: string, shape: Shape, view: View, round: number)
           const page = await readPage(shape, view, next, run);
           [all, next] = [[...all, ...page.rows], page.next];
         } while (next !== null && all.length < wanted);
-        if (!controller.signal.aborted) setState({ all, next, isBegun: true, error: null });
+        if (!controller.signal.aborted) setState({ reader: read, all, next, isBegun: true, error: null });
       } catch (error) {
         const isStopped = controller.signal.aborted && reading.current === controller;
         if (!controller.signal.aborted || isStopped)
-          setState({ ...before, isBegun: true, error: isStopped ? STOPPED : (error as Error) });
+          setState({ ...before, reader: read, isBegun: true, error: isStopped ? STOPPED : (error as Error) });
       }
       if (reading.current === controller) {
         reading.current = null;
@@ -70,10 +71,11 @@ export function useRows(source: string, shape: Shape, view: View, round: number)
     [source, shape, view],
   );
 
-  const lastRead = useRef(read);
+  const state = stored.reader === read ? stored : NOTHING;
+  const latest = useRef(state);
+  latest.current = state;
   useLayoutEffect(() => {
-    void read(NOTHING, lastRead.current === read ? latest.current.all.length : 0);
-    lastRead.current = read;
+    void read(NOTHING, state.all.length);
     return () => {
       const controller = reading.current;
       reading.current = null;
@@ -81,10 +83,11 @@ export function useRows(source: string, shape: Shape, view: View, round: number)
     };
   }, [read, round]);
 
-  const { all, next, isBegun, error } = state;
+  const { next, isBegun, error } = state;
+  const all = useMemo(() => (view.isBackwards ? state.all.toReversed() : state.all), [state.all]);
   return {
     all,
-    isReading,
+    isReading: isReading || !isBegun,
     isWhole: isBegun && next === null && error === null,
     error,
     more: () => {
@@ -107,9 +110,10 @@ export interface Count {
 
 /** Counts the view's rows up to a limit. Returns null until the count is known. */
 export function useCount(source: string, shape: Shape, view: View, round: number): Count | null {
-  const [count, setCount] = useState<{ rows: number; isWhole: boolean } | null>(null);
-  const [isAll, setAll] = useState(false);
-  useLayoutEffect(() => setAll(false), [source, shape, view]);
+  const subject = useMemo(() => ({}), [source, shape, JSON.stringify(view.filters)]);
+  const [count, setCount] = useState<{ subject: object; rows: number; isWhole: boolean } | null>(null);
+  const [wholeOf, setWholeOf] = useState<object | null>(null);
+  const isAll = wholeOf === subject;
   useLayoutEffect(() => {
     const controller = new AbortController();
     const limit = isAll ? null : COUNTED_ROWS + 1;
@@ -119,11 +123,12 @@ export function useCount(source: string, shape: Shape, view: View, round: number
         const value = rows[0]![0]!;
         const found = value.type === 'integer' ? Number(value.value) : 0;
         const isWhole = limit === null || found < limit;
-        setCount({ rows: isWhole ? found : COUNTED_ROWS, isWhole });
+        setCount({ subject, rows: isWhole ? found : COUNTED_ROWS, isWhole });
       },
       () => controller.signal.aborted || setCount(null),
     );
     return () => controller.abort();
-  }, [source, shape, view, isAll, round]);
-  return count && { ...count, isCountingAll: isAll, countAll: () => setAll(true) };
+  }, [subject, isAll, round]);
+  if (count?.subject !== subject) return null;
+  return { ...count, isCountingAll: isAll, countAll: () => setWholeOf(subject) };
 }

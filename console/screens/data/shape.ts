@@ -5,6 +5,7 @@ import { text } from '../../api/value.ts';
 import type { Table } from '../../state/schema.ts';
 import { type ForeignKey, readForeignKeys } from './foreign-keys.ts';
 import { nameSql } from './literal.ts';
+import { reachedQuery } from './side-effects.ts';
 
 export interface Shape {
   readonly table: Table;
@@ -17,6 +18,8 @@ export interface Shape {
   readonly foreignKeys?: readonly ForeignKey[];
   /** False while the volume's schema keeps SQLean's functions off. */
   readonly canHash?: boolean;
+  /** True if the table has a trigger or may replace rows, or a foreign key with an action refers to it. */
+  readonly hasSideEffects?: boolean;
 }
 
 const INDEXES = `
@@ -25,8 +28,10 @@ WHERE i.seqno = 0 AND l.partial = 0`;
 
 export async function readShape(source: string, table: Table, signal: AbortSignal): Promise<Shape> {
   if (table.kind === 'view') return { table, keys: [], indexed: new Set() };
-  const [{ rows }, foreignKeys, canHash] = await Promise.all([
+  const { sql, args } = reachedQuery(table.name);
+  const [{ rows }, reached, foreignKeys, canHash] = await Promise.all([
     execute(source, INDEXES, [text(table.name)], signal),
+    execute(source, sql, args, signal),
     readForeignKeys(source, table.name, signal),
     execute(source, "SELECT crypto_sha256('')", [], signal).then(
       () => true,
@@ -37,7 +42,7 @@ export async function readShape(source: string, table: Table, signal: AbortSigna
     origin: origin?.type === 'text' ? origin.value : '',
     column: column?.type === 'text' ? column.value : '',
   }));
-  return { ...shapeOf(table, indexes), foreignKeys, canHash };
+  return { ...shapeOf(table, indexes), foreignKeys, canHash, hasSideEffects: reached.rows.length > 0 };
 }
 
 export function shapeOf(

@@ -1,12 +1,13 @@
 /** Shows, sorts, filters and edits the rows of one table. The sort and filters are kept in the URL. */
 import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { markInternal } from '../../../src/base/internal-sql.ts';
-import type { Value } from '../../api/value.ts';
+import { text, type Value } from '../../api/value.ts';
 import { Button } from '../../design/controls.tsx';
 import { Icon } from '../../design/icon.tsx';
-import { ErrorNotice } from '../../design/error-notice.tsx';
-import { type CellLink, Grid, type Selection, type Spot } from '../../grid/grid.tsx';
+import { type CellLink, Grid } from '../../grid/grid.tsx';
+import type { Selection, Spot } from '../../grid/selection.ts';
 import { openAction } from '../../state/actions.ts';
+import { notify, notifyFailure } from '../../state/notices.ts';
 import { formatPlace, go, type Place, placeWith } from '../../state/place.ts';
 import { reloadData, revision } from '../../state/revision.ts';
 import { useRights } from '../../state/rights.ts';
@@ -31,11 +32,13 @@ import { FilterChips, FilterForm } from './filters.tsx';
 import { type ForeignKey, parentFilters } from './foreign-keys.ts';
 import { looksLikeJson } from './json-text.ts';
 import { nameSql } from './literal.ts';
-import { COUNTED_ROWS, type View, wholeQuery } from './paging.ts';
+import { COUNTED_ROWS, isPartial, type ShownRow, type View, wholeQuery } from './paging.ts';
 import { OtherEdits } from './other-edits.tsx';
 import { useDraft, usePendingEdits } from './pending-edits.ts';
 import { Review } from './review.tsx';
-import { type Count, useCount, useRows } from './rows.ts';
+import { useReviewKey } from './review-key.ts';
+import { CountText, Foot } from './row-status.tsx';
+import { useCount, useRows } from './rows.ts';
 import { SchemaDialog } from './schema-dialog.tsx';
 import type { Shape } from './shape.ts';
 import { SortQuestion } from './sort-question.tsx';
@@ -69,7 +72,14 @@ export function TableRows({ from, shape, here }: TableRowsProps) {
   const [isReviewing, setReviewing] = useState(false);
   const [asked, setAsked] = useState<View['sort']>(null);
   const view = useMemo(() => viewOf(here.query), [here.query.sort, here.query.filters]);
-  const rows = useRows(from, shape, view, round);
+  /** The view in which the user has jumped to the last row. Its pages are then read backwards from there. */
+  const [backwardsIn, setBackwardsIn] = useState<View | null>(null);
+  const isBackwards = backwardsIn === view;
+  const paged = useMemo(() => ({ ...view, isBackwards }), [view, isBackwards]);
+  const rows = useRows(from, shape, paged, round);
+  /** The last rows that were shown. They tell the filter what a column holds, also while no row matches. */
+  const sample = useRef<readonly ShownRow[]>([]);
+  if (rows.all.length > 0) sample.current = rows.all;
   const count = useCount(from, shape, view, round);
   const mayEdit = isNow && rights.can('write', here.volume) && shape.keys.length > 0;
 
@@ -83,6 +93,11 @@ export function TableRows({ from, shape, here }: TableRowsProps) {
   const added = [...edits.values()].filter(({ kind }) => kind === 'insert');
   const stored = useMemo(() => rows.all.map(lineOf), [rows.all]);
   const all: readonly Line[] = useMemo(() => [...added, ...stored], [stored, edits]);
+  // A row without a key is known only by its place and its values.
+  const rowNames = useMemo(
+    () => all.map(({ name, row }, i) => (shape.keys.length > 0 ? name : JSON.stringify([i, row?.cells]))),
+    [all],
+  );
   const editOf = (row: number): Edit | undefined => edits.get(all[row]!.name);
   const lines = useMemo(
     () => all.map(({ name, row }) => editedCells(shape, row, edits.get(name))),
@@ -122,10 +137,24 @@ export function TableRows({ from, shape, here }: TableRowsProps) {
     shape.foreignKeys?.find(({ columns }) => columns.some(({ index }) => index === column));
   const linkOf = ({ row, column }: Spot): CellLink | null => {
     const key = foreignKeyOf(column);
-    const filters = key === undefined ? null : parentFilters(key, lines[row]!);
-    if (key === undefined || filters === null) return null;
-    const href = formatPlace(placeWith({ subject: key.parent, query: { filters: JSON.stringify(filters) } }));
-    return { href, label: `Show the row in ${key.parent}` };
+    if (key === undefined) return null;
+    const indexes = key.columns.map(({ index }) => index);
+    const cells = indexes.map((index) => lines[row]![index]!);
+    if (cells.some(({ type }) => type === 'null' || type === 'default')) return null;
+    const label = `Show the row in ${key.parent}`;
+    const placeOf = (values: readonly Value[]): Partial<Place> => ({
+      subject: key.parent,
+      query: { filters: JSON.stringify(parentFilters(key, values)) },
+    });
+    if (!cells.some(isPartial)) {
+      const values = cells.map((cell) => text('text' in cell ? cell.text : ''));
+      return { label, target: formatPlace(placeWith(placeOf(values))) };
+    }
+    const follow = async (): Promise<void> => {
+      const [values] = await readWhole([all[row]!], row, indexes);
+      if (section.current?.isConnected) go(placeOf(values!));
+    };
+    return { label, target: () => void follow().catch(notifyFailure) };
   };
 
   const show = (other: Partial<View>): void => {
@@ -189,6 +218,7 @@ export function TableRows({ from, shape, here }: TableRowsProps) {
   // Text that is left from a cell, another screen or a reload opens in the dialog.
   const opened =
     chosen ?? (draft !== null && !isInCell && mayEditCell(draft) ? { ...draft, offset: 0 } : null);
+  useReviewKey(mayEdit, () => edits.size > 0 && opened === null && setReviewing(true));
   const remove = (): void => {
     const { spot, rows: range } = current.current!;
     const [first, last] = range ?? [spot.row, spot.row];
@@ -196,10 +226,6 @@ export function TableRows({ from, shape, here }: TableRowsProps) {
   };
   const onKey = (event: KeyboardEvent, spot: Spot): boolean => {
     const isWithControl = event.ctrlKey || event.metaKey;
-    if (event.key === 's' && isWithControl && mayEdit && edits.size > 0) {
-      setReviewing(true);
-      return true;
-    }
     if (event.key === 'Enter' && event.shiftKey) {
       open(spot, true);
       return true;
@@ -229,7 +255,11 @@ export function TableRows({ from, shape, here }: TableRowsProps) {
         <CountText count={count} />
         <FilterChips filters={view.filters} onChange={(filters) => show({ filters })} />
         <span class="fills" />
-        <FilterForm table={table} onAdd={(filter) => show({ filters: [...view.filters, filter] })} />
+        <FilterForm
+          table={table}
+          rows={sample.current}
+          onAdd={(filter) => show({ filters: [...view.filters, filter] })}
+        />
         {mayEdit && (
           <Button onClick={addRow} aria-label="Row" title="Add a row">
             <Icon name="plus" />
@@ -242,7 +272,7 @@ export function TableRows({ from, shape, here }: TableRowsProps) {
             title="Delete the selected rows"
             aria-label="Delete the selected rows"
             disabled={lines.length === 0}
-            onClick={remove}
+            onClick={() => (current.current?.isChosen ? remove() : notify('Select the rows to delete first'))}
           >
             <Icon name="minus" />
           </Button>
@@ -285,6 +315,10 @@ export function TableRows({ from, shape, here }: TableRowsProps) {
           sorted: view.sort?.column === name ? (view.sort.isDown ? 'down' : 'up') : null,
         }))}
         rows={lines}
+        names={rowNames}
+        subject={paged}
+        origin={isBackwards ? 'last' : 'first'}
+        isBusy={rows.isReading}
         selection={current}
         onCopy={(selection) => void copySelection(copied, selection)}
         linkOf={linkOf}
@@ -296,6 +330,7 @@ export function TableRows({ from, shape, here }: TableRowsProps) {
         onOpen={open}
         onKey={onKey}
         onNearEnd={rows.more}
+        onJump={(end) => rows.isWhole || setBackwardsIn(end === 'last' ? view : null)}
         editor={
           edited !== null && isInCell
             ? {
@@ -356,53 +391,4 @@ export function TableRows({ from, shape, here }: TableRowsProps) {
       )}
     </section>
   );
-}
-
-function CountText({ count }: { readonly count: Count | null }) {
-  if (count === null) return <span class="soft" />;
-  const rows = count.rows.toLocaleString('en');
-  if (count.isWhole) return <span class="soft number">{count.rows === 1 ? '1 row' : `${rows} rows`}</span>;
-  return (
-    <span class="soft number">
-      more than {COUNTED_ROWS.toLocaleString('en')} rows{' '}
-      <Button look="text" disabled={count.isCountingAll} onClick={count.countAll}>
-        {count.isCountingAll ? 'Counting…' : 'Count all'}
-      </Button>
-    </span>
-  );
-}
-
-function Foot({
-  rows,
-  isKeyless,
-}: {
-  readonly rows: ReturnType<typeof useRows>;
-  readonly isKeyless: boolean;
-}) {
-  if (rows.error !== null) {
-    return (
-      <div class="grid-foot">
-        <ErrorNotice error={rows.error} again={reloadData} />
-      </div>
-    );
-  }
-  if (rows.isReading) {
-    return (
-      <p class="grid-foot waiting">
-        Reading…{' '}
-        <Button look="text" onClick={rows.stop}>
-          Stop
-        </Button>
-      </p>
-    );
-  }
-  if (rows.isWhole && rows.all.length === 0) return <p class="grid-foot">No rows</p>;
-  if (isKeyless && rows.all.length >= 1_000) {
-    return (
-      <p class="grid-foot">
-        Only the first 1,000 rows are shown, because there is no key to page by. Use SQL to see the rest.
-      </p>
-    );
-  }
-  return null;
 }

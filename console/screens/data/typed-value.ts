@@ -44,11 +44,18 @@ export function meaningsOf(typed: string, type: string, before: Cell['type']): M
     // An integer beyond 64 bits would lose digits.
     return { values: [number], isDoubtful: number.type === 'float' && INTEGER.test(typed.trim()) };
   }
+  const numbers = numbersIn(typed);
+  if (!wantsNumber || (isUntyped(type) && numbers.length === 0)) return sure(text(typed));
+  return { values: [...numbers, text(typed)], isDoubtful: true };
+}
+
+/** Returns each number that the text may mean, as the import reads it: 1,000 may be a thousand, or one. */
+export function numbersIn(typed: string): readonly Value[] {
+  const plain = typedNumber(typed);
+  if (plain !== null) return [plain];
   const truth = /^(?:true|false)$/i.test(typed) ? BigInt(/^t/i.test(typed)) : undefined;
   const numbers = [readNumber(typed, '.')?.value, readNumber(typed, ',')?.value, truth].filter(
     (one) => one !== undefined,
   );
-  if (!wantsNumber || (isUntyped(type) && numbers.length === 0)) return sure(text(typed));
-  const distinct = new Map(numbers.map((one) => [numberText(one), toHrana(one)]));
-  return { values: [...distinct.values(), text(typed)], isDoubtful: true };
+  return [...new Map(numbers.map((one) => [numberText(one), toHrana(one)])).values()];
 }

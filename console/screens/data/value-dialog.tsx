@@ -1,7 +1,7 @@
 /** Shows one complete value, and edits text and JSON on several lines. */
 import { useLayoutEffect, useRef } from 'preact/hooks';
 import { NUMERIC_TYPE } from '../../../cli/shell/import/numbers.ts';
-import type { Value } from '../../api/value.ts';
+import { text, type Value } from '../../api/value.ts';
 import { Button } from '../../design/controls.tsx';
 import { Dialog } from '../../design/dialog.tsx';
 import { ErrorNotice } from '../../design/error-notice.tsx';
@@ -46,7 +46,6 @@ export function ValueDialog(props: ValueDialogProps) {
   const isChanged = shown !== initial && !stored.isWaiting;
   const isAsking = isChanged && isDoubtful;
   const apply = (meant: Value): void => {
-    if (!isChanged) return;
     onTake?.(meant);
     onClose();
   };
@@ -54,6 +53,7 @@ export function ValueDialog(props: ValueDialogProps) {
     <Dialog
       title={column.name}
       isWide
+      hasInput={typed !== null}
       onClose={onClose}
       footer={
         mayEdit && (
@@ -65,6 +65,9 @@ export function ValueDialog(props: ValueDialogProps) {
               >
                 Format
               </Button>
+            )}
+            {value?.type === 'null' && shown === '' && !NUMERIC_TYPE.test(column.type) && (
+              <Button onClick={() => apply(text(''))}>Store empty text</Button>
             )}
             {isAsking ? (
               values.map((meant) => (
@@ -92,8 +95,8 @@ export function ValueDialog(props: ValueDialogProps) {
           value={asShown(shown)}
           onInput={(event) => onType(withLineEnds(shown, event.currentTarget.value))}
           onKeyDown={(event) => {
-            if (event.key === 'Enter' && (event.ctrlKey || event.metaKey) && problem === null && !isDoubtful)
-              apply(values[0]!);
+            const applies = (event.ctrlKey || event.metaKey) && /^(?:Enter|s)$/i.test(event.key);
+            if (applies && isChanged && problem === null && !isDoubtful) apply(values[0]!);
           }}
         />
       )}

@@ -1,5 +1,6 @@
 /** The sort and the filters of a table, as the URL holds them. */
-import { type Filter, OPERATORS, type View } from './paging.ts';
+import { type Filter, OPERATORS } from './filter-sql.ts';
+import type { View } from './paging.ts';
 
 /** An ascending sort has a sign only if the column's name begins with one. */
 export function sortText({ column, isDown }: NonNullable<View['sort']>): string {

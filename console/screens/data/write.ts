@@ -5,6 +5,7 @@
  * 1. The check runs inside the transaction, before the first write.
  * 2. Before COMMIT is sent, each edit records the row that it leaves. If the response is lost, the next check
  *    therefore finds out whether the edit was written.
+ * 3. It commits only if constraints and triggers have changed as many other rows as the review showed.
  */
 import { ApiError } from '../../api/request.ts';
 import { type Result, readAll, Transaction } from '../../api/sql.ts';
@@ -12,9 +13,17 @@ import { integer, type Value } from '../../api/value.ts';
 import { verdictsOf } from './conflicts.ts';
 import { type Edit, editSql, inWritingOrder, mapEdits, swapsOf } from './edits.ts';
 import { nameSql } from './literal.ts';
+import { orphanError } from './orphans.ts';
 import { isPartial, keySql, rowOf, rowQuery, type ShownRow } from './paging.ts';
 import type { ChangeEdits } from './pending-edits.ts';
 import type { Shape } from './shape.ts';
+import {
+  type ReachedTable,
+  reachedIn,
+  reachedQuery,
+  type SideEffect,
+  SideEffectCounter,
+} from './side-effects.ts';
 
 interface Written {
   readonly rowCount: number;
@@ -25,11 +34,25 @@ interface Written {
   readonly commitLsn: number | null;
 }
 
+/** The edits would have changed other rows than those that the user has seen counted. */
+export class UnseenSideEffects extends Error {
+  readonly effects: readonly SideEffect[];
+  readonly nextStep = 'look at the counts in Review, and write again';
+
+  constructor(effects: readonly SideEffect[]) {
+    super(
+      'nothing was written, because constraints and triggers would now change other rows than were shown',
+    );
+    this.effects = effects;
+  }
+}
+
 /** Removes the edits that are written, and marks those that conflict or whose outcome is unknown. */
 export async function write(
   volume: string,
   shape: Shape,
   given: readonly Edit[],
+  seen: readonly SideEffect[],
   change: ChangeEdits,
 ): Promise<Written> {
   const mark = (edits: readonly Edit[], marks: (i: number) => Partial<Edit> | null): void => {
@@ -49,6 +72,7 @@ export async function write(
   };
   let open: readonly Edit[];
   let earlierCount: number;
+  let reached: readonly ReachedTable[];
   try {
     const rows = await rowsAt(edits.flatMap(({ row, sent }) => [row?.key, sent?.key]));
     const verdicts = verdictsOf(
@@ -66,9 +90,14 @@ export async function write(
         : { sent: undefined, conflict: verdict === 'write' ? undefined : verdict };
     });
     if (open.length === 0) return { rowCount: 0, earlierCount, conflictCount, commitLsn: null };
-    const statements = open.map((edit) => ({ sql: returningKey(shape, edit) }));
-    const [, ...results] = await transaction.read([{ sql: 'PRAGMA defer_foreign_keys = ON' }, ...statements]);
+    reached = reachedIn((await transaction.read([reachedQuery(shape.table.name)]))[0]!);
+    const { results, effects } = await new SideEffectCounter(reached).around(
+      (statements) => transaction.read(statements),
+      shape.table.name,
+      open.map((edit) => ({ sql: returningKey(shape, edit), kind: edit.kind })),
+    );
     const keys = open.map((edit, i) => keyAfter(shape, edit, results[i]!));
+    if (JSON.stringify(effects) !== JSON.stringify(seen)) throw new UnseenSideEffects(effects);
     const left = await rowsAt(keys);
     mark(open, (i) => ({ sent: { key: keys[i]!, row: left[i]! } }));
   } catch (error) {
@@ -89,6 +118,15 @@ export async function write(
         nextStep: 'write again: the console first checks whether the rows were written',
       });
     mark(open, () => ({ sent: undefined }));
+    if (code === 'SQLITE_CONSTRAINT_FOREIGNKEY') {
+      const writes = open.map((edit) => ({ sql: editSql(shape, edit) }));
+      // If the rows cannot be found, SQLite's own error still says what happened.
+      throw (
+        (await orphanError(volume, [shape.table.name, ...reached.map(({ table }) => table)], writes).catch(
+          () => null,
+        )) ?? error
+      );
+    }
     throw withoutCommit(error);
   }
 }

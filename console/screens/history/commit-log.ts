@@ -23,9 +23,13 @@ interface LogState {
 export interface CommitLog extends LogState {
   readonly readOlder: () => void;
   readonly stop: () => void;
+  /** True while a request runs, also if the old list is still shown. */
+  readonly isReading: boolean;
 }
 
-const PAGE = 50;
+export const PAGE = 50;
+/** A link to an older commit than this many opens the list without it. */
+const MAX_READ_THROUGH = 2_000;
 const START: LogState = {
   commits: [],
   next: null,
@@ -36,22 +40,32 @@ const START: LogState = {
   error: null,
 };
 
-/** Starts again from the newest commit when the filter or `version` changes. */
-export function useCommitLog(volume: string, filter: CommitFilter, version: unknown): CommitLog {
+/**
+ * Starts again from the newest commit when the filter or `version` changes, and reads at least back to the commit
+ * `throughLsn`. For a new version, the old list stays until the new one is complete.
+ */
+export function useCommitLog(
+  volume: string,
+  filter: CommitFilter,
+  version: unknown,
+  throughLsn: number | null,
+): CommitLog {
   const [state, setState] = useState(START);
+  const [isReading, setReading] = useState(true);
   const running = useRef<AbortController | null>(null);
   const stop = (): void => running.current?.abort();
-  const search = async (from: LogState): Promise<void> => {
+  const search = async (from: LogState, isQuiet = false): Promise<void> => {
     stop();
     const controller = new AbortController();
     running.current = controller;
     let latest: LogState = { ...from, isSearching: true, error: null };
     const show = (change: Partial<LogState>): void => {
       latest = { ...latest, ...change };
-      if (running.current === controller) setState(latest);
+      if (running.current === controller && !(isQuiet && latest.isSearching)) setState(latest);
     };
-    const wanted = from.commits.length + PAGE;
+    let wanted = from.commits.length + PAGE;
     show({});
+    setReading(true);
     try {
       do {
         const before = latest.searched;
@@ -73,17 +87,24 @@ export function useCommitLog(volume: string, filter: CommitFilter, version: unkn
           }
         }
         if (!hasEnded) throw new Error('the response ended before the log was complete');
+        const isBeyond = throughLsn !== null && (latest.commits.at(-1)?.lsn ?? 0) > throughLsn;
+        if (isBeyond && latest.commits.length === wanted && wanted < MAX_READ_THROUGH) wanted += PAGE;
       } while (latest.next !== null && latest.commits.length < wanted);
     } catch (error) {
       if (!controller.signal.aborted) show(await withoutSummaries(volume, filter, latest, error));
     }
     show({ isSearching: false });
+    if (running.current === controller) setReading(false);
   };
+  const subject = JSON.stringify([volume, filter.table, filter.kind]);
+  const shown = useRef<string | null>(null);
   useLayoutEffect(() => {
-    void search(START);
+    // A search may take long, so it shows its progress.
+    void search(START, shown.current === subject && filter.table === undefined && filter.kind === undefined);
+    shown.current = subject;
     return stop;
-  }, [volume, filter.table, filter.kind, version]);
-  return { ...state, stop, readOlder: () => void search(state) };
+  }, [subject, version]);
+  return { ...state, isReading, stop, readOlder: () => void search(state) };
 }
 
 /** Falls back to the plain list of commits if the cluster cannot decode them. */

@@ -1,42 +1,62 @@
 /** Lists commits, newest first, with what each one did. Each expands to its changed rows. */
-import { useRef, useState } from 'preact/hooks';
-import { ChangesView, nameOfChange } from '../../actions/changes-view.tsx';
-import { type PickedRow, selectsOf } from '../../actions/row-keys.ts';
+import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { Command, quoted } from '../../design/command.tsx';
 import { Button, Select } from '../../design/controls.tsx';
 import { ErrorNotice } from '../../design/error-notice.tsx';
-import { openAction } from '../../state/actions.ts';
-import { go } from '../../state/place.ts';
-import { agoText, look, timeText } from '../../state/point-in-time.ts';
-import { notifyFailure } from '../../state/notices.ts';
+import { go, type Place, source } from '../../state/place.ts';
+import { agoText, timeText } from '../../state/point-in-time.ts';
+import { revision } from '../../state/revision.ts';
 import { useSchema } from '../../state/schema.ts';
-import { type CommitFilter, type CommitLog, type ListedCommit, useCommitLog } from './commit-log.ts';
+import { useStore } from '../../state/store.ts';
+import { type CommitFilter, type CommitLog, type ListedCommit, PAGE, useCommitLog } from './commit-log.ts';
+import { CommitRows } from './commit-rows.tsx';
 
 interface CommitsProps {
-  readonly volume: string;
-  /** The volume at the point in time that the console shows. The filter offers its tables. */
-  readonly source: string;
-  /** The list is read again when this changes. */
+  /** Its query has the filter and the open commit, so that the browser's Back returns to them. */
+  readonly here: Place;
   readonly newestLsn: number;
   readonly chosenLsn: number | null;
   readonly mayWrite: boolean;
   readonly mayBranch: boolean;
 }
 
-export function Commits({ volume, source, newestLsn, chosenLsn, mayWrite, mayBranch }: CommitsProps) {
-  const [filter, setFilter] = useState<CommitFilter>({});
-  const log = useCommitLog(volume, filter, newestLsn);
-  const [opened, setOpened] = useState<number | null>(null);
+export function Commits({ here, newestLsn, chosenLsn, mayWrite, mayBranch }: CommitsProps) {
+  const { volume, query } = here;
+  const filter: CommitFilter = { table: query.table, kind: query.kind };
+  const isFiltered = filter.table !== undefined || filter.kind !== undefined;
+  const opened = query.commit === undefined ? null : Number(query.commit);
+  const show = (change: Readonly<Record<string, string | undefined>>): void => {
+    const entries = Object.entries({ ...query, ...change }).filter(([, value]) => value !== undefined);
+    go({ query: Object.fromEntries(entries) as Place['query'] }, { isReplacing: true });
+  };
+  const [listedLsn, setListedLsn] = useState(newestLsn);
+  const version = useStore(revision);
+  const log = useCommitLog(volume, filter, `${listedLsn} ${version}`, opened);
+  // Other clients' commits must not move what the user is reading, or restart a search.
+  const isHeld = opened !== null || isFiltered || log.commits.length > PAGE;
+  const hasNewer = newestLsn !== listedLsn && (log.commits[0]?.lsn ?? 0) < newestLsn;
+  useLayoutEffect(() => {
+    if (!isHeld && !log.isReading) setListedLsn(newestLsn);
+  }, [newestLsn, isHeld, log.isReading]);
   return (
     <>
-      <Filters volume={volume} source={source} commits={log.commits} filter={filter} onChange={setFilter} />
+      <Filters here={here} commits={log.commits} filter={filter} onChange={show} />
+      {isHeld && hasNewer && !log.isReading && (
+        <Button look="text newer" onClick={() => setListedLsn(newestLsn)}>
+          {isFiltered ? 'Search the newer commits too' : 'Show the newer commits'}
+        </Button>
+      )}
       <ul class="commits-list">
         {log.commits.map((commit) => {
           const { lsn, committedAtMicros, summary, isUndone } = commit;
           const isOpen = opened === lsn;
           return (
             <li key={lsn} class={lsn === chosenLsn ? 'chosen' : ''}>
-              <button type="button" aria-expanded={isOpen} onClick={() => setOpened(isOpen ? null : lsn)}>
+              <button
+                type="button"
+                aria-expanded={isOpen}
+                onClick={() => show({ commit: isOpen ? undefined : String(lsn) })}
+              >
                 <span class="soft number">{timeText(committedAtMicros)}</span>
                 <span class="summary">
                   {isUndone ? <span class="soft">{summary} (undone by a backtrack)</span> : summary}
@@ -45,13 +65,13 @@ export function Commits({ volume, source, newestLsn, chosenLsn, mayWrite, mayBra
                 <code class="soft">lsn:{lsn}</code>
               </button>
               {isOpen && commit.previousLsn !== null && (
-                <CommitRows volume={volume} commit={commit} mayWrite={mayWrite} mayBranch={mayBranch} />
+                <CommitRows here={here} commit={commit} mayWrite={mayWrite} mayBranch={mayBranch} />
               )}
             </li>
           );
         })}
       </ul>
-      <SearchState log={log} isFiltered={filter.table !== undefined || filter.kind !== undefined} />
+      <SearchState log={log} isFiltered={isFiltered} />
     </>
   );
 }
@@ -65,19 +85,22 @@ const KINDS = {
   import: 'Imports',
 } as const;
 
-interface FiltersProps extends Pick<CommitsProps, 'volume' | 'source'> {
+interface FiltersProps {
+  /** The filter offers the tables at its point in time. */
+  readonly here: Place;
   readonly commits: readonly ListedCommit[];
   readonly filter: CommitFilter;
   readonly onChange: (filter: CommitFilter) => void;
 }
 
-function Filters({ volume, source, commits, filter, onChange }: FiltersProps) {
-  const present = useSchema(source)?.tables.flatMap(({ kind, name }) => (kind === 'table' ? name : [])) ?? [];
+function Filters({ here, commits, filter, onChange }: FiltersProps) {
+  const present =
+    useSchema(source(here))?.tables.flatMap(({ kind, name }) => (kind === 'table' ? name : [])) ?? [];
   // A table that has been dropped or renamed is offered once a listed commit has named it.
   const named = useRef(new Set<string>()).current;
   for (const { tables = [], schema = [] } of commits)
     for (const { table } of [...tables, ...schema.filter(({ type }) => type === 'table')]) named.add(table);
-  const tables = [...new Set([...present, ...named])];
+  const tables = [...new Set([...present, ...named, ...(filter.table === undefined ? [] : [filter.table])])];
   const options = Object.entries(filter).flatMap(([name, value]) =>
     value === undefined ? [] : [` --${name} ${quoted(value)}`],
   );
@@ -95,7 +118,7 @@ function Filters({ volume, source, commits, filter, onChange }: FiltersProps) {
         options={Object.entries({ '': 'All changes', ...KINDS })}
         onChoose={(kind) => onChange({ ...filter, kind: kind || undefined })}
       />
-      {options.length > 0 && <Command text={`tidemark log ${volume}${options.join('')}`} />}
+      {options.length > 0 && <Command text={`tidemark log ${here.volume}${options.join('')}`} />}
     </div>
   );
 }
@@ -119,75 +142,4 @@ function SearchState({ log, isFiltered }: { readonly log: CommitLog; readonly is
   if (isFiltered)
     return <p class="soft">{`${commits.length === 0 ? 'No commit matches. ' : ''}${progress}.`}</p>;
   return commits.length === 0 ? <p class="soft">There are no commits in the history window.</p> : null;
-}
-
-interface CommitRowsProps extends Pick<CommitsProps, 'volume' | 'mayWrite' | 'mayBranch'> {
-  readonly commit: ListedCommit;
-}
-
-function CommitRows({ volume, commit, mayWrite, mayBranch }: CommitRowsProps) {
-  const [picked, setPicked] = useState<ReadonlyMap<string, PickedRow>>(new Map());
-  const { lsn, cause, previousLsn, isUndone } = commit;
-  const isBacktrack = cause === 'backtrack';
-  const before = `lsn:${isBacktrack ? previousLsn : lsn - 1}`;
-  const from = `${volume}@${before}`;
-  const view = (at: string) => () => look(volume, at).then(() => go({ screen: 'data' }), notifyFailure);
-  const mayUndo = mayWrite && mayBranch;
-  const backtrack = () => openAction({ kind: 'backtrack', volume, to: before, isForward: isBacktrack });
-  const buttons = [
-    ['View before', true, view(before)],
-    ['View after', true, view(`lsn:${lsn}`)],
-    [
-      'Undo this commit',
-      mayUndo && !isBacktrack && isUndone !== true,
-      () => openAction({ kind: 'undo', volume, lsn }),
-    ],
-    [isBacktrack ? 'Undo this backtrack' : 'Backtrack to before', mayUndo, backtrack],
-  ] as const;
-  return (
-    <div class="commit-rows">
-      <ChangesView
-        from={from}
-        to={`${volume}@lsn:${lsn}`}
-        picked={new Set(picked.keys())}
-        onPick={
-          mayWrite
-            ? ({ name: table, keyColumns }, rows, isPicked) => {
-                const next = new Map(picked);
-                for (const row of rows) {
-                  if (isPicked) next.set(nameOfChange(row), { table, keyColumns, key: row.key });
-                  else next.delete(nameOfChange(row));
-                }
-                setPicked(next);
-              }
-            : undefined
-        }
-      />
-      <div class="row wraps">
-        {mayWrite && picked.size > 0 && (
-          <Button
-            look="main"
-            onClick={() =>
-              openAction({
-                kind: 'restore-rows',
-                from,
-                select: selectsOf([...picked.values()]),
-                count: picked.size,
-              })
-            }
-          >
-            Restore {picked.size === 1 ? '1 row' : `${picked.size} rows`}
-          </Button>
-        )}
-        {buttons.map(
-          ([label, isOffered, run]) =>
-            isOffered && (
-              <Button key={label} onClick={run}>
-                {label}
-              </Button>
-            ),
-        )}
-      </div>
-    </div>
-  );
 }

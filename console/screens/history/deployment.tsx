@@ -2,6 +2,7 @@
 import type { DeploymentStatus } from '../../../compute-node/features/deploy/api.ts';
 import { admin } from '../../api/admin.ts';
 import { ApiError } from '../../api/request.ts';
+import { Prose } from '../../design/prose.tsx';
 import { Known } from '../../frame/known.tsx';
 import { timeText } from '../../state/point-in-time.ts';
 import { useRights } from '../../state/rights.ts';
@@ -57,7 +58,9 @@ function Facts({ name, value }: { readonly name: string; readonly value: Deploym
         {facts.map(([label, text]) => (
           <div key={label}>
             <dt class="soft">{label}</dt>
-            <dd>{text}</dd>
+            <dd>
+              <Prose text={text ?? ''} />
+            </dd>
           </div>
         ))}
       </dl>

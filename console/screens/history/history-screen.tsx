@@ -1,19 +1,19 @@
 /** The History screen, which selects a point in time and offers actions on it. */
-import { useState } from 'preact/hooks';
+import { useRef, useState } from 'preact/hooks';
 import { VolumeFilter } from '../../actions/volume-filter.tsx';
 import { Button } from '../../design/controls.tsx';
 import { Icon } from '../../design/icon.tsx';
 import { lineageIn, mayMerge } from '../../frame/volume-tree.ts';
 import { Known } from '../../frame/known.tsx';
 import { openAction } from '../../state/actions.ts';
-import { volumes } from '../../state/cluster.ts';
+import { heartbeat, volumes } from '../../state/cluster.ts';
 import { notifyFailure } from '../../state/notices.ts';
-import { go, type Place } from '../../state/place.ts';
+import type { Place } from '../../state/place.ts';
 import { agoText, look, stamps, timeText } from '../../state/point-in-time.ts';
-import { revision } from '../../state/revision.ts';
+import { reloadData, revision, rewinds } from '../../state/revision.ts';
 import { CLUSTER, useRights } from '../../state/rights.ts';
 import { useStore } from '../../state/store.ts';
-import { useRequest } from '../../state/use-request.ts';
+import { useRepeated, useRequest } from '../../state/use-request.ts';
 import { useVolumesContaining } from '../../state/volume-search.ts';
 import { Axis, type Span } from './axis.tsx';
 import { Commits } from './commits.tsx';
@@ -23,13 +23,24 @@ import { Menu } from './menu.tsx';
 import { backtracksIn, type Past, readPast } from './past.ts';
 import './history.css';
 
+/** The history is read again this soon after a commit. Snapshots and clones leave no trace in the live status. */
+const AFTER_COMMIT_MS = 1_000;
+const REFRESH_MS = 10_000;
+
 export function HistoryScreen({ here }: { readonly here: Place }) {
   const { volume } = here;
-  const past = useRequest(() => readPast(volume), [volume], useStore(revision));
+  const vdl = useStore(heartbeat)?.liveStatus?.vdl;
+  const readAtVdl = useRef(vdl);
+  const read = (): Promise<Past> => {
+    readAtVdl.current = vdl;
+    return readPast(volume);
+  };
+  const past = useRequest(read, [volume], useStore(revision));
+  useRepeated(past, vdl === readAtVdl.current ? REFRESH_MS : AFTER_COMMIT_MS);
   return (
     <div class="centred-column history">
       <Known request={past} what="The history" waiting="Reading the history…">
-        {(value) => <VolumePast key={here.pointInTime} here={here} past={value} again={past.again} />}
+        {(value) => <VolumePast key={here.pointInTime} here={here} past={value} />}
       </Known>
     </div>
   );
@@ -53,10 +64,9 @@ interface Chosen {
 interface VolumePastProps {
   readonly here: Place;
   readonly past: Past;
-  readonly again: () => void;
 }
 
-function VolumePast({ here, past, again }: VolumePastProps) {
+function VolumePast({ here, past }: VolumePastProps) {
   const { volume, pointInTime } = here;
   const rights = useRights();
   const mayBranch = rights.can('branch', volume);
@@ -67,9 +77,17 @@ function VolumePast({ here, past, again }: VolumePastProps) {
     pointInTime === null
       ? null
       : { micros: stamp, at: pointInTime, lsn: Number(pointInTime.slice('lsn:'.length)) };
-  const [picked, setChosen] = useState<Chosen | null>(null);
-  const chosen = picked ?? ofHead;
   const known = useStore(volumes)?.all ?? [];
+  // A choice ends when any client backtracks or replaces the volume.
+  const era = [
+    useStore(rewinds),
+    backtracksIn(past.timeline).at(-1)?.leftLsn,
+    past.timeline.runs[0]?.openedAtMicros,
+  ].join();
+  const [choice, setChoice] = useState<{ readonly era: string; readonly chosen: Chosen | null } | null>(null);
+  const picked = choice?.era === era ? choice.chosen : null;
+  const setChosen = (chosen: Chosen | null): void => setChoice({ era, chosen });
+  const chosen = picked ?? ofHead;
   const others = known.filter(({ name }) => name !== volume);
   const shown = chosen?.micros ?? span.toMicros;
   const source = chosen === null ? volume : `${volume}@${chosen.at}`;
@@ -92,7 +110,7 @@ function VolumePast({ here, past, again }: VolumePastProps) {
               {label}
             </Button>
           ))}
-          <Button look="plain icon" title="Reload" aria-label="Reload" onClick={again}>
+          <Button look="plain icon" title="Reload" aria-label="Reload" onClick={reloadData}>
             <Icon name="again" />
           </Button>
         </div>
@@ -110,7 +128,7 @@ function VolumePast({ here, past, again }: VolumePastProps) {
           <Button
             look="main"
             onClick={() => {
-              look(volume, chosen.at).then(() => go({ screen: 'data' }), notifyFailure);
+              look(volume, chosen.at, { screen: 'data' }).catch(notifyFailure);
             }}
           >
             View
@@ -162,11 +180,10 @@ function VolumePast({ here, past, again }: VolumePastProps) {
           {past.hasMore && <small class="soft">The axis shows only the newest {past.commits.length}</small>}
         </h2>
         <Commits
-          volume={volume}
-          source={pointInTime === null ? volume : `${volume}@${pointInTime}`}
+          here={here}
           newestLsn={past.window.newestLsn}
           chosenLsn={chosen?.lsn ?? null}
-          mayWrite={pointInTime === null && rights.can('write', volume)}
+          mayWrite={rights.can('write', volume)}
           mayBranch={mayBranch}
         />
       </section>

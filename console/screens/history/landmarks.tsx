@@ -22,13 +22,17 @@ export function Landmarks({ volume, past, mayBranch }: LandmarksProps) {
         Snapshots and backtracks <span class="soft number">{count}</span>
       </summary>
       <ul>
-        {past.snapshots.map(({ name, committedAtMicros }) => (
+        {past.snapshots.map(({ name, committedAtMicros, isOfEarlierVolume }) => (
           <li key={name} class="row wraps">
             <a href={linkTo(name)}>{name}</a>
             <span class="soft">{committedAtMicros !== null && timeText(committedAtMicros)}</span>
-            {mayBranch && (
-              <Button onClick={() => openAction({ kind: 'backtrack', volume, to: name })}>Backtrack</Button>
-            )}
+            {isOfEarlierVolume && <span class="soft">from before a reset or a switch</span>}
+            {mayBranch &&
+              (isOfEarlierVolume ? (
+                <Button onClick={() => openAction({ kind: 'clone', volume, at: name })}>Clone</Button>
+              ) : (
+                <Button onClick={() => openAction({ kind: 'backtrack', volume, to: name })}>Backtrack</Button>
+              ))}
             {mayBranch && (
               <Button onClick={() => openAction({ kind: 'drop-snapshot', volume, name })}>Drop</Button>
             )}

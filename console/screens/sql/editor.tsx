@@ -24,7 +24,7 @@ import {
 import { tags } from '@lezer/highlight';
 import { useEffect, useLayoutEffect, useRef } from 'preact/hooks';
 import type { Table } from '../../state/schema.ts';
-import { completeNames } from './completion.ts';
+import { completeNames, namespaceOf } from './completion.ts';
 
 export interface EditorHandle {
   readonly text: string;
@@ -163,12 +163,9 @@ export function Editor(props: EditorProps) {
 
 /** Configures completion of keywords, tables, columns and functions. */
 function languageOf({ tables, functions }: EditorProps): Extension {
-  const schema = Object.fromEntries(
-    tables.map(({ name, columns }) => [name, columns.map((column) => column.name)]),
-  );
   const autocomplete = (context: CompletionContext) => completeNames(context, tables, functions);
   return [
-    sql({ dialect: SQLite, schema, upperCaseKeywords: true }),
+    sql({ dialect: SQLite, schema: namespaceOf(tables), upperCaseKeywords: true }),
     SQLite.language.data.of({ autocomplete }),
   ];
 }

@@ -34,7 +34,7 @@ const NO_FUNCTIONS = [] as const;
 
 const REFUSALS = {
   'between-statements': {
-    message: 'nothing was run: the cursor is between two statements',
+    message: 'nothing was run: the cursor is in no statement',
     nextStep: 'put it into the one that you mean',
   },
   'in-transaction': {
@@ -68,7 +68,8 @@ export function SqlScreen({ here }: { readonly here: Place }) {
   /** Adds a statement to the script, unless it is already there, and puts the cursor at its end. */
   const insert = (sql: string): void => {
     const text = editor.current?.text ?? '';
-    const end = text.trim() === sql ? text.length : statementsIn(text).find((piece) => piece.sql === sql)?.to;
+    const end =
+      text.trim() === sql ? text.trimEnd().length : statementsIn(text).find((piece) => piece.sql === sql)?.to;
     if (end === undefined) editor.current?.append(addition(text, sql));
     else editor.current?.select(end, end);
   };

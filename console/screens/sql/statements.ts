@@ -5,6 +5,7 @@ import {
   transactionEffect,
   transactionStatementOf,
 } from '../../../compute-node/engine/sql/transaction-statement.ts';
+import { tokensOf } from '../../../compute-node/engine/sql/tokens.ts';
 import { skipBlank } from '../../../compute-node/engine/sql/words.ts';
 
 export interface Piece {
@@ -65,19 +66,21 @@ export function leavesTransactionOpen(sqls: readonly string[]): boolean {
   return unitsOf(sqls.map((sql) => ({ sql, from: 0, to: 0 }))).some(({ isOpen }) => isOpen);
 }
 
-/** Returns the statement that the cursor is in or beside. If either of two could be meant, it returns no write. */
+/** Returns the statement that the cursor is in or beside. A write must be on the cursor's line, or have just been typed. */
 export function statementAt(text: string, at: number, pieces = statementsIn(text)): Piece | null {
   const before = pieces.findLast(({ from }) => from < at);
   const after = pieces.find(({ from }) => from >= at);
-  if (before === undefined && pieces.length === 1) return after!;
-  if (after === undefined || (before !== undefined && at <= before.to && at < after.from))
-    return before ?? null;
+  // A statement without a semicolon includes the comments after it.
+  const end = before === undefined ? 0 : before.from + (tokensOf(before.sql).at(-1)?.end ?? 0);
+  const isJustTyped = after === undefined && /^.*\n[^\S\n]*$/.test(text.slice(end));
+  if (before !== undefined && (isJustTyped || (at <= end && at !== after?.from))) return before;
   const onLine = [
-    ...(before === undefined || text.slice(before.to, at).includes('\n') ? [] : [before]),
-    ...(text.slice(at, after.from).includes('\n') ? [] : [after]),
+    ...(before === undefined || text.slice(end, at).includes('\n') ? [] : [before]),
+    ...(after === undefined || text.slice(at, after.from).includes('\n') ? [] : [after]),
   ];
   if (onLine.length === 1) return onLine[0]!;
-  return (onLine.length === 0 ? [before ?? after] : onLine).find(({ sql }) => isQuery(sql)) ?? null;
+  const near = onLine.length === 0 ? [before ?? after] : onLine;
+  return near.find((piece) => piece !== undefined && isQuery(piece.sql)) ?? null;
 }
 
 /** The statements that a run takes out of a text. */
@@ -104,9 +107,10 @@ export function choose(text: string, { from, to }: { readonly from: number; read
 }
 
 function chooseAt(text: string, at: number, all: readonly Piece[]): Choice {
-  if (all.length <= 1) return { pieces: all, part: null };
+  if (all.length === 0) return { pieces: all, part: null };
   const piece = statementAt(text, at, all);
   if (piece === null) return { pieces: [], part: 'statement', doubt: 'between-statements' };
+  if (all.length === 1) return { pieces: all, part: null };
   const index = all.indexOf(piece);
   const { first, last, isOpen } = unitsOf(all).find((unit) => index <= unit.last)!;
   if (first === last || isQuery(piece.sql))

@@ -8,8 +8,8 @@ import { Icon } from '../../design/icon.tsx';
 import { Known } from '../../frame/known.tsx';
 import { bytesText } from '../../grid/cell.ts';
 import { openAction } from '../../state/actions.ts';
-import { volumes } from '../../state/cluster.ts';
 import { formatPlace, go, type Place, placeWith } from '../../state/place.ts';
+import { revision } from '../../state/revision.ts';
 import { useRights } from '../../state/rights.ts';
 import { useStore } from '../../state/store.ts';
 import { useRepeated, useRequest } from '../../state/use-request.ts';
@@ -17,7 +17,7 @@ import { afterTyping, patternOf } from '../../state/volume-search.ts';
 import './volumes.css';
 
 const PAGE_ROWS = 50;
-const REFRESH_MS = 30_000;
+const REFRESH_MS = 5_000;
 const NO_MATCH: VolumePage = { volumes: [], next: null, total: 0 };
 const COLUMNS: readonly (readonly [VolumeOrder, string])[] = [
   ['name', 'Name'],
@@ -38,7 +38,7 @@ export function VolumesScreen({ here }: { readonly here: Place }) {
     if (pattern !== '' && after === undefined) await afterTyping(signal);
     return admin.volumes({ limit: PAGE_ROWS, pattern, order, after });
   };
-  const request = useRequest(load, [order, pattern, after], useStore(volumes)?.total);
+  const request = useRequest(load, [order, pattern, after], useStore(revision));
   const page = useRepeated(request, REFRESH_MS).value;
   const change = (query: Place['query']): void => {
     const { pages: _, ...kept } = here.query;

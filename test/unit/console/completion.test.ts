@@ -6,15 +6,24 @@ import { expect, it } from 'vitest';
 import { completeNames } from '../../../console/screens/sql/completion.ts';
 import type { Table } from '../../../console/state/schema.ts';
 
-const TABLES = Object.entries({ city: ['people', 'postal code'], 'order line': ['price'] }).map(
-  ([name, columns]) => ({ name, columns: columns.map((column) => ({ name: column })) }),
-) as unknown as Table[];
+const TABLES = Object.entries({
+  city: ['people', 'postal code'],
+  'order line': ['price'],
+  Kind: ['group'],
+}).map(([name, columns]) => ({
+  name,
+  columns: columns.map((column) => ({ name: column })),
+})) as unknown as Table[];
 
 it.each([
   ['SELECT p| FROM city', ['people', '"postal code"', 'printf']],
   ['SELECT * FROM city; SELECT * FROM "Order Line" WHERE p|', ['price', 'printf']],
-  ['SELECT p|', ['people', '"postal code"', 'price', 'printf']],
-  ['SELECT city.p| FROM city', undefined],
+  ['SELECT p|', ['people', '"postal code"', 'price', '"group"', 'printf']],
+  ['SELECT City.p| FROM city', ['people', '"postal code"']],
+  ['SELECT kind.|', ['"group"']],
+  ['SELECT L.| FROM city, "ORDER line" AS l', ['price']],
+  ['SELECT city.| FROM kind city', ['"group"']],
+  ['SELECT other.p| FROM city', undefined],
   ['SELECT * FROM p|', undefined],
   ["SELECT 'p|' FROM city", undefined],
   ['SELECT 1 -- p|', undefined],

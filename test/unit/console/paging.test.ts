@@ -1,11 +1,12 @@
 /** Compares keyset pagination with reading all rows at once, in SQLite's own order. */
 import { beforeAll, describe, expect, it } from 'vitest';
 import { integer, text, type Value } from '../../../console/api/value.ts';
+import { readingsOf } from '../../../console/screens/data/filter-readings.ts';
+import type { Filter } from '../../../console/screens/data/filter-sql.ts';
 import { valueSql } from '../../../console/screens/data/literal.ts';
 import {
   type Anchor,
   countQuery,
-  type Filter,
   readPage,
   rowOf,
   rowQuery,
@@ -105,6 +106,8 @@ describe('pages of a table', () => {
         );
         const rows = await allRows(shapeOf(table, []), view);
         expect(keysOf(rows)).toEqual(wanted.map((row) => row.map(String).join()));
+        const backwards = await allRows(shapeOf(table, []), { ...view, isBackwards: true });
+        expect(keysOf(backwards).toReversed()).toEqual(keysOf(rows));
       });
     }
   }
@@ -145,5 +148,53 @@ describe('pages of a table', () => {
     expect(
       keysOf(await allRows(shape, { filters: [{ column: 'zip', operator, value }], sort: null })),
     ).toEqual(keys);
+  });
+});
+
+describe('a typed filter', () => {
+  const TOTALS = "(5), (49.5), (900), (1200), ('n/a')";
+  const TIMES =
+    "('2025-12-31 23:59:59'), ('2026-01-01T08:30:00Z'), ('2026-03-01'), (1772409600), (1798761600000), (NULL)";
+  let count = 0;
+
+  it.each([
+    ['REAL', TOTALS, 'more', '1,000', ['4', '1 2 3 4', '5']],
+    ['REAL', TOTALS, 'less', '$50', ['1 2', '']],
+    ['REAL', TOTALS, 'more', '900', '4'],
+    ['REAL', TOTALS, 'is', 'n/a', '5'],
+    ['INTEGER', '(1), (2)', 'less', 'abc', ['']],
+    ['', '(5), (1200)', 'at least', '1 200', ['2', '']],
+    ['BOOLEAN', '(1), (0)', 'is', 'true', '1'],
+    ['BOOLEAN', "(1), ('true')", 'is', 'true', ['1', '2']],
+    ['TEXT', "('true'), ('1')", 'is', 'true', '1'],
+    ['TEXT', "('900'), ('1200'), ('x')", 'more', '1000', ['2', '1 2 3']],
+    ['TEXT', "('1a'), ('3b')", 'more', '2', '2'],
+    ['DATETIME', TIMES, 'at least', '2026', ['2 3 4 5', '4 5']],
+    ['DATETIME', TIMES, 'is', '2026-01-01', '2'],
+    ['DATETIME', TIMES, 'is not', '2026-03', '1 2 5 6'],
+    ['DATETIME', TIMES, 'more', '2026-03-01', '4 5'],
+    ['DATETIME', TIMES, 'at most', '2026-01-01 08:30', '1 2'],
+    ['DATETIME', TIMES, 'less', '2026-01-01T08:30', '1'],
+    ['DATE', "('2025-05-05'), ('2026-05-05'), ('2027-05-05')", 'at most', '2026', '1 2'],
+    ['TEXT', "('2025-05-05'), ('2026-05-05')", 'is', '2026', '2'],
+    ['INTEGER', '(1735689600), (1772409600)', 'at least', '2026-01-01', '2'],
+    ['BLOB', "(x'00ff'), (x'01')", 'is', "x'00FF'", '1'],
+    ['TEXT', "('Émile'), ('émile'), ('E' || char(769) || 'MILE'), ('Emil')", 'contains', 'émile', '1 2 3'],
+    ['TEXT', "('ΟΔΟΣ*'), ('οδος*'), ('οδοσx'), ('x οδος*')", 'begins', 'οδοσ*', '1 2'],
+  ] as const)('on %s %s: %s %s finds %j', async (type, values, operator, value, wanted) => {
+    const name = `typed${count++}`;
+    expect(
+      sqlite.run(`CREATE TABLE ${name}(a ${type})`) ?? sqlite.run(`INSERT INTO ${name} VALUES ${values}`),
+    ).toBe(null);
+    const shape = shapeOf({ ...BY_ROWID, name, columns: [column('a', type)] }, []);
+    const cells = (await allRows(shape, { filters: [], sort: null })).map(({ cells }) => cells[0]!);
+    const { filters, isDoubtful } = readingsOf({ column: 'a', operator, value }, type, cells);
+    const found = await Promise.all(
+      filters.map(async (filter) =>
+        keysOf(await allRows(shape, { filters: [filter], sort: null })).join(' '),
+      ),
+    );
+    // A list stands for a question, with the rows of each answer.
+    expect(isDoubtful ? found : found[0]).toEqual(wanted);
   });
 });
