@@ -23,6 +23,7 @@ import { ConnectDialog } from './connect-dialog.tsx';
 import { flagsOf, listOf, TextField } from './fields.tsx';
 import { MergeDialog, UndoDialog } from './merge-dialog.tsx';
 import { AddNode, DrainNode, RemoveNode, ReplaceNode, Scrub } from './node-dialogs.tsx';
+import { identify, offer } from './offers.ts';
 import { RestoreRowsDialog } from './restore-rows-dialog.tsx';
 
 const ImportDialog = lazy(async () => (await import('../transfer/import-dialog.tsx')).ImportDialog);
@@ -335,27 +336,31 @@ function Backtrack({ volume, to, isForward = false }: Of<'backtrack'>) {
       nameToType={volume}
       command={`tidemark backtrack ${volume} --to ${quoted(to)}${force.flag}`}
       act={async (job) => {
+        const known = await identify(volume);
         const { undo, to: reached } = await admin
           .backtrack(volume, to, force.isChecked)
           .catch(force.offerAfter);
         noteRewind();
         if (job.isWatched()) go({ ...place.value, pointInTime: null });
-        notify(`${volume} now has its state as of ${to}`, [
-          {
-            label: 'What changed',
-            run: () =>
-              openAction({
-                kind: 'changes',
-                from: `${volume}@${undo}`,
-                to: `${volume}@lsn:${reached.point.lsn}`,
-                title: 'What changed',
-              }),
-          },
-          {
-            label: 'Undo',
-            run: () => openAction({ kind: 'backtrack', volume, to: undo, isForward: !isForward }),
-          },
-        ]);
+        notify(
+          `${volume} now has its state as of ${to}`,
+          offer(known, [
+            {
+              label: 'What changed',
+              run: () =>
+                openAction({
+                  kind: 'changes',
+                  from: `${volume}@${undo}`,
+                  to: `${volume}@lsn:${reached.point.lsn}`,
+                  title: 'What changed',
+                }),
+            },
+            {
+              label: 'Undo',
+              run: () => openAction({ kind: 'backtrack', volume, to: undo, isForward: !isForward }),
+            },
+          ]),
+        );
       }}
     >
       <p>

@@ -45,6 +45,8 @@ interface ChangesViewProps {
   readonly to: string;
   /** The deleted rows that are selected for restoring. */
   readonly picked?: ReadonlyMap<string, { readonly table: string }>;
+  /** The tables that have been dropped, whose rows cannot be ticked. */
+  readonly dropped?: readonly string[];
   readonly onPick?: (table: ChangedTable, rows: readonly RowKey[], isPicked: boolean) => void;
 }
 
@@ -52,7 +54,7 @@ export function nameOfChange({ table, key }: RowKey): string {
   return JSON.stringify([table, key]);
 }
 
-export function ChangesView({ from, to, picked, onPick }: ChangesViewProps) {
+export function ChangesView({ from, to, picked, dropped = [], onPick }: ChangesViewProps) {
   const [limit, setLimit] = useState(ROWS_PER_TABLE);
   const changes = useRequest((signal) => readChanges(from, to, limit, signal), [from, to], limit);
   const isPastOff = !useStore(hasQuorum);
@@ -84,12 +86,15 @@ export function ChangesView({ from, to, picked, onPick }: ChangesViewProps) {
               {table.count.toLocaleString('en')} {table.count === 1 ? 'row' : 'rows'}
             </span>
           </h3>
+          {table.deletedCount > 0 && dropped.includes(table.name) && (
+            <p class="soft">This table has been dropped. To get it back, undo the commit that dropped it.</p>
+          )}
           <div class="changed-rows">
             <table>
               <thead>
                 <tr>
                   <th class="sign" aria-label="Change">
-                    {onPick !== undefined && table.deletedCount > 1 && (
+                    {onPick !== undefined && table.deletedCount > 1 && !dropped.includes(table.name) && (
                       <PickAll from={from} to={to} table={table} picked={picked} onPick={onPick} />
                     )}
                   </th>
@@ -105,7 +110,11 @@ export function ChangesView({ from, to, picked, onPick }: ChangesViewProps) {
                     row={row}
                     order={table.order}
                     isPicked={picked?.has(nameOfChange(row)) ?? false}
-                    onPick={onPick && ((isPicked) => onPick(table, [row], isPicked))}
+                    onPick={
+                      dropped.includes(table.name)
+                        ? undefined
+                        : onPick && ((isPicked) => onPick(table, [row], isPicked))
+                    }
                   />
                 ))}
               </tbody>

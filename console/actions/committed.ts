@@ -6,30 +6,37 @@ import { dismissTopic, type Notice, notify, notifyFailure, withdrawActions } fro
 import { reloadData } from '../state/revision.ts';
 import { currentRights } from '../state/rights.ts';
 import { startWork } from '../state/work.ts';
+import { type KnownVolume, offer } from './offers.ts';
+import { newIdsText } from './row-keys.ts';
 
 /** The first and last LSN of commits that have no other commit between them. */
 type Range = readonly [number, number];
 
 /** `commits` has one LSN or several, oldest first. It is null if nothing had to be written. */
-export function notifyCommit(volume: string, text: string, commits: number | readonly number[] | null): void {
+export function notifyCommit(
+  volume: KnownVolume,
+  text: string,
+  commits: number | readonly number[] | null,
+): void {
   reloadData();
   withdrawActions();
-  dismissTopic(refusedUndoIn(volume));
+  dismissTopic(refusedUndoIn(volume.name));
   const lsns = [commits ?? []].flat();
-  notify(text, lsns.length === 0 ? [] : actionsFor(volume, lsns));
+  notify(text, lsns.length === 0 ? [] : offer(volume, actionsFor(volume, lsns)));
 }
 
 /** The topic of "Nothing was undone", which the volume's next commit outdates. */
 const refusedUndoIn = (volume: string): string => `refused undo ${volume}`;
 
-function actionsFor(volume: string, lsns: readonly number[]): Notice['actions'] {
+function actionsFor(known: KnownVolume, lsns: readonly number[]): Notice['actions'] {
+  const volume = known.name;
   const show = (): void =>
     void startWork(`changes ${volume}`, { title: 'Finding the commits', knowsOutcome: true }, async () =>
       openAction({ kind: 'commits', volume, ranges: await rangesOf(volume, lsns) }),
     );
   return [
     { label: 'What changed', run: show },
-    ...(currentRights().has('branch', volume) ? [{ label: 'Undo', run: () => void undo(volume, lsns) }] : []),
+    ...(currentRights().has('branch', volume) ? [{ label: 'Undo', run: () => void undo(known, lsns) }] : []),
   ];
 }
 
@@ -63,23 +70,28 @@ async function rangesOf(volume: string, lsns: readonly number[]): Promise<readon
  * notice says how far that got. With the policy `ours`, rows that have changed again are kept.
  */
 async function undo(
-  volume: string,
+  known: KnownVolume,
   lsns: readonly number[],
   policy: 'abort' | 'ours' = 'abort',
+  newIds = false,
 ): Promise<void> {
+  const volume = known.name;
+  const expect = { volume: known.id ?? '' };
   await startWork(`undo ${volume} ${lsns.at(-1)}`, { title: 'Undoing', knowsOutcome: true }, async () => {
     const made: number[] = [];
     const kept: MergeJson[] = [];
+    const renumbered: MergeJson[] = [];
     let left = lsns;
     let refused: MergeJson | null = null;
     try {
       for (const [firstLsn, lsn] of (await rangesOf(volume, lsns)).toReversed()) {
-        const outcome = await committing(admin.undo({ volume, lsn, firstLsn, policy }));
+        const outcome = await committing(admin.undo({ volume, lsn, firstLsn, policy, newIds, expect }));
         if (outcome.unsettled > 0) {
           refused = outcome;
           throw new Error(`${rowsOf([outcome])} changed again since`);
         }
         if (outcome.conflictCount > 0) kept.push(outcome);
+        if (outcome.newIds?.length) renumbered.push(outcome);
         if (outcome.lsn !== null) made.push(outcome.lsn);
         left = left.filter((other) => other < firstLsn);
       }
@@ -95,22 +107,29 @@ async function undo(
             ? 'Undo'
             : 'Nothing was undone';
       const mayKeep = policy === 'abort' && refused?.conflicts.some(({ kind }) => kind !== 'foreign-key');
+      const mayRenumber = !newIds && (refused?.takenIds ?? 0) > 0;
       return notifyFailure(
         isMergeRefusal(error) ? { message: error.message, nextStep: BY_HAND } : error,
         title,
-        [
-          ...actionsFor(volume, left).map((action) =>
+        offer(known, [
+          ...actionsFor(known, left).map((action) =>
             count > 0 ? { ...action, label: OF_REST[action.label]! } : action,
           ),
-          ...(mayKeep ? [{ label: 'Undo the other rows', run: () => void undo(volume, left, 'ours') }] : []),
-        ],
+          ...(mayKeep
+            ? [{ label: 'Undo the other rows', run: () => void undo(known, left, 'ours', newIds) }]
+            : []),
+          ...(mayRenumber
+            ? [{ label: 'Undo with new ids', run: () => void undo(known, left, policy, true) }]
+            : []),
+        ]),
         count === 0 && !isUnknown ? refusedUndoIn(volume) : undefined,
       );
     }
     const done = made.length === 0 ? 'Nothing is left to undo' : 'Undone';
     notifyCommit(
-      volume,
-      kept.length === 0 ? done : `${done}, except that ${rowsOf(kept)} changed again`,
+      known,
+      (kept.length === 0 ? done : `${done}, except that ${rowsOf(kept)} changed again`) +
+        renumbered.map(newIdsText).join(''),
       made,
     );
   });

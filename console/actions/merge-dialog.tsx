@@ -1,7 +1,8 @@
-/** Merges one volume's changes into another, or undoes a commit, which is a merge too. Both follow a dry run. */
+/** Merges one volume's changes into another, or undoes a commit, which is a merge too. Both apply only what a dry run has shown. */
 import type { ComponentChildren } from 'preact';
-import { useLayoutEffect, useState } from 'preact/hooks';
+import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { admin, type MergeJson } from '../api/admin.ts';
+import { ApiError } from '../api/request.ts';
 import { Command, quoted } from '../design/command.tsx';
 import { Button, Check, Select } from '../design/controls.tsx';
 import { Dialog } from '../design/dialog.tsx';
@@ -13,7 +14,8 @@ import { useVolumesContaining } from '../state/volume-search.ts';
 import { useWork } from '../state/work.ts';
 import { notifyCommit } from './committed.ts';
 import { Declarations, flagsOf, listOf, TextField, useDeclarations } from './fields.tsx';
-import { MergeOutcome, OF_MERGE, OF_UNDO, type Words } from './merge-outcome.tsx';
+import { isUpperBound, MergeOutcome, OF_MERGE, OF_UNDO, tableCounts, type Words } from './merge-outcome.tsx';
+import { newIdsText } from './row-keys.ts';
 import { VolumeFilter } from './volume-filter.tsx';
 
 /** `from` is VOLUME or VOLUME@WHEN. */
@@ -40,7 +42,7 @@ export function MergeDialog({ from }: { readonly from: string }) {
       volume={into}
       command={`tidemark merge ${quoted(from)} ${into || 'VOLUME'}${flags}`}
       done={`Merged ${from} into ${into}`}
-      send={(choices) => admin.merge({ ...body, ...choices })}
+      send={({ newIds: _, ...choices }) => admin.merge({ ...body, ...choices })}
       options={
         <>
           <TextField
@@ -84,13 +86,16 @@ export function UndoDialog({ volume, lsn }: Extract<Action, { readonly kind: 'un
       done="Undone"
       send={(choices) => admin.undo({ volume, lsn, ...choices })}
       triesAtOnce
+      offersNewIds
     >
       <p class="soft">Reverts this commit in one transaction, and keeps all later commits.</p>
     </AfterDryRun>
   );
 }
 
-type Choices = Pick<Parameters<typeof admin.merge>[0], 'policy' | 'dryRun' | 'asIs' | 'renames' | 'drops'>;
+type Choices = Omit<Parameters<typeof admin.undo>[0], 'volume' | 'lsn' | 'firstLsn'>;
+
+const MAX_COUNTED_TABLES = 5;
 
 interface AfterDryRunProps {
   readonly title: string;
@@ -102,6 +107,7 @@ interface AfterDryRunProps {
   readonly done: string;
   readonly send: (choices: Choices) => Promise<MergeJson>;
   readonly triesAtOnce?: boolean;
+  readonly offersNewIds?: boolean;
   readonly options?: ComponentChildren;
   readonly children: ComponentChildren;
 }
@@ -110,8 +116,12 @@ function AfterDryRun(props: AfterDryRunProps) {
   const { title, words, volume } = props;
   const [policy, setPolicy] = useState<MergeJson['policy']>('abort');
   const [asIs, setAsIs] = useState(false);
+  const [newIds, setNewIds] = useState(false);
   const declared = useDeclarations();
-  const flags = flagsOf({ policy: policy === 'abort' ? [] : [policy] }) + (asIs ? ' --as-is' : '');
+  const flags =
+    flagsOf({ policy: policy === 'abort' ? [] : [policy] }) +
+    (asIs ? ' --as-is' : '') +
+    (newIds ? ' --new-ids' : '');
   const command = props.command + flags + declared.flags;
   const [last, setLast] = useState<{ readonly command: string; readonly outcome: MergeJson } | null>(null);
   const tried = last?.command === command ? last.outcome : null;
@@ -121,12 +131,24 @@ function AfterDryRun(props: AfterDryRunProps) {
     setLast(null);
     const work = { title: dryRun ? `${title} (dry run)` : title, knowsOutcome: dryRun };
     const isDone = await start(work, async ({ isWatched }) => {
-      const outcome = await props.send({ policy, dryRun, asIs, ...declared.body });
-      const { applied, unsettled, conflictCount: count, lsn } = outcome;
+      const choices = { policy, asIs, newIds, ...declared.body };
+      const expect = dryRun ? undefined : tried?.seen;
+      const outcome = await props.send({ ...choices, dryRun, expect }).catch(async (failure: unknown) => {
+        if (!(failure instanceof ApiError) || failure.code !== 'PREVIEW_OUTDATED') throw failure;
+        // If the next dry run fails too, its button remains.
+        const again = await props.send({ ...choices, dryRun: true }).catch(() => null);
+        if (again === null || !isWatched()) throw failure;
+        setLast({ command, outcome: again });
+        throw new ApiError(0, {
+          code: failure.code,
+          message: failure.message,
+          nextStep: 'check the new dry run below',
+        });
+      });
+      const { applied, unsettled, lsn, seen } = outcome;
       if (applied) {
-        const kept = policy === 'ours' && count > 0;
-        const except = kept ? `, except for ${count} conflicting ${count === 1 ? 'row' : 'rows'}` : '';
-        notifyCommit(volume, lsn === null ? 'Nothing was left to change' : props.done + except, lsn);
+        const text = lsn === null ? 'Nothing was left to change' : props.done + effectText(outcome);
+        notifyCommit({ name: volume, id: seen?.volume ?? null }, text, lsn);
         if (isWatched()) closeAction();
         return;
       }
@@ -134,9 +156,14 @@ function AfterDryRun(props: AfterDryRunProps) {
       if (unsettled > 0 && !dryRun)
         throw new Error('rows have changed since the dry run; nothing was written');
     });
-    if (!isDone) setRefused(true);
+    if (!isDone && dryRun) setRefused(true);
   };
-  useLayoutEffect(() => void (props.triesAtOnce && request(true)), []);
+  useLayoutEffect(() => void (props.triesAtOnce && request(true)), [newIds]);
+  const result = useRef<HTMLDivElement>(null);
+  // The button that applies the changes is always in view, so what it would do must be too.
+  useLayoutEffect(() => {
+    if (tried !== null) result.current?.scrollIntoView({ block: 'start' });
+  }, [tried, error, running === null]);
   const hasChanges =
     tried !== null && [tried.tables, tried.schema, tried.numbers].some(({ length }) => length > 0);
   return (
@@ -165,6 +192,13 @@ function AfterDryRun(props: AfterDryRunProps) {
           {words.question}
           <Select value={policy} options={Object.entries(words.policies)} onChoose={setPolicy} />
         </label>
+        {props.offersNewIds && (newIds || (tried?.takenIds ?? 0) > 0) && (
+          <Check
+            label="Give a deleted row a new id if its own is taken (--new-ids)"
+            value={newIds}
+            onChange={setNewIds}
+          />
+        )}
         <details class="options" open={wasRefused || tried?.nextStep !== undefined}>
           <summary>Options</summary>
           {props.options}
@@ -173,13 +207,27 @@ function AfterDryRun(props: AfterDryRunProps) {
         </details>
         <Command text={command} />
       </form>
-      {error !== null && <ErrorNotice error={error} />}
-      {tried !== null &&
-        (hasChanges || tried.conflictCount > 0 ? (
-          <MergeOutcome outcome={tried} words={words} />
-        ) : (
-          <p>{words.nothing}</p>
-        ))}
+      <div ref={result} class="dry-run">
+        {error !== null && <ErrorNotice error={error} />}
+        {tried !== null &&
+          (hasChanges || tried.conflictCount > 0 ? (
+            <MergeOutcome outcome={tried} words={words} />
+          ) : (
+            <p>{words.nothing}</p>
+          ))}
+      </div>
     </Dialog>
   );
+}
+
+/** Continues "Merged a into b". */
+function effectText(outcome: MergeJson): string {
+  const { policy, conflictCount: count, tables } = outcome;
+  const except =
+    policy === 'ours' && count > 0 ? `, except for ${count} conflicting ${count === 1 ? 'row' : 'rows'}` : '';
+  const counts = tableCounts(outcome)
+    .slice(0, MAX_COUNTED_TABLES)
+    .map(([table, text]) => `${table}: ${isUpperBound(outcome) ? 'at most ' : ''}${text}`);
+  const more = tables.length > counts.length ? `; and ${tables.length - counts.length} more tables` : '';
+  return `${except}${counts.length === 0 ? '' : ` (${counts.join('; ')}${more})`}${newIdsText(outcome)}`;
 }

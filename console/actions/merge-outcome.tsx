@@ -1,7 +1,7 @@
 /** Shows what the dry run of a merge or an undo would change, and names the rows that conflict. */
-import { useLayoutEffect, useRef } from 'preact/hooks';
 import type { MergeJson } from '../api/admin.ts';
 import { Prose } from '../design/prose.tsx';
+import { rowsText } from '../transfer/copy.ts';
 import { keyText } from './row-keys.ts';
 
 type Conflict = MergeJson['conflicts'][number];
@@ -36,27 +36,41 @@ export const OF_UNDO: Words = {
 
 const MAX_SHOWN = 20;
 
-export function MergeOutcome({ outcome, words }: { readonly outcome: MergeJson; readonly words: Words }) {
-  const { policy, tables, schema, numbers, conflicts, conflictCount, unsettled, migrations = [] } = outcome;
-  // The counts include the changes that the policy leaves out.
+/** Returns the changes of each table, without those that the policy leaves out. */
+export function tableCounts({
+  policy,
+  tables,
+  conflicts,
+}: MergeJson): readonly (readonly [table: string, counts: string])[] {
   const skipped = conflicts.filter(
     (one) => policy === 'ours' && !one.isOfSharedMigration && !one.droppedColumn,
   );
-  const less = (table: string, operation: Conflict['operation'], count: number): number =>
-    count - skipped.filter((one) => one.table === table && one.operation === operation).length;
-  const isUpperBound = policy === 'ours' && conflicts.length < conflictCount;
+  const less = (table: string, operation: Conflict['operation'], count: number): string =>
+    (
+      count - skipped.filter((one) => one.table === table && one.operation === operation).length
+    ).toLocaleString('en');
+  return tables.map(({ table, inserts, updates, deletes }) => [
+    table,
+    `${less(table, 'insert', inserts)} inserted, ${less(table, 'update', updates)} changed, ${less(table, 'delete', deletes)} deleted`,
+  ]);
+}
+
+/** Only the first conflicts are listed, so the others that the policy leaves out are still counted as changes. */
+export function isUpperBound({ policy, conflicts, conflictCount }: MergeJson): boolean {
+  return policy === 'ours' && conflicts.length < conflictCount;
+}
+
+export function MergeOutcome({ outcome, words }: { readonly outcome: MergeJson; readonly words: Words }) {
+  const { policy, schema, numbers, conflicts, conflictCount, unsettled, migrations = [] } = outcome;
   const shown = conflicts.slice(0, MAX_SHOWN);
   const remedy =
     policy === 'abort' ? 'Choose what happens to them, and repeat the dry run.' : 'Change them first.';
-  const box = useRef<HTMLDivElement>(null);
-  // The button that applies the changes is always in view, so what it would do must be too.
-  useLayoutEffect(() => box.current?.scrollIntoView({ block: 'start' }), [outcome]);
   return (
-    <div ref={box} class="outcome" role="status">
+    <div class="outcome" role="status">
       <h3>
         {unsettled > 0
           ? 'Conflicts prevent these changes'
-          : `It would make ${isUpperBound ? 'at most ' : ''}these changes`}
+          : `It would make ${isUpperBound(outcome) ? 'at most ' : ''}these changes`}
       </h3>
       <ul>
         {schema.map(({ kind, type, name }) => (
@@ -64,12 +78,12 @@ export function MergeOutcome({ outcome, words }: { readonly outcome: MergeJson; 
             {type} {name}: {kind}
           </li>
         ))}
-        {tables.map(({ table, inserts, updates, deletes }) => (
+        {tableCounts(outcome).map(([table, counts]) => (
           <li key={table} class="number">
-            <b>{table}</b>: {less(table, 'insert', inserts)} inserted, {less(table, 'update', updates)}{' '}
-            changed, {less(table, 'delete', deletes)} deleted
+            <b>{table}</b>: {counts}
           </li>
         ))}
+        {outcome.newIds?.length ? <li>{rowsText(outcome.takenIds ?? 0)} under a new id</li> : null}
         {numbers.map(({ name, table, after }) => (
           <li key={`${table} ${name}`}>{`${table ?? ''} ${keyText([name], [after])}`}</li>
         ))}
@@ -112,12 +126,13 @@ export function MergeOutcome({ outcome, words }: { readonly outcome: MergeJson; 
 }
 
 function problemOf(
-  { kind, table, parent, isReassigned, reason, droppedColumn }: Conflict,
+  { kind, table, parent, isReassigned, reason, droppedColumn, isEqual }: Conflict,
   words: Words,
 ): string {
   if (kind === 'foreign-key')
     return `would refer to a ${isReassigned ? 'different' : 'missing'} row of ${parent ?? 'another table'}`;
   if (droppedColumn !== undefined)
     return `one side dropped ${table}.${droppedColumn}, and the other wrote to it`;
+  if (isEqual) return `${words.changed}, to the same values`;
   return kind === 'constraint' || reason !== undefined ? `violates ${reason ?? 'a constraint'}` : words[kind];
 }

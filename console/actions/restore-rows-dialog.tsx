@@ -9,7 +9,7 @@ import type { Action } from '../state/actions.ts';
 import { rowsText } from '../transfer/copy.ts';
 import { notifyCommit } from './committed.ts';
 import { Declarations, useDeclarations } from './fields.tsx';
-import { keyText } from './row-keys.ts';
+import { keyText, newIdsText } from './row-keys.ts';
 
 const MAX_NAMED = 10;
 
@@ -17,18 +17,30 @@ export function RestoreRowsDialog({
   from,
   select,
   count,
+  volumeId,
 }: Extract<Action, { readonly kind: 'restore-rows' }>) {
   const [overwrite, setOverwrite] = useState(false);
+  /** Null until a refusal has shown that new ids would help. */
+  const [newIds, setNewIds] = useState<boolean | null>(null);
   const [asIs, setAsIs] = useState(false);
   const declared = useDeclarations();
   return (
     <ActionDialog
       title={`Restore ${rowsText(count)}`}
       verb="Restore"
-      command={`tidemark restore-rows ${from} ${quoted(select)}${overwrite ? ' --overwrite' : ''}${asIs ? ' --as-is' : ''}${declared.flags}`}
+      command={`tidemark restore-rows ${from} ${quoted(select)}${overwrite ? ' --overwrite' : ''}${newIds ? ' --new-ids' : ''}${asIs ? ' --as-is' : ''}${declared.flags}`}
       act={async () => {
-        const outcome = await admin.restoreRows({ from, select, overwrite, asIs, ...declared.body });
+        const outcome = await admin.restoreRows({
+          from,
+          select,
+          overwrite,
+          newIds: newIds === true,
+          asIs,
+          expect: { volume: volumeId },
+          ...declared.body,
+        });
         const tables = outcome.tables ?? [outcome];
+        if (!outcome.applied && outcome.takenIds > 0) setNewIds(newIds ?? false);
         if (!outcome.applied) throw refusalOf(outcome);
         const written = tables.filter((one) => one.inserted + one.overwritten > 0);
         const parts = written.map(({ table, inserted, overwritten, omittedColumns }) => {
@@ -36,11 +48,32 @@ export function RestoreRowsDialog({
           return `${rowsText(inserted + overwritten)} in ${table}${without}`;
         });
         const text = parts.length === 0 ? 'These rows are already there' : `Restored ${parts.join(', ')}`;
-        notifyCommit(from.replace(/@.*/, ''), text, outcome.lsn);
+        notifyCommit(
+          { name: from.replace(/@.*/, ''), id: volumeId },
+          text + newIdsText(outcome),
+          outcome.lsn,
+        );
       }}
     >
       <p class="soft">Inserts them again in one transaction. Triggers fire, and constraints apply.</p>
-      <Check label="Overwrite rows that now have the same keys" value={overwrite} onChange={setOverwrite} />
+      <Check
+        label="Overwrite rows that now have the same keys"
+        value={overwrite}
+        onChange={(isChecked) => {
+          setOverwrite(isChecked);
+          if (newIds) setNewIds(false);
+        }}
+      />
+      {newIds !== null && (
+        <Check
+          label="Keep those rows, and restore mine under new ids"
+          value={newIds}
+          onChange={(isChecked) => {
+            setNewIds(isChecked);
+            setOverwrite(false);
+          }}
+        />
+      )}
       <details class="options">
         <summary>Options</summary>
         <Check
@@ -64,6 +97,6 @@ function refusalOf(outcome: RestoreJson): ApiError {
   return new ApiError(0, {
     code: 'MERGE_CONFLICT',
     message: `nothing was restored, because other rows now have these keys: ${named.join('; ')}${more}`,
-    nextStep: 'cancel and untick them, or overwrite those rows',
+    nextStep: `${outcome.takenIds > 0 ? 'restore yours under new ids, ' : ''}cancel and untick them, or overwrite those rows`,
   });
 }

@@ -1,5 +1,5 @@
 /** Names rows by their keys, for users and in SQL. */
-import type { DiffEventJson } from '../api/admin.ts';
+import type { DiffEventJson, MergeJson } from '../api/admin.ts';
 import { nameSql } from '../screens/data/literal.ts';
 
 type RowChange = Extract<DiffEventJson, { kind: 'insert' | 'update' | 'delete' }>;
@@ -13,6 +13,19 @@ export interface PickedRow {
 
 export function keyText(columns: readonly string[], key: RowChange['key']): string {
   return columns.map((column, i) => `${column} = ${valueToSql(key[i] ?? null)}`).join(', ');
+}
+
+const MAX_NAMED_IDS = 5;
+
+/** Returns a further sentence about the rows that came back under new ids, or nothing if none did. */
+export function newIdsText({
+  newIds = [],
+  takenIds = 0,
+}: Partial<Pick<MergeJson, 'newIds' | 'takenIds'>>): string {
+  if (newIds.length === 0) return '';
+  const named = newIds.slice(0, MAX_NAMED_IDS).map(({ table, from, to }) => `${table} ${from} → ${to}`);
+  const more = takenIds > named.length ? `, and ${(takenIds - named.length).toLocaleString('en')} more` : '';
+  return `. New ids: ${named.join(', ')}${more}`;
 }
 
 /** Returns one SELECT per table, in an order that does not depend on that of the rows. */

@@ -29,7 +29,7 @@ export function Notices() {
             </p>
           )}
           {actions.length > 0 && (
-            <div class="row">
+            <div class="row wraps">
               {actions.map(({ label, run }) => (
                 <Button key={label} onClick={run}>
                   {label}

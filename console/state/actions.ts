@@ -17,8 +17,14 @@ export type Action =
   | { readonly kind: 'drop-snapshot'; readonly volume: string; readonly name: string }
   | { readonly kind: 'merge'; readonly from: string }
   | { readonly kind: 'undo'; readonly volume: string; readonly lsn: number }
-  /** `select` finds `count` rows at the point in time `from`. */
-  | { readonly kind: 'restore-rows'; readonly from: string; readonly select: string; readonly count: number }
+  /** `select` finds `count` rows at the point in time `from` of the volume whose id is `volumeId`. */
+  | {
+      readonly kind: 'restore-rows';
+      readonly from: string;
+      readonly select: string;
+      readonly count: number;
+      readonly volumeId: string;
+    }
   | { readonly kind: 'failover'; readonly volume: string; readonly to: string }
   | NodeQuestion
   | { readonly kind: 'window'; readonly volume: string }

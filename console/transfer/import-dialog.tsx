@@ -4,6 +4,7 @@ import type { ImportOptions } from '../../cli/shell/import/options.ts';
 import { ImportQuestion } from '../../cli/shell/import/question.ts';
 import { isSameName } from '../../compute-node/engine/sql/names.ts';
 import { notifyCommit } from '../actions/committed.ts';
+import { identify } from '../actions/offers.ts';
 import type { ApiError } from '../api/request.ts';
 import { Button, Check } from '../design/controls.tsx';
 import { Dialog } from '../design/dialog.tsx';
@@ -99,9 +100,10 @@ export function ImportDialog({ volume }: { readonly volume: string }) {
         if (job.isWatched()) go({ volume: name, pointInTime: null, screen: 'data' });
       } else {
         const table = existing?.name ?? name;
+        const known = await identify(volume);
         const done = await importRows({ file, volume, table, options: given, signal, onProgress });
         found = done.notes;
-        notifyCommit(volume, `Imported ${rowsText(done.rowCount)} into ${table}`, done.commitLsn);
+        notifyCommit(known, `Imported ${rowsText(done.rowCount)} into ${table}`, done.commitLsn);
         if (job.isWatched()) go({ volume, pointInTime: null, screen: 'data', subject: table });
       }
       if (!job.isWatched()) for (const note of found) notifyEnd(`${file.name}: ${note}`);

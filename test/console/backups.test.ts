@@ -36,7 +36,7 @@ it.skipIf(isSkipped)(
     const name = page.getByLabel('Name of the new volume');
     await name.fill('shop');
     await button(page.getByRole('dialog'), 'Restore').click();
-    await page.getByRole('alert').getByText('VOLUME_EXISTS').waitFor();
+    await page.getByRole('alert').getByText('already has tables').waitFor();
     await name.fill('shop-restored');
     await button(page.getByRole('dialog'), 'Restore').click();
     await page.getByRole('gridcell', { name: 'Lisbon' }).waitFor();

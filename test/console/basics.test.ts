@@ -3,6 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { DatabaseSync } from 'node:sqlite';
 import type { Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import type { InsightsReport } from '../../compute-node/features/insights/report.ts';
@@ -193,10 +194,12 @@ describe.skipIf(isSkipped)('the basics of the console', () => {
     const bytes = Buffer.from(await response.arrayBuffer());
     const page = await open('#/main/data/book');
     await chooseFile(page, 'cut.db', bytes.subarray(0, 5000));
+    const refusal = page.waitForResponse('**/database?*');
     await importButton(page).click();
+    expect((await refusal).status()).toBeLessThan(500);
     await page
       .getByRole('alert')
-      .getByText(/cut\.db/i)
+      .getByText(/cut\.db/)
       .first()
       .waitFor();
     await button(page, 'Cancel').click();
@@ -205,6 +208,23 @@ describe.skipIf(isSkipped)('the basics of the console', () => {
     await page.waitForURL(/#\/my-library\/data/);
     expect(await cluster.sql('SELECT name FROM author', 'my-library/')).toEqual([['Ann'], ['李白']]);
     expect(JSON.stringify(await cluster.admin('GET', 'volumes'))).not.toContain('"cut"');
+  });
+
+  it('asks before it uploads a database whose commits may be in its log', async () => {
+    const path = join(folder, 'running.db');
+    const database = new DatabaseSync(path);
+    database.exec('PRAGMA journal_mode = WAL; CREATE TABLE t(a); INSERT INTO t VALUES (1), (2), (3)');
+    const page = await open('#/main/data/book');
+    await chooseFile(page, 'running.db', readFileSync(path));
+    await page.getByText('The newest commits of this database may be in running.db-wal').waitFor();
+    expect(await importButton(page).isDisabled()).toBe(true);
+    database.close();
+    await button(page, 'Cancel').click();
+    await chooseFile(page, 'running.db', readFileSync(path));
+    await page.getByLabel('No program has the database open').check();
+    await importButton(page).click();
+    await page.waitForURL(/#\/running\/data/);
+    expect(await cluster.sql('SELECT count(*) FROM t', 'running/')).toEqual([[3]]);
   });
 
   it('shows keys and types, and follows a foreign key', async () => {

@@ -1,5 +1,5 @@
 /** The actions of History and Volumes do what the user meant, and report what happened. */
-import type { Page } from 'playwright-core';
+import type { Locator, Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import type { HistoryWindow } from '../../compute-node/timelines/api.ts';
 import {
@@ -205,6 +205,100 @@ describe.skipIf(isSkipped)('the actions of the console', () => {
     await button(dialog, 'Merge').click();
     await notice(page, 'Merged from into into, except for 1 conflicting row');
     expect(await target('SELECT name FROM owner')).toEqual([['mine'], ['Bob!']]);
+  });
+
+  it('merges what the dry run counted, and repeats it for a conflict that it has not listed', async () => {
+    const target = await clone('stable');
+    const source = await clone('draft', ["UPDATE owner SET name = 'Anna' WHERE id = 1"], 'stable');
+    const { page, dialog } = await open('#/draft/history');
+    await button(page, 'Merge').click();
+    await dialog.getByLabel('If both changed the same row').selectOption('theirs');
+    await dialog.getByText('Options').click();
+    await button(dialog, 'Dry run').click();
+    const counts = dialog.getByText('0 inserted, 1 changed, 0 deleted');
+    const bottomOf = (part: Locator) => part.evaluate((element) => element.getBoundingClientRect().bottom);
+    expect(await bottomOf(counts)).toBeLessThan(await bottomOf(dialog.locator('.body')));
+    await target("UPDATE owner SET name = 'mine' WHERE id = 1");
+    await button(dialog, 'Merge').click();
+    await dialog.getByText('Check the new dry run below').waitFor();
+    await dialog.getByText('owner id = 1: changed on both sides').waitFor();
+    expect(await target('SELECT name FROM owner')).toEqual([['mine'], ['Bob']]);
+    await source('DELETE FROM item');
+    await button(dialog, 'Merge').click();
+    await notice(page, 'Merged draft into stable (owner: 0 inserted, 1 changed, 0 deleted)');
+    expect(await target('SELECT name, (SELECT count(*) FROM item) FROM owner WHERE id = 1')).toEqual([
+      ['Anna', 2],
+    ]);
+  });
+
+  it.each(['offered', 'on its way'])(
+    'undoes nothing in the next volume of a name while an undo is %s',
+    async (when) => {
+      const name = when.replaceAll(' ', '-');
+      const insert = "INSERT INTO owner VALUES (3, 'Cy')";
+      const sql = await clone(name);
+      const { page } = await open(`#/${name}/sql?q=${encodeURIComponent(insert)}`);
+      await page.getByRole('textbox', { name: 'SQL' }).getByText('Cy').waitFor();
+      await button(page, 'Run').click();
+      await button(page, 'Undo').waitFor();
+      const replace = async (): Promise<void> => {
+        await cluster.admin('DELETE', `volumes/${name}?force=true`);
+        await clone(name, [insert]);
+      };
+      if (when === 'offered') await replace();
+      else {
+        await page.route('**/-/undo', (route) => replace().then(() => route.continue()));
+        await button(page, 'Undo').click();
+        await notice(page, 'has passed to another volume');
+      }
+      await button(page, 'Undo').waitFor({ state: 'detached' });
+      expect(await sql('SELECT count(*) FROM owner')).toEqual([[3]]);
+    },
+  );
+
+  it.each(['restore', 'undo'])('brings a row back under a new id by %s', async (way) => {
+    const sql = await clone(`taken-${way}`, [
+      'DELETE FROM owner WHERE id = 2',
+      "INSERT INTO owner(name) VALUES ('Cy')",
+    ]);
+    const { page, dialog } = await open(`#/taken-${way}/history`);
+    await button(page, /owner: 1 deleted/).click();
+    if (way === 'restore') {
+      for (const text of ['Bob', 'cup'])
+        await page.getByRole('row', { name: text }).getByLabel('Restore this row').check();
+      await button(page, 'Restore 2 rows').click();
+      await button(dialog, 'Restore').click();
+    } else await button(page, 'Undo this commit').click();
+    await dialog.getByRole('checkbox', { name: 'new id' }).check();
+    await button(dialog, way === 'undo' ? 'Undo' : 'Restore').click();
+    await notice(page, 'New ids: owner 2 → 3');
+    expect(
+      await sql('SELECT o.name, i.name FROM owner o LEFT JOIN item i ON owner = id WHERE id > 1 ORDER BY id'),
+    ).toEqual([
+      ['Cy', null],
+      ['Bob', 'cup'],
+    ]);
+  });
+
+  it('offers an undo instead of a restore for a dropped table, but restores into a renamed one', async () => {
+    const sql = await clone('gone', [
+      'DELETE FROM owner WHERE id = 2',
+      'DROP TABLE item',
+      'ALTER TABLE owner RENAME TO person',
+    ]);
+    const { page, dialog } = await open('#/gone/history');
+    await button(page, /owner: 1 deleted/).click();
+    await page.getByRole('row', { name: 'Bob' }).getByLabel('Restore this row').waitFor();
+    await page.getByText('This table has been dropped').waitFor();
+    expect(await page.getByLabel('Restore this row').count()).toBe(1);
+    await sql('ALTER TABLE person RENAME TO owner');
+    await button(page, /table item dropped/).click();
+    await page.getByText('This table has been dropped').waitFor();
+    expect(await page.getByLabel('Restore this row').count()).toBe(0);
+    await button(page, 'Undo this commit').click();
+    await button(dialog, 'Undo').click();
+    await notice(page, 'Undone');
+    expect(await sql('SELECT count(*) FROM item')).toEqual([[1]]);
   });
 
   it('takes a base as History shows it, and merges a renamed and a dropped column', async () => {

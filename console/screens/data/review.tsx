@@ -1,6 +1,7 @@
 /** The bar below the grid, and the dialog that shows the pending edits as SQL and writes them. */
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { notifyCommit } from '../../actions/committed.ts';
+import { identify } from '../../actions/offers.ts';
 import { Command, quoted } from '../../design/command.tsx';
 import { Button } from '../../design/controls.tsx';
 import { Dialog } from '../../design/dialog.tsx';
@@ -88,6 +89,7 @@ function ReviewDialog({ volume, shape, edits, change, writing, setOpen }: Review
   const run = (): void =>
     void writing.start({ title: `Writing to ${table}`, knowsOutcome: true }, async () => {
       change((all) => mapEdits(all, (edit) => ({ ...edit, isSubmitted: true })));
+      const known = await identify(volume);
       const { rowCount, earlierCount, conflictCount, commitLsn } = await write(
         volume,
         shape,
@@ -102,11 +104,11 @@ function ReviewDialog({ volume, shape, edits, change, writing, setOpen }: Review
       const earlier = `${rowsText(earlierCount)} of ${table} had been written already`;
       if (rowCount > 0)
         notifyCommit(
-          volume,
+          known,
           `${rowsText(rowCount)} of ${table} written${others}${earlierCount > 0 ? `; ${earlier}` : ''}`,
           commitLsn,
         );
-      else if (earlierCount > 0) notifyCommit(volume, earlier, null);
+      else if (earlierCount > 0) notifyCommit(known, earlier, null);
       else reloadData();
       if (conflictCount > 0) {
         const rows =

@@ -3,6 +3,7 @@ import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { Command, quoted } from '../../design/command.tsx';
 import { Button, Select } from '../../design/controls.tsx';
 import { ErrorNotice } from '../../design/error-notice.tsx';
+import { volumes } from '../../state/cluster.ts';
 import { go, type Place, source } from '../../state/place.ts';
 import { agoText, timeText } from '../../state/point-in-time.ts';
 import { revision } from '../../state/revision.ts';
@@ -31,7 +32,8 @@ export function Commits({ here, newestLsn, chosenLsn, mayWrite, mayBranch }: Com
   };
   const [listedLsn, setListedLsn] = useState(newestLsn);
   const version = useStore(revision);
-  const log = useCommitLog(volume, filter, `${listedLsn} ${version}`, opened);
+  const volumeId = useStore(volumes)?.all.find(({ name }) => name === volume)?.volume;
+  const log = useCommitLog(volume, filter, `${volumeId} ${listedLsn} ${version}`, opened);
   // Other clients' commits must not move what the user is reading, or restart a search.
   const isHeld = opened !== null || isFiltered || log.commits.length > PAGE;
   const hasNewer = newestLsn !== listedLsn && (log.commits[0]?.lsn ?? 0) < newestLsn;
@@ -65,7 +67,14 @@ export function Commits({ here, newestLsn, chosenLsn, mayWrite, mayBranch }: Com
                 <code class="soft">lsn:{lsn}</code>
               </button>
               {isOpen && commit.previousLsn !== null && (
-                <CommitRows here={here} commit={commit} mayWrite={mayWrite} mayBranch={mayBranch} />
+                <CommitRows
+                  key={volumeId}
+                  here={here}
+                  volumeId={volumeId}
+                  commit={commit}
+                  mayWrite={mayWrite}
+                  mayBranch={mayBranch}
+                />
               )}
             </li>
           );

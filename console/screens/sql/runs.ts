@@ -1,6 +1,7 @@
 /** Starts runs, and keeps the last one of each volume while the user visits other screens. */
 import { timelineStatementKind } from '../../../compute-node/timelines/sql/find.ts';
 import { notifyCommit } from '../../actions/committed.ts';
+import { identify } from '../../actions/offers.ts';
 import { refreshVolumes } from '../../state/cluster.ts';
 import { notifyEnd, notifyFailure, withdrawActions } from '../../state/notices.ts';
 import { type Place, place, source } from '../../state/place.ts';
@@ -44,6 +45,7 @@ export function startRun(here: Place, choice: Choice): Promise<boolean> {
     remember(sql);
     if (isWrite) withdrawActions();
     const mayWrite = from === volume && currentRights().has('write', volume);
+    const known = isWrite && mayWrite ? await identify(volume) : { name: volume, id: null };
     const outcome = await run(from, pieces, mayWrite, job);
     const { commits, error } = outcome;
     // A statement about volumes has an effect, but no commit.
@@ -56,7 +58,7 @@ export function startRun(here: Place, choice: Choice): Promise<boolean> {
       const rows = writtenRows(outcome);
       const written = rows === null ? 'Written' : `Written: ${rows}`;
       const text = commits.length === 1 ? written : `${written} in ${commits.length} commits`;
-      notifyCommit(volume, end === null ? text : `${text}. ${end}`, commits);
+      notifyCommit(known, end === null ? text : `${text}. ${end}`, commits);
     } else if (isWrite) reloadData();
     if (place.value.screen === 'sql' && source(place.value) === from) return;
     const told = [`SQL on ${from}`, ...(end === null ? [] : [end]), ...effects].join('. ');
