@@ -72,7 +72,7 @@ describe.skipIf(isSkipped)('a picture of the console', () => {
       await page.keyboard.type('664046');
       await page.keyboard.press('Enter');
     } else await page.getByRole('button', { name: /lsn:/ }).first().click();
-    if (name === 'history') await page.getByText('Naples').waitFor();
+    if (name === 'history') await page.getByLabel('Restore this row').waitFor();
     if (name === 'history') await page.getByText('Volume created').waitFor();
     await page.getByText('Safe', { exact: true }).waitFor();
     await page.mouse.move(0, 0);
