@@ -227,6 +227,16 @@ export class Backups implements VolumeWatcher, BackupHooks {
     return this.#within(limits.timeoutMs, work, false);
   }
 
+  /** Works like `catchUpAnywhere`, but returns false for a volume that is not backed up, whose old backup stays behind. */
+  async catchUpToRestore(name: string): Promise<boolean> {
+    const { directory, isIncluded } = this.#options;
+    const named = await directory.lookup(name);
+    if (named === null) return true;
+    const backupName = mayBeStandby(name) ? await this.#backupNameOf(named) : name;
+    if (!isIncluded(backupName) || (await this.#sweep.exclusions.has(named))) return false;
+    return this.catchUpAnywhere(name);
+  }
+
   /** Works like `catchUpAnywhere`, but waits for as long as this node uploads the volume without an error. */
   async catchUpPatiently(name: string, signal: AbortSignal): Promise<boolean> {
     while (!(await this.catchUpAnywhere(name))) {

@@ -246,7 +246,7 @@ async function restoreBackup(
   };
   const existing = await refuseUnlessEmpty(node, name);
   checkVolumeName(options.name);
-  const isCurrent = await volumes.catchUpAnywhere(options.name);
+  const isCurrent = await volumes.catchUpToRestore(options.name);
   const behind = isCurrent ? [] : [`the backup of ${options.name} is behind: see \`tidemark backup status\``];
   const signal = closingOf(response);
   await reportProgress(node.runningOperations.begin('restore', name), response, async (notify) => {

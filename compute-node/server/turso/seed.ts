@@ -37,7 +37,7 @@ export async function seedFromBackup(
   // The volumes before a masked one may have had the original values.
   const { isMasked } = await readAncestry(originsIn(directory), named.volume);
   const owner = { volume: named.volume, tenantId: isMasked === true ? null : tenantOf(named).id };
-  const hasCaughtUp = await backup.volumes.catchUpAnywhere(from.name);
+  const hasCaughtUp = await backup.volumes.catchUpToRestore(from.name);
 
   const closing = new AbortController();
   const signal = AbortSignal.any([closing.signal, revoked]);

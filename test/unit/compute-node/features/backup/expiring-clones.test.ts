@@ -51,6 +51,13 @@ it('leaves nothing in the store, says so, and is dropped while the store is away
   for (const name of names) await cluster.finish(node.timelines.drop(name));
 });
 
+it('never counts as having reached the present for a restore', async () => {
+  const { cluster, node, clone } = await scene();
+  await clone('open-preview');
+  expect(await cluster.finish(node.backups!.catchUpToRestore('open-preview'))).toBe(false);
+  expect(await cluster.finish(node.backups!.catchUpToRestore('open'))).toBe(true);
+});
+
 it('is backed up on request, also after a reset', async () => {
   const { node, clone, reset, pass, restoredAt } = await scene();
   expect(await clone('open-asked', { ...EXPIRING, backup: true })).not.toHaveProperty('isBackedUp');
