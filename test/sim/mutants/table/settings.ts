@@ -3,10 +3,10 @@ import type { Mutant } from '../mutant.ts';
 
 const CLIENTS = 'test/integration/connection-settings.test.ts';
 const PRAGMAS = 'test/unit/compute-node/engine/unfinished-pragmas.test.ts';
-const PARENT_TESTS = 'test/unit/compute-node/engine/parent-tables.test.ts';
+const PARENT_TESTS = 'test/unit/compute-node/engine/dropped-parents.test.ts';
 const SETTINGS = 'session/stream-settings.ts';
 const STATE = 'session/connection-state.ts';
-const PARENTS = 'engine/worker/handle/parent-tables.ts';
+const PARENTS = 'engine/worker/handle/dropped-parents.ts';
 const PREPARER = 'engine/worker/handle/statement-preparer.ts';
 
 function mutant(
@@ -39,9 +39,21 @@ export const SETTING_MUTANTS: readonly Mutant[] = [
   ),
   mutant(
     'lone-off-accepted',
-    'A call that only turns foreign keys off fails if a key has an action.',
-    [CLIENTS, 'keeps a lone OFF'],
-    [STATE, 'changesChildren(onDelete) || changesChildren(onUpdate)', 'false'],
+    'A call that ends with foreign keys off fails, whatever else it does.',
+    [CLIENTS, 'counts on another: PRAGMA foreign_keys = OFF'],
+    [STATE, "return isOn && (WRITES.test(verb) || verb === 'DROP');", 'return true;'],
+  ),
+  mutant(
+    'start-up-script-counts-as-dump',
+    'Only a dump may end with foreign keys off on an empty volume.',
+    [CLIENTS, 'loads a dump'],
+    [STATE, 'isDump(statements) &&', ''],
+  ),
+  mutant(
+    'rust-setting-left-to-base-url',
+    "A setting is left to base_url only if the client's every call follows it.",
+    [CLIENTS, 'that transaction'],
+    ['server/http/native-client.ts', 'isGo || PACKAGE_VERSION.test(version)', 'true'],
   ),
   mutant(
     'open-transaction-accepted',
@@ -53,7 +65,7 @@ export const SETTING_MUTANTS: readonly Mutant[] = [
     'hiding-table-accepted',
     'A call that would leave a temporary table in front of a real one fails.',
     [CLIENTS, 'counts on another: CREATE TEMP TABLE Author'],
-    [STATE, 'await exists(name, next)', 'false'],
+    ['session/rehearsal.ts', 'isHiding: hides === 1', 'isHiding: false'],
   ),
   mutant(
     'earlier-setting-ends-unseen',
@@ -70,20 +82,32 @@ export const SETTING_MUTANTS: readonly Mutant[] = [
   mutant(
     'drop-cascades-unasked',
     'DROP TABLE cascades only on a connection that has asked for foreign keys.',
-    [PARENT_TESTS, 'keeps the child rows'],
-    [PARENTS, '!this.#foreignKeys.areAskedFor &&', 'false &&'],
+    [PARENT_TESTS, 'outside a transaction'],
+    [PARENTS, '!hasActions || this.#foreignKeys.areAskedFor', 'true'],
   ),
   mutant(
-    'drop-ignores-restricting-key',
-    'DROP TABLE fails if a key without an action forbids it.',
-    [PARENT_TESTS, 'still fails'],
-    [PARENTS, 'obstacle === undefined', 'true'],
+    'drop-leaves-orphans',
+    'A transaction that has dropped a parent commits only without its children, or with a successor.',
+    [PARENT_TESTS, 'leaves children behind'],
+    [PARENTS, 'if (unsettled.length === 0) return;', 'return;'],
   ),
   mutant(
     'new-parent-inherits-children',
-    'A table gets a name only with the parents of the rows that refer to it.',
-    [PARENT_TESTS, 'gives the name to no table'],
-    [PARENTS, "keys.length === 0 || this.#exists('main', name)", 'true'],
+    'A table that is created under a dropped name is no successor.',
+    [PARENT_TESTS, 'leaves children behind'],
+    [PARENTS, "fate === 'created' || ", ''],
+  ),
+  mutant(
+    'copied-children-count-as-gone',
+    'The rows of a child that was read may outlive it.',
+    [PARENT_TESTS, 'leaves children behind'],
+    [PARENTS, 'children.size > 0 || mayBeCopied', 'children.size > 0'],
+  ),
+  mutant(
+    'drop-outlives-its-rollback',
+    'A ROLLBACK TO also undoes what the rule has noted.',
+    [PARENT_TESTS, 'leaves children behind'],
+    [PARENTS, 'remember(() => children.set(table, parents));', ''],
   ),
   mutant(
     'url-settings-ignored',
