@@ -141,9 +141,13 @@ async function runScript(
   const read: OwnQuery = (sql) => sandbox.read(volume, undefined, signal, (client) => query(client, sql));
   const enforcesForeignKeys = (): Promise<boolean> => settingOn(read, 'foreign_keys');
   const next = { settings: NO_SETTINGS, mayWrite: true, enforcesForeignKeys, query: read };
-  for await (const { kind, message, nextStep } of lossesOf(stateAfter(NO_STATE, statements), next)) {
+  const call = { statements, wasInTransaction: false, state: stateAfter(NO_STATE, statements) };
+  for await (const { kind, message, nextStep } of lossesOf(call, next)) {
     if (kind === 'transaction') continue;
-    const advice = kind === 'setting' ? 'Send it in one call with the statements that need it.' : nextStep;
+    const advice =
+      kind === 'setting'
+        ? 'Send it in one call with the statements that need it, and set it back at the end.'
+        : nextStep;
     throw badRequest(message, { nextStep: advice });
   }
   const results: object[] = [];

@@ -14,12 +14,8 @@ import type {
   SqlStatement,
 } from '../../compute-node/features/dump/sql-client.ts';
 import type { BatchEvent, Column, SqlError, SqlValue } from '../../compute-node/engine/api.ts';
-import {
-  MAY_SET,
-  pragmaText,
-  type Setting,
-  settingsAfter,
-} from '../../compute-node/session/pragma-settings.ts';
+import { MAY_SET, pragmaText, type Setting } from '../../compute-node/session/pragma-settings.ts';
+import { settingsAfter } from '../../compute-node/session/rehearsal.ts';
 import { messageAlone, TidemarkError } from '../../src/base/errors.ts';
 import {
   type HranaError,

@@ -4,41 +4,38 @@
  * it would leave behind:
  *
  * 1. an open transaction;
- * 2. a changed setting or a temporary object that none of its own statements can use;
- * 3. a temporary trigger, or a temporary table or view that hides a real one.
+ * 2. foreign keys that are off, unless it loads a dump into an empty volume;
+ * 3. another changed setting or a temporary object that none of its own statements can use;
+ * 4. a temporary trigger, or a temporary table or view that hides a real one.
  *
- * The state is read from the text, as if every statement succeeded.
+ * A rehearsal (rehearsal.ts) says what the call would leave.
  */
-import { changesChildren, foreignKeyOf, foreignKeysQuery } from '../engine/sql/foreign-keys.ts';
-import { foldName } from '../engine/sql/names.ts';
-import { type ObjectChange, objectChangeOf } from '../engine/sql/object-change.ts';
-import { namesIn } from '../engine/sql/syntax.ts';
-import { tokensOf } from '../engine/sql/tokens.ts';
-import { verbOf } from '../engine/sql/words.ts';
+import { objectChangeOf } from '../engine/sql/object-change.ts';
+import { endsTransaction } from '../engine/sql/transaction-statement.ts';
+import { firstWords, verbOf } from '../engine/sql/words.ts';
 import type { OwnQuery } from './own-query.ts';
-import { type Flag, isSetting, pragmaText, type Settings, withSettings } from './pragma-settings.ts';
+import { type Flag, isSetting, pragmaText, type Settings } from './pragma-settings.ts';
+import { objectsAfter, REAL_NAMES, Rehearsal } from './rehearsal.ts';
 
 const WRITES = /^(?:INSERT|REPLACE|UPDATE|DELETE)$/;
 const HAS_ROWS = /^(?:SELECT|VALUES|INSERT|REPLACE|UPDATE|DELETE)$/;
 
-interface TemporaryObject extends Pick<ObjectChange, 'type' | 'name'> {
-  readonly isUsed: boolean;
-}
-
 export interface CallState {
   readonly flags: ReadonlyMap<Flag, { readonly isOn: boolean; readonly isUsed: boolean }>;
-  readonly objects: readonly TemporaryObject[];
-  /** The real tables and views that the statements have created, in lower case. */
-  readonly created: readonly string[];
+  /** False if no statement has created a temporary object. */
+  readonly mayHaveObjects: boolean;
   readonly isInTransaction: boolean;
 }
 
-export const NO_STATE: CallState = {
-  flags: new Map(),
-  objects: [],
-  created: [],
-  isInTransaction: false,
-};
+export const NO_STATE: CallState = { flags: new Map(), mayHaveObjects: false, isInTransaction: false };
+
+/** The last statements of a connection. */
+export interface LastCall {
+  readonly statements: readonly string[];
+  readonly wasInTransaction: boolean;
+  /** The state after them. */
+  readonly state: CallState;
+}
 
 export interface Loss {
   /** Without an 'unused' object, later statements fail. Without a 'hiding' one, they give other results. */
@@ -53,33 +50,31 @@ export interface NextConnection {
   readonly settings: Settings;
   readonly mayWrite: boolean;
   enforcesForeignKeys(): Promise<boolean>;
+  /** Runs on the present connection, before the last call. */
   readonly query: OwnQuery;
 }
 
-export function stateAfter(before: CallState, scripts: readonly string[]): CallState {
+export function stateAfter(before: CallState, statements: readonly string[]): CallState {
+  using rehearsal = new Rehearsal(before.isInTransaction);
   const flags = new Map(before.flags);
-  const created = [...before.created];
-  let { objects, isInTransaction } = before;
-  let committed = isInTransaction ? [] : objects;
-  for (const { sql, sets, isOpen } of withSettings(scripts, !isInTransaction)) {
+  let { mayHaveObjects } = before;
+  for (const sql of statements) {
     const verb = verbOf(sql);
     for (const [name, { isOn, isUsed }] of flags)
       if (!isUsed && mayUse(name, isOn, verb, sql)) flags.set(name, { isOn, isUsed: true });
-    if (sets !== null) {
-      const [name, isOn] = sets;
-      // Tools end a migration by turning foreign keys on, whatever the value was before it.
-      flags.set(name, { isOn, isUsed: name === 'foreign_keys' && isOn && flags.get(name)?.isOn === false });
-    }
-    objects = objectsAfter(objects, sql, created);
-    if (verb === 'ROLLBACK' && isInTransaction && !isOpen) objects = committed;
-    if (!isOpen) committed = objects;
-    isInTransaction = isOpen;
+    mayHaveObjects ||= verb === 'CREATE' && objectChangeOf(sql)?.schema === 'temp';
+    const made = rehearsal.run(sql);
+    if (made === null) continue;
+    const [name, isOn] = made;
+    // Tools end a migration by turning foreign keys on, whatever the value was before it.
+    flags.set(name, { isOn, isUsed: name === 'foreign_keys' && isOn && flags.get(name)?.isOn === false });
   }
-  return { flags, objects, created, isInTransaction };
+  return { flags, mayHaveObjects, isInTransaction: rehearsal.isInTransaction };
 }
 
 /** Yields what the rule forbids a call to leave behind. */
-export async function* lossesOf(state: CallState, next: NextConnection): AsyncGenerator<Loss> {
+export async function* lossesOf(call: LastCall, next: NextConnection): AsyncGenerator<Loss> {
+  const { state, statements } = call;
   if (state.isInTransaction) {
     yield {
       kind: 'transaction',
@@ -90,32 +85,25 @@ export async function* lossesOf(state: CallState, next: NextConnection): AsyncGe
   }
   for (const [flag, { isOn, isUsed }] of state.flags) {
     if (isUsed || !(await changesResults(flag, isOn, next))) continue;
+    const areKeysOff = flag === 'foreign_keys' && !isOn;
+    if (areKeysOff && isDump(statements) && (await next.query(`${REAL_NAMES} LIMIT 1`)).length === 0)
+      continue;
     const inUrl = `add ~${flag}=${isOn ? 'on' : 'off'} to the volume's name in the URL, or `;
+    const ending = areKeysOff ? `, and end that with ${pragmaText(flag, true)}` : '';
     yield {
       kind: 'setting',
       flag,
       message: `${pragmaText(flag, isOn)} would end with this call, so later statements would run without it`,
-      nextStep: `${isSetting(flag) ? inUrl : ''}send it in one executeMultiple() or exec() with the statements that need it`,
+      nextStep: `${isSetting(flag) ? inUrl : ''}send it in one executeMultiple() or exec() with the statements that need it${ending}`,
     };
   }
-  for (const { type, name, isUsed } of state.objects) {
-    const isHiding =
-      type !== 'TRIGGER' && (state.created.includes(foldName(name)) || (await exists(name, next)));
-    if (isUsed && !isHiding && type !== 'TRIGGER') continue;
-    const harm = isHiding ? `use the real '${name}'` : 'run without it';
-    yield {
-      kind: isHiding || type === 'TRIGGER' ? 'hiding' : 'unused',
-      message: `the temporary ${type.toLowerCase()} '${name}' would end with this call, so later statements would ${harm}`,
-      nextStep: 'create, use and drop it in one call or transaction',
-    };
-  }
+  if (state.mayHaveObjects) yield* lostObjects(call, next.query);
 }
 
 function mayUse(flag: Flag, isOn: boolean, verb: string, sql: string): boolean {
   switch (flag) {
     case 'foreign_keys':
-      // A dump turns them off even if it has no rows.
-      return isOn ? WRITES.test(verb) || verb === 'DROP' : verb !== 'PRAGMA' && verb !== 'SELECT';
+      return isOn && (WRITES.test(verb) || verb === 'DROP');
     case 'case_sensitive_like':
       return verb !== 'PRAGMA' && /\blike\b/i.test(sql);
     case 'legacy_alter_table':
@@ -131,55 +119,34 @@ function mayUse(flag: Flag, isOn: boolean, verb: string, sql: string): boolean {
   }
 }
 
-/** Adds the name to `created` if the statement gives it to a real table or view. */
-function objectsAfter(
-  objects: readonly TemporaryObject[],
-  sql: string,
-  created: string[],
-): readonly TemporaryObject[] {
-  const change = objectChangeOf(sql);
-  const isTrigger = change?.type === 'TRIGGER';
-  const target = objects.find(
-    ({ type, name }) =>
-      change !== null &&
-      change.schema !== 'main' &&
-      (type === 'TRIGGER') === isTrigger &&
-      foldName(name) === foldName(change.name),
-  );
-  const names = objects.some(({ isUsed }) => !isUsed) ? namesIn(tokensOf(sql)).map(foldName) : [];
-  const used = (object: TemporaryObject): TemporaryObject =>
-    names.includes(foldName(object.name)) ? { ...object, isUsed: true } : object;
-  if (change === null) return names.length === 0 ? objects : objects.map(used);
-  const others = objects.filter((object) => object !== target).map(used);
-  const { verb, type, schema, newName } = change;
-  const name = newName ?? change.name;
-  if (verb === 'DROP') return others;
-  if (verb === 'CREATE' ? schema === 'temp' : target !== undefined)
-    return [...others, { type, name, isUsed: target?.isUsed ?? false }];
-  if (!isTrigger) created.push(foldName(name));
-  return objects.map(used);
-}
-
 async function changesResults(flag: Flag, isOn: boolean, next: NextConnection): Promise<boolean> {
   const declared = isSetting(flag) ? next.settings.get(flag) : undefined;
   if (isSetting(flag) && flag !== 'case_sensitive_like' && !next.mayWrite) return false;
   if (flag !== 'foreign_keys') return isOn !== (declared ?? flag === 'short_column_names');
   // A tool whose URL has turned foreign keys off still ends its migration with an ON.
-  if (declared === false || isOn === (declared ?? (await next.enforcesForeignKeys()))) return false;
-  if (isOn) return true;
-  // Keys without an action can only make later statements fail. An empty volume has yet to get its keys.
-  const keys = (await next.query(foreignKeysQuery())).map(foreignKeyOf);
-  if (keys.some(({ onDelete, onUpdate }) => changesChildren(onDelete) || changesChildren(onUpdate)))
-    return true;
-  return (
-    (await next.query("SELECT 1 FROM main.sqlite_schema WHERE name NOT GLOB 'sqlite_*' LIMIT 1")).length === 0
-  );
+  return declared !== false && isOn !== (declared ?? (await next.enforcesForeignKeys()));
 }
 
-async function exists(name: string, { query }: NextConnection): Promise<boolean> {
-  const isNamed = `name = '${name.replaceAll("'", "''")}' COLLATE NOCASE`;
-  return (
-    (await query(`SELECT 1 FROM main.sqlite_schema WHERE type IN ('table', 'view') AND ${isNamed}`)).length >
-    0
-  );
+/** A dump is one transaction after its PRAGMAs. Without rows, only its way to begin tells it from a start-up script. */
+function isDump(statements: readonly string[]): boolean {
+  const [begin = '', ...body] = statements.filter((sql) => verbOf(sql) !== 'PRAGMA');
+  const [verb, word] = firstWords(begin, 2);
+  const isOneTransaction = verb === 'BEGIN' && body.findIndex(endsTransaction) === body.length - 1;
+  return isOneTransaction && (word === 'TRANSACTION' || body.some((sql) => verbOf(sql) === 'INSERT'));
+}
+
+async function* lostObjects(call: LastCall, query: OwnQuery): AsyncGenerator<Loss> {
+  for (const { name, isTrigger, isHiding, isUsed } of await objectsAfter(
+    call.statements,
+    call.wasInTransaction,
+    query,
+  )) {
+    if (isUsed && !isHiding && !isTrigger) continue;
+    const harm = isHiding && !isTrigger ? `use the real '${name}'` : 'run without it';
+    yield {
+      kind: isHiding || isTrigger ? 'hiding' : 'unused',
+      message: `the temporary ${isTrigger ? 'trigger' : 'table or view'} '${name}' would end with this call, so later statements would ${harm}`,
+      nextStep: 'create, use and drop it in one call or transaction',
+    };
+  }
 }

@@ -1,6 +1,6 @@
 /** Runs a statement of the server's own on a client's connection. It commits nothing, and does not count as usage. */
 import { type BatchEvent, type EngineConnection, SqlFailure, type SqlValue } from '../engine/api.ts';
-import type { Setting } from './pragma-settings.ts';
+import { flagQuery, type Setting } from './pragma-settings.ts';
 
 export type Rows = readonly (readonly SqlValue[])[];
 
@@ -23,8 +23,5 @@ export async function ownQuery(
 export type OwnQuery = (sql: string) => Promise<Rows>;
 
 export async function settingOn(query: OwnQuery, name: Setting): Promise<boolean> {
-  // SQLite does not report this one.
-  const sql =
-    name === 'case_sensitive_like' ? "SELECT 'a' NOT LIKE 'A' FROM pragma_foreign_keys" : `PRAGMA ${name}`;
-  return (await query(sql))[0]?.[0] === 1n;
+  return (await query(flagQuery(name)))[0]?.[0] === 1n;
 }

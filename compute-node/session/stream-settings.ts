@@ -11,14 +11,8 @@ import { verbOf } from '../engine/sql/words.ts';
 import { type CallState, type Loss, lossesOf, NO_STATE, stateAfter } from './connection-state.ts';
 import { SessionError } from './errors.ts';
 import { type OwnQuery, settingOn } from './own-query.ts';
-import {
-  isSetting,
-  NO_SETTINGS,
-  type Setting,
-  type Settings,
-  settingsAfter,
-  settingsNamedIn,
-} from './pragma-settings.ts';
+import { isSetting, NO_SETTINGS, type Setting, type Settings, settingsNamedIn } from './pragma-settings.ts';
+import { settingsAfter } from './rehearsal.ts';
 import { type RequestText, statementsOf } from './transaction-effect.ts';
 
 const MAY_LEAVE_STATE = /\b(?:pragma|temp|temporary)\b/i;
@@ -88,6 +82,10 @@ export class StreamSettings {
     return this.initial.size > 0 && !this.isChanged;
   }
 
+  get #closesUnseen(): boolean {
+    return this.#client.kind === 'unseen' || this.#client.kind === 'native';
+  }
+
   /** Records that the connection now has exactly these settings, beyond those of the URL. */
   keep(settings: Settings): void {
     this.kept = settings;
@@ -106,7 +104,7 @@ export class StreamSettings {
   concerns(request: RequestText, isAutocommit: boolean): boolean {
     this.latest = null;
     if (this.#course === 'new') this.#course = 'one-call';
-    else if (isAutocommit && this.#client.kind !== 'unseen') this.#course = 'connection';
+    else if (isAutocommit && !this.#closesUnseen) this.#course = 'connection';
     if (this.#refusal !== null || mayLeaveState(request)) return true;
     if (this.#course === 'connection') return false;
     if (this.#state !== NO_STATE) return true;
@@ -126,7 +124,7 @@ export class StreamSettings {
       const before = { ...this.#state, isInTransaction: !isAutocommit };
       await this.#judge(before, request, statements, isKept, query);
       const after = stateAfter(before, statements);
-      this.#state = after.flags.size + after.objects.length === 0 ? NO_STATE : after;
+      this.#state = after.flags.size > 0 || after.mayHaveObjects ? after : NO_STATE;
     }
     for (const sql of statements) this.notePrepared(sql);
     if (this.#client.kind !== 'in-process') return;
@@ -170,7 +168,8 @@ export class StreamSettings {
       enforcesForeignKeys: end.enforcesByDefault ?? (() => settingOn(query, 'foreign_keys')),
       query,
     };
-    for await (const loss of lossesOf(state, next)) {
+    const call = { statements: rest, wasInTransaction: before.isInTransaction, state };
+    for await (const loss of lossesOf(call, next)) {
       if ((isKept && isSetting(loss.flag)) || !(await end.loses(loss, request))) continue;
       const advice = loss.kind === 'setting' && end.advice !== undefined ? `; ${end.advice}` : '';
       const refusal = new SessionError('BAD_REQUEST', loss.message, loss.nextStep + advice);

@@ -1,5 +1,8 @@
 /** State lasts for its connection, and a setting for the client if its URL has it. A call whose state would be lost fails. */
+import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { request } from 'node:http';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
 import { json } from 'node:stream/consumers';
 import { type Client, createClient } from '@libsql/client';
 import { openWs } from '@libsql/hrana-client';
@@ -18,7 +21,7 @@ const natives = startReplicaProcess();
 const observer = createClient({ url: server.url });
 
 const [OFF, ON] = ['PRAGMA foreign_keys = OFF', 'PRAGMA foreign_keys = ON'];
-const EMPTY = ['book', 'author', 'copy'].map((table) => `DROP TABLE IF EXISTS ${table};`).join('');
+const EMPTY = `BEGIN; ${['book', 'author', 'copy'].map((table) => `DROP TABLE IF EXISTS ${table};`).join('')} COMMIT;`;
 const SCHEMA = `CREATE TABLE author (id INTEGER PRIMARY KEY, name); CREATE TABLE book (author REFERENCES author ON DELETE CASCADE);
   INSERT INTO author VALUES (1, 'a'), (2, 'b'); INSERT INTO book VALUES (1), (2)`;
 const COPY = 'CREATE TABLE copy (id INTEGER PRIMARY KEY, name)';
@@ -29,7 +32,7 @@ const SWAP = [
 ];
 const DELETE = 'DELETE FROM author WHERE id = 1';
 const ROWS = "SELECT (SELECT total(id) FROM author) || ' ' || (SELECT total(author) FROM book)";
-const DUMP = `${OFF}; BEGIN TRANSACTION; ${EMPTY} ${SCHEMA}; COMMIT;`;
+const DUMP = `${OFF}; BEGIN TRANSACTION; ${SCHEMA}; COMMIT;`;
 const UNTOUCHED = '3.0 3.0';
 
 const rowsOf = async (client: Pick<Client, 'execute'> = observer) =>
@@ -67,7 +70,6 @@ describe('the native client', () => {
     'a rebuild in a transaction': (db) => run(db, OFF, 'BEGIN', COPY, ...SWAP, 'COMMIT'),
     'a rebuild after pragma()': (db) =>
       db.call('pragma', 'foreign_keys = OFF').then(() => run(db, COPY, ...SWAP)),
-    'a rebuild in two scripts': (db) => exec(db, `${OFF}; ${COPY}`).then(() => exec(db, SWAP.join(';'))),
     'deletions with foreign keys off and on': (db) => run(db, OFF, DELETE, ON, 'DELETE FROM author'),
     'a savepoint outside a transaction': (db) => run(db, 'SAVEPOINT s', DELETE, 'ROLLBACK TO s', 'RELEASE s'),
     'a statement prepared before BEGIN, and COMMIT': preparedBefore('COMMIT'),
@@ -76,10 +78,9 @@ describe('the native client', () => {
 
   it.each(Object.entries(PROGRAMS))(
     "loses no rows behind a proxy, and otherwise gets a file's: %s",
-    async (title, program) => {
+    async (_, program) => {
       const proxied = await open(proxy.url);
-      if (title === 'a rebuild in two scripts') await program(proxied);
-      else await expect(program(proxied)).rejects.toThrow('BAD_REQUEST');
+      await expect(program(proxied)).rejects.toThrow('BAD_REQUEST');
       expect(await rowsOf()).toBe(UNTOUCHED);
       await observer.executeMultiple(EMPTY + SCHEMA);
       const file = await open(':memory:');
@@ -112,12 +113,42 @@ describe('the native client', () => {
     expect(await reply.text()).toContain('remove them from syncUrl');
   });
 
-  it('rebuilds behind a proxy with pragma() and one transaction', async () => {
-    const db = await open(proxy.url);
-    await db.call('pragma', 'foreign_keys = OFF');
-    await run(db, 'BEGIN', COPY, ...SWAP, 'COMMIT', ON);
-    expect(await rowsOf()).toBe(UNTOUCHED);
-  });
+  it.each(['direct', 'proxied'])(
+    'leaves no setting to exec(), whose request Rust sends too: %s',
+    async (way) => {
+      const db = await open(way === 'direct' ? server.url : proxy.url);
+      for (const script of [OFF, `${OFF}; ${COPY}`])
+        await expect(exec(db, script)).rejects.toThrow('~foreign_keys=off');
+      await exec(db, [OFF, COPY, ...SWAP, ON].join(';'));
+      expect(await rowsOf()).toBe(UNTOUCHED);
+    },
+  );
+
+  it.each(['0.10.1', 'libsql-php'])(
+    'is refused a setting that transaction() would lose: %s',
+    async (version) => {
+      const headers = { 'x-libsql-client-version': `libsql-remote-${version}` };
+      const post = async (path: string, body: object) =>
+        (
+          await fetch(`${server.url}/v3/${path}?tidemark-origin=${server.url}`, {
+            method: 'POST',
+            headers,
+            body: JSON.stringify(body),
+          })
+        ).text();
+      const batch = { steps: [{ stmt: { sql: OFF } }] };
+      for (const [path, body] of [
+        ['cursor', { batch }],
+        ['pipeline', { requests: [{ type: 'batch', batch }] }],
+      ] as const) {
+        const { baton, base_url } = JSON.parse(
+          await post('pipeline', { requests: [{ type: 'describe', sql: OFF }] }),
+        );
+        expect(base_url).not.toContain('foreign-keys');
+        expect(await post(path, { baton, ...body })).toContain('~foreign_keys=off');
+      }
+    },
+  );
 
   it.each([true, false])("keeps its setting from other clients, if the volume's is %s", async (isOn) => {
     enforce(isOn);
@@ -139,7 +170,7 @@ describe('the native client', () => {
 
   it('finishes the rebuild of a client that it has replaced', async () => {
     await run(await open(), OFF, COPY);
-    await run(await open(), ON, ...SWAP);
+    await run(await open(), ON, 'BEGIN', ...SWAP, 'COMMIT');
     expect(await rowsOf()).toBe(UNTOUCHED);
   });
 
@@ -150,7 +181,7 @@ describe('the native client', () => {
       advertiseUrl: 'http://node.test:1',
     });
     onTestFinished(() => secured.close());
-    const body = JSON.stringify({ requests: [{ type: 'sequence', sql: OFF }, { type: 'close' }] });
+    const body = JSON.stringify({ requests: [{ type: 'describe', sql: OFF }, { type: 'close' }] });
     const isGiven = async (host: string, more = {}, url = secured.url): Promise<boolean> => {
       const headers = {
         authorization: 'Bearer secret',
@@ -262,12 +293,16 @@ describe.each(['http', 'ws', 'in-process'])('a client with a connection for each
     `${DELETE}; PRAGMA query_only = ON`,
     `PRAGMA case_sensitive_like = ON; ${DELETE}`,
     `${OFF}; SELECT 1`,
+    `${OFF}; ${COPY}`,
+    `${OFF}; BEGIN TRANSACTION; ${DELETE}; COMMIT`,
+    `${DELETE}; EXPLAIN ${OFF}`,
     'PRAGMA reverse_unordered_selects = 1',
     'CREATE TABLE temp.scratch (a)',
     `${HIDING}; ${DELETE}`,
     'CREATE TEMP TABLE a AS SELECT 1; SELECT * FROM a; ALTER TABLE a RENAME TO book',
     `CREATE TEMP TABLE copy (a); SELECT * FROM copy; ${COPY}`,
     `CREATE TEMP ${TRIGGER}; ${DELETE}`,
+    `${HIDING}; SAVEPOINT s; DROP TABLE author; ROLLBACK TO s; RELEASE s; DELETE FROM book`,
     `${DELETE}; INSERT INTO book VALUES (last_insert_rowid())`,
     'SELECT changes()',
     'SELECT total_changes()',
@@ -301,8 +336,13 @@ describe.each(['http', 'ws', 'in-process'])('a client with a connection for each
     else await expect(run(open(), calls)).rejects.toThrow('~foreign_keys=off');
   });
 
-  it('may turn foreign keys off alone if no key has an action', () =>
-    expectFileRows([EMPTY + SCHEMA.replace('ON DELETE CASCADE', ''), OFF, 'DELETE FROM book']));
+  it('loads a dump into an empty volume, and no start-up script', async () => {
+    await run(open(), [EMPTY]);
+    for (const script of [`${OFF}; ${SCHEMA}`, `${OFF}; BEGIN; ${COPY}; COMMIT`])
+      await expect(run(open(), [script])).rejects.toThrow('~foreign_keys=off');
+    await run(open(), [DUMP, DELETE]);
+    expect(await rowsOf()).toBe('2.0 2.0');
+  });
 
   it('leaves foreign keys off after a migration on a volume that does not enforce them', async () => {
     enforce(false);
@@ -327,14 +367,10 @@ describe.each(['http', 'ws', 'in-process'])('a client with a connection for each
     expect(await rowsOf()).toBe('0.0 1.0');
   });
 
-  it('loses no rows if it ignores the refusal, and can still drop all tables', async () => {
+  it('loses no rows if it ignores the refusal', async () => {
     const client = open();
     const turnOff = () => client.execute(OFF).catch(() => undefined);
-    for (let round = 0; round < 2; round += 1) {
-      await turnOff();
-      await run(client, ['DROP TABLE author', 'DROP TABLE book', SCHEMA]);
-    }
-    for (const sql of [COPY, ...SWAP]) await turnOff().then(() => client.execute(sql));
+    for (const sql of [COPY, ...SWAP]) await turnOff().then(() => Promise.allSettled([client.execute(sql)]));
     expect(await rowsOf()).toBe(UNTOUCHED);
   });
 
@@ -347,11 +383,12 @@ describe.each(['http', 'ws', 'in-process'])('a client with a connection for each
 
   it.each([
     [ON, 'PRAGMA journal_mode = WAL', 'PRAGMA cache_size = 100', 'PRAGMA query_only = OFF', DELETE],
-    [`${OFF}; ${COPY}`, ...SWAP],
-    [`${OFF}; BEGIN; ${COPY}; ${SWAP[0]}; COMMIT`, SWAP.slice(1).join(';')],
-    [`${OFF}; ${COPY}`, [ON, ...SWAP].join(';')],
-    [DUMP, 'DELETE FROM book'],
-    [`DROP TABLE author; DROP TABLE book; ${SCHEMA}`, DELETE],
+    [[OFF, COPY, ...SWAP, ON].join(';'), DELETE],
+    [COPY, [ON, ...SWAP].join(';')],
+    [`BEGIN; DROP TABLE author; DROP TABLE book; ${SCHEMA}; COMMIT`, DELETE],
+    [`SAVEPOINT a; ${`SAVEPOINT b; ${DELETE}; RELEASE b;`.repeat(20)} RELEASE a`, ROWS],
+    [`SAVEPOINT a; ${HIDING}; ROLLBACK TO a; RELEASE a`, DELETE],
+    [`${HIDING}; CREATE TEMP ${TRIGGER}; ${DELETE}; DROP TABLE author`, DELETE],
     [`BEGIN; ${OFF}; COMMIT`, DELETE],
     [`${HIDING}; ${DELETE}; DROP TABLE author`, DELETE],
     [`BEGIN; ${HIDING}; ROLLBACK`, DELETE],
@@ -386,6 +423,15 @@ it.each(['query_only = ON', 'foreign_keys = OFF'])(
     expect(await rowsOf()).toBe(setting.startsWith('query') ? UNTOUCHED : '2.0 3.0');
   },
 );
+
+it('rehearses nothing but the first statement of a step', async () => {
+  const file = join(mkdtempSync(join(tmpdir(), 'tidemark-')), 'attached.db');
+  onTestFinished(() => rmSync(dirname(file), { recursive: true }));
+  const attach = `ATTACH '${file}' AS other; CREATE TABLE other.t (a)`;
+  for (const first of ['COMMIT', 'PRAGMA query_only = OFF'])
+    await expect(observer.execute(`${first}; ${attach}; PRAGMA user_version`)).rejects.toThrow();
+  expect(existsSync(file)).toBe(false);
+});
 
 it('refuses every request of a pipeline that would lose its state', async () => {
   const requests = [DELETE, 'BEGIN'].map((sql) => ({ type: 'execute', stmt: { sql } }));

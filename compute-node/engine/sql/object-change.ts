@@ -1,7 +1,7 @@
 /** Reads which table, view or trigger a statement creates, renames or drops. */
 import { foldName } from './names.ts';
 import { keywordOf, textOf } from './syntax.ts';
-import { tokensOf } from './tokens.ts';
+import { type Token, tokensOf } from './tokens.ts';
 import { firstWords } from './words.ts';
 
 const HEAD = /^(CREATE|ALTER|DROP) (TEMP |TEMPORARY )?(?:VIRTUAL )?(TABLE|VIEW|TRIGGER)\b/;
@@ -16,6 +16,8 @@ export interface ObjectChange {
   readonly newName: string | null;
   /** The query after AS. */
   readonly query: string | null;
+  /** The table of a new trigger, after its schema if the statement names one. */
+  readonly table: readonly string[] | null;
 }
 
 /** Returns null for any other statement. */
@@ -37,5 +39,11 @@ export function objectChangeOf(sql: string): ObjectChange | null {
     name: name.text,
     newName: isRename ? (rest[1]?.text ?? '') : null,
     query: keywordOf(next) === 'AS' ? textOf(sql, rest) : null,
+    table: verb === 'CREATE' && type === 'TRIGGER' ? nameAfterOn(rest) : null,
   };
+}
+
+function nameAfterOn(tokens: readonly Token[]): readonly string[] {
+  const [first, dot, second] = tokens.slice(tokens.findIndex((token) => keywordOf(token) === 'ON') + 1);
+  return (keywordOf(dot) === '.' ? [first, second] : [first]).map((token) => token?.text ?? '');
 }

@@ -21,6 +21,8 @@ import { nativeClientOf } from './native-client.ts';
 import { adviseRetry, writeBody } from '../transport/http-reply.ts';
 import { canSendTrailers } from '../transport/http-response.ts';
 import { sendQueueOf } from '../transport/send-queue.ts';
+import { enforcesForeignKeys } from './stateless.ts';
+import { noteNativeRequests } from './stream-end.ts';
 import { endQuietly, takeStream } from './take-stream.ts';
 import { noteIfBug, type ServerContext } from './server-context.ts';
 import type { VolumeCall } from './volume-call.ts';
@@ -50,6 +52,8 @@ export async function handleCursor<T extends Part>(
   const received = { bytes, baton: body.baton, native, decodeFirst };
   const taken = await takeStream(context, call, received, request, response);
   if (taken === null) return;
+  if (native !== null)
+    noteNativeRequests(taken.stream, native, null, () => enforcesForeignKeys(context, call, response));
   let batch: CursorBatch;
   try {
     const steps = decode(taken.sqls);

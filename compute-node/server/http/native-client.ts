@@ -7,7 +7,9 @@
  *
  * Invariants
  * 1. The state travels with the client, so it reaches no other client, and outlives any compute node.
- * 2. A `base_url` is the address that the client already uses, or one that it or the operator has named. Behind a proxy,
+ * 2. A setting is left to `base_url` only for the packages for JavaScript and Python. They are built on Rust's client,
+ *    whose own `transaction()` opens a stream at the original URL.
+ * 3. A `base_url` is the address that the client already uses, or one that it or the operator has named. Behind a proxy,
  *    a guess could send the token elsewhere or unencrypted, so a request that would need one is refused.
  */
 import type { IncomingMessage } from 'node:http';
@@ -25,6 +27,8 @@ const GO_HEADERS =
   /^Host User-Agent Content-Length (?:Authorization )?X-Libsql-Client-Version Accept-Encoding$/;
 /** Not all versions before 0.9 accept a query in `base_url`. */
 const OLD_VERSION = /^libsql-remote-0\.[0-8]\./;
+/** Those packages send this version. A Rust program may too, whereas PHP's client sends its name. */
+const PACKAGE_VERSION = /^libsql-remote-0\.9\./;
 const ORIGIN = 'tidemark-origin';
 const BATON = 'tidemark-baton';
 
@@ -33,7 +37,9 @@ export const ORIGIN_ADVICE = `behind a proxy, start the compute nodes with --pub
 
 export interface NativeClient {
   readonly isGo: boolean;
-  /** The scheme, host and port that the client uses, or null if they are unknown (invariant 2). */
+  /** False if the client has calls that do not follow `base_url` (invariant 2). */
+  readonly mayKeep: boolean;
+  /** The scheme, host and port that the client uses, or null if they are unknown (invariant 3). */
   readonly origin: string | null;
   readonly kept: Settings;
   /** The baton of the transaction that the client has closed by mistake. */
@@ -49,6 +55,7 @@ export function nativeClientOf(context: ServerContext, request: IncomingMessage)
   const kept = SETTINGS.filter((name) => query.has(parameterOf(name)));
   return {
     isGo,
+    mayKeep: isGo || PACKAGE_VERSION.test(version),
     // The URL repeats its origin, for the compute nodes to which a request is proxied.
     origin: query.get(ORIGIN) ?? (OLD_VERSION.test(version) ? null : originOf(context, request, isGo)),
     kept: new Map(kept.map((name) => [name, query.get(parameterOf(name)) === 'on'])),

@@ -24,8 +24,8 @@ import { releaseWhenTaken } from './account.ts';
 import { consistencyOf } from './consistency.ts';
 import { baseUrlOf, closesTransaction, nativeClientOf, staysInTransaction } from './native-client.ts';
 import { noteIfBug, type ServerContext } from './server-context.ts';
-import { onFreshStream } from './stateless.ts';
-import { nativeEndOf, noteLastRequests, settingsToKeep } from './stream-end.ts';
+import { enforcesForeignKeys } from './stateless.ts';
+import { noteLastRequests, noteNativeRequests, settingsToKeep } from './stream-end.ts';
 import { endQuietly, takeStream } from './take-stream.ts';
 import type { VolumeCall } from './volume-call.ts';
 
@@ -61,10 +61,8 @@ export async function handlePipeline<T extends Part>(
     const toPerform = requests.flatMap((entry) => (entry.kind === 'perform' ? entry.request : []));
     const scripts = native === null ? [] : toPerform.flatMap(scriptsOf);
     const lastRequests = closes ? toPerform.flatMap(textsOf) : null;
-    const enforcesByDefault = (): Promise<boolean> =>
-      onFreshStream(context, call, response, (fresh) => fresh.setting('foreign_keys'));
-    if (native !== null && taken.stream.settings !== null)
-      taken.stream.settings.end = nativeEndOf(native, lastRequests, enforcesByDefault);
+    const enforcesByDefault = (): Promise<boolean> => enforcesForeignKeys(context, call, response);
+    if (native !== null) noteNativeRequests(taken.stream, native, lastRequests, enforcesByDefault);
     else if (lastRequests !== null) noteLastRequests(taken.stream, lastRequests);
     // The native client's stream stays open for as long as it has a transaction.
     const isPostponed =
@@ -99,8 +97,8 @@ export async function handlePipeline<T extends Part>(
       account.keep(result.length);
     }
     const next =
-      native?.origin == null
-        ? null
+      native?.origin == null || !native.mayKeep
+        ? native
         : { ...native, kept: await settingsToKeep(taken.stream, scripts, enforcesByDefault) };
     let baton: string | null = null;
     if (closes && (!isPostponed || (await taken.stream.isAutocommit()))) {

@@ -105,6 +105,15 @@ export async function handleLegacy(
   }
 }
 
+/** Returns whether a new connection of the client enforces foreign keys. */
+export function enforcesForeignKeys(
+  context: ServerContext,
+  call: VolumeCall,
+  response: ServerResponse,
+): Promise<boolean> {
+  return onFreshStream(context, call, response, (fresh) => fresh.setting('foreign_keys'));
+}
+
 export async function onFreshStream<T>(
   context: ServerContext,
   call: VolumeCall,

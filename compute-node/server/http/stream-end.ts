@@ -1,11 +1,13 @@
 /** Connects the end of an HTTP stream with its state. */
 import { outcomeUnknown } from '../../engine/outcome.ts';
-import { isSetting, NO_SETTINGS, type Settings, withSettings } from '../../session/pragma-settings.ts';
+import { verbOf } from '../../engine/sql/words.ts';
+import { isSetting, NO_SETTINGS, type Settings } from '../../session/pragma-settings.ts';
 import type { SessionStream } from '../../session/session-stream.ts';
 import type { StreamEnd } from '../../session/stream-settings.ts';
-import type { RequestText } from '../../session/transaction-effect.ts';
+import { type RequestText, statementsOf } from '../../session/transaction-effect.ts';
 import { type NativeClient, ORIGIN_ADVICE } from './native-client.ts';
 
+const PREPARE_ADVICE = "with JavaScript's libsql package, pragma() makes it last";
 const always = (): boolean => true;
 
 /** Call it if the stream closes after these requests. */
@@ -13,20 +15,34 @@ export function noteLastRequests({ settings }: SessionStream, requests: readonly
   if (settings !== null) settings.end = { requests, loses: always };
 }
 
-/** Returns what the end of a pipeline means for a client whose library closes streams unseen. */
-export function nativeEndOf(
-  { isGo, origin }: NativeClient,
+/** Call it before each request of a client whose library closes streams unseen. `lastRequests` is null unless it closes this one. */
+export function noteNativeRequests(
+  { settings }: SessionStream,
+  { isGo, mayKeep, origin }: NativeClient,
   lastRequests: readonly RequestText[] | null,
   enforcesByDefault: () => Promise<boolean>,
-): StreamEnd | null {
-  // Go's pool closes a stream between two calls, but not within a transaction or on a reserved connection.
+): void {
+  if (settings === null) return;
+  // The packages prepare a statement before they run it, and so name its setting. Rust's `execute()` does not.
+  const isKept = mayKeep && (settings.kept.size > 0 || settings.named.length > 0);
   if (isGo) {
+    // Go's pool closes a stream between two calls, but not within a transaction or on a reserved connection.
     const loses: StreamEnd['loses'] = ({ kind, flag }) =>
       kind === 'hiding' || (kind === 'setting' && (origin === null || !isSetting(flag)));
-    return { requests: null, loses, enforcesByDefault };
+    settings.end = { requests: null, loses, enforcesByDefault };
+  } else if (lastRequests !== null && origin === null) {
+    settings.end = {
+      requests: lastRequests,
+      loses: always,
+      enforcesByDefault,
+      ...(isKept && { advice: ORIGIN_ADVICE }),
+    };
+  } else {
+    const loses: StreamEnd['loses'] = ({ kind }) => kind === 'setting';
+    settings.end = isKept
+      ? null
+      : { requests: null, loses, enforcesByDefault, ...(mayKeep && { advice: PREPARE_ADVICE }) };
   }
-  if (lastRequests === null || origin !== null) return null;
-  return { requests: lastRequests, loses: always, enforcesByDefault, advice: ORIGIN_ADVICE };
 }
 
 /** Returns the settings for the native client's next stream. SQLite reports them, because a script may have failed midway. */
@@ -48,6 +64,8 @@ export async function settingsToKeep(
     settings.keep(kept);
     return kept;
   } catch (error) {
-    throw [...withSettings(scripts)].every(({ sets }) => sets !== null) ? error : outcomeUnknown(error);
+    throw scripts.flatMap(statementsOf).every((sql) => verbOf(sql) === 'PRAGMA')
+      ? error
+      : outcomeUnknown(error);
   }
 }
