@@ -35,7 +35,7 @@ export function isMatch(
           const { ranges, isNegated } = instruction;
           steps += ranges.length >> 3;
           if (isNegated ? code !== END && !contains(ranges, code) : contains(ranges, code))
-            following.push(address + instruction.length);
+            following.push(address + 1);
           break;
         }
         case 'skip':

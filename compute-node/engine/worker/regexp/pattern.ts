@@ -1,6 +1,9 @@
 /**
  * Compiles a pattern in libSQL's dialect (docs/reference/sql.md) to a program for match.ts. The dialect differs from
- * those of JavaScript and RE2 in its syntax, its results and its error messages.
+ * those of JavaScript and RE2 in its syntax and its error messages.
+ *
+ * A pattern with which libSQL misses matches is refused. A better result would disagree with the indexes and generated
+ * columns that libSQL or an earlier release has computed.
  */
 
 /** These limits bound the time of a compilation, and the work for each character of a text. */
@@ -16,8 +19,6 @@ interface CharacterSet {
   /** The first and the last code point of each range. */
   readonly ranges: readonly number[];
   readonly isNegated: boolean;
-  /** The distance to the instruction that follows. */
-  readonly length: number;
 }
 
 /** A jump's `offset` is relative, so that a part of a program can be copied. */
@@ -35,7 +36,6 @@ const setOf = (ranges: readonly number[], isNegated = false): CharacterSet => ({
   kind: 'set',
   ranges,
   isNegated,
-  length: 1,
 });
 const fork = (offset: number): Instruction => ({ kind: 'fork', offset });
 const jump = (offset: number): Instruction => ({ kind: 'jump', offset });
@@ -49,6 +49,8 @@ const CLASSES = new Map([
 const CONTROL_ESCAPES = new Map(Object.entries({ a: 7, t: 9, n: 10, v: 11, f: 12, r: 13 }));
 const SPECIAL_CHARACTERS = '\\()*.+?[$^{|}]';
 const HEX_ESCAPE = /u[\dA-Fa-f]{4}|x[\dA-Fa-f]{2}/y;
+/** Ignoring case turns only the ends of a range into small letters. */
+const MIXED_RANGE = /^(?:[A-Z]-[^A-Z]|[ -@]-[A-Z[\]^_`])/;
 const COUNTS = /(\d*)(?:,(\d*))?\}/y;
 
 /** Returns the code point in lower case, if it is an ASCII letter. */
@@ -68,6 +70,8 @@ class Compiler {
   #at = 0;
   /** libSQL reports this error only if the pattern has no other. */
   #hasUnknownEscape = false;
+  /** How to change a pattern that libSQL accepts, and with which it misses matches. */
+  #flaw: string | null = null;
 
   constructor(pattern: string, ignoresCase: boolean) {
     this.#pattern = pattern;
@@ -75,12 +79,16 @@ class Compiler {
   }
 
   compile(): readonly Instruction[] {
-    // A leading ^ anchors every alternative.
     if (!this.#take('^')) this.#add({ kind: 'skip' });
     this.#alternatives(0);
     if (this.#at < this.#pattern.length) throw new PatternError('unrecognized character');
     if (this.#hasUnknownEscape) throw new PatternError('unknown \\ escape');
     this.#add({ kind: 'accept' });
+    if (missesAfterEnd(this.#program)) this.#flaw ??= 'let nothing optional or repeated follow $';
+    if (this.#flaw !== null)
+      throw new PatternError(
+        `REGEXP would miss matches of this pattern: ${this.#flaw}, or use regexp_like()`,
+      );
     return this.#program;
   }
 
@@ -90,6 +98,9 @@ class Compiler {
     const start = program.length;
     this.#sequence(depth);
     while (this.#take('|')) {
+      // In libSQL, a leading ^ anchors every alternative.
+      if (depth === 0 && this.#pattern[0] === '^' && this.#pattern[this.#at] !== '^')
+        this.#flaw ??= 'write ^(a|b) or (^a)|b for ^a|b';
       this.#add(fork(program.length - start + 2), start);
       const exit = program.length;
       this.#add(jump(0));
@@ -99,27 +110,31 @@ class Compiler {
   }
 
   #sequence(depth: number): void {
-    // As in libSQL, a quantifier that follows another applies only to the instructions that the first added.
     let operand: number | null = null;
+    let isRepeated = false;
     while (!'|)'.includes(this.#pattern[this.#at] ?? ')')) {
       const start = this.#program.length;
       const quantifier = ['*', '+', '?', '{'].find((symbol) => this.#take(symbol));
       if (quantifier === undefined) this.#atom(depth);
+      else if (isRepeated) this.#skipQuantifier(quantifier);
       else if (operand !== null) this.#repeat(quantifier, operand);
       else throw new PatternError(`'${quantifier === '{' ? '{m,n}' : quantifier}' without operand`);
       operand = start;
+      isRepeated = quantifier !== undefined;
     }
+  }
+
+  /** In libSQL, a quantifier that follows another applies only to the instructions that the first added. */
+  #skipQuantifier(quantifier: string): void {
+    this.#flaw ??= `leave out the ${quantifier} after a quantifier`;
+    this.#repeat(quantifier, this.#program.length);
   }
 
   #atom(depth: number): void {
     if (this.#take('(')) {
       this.#alternatives(depth + 1);
       if (!this.#take(')')) throw new PatternError("unmatched '('");
-    } else if (this.#take('[')) {
-      // In libSQL a bracket takes several instructions, and a second quantifier can lead into them.
-      this.#add({ ...this.#bracket(), length: 2 });
-      this.#add(setOf([]));
-    } else this.#add(this.#single());
+    } else this.#add(this.#take('[') ? this.#bracket() : this.#single());
   }
 
   #single(): Instruction {
@@ -142,8 +157,13 @@ class Compiler {
     let isClosed = false;
     while (!isClosed && this.#at < this.#pattern.length) {
       if (this.#take('[:')) throw new PatternError('POSIX character classes not supported');
+      const from = this.#at;
       const first = this.#literal();
+      // libSQL takes the bracket for the end of a range, and reads on to the next one.
+      if (this.#pattern.startsWith('-]', this.#at)) this.#flaw ??= 'put the - first in its brackets';
       ranges.push(first, this.#take('-') ? this.#literal() : first);
+      if (this.#ignoresCase && MIXED_RANGE.test(this.#pattern.slice(from, this.#at)))
+        this.#flaw ??= 'give capital letters a range of their own';
       if (ranges.length > MAX_INSTRUCTIONS) throw tooLarge();
       isClosed = this.#take(']');
     }
@@ -187,7 +207,11 @@ class Compiler {
       return this.#ignoresCase ? foldCase(code) : code;
     }
     const hex = this.#match(HEX_ESCAPE);
-    if (hex !== null) return Number.parseInt(hex[0].slice(1), 16);
+    if (hex !== null) {
+      const code = Number.parseInt(hex[0].slice(1), 16);
+      if (this.#ignoresCase && foldCase(code) !== code) this.#flaw ??= `write the letter for \\${hex[0]}`;
+      return code;
+    }
     const character = this.#pattern[this.#at];
     if (character === undefined) return END;
     if (CONTROL_ESCAPES.has(character) || SPECIAL_CHARACTERS.includes(character)) this.#at += 1;
@@ -212,6 +236,24 @@ class Compiler {
     if (this.#program.length >= MAX_INSTRUCTIONS) throw tooLarge();
     this.#program.splice(position, 0, instruction);
   }
+}
+
+/** After `$`, a path only follows jumps (match.ts). Returns true if one could match by any other step that consumes nothing. */
+function missesAfterEnd(program: readonly Instruction[]): boolean {
+  const isEnd = (instruction: Instruction): boolean =>
+    instruction.kind === 'set' && !instruction.isNegated && instruction.ranges.join() === `${END},${END}`;
+  const afterJumps = new Set(program.flatMap((instruction, at) => (isEnd(instruction) ? at + 1 : [])));
+  const beyond = new Set<number>();
+  for (const reached of [afterJumps, beyond]) {
+    for (const at of reached) {
+      const instruction = program[at] as Instruction;
+      if (instruction.kind === 'jump') reached.add(at + instruction.offset);
+      else if (instruction.kind === 'fork') beyond.add(at + 1).add(at + instruction.offset);
+      else if (instruction.kind !== 'accept' && (instruction.kind !== 'set' || isEnd(instruction)))
+        beyond.add(at + 1);
+    }
+  }
+  return beyond.has(program.length - 1);
 }
 
 function tooLarge(): PatternError {

@@ -1,4 +1,4 @@
-/** The REGEXP operator, against libSQL's. */
+/** The REGEXP operator, against libSQL's and JavaScript's. */
 import Database from 'libsql';
 import { describe, expect, it } from 'vitest';
 import { isMatch } from '../../../../../compute-node/engine/worker/regexp/match.ts';
@@ -9,9 +9,10 @@ import { CoreHarness } from '../../../../support/engine/core-harness.ts';
 import { scaledRuns } from '../../../../support/property-runs.ts';
 import { SeededRandom } from '../../../../support/seeded-random.ts';
 
-const ATOMS = String.raw`a a b B é 😀 1 . .* ^ $ \b \d \D \w \W \s \S \n \. \x41 \u00e9 [ab] [^a] [A-Z1] []a] [\]-a]`;
-const QUANTIFIERS = ['', '', '', '', '*', '+', '?', '{2}', '{1,2}', '{,2}', '{2,}', '*?', '+?', '??'];
-const MISTAKES = String.raw`( ) [ [a-] [[:alpha:]] [\d] \ \p \x4 (?i) |* a{ a{0} a{2,1} a{0,} ] } -`;
+const ATOMS = String.raw`a a b B é 😀 1 . .* ^ $ \b \d \D \w \W \s \S \n \. \x41 \u00e9 [ab] [^a] [A-Z1] []a] [\]-a] [A-z] [0-Z]`;
+const QUANTIFIERS = ['', '', '', '', '*', '+', '?', '{2}', '{1,2}', '{,2}', '{2,}'];
+const MISTAKES = String.raw`( ) [ [a-] [[:alpha:]] [\d] \ \p \x4 (?i) |* a{ a{0} a{2,1} a{0,} ] } - a*? a+? a?? a{2}+`;
+const REFUSAL = 'REGEXP would miss matches';
 const CHARACTERS = ['a', 'a', 'b', 'A', 'B', 'é', 'É', '😀', '1', ' ', '\n', '.', ']', '_'];
 
 function randomPattern(random: SeededRandom, depth = 0): string {
@@ -38,11 +39,13 @@ describe('REGEXP', () => {
       PlainDatabase.open(await SqliteLibrary.load(), ':memory:'),
       new Database(':memory:'),
     ];
-    const compare = (sql: string, args: string[] = []): void =>
-      expect(
-        outcomeOf(() => ours.query(sql, args)),
-        `${sql} with ${JSON.stringify(args)}`,
-      ).toBe(outcomeOf(() => theirs.prepare(sql).raw().all(args)));
+    const compare = (sql: string, args: string[] = []): void => {
+      const outcome = outcomeOf(() => ours.query(sql, args));
+      if (outcome.startsWith(REFUSAL)) return;
+      expect(outcome, `${sql} with ${JSON.stringify(args)}`).toBe(
+        outcomeOf(() => theirs.prepare(sql).raw().all(args)),
+      );
+    };
     const values = ['NULL', '12', '1.5', "x'3132'", "x''", "'1' || char(0) || '2'", "'('"];
     for (const text of values) for (const pattern of values) compare(`SELECT (${text}) REGEXP (${pattern})`);
     compare("SELECT CAST(x'61ff' AS TEXT) REGEXP '^a.$'");
@@ -57,6 +60,38 @@ describe('REGEXP', () => {
     }
     ours.close();
     theirs.close();
+  });
+
+  it("gives JavaScript's results, or refuses the pattern", () => {
+    const random = new SeededRandom(2);
+    let compared = 0;
+    for (let i = 0; i < scaledRuns(30_000); i += 1) {
+      const [pattern, ignoresCase] = [randomPattern(random), random.chance(0.3)];
+      // Only these spellings differ, and the case of letters outside ASCII.
+      const spelled = pattern
+        .replaceAll('{,', '{0,')
+        .replaceAll('[]a]', '[\\]a]')
+        .replace(/(?<!\[)\^|\$|\\b/g, '(?:$&)');
+      const text = Array.from({ length: random.below(5) }, () => random.pick(CHARACTERS))
+        .join('')
+        .replaceAll('É', '');
+      const ours = outcomeOf(() =>
+        isMatch(compilePattern(pattern, ignoresCase), text, ignoresCase, () => {}),
+      );
+      const theirs = outcomeOf(() => new RegExp(spelled, ignoresCase ? 'sui' : 'su').test(text));
+      if (![ours, theirs].every((outcome) => /^(?:true|false)$/.test(outcome))) continue;
+      expect(ours, JSON.stringify({ pattern, ignoresCase, text })).toBe(theirs);
+      compared += 1;
+    }
+    expect(compared).toBeGreaterThan(scaledRuns(15_000));
+  });
+
+  it.each(['^a|^b', '(^a)|b', '^(a|b)$', 'a.*?b', '(^|,)x(,|$)', 'a$|b$', 'a$b'])('accepts %s', (pattern) => {
+    expect(() => compilePattern(pattern, false)).not.toThrow();
+  });
+
+  it.each(['^[a-z]+?@', '^a|b', '[a-z_-]+@[a-z]', '(\\d+(,|$))+'])('refuses %s', (pattern) => {
+    expect(() => compilePattern(pattern, false)).toThrow(REFUSAL);
   });
 
   it('takes a bounded number of steps for each character', () => {
