@@ -30,14 +30,15 @@ function draw({ caller: { lib } }: Call, version: number): Buffer {
   return uuid;
 }
 
-/** The optional argument is a Unix time in whole seconds. */
+/** The optional argument is a Unix time in seconds. Unlike in SQLean, it may be a REAL, as JavaScript's numbers are. */
 function timeOrdered(call: Call): string | null {
   const { builtIns, lib } = call.caller;
-  if (call.count === 1 && lib.c.sqlite3_value_numeric_type(call.value(0)) !== VALUE.INTEGER) return null;
+  const type = call.count === 0 ? VALUE.FLOAT : lib.c.sqlite3_value_numeric_type(call.value(0));
+  if (type !== VALUE.INTEGER && type !== VALUE.FLOAT) return null;
   const seconds =
     call.count === 0
       ? builtIns.evaluate("unixepoch('subsec')", [])
-      : lib.c.sqlite3_value_int64(call.value(0));
+      : lib.c.sqlite3_value_double(call.value(0));
   const timeMs = Math.round(Number(seconds) * 1_000);
   if (timeMs < 0 || timeMs >= 2 ** (8 * TIME_BYTES)) return null;
   const uuid = draw(call, 7);

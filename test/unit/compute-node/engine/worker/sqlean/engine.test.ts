@@ -176,10 +176,11 @@ describe('random functions', () => {
     ]);
   });
 
-  it('make no UUID for a time that is not a whole number in range', async () => {
+  it('return NULL for a UUID only for a time that is no number in range', async () => {
     const { h, a } = await connected();
-    for (const time of ["'2026-01-01'", "''", '1.5', '-1', 'NULL', '281474976711'])
+    for (const time of ["'2026-01-01'", "''", '-1', 'NULL', '281474976711'])
       expect(h.rows(a, `SELECT uuid7(${time})`), time).toEqual([[null]]);
+    expect(h.rows(a, 'SELECT uuid7_timestamp_ms(uuid7(?))', 1.5)).toEqual([[1_500n]]);
   });
 
   it('are known to deployments', () => {
