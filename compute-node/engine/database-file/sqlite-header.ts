@@ -11,6 +11,8 @@ const PAGES_AT = 28;
 /** SQLite increments this field with every schema change. */
 export const SCHEMA_COOKIE_AT = 40;
 export const USER_VERSION_AT = 60;
+/** Tidemark sets this reserved byte to 1 once no stored definition has text in double quotes. SQLite ignores it. */
+export const STRICT_NAMES_AT = 91;
 /** This field holds the change counter value for which the page count is valid. */
 export const VALID_FOR_AT = 92;
 

@@ -9,3 +9,7 @@ export function withStrictNames(sql: string): string | null {
   );
   return words.length === 0 ? null : parts.join('') + sql.slice(words.at(-1)?.end);
 }
+
+const HELPER = '"tidemark: quotes"';
+/** Before it renames any column, SQLite rewrites all double-quoted text of the schema with single quotes. */
+export const TO_SINGLE_QUOTES = `CREATE TABLE main.${HELPER} (a); ALTER TABLE main.${HELPER} RENAME a TO b; DROP TABLE main.${HELPER}`;

@@ -18,6 +18,7 @@ import { shadowOwners, virtualTableOf } from '../../engine/sql/virtual-table-def
 import { eachExactRow } from './exact-rows.ts';
 import { quoteName, sqlLiteral } from './literals.ts';
 import { mayReferToRowids, rowidName, wouldRenumber } from './rowids.ts';
+import { withSingleQuotes } from './single-quotes.ts';
 import { type DumpSource, query, type SqlClient, StatementError } from './sql-client.ts';
 import { insertableColumns, listTables } from './tables.ts';
 
@@ -122,6 +123,8 @@ class Dumper {
 
   async all(pattern: string | null): Promise<void> {
     this.#hasReferences = await mayReferToRowids(this.#client);
+    const rewritten = await withSingleQuotes(this.#client);
+    const loadable = (sql: unknown): string => rewritten.get(String(sql)) ?? String(sql);
     const kinds = new Map((await listTables(this.#client)).map(({ name, kind }) => [name, kind]));
     const rows = await query(
       this.#client,
@@ -131,7 +134,7 @@ class Dumper {
     );
     const tables = rows.map(([name, sql, isWanted]) => ({
       name: String(name),
-      sql: String(sql),
+      sql: loadable(sql),
       kind: kinds.get(String(name)) ?? 'table',
       isWanted: isWanted === 1n,
     }));
@@ -156,8 +159,17 @@ class Dumper {
        ORDER BY type = 'trigger', rowid`,
       [pattern],
     );
-    for (const [sql] of rest) await this.#write(`${withSemicolon(String(sql))}\n`);
+    for (const [sql] of rest) await this.#write(`${withSemicolon(loadable(sql))}\n`);
     if (this.#isSchemaWritable) await this.#write('PRAGMA writable_schema=RESET;\n');
+    if (pattern === null) await this.#header();
+  }
+
+  /** Programs keep the version of their schema there, and would otherwise run their migrations again. */
+  async #header(): Promise<void> {
+    for (const name of ['user_version', 'application_id']) {
+      const [[value = 0n] = []] = await query(this.#client, `PRAGMA ${name}`);
+      if (value !== 0n) await this.#write(`PRAGMA ${name}=${value};\n`);
+    }
   }
 
   async #table(name: string, sql: string): Promise<void> {

@@ -23,6 +23,7 @@ import {
   resultSql,
   UNKNOWN_PRAGMA,
 } from '../sqlite/pragmas.ts';
+import type { QuotedText } from '../sqlite/quoted-text.ts';
 import { failure } from '../sqlite/sql-errors.ts';
 import type { Pointer } from '../sqlite/sqlite-library.ts';
 import { PreparedStatement } from '../sqlite/statement.ts';
@@ -79,6 +80,7 @@ interface SharedParts {
   readonly foreignKeys: ForeignKeys;
   readonly falseShadows: FalseShadowTables;
   readonly strictNames: StrictNames;
+  readonly quotedText: QuotedText;
   readonly dialect: Dialect;
 }
 
@@ -194,6 +196,8 @@ export class StatementPreparer {
     if (name === 'optimize' && this.#handle.role !== 'schema')
       return { kind: 'value', column: '', value: null };
     if (name === 'writable_schema') this.#pragmaResult = this.#parts.dialect.dumpedTables.pragma(argument);
+    else if (name === 'strict_names')
+      this.#pragmaResult = { kind: 'value', column: name, value: Number(this.#handle.file.hasStrictNames) };
     else this.#pragmaResult = evaluatePragma(name, argument, this.#handle.settings);
     return this.#pragmaResult;
   }
@@ -271,7 +275,6 @@ export class StatementPreparer {
     if (pointer === 0) return { statement: null, tail: Math.max(tail, at + 1) };
     const text = sql ?? lib.text(at, tail - at);
     const statement = new PreparedStatement(lib, pointer, kindOf(text), mayAnalyze(text));
-    statement.hasDoubleQuotes = text.includes('"');
     if (statement.kind === 'schema') this.#parts.dialect.noteSchemaChange(statement, text);
     if (this.#parts.authorizer.showsStatements) this.#parts.statements.forgetOthers();
     return { statement, tail };
@@ -296,6 +299,7 @@ export class StatementPreparer {
     const isStale = this.#parts.schema.isStale(isReading, () => this.#handle.nextReadPoint());
     const { functions } = this.#handle;
     if (isStale) functions?.noteSchemaChange();
+    if (isStale) this.#parts.quotedText.forget();
     // Only loading the schema shows whether it can do with functions that are new on this connection. Inside a
     // transaction it would not, because a rollback can bring back a definition that clashes with them.
     const hasNewFunctions = this.#handle.isAutocommit && functions?.define() === true;

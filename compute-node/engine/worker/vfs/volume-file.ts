@@ -31,6 +31,7 @@ import {
   HEADER_BYTES,
   LOCK_BYTE_PAGE,
   SCHEMA_COOKIE_AT,
+  STRICT_NAMES_AT,
   u32,
 } from '../../database-file/sqlite-header.ts';
 import { ChangeCounter, changeCounterOf, keepStoredCounter } from './change-counter.ts';
@@ -68,6 +69,8 @@ export interface VolumeView {
 /** The callbacks of the connection that owns the file. */
 export interface VolumeFileOwner {
   readonly changesStatistics?: boolean;
+  /** True if the connection's schema is known to have no text in double quotes (sqlite/quoted-text.ts). */
+  readonly hasNoQuotedText?: boolean;
   /** Returns the read point for the next xLock(SHARED). */
   nextReadPoint(): Lsn;
   holdsWriterLock(): boolean;
@@ -135,6 +138,11 @@ export class VolumeFile implements Reader {
   /** True if nothing has been committed after the read point. */
   get isNewest(): boolean {
     return this.#readPoint === this.#view.head();
+  }
+
+  /** True if the schema at the most recent read point is marked as having no text in double quotes. */
+  get hasStrictNames(): boolean {
+    return this.#header[STRICT_NAMES_AT] === 1;
   }
 
   get overlayPages(): number {
@@ -225,7 +233,7 @@ export class VolumeFile implements Reader {
     );
     const page = offset / PAGE_SIZE_BYTES + 1;
     const ownSize = Math.max(this.#ownSizePages ?? this.sizePages(), page);
-    if (page !== LOCK_BYTE_PAGE) this.#putOverlay(page, bytes);
+    if (page !== LOCK_BYTE_PAGE) this.#putOverlay(page, page === 1 ? this.#marked(bytes) : bytes);
     this.#ownSizePages = ownSize;
   }
 
@@ -327,6 +335,14 @@ export class VolumeFile implements Reader {
       }
     }
     return changes.length > 0 ? this.#view.submit(changes, frames) : this.#readPoint;
+  }
+
+  /** Sets the mark of strict names with a schema change, and keeps it where SQLite's copy of page 1 lacks it, as after a VACUUM. */
+  #marked(first: Uint8Array): Uint8Array {
+    if (first[STRICT_NAMES_AT] === 1) return first;
+    const changesSchema = u32(first, SCHEMA_COOKIE_AT) !== u32(this.#header, SCHEMA_COOKIE_AT);
+    const isStrict = this.hasStrictNames || (changesSchema && this.#owner.hasNoQuotedText === true);
+    return isStrict ? first.with(STRICT_NAMES_AT, 1) : first;
   }
 
   #takeReadPoint(): void {

@@ -9,6 +9,7 @@ const INPUTS = 'compute-node/engine/worker/sqlite/plan-inputs.ts';
 const HANDLE_TESTS = 'test/unit/compute-node/engine/shared-handles.test.ts';
 const PLAN_TESTS = 'test/unit/compute-node/engine/kept-plans.test.ts';
 const STRICT_NAMES = 'compute-node/engine/worker/sqlite/strict-names.ts';
+const QUOTED_TEXT = 'compute-node/engine/worker/sqlite/quoted-text.ts';
 const NAME_TESTS = 'test/unit/compute-node/engine/strict-names.test.ts';
 
 export const HANDLE_MUTANTS: readonly Mutant[] = [
@@ -26,6 +27,38 @@ export const HANDLE_MUTANTS: readonly Mutant[] = [
     hint: { file: NAME_TESTS, title: 'in a cached statement' },
     edits: [
       { file: STRICT_NAMES, find: 'this.#strictly(() => step(statement));', replace: 'step(statement);' },
+    ],
+  },
+  {
+    name: 'stored-name-compiled-as-text',
+    rule: 'That also holds in views and triggers, once the schema has no text in double quotes.',
+    arena: 'tests',
+    hint: { file: NAME_TESTS, title: 'in the stored SQL' },
+    edits: [
+      { file: STRICT_NAMES, find: 'if (!this.#connection.hasStrictNames) return;', replace: 'return;' },
+    ],
+  },
+  {
+    name: 'new-name-rewritten-as-text',
+    rule: 'Double quotes are rewritten only in a schema whose newest header lacks the mark.',
+    arena: 'tests',
+    hint: { file: NAME_TESTS, title: 'that has waited for it' },
+    edits: [{ file: QUOTED_TEXT, find: 'connection.file.hasStrictNames || ', replace: '' }],
+  },
+  {
+    name: 'rolled-back-rewrite-is-marked',
+    rule: 'A schema is marked only if the rewrite of its double quotes has committed.',
+    arena: 'tests',
+    hint: { file: NAME_TESTS, title: 'stays text after' },
+    edits: [{ file: QUOTED_TEXT, find: 'if (this.#hasRewritten) this.forget();', replace: '' }],
+  },
+  {
+    name: 'stored-rowid-is-zero',
+    rule: 'Stored SQL cannot read a last rowid that no insert has set.',
+    arena: 'tests',
+    hint: { file: 'test/unit/compute-node/engine/last-rowid.test.ts', title: 'has not inserted' },
+    edits: [
+      { file: HANDLE, find: 'memory?.lastInsertRowid ?? NO_ROWID', replace: 'memory?.lastInsertRowid ?? 0n' },
     ],
   },
   {
