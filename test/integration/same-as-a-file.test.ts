@@ -1,7 +1,7 @@
 /**
  * Generated calls go through `@libsql/client` to a cluster and to a file. Each gives the file's result, or is refused
- * and changes nothing. The file follows the manual in two respects: a DROP TABLE cascades only in a call that turns
- * foreign keys on, and state that a call has used ends with that call. TIDEMARK_TEST_SEEDS sets the number of sequences.
+ * and changes nothing. The file follows the manual in one respect: state that a call has used ends with that call.
+ * schemas-as-in-a-file.test.ts has the drops of parents within longer calls. TIDEMARK_TEST_SEEDS sets the number of sequences.
  */
 import { join } from 'node:path';
 import { type Client, createClient, type LibsqlError } from '@libsql/client';
@@ -12,8 +12,8 @@ import { RealCluster } from '../support/processes/real-cluster.ts';
 const SEEDS = Number(process.env.TIDEMARK_TEST_SEEDS ?? 24);
 const NODES = ['compute-1', 'compute-2'] as const;
 const TABLES = ['tag', 'book', 'author', 'copy', 'log', 'old'];
-const EMPTY = `PRAGMA foreign_keys = OFF; ${TABLES.map((name) => `DROP TABLE IF EXISTS ${name};`).join('')}`;
-const REFUSAL = /BAD_REQUEST|refer to rows that the new table/;
+const EMPTY = `PRAGMA foreign_keys = OFF; ${TABLES.map((name) => `DROP TABLE IF EXISTS ${name};`).join('')} PRAGMA foreign_keys = ON;`;
+const REFUSAL = /BAD_REQUEST|would change rows of/;
 
 let cluster: RealCluster;
 let observer: Client;
@@ -75,25 +75,18 @@ it.each(Array.from({ length: SEEDS }, (_, seed) => seed))(
     for (const call of await sequenceOf(seed)) {
       const { method, statements } = call;
       const drops = statements.some((sql) => /^DROP TABLE (?:author|book)/.test(sql));
-      const names = statements.some((sql) => /^CREATE TABLE (?:author|book)|TO author$/.test(sql));
-      // A script keeps the statements before a refused one. A file cannot drop without cascades, and then have them again.
-      if (statements.length > 1 && method !== 'migrate' && (drops || (names && method === 'executeMultiple')))
-        continue;
+      if (drops && method !== 'migrate' && method !== 'execute') continue;
       const outcome = await outcomeOf(ours, call);
       history.push(`${method}: ${statements.join('; ')} -> ${JSON.stringify(outcome)}`);
       const story = history.join('\n');
       counts[outcome === 'refused' ? 'refused' : 'same'] += 1;
       if (outcome !== 'refused') {
-        if (drops) await file.execute('PRAGMA foreign_keys = OFF');
         expect(outcome, story).toEqual(await outcomeOf(file, call));
-        if (drops) await file.execute('PRAGMA foreign_keys = ON');
         const left = await endState(file);
-        if (typeof outcome !== 'string') expect(left, story).not.toContain('harmful');
+        if (typeof outcome !== 'string')
+          for (const state of ['harmful', 'foreign_keys']) expect(left, story).not.toContain(state);
         if (typeof outcome !== 'string' && statements.every((sql) => /^(?:PRAGMA|BEGIN|COMMIT)/.test(sql)))
-          expect(
-            left.filter((name) => name !== 'foreign_keys'),
-            story,
-          ).toEqual([]);
+          expect(left, story).toEqual([]);
       }
       expect(await contentsOf(observer), story).toEqual(await contentsOf(file));
     }

@@ -32,6 +32,13 @@ export class SeededRandom implements Random {
     return choices[this.below(choices.length)] as T;
   }
 
+  shuffled<T>(items: readonly T[]): T[] {
+    return items
+      .map((item) => [this.next(), item] as const)
+      .sort(([a], [b]) => a - b)
+      .map(([, item]) => item);
+  }
+
   chance(probability: number): boolean {
     return this.next() < probability;
   }

@@ -102,7 +102,7 @@ export class ChangingSchemas {
     if (choice < 87) return [`DROP TABLE ${table}`];
     if (choice < 90) return ['VACUUM'];
     // The rebuild keeps the key, and changes the types and the order of the columns.
-    const order = this.#shuffled(columns);
+    const order = this.#random.shuffled(columns);
     const types = order.map((one) => `${one} ${random.pick(TYPES).replace('INTEGER', 'INT')}`);
     return [
       `CREATE TABLE rebuilt (${types.join()}${key.length > 0 ? `, PRIMARY KEY (${key.join()})` : ''})`,
@@ -114,10 +114,11 @@ export class ChangingSchemas {
 
   #create(): string[] {
     const random = this.#random;
-    const columns = this.#shuffled(NAMES)
+    const columns = this.#random
+      .shuffled(NAMES)
       .slice(0, 2 + random.below(4))
       .map(quoted);
-    const key = this.#shuffled(columns).slice(0, random.below(3));
+    const key = this.#random.shuffled(columns).slice(0, random.below(3));
     const table = this.#name();
     const list = columns.map(
       (column) => `${column} ${key.includes(column) && random.chance(0.4) ? 'INTEGER' : random.pick(TYPES)}`,
@@ -149,13 +150,6 @@ export class ChangingSchemas {
   #name(): string {
     this.#count += 1;
     return quoted(`${this.#random.pick(NAMES)}_${this.#count}`);
-  }
-
-  #shuffled<T>(items: readonly T[]): T[] {
-    return items
-      .map((item) => [this.#random.next(), item] as const)
-      .sort(([a], [b]) => a - b)
-      .map(([, item]) => item);
   }
 }
 
