@@ -95,7 +95,7 @@ interface SchemaEngine {
  * Uses the WebAssembly build of Prisma's schema engine, as `prisma migrate diff` and `prisma migrate deploy` use
  * the native one. The `prisma` command would download the native one from outside the package registry.
  */
-export async function openPrisma(): Promise<MigrationTool> {
+export async function openSchemaEngine() {
   const bindings = createRequire(import.meta.url)(PRISMA_ENGINE);
   const code = await readFile(join(dirname(PRISMA_ENGINE), 'schema_engine_bg.wasm'));
   const { WebAssembly } = globalThis as unknown as {
@@ -110,7 +110,7 @@ export async function openPrisma(): Promise<MigrationTool> {
   bindings.__wbg_set_wasm(instance.exports);
   instance.exports.__wbindgen_start();
 
-  const withEngine = async <T>(url: string, work: (engine: SchemaEngine) => Promise<T>): Promise<T> => {
+  return async <T>(url: string, work: (engine: SchemaEngine) => Promise<T>): Promise<T> => {
     const adapter = bindMigrationAwareSqlAdapterFactory(new PrismaLibSql({ url }));
     const engine: SchemaEngine = await bindings.SchemaEngine.new({}, () => {}, adapter);
     try {
@@ -119,28 +119,37 @@ export async function openPrisma(): Promise<MigrationTool> {
       engine.free();
     }
   };
-  const filters = { externalTables: [], externalEnums: [] };
+}
+
+export const FILTERS = { externalTables: [], externalEnums: [] };
+
+export function prismaSchema({ role, hasAdmins }: { readonly role: string; readonly hasAdmins: boolean }) {
+  const content = `datasource db {
+      provider = "sqlite"
+    }
+    model users {
+      id Int @id @default(autoincrement())
+      email String @unique
+      role String? @default("${role}")
+      ${hasAdmins ? 'is_admin Int @default(0)' : ''}
+      posts posts[]
+    }
+    model posts {
+      id String @id
+      author Int
+      user users @relation(fields: [author], references: [id], onDelete: Cascade)
+    }`;
+  return { path: 'schema.prisma', content };
+}
+
+export async function openPrisma(): Promise<MigrationTool> {
+  const withEngine = await openSchemaEngine();
   const migrations: object[] = [];
   const folder = await mkdtemp(join(tmpdir(), 'tidemark-prisma-'));
   let from: object = { tag: 'empty' };
-  for (const { role, hasAdmins } of VERSIONS) {
-    const content = `datasource db {
-        provider = "sqlite"
-      }
-      model users {
-        id Int @id @default(autoincrement())
-        email String @unique
-        role String? @default("${role}")
-        ${hasAdmins ? 'is_admin Int @default(0)' : ''}
-        posts posts[]
-      }
-      model posts {
-        id String @id
-        author Int
-        user users @relation(fields: [author], references: [id], onDelete: Cascade)
-      }`;
-    const to = { tag: 'schemaDatamodel', files: [{ path: 'schema.prisma', content }] };
-    const request = { from, to, script: true, exitCode: null, filters };
+  for (const version of VERSIONS) {
+    const to = { tag: 'schemaDatamodel', files: [prismaSchema(version)] };
+    const request = { from, to, script: true, exitCode: null, filters: FILTERS };
     const { stdout } = await withEngine(':memory:', (engine) => engine.diff(request));
     const migrationFile = { path: 'migration.sql', content: { tag: 'ok', value: stdout } };
     const path = `${migrations.length}_migration`;
@@ -152,7 +161,7 @@ export async function openPrisma(): Promise<MigrationTool> {
   const apply = async (url: string, migrationDirectories: readonly object[]): Promise<void> => {
     const lockfile = { path: 'migration_lock.toml', content: 'provider = "sqlite"' };
     const migrationsList = { baseDir: 'migrations', lockfile, shadowDbInitScript: '', migrationDirectories };
-    await withEngine(url, (engine) => engine.applyMigrations({ migrationsList, filters }));
+    await withEngine(url, (engine) => engine.applyMigrations({ migrationsList, filters: FILTERS }));
   };
   return {
     journal: '_prisma_migrations',
