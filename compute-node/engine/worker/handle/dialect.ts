@@ -16,7 +16,7 @@ import {
 } from '../vectors/libsql-graph.ts';
 import { alterColumn } from './alter-column.ts';
 import type { Authorizer } from './authorizer.ts';
-import { replaceConcurrentKeyword } from './begin-concurrent.ts';
+import { replaceConcurrentKeyword } from '../sqlite/begin-concurrent.ts';
 import { type ColumnChange, parseColumnChange } from './column-change.ts';
 import { createVectorIndex } from './create-vector-index.ts';
 import { DumpedTables, type DumpReader } from './dumped-tables.ts';
@@ -98,8 +98,9 @@ export class Dialect {
     this.#schemaChanges.set(statement, sql);
   }
 
-  mayCache(statement: PreparedStatement): boolean {
-    return statement !== this.#dumpedEntry;
+  /** Returns true for a statement that writes a dump's entry for a virtual table, and so changes the schema. */
+  isDumpedEntry(statement: PreparedStatement): boolean {
+    return statement === this.#dumpedEntry;
   }
 
   /** Runs a schema change that SQLite cannot run as written. Returns false for any other statement. */

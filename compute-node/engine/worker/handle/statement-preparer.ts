@@ -23,7 +23,7 @@ import {
   resultSql,
   UNKNOWN_PRAGMA,
 } from '../sqlite/pragmas.ts';
-import type { QuotedText } from '../sqlite/quoted-text.ts';
+import type { QuotedText } from './quoted-text.ts';
 import { failure } from '../sqlite/sql-errors.ts';
 import type { Pointer } from '../sqlite/sqlite-library.ts';
 import { PreparedStatement } from '../sqlite/statement.ts';
@@ -114,7 +114,7 @@ export class StatementPreparer {
     const statement = this.prepareAgain(sql);
     if (
       isWorthCaching(statement.kind) &&
-      this.#parts.dialect.mayCache(statement) &&
+      !this.#parts.dialect.isDumpedEntry(statement) &&
       !this.#parts.authorizer.showsStatements &&
       !this.#parts.authorizer.changesStatistics
     )

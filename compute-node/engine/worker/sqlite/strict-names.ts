@@ -1,7 +1,7 @@
 /**
  * Makes a client's statement fail if it has a double-quoted word that names no column. SQLite would take such a word
  * for text, so that `DELETE … WHERE "deleted_at" IS NOT NULL` deletes every row. The same holds for the views and
- * triggers that the statement uses, unless they may still rely on that reading (quoted-text.ts).
+ * triggers that the statement uses, unless they may still rely on that reading (handle/quoted-text.ts).
  *
  * SQLite has one switch for both. It is off whenever SQLite may compile a client's statement. If SQLite then refuses a
  * word of stored SQL that may be text, the call is repeated with the switch on.

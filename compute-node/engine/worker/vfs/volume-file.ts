@@ -69,7 +69,7 @@ export interface VolumeView {
 /** The callbacks of the connection that owns the file. */
 export interface VolumeFileOwner {
   readonly changesStatistics?: boolean;
-  /** True if the connection's schema is known to have no text in double quotes (sqlite/quoted-text.ts). */
+  /** True if the connection's schema is known to have no text in double quotes (handle/quoted-text.ts). */
   readonly hasNoQuotedText?: boolean;
   /** Returns the read point for the next xLock(SHARED). */
   nextReadPoint(): Lsn;

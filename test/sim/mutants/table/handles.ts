@@ -9,7 +9,7 @@ const INPUTS = 'compute-node/engine/worker/sqlite/plan-inputs.ts';
 const HANDLE_TESTS = 'test/unit/compute-node/engine/shared-handles.test.ts';
 const PLAN_TESTS = 'test/unit/compute-node/engine/kept-plans.test.ts';
 const STRICT_NAMES = 'compute-node/engine/worker/sqlite/strict-names.ts';
-const QUOTED_TEXT = 'compute-node/engine/worker/sqlite/quoted-text.ts';
+const QUOTED_TEXT = 'compute-node/engine/worker/handle/quoted-text.ts';
 const NAME_TESTS = 'test/unit/compute-node/engine/strict-names.test.ts';
 
 export const HANDLE_MUTANTS: readonly Mutant[] = [

@@ -163,6 +163,18 @@ describe('text in the definitions of an imported file', () => {
     plain.close();
   });
 
+  it("stays text when a dump adds a virtual table's entry", async () => {
+    const source = await volumeWith(
+      `CREATE VIRTUAL TABLE "words" USING fts5(a, content = ''); INSERT INTO words VALUES ('x')`,
+    );
+    const volume = await importedWith(`${USERS}; ${STORED}`);
+    expect(volume.h.script(volume.c, `${await dumpOf(source.h, source.c)} PRAGMA foreign_keys = ON`)).toBe(
+      null,
+    );
+    expectText(volume);
+    expect(volume.h.rows(volume.c, "SELECT rowid FROM words('x')")).toEqual([[1n]]);
+  });
+
   it('costs a file without any no further change', async () => {
     const { h, c } = await importedWith('CREATE TABLE "users" ("id")');
     h.ok(c, 'CREATE TABLE IF NOT EXISTS "users" (id)');

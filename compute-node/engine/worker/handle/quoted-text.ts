@@ -1,12 +1,12 @@
 /**
  * The definitions of an imported file, or of a volume from before 0.11.0, may have text in double quotes. Before such a
  * volume's first schema change, SQLite rewrites that text with single quotes, and the commit marks the header
- * (vfs/volume-file.ts). From then on, a quoted word in stored SQL is a name like any other (strict-names.ts).
+ * (vfs/volume-file.ts). From then on, a quoted word in stored SQL is a name like any other (sqlite/strict-names.ts).
  */
 import { TO_SINGLE_QUOTES } from '../../sql/double-quotes.ts';
-import { setSchemaWritable } from '../handle/open-connection.ts';
-import { inSavepoint, type SchemaEditor } from '../handle/schema-editor.ts';
-import type { SqliteLibrary } from './sqlite-library.ts';
+import { setSchemaWritable } from './open-connection.ts';
+import { inSavepoint, type SchemaEditor } from './schema-editor.ts';
+import type { SqliteLibrary } from '../sqlite/sqlite-library.ts';
 
 const SAVEPOINT = '"tidemark: quotes"';
 const QUOTES = `SELECT total(octet_length(sql) - octet_length(replace(sql, '"', ''))) FROM main.sqlite_schema`;
@@ -61,12 +61,13 @@ export class QuotedText {
 
   #rewrite(quotes: number, undo: string): void {
     const connection = this.#connection;
+    const wasWritable = connection.queryNumber('PRAGMA writable_schema') === 1;
     // In this mode, SQLite skips a definition that it cannot resolve.
     setSchemaWritable(this.#lib, connection.database, true);
     try {
       connection.execute(TO_SINGLE_QUOTES);
     } finally {
-      setSchemaWritable(this.#lib, connection.database, false);
+      setSchemaWritable(this.#lib, connection.database, wasWritable);
     }
     this.#hasRewritten = connection.queryNumber(QUOTES) !== quotes;
     if (!this.#hasRewritten) connection.execute(undo);
