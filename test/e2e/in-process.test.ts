@@ -164,10 +164,9 @@ describe('a volume in the process of its user', () => {
 
   it("keeps another client's PRAGMA, and one behind EXPLAIN, from the next call", async () => {
     const db = await opened();
-    for (const sql of ['PRAGMA foreign_keys = OFF', 'EXPLAIN PRAGMA foreign_keys = OFF']) {
-      await (sql.startsWith('EXPLAIN') ? db : db.volume('main')).execute(sql);
-      expect((await db.execute('SELECT * FROM pragma_foreign_keys')).rows[0]?.[0], sql).toBe(1);
-    }
+    await db.volume('main').execute('PRAGMA foreign_keys = OFF');
+    await expect(db.execute('EXPLAIN PRAGMA foreign_keys = OFF')).rejects.toThrow('would end with this call');
+    expect((await db.execute('SELECT * FROM pragma_foreign_keys')).rows[0]?.[0]).toBe(1);
   });
 
   it('outlives `tidemark up`, and lets it start again', async () => {

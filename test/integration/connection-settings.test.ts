@@ -113,16 +113,34 @@ describe('the native client', () => {
     expect(await reply.text()).toContain('remove them from syncUrl');
   });
 
-  it.each(['direct', 'proxied'])(
-    'leaves no setting to exec(), whose request Rust sends too: %s',
-    async (way) => {
-      const db = await open(way === 'direct' ? server.url : proxy.url);
-      for (const script of [OFF, `${OFF}; ${COPY}`])
-        await expect(exec(db, script)).rejects.toThrow('~foreign_keys=off');
-      await exec(db, [OFF, COPY, ...SWAP, ON].join(';'));
-      expect(await rowsOf()).toBe(UNTOUCHED);
-    },
-  );
+  it("leaves a setting of exec() to base_url only without a proxy, because Rust's request is the same", async () => {
+    const proxied = await open(`${proxy.url}?tidemark-origin=${proxy.url}`);
+    for (const script of [OFF, `${OFF}; ${COPY}`])
+      await expect(exec(proxied, script)).rejects.toThrow('pragma()');
+    await exec(proxied, [OFF, COPY, ...SWAP, ON].join(';'));
+    const direct = await open();
+    for (const script of [`${OFF}; ${COPY}`, SWAP.join(';'), 'BEGIN IMMEDIATE', DELETE, 'COMMIT'])
+      await exec(direct, script);
+    expect(await rowsOf()).toBe('2.0 3.0');
+  });
+
+  it("is refused Rust's transaction() while it keeps a setting", async () => {
+    const begin = async (volume = '') => {
+      const requests = [{ type: 'batch', batch: { steps: [{ stmt: { sql: 'BEGIN DEFERRED' } }] } }];
+      const headers = { 'x-libsql-client-version': 'libsql-remote-0.9.30' };
+      const reply = await fetch(`${server.url}${volume}/v3/pipeline`, {
+        method: 'POST',
+        headers,
+        body: JSON.stringify({ requests }),
+      });
+      return ((await reply.json()) as { results: { type: string }[] }).results[0]?.type;
+    };
+    const db = await open();
+    await exec(db, OFF);
+    expect([await begin(), await begin('/main~foreign_keys=off')]).toEqual(['error', 'ok']);
+    await exec(db, ON);
+    expect(await begin()).toBe('ok');
+  });
 
   it.each(['0.10.1', 'libsql-php'])(
     'is refused a setting that transaction() would lose: %s',

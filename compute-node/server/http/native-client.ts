@@ -8,7 +8,8 @@
  * Invariants
  * 1. The state travels with the client, so it reaches no other client, and outlives any compute node.
  * 2. A setting is left to `base_url` only for the packages for JavaScript and Python. They are built on Rust's client,
- *    whose own `transaction()` opens a stream at the original URL.
+ *    whose own `transaction()` opens a stream at the original URL. A Rust program that looks like them is refused that
+ *    call instead (rust-transactions.ts).
  * 3. A `base_url` is the address that the client already uses, or one that it or the operator has named. Behind a proxy,
  *    a guess could send the token elsewhere or unencrypted, so a request that would need one is refused.
  */
@@ -39,6 +40,8 @@ export interface NativeClient {
   readonly isGo: boolean;
   /** False if the client has calls that do not follow `base_url` (invariant 2). */
   readonly mayKeep: boolean;
+  /** True if no proxy is in between, so that the client's other streams come to this node too. */
+  readonly isDirect: boolean;
   /** The scheme, host and port that the client uses, or null if they are unknown (invariant 3). */
   readonly origin: string | null;
   readonly kept: Settings;
@@ -56,6 +59,7 @@ export function nativeClientOf(context: ServerContext, request: IncomingMessage)
   return {
     isGo,
     mayKeep: isGo || PACKAGE_VERSION.test(version),
+    isDirect: directOriginOf(context, request) !== null,
     // The URL repeats its origin, for the compute nodes to which a request is proxied.
     origin: query.get(ORIGIN) ?? (OLD_VERSION.test(version) ? null : originOf(context, request, isGo)),
     kept: new Map(kept.map((name) => [name, query.get(parameterOf(name)) === 'on'])),

@@ -23,6 +23,7 @@ import { adviseRetry, reply } from '../transport/http-reply.ts';
 import { releaseWhenTaken } from './account.ts';
 import { consistencyOf } from './consistency.ts';
 import { baseUrlOf, closesTransaction, nativeClientOf, staysInTransaction } from './native-client.ts';
+import { RustTransactions } from './rust-transactions.ts';
 import { noteIfBug, type ServerContext } from './server-context.ts';
 import { enforcesForeignKeys } from './stateless.ts';
 import { noteLastRequests, noteNativeRequests, settingsToKeep } from './stream-end.ts';
@@ -67,7 +68,9 @@ export async function handlePipeline<T extends Part>(
     // The native client's stream stays open for as long as it has a transaction.
     const isPostponed =
       closes && native !== null && staysInTransaction(scripts, await taken.stream.isAutocommit());
-    const refusal = isPostponed && native.origin === null ? closesTransaction() : null;
+    const rust = native && new RustTransactions(context, call, request, native);
+    const refusal =
+      isPostponed && native.origin === null ? closesTransaction() : (rust?.refusalOf(scripts) ?? null);
     const results: T[] = [];
     let resultBytes = 0;
     let lsn: Lsn = NO_LSN;
@@ -100,6 +103,7 @@ export async function handlePipeline<T extends Part>(
       native?.origin == null || !native.mayKeep
         ? native
         : { ...native, kept: await settingsToKeep(taken.stream, scripts, enforcesByDefault) };
+    if (next !== null) rust?.noteKept(next);
     let baton: string | null = null;
     if (closes && (!isPostponed || (await taken.stream.isAutocommit()))) {
       endQuietly(context, taken, true);

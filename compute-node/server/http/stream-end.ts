@@ -18,13 +18,13 @@ export function noteLastRequests({ settings }: SessionStream, requests: readonly
 /** Call it before each request of a client whose library closes streams unseen. `lastRequests` is null unless it closes this one. */
 export function noteNativeRequests(
   { settings }: SessionStream,
-  { isGo, mayKeep, origin }: NativeClient,
+  { isGo, mayKeep, isDirect, origin }: NativeClient,
   lastRequests: readonly RequestText[] | null,
   enforcesByDefault: () => Promise<boolean>,
 ): void {
   if (settings === null) return;
-  // The packages prepare a statement before they run it, and so name its setting. Rust's `execute()` does not.
-  const isKept = mayKeep && (settings.kept.size > 0 || settings.named.length > 0);
+  // Behind a proxy, only a prepared PRAGMA counts as that of a package. Rust's `execute()` prepares nothing.
+  const isKept = mayKeep && (isDirect || settings.kept.size > 0 || settings.named.length > 0);
   if (isGo) {
     // Go's pool closes a stream between two calls, but not within a transaction or on a reserved connection.
     const loses: StreamEnd['loses'] = ({ kind, flag }) =>

@@ -214,7 +214,8 @@ export function ownDeploymentsSuite(): void {
        CREATE INDEX near ON movies (libsql_vector_idx(embedding));
        CREATE VIRTUAL TABLE search USING fts5(login); INSERT INTO search (rowid, login) SELECT id, login FROM users;
        CREATE TRIGGER added AFTER INSERT ON users BEGIN INSERT INTO search (rowid, login) VALUES (new.id, new.login); END;
-       CREATE TRIGGER removed AFTER DELETE ON users BEGIN DELETE FROM search WHERE rowid = old.id; END`,
+       CREATE TRIGGER removed AFTER DELETE ON users BEGIN DELETE FROM search WHERE rowid = old.id; END;
+       PRAGMA foreign_keys = ON`,
     );
     const { plan } = await follow('kinds', { maps: { users: 'SELECT *, lower(email) AS login FROM users' } });
     expect(plan).toMatchObject({ triggers: ['added', 'removed'], rollback: { keepsWrites: true } });

@@ -56,6 +56,12 @@ export const SETTING_MUTANTS: readonly Mutant[] = [
     ['server/http/native-client.ts', 'isGo || PACKAGE_VERSION.test(version)', 'true'],
   ),
   mutant(
+    'rust-transaction-leaves-setting',
+    "Rust's transaction() fails while its program keeps a setting in base_url.",
+    [CLIENTS, 'while it keeps a setting'],
+    ['server/http/rust-transactions.ts', 'this.#clients.set(this.#key, true);', ';'],
+  ),
+  mutant(
     'open-transaction-accepted',
     'A call that would leave a transaction open fails.',
     [CLIENTS, 'counts on another: BEGIN'],
