@@ -86,15 +86,15 @@ const SETTINGS: Readonly<Record<Setting, Row>> = {
       restore: 'default',
     },
   },
-  // Every move ends an expiry, even if no client has said `never`.
+  // An expiry stays with its name in a deployment. Every other move ends it, even if no client has said `never`.
   expiresAtMicros: {
     route: ['expiry', 'expiresInMs'],
     first: 4 * HOUR_MS,
     last: 5 * HOUR_MS,
     default: undefined,
     after: {
-      switch: 'default',
-      rollback: 'default',
+      switch: 'last',
+      rollback: 'last',
       switchover: 'default',
       'switchover and back': 'default',
       detach: 'default',
