@@ -133,6 +133,8 @@ async function admin(region: RegionName, method: string, path: string, body?: ob
 async function settingsOf(region: RegionName, name: string): Promise<Record<string, unknown>> {
   const { volumes } = await admin(region, 'GET', 'tree');
   const listed = volumes.find((volume: { name: string }) => volume.name === name);
+  // An expiry is set as a duration and listed as a time.
+  listed.expiresAtMicros &&= Math.round((listed.expiresAtMicros / 1_000 - Date.now()) / HOUR_MS) * HOUR_MS;
   return Object.fromEntries(Object.entries(listed).filter(([key]) => !FACTS.includes(key)));
 }
 
