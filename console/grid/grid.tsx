@@ -99,6 +99,10 @@ export function Grid(props: GridProps) {
     bringIntoView(row);
     showColumn(box.current, widths, column);
   };
+  // A lost selection is forgotten, because a later row may get the same key.
+  useLayoutEffect(() => {
+    if (!selection.isChosen && choice.current !== null) setChoice({ ...NO_CHOICE, spot });
+  }, [selection]);
   const shown = useRef({ subject, names });
   useLayoutEffect(() => {
     const before = shown.current;

@@ -280,6 +280,25 @@ describe.skipIf(isSkipped)('the actions of the console', () => {
     ]);
   });
 
+  it('offers new ids when the undo of a write finds its rowid taken, in a table without a key', async () => {
+    const sql = await clone('keyless', ["CREATE TABLE k AS SELECT 'one' AS a"]);
+    const { page } = await open('#/keyless/data/k');
+    await page.getByRole('gridcell', { name: 'one' }).click();
+    await page.keyboard.press('Control+Delete');
+    await button(page, 'Review').click();
+    await button(page, 'Write').click();
+    await button(page, 'Undo').waitFor();
+    await page.getByText('No rows').waitFor();
+    await sql("INSERT INTO k VALUES ('two')");
+    await button(page, 'Undo').click();
+    await page.getByRole('gridcell', { name: 'two' }).waitFor();
+    expect(await page.locator('.grid-cell.chosen').count()).toBe(0);
+    await button(page, 'Undo with new ids').click();
+    await notice(page, 'Undone. New ids: k 1 → 2');
+    expect(await page.getByText('Nothing was undone').count()).toBe(0);
+    expect(await sql('SELECT a FROM k')).toEqual([['two'], ['one']]);
+  });
+
   it('offers an undo instead of a restore for a dropped table, but restores into a renamed one', async () => {
     const sql = await clone('gone', [
       'DELETE FROM owner WHERE id = 2',
