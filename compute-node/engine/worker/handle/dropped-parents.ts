@@ -16,6 +16,7 @@ import { firstWords } from '../../sql/words.ts';
 import { failure } from '../sqlite/sql-errors.ts';
 import type { PreparedStatement } from '../sqlite/statement.ts';
 import type { Authorizer, TableUses } from './authorizer.ts';
+import type { FalseShadowTables } from './false-shadow-tables.ts';
 import type { ForeignKeys } from './foreign-keys.ts';
 import type { SchemaEditor } from './schema-editor.ts';
 
@@ -44,6 +45,7 @@ export class DroppedParents {
   readonly #connection: Connection;
   readonly #authorizer: Authorizer;
   readonly #foreignKeys: ForeignKeys;
+  readonly #falseShadows: FalseShadowTables;
   /** The drops by their own names, and by those of their children. */
   readonly #drops = new Map<string, Set<Drop>>();
   /** How to forget each schema change since the first drop, with the schema cookie before it. */
@@ -51,7 +53,13 @@ export class DroppedParents {
   /** The name of the savepoint that has begun the transaction, so that its RELEASE commits. */
   #outerSavepoint: string | null = null;
 
-  constructor(connection: Connection, authorizer: Authorizer, foreignKeys: ForeignKeys) {
+  constructor(
+    connection: Connection,
+    authorizer: Authorizer,
+    foreignKeys: ForeignKeys,
+    falseShadows: FalseShadowTables,
+  ) {
+    this.#falseShadows = falseShadows;
     this.#connection = connection;
     this.#authorizer = authorizer;
     this.#foreignKeys = foreignKeys;
@@ -80,7 +88,7 @@ export class DroppedParents {
       this.#requireParents();
     if (effect !== 'other') return step();
 
-    const uses = this.#authorizer.tableUses(database, sql);
+    const uses = this.#authorizer.tableUses(database, sql, (prepare) => this.#falseShadows.prepare(prepare));
     if (uses === null) throw this.#connection.lastError();
     const isChild = this.#dropsOf(uses.dropped).some(({ children }) => children.has(uses.dropped ?? ''));
     const drop = this.#dropWithoutActions(uses, isChild);

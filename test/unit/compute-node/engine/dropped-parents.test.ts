@@ -52,6 +52,14 @@ it("does not take another connection's word", () => {
   expect(h.errorOf(h.connect(), DROP)?.extendedCode).toBe(VIOLATION);
 });
 
+it('refuses the drop of a parent that SQLite takes for a shadow table', () => {
+  const schema = `CREATE TABLE page_content (id INTEGER PRIMARY KEY, body); INSERT INTO page_content VALUES (1, 'a');
+    CREATE TABLE link (page REFERENCES page_content ON DELETE CASCADE); INSERT INTO link VALUES (1);
+    CREATE VIRTUAL TABLE page USING fts5 (body, content = page_content)`;
+  expect(h.script(c, schema)).toBe(null);
+  expect(h.errorOf(h.connect(), 'DROP TABLE page_content')?.extendedCode).toBe(VIOLATION);
+});
+
 it('sees a child that was created while the statement waited for the lock', () => {
   h.script(c, 'CREATE TABLE shop (id PRIMARY KEY); INSERT INTO shop VALUES (1); BEGIN IMMEDIATE');
   const waiting = h.start(h.connect(), { kind: 'script', sql: 'DROP TABLE shop' });
