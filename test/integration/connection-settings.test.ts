@@ -99,6 +99,14 @@ describe('the native client', () => {
     expect(await rowsOf()).toBe('2.0 2.0');
   });
 
+  it('cannot write behind a proxy with an ON that the write would end', async () => {
+    enforce(false);
+    const db = await open(proxy.url);
+    await db.call('pragma', 'foreign_keys = ON');
+    await expect(run(db, DELETE)).rejects.toThrow('--public-url');
+    expect(await rowsOf()).toBe(UNTOUCHED);
+  });
+
   it.each(['direct', 'proxied'])('has the settings of its URL: %s', async (way) => {
     const db = await open(`${way === 'direct' ? server.url : proxy.url}/main~foreign_keys=off`);
     await db.call('pragma', 'foreign_keys = OFF');

@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, it } from 'vitest';
+import { WebSocket } from 'ws';
 import { claimsOf } from '../../../compute-node/server/access/claims.ts';
 import type { Role } from '../../../src/access/roles.ts';
 import { RawWs } from '../../support/clients/hrana-server.ts';
@@ -214,10 +215,12 @@ it("gives a pattern none of Tidemark's copies without the rights on their source
   const copy = (source: string, name: string, purpose: string) =>
     admin('POST /-/clones', { source, name, purpose, expiresInMs: 3_600_000 });
   await copy('store', 'store-rehearsal-0123abcd', 'rehearsal');
+  await copy('store', 'store-replay-0123abcd', 'replay');
   await copy('store', 'mcp-0123456789', 'scratch');
   await copy('mcp-0123456789', 'mcp-abcdef0123', 'scratch');
   await copy('store-pr-old', 'mcp-aaaaaaaaaa', 'scratch');
   const developer = await tokenFor({ 'store-*': 'admin', 'mcp-*': 'branch' });
+  const operator = await tokenFor({ 'store-*': 'admin', 'mcp-*': 'admin' });
 
   async function expectClosed(name: string): Promise<void> {
     for (const node of [FIRST, SECOND])
@@ -228,6 +231,7 @@ it("gives a pattern none of Tidemark's copies without the rights on their source
       [`POST /${name}/wal_log.ReplicationLog/Hello`],
       [`GET /-/volumes/${name}/database`],
       [`GET /-/volumes/${name}/changes`],
+      [`GET /-/volumes/${name}/usage`],
       [`GET /-/insights?volume=${name}`],
       ['POST /-/clones', { source: name, name: 'store-mine' }],
       ['POST /-/diff', { from: 'store-pr-old', to: name }],
@@ -246,8 +250,14 @@ it("gives a pattern none of Tidemark's copies without the rights on their source
     const read = await socket.ask({ type: 'execute', stream_id: 1, stmt: { sql: 'SELECT a FROM t' } });
     expect(JSON.stringify([opened, read])).toContain('copy of another volume');
     socket.close();
+    const regionLink = new WebSocket(`ws://${cluster.addressOf(SECOND)}/-/global/${name}/sql`, {
+      headers: { authorization: `Bearer ${operator}` },
+    });
+    const [, refusal] = await once(regionLink, 'unexpected-response');
+    expect(await text(refusal)).toContain('copy of another volume');
     for (const [route, body] of [
       ['GET /-/volumes'],
+      ['GET /-/usage?all=true&partial=true'],
       ['GET /-/volumes?limit=100'],
       ['GET /-/tree'],
       ['POST /store-pr-old/', { statements: ['SHOW VOLUMES'] }],
@@ -257,7 +267,12 @@ it("gives a pattern none of Tidemark's copies without the rights on their source
     }
   }
 
-  for (const name of ['store-rehearsal-0123abcd', 'mcp-0123456789', 'mcp-abcdef0123'])
+  for (const name of [
+    'store-rehearsal-0123abcd',
+    'store-replay-0123abcd',
+    'mcp-0123456789',
+    'mcp-abcdef0123',
+  ])
     await expectClosed(name);
   for (const name of ['store-pr-old', 'mcp-aaaaaaaaaa'])
     expect(await select(developer, name)).toContain('masked');

@@ -76,7 +76,7 @@ export const SETTING_MUTANTS: readonly Mutant[] = [
   mutant(
     'earlier-setting-ends-unseen',
     'A native client behind a proxy cannot end the stream that has its setting.',
-    [CLIENTS, 'that the write would end'],
+    [CLIENTS, 'an ON that the write would end'],
     [SETTINGS, '[...state.flags, ...earlier]', 'state.flags'],
   ),
   mutant(
