@@ -16,6 +16,19 @@ export const PROTECTION_MUTANTS: readonly Mutant[] = [
     '(own === null && recorded === null)',
     'own === null',
   ),
+  {
+    name: 'late-override-opens-the-cluster',
+    rule: 'An override that is recorded late holds only against the protection that its start found.',
+    arena: 'tests',
+    hint: { file: `test/unit/${FOLDER}/late-override.test.ts`, title: 'yields to tokens' },
+    edits: [
+      {
+        file: `${FOLDER}/cluster-protections.ts`,
+        find: '(name) => isUnchanged[name]',
+        replace: '() => true',
+      },
+    ],
+  },
   mutant(
     'restart-ends-the-backup',
     "A compute node without a store uses the cluster's.",
