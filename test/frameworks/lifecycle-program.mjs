@@ -25,10 +25,15 @@ const FRAMEWORKS = {
     const push = async (key) => {
       const tables = `export const users = sqliteTable('users', { id: integer().primaryKey(${key}), name: text() });
         export const posts = sqliteTable('posts', { id: integer().primaryKey(), author: integer().references(() => users.id, { onDelete: 'cascade' }) });`;
-      await writeFile(join(cwd, 'schema.mjs'), `import { integer, sqliteTable, text } from 'drizzle-orm/sqlite-core'; ${key === null ? '' : tables}`);
+      await writeFile(
+        join(cwd, 'schema.mjs'),
+        `import { integer, sqliteTable, text } from 'drizzle-orm/sqlite-core'; ${key === null ? '' : tables}`,
+      );
       const kit = join(import.meta.dirname, 'node_modules/drizzle-kit/bin.cjs');
       const options = ['--dialect=turso', '--schema=schema.mjs', `--url=${url}`, '--force'];
-      const { stdout, stderr } = await promisify(execFile)(process.execPath, [kit, 'push', ...options], { cwd });
+      const { stdout, stderr } = await promisify(execFile)(process.execPath, [kit, 'push', ...options], {
+        cwd,
+      });
       if (!stdout.includes('Changes applied')) throw new Error(stderr + stdout);
     };
     const { reset, seed } = await import('drizzle-seed');
@@ -51,10 +56,17 @@ const FRAMEWORKS = {
     withEngine ??= await openSchemaEngine();
     const push = (role) =>
       withEngine(url, (engine) =>
-        engine.schemaPush({ schema: { files: [prismaSchema({ role, hasAdmins: false })] }, force: true, filters: FILTERS }),
+        engine.schemaPush({
+          schema: { files: [prismaSchema({ role, hasAdmins: false })] },
+          force: true,
+          filters: FILTERS,
+        }),
       );
     yield await push('reader').then(() => 'push');
-    await createClient({ url }).batch(["INSERT INTO users (id, email) VALUES (1, 'a'), (2, 'b'), (3, 'c')", 'INSERT INTO posts SELECT id, id FROM users']);
+    await createClient({ url }).batch([
+      "INSERT INTO users (id, email) VALUES (1, 'a'), (2, 'b'), (3, 'c')",
+      'INSERT INTO posts SELECT id, id FROM users',
+    ]);
     yield 'seed';
     yield await push('guest').then(() => 'rebuild');
     yield await withEngine(url, (engine) => engine.reset({ filter: FILTERS })).then(() => 'reset');
@@ -67,9 +79,12 @@ const FRAMEWORKS = {
     const migrations = {
       1: {
         async up(own) {
-          const table = (name) => own.schema.createTable(name).addColumn('id', 'integer', (id) => id.primaryKey());
+          const table = (name) =>
+            own.schema.createTable(name).addColumn('id', 'integer', (id) => id.primaryKey());
           await table('users').addColumn('name', 'text').execute();
-          await table('posts').addColumn('author', 'integer', (key) => key.references('users.id').onDelete('cascade')).execute();
+          await table('posts')
+            .addColumn('author', 'integer', (key) => key.references('users.id').onDelete('cascade'))
+            .execute();
         },
         async down(own) {
           for (const name of ['posts', 'users']) await own.schema.dropTable(name).execute();
@@ -90,10 +105,15 @@ const FRAMEWORKS = {
       },
     };
     const migrator = new Migrator({ db, provider: { getMigrations: async () => migrations } });
-    const migrate = (to, step) => migrator.migrateTo(to).then(({ error }) => (error ? Promise.reject(error) : step));
+    const migrate = (to, step) =>
+      migrator.migrateTo(to).then(({ error }) => (error ? Promise.reject(error) : step));
     yield await migrate('1', 'start');
     await db.insertInto('users').values(USERS).execute();
-    yield await db.insertInto('posts').values(POSTS).execute().then(() => 'seed');
+    yield await db
+      .insertInto('posts')
+      .values(POSTS)
+      .execute()
+      .then(() => 'seed');
     yield await migrate('2', 'rebuild');
     yield await migrate(NO_MIGRATIONS, 'reset');
   },
@@ -101,20 +121,30 @@ const FRAMEWORKS = {
   // The driver for `ws:` opens no files here.
   async *knex(url, isNative = url.startsWith('file:')) {
     const driver = load(isNative ? 'libsql' : '@libsql/sqlite3');
-    const client = class extends load(`knex/lib/dialects/${isNative ? 'better-sqlite3' : 'sqlite3'}/index.js`) {
+    const client = class extends load(
+      `knex/lib/dialects/${isNative ? 'better-sqlite3' : 'sqlite3'}/index.js`,
+    ) {
       _driver() {
         return driver;
       }
     };
     const filename = isNative ? pathOf(url) : url.replace('http', 'ws');
-    const pool = { afterCreate: (connection, done) => (isNative ? done(connection.exec('PRAGMA foreign_keys = ON') && null) : connection.run('PRAGMA foreign_keys = ON', done)) };
+    const pool = {
+      afterCreate: (connection, done) =>
+        isNative
+          ? done(connection.exec('PRAGMA foreign_keys = ON') && null)
+          : connection.run('PRAGMA foreign_keys = ON', done),
+    };
     const db = load('knex')({ client, connection: { filename }, useNullAsDefault: true, pool });
     const migrations = {
       start: {
         up: ({ schema }) =>
           schema
             .createTable('users', (table) => [table.increments(), table.text('name')])
-            .createTable('posts', (table) => [table.increments(), table.integer('author').references('users.id').onDelete('cascade')]),
+            .createTable('posts', (table) => [
+              table.increments(),
+              table.integer('author').references('users.id').onDelete('cascade'),
+            ]),
         down: ({ schema }) => schema.dropTable('users').dropTable('posts'),
       },
       rebuild: {
@@ -130,7 +160,9 @@ const FRAMEWORKS = {
     const seed = async (step) => {
       await db('users').del();
       await db('users').insert(USERS);
-      return db('posts').insert(POSTS).then(() => step);
+      return db('posts')
+        .insert(POSTS)
+        .then(() => step);
     };
     yield await db.migrate.up({ migrationSource }).then(() => 'start');
     yield await seed('seed');
@@ -155,12 +187,21 @@ const FRAMEWORKS = {
         new EntitySchema({ name: 'users', columns: { id, name: { type: 'text', nullable } } }),
         new EntitySchema({ name: 'posts', columns: { id }, relations: { author } }),
       ];
-      return new DataSource({ type: 'better-sqlite3', driver, database: ':memory:', entities, ...options }).initialize();
+      return new DataSource({
+        type: 'better-sqlite3',
+        driver,
+        database: ':memory:',
+        entities,
+        ...options,
+      }).initialize();
     };
     const first = await open(false, { synchronize: true });
     yield 'start';
     await first.getRepository('users').save(USERS);
-    yield await first.getRepository('posts').save(POSTS).then(() => 'seed');
+    yield await first
+      .getRepository('posts')
+      .save(POSTS)
+      .then(() => 'seed');
     const second = await open(true, { synchronize: true });
     yield 'rebuild';
     const { upQueries } = await (await open(false)).driver.createSchemaBuilder().log();
@@ -171,7 +212,10 @@ const FRAMEWORKS = {
     }
     await open(false, { migrations: [Generated1700000000000], migrationsRun: true });
     yield 'migration';
-    yield await second.getRepository('users').clear().then(() => 'reset');
+    yield await second
+      .getRepository('users')
+      .clear()
+      .then(() => 'reset');
   },
 
   async *mikro(url) {
@@ -179,7 +223,10 @@ const FRAMEWORKS = {
     const { Migration, Migrator } = load('@mikro-orm/migrations');
     const id = { type: 'number', primary: true };
     const open = (nullable, migrationsList = []) => {
-      const users = new EntitySchema({ name: 'users', properties: { id, name: { type: 'string', nullable } } });
+      const users = new EntitySchema({
+        name: 'users',
+        properties: { id, name: { type: 'string', nullable } },
+      });
       const author = { kind: 'm:1', entity: () => users, deleteRule: 'cascade', fieldName: 'author' };
       const entities = [users, new EntitySchema({ name: 'posts', properties: { id, author } })];
       const migrations = { migrationsList, snapshot: false, silent: true };
@@ -187,7 +234,11 @@ const FRAMEWORKS = {
     };
     const seed = async ({ em }, step) => {
       await em.createQueryBuilder('users').insert(USERS).execute();
-      return em.createQueryBuilder('posts').insert(POSTS).execute().then(() => step);
+      return em
+        .createQueryBuilder('posts')
+        .insert(POSTS)
+        .execute()
+        .then(() => step);
     };
     const first = await open(false);
     yield await first.schema.create().then(() => 'start');
@@ -224,7 +275,9 @@ const FRAMEWORKS = {
     };
     const auth = await start({});
     yield 'start';
-    const { user } = await auth.api.signUpEmail({ body: { name: 'Ana', email: 'ana@example.org', password: 'long enough' } });
+    const { user } = await auth.api.signUpEmail({
+      body: { name: 'Ana', email: 'ana@example.org', password: 'long enough' },
+    });
     yield 'sign-up';
     yield await start({ role: { type: 'string', required: false } }).then(() => 'migration');
     yield await (await auth.$context).internalAdapter.deleteUser(user.id).then(() => 'reset');
@@ -235,7 +288,8 @@ const FRAMEWORKS = {
 async function countsOf(url) {
   const client = createClient({ url });
   const counts = { orphans: (await client.execute('PRAGMA foreign_key_check')).rows.length };
-  const tables = "SELECT name FROM sqlite_schema WHERE type = 'table' AND name NOT GLOB '*migration*' AND name NOT GLOB 'sqlite_*'";
+  const tables =
+    "SELECT name FROM sqlite_schema WHERE type = 'table' AND name NOT GLOB '*migration*' AND name NOT GLOB 'sqlite_*'";
   for (const { name } of (await client.execute(tables)).rows)
     counts[name] = (await client.execute(`SELECT count(*) AS n FROM "${name}"`)).rows[0].n;
   client.close();

@@ -344,7 +344,9 @@ export class AttemptRunner implements HandleUser {
       let rows = 0;
       for (; ; rows += 1) {
         isBetweenRows =
-          first === null ? handle.step(statement) : sqlite.inputs.step(handle, statement, first.inputs, first.changes);
+          first === null
+            ? handle.step(statement)
+            : sqlite.inputs.step(handle, statement, first.inputs, first.changes);
         if (rows === 0) output.begin(step, statement);
         if (!isBetweenRows) break;
         if (request.wantRows) output.row(statement, null);
@@ -373,7 +375,13 @@ export class AttemptRunner implements HandleUser {
       text.forgive();
       if (first === null) return true;
       const { inputs, changes } = first;
-      record?.push({ request, timeMs: inputs.timeMs, rows: kept, changes, outcome: outcomeOf(handle, statement) });
+      record?.push({
+        request,
+        timeMs: inputs.timeMs,
+        rows: kept,
+        changes,
+        outcome: outcomeOf(handle, statement),
+      });
       // In the writer thread, the journal draws from the same random numbers, so the statement would get others.
       text.isRandom ||= inputs.seed !== null;
       return !text.isRandom;

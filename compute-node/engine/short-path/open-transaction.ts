@@ -53,7 +53,14 @@ export class OpenTransaction {
   get moved(): MovedTransaction {
     const { statements, holdsWriterLock } = this;
     const ageMs = performance.now() - this.#sinceMs;
-    return { opening: this.#opening, openedBy: this.#openedBy, enforcesForeignKeys: this.#enforcesForeignKeys, statements, holdsWriterLock, ageMs };
+    return {
+      opening: this.#opening,
+      openedBy: this.#openedBy,
+      enforcesForeignKeys: this.#enforcesForeignKeys,
+      statements,
+      holdsWriterLock,
+      ageMs,
+    };
   }
 
   release(): void {

@@ -222,7 +222,18 @@ export class ShortVolume implements Guest {
     const mayReadClock = this.#options.threads.writer.isQuiet;
     const lockMs = nowMs - (sinceMs ?? nowMs);
     const enforcesForeignKeys = memory?.foreignKeys ?? this.enforcesForeignKeys;
-    const batch = { client, run, source, memory, enforcesForeignKeys, plan, nowMs, lockMs, mayReadClock, continues: own !== null };
+    const batch = {
+      client,
+      run,
+      source,
+      memory,
+      enforcesForeignKeys,
+      plan,
+      nowMs,
+      lockMs,
+      mayReadClock,
+      continues: own !== null,
+    };
     const outcome = this.#attempt(runner, batch);
     const { spentMs } = runner.sqlite;
     this.#untilMs.paused = this.#path.pausedUntilMs(this.#untilMs.paused, spentMs, nowMs);

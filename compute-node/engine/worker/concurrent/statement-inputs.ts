@@ -93,7 +93,12 @@ export class InputSource {
   }
 
   /** Steps a statement with the given inputs, and adds the rows that it changes to `changes`. Returns true if a row is available. */
-  step(handle: SqlHandle, statement: PreparedStatement, inputs: StatementInputs, changes: RowChanges | null): boolean {
+  step(
+    handle: SqlHandle,
+    statement: PreparedStatement,
+    inputs: StatementInputs,
+    changes: RowChanges | null,
+  ): boolean {
     const { c } = this.#lib;
     const { seedings } = inputs;
     const outer = this.#current;

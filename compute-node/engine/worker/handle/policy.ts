@@ -71,7 +71,9 @@ const INCREMENTAL_VACUUM = 'incremental_vacuum';
  * The actions INSERT, UPDATE and DELETE. They cannot be refused here, because virtual tables such as R-trees
  * prepare them even for a read. Instead, a read-only client gets a read-only handle, which cannot run them.
  */
-export const ROW_CHANGES: ReadonlySet<number> = new Set(STATEMENTS['INSERT, REPLACE, UPDATE, DELETE'].actions);
+export const ROW_CHANGES: ReadonlySet<number> = new Set(
+  STATEMENTS['INSERT, REPLACE, UPDATE, DELETE'].actions,
+);
 /** The actions that each role is refused, with the role that they require. */
 const REFUSED: Readonly<Record<SqlRole, ReadonlyMap<number, Role>>> = {
   read: refusedTo('read'),
