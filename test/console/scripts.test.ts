@@ -135,11 +135,18 @@ describe.skipIf(isSkipped)('a script in the console', () => {
   const CHILD = 'CREATE TABLE c(p REFERENCES p ON DELETE CASCADE);';
   const REBUILD = `CREATE TABLE n(id INTEGER PRIMARY KEY, v); INSERT INTO n(id) SELECT id FROM p;
     DROP TABLE p; ALTER TABLE n RENAME TO p;`;
+  const IN_TURN = `DROP TABLE p; ${PARENT} DROP TABLE c; ${CHILD} INSERT INTO p VALUES (2);`;
+  const createFamily = async (): Promise<void> => {
+    const drops = ['DROP TABLE IF EXISTS c', 'DROP TABLE IF EXISTS p'];
+    for (const sql of [...drops, PARENT, CHILD, 'INSERT INTO p VALUES (1)', 'INSERT INTO c VALUES (1)'])
+      await cluster.sql(sql);
+  };
 
   it.each([
     ['a rebuild', `PRAGMA foreign_keys = OFF; BEGIN; ${REBUILD} COMMIT; PRAGMA foreign_keys = ON;`, [[1]]],
     ['a rebuild without BEGIN', `PRAGMA foreign_keys = OFF; ${REBUILD} PRAGMA foreign_keys = ON;`, [[1]]],
-    ['new tables in turn', `DROP TABLE p; ${PARENT} DROP TABLE c; ${CHILD} INSERT INTO p VALUES (2);`, []],
+    ['new tables in turn', `PRAGMA foreign_keys = ON; ${IN_TURN}`, []],
+    ['new tables in a transaction', `BEGIN; ${IN_TURN} COMMIT;`, []],
     [
       'the state of the connection',
       `CREATE TEMP TABLE x AS SELECT 7 AS id; INSERT INTO p SELECT id FROM x;
@@ -147,15 +154,20 @@ describe.skipIf(isSkipped)('a script in the console', () => {
       [[1], [7]],
     ],
   ])('leaves the child rows that SQLite does, and undoes it: %s', async (_, script, children) => {
-    const drops = ['DROP TABLE IF EXISTS c', 'DROP TABLE IF EXISTS p'];
-    for (const sql of [...drops, PARENT, CHILD, 'INSERT INTO p VALUES (1)', 'INSERT INTO c VALUES (1)'])
-      await cluster.sql(sql);
+    await createFamily();
     await runAll(script);
     await notice('Written').waitFor();
     expect(await page.locator('.run-error').allInnerTexts()).toEqual([]);
     expect(await cluster.sql('SELECT p FROM c')).toEqual(children);
     await button(page, 'Undo').click();
     await notice('Undone').waitFor();
+    expect(await cluster.sql('SELECT * FROM p FULL JOIN c ON p = id')).toEqual([[1, 1]]);
+  });
+
+  it('does not drop a parent by itself if the script says nothing about foreign keys', async () => {
+    await createFamily();
+    await runAll(IN_TURN);
+    await page.locator('.run-error', { hasText: "dropping 'p' would change rows of 'c'" }).waitFor();
     expect(await cluster.sql('SELECT * FROM p FULL JOIN c ON p = id')).toEqual([[1, 1]]);
   });
 
