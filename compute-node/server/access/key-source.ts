@@ -79,9 +79,10 @@ export class KeySource {
     this.#listeners.push(listener);
   }
 
-  /** Reloads the keys after none of them verified a token. Returns true if they have changed. */
-  async hasNewer(): Promise<boolean> {
-    const { version } = this;
+  /** Reloads the keys after none of those of `version` verified a token. Returns true if they have changed. */
+  async hasNewer(version: number): Promise<boolean> {
+    // A look at the file that is under way may have begun before the key was added.
+    if (!this.#isFetched) await this.#reading;
     if (!this.#isFetched || performance.now() - this.#triedAtMs >= FETCH_AGAIN_AFTER_MS) await this.#look();
     else await this.#reading;
     return this.#version !== version;

@@ -120,7 +120,7 @@ export class Tokens {
   async #checkNew(token: string, digest: string): Promise<AccessClient> {
     const { version } = this.#source;
     let found = await this.#verify(token);
-    if (found === null && (await this.#source.hasNewer())) found = await this.#verify(token);
+    if (found === null && (await this.#source.hasNewer(version))) found = await this.#verify(token);
     if (found === null) throw refused('the token was not signed by any of the configured keys');
     // A file of keys may have become a key set since the start.
     if (found.key.isShared && !this.#expected.authAudience)

@@ -1,5 +1,6 @@
 import { generateKeyPairSync } from 'node:crypto';
 import { once } from 'node:events';
+import { appendFileSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -190,6 +191,24 @@ describe('keys', () => {
     await expect.poll(() => isTaken(old)).toBe(false);
     expect(await isTaken()).toBe(true);
     await own.close();
+  });
+
+  it('count at once, also if they are added during a look at the file', async () => {
+    const own = await TokenMaker.start();
+    const source = await KeySource.open(own.path, silentLogger);
+    onTestFinished(() => source.close());
+    onTestFinished(() => own.close());
+    const { version } = source;
+    const earlier = source.hasNewer(version);
+    await Promise.resolve();
+    // Another thread looks at the file meanwhile, but this one learns the result only afterwards.
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 50);
+    appendFileSync(own.path, pemOf(ed25519()));
+    expect(await source.hasNewer(version)).toBe(true);
+    await earlier;
+    expect(source.keys).toHaveLength(2);
+    // The keys are newer too for a token whose check began before they were loaded.
+    expect([await source.hasNewer(version), await source.hasNewer(source.version)]).toEqual([true, false]);
   });
 
   it('can be fetched from a URL, and a token without rights then has none', async () => {
