@@ -1,6 +1,9 @@
 /** A start whose override the storage nodes had no room to record tries again in the background. */
 import { expect, it, vi } from 'vitest';
-import { ClusterProtections } from '../../../../../compute-node/features/protections/cluster-protections.ts';
+import {
+  ClusterProtections,
+  type ProtectionsOptions,
+} from '../../../../../compute-node/features/protections/cluster-protections.ts';
 import { silentLogger } from '../../../../../src/adapters/logger.ts';
 import { TidemarkError } from '../../../../../src/base/errors.ts';
 import {
@@ -16,7 +19,7 @@ async function startWhileFull() {
   const storage = { value: encodeProtections(closedFor('old')), isFull: true };
   const registers = {
     read: async () => storage,
-    async change(_key, _place, change) {
+    async change(_key: string, _place: unknown, change: (value: Uint8Array) => Uint8Array | null) {
       if (storage.isFull) throw new TidemarkError('NO_QUORUM', 'the storage nodes are full');
       storage.value = change(storage.value) ?? storage.value;
       return { content: storage };
@@ -30,7 +33,7 @@ async function startWhileFull() {
     nodes: [],
     timers,
     logger: silentLogger,
-  });
+  } as unknown as ProtectionsOptions);
   const onOutdated = vi.fn();
   void protections.outdated.then(onOutdated);
   async function reviewWithRoom() {
