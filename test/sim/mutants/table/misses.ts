@@ -19,6 +19,23 @@ function mutantsIn(
 }
 
 export const MISS_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'rerun-after-analyze',
+    rule: 'No rerun has the statistics of an earlier attempt. Two lines see to it: such a transaction blocks, and its rollback discards them.',
+    arena: 'reruns',
+    edits: [
+      {
+        file: `compute-node/engine/${RERUNS}.ts`,
+        find: 'if (handle.changesStatistics) return null;',
+        replace: '',
+      },
+      {
+        file: 'compute-node/engine/worker/handle/sql-handle.ts',
+        find: 'if (this.#authorizer.changesStatistics) this.#schema.distrust();',
+        replace: '',
+      },
+    ],
+  },
   ...mutantsIn('reruns', [
     [
       'rerun-after-output',
@@ -51,12 +68,6 @@ export const MISS_MUTANTS: readonly Mutant[] = [
       'A query that may have written inside a virtual table does not run again.',
       RERUNS,
       'if (isQuery && mayHaveWritten(handle, running.totalChanges)) return null;',
-    ],
-    [
-      'rerun-after-analyze',
-      'A transaction in which a statement has gathered statistics does not run again.',
-      RERUNS,
-      'if (handle.changesStatistics) return null;',
     ],
     [
       'rerun-without-statistics',
