@@ -67,9 +67,8 @@ export class ClusterProtections {
   #record: Protections;
   /** The value of which `#problem` speaks. */
   #followed: Protections | null = null;
-  #isRecorded: boolean;
-  /** The record that the start found, if it failed to replace it. */
-  readonly #unreplaced: Protections | null;
+  /** The record that the start found, for as long as this node has failed to replace it. */
+  #unreplaced: Protections | null;
   #problem: string | null;
   #reviews = 0;
   #timer: Timer | null = null;
@@ -101,14 +100,12 @@ export class ClusterProtections {
     destination: BackupDestination | null,
     unreplaced: Protections | null,
   ) {
-    const isRecorded = unreplaced === null;
     this.#unreplaced = unreplaced;
     this.#options = options;
     this.destination = destination;
     this.#backup = decision.backup;
     this.#record = decision.record;
-    this.#isRecorded = isRecorded;
-    this.#problem = isRecorded ? copyText(decision) : UNRECORDED;
+    this.#problem = this.#isRecorded ? copyText(decision) : UNRECORDED;
     if (this.#problem !== null) options.logger.log('warn', this.#problem);
     if (options.overridden?.length && !options.isRestart) {
       options.logger.log('warn', `this start has overridden the cluster's ${options.overridden.join(', ')}`, {
@@ -140,6 +137,10 @@ export class ClusterProtections {
     const noting = Promise.resolve(this.#notingUse).then(() => this.#noteUse());
     const { timers } = this.#options;
     await within(timers, LAST_NOTE_MS * deadlinesOf(timers).factor, noting, undefined);
+  }
+
+  get #isRecorded(): boolean {
+    return this.#unreplaced === null;
   }
 
   #reviewIn(delayMs: number): void {
@@ -176,7 +177,7 @@ export class ClusterProtections {
   /** An override that is not recorded yet holds only against the protection that the start found. */
   #awaitedOverrides(recorded: Protections): readonly ProtectionName[] {
     const found = this.#unreplaced;
-    if (this.#isRecorded || found === null) return [];
+    if (found === null) return [];
     const isUnchanged = {
       tokens: isDeepStrictEqual(found.tokens, recorded.tokens),
       backup: isSameBackup(found.backup, recorded.backup),
@@ -188,9 +189,10 @@ export class ClusterProtections {
   /** A cluster that has no room for the record must still start, so that volumes can be dropped. */
   async #recordLate(recorded: Protections, own: OwnSettings): Promise<void> {
     const refusal = errorOf(() => decide(recorded, own));
-    this.#isRecorded =
+    const isSettled =
       refusal !== null ||
       (await replaceRecord(this.#options.directory, recorded, decide(recorded, own).record)) === 'recorded';
+    if (isSettled) this.#unreplaced = null;
   }
 
   /** Asks for a restart if the record has another backup that this node can use. Returns or throws what is amiss. */
