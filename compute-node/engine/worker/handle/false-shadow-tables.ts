@@ -10,12 +10,12 @@ import type { SqlFailure } from '../../api.ts';
 import { tokensOf } from '../../sql/tokens.ts';
 import { triggerOf } from '../../sql/trigger-definition.ts';
 import { shadowOwners } from '../../sql/virtual-table-definition.ts';
+import { CODE_ERROR } from '../sqlite/sql-errors.ts';
 import type { SqliteLibrary } from '../sqlite/sqlite-library.ts';
 import type { PreparedStatement } from '../sqlite/statement.ts';
 import { setDefensive } from './open-connection.ts';
 import type { SchemaEditor } from './schema-editor.ts';
 
-const CODE_ERROR = 1;
 const CODE_CORRUPT = 11;
 /** Only these two shadow tables of FTS5 are optional. */
 const NAME = '(.*_(?:content|docsize))';

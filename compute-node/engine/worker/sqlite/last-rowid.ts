@@ -2,7 +2,7 @@
  * Replaces `last_insert_rowid()`, so that a view, a default or a trigger cannot store 0 for the row of an insert that its
  * client has made on an earlier connection.
  */
-import { failure } from './sql-errors.ts';
+import { CODE_ERROR, failure } from './sql-errors.ts';
 import type { Pointer, SqliteLibrary } from './sqlite-library.ts';
 
 /** A connection starts with this arbitrary value instead of 0, which can be a rowid. */
@@ -15,7 +15,6 @@ export const UNSET_ROWID = failure(
 
 /** SQLITE_UTF8 and SQLITE_INNOCUOUS, so that a schema can use the function. */
 const FLAGS = 0x1 | 0x20_0000;
-const CODE_ERROR = 1;
 
 const instances = new WeakMap<SqliteLibrary, LastRowid>();
 

@@ -44,6 +44,7 @@ export const TIME_SLICE_EXCEEDED = failure('SQLITE_INTERRUPT', 'the read exceede
 /** An internal signal that the statement must run again once a page has arrived. Clients never see it. */
 export const PAGE_WANTED = failure('SQLITE_INTERRUPT', 'the statement needs a page from storage');
 
+export const CODE_ERROR = 1;
 export const CODE_NO_MEMORY = 7;
 export const CODE_IO = 10;
 

@@ -9,11 +9,10 @@
 import type { SqlFailure } from '../../api.ts';
 import { withStrictNames } from '../../sql/double-quotes.ts';
 import type { QuotedStringsSwitch } from './private-structs.ts';
-import { failure } from './sql-errors.ts';
+import { CODE_ERROR, failure } from './sql-errors.ts';
 import type { Pointer, SqliteLibrary } from './sqlite-library.ts';
 import type { PreparedStatement } from './statement.ts';
 
-const CODE_ERROR = 1;
 const REFUSAL = '" - should this be a string literal in single-quotes?';
 const AS_TEXT = 'If the word is meant as text, write it in single quotes.';
 

@@ -1,14 +1,13 @@
 /** Reads the arguments of SQL functions from SQLite's memory, and passes back results and errors. */
 import { isTidemarkError } from '../../../../src/base/errors.ts';
 import { SqlFailure } from '../../api.ts';
-import { CODE_NO_MEMORY, rethrowTrap } from '../sqlite/sql-errors.ts';
+import { CODE_ERROR, CODE_NO_MEMORY, rethrowTrap } from '../sqlite/sql-errors.ts';
 import type { Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
 import { decodeVector, type Vector, vectorError } from './formats.ts';
 import { parseVector } from './text.ts';
 
 export const VALUE = { INTEGER: 1, FLOAT: 2, TEXT: 3, BLOB: 4, NULL: 5 } as const;
 const TRANSIENT: Pointer = -1;
-const CODE_ERROR = 1;
 const CODE_INTERNAL = 2;
 
 /** A failure of a statement that runs inside another. The outer one must fail with the same code. */
