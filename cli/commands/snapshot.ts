@@ -91,7 +91,7 @@ async function create(
       names: [volume],
       query: when === null ? {} : { at: when },
     });
-  /** Returns true if an existing snapshot is what this run would have made, and not one of an earlier release. */
+  /** Returns true if an existing snapshot is what this run would have made, and not that of an earlier run. */
   const isOfThisRun = async (volume: string, snapshot: ReadPoint): Promise<boolean> => {
     const isContinued = at === null && flags.continue !== undefined;
     const when = isContinued ? new Date(startedAtMs).toISOString() : at;
