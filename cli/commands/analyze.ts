@@ -11,7 +11,7 @@ import { copyDialect } from '../analytics/copy-shell.ts';
 import { duckdb } from '../analytics/duckdb.ts';
 import { LocalCopy, RUN_AGAIN } from '../analytics/local-copy.ts';
 import { Reconnects } from '../../client/remote/reconnect.ts';
-import type { Target } from '../../client/remote/target.ts';
+import { originsOf, type Target } from '../../client/remote/target.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { EXIT_INTERRUPTED, EXIT_OK } from '../terminal/exit.ts';
 import { collect } from './repeated-option.ts';
@@ -63,7 +63,7 @@ async function analyze(place: string | undefined, flags: AnalyzeFlags, context: 
     throw badRequest('a point in time never changes, so --follow has nothing to follow');
   duckdb();
   const selection = [...new Set(flags.table.map(foldName))].sort();
-  const name = { origin: named.httpOrigin, volume, isPast: when !== null, selection };
+  const name = { origin: originsOf(named).join(), volume, isPast: when !== null, selection };
   const path = resolve(flags.copy ?? defaultCopyPath(name, context.env));
   const copy = new LocalCopy({
     target: { ...named, volume },

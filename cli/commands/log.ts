@@ -4,7 +4,7 @@ import { endedBefore } from '../../client/remote/unreachable.ts';
 import type { LogEnd, LogEntry } from '../../compute-node/features/changes/log/entries.ts';
 import { splitPointInTime } from '../../src/timeline/point-in-time.ts';
 import { AdminClient } from '../../client/remote/admin.ts';
-import { checkVolume, DEFAULT_URL, DEFAULT_VOLUME } from '../../client/remote/target.ts';
+import { checkVolume, DEFAULT_URL, DEFAULT_VOLUME, originsOf } from '../../client/remote/target.ts';
 import { wholeNumber } from '../process/settings.ts';
 import { entryText, footerText, searchText } from '../reports/log-report.ts';
 import { type CliContext, paced } from '../terminal/context.ts';
@@ -81,7 +81,8 @@ async function showLog(place: string | undefined, flags: LogFlags, context: CliC
   } finally {
     status('');
   }
-  const url = target.httpOrigin === DEFAULT_URL ? [] : ['--url', target.httpOrigin];
+  const urls = originsOf(target).join();
+  const url = urls === DEFAULT_URL ? [] : ['--url', urls];
   const command = (...words: readonly string[]): string =>
     ['tidemark', ...words, ...url].map(shellWord).join(' ');
   const older = end.next === null ? null : command('log', `${name}@${end.next}`, ...filterWords(flags));

@@ -28,7 +28,10 @@ export interface TargetFlags {
 
 export function addTargetOptions(command: Command): Command {
   return command
-    .option('--url <URL>', `URL of a compute node (TIDEMARK_URL; default ${DEFAULT_URL})`)
+    .option(
+      '--url <URL>',
+      `URL of a compute node, or several with commas between them (TIDEMARK_URL; default ${DEFAULT_URL})`,
+    )
     .option('--auth-token <TOKEN>', 'token to authenticate with (TIDEMARK_AUTH_TOKEN)')
     .option(
       '--tls-ca <FILE>',

@@ -3,7 +3,7 @@
  * time, and set how much history they keep.
  */
 import type { Command } from 'commander';
-import { checkVolume, DEFAULT_URL, type Target } from '../../client/remote/target.ts';
+import { checkVolume, DEFAULT_URL, originsOf, type Target } from '../../client/remote/target.ts';
 import { isPattern } from '../../client/remote/select-volumes.ts';
 import { TimelinesClient } from '../../client/remote/timelines.ts';
 import { readScript } from '../../client/text/text-file.ts';
@@ -266,6 +266,7 @@ function maskedClone(
 }
 
 /** Returns the `--url` option that a printed command needs to reach the same compute node. */
-function urlOption({ httpOrigin }: Target): string {
-  return httpOrigin === DEFAULT_URL ? '' : ` --url ${httpOrigin}`;
+function urlOption(target: Target): string {
+  const urls = originsOf(target).join();
+  return urls === DEFAULT_URL ? '' : ` --url ${urls}`;
 }

@@ -27,11 +27,11 @@ const REJOIN_TIMEOUT_MS = 3_000;
  */
 export function asMember(target: Target, tls: Tls | null): Target {
   if (tls === null) return target;
-  const httpOrigin = target.httpOrigin.replace(
-    /^http:(.*?)(:\d+)?$/,
-    (_, host, port = ':80') => `https:${host}${port}`,
-  );
-  return { ...target, httpOrigin, httpsAgent: new PeerAgents(tls).for(new URL(httpOrigin)) };
+  const secured = (origin: string): string =>
+    origin.replace(/^http:(.*?)(:\d+)?$/, (_, host, port = ':80') => `https:${host}${port}`);
+  const httpOrigin = secured(target.httpOrigin);
+  const choices = target.choices?.map((choice) => ({ ...choice, httpOrigin: secured(choice.httpOrigin) }));
+  return { ...target, httpOrigin, choices, httpsAgent: new PeerAgents(tls).for(new URL(httpOrigin)) };
 }
 
 /**

@@ -21,9 +21,10 @@ import {
 import { volumeInAdminPath } from '../../src/access/volume-domain.ts';
 import { watchRequest } from '../../src/adapters/network/lost-machines.ts';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
+import { chooseNode } from './choose-node.ts';
 import { refusalFromHttp } from './hrana-socket.ts';
 import { agentOf, originFor, type Target } from './target.ts';
-import { CONNECT_TIMEOUT_MS, endedBefore, unanswered, unreachable } from './unreachable.ts';
+import { CONNECT_TIMEOUT_MS, endedBefore, unanswered, unreachable, whyFailed } from './unreachable.ts';
 
 /** A database to upload to a compute node. */
 export interface SentDatabase {
@@ -40,8 +41,10 @@ export type OperationEnd = Extract<LineOf<NodeChange>, { kind: 'end' }>;
 const RESPONSE_TIMEOUT_MS = 15_000;
 
 export class AdminClient {
-  readonly #target: Target;
   readonly #signal: AbortSignal | undefined;
+  #target: Target;
+  /** Null before the first request, and after a failed one. A request is never repeated, but the next may go elsewhere. */
+  #choosing: Promise<void> | null = null;
 
   /** `signal` breaks off all requests and responses. */
   constructor(target: Target, signal?: AbortSignal) {
@@ -240,6 +243,7 @@ export class AdminClient {
     onProgress: (doneBytes: number, totalBytes: number | null) => void,
     onSent: (doneBytes: number) => void,
   ): Promise<ImportOutcome> {
+    await this.#choose();
     const response = await new Promise<IncomingMessage>((resolve, reject) => {
       const request = this.#open(method, path, {
         'content-type': 'application/vnd.sqlite3',
@@ -338,7 +342,26 @@ export class AdminClient {
     return response;
   }
 
-  #send(method: string, path: string, timeoutMs: number | null, body?: string): Promise<IncomingMessage> {
+  #choose(): Promise<void> {
+    this.#choosing ??= chooseNode(this.#target, this.#signal).then(
+      (chosen) => {
+        this.#target = chosen;
+      },
+      (error: unknown) => {
+        this.#choosing = null;
+        throw error;
+      },
+    );
+    return this.#choosing;
+  }
+
+  async #send(
+    method: string,
+    path: string,
+    timeoutMs: number | null,
+    body?: string,
+  ): Promise<IncomingMessage> {
+    await this.#choose();
     return new Promise((resolve, reject) => {
       const request = this.#open(
         method,
@@ -377,6 +400,9 @@ export class AdminClient {
       method,
       headers: { ...headers, ...(authToken === null ? {} : { authorization: `Bearer ${authToken}` }) },
     });
+    request.on('error', () => {
+      this.#choosing = null;
+    });
     return watchRequest(request, CONNECT_TIMEOUT_MS);
   }
 
@@ -387,8 +413,7 @@ export class AdminClient {
   }
 
   #unreachable(cause: Error): TidemarkError {
-    const why = 'code' in cause && cause.message === '' ? String(cause.code) : cause.message;
-    return unreachable(this.#target.httpOrigin, why, cause);
+    return unreachable(this.#target.httpOrigin, whyFailed(cause), cause);
   }
 }
 

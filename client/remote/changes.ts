@@ -46,7 +46,6 @@ export async function* followChanges(
   onReconnect: (error: TidemarkError) => void,
   signal?: AbortSignal,
 ): AsyncGenerator<ReceivedLines> {
-  const admin = new AdminClient(target, signal);
   // Debezium's format has no lines for cursors. They are requested nevertheless, and left out of the output.
   const cursors = query.format === 'debezium' || undefined;
   let cursor: string | undefined;
@@ -55,6 +54,8 @@ export async function* followChanges(
   for (;;) {
     try {
       const request = { names: [volume], query: { ...query, from: cursor ?? query.from, cursors } };
+      // Each new client chooses among the target's nodes again.
+      const admin = new AdminClient(target, signal);
       const response = await admin.open('GET /-/volumes/NAME/changes', request, SILENCE_TIMEOUT_MS);
       for await (const lines of batchesOf(response)) {
         reconnects.noteProgress();

@@ -17,6 +17,7 @@ import type { BatchEvent, Column, SqlError, SqlValue } from '../../compute-node/
 import { MAY_SET, pragmaText, type Setting } from '../../compute-node/session/pragma-settings.ts';
 import { settingsAfter } from '../../compute-node/session/rehearsal.ts';
 import { messageAlone, TidemarkError } from '../../src/base/errors.ts';
+import { chooseNode } from './choose-node.ts';
 import {
   type HranaError,
   HranaResponseError,
@@ -67,9 +68,9 @@ interface ClientOptions extends SocketOptions {
 }
 
 export class HranaSqlClient implements SqlClient {
-  readonly #target: Target;
   readonly #options: ClientOptions;
   readonly #settings = new Map<Setting, boolean>();
+  #target: Target;
   #socket: HranaSocket | null = null;
   #nextCursorId = 1;
   #autocommit = true;
@@ -152,6 +153,7 @@ export class HranaSqlClient implements SqlClient {
         },
       );
     }
+    this.#target = await chooseNode(this.#target, this.#options.signal);
     const socket = await HranaSocket.open(this.#target, this.#options);
     try {
       await unwrap(socket.request({ type: 'open_stream', stream_id: STREAM_ID }));

@@ -9,6 +9,7 @@ import {
 } from '../../src/access/volume-domain.ts';
 import { badRequest } from '../../src/base/errors.ts';
 import { AdminClient } from './admin.ts';
+import { chooseNode } from './choose-node.ts';
 import { isVolumeAlone, mayNameVolume, parsePlace, type Target, targetUrl, withVolume } from './target.ts';
 
 interface HostReport {
@@ -16,8 +17,9 @@ interface HostReport {
   readonly hostVolume: string | null;
 }
 
-/** Returns the target with the volume that its host name addresses. Rejects if its path names another. */
-export async function locate(target: Target): Promise<Target> {
+/** Returns the target at a node that responds, with the volume that its host name addresses. Rejects if its path names another. */
+export async function locate(given: Target): Promise<Target> {
+  const target = await chooseNode(given);
   if (target.domain !== undefined || !mayNameVolume(new URL(target.httpOrigin))) return target;
   const report = await hostReport(target);
   const [name, rest] = splitAddress(target.volume);

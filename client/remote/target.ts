@@ -1,6 +1,6 @@
 /**
  * Parses the address of a command's compute node and volume: `http://host:port/volume`, in any of the forms
- * that clients use.
+ * that clients use. Several addresses of one cluster are separated by commas.
  */
 import type { Agent } from 'node:http';
 import { isIP } from 'node:net';
@@ -33,10 +33,47 @@ export interface Target {
   readonly domain?: VolumeDomain;
   /** True if the URL has no path, and its host name may address a volume. `locate` finds out. */
   readonly mayBeOfHost?: boolean | undefined;
+  /** All compute nodes in the user's order, if there are several. `chooseNode` moves the target to one that responds. */
+  readonly choices?: readonly Pick<Target, 'httpOrigin' | 'wsOrigin' | 'authToken'>[] | undefined;
 }
 
-/** Parses a URL. An address without a scheme uses https if `httpsAgent` is given, and http otherwise. */
+const SCHEME = /^[a-z][a-z0-9+.-]*:\/\//i;
+
+/** Parses one URL or several. An address without a scheme uses https if `httpsAgent` is given, and http otherwise. */
 export function parseTarget(text: string, authToken: string | null, httpsAgent?: Agent): Target {
+  const all = splitUrls(text).map((url) => parseOne(url, authToken, httpsAgent));
+  const [first = parseOne(text, authToken, httpsAgent)] = all;
+  if (all.length < 2) return first;
+  const other = all.find(({ volume }) => volume !== first.volume);
+  if (other !== undefined) {
+    throw badRequest(`the URLs name different volumes: '${first.volume}' and '${other.volume}'`, {
+      nextStep: 'Give every URL the same path, or none.',
+    });
+  }
+  const choices = all.map((each) => ({
+    httpOrigin: each.httpOrigin,
+    wsOrigin: each.wsOrigin,
+    authToken: each.authToken,
+  }));
+  return { ...first, choices };
+}
+
+/** A comma may also be part of a point in time or of a token. After those, only a scheme begins the next URL. */
+function splitUrls(text: string): readonly string[] {
+  const urls: string[] = [];
+  for (const piece of text.split(',')) {
+    const isContinuation = /[?@]/.test(urls.at(-1) ?? '') && !SCHEME.test(piece.trim());
+    urls.push(isContinuation ? `${urls.pop()},${piece}` : piece.trim());
+  }
+  return urls.filter((url) => url !== '');
+}
+
+/** Returns the origins in the user's order, whichever node has been chosen. */
+export function originsOf(target: Target): readonly string[] {
+  return (target.choices ?? [target]).map(({ httpOrigin }) => httpOrigin);
+}
+
+function parseOne(text: string, authToken: string | null, httpsAgent?: Agent): Target {
   const url = parseUrl(text, httpsAgent === undefined ? 'http' : 'https');
   const isSecure = secure(url);
   if (isSecure === null) {
@@ -125,7 +162,7 @@ export function checkVolume(name: string): void {
 
 function parseUrl(text: string, scheme: string): URL {
   // Users often omit the scheme, as in `localhost:8080/dev` or `127.0.0.1:8080`.
-  const spelled = /^[a-z][a-z0-9+.-]*:\/\//i.test(text) ? text : `${scheme}://${text}`;
+  const spelled = SCHEME.test(text) ? text : `${scheme}://${text}`;
   try {
     return new URL(spelled);
   } catch (cause) {

@@ -22,6 +22,11 @@ export function unreachable(origin: string, why: string, cause?: unknown): Tidem
   );
 }
 
+/** A failure at every address of a host name has a code, but no message. */
+export function whyFailed(cause: Error): string {
+  return 'code' in cause && cause.message === '' ? String(cause.code) : cause.message;
+}
+
 /** Builds the error for a request that may have changed something, and got no response. */
 export function unanswered(origin: string, cause: Error): TidemarkError {
   return new TidemarkError(
