@@ -31,6 +31,7 @@ interface CreateFlags {
   readonly dir: string;
   readonly caKey?: string;
   readonly host?: readonly string[];
+  readonly removeHost?: readonly string[];
   readonly days: string;
   readonly ifNeeded?: boolean;
 }
@@ -47,9 +48,10 @@ export function addCertsCommand(program: Command, context: CliContext): void {
     .option('--dir <DIR>', 'certificate directory', DEFAULT_DIRECTORY)
     .option(
       '--host <HOSTS>',
-      'host names and addresses that clients connect to, besides localhost, such as db.example.com,10.0.2.1; default: those of the existing certificate',
-      (list: string, before: string[] = []) => [...before, ...list.split(',').map((host) => host.trim())],
+      'host names and addresses that clients connect to, besides localhost, such as db.example.com,10.0.2.1; those of the existing certificate are kept',
+      collectHosts,
     )
+    .option('--remove-host <HOSTS>', 'hosts of the existing certificate to leave out', collectHosts)
     .option('--days <N>', 'validity period in days', String(DEFAULT_DAYS))
     .option('--ca-key <FILE>', 'private key of the CA; default: ca.key in the certificate directory')
     .option(
@@ -72,13 +74,17 @@ export function addCertsCommand(program: Command, context: CliContext): void {
     });
 }
 
+function collectHosts(list: string, before: readonly string[] = []): readonly string[] {
+  const hosts = list.split(',').map((host) => host.trim());
+  return [...before, ...hosts.filter((host) => host !== '')];
+}
+
 async function create(
   names: readonly string[],
   flags: CreateFlags,
   print: (line: string) => void,
 ): Promise<void> {
   const days = wholeNumber(1, CA_DAYS)(flags.days);
-  const wanted = flags.host?.filter((host) => host !== '').map(parseHost);
   const pathsOf = (name: string): KeyPair => ({
     cert: join(flags.dir, `${name}.crt`),
     key: join(flags.dir, `${name}.key`),
@@ -91,6 +97,7 @@ async function create(
       });
     }
   }
+  const hostsByName = plannedHosts(new Map(names.map((name) => [name, pathsOf(name).cert])), flags);
   const { issueCa, issueCertificate } = await import('../../src/adapters/tls/issue.ts');
   if (!existsSync(caPaths.cert) && !existsSync(caPaths.key)) {
     writePair(caPaths, issueCa(Date.now() + CA_DAYS * DAY_MS));
@@ -99,10 +106,9 @@ async function create(
   }
   const ca = readCa(caPaths);
   const expiryMs = Math.min(Date.now() + days * DAY_MS, ca.expiryMs);
-  for (const name of names) {
+  for (const [name, hosts] of hostsByName) {
     const paths = pathsOf(name);
     const exists = existsSync(paths.cert);
-    const hosts = [...new Set([...(wanted ?? (exists ? formerHosts(paths.cert) : [])), ...LOOPBACK])];
     const isKept = flags.ifNeeded === true && (await isStillGood(paths, caPaths.cert, hosts));
     if (!isKept) writePair(paths, issueCertificate(ca, name, hosts, expiryMs));
     print(`${isKept ? 'Kept' : exists ? 'Renewed' : 'Created'} ${describe(paths.cert)}`);
@@ -111,6 +117,32 @@ async function create(
   print(`\nProcesses:  --tls-cert ${cert} --tls-key ${key} --cluster-ca ${caPaths.cert}`);
   print(`Commands:   --tls-ca ${caPaths.cert}`);
   print(`Programs:   NODE_EXTRA_CA_CERTS=${caPaths.cert}`);
+}
+
+/** Returns the hosts of each certificate. A host ends only by name, because its clients are then locked out. */
+function plannedHosts(
+  certPaths: ReadonlyMap<string, string>,
+  { host = [], removeHost = [] }: CreateFlags,
+): ReadonlyMap<string, readonly string[]> {
+  const [added, removed] = [host.map(parseHost), removeHost.map(parseHost)];
+  const former = [...certPaths].map(([name, path]) => ({
+    name,
+    hosts: existsSync(path) ? formerHosts(path) : [],
+  }));
+  for (const each of removed) {
+    if (LOOPBACK.includes(each) || added.includes(each))
+      throw badRequest(
+        `${each} cannot be removed: it is ${added.includes(each) ? 'in --host too' : 'always included'}`,
+      );
+    if (!former.some(({ hosts }) => hosts.includes(each)))
+      throw badRequest(`${each} is not a host of ${[...certPaths.values()].join(' or ')}`, {
+        nextStep: '`tidemark certs list` shows the hosts.',
+      });
+  }
+  const isKept = (each: string): boolean => !removed.includes(each) && !LOOPBACK.includes(each);
+  return new Map(
+    former.map(({ name, hosts }) => [name, [...new Set([...hosts, ...added].filter(isKept)), ...LOOPBACK]]),
+  );
 }
 
 function readCa(paths: KeyPair): KeyPair & { readonly expiryMs: number } {
@@ -176,7 +208,7 @@ function formerHosts(path: string): readonly string[] {
     return hostsOf(certificateAt(path));
   } catch (error) {
     throw badRequest(`${(error as Error).message}, so its hosts cannot be kept`, {
-      nextStep: 'Specify the hosts with --host, or delete the file.',
+      nextStep: 'Delete the file, and specify all hosts with --host.',
     });
   }
 }
