@@ -55,14 +55,14 @@ const SETTINGS = {
   listen: {
     key: 'listen',
     placeholder: 'HOST:PORT',
-    help: 'address to listen on; default: the address in the node list',
-    parse: checkedAddress({ allowPortZero: true }),
+    help: 'address to listen on, or a list with one for each node; default: the address in the node list',
+    parse: listOf(checkedAddress({ allowPortZero: true })),
   },
   advertise: {
     key: 'advertise',
     placeholder: 'HOST:PORT',
-    help: 'address at which other nodes reach this one, if it differs from the listen address',
-    parse: checkedAddress({}),
+    help: 'address at which other nodes reach this one, if it differs from the listen address; or a list',
+    parse: listOf(checkedAddress({})),
   },
   dataDir: {
     key: 'dataDir',
@@ -114,8 +114,19 @@ const SETTINGS = {
 
 type StorageNodeSettings = Settings<typeof SETTINGS> & { readonly tls: Tls | null };
 
-/** The settings that are valid only when the process runs a single storage node. */
-const OF_ONE = ['listen', 'advertise', 'join'] as const;
+/** The settings that list one address for each of the process's nodes. */
+const PER_NODE = ['listen', 'advertise'] as const;
+
+/** One storage node of this process. */
+interface OwnNode {
+  readonly nodeId: NodeId;
+  /** They have only this node's addresses. */
+  readonly settings: StorageNodeSettings;
+  readonly nodes: readonly ClusterNode[];
+  readonly dataDir: string;
+  /** True if the list is from `--join`. */
+  readonly hasJoined: boolean;
+}
 
 export function addStorageNodeCommand(program: Command, context: CliContext): void {
   const command = program
@@ -128,6 +139,7 @@ export function addStorageNodeCommand(program: Command, context: CliContext): vo
     refuseMistypedVariables(context.env);
     const settings = resolveSettings(SETTINGS, flags, context.env);
     const [nodeId, ...others] = required(settings.nodeId, SETTINGS.nodeId) as [NodeId, ...NodeId[]];
+    requireAddressForEach(settings, others.length + 1);
     const logger = loggerOf(settings);
     const withTls = async (log: Logger) => ({ ...settings, tls: await openMutualTls(settings, log) });
     if (others.length === 0) {
@@ -151,31 +163,40 @@ async function serveOne(
   logger: Logger,
   context: CliContext,
 ): Promise<Served> {
-  const joinUrl = settings.nodes === undefined ? settings.join : undefined;
-  const nodes =
-    joinUrl === undefined
-      ? required(settings.nodes, SETTINGS.nodes)
-      : await requestNodes(joinUrl, nodeId, settings, logger, context);
-  await refuseIfOpen([nodeId], settings, nodes);
+  const own = await ownNode(nodeId, settings, logger, context);
   const { startStorageNode } = await import('../../storage-node/start.ts');
   const { serveWithMetrics } = await import('../process/storage-metrics.ts');
-  return serveWithMetrics(settings, nodes, [nodeId], async () => {
-    const config = configOf(nodeId, settings, nodes, logger);
-    const dataDir = required(settings.dataDir, SETTINGS.dataDir);
-    const running = await startStorageNode({
-      ...config,
-      dataDir,
-      hasJoined: joinUrl !== undefined,
-      ...(settings.advertise === undefined ? {} : { advertise: settings.advertise }),
-    });
+  return serveWithMetrics(settings, own.nodes, [nodeId], async () => {
+    const running = await startStorageNode(configOf(own, logger));
     optimizeSooner(storageTiering(1));
-    if (joinUrl !== undefined)
-      await (await import('../process/join.ts')).saveJoinedNodes(dataDir, nodes, logger);
+    await saveIfJoined(own, logger);
     return {
       ready: { ready: true, kind: 'storage-node', nodeId: running.nodeId, address: running.address },
       close: () => running.close(),
     };
   });
+}
+
+/** Finds the node's list of peers, and refuses an address that is open to everyone. */
+async function ownNode(
+  nodeId: NodeId,
+  settings: StorageNodeSettings,
+  logger: Logger,
+  context: CliContext,
+): Promise<OwnNode> {
+  const joinUrl = settings.nodes === undefined ? settings.join : undefined;
+  const nodes =
+    joinUrl === undefined
+      ? required(settings.nodes, SETTINGS.nodes)
+      : await requestNodes(joinUrl, nodeId, settings, logger, context);
+  const { host } = parseHostPort(listenAddressOf(nodeId, settings, nodes), { allowPortZero: true });
+  await refuseOpenStorage(host, settings);
+  const dataDir = required(settings.dataDir, SETTINGS.dataDir);
+  return { nodeId, settings, nodes, dataDir, hasJoined: joinUrl !== undefined };
+}
+
+async function saveIfJoined({ hasJoined, dataDir, nodes }: OwnNode, logger: Logger): Promise<void> {
+  if (hasJoined) await (await import('../process/join.ts')).saveJoinedNodes(dataDir, nodes, logger);
 }
 
 async function requestNodes(
@@ -201,20 +222,21 @@ async function serveSeveral(
   logger: Logger,
   context: CliContext,
 ): Promise<Served> {
-  const wrong = OF_ONE.find((name) => settings[name] !== undefined);
-  if (wrong !== undefined) {
-    throw badRequest(`--${flagOf(SETTINGS[wrong])} cannot be used with more than one storage node`, {
-      nextStep:
-        'Omit the flag, so that each node listens on its address in --nodes, or start one process per node.',
-    });
-  }
-  const nodes = required(settings.nodes, SETTINGS.nodes);
-  const unlisted = nodeIds.find((nodeId) => !nodes.some((node) => node.nodeId === nodeId));
+  const unlisted = nodeIds.find((nodeId) => settings.nodes?.every((node) => node.nodeId !== nodeId));
   if (unlisted !== undefined) {
     throw badRequest(`storage node ${unlisted} is not in the node list`);
   }
-  await refuseIfOpen(nodeIds, settings, nodes);
-  const dataDir = required(settings.dataDir, SETTINGS.dataDir);
+  const all = await Promise.all(
+    nodeIds.map((nodeId, i) => {
+      const own = {
+        ...settings,
+        listen: settings.listen?.split(',')[i],
+        advertise: settings.advertise?.split(',')[i],
+        dataDir: settings.dataDir && join(settings.dataDir, nodeId),
+      };
+      return ownNode(nodeId, own, logger.with({ nodeId }), context);
+    }),
+  );
   const [{ startStorageNode }, { hostStorageNodes }, { serveWithMetrics }] = await Promise.all([
     import('../../storage-node/start.ts'),
     import('../../storage-node/host.ts'),
@@ -222,24 +244,29 @@ async function serveSeveral(
   ]);
   const begin = (): ReturnType<typeof hostStorageNodes> =>
     hostStorageNodes(
-      nodeIds.map((nodeId, i) => {
+      all.map((node, i) => {
+        const { nodeId } = node;
         const own = logger.with({ nodeId });
         const config = {
-          ...configOf(nodeId, settings, nodes, own),
-          dataDir: join(dataDir, nodeId),
+          ...configOf(node, own),
           processNodes: nodeIds.length,
           // The first node usually gets a boxcar first. It syncs in a thread, so the next one need not wait.
           mayJournalBlock: i > 0 || nodeIds.length === 1,
         };
         return {
           nodeId,
-          start: (onFatal) => startStorageNode({ ...config, onFatal }),
+          start: async (onFatal) => {
+            const running = await startStorageNode({ ...config, onFatal });
+            await saveIfJoined(node, own);
+            return running;
+          },
           onEvent: (event) => reportEvent(nodeId, event, own),
         };
       }),
       context.env[STOPPED_NODES]?.split(','),
     );
-  return serveWithMetrics(settings, nodes, nodeIds, async () => {
+  const listed = all.flatMap(({ nodeId, nodes }) => nodes.filter((node) => node.nodeId === nodeId));
+  return serveWithMetrics(settings, listed, nodeIds, async () => {
     const host = await begin();
     optimizeSooner(storageTiering(nodeIds.length));
     const described = (failed: typeof host.failed) =>
@@ -268,29 +295,39 @@ function listenAddressOf(
   return required(settings.listen ?? nodes.find((node) => node.nodeId === nodeId)?.address, SETTINGS.listen);
 }
 
-async function refuseIfOpen(
-  nodeIds: readonly NodeId[],
-  settings: StorageNodeSettings,
-  nodes: readonly ClusterNode[],
-): Promise<void> {
-  for (const nodeId of nodeIds) {
-    const { host } = parseHostPort(listenAddressOf(nodeId, settings, nodes), { allowPortZero: true });
-    await refuseOpenStorage(host, settings);
+function requireAddressForEach(settings: Settings<typeof SETTINGS>, count: number): void {
+  for (const name of PER_NODE) {
+    const given = settings[name]?.split(',').length ?? count;
+    if (given === count) continue;
+    throw badRequest(
+      `--${flagOf(SETTINGS[name])} needs one address for each storage node, but has ${given} for ${count}`,
+      {
+        nextStep: 'Separate them by commas, in the order of --node-id.',
+      },
+    );
   }
 }
 
+function listOf(parse: (text: string) => string): (text: string) => string {
+  return (list) =>
+    list
+      .split(',')
+      .map((each) => parse(each.trim()))
+      .join();
+}
+
 function configOf(
-  nodeId: NodeId,
-  settings: StorageNodeSettings,
-  nodes: readonly ClusterNode[],
+  { nodeId, settings, nodes, dataDir, hasJoined }: OwnNode,
   logger: Logger,
-): Omit<StorageNodeConfig, 'dataDir'> {
+): StorageNodeConfig {
   const self = nodes.find((node) => node.nodeId === nodeId);
   return {
     nodeId,
     az: settings.az ?? self?.az ?? '',
     listen: listenAddressOf(nodeId, settings, nodes),
     nodes,
+    dataDir,
+    hasJoined,
     clusterName: settings.clusterName,
     keySource: keySourceOf(settings),
     refusesClearText: settings.overrideProtection?.includes('encryption') !== true,
@@ -300,6 +337,7 @@ function configOf(
     logger,
     onProgress: reportProgress(nodeId),
     onShortage: (shortage) => notifyParent({ nodeId, notice: { kind: 'shortage', shortage } }),
+    ...(settings.advertise === undefined ? {} : { advertise: settings.advertise }),
     ...(settings.memoryBytes === undefined ? {} : { memoryBytes: settings.memoryBytes }),
     ...(settings.eraseWithin === undefined ? {} : { eraseWithinMs: settings.eraseWithin }),
     ...(settings.journalBytes === undefined ? {} : { journalBytes: settings.journalBytes }),

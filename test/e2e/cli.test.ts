@@ -169,7 +169,10 @@ describe('the command line', () => {
   it.each([
     [['--node-id=a,a', '--data=x', '--nodes=a=az1@127.0.0.1:1'], /lists a storage node twice/],
     [['--node-id=a,b', '--data=x', '--nodes=a=az1@127.0.0.1:1'], /b is not in the node list/],
-    [['--node-id=a,b', '--listen=127.0.0.1:1'], /--listen cannot be used with more than one storage node/],
+    [
+      ['--node-id=a,b', '--listen=127.0.0.1:1'],
+      /--listen needs one address for each storage node, but has 1 for 2/,
+    ],
   ])('refuses several storage nodes with %j', async (args, message) => {
     const { code, err } = await run(['storage-node', ...args]);
     expect(code).toBe(2);
