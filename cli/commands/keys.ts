@@ -57,7 +57,8 @@ export function addKeysCommand(program: Command, context: CliContext): void {
       const { id } = parseMasterKeys(fresh, file).newest;
       print(
         `Added master key ${id} to ${file}. The file still contains the older keys.\n` +
-          `When every storage node has adopted the new key, run: tidemark keys retire ${file}\n`,
+          'Renew the copy that you keep elsewhere now: the old copy cannot restore what is backed up from here on.\n' +
+          `Then copy the file to every machine. When every node has adopted the new key, run: tidemark keys retire ${file}\n`,
       );
     });
 
@@ -80,6 +81,7 @@ export function addKeysCommand(program: Command, context: CliContext): void {
       await replace(file, text, `${lineOfNewest(text)}\n`);
       print(
         `${file} now contains only master key ${id}.\n` +
+          `Check that the copy that you keep elsewhere has key ${id}: a restore needs it.\n` +
           'You still need an old key for copies of disks or backups made before the rotation, and for backups that this cluster does not write to.\n',
       );
     });
