@@ -153,8 +153,9 @@ it(
 
     await expect(startWith({ TIDEMARK_BACKUP_DAYS: '35' })).rejects.toThrow(/for 365 days/);
     await rename(store, `${store}-unmounted`);
-    await expect(startWith({ TIDEMARK_BACKUP: store })).rejects.toThrow(/is empty, but it had a backup/);
-    await expect(open({ nodes })).rejects.toThrow(/is empty, but it had a backup/);
+    await startWith({ TIDEMARK_BACKUP: store });
+    expect(await real.log('compute-1')).toContain('is empty, but it had a backup');
+    await (await open({ nodes, deadlineFactor: TEST_DEADLINE_FACTOR })).close();
     expect(existsSync(store)).toBe(false);
     await startWith({ TIDEMARK_BACKUP: store, TIDEMARK_OVERRIDE_PROTECTION: 'backup' });
     await startWith({});
@@ -198,7 +199,7 @@ it(
       /is encrypted under master key/,
     );
     await startWith(key);
-    await tidemark(['keys', 'rotate', 'key']);
+    expect(await tidemark(['keys', 'rotate', 'key'])).toContain('Renew the copy that you keep elsewhere');
     const retire = () => tidemark(['keys', 'retire', 'key', '--url', real!.url()]);
     await expect.poll(retire, { interval: 2_000 }).toContain('contains only master key');
     expect(await restoredText('store', 'main', '--encryption-key-file=key')).toContain('kept');

@@ -18,10 +18,12 @@ export interface BackupConfig {
   readonly verifyMs?: number;
   /** The source of the master keys, or null for an unencrypted backup. */
   readonly keySource: KeySource | null;
+  /** True if the store has had a backup. Without one, it is then taken for a share that is not mounted. */
+  readonly isUsed?: boolean;
 }
 
 /** A node's own settings. It takes the store, the days and the volumes that it lacks from the cluster. */
-export type BackupSettings = Omit<BackupConfig, 'url'> & { readonly url?: string | undefined };
+export type BackupSettings = Omit<BackupConfig, 'url' | 'isUsed'> & { readonly url?: string | undefined };
 
 /**
  * Throws BAD_REQUEST for invalid settings. Applications pass them unchecked, and a mistake must not expire a

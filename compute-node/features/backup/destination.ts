@@ -1,12 +1,17 @@
 /** Represents a compute node's configured backup destination: the store, its keys, and restores from it. */
 import { matchesVolume } from '../../../src/access/roles.ts';
 import { readMasterKeys } from '../../../src/adapters/encryption/key-source.ts';
+import type { MasterKeys } from '../../../src/adapters/encryption/master-keys.ts';
 import type { Logger } from '../../../src/adapters/logger.ts';
+import { openObjectStore } from '../../../src/adapters/object-store/open.ts';
 import { type FileWatch, watchFiles } from '../../../src/adapters/watched-files.ts';
 import type { BackupLimits } from '../../../src/backup/limits.ts';
-import { type Archive, type OpenedArchive, openArchive } from './archive/archive.ts';
-import type { DataKeys } from './archive/data-keys.ts';
+import type { TidemarkError } from '../../../src/base/errors.ts';
+import type { ObjectStore } from '../../../src/env/object-store.ts';
+import { type Archive, archiveIn } from './archive/archive.ts';
+import { DataKeys } from './archive/data-keys.ts';
 import type { ArchivePlace } from './archive/volume-archive.ts';
+import { AwaitedStore } from './awaited-store.ts';
 import { Backups, type BackupsOptions } from './backups.ts';
 import { type BackupConfig, limitsOf } from './config.ts';
 import type { OwnLineage } from './lineage/own-lineage.ts';
@@ -22,6 +27,7 @@ import { refuseFirstKeyAmongOthers, refuseKeysOfOthers } from './shared-keys.ts'
 export class BackupDestination {
   readonly archive: Archive;
   readonly #keys: DataKeys;
+  readonly #awaited: AwaitedStore | null;
   readonly #config: BackupConfig;
   readonly #limits: BackupLimits;
   readonly #tempDirectory: string;
@@ -40,7 +46,8 @@ export class BackupDestination {
     const limits = limitsOf(config);
     const masters = config.keySource === null ? null : await readMasterKeys(config.keySource);
     return new BackupDestination(
-      await openArchive(config.url, masters),
+      await openObjectStore(config.url),
+      masters,
       config,
       limits,
       tempDirectory,
@@ -49,13 +56,17 @@ export class BackupDestination {
   }
 
   private constructor(
-    { archive, keys }: OpenedArchive,
+    store: ObjectStore,
+    masters: MasterKeys | null,
     config: BackupConfig,
     limits: BackupLimits,
     tempDirectory: string,
     logger: Logger,
   ) {
     const { keySource } = config;
+    const checkMasters = (): Promise<void> => new DataKeys(store, this.#keys.masters).refuseOtherMasters();
+    this.#awaited = config.isUsed === true ? new AwaitedStore(store, checkMasters) : null;
+    const { archive, keys } = archiveIn(this.#awaited ?? store, masters);
     this.archive = archive;
     this.#keys = keys;
     this.#config = config;
@@ -79,6 +90,11 @@ export class BackupDestination {
       clusterId: this.#clusterId,
       ...(otherLineages.length > 0 && { otherLineages }),
     };
+  }
+
+  /** Why the node has not found the backup in a store that had one, or null. */
+  get absence(): TidemarkError | null {
+    return this.#awaited?.problem ?? null;
   }
 
   start(node: Omit<BackupsOptions, 'archive' | 'limits' | 'tryRestore' | 'isIncluded'>): Backups {
@@ -106,6 +122,8 @@ export class BackupDestination {
       () => true,
       () => false,
     );
+    // The restore opens the store by itself, and would find no backup in an empty mount point.
+    if (this.absence !== null) throw this.absence;
     return {
       url: this.archive.store.url,
       masters: this.#keys.masters,
@@ -129,11 +147,6 @@ export class BackupDestination {
   spareOtherClusters(ownCluster: string): Promise<void> {
     this.#keys.beforeFirstKey = () => refuseFirstKeyAmongOthers(this.archive, ownCluster);
     return this.#keys.checkFirstKey();
-  }
-
-  /** See DataKeys. */
-  refuseOtherMasters(): Promise<void> {
-    return this.#keys.refuseOtherMasters();
   }
 
   /** Rejects with IN_USE while the backup needs one of the `old` master keys. */

@@ -1,14 +1,13 @@
-/** Opens the store that the cluster has recorded, unless this process cannot use it. */
+/** Opens the store that the cluster has recorded, unless this process has the wrong key for it. */
 import type { Logger } from '../../../src/adapters/logger.ts';
-import { parseLocation } from '../../../src/adapters/object-store/location.ts';
 import { within } from '../../../src/adapters/within.ts';
 import { DAY_MS } from '../../../src/backup/limits.ts';
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import type { Timers } from '../../../src/env/env.ts';
 import type { RecordedBackup } from '../../../src/register/protections.ts';
+import { hasBackups } from '../backup/awaited-store.ts';
 import type { BackupSettings } from '../backup/config.ts';
 import type { BackupDestination } from '../backup/destination.ts';
-import { TO_END_BACKUP } from './rules.ts';
 
 /** A store that does not respond delays a start by this long. */
 const LOOK_TIMEOUT_MS = 5_000;
@@ -21,32 +20,25 @@ export interface StoreOptions {
 }
 
 /**
- * Rejects with IO_ERROR if a store that was used is empty, and with WRONG_KEY if it has another master key. One that does
- * not respond is accepted only if the node's own settings name it, because the node may otherwise lack its credentials.
+ * Rejects with WRONG_KEY if the store has another master key. A store that is unusable or not mounted is only logged:
+ * the node serves SQL, and its backup fails until the store is back (awaited-store.ts).
  */
 export async function openRecordedStore(
   { url, keepMs, volumes, isUsed }: RecordedBackup,
   { backup: own, tempDirectory, timers, logger }: StoreOptions,
 ): Promise<BackupDestination> {
   const { BackupDestination } = await import('../backup/destination.ts');
-  const config = { keySource: null, ...own, url, days: keepMs / DAY_MS, volumes };
+  const config = { keySource: null, ...own, url, days: keepMs / DAY_MS, volumes, isUsed };
   const destination = await BackupDestination.open(config, tempDirectory, logger);
-  const isNamed = own?.url !== undefined && parseLocation(own.url).url === url;
-  if (isNamed && !isUsed) return destination;
-  const found = await within(timers, LOOK_TIMEOUT_MS, lookInto(destination, isUsed), silence());
-  if (found === 'objects' || (found === 'nothing' ? !isUsed : isNamed && found.code !== 'WRONG_KEY'))
-    return destination;
-  destination.close();
-  if (found === 'nothing') {
-    throw new TidemarkError('IO_ERROR', `the cluster's backup store ${url} is empty, but it had a backup`, {
-      nextStep: `Mount it, at this path on every compute node. If it is lost, begin a new backup: start once with --override-protection backup and a --backup. To end the backup, ${TO_END_BACKUP}.`,
-    });
+  if (!isUsed) return destination;
+  const found = await within(timers, LOOK_TIMEOUT_MS, lookInto(destination), silence());
+  if (typeof found === 'string') return destination;
+  if (found.code === 'WRONG_KEY') {
+    destination.close();
+    throw found;
   }
-  if (found.code === 'WRONG_KEY') throw found;
-  throw new TidemarkError('IO_ERROR', `the cluster backs up to ${url}, but ${found.message}`, {
-    cause: found,
-    nextStep: `Give this process access to the store. To start while the store is away, set --backup ${url}. To end the backup, ${TO_END_BACKUP}.`,
-  });
+  logger.log('warn', `the backup fails until ${url} is back: ${found.message}`, { nextStep: found.nextStep });
+  return destination;
 }
 
 /** Closes the destination and rejects with IN_USE if its master key would stop another cluster's uploads. */
@@ -68,11 +60,9 @@ export async function refuseToLockOthersOut(
 
 export async function lookInto(
   destination: BackupDestination,
-  checksKey = false,
 ): Promise<'objects' | 'nothing' | TidemarkError> {
   try {
-    if (checksKey) await destination.refuseOtherMasters();
-    return (await destination.archive.store.list('v1')).folders.length > 0 ? 'objects' : 'nothing';
+    return (await hasBackups(destination.archive.store)) ? 'objects' : 'nothing';
   } catch (error) {
     if (!isTidemarkError(error)) throw error;
     return error;

@@ -56,7 +56,10 @@ export interface OpenedArchive {
 
 /** Opens the archive without sending a request to the store. Rejects with BAD_REQUEST. */
 export async function openArchive(url: string, masters: MasterKeys | null): Promise<OpenedArchive> {
-  const store = await openObjectStore(url);
+  return archiveIn(await openObjectStore(url), masters);
+}
+
+export function archiveIn(store: ObjectStore, masters: MasterKeys | null): OpenedArchive {
   const keys = new DataKeys(store, masters);
   return { archive: new Archive(store, objectCodec(keys)), keys };
 }
