@@ -10,6 +10,11 @@ import type { Style } from '../terminal/style.ts';
 import { tableText } from './table-text.ts';
 
 const MAX_LISTED = 5;
+const LEGEND = [
+  "LSN: a position in a volume's log; a commit is durable once four of six storage nodes have it",
+  "epoch: rises whenever a compute node becomes the volume's primary, the one that writes",
+  'protection group: up to 10 GiB of a volume, with six copies',
+];
 /** Beyond this many open volumes, those that were not used recently get one line and their warnings. */
 const MAX_DETAILED_VOLUMES = 64;
 
@@ -88,7 +93,9 @@ function volumesText(
       style,
     );
   });
-  return texts.join('\n');
+  const hasPositions = volumes.some(({ status }) => status !== null);
+  const legend = LEGEND.map((line) => `  ${style.dim(line)}\n`).join('');
+  return [...texts, ...(hasPositions ? [legend] : [])].join('\n');
 }
 
 function closedTextOf(computeNodes: readonly TopologyNode[], isComplete = true): string {
@@ -106,9 +113,11 @@ function volumeText(volume: VolumeReport, facts: VolumeFacts, style: Style): str
     return `  ${style.bold(volume.name)}   ${style.dim(volume.open ? 'opening' : where)}\n`;
   }
   const lines = [
-    `  ${style.bold(volume.name)}   VDL ${status.vdl}   VCL ${status.vcl}   head ${status.headLsn}   GC horizon ${status.floor}   ` +
-      `epoch ${status.epoch.number}.${status.epoch.writerId}   ${status.pgCount} PG   ` +
-      `read lease ${status.hasReadLease ? style.green('held') : style.yellow('not held')}`,
+    `  ${style.bold(volume.name)}   durable up to LSN ${status.vdl}   ${waitingText(status.headLsn - status.vdl)}   ` +
+      `epoch ${status.epoch.number}   protection groups ${status.pgCount}` +
+      (status.hasReadLease
+        ? ''
+        : `   ${style.yellow('reads wait for storage nodes to confirm this primary')}`),
   ];
   if (engine !== null && !facts.isBrief) {
     const { bytes, limitBytes, hits, misses, fileHits, fileBytes } = engine.pageCache;
@@ -141,7 +150,16 @@ function volumeText(volume: VolumeReport, facts: VolumeFacts, style: Style): str
     node.ackLatencyMs === null ? '' : `${node.ackLatencyMs.toFixed(2)} ms`,
     node.readLatencyMs === null ? '' : `${node.readLatencyMs.toFixed(2)} ms`,
   ]);
-  const head = ['zone', 'node', 'stream', 'SCL', 'buffered', 'queued', 'ack', 'page read'];
+  const head = [
+    'zone',
+    'node',
+    'stream',
+    'has up to LSN',
+    'unconfirmed',
+    'queued',
+    'write time',
+    'read time',
+  ];
   return `${lines.join('\n')}\n${tableText(head, rows, new Set([3, 4, 5, 6, 7]), style)}`;
 }
 
@@ -161,6 +179,10 @@ function historyText({ status, engine }: VolumeReport, { window, keepers }: Volu
       : `window ${formatWindow(window.windowMs)}, back to ${pointInTimeText(window.floorLsn, window.oldestMicros)}   `;
   const stored = `stored on ${keepers.length} nodes: log ${formatBytes(logBytes)}, pages ${formatBytes(pageBytes)}`;
   return `${kept}${past}${stored}`;
+}
+
+function waitingText(records: number): string {
+  return records > 0 ? `${records} more records on their way` : 'nothing waits';
 }
 
 /** One PG: its SCL. Several: the span, as a list would be long. */

@@ -112,7 +112,7 @@ it('sorts the volumes, and summarises the status', async () => {
   expect(status).toMatch(/11 in all.*t-3 +nearly-full.*t-5 +blocked/s);
   expect(status).not.toContain('t-9');
   expect(await tidemark('status', '--all')).toContain('t-9');
-  expect(await tidemark('status', 'main')).toMatch(/main +VDL/);
+  expect(await tidemark('status', 'main')).toMatch(/main +durable up to LSN/);
 });
 
 it('names few volumes in the metrics', async () => {
