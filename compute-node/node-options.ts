@@ -6,6 +6,7 @@ import type { StorageNodeClient } from '../src/messages/transport.ts';
 import type { ClusterNode } from '../src/register/values.ts';
 import type { BackupSettings } from './features/backup/config.ts';
 import type { ProtectionSettings } from './features/protections/cluster-protections.ts';
+import type { TokenFacts } from '../src/access/token-facts.ts';
 import type { CacheFileOptions } from './cache-setup.ts';
 import type { LogLimits } from './cluster/log-budgets.ts';
 import type { EngineLimits } from './engine/api.ts';
@@ -79,6 +80,8 @@ export interface ComputeNodeOptions {
   readonly isLevelRaised?: boolean;
   readonly backup?: BackupSettings;
   readonly protections?: ProtectionSettings;
+  /** Describes the node's token settings. Absent if it checks no tokens. */
+  readonly tokenFacts?: ((clusterSecret: string) => Promise<TokenFacts>) | undefined;
   /** The models that SQL can call. Absent if none is declared. */
   readonly models?: ModelProvider | undefined;
   /** Reaches the other regions of global databases. Absent if there are none. */

@@ -56,6 +56,7 @@ import { mainThreadSlot } from './engine/wasm/memory-budget.ts';
 import type { GlobalDatabases } from './features/global/global-databases.ts';
 import { Insights } from './features/insights/insights.ts';
 import { slowLog } from './features/insights/slow-log.ts';
+import { Doctor } from './monitoring/doctor/doctor.ts';
 import { Monitor } from './monitoring/monitor.ts';
 import type { PartitionWatch } from './volumes/partitions/partition-watch.ts';
 import type { ComputeNodeOptions } from './node-options.ts';
@@ -115,6 +116,8 @@ export class ComputeNode {
   readonly insights: Insights;
   /** Reports the status, the live status and the topology. */
   readonly monitor: Monitor;
+  /** Compares this node with the other compute nodes. */
+  readonly doctor: Doctor;
   /** A server starts it, and stops it before it closes this node. */
   readonly partitions: PartitionWatch;
   readonly volumeList: VolumeList;
@@ -340,6 +343,17 @@ export class ComputeNode {
       globalVolume: (name) => this.global.heldStatus(name),
       protections,
     });
+    const { tokenFacts } = options;
+    this.doctor = new Doctor({
+      ...parts,
+      computeId: options.computeId,
+      tokenFacts: tokenFacts && (async () => tokenFacts(await secret())),
+      tls,
+      destination,
+      credentials: this.#credentials,
+      deadlines: this.deadlines,
+      clock: this.clock,
+    });
     this.volumeList = new VolumeList(directory, (wanted) => this.usage.summaries(wanted));
     this.#eraser = new PageEraser(context, parts.timelines.scheduler);
     this.differences = new Differences(context, this.timelines);
@@ -515,6 +529,11 @@ export class ComputeNode {
       timeoutMs,
       credentials: this.#credentials,
     });
+  }
+
+  /** See ComputeNodes.forget. */
+  forgetComputeNode(name: string): Promise<boolean> {
+    return this.#parts.computeNodes.forget(name);
   }
 
   /** Returns the other compute nodes with this label, or null if this node has it. */

@@ -10,7 +10,7 @@ import type { CliContext } from '../terminal/context.ts';
 import { tableText } from '../reports/table-text.ts';
 import { formatBytes } from '../../src/base/format-bytes.ts';
 import type { Style } from '../terminal/style.ts';
-import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
+import { addTargetOptions, printResult, type TargetFlags, targetOf } from './target-options.ts';
 import { printableFields } from '../terminal/width.ts';
 import { hungDiskText } from '../../src/messages/voting.ts';
 
@@ -72,6 +72,15 @@ export function addNodeCommand(program: Command, context: CliContext): void {
     .option('--revert', 'revert unfinished moves')
     .action(async (nodeId: string, by: string, flags: NodeFlags) => {
       await changeNode(nodeId, 'replace', { by, revert: flags.revert === true }, flags, context);
+    });
+
+  sub('forget', 'Take a compute node that is gone for good off the list, which otherwise takes five minutes.')
+    .argument('<COMPUTE-NODE>', 'id of the compute node')
+    .action(async (id: string, flags: NodeFlags) => {
+      const admin = new AdminClient(targetOf(flags, context));
+      const result = await admin.call('DELETE /-/compute-nodes/NAME', { names: [id] });
+      const text = result.removed ? `Forgot compute node ${id}.` : `No compute node ${id} is listed.`;
+      printResult(context, flags, result, `${text}\n`);
     });
 
   sub('remove', 'Take a storage node off the list, after a drain, a replacement or a repair has emptied it.')

@@ -2,31 +2,31 @@
  * `tidemark token` creates signing keys and tokens. Compute nodes need only the public key, and any user with the
  * private key can issue tokens. A token for one volume is bound to it, for which a compute node must be reachable.
  */
-import { generateKeyPairSync, type KeyObject } from 'node:crypto';
 import { existsSync } from 'node:fs';
-import { writeFile } from 'node:fs/promises';
 import { type Command, Option } from 'commander';
-import { boundClaimsOf, claimsOf } from '../../compute-node/server/access/claims.ts';
-import { EVERY_VOLUME, type Grant, isRole, isVolumePattern, ROLES } from '../../src/access/roles.ts';
-import { badRequest, isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
+import { boundClaimsOf, claimsOf, METRICS_CLAIMS } from '../../compute-node/server/access/claims.ts';
+import {
+  EVERY_VOLUME,
+  type Grant,
+  isRole,
+  isVolumePattern,
+  METRICS_ROLE,
+  ROLES,
+} from '../../src/access/roles.ts';
+import { badRequest, isTidemarkError, orElse, TidemarkError } from '../../src/base/errors.ts';
 import { readSigningKey } from '../../compute-node/server/access/signing-key.ts';
+import { fingerprintOf } from '../../compute-node/server/access/token-keys.ts';
 import { AdminClient } from '../../client/remote/admin.ts';
 import { BOUND_ROLES, type BoundRole, isBoundRole } from '../../src/access/binding.ts';
 import { locate } from '../../client/remote/locate.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { durationMs } from '../terminal/points-in-time.ts';
 import { addTargetOptions, targetCommand, type TargetFlags, targetOf } from './target-options.ts';
+import { addTokenKeyCommands, DEFAULT_KEY_NAME, refuseSupersededKey, superseded } from './token-keys.ts';
 
-const DEFAULT_NAME = 'tidemark-token';
 /** The lifetime of the token with which the command asks for a binding. */
 const OWN_LIFETIME = '5m';
 const OR_UNBOUND = 'or add --unbound for a token that also opens any later volume with that name.';
-const ALGORITHMS = ['EdDSA', 'ES256', 'RS256'] as const;
-
-interface KeygenFlags {
-  readonly algorithm: string;
-  readonly json?: boolean;
-}
 
 interface CreateFlags extends TargetFlags {
   readonly bound?: boolean;
@@ -47,23 +47,7 @@ export function addTokenCommand(program: Command, context: CliContext): void {
     .command('token')
     .description('Create signing keys, and tokens that grant clients roles on volumes.');
 
-  token
-    .command('keygen')
-    .description('Create a key pair: NAME.key signs tokens, and compute nodes verify them with NAME.pub.')
-    .argument('[NAME]', 'base name of the two files', DEFAULT_NAME)
-    .option('--algorithm <NAME>', `signature algorithm: ${ALGORITHMS.join(', ')}`, 'EdDSA')
-    .option('--json', 'print JSON')
-    .action(async (name: string, { algorithm, json }: KeygenFlags) => {
-      const { privateKey, publicKey } = newKeys(algorithm);
-      const files = { privateKey: `${name}.key`, publicKey: `${name}.pub` };
-      await writeNew(files.privateKey, privateKey.export({ type: 'pkcs8', format: 'pem' }), 0o600);
-      await writeNew(files.publicKey, publicKey.export({ type: 'spki', format: 'pem' }), 0o644);
-      context.stdout.write(
-        json === true
-          ? `${JSON.stringify(files)}\n`
-          : `${files.privateKey} signs tokens: keep it secret.\n${files.publicKey} verifies them: start each compute node with --auth-keys ${files.publicKey}\n`,
-      );
-    });
+  addTokenKeyCommands(token, context);
 
   const create = token
     .command('create')
@@ -72,7 +56,11 @@ export function addTokenCommand(program: Command, context: CliContext): void {
       '--volume <PATTERN>',
       "the volume that the token is bound to, or a pattern in which * matches any characters; only the role admin has a default, '*'",
     )
-    .option('--role <ROLE>', `role on those volumes: ${ROLES.join(', ')}`, 'read')
+    .option(
+      '--role <ROLE>',
+      `role on those volumes: ${ROLES.join(', ')}; or ${METRICS_ROLE}, which reads /metrics and no volume`,
+      'read',
+    )
     .option(
       '--grant <PATTERN=ROLE>',
       'additional role on other volumes; can be repeated',
@@ -89,7 +77,7 @@ export function addTokenCommand(program: Command, context: CliContext): void {
       '"aud" claim, for compute nodes with --auth-audience (TIDEMARK_AUTH_AUDIENCE)',
     )
     .option('--issuer <NAME>', '"iss" claim, for compute nodes with --auth-issuer (TIDEMARK_AUTH_ISSUER)')
-    .option('--key <FILE>', `private key to sign with (TIDEMARK_TOKEN_KEY; default ${DEFAULT_NAME}.key)`)
+    .option('--key <FILE>', `private key to sign with (TIDEMARK_TOKEN_KEY; default ${DEFAULT_KEY_NAME}.key)`)
     .option('--history', "let a bound token read the volume's past too")
     .option('--bound', 'have a compute node with --token-signing-key sign it, as without a key file')
     .addOption(
@@ -118,6 +106,7 @@ export function addTokenCommand(program: Command, context: CliContext): void {
 }
 
 async function createToken(flags: CreateFlags, context: CliContext): Promise<string> {
+  if (flags.role === METRICS_ROLE) return createMetricsToken(flags, context);
   const { role, volume = role === 'admin' ? EVERY_VOLUME : undefined } = flags;
   if (volume === undefined)
     throw badRequest('the token names no volume', {
@@ -140,10 +129,7 @@ async function createToken(flags: CreateFlags, context: CliContext): Promise<str
     throw badRequest(`a bound token cannot have the role "${role}"`, {
       nextStep: `Use one of ${BOUND_ROLES.join(', ')}, ${OR_UNBOUND}`,
     });
-  const hasKey =
-    flags.key !== undefined || Boolean(context.env.TIDEMARK_TOKEN_KEY) || existsSync(keyFile(flags, context));
-  const isSignedHere =
-    hasKey && flags.bound !== true && (flags.key !== undefined || flags.authToken === undefined);
+  const isSignedHere = signsHere(flags, context);
   return (isSignedHere ? signBound : requestBound)(volume, role, flags, context).catch((error: unknown) => {
     if (!isTidemarkError(error) || error.code === 'BAD_REQUEST') throw error;
     const nextStep =
@@ -154,13 +140,33 @@ async function createToken(flags: CreateFlags, context: CliContext): Promise<str
   });
 }
 
+async function createMetricsToken(flags: CreateFlags, context: CliContext): Promise<string> {
+  const { volume = EVERY_VOLUME, grant, bound, history } = flags;
+  if (volume !== EVERY_VOLUME || grant.length > 0 || bound === true || history === true)
+    throw badRequest(`the role ${METRICS_ROLE} reads the metrics of the whole cluster, and no volume`, {
+      nextStep: 'Omit --volume, --grant, --bound and --history.',
+    });
+  const namesCluster = Boolean(flags.url ?? flags.authToken ?? context.env.TIDEMARK_AUTH_TOKEN);
+  if (signsHere(flags, context) || !namesCluster) return sign(METRICS_CLAIMS, flags, context);
+  const body = { role: METRICS_ROLE, ...requestOf(flags) } as const;
+  return (await new AdminClient(targetOf(flags, context)).call('POST /-/tokens', { body })).token;
+}
+
+/** Returns false if a compute node should sign the token. */
+function signsHere(flags: CreateFlags, context: CliContext): boolean {
+  const hasKey =
+    flags.key !== undefined || Boolean(context.env.TIDEMARK_TOKEN_KEY) || existsSync(keyFile(flags, context));
+  return hasKey && flags.bound !== true && (flags.key !== undefined || flags.authToken === undefined);
+}
+
 function keyFile({ key }: CreateFlags, { env }: CliContext): string {
-  return key ?? (env.TIDEMARK_TOKEN_KEY || `${DEFAULT_NAME}.key`);
+  return key ?? (env.TIDEMARK_TOKEN_KEY || `${DEFAULT_KEY_NAME}.key`);
 }
 
 async function sign(rights: object, flags: CreateFlags, context: CliContext): Promise<string> {
   const { expires, subject } = flags;
   const key = await readSigningKey(keyFile(flags, context), '--key');
+  await refuseSupersededKey(keyFile(flags, context), key.publicKey, context);
   const nowSeconds = Math.floor(Date.now() / 1_000);
   const aud = flags.audience ?? context.env.TIDEMARK_AUTH_AUDIENCE;
   const iss = flags.issuer ?? context.env.TIDEMARK_AUTH_ISSUER;
@@ -183,10 +189,20 @@ async function signBound(
 ): Promise<string> {
   if (flags.expires !== 'never') lifetimeSeconds(flags.expires);
   const own = { ...flags, expires: OWN_LIFETIME, subject: 'tidemark token create' };
-  const authToken = await sign(claimsOf([{ volumes: volume, role: 'admin' }]), own, context);
+  const grants = [grantOf(volume, 'admin'), grantOf(EVERY_VOLUME, 'read')];
+  const authToken = await sign(claimsOf(grants), own, context);
   const admin = new AdminClient(await locate(targetOf({ authToken, ...flags }, context)));
   const binding = await admin.call('POST /-/volumes/NAME/binding', { names: [volume] });
+  await refuseKeySupersededAt(admin, keyFile(flags, context));
   return sign(boundClaimsOf(binding, role, flags.history), flags, context);
+}
+
+/** This copy of the key may be on a machine that has not heard of a rotation. The previous release cannot say. */
+async function refuseKeySupersededAt(admin: AdminClient, path: string): Promise<void> {
+  const own = fingerprintOf((await readSigningKey(path, '--key')).publicKey);
+  const facts = await admin.call('GET /-/fingerprints').catch(orElse(null));
+  if (facts?.tokens?.keys.some(({ fingerprint, isSuperseded }) => isSuperseded && fingerprint === own))
+    throw superseded(path, 'the cluster');
 }
 
 async function requestBound(
@@ -195,43 +211,19 @@ async function requestBound(
   flags: CreateFlags,
   context: CliContext,
 ): Promise<string> {
-  const { expires, subject, history } = flags;
+  const body = { role, history: flags.history, ...requestOf(flags) };
+  const admin = new AdminClient(await locate(targetOf(flags, context)));
+  return (await admin.call('POST /-/volumes/NAME/tokens', { names: [volume], body })).token;
+}
+
+/** Returns the fields of a request for a token that a compute node signs. */
+function requestOf(flags: CreateFlags): { subject: string | undefined; expiresInMs: number | null } {
+  const { expires, subject } = flags;
   if ((flags.key ?? flags.audience ?? flags.issuer) !== undefined)
     throw badRequest('the compute node signs this token with its own settings', {
       nextStep: 'Omit --key, --audience and --issuer, or give --key without --bound.',
     });
-  const expiresInMs = expires === 'never' ? null : lifetimeSeconds(expires) * 1_000;
-  const admin = new AdminClient(await locate(targetOf(flags, context)));
-  const body = { role, subject, history, expiresInMs };
-  return (await admin.call('POST /-/volumes/NAME/tokens', { names: [volume], body })).token;
-}
-
-function newKeys(algorithm: string): { readonly privateKey: KeyObject; readonly publicKey: KeyObject } {
-  switch (algorithm) {
-    case 'EdDSA':
-      return generateKeyPairSync('ed25519');
-    case 'ES256':
-      return generateKeyPairSync('ec', { namedCurve: 'P-256' });
-    case 'RS256':
-      return generateKeyPairSync('rsa', { modulusLength: 3_072 });
-    default:
-      throw badRequest(`"${algorithm}" is not a supported token algorithm`, {
-        nextStep: `Use one of ${ALGORITHMS.join(', ')}.`,
-      });
-  }
-}
-
-/** Writes a key file but never overwrites one, because that would invalidate all tokens it has signed. */
-async function writeNew(path: string, content: string | Buffer, mode: number): Promise<void> {
-  try {
-    await writeFile(path, content, { flag: 'wx', mode });
-  } catch (cause) {
-    if ((cause as NodeJS.ErrnoException).code !== 'EEXIST') throw cause;
-    throw badRequest(`${path} already exists, and replacing it would invalidate its tokens`, {
-      cause,
-      nextStep: 'Choose another name for the keys.',
-    });
-  }
+  return { subject, expiresInMs: expires === 'never' ? null : lifetimeSeconds(expires) * 1_000 };
 }
 
 function readGrant(text: string): Grant {

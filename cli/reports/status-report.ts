@@ -4,6 +4,7 @@ import type { ClusterReport } from '../../compute-node/server/admin/api.ts';
 import { formatDuration } from '../terminal/progress.ts';
 import type { Style } from '../terminal/style.ts';
 import { printableFields } from '../terminal/width.ts';
+import { findingsSection, tokenKeysSection } from './findings-report.ts';
 import { protectionLines } from './protections-report.ts';
 import { redundancyColor, redundancySection } from './redundancy-report.ts';
 import { spaceSection } from './space-report.ts';
@@ -13,6 +14,8 @@ import { listText, volumesSection } from './status-volumes.ts';
 import { tableText } from './table-text.ts';
 
 const MAX_MOVES = 20;
+const NODES_LEGEND =
+  'lag: log records that the node lacks; uncoalesced: those that it has yet to turn into pages';
 
 export function renderStatus(received: ClusterReport, style: Style): string {
   const report = printableFields(received);
@@ -21,9 +24,10 @@ export function renderStatus(received: ClusterReport, style: Style): string {
     verdictText(report, troubled, style),
     ...(report.authWarnings ?? []).map((warning) => style.yellow(`Warning: ${warning}`)),
     ...clockWarnings(report, style),
+    ...findingsSection(report.findings ?? [], style),
     '',
     style.bold('Storage nodes'),
-    activityTable(report, style) + nodeWarnings(report, style),
+    `${activityTable(report, style)}  ${style.dim(NODES_LEGEND)}\n${nodeWarnings(report, style)}`,
     ...computeNodes(report, style),
     redundancySection(report.redundancy, report.url, style),
     ...volumesSection(report, style),
@@ -31,6 +35,7 @@ export function renderStatus(received: ClusterReport, style: Style): string {
     `${style.bold('compute node')} ${report.computeId}   ${report.url}   version ${report.version}   up ${formatDuration(report.uptimeMs)}`,
     ...protectionLines(report, style),
     '',
+    ...tokenKeysSection(report.tokenKeys ?? [], Date.now(), style),
     ...balancingMoves(report, style),
     style.bold('Storage processes'),
     processTable(report.nodes, style),

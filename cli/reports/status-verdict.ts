@@ -30,7 +30,16 @@ function outageOf({ nodes: all, redundancy, volumes }: ClusterReport): string | 
 }
 
 function problemsOf(report: ClusterReport, troubled: readonly string[]): readonly string[] {
-  const { nodes, redundancy, volumes, computeNodes, backup, attention, authWarnings = [] } = report;
+  const {
+    nodes,
+    redundancy,
+    volumes,
+    computeNodes,
+    backup,
+    attention,
+    authWarnings = [],
+    findings = [],
+  } = report;
   const storage = nodes.filter(
     ({ nodeId, status }) => troubled.includes(nodeId) || (status !== null && isNearItemLimit(status)),
   );
@@ -74,6 +83,8 @@ function problemsOf(report: ClusterReport, troubled: readonly string[]): readonl
     report.isComplete === false && 'its volumes cannot be listed',
     hasWrongClock && 'a clock is wrong',
     authWarnings.length > 0 && 'there is a warning about tokens',
+    findings.length > 0 &&
+      `see the ${findings.length === 1 ? 'finding' : `${findings.length} findings`} below`,
   ].filter((problem) => problem !== false);
 }
 

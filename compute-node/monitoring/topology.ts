@@ -103,8 +103,20 @@ export async function readTopology(
       return { computeId: nameOfIncarnation(incarnation), url, label, volumes: [], reachable: false };
     }
   });
-  const nodes = [{ ...own, reachable: true }, ...(await Promise.all(requested))];
+  const all = [{ ...own, reachable: true }, ...(await Promise.all(requested))];
+  const nodes = all.filter((node, i) => {
+    const isRunning = running.some(({ computeId }) => computeId === listed[i - 1]?.incarnation);
+    return node.reachable || !isReplaced(node, isRunning, all);
+  });
   return page == null ? { nodes } : joinedPage(nodes, page);
+}
+
+/** Two running processes may have one id, but not one URL. */
+function isReplaced(silent: TopologyNode, isRunning: boolean, all: readonly TopologyNode[]): boolean {
+  return all.some(
+    ({ reachable, computeId, url }) =>
+      reachable && (url === silent.url || (computeId === silent.computeId && !isRunning)),
+  );
 }
 
 export function ownPage(own: OwnTopology, page: PageRequest): OwnTopology {

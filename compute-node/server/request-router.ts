@@ -231,7 +231,8 @@ export class RequestRouter {
       }
       case 'metrics': {
         this.#context.origins.checkVolumeRequest(request);
-        requireCluster(await this.#callerOf(request, response), ROUTES['GET /metrics'].cluster);
+        const caller = await this.#callerOf(request, response);
+        if (caller.readsMetrics !== true) requireCluster(caller, ROUTES['GET /metrics'].cluster);
         replyText(response, 200, await this.#options.metrics());
         break;
       }

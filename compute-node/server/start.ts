@@ -57,7 +57,9 @@ import { MAX_DEADLINE_FACTOR, scaledDeadlines } from '../../src/base/deadlines.t
 import { hasCodeIn, MOVED } from '../../src/base/retry-codes.ts';
 import { parsePublicUrl } from '../../src/access/public-url.ts';
 import { parseVolumeDomain } from '../../src/access/volume-domain.ts';
-import { readSigningKey } from './access/signing-key.ts';
+import { OwnSigningKey } from './access/own-signing-key.ts';
+import { tokenFactsOf } from './access/token-facts.ts';
+import { TokenWatch } from '../monitoring/doctor/token-watch.ts';
 import { TokenIssuer } from './access/token-issuer.ts';
 
 export interface ComputeNodeConfig extends EngineSettings, ExpectedClaims, RegionsConfig {
@@ -175,6 +177,7 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
   const startedMs = performance.now();
   let node: ComputeNode | null = null;
   let partitions: PartitionWatch | null = null;
+  let tokenWatch: TokenWatch | null = null;
   let isReady = false;
   let waitsFor = 'opening its volumes';
   const opened = (): ComputeNode => {
@@ -183,9 +186,7 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
   };
   const peerServer = new PeerServer();
   const urlCheck = new AdvertisedUrlCheck();
-  const signingKey = isSet(config.tokenSigningKey)
-    ? await readSigningKey(config.tokenSigningKey, '--token-signing-key')
-    : null;
+  const signingKey = isSet(config.tokenSigningKey) ? await OwnSigningKey.open(config.tokenSigningKey) : null;
   const nowMs = (): number => node?.clock.nowMs() ?? Date.now();
   const tokenIssuer = signingKey && new TokenIssuer(signingKey, config, nowMs);
   const keySource = isSet(config.authKeys) ? await KeySource.open(config.authKeys, logger) : null;
@@ -193,6 +194,8 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
     keySource === null && signingKey === null
       ? null
       : await Tokens.open(keySource, config, signingKey?.publicKey, nowMs);
+  if (keySource !== null) signingKey?.follow(keySource, (key) => tokens?.setOwnKey(key));
+  const checksTokens = tokens !== null || isSet(config.authToken);
   for (const warning of tokens?.warnings ?? []) logger.log('warn', warning);
   const sessions = new Sessions(sessionLimits(plan), idleTimers);
   const audit = isSet(config.auditLog)
@@ -259,16 +262,15 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
       );
     },
     ready: () => {
-      const reason = isReady ? (partitions?.outage ?? null) : waitsFor;
+      const reason = isReady ? (partitions?.outage ?? tokenWatch?.withdrawal ?? null) : waitsFor;
       return { ready: reason === null, reason };
     },
     warning: () =>
-      [node?.clock.offsets[0]?.warning, partitions?.warning].filter(Boolean).join(', and ') || undefined,
+      [node?.clock.offsets[0]?.warning, partitions?.warning, tokenWatch?.warning]
+        .filter(Boolean)
+        .join(', and ') || undefined,
     version: `tidemark ${BUILD_VERSION}`,
-    auth:
-      isSet(config.authToken) || tokens !== null
-        ? { token: isSet(config.authToken) ? config.authToken : null, tokens }
-        : null,
+    auth: checksTokens ? { token: isSet(config.authToken) ? config.authToken : null, tokens } : null,
     audit,
     advertiseUrl: config.advertiseUrl ?? null,
     publicUrl,
@@ -320,17 +322,17 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
       repairAfterMs: config.repairAfter === undefined ? DEFAULT_REPAIR_AFTER_MS : config.repairAfter,
       backup: config.backup,
       protections: {
-        tokens:
-          tokens === null && !isSet(config.authToken)
-            ? null
-            : {
-                areSigned: tokens !== null,
-                audience: config.authAudience ?? '',
-                issuer: config.authIssuer ?? '',
-              },
+        tokens: !checksTokens
+          ? null
+          : {
+              areSigned: tokens !== null,
+              audience: config.authAudience ?? '',
+              issuer: config.authIssuer ?? '',
+            },
         overridden: config.overrideProtection,
         isRestart: config.isRestart === true,
       },
+      tokenFacts: checksTokens ? (secret) => tokenFactsOf(config, tokens, signingKey, secret) : undefined,
       models,
       regions,
       isBalanced: config.balance === true,
@@ -367,6 +369,8 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
     );
     partitions = ready.partitions;
     partitions.start();
+    if (checksTokens)
+      tokenWatch = new TokenWatch(ready.doctor, !config.overrideProtection?.includes('tokens'), logger);
     isReady = true;
     void ready.global.resume();
     void warnOfUrl(config, advertiseUrl, urlCheck);
@@ -383,6 +387,7 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
     close: async ({ handsOver = true, waitsForClients = true } = {}) => {
       isReady = false;
       partitions?.stop();
+      tokenWatch?.stop();
       waitsFor = 'closing';
       const untilMs = performance.now() + CLIENTS_FINISH_MS * ready.deadlines.factor;
       const leftMs = (): number => Math.max(0, untilMs - performance.now());

@@ -30,6 +30,8 @@ spec:
             - { name: TIDEMARK_COMPUTE_ID, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
             - { name: TIDEMARK_CLUSTER_NAME, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
             - { name: TIDEMARK_AUTH_TOKEN, valueFrom: { secretKeyRef: { name: tidemark-token, key: token } } }
+            # Set this to accept signed tokens too, such as one with the role metrics for Prometheus.
+            # - { name: TIDEMARK_AUTH_KEYS, value: /token-keys/tidemark-token.pub }
             - { name: TIDEMARK_HOST, value: "0.0.0.0" }
             # This must be the pod's own address, because other compute nodes forward requests to it.
             - { name: TIDEMARK_ADVERTISE_URL, value: "https://$(POD_IP):8080" }
@@ -53,9 +55,11 @@ spec:
           lifecycle: { preStop: { exec: { command: [sleep, "5"] } } }
           volumeMounts:
             - { name: certs, mountPath: /certs, readOnly: true }
+            - { name: token-keys, mountPath: /token-keys, readOnly: true }
             - { name: scratch, mountPath: /scratch }
       volumes:
         - { name: certs, secret: { secretName: tidemark-tls } }
+        - { name: token-keys, secret: { secretName: tidemark-token-keys, optional: true } }
         # Large sorts and transactions use this space, and so do pages beyond the memory cache. It should be a local SSD.
         - { name: scratch, emptyDir: {} }
 ---

@@ -10,7 +10,7 @@ scrape_configs:
     # With TLS. server_name must be in the certificates; those of `tidemark certs` always include localhost.
     # scheme: https
     # tls_config: { ca_file: /etc/prometheus/tidemark-ca.crt, server_name: localhost }
-    # With --auth-token: the token, in a file that Prometheus can read.
+    # If the cluster requires tokens: one from `tidemark token create --role metrics`, which reads no data.
     # authorization: { credentials_file: /etc/prometheus/tidemark-token }
     static_configs:
       - targets: ['10.0.2.1:8080', '10.0.2.2:8080']

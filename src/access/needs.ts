@@ -38,7 +38,7 @@ export const ROUTES = {
   'GET /livez': { isPublic: true, what: 'checks liveness' },
   'GET /readyz': { isPublic: true, what: 'checks readiness' },
   'GET /version': { isPublic: true, what: 'returns the release version' },
-  'GET /metrics': { cluster: 'read', what: 'returns Prometheus metrics' },
+  'GET /metrics': { cluster: 'read', what: 'returns Prometheus metrics; the role `metrics` is enough' },
 
   'GET /VOLUME/': { isPublic: true, what: 'returns a greeting' },
   'GET /VOLUME/health': { isPublic: true, what: 'checks liveness' },

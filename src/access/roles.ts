@@ -14,6 +14,9 @@ export const ROLES = ['read', 'write', 'schema', 'branch', 'admin'] as const;
 
 export type Role = (typeof ROLES)[number];
 
+/** This role is outside that order: it reads `/metrics`, and gives nothing on any volume. */
+export const METRICS_ROLE = 'metrics';
+
 export interface Grant {
   /** A name, or a pattern in which `*` stands for any characters. */
   readonly volumes: string;

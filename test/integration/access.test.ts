@@ -10,6 +10,7 @@ import type { JWTPayload } from 'jose';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { WebSocket } from 'ws';
 import type { ComputeNode } from '../../compute-node/node.ts';
+import { METRICS_CLAIMS } from '../../compute-node/server/access/claims.ts';
 import { adminHandler } from '../../compute-node/server/admin/handler.ts';
 import { readStaticFiles } from '../../compute-node/server/console/static-files.ts';
 import { PeerServer } from '../../compute-node/server/peer-server.ts';
@@ -155,6 +156,9 @@ describe.each(ALL_ROUTES)('%s', (route, need) => {
     const elsewhere = await sendRequest(route, await roleOn('main', 'admin'));
     const isFree = 'isPublic' in need || 'anyToken' in need;
     expect(elsewhere.status === 403, `for another volume: ${elsewhere.message}`).toBe(!isFree);
+    const ofMetrics = await sendRequest(route, await maker.token([], METRICS_CLAIMS));
+    const isOpen = isFree || route === 'GET /metrics';
+    expect(ofMetrics.status === 403, `for metrics: ${ofMetrics.message}`).toBe(!isOpen);
 
     const isOfCluster = 'cluster' in need;
     const wanted = isOfCluster
@@ -353,6 +357,8 @@ describe('@libsql/client', () => {
     await expect(reader.execute('DELETE FROM city')).rejects.toThrow(/requires the role 'write'/);
     const stranger = connect(url, await roleOn('other', 'admin'));
     await expect(stranger.execute('SELECT 1')).rejects.toThrow(/requires the role 'read' on volume 'main'/);
+    const prometheus = connect(url, await maker.token([], METRICS_CLAIMS));
+    await expect(prometheus.execute('SELECT 1')).rejects.toThrow(/requires the role 'read'/);
     const late = connect(url, await maker.token([], { exp: inSeconds(-60) }));
     await expect(late.execute('SELECT 1')).rejects.toThrow(/expired/);
   });
@@ -407,6 +413,15 @@ it("reports a client's permissions to it", async () => {
   });
   expect(await me('?volume=main')).toMatchObject({ role: 'read', canWrite: false });
 });
+
+it.each(['volumes', 'tree', 'usage', 'deployments'])(
+  'names no volume in /-/%s to the role metrics',
+  async (path) => {
+    const headers = bearer(await maker.token([], METRICS_CLAIMS));
+    const response = await fetch(`${server.url}/-/${path}`, { headers });
+    expect([response.status, await response.text()]).toEqual([200, expect.not.stringContaining('"main"')]);
+  },
+);
 
 describe('a token for some volumes', () => {
   const get = async (path: string, token: string) => {

@@ -5,10 +5,11 @@
  *
  * Invariant: an entry that may have been copied with the disks of another cluster is listed without its URL.
  */
-import { isTidemarkError } from '../../../src/base/errors.ts';
+import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import type { Timer } from '../../../src/env/env.ts';
 import { decodeComputeNodes, encodeComputeNodes } from '../../../src/register/codec.ts';
 import type { ComputeNodeEntry } from '../../../src/register/values.ts';
+import { nameOfIncarnation } from '../incarnation.ts';
 import { callComputeNode, type NodeRequest } from './compute-node-request.ts';
 import type { Runtime } from './environment.ts';
 import { withinDeadline } from './pause.ts';
@@ -68,6 +69,31 @@ export class ComputeNodes {
     const { clock, timers } = this.#options;
     const leaving = this.#change((others) => others, clock.now().wallMicros);
     return withinDeadline(timers, LEAVE_TIMEOUT_MS, leaving, false);
+  }
+
+  /**
+   * Removes the entries of a compute node that is gone for good, which would otherwise take minutes to expire. Returns
+   * false if it has none. Rejects with IN_USE while a node of that name runs, and with NO_QUORUM.
+   */
+  async forget(name: string): Promise<boolean> {
+    const { self, registers, members, clock, isReporting } = this.#options;
+    const isNamed = ({ incarnation }: { readonly incarnation: string }): boolean =>
+      nameOfIncarnation(incarnation) === name;
+    const entries = (await this.#registered(0)).filter(isNamed);
+    if (isNamed(self) || entries.some(({ incarnation }) => isReporting(incarnation))) {
+      throw new TidemarkError('IN_USE', `compute node ${name} is running`, {
+        nextStep: 'Stop it, which takes it off the list. If it has only just died, retry in ten seconds.',
+      });
+    }
+    if (entries.length === 0) return false;
+    const gone = entries.map(({ incarnation }) => incarnation);
+    await registers.change(KEY, members, (current) =>
+      encodeComputeNodes(
+        recent(current, clock.now().wallMicros).filter(({ incarnation }) => !gone.includes(incarnation)),
+      ),
+    );
+    this.#listed = null;
+    return true;
   }
 
   /** Returns the other registered compute nodes. Rejects with NO_QUORUM. */

@@ -12,6 +12,8 @@ export interface AccessClient {
   /** The client's name in the audit log. */
   readonly name: string;
   readonly grants: readonly Grant[];
+  /** True if the token has the role `metrics`. */
+  readonly readsMetrics?: boolean;
   /** When the token expires, or null if it never does. */
   readonly expiresAtMs: number | null;
   /** Present for a bound token, whose grants count only after the binding has been checked. */

@@ -7,12 +7,18 @@
  *
  * libSQL has two roles: `ro` reads, and `rw` also writes and changes the schema. Tidemark adds `write`,
  * `branch` and `admin`, which libSQL's server ignores. Volumes may be patterns. In libSQL, `roa` and `rwa`
- * also allow ATTACH; here they equal `ro` and `rw`.
+ * also allow ATTACH; here they equal `ro` and `rw`. `metrics` on `*` is no grant, and opens only `/metrics`.
  *
  * A bound token has its rights in `tidemark_bound` and an empty `p`, so it grants nothing on a server that cannot
  * check its binding. So has a group's token, in `tidemark_group`.
  */
-import { EVERY_VOLUME, type Grant, isVolumePattern, type Role } from '../../../src/access/roles.ts';
+import {
+  EVERY_VOLUME,
+  type Grant,
+  isVolumePattern,
+  METRICS_ROLE,
+  type Role,
+} from '../../../src/access/roles.ts';
 import { type Binding, type BoundRole, type GroupBinding, isBoundRole } from '../../../src/access/binding.ts';
 import { VOLUME_NAME_PATTERN } from '../../../src/base/limits.ts';
 
@@ -44,6 +50,14 @@ export function claimsOf(grants: readonly Grant[]): {
     p[scope] = { ns: [...new Set([...(p[scope]?.ns ?? []), volumes])] };
   }
   return { p };
+}
+
+/** A server that does not know this role finds no rights in it. */
+export const METRICS_CLAIMS = { p: { [METRICS_ROLE]: { ns: [EVERY_VOLUME] } } } as const;
+
+export function hasMetricsRole({ p }: Claims): boolean {
+  const scope = isObject(p) ? p[METRICS_ROLE] : null;
+  return isObject(scope) && Array.isArray(scope.ns) && scope.ns.includes(EVERY_VOLUME);
 }
 
 export function boundClaimsOf(binding: Binding, role: BoundRole, history = false): Claims {

@@ -15,11 +15,13 @@ const FETCH_EVERY_MS = 5 * 60_000;
 const FETCH_AGAIN_AFTER_MS = 10_000;
 const FETCH_TIMEOUT_MS = 5_000;
 
-const ADDRESS = /^https?:\/\//i;
+export function isKeyUrl(place: string): boolean {
+  return /^https?:\/\//i.test(place);
+}
 
 /** Whether `--auth-keys` names a JSON Web Key Set. False for a file that cannot be read. */
 export async function isKeySet(place: string): Promise<boolean> {
-  return ADDRESS.test(place) || isKeySetText(await readFile(place, 'utf8').catch(() => ''));
+  return isKeyUrl(place) || isKeySetText(await readFile(place, 'utf8').catch(() => ''));
 }
 
 export class KeySource {
@@ -53,7 +55,7 @@ export class KeySource {
   private constructor(place: string, logger: Logger) {
     this.#place = place;
     this.#logger = logger;
-    this.#isFetched = ADDRESS.test(place);
+    this.#isFetched = isKeyUrl(place);
   }
 
   get keys(): readonly TokenKey[] {

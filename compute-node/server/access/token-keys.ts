@@ -2,7 +2,7 @@
  * Parses the public keys that verify tokens. The formats are PEM (one or more keys), a JSON Web Key Set, and,
  * as libSQL's server accepts, the 32 bytes of an Ed25519 key in base64.
  */
-import { createPublicKey, type KeyObject, type webcrypto } from 'node:crypto';
+import { createPublicKey, hash, type KeyObject, type webcrypto } from 'node:crypto';
 import { badRequest, TidemarkError, unlessThrown } from '../../../src/base/errors.ts';
 
 export interface TokenKey {
@@ -16,7 +16,13 @@ export interface TokenKey {
    * token without claims about rights grants none.
    */
   readonly isShared: boolean;
+  /** True if the key's tokens stay valid, but no new ones should be signed with it. */
+  readonly isSuperseded?: boolean;
 }
+
+/** The line before a PEM block that marks its key as superseded begins with this. */
+export const SUPERSEDED_MARK = '# superseded';
+export const FINGERPRINT_CHARS = 16;
 
 const PEM = /-----BEGIN ([A-Z0-9 ]+)-----[\s\S]*?-----END \1-----/g;
 const ED25519_BYTES = 32;
@@ -31,6 +37,11 @@ export class NoKeys extends TidemarkError {
   }
 }
 
+/** Returns the start of the SHA-256 of the public key's DER form. */
+export function fingerprintOf({ key }: Pick<TokenKey, 'key'>): string {
+  return hash('sha256', key.export({ type: 'spki', format: 'der' }), 'hex').slice(0, FINGERPRINT_CHARS);
+}
+
 export function isKeySetText(text: string): boolean {
   return /^\s*\{/.test(text);
 }
@@ -40,7 +51,13 @@ export function parseTokenKeys(text: string): readonly TokenKey[] {
   if (text.split('\n').every((line) => /^\s*(?:#|$)/.test(line))) throw new NoKeys('it is empty');
   if (/PRIVATE KEY-----/.test(text)) throw privateKey();
   const blocks = [...text.matchAll(PEM)];
-  if (blocks.length > 0) return blocks.map(([pem]) => usable(publicKey(pem), null, false));
+  if (blocks.length > 0) {
+    return blocks.map(({ 0: pem, index }) => {
+      const lineBefore = text.slice(0, index).trimEnd().split('\n').at(-1) ?? '';
+      const key = usable(publicKey(pem), null, false);
+      return lineBefore.trimStart().startsWith(SUPERSEDED_MARK) ? { ...key, isSuperseded: true } : key;
+    });
+  }
   if (isKeySetText(text)) return keySet(text);
   const raw = Buffer.from(text.trim(), 'base64url');
   if (/^[\w+/=-]+$/.test(text.trim()) && raw.length === ED25519_BYTES) {

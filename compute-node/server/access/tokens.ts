@@ -1,12 +1,20 @@
 /** Verifies JSON Web Tokens against the operator's keys. claims.ts describes their claims. */
 import { createHash, hash } from 'node:crypto';
 import type { JWTPayload } from 'jose';
+import type { TokenKeyUse } from '../../../src/access/token-facts.ts';
 import { SessionError } from '../../session/errors.ts';
 import type { AccessClient } from './caller.ts';
-import { grantsOf, groupBindingOf, hasRights, namesApplication, boundRightsOf } from './claims.ts';
+import {
+  grantsOf,
+  groupBindingOf,
+  hasMetricsRole,
+  hasRights,
+  namesApplication,
+  boundRightsOf,
+} from './claims.ts';
 import { type ExpectedClaims, keySetWarning } from './expected-claims.ts';
 import type { KeySource } from './key-source.ts';
-import type { TokenKey } from './token-keys.ts';
+import { fingerprintOf, type TokenKey } from './token-keys.ts';
 
 /** How far clocks may differ. */
 export const CLOCK_TOLERANCE_S = 5;
@@ -38,11 +46,14 @@ export class Tokens {
   readonly nowMs: () => number;
   readonly #source: Keys;
   /** The public half of this node's signing key, if it has one. */
-  readonly #ownKeys: readonly TokenKey[];
+  #ownKeys: readonly TokenKey[];
   readonly #jose: Jose;
   readonly #known = new Map<string, AccessClient>();
   readonly #expected: ExpectedClaims;
   readonly #signers = new WeakMap<AccessClient, TokenKey>();
+  /** The use of each key since the start, by its fingerprint. */
+  readonly #uses = new Map<string, TokenKeyUse>();
+  readonly #fingerprints = new WeakMap<AccessClient, string>();
   readonly #watches = new Set<KeyWatch>();
   #knownVersion = 0;
 
@@ -68,11 +79,33 @@ export class Tokens {
     this.#source = source;
     this.#jose = jose;
     this.#expected = expected;
-    source.onChange(() => {
-      for (const watch of [...this.#watches]) {
-        if (!this.#isInForce(watch.key) && this.#watches.delete(watch)) watch.onRemoved();
-      }
-    });
+    source.onChange(() => this.#endRemoved());
+  }
+
+  /** Call it when the node has another signing key. */
+  setOwnKey(key: TokenKey): void {
+    this.#ownKeys = [key];
+    this.#known.clear();
+    this.#endRemoved();
+  }
+
+  /** Returns null if no token of the key was accepted since the start. */
+  useOf(fingerprint: string): TokenKeyUse | null {
+    return this.#uses.get(fingerprint) ?? null;
+  }
+
+  #endRemoved(): void {
+    for (const watch of [...this.#watches]) {
+      if (!this.#isInForce(watch.key) && this.#watches.delete(watch)) watch.onRemoved();
+    }
+  }
+
+  #noteUse(client: AccessClient): void {
+    const fingerprint = this.#fingerprints.get(client) as string;
+    const { untilMs: before = 0 } = this.#uses.get(fingerprint) ?? {};
+    const { name, expiresAtMs } = client;
+    const untilMs = before === null || expiresAtMs === null ? null : Math.max(before, expiresAtMs);
+    this.#uses.set(fingerprint, { lastAtMs: this.nowMs(), lastClient: name, untilMs });
   }
 
   /** What the operator should correct. */
@@ -94,12 +127,12 @@ export class Tokens {
     return () => this.#watches.delete(watch);
   }
 
-  get #keys(): readonly TokenKey[] {
+  get keys(): readonly TokenKey[] {
     return [...this.#source.keys, ...this.#ownKeys];
   }
 
   #isInForce(signer: TokenKey): boolean {
-    const keys = this.#keys;
+    const keys = this.keys;
     return keys.includes(signer) || keys.some(({ key }) => key.equals(signer.key));
   }
 
@@ -114,6 +147,7 @@ export class Tokens {
     if (known.expiresAtMs !== null && known.expiresAtMs <= this.nowMs()) {
       throw expired(known.expiresAtMs / 1_000 - CLOCK_TOLERANCE_S);
     }
+    this.#noteUse(known);
     return known;
   }
 
@@ -131,7 +165,9 @@ export class Tokens {
     const isShared = found.key.isShared || Boolean(this.#expected.authIssuer);
     const client = clientOf(found.payload, isShared, digest);
     this.#signers.set(client, found.key);
-    if (version === this.#knownVersion && version === this.#source.version) {
+    this.#fingerprints.set(client, fingerprintOf(found.key));
+    this.#noteUse(client);
+    if (version === this.#knownVersion && version === this.#source.version && this.#isInForce(found.key)) {
       if (this.#known.size >= MAX_KNOWN) this.#known.clear();
       this.#known.set(digest, client);
     }
@@ -148,7 +184,7 @@ export class Tokens {
     } catch {
       throw refused('the token is invalid');
     }
-    for (const key of this.#keys) {
+    for (const key of this.keys) {
       if (!key.algorithms.includes(header.alg ?? '')) continue;
       if (key.id !== null && header.kid !== undefined && key.id !== header.kid) continue;
       try {
@@ -206,6 +242,7 @@ function clientOf(payload: JWTPayload, isShared: boolean, digest: string): Acces
     grants,
     ...(bound && { binding: bound.binding }),
     ...(group && { group }),
+    ...(bound === undefined && group === undefined && hasMetricsRole(payload) && { readsMetrics: true }),
     expiresAtMs: exp === undefined ? null : Math.min((exp + CLOCK_TOLERANCE_S) * 1_000, MAX_TIME_MS),
   };
 }

@@ -48,6 +48,12 @@ export const NODE_ROUTES = {
       removed: await node.operations.remove(parseNodeId(name)),
     }),
   }),
+  // `removed` is false if the node was not listed.
+  'DELETE /-/compute-nodes/NAME': route({
+    what: 'forgets a compute node that is gone for good',
+    need: { cluster: 'admin' },
+    handle: async ({ node, name }) => ({ node: name, removed: await node.forgetComputeNode(name) }),
+  }),
   'POST /-/nodes/NAME/drain': route({
     what: 'drains a storage node',
     need: { cluster: 'admin' },

@@ -12,6 +12,7 @@ import type { LevelReport } from '../../cluster/level-report.ts';
 import type { EngineStatus } from '../../engine/api.ts';
 import type { RunningStatement } from '../../engine/running-batches.ts';
 import type { VolumeLogStatus } from '../../log/volume-log.ts';
+import { type Examination, PROBE_PATTERN } from '../../monitoring/doctor/doctor.ts';
 import type { LiveStatus } from '../../monitoring/live-status.ts';
 import type { StatusPage } from '../../monitoring/status-page.ts';
 import type { StorageNodeStatus } from '../../monitoring/status.ts';
@@ -34,11 +35,24 @@ export const STATUS_ROUTES = {
   'GET /-/status': route({
     what: 'returns the cluster status and running statements',
     need: { cluster: 'read' },
-    handle: (context) => {
+    handle: async (context): Promise<ClusterReport> => {
       const isAttention = readChoice(context.search, 'attention', ['true']) !== null;
       const orders = isAttention ? ['name', 'urgency'] : ['name'];
       const request = readPageRequest(context.search, { orders, filters: ['attention'] });
-      return request === null ? clusterReport(context) : clusterPage(context, request, isAttention);
+      const report = await (request === null
+        ? clusterReport(context)
+        : clusterPage(context, request, isAttention));
+      return { ...report, ...(await context.node.doctor.examine(report.computeNodes)) };
+    },
+  }),
+  'GET /-/fingerprints': route({
+    what: 'returns what the status compares among compute nodes',
+    need: { cluster: 'read' },
+    handle: ({ node, search }) => {
+      const probe = search.get('probe');
+      if (probe !== null && !PROBE_PATTERN.test(probe))
+        throw badRequest('"probe" is not the name of a probe');
+      return node.doctor.ownFacts(probe);
     },
   }),
   'GET /-/activity': route({
@@ -111,7 +125,8 @@ function protectionsReport({ tokens, backup, isEncrypted }: Protections): Protec
 /** The fields that only a page of the status has. */
 type PageFields = Partial<Pick<StatusPage, 'next' | 'total' | 'isComplete' | 'attention'>>;
 
-export interface ClusterReport extends Omit<Identity, 'tokenIssuer'>, PageFields {
+/** The examination is absent if the compute node runs the previous release. */
+export interface ClusterReport extends Omit<Identity, 'tokenIssuer'>, PageFields, Partial<Examination> {
   readonly clusterId: string;
   /** The cluster's compatibility level. */
   readonly level: LevelReport;

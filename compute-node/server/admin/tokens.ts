@@ -1,9 +1,9 @@
 /** The admin routes that issue and revoke tokens. They require `admin`, which no bound token has. */
 import * as v from 'valibot';
 import { BOUND_ROLES } from '../../../src/access/binding.ts';
-import { EVERY_VOLUME, ROLES } from '../../../src/access/roles.ts';
+import { EVERY_VOLUME, METRICS_ROLE, ROLES } from '../../../src/access/roles.ts';
 import { badRequest } from '../../../src/base/errors.ts';
-import { boundClaimsOf, claimsOf } from '../access/claims.ts';
+import { boundClaimsOf, claimsOf, METRICS_CLAIMS } from '../access/claims.ts';
 import type { TokenIssuer } from '../access/token-issuer.ts';
 import { groupName, offByDefault, oneOf, organizationName, text } from './body.ts';
 import { type Identity, route } from './route.ts';
@@ -70,9 +70,14 @@ export const TOKEN_ROUTES = {
   'POST /-/tokens': route({
     what: 'issues a token for all volumes, which cannot be revoked',
     need: { cluster: 'admin' },
-    body: v.strictObject({ role: v.nullish(oneOf(ROLES), 'read'), ...REQUEST }, UNKNOWN),
-    handle: ({ identity, client, body }) =>
-      issuerOf(identity).issue(client, claimsOf([{ volumes: EVERY_VOLUME, role: body.role }]), body),
+    body: v.strictObject(
+      { role: v.nullish(oneOf([...ROLES, METRICS_ROLE] as const), 'read'), ...REQUEST },
+      UNKNOWN,
+    ),
+    handle: ({ identity, client, body: { role, ...request } }) => {
+      const rights = role === METRICS_ROLE ? METRICS_CLAIMS : claimsOf([{ volumes: EVERY_VOLUME, role }]);
+      return issuerOf(identity).issue(client, rights, request);
+    },
   }),
 };
 

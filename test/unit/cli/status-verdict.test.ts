@@ -40,6 +40,7 @@ it.each([
     { computeNodes: [{ computeId: 'c2', reachable: true, volumes: [], protectionProblem: 'no store' }] },
     /a protection is missing on compute node c2/,
   ],
+  [{ findings: [{ kind: 'version', problem: 'p', remedy: 'r' }] }, /needs attention: see the finding below/],
   [{ attention: { counts: { failing: 1 } } }, /--attention/],
   [{ isComplete: false, authWarnings: ['no keys'] }, /cannot be listed; there is a warning/],
 ])('begins the status with a verdict: %#', (more, verdict) => {

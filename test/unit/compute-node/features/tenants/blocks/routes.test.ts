@@ -11,7 +11,7 @@ import { MemoryTenants, memoryBlocks } from '../../../../../support/features/mem
 
 /** The routes that neither show nor change a volume's data, and those of backups, replication and drops. V is volumes/NAME. */
 const UNAFFECTED = {
-  GET: `activity backup backups deployments deployments/NAME global global/NAME insights level load me nodes operations pulse redundancy statements
+  GET: `activity backup backups deployments deployments/NAME fingerprints global global/NAME insights level load me nodes operations pulse redundancy statements
     restores/NAME status topology tree usage volumes V/commits V/members V/moment V/restrictions V/settings V/snapshots V/timeline
     V/usage V/window`,
   POST: `backup-keys deployments/NAME/finish global/NAME global/NAME/detach global/NAME/link global/NAME/promote
@@ -19,7 +19,7 @@ const UNAFFECTED = {
     statements/NAME/kill tokens usage volumes V/backup V/binding V/close V/dropped V/failover V/members V/settings V/tokens
     V/verify-backup`,
   PUT: 'global/NAME/copy V/expiry V/group V/restrictions V/settings V/window',
-  DELETE: 'nodes/NAME V V/tokens',
+  DELETE: 'compute-nodes/NAME nodes/NAME V V/tokens',
 };
 
 it('has every route either in BLOCKED_ROUTES or in the list of unaffected ones', () => {

@@ -1,0 +1,57 @@
+/** Collects what a compute node reports about its certificates and its backup store. */
+import { nodeTimers } from '../../../src/adapters/timers.ts';
+import { expiryMsOf, parseCertificates } from '../../../src/adapters/tls/certificates.ts';
+import type { Tls } from '../../../src/adapters/tls/tls.ts';
+import { within } from '../../../src/adapters/within.ts';
+import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
+import type { BackupDestination } from '../../features/backup/destination.ts';
+import type { BackupFacts, TlsFacts } from './findings.ts';
+
+/** A store that takes longer proves nothing either way, and the status does not wait for it. */
+export const STORE_TIMEOUT_MS = 2_000;
+const FINGERPRINT_CHARS = 16;
+
+export function tlsFactsOf({ certificates: { pem, firstToExpire } }: Tls): TlsFacts {
+  const cas = pem.clusterCa === null ? null : parseCertificates('--cluster-ca', pem.clusterCa);
+  const fingerprints = cas?.map(({ fingerprint256 }) =>
+    fingerprint256.replaceAll(':', '').toLowerCase().slice(0, FINGERPRINT_CHARS),
+  );
+  return {
+    trustedCas: fingerprints === undefined ? null : [...new Set(fingerprints)],
+    firstToExpire: {
+      subject: (firstToExpire.subject ?? firstToExpire.subjectAltName ?? '').replaceAll('\n', ', '),
+      fromMs: Date.parse(firstToExpire.validFrom),
+      untilMs: expiryMsOf(firstToExpire),
+    },
+  };
+}
+
+/** `probe` names an object that another node has written to its own store, or is null. */
+export async function backupFactsOf(
+  destination: BackupDestination,
+  probe: string | null,
+): Promise<BackupFacts> {
+  const { url, masterKey } = destination.settings;
+  const found = probe === null ? null : await tryStore(destination.archive.store.get(probeKey(probe)));
+  const error = found instanceof TidemarkError ? found : destination.absence;
+  return {
+    url,
+    masterKey,
+    failure: error && failureOf(error),
+    seesProbe: probe === null || found === 'late' || error !== null ? null : found !== null,
+  };
+}
+
+/** A probe is outside `v1/`, so it never makes a store look used. */
+export function probeKey(probe: string): string {
+  return `probe-${probe}`;
+}
+
+export function tryStore<T>(call: Promise<T>): Promise<T | TidemarkError | 'late'> {
+  const settled = call.catch((error: unknown) => (isTidemarkError(error) ? error : Promise.reject(error)));
+  return within<T | TidemarkError | 'late'>(nodeTimers, STORE_TIMEOUT_MS, settled, 'late');
+}
+
+export function failureOf({ message, nextStep }: TidemarkError): NonNullable<BackupFacts['failure']> {
+  return { message, nextStep: nextStep ?? null };
+}
