@@ -76,6 +76,7 @@ const GROUPS: Readonly<Record<string, readonly CommandModule[]>> = {
       names: ['keep-storage'],
       load: async () => (await import('./commands/keep-storage.ts')).addKeepStorageCommand,
     },
+    { names: ['proxy'], load: async () => (await import('./commands/machines/proxy.ts')).addProxyCommand },
     { names: ['node'], load: async () => (await import('./commands/node.ts')).addNodeCommand },
     { names: ['failover'], load: async () => (await import('./commands/failover.ts')).addFailoverCommand },
     { names: ['upgrade'], load: async () => (await import('./commands/upgrade.ts')).addUpgradeCommand },

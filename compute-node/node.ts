@@ -447,6 +447,12 @@ export class ComputeNode {
     return this.#parts.volumes.opened();
   }
 
+  /** Returns the incarnation of the volume's primary, if this node knows it without asking. */
+  primaryOf(name: string): string | null {
+    if (this.#parts.volumes.stateOf(name).volume !== null) return this.incarnation;
+    return this.#parts.locator.primaryOf(name)?.computeId ?? null;
+  }
+
   /** Returns the names of the open volumes that were used last. */
   recentlyUsed(count: number): readonly string[] {
     const { volumes } = this.#parts;

@@ -15,6 +15,15 @@ export function outcomeUnknown(cause: unknown): unknown {
   });
 }
 
+/** Returns the error for a request that a compute node may have run before it was lost. */
+export function outcomeLostWithNode(cause?: unknown): TidemarkError {
+  return new TidemarkError(
+    'OUTCOME_UNKNOWN',
+    'the compute node that handled the request disconnected before it responded: the write may or may not have been committed',
+    { cause, nextStep: RETRY_ONLY_IF_HARMLESS },
+  );
+}
+
 /** Returns the error for a request that is known to have written nothing. It may have waited for another's commit. */
 export function nothingWritten(error: unknown): unknown {
   if (!isTidemarkError(error, 'OUTCOME_UNKNOWN')) return error;

@@ -8,7 +8,7 @@ import type { LinkAcceptor } from '../peers/link-acceptor.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { PeerServer } from './peer-server.ts';
 import { claimsToBePeer, PEER_PATH } from '../peers/peer-key.ts';
-import { refuseSocket } from './ws/server.ts';
+import { refuseSocket } from './transport/http-reply.ts';
 import type { Tls } from '../../src/adapters/tls/tls.ts';
 import { transportRefusal } from './transport/require-tls.ts';
 import { acceptTls } from '../../src/adapters/tls/accept.ts';

@@ -5,7 +5,7 @@ import { WebSocketServer } from 'ws';
 import { rest } from '../../src/adapters/guest.ts';
 import type { LinkAcceptor } from '../peers/link-acceptor.ts';
 import type { FromPrimary, ToPrimary } from '../peers/messages.ts';
-import { refuseSocket } from './ws/server.ts';
+import { refuseSocket } from './transport/http-reply.ts';
 import { checkPeer } from '../peers/peer-key.ts';
 import { MAX_PEER_MESSAGE_BYTES, SocketChannel } from './peers/socket-channel.ts';
 

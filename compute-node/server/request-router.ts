@@ -1,6 +1,12 @@
 /** Authenticates an HTTP request, and gives it to a page of the server, the console, the admin API or a volume. */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { roleForPath, ROUTES } from '../../src/access/needs.ts';
+import {
+  PRIMARY_HEADER,
+  PROXY_HEADER,
+  REPEATED_HEADER,
+  REPORT_PATH,
+} from '../../src/access/proxy-protocol.ts';
 import { holderOf } from '../../src/base/fair-shares.ts';
 import { reportError, SessionError } from '../session/errors.ts';
 import { ANONYMOUS_CLIENT, type Caller } from './access/caller.ts';
@@ -30,6 +36,9 @@ import {
   HOST_VOLUME_HEADER,
   type VolumeDomain,
 } from '../../src/access/volume-domain.ts';
+import type { ProxyReports } from './http/proxy-reports.ts';
+import { refuseAsStopping } from './http/take-stream.ts';
+import { outcomeLostWithNode } from '../engine/outcome.ts';
 import { admitBound, bindToMember } from './http/bound-request.ts';
 
 import type { HttpServerOptions } from './server-options.ts';
@@ -40,6 +49,7 @@ const PROBES: ReadonlySet<ServerPage> = new Set(['health', 'livez', 'readyz']);
 interface ServerState {
   readonly isClosing: boolean;
   readonly volumeDomain: VolumeDomain | null;
+  readonly proxies: ProxyReports;
 }
 
 export class RequestRouter {
@@ -110,10 +120,11 @@ export class RequestRouter {
     if (route.kind === 'page') return this.#page(route.page, hostVolume, request, response);
     const destination = route.kind === 'admin' ? { volume: null, path: '' } : route;
     if (this.#console.answer(request, response, destination)) return;
-    if (this.#server.isClosing) {
-      response.setHeader('connection', 'close');
-      throw closing();
-    }
+    if (this.#server.isClosing) throw refuseAsStopping(response);
+    if (request.method === 'POST' && request.url.split('?')[0] === REPORT_PATH)
+      return this.#server.proxies.respond(request, response);
+    const isRepeated = REPEATED_HEADER in request.headers;
+    if (isRepeated && (route.kind === 'admin' || isReplicaPath(route.path))) throw outcomeLostWithNode();
     const peer = claimsToBePeer(request.headers)
       ? authenticatePeer(await this.#context.member(), request, response)
       : null;
@@ -152,7 +163,12 @@ export class RequestRouter {
       await admitBound(this.#context, caller, response, isReplicaPath(route.path) ? 'replica' : 'sql');
     const holder = holderOf(route.volume);
     if (mayRead(caller, holder)) this.#countFor(holder, request);
-    const call = { volume: route.volume, caller, place: route.place ?? null, settings: route.settings };
+    const { volume, place = null, settings } = route;
+    const isFromProxy = PROXY_HEADER in request.headers;
+    const call = { volume, caller, place, settings, isFromProxy, isRepeated };
+    const primary =
+      isFromProxy && place === null && mayRead(caller, holder) ? this.#context.primaryOf(volume) : null;
+    if (primary !== null) response.setHeader(PRIMARY_HEADER, encodeURIComponent(primary));
     if (request.method === 'POST' && isReplicaPath(route.path))
       return this.#replicas.handle(call, route.path, request, response);
     return handleVolumeRequest(this.#context, call, route.path, request, response);
@@ -276,12 +292,4 @@ function isHangUp(response: ServerResponse, error: unknown): boolean {
 
 function isPublic({ method }: IncomingMessage, path: string): boolean {
   return method === 'GET' && roleForPath(method, path) === null;
-}
-
-export function closing(): SessionError {
-  return new SessionError(
-    'UNAVAILABLE',
-    'the compute node is stopping',
-    'retry, or use another compute node',
-  );
 }

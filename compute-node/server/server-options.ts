@@ -15,6 +15,7 @@ import type { ClusterMember } from './peers/member.ts';
 import type { Watch } from './peers/proxy-request.ts';
 import type { GlobalDatabases } from '../features/global/global-databases.ts';
 import type { FindLabelled } from './http/server-context.ts';
+import type { NodeStanding } from './http/proxy-reports.ts';
 import type { UnnamedRules } from './http/unnamed-volume.ts';
 import type { HasVolume } from './http/volume-target.ts';
 import type { Tls } from '../../src/adapters/tls/tls.ts';
@@ -62,6 +63,10 @@ export interface HttpServerOptions {
   /** Returns the metrics in Prometheus's text format. */
   readonly metrics: () => string | Promise<string>;
   readonly ready: () => { readonly ready: boolean; readonly reason: string | null };
+  /** Without it, `tidemark proxy` does not use this server. */
+  readonly standing?: () => NodeStanding;
+  /** See ServerContext. By default, no primary is known. */
+  readonly primaryOf?: (volume: string) => string | null;
   /** Returns a fault that the operator should correct, although the node can serve. */
   readonly warning?: () => string | undefined;
   readonly version: string;

@@ -1,4 +1,5 @@
 /** Starts a complete compute node from a configuration: volumes, sessions, client protocol and admin API. */
+import { hash } from 'node:crypto';
 import { resolve } from 'node:path';
 import { containerMemoryBytes } from '../../src/adapters/container-memory.ts';
 import { setMemoryAllowance } from '../../src/adapters/process-memory.ts';
@@ -49,7 +50,7 @@ import { ADVERTISE_ADVICE, AdvertisedUrlCheck, localUrlWarning } from './peers/a
 import { dialBy } from './peers/dial.ts';
 import { checkRegions, type RegionsConfig } from './regions/config.ts';
 import { HttpRegions } from './regions/http-regions.ts';
-import { refuseSocket } from './ws/server.ts';
+import { refuseSocket } from './transport/http-reply.ts';
 import type { Tls } from '../../src/adapters/tls/tls.ts';
 import { isLoopback, plainWarning } from '../../src/adapters/tls/options.ts';
 import { parseHostPort } from '../../src/register/node-list.ts';
@@ -179,6 +180,7 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
   let partitions: PartitionWatch | null = null;
   let tokenWatch: TokenWatch | null = null;
   let isReady = false;
+  let isStopping = false;
   let waitsFor = 'opening its volumes';
   const opened = (): ComputeNode => {
     if (node === null) throw starting();
@@ -265,6 +267,18 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
       const reason = isReady ? (partitions?.outage ?? tokenWatch?.withdrawal ?? null) : waitsFor;
       return { ready: reason === null, reason };
     },
+    standing: () => {
+      const isCutOff = partitions?.outage !== null || !partitions.hasWriteQuorum;
+      return {
+        cluster: node && hash('sha256', node.directory.cluster.clusterId, 'base64url'),
+        incarnation: node?.incarnation ?? null,
+        state: isStopping ? 'stopping' : !isReady ? 'starting' : isCutOff ? 'cut-off' : 'ready',
+        hasLabel: config.label !== undefined,
+        stalledMs: scaledDeadlines(config.deadlineFactor).stalledMs,
+        urls: [advertiseUrl, ...(partitions?.running ?? []).map(({ url }) => url)].sort(),
+      };
+    },
+    primaryOf: (name) => node?.primaryOf(name) ?? null,
     warning: () =>
       [node?.clock.offsets[0]?.warning, partitions?.warning, tokenWatch?.warning]
         .filter(Boolean)
@@ -386,13 +400,15 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
     node: ready,
     close: async ({ handsOver = true, waitsForClients = true } = {}) => {
       isReady = false;
+      isStopping = true;
       partitions?.stop();
       tokenWatch?.stop();
       waitsFor = 'closing';
       const untilMs = performance.now() + CLIENTS_FINISH_MS * ready.deadlines.factor;
       const leftMs = (): number => Math.max(0, untilMs - performance.now());
       if (handsOver) {
-        await ready.leave();
+        await Promise.all([ready.leave(), server.proxies.dismiss(ready.deadlines.drainMs)]);
+        sessions.isStopping = true;
         // The transactions still open run on other compute nodes, or on a primary that has no successor.
         await sessions.drain(Math.min(ready.deadlines.drainMs, leftMs()));
       }

@@ -43,6 +43,13 @@ export function noRole(needed: Role, volume: string, has: Role | null): SessionE
   );
 }
 
+/** The error for a request that a stopping node has not begun. */
+export class NodeStopping extends SessionError {
+  constructor() {
+    super('UNAVAILABLE', 'the compute node is stopping', 'retry, or use another compute node');
+  }
+}
+
 export interface ErrorReport {
   readonly code: string;
   readonly message: string;

@@ -2,13 +2,13 @@
  * Tracks all streams of the process, across protocols and volumes, to share them fairly and close them.
  */
 import { holderOf, Shares } from '../../src/base/fair-shares.ts';
-import type { EngineConnection } from '../engine/api.ts';
 import { SessionError } from './errors.ts';
 import type { SessionLimits } from './limits.ts';
 import type { IdleTimers } from './idle-timers.ts';
 import { SessionStream } from './session-stream.ts';
 import type { StoredSqlTotal } from './stored-sql.ts';
 import type { StreamSettings } from './stream-settings.ts';
+import type { Connect } from './volume-sessions.ts';
 
 /** The interval between checks for open transactions. */
 const DRAIN_POLL_MS = 5;
@@ -23,6 +23,9 @@ export class Sessions {
    * it, because its clients may be gone without notice. No client notices the loss of a replaceable stream.
    */
   makeRoom: (isChosen?: (stream: SessionStream, isReplaceable: boolean) => boolean) => boolean = () => false;
+  /** Once it is set, no stream begins a transaction. */
+  isStopping = false;
+  readonly #isStopping = (): boolean => this.isStopping;
 
   constructor(limits: SessionLimits, timers: IdleTimers) {
     this.limits = limits;
@@ -39,11 +42,7 @@ export class Sessions {
   }
 
   /** Opens a stream. Throws OVERLOADED at `maxStreams` if no stream can be evicted. */
-  open(
-    connect: () => Promise<EngineConnection>,
-    settings: StreamSettings | null = null,
-    volume = '',
-  ): SessionStream {
+  open(connect: Connect, settings: StreamSettings | null = null, volume = ''): SessionStream {
     const holder = holderOf(volume);
     if (this.#streams.total >= this.limits.maxStreams && !this.#makeRoomFor(holder)) {
       throw new SessionError(
@@ -54,6 +53,7 @@ export class Sessions {
     }
     const stream: SessionStream = new SessionStream({
       connect,
+      isStopping: this.#isStopping,
       settings,
       limits: this.limits,
       timers: this.timers,
@@ -86,7 +86,7 @@ export class Sessions {
     const deadline = this.timers.after(timeoutMs, () => {
       isLate = true;
     });
-    while (!isLate && [...this.#streams.items()].some((stream) => stream.hasLiveTransaction)) {
+    while (!isLate && [...this.#streams.items()].some((stream) => stream.needsNode)) {
       await new Promise<void>((resolve) => this.timers.after(DRAIN_POLL_MS, resolve));
     }
     deadline.cancel();

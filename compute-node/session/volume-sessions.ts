@@ -2,7 +2,7 @@
  * The session layer's view of an open volume or point in time. volumes/open.ts decides when volumes are
  * opened.
  */
-import { EVERYTHING, type Grant } from '../../src/access/roles.ts';
+import { EVERYTHING, type Grant, readOnlyGrants } from '../../src/access/roles.ts';
 import type { Binding } from '../../src/access/binding.ts';
 import type { EngineConnection } from '../engine/api.ts';
 
@@ -39,6 +39,9 @@ export interface VolumeConnectOptions {
 /** The options for applications that embed a compute node. */
 export const EMBEDDED_CONNECT_OPTIONS: VolumeConnectOptions = { isNearby: false, grants: EVERYTHING };
 
+/** With `isReadOnly`, the connection has at most the role `read`, on every volume. */
+export type Connect = (isReadOnly?: boolean) => Promise<EngineConnection>;
+
 /**
  * Returns the function with which a stream connects to `volume`, at first and after its engine has ended. The
  * first connection pins a relative point in time such as `main@-15m`.
@@ -47,9 +50,13 @@ export function connector(
   resolve: ResolveVolume,
   volume: string,
   connectOptions = EMBEDDED_CONNECT_OPTIONS,
-): () => Promise<EngineConnection> {
+): Connect {
   let fixed: VolumeSessions | null = null;
-  return async () => {
+  return async (isReadOnly = false) => {
+    if (isReadOnly) {
+      const options = { ...connectOptions, grants: readOnlyGrants(connectOptions.grants) };
+      return (await resolve(fixed?.name ?? volume, options)).connect();
+    }
     const sessions = fixed ?? (await resolve(volume, connectOptions));
     if (sessions.isFixed === true) fixed = sessions;
     return sessions.connect();

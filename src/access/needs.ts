@@ -72,6 +72,10 @@ export const ROUTES = {
   },
   'POST /VOLUME/wal_log.ReplicationLog/Snapshot': { volume: 'read', what: 'streams many pages to it' },
 
+  'POST /-/proxy': {
+    isPublic: true,
+    what: "tells [the proxy](../operation/proxy.md) the node's state and CA, and with any token the compute nodes' URLs",
+  },
   'WebSocket /-/peer': { computeNodes: true, what: 'carries traffic between compute nodes' },
   'WebSocket /-/global/NAME/sql': {
     volume: 'admin',

@@ -62,6 +62,10 @@ export function narrowGrants(grants: readonly Grant[], volume: string, maxRole: 
   return role === null ? [] : [{ volumes: volume, role: covers(role, maxRole) ? maxRole : role }];
 }
 
+export function readOnlyGrants(grants: readonly Grant[]): readonly Grant[] {
+  return grants.map(({ volumes }) => ({ volumes, role: 'read' }));
+}
+
 export function matchesVolume(pattern: string, name: string): boolean {
   if (pattern === EVERY_VOLUME) return true;
   const [first = '', ...rest] = pattern.split('*');

@@ -44,8 +44,8 @@ export interface ConnectionLink extends PlacementLink {
   isWriterLockWanted(): boolean;
   /** Returns the reason why the engine accepts no more batches, or null while it does. */
   ended(): TidemarkError | null;
-  /** Returns a promise that resolves when the drain is over, or null if the engine is not draining. */
-  draining(): Promise<void> | null;
+  /** Returns a promise that resolves when the drain is over, or null if the batch need not wait for that. */
+  draining(source: BatchSource): Promise<void> | null;
   /** Returns true once the engine has ended completely and ignores the worker's messages. */
   isOver(): boolean;
   /** Reports that the worker has released the connection. */
@@ -296,7 +296,7 @@ export class ClientConnection implements MergeConnection {
     } else if (this.#waits > 0) {
       await this.#inOrder(() => Promise.resolve());
     }
-    const draining = this.isAtRest ? this.#link.draining() : null;
+    const draining = this.isAtRest ? this.#link.draining(source) : null;
     if (draining !== null) await draining;
     const ended = this.#killed ?? this.#link.ended() ?? (this.#closing === null ? null : closedConnection());
     if (ended !== null) throw ended;

@@ -5,6 +5,7 @@
  */
 import { randomUUID } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
+import { PROXY_HEADER } from '../../../src/access/proxy-protocol.ts';
 import type { Caller } from '../access/caller.ts';
 import { queryOf } from '../transport/request-target.ts';
 
@@ -19,6 +20,11 @@ const ids = new WeakMap<object, string>();
 export function socketIdOf({ url = '', headers, socket }: IncomingMessage, caller: Caller): string | null {
   if (caller.isProxied) return queryOf(url).get(SOCKET);
   // The client sends `TE`, which most proxies remove.
-  if (headers.te === undefined || PROXY_HEADERS.some((name) => name in headers)) return null;
+  if (headers.te === undefined) return null;
+  const ofProxy = headers[PROXY_HEADER];
+  const signs = PROXY_HEADERS.filter((name) => name in headers);
+  // `tidemark proxy` passes the id on. It sends `Connection` itself, and no `TE` if it has received one.
+  if (typeof ofProxy === 'string') return signs.every((name) => name === 'connection') ? ofProxy : null;
+  if (signs.length > 0) return null;
   return ids.getOrInsertComputed(socket, () => randomUUID());
 }

@@ -1,6 +1,8 @@
 /** Proxies requests for `/VOLUME~LABEL/` to a compute node that has the label. */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
+import { REPEATED_HEADER } from '../../../src/access/proxy-protocol.ts';
+import { readOnlyGrants } from '../../../src/access/roles.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { isReadOnly } from '../access/require.ts';
 import { readBody } from '../hrana/http-body.ts';
@@ -18,7 +20,7 @@ import type { VolumeCall } from './volume-call.ts';
  */
 export async function passToLabel(
   { findLabelled, requestProxy, limits }: ServerContext,
-  { place, caller }: VolumeCall,
+  { place, caller, isRepeated }: VolumeCall,
   body: Uint8Array | null,
   request: IncomingMessage,
   response: ServerResponse,
@@ -29,8 +31,11 @@ export async function passToLabel(
   // Buffer the whole body, because the first node may not respond.
   const whole = body ?? (await readBody(request, limits.maxRequestBytes));
   const mayWrite = request.method !== 'GET' && !isReadOnly(caller);
+  // A node of the previous release would ignore the header.
+  const client = isRepeated ? { ...caller, grants: readOnlyGrants(caller.grants) } : caller;
+  if (isRepeated) request.headers[REPEATED_HEADER] = 'yes';
   return atOneOf(place, nodes, mayWrite, (to) =>
-    requestProxy.pass({ to, client: caller, body: whole, request, response }),
+    requestProxy.pass({ to, client, body: whole, request, response }),
   );
 }
 

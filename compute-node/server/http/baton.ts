@@ -4,7 +4,7 @@
  * it, so any of them can route the request and no one else can forge it. A baton is valid for one request,
  * and only for the subject that received it.
  *
- * The top bit of the turn says that the stream had nothing to lose.
+ * The top bit of the turn says that the stream had nothing to lose, and the next bit that it is in a transaction.
  *
  * The layout, which is encoded in base64url:
  *   stream (8 bytes) · turn (8 bytes) · incarnation, line feed, URL ·
@@ -17,12 +17,15 @@ import { type ClusterMember, keyFor } from '../peers/member.ts';
 const IDS_BYTES = 16;
 const MAC_BYTES = 32;
 const REPLACEABLE = 1n << 63n;
+const IN_TRANSACTION = 1n << 62n;
 
 export interface BatonClaim {
   readonly stream: bigint;
   readonly turn: bigint;
   /** If the stream is gone, a new one may take its place. */
   readonly isReplaceable: boolean;
+  /** The stream's next request begins inside a transaction. */
+  readonly isInTransaction: boolean;
   /** The compute node that has the stream, or null if it is this one. */
   readonly elsewhere: Pick<ClusterMember, 'incarnation' | 'url'> | null;
 }
@@ -36,10 +39,16 @@ export class Batons {
     this.#home = Buffer.from(`${member.incarnation}\n${member.url}`);
   }
 
-  write({ stream, turn, isReplaceable }: Omit<BatonClaim, 'elsewhere'>, subject: string): string {
+  write(
+    { stream, turn, isReplaceable, isInTransaction }: Omit<BatonClaim, 'elsewhere'>,
+    subject: string,
+  ): string {
     const payload = Buffer.alloc(IDS_BYTES + this.#home.length);
     payload.writeBigUInt64BE(stream, 0);
-    payload.writeBigUInt64BE(isReplaceable ? turn | REPLACEABLE : turn, 8);
+    payload.writeBigUInt64BE(
+      turn | (isReplaceable ? REPLACEABLE : 0n) | (isInTransaction ? IN_TRANSACTION : 0n),
+      8,
+    );
     payload.set(this.#home, IDS_BYTES);
     return Buffer.concat([payload, this.#mac(payload, subject)]).toString('base64url');
   }
@@ -58,7 +67,8 @@ export class Batons {
     const turn = payload.readBigUInt64BE(8);
     return {
       stream: payload.readBigUInt64BE(0),
-      turn: turn & ~REPLACEABLE,
+      turn: turn & ~(REPLACEABLE | IN_TRANSACTION),
+      isInTransaction: (turn & IN_TRANSACTION) !== 0n,
       isReplaceable: turn >= REPLACEABLE,
       elsewhere: home.equals(this.#home) ? null : memberIn(home.toString()),
     };

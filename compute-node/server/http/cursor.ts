@@ -9,6 +9,7 @@ import { isReadRequest } from '../../engine/classify-batch.ts';
 import { maxUndeliveredBytes } from '../../engine/worker-messages.ts';
 import type { Consistency } from '../../session/consistency.ts';
 import { reportError } from '../../session/errors.ts';
+import { errorOfRepetition } from '../../session/repetition.ts';
 import type { SessionStream } from '../../session/session-stream.ts';
 import type { StoredSql } from '../../session/stored-sql.ts';
 import type { BufferHold } from '../hrana/buffer-budget.ts';
@@ -49,9 +50,11 @@ export async function handleCursor<T extends Part>(
     decodeBatch(body.batch, { version: 3, sqls, maxConditionDepth: context.limits.maxConditionDepth });
   const decodeFirst = (sqls: StoredSql): StreamRequest => ({ kind: 'batch', steps: decode(sqls) });
   const native = nativeClientOf(context, request);
-  const received = { bytes, baton: body.baton, native, decodeFirst };
-  const taken = await takeStream(context, call, received, request, response);
-  if (taken === null) return;
+  const decodeTexts = (sqls: StoredSql): readonly (readonly Step[])[] => [decode(sqls)];
+  const received = { bytes, baton: body.baton, native, decodeFirst, decodeTexts };
+  const found = await takeStream(context, call, received, request, response);
+  if (found === null) return;
+  const { taken, isRepeated } = found;
   if (native !== null)
     noteNativeRequests(taken.stream, native, null, () => enforcesForeignKeys(context, call, response));
   let batch: CursorBatch;
@@ -61,10 +64,11 @@ export async function handleCursor<T extends Part>(
     batch = { steps, consistency, baton, readsOnlyStepErrors: native?.isGo === false };
   } catch (error) {
     endQuietly(context, taken);
-    throw error;
+    throw isRepeated ? errorOfRepetition(error) : error;
   }
   // Queue the batch on the stream before the next baton can take the stream.
   const done = streamBatch(context, encoding, call, taken.stream, batch, response);
+  if (isRepeated) void taken.stream.repeat(null);
   context.httpStreams.rest(taken);
   await done;
 }

@@ -15,6 +15,7 @@
  */
 import type { IncomingMessage } from 'node:http';
 import { TLSSocket } from 'node:tls';
+import { ORIGIN_HEADER } from '../../../src/access/proxy-protocol.ts';
 import { endsTransaction, isOpenAfter } from '../../engine/sql/transaction-statement.ts';
 import { SessionError } from '../../session/errors.ts';
 import { SETTINGS, type Setting, type Settings } from '../../session/pragma-settings.ts';
@@ -101,6 +102,8 @@ function parameterOf(name: Setting): string {
 
 function originOf(context: ServerContext, request: IncomingMessage, isGo: boolean): string | null {
   const { publicUrl } = context;
+  const ofProxy = request.headers[ORIGIN_HEADER];
+  if (typeof ofProxy === 'string') return ofProxy;
   if (publicUrl !== null && request.headers.host === new URL(publicUrl).host) return publicUrl;
   // Go's client would send its own host name to any other address.
   return directOriginOf(context, request) ?? (isGo ? null : publicUrl) ?? forwardedOriginOf(context, request);

@@ -6,7 +6,9 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { type Lsn, NO_LSN } from '../../../src/log/lsn.ts';
 import { reportError, SessionError } from '../../session/errors.ts';
+import { errorOfRepetition } from '../../session/repetition.ts';
 import type { StoredSql } from '../../session/stored-sql.ts';
+import type { RequestText } from '../../session/transaction-effect.ts';
 import { decodePipeline } from '../hrana/decode-pipeline.ts';
 import type { HttpEncoding, Part } from '../hrana/encoding.ts';
 import { readBody } from '../hrana/http-body.ts';
@@ -46,9 +48,15 @@ export async function handlePipeline<T extends Part>(
     return decodeStreamRequest(first.type, first, { version, sqls, maxConditionDepth });
   };
   const native = nativeClientOf(context, request);
-  const received = { bytes, baton: body.baton, native, decodeFirst };
-  const taken = await takeStream(context, call, received, request, response);
-  if (taken === null) return;
+  const decodeTexts = (sqls: StoredSql): readonly RequestText[] | null => {
+    const { requests } = decodePipeline(body.requests, { version, sqls, maxConditionDepth });
+    if (requests.some(({ kind }) => kind === 'refused')) return null;
+    return requests.flatMap((entry) => (entry.kind === 'perform' ? textsOf(entry.request) : []));
+  };
+  const received = { bytes, baton: body.baton, native, decodeFirst, decodeTexts };
+  const found = await takeStream(context, call, received, request, response);
+  if (found === null) return;
+  const { taken, isRepeated } = found;
   // Only this response carries the next baton, so the stream is useless if the client disconnects.
   const onGone = () => {
     if (!response.writableFinished) context.httpStreams.end(taken).catch(() => undefined);
@@ -93,12 +101,15 @@ export async function handlePipeline<T extends Part>(
         result = encoding.answered(performed.answer);
       } catch (error) {
         noteIfBug(context, error, 'a pipeline request');
-        result = encoding.failed(adviseRetry(response, reportError(error)));
+        result = encoding.failed(
+          adviseRetry(response, reportError(isRepeated ? errorOfRepetition(error) : error)),
+        );
       }
       results.push(result);
       resultBytes += result.length;
       account.keep(result.length);
     }
+    if (isRepeated) await taken.stream.repeat(null);
     const next =
       native?.origin == null || !native.mayKeep
         ? native
@@ -118,7 +129,7 @@ export async function handlePipeline<T extends Part>(
   } catch (error) {
     account.release();
     endQuietly(context, taken);
-    throw error;
+    throw isRepeated ? errorOfRepetition(error) : error;
   }
 }
 

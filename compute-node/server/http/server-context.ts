@@ -35,6 +35,8 @@ export interface ServerContext {
   readonly member: () => Promise<ClusterMember>;
   readonly findLabelled: FindLabelled;
   readonly hasVolume: HasVolume;
+  /** Returns the incarnation of the volume's primary, if this node knows it without asking. */
+  readonly primaryOf: (volume: string) => string | null;
   readonly unnamed: UnnamedRules;
   /** Null without a volume domain. */
   readonly volumeHosts: VolumeHosts | null;

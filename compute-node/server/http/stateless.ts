@@ -3,6 +3,7 @@
  * `POST /`.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import { REPEATED_HEADER } from '../../../src/access/proxy-protocol.ts';
 import { NO_LSN } from '../../../src/log/lsn.ts';
 import type { SessionStream } from '../../session/session-stream.ts';
 import { StoredSql } from '../../session/stored-sql.ts';
@@ -111,7 +112,9 @@ export function enforcesForeignKeys(
   call: VolumeCall,
   response: ServerResponse,
 ): Promise<boolean> {
-  return onFreshStream(context, call, response, (fresh) => fresh.setting('foreign_keys'));
+  return onFreshStream(context, { ...call, isRepeated: false }, response, (fresh) =>
+    fresh.setting('foreign_keys'),
+  );
 }
 
 export async function onFreshStream<T>(
@@ -130,7 +133,11 @@ export async function onFreshStream<T>(
   response.once('close', onGone);
   if (response.destroyed) onGone();
   try {
-    return await work(stream);
+    if (call.isRepeated !== true) return await work(stream);
+    await stream.repeat('with-others');
+    const result = await work(stream);
+    if (!response.headersSent) response.setHeader(REPEATED_HEADER, 'yes');
+    return result;
   } finally {
     response.off('close', onGone);
     close();

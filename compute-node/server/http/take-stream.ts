@@ -4,8 +4,12 @@
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { NOT_RUN_HEADER, REPEATED_HEADER } from '../../../src/access/proxy-protocol.ts';
 import { isTidemarkError } from '../../../src/base/errors.ts';
-import { SessionError } from '../../session/errors.ts';
+import { outcomeLostWithNode } from '../../engine/outcome.ts';
+import { NodeStopping, SessionError } from '../../session/errors.ts';
+import { failedRepetition, transactionLostWithNode } from '../../session/repetition.ts';
+import type { RequestText } from '../../session/transaction-effect.ts';
 import type { SessionStream } from '../../session/session-stream.ts';
 import { StoredSql } from '../../session/stored-sql.ts';
 import { connector } from '../../session/volume-sessions.ts';
@@ -32,6 +36,14 @@ interface StreamRequestBody {
   readonly native: NativeClient | null;
   /** Decodes the first request for a stream with this stored SQL. Returns null if it needs no database. */
   decodeFirst(sqls: StoredSql): StreamRequest | null;
+  /** Decodes the batches and scripts of all requests. Returns null if one of them needs SQL that is not stored. */
+  decodeTexts(sqls: StoredSql): readonly RequestText[] | null;
+}
+
+export interface TakenStream {
+  readonly taken: HttpStream;
+  /** If true, the stream only reads until the caller ends that with `repeat(null)`. */
+  readonly isRepeated: boolean;
 }
 
 /** Returns null if the request was proxied, or if its client left while the volume opened. A new stream is already connected, so its volume exists. */
@@ -41,47 +53,96 @@ export async function takeStream(
   body: StreamRequestBody,
   request: IncomingMessage,
   response: ServerResponse,
-): Promise<HttpStream | null> {
+): Promise<TakenStream | null> {
   const { httpStreams } = context;
   const { volume, caller, place } = call;
   const { bytes, native } = body;
   const baton = body.baton ?? native?.baton;
   if (!httpStreams.isReady) await awaitStart(context, baton == null ? 0 : START_TIMEOUT_MS);
   const claim = baton == null ? null : httpStreams.claim(asString(baton, 'baton'), caller.subject);
+  if (context.sessions.isStopping && (claim?.isReplaceable ?? true)) throw refuseAsStopping(response);
+  let isRepeated = call.isRepeated === true;
   let replacement: Replacement | null = null;
-  if (claim !== null) {
+  if (claim !== null && !isRepeated) {
     let loss: StreamLoss;
     if (claim.elsewhere === null) {
       const found = httpStreams.take(volume, claim);
       if (typeof found !== 'string') {
         // The baton came with the last response, so the client has received that response.
         found.stream.acknowledge();
-        return found;
+        return { taken: found, isRepeated };
       }
       loss = found;
     } else {
-      if (!caller.isProxied && (await proxy(context, call, claim.elsewhere, bytes, request, response)))
-        return null;
+      const gone = caller.isProxied
+        ? undefined
+        : await proxy(context, call, claim.elsewhere, bytes, request, response);
+      if (gone === null) return null;
+      isRepeated = gone?.mayHaveBegun === true && !isReadOnly(caller);
+      if (isRepeated && call.isFromProxy !== true) throw outcomeLostWithNode(gone);
       // A request is forwarded with another node's baton only to replace its stream at a labeled node.
       loss = caller.isProxied && place === null ? 'misrouted' : 'node-gone';
     }
-    replacement = httpStreams.replace(claim, loss, firstRequestOf(context, body));
+    if (!isRepeated) replacement = replace(context, call, claim, loss, body);
   }
-  if (place !== null && (await passToLabel(context, call, bytes, request, response))) return null;
-  const isPlain = place === null && native === null && replacement === null && call.settings === undefined;
+  const texts = isRepeated ? decoded(context, body.decodeTexts) : null;
+  if (isRepeated && claim !== null) {
+    httpStreams.abandon(claim);
+    if (!claim.isReplaceable) throw lostInFlight(claim, texts, response);
+    replacement = { hadTransaction: false, isReported: false };
+  }
+  if (place !== null && (await passToLabel(context, { ...call, isRepeated }, bytes, request, response)))
+    return null;
+  const isPlain =
+    !isRepeated && place === null && native === null && replacement === null && call.settings === undefined;
   const owner =
     isPlain && !volume.includes('@') && !caller.isProxied && caller.group === undefined ? caller : null;
   const taken = httpStreams.open(volume, caller.subject, owner, () => openStream(context, call, native));
   if (replacement !== null) taken.stream.replaceAnother(replacement);
+  if (isRepeated) await taken.stream.repeat(texts?.length === 1 ? 'alone' : 'with-others');
   try {
     if (!taken.stream.isConnected) await taken.stream.open();
   } catch (error) {
     endQuietly(context, taken);
-    throw error;
+    throw isRepeated ? outcomeLostWithNode(error) : error;
   }
-  if (!response.destroyed) return taken;
+  if (isRepeated) response.setHeader(REPEATED_HEADER, 'yes');
+  if (!response.destroyed) return { taken, isRepeated };
   endQuietly(context, taken);
   return null;
+}
+
+/** Returns the error for a request that a stopping node does not begin, and marks the response as that. */
+export function refuseAsStopping(response: ServerResponse): SessionError {
+  response.setHeader(NOT_RUN_HEADER, 'yes');
+  response.setHeader('connection', 'close');
+  return new NodeStopping();
+}
+
+function replace(
+  context: ServerContext,
+  { isFromProxy }: VolumeCall,
+  claim: BatonClaim,
+  loss: StreamLoss,
+  body: StreamRequestBody,
+): Replacement {
+  try {
+    return context.httpStreams.replace(claim, loss, decoded(context, body.decodeFirst));
+  } catch (error) {
+    // Behind the proxy, a client does not know of compute nodes, so the loss of one is a failover to it.
+    throw isFromProxy && claim.isInTransaction && loss === 'node-gone' ? transactionLostWithNode() : error;
+  }
+}
+
+/** Returns the error for a repeated request whose stream had a transaction or other state. */
+function lostInFlight(
+  claim: BatonClaim,
+  texts: readonly RequestText[] | null,
+  response: ServerResponse,
+): Error {
+  response.setHeader(REPEATED_HEADER, 'yes');
+  if (texts === null || texts.length > 1 || !claim.isInTransaction) return outcomeLostWithNode();
+  return failedRepetition(texts[0] ?? [], 'alone', true);
 }
 
 export function openStream(
@@ -121,7 +182,7 @@ export function endQuietly(context: ServerContext, taken: HttpStream, isClosed =
     .catch((error: unknown) => noteIfBug(context, error, 'closing a stream'));
 }
 
-/** Proxies the request. Returns false if the node is gone and cannot have written for it. */
+/** Proxies the request. Returns null if the node has responded, and otherwise the reason why not. */
 async function proxy(
   { requestProxy, logger }: ServerContext,
   { caller }: VolumeCall,
@@ -129,22 +190,21 @@ async function proxy(
   body: Uint8Array,
   request: IncomingMessage,
   response: ServerResponse,
-): Promise<boolean> {
+): Promise<NodeGone | null> {
   try {
     await requestProxy.pass({ to, client: caller, body, request, response });
-    return true;
+    return null;
   } catch (error) {
     if (!(error instanceof NodeGone)) throw error;
     logger.log('info', 'the compute node that owns a stream does not respond', { error });
-    if (error.mayHaveBegun && !isReadOnly(caller)) throw error.asUnknown();
-    return false;
+    return error;
   }
 }
 
-/** Returns the first request that a new stream would run, or null if that request would be refused. */
-function firstRequestOf({ sessions }: ServerContext, body: StreamRequestBody): StreamRequest | null {
+/** Decodes as a new stream would. Returns null if that stream would refuse the request. */
+function decoded<T>({ sessions }: ServerContext, decode: (sqls: StoredSql) => T | null): T | null {
   try {
-    return body.decodeFirst(new StoredSql(sessions.limits));
+    return decode(new StoredSql(sessions.limits));
   } catch (error) {
     if (error instanceof SessionError) return null;
     throw error;

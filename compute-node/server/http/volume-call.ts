@@ -9,4 +9,8 @@ export interface VolumeCall {
   /** See routes.ts. */
   readonly place: string | null;
   readonly settings?: Settings | undefined;
+  /** True if the request comes from `tidemark proxy`. */
+  readonly isFromProxy?: boolean;
+  /** True if another node may have run it already (session/repetition.ts). */
+  readonly isRepeated?: boolean;
 }

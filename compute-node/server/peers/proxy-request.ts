@@ -4,9 +4,15 @@
  * sender that proves cluster membership. That node proxies only admin requests again, and only to the primary
  * that the storage nodes name, so requests cannot loop.
  */
-import type { ClientRequest, IncomingMessage, ServerResponse } from 'node:http';
-import { pipeline } from 'node:stream/promises';
-import { RETRY_ONLY_IF_HARMLESS, TidemarkError } from '../../../src/base/errors.ts';
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import {
+  NOT_RUN_HEADER,
+  ORIGIN_HEADER,
+  PROXY_HEADER,
+  REPEATED_HEADER,
+} from '../../../src/access/proxy-protocol.ts';
+import type { TidemarkError } from '../../../src/base/errors.ts';
+import { outcomeLostWithNode } from '../../engine/outcome.ts';
 import { nameOfIncarnation } from '../../cluster/incarnation.ts';
 import { type AccessClient, type Caller, encodeClient } from '../access/caller.ts';
 import { CONSISTENCY_WORDS } from '../../session/consistency.ts';
@@ -14,12 +20,10 @@ import type { ClusterMember } from './member.ts';
 import { RESPONDER_HEADER, CLIENT, peerHeaders } from '../../peers/peer-key.ts';
 import type { Tls } from '../../../src/adapters/tls/tls.ts';
 import { PeerAgents } from '../../../src/adapters/tls/agents.ts';
-import { canSendTrailers } from '../transport/http-response.ts';
+import { relayRequestBody, relayResponse } from './relay.ts';
 import { normalizeTarget } from '../transport/request-target.ts';
 import { watchOutcome } from './response-outcome.ts';
 
-/** The inactivity timeout for a client's upload, which may take any time as long as bytes keep arriving. */
-const MAX_SILENCE_MS = 60_000;
 /** These errors mean that the other side closed the connection. */
 const ENDED = new Set(['ECONNRESET', 'EPIPE']);
 /** The request headers that are proxied. Those about the connection, route or client identity are not. */
@@ -28,12 +32,13 @@ const PASSED_HEADERS = [
   'user-agent',
   'x-session-token',
   'x-libsql-client-version',
+  PROXY_HEADER,
+  ORIGIN_HEADER,
+  REPEATED_HEADER,
   ...CONSISTENCY_WORDS,
 ] as const;
 /** These are also proxied if the body is streamed. */
 const BODY_HEADERS = ['content-length', 'content-encoding'] as const;
-/** The response headers that are not copied to the client. */
-const KEPT_BACK = new Set([RESPONDER_HEADER, 'connection', 'keep-alive', 'transfer-encoding', 'date']);
 
 /**
  * Calls `onLost` when the other compute node is gone, and returns a function to stop watching. The socket
@@ -66,11 +71,7 @@ export class NodeGone extends Error {
 
   /** Returns the error for a client whose request may have started. */
   asUnknown(): TidemarkError {
-    return new TidemarkError(
-      'OUTCOME_UNKNOWN',
-      'the compute node that handled the request disconnected before it responded: the write may or may not have been committed',
-      { cause: this, nextStep: RETRY_ONLY_IF_HARMLESS },
-    );
+    return outcomeLostWithNode(this);
   }
 }
 
@@ -95,20 +96,8 @@ export class RequestProxy {
     if (to.url === url || !/^https?:/.test(to.url)) throw new NodeGone(to, false, null);
     const reply = await this.#request(passed, secret, false);
     if (reply === null) return onOutcome?.('OUTCOME_UNKNOWN');
-    for (const [name, value] of Object.entries(reply.headers)) {
-      if (value !== undefined && !KEPT_BACK.has(name)) response.setHeader(name, value);
-    }
-    if (!canSendTrailers(response)) response.removeHeader('trailer');
-    response.writeHead(reply.statusCode ?? 502);
     const outcome = onOutcome === undefined ? null : watchOutcome(reply);
-    try {
-      await pipeline(reply, response, { end: false });
-      if (Object.keys(reply.trailers).length > 0) response.addTrailers(reply.trailers as Trailers);
-      response.end();
-    } catch {
-      // One side disconnected. The client must see that the response is incomplete.
-      response.destroy();
-    }
+    await relayResponse(reply, response);
     if (outcome !== null) onOutcome?.(outcome());
   }
 
@@ -137,7 +126,7 @@ export class RequestProxy {
       const requested = agents.request(url, { method: request.method ?? 'GET', headers });
       const onConnected = (): void => {
         isConnected = true;
-        if (body === null) sendOn(request, requested);
+        if (body === null) relayRequestBody(request, requested);
       };
       requested.on('socket', (socket) => {
         if (socket.connecting) socket.once('connect', onConnected);
@@ -146,10 +135,12 @@ export class RequestProxy {
       const stop = this.#watch(to, () => requested.destroy(new Error('it stopped responding')));
       requested.once('close', stop);
       requested.on('response', (response) => {
-        if (response.headers[RESPONDER_HEADER] === encodeURIComponent(to.incarnation))
+        const isStopping = NOT_RUN_HEADER in response.headers;
+        if (!isStopping && response.headers[RESPONDER_HEADER] === encodeURIComponent(to.incarnation))
           return resolve(response);
         response.destroy();
-        reject(new NodeGone(to, isAgain, new Error('a different process responds at that address')));
+        const why = isStopping ? 'it is stopping' : 'a different process responds at that address';
+        reject(new NodeGone(to, isAgain, new Error(why)));
       });
       requested.on('error', (error: NodeJS.ErrnoException) => {
         if (response.closed) return;
@@ -169,15 +160,4 @@ export class RequestProxy {
       else requested.end(body);
     });
   }
-}
-
-type Trailers = Readonly<Record<string, string>>;
-
-function sendOn(request: IncomingMessage, requested: ClientRequest): void {
-  // A pipeline that fails sets `request.socket` to null.
-  const { socket } = request;
-  socket.setTimeout(MAX_SILENCE_MS);
-  pipeline(request, requested)
-    .catch((error: Error) => requested.destroy(error))
-    .finally(() => socket.setTimeout(0));
 }

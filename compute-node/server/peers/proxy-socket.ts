@@ -1,6 +1,7 @@
 /** Proxies a client's WebSocket to another compute node, from the handshake until it closes. */
 import type { IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
+import { PROXY_HEADER } from '../../../src/access/proxy-protocol.ts';
 import type { ClusterMember } from './member.ts';
 import { NodeGone } from './proxy-request.ts';
 import { normalizeTarget } from '../transport/request-target.ts';
@@ -26,7 +27,8 @@ export function proxySocket(
     upgrade: 'websocket',
   };
   for (const [name, value] of Object.entries(request.headers)) {
-    if (name.startsWith('sec-websocket-') && typeof value === 'string') headers[name] = value;
+    if ((name.startsWith('sec-websocket-') || name === PROXY_HEADER) && typeof value === 'string')
+      headers[name] = value;
   }
   return new Promise((resolve, reject) => {
     const requested = new PeerAgents(tls).request(url, { headers, timeout: CONNECT_TIMEOUT_MS });

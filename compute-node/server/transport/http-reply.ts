@@ -1,9 +1,10 @@
 /** Writes HTTP responses: JSON bodies, errors with their status, and CORS headers. */
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { finished } from 'node:stream';
-import { type ErrorReport, reportError } from '../../session/errors.ts';
+import { type Duplex, finished } from 'node:stream';
+import { NOT_RUN_HEADER } from '../../../src/access/proxy-protocol.ts';
+import { type ErrorReport, NodeStopping, reportError } from '../../session/errors.ts';
 import { statusOf } from './error-codes.ts';
-import { encodeError } from '../hrana/encode-result.ts';
+import { encodeError, encodeRefusal } from '../hrana/encode-result.ts';
 import type { Body } from '../hrana/encoding.ts';
 import { HttpError } from '../hrana/protocol-error.ts';
 
@@ -59,6 +60,23 @@ export function replyError(
   response.write(body);
   request.resume();
   finished(request, () => response.end());
+}
+
+/** Writes an error response directly to a socket that has no ServerResponse. */
+export function refuseSocket(socket: Duplex, error: unknown): void {
+  const report = reportError(error);
+  const mark = error instanceof NodeStopping ? `${NOT_RUN_HEADER}: yes\r\n` : '';
+  writeRefusal(socket, statusOf(report.code), encodeRefusal(report), mark);
+}
+
+/** `headers` are further lines, each with its line end. */
+export function writeRefusal(socket: Duplex, status: number, body: string, headers = ''): void {
+  // The socket may already be closed, which leaves no client to notify.
+  socket.on('error', () => undefined);
+  socket.end(
+    `HTTP/1.1 ${status} Refused\r\nconnection: close\r\ncontent-type: ${JSON_TYPE}\r\n${headers}` +
+      `content-length: ${Buffer.byteLength(body)}\r\n\r\n${body}`,
+  );
 }
 
 /** Sets `Retry-After` if the error is a refusal for overload. A pipeline has it beside the status 200. */

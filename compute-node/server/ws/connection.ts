@@ -14,6 +14,7 @@
  */
 import type { Socket } from 'node:net';
 import { WebSocket } from 'ws';
+import type { ResponseNote } from '../../../src/access/proxy-protocol.ts';
 import { ROUTES } from '../../../src/access/needs.ts';
 import { isRole, narrowGrants, ROLES, type Role } from '../../../src/access/roles.ts';
 import type { Timer } from '../../../src/env/env.ts';
@@ -21,11 +22,12 @@ import { splitPointInTime } from '../../../src/timeline/point-in-time.ts';
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import { type Consistency, parseConsistency } from '../../session/consistency.ts';
 import { reportError, SessionError } from '../../session/errors.ts';
+import { errorOfRepetition } from '../../session/repetition.ts';
 import { connector } from '../../session/volume-sessions.ts';
 import type { AccessClient } from '../access/caller.ts';
 import { requireVolume } from '../access/require.ts';
 import type { BufferAccount } from '../hrana/buffer-budget.ts';
-import type { Part, WsEncoding } from '../hrana/encoding.ts';
+import type { Body, Part, WsEncoding } from '../hrana/encoding.ts';
 import type { JsonObject } from '../hrana/json-read.ts';
 import { MalformedError, ProtocolError } from '../hrana/protocol-error.ts';
 import { requireVersion } from '../hrana/version.ts';
@@ -35,7 +37,8 @@ import { declaredVolume, onlyVolume } from '../http/unnamed-volume.ts';
 import { nextRound } from '../transport/rounds.ts';
 import { type Holds, WsFlow } from './flow.ts';
 import { WsIntake } from './intake.ts';
-import { WsRequests, type WsRequestsOptions } from './requests.ts';
+import { readProxyMessage } from './proxy-messages.ts';
+import { type ConcernedStream, WsRequests, type WsRequestsOptions } from './requests.ts';
 
 /** How long a new connection may take to say hello. */
 const HELLO_TIMEOUT_MS = 60_000;
@@ -54,6 +57,8 @@ interface WsConnectionOptions<T extends Part> extends WsRequestsOptions<T> {
   readonly socket: Socket;
   /** The client's own address, even if another compute node proxies the connection. */
   readonly from: string | null;
+  /** True if `tidemark proxy` is at the other end. It adds messages of its own, and gets a note before each response. */
+  readonly isFromProxy: boolean;
   /** See routes.ts. */
   readonly place: string | null;
   /** It changes once, at the first hello, if the request has named no volume. */
@@ -161,6 +166,10 @@ export class WsConnection<T extends Part> {
     }
     try {
       if (isBinary !== this.#encoding.isBinary) {
+        if (this.#options.isFromProxy && this.#status === 'greeted') {
+          this.#requests.obey(readProxyMessage(data));
+          return false;
+        }
         throw new ProtocolError(
           isBinary
             ? 'JSON messages must be sent in text frames'
@@ -272,7 +281,7 @@ export class WsConnection<T extends Part> {
         tokenGrants: client.grants,
         client: { name: client.name, from: this.#options.from, binding: client.binding },
       });
-      this.#requests.connect = () => nextRound().then(connect);
+      this.#requests.connect = (isReadOnly) => nextRound().then(() => connect(isReadOnly));
     } else if (client.subject !== this.#requests.client.subject) {
       throw new SessionError(
         'FORBIDDEN',
@@ -290,7 +299,7 @@ export class WsConnection<T extends Part> {
     this.#watchExpiry(client);
     this.#status = 'greeted';
     this.#helloTimer.cancel();
-    this.#flow.send(this.#encoding.helloOk(this.#maxRole));
+    this.#send({ id: null, isOk: true }, this.#encoding.helloOk(this.#maxRole));
   }
 
   #refuseHello(error: unknown): void {
@@ -304,7 +313,7 @@ export class WsConnection<T extends Part> {
       act: 'hello',
       outcome: report.code,
     });
-    this.#flow.send(this.#encoding.helloError(report));
+    this.#send({ id: null, isOk: false }, this.#encoding.helloError(report));
     this.#status = 'broken';
     this.#webSocket.close(
       report.code === 'UNAVAILABLE' ? TRY_AGAIN_LATER : 1008,
@@ -332,30 +341,55 @@ export class WsConnection<T extends Part> {
     }
     this.#flow.requestBegins(bytes);
     const account = this.#context.budget.account(this.#options.volume, this.#options.socket);
+    const concerned = this.#options.isFromProxy ? this.#requests.concernedBy(message.request) : null;
     this.#requests
       .perform(message.request, account)
       .then(({ answer, lsn }) => {
         this.#requests.noteSeen(lsn);
-        this.#flow.send(this.#encoding.responseOk(requestId, answer, lsn), account);
+        const note = { id: requestId, isOk: true, holds: concerned?.holding(), lsn };
+        this.#send(note, this.#encoding.responseOk(requestId, answer, lsn), account);
         this.#flow.requestEnds(bytes);
         memory?.release();
       })
       .catch((error: unknown) => {
         memory?.release();
-        this.#failRequest(requestId, bytes, account, error);
+        this.#failRequest(requestId, bytes, account, error, concerned);
       });
   }
 
-  #failRequest(requestId: number, bytes: number, account: BufferAccount, error: unknown): void {
+  #failRequest(
+    requestId: number,
+    bytes: number,
+    account: BufferAccount,
+    error: unknown,
+    concerned: ConcernedStream | null,
+  ): void {
     try {
       account.release();
       if (error instanceof ProtocolError) throw error;
       noteIfBug(this.#context, error, 'a WebSocket request');
-      this.#flow.send(this.#encoding.responseError(requestId, reportError(error)));
+      const report = reportError(concerned?.isRepeated ? errorOfRepetition(error) : error);
+      this.#send(
+        { id: requestId, isOk: false, holds: concerned?.holding() },
+        this.#encoding.responseError(requestId, report),
+      );
     } catch (fatal) {
       this.#break(fatal);
     }
     this.#flow.requestEnds(bytes);
+  }
+
+  #send(note: ResponseNote, message: Body, account?: BufferAccount): void {
+    const { isFromProxy, place, volume } = this.#options;
+    if (isFromProxy) {
+      const isKnown = place === null && this.#status === 'greeted';
+      const text = JSON.stringify({
+        ...note,
+        primary: (isKnown && this.#context.primaryOf(volume)) || undefined,
+      });
+      this.#flow.send(this.#encoding.isBinary ? text : Buffer.from(text));
+    }
+    this.#flow.send(message, account);
   }
 
   /** Closes the connection after a fatal error (invariant 2). */

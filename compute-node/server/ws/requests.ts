@@ -1,6 +1,8 @@
 /** Performs the requests of one WebSocket. It owns the streams, cursors and stored SQL that the client opened. */
 import { type Lsn, NO_LSN } from '../../../src/log/lsn.ts';
-import type { EngineConnection } from '../../engine/api.ts';
+import type { Holding, ProxyMessage } from '../../../src/access/proxy-protocol.ts';
+import { outcomeLostWithNode } from '../../engine/outcome.ts';
+import type { Connect } from '../../session/volume-sessions.ts';
 import type { Consistency } from '../../session/consistency.ts';
 import { SessionError } from '../../session/errors.ts';
 import type { Settings } from '../../session/pragma-settings.ts';
@@ -11,7 +13,7 @@ import type { AccessClient } from '../access/caller.ts';
 import type { BufferAccount } from '../hrana/buffer-budget.ts';
 import { type DecodeContext, decodeBatch } from '../hrana/decode-stmt.ts';
 import type { Part, PlainResponse, WsEncoding } from '../hrana/encoding.ts';
-import { asInt32, asObject, asText, asUint32 } from '../hrana/json-read.ts';
+import { asInt32, asObject, asText, asUint32, type JsonObject } from '../hrana/json-read.ts';
 import { ProtocolError } from '../hrana/protocol-error.ts';
 import { decodeStreamRequest, type Performed, performStreamRequest } from '../hrana/stream-request.ts';
 import { type HranaVersion, requireVersion } from '../hrana/version.ts';
@@ -40,15 +42,24 @@ interface StreamEntry {
   pending: number;
 }
 
-/** `cursor` is null if its open_cursor request failed. */
-type CursorEntry<T extends Part> = { readonly cursor: WsCursor<T> | null; readonly streamId: number };
+/** The stream of a request from `tidemark proxy`. */
+export interface ConcernedStream {
+  readonly isRepeated: boolean;
+  readonly holding: () => Holding | undefined;
+}
+
+/** `cursor` is null if its open_cursor request failed, or if it was lost with another node. */
+type CursorEntry<T extends Part> = {
+  readonly cursor: WsCursor<T> | null;
+  readonly streamId: number;
+  readonly isLost?: true;
+};
 
 export class WsRequests<T extends Part> {
   /** The authenticated client, or null before its hello. */
   client: AccessClient | null = null;
   /** All streams share this, so the first one pins the point in time and the client sees a single state. */
-  connect: () => Promise<EngineConnection> = () =>
-    Promise.reject(new ProtocolError('no hello message was received'));
+  connect: Connect = () => Promise.reject(new ProtocolError('no hello message was received'));
   consistency: Consistency;
   #seenLsn: Lsn = NO_LSN;
   readonly #context: ServerContext;
@@ -60,6 +71,8 @@ export class WsRequests<T extends Part> {
   /** The streams that close after their queued requests. */
   readonly #closing = new Set<SessionStream>();
   readonly #cursors = new Map<number, CursorEntry<T>>();
+  /** The streams whose requests the proxy is repeating. */
+  readonly #repeating = new Set<number>();
 
   constructor(options: WsRequestsOptions<T>, flow: WsFlow) {
     const { context, version } = options;
@@ -80,6 +93,45 @@ export class WsRequests<T extends Part> {
   /** Notes the LSN of a response that is being sent. */
   noteSeen(lsn: Lsn): void {
     if (lsn > this.#seenLsn) this.#seenLsn = lsn;
+  }
+
+  /** Call it before `perform`. */
+  concernedBy(body: unknown): ConcernedStream {
+    const { type, stream_id, cursor_id } = (body ?? {}) as JsonObject;
+    const id = (stream_id ?? this.#cursors.get(cursor_id as number)?.streamId) as number;
+    const entry = this.#streams.get(id);
+    return {
+      isRepeated: this.#repeating.has(id) && type !== 'close_stream',
+      holding: () => (entry?.cursorId == null ? entry?.stream.holding : 'cursor'),
+    };
+  }
+
+  /** Applies a message of `tidemark proxy`, which continues a client's connection from another node here. */
+  obey(message: ProxyMessage): void {
+    switch (message.type) {
+      case 'resume': {
+        const { stream: id, holds, cursor } = message;
+        if (cursor !== null) this.#cursors.set(cursor, { cursor: null, streamId: id, isLost: true });
+        const { stream } = this.#addStream(id);
+        const hadTransaction = holds === 'transaction' || holds === 'cursor';
+        if (holds !== 'unused') stream.replaceAnother({ hadTransaction, hadState: holds === 'state' });
+        return;
+      }
+      case 'repeat':
+        if (message.repetition === null) this.#repeating.delete(message.stream);
+        else if (this.#streams.has(message.stream)) this.#repeating.add(message.stream);
+        void this.#streams.get(message.stream)?.stream.repeat(message.repetition);
+        return;
+      case 'store':
+        this.#sqls.close(message.id);
+        if (message.sql !== null) this.#sqls.store(message.id, message.sql);
+        return;
+      case 'seen':
+        this.noteSeen(message.lsn as Lsn);
+        return;
+      default:
+        message satisfies never;
+    }
   }
 
   /** Decodes the request and queues it on its stream before the first await, which preserves the order. */
@@ -162,6 +214,11 @@ export class WsRequests<T extends Part> {
   // Streams.
 
   async #openStream(id: number): Promise<Performed<T>> {
+    await this.#addStream(id).stream.open();
+    return done('open_stream');
+  }
+
+  #addStream(id: number): StreamEntry {
     if (this.#streams.has(id)) throw new ProtocolError(`stream_id ${id} is already in use`);
     // The id stays reserved until close_stream, even if opening fails.
     this.#streams.set(id, null);
@@ -171,14 +228,14 @@ export class WsRequests<T extends Part> {
     this.#streams.set(id, entry);
     if (settings !== null)
       settings.end = { requests: null, loses: (_, request) => this.#endsAfter(request, id, entry) };
-    await stream.open();
-    return done('open_stream');
+    return entry;
   }
 
   async #closeStream(id: number): Promise<Performed<T>> {
     const entry = this.#streams.get(id);
     if (entry === undefined) throw new ProtocolError(`there is no stream ${id}`);
     this.#streams.delete(id);
+    this.#repeating.delete(id);
     if (entry !== null) {
       if (entry.cursorId !== null) this.#dropCursor(entry.cursorId);
       this.#closing.add(entry.stream);
@@ -229,6 +286,7 @@ export class WsRequests<T extends Part> {
   async #fetchCursor(cursorId: number, maxCount: number): Promise<Performed<T>> {
     const entry = this.#cursors.get(cursorId);
     if (entry === undefined) throw new ProtocolError(`there is no cursor ${cursorId}`);
+    if (entry.isLost) throw outcomeLostWithNode();
     if (entry.cursor === null) {
       throw new SessionError(
         'STREAM_CLOSED',

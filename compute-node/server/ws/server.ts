@@ -3,19 +3,18 @@ import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { WebSocket, WebSocketServer } from 'ws';
+import { PROXY_HEADER } from '../../../src/access/proxy-protocol.ts';
 import { holderOf } from '../../../src/base/fair-shares.ts';
 import { sizeText } from '../../../src/base/limits.ts';
 import type { Consistency } from '../../session/consistency.ts';
 import { reportError, SessionError } from '../../session/errors.ts';
 import type { Settings } from '../../session/pragma-settings.ts';
 import { passSocketToLabel } from '../http/at-label.ts';
-import { encodeRefusal } from '../hrana/encode-result.ts';
-import { statusOf } from '../transport/error-codes.ts';
 import type { Part } from '../hrana/encoding.ts';
 import { JSON_ENCODING } from '../hrana/json-encoding.ts';
 import { PROTOBUF_ENCODING } from '../hrana/protobuf/encoding.ts';
 import { chooseConsistency, type DefaultConsistencies } from '../http/consistency.ts';
-import { JSON_TYPE } from '../transport/http-reply.ts';
+import { refuseSocket } from '../transport/http-reply.ts';
 import { checkPeer, claimsToBePeer, CLIENT_ADDRESS } from '../../peers/peer-key.ts';
 import { queryOf } from '../transport/request-target.ts';
 import { NEARBY, parseRoute } from '../http/routes.ts';
@@ -54,6 +53,9 @@ export class WsServer {
       maxPayload: maxRequestBytes,
       clientTracking: false,
       handleProtocols: (offered) => choose(offered) ?? false,
+    });
+    this.#server.on('headers', (headers, request) => {
+      if (PROXY_HEADER in request.headers) headers.push(`${PROXY_HEADER}: yes`);
     });
     this.#pings = setInterval(() => {
       for (const connection of this.#connections) connection.ping();
@@ -117,6 +119,7 @@ export class WsServer {
         webSocket,
         socket,
         from,
+        isFromProxy: PROXY_HEADER in request.headers,
         onClosed: () => this.#connections.delete(connection),
       };
       const connection = isProtobuf
@@ -138,18 +141,6 @@ export class WsServer {
     for (const socket of this.#proxied) socket.destroy();
     this.#server.close();
   }
-}
-
-/** Writes an error response directly to a socket that has no ServerResponse. */
-export function refuseSocket(socket: Duplex, error: unknown): void {
-  const report = reportError(error);
-  const body = encodeRefusal(report);
-  // The socket may already be closed, which leaves no client to notify.
-  socket.on('error', () => undefined);
-  socket.end(
-    `HTTP/1.1 ${statusOf(report.code)} Refused\r\nconnection: close\r\ncontent-type: ${JSON_TYPE}\r\n` +
-      `content-length: ${Buffer.byteLength(body)}\r\n\r\n${body}`,
-  );
 }
 
 interface Target {

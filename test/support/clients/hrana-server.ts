@@ -52,6 +52,8 @@ export interface TestServerOptions {
   readonly admin?: HttpServerOptions['admin'];
   readonly ready?: HttpServerOptions['ready'];
   readonly warning?: () => string;
+  readonly standing?: HttpServerOptions['standing'];
+  readonly tls?: HttpServerOptions['tls'];
   readonly findLabelled?: HttpServerOptions['findLabelled'];
   readonly acceptPeer?: NonNullable<HttpServerOptions['acceptPeer']>;
   readonly watchMember?: HttpServerOptions['watchMember'];
@@ -98,6 +100,8 @@ export async function startTestServer(options: TestServerOptions = {}): Promise<
     ...(options.acceptPeer === undefined ? {} : { acceptPeer: options.acceptPeer }),
     ...(options.findLabelled === undefined ? {} : { findLabelled: options.findLabelled }),
     ...(member === undefined ? {} : { member: () => Promise.resolve({ url: server.url, ...member }) }),
+    ...(options.standing === undefined ? {} : { standing: options.standing }),
+    tls: options.tls ?? null,
     metrics: () => 'tidemark_up 1\n',
     ready: options.ready ?? (() => ({ ready: true, reason: null })),
     warning: () => options.warning?.(),

@@ -67,7 +67,7 @@ describe('routes', () => {
 describe('Batons', () => {
   const member = { incarnation: 'compute-1~00000001', url: 'http://one:8080', secret: 'secret' };
   const batons = new Batons(member);
-  const claim = { stream: 2n ** 64n - 1n, turn: 5n, isReplaceable: true };
+  const claim = { stream: 2n ** 64n - 1n, turn: 5n, isReplaceable: true, isInTransaction: true };
 
   it('round-trip', () => {
     expect(batons.read(batons.write(claim, 'me'), 'me')).toEqual({ ...claim, elsewhere: null });

@@ -1,0 +1,203 @@
+/**
+ * Follows the streams, cursors and stored SQL of one client's WebSocket, and sends each request to the node of its stream.
+ *
+ * Invariants
+ * 1. A stream is on one node at a time, and its requests are sent in order.
+ * 2. A stream leaves a live node only when it has no request there and nothing to lose.
+ * 3. The node that continues a stream is told what that has lost, and says so to the client.
+ * 4. A request that a lost node may have run is sent again only as a repetition (compute-node/session/repetition.ts).
+ */
+import type { Holding, Repetition, ResponseNote } from '../../src/access/proxy-protocol.ts';
+import type { JsonObject } from '../../compute-node/server/hrana/json-read.ts';
+import { ProtocolError } from '../../compute-node/server/hrana/protocol-error.ts';
+import type { NodeSocket, StoredTexts } from './node-socket.ts';
+
+/** The requests that can change a volume or a stream. */
+const RUNS_SQL: ReadonlySet<unknown> = new Set(['execute', 'batch', 'sequence', 'open_cursor']);
+/** The memory that a request uses in addition to its text. */
+const REQUEST_OVERHEAD_BYTES = 512;
+
+interface Stream {
+  readonly id: number;
+  at: NodeSocket | null;
+  /** The next three are as the last response has left them. `holds` is null until the stream has been opened. */
+  holds: Holding | null;
+  cursor: number | null;
+  /** The requests that are at the node, and those of them that run SQL. */
+  sent: number;
+  running: number;
+  /** True if `running` has exceeded one since it was zero, so that `holds` does not show how each request began. */
+  isCrowded: boolean;
+  /** How the node treats the stream's next request. */
+  repetition: Repetition | null;
+}
+
+export interface SocketRequest {
+  readonly id: number;
+  readonly data: Buffer;
+  readonly type: unknown;
+  /** The id of the cursor or the stored text that it concerns. */
+  readonly subject: number;
+  readonly stream: Stream | null;
+  /** The stored SQL before and after it. */
+  readonly texts: readonly [StoredTexts, StoredTexts];
+  at: NodeSocket | null;
+  repetition: Repetition | null;
+  losses: number;
+}
+
+export class SocketStreams {
+  /** The requests without a response, in the order of their arrival. */
+  readonly requests = new Map<number, SocketRequest>();
+  /** The memory of those. */
+  bytes = 0;
+  #unsent: SocketRequest[] = [];
+  readonly #streams = new Map<number, Stream>();
+  readonly #cursors = new Map<number, Stream>();
+  #texts: StoredTexts = new Map();
+  #seenLsn = 0;
+
+  get hasUnsent(): boolean {
+    return this.#unsent.length > 0;
+  }
+
+  /** Throws ProtocolError. A node checks all that the proxy does not rely on. */
+  add(message: JsonObject, data: Buffer): void {
+    const id = message.request_id;
+    if (typeof id !== 'number' || this.requests.has(id))
+      throw new ProtocolError('request_id must be a 32-bit integer that is not in use', 1007);
+    const body = (message.request ?? {}) as JsonObject;
+    const { type } = body;
+    const subject = (body.cursor_id ?? body.sql_id) as number;
+    const before = this.#texts;
+    if (type === 'store_sql') this.#texts = new Map(before).set(subject, String(body.sql));
+    if (type === 'close_sql') this.#forgetText(subject);
+    const stream = this.#streamOf(body);
+    const texts = [before, this.#texts] as const;
+    const request = { id, data, type, subject, stream, texts, at: null, repetition: null, losses: 0 };
+    this.requests.set(id, request);
+    this.#unsent.push(request);
+    this.bytes += data.length + REQUEST_OVERHEAD_BYTES;
+  }
+
+  /** Sends what can be sent. `current` takes the new work, and is null while no node does. */
+  send(current: NodeSocket | null): void {
+    const blocked = new Set<number | undefined>();
+    this.#unsent = this.#unsent.filter((request) => {
+      const { stream } = request;
+      const to = blocked.has(stream?.id) ? null : placeOf(stream, current);
+      if (to === null) blocked.add(stream?.id);
+      else this.#sendTo(to, request);
+      return to === null;
+    });
+  }
+
+  onResponse(from: NodeSocket, { id, isOk, holds, lsn = 0 }: ResponseNote): void {
+    const request = this.requests.get(id as number);
+    if (request === undefined) return;
+    this.requests.delete(request.id);
+    this.bytes -= request.data.length + REQUEST_OVERHEAD_BYTES;
+    from.seenLsn = Math.max(from.seenLsn, lsn);
+    this.#seenLsn = Math.max(this.#seenLsn, lsn);
+    const { stream, type, subject, texts } = request;
+    if (type === 'store_sql' && !isOk && this.#texts.get(subject) === texts[1].get(subject))
+      this.#forgetText(subject);
+    if (stream === null) return;
+    stream.sent -= 1;
+    if (RUNS_SQL.has(type)) stream.running -= 1;
+    stream.isCrowded &&= stream.running > 0;
+    stream.holds = type === 'open_stream' ? (stream.holds ?? 'unused') : (holds ?? stream.holds);
+    if (type === 'open_cursor') stream.cursor = subject;
+    if (type === 'close_cursor') stream.cursor = null;
+  }
+
+  /** Takes back the requests that were at this node. Returns the most nodes that one of them has been lost with. */
+  onLost(socket: NodeSocket): number {
+    let losses = 0;
+    for (const request of this.requests.values()) {
+      if (request.at !== socket) continue;
+      const { stream } = request;
+      request.at = null;
+      request.losses += 1;
+      losses = Math.max(losses, request.losses);
+      if (stream === null) continue;
+      stream.sent -= 1;
+      if (!RUNS_SQL.has(request.type)) continue;
+      stream.running -= 1;
+      request.repetition ??= stream.isCrowded || stream.holds === 'cursor' ? 'with-others' : 'alone';
+    }
+    this.#unsent = [...this.requests.values()].filter(({ at }) => at === null);
+    return losses;
+  }
+
+  /** Returns true if the client would lose nothing with this socket. */
+  canSpare(socket: NodeSocket): boolean {
+    return (
+      !this.requests
+        .values()
+        .some(({ at, stream }) => at === socket || (stream?.at === socket && isBound(stream))) &&
+      !this.#streams.values().some((stream) => stream.at === socket && isBound(stream))
+    );
+  }
+
+  #streamOf({ type, stream_id, cursor_id }: JsonObject): Stream | null {
+    if (type === 'store_sql' || type === 'close_sql') return null;
+    const [id, cursor] = [stream_id as number, cursor_id as number];
+    const isOfCursor = type === 'fetch_cursor' || type === 'close_cursor';
+    if (type === 'open_stream') {
+      if (this.#streams.has(id)) throw new ProtocolError(`stream_id ${id} is already in use`);
+      const unsent = { at: null, sent: 0, running: 0, isCrowded: false, repetition: null };
+      this.#streams.set(id, { id, holds: null, cursor: null, ...unsent });
+    }
+    const stream = isOfCursor ? this.#cursors.get(cursor) : this.#streams.get(id);
+    if (stream === undefined)
+      throw new ProtocolError(isOfCursor ? `there is no cursor ${cursor}` : `there is no stream ${id}`);
+    if (type === 'open_cursor') this.#cursors.set(cursor, stream);
+    if (type === 'close_cursor') this.#cursors.delete(cursor);
+    if (type === 'close_stream') {
+      this.#streams.delete(id);
+      for (const [other, owner] of this.#cursors) if (owner === stream) this.#cursors.delete(other);
+    }
+    return stream;
+  }
+
+  #forgetText(id: number): void {
+    const texts = new Map(this.#texts);
+    texts.delete(id);
+    this.#texts = texts;
+  }
+
+  #sendTo(to: NodeSocket, request: SocketRequest): void {
+    const { stream, repetition, texts } = request;
+    to.catchUp(texts[0], this.#seenLsn);
+    to.texts = texts[1];
+    if (stream !== null) {
+      const { id, holds, cursor } = stream;
+      if (stream.at !== to) {
+        if (holds !== null) to.tell({ type: 'resume', stream: id, holds, cursor });
+        stream.at = to;
+        stream.repetition = null;
+      }
+      stream.sent += 1;
+      if (RUNS_SQL.has(request.type)) {
+        if (stream.repetition !== repetition) to.tell({ type: 'repeat', stream: id, repetition });
+        stream.repetition = repetition;
+        stream.running += 1;
+        stream.isCrowded ||= stream.running > 1;
+      }
+    }
+    request.at = to;
+    to.send(request.data);
+  }
+}
+
+function isBound({ holds }: Stream): boolean {
+  return holds === 'state' || holds === 'transaction' || holds === 'cursor';
+}
+
+/** Returns null if the stream's next request must wait (invariant 2). */
+function placeOf(stream: Stream | null, current: NodeSocket | null): NodeSocket | null {
+  if (stream === null || stream.at === null || stream.at === current) return current;
+  if (stream.at.isOpen && isBound(stream)) return stream.at;
+  return stream.sent > 0 ? null : current;
+}

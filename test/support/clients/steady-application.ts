@@ -1,0 +1,91 @@
+/** An application without retry code, which reads, writes and runs short transactions over HTTP and WebSocket. */
+import { randomUUID } from 'node:crypto';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { type Client, createClient } from '@libsql/client/web';
+import { expect } from 'vitest';
+import { until } from '../until.ts';
+
+export const LEDGER =
+  'CREATE TABLE IF NOT EXISTS ledger(id TEXT); CREATE INDEX IF NOT EXISTS ids ON ledger(id)';
+const PAUSE_MS = 10;
+
+/** Each writes its id as often as `rows` says. */
+const ACTS = {
+  read: { rows: 0, run: (db: Client) => db.execute('SELECT max(id) FROM ledger') },
+  write: { rows: 1, run: (db: Client, id: string) => db.execute('INSERT INTO ledger VALUES (?)', [id]) },
+  transaction: {
+    rows: 2,
+    run: async (db: Client, id: string) => {
+      const transaction = await db.transaction('write');
+      try {
+        await transaction.execute({ sql: 'INSERT INTO ledger VALUES (?)', args: [id] });
+        await sleep(PAUSE_MS);
+        // A transaction may wait for another call of its client.
+        await db.execute('SELECT 1');
+        await transaction.execute({ sql: 'INSERT INTO ledger (id) VALUES (?)', args: [id] });
+        await transaction.commit();
+      } finally {
+        transaction.close();
+      }
+    },
+  },
+};
+
+export interface Observed {
+  /** Each is `ACT CODE: protocol, message`. */
+  readonly errors: readonly string[];
+  readonly longestMs: number;
+}
+
+/** Runs the application during `event`, and checks that no write is lost, doubled or saved in spite of its error. */
+export async function underLoad(url: string, event: () => Promise<void>, authToken = ''): Promise<Observed> {
+  const clients = [url, url.replace('http', 'ws')].map((at) =>
+    createClient({ url: `${at}/main/`, authToken }),
+  );
+  const [reader] = clients as [Client];
+  await reader.executeMultiple(LEDGER);
+  const allowedRows = new Map<string, readonly number[]>();
+  const errors: string[] = [];
+  let longestMs = 0;
+  let isOver = false;
+  const workers = clients.flatMap((db) =>
+    Object.entries(ACTS).map(([name, { rows, run }]) => {
+      const worker = { successes: 0, done: Promise.resolve() };
+      const work = async (): Promise<void> => {
+        while (!isOver) {
+          const [id, startedMs] = [randomUUID(), performance.now()];
+          try {
+            await run(db, id);
+            allowedRows.set(id, [rows]);
+            worker.successes += 1;
+          } catch (error) {
+            const { code, message } = error as { code: string; message: string };
+            allowedRows.set(id, code === 'OUTCOME_UNKNOWN' ? [0, rows] : [0]);
+            errors.push(`${name} ${code}: ${db.protocol}, ${message}`);
+          }
+          longestMs = Math.max(longestMs, performance.now() - startedMs);
+          await sleep(PAUSE_MS);
+        }
+      };
+      worker.done = work();
+      return worker;
+    }),
+  );
+  const allProgress = (): Promise<void> => {
+    const before = workers.map(({ successes }) => successes);
+    return until(() => workers.every(({ successes }, i) => successes > (before[i] as number) + 2));
+  };
+  try {
+    await allProgress();
+    await event();
+    await allProgress();
+  } finally {
+    isOver = true;
+    await Promise.all(workers.map(({ done }) => done));
+  }
+  const { rows } = await reader.execute('SELECT id, count(*) AS n FROM ledger GROUP BY id');
+  const found = new Map(rows.map(({ id, n }) => [id, n as number]));
+  expect([...allowedRows].filter(([id, allowed]) => !allowed.includes(found.get(id) ?? 0))).toEqual([]);
+  for (const db of clients) db.close();
+  return { errors, longestMs };
+}
