@@ -74,6 +74,7 @@ import { VolumeList } from './features/tenants/list/volume-list.ts';
 import { readPurpose } from './features/tenants/purpose.ts';
 import type { NodeUsage } from './features/tenants/usage/usage.ts';
 import { PageEraser } from './timelines/forget/page-eraser.ts';
+import { readCloneOrigin } from './timelines/origin.ts';
 import { httpPrimaryAccess } from './timelines/primary-access.ts';
 import type { TimelinesOnNode } from './timelines/timelines.ts';
 import type { CatalogEntry, NewVolumeSettings } from './volumes/catalog.ts';
@@ -258,6 +259,7 @@ export class ComputeNode {
       shortLimits: options.shortLimits,
       logger,
       settings: directory.settings,
+      isClone: async (manifest, mode) => (await readCloneOrigin(directory, manifest, mode)) !== null,
       models: options.models,
       cacheFileOf: (volume, current, isNeeded) =>
         isNeeded || this.cacheFiles?.hasFileOf(volume)

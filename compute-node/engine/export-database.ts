@@ -3,11 +3,9 @@
  * storage, bypassing the SQL worker, with several requests in flight. What SQLite no longer uses is cleared.
  */
 import { PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
-import { type Lsn, toPageNumber } from '../../src/log/lsn.ts';
-import type { PageVersion } from '../../src/messages/pages.ts';
-import type { VolumeLog } from '../log/volume-log.ts';
+import { type Lsn, type PageNumber, toPageNumber } from '../../src/log/lsn.ts';
 import type { TransferProgress } from './api.ts';
-import { LivePages } from './database-file/live-pages.ts';
+import { LivePages, type StoredPage } from './database-file/live-pages.ts';
 import { databasePages } from './database-file/sqlite-header.ts';
 
 const PAGES_PER_READ = 64;
@@ -18,7 +16,7 @@ const READS_IN_FLIGHT = 4;
  * written and is exported as zeros.
  */
 export async function* exportPages(
-  volume: VolumeLog,
+  volume: { readPages(at: Lsn, pages: readonly PageNumber[]): Promise<readonly StoredPage[]> },
   at: Lsn,
   onProgress: (progress: TransferProgress) => void,
 ): AsyncGenerator<Uint8Array> {
@@ -27,7 +25,7 @@ export async function* exportPages(
   const pages = databasePages(first.data);
   const live = await LivePages.open((wanted) => volume.readPages(at, wanted), first.data);
   const totalBytes = pages * PAGE_SIZE_BYTES;
-  const reads: Promise<readonly PageVersion[]>[] = [];
+  const reads: Promise<readonly StoredPage[]>[] = [];
   let requested = 0;
   let given = 0;
   const request = (): void => {
@@ -41,7 +39,7 @@ export async function* exportPages(
   };
   while (given < pages) {
     while (requested < pages && reads.length < READS_IN_FLIGHT) request();
-    const versions = await live.clean(await (reads.shift() as Promise<readonly PageVersion[]>));
+    const versions = await live.clean(await (reads.shift() as Promise<readonly StoredPage[]>));
     const chunk = new Uint8Array(versions.length * PAGE_SIZE_BYTES);
     versions.forEach(({ data }, i) => {
       chunk.set(data, i * PAGE_SIZE_BYTES);

@@ -39,6 +39,8 @@ export interface VolumeSetup {
   readonly databaseName: string;
   /** The error message for refused writes, or null to use SQLite's. */
   readonly readonlyReason: string | null;
+  /** True if clients may not read raw indexes (sql/raw-indexes.ts). */
+  readonly isClone?: boolean;
   readonly isWrittenElsewhere: boolean;
   /** The default for connections that have not set `PRAGMA foreign_keys`. */
   readonly enforcesForeignKeys: boolean;

@@ -70,7 +70,7 @@ export class OpenPointsInTime {
     return { name, point, committedAtMicros, engine: past.engine, log: past.log, release };
   }
 
-  #makeLog({ name, named, point, manifest, requiredScls }: ResolvedPoint, key: string): VolumeLog {
+  #makeLog({ name, named, point, manifest, requiredScls }: ResolvedPoint, key: string): PastLog {
     const { clock, links, timers } = this.#context;
     return new PastLog({
       name: `${name}@lsn:${point.lsn}`,

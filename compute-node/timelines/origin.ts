@@ -4,8 +4,9 @@
  */
 import type { Lsn, VolumeId } from '../../src/log/lsn.ts';
 import { deploymentOf, namingOf } from '../../src/register/deployment.ts';
-import { DEFAULT_MODE, type VolumeMode, type FirstNotes } from '../../src/register/mode.ts';
+import { DEFAULT_MODE, type FirstNotes, type VolumeMode } from '../../src/register/mode.ts';
 import type { Purpose } from '../../src/register/purpose.ts';
+import type { ManifestValue } from '../../src/register/values.ts';
 import type { ComputeContext } from './context.ts';
 import type { VolumeDirectory } from '../cluster/io/directory.ts';
 import { readManifest } from '../cluster/io/volume-registers.ts';
@@ -106,7 +107,7 @@ export function originsIn(directory: VolumeDirectory): StoredOrigins {
     readMode: (volume) => directory.settings.readMode(volume),
     readParent: async (volume) => {
       const record = await directory.records.read(volume);
-      return (record && (await readManifest(directory.registers, record)).runs[0]?.parent?.volume) ?? null;
+      return record && parentIn(await readManifest(directory.registers, record));
     },
   };
 }
@@ -127,12 +128,55 @@ export async function readAncestry(origins: StoredOrigins, volume: VolumeId): Pr
   const lineage = await readNameLineage(origins, volume);
   const source = await readSource(origins, lineage);
   // Green's backup begins before the switch that makes it the successor of its source.
-  const awaitsSwitch = deploymentOf(mode) !== null && namingOf(mode)?.periods.length === 0;
-  if (awaitsSwitch && lineage.original === volume && source !== null) return readAncestry(origins, source);
+  if (awaitsSwitch(mode) && lineage.original === volume && source !== null)
+    return readAncestry(origins, source);
   const { snapshots: _snapshots, keeps: _keeps, ...kept } = lineage.origin;
   return {
     ...kept,
     first: firstOf(lineage),
     ...(source && { source: firstOf(await readNameLineage(origins, source)) }),
   };
+}
+
+/** How a name came to have the pages of another volume, whose deleted rows it must not show. */
+export interface CloneOrigin {
+  /** The volume that was made as a clone, or restored from one or under another name. A deployment keeps it. */
+  readonly clone: VolumeId;
+  /** Null if it was restored. */
+  readonly parent: VolumeId | null;
+}
+
+/** Returns null unless the volume is a clone, or continues one. With `mode`, it reads registers only after a deployment. */
+export async function readCloneOrigin(
+  directory: VolumeDirectory,
+  manifest: ManifestValue,
+  mode?: VolumeMode,
+): Promise<CloneOrigin | null> {
+  const stored = originsIn(directory);
+  const own = mode ?? (await stored.readMode(manifest.volume));
+  return cloneOriginOf(manifest.volume, {
+    readMode: async (volume) => (volume === manifest.volume ? own : stored.readMode(volume)),
+    readParent: async (volume) =>
+      volume === manifest.volume ? parentIn(manifest) : stored.readParent(volume),
+  });
+}
+
+async function cloneOriginOf(volume: VolumeId, origins: StoredOrigins): Promise<CloneOrigin | null> {
+  const { original, origin } = await readNameLineage(origins, volume);
+  const parent = await origins.readParent(original);
+  if (parent === null || parent === original) {
+    const isRestoredClone = origin.source !== undefined && origin.isMasked !== true;
+    return isRestoredClone || origin.copyOf !== undefined ? { clone: original, parent: null } : null;
+  }
+  if (original === volume && awaitsSwitch(await origins.readMode(volume)))
+    return cloneOriginOf(parent, origins);
+  return { clone: original, parent };
+}
+
+function awaitsSwitch(mode: VolumeMode): boolean {
+  return deploymentOf(mode) !== null && namingOf(mode)?.periods.length === 0;
+}
+
+function parentIn({ runs }: ManifestValue): VolumeId | null {
+  return runs[0]?.parent?.volume ?? null;
 }

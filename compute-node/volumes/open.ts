@@ -15,6 +15,7 @@ import type { NamedVolume } from '../cluster/io/directory.ts';
 import { pause } from '../cluster/io/pause.ts';
 import { surveyVolume, type VolumePrimary } from '../cluster/io/primary-survey.ts';
 import type { EngineConnection } from '../engine/api.ts';
+import type { PastLog } from '../log/read/io/past-log.ts';
 import { ReplicaLog } from '../log/replica/io/replica-log.ts';
 import type { AdministeredLog, LogLoan, VolumeLog } from '../log/volume-log.ts';
 import { volumeDropped } from '../log/write/writer-errors.ts';
@@ -317,7 +318,7 @@ export class OpenVolumes {
    * Returns the point in time with this key, and opens it with `makeLog` if necessary. It counts towards the
    * limit on open volumes, and stays open at least until it is released. Rejects with OVERLOADED.
    */
-  holdPast(key: string, makeLog: () => VolumeLog, isBrief = false): ReturnType<VolumeRegistry['holdPast']> {
+  holdPast(key: string, makeLog: () => PastLog, isBrief = false): ReturnType<VolumeRegistry['holdPast']> {
     const open = async (onEnded: OnEnded) => {
       const log = makeLog();
       try {

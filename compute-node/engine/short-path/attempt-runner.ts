@@ -56,6 +56,7 @@ export interface AttemptedVolume {
   readonly limits: EngineLimits;
   readonly pages: ShortPages;
   readonly enforcesForeignKeys: boolean;
+  readonly isClone: boolean;
   readonly maxBytes: number | null;
   readonly vdl: Lsn;
   /** The newest commit that has changed the planner's statistics without the schema. */
@@ -143,6 +144,7 @@ export class AttemptRunner implements HandleUser {
       limits: { ...volume.limits, maxRowBytes: Math.min(maxRowBytes, ATTEMPT.valueBytes) },
       databaseName: volume.name,
       readonlyReason: null,
+      isClone: volume.isClone,
       progressInstructions: PROGRESS_INSTRUCTIONS,
       enforcesForeignKeys: () => volume.enforcesForeignKeys,
       recordsFates: () => false,

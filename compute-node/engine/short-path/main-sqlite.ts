@@ -8,7 +8,7 @@ import { InputSource } from '../worker/concurrent/statement-inputs.ts';
 import { type CoreCallbacks, LibraryBindings } from '../worker/handle/library-bindings.ts';
 import type { SqlHandle } from '../worker/handle/sql-handle.ts';
 import { HeapLimit } from '../worker/sqlite/private-structs.ts';
-import { type Pointer, SqliteLibrary } from '../worker/sqlite/sqlite-library.ts';
+import { SqliteLibrary } from '../worker/sqlite/sqlite-library.ts';
 import { MemoryFile } from '../worker/vfs/memory-file.ts';
 import { MAX_PASS_MS } from './limits.ts';
 import { ProgramCheck } from './program-check.ts';
@@ -81,9 +81,9 @@ export class MainSqlite implements CoreCallbacks {
     return this.isLate() ? 1 : 0;
   }
 
-  onAuthorize(_handle: number, action: number, first: Pointer, second: Pointer, schema: Pointer): number {
+  onAuthorize(_handle: number, ...request: Parameters<SqlHandle['onAuthorize']>): number {
     try {
-      return this.isLate() ? DENY : (this.handle?.onAuthorize(action, first, second, schema) ?? 0);
+      return this.isLate() ? DENY : (this.handle?.onAuthorize(...request) ?? 0);
     } catch (error) {
       this.onBug(error);
       return DENY;

@@ -85,6 +85,7 @@ export class ShortVolume implements Guest {
   readonly limits: EngineLimits;
   readonly pages: ShortPages;
   enforcesForeignKeys = true;
+  isClone = false;
   maxBytes: number | null = null;
   statisticsLsn = NO_LSN;
   runner: AttemptRunner | null = null;

@@ -221,7 +221,8 @@ export class ConnectionTable {
   #startRead(read: OffloadedRead): void {
     this.#core.volume.reportedSchemas.report(read.readPoint, read.schema);
     // Every role may read, so the client's role matters only for models.
-    const kind = { readonly: true, role: 'schema', models: read.pass?.models } as const;
+    const { pass, hasOnlyOwnSql } = read;
+    const kind = { readonly: true, role: 'schema', models: pass?.models, hasOnlyOwnSql } as const;
     const connection = this.#open(read.connection, read.slot, kind);
     connection.serve(read);
     connection.queue.push({ run: read.run, source: { kind: 'read', read } });

@@ -47,6 +47,7 @@ export function* offload(
       readPoint,
       schema,
       client: handle.memory,
+      hasOnlyOwnSql: connection.options.hasOnlyOwnSql,
       timeLeftMs: transactionDeadlineMs === null ? null : transactionDeadlineMs - env.nowMs(),
       ...(pass === null ? null : { pass: pass.setup }),
     },

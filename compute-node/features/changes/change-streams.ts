@@ -1,5 +1,7 @@
 /** Opens the change streams of a compute node (docs/internals/changes.md). */
+
 import { beforeSwitch } from '../../timelines/name-history.ts';
+import { readCloneOrigin } from '../../timelines/origin.ts';
 import { badRequest, isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import { Shares } from '../../../src/base/fair-shares.ts';
 import type { VolumeId } from '../../../src/log/lsn.ts';
@@ -17,6 +19,7 @@ import { isSameName } from '../../engine/sql/names.ts';
 import { readEntries } from '../diff/identity/stored-schema.ts';
 import { pagesAt } from '../diff/point-pages.ts';
 import { ChangeStream } from './change-stream.ts';
+import type { StreamStart } from './decoder/messages.ts';
 import { DecoderThreads } from './decoder-threads.ts';
 import { type ChangeCursor, formatCursor } from './format/cursor.ts';
 import type { ChangeFormat } from './format/encoder.ts';
@@ -173,7 +176,10 @@ export class ChangeStreams {
       // A search of the past may name any table. A live stream would move its cursor past the rows of a mistyped one.
       const named = (isFirst && options.to === undefined && options.tables) || [];
       const required = from === null ? named : await this.#missingTables(now, named);
-      stream = this.#create(to ?? now, cursor, options, crossing, required);
+      // Only a table that is named can be a shadow table.
+      const isOfClone =
+        !!options.tables?.length && (await readCloneOrigin(this.#context.directory, now.manifest)) !== null;
+      stream = this.#create(to ?? now, cursor, options, crossing, { requiredTables: required, isOfClone });
       await stream.begin();
       return stream;
     } catch (error) {
@@ -234,7 +240,7 @@ export class ChangeStreams {
     cursor: ChangeCursor,
     options: ChangeStreamOptions,
     crossing: Crossing | null,
-    requiredTables: readonly string[],
+    limits: Pick<StreamStart, 'requiredTables' | 'isOfClone'>,
   ): ChangeStream {
     const { clock, timers } = this.#context;
     const isLive = options.to === undefined;
@@ -253,7 +259,7 @@ export class ChangeStreams {
         volumeName: last.name,
         cursor,
         tables: tables.length === 0 ? null : tables,
-        requiredTables,
+        ...limits,
         format,
       },
       isNet: options.net === true,

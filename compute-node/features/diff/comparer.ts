@@ -45,5 +45,5 @@ export interface Comparer {
     table: string | null,
     projections?: Projections,
   ): AsyncGenerator<DiffEvent>;
-  openSide(point: ResolvedPoint): Promise<OpenSide>;
+  openSide(point: ResolvedPoint, options?: { readonly hasClientSql: boolean }): Promise<OpenSide>;
 }

@@ -12,6 +12,7 @@ import { type DiffEvent, type DiffRequest, diff, type Projections } from './diff
 import { type OpenSide, openEngineSide } from './engine-side.ts';
 import { Lineage } from './lineage.ts';
 import { pagesBetween } from './point-pages.ts';
+import { mustHideRawIndexes, withoutRawIndexes } from './raw-indexes.ts';
 import { type RestoreOutcome, type RestoreRequest, restoreRows } from './restore-rows.ts';
 
 /** `from` and `to` are volume names, each with an optional point in time: `dev`, `main@-15m`. */
@@ -20,6 +21,8 @@ export interface DiffOptions {
   readonly to: string;
   /** The only table to compare, or null for all tables. */
   readonly table: string | null;
+  /** If true, the comparison fails where it would hide a value. */
+  readonly needsValues?: boolean;
 }
 
 type Timelines = Pick<TimelinesOnNode, 'resolve' | 'resolveKept' | 'openPoint'>;
@@ -41,18 +44,22 @@ export class Differences implements Comparer {
   }
 
   /** Yields the changes that turn `from` into `to`. Rejects with the same errors as Timelines.resolve. */
-  async *compare({ from, to, table }: DiffOptions, findOldNames: OldNameFinder): AsyncGenerator<DiffEvent> {
+  async *compare(options: DiffOptions, findOldNames: OldNameFinder): AsyncGenerator<DiffEvent> {
+    const { from, to, table, needsValues = false } = options;
     const resolve = (text: string): Promise<ResolvedPoint> => {
       const { name, pointInTime } = splitPointInTime(text);
       return this.#timelines.resolveKept(name, pointInTime);
     };
     const [left, right] = await Promise.all([resolve(from), resolve(to)]);
     const lineage = new Lineage(this.context.directory);
-    yield* this.#diff(lineage, left, right, {
+    const events = this.#diff(lineage, left, right, {
       table,
       findOldNames: (before, after) =>
         findOldNames(this, lineage, { ...before, point: left }, { ...after, point: right }, table),
     });
+    yield* (await mustHideRawIndexes(this.context, left, right))
+      ? withoutRawIndexes(events, needsValues)
+      : events;
   }
 
   async resolve(text: string): Promise<ResolvedPoint> {
@@ -87,9 +94,11 @@ export class Differences implements Comparer {
     yield* diff({ sides: [a.side, b.side], changedPages: pages, ...request });
   }
 
-  async openSide(point: ResolvedPoint): Promise<OpenSide> {
+  async openSide(point: ResolvedPoint, { hasClientSql = false } = {}): Promise<OpenSide> {
     const { engine, log, release } = await this.#timelines.openPoint(point);
-    const { side, close } = await openEngineSide(log, engine, this.#signal).catch(undoing(release));
+    const { side, close } = await openEngineSide(log, engine, this.#signal, hasClientSql).catch(
+      undoing(release),
+    );
     return { side, close: () => close().then(release) };
   }
 

@@ -29,8 +29,16 @@ export interface OpenSide {
   close(): Promise<void>;
 }
 
-export async function openEngineSide(log: PointLog, engine: Engine, signal?: AbortSignal): Promise<OpenSide> {
-  const connection = stoppedBy(signal, await engine.connect({ readonly: true, isInternal: true }));
+export async function openEngineSide(
+  log: PointLog,
+  engine: Engine,
+  signal?: AbortSignal,
+  hasClientSql = false,
+): Promise<OpenSide> {
+  const connection = stoppedBy(
+    signal,
+    await engine.connect({ readonly: true, isInternal: true, hasClientSql }),
+  );
   const readPages: DiffSide['readPages'] = async (pages) => {
     signal?.throwIfAborted();
     const versions = await log.readPages(log.vdl, pages.map(toPageNumber));

@@ -14,7 +14,7 @@ import type { Comparer, PresentTable, TableFollower } from './comparer.ts';
 import { runQueries, sqlSide } from './engine-side.ts';
 import { noSuchTable } from './missing-table.ts';
 import type { NewId } from './new-ids.ts';
-import { type RestoreSelect, parseSelects, selectOf } from './restore-select.ts';
+import { parseSelects, type RestoreSelect, selectOf } from './restore-select.ts';
 import {
   MAX_ROWS,
   type RestoreChoices,
@@ -24,9 +24,9 @@ import {
   writeSelections,
 } from './restore-writes.ts';
 import { confirmSeen, type Expected, resolveSeen, type SeenOutcome } from './seen.ts';
-import { type Schema, type TableShape, readSchema } from './schema.ts';
+import { readSchema, type Schema, type TableShape } from './schema.ts';
 import { isInternalName, isSameName, quoted } from '../../engine/sql/names.ts';
-import { type DiffSide, type Row, queryOne } from './side.ts';
+import { type DiffSide, queryOne, type Row } from './side.ts';
 import { stoppedBy } from './stopped-connection.ts';
 
 export interface RestoreRequest extends RestoreChoices {
@@ -74,7 +74,7 @@ export async function restoreRows(
   checkChoices(request, selects);
   const { engine } = await differences.context.volumes.getFor(name, request.tenant);
   const point = await resolveSeen(differences, request.from, request.expect?.from);
-  const { side, close } = await differences.openSide(point);
+  const { side, close } = await differences.openSide(point, { hasClientSql: true });
   await using _ = deferred(close);
   const schema = await readSchema(side);
   await using connection = closing(

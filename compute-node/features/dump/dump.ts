@@ -5,7 +5,8 @@
  * A virtual table whose whole content can be queried (FTS5 with its own content, R-trees) is written as
  * CREATE VIRTUAL TABLE plus its rows, which even a hardened SQLite can load. Other virtual tables
  * (contentless or external-content FTS5, other modules) are written as the sqlite3 tool writes all of them:
- * as a direct insert into sqlite_schema under writable_schema, plus their shadow tables.
+ * as a direct insert into sqlite_schema under writable_schema, plus their shadow tables. A clone hides those of a
+ * full-text index (engine/sql/raw-indexes.ts), so its dump inserts the indexed rows of the external content instead.
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { markInternal } from '../../../src/base/internal-sql.ts';
@@ -140,11 +141,12 @@ class Dumper {
     }));
     const ownerOf = shadowOwners(tables);
     /** The virtual tables that are dumped with their shadow tables. */
-    const copied = new Set(
-      tables.flatMap(({ name, sql, kind, isWanted }) =>
-        kind === 'virtual' && isWanted && !canBeQueried(sql) ? [name] : [],
-      ),
-    );
+    const copied = new Set<string>();
+    for (const { name, sql, kind, isWanted } of tables) {
+      if (kind !== 'virtual' || !isWanted || canBeQueried(sql)) continue;
+      if (!(await this.#isIndexHidden(name, sql))) copied.add(name);
+      else if (!canBeRefilled(sql)) throw cannotDumpIndex(name);
+    }
     for (const { name, sql, kind, isWanted } of tables) {
       const isNeeded = kind === 'shadow' ? copied.has(ownerOf(name) ?? '') : isWanted;
       if (!isNeeded || !canBeLoaded(name, tables)) continue;
@@ -162,6 +164,17 @@ class Dumper {
     for (const [sql] of rest) await this.#write(`${withSemicolon(loadable(sql))}\n`);
     if (this.#isSchemaWritable) await this.#write('PRAGMA writable_schema=RESET;\n');
     if (pattern === null) await this.#header();
+  }
+
+  async #isIndexHidden(name: string, sql: string): Promise<boolean> {
+    if (virtualTableOf(sql).module !== 'fts5') return false;
+    try {
+      await query(this.#client, `SELECT block FROM ${quoteName(`${name}_data`)} LIMIT 0`);
+      return false;
+    } catch (error) {
+      if (error instanceof StatementError && error.error.code === 'SQLITE_AUTH') return true;
+      throw error;
+    }
   }
 
   /** Programs keep the version of their schema there, and would otherwise run their migrations again. */
@@ -205,20 +218,22 @@ class Dumper {
 
   async #virtualTable(name: string, sql: string): Promise<void> {
     await this.#write(`${withSemicolon(sql)}\n`);
-    const { module } = virtualTableOf(sql);
+    const { module, options } = virtualTableOf(sql);
     if (module === 'fts5') {
       await this.#ftsConfig(name);
-      await this.#ftsRows(name);
+      await this.#ftsRows(name, options.content !== undefined);
     } else if (module.startsWith('rtree')) {
       const columns = await insertableColumns(this.#client, name);
       await this.#rows(name, columns.map(quoteName), '');
     }
   }
 
-  async #ftsRows(name: string): Promise<void> {
+  async #ftsRows(name: string, isExternal: boolean): Promise<void> {
     const columns = await insertableColumns(this.#client, name);
     const list = ['rowid', ...columns.map(quoteName)];
-    await this.#rows(name, list, `(${list.join(',')})`);
+    // An index may leave rows of its external content out on purpose. Its table of sizes lists the others.
+    const indexed = isExternal ? ` WHERE +rowid IN (SELECT id FROM ${quoteName(`${name}_docsize`)})` : '';
+    await this.#rows(name, list, `(${list.join(',')})`, indexed);
   }
 
   /** Options set after creation live in a shadow table. */
@@ -235,9 +250,9 @@ class Dumper {
     }
   }
 
-  async #rows(table: string, columns: readonly string[], into: string, order = ''): Promise<void> {
+  async #rows(table: string, columns: readonly string[], into: string, clauses = ''): Promise<void> {
     const head = `INSERT INTO ${quoteName(table)}${into} VALUES(`;
-    await eachExactRow(this.#client, columns, quoteName(table) + order, async (rows) => {
+    await eachExactRow(this.#client, columns, quoteName(table) + clauses, async (rows) => {
       let text = '';
       for (const row of rows) {
         const statement = `${head}${row.map(sqlLiteral).join(',')});\n`;
@@ -264,6 +279,20 @@ function canBeQueried(sql: string): boolean {
   const { module, options } = virtualTableOf(sql);
   if (module === 'fts5') return options.content === undefined && options.locale === undefined;
   return ['rtree', 'rtree_i32', 'fts5vocab', 'dbstat'].includes(module);
+}
+
+/** Returns true if queries show which rows a full-text index has, and the values that it has indexed. */
+function canBeRefilled(sql: string): boolean {
+  const { content, columnsize, locale } = virtualTableOf(sql).options;
+  return content !== '' && columnsize !== '0' && locale !== '1';
+}
+
+function cannotDumpIndex(name: string): TidemarkError {
+  return new TidemarkError(
+    'UNSUPPORTED',
+    `the full-text index ${name} cannot be written as rows, and in a clone its bytes may have words that were deleted in the source`,
+    { nextStep: 'Use `tidemark export`, which removes those words, or dump other tables by name.' },
+  );
 }
 
 /** A UTF-16 code unit takes at most three bytes in UTF-8, so most statements need no exact count. */

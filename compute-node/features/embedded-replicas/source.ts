@@ -3,9 +3,11 @@ import type { Lsn } from '../../../src/log/lsn.ts';
 import { headRun } from '../../../src/timeline/visibility.ts';
 import type { ComputeNodes } from '../../cluster/io/compute-nodes.ts';
 import type { ComputeContext } from '../../timelines/context.ts';
+import type { ResolvedPoint } from '../../timelines/point-in-time-resolver.ts';
 import type { TimelinesOnNode } from '../../timelines/timelines.ts';
-import type { ReplicaSource, CurrentState } from './api.ts';
+import type { CurrentState, ReplicaSource } from './api.ts';
 import { ClientRegister, type NodeAddress } from './client-register.ts';
+import { CloneScrubs } from './clone-scrubs.ts';
 import { type CheckedSchemas, openPageUpdate } from './page-update.ts';
 import { positionOf } from './position.ts';
 
@@ -19,6 +21,7 @@ export class ReplicaSourceOnNode implements ReplicaSource {
   closeIdleConnections = async (_name: string): Promise<void> => {};
   readonly #context: ComputeContext;
   readonly #timelines: Timelines;
+  readonly #scrubs: CloneScrubs;
   readonly #checkedSchemas: CheckedSchemas = new Map();
   readonly #owners = new BoundedMap<string, number>(MAX_OWNER_HINTS);
 
@@ -26,13 +29,18 @@ export class ReplicaSourceOnNode implements ReplicaSource {
     const { registers, metadata } = context.directory;
     this.#context = context;
     this.#timelines = timelines;
+    this.#scrubs = new CloneScrubs(context);
     this.clients = new ClientRegister(registers, metadata, context.clock, computeNodes);
   }
 
   async currentState(name: string, { isHandshake = false } = {}): Promise<CurrentState> {
-    const current = await this.#timelines.resolveKept(name, null);
+    const resolve = (): Promise<ResolvedPoint> => this.#timelines.resolveKept(name, null);
+    let current = await resolve();
     // The client retries a refused handshake for 100 seconds, so a block refuses its request for pages instead.
-    if (!isHandshake) await this.#context.blocks?.require(name, 'read');
+    if (!isHandshake) {
+      await this.#context.blocks?.require(name, 'read');
+      current = await this.#scrubs.scrubbed(current, resolve);
+    }
     return {
       volume: current.point.volume,
       position: positionOf(this.#context, current),

@@ -5,12 +5,7 @@
  * Invariant: the original values never reach the new volume. They are only in a scratch file, whose key is in memory.
  */
 import { join } from 'node:path';
-import { Readable } from 'node:stream';
-import {
-  newScratchKey,
-  receiveScratch,
-  type ScratchKey,
-} from '../../../src/adapters/encryption/scratch-file.ts';
+import { newScratchKey, type ScratchKey } from '../../../src/adapters/encryption/scratch-file.ts';
 import { deferred } from '../../../src/base/cleanup.ts';
 import { badRequest, TidemarkError } from '../../../src/base/errors.ts';
 import { formatBytes } from '../../../src/base/format-bytes.ts';
@@ -21,23 +16,20 @@ import { bulkLoadDatabase } from '../../bulk-load/load-database.ts';
 import type { TransferProgress } from '../../engine/api.ts';
 import { exportPages } from '../../engine/export-database.ts';
 import { openPages } from '../../engine/import-database.ts';
-import type { ScratchLimits } from '../../engine/scratch/scratch-space.ts';
-import { cannotWriteTo, makeTempFolder } from '../../engine/scratch/temp-folder.ts';
+import { makeTempFolder } from '../../engine/scratch/temp-folder.ts';
 import { statementsIn } from '../../engine/sql/script.ts';
-import { processMemoryBudget } from '../../engine/wasm/memory-budget.ts';
-import type { MaskResult, MaskSetup } from '../../engine/worker-messages.ts';
+import type { MaskSetup } from '../../engine/worker-messages.ts';
 import type { ResolvedPoint } from '../../timelines/point-in-time-resolver.ts';
 import type { PreviewContext } from './replace-volume.ts';
+import { needsScrub, runJob, type ScratchOptions, scrubFile, writeScratch } from './scrubbed-copies.ts';
 
 /** Each copy takes a thread, and twice its database's size on disk. */
 const MAX_RUNNING_COPIES = 4;
 /** While the mask runs, progress is repeated this often, so that no proxy closes the response as idle. */
 const REPEAT_PROGRESS_MS = 10_000;
 
-export interface MaskingOptions {
+export interface MaskingOptions extends ScratchOptions {
   readonly bulkLoader: BulkLoader;
-  readonly workerUrl: URL;
-  readonly scratchLimits: ScratchLimits;
 }
 
 export interface MaskProgress extends TransferProgress {
@@ -112,10 +104,16 @@ export class MaskedCopies {
     const { foreignKeys, maxBytes } = await directory.settings.read(from.point.volume);
     await using folder = await makeTempFolder('tidemark-mask-', scratchLimits.tempDirectory);
     const path = join(folder.path, 'original.sqlite');
-    const original = { path, ...(await this.#export(from, path, watch)) };
+    const exported = { path, ...(await this.#export(from, path, watch)) };
+    // A mask could otherwise copy the bytes of a clone's raw indexes into a table.
+    const original = (await needsScrub(this.#context, from))
+      ? await this.#reporting(exported, watch, () => scrubFile(this.#options, exported, watch.signal))
+      : exported;
     const masked = { path: join(folder.path, 'masked.sqlite'), key: newScratchKey() };
     const setup = { kind: 'mask', original, masked, ...mask, foreignKeys, scratchLimits } as const;
-    const { pages, warnings } = await this.#mask(setup, watch);
+    const { pages, warnings } = await this.#reporting(original, watch, () =>
+      runJob(this.#options.workerUrl, setup, watch.signal),
+    );
     if (maxBytes != null && pages * PAGE_SIZE_BYTES > Math.max(maxBytes, original.sizeBytes)) {
       throw new TidemarkError(
         'TOO_LARGE',
@@ -134,33 +132,25 @@ export class MaskedCopies {
       const chunks = exportPages(log, log.vdl, (done) =>
         onProgress({ kind: 'progress', phase: 'reading', ...done }),
       );
-      return await receiveScratch(Readable.from(chunks), path);
-    } catch (error) {
-      const isOfDisk = (error as NodeJS.ErrnoException).syscall !== undefined;
-      throw isOfDisk ? cannotWriteTo(this.#options.scratchLimits.tempDirectory, error as Error) : error;
+      return await writeScratch(this.#options, chunks, path);
     } finally {
       release();
     }
   }
 
-  async #mask(setup: MaskSetup, { onProgress, signal }: MaskObserver) {
+  async #reporting<T>(
+    file: ScratchKey,
+    { onProgress, signal }: MaskObserver,
+    work: () => Promise<T>,
+  ): Promise<T> {
     const report = (): void => {
-      const totalBytes = setup.original.sizeBytes;
+      const totalBytes = file.sizeBytes;
       if (!signal.aborted) onProgress({ kind: 'progress', phase: 'masking', doneBytes: 0, totalBytes });
     };
-    signal.throwIfAborted();
     report();
-    await using worker = processMemoryBudget.startWorker(this.#options.workerUrl, setup);
     const timer = this.#context.timers.every(REPEAT_PROGRESS_MS, report);
     using _ = deferred(() => timer.cancel());
-    const result = await new Promise<MaskResult>((resolve, reject) => {
-      worker.once('message', resolve);
-      worker.on('error', reject);
-      worker.once('exit', () => reject(new Error('the thread that masks a copy exited without a result')));
-      signal.addEventListener('abort', () => reject(signal.reason));
-    });
-    if (result.kind === 'masked') return result;
-    throw new TidemarkError(result.code, result.message, { nextStep: result.nextStep });
+    return await work();
   }
 
   async #load(

@@ -31,6 +31,7 @@ import {
   resetWatcher,
 } from './replace-volume.ts';
 import { type PreviewChoices, type PreviewPlan, planPreview, requireAsPlanned } from './reset-plan.ts';
+import { ScrubbedExports } from './scrubbed-copies.ts';
 import { requireUnprotected } from '../../../src/register/tenant.ts';
 
 const EARLIER_VOLUME_WARNING =
@@ -53,11 +54,13 @@ interface PreviewTarget {
 
 export class Previews {
   readonly #context: PreviewContext;
+  readonly scrubbedExports: ScrubbedExports;
   readonly #copies: MaskedCopies;
   readonly #mutex = new KeyedMutex();
 
   constructor(context: PreviewContext, masking: MaskingOptions) {
     this.#context = context;
+    this.scrubbedExports = new ScrubbedExports(context, masking);
     this.#copies = new MaskedCopies(context, masking);
     context.volumes.watch(resetWatcher(context));
   }

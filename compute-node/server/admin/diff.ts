@@ -180,7 +180,9 @@ async function sendChangeset(
   options: DiffOptions,
   response: ServerResponse,
 ): Promise<void> {
-  const { bytes, rows } = await changesetOf(differences.compare(options, findOldNames));
+  const { bytes, rows } = await changesetOf(
+    differences.compare({ ...options, needsValues: true }, findOldNames),
+  );
   response.writeHead(200, {
     'content-type': CHANGESET_TYPE,
     'content-length': bytes.length,

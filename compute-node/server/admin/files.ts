@@ -74,8 +74,13 @@ async function exportDatabase(
   response: ServerResponse,
 ): Promise<void> {
   const isAsIs = flagParameter(search, 'as-is') === true;
-  const { engine, lsn, release } = await exportSource(node, name, client.tenant);
+  const { engine, volume, readPoint, release } = await exportSource(node, name, client.tenant);
   using _ = deferred(release);
+  let lsn = readPoint();
+  const pages = (): AsyncIterable<Uint8Array> => {
+    lsn = readPoint();
+    return engine.exportDatabase();
+  };
   let functions: readonly string[] = [];
   // The headers go out with the first chunk, so an export that fails before it gets an error response.
   const begin = (length: number): void => {
@@ -86,7 +91,7 @@ async function exportDatabase(
       ...(functions.length === 0 ? {} : { 'tidemark-sqlean-functions': functions.join(',') }),
     });
   };
-  for await (const chunk of engine.exportDatabase()) {
+  for await (const chunk of node.previews.scrubbedExports.of(name, volume, pages, signal)) {
     // Waiting for this before the export has taken its read point would make `lsn` too old.
     if (!response.headersSent) {
       const schema = await schemaOf(engine);
@@ -127,19 +132,26 @@ async function schemaOf(engine: Engine): Promise<readonly SchemaText[]> {
   });
 }
 
+interface ExportSource {
+  readonly engine: Engine;
+  readonly volume: VolumeId;
+  readonly readPoint: () => Lsn;
+  readonly release: () => void;
+}
+
 async function exportSource(
   node: ComputeNode,
   text: string,
   tenant: VolumeId | undefined,
-): Promise<{ readonly engine: Engine; readonly lsn: Lsn; readonly release: () => void }> {
+): Promise<ExportSource> {
   const { name, pointInTime } = splitPointInTime(text);
   if (pointInTime !== null) {
     const { engine, point, release } = await node.timelines.open(name, pointInTime);
-    return { engine, lsn: point.lsn, release };
+    return { engine, volume: point.volume, readPoint: () => point.lsn, release };
   }
   const { engine, log } = await node.volume(name, tenant);
   await engine.catchUp?.();
-  return { engine, lsn: log.vdl, release: () => {} };
+  return { engine, volume: log.volume, readPoint: () => log.vdl, release: () => {} };
 }
 
 /** Reads the database's size from its header, where bytes 28 to 31 hold the number of pages. */

@@ -28,6 +28,7 @@ import { IMPORTS } from './table/imports.ts';
 import { JSON_ROWS } from './table/json-rows.ts';
 import { USAGE_MUTANTS } from './table/usage.ts';
 import { PREVIEW_MUTANTS } from './table/previews.ts';
+import { RAW_INDEX_MUTANTS } from './table/raw-indexes.ts';
 import { ONLINE_MIGRATION_MUTANTS } from './table/online-migrations.ts';
 import { NAME_MUTANTS } from './table/names.ts';
 import { PARTITION_MUTANTS } from './table/partitions.ts';
@@ -111,6 +112,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...ISOLATION_MUTANTS,
   ...USAGE_MUTANTS,
   ...PREVIEW_MUTANTS,
+  ...RAW_INDEX_MUTANTS,
   ...ONLINE_MIGRATION_MUTANTS,
   ...TOKEN_MUTANTS,
   ...CUSTOMER_MUTANTS,

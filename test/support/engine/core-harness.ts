@@ -126,6 +126,7 @@ export class CoreHarness {
     limits: EngineLimits,
     longReads: LongReads | undefined,
     file: FileBuffers | null,
+    isClone: boolean,
   ) {
     this.volume = volume;
     this.pages = SharedPages.create(limits.pageCacheBytes, file);
@@ -160,6 +161,7 @@ export class CoreHarness {
         headLsn: volume.headLsn,
         databaseName: 'test',
         readonlyReason: null,
+        isClone,
         enforcesForeignKeys: true,
         pages: this.pages,
         ...(longReads === undefined ? {} : { longReads }),
@@ -197,6 +199,7 @@ export class CoreHarness {
       readonly file?: FileBuffers | null;
       /** An instance to share with other cores. */
       readonly lib?: SqliteLibrary;
+      readonly isClone?: boolean;
     } = {},
   ): Promise<CoreHarness> {
     const limits = { ...testLimits, ...options.limits };
@@ -210,16 +213,17 @@ export class CoreHarness {
       limits,
       options.longReads,
       options.file ?? null,
+      options.isClone === true,
     );
   }
 
-  connect(readonly = false, role: SqlRole = 'schema'): number {
+  connect(readonly = false, role: SqlRole = 'schema', hasOnlyOwnSql = false): number {
     this.#lastConnection += 1;
     this.core.accept({
       kind: 'connect',
       connection: this.#lastConnection,
       slot: this.#lastConnection,
-      options: { readonly: readonly || role === 'read', role },
+      options: { readonly: readonly || role === 'read', role, hasOnlyOwnSql },
     });
     return this.#lastConnection;
   }

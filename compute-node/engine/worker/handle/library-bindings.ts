@@ -10,7 +10,14 @@ import { ChangesetApplier } from './apply-changeset.ts';
 import { StatementBudget } from './statement-budget.ts';
 
 export interface CoreCallbacks {
-  onAuthorize(handle: number, action: number, first: Pointer, second: Pointer, schema: Pointer): number;
+  onAuthorize(
+    handle: number,
+    action: number,
+    first: Pointer,
+    second: Pointer,
+    schema: Pointer,
+    through: Pointer,
+  ): number;
   onProgress(handle: number): number;
   onBug(error: unknown): void;
   openTemp(): TempFile;
@@ -40,8 +47,8 @@ export class LibraryBindings {
     );
     this.authorizerCallback = lib.callback(
       'i(pipppp)',
-      (id: number, action: number, a: Pointer, b: Pointer, schema: Pointer) =>
-        this.current.onAuthorize(id, action, a, b, schema),
+      (id: number, action: number, a: Pointer, b: Pointer, schema: Pointer, through: Pointer) =>
+        this.current.onAuthorize(id, action, a, b, schema, through),
     );
     this.progressCallback = lib.callback('i(p)', (id: number) => this.current.onProgress(id));
     this.changesets = new ChangesetApplier(lib);

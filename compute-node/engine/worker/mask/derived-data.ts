@@ -1,7 +1,9 @@
 /** Removes the old values that SQLite keeps in live rows of its own after the rows that they came from have changed. */
 import { badRequest } from '../../../../src/base/errors.ts';
 import { SqlFailure } from '../../api.ts';
+import { scrubIndex } from '../../scrub-indexes.ts';
 import { quoted } from '../../sql/names.ts';
+import { type RawIndex, rawIndexesOf } from '../../sql/raw-indexes.ts';
 import {
   VIRTUAL_TABLES,
   type VirtualTableDefinition,
@@ -9,21 +11,16 @@ import {
 } from '../../sql/virtual-table-definition.ts';
 import type { PlainDatabase } from '../sqlite/plain-database.ts';
 
-/** These tables hold samples of index keys. `sqlite_stat1` has only counts. */
-const SAMPLE_TABLES =
-  "SELECT name FROM sqlite_schema WHERE type = 'table' AND name IN ('sqlite_stat2', 'sqlite_stat3', 'sqlite_stat4')";
+const TABLES = "SELECT name, sql FROM main.sqlite_schema WHERE type = 'table'";
 const INDEXED = 'temp._tidemark_indexed';
 const WORDS = 'temp._tidemark_words';
-/** An R-tree node has a header that ends with its number of cells, and each cell has a rowid and the coordinates. */
-const NODE = { headerBytes: 4, countAt: 2, rowidBytes: 8, coordinateBytes: 4 } as const;
 
 /** Throws BAD_REQUEST for a full-text index that it cannot rebuild. */
 export function scrubDerivedData(db: PlainDatabase): void {
-  for (const [table] of db.query(SAMPLE_TABLES)) db.execute(`DELETE FROM ${table}`);
+  for (const index of rawIndexesIn(db)) if (index.kind !== 'text') scrub(db, index);
   for (const [name, sql] of db.query(VIRTUAL_TABLES).map((row) => row.map(String) as [string, string])) {
     const definition = virtualTableOf(sql);
-    const { module, options, shadowSuffixes } = definition;
-    if (shadowSuffixes.includes('node')) clearUnusedCells(db, name);
+    const { module, options } = definition;
     if (module !== 'fts5') continue;
     // An index keeps the words of changed rows until it merges its segments, and for ever if no trigger updates it.
     if (options.content === '' && db.query(`SELECT 1 FROM ${quoted(`${name}_idx`)} LIMIT 1`).length > 0)
@@ -62,18 +59,11 @@ function rebuild(db: PlainDatabase, index: string, { columns, options }: Virtual
   }
 }
 
-/** An R-tree leaves a removed cell's bytes behind the cells that remain in its node. */
-function clearUnusedCells(db: PlainDatabase, tree: string): void {
-  const columnsOf = (table: string): number =>
-    db.query('SELECT 1 FROM pragma_table_info(?1)', [table]).length;
-  // The table of rowids has two columns of its own, and then the auxiliary ones.
-  const coordinates = columnsOf(tree) - 1 - (columnsOf(`${tree}_rowid`) - 2);
-  const cellBytes = NODE.rowidBytes + coordinates * NODE.coordinateBytes;
-  const nodes = quoted(`${tree}_node`);
-  for (const [number = null, data] of db.rows(`SELECT nodeno, data FROM ${nodes}`)) {
-    const node = Buffer.from(data as Uint8Array);
-    node.fill(0, Math.min(node.length, NODE.headerBytes + node.readUInt16BE(NODE.countAt) * cellBytes));
-    if (!node.equals(data as Uint8Array))
-      db.query(`UPDATE ${nodes} SET data = ?1 WHERE nodeno = ?2`, [node, number]);
-  }
+export function rawIndexesIn(db: PlainDatabase): readonly RawIndex[] {
+  return rawIndexesOf(db.query(TABLES).map(([name, sql]) => ({ name: String(name), sql: String(sql) })));
+}
+
+export function scrub(db: PlainDatabase, index: RawIndex): void {
+  const statements = scrubIndex(index);
+  for (let step = statements.next(); step.done !== true;) step = statements.next(db.query(step.value));
 }

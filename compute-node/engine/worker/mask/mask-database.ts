@@ -36,7 +36,7 @@ import { TriggerFlows } from './trigger-flows.ts';
 const TEMP_MEMORY_BYTES = 8 * MIB;
 /** The search for leftovers takes several passes if the removed values need more memory. */
 const REMOVED_VALUES_BYTES = 64 * MIB;
-const SETTINGS = `PRAGMA page_size=${PAGE_SIZE_BYTES}; PRAGMA journal_mode=TRUNCATE; PRAGMA temp_store=FILE; PRAGMA cache_size=-16384`;
+export const SETTINGS = `PRAGMA page_size=${PAGE_SIZE_BYTES}; PRAGMA journal_mode=TRUNCATE; PRAGMA temp_store=FILE; PRAGMA cache_size=-16384`;
 const DENY = 1;
 const IGNORE = 2;
 /** These PRAGMAs have no effect in a mask. A volume ignores them too, or protects its schema against them. */
@@ -50,10 +50,19 @@ const RAW_PAGES = 'sqlite_dbpage';
 const MAX_LISTED_FINDINGS = 20;
 const UNCHANGED = 'No volume was created or changed.';
 
-export async function maskDatabase(
+export function maskDatabase(
   setup: MaskSetup,
   share: MemoryShare | null = null,
   removedValuesBytes: number = scaledToMemory(REMOVED_VALUES_BYTES),
+): Promise<MaskResult> {
+  return withOwnSqlite(setup, share, (lib, vfs) => new Masking(lib, vfs, setup).run(removedValuesBytes));
+}
+
+/** Loads an instance of SQLite for `work`, and turns its TidemarkError into a result. */
+export async function withOwnSqlite(
+  setup: Pick<MaskSetup, 'scratchLimits'>,
+  share: MemoryShare | null,
+  work: (lib: SqliteLibrary, vfs: Vfs) => MaskResult,
 ): Promise<MaskResult> {
   const lib = await SqliteLibrary.load(null, share);
   enableVectors(lib);
@@ -66,7 +75,7 @@ export async function maskDatabase(
     () => tempFiles.open(),
   );
   try {
-    return new Masking(lib, vfs, setup).run(removedValuesBytes);
+    return work(lib, vfs);
   } catch (error) {
     if (bugs.length > 0) throw bugs[0];
     if (!isTidemarkError(error)) throw error;

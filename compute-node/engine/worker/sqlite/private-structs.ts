@@ -303,6 +303,28 @@ export function parameterNamesOf(lib: SqliteLibrary, statement: Pointer): (strin
   return names;
 }
 
+/** Offsets in SQLite's structs `sqlite3` and `Parse`. */
+const PARSER = { at: 268, prepareFlags: 22, text: 256 };
+/** SQLITE_PREPARE_PERSISTENT, and SQLITE_PREPARE_NO_VTAB, which virtual tables add to it. */
+const PREPARE = { persistent: 1, noVirtualTables: 4 };
+
+/**
+ * Returns the statement that SQLite is compiling, with any text that follows it. Call it from the authorizer.
+ * `isOfEngine` is true for the flags with which a handle prepares statements. raw-index-reads.test.ts fails for a build
+ * with another layout.
+ */
+export function compiledStatementOf(
+  lib: SqliteLibrary,
+  database: Pointer,
+): { readonly sql: string; readonly isOfEngine: boolean } {
+  const parser = lib.pointer(database + PARSER.at);
+  const flags = lib.view.getUint8(parser + PARSER.prepareFlags);
+  return {
+    sql: lib.string(lib.pointer(parser + PARSER.text)) ?? '',
+    isOfEngine: (flags & (PREPARE.persistent | PREPARE.noVirtualTables)) === PREPARE.persistent,
+  };
+}
+
 /** Opens an empty database in memory. The caller must close it. */
 function openProbe(lib: SqliteLibrary): Pointer {
   lib.withString(':memory:', (name) => lib.c.sqlite3_open_v2(name, lib.out, OPEN_READWRITE_CREATE, 0));

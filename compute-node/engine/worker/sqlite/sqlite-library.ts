@@ -52,6 +52,13 @@ export interface SqliteExports {
   sqlite3_randomness(length: number, out: Pointer): void;
   sqlite3_result_int64(context: Pointer, value: bigint): void;
   sqlite3_next_stmt(db: Pointer, after: Pointer): Pointer;
+  sqlite3_table_column_metadata(
+    db: Pointer,
+    schema: Pointer,
+    table: Pointer,
+    column: Pointer,
+    ...outputs: [0, 0, 0, 0, 0]
+  ): number;
   sqlite3_stmt_busy(stmt: Pointer): number;
   sqlite3_stmt_readonly(stmt: Pointer): number;
   sqlite3_stmt_isexplain(stmt: Pointer): number;

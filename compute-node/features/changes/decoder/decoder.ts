@@ -15,6 +15,7 @@ import { type RowFates, readFates } from '../../../engine/database-file/row-fate
 import { HEADER_BYTES, SCHEMA_COOKIE_AT, u32 } from '../../../engine/database-file/sqlite-header.ts';
 import type { ScratchSpace } from '../../../engine/scratch/scratch-space.ts';
 import { foldName, isInternalName, isSameName } from '../../../engine/sql/names.ts';
+import { rawColumnOf, whyHidden } from '../../../engine/sql/raw-indexes.ts';
 import type { SnapshotPath } from '../format/cursor.ts';
 import type { DecodedChange } from '../format/encoder.ts';
 import { type Catalog, type CatalogReader, EMPTY_CATALOG } from './catalog.ts';
@@ -43,6 +44,8 @@ export interface DecoderOptions {
   readonly tables: readonly string[] | null;
   /** If true, shadow tables are streamed too, and every row that has a rowid is identified by it or by its fate. */
   readonly isPhysical?: boolean;
+  /** If true, raw indexes are not streamed (engine/sql/raw-indexes.ts). */
+  readonly isOfClone?: boolean;
   readonly maxMovedBytes?: number;
 }
 
@@ -64,6 +67,11 @@ export class ChangeDecoder {
     this.#pages = new CachedPages(options.fetch, options.lsn);
     this.#schema = this.#streamed(options.catalogs.read(this.#pages, EMPTY_CATALOG));
     this.#finder = finderFor(this.#schema);
+    const { catalog } = this.#schema;
+    for (const name of catalog.tables.keys()) {
+      if (this.#isHidden(catalog, name) && options.tables?.some((named) => isSameName(named, name)))
+        throw badRequest(whyHidden(name), { nextStep: 'Name the tables with the indexed rows instead.' });
+    }
   }
 
   /** Throws BAD_REQUEST unless each named table exists now and has rows of its own. */
@@ -200,6 +208,7 @@ export class ChangeDecoder {
     const isStreamed = (name: string): boolean =>
       !isInternalName(name) &&
       name !== CURSOR_TABLE &&
+      !this.#isHidden(catalog, name) &&
       (named?.includes(foldName(name)) ?? (isPhysical || catalog.tables.get(name)?.isShadow !== true));
     const tables = [...catalog.tables]
       .filter(([name]) => isStreamed(name))
@@ -213,6 +222,12 @@ export class ChangeDecoder {
       objects: catalog.objects.filter(({ table }) => isStreamed(table)),
       tables: new Map(tables),
     };
+  }
+
+  #isHidden({ tables }: Catalog, name: string): boolean {
+    return (
+      this.#options.isOfClone === true && tables.get(name)?.isShadow === true && rawColumnOf(name) !== null
+    );
   }
 
   #seek([rootPage, ...positions]: SnapshotPath): { readonly name: string; readonly cursor: TreeCursor } {

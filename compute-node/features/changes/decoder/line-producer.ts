@@ -35,6 +35,7 @@ export class LineProducer {
       scratch,
       lsn: cursor.lsn,
       tables,
+      isOfClone: start.isOfClone === true,
       isPhysical: start.format.kind === 'replay',
     });
     this.#decoder.requireTables(start.requiredTables ?? [], volumeName);

@@ -22,6 +22,8 @@ export interface StreamStart {
   readonly tables: readonly string[] | null;
   /** The named tables that must exist at the cursor. */
   readonly requiredTables?: readonly string[];
+  /** If true, raw indexes are left out, even if they are named. */
+  readonly isOfClone?: boolean;
   readonly format: ChangeFormat;
 }
 

@@ -9,6 +9,8 @@ import {
 } from '../../../engine/database-file/btree-page.ts';
 import { decodeRecord } from '../../../engine/database-file/record.ts';
 import { SCHEMA_COOKIE_AT, u32 } from '../../../engine/database-file/sqlite-header.ts';
+import { foldName } from '../../../engine/sql/names.ts';
+import { type RawIndex, rawIndexesOf } from '../../../engine/sql/raw-indexes.ts';
 import { toSqlValue } from '../raw-values.ts';
 import type { SchemaObject } from '../schema.ts';
 import type { DiffSide, Row } from '../side.ts';
@@ -31,10 +33,26 @@ export async function schemaCookie(source: PastPages): Promise<number> {
 
 /** Returns the objects that users have created. */
 export async function readEntries(source: PastPages): Promise<readonly SchemaEntry[]> {
+  return (await readAllEntries(source)).filter(({ name }) => !/^sqlite_/i.test(name));
+}
+
+export async function readRawIndexes(
+  pages: PastPages,
+): Promise<readonly (RawIndex & { readonly rootPage: number })[]> {
+  const tables = (await readAllEntries(pages)).filter(({ type }) => type === 'table');
+  const roots = new Map(tables.map(({ name, rootPage }) => [foldName(name), rootPage]));
+  return rawIndexesOf(tables).flatMap((index) => {
+    const rootPage = roots.get(foldName(index.table));
+    return rootPage === undefined ? [] : [{ ...index, rootPage }];
+  });
+}
+
+/** Includes SQLite's own tables. */
+async function readAllEntries(source: PastPages): Promise<readonly SchemaEntry[]> {
   const entries: SchemaEntry[] = [];
   for (const row of await readCells(source, 1)) {
     const [type, name, table, rootPage, sql] = await valuesOf(source, row);
-    if (sql === null || /^sqlite_/i.test(String(name))) continue;
+    if (sql === null) continue;
     entries.push({
       ...{ type: String(type), name: String(name), table: String(table), sql: String(sql) },
       ...{ rowid: row.rowid ?? 0n, rootPage: Number(rootPage) },

@@ -1,13 +1,16 @@
 /** Finds the point at which two volumes diverged. It is the base of the first merge between them. */
-import { badRequest, type TidemarkError } from '../../../../src/base/errors.ts';
+import { badRequest, TidemarkError } from '../../../../src/base/errors.ts';
 import type { VolumeId } from '../../../../src/log/lsn.ts';
 import type { ReadPoint } from '../../../../src/log/run.ts';
 import type { Naming } from '../../../../src/register/deployment.ts';
 import { commonPoint } from '../../../../src/timeline/ancestry.ts';
+import { whyHidden } from '../../../engine/sql/raw-indexes.ts';
 import type { ComputeContext } from '../../../timelines/context.ts';
-import { originOf } from '../../../timelines/origin.ts';
+import { originOf, readCloneOrigin } from '../../../timelines/origin.ts';
 import type { ResolvedPoint } from '../../../timelines/point-in-time-resolver.ts';
+import { readRawIndexes } from '../identity/stored-schema.ts';
 import type { Lineage } from '../lineage.ts';
+import { pagesAt } from '../point-pages.ts';
 
 /** Returns the volumes that have had a name with this history. */
 export function namedVolumes(naming: Naming | null): ReadonlySet<VolumeId> {
@@ -58,5 +61,21 @@ export async function refuseMasked(
 export function noCommonAncestor(theirs: ResolvedPoint, ours: ResolvedPoint): TidemarkError {
   return badRequest(`'${theirs.name}' and '${ours.name}' have no common ancestor to merge from`, {
     nextStep: 'Merge a clone with its parent, or with another clone of that parent.',
+  });
+}
+
+/** A merge copies raw indexes as they are. Rejects with UNSUPPORTED if an unrelated volume would then show a clone's. */
+export async function refuseRevealingMerge(
+  context: ComputeContext,
+  lineage: Lineage,
+  from: ResolvedPoint,
+  into: ResolvedPoint,
+): Promise<void> {
+  if ((await lineage.rootOf(from)) === (await lineage.rootOf(into))) return;
+  if ((await readCloneOrigin(context.directory, from.manifest))?.parent == null) return;
+  const index = (await readRawIndexes(pagesAt(context, from))).find(({ kind }) => kind !== 'samples');
+  if (index === undefined || (await readCloneOrigin(context.directory, into.manifest)) !== null) return;
+  throw new TidemarkError('UNSUPPORTED', whyHidden(index.table), {
+    nextStep: `Export '${from.name}', import the file as a new volume, and merge from that.`,
   });
 }

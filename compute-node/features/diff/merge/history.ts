@@ -10,7 +10,7 @@ import {
 import type { Lineage } from '../lineage.ts';
 import type { Journals } from '../migration/journals.ts';
 import { type MigrationSteps, migrationMark } from '../migration/migration-commits.ts';
-import { refuseMasked } from './divergence.ts';
+import { refuseMasked, refuseRevealingMerge } from './divergence.ts';
 import { EarlierMerges } from './earlier-merges.ts';
 import { type RecordedCommit, recordIntention } from './recorded-commit.ts';
 
@@ -43,6 +43,7 @@ export async function readMergeHistory(
   { theirs, ours, base: chosen }: MergePoints,
 ): Promise<MergeHistory> {
   await refuseMasked(context, lineage, chosen === null ? [theirs, ours] : [theirs, ours, chosen]);
+  if (chosen !== null) await refuseRevealingMerge(context, lineage, theirs, ours);
   const earlier = await EarlierMerges.read(context, lineage, theirs, ours);
   const base = chosen ?? (await earlier.base());
   const points = await earlier.mergedPoints(base);

@@ -14,7 +14,7 @@ import type { ReadPoint, Run } from '../../../../src/log/run.ts';
 import { runById } from '../../../../src/timeline/visibility.ts';
 import { PageReader, type ReadableLog } from './page-reader.ts';
 import type { StorageLinks } from '../../../cluster/io/storage-links.ts';
-import type { VolumeLog, VolumeLogStatus, SubmittedMtr } from '../../volume-log.ts';
+import type { SubmittedMtr, VolumeLog, VolumeLogStatus } from '../../volume-log.ts';
 import { readStatus } from '../read-status.ts';
 import { ServedSegments } from '../served-segments.ts';
 
@@ -46,6 +46,7 @@ export class PastLog implements VolumeLog {
   readonly vdl: Lsn;
   readonly headLsn: Lsn;
   readonly writable = false;
+  readonly manifest: ManifestValue;
   readonly #options: PastLogOptions;
   readonly #reader: PageReader;
   readonly #segments: ServedSegments;
@@ -56,6 +57,7 @@ export class PastLog implements VolumeLog {
     const { point, manifest, links, clock, timers, requiredScls } = options;
     this.#options = options;
     this.volume = point.volume;
+    this.manifest = manifest;
     this.name = options.name;
     this.epoch = runById(manifest.runs, point.run)?.epoch ?? NO_EPOCH;
     this.vdl = point.lsn;

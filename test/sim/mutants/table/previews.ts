@@ -35,7 +35,13 @@ export const PREVIEW_MUTANTS: readonly Mutant[] = [
     rule: "A mask removes the samples of index keys from SQLite's statistics.",
     arena: 'tests',
     hint: { file: MASK_TESTS, title: 'removes samples' },
-    edits: [{ file: DERIVED, find: 'db.execute(`DELETE FROM ${table}`);', replace: ';' }],
+    edits: [
+      {
+        file: DERIVED,
+        find: "if (index.kind !== 'text') scrub",
+        replace: "if (index.kind === 'rtree') scrub",
+      },
+    ],
   },
   {
     name: 'mask-publishes-leftovers',
