@@ -2,7 +2,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
-import { COMPUTE_NODE_ARGS } from '../client/local-cluster/cluster.ts';
+import { COMPUTE_NODE_ARGS } from '../client/local-cluster/memory-shares.ts';
 import { formatNodeList } from '../src/register/node-list.ts';
 import type { OwnCluster, SuiteContext } from './suite.ts';
 

@@ -21,6 +21,20 @@ const GROUPS: Readonly<Record<string, readonly CommandModule[]>> = {
     { names: ['import'], load: async () => (await import('./commands/transfer.ts')).addImportCommand },
     { names: ['export'], load: async () => (await import('./commands/transfer.ts')).addExportCommand },
   ],
+  'Run in production': [
+    { names: ['init'], load: async () => (await import('./commands/machines/init.ts')).addInitCommand },
+    { names: ['join'], load: async () => (await import('./commands/machines/join.ts')).addJoinCommand },
+    { names: ['serve'], load: async () => (await import('./commands/machines/serve.ts')).addServeCommand },
+    { names: ['invite'], load: async () => (await import('./commands/machines/invite.ts')).addInviteCommand },
+    {
+      names: ['restart'],
+      load: async () => (await import('./commands/machines/restart.ts')).addRestartCommand,
+    },
+    {
+      names: ['rotate', 'recovery-kit'],
+      load: async () => (await import('./commands/machines/keys.ts')).addMachineKeyCommands,
+    },
+  ],
   'Clone and undo': [
     {
       names: ['clone', 'drop', 'backtrack', 'window'],

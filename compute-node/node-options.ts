@@ -84,6 +84,8 @@ export interface ComputeNodeOptions {
   readonly tokenFacts?: ((clusterSecret: string) => Promise<TokenFacts>) | undefined;
   /** The models that SQL can call. Absent if none is declared. */
   readonly models?: ModelProvider | undefined;
+  /** The URL of the agent of the node's machine, if `tidemark serve` has started it. */
+  readonly machineAgent?: string | undefined;
   /** Reaches the other regions of global databases. Absent if there are none. */
   readonly regions?: Regions;
   readonly logger: Logger;

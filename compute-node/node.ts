@@ -58,6 +58,7 @@ import { Insights } from './features/insights/insights.ts';
 import { slowLog } from './features/insights/slow-log.ts';
 import { Doctor } from './monitoring/doctor/doctor.ts';
 import { Monitor } from './monitoring/monitor.ts';
+import { MachineLink } from './monitoring/machine-link.ts';
 import type { PartitionWatch } from './volumes/partitions/partition-watch.ts';
 import type { ComputeNodeOptions } from './node-options.ts';
 import { httpMembers } from './operations/members-access.ts';
@@ -122,6 +123,7 @@ export class ComputeNode {
   /** A server starts it, and stops it before it closes this node. */
   readonly partitions: PartitionWatch;
   readonly volumeList: VolumeList;
+  readonly machines: MachineLink;
   readonly usage: NodeUsage;
   /** The long-running operations that were started on this node. */
   readonly runningOperations: RunningOperations;
@@ -330,6 +332,7 @@ export class ComputeNode {
       node: balancedNode(parts, this.#credentials),
     });
     this.partitions = this.#parts.partitions;
+    this.machines = new MachineLink(options.machineAgent, options.tls ?? null);
     this.monitor = new Monitor({
       ...parts,
       self: { computeId: options.computeId, url: options.advertiseUrl, label: options.label ?? null },

@@ -8,6 +8,7 @@ import {
   readMasterKeys,
 } from '../../src/adapters/encryption/key-source.ts';
 import type { MasterKeys } from '../../src/adapters/encryption/master-keys.ts';
+import { backupAccess } from '../machine/own-keys.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { ProgressBar } from '../terminal/progress.ts';
 import { addTargetOptions, type TargetFlags } from './target-options.ts';
@@ -30,8 +31,9 @@ export function addBackupOptions(command: Command): Command {
     .option('--json', 'print JSON');
 }
 
-export async function mastersOf(flags: BackupFlags, { env }: CliContext): Promise<MasterKeys | null> {
-  const source = keySourceOf(flags) ?? keySourceIn(env);
+export async function mastersOf(flags: BackupFlags, context: CliContext): Promise<MasterKeys | null> {
+  const ofMachine = backupAccess(context);
+  const source = keySourceOf(flags) ?? keySourceIn(context.env) ?? ofMachine;
   return source === null ? null : readMasterKeys(source);
 }
 

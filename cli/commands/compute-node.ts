@@ -294,6 +294,12 @@ const SETTINGS = {
     help: 'raise the cluster level automatically, as `tidemark upgrade` does; default no',
     parse: yesOrNo(),
   },
+  machineAgent: {
+    key: 'machineAgent',
+    placeholder: 'URL',
+    help: "the agent of the node's machine; only `tidemark serve` sets it",
+    parse: text(),
+  },
   ...REPAIR_SETTINGS,
   ...REGION_SETTINGS,
   ...MODEL_SETTINGS,

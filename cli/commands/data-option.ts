@@ -1,7 +1,6 @@
 /** The option that selects the directory of a local cluster. */
+import { DEFAULT_DATA } from '../../client/local-cluster/layout.ts';
 import type { CliContext } from '../terminal/context.ts';
-
-const DEFAULT_DATA = './tidemark-data';
 
 export const DATA_OPTION = [
   '--data <DIR>',

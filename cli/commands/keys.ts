@@ -5,9 +5,8 @@ import type { Command } from 'commander';
 import { makeDirectory, sync } from '../../src/adapters/durable-files.ts';
 import { type MasterKeys, newKeyText, parseMasterKeys } from '../../src/adapters/encryption/master-keys.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
-import type { ClusterReport, NodeReport } from '../../compute-node/server/admin/api.ts';
 import { AdminClient } from '../../client/remote/admin.ts';
-import { BackupClient } from '../../client/remote/backups.ts';
+import { releaseOldKeys } from '../../client/remote/master-keys.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { writeWhole } from '../text/write-file.ts';
 import { targetCommand, type TargetFlags, targetOf } from './target-options.ts';
@@ -70,14 +69,7 @@ export function addKeysCommand(program: Command, context: CliContext): void {
     .action(async (file: string, flags: TargetFlags) => {
       const { keys: known, text } = await readKeys(file);
       const { id } = known.newest;
-      const admin = new AdminClient(targetOf(flags, context));
-      const report = await admin.status();
-      const { nodes, backup } = report;
-      refuseUnlessAllRespond(nodes);
-      refuseUnrelatedCluster(report, known, file);
-      refuseWhileNeeded(nodes, id);
-      refuseUnlessBackupIsOpen(report);
-      if (backup != null) await new BackupClient(admin).retireKeys(id, known.ids);
+      await releaseOldKeys(new AdminClient(targetOf(flags, context)), known, file);
       await replace(file, text, `${lineOfNewest(text)}\n`);
       print(
         `${file} now contains only master key ${id}.\n` +
@@ -85,54 +77,6 @@ export function addKeysCommand(program: Command, context: CliContext): void {
           'You still need an old key for copies of disks or backups made before the rotation, and for backups that this cluster does not write to.\n',
       );
     });
-}
-
-function refuseUnlessAllRespond(nodes: readonly NodeReport[]): void {
-  const unreachable = nodes.filter(({ status }) => status === null).map(({ nodeId }) => nodeId);
-  if (unreachable.length > 0) {
-    throw new TidemarkError(
-      'UNAVAILABLE',
-      `cannot determine which master key is needed by ${unreachable.join(', ')}`,
-      {
-        nextStep: 'Start these storage nodes, or remove them from the cluster, and try again.',
-      },
-    );
-  }
-}
-
-/** Throws WRONG_CLUSTER if the cluster uses none of the keys: it cannot show which are still needed. */
-function refuseUnrelatedCluster({ url, nodes, backup }: ClusterReport, keys: MasterKeys, file: string): void {
-  const used = [...nodes.map(({ status }) => status?.masterKey), backup?.masterKey];
-  if (keys.ids.some((id) => used.includes(id))) return;
-  throw new TidemarkError('WRONG_CLUSTER', `the cluster at ${url} does not use any master key in ${file}`, {
-    nextStep:
-      'No key was removed. Start the cluster that is encrypted with this file, and specify it with --url.',
-  });
-}
-
-function refuseWhileNeeded(nodes: readonly NodeReport[], newest: string): void {
-  const behind = nodes.filter(({ status }) => ![newest, '', undefined].includes(status?.masterKey));
-  if (behind.length === 0) return;
-  throw new TidemarkError(
-    'IN_USE',
-    `an older master key is still needed by ${behind.map(({ nodeId }) => nodeId).join(', ')}`,
-    {
-      nextStep: `Give these nodes master key ${newest} as their first key. Nodes that get their keys from a command need a restart.`,
-    },
-  );
-}
-
-/** Only a compute node that uses the cluster's store can give it the new key. */
-function refuseUnlessBackupIsOpen({ protections, backup, computeNodes: [own] }: ClusterReport): void {
-  const recorded = protections?.backup?.url;
-  if (recorded === undefined || recorded === backup?.url) return;
-  throw new TidemarkError(
-    'IN_USE',
-    `the backup in ${recorded} may still need an older master key, and this compute node does not use it`,
-    {
-      nextStep: `No key was removed. ${own?.protectionProblem ? `The reason: ${own.protectionProblem}` : 'Retry shortly.'}`,
-    },
-  );
 }
 
 async function readKeys(file: string): Promise<{ readonly keys: MasterKeys; readonly text: string }> {

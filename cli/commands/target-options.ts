@@ -14,6 +14,7 @@ import type { CliContext } from '../terminal/context.ts';
 import { isPattern } from '../../client/remote/select-volumes.ts';
 import { locate } from '../../client/remote/locate.ts';
 import { splitAddress } from '../../src/access/volume-domain.ts';
+import { ownClusterTarget } from '../machine/own-target.ts';
 import { printableJson } from '../terminal/width.ts';
 
 export interface TargetFlags {
@@ -30,7 +31,7 @@ export function addTargetOptions(command: Command): Command {
   return command
     .option(
       '--url <URL>',
-      `URL of a compute node, or several with commas between them (TIDEMARK_URL; default ${DEFAULT_URL})`,
+      `URL of a compute node, or several with commas between them (TIDEMARK_URL; default: this machine's cluster, or ${DEFAULT_URL})`,
     )
     .option('--auth-token <TOKEN>', 'token to authenticate with (TIDEMARK_AUTH_TOKEN)')
     .option(
@@ -51,9 +52,12 @@ export function printResult({ stdout }: CliContext, flags: TargetFlags, result: 
 
 export function targetOf(flags: TargetFlags, context: CliContext, url?: string): Target {
   const ca = trustedCas(flags, context);
-  const text = url ?? flags.url ?? (context.env.TIDEMARK_URL || new URL(DEFAULT_URL).host);
+  const text = url ?? flags.url ?? (context.env.TIDEMARK_URL || undefined);
   const token = flags.authToken ?? context.env.TIDEMARK_AUTH_TOKEN ?? null;
-  return parseTarget(text, token, ca === null ? undefined : new Agent({ ca }));
+  return (
+    ownClusterTarget(context, text, token || null) ??
+    parseTarget(text ?? new URL(DEFAULT_URL).host, token, ca === null ? undefined : new Agent({ ca }))
+  );
 }
 
 /** The end of the help for an argument that `targetAndVolume` resolves. */

@@ -19,6 +19,8 @@ import { fingerprintOf } from '../../compute-node/server/access/token-keys.ts';
 import { AdminClient } from '../../client/remote/admin.ts';
 import { BOUND_ROLES, type BoundRole, isBoundRole } from '../../src/access/binding.ts';
 import { locate } from '../../client/remote/locate.ts';
+import { signingVariables } from '../machine/own-keys.ts';
+import { isOwnCluster } from '../machine/own-target.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { durationMs } from '../terminal/points-in-time.ts';
 import { addTargetOptions, targetCommand, type TargetFlags, targetOf } from './target-options.ts';
@@ -87,7 +89,7 @@ export function addTokenCommand(program: Command, context: CliContext): void {
       ).conflicts('bound'),
     );
   addTargetOptions(create).action(async (flags: CreateFlags) => {
-    context.stdout.write(`${await createToken(flags, context)}\n`);
+    context.stdout.write(`${await createToken(flags, withMachineKey(flags, context))}\n`);
   });
 
   targetCommand(token, 'revoke')
@@ -103,6 +105,13 @@ export function addTokenCommand(program: Command, context: CliContext): void {
           : `Revoked the bound tokens of ${volume}. Tokens for a pattern or a group, and unbound ones, stay valid.\n`,
       );
     });
+}
+
+/** On a machine, its key is the default for its own cluster. */
+function withMachineKey(flags: CreateFlags, context: CliContext): CliContext {
+  const hasOwnKey = flags.key !== undefined || existsSync(keyFile(flags, context));
+  if (hasOwnKey || !isOwnCluster(context, flags.url ?? context.env.TIDEMARK_URL)) return context;
+  return { ...context, env: { ...signingVariables(context), ...context.env } };
 }
 
 async function createToken(flags: CreateFlags, context: CliContext): Promise<string> {

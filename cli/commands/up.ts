@@ -8,7 +8,8 @@ import { badRequest } from '../../src/base/errors.ts';
 import { refuseMistypedVariables } from '../../src/base/variables.ts';
 import { DEFAULT_VOLUME, parseTarget } from '../../client/remote/target.ts';
 import type { CliContext } from '../terminal/context.ts';
-import { EXIT_INTERRUPTED, EXIT_OK, errorBody } from '../terminal/exit.ts';
+import { StopSignal } from '../process/stop-signal.ts';
+import { errorBody } from '../terminal/exit.ts';
 import { LocalCluster, type LocalClusterEvent } from '../../client/local-cluster/cluster.ts';
 import { serveControl } from '../../client/local-cluster/control.ts';
 import type { Switched } from '../../client/local-cluster/node-switch.ts';
@@ -268,42 +269,8 @@ async function up(flags: UpFlags, context: CliContext): Promise<void> {
   }
 }
 
-/** Handles stop signals. The first requests a clean shutdown, and the second exits immediately. */
-class StopSignal {
-  readonly requested: Promise<void>;
-  exitCode: number | null = null;
-  readonly #onSignal: (signal: NodeJS.Signals) => void;
-  #hasScript = false;
-
-  constructor(endNow: () => void) {
-    const { promise, resolve } = Promise.withResolvers<void>();
-    this.requested = promise;
-    this.#onSignal = (signal) => {
-      // The script's own handler ends the script on Ctrl-C, which then stops the cluster.
-      if (this.#hasScript && signal === 'SIGINT') return;
-      if (this.exitCode !== null) {
-        endNow();
-        process.exit(EXIT_INTERRUPTED);
-      }
-      this.exitCode = signal === 'SIGINT' || this.#hasScript ? EXIT_INTERRUPTED : EXIT_OK;
-      resolve();
-    };
-    for (const signal of SIGNALS) process.on(signal, this.#onSignal);
-  }
-
-  leavesScriptToInterrupt(): void {
-    this.#hasScript = true;
-  }
-
-  dispose(): void {
-    for (const signal of SIGNALS) process.removeListener(signal, this.#onSignal);
-  }
-}
-
 /** The minimum interval between startup progress lines when the output is not a terminal. */
 const READING_INTERVAL_MS = 10_000;
-
-const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
 
 /** Prints the progress and events of `up`. On a terminal, startup progress updates a single line. */
 class Reporter {

@@ -10,7 +10,7 @@ import { makePrivate } from '../../src/adapters/durable-files.ts';
 import { fileError, isFileError } from '../../src/adapters/file-errors.ts';
 import { undoing } from '../../src/base/cleanup.ts';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
-import { CLOSE_PROCESS_TIMEOUT_MS, GIB } from '../../src/base/limits.ts';
+import { CLOSE_PROCESS_TIMEOUT_MS } from '../../src/base/limits.ts';
 import { formatNodeList } from '../../src/register/node-list.ts';
 import type { NodeId } from '../../src/log/lsn.ts';
 import type { ClusterNode } from '../../src/register/values.ts';
@@ -21,7 +21,7 @@ import { type DirectoryLock, lockDirectory } from './lock.ts';
 import type { NodeNotice, Notice } from './notices.ts';
 import { waitForFreePort } from './ports.ts';
 import type { ReadyCompute, ReadyLine } from './ready-line.ts';
-import { defaultStorageProcesses, type MemoryShares, shareMemory } from './memory-shares.ts';
+import { computeNodeArgs, defaultStorageProcesses, type MemoryShares, shareMemory } from './memory-shares.ts';
 import { type StorageProcess, storageProcesses } from './storage-processes.ts';
 import { Supervisor, type SupervisorEvent } from './supervisor.ts';
 import { takeDirectory } from './take-directory.ts';
@@ -30,13 +30,6 @@ import { storageTlsVariables } from './tls-variables.ts';
 const STORAGE_HOST = '127.0.0.1';
 /** The children of a killed process need this long, at most, to notice it and shut down, which releases their ports. */
 const PORT_WAIT_MS = 5_000 + CLOSE_PROCESS_TIMEOUT_MS;
-/**
- * Enlarges V8's young generation (in MiB). With thousands of clients, new objects are still live at each
- * collection and would be copied every time. A busy thread keeps twice the maximum resident.
- */
-export const COMPUTE_NODE_ARGS = ['--max-semi-space-size=32', '--min-semi-space-size=16'];
-/** A compute node with less memory cannot spare that for each of its threads. */
-const LARGE_HEAP_FROM_BYTES = 2 * GIB;
 const COMPUTE_STOP_MS = 4_000;
 const STORAGE_STOP_MS = 4_000;
 
@@ -312,8 +305,7 @@ export class LocalCluster {
       ...(this.#options.computeArgs ?? []),
     ];
     const { computeNodeBytes } = this.#memory;
-    const nodeArgs = computeNodeBytes >= LARGE_HEAP_FROM_BYTES ? COMPUTE_NODE_ARGS : [];
-    const spec = this.#spec(`compute${suffix}`, args, computeNodeBytes, nodeArgs);
+    const spec = this.#spec(`compute${suffix}`, args, computeNodeBytes, computeNodeArgs(computeNodeBytes));
     return {
       ...spec,
       env: { ...spec.env, TIDEMARK_CACHE_DIR: spec.env.TIDEMARK_CACHE_DIR || this.#cacheDirectory },

@@ -16,6 +16,7 @@ import { join } from 'node:path';
 import { badRequest, TidemarkError } from '../../src/base/errors.ts';
 import { freePorts, waitForFreePort } from './ports.ts';
 
+export const DEFAULT_DATA = './tidemark-data';
 const FORMAT = 1;
 const FILE = 'cluster.json';
 /** The six-replica quorum needs three availability zones. */

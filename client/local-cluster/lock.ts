@@ -3,7 +3,7 @@
  * detected by process id and start time, because ids are reused but rarely with the same start time. A lock
  * that was copied with its directory has no owner in the copy.
  */
-import { linkSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, linkSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { clusterNameOf, identityOf } from '../../src/adapters/cluster-names.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
@@ -136,7 +136,7 @@ function startTime(pid: number): string | null {
 function inUse(directory: string, owner: Owner): TidemarkError {
   const by = owner.isForPrograms
     ? `applications that have it open (process ${owner.pid} runs its storage nodes)`
-    : `another \`tidemark up\` (process ${owner.pid})`;
+    : `another \`tidemark ${existsSync(join(directory, 'machine.json')) ? 'serve' : 'up'}\` (process ${owner.pid})`;
   return new TidemarkError('IN_USE', `${directory} is used by ${by}`, {
     nextStep: 'Use the running cluster, stop it first, or choose another directory with --data DIR.',
   });

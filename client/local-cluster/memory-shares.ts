@@ -8,6 +8,13 @@ const SUPERVISOR_BYTES = 64 * MIB;
 const MAX_STORAGE_NODE_BYTES = 512 * MIB;
 /** With less memory, the storage nodes share one process by default, which saves two copies of Node.js. */
 const SEPARATE_ZONES_FROM_BYTES = 1.5 * GIB;
+/**
+ * Enlarges V8's young generation (in MiB). With thousands of clients, new objects are still live at each
+ * collection and would be copied every time. A busy thread keeps twice the maximum resident.
+ */
+export const COMPUTE_NODE_ARGS = ['--max-semi-space-size=32', '--min-semi-space-size=16'];
+/** A compute node with less memory cannot spare that for each of its threads. */
+const LARGE_HEAP_FROM_BYTES = 2 * GIB;
 
 export interface MemoryShares {
   /** The memory of each storage node, and of each compute node. */
@@ -29,4 +36,9 @@ export function shareMemory(memoryBytes: number, storageNodes: number, computeNo
 
 export function defaultStorageProcesses(memoryBytes: number): number {
   return memoryBytes < SEPARATE_ZONES_FROM_BYTES ? 1 : DEFAULT_STORAGE_PROCESSES;
+}
+
+/** Returns the flags of Node.js for a compute node with this much memory. */
+export function computeNodeArgs(memoryBytes: number): readonly string[] {
+  return memoryBytes >= LARGE_HEAP_FROM_BYTES ? COMPUTE_NODE_ARGS : [];
 }

@@ -29,6 +29,8 @@ export interface Target {
   readonly authToken: string | null;
   /** An agent that trusts the right certificates when Node's defaults are not enough. */
   readonly httpsAgent?: Agent;
+  /** True if the token and the agent are those of the machine that the command runs on. They are for no other URL. */
+  readonly isOfMachine?: true;
   /** Present if `locate` has found that the origin is a volume's host name. */
   readonly domain?: VolumeDomain;
   /** True if the URL has no path, and its host name may address a volume. `locate` finds out. */
@@ -123,7 +125,11 @@ export function isVolumeAlone(text: string): boolean {
 
 /** Resolves `dev` or `main@-15m` to a volume on the compute node of `here`. Any other text is a URL. */
 export function parsePlace(text: string, here: Target): Target {
-  return isVolumeAlone(text) ? withVolume(here, text) : parseTarget(text, here.authToken, here.httpsAgent);
+  if (isVolumeAlone(text)) return withVolume(here, text);
+  const there = parseTarget(text, here.authToken, here.httpsAgent);
+  if (here.isOfMachine !== true) return there;
+  const isOwnCluster = originsOf(there).every((origin) => originsOf(here).includes(origin));
+  return isOwnCluster ? { ...there, mayBeOfHost: undefined, isOfMachine: true } : parseTarget(text, null);
 }
 
 export function agentOf({ httpOrigin, httpsAgent }: Target): Agent | undefined {

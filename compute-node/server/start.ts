@@ -136,6 +136,8 @@ export interface ComputeNodeConfig extends EngineSettings, ExpectedClaims, Regio
   readonly isRestart?: boolean;
   /** The declarations of the models that SQL can call: the path of a JSON file, or JSON text. */
   readonly models?: string;
+  /** See ComputeNodeOptions. */
+  readonly machineAgent?: string;
   readonly logger: Logger;
 }
 
@@ -349,6 +351,7 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
       tokenFacts: checksTokens ? (secret) => tokenFactsOf(config, tokens, signingKey, secret) : undefined,
       models,
       regions,
+      machineAgent: config.machineAgent,
       isBalanced: config.balance === true,
       isLevelRaised: config.autoUpgrade === true,
       logger,

@@ -9,8 +9,12 @@ import { chmod, mkdir, open, rename, stat, truncate } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 
 /** Replaces `path` atomically: even after a power failure, it holds either the old or the new content. */
-export async function replaceFile(path: string, bytes: Uint8Array, temporary = `${path}.new`): Promise<void> {
-  const file = await open(temporary, 'w');
+export async function replaceFile(
+  path: string,
+  bytes: Uint8Array,
+  { temporary = `${path}.new`, mode }: { readonly temporary?: string; readonly mode?: number } = {},
+): Promise<void> {
+  const file = await open(temporary, 'w', mode);
   try {
     await file.writeFile(bytes);
     await file.sync();

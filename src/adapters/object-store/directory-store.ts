@@ -37,7 +37,7 @@ export class DirectoryStore implements ObjectStore {
     const temporary = join(dirname(path), `.${basename(path)}.${randomBytes(4).toString('hex')}`);
     const write = async (): Promise<void> => {
       requireFreeSpace(await this.#freeSpace(), bytes.length, this.url);
-      await replaceFile(path, bytes, temporary);
+      await replaceFile(path, bytes, { temporary });
       this.#device ??= await deviceOf(this.url);
     };
     return this.#call('written to', async () => {

@@ -22,6 +22,17 @@ export async function freePort(): Promise<number> {
   }
 }
 
+/** Returns the first of `count` consecutive ports. */
+export async function freePortRange(count: number): Promise<number> {
+  const ports = [await freePort()];
+  while (ports.length < count) {
+    const next = await freePort();
+    if (next !== (ports.at(-1) as number) + 1) ports.length = 0;
+    ports.push(next);
+  }
+  return ports[0] as number;
+}
+
 async function reserveBlock(): Promise<number[]> {
   for (let tried = 0; tried < BLOCKS; tried += 1) {
     const first = FIRST_PORT + ((process.pid + tried) % BLOCKS) * BLOCK_SIZE;

@@ -77,7 +77,7 @@ const COMPUTE_GROUPS: Readonly<Record<string, string>> = {
   Volumes:
     'window-ms volume-domain default-volume main-while-alone max-open-volumes max-sql-threads thread-per-volume short-path idle-sleep-ms idle-close-ms pg-pages',
   'Failover, repair and upgrades':
-    'compute-id cluster-name label balance deadline-factor repair-after auto-upgrade',
+    'compute-id cluster-name label balance deadline-factor repair-after auto-upgrade machine-agent',
   Regions: 'region peer-region peer-region-token-file peer-region-ca',
   'Reads, embedded replicas and models': 'default-consistency unsafe-replica-transactions models',
   'Logs and metrics': 'log-level log-format slow-statement-ms metrics-volumes',

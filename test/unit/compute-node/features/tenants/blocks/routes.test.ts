@@ -11,11 +11,11 @@ import { MemoryTenants, memoryBlocks } from '../../../../../support/features/mem
 
 /** The routes that neither show nor change a volume's data, and those of backups, replication and drops. V is volumes/NAME. */
 const UNAFFECTED = {
-  GET: `activity backup backups deployments deployments/NAME fingerprints global global/NAME insights level load me nodes operations pulse redundancy statements
+  GET: `activity backup backups deployments deployments/NAME fingerprints global global/NAME insights level load machines me nodes operations pulse redundancy statements
     restores/NAME status topology tree usage volumes V/commits V/members V/moment V/restrictions V/settings V/snapshots V/timeline
     V/usage V/window`,
   POST: `backup-keys deployments/NAME/finish global/NAME global/NAME/detach global/NAME/link global/NAME/promote
-    global/NAME/switchover global/NAME/verify level load nodes nodes/NAME/drain nodes/NAME/replace scrub
+    global/NAME/switchover global/NAME/verify level load machines/NAME/restart nodes nodes/NAME/drain nodes/NAME/replace scrub
     statements/NAME/kill tokens usage volumes V/backup V/binding V/close V/dropped V/failover V/members V/settings V/tokens
     V/verify-backup`,
   PUT: 'global/NAME/copy V/expiry V/group V/restrictions V/settings V/window',

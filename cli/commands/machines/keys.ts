@@ -1,0 +1,60 @@
+/** `tidemark rotate` replaces the keys that all machines share, and `tidemark recovery-kit` writes the file that has them. */
+import type { Command } from 'commander';
+import { badRequest } from '../../../src/base/errors.ts';
+import { writeKit } from '../../machine/recovery-kit.ts';
+import { rotateKeys } from '../../machine/rotation.ts';
+import { readSettings } from '../../machine/settings-file.ts';
+import { type DataFlags, MACHINE_DATA_OPTION, requireMachine } from '../../machine/this-machine.ts';
+import { kitText, rotatedText } from './texts.ts';
+import { isConfirmed } from '../../terminal/confirm.ts';
+import type { CliContext } from '../../terminal/context.ts';
+import { printable } from '../../terminal/width.ts';
+
+interface RotateFlags extends DataFlags {
+  readonly keepOld?: boolean;
+  readonly yes?: boolean;
+}
+
+const QUESTION = "Replace the cluster's keys? Every token that the old key has signed stops working.";
+
+export function addMachineKeyCommands(program: Command, context: CliContext): void {
+  program
+    .command('rotate')
+    .summary("Replace the cluster's CA, token key and master key, as after the theft of a disk.")
+    .description(
+      "Replace the cluster's CA, token key and master key, while it serves. Run it on any machine of the cluster. " +
+        'It writes a new recovery kit, and continues a rotation that is unfinished.',
+    )
+    .option('--keep-old', 'go on accepting the old tokens, until the command is run again without this flag')
+    .option('--yes', 'skip the confirmation prompt')
+    .option(...MACHINE_DATA_OPTION)
+    .action(async (flags: RotateFlags) => {
+      const own = requireMachine(flags, context);
+      const keepsOld = flags.keepOld === true;
+      if (!keepsOld && flags.yes !== true && !(await isConfirmed(context, QUESTION))) return;
+      context.finishWithoutReader();
+      const report = await rotateKeys(own, {
+        keepsOld,
+        say: (text) => void context.stdout.write(`${printable(text)}\n`),
+        onKit: (path) => void context.stdout.write(kitText(path)),
+      });
+      context.stdout.write(rotatedText(report, readSettings(own.directory)));
+    });
+
+  program
+    .command('recovery-kit')
+    .description(
+      'Write the recovery kit again, into the current directory. Run it on any machine of the cluster.',
+    )
+    .option(...MACHINE_DATA_OPTION)
+    .action(async (flags: DataFlags) => {
+      const own = requireMachine(flags, context);
+      if (readSettings(own.directory).TIDEMARK_BACKUP === undefined) {
+        throw badRequest('a recovery kit opens a backup, and this machine has none in its settings', {
+          nextStep:
+            'Set TIDEMARK_BACKUP in settings.env on every machine, and run `tidemark restart --rolling`.',
+        });
+      }
+      context.stdout.write(kitText(await writeKit(own, '.')));
+    });
+}

@@ -1,0 +1,73 @@
+/** The texts of the commands that set up and keep the machines of a cluster. */
+import { keySourceIn } from '../../../src/adapters/encryption/key-source.ts';
+import type { MachinesReport } from '../../../src/messages/machines.ts';
+import type { Invited } from '../../machine/gate.ts';
+import { DEFAULT_PORT } from '../../machine/roster.ts';
+import type { Variables } from '../../machine/settings-file.ts';
+import { shellWord } from '../../terminal/shell-word.ts';
+
+/** How the new machine is probably set up. */
+interface Likeness {
+  readonly port: number;
+  readonly service?: boolean | undefined;
+  /** The flag that says what a further machine is for. */
+  readonly role?: string | undefined;
+}
+
+export function invitationText({ invitation, machines, expiresAtMs }: Invited, like: Likeness): string {
+  const command = [
+    like.service === true ? 'sudo tidemark join' : 'tidemark join',
+    invitation,
+    '--address ITS_ADDRESS',
+    like.port === DEFAULT_PORT ? undefined : `--port ${like.port}`,
+    like.role,
+    like.service === true ? '--service' : undefined,
+  ].filter((word) => word !== undefined);
+  const where = machines === 1 ? 'On the new machine' : `On each of ${machines} more machines`;
+  const until = new Date(expiresAtMs).toISOString().slice(11, 16);
+  return `\n${where}, run this before ${until} UTC. Keep it secret.\n\n  ${command.join(' ')}\n\n`;
+}
+
+export function kitText(path: string): string {
+  return `Wrote the recovery kit ${path}.\nMove it to a safe place off these machines: if they are lost, nothing else opens the backup.\n`;
+}
+
+export function proxyCommand({ machines, pin }: MachinesReport, isPinned: boolean): string {
+  const urls = machines.map(({ url }) => shellWord(url)).join(' ');
+  return `tidemark proxy ${urls}${isPinned ? ` --pin ${pin}` : ''}`;
+}
+
+export function connectText(
+  report: MachinesReport,
+  isPinned: boolean,
+  recoversFrom: string | undefined,
+): string {
+  const first =
+    recoversFrom === undefined
+      ? 'Create a token for your application, on this machine:\n\n  tidemark token create --volume main --role schema --expires never'
+      : `First restore the volumes, on this machine. Your applications' tokens then work again.\n\n  tidemark restore ${shellWord(recoversFrom)} '*'`;
+  return `
+The cluster ${report.cluster} is ready. ${first}
+
+Run this beside the application, so that it outlives any one machine:
+
+  ${proxyCommand(report, isPinned)}
+
+The application connects with createClient({ url: 'http://127.0.0.1:8080/main/', authToken }).
+`;
+}
+
+export function rotatedText(report: MachinesReport, settings: Variables): string {
+  const lines = [
+    report.isRotating
+      ? 'The machines use the new keys. Give your applications new tokens, and then run `tidemark rotate`.'
+      : 'The old keys no longer work. Give your applications new tokens, unless you have since the rotation began.',
+    !report.isRotating && settings.TIDEMARK_BACKUP && 'Earlier recovery kits no longer open the backup.',
+    !settings.TIDEMARK_HTTPS_CERT &&
+      `Running proxies have learned the new CA. Other clients need keys/ca.crt again, and a new proxy --pin ${report.pin}`,
+    keySourceIn(settings) !== null && 'Your own master key was not changed.',
+    settings.AWS_SECRET_ACCESS_KEY &&
+      "After a theft, also replace the bucket's credentials in every settings.env.",
+  ];
+  return `${lines.filter(Boolean).join('\n')}\n`;
+}

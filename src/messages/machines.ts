@@ -1,0 +1,35 @@
+/** What the machines of `tidemark init` and `join` report about themselves. It contains no secret. */
+
+/** The state of a machine's `tidemark serve`. */
+export interface MachineState {
+  readonly id: string;
+  readonly version: string;
+  /** Changes with every start. */
+  readonly startId: string;
+  /** Why the machine does not do its full share, or null if it does. */
+  readonly problem: string | null;
+  /** Equal on two machines if they have the same keys at the same stages. */
+  readonly keyStamp: string;
+}
+
+export interface MachineReport {
+  readonly name: string;
+  readonly zone: string;
+  /** The URL of its compute node. */
+  readonly url: string;
+  /** Null if the machine does not respond. */
+  readonly state: MachineState | null;
+}
+
+export interface MachinesReport {
+  readonly cluster: string;
+  /** The pin of the CA that signs the certificates for clients. */
+  readonly pin: string;
+  /** True while the machines accept more than one set of keys. */
+  readonly isRotating: boolean;
+  readonly machines: readonly MachineReport[];
+}
+
+export function problemOf({ state }: MachineReport): string | null {
+  return state === null ? 'it does not respond' : state.problem;
+}
