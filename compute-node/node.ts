@@ -334,6 +334,7 @@ export class ComputeNode {
     this.partitions = this.#parts.partitions;
     this.machines = new MachineLink(options.machineAgent, options.tls ?? null);
     this.monitor = new Monitor({
+      isOnMachine: options.machineAgent !== undefined,
       ...parts,
       self: { computeId: options.computeId, url: options.advertiseUrl, label: options.label ?? null },
       directory,

@@ -14,7 +14,7 @@ import { errorBody } from '../terminal/exit.ts';
 import { FailedAttempts } from './failed-attempts.ts';
 import type { MachineStore } from './machine-store.ts';
 import { listen } from './ports.ts';
-import { agentAddressOf, isMachine, type Roster } from './roster.ts';
+import { agentAddressOf, formerMachineError, isMachine } from './roster.ts';
 
 const MAX_JOIN_BYTES = 8 * KIB;
 /** A roster of a thousand admissions has about 1 MiB. */
@@ -58,7 +58,9 @@ export async function serveAgent(
     const url = URL.parse(request.url ?? '', 'https://agent');
     if (url === null || !(request.socket instanceof TLSSocket)) throw badRequest('this port is for machines');
     if (url.pathname === '/join') return join(request);
-    refuseFormerMachine(store.cluster.roster, url.searchParams.get('from'));
+    const { roster } = store.cluster;
+    const caller = roster.find(({ id }) => id === url.searchParams.get('from'));
+    if (caller !== undefined && !isMachine(roster, caller.id)) throw formerMachineError(caller.stage);
     const stranger = whyNoMember(request.socket, store.tls);
     if (stranger !== null) throw new TidemarkError('UNAUTHORIZED', stranger);
     if ((url.searchParams.get('to') ?? store.self.id) !== store.self.id)
@@ -90,17 +92,6 @@ export async function serveAgent(
     server.close().closeAllConnections();
     await once(server, 'close');
   };
-}
-
-/** Throws DEPOSED if the machine with this id has been replaced or removed. */
-export function refuseFormerMachine(roster: Roster, id: string | null): void {
-  const former = roster.find((admission) => admission.id === id);
-  if (former === undefined || isMachine(roster, former.id)) return;
-  const fate = former.stage === 'removed' ? 'removed from its cluster' : 'replaced by another';
-  throw new TidemarkError('DEPOSED', `this machine has been ${fate}`, {
-    nextStep:
-      'The cluster no longer needs its directory. To use the machine again, delete that and join anew.',
-  });
 }
 
 /** Text that is no JSON counts as null, because the parser's message could quote a secret. */

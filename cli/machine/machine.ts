@@ -15,12 +15,12 @@ import { withoutNodeFlags } from '../../src/adapters/node-flags.ts';
 import { pinOf } from '../../src/adapters/tls/pin.ts';
 import { badRequest, TidemarkError } from '../../src/base/errors.ts';
 import { type MachineState, type MachinesReport, problemOf } from '../../src/messages/machines.ts';
-import { formatNodeList } from '../../src/register/node-list.ts';
-import { type AgentRoutes, refuseFormerMachine, serveAgent } from './agent-server.ts';
+import { type AgentRoutes, serveAgent } from './agent-server.ts';
 import type { Cluster } from './directory.ts';
 import { Gate, type InviteRequest } from './gate.ts';
 import { acceptedKeys, liveSets, stampOf } from './key-sets.ts';
 import { MachineStore } from './machine-store.ts';
+import { enlist, lockOut, retiredMachines } from './node-list.ts';
 import { MachineNodes, type NodesOptions } from './nodes.ts';
 import { machineTarget } from './own-target.ts';
 import { Peers } from './peers.ts';
@@ -28,14 +28,14 @@ import { probePorts } from './ports.ts';
 import { computeProblem, READINESS_TIMEOUT_MS, storageProblem } from './readiness.ts';
 import {
   type Address,
-  type Admission,
   clientUrlOf,
+  formerMachineError,
   hasReached,
+  isMachine,
   machinesOf,
   missingMachines,
   storageNodesOf,
   waitingText,
-  ZONES,
 } from './roster.ts';
 import { readSettings } from './settings-file.ts';
 import type { ThisMachine } from './this-machine.ts';
@@ -130,10 +130,8 @@ export class Machine {
 
   #followRoster(): void {
     const { cluster, self } = this.#store;
-    try {
-      refuseFormerMachine(cluster.roster, self.id);
-    } catch (refusal) {
-      this.#end(refusal as TidemarkError);
+    if (!isMachine(cluster.roster, self.id)) {
+      this.#end(formerMachineError(self.stage));
       return;
     }
     this.#nodes.followRoster();
@@ -167,19 +165,13 @@ export class Machine {
     if (refusal !== null) this.#end(refusal);
   }
 
-  /** Puts the machine's storage nodes on the cluster's list, and notices machines whose nodes an operator has removed. */
   async #followNodeList(): Promise<void> {
-    const { self, cluster } = this.#store;
-    if (!hasReached(self, 'added')) {
-      for (const node of storageNodesOf(self)) await this.#admin().addNode(formatNodeList([node]));
-      await this.#store.merge({ roster: [{ ...self, stage: 'added' }] });
-    }
-    // Only a zone with a spare can give up a machine. The list must be newer than the stages that it is compared with.
-    const added = machinesOf(cluster.roster).filter(({ stage }) => stage === 'added');
-    if (added.length <= ZONES) return;
-    const listed = new Set((await this.#admin().nodes()).map(({ nodeId }) => nodeId));
-    const removed = added.filter((one) => !storageNodesOf(one).some(({ nodeId }) => listed.has(nodeId)));
-    await this.#store.merge({ roster: removed.map((one): Admission => ({ ...one, stage: 'removed' })) });
+    await enlist(this.#store, this.#admin());
+    const retired = await retiredMachines(this.#store, this.#admin());
+    // A machine that runs hands its volumes over first. The others lock it out once it has gone.
+    if (retired.some(({ id }) => id === this.#store.self.id)) this.#end(formerMachineError('removed'));
+    else if (retired.length > 0)
+      await lockOut(retired, await this.#peers.reached(), this.#store, this.#admin());
   }
 
   #admin(timeoutMs = AGENT_CALL_TIMEOUT_MS): AdminClient {
@@ -222,7 +214,8 @@ export class Machine {
         state: await (one.id === self.id ? this.#state() : this.#peers.stateOf(one)),
       })),
     );
-    const pin = pinOf(acceptedKeys(cluster.keySets)[0].authority.cert);
+    const { authority } = acceptedKeys(cluster.keySets)[0];
+    const pin = this.#store.settings.TIDEMARK_HTTPS_CERT ? null : pinOf(authority.cert);
     return { cluster: cluster.name, pin, isRotating: liveSets(cluster.keySets).length > 1, machines };
   }
 

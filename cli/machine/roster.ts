@@ -7,6 +7,7 @@
  * 2. Of the admissions with one name, only the latest is a machine. The others have been replaced, and are not trusted.
  * 3. A replacement has the ids of its predecessor's nodes, which then recover as after a lost disk.
  */
+import { TidemarkError } from '../../src/base/errors.ts';
 import type { NodeId } from '../../src/log/lsn.ts';
 import { formatHostPort } from '../../src/register/node-list.ts';
 import type { ClusterNode } from '../../src/register/values.ts';
@@ -57,10 +58,6 @@ export function mergeRosters(ours: Roster, theirs: Roster): Roster {
   );
 }
 
-export function advance(roster: Roster, admission: Admission, stage: Stage): Roster {
-  return mergeRosters(roster, [{ ...admission, stage }]);
-}
-
 export function hasReached(admission: Admission, stage: Stage): boolean {
   return STAGES.indexOf(admission.stage) >= STAGES.indexOf(stage);
 }
@@ -73,6 +70,15 @@ export function machinesOf(roster: Roster): Roster {
 
 export function isMachine(roster: Roster, id: string): boolean {
   return machinesOf(roster).some((machine) => machine.id === id);
+}
+
+/** Returns the error that stops a machine which is one no longer. */
+export function formerMachineError(stage: Stage): TidemarkError {
+  const fate = stage === 'removed' ? 'removed from its cluster' : 'replaced by another';
+  return new TidemarkError('DEPOSED', `this machine has been ${fate}`, {
+    nextStep:
+      'The cluster no longer needs its directory. To use the machine again, delete that and join anew.',
+  });
 }
 
 export function zonesOf(roster: Roster): readonly string[] {

@@ -9,7 +9,8 @@ import {
   obstacleText,
   type RedundancyReport,
   redundancyText,
-  spareCommands,
+  type SpareAdvice,
+  spareAdvice,
   totalMoves,
   type VolumeRedundancy,
 } from '../../src/quorum/redundancy.ts';
@@ -37,7 +38,7 @@ export function redundancySection(report: RedundancyReport, url: string, style: 
     ...(volumes === null
       ? []
       : [
-          obstacles(volumes, url, report.clusterName, style),
+          obstacles(volumes, spareAdvice(report, url, shellWord), style),
           worstGroups(volumes, style),
           moves(volumes, style),
         ]),
@@ -59,20 +60,10 @@ export function redundancyColor(
     : style.yellow;
 }
 
-function obstacles(
-  { obstacles: all }: VolumeRedundancy,
-  url: string,
-  clusterName: string | undefined,
-  style: Style,
-): string {
-  const commands = spareCommands(all, url, clusterName && shellWord(clusterName)).map(
-    (command) => `  ${command}`,
-  );
+function obstacles({ obstacles: all }: VolumeRedundancy, advice: SpareAdvice | null, style: Style): string {
   return lines([
     ...all.map((obstacle) => style.red(obstacleText(obstacle))),
-    ...(commands.length === 0
-      ? []
-      : ['Start a storage node on a new machine of the zone, and add it:', ...commands]),
+    ...(advice === null ? [] : [advice.introduction, ...advice.commands.map((command) => `  ${command}`)]),
   ]);
 }
 

@@ -4,6 +4,7 @@ import type { ClusterReport } from '../../compute-node/server/admin/api.ts';
 import { formatDuration } from '../terminal/progress.ts';
 import type { Style } from '../terminal/style.ts';
 import { printableFields } from '../terminal/width.ts';
+import { machineLines } from './machines-report.ts';
 import { findingsSection, tokenKeysSection } from './findings-report.ts';
 import { protectionLines } from './protections-report.ts';
 import { redundancyColor, redundancySection } from './redundancy-report.ts';
@@ -34,6 +35,7 @@ export function renderStatus(received: ClusterReport, style: Style): string {
     `${style.bold('cluster')} ${report.clusterId}   ${reachableText(report, style)}${levelText(report, style)}${encryptionText(report, style)}`,
     `${style.bold('compute node')} ${report.computeId}   ${report.url}   version ${report.version}   up ${formatDuration(report.uptimeMs)}`,
     ...protectionLines(report, style),
+    ...machineLines(report.machines, style),
     '',
     ...tokenKeysSection(report.tokenKeys ?? [], Date.now(), style),
     ...balancingMoves(report, style),

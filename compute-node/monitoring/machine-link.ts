@@ -2,12 +2,17 @@
 import { callAgent } from '../../src/adapters/machine-calls.ts';
 import { PeerAgents } from '../../src/adapters/tls/agents.ts';
 import type { Tls } from '../../src/adapters/tls/tls.ts';
-import { TidemarkError } from '../../src/base/errors.ts';
+import { orElse, TidemarkError } from '../../src/base/errors.ts';
 import type { MachinesReport } from '../../src/messages/machines.ts';
+
+/** The console polls more often than this. */
+const RECENT_MS = 3_000;
 
 export class MachineLink {
   readonly #url: string | undefined;
   readonly #connections: PeerAgents;
+  #last = { report: null as MachinesReport | null, atMs: Number.NEGATIVE_INFINITY };
+  #asking: Promise<MachinesReport | null> | null = null;
 
   /** `url` is absent unless `tidemark serve` has started the node. */
   constructor(url: string | undefined, tls: Tls | null) {
@@ -15,8 +20,17 @@ export class MachineLink {
     this.#connections = new PeerAgents(tls);
   }
 
-  get exists(): boolean {
-    return this.#url !== undefined;
+  /** Returns a report for the status, which is polled and must not wait for a lost machine each time. Null if there is none. */
+  async recent(): Promise<MachinesReport | null> {
+    if (this.#url === undefined) return null;
+    this.#asking ??= this.report()
+      .catch(orElse(null))
+      .then((report) => {
+        this.#last = { report, atMs: performance.now() };
+        this.#asking = null;
+        return report;
+      });
+    return performance.now() - this.#last.atMs < RECENT_MS ? this.#last.report : this.#asking;
   }
 
   report(): Promise<MachinesReport> {

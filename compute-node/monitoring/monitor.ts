@@ -49,6 +49,7 @@ interface MonitorOptions {
   readonly surveying: SurveyContext;
   readonly healer: Healer | null;
   readonly clusterName: string | undefined;
+  readonly isOnMachine?: boolean;
   readonly metricsVolumes: number | undefined;
   readonly deployments: Pick<Deployments, 'halts'>;
   readonly globalVolumes: () => readonly GlobalStatus[];
@@ -81,6 +82,7 @@ export class Monitor {
       ...surveying,
       healer,
       clusterName,
+      isOnMachine: options.isOnMachine === true,
       survey: (responding) =>
         surveyCluster({
           ...surveying,

@@ -23,8 +23,8 @@ export interface MachineReport {
 
 export interface MachinesReport {
   readonly cluster: string;
-  /** The pin of the CA that signs the certificates for clients. */
-  readonly pin: string;
+  /** The pin of the CA that signs the certificates for clients, or null if those are the operator's own. */
+  readonly pin: string | null;
   /** True while the machines accept more than one set of keys. */
   readonly isRotating: boolean;
   readonly machines: readonly MachineReport[];

@@ -14,6 +14,8 @@ export interface RedundancyReport {
   readonly volumes: VolumeRedundancy | null;
   /** The name that a new storage node must be given. It is present if the cluster has one and there are obstacles. */
   readonly clusterName?: string;
+  /** Present with obstacles if the nodes run on machines, which `tidemark join` adds. */
+  readonly isOnMachines?: true;
 }
 
 export interface FailedNode {
@@ -127,20 +129,32 @@ export function obstacleText(obstacle: RepairObstacle): string {
   return `At risk: ${listOf(segments, 'segment', registers, hasMetadata)} on ${nodeId} cannot be replaced, because ${why}.`;
 }
 
-/** Returns the commands that start and add the nodes that are missing, two for each. `url` is a compute node's, and both texts are quoted for a shell. */
-export function spareCommands(
-  obstacles: readonly RepairObstacle[],
+export interface SpareAdvice {
+  readonly introduction: string;
+  readonly commands: readonly string[];
+}
+
+/** Says how to add the nodes that are missing, or returns null. `url` is a compute node's, and `quoted` quotes for a shell. */
+export function spareAdvice(
+  { volumes, clusterName, isOnMachines }: RedundancyReport,
   url: string,
-  clusterName?: string,
-): readonly string[] {
-  const named = clusterName === undefined ? '' : ` --cluster-name ${clusterName}`;
+  quoted: (text: string) => string,
+): SpareAdvice | null {
   const zones = new Map(
-    obstacles.flatMap(({ newNodeId, az }) => (newNodeId === null ? [] : [[newNodeId, az]])),
+    volumes?.obstacles.flatMap(({ newNodeId, az }) => (newNodeId === null ? [] : [[newNodeId, az]])),
   );
-  return [...zones].flatMap(([id, az]) => [
-    `tidemark storage-node --join ${url}${named} --node-id ${id} --az ${az} --listen HOST:7100 --data DIR`,
-    `tidemark node add ${id}=${az}@HOST:7100 --url ${url}`,
+  if (zones.size === 0) return null;
+  if (isOnMachines)
+    return {
+      introduction: 'To replace a machine or to add a spare, run this on any machine:',
+      commands: ['tidemark invite'],
+    };
+  const named = clusterName === undefined ? '' : ` --cluster-name ${quoted(clusterName)}`;
+  const commands = [...zones].flatMap(([id, az]) => [
+    `tidemark storage-node --join ${quoted(url)}${named} --node-id ${id} --az ${az} --listen HOST:7100 --data DIR`,
+    `tidemark node add ${id}=${az}@HOST:7100 --url ${quoted(url)}`,
   ]);
+  return { introduction: 'Start a storage node on a new machine of the zone, and add it:', commands };
 }
 
 export function movedSubjectText({ kind, volume, pg }: CopyMove): string {

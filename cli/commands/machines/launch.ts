@@ -150,7 +150,7 @@ async function waitFor(
 
 async function sayHowToConnect(own: ThisMachine, report: MachinesReport, context: CliContext): Promise<void> {
   const { directory, file } = own;
-  const { TIDEMARK_BACKUP: backup, TIDEMARK_HTTPS_CERT: ownCertificate } = readSettings(directory);
+  const { TIDEMARK_BACKUP: backup } = readSettings(directory);
   if (backup !== undefined) {
     const target = machineTarget(own, clientUrlOf(selfOf(file)));
     context.stdout.write((await firstBackup(target, backup, context)).text);
@@ -160,5 +160,5 @@ async function sayHowToConnect(own: ThisMachine, report: MachinesReport, context
   // A spare or a replacement joins a cluster that applications already use.
   const { roster } = (readMachine(directory) ?? file).cluster;
   if (roster.filter((one) => hasReached(one, 'started')).length > ZONES) return;
-  context.stdout.write(connectText(report, ownCertificate === undefined, file.cluster.recoversFrom));
+  context.stdout.write(connectText(report, file.cluster.recoversFrom));
 }

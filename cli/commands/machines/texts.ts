@@ -4,6 +4,7 @@ import type { MachinesReport } from '../../../src/messages/machines.ts';
 import type { Invited } from '../../machine/gate.ts';
 import { DEFAULT_PORT } from '../../machine/roster.ts';
 import type { Variables } from '../../machine/settings-file.ts';
+import { proxyCommand } from '../../reports/machines-report.ts';
 import { shellWord } from '../../terminal/shell-word.ts';
 
 /** How the new machine is probably set up. */
@@ -32,16 +33,7 @@ export function kitText(path: string): string {
   return `Wrote the recovery kit ${path}.\nMove it to a safe place off these machines: if they are lost, nothing else opens the backup.\n`;
 }
 
-export function proxyCommand({ machines, pin }: MachinesReport, isPinned: boolean): string {
-  const urls = machines.map(({ url }) => shellWord(url)).join(' ');
-  return `tidemark proxy ${urls}${isPinned ? ` --pin ${pin}` : ''}`;
-}
-
-export function connectText(
-  report: MachinesReport,
-  isPinned: boolean,
-  recoversFrom: string | undefined,
-): string {
+export function connectText(report: MachinesReport, recoversFrom: string | undefined): string {
   const first =
     recoversFrom === undefined
       ? 'Create a token for your application, on this machine:\n\n  tidemark token create --volume main --role schema --expires never'
@@ -51,7 +43,7 @@ The cluster ${report.cluster} is ready. ${first}
 
 Run this beside the application, so that it outlives any one machine:
 
-  ${proxyCommand(report, isPinned)}
+  ${proxyCommand(report)}
 
 The application connects with createClient({ url: 'http://127.0.0.1:8080/main/', authToken }).
 `;
@@ -63,7 +55,7 @@ export function rotatedText(report: MachinesReport, settings: Variables): string
       ? 'The machines use the new keys. Give your applications new tokens, and then run `tidemark rotate`.'
       : 'The old keys no longer work. Give your applications new tokens, unless you have since the rotation began.',
     !report.isRotating && settings.TIDEMARK_BACKUP && 'Earlier recovery kits no longer open the backup.',
-    !settings.TIDEMARK_HTTPS_CERT &&
+    report.pin !== null &&
       `Running proxies have learned the new CA. Other clients need keys/ca.crt again, and a new proxy --pin ${report.pin}`,
     keySourceIn(settings) !== null && 'Your own master key was not changed.',
     settings.AWS_SECRET_ACCESS_KEY &&

@@ -35,7 +35,7 @@ function storeFindings(all: readonly ComputeFacts[]): readonly StatusFinding[] {
   if (writer === undefined || apart.length === 0) return findings;
   const { url } = writer.backup;
   return findings.concat({
-    kind: 'backup-store',
+    kind: 'unshared-store',
     problem: `the backup store is not shared: ${nodesText(apart)} cannot see what ${writer.computeId} writes to ${url}, so each has only a part of the backup`,
     remedy:
       'Give all compute nodes one store: a bucket, or a share that is mounted on every machine. Start one of them once with --override-protection backup --backup STORE, and remove --backup from the others.',

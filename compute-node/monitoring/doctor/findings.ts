@@ -10,7 +10,10 @@ export type FindingKind =
   | 'master-key'
   | 'trusted-cas'
   | 'certificate-expiry'
-  | 'backup-store';
+  | 'backup-store'
+  | 'unshared-store'
+  | 'machine'
+  | 'rotation';
 
 export interface StatusFinding {
   readonly kind: FindingKind;

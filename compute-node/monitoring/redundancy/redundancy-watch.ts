@@ -51,6 +51,7 @@ type Responses = ReadonlyMap<NodeId, StatusReply>;
 export interface RedundancySources {
   readonly directory: Pick<VolumeDirectory, 'cluster' | 'metadata'>;
   readonly clusterName: string | undefined;
+  readonly isOnMachine?: boolean;
   readonly healer: Pick<Healer, 'watch' | 'repairAfterMs'> | null;
   /** Surveys the cluster without waiting for any other nodes than these. */
   readonly survey: (responding: readonly NodeId[]) => Promise<CountedSurvey>;
@@ -93,7 +94,7 @@ export class RedundancyWatch {
       );
     const volumes = hasQuorum ? await this.#volumes(isCalm, responses, voting, failedNodes) : null;
     const isComplete = volumes?.fewestCopies === COPIES && metadataCopies === COPIES;
-    const { clusterName } = this.#sources;
+    const { clusterName, isOnMachine } = this.#sources;
     return {
       state: volumes === null ? 'unknown' : isComplete ? 'complete' : 'degraded',
       metadataCopies,
@@ -101,6 +102,7 @@ export class RedundancyWatch {
       vacatedNodes: cluster.vacated ?? [],
       volumes,
       ...(clusterName && volumes?.obstacles.length ? { clusterName } : {}),
+      ...(isOnMachine && volumes?.obstacles.length ? { isOnMachines: true } : {}),
     };
   }
 

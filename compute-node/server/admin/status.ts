@@ -5,6 +5,7 @@ import { nodeTimers } from '../../../src/adapters/timers.ts';
 import { within } from '../../../src/adapters/within.ts';
 import { badRequest } from '../../../src/base/errors.ts';
 import type { Timers } from '../../../src/env/env.ts';
+import type { MachinesReport } from '../../../src/messages/machines.ts';
 import type { RedundancyReport } from '../../../src/quorum/redundancy.ts';
 import type { Protections, RecordedBackup } from '../../../src/register/protections.ts';
 import type { BackupStatus } from '../../features/backup/status.ts';
@@ -13,6 +14,7 @@ import type { EngineStatus } from '../../engine/api.ts';
 import type { RunningStatement } from '../../engine/running-batches.ts';
 import type { VolumeLogStatus } from '../../log/volume-log.ts';
 import { type Examination, PROBE_PATTERN } from '../../monitoring/doctor/doctor.ts';
+import { withMachines } from '../../monitoring/doctor/machine-findings.ts';
 import type { LiveStatus } from '../../monitoring/live-status.ts';
 import type { StatusPage } from '../../monitoring/status-page.ts';
 import type { StorageNodeStatus } from '../../monitoring/status.ts';
@@ -39,10 +41,13 @@ export const STATUS_ROUTES = {
       const isAttention = readChoice(context.search, 'attention', ['true']) !== null;
       const orders = isAttention ? ['name', 'urgency'] : ['name'];
       const request = readPageRequest(context.search, { orders, filters: ['attention'] });
-      const report = await (request === null
-        ? clusterReport(context)
-        : clusterPage(context, request, isAttention));
-      return { ...report, ...(await context.node.doctor.examine(report.computeNodes)) };
+      const [report, machines] = await Promise.all([
+        request === null ? clusterReport(context) : clusterPage(context, request, isAttention),
+        context.node.machines.recent(),
+      ]);
+      const examined = { ...report, ...(await context.node.doctor.examine(report.computeNodes)) };
+      if (machines === null) return examined;
+      return { ...examined, machines, findings: withMachines(examined.findings, machines) };
     },
   }),
   'GET /-/fingerprints': route({
@@ -128,6 +133,8 @@ type PageFields = Partial<Pick<StatusPage, 'next' | 'total' | 'isComplete' | 'at
 /** The examination is absent if the compute node runs the previous release. */
 export interface ClusterReport extends Omit<Identity, 'tokenIssuer'>, PageFields, Partial<Examination> {
   readonly clusterId: string;
+  /** Present if the compute node runs on a machine of `tidemark init` or `join`. */
+  readonly machines?: MachinesReport;
   /** The cluster's compatibility level. */
   readonly level: LevelReport;
   readonly nodes: readonly NodeReport[];

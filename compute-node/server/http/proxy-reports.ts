@@ -69,12 +69,7 @@ export class ProxyReports {
   }
 
   get #authorities(): string | null {
-    const pem = this.#context.tls?.certificates.pem;
-    if (pem?.clusterCa == null || pem.forClients !== null) return null;
-    // The file could also hold a key.
-    return (
-      pem.clusterCa.match(/-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g)?.join('\n') ?? null
-    );
+    return this.#context.tls?.certificates.authoritiesForClients ?? null;
   }
 
   async #hasToken({ headers }: IncomingMessage): Promise<boolean> {

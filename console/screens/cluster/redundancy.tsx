@@ -7,7 +7,8 @@ import {
   obstacleText,
   type RedundancyReport,
   redundancyText,
-  spareCommands,
+  type SpareAdvice,
+  spareAdvice,
   totalMoves,
   type VolumeRedundancy,
 } from '../../../src/quorum/redundancy.ts';
@@ -30,6 +31,7 @@ export function Redundancy() {
 }
 
 function Report({ report }: { readonly report: RedundancyReport }) {
+  const advice = spareAdvice(report, location.origin + root().slice(0, -1), quoted);
   return (
     <section class="redundancy" aria-label="Redundancy">
       <h2>Redundancy</h2>
@@ -37,7 +39,7 @@ function Report({ report }: { readonly report: RedundancyReport }) {
       {report.failedNodes.map((node) => (
         <p key={node.nodeId}>{failedNodeText(node, roughDuration)}</p>
       ))}
-      {report.volumes !== null && <Volumes volumes={report.volumes} clusterName={report.clusterName} />}
+      {report.volumes !== null && <Volumes volumes={report.volumes} advice={advice} />}
       {report.vacatedNodes.map((nodeId) => (
         <p key={nodeId} class="soft">
           Nothing is left on {nodeId}. Its menu can remove it from the cluster.
@@ -49,17 +51,12 @@ function Report({ report }: { readonly report: RedundancyReport }) {
 
 function Volumes({
   volumes,
-  clusterName,
+  advice,
 }: {
   readonly volumes: VolumeRedundancy;
-  readonly clusterName: string | undefined;
+  readonly advice: SpareAdvice | null;
 }) {
   const { obstacles, worstGroups, degradedGroups, moves } = volumes;
-  const commands = spareCommands(
-    obstacles,
-    quoted(location.origin + root().slice(0, -1)),
-    clusterName && quoted(clusterName),
-  );
   return (
     <>
       {obstacles.map(obstacleText).map((text) => (
@@ -67,8 +64,8 @@ function Volumes({
           {text}
         </p>
       ))}
-      {commands.length > 0 && <p>Start a storage node on a new machine of the zone, and add it:</p>}
-      {commands.map((command) => (
+      {advice !== null && <p>{advice.introduction}</p>}
+      {advice?.commands.map((command) => (
         <Copyable key={command} text={command} what={`the command ${command}`} />
       ))}
       {worstGroups.length > 0 && (

@@ -27,7 +27,12 @@ export interface Certificates {
   readonly context: SecureContext;
   /** The certificate that expires first among all that the process depends on. */
   readonly firstToExpire: X509Certificate;
+  /** The cluster's own CAs that clients should trust, as PEM. Null if the operator's CA signs their certificate. */
+  readonly authoritiesForClients: string | null;
 }
+
+/** Begins the name of each CA that Tidemark creates. */
+export const CA_NAME = 'Tidemark CA';
 
 const PEM_CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]*(?:-----END CERTIFICATE-----)?/g;
 
@@ -73,8 +78,16 @@ export async function checkCertificates(paths: TlsFiles, pem: TlsFiles): Promise
   return {
     pem,
     context: createSecureContext({ ...pem.own, ca: pem.clusterCa ?? [] }),
+    authoritiesForClients: authoritiesForClients(pem),
     firstToExpire: needed.reduce((a, b) => (expiryMsOf(b) < expiryMsOf(a) ? b : a)),
   };
+}
+
+/** A machine lists the cluster's CAs after its certificate for clients. */
+function authoritiesForClients({ clusterCa, forClients }: TlsFiles): string | null {
+  const all = (forClients?.cert ?? clusterCa)?.match(PEM_CERTIFICATE) ?? [];
+  const isOwn = (pem: string): boolean => new X509Certificate(pem).subject.startsWith(`CN=${CA_NAME} `);
+  return (forClients === null ? all : all.filter(isOwn)).join('\n') || null;
 }
 
 export function expiryMsOf({ validTo }: X509Certificate): number {

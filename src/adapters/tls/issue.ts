@@ -10,7 +10,7 @@ import {
 import { isIP } from 'node:net';
 import { AsnConvert, OctetString } from '@peculiar/asn1-schema';
 import * as x509 from '@peculiar/asn1-x509';
-import type { KeyPair } from './certificates.ts';
+import { CA_NAME, type KeyPair } from './certificates.ts';
 
 const ECDSA_WITH_SHA256 = '1.2.840.10045.4.3.2';
 const COMMON_NAME = '2.5.4.3';
@@ -19,7 +19,7 @@ const BACKDATE_MS = 3_600_000;
 
 export function issueCa(expiryMs: number): KeyPair {
   // Two CAs are trusted at once during a rotation, so their names must differ.
-  return issue(`Tidemark CA ${randomBytes(4).toString('hex')}`, expiryMs, null, [
+  return issue(`${CA_NAME} ${randomBytes(4).toString('hex')}`, expiryMs, null, [
     extension(x509.id_ce_basicConstraints, new x509.BasicConstraints({ cA: true }), true),
     extension(x509.id_ce_keyUsage, new x509.KeyUsage(x509.KeyUsageFlags.keyCertSign), true),
   ]);

@@ -63,7 +63,7 @@ it.each<[Changes, string, RegExp]>([
   [{ tokens: { issuer: '' } }, 'token-claims', /b: audience db, any issuer/],
   [{ tokens: { administratorToken: 't' } }, 'administrator-token', /a and c: none; b: t/],
   [{ backup: { masterKey: 'm2' } }, 'master-key', /b: m2/],
-  [{ backup: { seesProbe: false } }, 'backup-store', /node b cannot see what a writes to \/mnt\/b/],
+  [{ backup: { seesProbe: false } }, 'unshared-store', /node b cannot see what a writes to \/mnt\/b/],
   [
     { backup: { failure: { message: 'it is full', nextStep: null } } },
     'backup-store',
