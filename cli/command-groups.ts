@@ -25,6 +25,7 @@ const GROUPS: Readonly<Record<string, readonly CommandModule[]>> = {
     { names: ['init'], load: async () => (await import('./commands/machines/init.ts')).addInitCommand },
     { names: ['join'], load: async () => (await import('./commands/machines/join.ts')).addJoinCommand },
     { names: ['serve'], load: async () => (await import('./commands/machines/serve.ts')).addServeCommand },
+    { names: ['proxy'], load: async () => (await import('./commands/machines/proxy.ts')).addProxyCommand },
     { names: ['invite'], load: async () => (await import('./commands/machines/invite.ts')).addInviteCommand },
     {
       names: ['restart'],
@@ -90,7 +91,6 @@ const GROUPS: Readonly<Record<string, readonly CommandModule[]>> = {
       names: ['keep-storage'],
       load: async () => (await import('./commands/keep-storage.ts')).addKeepStorageCommand,
     },
-    { names: ['proxy'], load: async () => (await import('./commands/machines/proxy.ts')).addProxyCommand },
     { names: ['node'], load: async () => (await import('./commands/node.ts')).addNodeCommand },
     { names: ['failover'], load: async () => (await import('./commands/failover.ts')).addFailoverCommand },
     { names: ['upgrade'], load: async () => (await import('./commands/upgrade.ts')).addUpgradeCommand },

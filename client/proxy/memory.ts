@@ -68,7 +68,7 @@ export class ProxyMemory {
     const bytes = Buffer.from(`${JSON.stringify({ ...next, trust: this.#trust } satisfies Stored)}\n`);
     // Several proxies may share the file.
     this.#saving = this.#saving
-      .then(() => replaceFile(this.path, bytes, `${this.path}.${process.pid}`))
+      .then(() => replaceFile(this.path, bytes, { temporary: `${this.path}.${process.pid}` }))
       .catch((error: unknown) => this.#logger.log('warn', 'could not save the compute nodes', { error }));
   }
 

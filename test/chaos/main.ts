@@ -11,6 +11,7 @@ import { runCutOff } from './commands/cut-off.ts';
 import { runDisks } from './commands/disks.ts';
 import { runHosts } from './commands/hosts.ts';
 import { runIdle } from './commands/idle.ts';
+import { runMachines } from './commands/machines.ts';
 import { runMayhem } from './commands/mayhem.ts';
 import { runMembers } from './commands/members.ts';
 import { runNetwork } from './commands/network.ts';
@@ -68,6 +69,12 @@ const COMMANDS: Readonly<Record<string, Command>> = {
       minutes === null
         ? runHosts(context, rounds ?? 12)
         : runHosts(context, rounds ?? Number.POSITIVE_INFINITY, minutes),
+  },
+  machines: {
+    usage: 'machines --rounds N',
+    does: 'three machines behind the proxy are restarted, lost and replaced: errors and pauses of an application',
+    needs: 'root and iproute2; --from names an installed package',
+    run: (context, { rounds }, { from }) => runMachines(context, rounds ?? 2, from),
   },
   soak: {
     usage: 'soak --minutes M --volumes N',

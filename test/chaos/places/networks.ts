@@ -5,7 +5,7 @@
  * immediately, and the receiver gets nothing. Needs root and iproute2; `Networks.missing` reports what is
  * lacking.
  */
-import { execFile } from 'node:child_process';
+import { execFile, execFileSync } from 'node:child_process';
 import { promisify } from 'node:util';
 import type { Place } from '../../support/processes/real-cluster.ts';
 
@@ -63,6 +63,16 @@ export class Networks {
     };
   }
 
+  /** The address at which the namespaces reach this process. */
+  get ownAddress(): string {
+    return `${this.#net}.1`;
+  }
+
+  processesOf(name: string): readonly number[] {
+    const listed = execFileSync('ip', ['netns', 'pids', this.#namespaceOf(name)], { encoding: 'utf8' });
+    return (listed.match(/\d+/g) ?? []).map(Number);
+  }
+
   /** Drops all packets from `from` to `to`. */
   async cut(from: string, to: string): Promise<void> {
     const key = `${from} ${to}`;
@@ -114,7 +124,7 @@ export class Networks {
     await ip(`-n ${this.#hub} link add br0 type bridge`);
     await ip(`-n ${this.#hub} link set br0 up`);
     await ip(`link add ${root} type veth peer name ${cable} netns ${this.#hub}`);
-    await ip(`addr add ${this.#net}.1/24 dev ${root}`);
+    await ip(`addr add ${this.ownAddress}/24 dev ${root}`);
     await ip(`link set ${root} up`);
     await ip(`-n ${this.#hub} link set ${cable} master br0 up`);
     for (const name of this.#names) {

@@ -24,12 +24,13 @@ export const S3_ENVIRONMENT = {
 export const hasS3Server = process.env.CI === 'true' || spawnSync('weed', ['version']).status === 0;
 
 export interface S3Server {
+  readonly port: number;
   urlOf(prefix: string, bucket?: string): string;
   signal(signal: 'SIGSTOP' | 'SIGCONT'): void;
   stop(): Promise<void>;
 }
 
-export async function startS3Server(): Promise<S3Server> {
+export async function startS3Server(ownBucket = BUCKET): Promise<S3Server> {
   const folder = await mkdtemp(join(tmpdir(), 'tidemark-s3-'));
   const { AWS_ACCESS_KEY_ID: accessKey, AWS_SECRET_ACCESS_KEY: secretKey } = S3_ENVIRONMENT;
   const identities = [{ name: 'tester', credentials: [{ accessKey, secretKey }], actions: ['Admin'] }];
@@ -67,8 +68,8 @@ export async function startS3Server(): Promise<S3Server> {
   vi.stubEnv('AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED', 'true');
   const client = new S3Client({ endpoint, credentials, region: 'us-east-1', forcePathStyle: true });
   const isReady = async (): Promise<void> => {
-    await client.send(new CreateBucketCommand({ Bucket: BUCKET })).catch(() => undefined);
-    await client.send(new PutObjectCommand({ Bucket: BUCKET, Key: 'ready', Body: 'yes' }));
+    await client.send(new CreateBucketCommand({ Bucket: ownBucket })).catch(() => undefined);
+    await client.send(new PutObjectCommand({ Bucket: ownBucket, Key: 'ready', Body: 'yes' }));
   };
   try {
     await eventually(isReady, { interval: 300 });
@@ -79,7 +80,8 @@ export async function startS3Server(): Promise<S3Server> {
     client.destroy();
   }
   return {
-    urlOf: (prefix, bucket = BUCKET) => `s3://${bucket}/${prefix}?endpoint=${endpoint}`,
+    port,
+    urlOf: (prefix, bucket = ownBucket) => `s3://${bucket}/${prefix}?endpoint=${endpoint}`,
     signal: (signal) => void child.kill(signal),
     stop,
   };

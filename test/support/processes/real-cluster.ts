@@ -13,7 +13,7 @@ import type { Readable } from 'node:stream';
 import type { NodeNotice } from '../../../client/local-cluster/notices.ts';
 import { freePort } from '../network/free-port.ts';
 
-const ROOT = projectRoot(import.meta.dirname);
+export const ROOT = projectRoot(import.meta.dirname);
 /** The built `tidemark` command. */
 export const MAIN = join(ROOT, 'dist/cli/main.js');
 const LOOPBACK = '127.0.0.1';

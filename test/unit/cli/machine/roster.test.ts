@@ -32,12 +32,12 @@ const THREE = ['az1', 'az2', 'az3'].map((name) => admission(name));
 const ids = (roster: readonly Admission[]): string[] => roster.map(({ id }) => id);
 
 describe('rosters', () => {
-  it('merge to the same in any order', () => {
+  it('merge to the same in any order', async () => {
     const stage = fc.constantFrom('admitted', 'started', 'added', 'removed');
     const one = fc
       .tuple(fc.nat(11), stage)
       .map(([n, stage]) => admission(`az${n % 3}`, { id: `id${n}`, generation: 1 + (n % 2), stage }));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(one), fc.array(one), fc.array(one), (a, b, c) => {
         const merged = mergeRosters(mergeRosters(a, b), c);
         expect(mergeRosters(c, mergeRosters(b, a))).toEqual(merged);
