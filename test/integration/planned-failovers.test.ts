@@ -96,6 +96,30 @@ it('lets the mode be updated while it drains the volume', async () => {
   expect((await second.volume('updated')).mode?.features).toEqual({ a: 1 });
 });
 
+it('lets a transaction commit whose program awaits a read, at either node', async () => {
+  const { engine } = await openAtFirst('awaited');
+  const connection = await first.connect('awaited');
+  for (const sql of ['BEGIN', 'CREATE TABLE t(x)']) await runOn(connection, sql);
+  const drains = vi.spyOn(engine, 'drain');
+  const moving = first.failOver('awaited', 'c2');
+  await until(() => drains.mock.calls.length > 0);
+  for (const node of [first, second]) await runOn(await node.connect('awaited'), 'SELECT 1');
+  await runOn(connection, 'COMMIT');
+  await moving;
+  await runOn(connection, 'SELECT * FROM t');
+});
+
+it('goes on serving a connection and its state if the next primary refuses', async () => {
+  await openAtFirst('refused');
+  const connection = await first.connect('refused');
+  await runOn(connection, 'CREATE TEMP TABLE own(x)');
+  vi.spyOn(second.balancer, 'onArrival').mockImplementationOnce(() => {
+    throw new TidemarkError('UNAVAILABLE', 'this compute node is stopping');
+  });
+  await expect(first.failOver('refused', 'c2')).rejects.toThrow(/stopping/);
+  await runOn(connection, 'INSERT INTO own VALUES (1)');
+});
+
 /** Moves the volume as the balancer does, which the nodes of this test cannot ask over HTTP. */
 async function moveUnnoticed(name: string) {
   const { move } = PlannedFailovers.prototype;

@@ -2,10 +2,11 @@
  * Planned failovers move one volume at an operator's request or to balance the load, or all volumes when this
  * node stops. Clients notice only a pause.
  *
- * 1. The next primary is notified. From then on, requests for the volume wait there.
- * 2. This node holds back new batches and gives open transactions a bounded time to finish. It then waits for
- *    its commits to become durable, and releases the storage nodes' lease promises.
- * 3. The next primary does a normal takeover, and all waiting requests continue there.
+ * 1. This node holds back new batches, and gives open transactions a bounded time to finish.
+ * 2. The next primary is notified. From then on, requests for the volume wait there. That includes reads, which a
+ *    program may await inside its transaction, so step 1 comes first.
+ * 3. This node waits for its commits to become durable, and releases the storage nodes' lease promises.
+ * 4. The next primary does a normal takeover, and all waiting requests continue there.
  */
 import type { Logger } from '../../../src/adapters/logger.ts';
 import { within } from '../../../src/adapters/within.ts';
@@ -194,13 +195,22 @@ export class PlannedFailovers {
   /** Rejects if `next` is unreachable or fails to take over. The next request then triggers a takeover. */
   async #moveTo(guard: SlotGuard, name: string, next: Peer, cause: FailoverCause): Promise<void> {
     const { incarnation, peers, timers, logger } = this.#options;
-    const taking = (await peers.to(next)).take(name, incarnation, cause);
-    await taking.hasBegun;
+    const link = await peers.to(next);
+    const { drainMs } = deadlinesOf(timers);
+    const volume = await guard.current();
+    // The drain of a copy in a secondary region cannot be called off, so it waits until `next` has accepted.
+    const drained = volume?.mode?.kind === 'secondary' ? undefined : volume?.engine;
+    await drained?.drain(drainMs);
+    const taking = link.take(name, incarnation, cause);
+    await taking.hasBegun.catch(async (error: unknown) => {
+      await drained?.tryDrain(0, () => false);
+      throw error;
+    });
     const to = nameOfIncarnation(next.computeId);
     logger.log('info', 'planned failover of a volume', { volume: name, to, cause });
     guard.directTo(next);
     using _ = deferred(() => guard.directTo(null));
-    await guard.drain(deadlinesOf(timers).drainMs);
+    if (drained === undefined) await guard.drain(drainMs);
     await guard.close(
       new Deposed('failover', `volume '${name}' has moved to compute node ${to} at ${next.url}`, {
         nextStep: RETRY_ADVICE,
