@@ -13,6 +13,7 @@ import { keyValue } from './suites/key-value.ts';
 import { micro } from './suites/micro.ts';
 import { migrate } from './suites/migrate.ts';
 import { overload } from './suites/overload.ts';
+import { proxy } from './suites/proxy.ts';
 import { quorum } from './suites/quorum.ts';
 import { readReplicas } from './suites/read-replicas.ts';
 import { regions } from './suites/regions.ts';
@@ -42,6 +43,7 @@ export const SUITES: readonly Suite[] = [
   timeline,
   backup,
   failover,
+  proxy,
   readReplicas,
   regions,
   changes,

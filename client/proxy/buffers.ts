@@ -1,8 +1,9 @@
 /** Limits what the whole proxy keeps in memory in order to repeat a request. */
 import type { IncomingMessage } from 'node:http';
 import { MIB } from '../../src/base/limits.ts';
+import { notePassing } from './small-heap.ts';
 
-const MAX_BUFFERED_BYTES = 16 * MIB;
+const MAX_BUFFERED_BYTES = 8 * MIB;
 
 export class Buffers {
   bytes = 0;
@@ -28,6 +29,7 @@ export class BodyStart implements Disposable {
     const length = Number(body.headers['content-length']);
     return new Promise((resolve, reject) => {
       const take = (chunk: Buffer): void => {
+        notePassing(chunk);
         this.chunks.push(chunk);
         this.#bytes += chunk.length;
         this.#buffers.bytes += chunk.length;

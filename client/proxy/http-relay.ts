@@ -17,6 +17,7 @@ import { BodyStart, type Buffers } from './buffers.ts';
 import { type Passed, passedOf } from './client-request.ts';
 import { MAX_LOSSES, MAX_WAIT_MS, noComputeNode, type ProxyCluster } from './cluster.ts';
 import type { NodeLink } from './node-link.ts';
+import { notePassing } from './small-heap.ts';
 
 /** A larger body is streamed, and so cannot be sent twice. */
 const MAX_KEPT_REQUEST_BYTES = MIB;
@@ -87,7 +88,7 @@ export class HttpRelay {
       this.#isSpent = !body.isWhole;
       for (const chunk of body.chunks) requested.write(chunk);
       if (body.isWhole) requested.end();
-      else relayRequestBody(this.#request, requested);
+      else relayRequestBody(this.#request.on('data', notePassing), requested);
     };
     requested.once('socket', (socket) => {
       if (requested.reusedSocket) send();
@@ -106,7 +107,7 @@ export class HttpRelay {
       // The refusal of a repetition says nothing about the first attempt.
       if (this.#isRepeated && !(REPEATED_HEADER in reply.headers)) return 'lost';
       this.#learnFrom(reply);
-      await relayResponse(reply, response, start.chunks);
+      await relayResponse(reply.on('data', notePassing), response, start.chunks);
       return 'done';
     } catch {
       return isSent ? 'lost' : 'not-run';

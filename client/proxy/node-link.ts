@@ -2,13 +2,7 @@
  * The proxy's link to one address: its connections, and the reports of the compute node there. The reports are the only
  * sign of life that counts, because a statement may be silent for hours.
  */
-import {
-  Agent,
-  type ClientRequest,
-  type IncomingMessage,
-  type OutgoingHttpHeaders,
-  request,
-} from 'node:http';
+import type { Agent, ClientRequest, IncomingMessage, OutgoingHttpHeaders } from 'node:http';
 import { connect, isIP, type Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect as connectTls } from 'node:tls';
@@ -20,6 +14,7 @@ import {
   REPORT_PATH,
 } from '../../src/access/proxy-protocol.ts';
 import { lookup } from '../../src/adapters/network/host-names.ts';
+import { http } from '../../src/adapters/network/lean-http.ts';
 import { DEFAULT_DEADLINES } from '../../src/base/deadlines.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import type { Trust } from './trust.ts';
@@ -67,7 +62,7 @@ export class NodeLink {
   constructor(url: URL, owner: LinkOwner) {
     this.url = url;
     this.#owner = owner;
-    const agent = new Agent({ keepAlive: true, timeout: IDLE_CONNECTION_MS });
+    const agent = new http.Agent({ keepAlive: true, timeout: IDLE_CONNECTION_MS });
     this.#agent = Object.assign(agent, { createConnection: () => this.connect() });
     void this.#follow();
   }
@@ -91,7 +86,7 @@ export class NodeLink {
   }
 
   request(method: string, path: string, headers: OutgoingHttpHeaders): ClientRequest {
-    return request({ method, path, headers: { host: this.url.host, ...headers }, agent: this.#agent });
+    return http.request({ method, path, headers: { host: this.url.host, ...headers }, agent: this.#agent });
   }
 
   begin(work: Work): void {
@@ -167,7 +162,7 @@ export class NodeLink {
       ...(authorization && { authorization }),
     };
     const path = `${REPORT_PATH}?follow`;
-    const requested = request({ method: 'POST', path, headers, createConnection: () => this.connect() });
+    const requested = http.request({ method: 'POST', path, headers, createConnection: () => this.connect() });
     this.#watch = { request: requested, authorization, ageMs: 0 };
     const failure = await new Promise<Error>((resolve) => {
       requested

@@ -11,9 +11,17 @@ import {
 import { TidemarkError } from '../../src/base/errors.ts';
 import type { Passed } from './client-request.ts';
 import type { NodeLink } from './node-link.ts';
+import { notePassing } from './small-heap.ts';
 
 /** The client's stored SQL. It is replaced at every change, so that a request can keep the texts that it means. */
 export type StoredTexts = ReadonlyMap<number, string>;
+
+export interface ResponsePart {
+  readonly from: NodeSocket;
+  readonly note: ResponseNote;
+  readonly data: Buffer;
+  readonly isLast: boolean;
+}
 
 /** A node's response to a handshake that it has refused for good. */
 export class HandshakeRefused extends Error {
@@ -94,11 +102,13 @@ export class NodeSocket {
     return this.webSocket.readyState === WebSocket.OPEN;
   }
 
-  onResponse(take: (note: ResponseNote, data: Buffer) => void): void {
+  onResponse(take: (part: ResponsePart) => void): void {
     let note: ResponseNote;
+    let received = 0;
     this.webSocket.on('message', (data: Buffer, isBinary) => {
-      if (isBinary === this.isBinary) take(note, data);
-      else note = JSON.parse(data.toString()) as ResponseNote;
+      notePassing(data);
+      if (isBinary === this.isBinary) take({ from: this, note, data, isLast: ++received === note.parts });
+      else [note, received] = [JSON.parse(data.toString()) as ResponseNote, 0];
     });
   }
 

@@ -1,9 +1,10 @@
 /** The server of `tidemark proxy`: one address on loopback that outlives any compute node (docs/internals/proxy.md). */
 import { once } from 'node:events';
-import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
+import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { AddressInfo, Socket } from 'node:net';
 import { WebSocketServer } from 'ws';
 import type { Logger } from '../../src/adapters/logger.ts';
+import { http } from '../../src/adapters/network/lean-http.ts';
 import { DEFAULT_DEADLINES } from '../../src/base/deadlines.ts';
 import { badRequest, TidemarkError } from '../../src/base/errors.ts';
 import { setErrorStatus } from '../../compute-node/server/embedded-replicas/grpc-web.ts';
@@ -87,7 +88,7 @@ export async function startProxy(options: ProxyOptions): Promise<RunningProxy> {
     }
   };
 
-  const server = createServer(
+  const server = http.createServer(
     {
       ServerResponse: AbortableResponse,
       keepAliveTimeout: keepAliveMs,

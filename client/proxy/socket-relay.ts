@@ -4,7 +4,6 @@
  */
 import type { Socket } from 'node:net';
 import { WebSocket } from 'ws';
-import type { ResponseNote } from '../../src/access/proxy-protocol.ts';
 import { KIB } from '../../src/base/limits.ts';
 import { outcomeLostWithNode } from '../../compute-node/engine/outcome.ts';
 import { JSON_ENCODING } from '../../compute-node/server/hrana/json-encoding.ts';
@@ -16,7 +15,8 @@ import type { Buffers } from './buffers.ts';
 import type { Passed } from './client-request.ts';
 import { MAX_LOSSES, MAX_WAIT_MS, noComputeNode, type ProxyCluster } from './cluster.ts';
 import type { NodeLink } from './node-link.ts';
-import { gather, NodeSocket } from './node-socket.ts';
+import { gather, NodeSocket, type ResponsePart } from './node-socket.ts';
+import { notePassing } from './small-heap.ts';
 import { SocketStreams } from './socket-streams.ts';
 
 /** A socket may always have this much pending or unsent, so that every client makes progress. */
@@ -65,6 +65,9 @@ export class SocketRelay {
   readonly #sockets = new Set<NodeSocket>();
   #current: NodeSocket | null = null;
   #isConnecting = false;
+  /** The socket whose response has partly reached the client. Until its end, the events of the others are postponed. */
+  #speaker: NodeSocket | null = null;
+  readonly #postponed: (() => void)[] = [];
   /** The hello for a new node, the number of the client's hellos, and the number of those that have a response. */
   #hello: { readonly message: JsonObject; readonly data: Buffer } | null = null;
   #hellos = 0;
@@ -108,6 +111,7 @@ export class SocketRelay {
   }
 
   #onClientMessage(data: Buffer, isBinary: boolean): void {
+    notePassing(data);
     if (this.#isEnded) return;
     try {
       if (isBinary !== this.#isBinary)
@@ -143,41 +147,57 @@ export class SocketRelay {
     const { client } = this.#options;
     this.#sockets.add(socket);
     this.#current = socket;
-    socket.onResponse((note, data) => this.#onResponse(socket, note, data));
+    socket.onResponse((part) => this.#onResponse(part));
     socket.webSocket.on('ping', () => (client.isPaused ? socket.webSocket.pong() : client.ping()));
     socket.webSocket.once('close', (code, reason) => this.#onNodeClosed(socket, code, reason.toString()));
     if (this.#hello !== null) this.#greet(socket, this.#hello.data);
   }
 
-  #onResponse(from: NodeSocket, note: ResponseNote, data: Buffer): void {
-    const { cluster, passed } = this.#options;
-    if (note.primary !== undefined) cluster.notePrimary(passed.key, note.primary);
-    if (note.id === null) {
-      const number = from.hellos.shift() ?? 0;
-      const jwt = this.#hello?.message.jwt;
-      if (note.isOk && number === this.#hellos && typeof jwt === 'string') cluster.noteToken(`Bearer ${jwt}`);
-      // After a refusal the node closes its socket, which ends the client's too.
-      for (; this.#answeredHellos < number; this.#answeredHellos += 1) this.#reply(data);
-    } else {
-      this.#streams.onResponse(from, note);
-      this.#reply(data);
+  #onResponse(part: ResponsePart): void {
+    const { from, note, data, isLast } = part;
+    if (this.#isEnded) return;
+    if (this.#speaker !== null && this.#speaker !== from) {
+      this.#postponed.push(() => this.#onResponse(part));
+      from.webSocket.pause();
+      return;
     }
+    if (note.id === null) this.#onHelloResponse(part);
+    else this.#reply(data, isLast);
     if (this.#options.socket.writableNeedDrain) from.webSocket.pause();
+    this.#speaker = isLast ? null : from;
+    if (!isLast) return;
+    if (note.primary !== undefined) this.#options.cluster.notePrimary(this.#options.passed.key, note.primary);
+    this.#streams.onResponse(from, note);
+    if (this.#postponed.length > 0) this.#eachSocket((webSocket) => webSocket.resume());
+    for (const event of this.#postponed.splice(0)) event();
     this.#advance();
   }
 
-  #reply(data: string | Uint8Array): void {
+  /** After a refusal the node closes its socket, which ends the client's too. */
+  #onHelloResponse({ from, note, data }: ResponsePart): void {
+    const number = from.hellos.shift() ?? 0;
+    const jwt = this.#hello?.message.jwt;
+    if (note.isOk && number === this.#hellos && typeof jwt === 'string')
+      this.#options.cluster.noteToken(`Bearer ${jwt}`);
+    for (; this.#answeredHellos < number; this.#answeredHellos += 1) this.#reply(data);
+  }
+
+  #reply(data: string | Uint8Array, isLast = true): void {
     gather(this.#options.socket);
-    this.#options.client.send(data, { binary: this.#isBinary });
+    this.#options.client.send(data, { binary: this.#isBinary, fin: isLast });
   }
 
   #onNodeClosed(socket: NodeSocket, code: number, reason: string): void {
+    if (this.#speaker !== null && this.#speaker !== socket) {
+      this.#postponed.push(() => this.#onNodeClosed(socket, code, reason));
+      return;
+    }
     if (!this.#sockets.delete(socket)) return;
     if (this.#current === socket) this.#current = null;
     const losses = this.#streams.onLost(socket);
     // Any other code is the node's verdict on the client.
     if (code !== GOING_AWAY && code !== NO_CLOSE_FRAME) this.#end(code, reason);
-    else if (this.#isPinned || losses >= MAX_LOSSES) this.#fail(noComputeNode());
+    else if (this.#isPinned || this.#speaker === socket || losses >= MAX_LOSSES) this.#fail(noComputeNode());
     else this.#advance();
   }
 
@@ -228,7 +248,8 @@ export class SocketRelay {
 
   /** Answers every request, and closes the socket so that no stream continues without one of its requests. */
   #fail(error: Error): void {
-    for (const { id, at, repetition, type } of this.#streams.requests.values()) {
+    const answerable = this.#speaker === null && !this.#isEnded ? this.#streams.requests.values() : [];
+    for (const { id, at, repetition, type } of answerable) {
       const mayHaveRun = at !== null || repetition !== null || type === 'fetch_cursor';
       this.#reply(this.#encoding.responseError(id, reportError(mayHaveRun ? outcomeLostWithNode() : error)));
     }

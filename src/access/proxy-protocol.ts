@@ -65,6 +65,8 @@ export interface ResponseNote {
   /** Present if the request has concerned a stream that is still open. */
   readonly holds?: Holding | undefined;
   readonly lsn?: number;
+  /** The number of messages that follow. A large response is cut, so that the proxy need not hold all of it. */
+  readonly parts: number;
   /** The incarnation of the volume's primary, if the node knows it. */
   readonly primary?: string | undefined;
 }

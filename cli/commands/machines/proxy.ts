@@ -1,10 +1,10 @@
 /** `tidemark proxy` gives an application one address that outlives any compute node. */
 import { homedir } from 'node:os';
 import { join } from 'node:path';
-import { setFlagsFromString } from 'node:v8';
 import { type Command, Option } from 'commander';
 import { parseCertificates, readPem } from '../../../src/adapters/tls/certificates.ts';
 import { parsePin } from '../../../src/adapters/tls/pin.ts';
+import { keepHeapSmall } from '../../../client/proxy/small-heap.ts';
 import { LOG_SETTINGS, loggerOf } from '../../process/log-settings.ts';
 import { serve } from '../../process/serve.ts';
 import { addSharedFlags, flagValue, resolveSharedSettings, wholeNumber } from '../../process/settings.ts';
@@ -40,9 +40,7 @@ export function addProxyCommand(program: Command, { env }: CliContext): void {
     const ca = caFile === undefined ? undefined : parseCertificates(caFile, readPem(caFile)).join('');
     const port = wholeNumber(0, 65_535)(flags.port);
     const directory = flags.data ?? join(env.XDG_STATE_HOME || join(homedir(), '.local/state'), 'tidemark');
-    // The proxy keeps little, and V8 would let its garbage grow to several times that.
-    setFlagsFromString('--semi-space-growth-factor=1');
-    setFlagsFromString('--heap-growing-percent=50');
+    keepHeapSmall();
     const { startProxy } = await import('../../../client/proxy/proxy.ts');
     await serve('proxy', logger, {}, async () => {
       const { url, close } = await startProxy({ urls, port, ca, pin, directory, logger });

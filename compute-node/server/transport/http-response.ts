@@ -1,11 +1,7 @@
 /** Responses as this server sends them, also to clients and proxies that speak HTTP/1.0. */
-import {
-  type IncomingMessage,
-  type OutgoingHttpHeader,
-  type OutgoingHttpHeaders,
-  ServerResponse,
-} from 'node:http';
+import type { IncomingMessage, OutgoingHttpHeader, OutgoingHttpHeaders, ServerResponse } from 'node:http';
 import { TLSSocket } from 'node:tls';
+import { http } from '../../../src/adapters/network/lean-http.ts';
 
 /** Trailers need chunked encoding, which HTTP/1.0 lacks. Node.js throws if a response announces one there. */
 export function canSendTrailers(response: ServerResponse): boolean {
@@ -26,7 +22,7 @@ export function allowAnyOrigin(response: ServerResponse): void {
   (response as AbortableResponse).allowsAnyOrigin = true;
 }
 
-export class AbortableResponse<T extends IncomingMessage = IncomingMessage> extends ServerResponse<T> {
+export class AbortableResponse<T extends IncomingMessage = IncomingMessage> extends http.ServerResponse<T> {
   allowsAnyOrigin = false;
 
   /** Node.js writes the headers several times as fast if none was set with `setHeader`. It takes no status message. */

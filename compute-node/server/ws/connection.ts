@@ -37,7 +37,7 @@ import { declaredVolume, onlyVolume } from '../http/unnamed-volume.ts';
 import { nextRound } from '../transport/rounds.ts';
 import { type Holds, WsFlow } from './flow.ts';
 import { WsIntake } from './intake.ts';
-import { readProxyMessage } from './proxy-messages.ts';
+import { partsOf, readProxyMessage } from './proxy-messages.ts';
 import { type ConcernedStream, WsRequests, type WsRequestsOptions } from './requests.ts';
 
 /** How long a new connection may take to say hello. */
@@ -379,17 +379,16 @@ export class WsConnection<T extends Part> {
     this.#flow.requestEnds(bytes);
   }
 
-  #send(note: ResponseNote, message: Body, account?: BufferAccount): void {
+  #send(note: Omit<ResponseNote, 'parts'>, message: Body, account?: BufferAccount): void {
     const { isFromProxy, place, volume } = this.#options;
+    const parts = isFromProxy ? partsOf(message) : [message];
     if (isFromProxy) {
-      const isKnown = place === null && this.#status === 'greeted';
-      const text = JSON.stringify({
-        ...note,
-        primary: (isKnown && this.#context.primaryOf(volume)) || undefined,
-      });
+      const primary = place === null && this.#status === 'greeted' ? this.#context.primaryOf(volume) : null;
+      const text = JSON.stringify({ ...note, parts: parts.length, primary: primary ?? undefined });
       this.#flow.send(this.#encoding.isBinary ? text : Buffer.from(text));
     }
-    this.#flow.send(message, account);
+    for (const [i, part] of parts.entries())
+      this.#flow.send(part, i === parts.length - 1 ? account : undefined);
   }
 
   /** Closes the connection after a fatal error (invariant 2). */

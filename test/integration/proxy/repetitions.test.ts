@@ -70,9 +70,9 @@ describe.each(['http', 'ws'])('over %s', (scheme) => {
 
   it("does not report an error that the first attempt's commit has caused", async () => {
     const { db, loseDuring } = await start(scheme);
-    const isDropped = () => count().then(() => false, Boolean);
-    const drop = () => db.batch(['SELECT * FROM t', 'DROP TABLE t'], 'write');
-    await expect(loseDuring(drop, isDropped)).rejects.toMatchObject(UNKNOWN);
+    // The query fails once the table has a row.
+    const write = () => db.batch(['SELECT json(x) FROM t', "INSERT INTO t VALUES ('{')"], 'write');
+    await expect(loseDuring(write, async () => (await count()) === 1)).rejects.toMatchObject(UNKNOWN);
   });
 
   it('does not acknowledge a write that has nothing to do now, because the first attempt may run later', async () => {
@@ -148,9 +148,10 @@ describe.each(['http', 'ws'])('over %s', (scheme) => {
 });
 
 it('does not count a repetition that skips a step which the first attempt has run', async () => {
+  await witness.execute("INSERT INTO t VALUES ('{')");
   const { url, loseDuring } = await start();
-  const create = { stmt: { sql: 'CREATE TABLE u(x)' }, condition: { type: 'error', step: 0 } };
-  const batch = { type: 'batch', batch: { steps: [{ stmt: { sql: 'SELECT * FROM u' } }, create] } };
+  const write = { stmt: { sql: 'DELETE FROM t' }, condition: { type: 'error', step: 0 } };
+  const batch = { type: 'batch', batch: { steps: [{ stmt: { sql: 'SELECT json(x) FROM t' } }, write] } };
   const { body } = await loseDuring(() => pipelinesTo(() => `${url}.`).pipeline([batch, { type: 'close' }]));
   expect(body.results[0].error).toMatchObject(UNKNOWN);
 });
@@ -267,6 +268,27 @@ describe('a WebSocket', () => {
     expect((await ws.ask({ type: 'close_cursor', cursor_id: 1 })).type).toBe('response_ok');
   });
 
+  it.each([2, 3] as const)('passes large results of two nodes on whole, in version %i', async (version) => {
+    const { url, first, second } = await start('ws');
+    const client = openWs(url, undefined, version);
+    onTestFinished(() => client.close());
+    await client.getVersion();
+    const bound = client.openStream();
+    await bound.run('BEGIN');
+    first.standing.state = 'stopping';
+    const free = client.openStream();
+    await until(async () => (await free.run('SELECT 1')) && second.server.webSockets === 1);
+    const reads = [...'äöüßéñ'].map(async (letter, i) => {
+      const { value } = await (i % 2 === 0 ? bound : free).queryValue([
+        "SELECT replace(hex(zeroblob(600000)), '0', ?)",
+        [letter],
+      ]);
+      return value === letter.repeat(1_200_000);
+    });
+    expect(await Promise.all(reads)).not.toContain(false);
+    await bound.run('ROLLBACK');
+  });
+
   it('finishes its transaction on a stopping node, while new streams go to another', async () => {
     const { db, first, second } = await start('ws');
     const transaction = await db.transaction('write');
@@ -296,4 +318,14 @@ it('sends a write on that a stopping node has refused', async () => {
   first.sessions.isStopping = true;
   await db.execute(INSERT);
   expect(await count()).toBe(1);
+});
+
+it('begins no transaction on a stopping node, and runs none of its statements', async () => {
+  const { first } = await start();
+  const ws = await RawWs.open(first.wsUrl);
+  onTestFinished(() => ws.close());
+  await ws.ask({ type: 'open_stream', stream_id: 1 });
+  first.sessions.isStopping = true;
+  expect((await ws.execute(1, 'BEGIN')).error).toMatchObject({ code: 'UNAVAILABLE' });
+  expect((await ws.execute(1, INSERT)).error).toMatchObject(LOST);
 });

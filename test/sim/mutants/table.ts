@@ -42,6 +42,7 @@ import { SEALED_RUN_MUTANTS } from './table/sealed-runs.ts';
 import { QUIET_SEGMENTS } from './table/quiet-segments.ts';
 import { SHORT_PATH_MUTANTS } from './table/short-path.ts';
 import { SLEEP_MUTANTS } from './table/sleep.ts';
+import { PROXY_MUTANTS } from './table/proxy.ts';
 import { SETTING_MUTANTS } from './table/settings.ts';
 import { SPAN_MUTANTS } from './table/spans.ts';
 import { STANDING_LEASES } from './table/standing-leases.ts';
@@ -90,6 +91,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...HANDLE_MUTANTS,
   ...SHORT_PATH_MUTANTS,
   ...SETTING_MUTANTS,
+  ...PROXY_MUTANTS,
   ...MISS_MUTANTS,
   ...CONCURRENT_MUTANTS,
   ...CONSOLE_MUTANTS,
