@@ -147,7 +147,7 @@ it('serves SQL while the backup store is not mounted, and resumes the same backu
   await sql("INSERT INTO t VALUES('after_a_restart')");
   await expect.poll(() => asAdministrator('status'), POLLING).toMatch(/the backup of volume main fails/);
   expect(await asAdministrator('status')).toMatch(
-    /cannot back up: .* is empty, but it had a backup\.\n +Mount it/,
+    /cannot use the backup store: .* is empty, but it had a backup\.\n +Mount it/,
   );
   expect(await readdir(at('store'))).toEqual([]);
 

@@ -26,7 +26,7 @@ function storeFindings(all: readonly ComputeFacts[]): readonly StatusFinding[] {
   const findings = [...Map.groupBy(failing, ({ message }) => message)].map(
     ([message, group]): StatusFinding => ({
       kind: 'backup-store',
-      problem: `${nodesText(group)} cannot back up: ${message}`,
+      problem: `${nodesText(group)} cannot use the backup store: ${message}`,
       remedy: group[0]?.nextStep ?? 'Give it access to the store. The backup then resumes by itself.',
     }),
   );

@@ -9,7 +9,7 @@ import { nodeTimers } from '../../../src/adapters/timers.ts';
 import type { Tls } from '../../../src/adapters/tls/tls.ts';
 import { within } from '../../../src/adapters/within.ts';
 import type { Deadlines } from '../../../src/base/deadlines.ts';
-import { ignoring, orElse, TidemarkError } from '../../../src/base/errors.ts';
+import { ignoring, orElse } from '../../../src/base/errors.ts';
 import type { Clock } from '../../../src/env/env.ts';
 import { callComputeNode, type Credentials } from '../../cluster/io/compute-node-request.ts';
 import type { ComputeNodes } from '../../cluster/io/compute-nodes.ts';
@@ -58,14 +58,16 @@ export class Doctor {
 
   /** `probe` names an object to look for in the backup store. */
   async ownFacts(probe: string | null = null): Promise<ComputeFacts> {
-    const { computeId, tokenFacts, tls, destination, partitions } = this.#options;
+    const { computeId, tokenFacts, tls, destination, partitions, deadlines } = this.#options;
+    // The first fingerprints need the cluster's secret, and the status must also work without a quorum.
+    const tokens = tokenFacts?.().catch(orElse(null)) ?? Promise.resolve(null);
     return {
       computeId,
       version: BUILD_VERSION,
       isServing: partitions.outage === null,
-      tokens: (await tokenFacts?.()) ?? null,
+      tokens: await within(nodeTimers, REQUEST_TIMEOUT_MS * deadlines.factor, tokens, null),
       tls: tls && tlsFactsOf(tls),
-      backup: destination && (await backupFactsOf(destination, probe)),
+      backup: destination && (await backupFactsOf(destination, probe, deadlines)),
     };
   }
 
@@ -109,20 +111,20 @@ export class Doctor {
   }
 
   async #probe(peers: readonly Peer[]): Promise<readonly ComputeFacts[]> {
-    const { destination, clock } = this.#options;
+    const { destination, clock, deadlines } = this.#options;
     const { store } = (destination as BackupDestination).archive;
     const probe = nodeRandom.id(PROBE_CHARS);
     const writing = store.put(probeKey(probe), Buffer.from(probe));
-    const written = await tryStore(writing);
+    const written = await tryStore(writing, deadlines);
     const isWritten = written === undefined;
     const [own, ...others] = await this.#collect(peers, isWritten ? probe : null);
     const deleting = writing.then(() => store.delete(probeKey(probe))).catch(ignoring());
-    if (isWritten) await tryStore(deleting);
+    if (isWritten) await tryStore(deleting, deadlines);
     if (isWritten && others.every(({ backup }) => backup === null || backup.seesProbe === true)) {
       const untilMs = clock.now().monotonicMs + PROOF_LIFETIME_MS;
       this.#proof = { peers: new Set(peers.map(({ computeId }) => computeId)), untilMs };
     }
-    if (!(written instanceof TidemarkError) || own.backup === null) return [own, ...others];
+    if (isWritten || own.backup === null) return [own, ...others];
     return [{ ...own, backup: { ...own.backup, failure: failureOf(written) } }, ...others];
   }
 
@@ -140,7 +142,7 @@ export class Doctor {
       path: probe === null ? '/-/fingerprints' : `/-/fingerprints?probe=${probe}`,
       body: null,
       credentials,
-      timeoutMs: REQUEST_TIMEOUT_MS * deadlines.factor + (probe === null ? 0 : STORE_TIMEOUT_MS),
+      timeoutMs: (REQUEST_TIMEOUT_MS + (probe === null ? 0 : STORE_TIMEOUT_MS)) * deadlines.factor,
     };
     return Promise.all(
       peers.map((peer) => (callComputeNode(peer, request) as Promise<ComputeFacts>).catch(orElse(null))),

@@ -3,11 +3,12 @@ import { nodeTimers } from '../../../src/adapters/timers.ts';
 import { expiryMsOf, parseCertificates } from '../../../src/adapters/tls/certificates.ts';
 import type { Tls } from '../../../src/adapters/tls/tls.ts';
 import { within } from '../../../src/adapters/within.ts';
+import type { Deadlines } from '../../../src/base/deadlines.ts';
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import type { BackupDestination } from '../../features/backup/destination.ts';
 import type { BackupFacts, TlsFacts } from './findings.ts';
 
-/** A store that takes longer proves nothing either way, and the status does not wait for it. */
+/** The status waits this long for a call to the store. */
 export const STORE_TIMEOUT_MS = 2_000;
 const FINGERPRINT_CHARS = 16;
 
@@ -30,15 +31,17 @@ export function tlsFactsOf({ certificates: { pem, firstToExpire } }: Tls): TlsFa
 export async function backupFactsOf(
   destination: BackupDestination,
   probe: string | null,
+  deadlines: Deadlines,
 ): Promise<BackupFacts> {
   const { url, masterKey } = destination.settings;
-  const found = probe === null ? null : await tryStore(destination.archive.store.get(probeKey(probe)));
+  const { store } = destination.archive;
+  const found = probe === null ? null : await tryStore(store.get(probeKey(probe)), deadlines);
   const error = found instanceof TidemarkError ? found : destination.absence;
   return {
     url,
     masterKey,
     failure: error && failureOf(error),
-    seesProbe: probe === null || found === 'late' || error !== null ? null : found !== null,
+    seesProbe: probe === null || error !== null ? null : found !== null,
   };
 }
 
@@ -47,9 +50,14 @@ export function probeKey(probe: string): string {
   return `probe-${probe}`;
 }
 
-export function tryStore<T>(call: Promise<T>): Promise<T | TidemarkError | 'late'> {
+/** Returns the result of the call, or its error. A late store is an error too, because it has proven nothing. */
+export function tryStore<T>(call: Promise<T>, { factor }: Deadlines): Promise<T | TidemarkError> {
   const settled = call.catch((error: unknown) => (isTidemarkError(error) ? error : Promise.reject(error)));
-  return within<T | TidemarkError | 'late'>(nodeTimers, STORE_TIMEOUT_MS, settled, 'late');
+  const timeoutMs = STORE_TIMEOUT_MS * factor;
+  const late = new TidemarkError('TIMEOUT', `the store has not responded within ${timeoutMs / 1_000} s`, {
+    nextStep: 'Run `tidemark status` again. If this persists, check the store and the network to it.',
+  });
+  return within<T | TidemarkError>(nodeTimers, timeoutMs, settled, late);
 }
 
 export function failureOf({ message, nextStep }: TidemarkError): NonNullable<BackupFacts['failure']> {

@@ -67,7 +67,7 @@ it.each<[Changes, string, RegExp]>([
   [
     { backup: { failure: { message: 'it is full', nextStep: null } } },
     'backup-store',
-    /b cannot back up: it is full/,
+    /b cannot use the backup store: it is full/,
   ],
   [{ tls: { trustedCas: ['ca1'] } }, 'trusted-cas', /b: ca1\)/],
   [
