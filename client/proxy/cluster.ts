@@ -57,11 +57,10 @@ export class ProxyCluster implements LinkOwner {
   }
 
   /** Returns the best node for the volume that `key` stands for, or null if none responds. */
-  choose(key: string, except?: ReadonlySet<NodeLink>): NodeLink | null {
+  choose(key: string, except?: ReadonlySet<NodeLink>, primary = this.#primaries.get(key)): NodeLink | null {
     const links = this.links.filter((link) => except?.has(link) !== true);
     const state = PREFERENCE.find((wanted) => links.some((link) => link.state === wanted));
     const able = links.filter((link) => link.state === state);
-    const primary = this.#primaries.get(key);
     const atPrimary = able.find(({ report }) => report?.incarnation === primary);
     if (atPrimary !== undefined) return atPrimary;
     const unlabelled = able.filter(({ report }) => !report?.hasLabel);
@@ -71,10 +70,9 @@ export class ProxyCluster implements LinkOwner {
   }
 
   /** Returns false if moving a client away from `link` would serve it better. */
-  isAsGoodAsAny(link: NodeLink, key: string): boolean {
-    const primary = this.#primaries.get(key);
+  isAsGoodAsAny(link: NodeLink, key: string, primary: string | null = null): boolean {
     if (link.state === 'ready' && link.report?.incarnation === primary) return true;
-    const best = this.choose(key);
+    const best = this.choose(key, undefined, primary ?? '');
     return (
       best === null || best === link || (best.state === link.state && best.report?.incarnation !== primary)
     );

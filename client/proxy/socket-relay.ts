@@ -40,10 +40,11 @@ export async function openNodeSocket(
   passed: Passed,
   protocols: readonly string[],
   isWanted: () => boolean,
+  primary?: string,
 ): Promise<NodeSocket> {
   const tried = new Set<NodeLink>();
   for (const untilMs = performance.now() + MAX_WAIT_MS; isWanted() && performance.now() < untilMs;) {
-    const link = cluster.choose(passed.key, tried);
+    const link = cluster.choose(passed.key, tried, primary);
     if (link === null || link.state === 'stopping') {
       await cluster.nextChange();
       tried.clear();
@@ -65,6 +66,8 @@ export class SocketRelay {
   readonly #sockets = new Set<NodeSocket>();
   #current: NodeSocket | null = null;
   #isConnecting = false;
+  /** Sockets with one key can have different volumes, if their tokens choose them. */
+  #primary: string | undefined;
   /** The socket whose response has partly reached the client. Until its end, the events of the others are postponed. */
   #speaker: NodeSocket | null = null;
   readonly #postponed: (() => void)[] = [];
@@ -95,11 +98,7 @@ export class SocketRelay {
 
   /** Closes the socket once the client has nothing to lose with it. */
   closeIfIdle(): void {
-    if (
-      this.#streams.requests.size === 0 &&
-      this.#sockets.values().every((one) => this.#streams.canSpare(one))
-    )
-      this.close();
+    if (this.#streams.isIdle) this.close();
   }
 
   close(): void {
@@ -166,6 +165,7 @@ export class SocketRelay {
     if (this.#options.socket.writableNeedDrain) from.webSocket.pause();
     this.#speaker = isLast ? null : from;
     if (!isLast) return;
+    this.#primary = note.primary ?? this.#primary;
     if (note.primary !== undefined) this.#options.cluster.notePrimary(this.#options.passed.key, note.primary);
     this.#streams.onResponse(from, note);
     if (this.#postponed.length > 0) this.#eachSocket((webSocket) => webSocket.resume());
@@ -225,7 +225,7 @@ export class SocketRelay {
     const { cluster, passed } = this.#options;
     if (this.#isPinned) return true;
     if (!isOpen || link.state === 'stopping') return false;
-    return cluster.isAsGoodAsAny(link, passed.key);
+    return cluster.isAsGoodAsAny(link, passed.key, this.#primary);
   }
 
   async #connect(): Promise<void> {
@@ -234,7 +234,7 @@ export class SocketRelay {
     this.#isConnecting = true;
     try {
       const protocols = client.protocol === '' ? [] : [client.protocol];
-      const socket = await openNodeSocket(cluster, passed, protocols, () => !this.#isEnded);
+      const socket = await openNodeSocket(cluster, passed, protocols, () => !this.#isEnded, this.#primary);
       if (this.#isEnded) return socket.webSocket.close();
       this.#adopt(socket);
       // Whatever has changed meanwhile, this node takes what has waited for it.

@@ -3,7 +3,7 @@
  *
  * Invariants
  * 1. A stream is on one node at a time, and its requests are sent in order.
- * 2. A stream leaves a live node only when it has no request there and nothing to lose.
+ * 2. A stream leaves a live node only if that is stopping, and the stream has no request there and nothing to lose.
  * 3. The node that continues a stream is told what that has lost, and says so to the client.
  * 4. A request that a lost node may have run is sent again only as a repetition (compute-node/session/repetition.ts).
  */
@@ -80,6 +80,11 @@ export class SocketStreams {
     this.bytes += data.length + REQUEST_OVERHEAD_BYTES;
   }
 
+  /** True if no request is running, and no stream holds anything. */
+  get isIdle(): boolean {
+    return this.requests.size === 0 && !this.#streams.values().some(({ holds }) => isBound(holds));
+  }
+
   /** Sends what can be sent. `current` takes the new work, and is null while no node does. */
   send(current: NodeSocket | null): void {
     const blocked = new Set<number | undefined>();
@@ -132,12 +137,9 @@ export class SocketStreams {
 
   /** Returns true if the client would lose nothing with this socket. */
   canSpare(socket: NodeSocket): boolean {
-    return (
-      !this.requests
-        .values()
-        .some(({ at, stream }) => at === socket || (stream?.at === socket && isBound(stream))) &&
-      !this.#streams.values().some((stream) => stream.at === socket && isBound(stream))
-    );
+    const needsIt = (stream: Stream | null): boolean => stream !== null && needs(stream, socket);
+    const isAwaited = this.requests.values().some(({ at, stream }) => at === socket || needsIt(stream));
+    return !isAwaited && !this.#streams.values().some(needsIt);
   }
 
   #streamOf({ type, stream_id, cursor_id }: JsonObject): Stream | null {
@@ -191,13 +193,20 @@ export class SocketStreams {
   }
 }
 
-function isBound({ holds }: Stream): boolean {
+/** Even a stream that holds nothing has its `last_insert_rowid()`, so it leaves only a node that is stopping. */
+function needs({ at, holds }: Stream, socket: NodeSocket): boolean {
+  return at === socket && (isBound(holds) || socket.link.state !== 'stopping');
+}
+
+function isBound(holds: Holding | null): boolean {
   return holds === 'state' || holds === 'transaction' || holds === 'cursor';
 }
 
 /** Returns null if the stream's next request must wait (invariant 2). */
 function placeOf(stream: Stream | null, current: NodeSocket | null): NodeSocket | null {
   if (stream === null || stream.at === null || stream.at === current) return current;
-  if (stream.at.isOpen && isBound(stream)) return stream.at;
-  return stream.sent > 0 ? null : current;
+  const { at, holds, sent } = stream;
+  if (!at.isOpen || !needs(stream, at)) return sent > 0 ? null : current;
+  // A request that waits until a silent node speaks or is lost has a known outcome.
+  return at.link.state === 'silent' && !isBound(holds) ? null : at;
 }

@@ -4,6 +4,7 @@
 import { hasSpareMemory } from '../../src/adapters/process-memory.ts';
 import { SessionError } from './errors.ts';
 import type { SessionLimits } from './limits.ts';
+import { hasTransactionEnd } from './transaction-effect.ts';
 
 /** The size of the texts of all clients. Beyond what one client may store, they borrow their memory. */
 export interface StoredSqlTotal {
@@ -15,6 +16,8 @@ export class StoredSql {
   readonly #limits: SessionLimits;
   readonly #total: StoredSqlTotal;
   #bytes = 0;
+  /** True once it has had a text that may end a transaction. */
+  mayEndTransaction = false;
 
   /** With a `total`, the owner must call `clear` at its end. */
   constructor(limits: SessionLimits, total: StoredSqlTotal = { bytes: 0 }) {
@@ -54,6 +57,7 @@ export class StoredSql {
       );
     }
     this.#texts.set(id, sql);
+    this.mayEndTransaction ||= hasTransactionEnd(sql);
     this.#bytes += sql.length;
     this.#total.bytes += sql.length;
   }
@@ -81,5 +85,12 @@ export class StoredSql {
       );
     }
     return sql;
+  }
+}
+
+/** Stands in for the texts of a lost stream, of which it is known only that none ends a transaction. */
+export class LostStoredSql extends StoredSql {
+  override get(id: number): string {
+    return this.has(id) ? super.get(id) : 'DELETE FROM unknown';
   }
 }

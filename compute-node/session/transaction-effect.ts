@@ -4,7 +4,7 @@
  */
 import type { Step } from '../engine/api.ts';
 import { statementsIn } from '../engine/sql/script.ts';
-import { transactionEffect } from '../engine/sql/transaction-statement.ts';
+import { mayEndTransaction, transactionEffect } from '../engine/sql/transaction-statement.ts';
 import { isQuery } from '../engine/sql/text.ts';
 
 /** The steps of a batch, or a script. */
@@ -38,6 +38,12 @@ export function leavesTransactionOpen(request: RequestText, wasOpen: boolean): b
     else if (word === 'commit' || (word === 'rollback' && !isConditional)) isOpen = false;
   }
   return isOpen;
+}
+
+/** True if one of the script's statements is a COMMIT, a ROLLBACK or a RELEASE. */
+export function hasTransactionEnd(script: string): boolean {
+  const isEnd = (sql: string): boolean => /^(?:commit|rollback|release)$/.test(transactionEffect(sql));
+  return mayEndTransaction(script) && statementsOf(script).some(isEnd);
 }
 
 /** The text of each statement. A CREATE TRIGGER is one statement, including the semicolons in its body. */

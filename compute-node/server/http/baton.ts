@@ -24,7 +24,7 @@ export interface BatonClaim {
   readonly turn: bigint;
   /** If the stream is gone, a new one may take its place. */
   readonly isReplaceable: boolean;
-  /** The stream's next request begins inside a transaction. */
+  /** The stream's next request begins inside a transaction, which none of its stored SQL can end. */
   readonly isInTransaction: boolean;
   /** The compute node that has the stream, or null if it is this one. */
   readonly elsewhere: Pick<ClusterMember, 'incarnation' | 'url'> | null;

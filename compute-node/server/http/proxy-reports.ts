@@ -48,7 +48,6 @@ export class ProxyReports {
     };
     const timers = [setInterval(report, REPORT_INTERVAL_MS), setInterval(checkToken, TOKEN_CHECK_MS)];
     this.#followers.set(response, report);
-    // The audit log records the request now, not when the proxy leaves.
     response.once('close', () => {
       for (const timer of timers) clearInterval(timer);
       this.#followers.delete(response);

@@ -7,11 +7,12 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { NOT_RUN_HEADER, REPEATED_HEADER } from '../../../src/access/proxy-protocol.ts';
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import { outcomeLostWithNode } from '../../engine/outcome.ts';
+import { RESPONDER_HEADER } from '../../peers/peer-key.ts';
 import { NodeStopping, SessionError } from '../../session/errors.ts';
 import { failedRepetition, transactionLostWithNode } from '../../session/repetition.ts';
 import type { RequestText } from '../../session/transaction-effect.ts';
 import type { SessionStream } from '../../session/session-stream.ts';
-import { StoredSql } from '../../session/stored-sql.ts';
+import { LostStoredSql, StoredSql } from '../../session/stored-sql.ts';
 import { connector } from '../../session/volume-sessions.ts';
 import { isReadOnly } from '../access/require.ts';
 import { passToLabel } from './at-label.ts';
@@ -36,7 +37,7 @@ interface StreamRequestBody {
   readonly native: NativeClient | null;
   /** Decodes the first request for a stream with this stored SQL. Returns null if it needs no database. */
   decodeFirst(sqls: StoredSql): StreamRequest | null;
-  /** Decodes the batches and scripts of all requests. Returns null if one of them needs SQL that is not stored. */
+  /** Decodes the batches and scripts of all requests. Returns null if one of them would be refused. */
   decodeTexts(sqls: StoredSql): readonly RequestText[] | null;
 }
 
@@ -85,7 +86,7 @@ export async function takeStream(
     }
     if (!isRepeated) replacement = replace(context, call, claim, loss, body);
   }
-  const texts = isRepeated ? decoded(context, body.decodeTexts) : null;
+  const texts = isRepeated ? decoded(new LostStoredSql(context.sessions.limits), body.decodeTexts) : null;
   if (isRepeated && claim !== null) {
     httpStreams.abandon(claim);
     if (!claim.isReplaceable) throw lostInFlight(claim, texts, response);
@@ -115,6 +116,8 @@ export async function takeStream(
 /** Returns the error for a request that a stopping node does not begin, and marks the response as that. */
 export function refuseAsStopping(response: ServerResponse): SessionError {
   response.setHeader(NOT_RUN_HEADER, 'yes');
+  // Without this header, a node that has proxied the request takes this one for gone, and serves the request itself.
+  response.removeHeader(RESPONDER_HEADER);
   response.setHeader('connection', 'close');
   return new NodeStopping();
 }
@@ -127,7 +130,11 @@ function replace(
   body: StreamRequestBody,
 ): Replacement {
   try {
-    return context.httpStreams.replace(claim, loss, decoded(context, body.decodeFirst));
+    return context.httpStreams.replace(
+      claim,
+      loss,
+      decoded(new StoredSql(context.sessions.limits), body.decodeFirst),
+    );
   } catch (error) {
     // Behind the proxy, a client does not know of compute nodes, so the loss of one is a failover to it.
     throw isFromProxy && claim.isInTransaction && loss === 'node-gone' ? transactionLostWithNode() : error;
@@ -201,10 +208,10 @@ async function proxy(
   }
 }
 
-/** Decodes as a new stream would. Returns null if that stream would refuse the request. */
-function decoded<T>({ sessions }: ServerContext, decode: (sqls: StoredSql) => T | null): T | null {
+/** Returns null if a stream with this stored SQL would refuse the request. */
+function decoded<T>(sqls: StoredSql, decode: (sqls: StoredSql) => T | null): T | null {
   try {
-    return decode(new StoredSql(sessions.limits));
+    return decode(sqls);
   } catch (error) {
     if (error instanceof SessionError) return null;
     throw error;

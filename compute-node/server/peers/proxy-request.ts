@@ -135,11 +135,13 @@ export class RequestProxy {
       const stop = this.#watch(to, () => requested.destroy(new Error('it stopped responding')));
       requested.once('close', stop);
       requested.on('response', (response) => {
-        const isStopping = NOT_RUN_HEADER in response.headers;
-        if (!isStopping && response.headers[RESPONDER_HEADER] === encodeURIComponent(to.incarnation))
+        if (response.headers[RESPONDER_HEADER] === encodeURIComponent(to.incarnation))
           return resolve(response);
         response.destroy();
-        const why = isStopping ? 'it is stopping' : 'a different process responds at that address';
+        const why =
+          NOT_RUN_HEADER in response.headers
+            ? 'it is stopping'
+            : 'a different process responds at that address';
         reject(new NodeGone(to, isAgain, new Error(why)));
       });
       requested.on('error', (error: NodeJS.ErrnoException) => {

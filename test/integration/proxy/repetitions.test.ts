@@ -1,6 +1,6 @@
 /** What the proxy repeats, and what a client is told, when a compute node has run a request and its response is lost. */
 import { type Client, createClient } from '@libsql/client/web';
-import { openHttp, openWs } from '@libsql/hrana-client';
+import { type HttpStream, openHttp, openWs, type WsClient } from '@libsql/hrana-client';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { type EngineServer, startEngineServer } from '../../support/clients/engine-server.ts';
 import { execute, pipelinesTo } from '../../support/clients/hrana-requests.ts';
@@ -83,7 +83,7 @@ describe.each(['http', 'ws'])('over %s', (scheme) => {
   it.each(['first', 'second'])('loses a transaction whose %s statement is in flight', async (which) => {
     const { db, loseDuring } = await start(scheme);
     const transaction = await db.transaction('write');
-    if (which === 'second') await transaction.execute('INSERT INTO t VALUES (2)');
+    if (which === 'second') await transaction.execute(INSERT);
     await expect(loseDuring(() => transaction.execute(INSERT))).rejects.toMatchObject(LOST);
     await expect(transaction.commit()).rejects.toThrow();
     expect(await count()).toBe(0);
@@ -120,7 +120,7 @@ describe.each(['http', 'ws'])('over %s', (scheme) => {
       await client.getVersion();
       const stream = client.openStream();
       await stream.run('SELECT 1');
-      return { ...nodes, stream };
+      return { ...nodes, client, stream };
     }
 
     it('lets the stream write after a repeated read', async () => {
@@ -135,6 +135,20 @@ describe.each(['http', 'ws'])('over %s', (scheme) => {
       const both = () => Promise.allSettled([stream.run(INSERT), stream.run('COMMIT')]);
       const outcomes = await loseDuring(both, async () => (await count()) === 1);
       expect(outcomes).toMatchObject([{ reason: UNKNOWN }, { reason: UNKNOWN }]);
+    });
+
+    it('does not call a transaction lost whose stored COMMIT is in flight', async () => {
+      const { stream, client, loseDuring } = await startStream();
+      const commit = ('storeSql' in stream ? (stream as HttpStream) : (client as WsClient)).storeSql(
+        'COMMIT',
+      );
+      await stream.sequence(`BEGIN; ${INSERT}`);
+      await expect(
+        loseDuring(
+          () => stream.run(commit),
+          async () => (await count()) === 1,
+        ),
+      ).rejects.toMatchObject(UNKNOWN);
     });
 
     it('says that its state is lost, also after a request in flight', async () => {
@@ -255,6 +269,20 @@ describe('a WebSocket', () => {
     expect((await ws.execute(1, INSERT)).error).toMatchObject({ code: 'STREAM_EXPIRED' });
   });
 
+  it('opens new streams at the primary, and leaves a stream its last_insert_rowid()', async () => {
+    let primary = 'first';
+    const { url, second } = await start('ws', { primaryOf: () => primary });
+    const client = openWs(url);
+    onTestFinished(() => client.close());
+    const stream = client.openStream();
+    await stream.run('SELECT 1');
+    primary = 'second';
+    await stream.run(INSERT);
+    await client.openStream().run('SELECT 1');
+    expect(second.server.webSockets).toBe(1);
+    expect((await stream.queryValue('SELECT last_insert_rowid()')).value).toBe(1);
+  });
+
   it('does not end a lost cursor as if it were complete', async () => {
     const { ws, lose } = await startSocket();
     await ws.ask({
@@ -302,6 +330,12 @@ describe('a WebSocket', () => {
   });
 });
 
+it("sends a volume's requests to its primary", async () => {
+  const { url, second } = await start('http', { primaryOf: () => 'second' });
+  await postJson(`${url}v2/pipeline`, { requests: [execute('SELECT 1')] });
+  expect(second.server.httpStreams).toBe(1);
+});
+
 it('leaves a node that still answers, but is cut off', async () => {
   const { db, first } = await start('http');
   const { promise: never } = Promise.withResolvers<never>();
@@ -317,6 +351,14 @@ it('sends a write on that a stopping node has refused', async () => {
   const { db, first } = await start('http');
   first.sessions.isStopping = true;
   await db.execute(INSERT);
+  expect(await count()).toBe(1);
+});
+
+it('replaces an idle stream of a stopping node, at the node that gets its next request', async () => {
+  const { first, second } = await start();
+  const { body } = await pipelinesTo(() => first.url).pipeline([execute('SELECT 1')]);
+  first.sessions.isStopping = true;
+  await pipelinesTo(() => second.url).pipeline([execute(INSERT)], body.baton);
   expect(await count()).toBe(1);
 });
 

@@ -107,7 +107,7 @@ it('holds a request until a node is ready', async () => {
 });
 
 it('refuses a node that would not obey a repetition', async () => {
-  const old = await startTestServer();
+  const old = await startTestServer({ standing: null });
   onTestFinished(() => old.close());
   await expect(startTestProxy({ urls: [old.url] })).rejects.toMatchObject({ code: 'UNSUPPORTED' });
 });

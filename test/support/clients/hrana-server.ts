@@ -2,6 +2,7 @@
 import { WebSocket } from 'ws';
 import type { Engine, EngineConnection } from '../../../compute-node/engine/api.ts';
 import { type HttpServer, startHttpServer } from '../../../compute-node/server/http-server.ts';
+import type { NodeStanding } from '../../../compute-node/server/http/proxy-reports.ts';
 import type { HttpServerOptions } from '../../../compute-node/server/server-options.ts';
 import type { AuditLog } from '../../../compute-node/server/audit/audit-log.ts';
 import type { Tokens } from '../../../compute-node/server/access/tokens.ts';
@@ -52,7 +53,9 @@ export interface TestServerOptions {
   readonly admin?: HttpServerOptions['admin'];
   readonly ready?: HttpServerOptions['ready'];
   readonly warning?: () => string;
-  readonly standing?: HttpServerOptions['standing'];
+  /** With null, the server lacks the proxy's route, as one of release 0.10 does. */
+  readonly standing?: HttpServerOptions['standing'] | null;
+  readonly primaryOf?: HttpServerOptions['primaryOf'];
   readonly tls?: HttpServerOptions['tls'];
   readonly findLabelled?: HttpServerOptions['findLabelled'];
   readonly acceptPeer?: NonNullable<HttpServerOptions['acceptPeer']>;
@@ -65,6 +68,16 @@ export interface TestServerOptions {
 
 /** With these limits, no idle timeout ends a transaction and so brings about what a poll waits for. */
 export const NO_IDLE_TIMEOUT = { writeTransactionIdleMs: 3_600_000 };
+
+/** No test waits for a node to count as stalled, and a busy machine must not make it so. */
+export const READY: NodeStanding = {
+  cluster: 'one',
+  incarnation: 'alone',
+  state: 'ready',
+  hasLabel: false,
+  stalledMs: 60_000,
+  urls: [],
+};
 
 export async function startTestServer(options: TestServerOptions = {}): Promise<TestServer> {
   const engines = new Map((options.volumes ?? ['main']).map((name) => [name, new MemoryEngine()]));
@@ -100,7 +113,8 @@ export async function startTestServer(options: TestServerOptions = {}): Promise<
     ...(options.acceptPeer === undefined ? {} : { acceptPeer: options.acceptPeer }),
     ...(options.findLabelled === undefined ? {} : { findLabelled: options.findLabelled }),
     ...(member === undefined ? {} : { member: () => Promise.resolve({ url: server.url, ...member }) }),
-    ...(options.standing === undefined ? {} : { standing: options.standing }),
+    ...(options.standing === null ? {} : { standing: options.standing ?? (() => READY) }),
+    primaryOf: options.primaryOf ?? (() => null),
     tls: options.tls ?? null,
     metrics: () => 'tidemark_up 1\n',
     ready: options.ready ?? (() => ({ ready: true, reason: null })),

@@ -9,7 +9,7 @@ import { type ProxyOptions, type RunningProxy, startProxy } from '../../../clien
 import type { NodeStanding } from '../../../compute-node/server/http/proxy-reports.ts';
 import { REPORT_PATH } from '../../../src/access/proxy-protocol.ts';
 import type { Logger } from '../../../src/adapters/logger.ts';
-import { startTestServer, type TestServer, type TestServerOptions } from '../clients/hrana-server.ts';
+import { READY, startTestServer, type TestServer, type TestServerOptions } from '../clients/hrana-server.ts';
 import { until } from '../until.ts';
 
 export interface ReportingServer extends TestServer {
@@ -22,15 +22,7 @@ export async function startReportingServer(
   incarnation: string,
   options: TestServerOptions,
 ): Promise<ReportingServer> {
-  // No test waits for a node to count as stalled, and a busy machine must not make it so.
-  const standing: NodeStanding = {
-    cluster: 'one',
-    incarnation,
-    state: 'ready',
-    hasLabel: false,
-    stalledMs: 60_000,
-    urls: [],
-  };
+  const standing = { ...READY, incarnation };
   const member = { incarnation, secret: 'the secret of the cluster' };
   const server = await startTestServer({ member, standing: () => standing, ...options });
   onTestFinished(() => server.server.close(0));

@@ -20,19 +20,14 @@ export const PROXY_MUTANTS: readonly Mutant[] = [
   mutant(
     'proxy-resends-request',
     'SQL that a lost node may have run is sent again only as a repetition.',
-    'over http does not double the write of a batch',
+    'does not double the write of a batch',
     [HTTP, "this.#isRepeated = this.#kind === 'sql';", ''],
   ),
-  mutant(
-    'proxy-resends-message',
-    'The same holds on a WebSocket.',
-    'over ws does not double the write of a batch',
-    [
-      STREAMS,
-      "if (stream.repetition !== repetition) to.tell({ type: 'repeat', stream: id, repetition });",
-      '',
-    ],
-  ),
+  mutant('proxy-resends-message', 'The same holds on a WebSocket.', 'does not double the write of a batch', [
+    STREAMS,
+    "if (stream.repetition !== repetition) to.tell({ type: 'repeat', stream: id, repetition });",
+    '',
+  ]),
   mutant(
     'proxy-resends-admin-request',
     'A change through the admin API is not sent twice.',
@@ -48,13 +43,13 @@ export const PROXY_MUTANTS: readonly Mutant[] = [
   mutant(
     'repetition-may-write',
     'A repetition runs with the role read.',
-    'over http does not double the write of a batch',
+    'does not double the write of a batch',
     [SESSION, 'options.connect(this.#repetition !== null)', 'options.connect()'],
   ),
   mutant(
     'repetition-reports-own-error',
     'A repetition with a failed step does not count.',
-    'over http does not report an error',
+    'does not report an error',
     [SESSION, 'keepsNothing && !isSpoiled() &&', 'keepsNothing &&'],
   ),
   mutant('repetition-skips-write', 'A repetition with a skipped step does not count.', 'skips a step', [
@@ -65,31 +60,37 @@ export const PROXY_MUTANTS: readonly Mutant[] = [
   mutant(
     'repetition-acknowledges-idle-drop',
     'A repetition of DROP IF EXISTS does not count.',
-    'over http does not acknowledge a write',
+    'does not acknowledge a write',
     [SESSION, ' && !maintainsSchema(request)', ''],
   ),
   mutant(
     'commit-in-flight-called-lost',
     'A request that may have committed is not reported as a lost transaction.',
-    'over ws does not call a transaction lost',
+    'does not call a transaction lost',
     [REPETITION, ' && !mayCommit(batch, !wasInTransaction)', ''],
   ),
   mutant(
     'statement-before-commit-called-lost',
     'Nor is one that has a COMMIT behind it.',
-    'over ws with a stream of version 2 does not call a statement lost',
+    'does not call a statement lost',
     [STREAMS, 'stream.isCrowded ||= stream.running > 1;', ''],
+  ),
+  mutant(
+    'stored-commit-called-lost',
+    'Nor is one whose lost stream has stored a COMMIT.',
+    'whose stored COMMIT',
+    ['compute-node/server/http/streams.ts', '!sqls.mayEndTransaction &&', ''],
   ),
   mutant(
     'resumed-stream-forgets-transaction',
     'The node that continues a stream is told of its lost transaction.',
-    'over ws runs no later statement',
+    'runs no later statement',
     [STREAMS, 'stream: id, holds, cursor }', "stream: id, holds: 'nothing', cursor }"],
   ),
   mutant(
     'repetition-hides-lost-state',
     'A failed repetition leaves the lost state to be reported.',
-    'over ws with a stream of version 2 says that its state is lost',
+    'says that its state is lost',
     [SESSION, 'if (hadState) this.#noteLostStream();', ''],
   ),
   mutant('proxy-widens-role', "The next node gets the first hello's max_role.", 'keeps the max_role', [
