@@ -18,6 +18,7 @@ import { makeTempFolder } from '../../engine/scratch/temp-folder.ts';
 import { sqleanCallsIn } from '../../engine/worker/sqlean/catalog.ts';
 import type { ComputeNode } from '../../node.ts';
 import type { RunningOperation } from '../../operations/running-operations.ts';
+import { readCloneOrigin } from '../../timelines/origin.ts';
 import { loadDatabase, refuseUnlessEmpty } from '../loading/load-volume.ts';
 import { MAX_SILENCE_MS } from '../loading/upload.ts';
 import { HttpError } from '../hrana/protocol-error.ts';
@@ -74,7 +75,7 @@ async function exportDatabase(
   response: ServerResponse,
 ): Promise<void> {
   const isAsIs = flagParameter(search, 'as-is') === true;
-  const { engine, volume, readPoint, release } = await exportSource(node, name, client.tenant);
+  const { engine, volume, mayBeClone, readPoint, release } = await exportSource(node, name, client.tenant);
   using _ = deferred(release);
   let lsn = readPoint();
   const pages = (): AsyncIterable<Uint8Array> => {
@@ -91,7 +92,8 @@ async function exportDatabase(
       ...(functions.length === 0 ? {} : { 'tidemark-sqlean-functions': functions.join(',') }),
     });
   };
-  for await (const chunk of node.previews.scrubbedExports.of(name, volume, pages, signal)) {
+  const chunks = mayBeClone ? node.previews.scrubbedExports.of(name, volume, pages, signal) : pages();
+  for await (const chunk of chunks) {
     // Waiting for this before the export has taken its read point would make `lsn` too old.
     if (!response.headersSent) {
       const schema = await schemaOf(engine);
@@ -135,6 +137,7 @@ async function schemaOf(engine: Engine): Promise<readonly SchemaText[]> {
 interface ExportSource {
   readonly engine: Engine;
   readonly volume: VolumeId;
+  readonly mayBeClone: boolean;
   readonly readPoint: () => Lsn;
   readonly release: () => void;
 }
@@ -147,11 +150,12 @@ async function exportSource(
   const { name, pointInTime } = splitPointInTime(text);
   if (pointInTime !== null) {
     const { engine, point, release } = await node.timelines.open(name, pointInTime);
-    return { engine, volume: point.volume, readPoint: () => point.lsn, release };
+    return { engine, volume: point.volume, mayBeClone: true, readPoint: () => point.lsn, release };
   }
   const { engine, log } = await node.volume(name, tenant);
+  const mayBeClone = (await readCloneOrigin(node.directory, log.past.manifest)) !== null;
   await engine.catchUp?.();
-  return { engine, volume: log.volume, readPoint: () => log.vdl, release: () => {} };
+  return { engine, volume: log.volume, mayBeClone, readPoint: () => log.vdl, release: () => {} };
 }
 
 /** Reads the database's size from its header, where bytes 28 to 31 hold the number of pages. */
