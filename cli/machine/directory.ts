@@ -3,7 +3,7 @@
  *
  *     machine.json   the machine's identity, and its copy of the roster and the keys
  *     settings.env   the operator's settings (settings-file.ts)
- *     keys/          the files that the nodes read, which derive from machine.json (key-files.ts)
+ *     keys/          the files that the nodes read, which derive from machine.json (agent/key-files.ts)
  *     nodes/az1-a/   a storage node's data directory
  *     logs/          the logs of the nodes
  *     cache/, tmp/   the compute node's files, which may be deleted while it is stopped

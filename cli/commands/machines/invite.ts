@@ -2,8 +2,8 @@
 import type { Command } from 'commander';
 import { badRequest } from '../../../src/base/errors.ts';
 import { selfOf } from '../../machine/directory.ts';
-import { MAX_INVITATION_MS } from '../../machine/gate.ts';
-import { OwnAgent } from '../../machine/own-agent.ts';
+import { MAX_INVITATION_MS } from '../../machine/agent/gate.ts';
+import { OwnAgent } from '../../machine/tasks/own-agent.ts';
 import { ZONES, zonesOf } from '../../machine/roster.ts';
 import {
   type DataFlags,

@@ -1,8 +1,8 @@
 /** `tidemark rotate` replaces the keys that all machines share, and `tidemark recovery-kit` writes the file that has them. */
 import type { Command } from 'commander';
 import { badRequest } from '../../../src/base/errors.ts';
-import { writeKit } from '../../machine/recovery-kit.ts';
-import { rotateKeys } from '../../machine/rotation.ts';
+import { writeKit } from '../../machine/tasks/recovery-kit.ts';
+import { rotateKeys } from '../../machine/tasks/rotation.ts';
 import { readSettings } from '../../machine/settings-file.ts';
 import { type DataFlags, MACHINE_DATA_OPTION, requireMachine } from '../../machine/this-machine.ts';
 import { kitText, rotatedText } from './texts.ts';

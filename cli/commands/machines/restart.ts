@@ -2,8 +2,8 @@
 import type { Command } from 'commander';
 import { AdminClient } from '../../../client/remote/admin.ts';
 import { AGENT_CALL_TIMEOUT_MS } from '../../../src/adapters/machine-calls.ts';
-import { OwnAgent } from '../../machine/own-agent.ts';
-import { DEFAULT_PATIENCE_MS, type Machines, restartRolling } from '../../machine/rolling-restart.ts';
+import { OwnAgent } from '../../machine/tasks/own-agent.ts';
+import { DEFAULT_PATIENCE_MS, type Machines, restartRolling } from '../../machine/tasks/rolling-restart.ts';
 import { findMachine } from '../../machine/this-machine.ts';
 import type { CliContext } from '../../terminal/context.ts';
 import { durationMs } from '../../terminal/points-in-time.ts';

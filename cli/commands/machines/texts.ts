@@ -1,7 +1,7 @@
 /** The texts of the commands that set up and keep the machines of a cluster. */
 import { keySourceIn } from '../../../src/adapters/encryption/key-source.ts';
 import type { MachinesReport } from '../../../src/messages/machines.ts';
-import type { Invited } from '../../machine/gate.ts';
+import type { Invited } from '../../machine/agent/gate.ts';
 import { DEFAULT_PORT } from '../../machine/roster.ts';
 import type { Variables } from '../../machine/settings-file.ts';
 import { proxyCommand } from '../../reports/machines-report.ts';

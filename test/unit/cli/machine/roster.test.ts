@@ -2,7 +2,7 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { acceptedKeys, type KeySet, mergeKeySets, newKeySet } from '../../../../cli/machine/key-sets.ts';
-import { placeOf, type Wish } from '../../../../cli/machine/placement.ts';
+import { placeOf, type Wish } from '../../../../cli/machine/agent/placement.ts';
 import {
   type Admission,
   knownStorageNodes,

@@ -1,11 +1,11 @@
 /** A machine's calls to the agents of the other machines. */
-import { callAgent } from '../../src/adapters/machine-calls.ts';
-import { PeerAgents } from '../../src/adapters/tls/agents.ts';
-import { isTidemarkError, type TidemarkError } from '../../src/base/errors.ts';
-import type { MachineState } from '../../src/messages/machines.ts';
-import type { Cluster } from './directory.ts';
+import { callAgent } from '../../../src/adapters/machine-calls.ts';
+import { PeerAgents } from '../../../src/adapters/tls/agents.ts';
+import { isTidemarkError, type TidemarkError } from '../../../src/base/errors.ts';
+import type { MachineState } from '../../../src/messages/machines.ts';
+import type { Cluster } from '../directory.ts';
 import type { MachineStore } from './machine-store.ts';
-import { type Admission, agentUrlOf } from './roster.ts';
+import { type Admission, agentUrlOf } from '../roster.ts';
 
 /** A machine that takes longer over a simple call counts as absent. */
 const PROMPT_MS = 3_000;

@@ -1,17 +1,17 @@
 /** Asks an inviter for admission. The secret is sent only over a connection that the pinned CA has verified. */
 import { Agent } from 'node:https';
-import { BUILD_VERSION } from '../../src/adapters/build-info.ts';
-import { callAgent } from '../../src/adapters/machine-calls.ts';
-import { pinnedAuthority, pinOf } from '../../src/adapters/tls/pin.ts';
-import { TidemarkError } from '../../src/base/errors.ts';
+import { BUILD_VERSION } from '../../../src/adapters/build-info.ts';
+import { callAgent } from '../../../src/adapters/machine-calls.ts';
+import { pinnedAuthority, pinOf } from '../../../src/adapters/tls/pin.ts';
+import { TidemarkError } from '../../../src/base/errors.ts';
 import type { NewMachine } from './create.ts';
-import { FORMAT } from './directory.ts';
-import type { JoinRequest, Welcome } from './gate.ts';
-import type { Invitation } from './invitation.ts';
-import { newAuthority } from './key-sets.ts';
-import type { Wish } from './placement.ts';
-import { holdPorts } from './ports.ts';
-import { agentAddressOf, agentUrlOf } from './roster.ts';
+import { FORMAT } from '../directory.ts';
+import type { JoinRequest, Welcome } from '../agent/gate.ts';
+import type { Invitation } from '../invitation.ts';
+import { newAuthority } from '../key-sets.ts';
+import type { Wish } from '../agent/placement.ts';
+import { holdPorts } from '../ports.ts';
+import { agentAddressOf, agentUrlOf } from '../roster.ts';
 
 /** The inviter asks the other machines several times, and waits each time for those that are gone. */
 const JOIN_TIMEOUT_MS = 60_000;

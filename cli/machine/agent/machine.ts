@@ -8,23 +8,23 @@
 import { execFile } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { promisify } from 'node:util';
-import { AdminClient } from '../../client/remote/admin.ts';
-import { BUILD_VERSION } from '../../src/adapters/build-info.ts';
-import { AGENT_CALL_TIMEOUT_MS } from '../../src/adapters/machine-calls.ts';
-import { withoutNodeFlags } from '../../src/adapters/node-flags.ts';
-import { pinOf } from '../../src/adapters/tls/pin.ts';
-import { badRequest, TidemarkError } from '../../src/base/errors.ts';
-import { type MachineState, type MachinesReport, problemOf } from '../../src/messages/machines.ts';
+import { AdminClient } from '../../../client/remote/admin.ts';
+import { BUILD_VERSION } from '../../../src/adapters/build-info.ts';
+import { AGENT_CALL_TIMEOUT_MS } from '../../../src/adapters/machine-calls.ts';
+import { withoutNodeFlags } from '../../../src/adapters/node-flags.ts';
+import { pinOf } from '../../../src/adapters/tls/pin.ts';
+import { badRequest, TidemarkError } from '../../../src/base/errors.ts';
+import { type MachineState, type MachinesReport, problemOf } from '../../../src/messages/machines.ts';
 import { type AgentRoutes, serveAgent } from './agent-server.ts';
-import type { Cluster } from './directory.ts';
+import type { Cluster } from '../directory.ts';
 import { Gate, type InviteRequest } from './gate.ts';
-import { acceptedKeys, liveSets, stampOf } from './key-sets.ts';
+import { acceptedKeys, liveSets, stampOf } from '../key-sets.ts';
 import { MachineStore } from './machine-store.ts';
 import { enlist, lockOut, retiredMachines } from './node-list.ts';
 import { MachineNodes, type NodesOptions } from './nodes.ts';
-import { machineTarget } from './own-target.ts';
+import { machineTarget } from '../own-target.ts';
 import { Peers } from './peers.ts';
-import { probePorts } from './ports.ts';
+import { probePorts } from '../ports.ts';
 import { computeProblem, READINESS_TIMEOUT_MS, storageProblem } from './readiness.ts';
 import {
   type Address,
@@ -36,9 +36,9 @@ import {
   missingMachines,
   storageNodesOf,
   waitingText,
-} from './roster.ts';
-import { readSettings } from './settings-file.ts';
-import type { ThisMachine } from './this-machine.ts';
+} from '../roster.ts';
+import { readSettings } from '../settings-file.ts';
+import type { ThisMachine } from '../this-machine.ts';
 
 /** Changes are sent at once. This period is for a machine that has missed one, and for the other upkeep. */
 const UPKEEP_MS = 10_000;

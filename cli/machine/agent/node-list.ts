@@ -1,8 +1,8 @@
 /** Keeps the roster in line with the cluster's list of storage nodes, which only `node add` and `node remove` change. */
-import type { AdminClient } from '../../client/remote/admin.ts';
-import { formatNodeList } from '../../src/register/node-list.ts';
+import type { AdminClient } from '../../../client/remote/admin.ts';
+import { formatNodeList } from '../../../src/register/node-list.ts';
 import type { MachineStore } from './machine-store.ts';
-import { hasReached, machinesOf, type Roster, storageNodesOf, ZONES } from './roster.ts';
+import { hasReached, machinesOf, type Roster, storageNodesOf, ZONES } from '../roster.ts';
 
 /** Adds the storage nodes of a spare, or records the address of a replacement's, once. */
 export async function enlist(store: MachineStore, admin: AdminClient): Promise<void> {

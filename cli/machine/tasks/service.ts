@@ -4,12 +4,12 @@ import { existsSync, realpathSync } from 'node:fs';
 import { mkdir, rm, symlink } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { promisify } from 'node:util';
-import { replaceFile } from '../../src/adapters/durable-files.ts';
-import { withoutNodeFlags } from '../../src/adapters/node-flags.ts';
-import { badRequest, TidemarkError } from '../../src/base/errors.ts';
-import { EXIT_USAGE } from '../terminal/exit.ts';
-import { MACHINE_FILE } from './directory.ts';
-import { SERVICE_LINK } from './this-machine.ts';
+import { replaceFile } from '../../../src/adapters/durable-files.ts';
+import { withoutNodeFlags } from '../../../src/adapters/node-flags.ts';
+import { badRequest, TidemarkError } from '../../../src/base/errors.ts';
+import { EXIT_USAGE } from '../../terminal/exit.ts';
+import { MACHINE_FILE } from '../directory.ts';
+import { SERVICE_LINK } from '../this-machine.ts';
 
 const USER = 'tidemark';
 const UNIT = 'tidemark.service';

@@ -7,16 +7,16 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import pLimit from 'p-limit';
-import { createLogger } from '../../src/adapters/logger.ts';
-import { Tls } from '../../src/adapters/tls/tls.ts';
-import { TidemarkError } from '../../src/base/errors.ts';
-import { type Cluster, type MachineFile, selfOf, writeMachine } from './directory.ts';
+import { createLogger } from '../../../src/adapters/logger.ts';
+import { Tls } from '../../../src/adapters/tls/tls.ts';
+import { TidemarkError } from '../../../src/base/errors.ts';
+import { type Cluster, type MachineFile, selfOf, writeMachine } from '../directory.ts';
 import { writeKeyFiles } from './key-files.ts';
-import { tlsOptionsIn } from './key-paths.ts';
-import { mergeKeySets } from './key-sets.ts';
-import { type Admission, machinesOf, mergeRosters, type Roster } from './roster.ts';
-import { readSettings, type Variables } from './settings-file.ts';
-import type { ThisMachine } from './this-machine.ts';
+import { tlsOptionsIn } from '../key-paths.ts';
+import { mergeKeySets } from '../key-sets.ts';
+import { type Admission, machinesOf, mergeRosters, type Roster } from '../roster.ts';
+import { readSettings, type Variables } from '../settings-file.ts';
+import type { ThisMachine } from '../this-machine.ts';
 
 export class MachineStore {
   readonly directory: string;

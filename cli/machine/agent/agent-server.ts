@@ -5,16 +5,16 @@
 import { once } from 'node:events';
 import { createServer, type IncomingMessage } from 'node:http';
 import { TLSSocket } from 'node:tls';
-import type { Logger } from '../../src/adapters/logger.ts';
-import type { AgentResponse } from '../../src/adapters/machine-calls.ts';
-import { acceptTls, whyNoMember } from '../../src/adapters/tls/accept.ts';
-import { badRequest, isTidemarkError, TidemarkError, unlessThrown } from '../../src/base/errors.ts';
-import { KIB, MIB } from '../../src/base/limits.ts';
-import { errorBody } from '../terminal/exit.ts';
+import type { Logger } from '../../../src/adapters/logger.ts';
+import type { AgentResponse } from '../../../src/adapters/machine-calls.ts';
+import { acceptTls, whyNoMember } from '../../../src/adapters/tls/accept.ts';
+import { badRequest, isTidemarkError, TidemarkError, unlessThrown } from '../../../src/base/errors.ts';
+import { KIB, MIB } from '../../../src/base/limits.ts';
+import { errorBody } from '../../terminal/exit.ts';
 import { FailedAttempts } from './failed-attempts.ts';
 import type { MachineStore } from './machine-store.ts';
-import { listen } from './ports.ts';
-import { agentAddressOf, formerMachineError, isMachine } from './roster.ts';
+import { listen } from '../ports.ts';
+import { agentAddressOf, formerMachineError, isMachine } from '../roster.ts';
 
 const MAX_JOIN_BYTES = 8 * KIB;
 /** A roster of a thousand admissions has about 1 MiB. */

@@ -1,16 +1,16 @@
 /** The calls that a command makes to the agent of the machine on which it runs. Reading the machine's key is its right to them. */
-import { silentLogger } from '../../src/adapters/logger.ts';
-import { callAgent } from '../../src/adapters/machine-calls.ts';
-import { PeerAgents } from '../../src/adapters/tls/agents.ts';
-import { Tls } from '../../src/adapters/tls/tls.ts';
-import { closing } from '../../src/base/cleanup.ts';
-import type { MachineState, MachinesReport } from '../../src/messages/machines.ts';
-import { selfOf } from './directory.ts';
-import type { Invited, InviteRequest } from './gate.ts';
-import { tlsOptionsIn } from './key-paths.ts';
-import type { KeySet } from './key-sets.ts';
-import { agentUrlOf } from './roster.ts';
-import type { ThisMachine } from './this-machine.ts';
+import { silentLogger } from '../../../src/adapters/logger.ts';
+import { callAgent } from '../../../src/adapters/machine-calls.ts';
+import { PeerAgents } from '../../../src/adapters/tls/agents.ts';
+import { Tls } from '../../../src/adapters/tls/tls.ts';
+import { closing } from '../../../src/base/cleanup.ts';
+import type { MachineState, MachinesReport } from '../../../src/messages/machines.ts';
+import { selfOf } from '../directory.ts';
+import type { Invited, InviteRequest } from '../agent/gate.ts';
+import { tlsOptionsIn } from '../key-paths.ts';
+import type { KeySet } from '../key-sets.ts';
+import { agentUrlOf } from '../roster.ts';
+import type { ThisMachine } from '../this-machine.ts';
 
 export class OwnAgent {
   readonly #machine: ThisMachine;

@@ -1,13 +1,13 @@
 /** Turns an empty directory into a machine's. If that fails, it leaves nothing behind. */
 import { existsSync, readdirSync, rmdirSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { lockDirectory } from '../../client/local-cluster/lock.ts';
-import { makeDirectory, makePrivate } from '../../src/adapters/durable-files.ts';
-import { fileError, isFileError } from '../../src/adapters/file-errors.ts';
-import { deferred } from '../../src/base/cleanup.ts';
-import { TidemarkError, unlessThrown } from '../../src/base/errors.ts';
-import { type MachineFile, writeMachine } from './directory.ts';
-import { type Variables, writeSettings } from './settings-file.ts';
+import { lockDirectory } from '../../../client/local-cluster/lock.ts';
+import { makeDirectory, makePrivate } from '../../../src/adapters/durable-files.ts';
+import { fileError, isFileError } from '../../../src/adapters/file-errors.ts';
+import { deferred } from '../../../src/base/cleanup.ts';
+import { TidemarkError, unlessThrown } from '../../../src/base/errors.ts';
+import { type MachineFile, writeMachine } from '../directory.ts';
+import { type Variables, writeSettings } from '../settings-file.ts';
 
 /** What a file system or an interrupted `init` or `join` leaves in a directory that is no machine yet. */
 const LEFTOVER = /^(?:lost\+found|up\.lock.*|settings\.env(?:\.new)?|machine\.json\.new)$/;

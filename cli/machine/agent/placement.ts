@@ -6,9 +6,9 @@
  * 2. A machine is replaced only if none of the others reaches it, and the inviter reaches both other zones. If machines of
  *    those are missing too, it must reach most machines. So the two sides of a split network cannot both replace machines, which would make each side a cluster.
  */
-import { badRequest, TidemarkError } from '../../src/base/errors.ts';
-import { formatHostPort } from '../../src/register/node-list.ts';
-import { type Address, type Admission, machinesOf, PORTS, type Roster, ZONES, zonesOf } from './roster.ts';
+import { badRequest, TidemarkError } from '../../../src/base/errors.ts';
+import { formatHostPort } from '../../../src/register/node-list.ts';
+import { type Address, type Admission, machinesOf, PORTS, type Roster, ZONES, zonesOf } from '../roster.ts';
 
 export interface Wish extends Address {
   readonly zone?: string | undefined;

@@ -1,25 +1,25 @@
 /** Runs a machine's two processes, one for its storage nodes and one for its compute node, under the supervisor of `up`. */
 import { copyFile, mkdir, stat, truncate } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { ChildSpec } from '../../client/local-cluster/child.ts';
-import { computeNodeArgs, shareMemory } from '../../client/local-cluster/memory-shares.ts';
-import type { NodeNotice } from '../../client/local-cluster/notices.ts';
-import { Supervisor, type SupervisorEvent } from '../../client/local-cluster/supervisor.ts';
-import { storageTlsVariables } from '../../client/local-cluster/tls-variables.ts';
-import { containerMemoryBytes } from '../../src/adapters/container-memory.ts';
-import { keySourceIn } from '../../src/adapters/encryption/key-source.ts';
-import { goneIs } from '../../src/adapters/file-errors.ts';
-import type { Logger } from '../../src/adapters/logger.ts';
-import { CLOSE_PROCESS_TIMEOUT_MS, MIB } from '../../src/base/limits.ts';
-import { formatNodeList } from '../../src/register/node-list.ts';
-import { DEADLINE_SETTINGS } from '../process/deadline-settings.ts';
-import { MEMORY_SETTINGS } from '../process/memory-settings.ts';
-import { resolveSharedSettings } from '../process/settings.ts';
-import type { CliContext } from '../terminal/context.ts';
-import { keyPathsOf, tlsOptionsIn } from './key-paths.ts';
+import type { ChildSpec } from '../../../client/local-cluster/child.ts';
+import { computeNodeArgs, shareMemory } from '../../../client/local-cluster/memory-shares.ts';
+import type { NodeNotice } from '../../../client/local-cluster/notices.ts';
+import { Supervisor, type SupervisorEvent } from '../../../client/local-cluster/supervisor.ts';
+import { storageTlsVariables } from '../../../client/local-cluster/tls-variables.ts';
+import { containerMemoryBytes } from '../../../src/adapters/container-memory.ts';
+import { keySourceIn } from '../../../src/adapters/encryption/key-source.ts';
+import { goneIs } from '../../../src/adapters/file-errors.ts';
+import type { Logger } from '../../../src/adapters/logger.ts';
+import { CLOSE_PROCESS_TIMEOUT_MS, MIB } from '../../../src/base/limits.ts';
+import { formatNodeList } from '../../../src/register/node-list.ts';
+import { DEADLINE_SETTINGS } from '../../process/deadline-settings.ts';
+import { MEMORY_SETTINGS } from '../../process/memory-settings.ts';
+import { resolveSharedSettings } from '../../process/settings.ts';
+import type { CliContext } from '../../terminal/context.ts';
+import { keyPathsOf, tlsOptionsIn } from '../key-paths.ts';
 import type { MachineStore } from './machine-store.ts';
-import { agentUrlOf, clientUrlOf, knownStorageNodes, machinesOf, storageNodesOf } from './roster.ts';
-import { nodeEnvironment } from './settings-file.ts';
+import { agentUrlOf, clientUrlOf, knownStorageNodes, machinesOf, storageNodesOf } from '../roster.ts';
+import { nodeEnvironment } from '../settings-file.ts';
 
 /** A log that has grown past this becomes NAME.log.1, in place of the one before. */
 const MAX_LOG_BYTES = 64 * MIB;

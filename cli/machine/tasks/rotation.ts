@@ -6,21 +6,21 @@
  * 2. The old master key is given up only when no storage node and no backup needs it.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { AdminClient } from '../../client/remote/admin.ts';
-import { releaseOldKeys } from '../../client/remote/master-keys.ts';
-import { keySourceIn, readMasterKeys } from '../../src/adapters/encryption/key-source.ts';
-import { TidemarkError } from '../../src/base/errors.ts';
-import { type MachinesReport, problemOf } from '../../src/messages/machines.ts';
-import { readMachine, selfOf } from './directory.ts';
-import { keyPathsOf } from './key-paths.ts';
-import { type KeySet, type LiveKeySet, liveSets, newKeySet } from './key-sets.ts';
+import { AdminClient } from '../../../client/remote/admin.ts';
+import { releaseOldKeys } from '../../../client/remote/master-keys.ts';
+import { keySourceIn, readMasterKeys } from '../../../src/adapters/encryption/key-source.ts';
+import { TidemarkError } from '../../../src/base/errors.ts';
+import { type MachinesReport, problemOf } from '../../../src/messages/machines.ts';
+import { readMachine, selfOf } from '../directory.ts';
+import { keyPathsOf } from '../key-paths.ts';
+import { type KeySet, type LiveKeySet, liveSets, newKeySet } from '../key-sets.ts';
 import { OwnAgent } from './own-agent.ts';
-import { machineTarget } from './own-target.ts';
+import { machineTarget } from '../own-target.ts';
 import { writeKit } from './recovery-kit.ts';
 import { DEFAULT_PATIENCE_MS, restartRolling } from './rolling-restart.ts';
-import { clientUrlOf } from './roster.ts';
-import { readSettings } from './settings-file.ts';
-import type { ThisMachine } from './this-machine.ts';
+import { clientUrlOf } from '../roster.ts';
+import { readSettings } from '../settings-file.ts';
+import type { ThisMachine } from '../this-machine.ts';
 
 /** In this time the nodes reload their files, and every running proxy asks for the cluster's CAs. */
 const SPREAD_MS = 10_000;

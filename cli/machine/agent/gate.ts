@@ -9,20 +9,20 @@
  */
 import pLimit from 'p-limit';
 import * as v from 'valibot';
-import { BUILD_VERSION } from '../../src/adapters/build-info.ts';
-import { parseCertificates } from '../../src/adapters/tls/certificates.ts';
-import { pinOf } from '../../src/adapters/tls/pin.ts';
-import { badRequest, TidemarkError } from '../../src/base/errors.ts';
-import { parseAz } from '../../src/register/node-list.ts';
-import type { Cluster, IssuedInvitation } from './directory.ts';
-import { formatInvitation, invitationId, newSecret } from './invitation.ts';
-import { acceptedKeys } from './key-sets.ts';
+import { BUILD_VERSION } from '../../../src/adapters/build-info.ts';
+import { parseCertificates } from '../../../src/adapters/tls/certificates.ts';
+import { pinOf } from '../../../src/adapters/tls/pin.ts';
+import { badRequest, TidemarkError } from '../../../src/base/errors.ts';
+import { parseAz } from '../../../src/register/node-list.ts';
+import type { Cluster, IssuedInvitation } from '../directory.ts';
+import { formatInvitation, invitationId, newSecret } from '../invitation.ts';
+import { acceptedKeys } from '../key-sets.ts';
 import type { MachineStore } from './machine-store.ts';
 import { type Peers, RELAYED_MS } from './peers.ts';
 import { interruptedAttempt, placeOf, type Sightings } from './placement.ts';
-import { parseHost, probePorts } from './ports.ts';
-import { type Admission, mergeRosters, PORTS, ZONES, zonesOf } from './roster.ts';
-import { readSettings, type Variables } from './settings-file.ts';
+import { parseHost, probePorts } from '../ports.ts';
+import { type Admission, mergeRosters, PORTS, ZONES, zonesOf } from '../roster.ts';
+import { readSettings, type Variables } from '../settings-file.ts';
 
 export const MAX_INVITATION_MS = 3_600_000;
 /** An expired invitation is remembered for this long, so that its error can say so. */

@@ -4,12 +4,12 @@
  */
 import { join, resolve } from 'node:path';
 import * as v from 'valibot';
-import { readWholeText } from '../../client/text/text-file.ts';
-import { badRequest, unlessThrown } from '../../src/base/errors.ts';
-import { writeSecret } from './directory.ts';
-import { acceptedKeys, liveSets } from './key-sets.ts';
-import { readSettings } from './settings-file.ts';
-import type { ThisMachine } from './this-machine.ts';
+import { readWholeText } from '../../../client/text/text-file.ts';
+import { badRequest, unlessThrown } from '../../../src/base/errors.ts';
+import { writeSecret } from '../directory.ts';
+import { acceptedKeys, liveSets } from '../key-sets.ts';
+import { readSettings } from '../settings-file.ts';
+import type { ThisMachine } from '../this-machine.ts';
 
 const KIT = v.object({
   tidemarkRecoveryKit: v.literal(1),

@@ -7,19 +7,19 @@
  */
 import { createPublicKey, X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
-import { claimsOf } from '../../compute-node/server/access/claims.ts';
-import { readSigningKey } from '../../compute-node/server/access/signing-key.ts';
-import { EVERYTHING } from '../../src/access/roles.ts';
-import { makeDirectory } from '../../src/adapters/durable-files.ts';
-import { goneIs } from '../../src/adapters/file-errors.ts';
-import { checkPair, expiryMsOf, type KeyPair } from '../../src/adapters/tls/certificates.ts';
-import { issueCertificate } from '../../src/adapters/tls/issue.ts';
-import { unlessThrown } from '../../src/base/errors.ts';
-import { type MachineFile, selfOf, writeSecret } from './directory.ts';
-import { keyPathsOf } from './key-paths.ts';
-import { acceptedKeys } from './key-sets.ts';
-import { type Admission, machinesOf } from './roster.ts';
-import type { Variables } from './settings-file.ts';
+import { claimsOf } from '../../../compute-node/server/access/claims.ts';
+import { readSigningKey } from '../../../compute-node/server/access/signing-key.ts';
+import { EVERYTHING } from '../../../src/access/roles.ts';
+import { makeDirectory } from '../../../src/adapters/durable-files.ts';
+import { goneIs } from '../../../src/adapters/file-errors.ts';
+import { checkPair, expiryMsOf, type KeyPair } from '../../../src/adapters/tls/certificates.ts';
+import { issueCertificate } from '../../../src/adapters/tls/issue.ts';
+import { unlessThrown } from '../../../src/base/errors.ts';
+import { type MachineFile, selfOf, writeSecret } from '../directory.ts';
+import { keyPathsOf } from '../key-paths.ts';
+import { acceptedKeys } from '../key-sets.ts';
+import { type Admission, machinesOf } from '../roster.ts';
+import type { Variables } from '../settings-file.ts';
 
 const LIFETIME_MS = 365 * 86_400_000;
 const RENEW_BEFORE_MS = LIFETIME_MS / 3;

@@ -1,11 +1,11 @@
 /** Asks a machine's own nodes whether they do their full share, which the next restart of another machine relies on. */
-import type { AdminClient } from '../../client/remote/admin.ts';
-import { GrpcStorageNodeClient } from '../../src/adapters/grpc/client.ts';
-import type { Tls } from '../../src/adapters/tls/tls.ts';
-import { closing } from '../../src/base/cleanup.ts';
-import { unlessThrown } from '../../src/base/errors.ts';
-import { whyNotVoting } from '../../src/messages/voting.ts';
-import type { ClusterNode } from '../../src/register/values.ts';
+import type { AdminClient } from '../../../client/remote/admin.ts';
+import { GrpcStorageNodeClient } from '../../../src/adapters/grpc/client.ts';
+import type { Tls } from '../../../src/adapters/tls/tls.ts';
+import { closing } from '../../../src/base/cleanup.ts';
+import { unlessThrown } from '../../../src/base/errors.ts';
+import { whyNotVoting } from '../../../src/messages/voting.ts';
+import type { ClusterNode } from '../../../src/register/values.ts';
 
 export const READINESS_TIMEOUT_MS = 3_000;
 

@@ -1,7 +1,7 @@
 /** Restarts the machines one at a time. Each is stopped only when all others do their full share, so writes continue. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
-import { type MachineReport, type MachinesReport, problemOf } from '../../src/messages/machines.ts';
+import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
+import { type MachineReport, type MachinesReport, problemOf } from '../../../src/messages/machines.ts';
 
 export const DEFAULT_PATIENCE_MS = 120_000;
 const POLL_MS = 500;
