@@ -49,6 +49,8 @@ export interface MachineFile {
   readonly id: string;
   /** The machine's own CA, which signs its certificate for the other machines. */
   readonly authority: KeyPair;
+  /** The IP address at which the machine last ran. */
+  readonly ip?: string;
   readonly invitations: readonly IssuedInvitation[];
   readonly cluster: Cluster;
 }
@@ -84,7 +86,7 @@ export function writeMachine(directory: string, file: MachineFile): Promise<void
   return writeSecret(join(directory, MACHINE_FILE), `${JSON.stringify(file, null, 2)}\n`);
 }
 
-/** Replaces the file atomically. It leaves an equal file alone, so that a machine with a full disk still starts. */
+/** Replaces the file atomically. It leaves an equal file alone, so that the nodes see no change. */
 export async function writeSecret(path: string, text: string): Promise<void> {
   if ((await readFile(path, 'utf8').catch(goneIs(null))) === text) return;
   await replaceFile(path, Buffer.from(text), { mode: SECRET_MODE });

@@ -7,7 +7,7 @@ import { selfOf } from './directory.ts';
 import { keyPathsOf } from './key-paths.ts';
 import { clientUrlOf, machinesOf } from './roster.ts';
 import type { CliContext } from '../terminal/context.ts';
-import { findMachine, refuseHiddenMachine, type ThisMachine } from './this-machine.ts';
+import { findMachine, refuseHiddenMachine, requireOriginal, type ThisMachine } from './this-machine.ts';
 
 type Context = Pick<CliContext, 'env'>;
 
@@ -18,7 +18,10 @@ export function ownClusterTarget(
   token: string | null,
 ): Target | null {
   const machine = machineFor(context, urls);
-  if (machine !== null) return machineTarget(machine, urls || machineUrls(machine).join(), token);
+  // Whoever names the cluster and gives a token needs nothing of the machine's but its trust.
+  if (machine !== null && urls && token !== null) return machineTarget(machine, urls, token);
+  if (machine !== null)
+    return machineTarget(requireOriginal(machine), urls || machineUrls(machine).join(), token);
   if (urls === undefined && token === null) refuseHiddenMachine(context);
   return null;
 }

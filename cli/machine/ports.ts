@@ -1,8 +1,9 @@
 /** Proves that a new machine has its address and ports, and that the other machines reach it there. */
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
-import { connect, createServer, type Server } from 'node:net';
+import { type AddressInfo, connect, createServer, type Server } from 'node:net';
 import { lookup } from '../../src/adapters/network/host-names.ts';
+import { isLoopback } from '../../src/adapters/tls/options.ts';
 import { undoing } from '../../src/base/cleanup.ts';
 import { badRequest, TidemarkError } from '../../src/base/errors.ts';
 import { formatHostPort } from '../../src/register/node-list.ts';
@@ -26,15 +27,22 @@ export async function holdPorts(address: Address): Promise<HeldPorts> {
     const server = createServer((socket) =>
       socket.on('error', () => undefined).end(greeting, () => socket.destroy()),
     );
-    await listen(server, { host: address.host, port }).catch(undoing(release));
+    const ip = await listen(server, { host: address.host, port }).catch(undoing(release));
     servers.push(server);
+    if (!isLoopback(ip) || isLoopback(address.host)) continue;
+    await release();
+    throw badRequest(`on this machine, ${address.host} means ${ip}, which no other machine can reach`, {
+      nextStep: 'Give --address the IP address, or correct the name in /etc/hosts.',
+    });
   }
   return { greeting, [Symbol.asyncDispose]: release };
 }
 
-export async function listen(server: Server, address: Address): Promise<void> {
+/** Resolves with the IP address. */
+export async function listen(server: Server, address: Address): Promise<string> {
   try {
     await once(server.listen(address), 'listening');
+    return (server.address() as AddressInfo).address;
   } catch (cause) {
     const { code, message } = cause as NodeJS.ErrnoException;
     if (code === 'EADDRINUSE' || code === 'EACCES') {

@@ -102,12 +102,17 @@ export function storageNodesOf({ name, zone, host, port }: Admission): readonly 
   }));
 }
 
+/** Returns false for a spare whose storage nodes the cluster has never had on its list. */
+export function isListed(roster: Roster, { name, zone }: Admission): boolean {
+  return (
+    name === zone || roster.some((admission) => admission.name === name && hasReached(admission, 'added'))
+  );
+}
+
 /** Returns the storage nodes that a compute node may list. It would refuse a spare that has not been added yet. */
 export function knownStorageNodes(roster: Roster): readonly ClusterNode[] {
-  const wasAdded = ({ name }: Admission): boolean =>
-    roster.some((admission) => admission.name === name && hasReached(admission, 'added'));
   return machinesOf(roster)
-    .filter((machine) => machine.name === machine.zone || wasAdded(machine))
+    .filter((machine) => isListed(roster, machine))
     .flatMap(storageNodesOf);
 }
 

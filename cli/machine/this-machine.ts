@@ -1,7 +1,9 @@
 /** Finds the machine on which a command runs, so that the command needs neither a URL nor a token. */
 import { existsSync, realpathSync } from 'node:fs';
+import { networkInterfaces } from 'node:os';
 import { join, resolve } from 'node:path';
 import { DEFAULT_DATA } from '../../client/local-cluster/layout.ts';
+import { isLoopback } from '../../src/adapters/tls/options.ts';
 import { badRequest, TidemarkError } from '../../src/base/errors.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { MACHINE_FILE, type MachineFile, readMachine } from './directory.ts';
@@ -38,6 +40,20 @@ export function findMachine(context: Pick<CliContext, 'env'>): ThisMachine | nul
   const directory = machineDirectory({}, context);
   const file = existsSync(join(directory, MACHINE_FILE)) ? readMachine(directory) : null;
   return file && { directory, file };
+}
+
+/** An image of a machine's disk has its keys, and the addresses of production. Throws WRONG_CLUSTER on another host. */
+export function requireOriginal(machine: ThisMachine): ThisMachine {
+  const { ip, cluster } = machine.file;
+  const own = Object.values(networkInterfaces()).flatMap((all) => all?.map(({ address }) => address) ?? []);
+  if (ip === undefined || isLoopback(ip) || own.includes(ip)) return machine;
+  throw new TidemarkError(
+    'WRONG_CLUSTER',
+    `${machine.directory} is the disk of ${ip}, which is not this machine's address`,
+    {
+      nextStep: `If you do mean the running cluster ${cluster.name}, run the command on one of its machines, or give --url, --tls-ca and a token.`,
+    },
+  );
 }
 
 export function isService({ directory }: ThisMachine): boolean {

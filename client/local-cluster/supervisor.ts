@@ -81,14 +81,16 @@ export class Supervisor {
   async restart(): Promise<Awaited<Child['ready']>> {
     if (this.#isStopping) throw new TidemarkError('INTERRUPTED', 'the cluster is stopping');
     this.#cancelRestart();
-    const child = this.#spawn();
+    let child: Child | undefined;
     try {
+      // This throws if the log cannot be opened.
+      child = this.#spawn();
       const ready = await child.ready;
       this.#watch(child);
       return ready;
     } catch (error) {
-      await child.ended;
-      if (this.#isStopping || child.isKilled) throw error;
+      await child?.ended;
+      if (this.#isStopping || child?.isKilled) throw error;
       const restartInMs = this.#pauses.next(0);
       this.#onEvent({ kind: 'restart-failed', name: this.spec.name, error: error as Error, restartInMs });
       this.#restartIn(restartInMs);

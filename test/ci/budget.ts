@@ -4,7 +4,7 @@ import type { Job } from './jobs.ts';
 
 /** The recorded CPU seconds that two slow cores get through in 35 minutes. */
 export const BUDGET_S = 3_800;
-export const PARTS = 7;
+export const PARTS = 8;
 /** Unchanged jobs of this cost show how fast a machine is. */
 const CALIBRATION_S = 100;
 

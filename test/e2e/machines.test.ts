@@ -150,6 +150,11 @@ it('ends all that a stolen disk opens, and recovers on new machines from the new
   };
   copyFileSync(join(az1.directory, 'keys/ca.crt'), stolen.ca);
   copyFileSync(join(az1.directory, 'keys/master.key'), stolen.key);
+  // The cluster has recorded its backup, so the kit must not depend on this machine's settings.
+  writeFileSync(
+    join(az3.directory, 'settings.env'),
+    az3.read('settings.env').replace(/^TIDEMARK_BACKUP=.*/m, ''),
+  );
   expect(await az3.run('rotate', '--yes')).toContain('The old keys no longer work');
 
   await expect
@@ -167,6 +172,7 @@ it('ends all that a stolen disk opens, and recovers on new machines from the new
   const kit = kits().find((name) => name !== oldKit) as string;
   const [first, , last] = await threeMachines('recovered', ['--recover', kit]);
   expect(last.server?.output).toContain(`tidemark restore ${store} '*'`);
+  expect(kits()).toHaveLength(3);
   await last.run('restore', store, '*');
   await write(first, '--auth-token', token);
 });

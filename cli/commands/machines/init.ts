@@ -1,6 +1,7 @@
 /** `tidemark init` creates a cluster, with this machine as its first. */
 import { randomUUID } from 'node:crypto';
 import { access, constants } from 'node:fs/promises';
+import { devNull } from 'node:os';
 import type { Command } from 'commander';
 import { keySourceIn } from '../../../src/adapters/encryption/key-source.ts';
 import { parseLocation } from '../../../src/adapters/object-store/location.ts';
@@ -66,7 +67,7 @@ async function init(flags: InitFlags, context: CliContext): Promise<void> {
     ...givenSettings(flags, context, backup?.startsWith('s3:') === true),
   };
   const settings = { ...others, ...(backup !== null && { TIDEMARK_BACKUP: backup }) };
-  if (flags.service === true) await requireServiceable(directory, context.commandPath);
+  if (flags.service === true) await requireServiceable(directory, context);
 
   const found = readMachine(directory);
   if (found !== null) requireSameCluster({ directory, file: found }, name, flags, settings);
@@ -74,8 +75,7 @@ async function init(flags: InitFlags, context: CliContext): Promise<void> {
   const own = { directory, file };
   const isIncomplete = missingMachines(file.cluster.roster) > 0;
   context.stdout.write(`This machine is ${selfOf(file).name} of the cluster ${name}, in ${directory}.\n`);
-  if (backup !== null && isIncomplete && kit === null)
-    context.stdout.write(kitText(await writeKit(own, '.')));
+  if (backup !== null && isIncomplete) context.stdout.write(kitText(await writeKit(own, backup), settings));
 
   await launch(own, context, {
     isService: flags.service === true,
@@ -130,9 +130,11 @@ async function firstMachine(
   const { host, port, zone = 'az1' } = wantedPlace(flags);
   await using _ports = await holdPorts({ host, port });
   await checkSecurity(settings);
+  const { TIDEMARK_BACKUP: backup } = settings;
+  if (flags.service === true) forgetUsersCredentials();
   const recoversFrom = kit === null ? undefined : await lostBackup(kit, settings);
-  if (kit === null && settings.TIDEMARK_BACKUP !== undefined) {
-    await requireUsableStore(settings.TIDEMARK_BACKUP, settings);
+  if (backup !== undefined) {
+    if (kit === null) await requireUsableStore(backup, settings);
     // The recovery kit goes there.
     await access('.', constants.W_OK);
   }
@@ -147,6 +149,15 @@ async function firstMachine(
   );
   const cluster = { id: randomUUID(), name, roster: [first], keySets: [keySet], recoversFrom };
   return { settings, file: { format: FORMAT, id, authority, invitations: [], cluster } };
+}
+
+/** The service has only the credentials in its settings and those of the machine's role, so the check must have no others. */
+function forgetUsersCredentials(): void {
+  for (const name of Object.keys(process.env))
+    if (/^AWS_(?:PROFILE|SESSION_TOKEN|ACCESS_KEY_ID|SECRET_ACCESS_KEY)$/.test(name))
+      delete process.env[name];
+  process.env.AWS_SHARED_CREDENTIALS_FILE = devNull;
+  process.env.AWS_CONFIG_FILE = devNull;
 }
 
 /** A new master key would not open what another cluster keeps in the store. */

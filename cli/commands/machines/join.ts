@@ -50,7 +50,7 @@ async function join(given: string | undefined, flags: JoinFlags, context: CliCon
   const directory = machineDirectory(flags, context);
   const wish = { ...wantedPlace(flags), replace: flags.replace };
   const own = givenSettings(flags, context, false);
-  if (flags.service === true) await requireServiceable(directory, context.commandPath);
+  if (flags.service === true) await requireServiceable(directory, context);
 
   let file = readMachine(directory);
   if (file === null) {
@@ -58,7 +58,10 @@ async function join(given: string | undefined, flags: JoinFlags, context: CliCon
       await checkSecurity(own);
       context.stdout.write(`Asking ${invitation.inviter.host} to admit this machine.\n`);
       const admitted = await askToJoin(invitation, wish);
-      return { ...admitted, settings: { ...admitted.settings, ...own } };
+      const settings = { ...admitted.settings, ...own };
+      // The inviter's files may be missing here. A repetition does not need the invitation once more.
+      await checkSecurity(settings);
+      return { ...admitted, settings };
     });
   } else {
     requireSameCluster({ directory, file }, invitation, flags);

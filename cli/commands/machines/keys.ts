@@ -1,7 +1,7 @@
 /** `tidemark rotate` replaces the keys that all machines share, and `tidemark recovery-kit` writes the file that has them. */
 import type { Command } from 'commander';
-import { badRequest } from '../../../src/base/errors.ts';
-import { writeKit } from '../../machine/tasks/recovery-kit.ts';
+import { badRequest, orElse } from '../../../src/base/errors.ts';
+import { recordedBackup, writeKit } from '../../machine/tasks/recovery-kit.ts';
 import { rotateKeys } from '../../machine/tasks/rotation.ts';
 import { readSettings } from '../../machine/settings-file.ts';
 import { type DataFlags, MACHINE_DATA_OPTION, requireMachine } from '../../machine/this-machine.ts';
@@ -15,7 +15,9 @@ interface RotateFlags extends DataFlags {
   readonly yes?: boolean;
 }
 
-const QUESTION = "Replace the cluster's keys? Every token that the old key has signed stops working.";
+const QUESTION =
+  "Replace the cluster's keys? Every token of the old key stops working. A machine whose disk was stolen or copied must have been replaced first.";
+const OLD_KITS = 'Earlier kits cannot restore what is backed up from now on.\n';
 
 export function addMachineKeyCommands(program: Command, context: CliContext): void {
   program
@@ -23,22 +25,24 @@ export function addMachineKeyCommands(program: Command, context: CliContext): vo
     .summary("Replace the cluster's CA, token key and master key, as after the theft of a disk.")
     .description(
       "Replace the cluster's CA, token key and master key, while it serves. Run it on any machine of the cluster. " +
-        'It writes a new recovery kit, and continues a rotation that is unfinished.',
+        'It writes a new recovery kit, and continues a rotation that is unfinished. ' +
+        'First replace any machine whose disk was stolen or copied, or that disk can fetch the new keys.',
     )
     .option('--keep-old', 'go on accepting the old tokens, until the command is run again without this flag')
     .option('--yes', 'skip the confirmation prompt')
     .option(...MACHINE_DATA_OPTION)
     .action(async (flags: RotateFlags) => {
       const own = requireMachine(flags, context);
+      const settings = readSettings(own.directory);
       const keepsOld = flags.keepOld === true;
       if (!keepsOld && flags.yes !== true && !(await isConfirmed(context, QUESTION))) return;
       context.finishWithoutReader();
       const report = await rotateKeys(own, {
         keepsOld,
         say: (text) => void context.stdout.write(`${printable(text)}\n`),
-        onKit: (path) => void context.stdout.write(kitText(path)),
+        onKit: (path) => void context.stdout.write(`${kitText(path, settings)}${OLD_KITS}`),
       });
-      context.stdout.write(rotatedText(report, readSettings(own.directory)));
+      context.stdout.write(rotatedText(report, settings));
     });
 
   program
@@ -49,12 +53,15 @@ export function addMachineKeyCommands(program: Command, context: CliContext): vo
     .option(...MACHINE_DATA_OPTION)
     .action(async (flags: DataFlags) => {
       const own = requireMachine(flags, context);
-      if (readSettings(own.directory).TIDEMARK_BACKUP === undefined) {
-        throw badRequest('a recovery kit opens a backup, and this machine has none in its settings', {
+      const settings = readSettings(own.directory);
+      // The kit is most needed when the cluster is down.
+      const backup = await recordedBackup(own).catch(orElse(settings.TIDEMARK_BACKUP));
+      if (backup === undefined) {
+        throw badRequest('a recovery kit opens a backup, and this machine knows of none', {
           nextStep:
             'Set TIDEMARK_BACKUP in settings.env on every machine, and run `tidemark restart --rolling`.',
         });
       }
-      context.stdout.write(kitText(await writeKit(own, '.')));
+      context.stdout.write(kitText(await writeKit(own, backup), settings));
     });
 }

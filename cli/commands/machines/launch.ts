@@ -8,6 +8,7 @@ import { parseLocation } from '../../../src/adapters/object-store/location.ts';
 import { badRequest, isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import type { MachinesReport } from '../../../src/messages/machines.ts';
 import { readMachine, selfOf } from '../../machine/directory.ts';
+import { installedCommand } from '../../machine/installed-command.ts';
 import { Machine } from '../../machine/agent/machine.ts';
 import { OwnAgent } from '../../machine/tasks/own-agent.ts';
 import { machineTarget } from '../../machine/own-target.ts';
@@ -19,6 +20,7 @@ import { machineDirectory, type ThisMachine } from '../../machine/this-machine.t
 import { StopSignal } from '../../process/stop-signal.ts';
 import { connectText } from './texts.ts';
 import type { CliContext } from '../../terminal/context.ts';
+import { EXIT_FAILURE } from '../../terminal/exit.ts';
 import { shellWord } from '../../terminal/shell-word.ts';
 import { printable } from '../../terminal/width.ts';
 import { firstBackup } from '../backup.ts';
@@ -39,8 +41,8 @@ export interface LaunchOptions {
 export async function launch(own: ThisMachine, context: CliContext, options: LaunchOptions): Promise<void> {
   if (options.isService !== true) return runHere(own, context, options);
   const { TIDEMARK_BACKUP: backup } = readSettings(own.directory);
-  const folders = backup !== undefined && parseLocation(backup).kind === 'directory' ? [backup] : [];
-  await installService(own.directory, context.commandPath, folders);
+  const share = backup !== undefined && parseLocation(backup).kind === 'directory' ? backup : null;
+  await installService(own.directory, context, share);
   context.stdout.write('It runs as the service tidemark, whose log `journalctl -u tidemark` shows.\n');
   await announce(own, context, options, new AbortController().signal);
 }
@@ -48,6 +50,7 @@ export async function launch(own: ThisMachine, context: CliContext, options: Lau
 async function runHere(found: ThisMachine, context: CliContext, options: LaunchOptions): Promise<void> {
   const { directory } = found;
   refuseRootInUsersDirectory(directory);
+  const [node, script] = installedCommand(context);
   const lock = lockDirectory(directory);
   let machine: Machine | null = null;
   const signal = new StopSignal(() => machine?.kill());
@@ -78,8 +81,7 @@ async function runHere(found: ThisMachine, context: CliContext, options: LaunchO
   if (signal.exitCode !== null) return context.setExitCode(signal.exitCode);
   if (ending instanceof TidemarkError) throw asFinal(ending);
   // The process keeps its id, so its supervisor notices nothing, and it runs whichever version is installed now.
-  const args = [process.execPath, context.commandPath, 'serve', '--data', directory];
-  process.execve?.(process.execPath, args, withoutNodeFlags(context.env));
+  process.execve?.(node, [node, script, 'serve', '--data', directory], withoutNodeFlags(context.env));
 }
 
 /** The exit code of BAD_REQUEST tells systemd not to start the service again. */
@@ -153,7 +155,9 @@ async function sayHowToConnect(own: ThisMachine, report: MachinesReport, context
   const { TIDEMARK_BACKUP: backup } = readSettings(directory);
   if (backup !== undefined) {
     const target = machineTarget(own, clientUrlOf(selfOf(file)));
-    context.stdout.write((await firstBackup(target, backup, context)).text);
+    const { text, isFailing } = await firstBackup(target, backup, context);
+    context.stdout.write(isFailing ? `${context.style.red('But the backup is failing.')}\n${text}` : text);
+    if (isFailing) context.setExitCode(EXIT_FAILURE);
   }
   if (machineDirectory({}, context) !== realpathSync(directory))
     context.stdout.write(`Commands find this machine after: export TIDEMARK_DATA=${shellWord(directory)}\n`);

@@ -113,7 +113,7 @@ export function requireSameMachine(own: ThisMachine, flags: SetupFlags, given: V
     throw badRequest(
       `${directory} is already ${self.name} of ${file.cluster.name}, at ${self.host}, port ${self.port}`,
       {
-        nextStep: `Run \`tidemark serve\` to start it. For another address, join with an empty directory and --replace ${self.name}.`,
+        nextStep: `Run \`tidemark serve\` to start it. For another address, delete the directory, and then use \`join --replace ${self.name}\`, or \`init\` if no other machine has joined.`,
       },
     );
   }

@@ -29,8 +29,12 @@ export function invitationText({ invitation, machines, expiresAtMs }: Invited, l
   return `\n${where}, run this before ${until} UTC. Keep it secret.\n\n  ${command.join(' ')}\n\n`;
 }
 
-export function kitText(path: string): string {
-  return `Wrote the recovery kit ${path}.\nMove it to a safe place off these machines: if they are lost, nothing else opens the backup.\n`;
+export function kitText(path: string, settings: Variables): string {
+  const why =
+    keySourceIn(settings) === null
+      ? 'if they are lost, nothing else opens the backup'
+      : 'a recovery needs it, and also your own master key, which the kit lacks';
+  return `Wrote the recovery kit ${path}.\nMove it to a safe place off these machines: ${why}.\n`;
 }
 
 export function connectText(report: MachinesReport, recoversFrom: string | undefined): string {
@@ -54,7 +58,7 @@ export function rotatedText(report: MachinesReport, settings: Variables): string
     report.isRotating
       ? 'The machines use the new keys. Give your applications new tokens, and then run `tidemark rotate`.'
       : 'The old keys no longer work. Give your applications new tokens, unless you have since the rotation began.',
-    !report.isRotating && settings.TIDEMARK_BACKUP && 'Earlier recovery kits no longer open the backup.',
+    'A copy of the disk of a machine that has not been replaced can fetch the new keys too.',
     report.pin !== null &&
       `Running proxies have learned the new CA. Other clients need keys/ca.crt again, and a new proxy --pin ${report.pin}`,
     keySourceIn(settings) !== null && 'Your own master key was not changed.',

@@ -28,12 +28,16 @@ export interface AgentRoutes {
   readonly members: Readonly<Record<string, (body: never) => unknown>>;
 }
 
-/** Resolves with a function that closes the server. */
+export interface AgentServer {
+  readonly ip: string;
+  close(): Promise<void>;
+}
+
 export async function serveAgent(
   store: MachineStore,
   routes: AgentRoutes,
   logger: Logger,
-): Promise<() => Promise<void>> {
+): Promise<AgentServer> {
   const failures = new FailedAttempts();
 
   const join = async (request: IncomingMessage): Promise<unknown> => {
@@ -86,11 +90,13 @@ export async function serveAgent(
   });
   server.maxConnections = MAX_CONNECTIONS;
   const acceptor = acceptTls(server, store.tls, 'http/1.1');
-  await listen(server, agentAddressOf(store.self));
-  return async () => {
-    acceptor.close();
-    server.close().closeAllConnections();
-    await once(server, 'close');
+  return {
+    ip: await listen(server, agentAddressOf(store.self)),
+    close: async () => {
+      acceptor.close();
+      server.close().closeAllConnections();
+      await once(server, 'close');
+    },
   };
 }
 

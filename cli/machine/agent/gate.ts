@@ -17,6 +17,7 @@ import { parseAz } from '../../../src/register/node-list.ts';
 import type { Cluster, IssuedInvitation } from '../directory.ts';
 import { formatInvitation, invitationId, newSecret } from '../invitation.ts';
 import { acceptedKeys } from '../key-sets.ts';
+import type { Health } from './health.ts';
 import type { MachineStore } from './machine-store.ts';
 import { type Peers, RELAYED_MS } from './peers.ts';
 import { interruptedAttempt, placeOf, type Sightings } from './placement.ts';
@@ -62,14 +63,23 @@ export interface Invited {
   readonly expiresAtMs: number;
 }
 
+/** What a machine tells an inviter. */
+interface View {
+  /** The ids of the other machines that respond to it. */
+  readonly reached: readonly string[];
+  readonly storageProblems: readonly string[];
+}
+
 export class Gate {
   readonly #store: MachineStore;
   readonly #peers: Peers;
+  readonly #health: Health;
   readonly #oneAtATime = pLimit(1);
 
-  constructor(store: MachineStore, peers: Peers) {
+  constructor(store: MachineStore, peers: Peers, health: Health) {
     this.#store = store;
     this.#peers = peers;
+    this.#health = health;
   }
 
   async invite({ machines: wanted, lifetimeMs = MAX_INVITATION_MS }: InviteRequest): Promise<Invited> {
@@ -120,6 +130,14 @@ export class Gate {
     });
   }
 
+  async view(): Promise<View> {
+    const [reached, storageProblems] = await Promise.all([
+      this.#peers.reached(),
+      this.#health.storageProblems(),
+    ]);
+    return { reached, storageProblems };
+  }
+
   #invitationOf(body: unknown): IssuedInvitation {
     const id = v.is(v.pick(JOIN_REQUEST, ['secret']), body) ? invitationId(body.secret) : null;
     const issued = this.#store.file.invitations.find((invitation) => invitation.id === id);
@@ -130,13 +148,21 @@ export class Gate {
   }
 
   async #sightings(): Promise<Sightings> {
-    const reached = new Set([this.#store.self.id, ...(await this.#peers.reached())]);
-    const seenByOthers = await Promise.all(
-      this.#store.others
-        .filter(({ id }) => reached.has(id))
-        .map((other) => this.#peers.call<readonly string[]>(other, 'reached', {}, RELAYED_MS)),
+    const { self, others } = this.#store;
+    const own = await this.view();
+    const views = new Map([[self.id, own]]);
+    await Promise.all(
+      others
+        .filter(({ id }) => own.reached.includes(id))
+        .map(async (other) =>
+          views.set(other.id, await this.#peers.call<View>(other, 'view', {}, RELAYED_MS)),
+        ),
     );
-    return { reached, alive: new Set([...reached, ...seenByOthers.flat()]) };
+    return {
+      reached: new Set(views.keys()),
+      alive: new Set([self.id, ...views.values().flatMap(({ reached }) => reached)]),
+      storageProblems: new Map([...views].map(([id, view]) => [id, view.storageProblems])),
+    };
   }
 
   async #requireReachable({ host, port, greeting }: JoinRequest, { reached }: Sightings): Promise<void> {

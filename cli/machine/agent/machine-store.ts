@@ -31,7 +31,15 @@ export class MachineStore {
   static async open({ directory, file }: ThisMachine): Promise<MachineStore> {
     const settings = readSettings(directory);
     await writeKeyFiles(directory, file, settings);
-    const tls = await Tls.open(tlsOptionsIn(directory), createLogger({ level: 'warn' }));
+    const tls = await Tls.open(tlsOptionsIn(directory), createLogger({ level: 'warn' })).catch(
+      (cause: Error) => {
+        // The files are fresh, so the clock is wrong. A BAD_REQUEST would keep systemd from trying again.
+        throw new TidemarkError('CLOCK_SKEW', cause.message, {
+          cause,
+          nextStep: "Check this machine's clock.",
+        });
+      },
+    );
     return new MachineStore({ directory, file }, settings, tls);
   }
 

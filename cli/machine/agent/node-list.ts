@@ -2,7 +2,7 @@
 import type { AdminClient } from '../../../client/remote/admin.ts';
 import { formatNodeList } from '../../../src/register/node-list.ts';
 import type { MachineStore } from './machine-store.ts';
-import { hasReached, machinesOf, type Roster, storageNodesOf, ZONES } from '../roster.ts';
+import { hasReached, isListed, machinesOf, type Roster, storageNodesOf, ZONES } from '../roster.ts';
 
 /** Adds the storage nodes of a spare, or records the address of a replacement's, once. */
 export async function enlist(store: MachineStore, admin: AdminClient): Promise<void> {
@@ -33,4 +33,11 @@ export async function lockOut(
     await admin.call('DELETE /-/compute-nodes/NAME', { names: [machine.name] });
     await store.merge({ roster: [{ ...machine, stage: 'removed' }] });
   }
+}
+
+/** Takes the spares off the roster that never finished their `join`, and are not `running`. They must get no new keys. */
+export function lockOutAbandoned(running: readonly string[], store: MachineStore): Promise<void> {
+  const { roster } = store.cluster;
+  const abandoned = store.others.filter((one) => !isListed(roster, one) && !running.includes(one.id));
+  return store.merge({ roster: abandoned.map((one) => ({ ...one, stage: 'removed' })) });
 }

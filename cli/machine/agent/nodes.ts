@@ -32,6 +32,19 @@ export interface NodesOptions extends Pick<CliContext, 'env' | 'commandPath'> {
   readonly logger: Logger;
 }
 
+/** Returns the settings that the supervisor itself needs. Throws BAD_REQUEST. */
+export function supervisorSettings(env: CliContext['env']): {
+  readonly memoryBytes: number;
+  readonly deadlineFactor: number;
+} {
+  const given = resolveSharedSettings({ ...MEMORY_SETTINGS, ...DEADLINE_SETTINGS }, {}, env);
+  keySourceIn(env);
+  return {
+    memoryBytes: given.memoryBytes ?? containerMemoryBytes(),
+    deadlineFactor: given.deadlineFactor ?? 1,
+  };
+}
+
 export class MachineNodes {
   readonly #store: MachineStore;
   readonly #options: NodesOptions;
@@ -86,7 +99,7 @@ export class MachineNodes {
 
   /** The compute node hands its volumes over while the storage nodes still serve. */
   async stop(): Promise<void> {
-    const { deadlineFactor = 1 } = resolveSharedSettings(DEADLINE_SETTINGS, {}, this.#env);
+    const { deadlineFactor } = supervisorSettings(this.#env);
     await this.#compute.stop(STOP_MS * deadlineFactor);
     await this.#storage.stop(STOP_MS * deadlineFactor);
   }
@@ -102,6 +115,7 @@ export class MachineNodes {
 
   /** The processes append to their logs, so they go on at the start of a truncated one. */
   async rotateLogs(): Promise<void> {
+    await this.makeFolders();
     for (const { logPath } of [this.#storage.spec, this.#compute.spec]) {
       const { size } = await stat(logPath).catch(goneIs({ size: 0 }));
       if (size <= MAX_LOG_BYTES) continue;
@@ -138,7 +152,7 @@ export class MachineNodes {
   }
 
   get #memory(): ReturnType<typeof shareMemory> {
-    const { memoryBytes = containerMemoryBytes() } = resolveSharedSettings(MEMORY_SETTINGS, {}, this.#env);
+    const { memoryBytes } = supervisorSettings(this.#env);
     return shareMemory(memoryBytes, storageNodesOf(this.#store.self).length, 1);
   }
 

@@ -3,12 +3,27 @@
  *
  * Invariants
  * 1. The first three machines are in three zones, and no later one adds a zone.
- * 2. A machine is replaced only if none of the others reaches it, and the inviter reaches both other zones. If machines of
- *    those are missing too, it must reach most machines. So the two sides of a split network cannot both replace machines, which would make each side a cluster.
+ * 2. A machine is replaced only if none of the others reaches it, and the inviter reaches every machine of the other zones.
+ *    So the two sides of a split network cannot both replace machines, which would make each side a cluster.
+ * 3. At most one storage node of the other zones may be without its vote. So three intact copies remain for the newcomer
+ *    to recover from, and the disk that is locked out is not needed.
  */
 import { badRequest, TidemarkError } from '../../../src/base/errors.ts';
 import { formatHostPort } from '../../../src/register/node-list.ts';
-import { type Address, type Admission, machinesOf, PORTS, type Roster, ZONES, zonesOf } from '../roster.ts';
+import {
+  type Address,
+  type Admission,
+  hasReached,
+  isListed,
+  machinesOf,
+  PORTS,
+  type Roster,
+  ZONES,
+  zonesOf,
+} from '../roster.ts';
+
+const IF_LOST =
+  'If two disks are lost, keep the third: `tidemark salvage` reads it, and `tidemark init --recover` starts anew from the backup.';
 
 export interface Wish extends Address {
   readonly zone?: string | undefined;
@@ -27,6 +42,8 @@ export interface Sightings {
   readonly reached: ReadonlySet<string>;
   /** Those that any of them reaches. */
   readonly alive: ReadonlySet<string>;
+  /** For each that is reached, why storage nodes of it do not vote. */
+  readonly storageProblems: ReadonlyMap<string, readonly string[]>;
 }
 
 /** Returns the admission of an earlier attempt at this address, which was interrupted before it had its directory. */
@@ -46,7 +63,7 @@ export function placeOf(roster: Roster, wish: Wish, sightings: Sightings): Place
       nextStep: 'Omit --zone.',
     });
   }
-  if (replaced !== earlier) requireGone(machines, replaced, sightings);
+  if (replaced !== earlier) requireReplaceable(roster, replaced, sightings);
   return { name: replaced.name, zone: replaced.zone };
 }
 
@@ -71,23 +88,38 @@ function requireFreeAddress(machines: Roster, { host, port }: Address, replaced?
   );
 }
 
-function requireGone(machines: Roster, replaced: Admission, { reached, alive }: Sightings): void {
+function requireReplaceable(
+  roster: Roster,
+  replaced: Admission,
+  { reached, alive, storageProblems }: Sightings,
+): void {
   if (alive.has(replaced.id)) {
     throw new TidemarkError('IN_USE', `${replaced.name} is alive at ${formatHostPort(replaced)}`, {
       nextStep: 'Only a machine that is gone can be replaced. Check the name, or stop that machine first.',
     });
   }
-  const responding = zonesOf(machines.filter(({ id }) => reached.has(id)));
-  const silent = zonesOf(machines).find((zone) => zone !== replaced.zone && !responding.includes(zone));
-  // With spares, the unreached machines could be the other side of a split, and have two zones as well.
-  const unreached = machines.filter(({ id }) => !reached.has(id));
-  const rival = unreached.find(({ zone }) => zone !== replaced.zone);
-  const missing = silent ?? (2 * unreached.length >= machines.length ? rival?.name : undefined);
-  if (missing === undefined) return;
-  throw new TidemarkError('NO_QUORUM', `${replaced.name} cannot be replaced while ${missing} is down too`, {
-    nextStep:
-      'Bring one of them back. If both disks are lost, recover on new machines with `tidemark init --recover KIT`.',
-  });
+  const others = machinesOf(roster).filter((one) => one.zone !== replaced.zone && isListed(roster, one));
+  const silent = others.find(({ id }) => !reached.has(id));
+  if (silent !== undefined) {
+    throw new TidemarkError(
+      'NO_QUORUM',
+      `${replaced.name} cannot be replaced while ${silent.name} is down too`,
+      {
+        nextStep: `Bring one of them back, or remove the storage nodes of a spare that is gone. ${IF_LOST}`,
+      },
+    );
+  }
+  // The nodes of a new cluster have no data yet, and no vote.
+  const hasRun = roster.some((admission) => hasReached(admission, 'added'));
+  const problems = others.flatMap(({ id }) => storageProblems.get(id) ?? []);
+  if (!hasRun || problems.length <= 1) return;
+  throw new TidemarkError(
+    'NO_QUORUM',
+    `the cluster may still need the disk of ${replaced.name}: ${problems.join('; ')}`,
+    {
+      nextStep: `Wait until those nodes vote, or bring ${replaced.name} back. ${IF_LOST}`,
+    },
+  );
 }
 
 function newPlace(roster: Roster, wanted: string | undefined): Place {

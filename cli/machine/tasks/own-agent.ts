@@ -10,13 +10,13 @@ import type { Invited, InviteRequest } from '../agent/gate.ts';
 import { tlsOptionsIn } from '../key-paths.ts';
 import type { KeySet } from '../key-sets.ts';
 import { agentUrlOf } from '../roster.ts';
-import type { ThisMachine } from '../this-machine.ts';
+import { requireOriginal, type ThisMachine } from '../this-machine.ts';
 
 export class OwnAgent {
   readonly #machine: ThisMachine;
 
   constructor(machine: ThisMachine) {
-    this.#machine = machine;
+    this.#machine = requireOriginal(machine);
   }
 
   state(): Promise<MachineState> {

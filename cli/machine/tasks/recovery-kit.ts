@@ -2,14 +2,17 @@
  * The recovery kit: one file with all that a new cluster needs to open the backup, and to accept the applications' tokens.
  * It lacks the CA, so the machines of the lost cluster cannot pass for those of the new one.
  */
-import { join, resolve } from 'node:path';
+import { resolve } from 'node:path';
 import * as v from 'valibot';
+import { AdminClient } from '../../../client/remote/admin.ts';
 import { readWholeText } from '../../../client/text/text-file.ts';
 import { badRequest, unlessThrown } from '../../../src/base/errors.ts';
-import { writeSecret } from '../directory.ts';
-import { acceptedKeys, liveSets } from '../key-sets.ts';
+import { selfOf, writeSecret } from '../directory.ts';
+import { machineTarget } from '../own-target.ts';
+import { clientUrlOf } from '../roster.ts';
+import { type LiveKeySet, liveSets } from '../key-sets.ts';
 import { readSettings } from '../settings-file.ts';
-import type { ThisMachine } from '../this-machine.ts';
+import { requireOriginal, type ThisMachine } from '../this-machine.ts';
 
 const KIT = v.object({
   tidemarkRecoveryKit: v.literal(1),
@@ -20,19 +23,25 @@ const KIT = v.object({
 });
 export type RecoveryKit = v.InferOutput<typeof KIT>;
 
-/** Returns the kit's path. Its name has the id of the latest keys, so it never replaces a kit with other keys. */
-export async function writeKit({ directory, file }: ThisMachine, folder: string): Promise<string> {
+/** Returns the store that the cluster has recorded, which this machine's settings need not name. */
+export async function recordedBackup(own: ThisMachine): Promise<string | undefined> {
+  const admin = new AdminClient(machineTarget(requireOriginal(own), clientUrlOf(selfOf(own.file))));
+  return (await admin.call('GET /-/status', { query: { limit: 1 } })).protections?.backup?.url;
+}
+
+/** Writes the kit into the working directory, and returns its path. Its name has the id of the latest keys, so it never replaces a kit with other keys. */
+export async function writeKit({ directory, file }: ThisMachine, backup: string): Promise<string> {
   const { name, keySets } = file.cluster;
   const sets = liveSets(keySets);
-  const [latest] = sets;
+  const latest = sets[0] as LiveKeySet;
   const kit: RecoveryKit = {
     tidemarkRecoveryKit: 1,
     name,
-    settings: readSettings(directory),
-    tokenKey: (latest?.keys ?? acceptedKeys(keySets)[0]).tokenKey,
+    settings: { ...readSettings(directory), TIDEMARK_BACKUP: backup },
+    tokenKey: latest.keys.tokenKey,
     masterKeys: sets.flatMap(({ keys }) => keys.masterKeys),
   };
-  const path = resolve(join(folder, `${name}-recovery-kit-${latest?.id}.json`));
+  const path = resolve(`${name}-recovery-kit-${latest.id}.json`);
   await writeSecret(path, `${JSON.stringify(kit, null, 2)}\n`);
   return path;
 }

@@ -16,7 +16,7 @@ import { keyPathsOf } from '../key-paths.ts';
 import { type KeySet, type LiveKeySet, liveSets, newKeySet } from '../key-sets.ts';
 import { OwnAgent } from './own-agent.ts';
 import { machineTarget } from '../own-target.ts';
-import { writeKit } from './recovery-kit.ts';
+import { recordedBackup, writeKit } from './recovery-kit.ts';
 import { DEFAULT_PATIENCE_MS, restartRolling } from './rolling-restart.ts';
 import { clientUrlOf } from '../roster.ts';
 import { readSettings } from '../settings-file.ts';
@@ -43,6 +43,7 @@ export async function rotateKeys(
   const settings = readSettings(directory);
 
   await share(agent, []);
+  const backup = await recordedBackup(found);
   const generation = 1 + Math.max(...live().map((set) => set.generation));
   if (live().length === 1) await share(agent, [newKeySet(generation, 'accepted')]);
   else
@@ -50,7 +51,7 @@ export async function rotateKeys(
       'Continuing the rotation that was begun earlier. If a disk was stolen since, rotate once more afterwards',
     );
   const [latest, ...older] = live() as [LiveKeySet, ...LiveKeySet[]];
-  if (settings.TIDEMARK_BACKUP !== undefined) onKit(await writeKit(current(), '.'));
+  if (backup !== undefined) onKit(await writeKit(current(), backup));
   if (latest.stage === 'accepted') {
     say('All machines accept the new keys. Waiting for the proxies to learn the new CA');
     await sleep(SPREAD_MS);

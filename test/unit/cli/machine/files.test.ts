@@ -146,6 +146,15 @@ it("sends the machine's token only to its own cluster", async () => {
   }
 });
 
+it('keeps a command on an image of the disk away from production', async () => {
+  await writeMachine(directory, { ...FILE, ip: '192.0.2.1' });
+  await writeKeyFiles(directory, FILE, {});
+  const context = { env: { TIDEMARK_DATA: directory } };
+  for (const url of [undefined, '10.0.1.1:8080'])
+    expect(() => ownClusterTarget(context, url, null)).toThrow('is the disk of 192.0.2.1');
+  expect(ownClusterTarget(context, '10.0.1.1:8080', 'given')?.authToken).toBe('given');
+});
+
 it('does not quote a damaged machine.json, and refuses a later format', () => {
   writeFileSync(join(directory, 'machine.json'), '{"key": PRIVATE');
   expect(() => readMachine(directory)).toThrow(/machine\.json is damaged$/);

@@ -2,6 +2,7 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { acceptedKeys, type KeySet, mergeKeySets, newKeySet } from '../../../../cli/machine/key-sets.ts';
+import { beginToLeave } from '../../../../cli/machine/agent/restart.ts';
 import { placeOf, type Wish } from '../../../../cli/machine/agent/placement.ts';
 import {
   type Admission,
@@ -93,7 +94,7 @@ describe('a new machine', () => {
     placeOf(
       roster,
       { host: 'new', port: 8080, ...wish },
-      { reached: new Set(reached), alive: new Set(alive) },
+      { reached: new Set(reached), alive: new Set(alive), storageProblems: new Map() },
     );
 
   it('gets the next zone, and later must say what it is for', () => {
@@ -125,9 +126,43 @@ describe('a new machine', () => {
     expect(place([...THREE, admission('az1-2')], { replace: 'az1' }, ['az2', 'az3']).name).toBe('az1');
   });
 
+  it('replaces none whose disk may be needed, because fewer than three other copies are intact', () => {
+    const replace = (roster: readonly Admission[], problems: string[]) => {
+      const reached = new Set(['az2', 'az3']);
+      const sightings = { reached, alive: reached, storageProblems: new Map([['az2', problems]]) };
+      return placeOf(roster, { host: 'new', port: 8080, replace: 'az1' }, sightings).name;
+    };
+    expect(replace(THREE, ['az2-a is copying'])).toBe('az1');
+    expect(() => replace(THREE, ['az2-a is copying', 'az2-b too'])).toThrow('may still need the disk of az1');
+    const neverRun = THREE.map((one): Admission => ({ ...one, stage: 'started' }));
+    expect(replace(neverRun, ['az2-a waits', 'az2-b too'])).toBe('az1');
+  });
+
+  it('replaces one while a spare that never joined is down', () => {
+    const roster = [...THREE, admission('az2-2', { stage: 'started' })];
+    expect(place(roster, { replace: 'az1' }, ['az2', 'az3']).name).toBe('az1');
+  });
+
   it('takes the place of its own interrupted attempt, but not of a machine that has run', () => {
     const at = (stage: Admission['stage']) => [THREE[0]!, admission('az2', { host: 'new', stage })];
     expect(place(at('admitted'), {}, ['az1']).name).toBe('az2');
     expect(() => place(at('started'), {}, ['az1'])).toThrow('is the address of the machine az2');
   });
+});
+
+it('lets at most one of two machines restart that ask at once', async () => {
+  const report = async (): Promise<never> => {
+    await Promise.resolve();
+    const machines = both.map(({ name, isLeaving }) => ({
+      name,
+      state: { problem: isLeaving ? 'it is stopping' : null },
+    }));
+    return { machines } as never;
+  };
+  const both = ['az1', 'az2'].map((name) => ({ name, isLeaving: false, report }));
+  const outcomes = await Promise.allSettled(both.map((machine) => beginToLeave(machine.name, machine)));
+  expect(outcomes.filter(({ status }) => status === 'fulfilled').length).toBeLessThanOrEqual(1);
+  expect(both.map(({ isLeaving }) => isLeaving)).toEqual(
+    outcomes.map(({ status }) => status === 'fulfilled'),
+  );
 });

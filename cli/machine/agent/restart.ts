@@ -1,0 +1,49 @@
+/** Decides whether a machine may restart: only if it will start again, and every other machine does its full share. */
+import { execFile } from 'node:child_process';
+import { promisify } from 'node:util';
+import { withoutNodeFlags } from '../../../src/adapters/node-flags.ts';
+import { TidemarkError } from '../../../src/base/errors.ts';
+import { problemOf } from '../../../src/messages/machines.ts';
+import type { CliContext } from '../../terminal/context.ts';
+import { installedCommand } from '../installed-command.ts';
+import { nodeEnvironment, readSettings } from '../settings-file.ts';
+import type { Health } from './health.ts';
+import { supervisorSettings } from './nodes.ts';
+
+/** Keeps a half-finished installation or a slip in the settings from stopping a machine that works. */
+export async function requireStartable(
+  name: string,
+  directory: string,
+  context: Pick<CliContext, 'env' | 'commandPath'>,
+): Promise<void> {
+  supervisorSettings(nodeEnvironment(context.env, readSettings(directory)));
+  const [node, script] = installedCommand(context);
+  try {
+    await promisify(execFile)(node, [script, 'serve', '--help'], { env: withoutNodeFlags(context.env) });
+  } catch (cause) {
+    throw new TidemarkError('UNAVAILABLE', `${name} was not restarted: its installed Tidemark does not run`, {
+      cause,
+      nextStep: 'Install it again there, and check it with `tidemark --version`.',
+    });
+  }
+}
+
+/** The machine says that it is leaving before it asks, so two that ask at once cannot both go. Rejects with NO_QUORUM. */
+export async function beginToLeave(
+  name: string,
+  health: Pick<Health, 'isLeaving' | 'report'>,
+): Promise<void> {
+  if (health.isLeaving) throw new TidemarkError('IN_USE', `${name} is already stopping`);
+  health.isLeaving = true;
+  const { machines } = await health.report();
+  const unwell = machines.find((machine) => machine.name !== name && problemOf(machine) !== null);
+  if (unwell === undefined) return;
+  health.isLeaving = false;
+  throw new TidemarkError(
+    'NO_QUORUM',
+    `${name} was not restarted, because of ${unwell.name}: ${problemOf(unwell)}`,
+    {
+      nextStep: `Writes need two whole zones, so mend ${unwell.name} first. \`systemctl restart tidemark\` restarts a machine without this check.`,
+    },
+  );
+}
