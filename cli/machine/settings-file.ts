@@ -67,7 +67,10 @@ export function writeSettings(directory: string, settings: Variables): Promise<v
 
 /** The format has three kinds of quotes, and no escapes. */
 function quoted(name: string, value: string): string {
-  const forms = ['', "'", '"', '`'].map((quote) => quote + value + quote);
+  if (/^[\w./:@,+-]+$/.test(value)) return value;
+  const forms = ["'", '"', '`']
+    .filter((quote) => !value.includes(quote))
+    .map((quote) => quote + value + quote);
   const form = forms.find((text) => parseEnv(`${name}=${text}`)[name] === value);
   if (form !== undefined) return form;
   throw badRequest(`${name} has too many kinds of quotes for a machine's settings file`, {

@@ -41,7 +41,8 @@ it("every thread and every child that runs Node.js is protected from the program
     const text = readFileSync(join(root, path), 'utf8');
     return text.includes('new Worker(') || (text.includes('execPath') && !text.includes('withoutNodeFlags('));
   });
-  expect(unprotected).toEqual(['src/adapters/node-flags.ts']);
+  // The second only names the command.
+  expect(unprotected).toEqual(['src/adapters/node-flags.ts', 'cli/machine/installed-command.ts']);
 });
 
 it('nothing that a worker thread loads has a top-level await, packages included', async () => {
