@@ -11,6 +11,7 @@ import { type NodeReport, REPORT_INTERVAL_MS } from '../../src/access/proxy-prot
 import type { Logger } from '../../src/adapters/logger.ts';
 import { BoundedMap } from '../../src/base/bounded-map.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
+import { LostStreams } from './lost-streams.ts';
 import type { ProxyMemory } from './memory.ts';
 import { type LinkOwner, NodeLink } from './node-link.ts';
 import type { Trust } from './trust.ts';
@@ -28,6 +29,7 @@ const PREFERENCE: readonly NodeLink['state'][] = ['ready', 'cut-off', 'stopping'
 
 export class ProxyCluster implements LinkOwner {
   readonly trust: Trust;
+  readonly lostStreams = new LostStreams();
   authorization: string | undefined;
   /** Each is called when a node's state changes, and every `REPORT_INTERVAL_MS`. */
   readonly listeners = new Set<() => void>();
@@ -97,10 +99,11 @@ export class ProxyCluster implements LinkOwner {
     });
   }
 
-  check({ cluster }: NodeReport): void {
+  check({ cluster }: NodeReport, from: NodeLink): void {
+    if (cluster === null) return;
     const known = this.#memory.learned.cluster;
-    if (known === null) this.#memory.update({ cluster });
-    else if (cluster !== null && cluster !== known) {
+    if (known === null) this.#adopt(cluster, from);
+    else if (cluster !== known) {
       throw new TidemarkError('WRONG_CLUSTER', 'the compute node belongs to another cluster than before', {
         nextStep: `To use that cluster, delete ${this.#memory.path} and start the proxy again.`,
       });
@@ -127,6 +130,12 @@ export class ProxyCluster implements LinkOwner {
   close(): void {
     clearInterval(this.#timer);
     for (const link of this.links) link.close();
+  }
+
+  #adopt(cluster: string, from: NodeLink): void {
+    if (cluster !== this.#memory.formerCluster)
+      for (const url of this.#listed.keys()) if (url !== from.url.origin) this.#forget(url);
+    this.#memory.update({ cluster, urls: [...this.#listed.keys()].sort() });
   }
 
   #tick(): void {

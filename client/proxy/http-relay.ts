@@ -9,7 +9,12 @@
  *    connection would tell a node that the lost response had arrived.
  */
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
-import { NOT_RUN_HEADER, PRIMARY_HEADER, REPEATED_HEADER } from '../../src/access/proxy-protocol.ts';
+import {
+  LOST_HEADER,
+  NOT_RUN_HEADER,
+  PRIMARY_HEADER,
+  REPEATED_HEADER,
+} from '../../src/access/proxy-protocol.ts';
 import { KIB, MIB } from '../../src/base/limits.ts';
 import { outcomeLostWithNode } from '../../compute-node/engine/outcome.ts';
 import { relayRequestBody, relayResponse } from '../../compute-node/server/peers/relay.ts';
@@ -101,6 +106,8 @@ export class HttpRelay {
       const reply = await new Promise<IncomingMessage>((resolve, reject) => {
         requested.on('response', resolve).on('error', reject);
       });
+      const lost = reply.headers[LOST_HEADER];
+      if (typeof lost === 'string') this.#cluster.lostStreams.add(lost);
       if (NOT_RUN_HEADER in reply.headers && !this.#isSpent) return 'not-run';
       if (this.#kind === 'sql' || 'content-length' in reply.headers)
         await start.read(reply, MAX_KEPT_RESPONSE_BYTES);
@@ -121,6 +128,8 @@ export class HttpRelay {
   #headers({ isWhole, chunks }: BodyStart): OutgoingHttpHeaders {
     const headers = { ...this.#passed.headers };
     if (this.#isRepeated) headers[REPEATED_HEADER] = 'yes';
+    const lost = this.#kind === 'sql' ? this.#cluster.lostStreams.header() : null;
+    if (lost !== null) headers[LOST_HEADER] = lost;
     if (isWhole) headers['content-length'] = chunks.reduce((sum, { length }) => sum + length, 0);
     else if (headers['content-length'] === undefined) headers['transfer-encoding'] = 'chunked';
     return headers;

@@ -23,6 +23,8 @@ const NOTHING: Learned = { cluster: null, urls: [], authorities: [null] };
 
 export class ProxyMemory {
   readonly path: string;
+  /** The cluster that the remembered URLs belong to, if the operator's trust has changed since. */
+  formerCluster: string | null = null;
   readonly #trust: string;
   readonly #logger: Logger;
   #learned = NOTHING;
@@ -86,6 +88,7 @@ export class ProxyMemory {
     if (!Array.isArray(stored?.urls) || !Array.isArray(stored.authorities)) throw new Error('it is damaged');
     const { cluster, urls, authorities, trust } = stored;
     // A new pin or CA file is the operator's word against what was learned.
-    this.#learned = { cluster, urls, authorities: trust === this.#trust ? authorities : [null] };
+    this.#learned = trust === this.#trust ? { cluster, urls, authorities } : { ...NOTHING, urls };
+    if (trust !== this.#trust) this.formerCluster = cluster;
   }
 }

@@ -29,7 +29,7 @@ export interface LinkOwner {
   /** The `Authorization` of a client that a node has accepted, with which the proxy asks for the nodes' URLs. */
   readonly authorization: string | undefined;
   /** Throws if the report is of another cluster. */
-  check(report: NodeReport): void;
+  check(report: NodeReport, from: NodeLink): void;
   onChange(link: NodeLink): void;
 }
 
@@ -190,7 +190,7 @@ export class NodeLink {
     const isNews = line !== '' || this.state === 'silent';
     if (line !== '') {
       const report = JSON.parse(line) as NodeReport;
-      this.#owner.check(report);
+      this.#owner.check(report, this);
       this.report = report;
       this.failure = null;
       this.#stalledMs = report.stalledMs;

@@ -102,14 +102,15 @@ export class NodeSocket {
     return this.webSocket.readyState === WebSocket.OPEN;
   }
 
-  onResponse(take: (part: ResponsePart) => void): void {
+  /** Returns the listener for the node's messages. */
+  reader(take: (part: ResponsePart) => void): (data: Buffer, isBinary: boolean) => void {
     let note: ResponseNote;
     let received = 0;
-    this.webSocket.on('message', (data: Buffer, isBinary) => {
+    return (data, isBinary) => {
       notePassing(data);
       if (isBinary === this.isBinary) take({ from: this, note, data, isLast: ++received === note.parts });
       else [note, received] = [JSON.parse(data.toString()) as ResponseNote, 0];
-    });
+    };
   }
 
   /** Sends a message of the client. */

@@ -78,7 +78,7 @@ export async function startProxy(options: ProxyOptions): Promise<RunningProxy> {
       request.headers.upgrade = 'websocket';
       acceptor.handleUpgrade(request, socket, head, (client) => {
         socket.off('close', drop);
-        const relay = new SocketRelay({ cluster, buffers, passed, client, socket }, first);
+        const relay = new SocketRelay({ cluster, buffers, logger, passed, client, socket }, first);
         relays.add(relay);
         client.once('close', () => relays.delete(relay));
       });
@@ -86,6 +86,11 @@ export async function startProxy(options: ProxyOptions): Promise<RunningProxy> {
       if (error instanceof HandshakeRefused) writeRefusal(socket, error.status, error.body.toString());
       else refuseSocket(socket, error);
     }
+  };
+
+  const dropAfterBug = (socket: Socket) => (error: unknown) => {
+    logger.log('error', 'a connection failed because of a bug', { error });
+    socket.destroy();
   };
 
   const server = http.createServer(
@@ -98,10 +103,14 @@ export async function startProxy(options: ProxyOptions): Promise<RunningProxy> {
       // Java's client offers HTTP/2 in this way.
       shouldUpgradeCallback: ({ headers }) => /websocket/i.test(headers.upgrade ?? ''),
     },
-    (request, response) => void respond(request, response),
+    (request, response) => void respond(request, response).catch(dropAfterBug(request.socket)),
   );
   server.maxConnections = MAX_CONNECTIONS;
-  server.on('upgrade', (request, socket, head) => void upgrade(request, socket as Socket, head));
+  server.on(
+    'upgrade',
+    (request, socket, head) =>
+      void upgrade(request, socket as Socket, head).catch(dropAfterBug(request.socket)),
+  );
   try {
     await firstContact(cluster);
     await once(server.listen(port, HOST), 'listening');

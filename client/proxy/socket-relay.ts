@@ -4,12 +4,13 @@
  */
 import type { Socket } from 'node:net';
 import { WebSocket } from 'ws';
+import type { Logger } from '../../src/adapters/logger.ts';
 import { KIB } from '../../src/base/limits.ts';
 import { outcomeLostWithNode } from '../../compute-node/engine/outcome.ts';
 import { JSON_ENCODING } from '../../compute-node/server/hrana/json-encoding.ts';
 import type { JsonObject } from '../../compute-node/server/hrana/json-read.ts';
 import { PROTOBUF_ENCODING } from '../../compute-node/server/hrana/protobuf/encoding.ts';
-import { ProtocolError } from '../../compute-node/server/hrana/protocol-error.ts';
+import { closeReason, ProtocolError } from '../../compute-node/server/hrana/protocol-error.ts';
 import { reportError } from '../../compute-node/session/errors.ts';
 import type { Buffers } from './buffers.ts';
 import type { Passed } from './client-request.ts';
@@ -28,6 +29,7 @@ const TRY_AGAIN_LATER = 1013;
 interface SocketRelayOptions {
   readonly cluster: ProxyCluster;
   readonly buffers: Buffers;
+  readonly logger: Logger;
   readonly passed: Passed;
   readonly client: WebSocket;
   /** The socket under `client`. */
@@ -85,7 +87,10 @@ export class SocketRelay {
     this.#isPinned = /^[^?]*(?:@|%40)/.test(passed.target);
     this.#adopt(first);
     cluster.listeners.add(this.#advance);
-    client.on('message', (data: Buffer, isBinary) => this.#onClientMessage(data, isBinary));
+    client.on(
+      'message',
+      this.#guarded((data: Buffer, isBinary: boolean) => this.#onClientMessage(data, isBinary)),
+    );
     // A node's ping must reach the client: its pong shows that the client's earlier messages have arrived.
     client.on('pong', () => this.#eachSocket((webSocket) => webSocket.pong()));
     client.on('error', () => undefined);
@@ -107,6 +112,19 @@ export class SocketRelay {
 
   get #encoding(): typeof JSON_ENCODING | typeof PROTOBUF_ENCODING {
     return this.#isBinary ? PROTOBUF_ENCODING : JSON_ENCODING;
+  }
+
+  /** A bug in the handling of one client must not end the process, which serves all others. */
+  #guarded<Args extends unknown[]>(handle: (...args: Args) => void): (...args: Args) => void {
+    return (...args) => {
+      try {
+        handle(...args);
+      } catch (error) {
+        this.#options.logger.log('error', 'a WebSocket failed because of a bug', { error });
+        this.#options.client.terminate();
+        this.#onClientClosed(NO_CLOSE_FRAME);
+      }
+    };
   }
 
   #onClientMessage(data: Buffer, isBinary: boolean): void {
@@ -146,9 +164,12 @@ export class SocketRelay {
     const { client } = this.#options;
     this.#sockets.add(socket);
     this.#current = socket;
-    socket.onResponse((part) => this.#onResponse(part));
+    socket.webSocket.on('message', this.#guarded(socket.reader((part) => this.#onResponse(part))));
     socket.webSocket.on('ping', () => (client.isPaused ? socket.webSocket.pong() : client.ping()));
-    socket.webSocket.once('close', (code, reason) => this.#onNodeClosed(socket, code, reason.toString()));
+    socket.webSocket.once(
+      'close',
+      this.#guarded((code: number, reason: Buffer) => this.#onNodeClosed(socket, code, reason.toString())),
+    );
     if (this.#hello !== null) this.#greet(socket, this.#hello.data);
   }
 
@@ -202,7 +223,7 @@ export class SocketRelay {
   }
 
   /** The one decision after every event: where new work goes, what is sent, and which sockets are closed or read. */
-  readonly #advance = (): void => {
+  readonly #advance = this.#guarded((): void => {
     if (this.#isEnded) return;
     const { client, buffers } = this.#options;
     const streams = this.#streams;
@@ -219,7 +240,7 @@ export class SocketRelay {
     const isFull = buffers.isFull && this.#countedBytes > ASSURED_BYTES;
     if (isFull) client.pause();
     else if (client.isPaused) client.resume();
-  };
+  });
 
   #mayStayAt({ link, isOpen }: NodeSocket): boolean {
     const { cluster, passed } = this.#options;
@@ -240,7 +261,7 @@ export class SocketRelay {
       // Whatever has changed meanwhile, this node takes what has waited for it.
       this.#streams.send(socket);
     } catch {
-      this.#fail(noComputeNode());
+      this.#guarded(() => this.#fail(noComputeNode()))();
     }
     this.#isConnecting = false;
     this.#advance();
@@ -259,7 +280,7 @@ export class SocketRelay {
   #end(code: number, reason: string): void {
     const { client } = this.#options;
     if (client.readyState === WebSocket.OPEN)
-      client.close(code === 1005 ? undefined : code, reason.slice(0, 120));
+      client.close(code === 1005 ? undefined : code, closeReason(reason));
     client.resume();
     this.#onClientClosed(code);
   }

@@ -63,16 +63,15 @@ export class SocketStreams {
 
   /** Throws ProtocolError. A node checks all that the proxy does not rely on. */
   add(message: JsonObject, data: Buffer): void {
-    const id = message.request_id;
-    if (typeof id !== 'number' || this.requests.has(id))
-      throw new ProtocolError('request_id must be a 32-bit integer that is not in use', 1007);
+    const id = idIn(message, 'request_id');
+    if (this.requests.has(id)) throw new ProtocolError(`request_id ${id} is already in use`, 1007);
     const body = (message.request ?? {}) as JsonObject;
     const { type } = body;
-    const subject = (body.cursor_id ?? body.sql_id) as number;
+    const subject = subjectOf(body);
     const before = this.#texts;
     if (type === 'store_sql') this.#texts = new Map(before).set(subject, String(body.sql));
     if (type === 'close_sql') this.#forgetText(subject);
-    const stream = this.#streamOf(body);
+    const stream = this.#streamOf(body, subject);
     const texts = [before, this.#texts] as const;
     const request = { id, data, type, subject, stream, texts, at: null, repetition: null, losses: 0 };
     this.requests.set(id, request);
@@ -142,10 +141,11 @@ export class SocketStreams {
     return !isAwaited && !this.#streams.values().some(needsIt);
   }
 
-  #streamOf({ type, stream_id, cursor_id }: JsonObject): Stream | null {
+  #streamOf(body: JsonObject, cursor: number): Stream | null {
+    const { type } = body;
     if (type === 'store_sql' || type === 'close_sql') return null;
-    const [id, cursor] = [stream_id as number, cursor_id as number];
     const isOfCursor = type === 'fetch_cursor' || type === 'close_cursor';
+    const id = isOfCursor ? 0 : idIn(body, 'stream_id');
     if (type === 'open_stream') {
       if (this.#streams.has(id)) throw new ProtocolError(`stream_id ${id} is already in use`);
       const unsent = { at: null, sent: 0, running: 0, isCrowded: false, repetition: null };
@@ -191,6 +191,19 @@ export class SocketStreams {
     request.at = to;
     to.send(request.data);
   }
+}
+
+function idIn(object: JsonObject, name: string): number {
+  const id = object[name];
+  if (typeof id === 'number' && (id | 0) === id) return id;
+  throw new ProtocolError(`${name} must be a 32-bit integer`, 1007);
+}
+
+function subjectOf(body: JsonObject): number {
+  const { type } = body;
+  if (type === 'store_sql' || type === 'close_sql') return idIn(body, 'sql_id');
+  const hasCursor = type === 'open_cursor' || type === 'fetch_cursor' || type === 'close_cursor';
+  return hasCursor ? idIn(body, 'cursor_id') : 0;
 }
 
 /** Even a stream that holds nothing has its `last_insert_rowid()`, so it leaves only a node that is stopping. */

@@ -8,6 +8,11 @@ export const ORIGIN_HEADER = 'tidemark-proxy-origin';
 export const REPEATED_HEADER = 'tidemark-proxy-repeated';
 /** Marks the refusal of a request that has not run, so that another node may get it. */
 export const NOT_RUN_HEADER = 'tidemark-not-run';
+/**
+ * In a response: the id of an HTTP stream that the node has declared lost, although its owner may still have it. In a
+ * request: the ids of all such streams, separated by commas. No node continues one of them.
+ */
+export const LOST_HEADER = 'tidemark-proxy-lost';
 /** The incarnation of the volume's primary, percent-encoded, if the responding node knows it. */
 export const PRIMARY_HEADER = 'tidemark-primary';
 

@@ -5,6 +5,9 @@
  */
 import { SessionError, type SessionErrorCode } from '../../session/errors.ts';
 
+/** Longest close reason the protocol allows, in bytes. */
+const MAX_CLOSE_REASON_BYTES = 123;
+
 export class MalformedError extends SessionError {
   constructor(message: string, nextStep?: string) {
     super('BAD_REQUEST', message, nextStep);
@@ -36,4 +39,11 @@ export class HttpError extends SessionError {
     this.status = http.status;
     this.headers = http.headers ?? {};
   }
+}
+
+/** Cuts a message to what a WebSocket's close frame can hold. */
+export function closeReason(message: string): string {
+  let reason = message.slice(0, MAX_CLOSE_REASON_BYTES);
+  while (Buffer.byteLength(reason) > MAX_CLOSE_REASON_BYTES) reason = reason.slice(0, -1);
+  return reason;
 }

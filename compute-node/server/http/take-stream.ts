@@ -4,7 +4,7 @@
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { NOT_RUN_HEADER, REPEATED_HEADER } from '../../../src/access/proxy-protocol.ts';
+import { LOST_HEADER, NOT_RUN_HEADER, REPEATED_HEADER } from '../../../src/access/proxy-protocol.ts';
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import { outcomeLostWithNode } from '../../engine/outcome.ts';
 import { RESPONDER_HEADER } from '../../peers/peer-key.ts';
@@ -66,7 +66,10 @@ export async function takeStream(
   let replacement: Replacement | null = null;
   if (claim !== null && !isRepeated) {
     let loss: StreamLoss;
-    if (claim.elsewhere === null) {
+    if (isDeclaredLost(claim, request)) {
+      httpStreams.abandon(claim);
+      loss = 'node-gone';
+    } else if (claim.elsewhere === null) {
       const found = httpStreams.take(volume, claim);
       if (typeof found !== 'string') {
         // The baton came with the last response, so the client has received that response.
@@ -79,12 +82,17 @@ export async function takeStream(
         ? undefined
         : await proxy(context, call, claim.elsewhere, bytes, request, response);
       if (gone === null) return null;
+      declareLost(call, claim, response);
       isRepeated = gone?.mayHaveBegun === true && !isReadOnly(caller);
       if (isRepeated && call.isFromProxy !== true) throw outcomeLostWithNode(gone);
       // A request is forwarded with another node's baton only to replace its stream at a labeled node.
       loss = caller.isProxied && place === null ? 'misrouted' : 'node-gone';
     }
     if (!isRepeated) replacement = replace(context, call, claim, loss, body);
+  } else if (claim?.elsewhere != null && !claim.isReplaceable && !caller.isProxied) {
+    // The first attempt may not have reached the owner, which alone can roll the transaction back.
+    if ((await proxy(context, call, claim.elsewhere, bytes, request, response)) === null) return null;
+    declareLost(call, claim, response);
   }
   const texts = isRepeated ? decoded(new LostStoredSql(context.sessions.limits), body.decodeTexts) : null;
   if (isRepeated && claim !== null) {
@@ -120,6 +128,16 @@ export function refuseAsStopping(response: ServerResponse): SessionError {
   response.removeHeader(RESPONDER_HEADER);
   response.setHeader('connection', 'close');
   return new NodeStopping();
+}
+
+/** An owner that does not respond may come back, and would then commit a part of the transaction. */
+function declareLost({ isFromProxy }: VolumeCall, claim: BatonClaim, response: ServerResponse): void {
+  if (isFromProxy && !claim.isReplaceable) response.setHeader(LOST_HEADER, claim.stream.toString(36));
+}
+
+function isDeclaredLost({ stream }: BatonClaim, { headers }: IncomingMessage): boolean {
+  const lost = headers[LOST_HEADER];
+  return typeof lost === 'string' && lost.split(',').includes(stream.toString(36));
 }
 
 function replace(

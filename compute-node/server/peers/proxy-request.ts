@@ -6,6 +6,7 @@
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import {
+  LOST_HEADER,
   NOT_RUN_HEADER,
   ORIGIN_HEADER,
   PROXY_HEADER,
@@ -35,6 +36,7 @@ const PASSED_HEADERS = [
   PROXY_HEADER,
   ORIGIN_HEADER,
   REPEATED_HEADER,
+  LOST_HEADER,
   ...CONSISTENCY_WORDS,
 ] as const;
 /** These are also proxied if the body is streamed. */

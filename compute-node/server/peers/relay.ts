@@ -1,7 +1,7 @@
 /** Copies bodies between a client and the compute node that serves it, for other compute nodes and for `tidemark proxy`. */
 import type { ClientRequest, IncomingMessage, ServerResponse } from 'node:http';
 import { pipeline } from 'node:stream/promises';
-import { PRIMARY_HEADER } from '../../../src/access/proxy-protocol.ts';
+import { LOST_HEADER, PRIMARY_HEADER } from '../../../src/access/proxy-protocol.ts';
 import { RESPONDER_HEADER } from '../../peers/peer-key.ts';
 import { canSendTrailers } from '../transport/http-response.ts';
 
@@ -11,6 +11,7 @@ const MAX_SILENCE_MS = 60_000;
 const KEPT_BACK = new Set([
   RESPONDER_HEADER,
   PRIMARY_HEADER,
+  LOST_HEADER,
   'connection',
   'keep-alive',
   'transfer-encoding',

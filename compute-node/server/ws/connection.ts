@@ -29,7 +29,7 @@ import { requireVolume } from '../access/require.ts';
 import type { BufferAccount } from '../hrana/buffer-budget.ts';
 import type { Body, Part, WsEncoding } from '../hrana/encoding.ts';
 import type { JsonObject } from '../hrana/json-read.ts';
-import { MalformedError, ProtocolError } from '../hrana/protocol-error.ts';
+import { closeReason, MalformedError, ProtocolError } from '../hrana/protocol-error.ts';
 import { requireVersion } from '../hrana/version.ts';
 import { bindToMember } from '../http/bound-request.ts';
 import { noteIfBug, type ServerContext } from '../http/server-context.ts';
@@ -48,8 +48,6 @@ const MAX_TIMER_MS = 24 * 3_600_000;
 const TRY_AGAIN_LATER = 1013;
 /** The code of a socket that has ended without the client's close frame. */
 const NO_CLOSE_FRAME = 1006;
-/** Longest close reason the protocol allows, in bytes. */
-const MAX_CLOSE_REASON_BYTES = 123;
 
 interface WsConnectionOptions<T extends Part> extends WsRequestsOptions<T> {
   readonly webSocket: WebSocket;
@@ -416,10 +414,4 @@ function closeCodeOf(error: unknown): number {
   if (error instanceof ProtocolError) return error.closeCode;
   if (error instanceof SessionError || isTidemarkError(error, 'UNAUTHORIZED')) return 1008;
   return isTidemarkError(error, 'UNAVAILABLE') ? TRY_AGAIN_LATER : 1011;
-}
-
-function closeReason(message: string): string {
-  let reason = message.slice(0, MAX_CLOSE_REASON_BYTES);
-  while (Buffer.byteLength(reason) > MAX_CLOSE_REASON_BYTES) reason = reason.slice(0, -1);
-  return reason;
 }

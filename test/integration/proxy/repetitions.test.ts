@@ -2,6 +2,7 @@
 import { type Client, createClient } from '@libsql/client/web';
 import { type HttpStream, openHttp, openWs, type WsClient } from '@libsql/hrana-client';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
+import { REPEATED_HEADER } from '../../../src/access/proxy-protocol.ts';
 import { type EngineServer, startEngineServer } from '../../support/clients/engine-server.ts';
 import { execute, pipelinesTo } from '../../support/clients/hrana-requests.ts';
 import { postJson, RawWs, type TestServerOptions } from '../../support/clients/hrana-server.ts';
@@ -158,6 +159,44 @@ describe.each(['http', 'ws'])('over %s', (scheme) => {
       await expect(stream.run(INSERT)).rejects.toThrow();
       expect(await count()).toBe(0);
     });
+  });
+});
+
+describe('a transaction whose owner is alive', () => {
+  const send = (url: string, baton: string | null, sql: string, headers = {}) =>
+    postJson(`${url}v2/pipeline`, { baton, requests: [execute(sql)] }, headers);
+  async function begin(url: string): Promise<string> {
+    const { body } = await send(url, null, 'BEGIN');
+    return (await send(url, body.baton, INSERT)).body.baton;
+  }
+
+  it('is rolled back by a repetition at another node', async () => {
+    const { first, second } = await start();
+    const baton = await begin(`${first.url}/main/`);
+    const repeated = await send(`${second.url}/main/`, baton, INSERT, { [REPEATED_HEADER]: 'yes' });
+    expect(repeated.body).toMatchObject(LOST);
+    await send(`${first.url}/main/`, baton, 'COMMIT');
+    expect(await count()).toBe(0);
+  });
+
+  it('stays lost when an owner that no node could reach comes back', async () => {
+    const watchMember: TestServerOptions['watchMember'] = (_, onLost) => {
+      queueMicrotask(onLost);
+      return () => undefined;
+    };
+    const { url, first, proxy } = await start('http', { watchMember });
+    const baton = await begin(url);
+    const become = async (state: 'ready' | 'cut-off'): Promise<void> => {
+      const { length } = proxy.logged;
+      first.standing.state = state;
+      await until(() => proxy.logged.slice(length).some((line) => line.includes(state)));
+    };
+    await become('cut-off');
+    expect((await send(url, baton, INSERT)).body).toMatchObject(LOST);
+    await become('ready');
+    expect((await send(url, baton, 'COMMIT')).body).toMatchObject(LOST);
+    expect(await count()).toBe(0);
+    expect((await send(url, baton, 'ROLLBACK')).status).toBe(200);
   });
 });
 

@@ -68,6 +68,21 @@ it.each(['pin', 'file'])(
   },
 );
 
+it('takes another cluster at the same URL with a new pin, and forgets the old addresses', async () => {
+  const [old, next] = [newCa(), newCa()];
+  const [node, other] = [await startSecureServer('node', old), await startSecureServer('other', old)];
+  node.standing.urls = [node.url, other.url];
+  const options = { urls: [node.url], directory: await temporaryDirectory() };
+  const first = await startTestProxy({ ...options, pin: pinOf(old.cert) });
+  await untilLogged(first, 'ready', other.url);
+  await first.close();
+  await node.renew(next, [next]);
+  Object.assign(node.standing, { cluster: 'recovered', urls: [node.url] });
+  const second = await startTestProxy({ ...options, pin: pinOf(next.cert) });
+  await expectServed(second);
+  expect(second.logged).toContain(`forgot a compute node that has left the cluster ${other.url}`);
+});
+
 it('does not start with a pin or a CA that the node does not match', async () => {
   const [{ url, caFile }, other] = [await startSecureServer('node', newCa()), newCa()];
   const urls = [url];
