@@ -7,7 +7,7 @@ import { until } from '../until.ts';
 
 export const LEDGER =
   'CREATE TABLE IF NOT EXISTS ledger(id TEXT); CREATE INDEX IF NOT EXISTS ids ON ledger(id)';
-const PAUSE_MS = 10;
+const PAUSE_MS = 40;
 
 /** Each writes its id as often as `rows` says. */
 const ACTS = {
