@@ -11,14 +11,16 @@ const COLLECT_AFTER_BYTES = MIB;
 /** Every so many collections are full ones, for the buffers that have waited for a slow reader. */
 const FULL_COLLECTION_TURN = 32;
 
+/** Without its middle compiler, V8 needs 6 MiB less and runs the proxy as fast. */
+const V8_FLAGS = ['--semi-space-growth-factor=1', '--heap-growing-percent=50', '--no-maglev', '--expose-gc'];
+
 let collect: ((options: { readonly type: 'minor' | 'major' }) => void) | null = null;
 let passedBytes = 0;
 let collections = 0;
 
 /** Only a process that runs nothing but the proxy calls this. */
 export function keepHeapSmall(): void {
-  for (const flag of ['--semi-space-growth-factor=1', '--heap-growing-percent=50', '--expose-gc'])
-    setFlagsFromString(flag);
+  for (const flag of V8_FLAGS) setFlagsFromString(flag);
   collect = runInNewContext('gc');
 }
 
