@@ -24,6 +24,8 @@ export const MAX_LOSSES = 3;
 const FORGET_AFTER_MS = 3_600_000;
 /** The number of volumes whose primary is remembered. Any node serves the others. */
 const MAX_PRIMARIES = 10_000;
+/** A hello can have a token that no header could hold, and a node would refuse every report that is asked for with it. */
+const MAX_TOKEN_CHARS = 12_000;
 /** The states in which a node gets requests, best first. A stopping node still serves its open transactions. */
 const PREFERENCE: readonly NodeLink['state'][] = ['ready', 'cut-off', 'stopping'];
 
@@ -82,7 +84,8 @@ export class ProxyCluster implements LinkOwner {
 
   /** Keeps a token that a node has accepted. It stays in memory, and serves only to ask for the nodes' URLs. */
   noteToken(authorization: string): void {
-    if (/^[ -~]+$/.test(authorization)) this.authorization = authorization;
+    if (authorization.length <= MAX_TOKEN_CHARS && /^[ -~]+$/.test(authorization))
+      this.authorization = authorization;
   }
 
   notePrimary(key: string, incarnation: string): void {
@@ -156,8 +159,7 @@ export class ProxyCluster implements LinkOwner {
     const reports = this.links.flatMap(({ state, report }) => (state === 'ready' && report ? report : []));
     if (reports.length === 0) return;
     const isSecure = this.#given[0]?.startsWith('https:') === true;
-    if (isSecure)
-      this.#memory.update({ authorities: [...new Set(reports.map((one) => one.authorities))].sort() });
+    if (isSecure) this.trust.learn(reports.map(({ authorities }) => authorities));
     const listed = reports.flatMap(({ urls }) => urls ?? []).flatMap((url) => URL.parse(url) ?? []);
     const running = new Set(
       listed

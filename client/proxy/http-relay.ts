@@ -59,9 +59,13 @@ export class HttpRelay {
   }
 
   /** Rejects with UNAVAILABLE or OUTCOME_UNKNOWN if no response has begun. */
-  async run(): Promise<void> {
+  async run(stalledMs: number): Promise<void> {
     using body = new BodyStart(this.#buffers);
+    // The server closes a socket that times out, which ends the reading.
+    const { socket } = this.#request;
+    socket.setTimeout(stalledMs);
     await body.read(this.#request, MAX_KEPT_REQUEST_BYTES);
+    socket.setTimeout(0);
     const tried = new Set<NodeLink>();
     let untilMs = performance.now() + MAX_WAIT_MS;
     for (let losses = 0; !this.#response.closed;) {
@@ -140,7 +144,8 @@ export class HttpRelay {
     const primary = headers[PRIMARY_HEADER];
     if (typeof primary !== 'string') return;
     this.#cluster.notePrimary(this.#passed.key, decodeURIComponent(primary));
-    const { authorization, 'x-authorization': ofReplica = authorization } = this.#request.headers;
-    if (typeof ofReplica === 'string') this.#cluster.noteToken(ofReplica);
+    // The path decides which header a node checks, so of two different tokens neither is known to be valid.
+    const { authorization, 'x-authorization': token = authorization } = this.#request.headers;
+    if (typeof token === 'string' && token === (authorization ?? token)) this.#cluster.noteToken(token);
   }
 }

@@ -12,6 +12,8 @@ export interface Learned {
   readonly urls: readonly string[];
   /** The CA certificates of each kind of node, as PEM. Null stands for the trust that the operator has given. */
   readonly authorities: readonly (string | null)[];
+  /** The pins of all CAs that a node has ever reported. */
+  readonly reported: readonly string[];
 }
 
 interface Stored extends Learned {
@@ -19,7 +21,7 @@ interface Stored extends Learned {
   readonly trust: string;
 }
 
-const NOTHING: Learned = { cluster: null, urls: [], authorities: [null] };
+const NOTHING: Learned = { cluster: null, urls: [], authorities: [null], reported: [] };
 
 export class ProxyMemory {
   readonly path: string;
@@ -86,9 +88,9 @@ export class ProxyMemory {
     if (text === null) return;
     const stored = unlessThrown(() => JSON.parse(text) as Stored | null, null);
     if (!Array.isArray(stored?.urls) || !Array.isArray(stored.authorities)) throw new Error('it is damaged');
-    const { cluster, urls, authorities, trust } = stored;
+    const { cluster, urls, authorities, reported = [], trust } = stored;
     // A new pin or CA file is the operator's word against what was learned.
-    this.#learned = trust === this.#trust ? { cluster, urls, authorities } : { ...NOTHING, urls };
+    this.#learned = trust === this.#trust ? { cluster, urls, authorities, reported } : { ...NOTHING, urls };
     if (trust !== this.#trust) this.formerCluster = cluster;
   }
 }

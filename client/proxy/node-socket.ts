@@ -12,9 +12,7 @@ import { TidemarkError } from '../../src/base/errors.ts';
 import type { Passed } from './client-request.ts';
 import type { NodeLink } from './node-link.ts';
 import { notePassing } from './small-heap.ts';
-
-/** The client's stored SQL. It is replaced at every change, so that a request can keep the texts that it means. */
-export type StoredTexts = ReadonlyMap<number, string>;
+import type { StoredText, StoredTexts } from './stored-texts.ts';
 
 export interface ResponsePart {
   readonly from: NodeSocket;
@@ -41,7 +39,9 @@ export class NodeSocket {
   readonly isBinary: boolean;
   /** The numbers of the hellos that the node has not answered. */
   readonly hellos: number[] = [];
-  texts: StoredTexts = new Map();
+  /** The stored SQL that the node has, and its version. */
+  texts = new Map<number, StoredText>();
+  textsVersion = 0;
   seenLsn = 0;
   readonly #socket: Socket;
 
@@ -125,13 +125,17 @@ export class NodeSocket {
   }
 
   /** Gives the node what the client has stored and seen at other nodes. */
-  catchUp(texts: StoredTexts, seenLsn: number): void {
+  catchUp(stored: StoredTexts, version: number, seenLsn: number): void {
     if (seenLsn > this.seenLsn) this.tell({ type: 'seen', lsn: seenLsn });
     this.seenLsn = seenLsn;
-    if (texts === this.texts) return;
-    for (const id of this.texts.keys()) if (!texts.has(id)) this.tell({ type: 'store', id, sql: null });
-    for (const [id, sql] of texts) if (this.texts.get(id) !== sql) this.tell({ type: 'store', id, sql });
+    if (version === this.textsVersion) return;
+    const texts = stored.at(version);
+    for (const [id, text] of this.texts)
+      if (texts.get(id) !== text) this.tell({ type: 'store', id, sql: null });
+    for (const [id, text] of texts)
+      if (this.texts.get(id) !== text) this.tell({ type: 'store', id, sql: text.sql });
     this.texts = texts;
+    this.textsVersion = version;
   }
 }
 

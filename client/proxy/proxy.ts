@@ -26,6 +26,8 @@ import { type GivenTrust, Trust } from './trust.ts';
 const HOST = '127.0.0.1';
 /** Each connection takes memory, and holds at most one HTTP request. Further ones are closed at once. */
 const MAX_CONNECTIONS = 2_000;
+/** How long a request's headers may take, and how long its body may pause. */
+const STALLED_MS = 60_000;
 
 export interface ProxyOptions extends GivenTrust {
   /** The URLs of some compute nodes. */
@@ -35,6 +37,8 @@ export interface ProxyOptions extends GivenTrust {
   /** Where the proxy keeps what it has learned. */
   readonly directory: string;
   readonly logger: Logger;
+  /** Replaces `STALLED_MS`. */
+  readonly stalledMs?: number;
 }
 
 export interface RunningProxy {
@@ -45,7 +49,7 @@ export interface RunningProxy {
 
 /** Resolves even if no node responds yet, unless a node shows that the settings are wrong. */
 export async function startProxy(options: ProxyOptions): Promise<RunningProxy> {
-  const { logger, port } = options;
+  const { logger, port, stalledMs = STALLED_MS } = options;
   const urls = originsOf(options);
   const memory = await ProxyMemory.open(options.directory, urls, options.pin ?? options.ca ?? '', logger);
   const cluster = new ProxyCluster(urls, memory, new Trust(options, memory), logger);
@@ -55,7 +59,7 @@ export async function startProxy(options: ProxyOptions): Promise<RunningProxy> {
 
   const respond = async (request: IncomingMessage, response: ServerResponse): Promise<void> => {
     try {
-      await new HttpRelay(cluster, buffers, request, response).run();
+      await new HttpRelay(cluster, buffers, request, response).run(stalledMs);
     } catch (error) {
       if (response.closed || request.errored) return void response.destroy();
       if (!isExpected(error)) logger.log('error', 'a request failed because of a bug', { error });
@@ -99,6 +103,8 @@ export async function startProxy(options: ProxyOptions): Promise<RunningProxy> {
       keepAliveTimeout: keepAliveMs,
       // An upload may take any time, and a compute node limits the others.
       requestTimeout: 0,
+      headersTimeout: stalledMs,
+      connectionsCheckingInterval: Math.ceil(stalledMs / 2),
       noDelay: true,
       // Java's client offers HTTP/2 in this way.
       shouldUpgradeCallback: ({ headers }) => /websocket/i.test(headers.upgrade ?? ''),

@@ -11,6 +11,7 @@ import { JSON_ENCODING } from '../../compute-node/server/hrana/json-encoding.ts'
 import type { JsonObject } from '../../compute-node/server/hrana/json-read.ts';
 import { PROTOBUF_ENCODING } from '../../compute-node/server/hrana/protobuf/encoding.ts';
 import { closeReason, ProtocolError } from '../../compute-node/server/hrana/protocol-error.ts';
+import { DEFAULT_HRANA_LIMITS } from '../../compute-node/server/transport/limits.ts';
 import { reportError } from '../../compute-node/session/errors.ts';
 import type { Buffers } from './buffers.ts';
 import type { Passed } from './client-request.ts';
@@ -225,7 +226,7 @@ export class SocketRelay {
   /** The one decision after every event: where new work goes, what is sent, and which sockets are closed or read. */
   readonly #advance = this.#guarded((): void => {
     if (this.#isEnded) return;
-    const { client, buffers } = this.#options;
+    const { client } = this.#options;
     const streams = this.#streams;
     if (this.#current !== null && !this.#mayStayAt(this.#current)) this.#current = null;
     if (streams.hasUnsent) streams.send(this.#current);
@@ -237,10 +238,19 @@ export class SocketRelay {
       socket.webSocket.close();
     }
     this.#count(streams.bytes + client.bufferedAmount);
-    const isFull = buffers.isFull && this.#countedBytes > ASSURED_BYTES;
-    if (isFull) client.pause();
+    if (this.#hasTooMuch) client.pause();
     else if (client.isPaused) client.resume();
   });
+
+  /** An unread message may be the COMMIT that the pending requests wait for, so a compute node's limits apply then. */
+  get #hasTooMuch(): boolean {
+    const { buffers } = this.#options;
+    if (!buffers.isFull || this.#countedBytes <= ASSURED_BYTES) return false;
+    const { maxOutstandingRequestBytes, maxBufferedRequestBytes } = DEFAULT_HRANA_LIMITS;
+    const hasRoom =
+      this.#countedBytes < maxOutstandingRequestBytes && buffers.bytes < maxBufferedRequestBytes;
+    return !hasRoom || !this.#streams.awaitsClient;
+  }
 
   #mayStayAt({ link, isOpen }: NodeSocket): boolean {
     const { cluster, passed } = this.#options;

@@ -10,7 +10,8 @@
 import type { Holding, Repetition, ResponseNote } from '../../src/access/proxy-protocol.ts';
 import type { JsonObject } from '../../compute-node/server/hrana/json-read.ts';
 import { ProtocolError } from '../../compute-node/server/hrana/protocol-error.ts';
-import type { NodeSocket, StoredTexts } from './node-socket.ts';
+import type { NodeSocket } from './node-socket.ts';
+import { type StoredText, StoredTexts } from './stored-texts.ts';
 
 /** The requests that can change a volume or a stream. */
 const RUNS_SQL: ReadonlySet<unknown> = new Set(['execute', 'batch', 'sequence', 'open_cursor']);
@@ -39,8 +40,9 @@ export interface SocketRequest {
   /** The id of the cursor or the stored text that it concerns. */
   readonly subject: number;
   readonly stream: Stream | null;
-  /** The stored SQL before and after it. */
-  readonly texts: readonly [StoredTexts, StoredTexts];
+  /** The version of the stored SQL before it, and the text that it stores. */
+  readonly version: number;
+  readonly text: StoredText | null;
   at: NodeSocket | null;
   repetition: Repetition | null;
   losses: number;
@@ -49,13 +51,22 @@ export interface SocketRequest {
 export class SocketStreams {
   /** The requests without a response, in the order of their arrival. */
   readonly requests = new Map<number, SocketRequest>();
-  /** The memory of those. */
-  bytes = 0;
+  #requestBytes = 0;
   #unsent: SocketRequest[] = [];
   readonly #streams = new Map<number, Stream>();
   readonly #cursors = new Map<number, Stream>();
-  #texts: StoredTexts = new Map();
+  readonly #texts = new StoredTexts();
   #seenLsn = 0;
+
+  /** The memory of the requests, and of the stored SQL that only they need. */
+  get bytes(): number {
+    return this.#requestBytes + this.#texts.closedBytes;
+  }
+
+  /** True if a transaction or a cursor is open, which only the client's next messages can end. */
+  get awaitsClient(): boolean {
+    return this.#streams.values().some(({ holds }) => holds === 'transaction' || holds === 'cursor');
+  }
 
   get hasUnsent(): boolean {
     return this.#unsent.length > 0;
@@ -68,15 +79,14 @@ export class SocketStreams {
     const body = (message.request ?? {}) as JsonObject;
     const { type } = body;
     const subject = subjectOf(body);
-    const before = this.#texts;
-    if (type === 'store_sql') this.#texts = new Map(before).set(subject, String(body.sql));
-    if (type === 'close_sql') this.#forgetText(subject);
+    const { version } = this.#texts;
+    const sql = type === 'store_sql' && typeof body.sql === 'string' ? body.sql : null;
+    const text = changesTexts(type) ? this.#texts.change(subject, sql) : null;
     const stream = this.#streamOf(body, subject);
-    const texts = [before, this.#texts] as const;
-    const request = { id, data, type, subject, stream, texts, at: null, repetition: null, losses: 0 };
+    const request = { id, data, type, subject, stream, version, text, at: null, repetition: null, losses: 0 };
     this.requests.set(id, request);
     this.#unsent.push(request);
-    this.bytes += data.length + REQUEST_OVERHEAD_BYTES;
+    this.#requestBytes += data.length + REQUEST_OVERHEAD_BYTES;
   }
 
   /** True if no request is running, and no stream holds anything. */
@@ -100,12 +110,15 @@ export class SocketStreams {
     const request = this.requests.get(id as number);
     if (request === undefined) return;
     this.requests.delete(request.id);
-    this.bytes -= request.data.length + REQUEST_OVERHEAD_BYTES;
+    this.#requestBytes -= request.data.length + REQUEST_OVERHEAD_BYTES;
     from.seenLsn = Math.max(from.seenLsn, lsn);
     this.#seenLsn = Math.max(this.#seenLsn, lsn);
-    const { stream, type, subject, texts } = request;
-    if (type === 'store_sql' && !isOk && this.#texts.get(subject) === texts[1].get(subject))
-      this.#forgetText(subject);
+    const { stream, type, subject, text } = request;
+    if (text !== null && !isOk) {
+      this.#texts.forget(text);
+      if (from.texts.get(subject) === text) from.texts.delete(subject);
+    }
+    this.#texts.keepFrom(this.requests.values().next().value?.version ?? this.#texts.version);
     if (stream === null) return;
     stream.sent -= 1;
     if (RUNS_SQL.has(type)) stream.running -= 1;
@@ -143,7 +156,7 @@ export class SocketStreams {
 
   #streamOf(body: JsonObject, cursor: number): Stream | null {
     const { type } = body;
-    if (type === 'store_sql' || type === 'close_sql') return null;
+    if (changesTexts(type)) return null;
     const isOfCursor = type === 'fetch_cursor' || type === 'close_cursor';
     const id = isOfCursor ? 0 : idIn(body, 'stream_id');
     if (type === 'open_stream') {
@@ -163,16 +176,14 @@ export class SocketStreams {
     return stream;
   }
 
-  #forgetText(id: number): void {
-    const texts = new Map(this.#texts);
-    texts.delete(id);
-    this.#texts = texts;
-  }
-
   #sendTo(to: NodeSocket, request: SocketRequest): void {
-    const { stream, repetition, texts } = request;
-    to.catchUp(texts[0], this.#seenLsn);
-    to.texts = texts[1];
+    const { stream, repetition, type, subject, version, text } = request;
+    to.catchUp(this.#texts, version, this.#seenLsn);
+    if (changesTexts(type)) {
+      to.textsVersion += 1;
+      if (text === null) to.texts.delete(subject);
+      else to.texts.set(subject, text);
+    }
     if (stream !== null) {
       const { id, holds, cursor } = stream;
       if (stream.at !== to) {
@@ -193,6 +204,10 @@ export class SocketStreams {
   }
 }
 
+function changesTexts(type: unknown): boolean {
+  return type === 'store_sql' || type === 'close_sql';
+}
+
 function idIn(object: JsonObject, name: string): number {
   const id = object[name];
   if (typeof id === 'number' && (id | 0) === id) return id;
@@ -201,7 +216,7 @@ function idIn(object: JsonObject, name: string): number {
 
 function subjectOf(body: JsonObject): number {
   const { type } = body;
-  if (type === 'store_sql' || type === 'close_sql') return idIn(body, 'sql_id');
+  if (changesTexts(type)) return idIn(body, 'sql_id');
   const hasCursor = type === 'open_cursor' || type === 'fetch_cursor' || type === 'close_cursor';
   return hasCursor ? idIn(body, 'cursor_id') : 0;
 }

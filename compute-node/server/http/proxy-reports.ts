@@ -75,8 +75,8 @@ export class ProxyReports {
     try {
       const { binding, group } = await this.#context.auth.checkHeader(headers.authorization);
       if (binding !== undefined) await this.#context.boundTokens().check(binding);
-      // A group's token can be checked only for a given volume.
-      return group === undefined;
+      if (group !== undefined) await this.#context.boundTokens().groups.check(group);
+      return true;
     } catch {
       return false;
     }

@@ -165,7 +165,7 @@ export class WsConnection<T extends Part> {
     try {
       if (isBinary !== this.#encoding.isBinary) {
         if (this.#options.isFromProxy && this.#status === 'greeted') {
-          this.#requests.obey(readProxyMessage(data));
+          this.#onProxyMessage(data);
           return false;
         }
         throw new ProtocolError(
@@ -193,6 +193,14 @@ export class WsConnection<T extends Part> {
       this.#break(error);
     }
     return false;
+  }
+
+  /** Any client can send these, so one that waits counts as a pending request (invariant 3). */
+  #onProxyMessage(data: Buffer): void {
+    const queued = this.#requests.obey(readProxyMessage(data));
+    if (queued === null) return;
+    this.#flow.requestBegins(0);
+    void queued.then(() => this.#flow.requestEnds(0));
   }
 
   #read(data: Buffer): JsonObject {

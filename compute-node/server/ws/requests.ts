@@ -23,6 +23,9 @@ import { nextRound } from '../transport/rounds.ts';
 import { WsCursor } from './cursor.ts';
 import type { WsFlow } from './flow.ts';
 
+/** A cursor that has failed to open keeps its id, and so some memory, until its client closes it. */
+const MAX_FAILED_CURSORS = 10_000;
+
 export interface WsRequestsOptions<T extends Part> {
   readonly context: ServerContext;
   readonly version: HranaVersion;
@@ -106,31 +109,35 @@ export class WsRequests<T extends Part> {
     };
   }
 
-  /** Applies a message of `tidemark proxy`, which continues a client's connection from another node here. */
-  obey(message: ProxyMessage): void {
+  /**
+   * Applies a message of `tidemark proxy`, which continues a client's connection from another node here. Returns a
+   * promise if the message joins its stream's queue.
+   */
+  obey(message: ProxyMessage): Promise<void> | null {
     switch (message.type) {
       case 'resume': {
         const { stream: id, holds, cursor } = message;
-        if (cursor !== null) this.#cursors.set(cursor, { cursor: null, streamId: id, isLost: true });
-        const { stream } = this.#addStream(id);
+        const entry = this.#addStream(id);
+        const { stream } = entry;
+        if (cursor !== null) this.#reserveCursor(cursor, { cursor: null, streamId: id, isLost: true });
+        entry.cursorId = cursor;
         const hadTransaction = holds === 'transaction' || holds === 'cursor';
         if (holds !== 'unused') stream.replaceAnother({ hadTransaction, hadState: holds === 'state' });
-        return;
+        return null;
       }
       case 'repeat':
         if (message.repetition === null) this.#repeating.delete(message.stream);
         else if (this.#streams.has(message.stream)) this.#repeating.add(message.stream);
-        void this.#streams.get(message.stream)?.stream.repeat(message.repetition);
-        return;
+        return this.#streams.get(message.stream)?.stream.repeat(message.repetition) ?? null;
       case 'store':
         this.#sqls.close(message.id);
         if (message.sql !== null) this.#sqls.store(message.id, message.sql);
-        return;
+        return null;
       case 'seen':
         this.noteSeen(message.lsn as Lsn);
-        return;
+        return null;
       default:
-        message satisfies never;
+        return message satisfies never;
     }
   }
 
@@ -264,9 +271,8 @@ export class WsRequests<T extends Part> {
   // Cursors.
 
   async #openCursor(streamId: number, cursorId: number, batch: unknown): Promise<Performed<T>> {
-    if (this.#cursors.has(cursorId)) throw new ProtocolError(`cursor_id ${cursorId} is already in use`);
     // The id stays reserved until close_cursor, even if opening fails, because fetches may be in flight.
-    this.#cursors.set(cursorId, { cursor: null, streamId });
+    this.#reserveCursor(cursorId, { cursor: null, streamId });
     const entry = this.#openedStream(streamId);
     if (entry.cursorId !== null) throw new ProtocolError(`stream ${streamId} already has an open cursor`);
     const steps = decodeBatch(batch, this.#decode);
@@ -281,6 +287,13 @@ export class WsRequests<T extends Part> {
     entry.cursorId = cursorId;
     await cursor.open(steps, this.#currentConsistency());
     return done('open_cursor');
+  }
+
+  #reserveCursor(id: number, entry: CursorEntry<T>): void {
+    if (this.#cursors.has(id)) throw new ProtocolError(`cursor_id ${id} is already in use`);
+    if (this.#cursors.size >= this.#streams.size + MAX_FAILED_CURSORS)
+      throw new ProtocolError('too many cursors have failed to open; close each with close_cursor');
+    this.#cursors.set(id, entry);
   }
 
   async #fetchCursor(cursorId: number, maxCount: number): Promise<Performed<T>> {

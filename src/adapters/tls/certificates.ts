@@ -34,7 +34,7 @@ export interface Certificates {
 /** Begins the name of each CA that Tidemark creates. */
 export const CA_NAME = 'Tidemark CA';
 
-const PEM_CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]*(?:-----END CERTIFICATE-----)?/g;
+export const PEM_CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]*(?:-----END CERTIFICATE-----)?/g;
 
 /** Reads the files as PEM text. Rejects with BAD_REQUEST if one is unreadable. */
 export async function readTlsFiles({ own, clusterCa, forClients }: TlsFiles): Promise<TlsFiles> {
@@ -86,8 +86,12 @@ export async function checkCertificates(paths: TlsFiles, pem: TlsFiles): Promise
 /** A machine lists the cluster's CAs after its certificate for clients. */
 function authoritiesForClients({ clusterCa, forClients }: TlsFiles): string | null {
   const all = (forClients?.cert ?? clusterCa)?.match(PEM_CERTIFICATE) ?? [];
-  const isOwn = (pem: string): boolean => new X509Certificate(pem).subject.startsWith(`CN=${CA_NAME} `);
-  return (forClients === null ? all : all.filter(isOwn)).join('\n') || null;
+  return (forClients === null ? all : all.filter(isOwnAuthority)).join('\n') || null;
+}
+
+/** Returns true for a CA that Tidemark has created. */
+export function isOwnAuthority(pem: string): boolean {
+  return new X509Certificate(pem).subject.startsWith(`CN=${CA_NAME} `);
 }
 
 export function expiryMsOf({ validTo }: X509Certificate): number {

@@ -291,6 +291,18 @@ describe('a WebSocket', () => {
     expect(JSON.stringify(await ws.ask(stored))).toContain('"value":"new"');
   });
 
+  it('reads a COMMIT behind more waiting writes than it otherwise keeps', async () => {
+    const { db } = await start('ws');
+    const transaction = await db.transaction('write');
+    await transaction.execute(INSERT);
+    const large = ['x'.repeat(1_000_000)];
+    const writes = Array.from({ length: 12 }, () => db.execute('INSERT INTO t VALUES (length(?))', large));
+    // The client sends its writes before this task ends.
+    await new Promise(setImmediate);
+    await Promise.all([transaction.commit(), ...writes]);
+    expect(await count()).toBe(13);
+  });
+
   it('keeps the max_role of its first hello', async () => {
     const { ws, lose } = await startSocket({ max_role: 'read' });
     ws.send({ type: 'hello', jwt: null });

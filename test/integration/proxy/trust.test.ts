@@ -83,6 +83,15 @@ it('takes another cluster at the same URL with a new pin, and forgets the old ad
   expect(second.logged).toContain(`forgot a compute node that has left the cluster ${other.url}`);
 });
 
+it('keeps trusting a given CA that no node has reported', async () => {
+  const [own, operators] = [newCa(), newCa()];
+  const node = await startSecureServer('node', own);
+  const options = { urls: [node.url], directory: await temporaryDirectory(), ca: own.cert + operators.cert };
+  await (await startTestProxy(options)).close();
+  await node.renew(operators, [operators]);
+  await expectServed(await startTestProxy(options));
+});
+
 it('does not start with a pin or a CA that the node does not match', async () => {
   const [{ url, caFile }, other] = [await startSecureServer('node', newCa()), newCa()];
   const urls = [url];

@@ -60,14 +60,19 @@ export class Groups {
     return (await this.#readKey(group)) ?? this.#changeKey(group, (current) => current === null);
   }
 
-  /** Returns null unless the name's volume is a member. Rejects with UNAUTHORIZED or NO_QUORUM. */
-  async exchange(token: GroupBinding, name: string): Promise<Binding | null> {
-    const tenant = await this.#context.directory.tenants.read(name);
+  /** Rejects with UNAUTHORIZED if the token was revoked, or with NO_QUORUM. */
+  async check(token: GroupBinding): Promise<void> {
     if ((await this.#readKey(token)) !== token.key) {
       throw new TidemarkError('UNAUTHORIZED', `the tokens of group '${token.group}' were revoked`, {
         nextStep: 'Get a new token from its issuer.',
       });
     }
+  }
+
+  /** Returns null unless the name's volume is a member. Rejects with UNAUTHORIZED or NO_QUORUM. */
+  async exchange(token: GroupBinding, name: string): Promise<Binding | null> {
+    const tenant = await this.#context.directory.tenants.read(name);
+    await this.check(token);
     if (!isMember(tenant, token)) return null;
     if (tenant.tokens === null) return this.#bind(name).then(() => this.exchange(token, name));
     return { name, identity: tenant.tokens.identity, generation: tenant.tokens.generation };
