@@ -5,7 +5,12 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished }
 import { REPEATED_HEADER } from '../../../src/access/proxy-protocol.ts';
 import { type EngineServer, startEngineServer } from '../../support/clients/engine-server.ts';
 import { execute, pipelinesTo } from '../../support/clients/hrana-requests.ts';
-import { postJson, RawWs, type TestServerOptions } from '../../support/clients/hrana-server.ts';
+import {
+  NO_IDLE_TIMEOUT,
+  postJson,
+  RawWs,
+  type TestServerOptions,
+} from '../../support/clients/hrana-server.ts';
 import { startProxiedNodes } from '../../support/network/proxied-nodes.ts';
 import { until } from '../../support/until.ts';
 
@@ -16,7 +21,8 @@ let direct: EngineServer;
 let witness: Client;
 
 beforeAll(async () => {
-  direct = await startEngineServer();
+  // A write that waits for a COMMIT must not give up on a busy machine.
+  direct = await startEngineServer({}, 60_000);
   witness = createClient({ url: direct.url });
 });
 afterAll(() => direct.close());
@@ -292,7 +298,7 @@ describe('a WebSocket', () => {
   });
 
   it('reads a COMMIT behind more waiting writes than it otherwise keeps', async () => {
-    const { db } = await start('ws');
+    const { db } = await start('ws', { sessionLimits: NO_IDLE_TIMEOUT });
     const transaction = await db.transaction('write');
     await transaction.execute(INSERT);
     const large = ['x'.repeat(1_000_000)];

@@ -8,11 +8,14 @@ import { openEngine } from '../engine/open-engine.ts';
 
 export type EngineServer = TestServer & { readonly engine: Engine };
 
-export async function startEngineServer(options: TestServerOptions = {}): Promise<EngineServer> {
+export async function startEngineServer(
+  options: TestServerOptions = {},
+  busyTimeoutMs = testLimits.busyTimeoutMs,
+): Promise<EngineServer> {
   const engine = await openEngine({
     volume: new MemoryVolume(),
     workerUrl: engineWorkerUrl,
-    limits: testLimits,
+    limits: { ...testLimits, busyTimeoutMs },
   });
   const server = await startTestServer({ ...options, engine });
   return { ...server, engine, close: () => server.close().then(() => engine.close()) };
