@@ -5,12 +5,12 @@ import { type AddressInfo, connect, createServer } from 'node:net';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream';
 import { expect, it, onTestFinished } from 'vitest';
-import { MAX_DEADLINE_FACTOR } from '../../src/base/deadlines.ts';
 import { Networks } from '../chaos/places/networks.ts';
 import { INVITATION } from '../support/machines/command.ts';
-import { Hosts } from '../support/machines/hosts.ts';
+import type { Hosts } from '../support/machines/hosts.ts';
 import { hasS3Server, S3_ENVIRONMENT, startS3Server } from '../support/network/s3-server.ts';
 import { BLOCK, normalized, patternOf } from '../support/processes/guide.ts';
+import { hostsAt } from '../support/processes/machines.ts';
 
 const read = (path: string): string => readFileSync(join(import.meta.dirname, '../..', path), 'utf8');
 const PAGE = read('docs/operation/production.md');
@@ -31,13 +31,7 @@ it('leads from three empty machines to a replacement and a restart', { timeout: 
   skip,
 }) => {
   skip(missing !== null && !process.env.CI, `NO SEPARATE HOSTS ON THIS MACHINE: ${missing}`);
-  const addresses = [...new Set(PAGE.match(/10\.0\.\d\.\d/g))];
-  const hosts = await Hosts.open(addresses, {
-    TIDEMARK_JOURNAL_BYTES: '8MiB',
-    TIDEMARK_DEADLINE_FACTOR: String(MAX_DEADLINE_FACTOR),
-  });
-  onTestFinished(() => hosts.close());
-  for (const address of addresses) await hosts.run(address, `ip address add ${address}/16 dev eth0`);
+  const hosts = await hostsAt([...new Set(PAGE.match(/10\.0\.\d\.\d/g))]);
   // Only the first command gets the bucket's credentials.
   let environment: Record<string, string> = await bucketFor(hosts);
 
