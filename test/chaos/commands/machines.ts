@@ -6,13 +6,13 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ClusterReport } from '../../../compute-node/server/admin/api.ts';
+import { underLoad } from '../../support/clients/steady-application.ts';
 import { Command, INVITATION } from '../../support/machines/command.ts';
 import { Hosts } from '../../support/machines/hosts.ts';
 import { freePort } from '../../support/network/free-port.ts';
 import { MAIN } from '../../support/processes/real-cluster.ts';
 import { Networks } from '../places/networks.ts';
 import type { CommandContext, Report } from '../report.ts';
-import { PlainApplication } from '../workload/plain-application.ts';
 
 /** Longer than any allowed pause. */
 const OUTAGE_MS = 15_000;
@@ -43,18 +43,18 @@ export async function runMachines(context: CommandContext, rounds: number, from?
   const proxy = cleanUp.adopt(new Command(process.execPath, args, {}), (started) => void started.stop());
   await proxy.prints(/127\.0\.0\.1/);
   const token = await cluster.run('az1', 'token create --volume main --role schema --expires never');
-  const application = await PlainApplication.start(`127.0.0.1:${port}`, token);
-  cleanUp.defer(() => application.close());
 
   const violations: string[] = [];
   const events: Record<string, { pausesMs: number[]; errors: number }> = {};
+  let writes = 0;
   const measure = async ({ name, maxPauseMs, isPlanned, run }: Event, victim: string): Promise<void> => {
-    await application.endPeriod();
-    await run(victim);
-    const { pauseMs, errors, needlessErrors } = await application.endPeriod();
+    const seen = await underLoad(`http://127.0.0.1:${port}`, async () => void (await run(victim)), token);
+    const { errors } = seen;
+    const pauseMs = Math.round(seen.longestMs);
+    writes += seen.writes;
     context.console.progress(`${name} (${victim}): longest pause ${pauseMs} ms, ${errors.length} errors`);
     if (context.console.isVerbose) for (const error of errors) context.console.progress(`  ${error}`);
-    violations.push(...(isPlanned ? errors : needlessErrors).map((error) => `${name}: ${error}`));
+    violations.push(...(isPlanned ? errors : notInFlight(errors)).map((error) => `${name}: ${error}`));
     if (pauseMs > maxPauseMs) violations.push(`${name}: a pause of ${pauseMs} ms`);
     events[name] ??= { pausesMs: [], errors: 0 };
     events[name].pausesMs.push(pauseMs);
@@ -70,12 +70,23 @@ export async function runMachines(context: CommandContext, rounds: number, from?
     }
   }
   await cluster.untilWell();
-  violations.push(...(await application.finish()));
+  // Each event has checked its own writes. No later one may have lost them.
+  const kept = await cluster.run('az1', `sql --csv -e 'SELECT count(DISTINCT id) FROM ledger'`);
+  if (Number(/\d+$/.exec(kept)?.[0]) < writes)
+    violations.push(`of ${writes} writes, these are left: ${kept}`);
   const proxyMiB =
     Number(/VmHWM:\s*(\d+)/.exec(readFileSync(`/proc/${proxy.process.pid}/status`, 'utf8'))?.[1]) / 1_024;
   const pauses = Object.entries(events).map(([name, { pausesMs }]) => `${name} ${Math.max(...pausesMs)} ms`);
-  const summary = `${application.acknowledged} writes; longest pauses: ${pauses.join(', ')}; the proxy had at most ${Math.round(proxyMiB)} MiB`;
+  const summary = `${writes} writes; longest pauses: ${pauses.join(', ')}; the proxy had at most ${Math.round(proxyMiB)} MiB`;
   return { command: 'machines', summary, skipped: [], violations, figures: { events, proxyMiB } };
+}
+
+/** Each worker has one write or transaction in flight, so its second error is needless, as is any of a read. */
+function notInFlight(errors: readonly string[]): readonly string[] {
+  const workerOf = (error: string): string => error.replace(/ \S+: (\w+),.*/s, ' $1');
+  return [...Map.groupBy(errors, workerOf)].flatMap(([worker, own]) =>
+    own.slice(worker.startsWith('read') ? 0 : 1),
+  );
 }
 
 /** Returns each event, with the one that ends it. */

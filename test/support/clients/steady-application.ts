@@ -1,8 +1,8 @@
 /** An application without retry code, which reads, writes and runs short transactions over HTTP and WebSocket. */
+import { deepStrictEqual } from 'node:assert';
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Client, createClient } from '@libsql/client/web';
-import { expect } from 'vitest';
 import { until } from '../until.ts';
 
 export const LEDGER =
@@ -34,7 +34,9 @@ const ACTS = {
 export interface Observed {
   /** Each is `ACT CODE: protocol, message`. */
   readonly errors: readonly string[];
+  /** The longest time for which one of the six workers had no success. */
   readonly longestMs: number;
+  readonly writes: number;
 }
 
 /** Runs the application during `event`, and checks that no write is lost, doubled or saved in spite of its error. */
@@ -47,23 +49,27 @@ export async function underLoad(url: string, event: () => Promise<void>, authTok
   const allowedRows = new Map<string, readonly number[]>();
   const errors: string[] = [];
   let longestMs = 0;
+  let writes = 0;
   let isOver = false;
   const workers = clients.flatMap((db) =>
     Object.entries(ACTS).map(([name, { rows, run }]) => {
       const worker = { successes: 0, done: Promise.resolve() };
       const work = async (): Promise<void> => {
+        let waitingSinceMs = performance.now();
         while (!isOver) {
-          const [id, startedMs] = [randomUUID(), performance.now()];
+          const id = randomUUID();
           try {
             await run(db, id);
             allowedRows.set(id, [rows]);
             worker.successes += 1;
+            if (rows > 0) writes += 1;
+            longestMs = Math.max(longestMs, performance.now() - waitingSinceMs);
+            waitingSinceMs = performance.now() + PAUSE_MS;
           } catch (error) {
             const { code, message } = error as { code: string; message: string };
             allowedRows.set(id, code === 'OUTCOME_UNKNOWN' ? [0, rows] : [0]);
             errors.push(`${name} ${code}: ${db.protocol}, ${message}`);
           }
-          longestMs = Math.max(longestMs, performance.now() - startedMs);
           await sleep(PAUSE_MS);
         }
       };
@@ -85,7 +91,12 @@ export async function underLoad(url: string, event: () => Promise<void>, authTok
   }
   const { rows } = await reader.execute('SELECT id, count(*) AS n FROM ledger GROUP BY id');
   const found = new Map(rows.map(({ id, n }) => [id, n as number]));
-  expect([...allowedRows].filter(([id, allowed]) => !allowed.includes(found.get(id) ?? 0))).toEqual([]);
+  const wrong = [...allowedRows].filter(([id, allowed]) => !allowed.includes(found.get(id) ?? 0));
+  deepStrictEqual(
+    wrong,
+    [],
+    `these ids lack the numbers of rows that they may have: ${JSON.stringify(wrong)}`,
+  );
   for (const db of clients) db.close();
-  return { errors, longestMs };
+  return { errors, longestMs, writes };
 }
