@@ -55,7 +55,7 @@ function labelText(value: string): string {
 /** How often a node that has stopped serving repeats why. */
 const STOPPED_REPORT_MS = 60_000;
 
-const SETTINGS = {
+export const SETTINGS = {
   computeId: {
     key: 'computeId',
     placeholder: 'ID',

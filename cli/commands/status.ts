@@ -1,7 +1,9 @@
 /** `tidemark status` shows the cluster as one compute node sees it. */
 import { type Command, Option } from 'commander';
 import { isVolumePattern } from '../../src/access/roles.ts';
-import { badRequest, isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
+import { machineFindings } from '../../compute-node/monitoring/doctor/machine-findings.ts';
+import { undoing } from '../../src/base/cleanup.ts';
+import { badRequest, isTidemarkError, orElse, TidemarkError } from '../../src/base/errors.ts';
 import { VOLUME_NAME_PATTERN } from '../../src/base/limits.ts';
 import type { ClusterReport } from '../../compute-node/server/admin/api.ts';
 import { AdminClient } from '../../client/remote/admin.ts';
@@ -13,6 +15,8 @@ import {
 } from '../../client/remote/status-overview.ts';
 import { type CliContext, paced } from '../terminal/context.ts';
 import { backupHeading, backupStatusText } from '../reports/backup-report.ts';
+import { findMachine } from '../machine/this-machine.ts';
+import { findingsSection } from '../reports/findings-report.ts';
 import { globalText } from '../reports/global-report.ts';
 import { statementsText } from '../reports/statements-report.ts';
 import { renderStatus } from '../reports/status-report.ts';
@@ -65,7 +69,9 @@ export function addStatusCommand(program: Command, context: CliContext): void {
         }
         return watchStatus(new AdminClient(targetOf(flags, context, place)), context);
       }
-      const report = await reportOf(place, flags, context);
+      const report = await reportOf(place, flags, context).catch(
+        undoing(() => showMachines(place, flags, context)),
+      );
       const { style } = context;
       const backupText = isSummary(report) ? backupHeading : backupStatusText;
       const more = nextPageText(report, report.volumes.length, isSummary(report) ? '--attention ' : '');
@@ -87,6 +93,21 @@ export function addStatusCommand(program: Command, context: CliContext): void {
             statementsText(report.statements ?? [], style);
       await paced(context.stdout)(text);
     });
+}
+
+/** While no compute node responds, the agent of this machine still knows why. */
+async function showMachines(
+  place: string | undefined,
+  flags: StatusFlags,
+  context: CliContext,
+): Promise<void> {
+  const isPlain = place === undefined && flags.json !== true && !(flags.url ?? context.env.TIDEMARK_URL);
+  const own = isPlain ? findMachine(context) : null;
+  if (own === null) return;
+  const { OwnAgent } = await import('../machine/tasks/own-agent.ts');
+  const report = await Promise.try(() => new OwnAgent(own).report()).catch(orElse(null));
+  const findings = report === null ? [] : printableFields(machineFindings(report));
+  for (const line of findingsSection(findings, context.style).slice(1)) context.stdout.write(`${line}\n`);
 }
 
 async function reportOf(

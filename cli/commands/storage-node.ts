@@ -39,7 +39,7 @@ import type { CliContext } from '../terminal/context.ts';
 import { errorBody } from '../terminal/exit.ts';
 import { targetOf } from './target-options.ts';
 
-const SETTINGS = {
+export const SETTINGS = {
   nodeId: {
     key: 'nodeId',
     placeholder: 'ID',

@@ -26,12 +26,20 @@ export const FORMAT = 1;
 export const MACHINE_FILE = 'machine.json';
 const SECRET_MODE = 0o600;
 
+/** Records that an operator has got a recovery kit. */
+export interface WrittenKit {
+  /** The id of its latest keys. */
+  readonly keySet: string;
+  readonly store: string;
+}
+
 /** What the machines of a cluster share. */
 export interface Cluster {
   readonly id: string;
   readonly name: string;
   readonly roster: Roster;
   readonly keySets: readonly KeySet[];
+  readonly kits: readonly WrittenKit[];
   /** The backup of the lost cluster, if this one was created from a recovery kit. */
   readonly recoversFrom?: string | undefined;
 }

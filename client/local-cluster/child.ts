@@ -3,7 +3,7 @@
  * Ctrl-C reaches only `up`, which stops its children in order. An IPC channel makes it exit when `up` does.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
-import { closeSync, openSync, readFileSync } from 'node:fs';
+import { closeSync, fstatSync, openSync, readFileSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { withoutNodeFlags } from '../../src/adapters/node-flags.ts';
 import { type ErrorBody, TidemarkError } from '../../src/base/errors.ts';
@@ -64,12 +64,15 @@ export class Child {
   /** True once `kill` was called, so that the child's end is no failure. */
   isKilled = false;
   readonly #process: ChildProcess;
+  /** Where this process's own lines begin in the log. */
+  readonly #logStart: number;
   #isReady = false;
   #onResponse: (response: StopResponse | null) => void = () => {};
 
   constructor(spec: ChildSpec) {
     this.spec = spec;
     const log = openSync(spec.logPath, 'a');
+    this.#logStart = fstatSync(log).size;
     const env = withoutNodeFlags({ ...DEFAULT_VARIABLES, ...spec.env });
     for (const name of HIDDEN_VARIABLES) delete env[name];
     if (spec.startsAfter !== undefined) env[AWAIT_PARENT] = 'yes';
@@ -165,7 +168,10 @@ export class Child {
 
   #logTail(): string {
     try {
-      const tail = readFileSync(this.spec.logPath, 'utf8').slice(-LOG_TAIL_CHARS).trimEnd();
+      const tail = readFileSync(this.spec.logPath)
+        .toString('utf8', this.#logStart)
+        .slice(-LOG_TAIL_CHARS)
+        .trimEnd();
       return tail === '' ? '' : `:\n${tail.split('\n').slice(-8).join('\n')}\n`;
     } catch {
       return '';

@@ -18,7 +18,10 @@ export function unreachable(origin: string, why: string, cause?: unknown): Tidem
   if (advice !== null) return error(`the certificate of ${origin} was rejected (${why})`, advice);
   return error(
     `cannot reach a compute node at ${origin} (${why})`,
-    'Start a cluster with `tidemark up`, or specify the URL of a running one.',
+    // A cluster with TLS is rarely one of `tidemark up`, which would start an empty one on a machine of production.
+    origin.startsWith('https:')
+      ? 'Check the URL, and that the node runs. On a machine, `systemctl start tidemark` or `tidemark serve` starts it.'
+      : 'Start a cluster with `tidemark up`, or specify the URL of a running one.',
   );
 }
 

@@ -27,6 +27,8 @@ export interface MachinesReport {
   readonly pin: string | null;
   /** True while the machines accept more than one set of keys. */
   readonly isRotating: boolean;
+  /** The backup stores for which a recovery kit with the latest keys has been written. */
+  readonly kitStores: readonly string[];
   readonly machines: readonly MachineReport[];
 }
 

@@ -9,6 +9,7 @@ import { formatInvitation, parseInvitation } from '../../cli/machine/invitation.
 import { newAuthority } from '../../cli/machine/key-sets.ts';
 import { BUILD_VERSION } from '../../src/adapters/build-info.ts';
 import { callAgent } from '../../src/adapters/machine-calls.ts';
+import { issueCertificate } from '../../src/adapters/tls/issue.ts';
 import { type Command, INVITATION } from '../support/machines/command.ts';
 import { type LocalMachine, LocalMachines } from '../support/machines/local-machines.ts';
 import { installPackage } from '../support/processes/installed-package.ts';
@@ -46,6 +47,19 @@ describe('init', () => {
     const machine = await machines.add('refused/deep');
     expect(await refusal(machine.setUp(['init', ...flags]))).toContain(message);
     expect(readdirSync(machines.folder)).not.toContain('refused');
+  });
+
+  it("refuses a certificate for clients that lacks the machine's address", async () => {
+    const { cert, key } = issueCertificate(
+      newAuthority(),
+      'web',
+      ['db.example.com'],
+      Date.now() + 86_400_000,
+    );
+    writeFileSync(join(machines.folder, 'web.pem'), cert + key);
+    const machine = await machines.add('misnamed');
+    const own = ['--https-cert', 'web.pem', '--https-key', 'web.pem'];
+    expect(await refusal(machine.setUp([...INIT, ...own]))).toContain('does not name 127.0.0.1');
   });
 
   it('refuses a port that is taken', async () => {
@@ -173,6 +187,9 @@ describe('join', () => {
     const second = await machines.add('second');
     await second.setUp(['join', '-'], {}, `${single}\r\n`).prints(/az2: it waits for one more machine/);
     expect(await joining(single)).toContain('has admitted all the machines');
+    expect(await refusal(second.start(['status']))).toMatch(
+      /az1 is not ready: it waits for one more.*tidemark serve/s,
+    );
     expect(await refusal(second.start(['invite']))).toContain('only its first one can invite');
     for (const secret of ['machine.json', 'settings.env', 'keys/master.key', 'keys/admin.token'])
       expect(statSync(join(second.directory, secret)).mode & 0o077).toBe(0);

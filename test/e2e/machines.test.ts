@@ -1,7 +1,10 @@
 /** The life of a cluster of machines, from `init` to its recovery. The tests share it, and run in order. */
 import { appendFileSync, copyFileSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { Agent } from 'node:https';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
+import { AdminClient } from '../../client/remote/admin.ts';
+import { parseTarget } from '../../client/remote/target.ts';
 import { INVITATION } from '../support/machines/command.ts';
 import { type LocalMachine, LocalMachines } from '../support/machines/local-machines.ts';
 import { installPackage } from '../support/processes/installed-package.ts';
@@ -68,8 +71,16 @@ it('is secure without a decision', async () => {
 it('stops a rolling restart at the first machine that does not come back, and mends it with the next', async () => {
   const settings = az2.read('settings.env');
   appendFileSync(join(az2.directory, 'settings.env'), 'TIDEMARK_SLOW_STATEMENT_MS=soon\n');
-  const output = await failure(az1, 'restart', '--rolling', '--timeout', '15s');
-  expect(output).toMatch(/az1 is back.*az2 has not come back: .*TIDEMARK_SLOW_STATEMENT_MS/s);
+  expect(await failure(az2, 'serve', '--check')).toContain('"soon" is not a whole number');
+  const token = await az1.run('token', 'create', '--role', 'admin', '--expires', '1h');
+  const admin = new AdminClient(parseTarget(az1.url, token, new Agent({ ca: az1.read('keys/ca.crt') })));
+  await expect(admin.call('POST /-/machines/NAME/restart', { names: ['az2'] }, 0)).rejects.toThrow(
+    /az2 was not restarted.*"soon"/,
+  );
+
+  writeFileSync(join(az2.directory, 'settings.env'), `${settings}TIDEMARK_AUTH_KEYS=/no/such.pub\n`);
+  const output = await failure(az1, 'restart', '--rolling', '--timeout', '30s');
+  expect(output).toMatch(/az1 is back.*az2 has not come back: .*such\.pub/s);
   expect(az3.server?.output).not.toContain('Restarting');
   await write(az3);
 
@@ -80,7 +91,6 @@ it('stops a rolling restart at the first machine that does not come back, and me
     manifest,
     JSON.stringify({ ...JSON.parse(readFileSync(manifest, 'utf8')), version: '9.9.9' }),
   );
-  const token = await az1.run('token', 'create', '--role', 'admin', '--expires', '1h');
   const remote = ['--url', [az1.url, az3.url].join(), '--tls-ca', join(az1.directory, 'keys/ca.crt')];
   const weak = machines.start(['restart', '--rolling', ...remote, '--auth-token', await newToken(az1)]);
   await weak.prints(/FORBIDDEN/);
@@ -155,7 +165,7 @@ it('ends all that a stolen disk opens, and recovers on new machines from the new
     join(az3.directory, 'settings.env'),
     az3.read('settings.env').replace(/^TIDEMARK_BACKUP=.*/m, ''),
   );
-  expect(await az3.run('rotate', '--yes')).toContain('The old keys no longer work');
+  expect(await az3.run('rotate', '--yes')).toContain('The old keys of the cluster no longer work');
 
   await expect
     .poll(() => az1.start(['sql', '--auth-token', stolen.token, '-e', 'SELECT 1']).ended)

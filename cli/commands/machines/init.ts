@@ -75,14 +75,17 @@ async function init(flags: InitFlags, context: CliContext): Promise<void> {
   const own = { directory, file };
   const isIncomplete = missingMachines(file.cluster.roster) > 0;
   context.stdout.write(`This machine is ${selfOf(file).name} of the cluster ${name}, in ${directory}.\n`);
-  if (backup !== null && isIncomplete) context.stdout.write(kitText(await writeKit(own, backup), settings));
+  const newKit = backup !== null && isIncomplete ? await writeKit(own, backup) : null;
+  if (newKit !== null) context.stdout.write(kitText(newKit.path, settings));
 
   await launch(own, context, {
     isService: flags.service === true,
     isSetUp: true,
     onStarted: async () => {
       if (!isIncomplete) return;
-      const invited = await new OwnAgent(own).invite({});
+      const agent = new OwnAgent(own);
+      if (newKit !== null) await agent.noteKit(newKit);
+      const invited = await agent.invite({});
       context.stdout.write(invitationText(invited, { ...flags, port: selfOf(file).port }));
     },
   });
@@ -129,7 +132,7 @@ async function firstMachine(
 ): Promise<NewMachine> {
   const { host, port, zone = 'az1' } = wantedPlace(flags);
   await using _ports = await holdPorts({ host, port });
-  await checkSecurity(settings);
+  await checkSecurity(settings, host);
   const { TIDEMARK_BACKUP: backup } = settings;
   if (flags.service === true) forgetUsersCredentials();
   const recoversFrom = kit === null ? undefined : await lostBackup(kit, settings);
@@ -147,7 +150,7 @@ async function firstMachine(
     'used',
     kit === null ? {} : { tokenKey: kit.tokenKey, masterKeys: kit.masterKeys },
   );
-  const cluster = { id: randomUUID(), name, roster: [first], keySets: [keySet], recoversFrom };
+  const cluster = { id: randomUUID(), name, roster: [first], keySets: [keySet], kits: [], recoversFrom };
   return { settings, file: { format: FORMAT, id, authority, invitations: [], cluster } };
 }
 

@@ -55,12 +55,12 @@ async function join(given: string | undefined, flags: JoinFlags, context: CliCon
   let file = readMachine(directory);
   if (file === null) {
     file = await createMachine(directory, async () => {
-      await checkSecurity(own);
+      await checkSecurity(own, wish.host);
       context.stdout.write(`Asking ${invitation.inviter.host} to admit this machine.\n`);
       const admitted = await askToJoin(invitation, wish);
       const settings = { ...admitted.settings, ...own };
       // The inviter's files may be missing here. A repetition does not need the invitation once more.
-      await checkSecurity(settings);
+      await checkSecurity(settings, wish.host);
       return { ...admitted, settings };
     });
   } else {

@@ -1,6 +1,8 @@
 /** `tidemark rotate` replaces the keys that all machines share, and `tidemark recovery-kit` writes the file that has them. */
 import type { Command } from 'commander';
-import { badRequest, orElse } from '../../../src/base/errors.ts';
+import { keySourceIn } from '../../../src/adapters/encryption/key-source.ts';
+import { badRequest, ignoring, orElse } from '../../../src/base/errors.ts';
+import { OwnAgent } from '../../machine/tasks/own-agent.ts';
 import { recordedBackup, writeKit } from '../../machine/tasks/recovery-kit.ts';
 import { rotateKeys } from '../../machine/tasks/rotation.ts';
 import { readSettings } from '../../machine/settings-file.ts';
@@ -40,16 +42,17 @@ export function addMachineKeyCommands(program: Command, context: CliContext): vo
       const report = await rotateKeys(own, {
         keepsOld,
         say: (text) => void context.stdout.write(`${printable(text)}\n`),
-        onKit: (path) => void context.stdout.write(`${kitText(path, settings)}${OLD_KITS}`),
+        onKit: (path) =>
+          void context.stdout.write(
+            `${kitText(path, settings)}${keySourceIn(settings) === null ? OLD_KITS : ''}`,
+          ),
       });
       context.stdout.write(rotatedText(report, settings));
     });
 
   program
     .command('recovery-kit')
-    .description(
-      'Write the recovery kit again, into the current directory. Run it on any machine of the cluster.',
-    )
+    .description('Write a recovery kit into the current directory. Run it on any machine of the cluster.')
     .option(...MACHINE_DATA_OPTION)
     .action(async (flags: DataFlags) => {
       const own = requireMachine(flags, context);
@@ -62,6 +65,8 @@ export function addMachineKeyCommands(program: Command, context: CliContext): vo
             'Set TIDEMARK_BACKUP in settings.env on every machine, and run `tidemark restart --rolling`.',
         });
       }
-      context.stdout.write(kitText(await writeKit(own, backup), settings));
+      const kit = await writeKit(own, backup);
+      context.stdout.write(kitText(kit.path, settings));
+      await Promise.try(() => new OwnAgent(own).noteKit(kit)).catch(ignoring());
     });
 }

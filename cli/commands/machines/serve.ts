@@ -1,6 +1,13 @@
 /** `tidemark serve` runs a machine that `init` or `join` has set up. */
 import type { Command } from 'commander';
-import { type DataFlags, MACHINE_DATA_OPTION, requireMachine } from '../../machine/this-machine.ts';
+import { keySourceIn } from '../../../src/adapters/encryption/key-source.ts';
+import { nodeEnvironment, readSettings } from '../../machine/settings-file.ts';
+import {
+  type DataFlags,
+  MACHINE_DATA_OPTION,
+  requireMachine,
+  type ThisMachine,
+} from '../../machine/this-machine.ts';
 import { PROTECTION_SETTINGS } from '../../process/protection-settings.ts';
 import { addSharedFlags, flagValue, resolveSharedSettings } from '../../process/settings.ts';
 import type { CliContext } from '../../terminal/context.ts';
@@ -16,8 +23,19 @@ export function addServeCommand(program: Command, context: CliContext): void {
     );
   command.option(...MACHINE_DATA_OPTION, flagValue(command));
   addSharedFlags(command, PROTECTION_SETTINGS);
-  command.action((flags: DataFlags) => {
+  command.option('--check', 'only check the settings, as a rolling restart does first');
+  command.action(async (flags: DataFlags & { readonly check?: boolean }) => {
+    const own = requireMachine(flags, context);
+    if (flags.check === true) return checkSettings(own, context);
     const { overrideProtection } = resolveSharedSettings(PROTECTION_SETTINGS, flags, {});
-    return launch(requireMachine(flags, context), context, { overridden: overrideProtection });
+    return launch(own, context, { overridden: overrideProtection });
   });
+}
+
+async function checkSettings({ directory }: ThisMachine, context: CliContext): Promise<void> {
+  const env = nodeEnvironment(context.env, readSettings(directory));
+  for (const { SETTINGS } of [await import('../compute-node.ts'), await import('../storage-node.ts')])
+    resolveSharedSettings(SETTINGS, {}, env);
+  keySourceIn(env);
+  context.stdout.write('The settings are valid.\n');
 }

@@ -1,4 +1,6 @@
 /** The flags that `tidemark init` and `join` share. */
+import { X509Certificate } from 'node:crypto';
+import { isIP } from 'node:net';
 import { resolve } from 'node:path';
 import type { Command } from 'commander';
 import { keySourceIn, readMasterKeys } from '../../../src/adapters/encryption/key-source.ts';
@@ -96,8 +98,20 @@ export function givenSettings(flags: object, { env }: CliContext, usesBucket: bo
 }
 
 /** Reads the operator's certificate and keys, so that a wrong path stops the command before it has made a machine. */
-export async function checkSecurity(settings: Variables): Promise<void> {
-  (await openTls(resolveSharedSettings(HTTPS_SETTINGS, {}, settings), silentLogger))?.close();
+export async function checkSecurity(settings: Variables, host: string): Promise<void> {
+  const tls = await openTls(resolveSharedSettings(HTTPS_SETTINGS, {}, settings), silentLogger);
+  tls?.close();
+  const certificate = tls && new X509Certificate(tls.certificates.pem.own.cert);
+  const hasHost = isIP(host) === 0 ? certificate?.checkHost(host) : certificate?.checkIP(host);
+  if (certificate !== null && hasHost === undefined && !settings.TIDEMARK_PUBLIC_URL) {
+    throw badRequest(
+      `${settings.TIDEMARK_HTTPS_CERT} does not name ${host}, so the proxy would refuse this machine`,
+      {
+        nextStep:
+          'Give --address a name of the certificate. If clients come only through a load balancer, set TIDEMARK_PUBLIC_URL.',
+      },
+    );
+  }
   const { authKeys, ...claims } = resolveSharedSettings(AUTH_SETTINGS, {}, settings);
   if (authKeys !== undefined) await checkAuthSettings({ authKeys, ...claims });
   const source = keySourceIn(settings);

@@ -48,7 +48,7 @@ The cluster ${report.cluster} is ready. ${first}
 Run this beside the application, so that it outlives any one machine:
 
   ${proxyCommand(report)}
-
+${report.pin === null ? '\nIf a private CA has signed your certificate, add its file with --tls-ca.' : ''}
 The application connects with createClient({ url: 'http://127.0.0.1:8080/main/', authToken }).
 `;
 }
@@ -57,11 +57,12 @@ export function rotatedText(report: MachinesReport, settings: Variables): string
   const lines = [
     report.isRotating
       ? 'The machines use the new keys. Give your applications new tokens, and then run `tidemark rotate`.'
-      : 'The old keys no longer work. Give your applications new tokens, unless you have since the rotation began.',
+      : 'The old keys of the cluster no longer work. Give your applications new tokens, unless you have since the rotation began.',
     'A copy of the disk of a machine that has not been replaced can fetch the new keys too.',
     report.pin !== null &&
       `Running proxies have learned the new CA. Other clients need keys/ca.crt again, and a new proxy --pin ${report.pin}`,
-    keySourceIn(settings) !== null && 'Your own master key was not changed.',
+    keySourceIn(settings) !== null &&
+      'Your own master key was not changed, and still opens the backup. Rotate it at its source.',
     settings.AWS_SECRET_ACCESS_KEY &&
       "After a theft, also replace the bucket's credentials in every settings.env.",
   ];

@@ -31,10 +31,10 @@ export class Health {
   isLeaving = false;
   readonly #startId = randomUUID();
   readonly #store: MachineStore;
-  readonly #nodes: Pick<MachineNodes, 'problem'>;
+  readonly #nodes: Pick<MachineNodes, 'problems'>;
   readonly #peers: Peers;
 
-  constructor(store: MachineStore, nodes: Pick<MachineNodes, 'problem'>, peers: Peers) {
+  constructor(store: MachineStore, nodes: Pick<MachineNodes, 'problems'>, peers: Peers) {
     this.#store = store;
     this.#nodes = nodes;
     this.#peers = peers;
@@ -62,11 +62,13 @@ export class Health {
         return isShown ? [{ name: one.name, zone: one.zone, url: clientUrlOf(one), state }] : [];
       }),
     );
+    const live = liveSets(cluster.keySets);
     const [{ authority }] = acceptedKeys(cluster.keySets);
     return {
       cluster: cluster.name,
       pin: settings.TIDEMARK_HTTPS_CERT ? null : pinOf(authority.cert),
-      isRotating: liveSets(cluster.keySets).length > 1,
+      isRotating: live.length > 1,
+      kitStores: cluster.kits.filter(({ keySet }) => keySet === live[0]?.id).map(({ store }) => store),
       machines: machines.flat(),
     };
   }
@@ -83,8 +85,12 @@ export class Health {
     const { self, cluster } = this.#store;
     const missing = missingMachines(cluster.roster);
     if (missing > 0) return waitingText(missing);
-    if (this.#nodes.problem !== null) return this.#nodes.problem;
-    const [[ofStorage], ofCompute] = await Promise.all([this.storageProblems(), this.#computeProblem()]);
+    const { storage, compute } = this.#nodes.problems;
+    if (storage !== null) return storage;
+    const [[ofStorage], ofCompute] = await Promise.all([
+      this.storageProblems(),
+      compute ?? this.#computeProblem(),
+    ]);
     const joining = hasReached(self, 'added') ? null : "its storage nodes are not on the cluster's list yet";
     return ofStorage ?? ofCompute ?? joining;
   }

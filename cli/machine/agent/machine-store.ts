@@ -78,7 +78,12 @@ export class MachineStore {
   }
 
   /** Adds what another machine knows, or what this one has decided. */
-  async merge({ id = this.cluster.id, roster = [], keySets = [] }: Partial<Cluster>): Promise<void> {
+  async merge({
+    id = this.cluster.id,
+    roster = [],
+    keySets = [],
+    kits = [],
+  }: Partial<Cluster>): Promise<void> {
     if (id !== this.cluster.id) throw new TidemarkError('WRONG_CLUSTER', 'the machine is of another cluster');
     await this.change(({ cluster, ...own }) => ({
       ...own,
@@ -86,6 +91,10 @@ export class MachineStore {
         ...cluster,
         roster: mergeRosters(cluster.roster, roster),
         keySets: mergeKeySets(cluster.keySets, keySets),
+        kits: [
+          ...cluster.kits,
+          ...kits.filter((kit) => !cluster.kits.some((known) => isDeepStrictEqual(known, kit))),
+        ],
       },
     }));
   }

@@ -8,7 +8,7 @@
 import { AdminClient } from '../../../client/remote/admin.ts';
 import { AGENT_CALL_TIMEOUT_MS } from '../../../src/adapters/machine-calls.ts';
 import { badRequest, type TidemarkError } from '../../../src/base/errors.ts';
-import type { Cluster } from '../directory.ts';
+import type { Cluster, WrittenKit } from '../directory.ts';
 import { machineTarget } from '../own-target.ts';
 import { probePorts } from '../ports.ts';
 import {
@@ -113,6 +113,10 @@ export class Machine {
         report: () => this.#health.report(),
         invite: (request: InviteRequest) => gate.invite(request),
         restart: ({ name }: { readonly name: string }) => this.#restart(name),
+        kit: async (kit: WrittenKit) => {
+          await this.#store.merge({ kits: [kit] });
+          await this.#peers.sync();
+        },
         keys: async ({ keySets }: Pick<Cluster, 'keySets'>) => {
           await lockOutAbandoned(await this.#peers.reached(), this.#store);
           await this.#store.merge({ keySets });
@@ -151,7 +155,7 @@ export class Machine {
     try {
       await this.#nodes.rotateLogs();
       await this.#store.renewKeyFiles();
-      if (this.#nodes.problem === null) await this.#followNodeList();
+      if (this.#nodes.problems.compute === null) await this.#followNodeList();
     } finally {
       await this.#sync();
     }

@@ -33,12 +33,11 @@ export interface NodesOptions extends Pick<CliContext, 'env' | 'commandPath'> {
 }
 
 /** Returns the settings that the supervisor itself needs. Throws BAD_REQUEST. */
-export function supervisorSettings(env: CliContext['env']): {
+function supervisorSettings(env: CliContext['env']): {
   readonly memoryBytes: number;
   readonly deadlineFactor: number;
 } {
   const given = resolveSharedSettings({ ...MEMORY_SETTINGS, ...DEADLINE_SETTINGS }, {}, env);
-  keySourceIn(env);
   return {
     memoryBytes: given.memoryBytes ?? containerMemoryBytes(),
     deadlineFactor: given.deadlineFactor ?? 1,
@@ -67,12 +66,11 @@ export class MachineNodes {
     this.#compute = new Supervisor(this.#computeSpec(), onEvent);
   }
 
-  /** Says which process does not serve, or returns null if both do. */
-  get problem(): string | null {
-    const down = [this.#storage, this.#compute].find(({ child }) => child?.isServing !== true);
-    if (down === undefined) return null;
-    const { name } = down.spec;
-    return this.#failures.get(name) ?? `its ${name} process is starting`;
+  /** Says why each process does not serve, or has null for one that does. */
+  get problems(): Readonly<Record<'storage' | 'compute', string | null>> {
+    const problemOf = ({ child, spec: { name } }: Supervisor): string | null =>
+      child?.isServing === true ? null : (this.#failures.get(name) ?? `its ${name} process is starting`);
+    return { storage: problemOf(this.#storage), compute: problemOf(this.#compute) };
   }
 
   /** Starts the processes once. Each is started again until it runs, since it may need machines that come later. */

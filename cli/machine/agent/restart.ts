@@ -6,9 +6,7 @@ import { TidemarkError } from '../../../src/base/errors.ts';
 import { problemOf } from '../../../src/messages/machines.ts';
 import type { CliContext } from '../../terminal/context.ts';
 import { installedCommand } from '../installed-command.ts';
-import { nodeEnvironment, readSettings } from '../settings-file.ts';
 import type { Health } from './health.ts';
-import { supervisorSettings } from './nodes.ts';
 
 /** Keeps a half-finished installation or a slip in the settings from stopping a machine that works. */
 export async function requireStartable(
@@ -16,15 +14,22 @@ export async function requireStartable(
   directory: string,
   context: Pick<CliContext, 'env' | 'commandPath'>,
 ): Promise<void> {
-  supervisorSettings(nodeEnvironment(context.env, readSettings(directory)));
   const [node, script] = installedCommand(context);
   try {
-    await promisify(execFile)(node, [script, 'serve', '--help'], { env: withoutNodeFlags(context.env) });
+    const env = { ...withoutNodeFlags(context.env), NO_COLOR: '1' };
+    await promisify(execFile)(node, [script, 'serve', '--check', '--data', directory], { env });
   } catch (cause) {
-    throw new TidemarkError('UNAVAILABLE', `${name} was not restarted: its installed Tidemark does not run`, {
-      cause,
-      nextStep: 'Install it again there, and check it with `tidemark --version`.',
-    });
+    const why =
+      /^\w*Error\b.*/m.exec((cause as { readonly stderr?: string }).stderr ?? '')?.[0] ?? 'it failed';
+    throw new TidemarkError(
+      'UNAVAILABLE',
+      `${name} was not restarted, because it would not start again: ${why}`,
+      {
+        cause,
+        nextStep:
+          'Correct its settings.env or its installation until `tidemark serve --check` succeeds there.',
+      },
+    );
   }
 }
 

@@ -5,7 +5,7 @@ import { PeerAgents } from '../../../src/adapters/tls/agents.ts';
 import { Tls } from '../../../src/adapters/tls/tls.ts';
 import { closing } from '../../../src/base/cleanup.ts';
 import type { MachineState, MachinesReport } from '../../../src/messages/machines.ts';
-import { selfOf } from '../directory.ts';
+import { selfOf, type WrittenKit } from '../directory.ts';
 import type { Invited, InviteRequest } from '../agent/gate.ts';
 import { tlsOptionsIn } from '../key-paths.ts';
 import type { KeySet } from '../key-sets.ts';
@@ -33,6 +33,10 @@ export class OwnAgent {
 
   restart(name: string): Promise<void> {
     return this.#call('restart', { name });
+  }
+
+  noteKit({ keySet, store }: WrittenKit): Promise<void> {
+    return this.#call('kit', { keySet, store });
   }
 
   /** Merges the sets into the machine's own, and passes them on to the other machines. */

@@ -7,7 +7,7 @@ import * as v from 'valibot';
 import { AdminClient } from '../../../client/remote/admin.ts';
 import { readWholeText } from '../../../client/text/text-file.ts';
 import { badRequest, unlessThrown } from '../../../src/base/errors.ts';
-import { selfOf, writeSecret } from '../directory.ts';
+import { selfOf, type WrittenKit, writeSecret } from '../directory.ts';
 import { machineTarget } from '../own-target.ts';
 import { clientUrlOf } from '../roster.ts';
 import { type LiveKeySet, liveSets } from '../key-sets.ts';
@@ -29,8 +29,11 @@ export async function recordedBackup(own: ThisMachine): Promise<string | undefin
   return (await admin.call('GET /-/status', { query: { limit: 1 } })).protections?.backup?.url;
 }
 
-/** Writes the kit into the working directory, and returns its path. Its name has the id of the latest keys, so it never replaces a kit with other keys. */
-export async function writeKit({ directory, file }: ThisMachine, backup: string): Promise<string> {
+/** Writes the kit into the working directory. Its name has the id of the latest keys, so it never replaces a kit with other keys. */
+export async function writeKit(
+  { directory, file }: ThisMachine,
+  backup: string,
+): Promise<WrittenKit & { readonly path: string }> {
   const { name, keySets } = file.cluster;
   const sets = liveSets(keySets);
   const latest = sets[0] as LiveKeySet;
@@ -43,7 +46,7 @@ export async function writeKit({ directory, file }: ThisMachine, backup: string)
   };
   const path = resolve(`${name}-recovery-kit-${latest.id}.json`);
   await writeSecret(path, `${JSON.stringify(kit, null, 2)}\n`);
-  return path;
+  return { path, keySet: latest.id, store: backup };
 }
 
 /** Throws BAD_REQUEST, which never quotes the file. */

@@ -5,6 +5,7 @@ import { type MachineReport, type MachinesReport, problemOf } from '../../../src
 
 export const DEFAULT_PATIENCE_MS = 120_000;
 const POLL_MS = 500;
+const PROGRESS_MS = 10_000;
 /** The compute nodes need this long to reconnect to storage nodes that vote again. */
 const RECONNECT_MS = 5_000;
 
@@ -46,16 +47,21 @@ export async function restartRolling(
       // The machine that relays the request may stop before it responds. The wait shows whether it has restarted.
       if (!isTidemarkError(error, 'OUTCOME_UNKNOWN')) throw error;
     });
-    const back = await returnOf(machine, machines, patienceMs);
+    const back = await returnOf(machine, machines, { patienceMs, say });
     say(`${back.name} is back, with version ${back.state?.version}`);
     after.push(back);
   }
   return { before, after };
 }
 
-async function returnOf(old: MachineReport, machines: Machines, patienceMs: number): Promise<MachineReport> {
+async function returnOf(
+  old: MachineReport,
+  machines: Machines,
+  { patienceMs, say }: RestartOptions,
+): Promise<MachineReport> {
   const seen = new Set<string>();
   let untilMs = 0;
+  let saidMs = performance.now();
   for (;;) {
     await sleep(POLL_MS);
     let problem: string | null;
@@ -66,6 +72,10 @@ async function returnOf(old: MachineReport, machines: Machines, patienceMs: numb
     } catch (error) {
       if (!isTidemarkError(error)) throw error;
       problem = error.message;
+    }
+    if (performance.now() - saidMs >= PROGRESS_MS) {
+      say(`Waiting for ${old.name}: ${problem}`);
+      saidMs = performance.now();
     }
     // A problem that returns, as in a loop of crashes, is no progress.
     if (!seen.has(problem)) untilMs = performance.now() + patienceMs;

@@ -51,7 +51,11 @@ export async function rotateKeys(
       'Continuing the rotation that was begun earlier. If a disk was stolen since, rotate once more afterwards',
     );
   const [latest, ...older] = live() as [LiveKeySet, ...LiveKeySet[]];
-  if (backup !== undefined) onKit(await writeKit(current(), backup));
+  if (backup !== undefined) {
+    const kit = await writeKit(current(), backup);
+    onKit(kit.path);
+    await agent.noteKit(kit);
+  }
   if (latest.stage === 'accepted') {
     say('All machines accept the new keys. Waiting for the proxies to learn the new CA');
     await sleep(SPREAD_MS);

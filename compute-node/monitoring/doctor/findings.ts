@@ -13,7 +13,8 @@ export type FindingKind =
   | 'backup-store'
   | 'unshared-store'
   | 'machine'
-  | 'rotation';
+  | 'rotation'
+  | 'recovery-kit';
 
 export interface StatusFinding {
   readonly kind: FindingKind;

@@ -47,7 +47,8 @@ export const STATUS_ROUTES = {
       ]);
       const examined = { ...report, ...(await context.node.doctor.examine(report.computeNodes)) };
       if (machines === null) return examined;
-      return { ...examined, machines, findings: withMachines(examined.findings, machines) };
+      const store = report.protections?.backup?.url;
+      return { ...examined, machines, findings: withMachines(examined.findings, machines, store) };
     },
   }),
   'GET /-/fingerprints': route({

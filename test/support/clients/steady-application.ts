@@ -3,7 +3,7 @@ import { deepStrictEqual } from 'node:assert';
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Client, createClient } from '@libsql/client/web';
-import { until } from '../until.ts';
+import { POLL_TIMEOUT_MS } from '../poll-timeout.ts';
 
 export const LEDGER =
   'CREATE TABLE IF NOT EXISTS ledger(id TEXT); CREATE INDEX IF NOT EXISTS ids ON ledger(id)';
@@ -77,9 +77,14 @@ export async function underLoad(url: string, event: () => Promise<void>, authTok
       return worker;
     }),
   );
-  const allProgress = (): Promise<void> => {
+  const allProgress = async (): Promise<void> => {
     const before = workers.map(({ successes }) => successes);
-    return until(() => workers.every(({ successes }, i) => successes > (before[i] as number) + 2));
+    const untilMs = performance.now() + POLL_TIMEOUT_MS;
+    while (workers.some(({ successes }, i) => successes <= (before[i] as number) + 2)) {
+      if (performance.now() > untilMs)
+        throw new Error(`the application is stuck: ${errors.slice(-6).join('; ')}`);
+      await sleep(PAUSE_MS);
+    }
   };
   try {
     await allProgress();

@@ -38,6 +38,7 @@ const FILE: MachineFile = {
     name: 'shop',
     roster: [{ id: 'own', authority: authority.cert, ...place, invitation: null, stage: 'added' }],
     keySets: [newKeySet(1, 'used')],
+    kits: [],
   },
 };
 
