@@ -7,6 +7,7 @@ import { connect, isIP, type Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect as connectTls } from 'node:tls';
 import { urlToHttpOptions } from 'node:url';
+import { probeBy } from '../../compute-node/server/peers/probe.ts';
 import {
   type NodeReport,
   PROXY_HEADER,
@@ -15,7 +16,7 @@ import {
 } from '../../src/access/proxy-protocol.ts';
 import { lookup } from '../../src/adapters/network/host-names.ts';
 import { http } from '../../src/adapters/network/lean-http.ts';
-import { DEFAULT_DEADLINES } from '../../src/base/deadlines.ts';
+import { DEFAULT_DEADLINES, scaledDeadlines } from '../../src/base/deadlines.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import type { Trust } from './trust.ts';
 
@@ -23,6 +24,11 @@ import type { Trust } from './trust.ts';
 const QUIET_MS = 3 * REPORT_INTERVAL_MS;
 /** Far shorter than a compute node's keep-alive time, so that a node never closes a connection that is just being used. */
 const IDLE_CONNECTION_MS = 4_000;
+
+/** The extra time of a silent node whose machine still accepts connections. */
+const STALL_ALLOWANCE_MS = DEFAULT_DEADLINES.stalledMs - DEFAULT_DEADLINES.silentMs;
+/** An application may be farther from the nodes than those are from each other. */
+const probe = probeBy(scaledDeadlines(2));
 
 export interface LinkOwner {
   readonly trust: Trust;
@@ -57,6 +63,9 @@ export class NodeLink {
   } | null = null;
   /** The incarnation that knows that the proxy has left it. */
   #released: string | null = null;
+  /** True if the silent node's machine has not even accepted a connection, so the node is not merely stalled. */
+  #isUnreachable = false;
+  #isProbed = false;
   #isClosed = false;
 
   constructor(url: URL, owner: LinkOwner) {
@@ -73,7 +82,7 @@ export class NodeLink {
 
   /** True if the cluster itself would give the node up. */
   get isLost(): boolean {
-    return this.silentMs >= this.#stalledMs || this.report?.state === 'cut-off';
+    return this.silentMs >= this.#stalledMs || this.#isUnreachable || this.report?.state === 'cut-off';
   }
 
   connect(): Socket {
@@ -105,6 +114,7 @@ export class NodeLink {
   /** Called every `REPORT_INTERVAL_MS`. */
   tick(): void {
     this.silentMs += REPORT_INTERVAL_MS;
+    if (this.#work.size > 0 && this.silentMs >= this.#stalledMs - STALL_ALLOWANCE_MS) void this.#probe();
     const watch = this.#watch;
     if (watch === null) return;
     watch.ageMs += REPORT_INTERVAL_MS;
@@ -123,6 +133,16 @@ export class NodeLink {
     this.abandonWork();
     this.#endWatch();
     this.#agent.destroy();
+  }
+
+  async #probe(): Promise<void> {
+    if (this.#isProbed) return;
+    this.#isProbed = true;
+    const accepted = await probe({ url: this.url.origin });
+    // A report that has arrived meanwhile has reset the flag.
+    if (accepted !== null || !this.#isProbed) return;
+    this.#isUnreachable = true;
+    this.#owner.onChange(this);
   }
 
   /** A stopping node waits for this before it refuses work and closes its connections. */
@@ -196,6 +216,8 @@ export class NodeLink {
       this.#stalledMs = report.stalledMs;
     }
     this.silentMs = 0;
+    this.#isProbed = false;
+    this.#isUnreachable = false;
     if (isNews) this.#owner.onChange(this);
     this.#releaseIfDone();
   }
