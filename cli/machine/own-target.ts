@@ -18,7 +18,7 @@ export function ownClusterTarget(
   token: string | null,
 ): Target | null {
   const machine = machineFor(context, urls);
-  // Whoever names the cluster and gives a token needs nothing of the machine's but its trust.
+  // A user who gives a URL and a token needs only the CA certificates of the machine.
   if (machine !== null && urls && token !== null) return machineTarget(machine, urls, token);
   if (machine !== null)
     return machineTarget(requireOriginal(machine), urls || machineUrls(machine).join(), token);
@@ -44,8 +44,13 @@ function machineUrls({ file }: ThisMachine): readonly string[] {
   return [...new Set([selfOf(file), ...machinesOf(file.cluster.roster)].map(clientUrlOf))];
 }
 
+/** Returns the target for the machine's own compute node alone. */
+export function localTarget(machine: ThisMachine): Target {
+  return machineTarget(machine, clientUrlOf(selfOf(machine.file)));
+}
+
 /** `urls` must be those of machines. It asks for their own certificates, because the operator may have replaced those for clients. */
-export function machineTarget({ directory }: ThisMachine, urls: string, token: string | null = null): Target {
+function machineTarget({ directory }: ThisMachine, urls: string, token: string | null = null): Target {
   const { memberCas, adminToken } = keyPathsOf(directory);
   const agent = new Agent({
     ca: readPem(memberCas),

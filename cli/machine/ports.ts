@@ -12,7 +12,7 @@ import { type Address, PORTS, portsOf } from './roster.ts';
 const PROBE_TIMEOUT_MS = 3_000;
 
 export interface HeldPorts extends AsyncDisposable {
-  /** What each port says to whoever connects. */
+  /** The text that each port sends on a new connection. */
   readonly greeting: string;
 }
 

@@ -77,7 +77,7 @@ export function formerMachineError(stage: Stage): TidemarkError {
   const fate = stage === 'removed' ? 'removed from its cluster' : 'replaced by another';
   return new TidemarkError('DEPOSED', `this machine has been ${fate}`, {
     nextStep:
-      'The cluster no longer needs its directory. To use the machine again, delete that and join anew.',
+      'The cluster no longer needs its directory. To use the machine again, delete that and run `tidemark join`.',
   });
 }
 

@@ -56,6 +56,11 @@ export function requireOriginal(machine: ThisMachine): ThisMachine {
   );
 }
 
+/** Returns the machine with its current file, which its agent may have changed. */
+export function reread({ directory, file }: ThisMachine): ThisMachine {
+  return { directory, file: readMachine(directory) ?? file };
+}
+
 export function isService({ directory }: ThisMachine): boolean {
   return existsSync(SERVICE_LINK) && realpathSync(SERVICE_LINK) === realpathSync(directory);
 }

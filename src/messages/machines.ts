@@ -2,7 +2,6 @@
 
 /** The state of a machine's `tidemark serve`. */
 export interface MachineState {
-  readonly id: string;
   readonly version: string;
   /** Changes with every start. */
   readonly startId: string;

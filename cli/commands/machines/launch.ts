@@ -7,16 +7,16 @@ import { withoutNodeFlags } from '../../../src/adapters/node-flags.ts';
 import { parseLocation } from '../../../src/adapters/object-store/location.ts';
 import { badRequest, isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import type { MachinesReport } from '../../../src/messages/machines.ts';
-import { readMachine, selfOf } from '../../machine/directory.ts';
+import { selfOf } from '../../machine/directory.ts';
 import { installedCommand } from '../../machine/installed-command.ts';
 import { Machine } from '../../machine/agent/machine.ts';
 import { OwnAgent } from '../../machine/tasks/own-agent.ts';
-import { machineTarget } from '../../machine/own-target.ts';
+import { localTarget } from '../../machine/own-target.ts';
 import { DEFAULT_PATIENCE_MS } from '../../machine/tasks/rolling-restart.ts';
 import { clientUrlOf, hasReached, missingMachines, waitingText, ZONES } from '../../machine/roster.ts';
 import { installService } from '../../machine/tasks/service.ts';
 import { readSettings } from '../../machine/settings-file.ts';
-import { machineDirectory, type ThisMachine } from '../../machine/this-machine.ts';
+import { machineDirectory, reread, type ThisMachine } from '../../machine/this-machine.ts';
 import { StopSignal } from '../../process/stop-signal.ts';
 import { connectText } from './texts.ts';
 import type { CliContext } from '../../terminal/context.ts';
@@ -58,7 +58,7 @@ async function runHere(found: ThisMachine, context: CliContext, options: LaunchO
   let ending: TidemarkError | null | 'signal';
   try {
     // The file may have changed until the lock was taken.
-    const own = { directory, file: readMachine(directory) ?? found.file };
+    const own = reread(found);
     machine = await Machine.start(own, {
       ...context,
       overridden: options.overridden ?? [],
@@ -104,12 +104,12 @@ async function announce(
   { isService = false, isSetUp = false, onStarted }: LaunchOptions,
   stopped: AbortSignal,
 ): Promise<void> {
-  const { directory, file } = own;
+  const { file } = own;
   const agent = new OwnAgent(own);
   const waiting = { own, context, stopped, isBounded: isService };
   if (!(await waitFor(() => agent.state().then(() => null), waiting))) return;
   await onStarted?.();
-  const missing = missingMachines((readMachine(directory) ?? file).cluster.roster);
+  const missing = missingMachines(reread(own).file.cluster.roster);
   if (isService && missing > 0) {
     context.stdout.write(`${selfOf(file).name}: ${waitingText(missing)}\n`);
     return;
@@ -154,7 +154,7 @@ async function sayHowToConnect(own: ThisMachine, report: MachinesReport, context
   const { directory, file } = own;
   const { TIDEMARK_BACKUP: backup } = readSettings(directory);
   if (backup !== undefined) {
-    const target = machineTarget(own, clientUrlOf(selfOf(file)));
+    const target = localTarget(own);
     const { text, isFailing } = await firstBackup(target, backup, context);
     context.stdout.write(isFailing ? `${context.style.red('But the backup is failing.')}\n${text}` : text);
     if (isFailing) context.setExitCode(EXIT_FAILURE);
@@ -162,7 +162,7 @@ async function sayHowToConnect(own: ThisMachine, report: MachinesReport, context
   if (machineDirectory({}, context) !== realpathSync(directory))
     context.stdout.write(`Commands find this machine after: export TIDEMARK_DATA=${shellWord(directory)}\n`);
   // A spare or a replacement joins a cluster that applications already use.
-  const { roster } = (readMachine(directory) ?? file).cluster;
+  const { roster } = reread(own).file.cluster;
   if (roster.filter((one) => hasReached(one, 'started')).length > ZONES) return;
   context.stdout.write(connectText(report, file.cluster.recoversFrom));
 }

@@ -41,12 +41,12 @@ export function addRestartCommand(program: Command, context: CliContext): void {
     });
 }
 
-/** On a machine, the command needs no compute node, which may be what a restart is meant to mend. */
+/** On a machine, the command needs no compute node, because the restart may be meant to repair that node. */
 function machinesAt(flags: RestartFlags, context: CliContext): Machines {
   const isElsewhere = (flags.url ?? flags.authToken) !== undefined || Boolean(context.env.TIDEMARK_URL);
   const own = isElsewhere ? null : findMachine(context);
   if (own !== null) return new OwnAgent(own);
-  // Each client chooses anew among the URLs.
+  // Each new client chooses one of the URLs again.
   const admin = (): AdminClient => new AdminClient(targetOf(flags, context));
   return {
     report: () => admin().call('GET /-/machines'),

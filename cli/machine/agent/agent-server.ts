@@ -1,6 +1,6 @@
 /**
  * The server of a machine's agent, which the other machines, the machine's compute node and its commands call with mutual TLS.
- * Whoever has no machine's certificate can only ask to join.
+ * A caller without a machine's certificate can only ask to join.
  */
 import { once } from 'node:events';
 import { createServer, type IncomingMessage } from 'node:http';

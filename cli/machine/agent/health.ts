@@ -10,7 +10,7 @@ import type { MachineState, MachinesReport } from '../../../src/messages/machine
 import { whyNotVoting } from '../../../src/messages/voting.ts';
 import type { ClusterNode } from '../../../src/register/values.ts';
 import { acceptedKeys, liveSets, stampOf } from '../key-sets.ts';
-import { machineTarget } from '../own-target.ts';
+import { localTarget } from '../own-target.ts';
 import {
   clientUrlOf,
   hasReached,
@@ -41,10 +41,9 @@ export class Health {
   }
 
   async state(): Promise<MachineState> {
-    const { self, cluster } = this.#store;
+    const { cluster } = this.#store;
     const problem = await this.#problem();
     return {
-      id: self.id,
       version: BUILD_VERSION,
       startId: this.#startId,
       problem: this.isLeaving ? 'it is stopping' : problem,
@@ -107,7 +106,7 @@ export class Health {
   }
 
   async #computeProblem(): Promise<string | null> {
-    const target = machineTarget(this.#store, clientUrlOf(this.#store.self));
+    const target = localTarget(this.#store);
     const admin = new AdminClient(target, AbortSignal.timeout(NODE_TIMEOUT_MS));
     const response = await admin.answers('/readyz').catch(() => null);
     if (response === null) return 'its compute node does not respond';

@@ -99,7 +99,7 @@ export class MachineStore {
     }));
   }
 
-  /** Renews the certificates that are due, and mends a key file that is missing or was edited. */
+  /** Renews the certificates that are due, and rewrites a key file that is missing or was edited. */
   renewKeyFiles(): Promise<void> {
     return this.#oneAtATime(() => this.#writeKeys());
   }

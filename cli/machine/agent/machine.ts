@@ -9,16 +9,9 @@ import { AdminClient } from '../../../client/remote/admin.ts';
 import { AGENT_CALL_TIMEOUT_MS } from '../../../src/adapters/machine-calls.ts';
 import { badRequest, type TidemarkError } from '../../../src/base/errors.ts';
 import type { Cluster, WrittenKit } from '../directory.ts';
-import { machineTarget } from '../own-target.ts';
+import { localTarget } from '../own-target.ts';
 import { probePorts } from '../ports.ts';
-import {
-  type Address,
-  clientUrlOf,
-  formerMachineError,
-  hasReached,
-  isMachine,
-  missingMachines,
-} from '../roster.ts';
+import { type Address, formerMachineError, hasReached, isMachine, missingMachines } from '../roster.ts';
 import type { ThisMachine } from '../this-machine.ts';
 import { type AgentRoutes, serveAgent } from './agent-server.ts';
 import { Gate, type InviteRequest } from './gate.ts';
@@ -176,7 +169,7 @@ export class Machine {
   }
 
   #admin(): AdminClient {
-    const target = machineTarget(this.#store, clientUrlOf(this.#store.self));
+    const target = localTarget(this.#store);
     return new AdminClient(target, AbortSignal.timeout(AGENT_CALL_TIMEOUT_MS));
   }
 

@@ -23,7 +23,7 @@ import {
 } from '../roster.ts';
 
 const IF_LOST =
-  'If two disks are lost, keep the third: `tidemark salvage` reads it, and `tidemark init --recover` starts anew from the backup.';
+  'If two disks are lost, keep the third: `tidemark salvage` reads it, and `tidemark init --recover` creates a new cluster from the backup.';
 
 export interface Wish extends Address {
   readonly zone?: string | undefined;

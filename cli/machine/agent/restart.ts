@@ -48,7 +48,7 @@ export async function beginToLeave(
     'NO_QUORUM',
     `${name} was not restarted, because of ${unwell.name}: ${problemOf(unwell)}`,
     {
-      nextStep: `Writes need two whole zones, so mend ${unwell.name} first. \`systemctl restart tidemark\` restarts a machine without this check.`,
+      nextStep: `Writes need two whole zones, so repair ${unwell.name} first. \`systemctl restart tidemark\` restarts a machine without this check.`,
     },
   );
 }

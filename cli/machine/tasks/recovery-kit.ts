@@ -7,9 +7,8 @@ import * as v from 'valibot';
 import { AdminClient } from '../../../client/remote/admin.ts';
 import { readWholeText } from '../../../client/text/text-file.ts';
 import { badRequest, unlessThrown } from '../../../src/base/errors.ts';
-import { selfOf, type WrittenKit, writeSecret } from '../directory.ts';
-import { machineTarget } from '../own-target.ts';
-import { clientUrlOf } from '../roster.ts';
+import { type WrittenKit, writeSecret } from '../directory.ts';
+import { localTarget } from '../own-target.ts';
 import { type LiveKeySet, liveSets } from '../key-sets.ts';
 import { readSettings } from '../settings-file.ts';
 import { requireOriginal, type ThisMachine } from '../this-machine.ts';
@@ -25,7 +24,7 @@ export type RecoveryKit = v.InferOutput<typeof KIT>;
 
 /** Returns the store that the cluster has recorded, which this machine's settings need not name. */
 export async function recordedBackup(own: ThisMachine): Promise<string | undefined> {
-  const admin = new AdminClient(machineTarget(requireOriginal(own), clientUrlOf(selfOf(own.file))));
+  const admin = new AdminClient(localTarget(requireOriginal(own)));
   return (await admin.call('GET /-/status', { query: { limit: 1 } })).protections?.backup?.url;
 }
 

@@ -11,16 +11,14 @@ import { releaseOldKeys } from '../../../client/remote/master-keys.ts';
 import { keySourceIn, readMasterKeys } from '../../../src/adapters/encryption/key-source.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { type MachinesReport, problemOf } from '../../../src/messages/machines.ts';
-import { readMachine, selfOf } from '../directory.ts';
 import { keyPathsOf } from '../key-paths.ts';
 import { type KeySet, type LiveKeySet, liveSets, newKeySet } from '../key-sets.ts';
 import { OwnAgent } from './own-agent.ts';
-import { machineTarget } from '../own-target.ts';
+import { localTarget } from '../own-target.ts';
 import { recordedBackup, writeKit } from './recovery-kit.ts';
 import { DEFAULT_PATIENCE_MS, restartRolling } from './rolling-restart.ts';
-import { clientUrlOf } from '../roster.ts';
 import { readSettings } from '../settings-file.ts';
-import type { ThisMachine } from '../this-machine.ts';
+import { reread, type ThisMachine } from '../this-machine.ts';
 
 /** In this time the nodes reload their files, and every running proxy asks for the cluster's CAs. */
 const SPREAD_MS = 10_000;
@@ -37,8 +35,7 @@ export async function rotateKeys(
   { keepsOld, say, onKit }: RotationOptions,
 ): Promise<MachinesReport> {
   const { directory } = found;
-  const current = (): ThisMachine => ({ directory, file: readMachine(directory) ?? found.file });
-  const live = (): readonly LiveKeySet[] => liveSets(current().file.cluster.keySets);
+  const live = (): readonly LiveKeySet[] => liveSets(reread(found).file.cluster.keySets);
   const agent = new OwnAgent(found);
   const settings = readSettings(directory);
 
@@ -52,7 +49,7 @@ export async function rotateKeys(
     );
   const [latest, ...older] = live() as [LiveKeySet, ...LiveKeySet[]];
   if (backup !== undefined) {
-    const kit = await writeKit(current(), backup);
+    const kit = await writeKit(reread(found), backup);
     onKit(kit.path);
     await agent.noteKit(kit);
   }
@@ -67,7 +64,7 @@ export async function rotateKeys(
 
   if (keySourceIn(settings) === null) {
     const path = keyPathsOf(directory).masterKeys;
-    const admin = new AdminClient(machineTarget(current(), clientUrlOf(selfOf(found.file))));
+    const admin = new AdminClient(localTarget(found));
     await releaseOldKeys(admin, await readMasterKeys({ kind: 'file', path }), path);
   }
   await share(

@@ -60,7 +60,7 @@ function findingOf({ name, url, state }: MachineReport, isReplaceable: boolean):
   if (state === null) {
     const otherwise = isReplaceable
       ? `If it is gone for good, run \`tidemark invite\` on another machine, and \`tidemark join INVITATION --address ADDRESS --replace ${name}\` on a new one.`
-      : 'No machine can be replaced while two zones are down. If both disks are lost, keep the third, and start anew with `tidemark init --recover KIT`.';
+      : 'No machine can be replaced while two zones are down. If both disks are lost, keep the third, and create a new cluster with `tidemark init --recover KIT`.';
     const remedy = `Start it on ${hostname}, with \`systemctl start tidemark\` or \`tidemark serve\`. ${otherwise}`;
     return [{ kind: 'machine', problem: `the machine ${name} does not respond`, remedy }];
   }

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { withMachines } from '../../../../compute-node/monitoring/doctor/machine-findings.ts';
 import type { MachinesReport } from '../../../../src/messages/machines.ts';
 
-const WELL = { id: '', version: '', startId: '', problem: null, keyStamp: '' };
+const WELL = { version: '', startId: '', problem: null, keyStamp: '' };
 
 function report(silent: readonly string[] = [], changes: Partial<MachinesReport> = {}): MachinesReport {
   const machines = ['az1', 'az2', 'az3'].map((name) => ({
