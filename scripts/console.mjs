@@ -18,7 +18,7 @@ export const CONSOLE_SOURCES = [
   'compute-node/engine/model-calls.ts',
   'compute-node/engine/sql',
   'compute-node/engine/worker/sqlite/sql-errors.ts',
-  'compute-node/engine/worker/vectors/formats.ts',
+  'compute-node/features/vectors/formats.ts',
   'compute-node/server/admin/api.ts',
   'compute-node/server/hrana/exact-json.ts',
   'compute-node/server/hrana/protocol-error.ts',

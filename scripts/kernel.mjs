@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url';
 import loadWabt from 'wabt';
 
 /** The kernel's path without its extension, both in the repository and in `dist/`. */
-export const KERNEL = 'compute-node/engine/worker/vectors/kernel';
+export const KERNEL = 'compute-node/features/vectors/kernel';
 
 /** @returns {Promise<Uint8Array>} */
 export async function compileKernel() {

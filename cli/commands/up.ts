@@ -24,7 +24,7 @@ import { CACHE_SETTINGS } from '../process/cache-settings.ts';
 import { MODEL_SETTINGS } from '../process/model-settings.ts';
 import { REGION_SETTINGS, regionVariables } from '../process/region-settings.ts';
 import { REPAIR_SETTINGS, repairVariables } from '../process/repair-settings.ts';
-import { checkRegions } from '../../compute-node/server/regions/config.ts';
+import { checkRegions } from '../../compute-node/features/global/server/config.ts';
 import { PROTECTION_SETTINGS } from '../process/protection-settings.ts';
 import { addSharedFlags, flagValue, resolveSharedSettings, wholeNumber } from '../process/settings.ts';
 import { ClusterNotices } from '../reports/cluster-notices.ts';

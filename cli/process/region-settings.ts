@@ -1,5 +1,5 @@
 /** The settings of global databases. `tidemark up` passes them to its compute nodes. */
-import { parsePeerRegions, parseRegionName } from '../../compute-node/server/regions/config.ts';
+import { parsePeerRegions, parseRegionName } from '../../compute-node/features/global/server/config.ts';
 import { type Settings, text, variableOf } from './settings.ts';
 
 export const REGION_SETTINGS = {

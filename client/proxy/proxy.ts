@@ -7,7 +7,7 @@ import type { Logger } from '../../src/adapters/logger.ts';
 import { http } from '../../src/adapters/network/lean-http.ts';
 import { DEFAULT_DEADLINES } from '../../src/base/deadlines.ts';
 import { badRequest, TidemarkError } from '../../src/base/errors.ts';
-import { setErrorStatus } from '../../compute-node/server/embedded-replicas/grpc-web.ts';
+import { setErrorStatus } from '../../compute-node/features/embedded-replicas/server/grpc-web.ts';
 import { encodeRefusal } from '../../compute-node/server/hrana/encode-result.ts';
 import { refuseSocket, replyError, writeRefusal } from '../../compute-node/server/transport/http-reply.ts';
 import { AbortableResponse } from '../../compute-node/server/transport/http-response.ts';

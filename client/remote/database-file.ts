@@ -4,8 +4,8 @@
  */
 import { type Stats, statSync } from 'node:fs';
 import { realpath } from 'node:fs/promises';
-import { PatchedFile } from '../../compute-node/engine/worker/import/patched-file.ts';
-import { openRecovered } from '../../compute-node/engine/worker/import/recovered-file.ts';
+import { PatchedFile } from '../../compute-node/features/import/patched-file.ts';
+import { openRecovered } from '../../compute-node/features/import/recovered-file.ts';
 import { SqliteLibrary } from '../../compute-node/engine/worker/sqlite/sqlite-library.ts';
 import { installVfs } from '../../compute-node/engine/worker/vfs/vfs.ts';
 import { SqlFailure } from '../../compute-node/engine/api.ts';

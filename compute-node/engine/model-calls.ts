@@ -1,6 +1,6 @@
 /**
  * What the engine knows about the models that SQL can call. Addresses and keys stay behind `ModelProvider`,
- * on the main thread. The SQL threads see only names, inputs and results (worker/models/).
+ * on the main thread. The SQL threads see only names, inputs and results (features/models/).
  */
 import type { Role } from '../../src/access/roles.ts';
 import { MIB } from '../../src/base/limits.ts';

@@ -11,10 +11,10 @@ import { holderOf } from '../../src/base/fair-shares.ts';
 import { reportError, SessionError } from '../session/errors.ts';
 import { ANONYMOUS_CLIENT, type Caller } from './access/caller.ts';
 import { requireCluster, mayRead } from './access/require.ts';
-import { type Requested, recordRequest } from './audit/audited-requests.ts';
-import type { ReplicaEndpoints } from './embedded-replicas/endpoints.ts';
-import { setErrorStatus } from './embedded-replicas/grpc-web.ts';
-import { Console } from './console/console.ts';
+import { type Requested, recordRequest } from '../features/audit/audited-requests.ts';
+import type { ReplicaEndpoints } from '../features/embedded-replicas/server/endpoints.ts';
+import { setErrorStatus } from '../features/embedded-replicas/server/grpc-web.ts';
+import { Console } from '../features/console/console.ts';
 import type { ProxyToPrimary } from './admin/at-primary.ts';
 import { encodeError, encodeRefusal } from './hrana/encode-result.ts';
 import { handleVolumeRequest, noSuchEndpoint } from './http/endpoints.ts';
@@ -28,7 +28,7 @@ import { DEFAULT_VOLUME, isReplicaPath, parseRoute, type Route, type ServerPage 
 import { noteIfBug, type ServerContext } from './http/server-context.ts';
 import { declaredVolume, onlyVolume } from './http/unnamed-volume.ts';
 import { needsVolumeInTarget, targetWithVolume } from './http/volume-target.ts';
-import { encodeTursoError, isTursoRequest } from './turso/call.ts';
+import { encodeTursoError, isTursoRequest } from '../features/turso/call.ts';
 import { transportRefusal } from './transport/require-tls.ts';
 import {
   DOMAIN_HEADER,

@@ -4,7 +4,7 @@ import type { Socket } from 'node:net';
 import type { Sessions } from '../session/sessions.ts';
 import type { ResolveVolume } from '../session/volume-sessions.ts';
 import type { AccessClient } from './access/caller.ts';
-import type { AuditLog } from './audit/audit-log.ts';
+import type { AuditLog } from '../features/audit/audit-log.ts';
 import type { Tokens } from './access/tokens.ts';
 import type { DefaultConsistencies } from './http/consistency.ts';
 import type { ReplicaSource } from '../features/embedded-replicas/api.ts';

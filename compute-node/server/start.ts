@@ -16,7 +16,7 @@ import {
 } from '../../src/base/limits.ts';
 import type { ProtectionName } from '../../src/register/protections.ts';
 import type { ClusterNode } from '../../src/register/values.ts';
-import { AuditLog } from './audit/audit-log.ts';
+import { AuditLog } from '../features/audit/audit-log.ts';
 import { type ExpectedClaims, requireAudience, requireKeysForClaims } from './access/expected-claims.ts';
 import { isKeySet, KeySource } from './access/key-source.ts';
 import { Tokens } from './access/tokens.ts';
@@ -35,7 +35,7 @@ import {
   socketLimit,
 } from './node-limits.ts';
 import { DEFAULT_VOLUME } from './http/routes.ts';
-import { readAnyCall } from './turso/call.ts';
+import { readAnyCall } from '../features/turso/call.ts';
 import { metricsText } from './metrics.ts';
 import { Ineligible } from '../volumes/eligibility.ts';
 import { ComputeNode } from '../node.ts';
@@ -48,8 +48,8 @@ import { Sessions } from '../session/sessions.ts';
 import { PeerServer } from './peer-server.ts';
 import { ADVERTISE_ADVICE, AdvertisedUrlCheck, localUrlWarning } from './peers/advertised-url.ts';
 import { dialBy } from './peers/dial.ts';
-import { checkRegions, type RegionsConfig } from './regions/config.ts';
-import { HttpRegions } from './regions/http-regions.ts';
+import { checkRegions, type RegionsConfig } from '../features/global/server/config.ts';
+import { HttpRegions } from '../features/global/server/http-regions.ts';
 import { refuseSocket } from './transport/http-reply.ts';
 import type { Tls } from '../../src/adapters/tls/tls.ts';
 import { isLoopback, plainWarning } from '../../src/adapters/tls/options.ts';

@@ -1,7 +1,7 @@
 /** Shows the blobs of a vector column as numbers. */
 import { isVectorType } from '../../cli/shell/import/blobs.ts';
 import { SqlFailure } from '../../compute-node/engine/api.ts';
-import { decodeVector } from '../../compute-node/engine/worker/vectors/formats.ts';
+import { decodeVector } from '../../compute-node/features/vectors/formats.ts';
 import type { Value } from '../api/value.ts';
 
 /** This many digits identify any float32. */

@@ -30,7 +30,7 @@ it('packs the command, the module, its types, the console and the protocol defin
       ...named,
       'dist/proto/tidemark.proto',
       'dist/console/index.html.gz',
-      'dist/compute-node/engine/worker/vectors/kernel.wasm',
+      'dist/compute-node/features/vectors/kernel.wasm',
     ]),
   );
   expect(paths.filter((path) => /^dist\/\.|\.ts$/.test(path) && !path.endsWith('.d.ts'))).toEqual([]);

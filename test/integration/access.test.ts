@@ -12,7 +12,7 @@ import { WebSocket } from 'ws';
 import type { ComputeNode } from '../../compute-node/node.ts';
 import { METRICS_CLAIMS } from '../../compute-node/server/access/claims.ts';
 import { adminHandler } from '../../compute-node/server/admin/handler.ts';
-import { readStaticFiles } from '../../compute-node/server/console/static-files.ts';
+import { readStaticFiles } from '../../compute-node/features/console/static-files.ts';
 import { PeerServer } from '../../compute-node/server/peer-server.ts';
 import {
   STATEMENTS,

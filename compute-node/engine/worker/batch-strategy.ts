@@ -9,7 +9,7 @@
 import type { Attempts, SqlError, SqlFailure } from '../api.ts';
 import type { PassNeeds, PassSetup } from '../model-calls.ts';
 import type { SqlHandle } from './handle/sql-handle.ts';
-import type { ModelPass } from './models/pass.ts';
+import type { ModelPass } from '../../features/models/thread/pass.ts';
 import type { Wait, Wake, Work } from './scheduling/scheduler.ts';
 import type { PreparedStatement } from './sqlite/statement.ts';
 

@@ -5,7 +5,7 @@ import type { Lsn } from '../../../src/log/lsn.ts';
 import type { Restoration } from '../thread-messages.ts';
 import type { OffloadedRead, ToWorker } from '../worker-messages.ts';
 import { type BatchEnvironment, BatchExecution } from './batch-execution.ts';
-import { CONCURRENT_IDLE_MS } from './concurrent/concurrency.ts';
+import { CONCURRENT_IDLE_MS } from '../../features/concurrent/concurrency.ts';
 import { Connection, type ConnectionEnvironment } from './connection.ts';
 import type { HandlePool } from './handle-pool.ts';
 import { beginImport } from './import-lock.ts';

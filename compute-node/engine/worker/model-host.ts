@@ -6,7 +6,7 @@ import type { BatchSource, FromWorker } from '../worker-messages.ts';
 import type { Connection, ReadSource } from './connection.ts';
 import type { SqlHandle } from './handle/sql-handle.ts';
 import { endsLater } from './library-transactions.ts';
-import { ModelPasses } from './models/passes.ts';
+import { ModelPasses } from '../../features/models/thread/passes.ts';
 import type { Output } from './output.ts';
 import type { Wait, Wake, Work } from './scheduling/scheduler.ts';
 import type { TimeSlice } from './time-slice.ts';

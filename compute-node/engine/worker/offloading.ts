@@ -6,7 +6,7 @@
 import type { FromWorker, OffloadedRead, ReadOutcome } from '../worker-messages.ts';
 import type { Connection, Offload } from './connection.ts';
 import type { LongReads } from './scheduling/long-reads.ts';
-import type { ModelPass } from './models/pass.ts';
+import type { ModelPass } from '../../features/models/thread/pass.ts';
 import type { Wait, Wake } from './scheduling/scheduler.ts';
 import { MAX_WAITING_CACHES } from './handle/growing-cache.ts';
 import type { SqlHandle } from './handle/sql-handle.ts';

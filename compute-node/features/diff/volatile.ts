@@ -2,7 +2,7 @@
 import { callsIn } from '../../engine/sql/calls.ts';
 import { keywordOf, listAt } from '../../engine/sql/syntax.ts';
 import { type Token, tokensOf } from '../../engine/sql/tokens.ts';
-import { RANDOM_NAMES } from '../../engine/worker/sqlean/catalog.ts';
+import { RANDOM_NAMES } from '../sqlean/catalog.ts';
 
 export const RANDOM_FUNCTIONS: readonly string[] = ['random', 'randomblob', ...RANDOM_NAMES];
 

@@ -58,7 +58,7 @@ export interface StoredListing extends Listing {
   readonly listedAtMs: number;
 }
 
-/** The end of a transaction that did not commit (server/embedded-replicas/late-statements.ts). */
+/** The end of a transaction that did not commit (features/embedded-replicas/server/late-statements.ts). */
 export interface Rollback {
   readonly id: string;
   /** A digest of the id of the socket that carried it. */

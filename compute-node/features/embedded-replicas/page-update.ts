@@ -23,7 +23,7 @@ import {
   u32,
 } from '../../engine/database-file/sqlite-header.ts';
 import { type IndexedReals, indexedRealsOf } from '../../engine/sql/indexed-reals.ts';
-import { sqleanCallsIn } from '../../engine/worker/sqlean/catalog.ts';
+import { sqleanCallsIn } from '../sqlean/catalog.ts';
 import type { PastLog } from '../../log/read/io/past-log.ts';
 import type { ComputeContext } from '../../timelines/context.ts';
 import type { ResolvedPoint } from '../../timelines/point-in-time-resolver.ts';

@@ -1,6 +1,6 @@
 /**
  * Builds masked copies. The source is exported to a scratch file, a thread masks that file and rewrites it
- * (engine/worker/mask), and the result is bulk-loaded as a volume without a name.
+ * (features/mask), and the result is bulk-loaded as a volume without a name.
  *
  * Invariant: the original values never reach the new volume. They are only in a scratch file, whose key is in memory.
  */

@@ -15,7 +15,7 @@ import type { Engine, ImportChoices, TransferProgress } from '../../engine/api.t
 import { findDifferingIndex } from '../../features/embedded-replicas/differing-indexes.ts';
 import { indexedRealsOf, type SchemaText } from '../../engine/sql/indexed-reals.ts';
 import { makeTempFolder } from '../../engine/scratch/temp-folder.ts';
-import { sqleanCallsIn } from '../../engine/worker/sqlean/catalog.ts';
+import { sqleanCallsIn } from '../../features/sqlean/catalog.ts';
 import type { ComputeNode } from '../../node.ts';
 import type { RunningOperation } from '../../operations/running-operations.ts';
 import { readCloneOrigin } from '../../timelines/origin.ts';

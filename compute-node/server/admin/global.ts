@@ -7,7 +7,7 @@ import { COPY_FRAME, REGION_REQUEST } from '../../features/global/link/messages.
 import type { ComputeNode } from '../../node.ts';
 import type { OperationKind } from '../../operations/running-operations.ts';
 import { mayRead } from '../access/require.ts';
-import { encodeFrame, FRAMES_TYPE, readFrames } from '../regions/wire.ts';
+import { encodeFrame, FRAMES_TYPE, readFrames } from '../../features/global/server/wire.ts';
 import { count, offByDefault, text } from './body.ts';
 import { type OperationListing, withProgress } from './progress-lines.ts';
 import { route, Streamed } from './route.ts';

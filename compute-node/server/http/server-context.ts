@@ -3,7 +3,7 @@ import { noteRequestBug } from '../../../src/adapters/request-bugs.ts';
 import { isExpected } from '../../session/errors.ts';
 import type { Sessions } from '../../session/sessions.ts';
 import type { ResolveVolume } from '../../session/volume-sessions.ts';
-import type { AuditLog } from '../audit/audit-log.ts';
+import type { AuditLog } from '../../features/audit/audit-log.ts';
 import type { Auth } from '../access/auth.ts';
 import type { ClientSockets } from '../transport/client-sockets.ts';
 import type { DefaultConsistencies } from './consistency.ts';

@@ -22,7 +22,7 @@ import { noteIfBug, type ServerContext } from '../http/server-context.ts';
 import { type HranaVersion, parseSubprotocol, WEB_SOCKET_PROTOCOLS } from '../hrana/version.ts';
 import { needsVolumeInTarget, targetWithVolume } from '../http/volume-target.ts';
 import { WsConnection } from './connection.ts';
-import { recordRequest } from '../audit/audited-requests.ts';
+import { recordRequest } from '../../features/audit/audited-requests.ts';
 
 /** WebSocket close code: a message is too big. */
 const TOO_BIG = 1009;

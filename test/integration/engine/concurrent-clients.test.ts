@@ -7,7 +7,7 @@ import { type Generated, Kysely, SqliteAdapter, sql } from 'kysely';
 import { afterAll, expect, it, onTestFinished } from 'vitest';
 import { isConflict, retryOnConflict } from '../../../client/retry.ts';
 import { openEngine } from '../../support/engine/open-engine.ts';
-import { AuditLog } from '../../../compute-node/server/audit/audit-log.ts';
+import { AuditLog } from '../../../compute-node/features/audit/audit-log.ts';
 import { silentLogger } from '../../../src/adapters/logger.ts';
 import { testLimits } from '../../support/engine/core-harness.ts';
 import { engineWorkerUrl } from '../../support/engine/engine-worker.ts';

@@ -9,7 +9,7 @@ import { openEngine } from '../../support/engine/open-engine.ts';
 import type { StatementUse } from '../../../compute-node/engine/statement-use.ts';
 import { openModels } from '../../../compute-node/features/models/models.ts';
 import type { ComputeNode } from '../../../compute-node/node.ts';
-import { AuditLog } from '../../../compute-node/server/audit/audit-log.ts';
+import { AuditLog } from '../../../compute-node/features/audit/audit-log.ts';
 import { listenForPeers } from '../../../compute-node/server/peer-listener.ts';
 import { dialBy } from '../../../compute-node/server/peers/dial.ts';
 import { silentLogger } from '../../../src/adapters/logger.ts';

@@ -8,7 +8,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, expect, it, vi } from 'vite
 import { UsageMeter } from '../../../compute-node/features/tenants/usage/meter.ts';
 import type { ComputeNode } from '../../../compute-node/node.ts';
 import { boundClaimsOf } from '../../../compute-node/server/access/claims.ts';
-import { AuditLog } from '../../../compute-node/server/audit/audit-log.ts';
+import { AuditLog } from '../../../compute-node/features/audit/audit-log.ts';
 import { HttpStreams } from '../../../compute-node/server/http/streams.ts';
 import { silentLogger } from '../../../src/adapters/logger.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';

@@ -6,7 +6,7 @@ import { afterAll, afterEach, beforeAll, expect, it, vi } from 'vitest';
 import type { ComputeNode } from '../../../compute-node/node.ts';
 import { type AccessClient, ANONYMOUS_CLIENT } from '../../../compute-node/server/access/caller.ts';
 import { adminHandler } from '../../../compute-node/server/admin/handler.ts';
-import { readAnyCall } from '../../../compute-node/server/turso/call.ts';
+import { readAnyCall } from '../../../compute-node/features/turso/call.ts';
 import { silentLogger } from '../../../src/adapters/logger.ts';
 import { testLimits } from '../../support/engine/core-harness.ts';
 import { InProcessCluster, runOn, sql } from '../../support/processes/in-process-cluster.ts';

@@ -10,7 +10,7 @@ import type {
   Regions,
 } from '../../../compute-node/features/global/link/messages.ts';
 import type { FromPrimary, PeerChannel, ToPrimary } from '../../../compute-node/peers/messages.ts';
-import { KEPT_CODES } from '../../../compute-node/server/regions/http-regions.ts';
+import { KEPT_CODES } from '../../../compute-node/features/global/server/http-regions.ts';
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import type { SimComputeNode } from '../cluster/compute-node.ts';
 import { dialPeer } from '../cluster/dial.ts';
@@ -79,7 +79,7 @@ export interface TransportShape {
   readonly repeats: number;
 }
 
-/** The simulated counterpart of server/regions/http-regions.ts. */
+/** The simulated counterpart of features/global/server/http-regions.ts. */
 export class SimRegions implements Regions {
   readonly own: string;
   readonly peers: readonly string[];

@@ -4,7 +4,7 @@ import type { Engine, EngineConnection } from '../../../compute-node/engine/api.
 import { type HttpServer, startHttpServer } from '../../../compute-node/server/http-server.ts';
 import type { NodeStanding } from '../../../compute-node/server/http/proxy-reports.ts';
 import type { HttpServerOptions } from '../../../compute-node/server/server-options.ts';
-import type { AuditLog } from '../../../compute-node/server/audit/audit-log.ts';
+import type { AuditLog } from '../../../compute-node/features/audit/audit-log.ts';
 import type { Tokens } from '../../../compute-node/server/access/tokens.ts';
 import { DEFAULT_HRANA_LIMITS, type HranaLimits } from '../../../compute-node/server/transport/limits.ts';
 import type { ClusterMember } from '../../../compute-node/server/peers/member.ts';

@@ -1,7 +1,7 @@
 /** The gRPC-web calls of an embedded replica, for tests that need more control than libSQL's client gives. */
 import type { SqlValue } from '../../../compute-node/engine/api.ts';
-import { prefix } from '../../../compute-node/server/embedded-replicas/grpc-web.ts';
-import { encodeValue } from '../../../compute-node/server/embedded-replicas/values.ts';
+import { prefix } from '../../../compute-node/features/embedded-replicas/server/grpc-web.ts';
+import { encodeValue } from '../../../compute-node/features/embedded-replicas/server/values.ts';
 import { MessageReader } from '../../../compute-node/server/hrana/protobuf/reader.ts';
 import { join, MessageWriter } from '../../../compute-node/server/hrana/protobuf/writer.ts';
 

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import Database from 'libsql';
 import { expect, onTestFinished } from 'vitest';
 import { openPages } from '../../../compute-node/engine/import-database.ts';
-import { maskDatabase } from '../../../compute-node/engine/worker/mask/mask-database.ts';
+import { maskDatabase } from '../../../compute-node/features/mask/mask-database.ts';
 import { newScratchKey, receiveScratch } from '../../../src/adapters/encryption/scratch-file.ts';
 
 export const numbers = (count: number) =>

@@ -18,7 +18,7 @@ import {
 import { ChangesetApplier } from '../../../compute-node/engine/worker/handle/apply-changeset.ts';
 import { setDefensive } from '../../../compute-node/engine/worker/handle/open-connection.ts';
 import { SqliteLibrary } from '../../../compute-node/engine/worker/sqlite/sqlite-library.ts';
-import { enableVectors } from '../../../compute-node/engine/worker/vectors/extension.ts';
+import { enableVectors } from '../../../compute-node/features/vectors/extension.ts';
 import { MemoryFile } from '../../../compute-node/engine/worker/vfs/memory-file.ts';
 import { differingPages, PlainDatabase, type Snapshot } from './diff-database.ts';
 import { historyOf, pagesOf } from './schema-history.ts';

@@ -15,7 +15,7 @@ import {
   type Step,
 } from '../../../compute-node/engine/api.ts';
 import { fatePages } from '../../../compute-node/engine/database-file/row-fates.ts';
-import { FateLog } from '../../../compute-node/engine/worker/fates/fate-log.ts';
+import { FateLog } from '../../../compute-node/features/fates/fate-log.ts';
 import { configureForApplier } from '../../../compute-node/engine/worker/handle/open-connection.ts';
 import type { DurableEnd } from '../../../compute-node/log/read/durable-end.ts';
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';

@@ -17,7 +17,7 @@ import { inSavepoint, type SchemaEditor } from './schema-editor.ts';
 import { failure } from '../sqlite/sql-errors.ts';
 import type { SqliteLibrary } from '../sqlite/sqlite-library.ts';
 import { layoutOf, type TableLayout } from '../sqlite/table-layout.ts';
-import { verifyVectorColumns } from '../vectors/index-schema.ts';
+import { verifyVectorColumns } from '../../../features/vectors/index-schema.ts';
 
 const SAVEPOINT = '"tidemark: alter column"';
 const RELOAD = 'PRAGMA writable_schema=RESET';

@@ -1,8 +1,8 @@
 /** Runs the CREATE INDEX of a vector index, which needs more than SQLite does for it. */
 import type { SqlValue } from '../../api.ts';
-import { parseVectorIndex } from '../vectors/index-definition.ts';
-import { completeVectorIndex } from '../vectors/index-schema.ts';
-import { dropGraph, hasGraph } from '../vectors/libsql-graph.ts';
+import { parseVectorIndex } from '../../../features/vectors/index-definition.ts';
+import { completeVectorIndex } from '../../../features/vectors/index-schema.ts';
+import { dropGraph, hasGraph } from '../../../features/vectors/libsql-graph.ts';
 import { inSavepoint, type SchemaEditor } from './schema-editor.ts';
 
 const SAVEPOINT = '"tidemark: vector index"';

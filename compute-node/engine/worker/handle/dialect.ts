@@ -4,16 +4,16 @@
  */
 import type { SqlFailure, SqlRole, SqlValue } from '../../api.ts';
 import { hasKeyword } from '../../sql/syntax.ts';
-import { SERIES_NAMES } from '../sqlean/series.ts';
+import { SERIES_NAMES } from '../../../features/sqlean/series.ts';
 import type { Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
 import type { PreparedStatement } from '../sqlite/statement.ts';
-import { mayCreateVectorIndex } from '../vectors/index-definition.ts';
+import { mayCreateVectorIndex } from '../../../features/vectors/index-definition.ts';
 import {
   createsGraphTable,
   fillsGraphTable,
   mayCreateGraphTable,
   missingGraphTable,
-} from '../vectors/libsql-graph.ts';
+} from '../../../features/vectors/libsql-graph.ts';
 import { alterColumn } from './alter-column.ts';
 import type { Authorizer } from './authorizer.ts';
 import { replaceConcurrentKeyword } from '../sqlite/begin-concurrent.ts';

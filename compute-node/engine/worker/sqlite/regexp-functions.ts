@@ -1,8 +1,8 @@
 /** Defines libSQL's `regexp(pattern, text)`, which the REGEXP operator calls, and `regexpi`, which ignores case. */
 import { isTidemarkError } from '../../../../src/base/errors.ts';
 import { KIB } from '../../../../src/base/limits.ts';
-import { isMatch } from '../regexp/match.ts';
-import { compilePattern, type Instruction, PatternError } from '../regexp/pattern.ts';
+import { isMatch } from '../../../features/regexp/match.ts';
+import { compilePattern, type Instruction, PatternError } from '../../../features/regexp/pattern.ts';
 import { rethrowTrap } from './sql-errors.ts';
 import type { Pointer, SqliteLibrary } from './sqlite-library.ts';
 

@@ -2,7 +2,7 @@
 import { parentPort, workerData } from 'node:worker_threads';
 import { MasterKeys, masterKey } from '../../../../src/adapters/encryption/master-keys.ts';
 import { isTidemarkError } from '../../../../src/base/errors.ts';
-import { checkDatabase } from '../../../engine/worker/import/check-database.ts';
+import { checkDatabase } from '../../import/check-database.ts';
 import { failThread } from '../../../engine/worker/thread/fail-thread.ts';
 import { lowerThreadPriority } from '../../../engine/worker/thread/thread-priority.ts';
 import { openArchive } from '../archive/archive.ts';

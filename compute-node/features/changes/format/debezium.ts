@@ -12,9 +12,9 @@ import { realJson } from '../../diff/json.ts';
 import { SqlFailure, type SqlValue } from '../../../engine/api.ts';
 import { hasEscapedBytes } from '../../../engine/exact-text.ts';
 import { affinityOf } from '../../../engine/worker/sqlite/table-layout.ts';
-import { encodeVector } from '../../../engine/worker/vectors/formats.ts';
-import { columnShape } from '../../../engine/worker/vectors/index-schema.ts';
-import { parseVector } from '../../../engine/worker/vectors/text.ts';
+import { encodeVector } from '../../vectors/formats.ts';
+import { columnShape } from '../../vectors/index-schema.ts';
+import { parseVector } from '../../vectors/text.ts';
 import { type ChangeCursor, formatCursor } from './cursor.ts';
 import {
   type ChangeEncoder,

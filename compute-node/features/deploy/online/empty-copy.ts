@@ -16,11 +16,11 @@ import { alterColumn } from '../../../engine/worker/handle/alter-column.ts';
 import { parseColumnChange } from '../../../engine/worker/handle/column-change.ts';
 import { createVectorIndex } from '../../../engine/worker/handle/create-vector-index.ts';
 import type { SchemaEditor } from '../../../engine/worker/handle/schema-editor.ts';
-import { enableSqlean } from '../../../engine/worker/sqlean/extension.ts';
+import { enableSqlean } from '../../sqlean/extension.ts';
 import { PlainDatabase } from '../../../engine/worker/sqlite/plain-database.ts';
 import { type Pointer, SqliteLibrary } from '../../../engine/worker/sqlite/sqlite-library.ts';
-import { enableVectors } from '../../../engine/worker/vectors/extension.ts';
-import { mayCreateVectorIndex } from '../../../engine/worker/vectors/index-definition.ts';
+import { enableVectors } from '../../vectors/extension.ts';
+import { mayCreateVectorIndex } from '../../vectors/index-definition.ts';
 
 /** Selects what `EmptyCopy.open` needs, in an order in which the objects can be created. */
 export const SCHEMA_QUERY = `SELECT name, sql FROM sqlite_schema

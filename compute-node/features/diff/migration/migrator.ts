@@ -7,7 +7,7 @@ import { SqlFailure } from '../../../engine/api.ts';
 import { isSameName, quoted } from '../../../engine/sql/names.ts';
 import { hasKeyword } from '../../../engine/sql/syntax.ts';
 import { definitionOf } from '../../../engine/sql/table-definition.ts';
-import { mayCreateVectorIndex, parseVectorIndex } from '../../../engine/worker/vectors/index-definition.ts';
+import { mayCreateVectorIndex, parseVectorIndex } from '../../vectors/index-definition.ts';
 import { isSameSql } from '../definitions.ts';
 import { type NumberChange, raiseCounter } from '../numbers.ts';
 import type { SchemaObject } from '../schema.ts';

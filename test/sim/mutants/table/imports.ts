@@ -1,7 +1,7 @@
 /** Mutants of the rules by which an import, an export, a sync or ALTER COLUMN is right or fails. */
 import type { Mutant } from '../mutant.ts';
 
-const CHECK = 'compute-node/engine/worker/import/check-database.ts';
+const CHECK = 'compute-node/features/import/check-database.ts';
 const FILES = 'test/unit/compute-node/engine/worker/import/computed-indexes.test.ts';
 const POSITION = 'compute-node/features/embedded-replicas/position.ts';
 const POSITIONS = 'test/unit/compute-node/features/embedded-replicas/position.test.ts';

@@ -25,7 +25,7 @@ export const ISOLATION_MUTANTS: readonly Mutant[] = [
     'standby-gets-platform-token',
     "The platform API issues no token for Tidemark's own volumes.",
     [ISOLATION, 'hands out none'],
-    ['server/turso/routes.ts', 'await requireDatabase(context);', ''],
+    ['features/turso/routes.ts', 'await requireDatabase(context);', ''],
   ),
   mutant(
     'import-follows-name',

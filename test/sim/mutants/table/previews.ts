@@ -1,13 +1,13 @@
 /** Mutants of masks and resets. */
 import type { Mutant } from '../mutant.ts';
 
-const MASK = 'compute-node/engine/worker/mask/mask-database.ts';
-const DERIVED = 'compute-node/engine/worker/mask/derived-data.ts';
+const MASK = 'compute-node/features/mask/mask-database.ts';
+const DERIVED = 'compute-node/features/mask/derived-data.ts';
 const PLAN = 'compute-node/features/previews/reset-plan.ts';
 const PREVIEWS = 'compute-node/features/previews/previews.ts';
 const REPLACE = 'compute-node/features/previews/replace-volume.ts';
 const MASK_TESTS = 'test/unit/compute-node/engine/mask-database.test.ts';
-const LEFTOVERS = 'compute-node/engine/worker/mask/leftovers.ts';
+const LEFTOVERS = 'compute-node/features/mask/leftovers.ts';
 const LEFTOVER_TESTS = 'test/unit/compute-node/engine/mask-leftovers.test.ts';
 const LIVE = 'compute-node/engine/database-file/live-pages.ts';
 const LIVE_TESTS = 'test/unit/compute-node/engine/database-file/live-pages.test.ts';

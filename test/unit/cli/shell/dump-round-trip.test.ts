@@ -6,7 +6,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, it } from 'vitest';
-import { loadChecker } from '../../../../compute-node/engine/worker/import/check-database.ts';
+import { loadChecker } from '../../../../compute-node/features/import/check-database.ts';
 import { chanceFrom } from '../../../support/chance.ts';
 import { CoreHarness } from '../../../support/engine/core-harness.ts';
 import { dumpOf } from '../../../support/engine/dump-of.ts';

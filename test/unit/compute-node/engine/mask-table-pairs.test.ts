@@ -1,8 +1,8 @@
 /** Checks how the search for a mask's leftovers reads tables that are hard to join or cannot be read. */
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { findLeftovers } from '../../../../compute-node/engine/worker/mask/leftovers.ts';
-import { Renames, UNMASKED } from '../../../../compute-node/engine/worker/mask/table-pairs.ts';
-import { TriggerFlows } from '../../../../compute-node/engine/worker/mask/trigger-flows.ts';
+import { findLeftovers } from '../../../../compute-node/features/mask/leftovers.ts';
+import { Renames, UNMASKED } from '../../../../compute-node/features/mask/table-pairs.ts';
+import { TriggerFlows } from '../../../../compute-node/features/mask/trigger-flows.ts';
 import { PlainDatabase } from '../../../../compute-node/engine/worker/sqlite/plain-database.ts';
 import { SqliteLibrary } from '../../../../compute-node/engine/worker/sqlite/sqlite-library.ts';
 import { mask, numbers } from '../../../support/engine/masked-file.ts';

@@ -1,6 +1,6 @@
 /** A scrub leaves no part of a deleted row in a raw index, and changes the result of no query. */
 import { beforeAll, expect, it, onTestFinished } from 'vitest';
-import { rawIndexesIn, scrub } from '../../../../compute-node/engine/worker/mask/derived-data.ts';
+import { rawIndexesIn, scrub } from '../../../../compute-node/features/mask/derived-data.ts';
 import { PlainDatabase } from '../../../../compute-node/engine/worker/sqlite/plain-database.ts';
 import { SqliteLibrary } from '../../../../compute-node/engine/worker/sqlite/sqlite-library.ts';
 

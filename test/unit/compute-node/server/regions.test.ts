@@ -5,9 +5,9 @@ import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { COPY_FRAME } from '../../../../compute-node/features/global/link/messages.ts';
-import { checkRegions, parsePeerRegions } from '../../../../compute-node/server/regions/config.ts';
-import { RegionTokens } from '../../../../compute-node/server/regions/tokens.ts';
-import { encodeFrame, readFrames } from '../../../../compute-node/server/regions/wire.ts';
+import { checkRegions, parsePeerRegions } from '../../../../compute-node/features/global/server/config.ts';
+import { RegionTokens } from '../../../../compute-node/features/global/server/tokens.ts';
+import { encodeFrame, readFrames } from '../../../../compute-node/features/global/server/wire.ts';
 import { PAGE_SIZE_BYTES } from '../../../../src/base/limits.ts';
 
 const PAGES = { kind: 'pages', pages: [3], bytes: Buffer.alloc(PAGE_SIZE_BYTES, 7) };

@@ -1,5 +1,5 @@
 import { expect, it, vi } from 'vitest';
-import { auditing } from '../../../../compute-node/server/audit/audited-connection.ts';
+import { auditing } from '../../../../compute-node/features/audit/audited-connection.ts';
 import { connector } from '../../../../compute-node/session/volume-sessions.ts';
 
 it.each([

@@ -1,6 +1,6 @@
 /** Concurrent transactions that take turns at a statement which has caused a conflict. */
 import { describe, expect, it } from 'vitest';
-import { CONTENDED_MS, TURN_MS } from '../../../../../compute-node/engine/worker/concurrent/contention.ts';
+import { CONTENDED_MS, TURN_MS } from '../../../../../compute-node/features/concurrent/contention.ts';
 import { CoreHarness, resultsOf } from '../../../../support/engine/core-harness.ts';
 
 const NEXT = 'UPDATE counter SET n = n + 1 WHERE id = ? RETURNING n';

@@ -1,8 +1,8 @@
 /** The REGEXP operator, against libSQL's and JavaScript's. */
 import Database from 'libsql';
 import { describe, expect, it } from 'vitest';
-import { isMatch } from '../../../../../compute-node/engine/worker/regexp/match.ts';
-import { compilePattern } from '../../../../../compute-node/engine/worker/regexp/pattern.ts';
+import { isMatch } from '../../../../../compute-node/features/regexp/match.ts';
+import { compilePattern } from '../../../../../compute-node/features/regexp/pattern.ts';
 import { PlainDatabase } from '../../../../../compute-node/engine/worker/sqlite/plain-database.ts';
 import { SqliteLibrary } from '../../../../../compute-node/engine/worker/sqlite/sqlite-library.ts';
 import { CoreHarness } from '../../../../support/engine/core-harness.ts';

@@ -8,7 +8,7 @@ import type {
 } from '../../../../../compute-node/features/changes/format/events.ts';
 import { parseLines } from '../../../../../compute-node/features/changes/format/parse-lines.ts';
 import { BtreePage } from '../../../../../compute-node/engine/database-file/btree-page.ts';
-import { enableVectors } from '../../../../../compute-node/engine/worker/vectors/extension.ts';
+import { enableVectors } from '../../../../../compute-node/features/vectors/extension.ts';
 import { KIB } from '../../../../../src/base/limits.ts';
 import { MemoryChanges } from '../../../../support/features/memory-changes.ts';
 import { testScratch } from '../../../../support/engine/test-scratch.ts';

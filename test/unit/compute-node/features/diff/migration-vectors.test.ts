@@ -1,5 +1,5 @@
 import { expect, it, onTestFinished } from 'vitest';
-import { enableVectors } from '../../../../../compute-node/engine/worker/vectors/extension.ts';
+import { enableVectors } from '../../../../../compute-node/features/vectors/extension.ts';
 import { Branches } from '../../../../support/features/plain-merge.ts';
 
 it('merges a new vector index together with the rows that the source has corrected for it', async () => {

@@ -2,7 +2,7 @@
 import Database from 'libsql';
 import { expect, it } from 'vitest';
 import { refusalOf } from '../../../../../compute-node/features/embedded-replicas/client-syntax.ts';
-import { enableSqlean } from '../../../../../compute-node/engine/worker/sqlean/extension.ts';
+import { enableSqlean } from '../../../../../compute-node/features/sqlean/extension.ts';
 import { PlainDatabase } from '../../../../../compute-node/engine/worker/sqlite/plain-database.ts';
 import { SqliteLibrary } from '../../../../../compute-node/engine/worker/sqlite/sqlite-library.ts';
 

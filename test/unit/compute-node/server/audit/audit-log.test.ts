@@ -8,7 +8,7 @@ import {
   type Act,
   AuditLog,
   type AuditLogOptions,
-} from '../../../../../compute-node/server/audit/audit-log.ts';
+} from '../../../../../compute-node/features/audit/audit-log.ts';
 import { silentLogger } from '../../../../../src/adapters/logger.ts';
 import {
   postJson,

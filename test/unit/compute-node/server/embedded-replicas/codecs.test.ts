@@ -1,9 +1,12 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { readMessage } from '../../../../../compute-node/server/embedded-replicas/grpc-web.ts';
-import { readExecute } from '../../../../../compute-node/server/embedded-replicas/requests.ts';
-import { PROXY_ENCODING } from '../../../../../compute-node/server/embedded-replicas/results.ts';
-import { decodeValue, encodeValue } from '../../../../../compute-node/server/embedded-replicas/values.ts';
+import { readMessage } from '../../../../../compute-node/features/embedded-replicas/server/grpc-web.ts';
+import { readExecute } from '../../../../../compute-node/features/embedded-replicas/server/requests.ts';
+import { PROXY_ENCODING } from '../../../../../compute-node/features/embedded-replicas/server/results.ts';
+import {
+  decodeValue,
+  encodeValue,
+} from '../../../../../compute-node/features/embedded-replicas/server/values.ts';
 import { join, MessageWriter } from '../../../../../compute-node/server/hrana/protobuf/writer.ts';
 import { executeBody, fieldsOf, framed, messagesOf } from '../../../../support/clients/replica-requests.ts';
 

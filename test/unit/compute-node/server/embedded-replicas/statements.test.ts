@@ -6,7 +6,7 @@ import {
   decodeListings,
   encodeListings,
 } from '../../../../../compute-node/features/embedded-replicas/client-register.ts';
-import { SYNC_WITHIN_MS } from '../../../../../compute-node/server/embedded-replicas/begin-receipts.ts';
+import { SYNC_WITHIN_MS } from '../../../../../compute-node/features/embedded-replicas/server/begin-receipts.ts';
 import { DEFAULT_SESSION_LIMITS } from '../../../../../compute-node/session/limits.ts';
 import { TidemarkError } from '../../../../../src/base/errors.ts';
 import { postJson, startTestServer, type TestServer } from '../../../../support/clients/hrana-server.ts';

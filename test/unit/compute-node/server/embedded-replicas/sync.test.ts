@@ -1,7 +1,7 @@
 import { request } from 'node:http';
 import { afterEach, describe, expect, it } from 'vitest';
 import type { Page } from '../../../../../compute-node/features/embedded-replicas/api.ts';
-import { logIdOf } from '../../../../../compute-node/server/embedded-replicas/frames.ts';
+import { logIdOf } from '../../../../../compute-node/features/embedded-replicas/server/frames.ts';
 import { TidemarkError } from '../../../../../src/base/errors.ts';
 import { toPageNumber, type VolumeId } from '../../../../../src/log/lsn.ts';
 import { settled, startTestServer, type TestServer } from '../../../../support/clients/hrana-server.ts';

@@ -3,7 +3,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
-import { loadChecker } from '../../../../../../compute-node/engine/worker/import/check-database.ts';
+import { loadChecker } from '../../../../../../compute-node/features/import/check-database.ts';
 import type { CheckSetup } from '../../../../../../compute-node/engine/worker-messages.ts';
 import { connectedToFile } from '../../../../../support/engine/imported-file.ts';
 import { writeDatabase } from '../../../../../support/sqlite/database-files.ts';

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
 import { applyPatches } from '../../../../../../compute-node/engine/database-file/patches.ts';
 import type { CheckSetup } from '../../../../../../compute-node/engine/worker-messages.ts';
-import { checkDatabase } from '../../../../../../compute-node/engine/worker/import/check-database.ts';
+import { checkDatabase } from '../../../../../../compute-node/features/import/check-database.ts';
 import { decryptSectors, newScratchKey } from '../../../../../../src/adapters/encryption/scratch-file.ts';
 import { PAGE_SIZE_BYTES } from '../../../../../../src/base/limits.ts';
 import { toPageNumber } from '../../../../../../src/log/lsn.ts';

@@ -1,7 +1,7 @@
 /** Compares results, their types and the occurrence of errors with the real SQLean, on generated calls. */
 import { beforeAll, describe, expect, it } from 'vitest';
-import { DEFINITIONS, isSqleanName } from '../../../../../../compute-node/engine/worker/sqlean/catalog.ts';
-import { enableSqlean } from '../../../../../../compute-node/engine/worker/sqlean/extension.ts';
+import { DEFINITIONS, isSqleanName } from '../../../../../../compute-node/features/sqlean/catalog.ts';
+import { enableSqlean } from '../../../../../../compute-node/features/sqlean/extension.ts';
 import { PlainDatabase } from '../../../../../../compute-node/engine/worker/sqlite/plain-database.ts';
 import { SqliteLibrary } from '../../../../../../compute-node/engine/worker/sqlite/sqlite-library.ts';
 import { scaledRuns } from '../../../../../support/property-runs.ts';
