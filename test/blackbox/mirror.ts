@@ -5,7 +5,7 @@
 import { existsSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ChangeEvent } from '../../compute-node/features/changes/format/events.ts';
-import { ChangeMirror } from '../support/features/change-mirror.ts';
+import { ChangeMirror } from '../support/features/changes/change-mirror.ts';
 import type { Admin } from './admin.ts';
 import { pauseFile } from './applications/worker.ts';
 import { messageOf } from './errors.ts';

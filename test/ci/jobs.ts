@@ -37,10 +37,10 @@ const PLACES: readonly (readonly [RegExp, ...Project[]])[] = [
   [/^test\/sim\/sim\./, 'quick', 'simulator'],
   [/^test\/(?:fuzz\/|integration\/(?:chaos-|faults\.)|sim\/mutant-sample\.)/, 'faults'],
   [/^test\/model\//, 'models'],
-  [/^test\/(?:e2e|console)\//, 'e2e'],
+  [/^test\/e2e\//, 'e2e'],
   [/^test\/integration\/bitrot-sample\./, 'properties'],
   // This file replaces a module, which needs Vite's module runner.
-  [/^test\/integration\/deployment-rules\./, 'integration-mocking'],
+  [/^test\/integration\/features\/deploy\/rules\./, 'integration-mocking'],
 ];
 
 function projectsOf(file: string, source: string, cost: Cost | undefined): readonly Project[] {

@@ -14,7 +14,7 @@ import { stepOf, testLimits } from '../support/engine/core-harness.ts';
 import { engineWorkerUrl } from '../support/engine/engine-worker.ts';
 import { MemoryVolume } from '../support/engine/memory-volume.ts';
 import { openEngine } from '../support/engine/open-engine.ts';
-import { common } from '../support/features/memory-regions.ts';
+import { common } from '../support/features/global/memory-regions.ts';
 import { freePort } from '../support/network/free-port.ts';
 
 const ENDLESS = 'WITH RECURSIVE r(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM r) SELECT max(n) FROM r';

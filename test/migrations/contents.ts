@@ -1,7 +1,7 @@
 /** Reads everything that an application can observe in a database, and compares two such readings. */
 import type { SqlValue } from '../../compute-node/engine/api.ts';
 import { isJournalTable } from '../../src/base/journal-tables.ts';
-import type { PlainDatabase } from '../support/features/diff-database.ts';
+import type { PlainDatabase } from '../support/features/diff/diff-database.ts';
 import { CONTENT_TABLE } from './applications.ts';
 import { WORDS } from './writes.ts';
 

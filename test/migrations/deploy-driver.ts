@@ -10,9 +10,9 @@
 import type { FollowRequest } from '../../compute-node/features/deploy/api.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import type { Side } from '../../src/register/deployment.ts';
-import type { PlainDatabase } from '../support/features/diff-database.ts';
-import { PlainDeployment } from '../support/features/plain-deployment.ts';
-import { PlainVolume } from '../support/features/plain-volume.ts';
+import type { PlainDatabase } from '../support/features/diff/diff-database.ts';
+import { PlainDeployment } from '../support/features/deploy/plain-deployment.ts';
+import { PlainVolume } from '../support/features/deploy/plain-volume.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { type Contents, contentsOf, differences } from './contents.ts';
 import { AUDIT_LOG } from './features.ts';

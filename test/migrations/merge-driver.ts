@@ -1,7 +1,7 @@
 /** Merges the two sides of a scenario in memory, in either direction, and compares the result with the oracle. */
 import type { MergeOutcome } from '../../compute-node/features/diff/merge/outcome.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
-import { Branches } from '../support/features/plain-merge.ts';
+import { Branches } from '../support/features/diff/plain-merge.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { type Contents, contentsOf, differences } from './contents.ts';
 import {

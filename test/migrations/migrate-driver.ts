@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { applyPending } from '../../client/migrate/apply-pending.ts';
 import { readFolder } from '../../client/migrate/folder.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
-import type { PlainDatabase } from '../support/features/diff-database.ts';
+import type { PlainDatabase } from '../support/features/diff/diff-database.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { contentsOf, differences, withoutJournals } from './contents.ts';
 import { Folder, framed } from './folders.ts';

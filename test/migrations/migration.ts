@@ -1,5 +1,5 @@
 /** Generates the migrating side of a scenario: its steps, the rows that it writes itself, its commits and its files. */
-import type { PlainDatabase } from '../support/features/diff-database.ts';
+import type { PlainDatabase } from '../support/features/diff/diff-database.ts';
 import type { SeededRandom } from '../support/seeded-random.ts';
 import { weighted } from './applications.ts';
 import type { VolatileColumn } from './contents.ts';

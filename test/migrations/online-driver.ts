@@ -10,7 +10,7 @@ import { applyPending } from '../../client/migrate/apply-pending.ts';
 import { readFolder } from '../../client/migrate/folder.ts';
 import { migrateOnline } from '../../client/migrate/online/online.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
-import { PlainOnline } from '../support/features/plain-online.ts';
+import { PlainOnline } from '../support/features/migrate/plain-online.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { contentsOf, differences, withoutJournals } from './contents.ts';
 import { Folder, framed } from './folders.ts';

@@ -2,7 +2,7 @@
  * Generates the steps of a migration that change the rows of existing tables. They work as those of steps.ts do,
  * and also tell the lineage what they compute.
  */
-import type { PlainDatabase } from '../support/features/diff-database.ts';
+import type { PlainDatabase } from '../support/features/diff/diff-database.ts';
 import { type DataKind, freshName, otherDefault, pickOrNull, randomColumn } from './applications.ts';
 import {
   convertible,

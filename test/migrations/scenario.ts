@@ -9,8 +9,8 @@
  *    copy or index them.
  * 3. The rows that the migrating side writes do not conflict with the other side's.
  */
-import type { PlainDatabase } from '../support/features/diff-database.ts';
-import { databaseFrom } from '../support/features/plain-merge.ts';
+import type { PlainDatabase } from '../support/features/diff/diff-database.ts';
+import { databaseFrom } from '../support/features/diff/plain-merge.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { randomSchema, weighted } from './applications.ts';
 import { type Contents, contentsOf } from './contents.ts';

@@ -1,6 +1,6 @@
 /** Varies a scenario for the merge driver: it gets another journal, or both sides run its migration. */
 import { JOURNAL_MARK_PREFIX } from '../../src/base/journal-tables.ts';
-import type { PlainDatabase } from '../support/features/diff-database.ts';
+import type { PlainDatabase } from '../support/features/diff/diff-database.ts';
 import type { SeededRandom } from '../support/seeded-random.ts';
 import { contentsOf } from './contents.ts';
 import { commitsOf, openDatabase, type Scenario } from './scenario.ts';

@@ -4,8 +4,8 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import { isTidemarkError } from '../../src/base/errors.ts';
-import type { PlainDatabase } from '../support/features/diff-database.ts';
-import { Branches, databaseFrom } from '../support/features/plain-merge.ts';
+import type { PlainDatabase } from '../support/features/diff/diff-database.ts';
+import { Branches, databaseFrom } from '../support/features/diff/plain-merge.ts';
 import type { SeededRandom } from '../support/seeded-random.ts';
 import type { Verdict } from './verdict.ts';
 

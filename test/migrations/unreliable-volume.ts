@@ -3,7 +3,7 @@ import type { SqlConnection } from '../../client/migrate/connection.ts';
 import type { OnEvent, SqlStatement } from '../../compute-node/features/dump/sql-client.ts';
 import type { BatchEvent } from '../../compute-node/engine/api.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
-import type { PlainDatabase } from '../support/features/diff-database.ts';
+import type { PlainDatabase } from '../support/features/diff/diff-database.ts';
 
 /** A fault happens once, after `after` other occasions for it. */
 export type Fault = { after: number } & (

@@ -2,7 +2,7 @@
  * Generates an application's writes for the current state of a database. A write names its columns by id, so
  * it can be expressed in the schema before a migration and in the one after it.
  */
-import type { PlainDatabase } from '../support/features/diff-database.ts';
+import type { PlainDatabase } from '../support/features/diff/diff-database.ts';
 import type { SeededRandom } from '../support/seeded-random.ts';
 import { pickOrNull, weighted } from './applications.ts';
 import { hasVirtualTable } from './features.ts';

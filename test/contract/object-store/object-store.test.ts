@@ -12,7 +12,7 @@ import { DirectoryStore } from '../../../src/adapters/object-store/directory-sto
 import { openObjectStore } from '../../../src/adapters/object-store/open.ts';
 import { GIB, MIB } from '../../../src/base/limits.ts';
 import type { ObjectStore } from '../../../src/env/object-store.ts';
-import { MemoryObjectStore } from '../../support/features/memory-object-store.ts';
+import { MemoryObjectStore } from '../../support/features/backup/memory-object-store.ts';
 import {
   hasS3Server,
   S3_ENVIRONMENT,

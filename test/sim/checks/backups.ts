@@ -19,7 +19,7 @@ import type { State } from '../../../src/backup/piece.ts';
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import type { Lsn, VolumeId } from '../../../src/log/lsn.ts';
 import { lastStateOf } from '../../../src/log/run.ts';
-import { MemoryPages, plainCodec } from '../../support/features/memory-object-store.ts';
+import { MemoryPages, plainCodec } from '../../support/features/backup/memory-object-store.ts';
 import type { SimCluster } from '../cluster/cluster.ts';
 import { forgetfulClients } from '../cluster/forgetful-clients.ts';
 import { SimObjectStore, type Spell } from '../world/object-store.ts';

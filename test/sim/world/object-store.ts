@@ -4,7 +4,7 @@
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
 import type { ObjectStore } from '../../../src/env/object-store.ts';
-import { MemoryObjectStore } from '../../support/features/memory-object-store.ts';
+import { MemoryObjectStore } from '../../support/features/backup/memory-object-store.ts';
 import type { SimProcess } from './process.ts';
 import type { Chance } from './random.ts';
 import type { World } from './world.ts';

@@ -6,7 +6,7 @@ import { cpSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished } from 'vitest';
 import { MAX_DEADLINE_FACTOR } from '../../../src/base/deadlines.ts';
-import { Hosts } from '../machines/hosts.ts';
+import { Hosts } from '../features/machines/hosts.ts';
 import { BLOCK, normalized, patternOf } from './guide.ts';
 
 /** The reader's own machine. */

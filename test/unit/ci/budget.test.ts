@@ -1,6 +1,5 @@
 /** Checks what the runs of CI contain. It reads the recorded costs, and times nothing. */
-import { readdirSync } from 'node:fs';
-import { join } from 'node:path';
+import { globSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import { BUDGET_S, costOf, PARTS, partsOf, runOf, updatedCosts } from '../../ci/budget.ts';
 import { fingerprintOf, ROOT, readCosts } from '../../ci/costs.ts';
@@ -18,15 +17,7 @@ describe("the project's runs", () => {
   });
 
   it('include every test file', () => {
-    const files = readdirSync(join(ROOT, 'test'), { withFileTypes: true })
-      .filter((entry) => entry.isDirectory())
-      .flatMap(({ name }) =>
-        // The frameworks have their own node_modules.
-        readdirSync(join(ROOT, 'test', name), { recursive: name !== 'frameworks' }).map(
-          (path) => `test/${name}/${path}`,
-        ),
-      )
-      .filter((path) => path.endsWith('.test.ts'));
+    const files = globSync('test/**/*.test.ts', { cwd: ROOT, exclude: ['**/node_modules'] });
     const placed = namesOf([...partsOf(jobs).flat(), ...jobs.filter(({ isInEveryRun }) => isInEveryRun)]);
     expect(files.length).toBeGreaterThan(500);
     expect(files.filter((file) => !placed.includes(file))).toEqual([]);

@@ -1,7 +1,7 @@
 /** Concurrent transactions: fixed schedules, then random ones that are compared with a serial run. */
-import { compareWithPlainSqlite } from '../../../support/engine/concurrent-order.ts';
-import { compareWithSerialRun } from '../../../support/engine/concurrent-scenario.ts';
-import { runSchedule, SCHEDULES } from '../../../support/engine/concurrent-schedules.ts';
+import { compareWithPlainSqlite } from '../../../support/features/concurrent/concurrent-order.ts';
+import { compareWithSerialRun } from '../../../support/features/concurrent/concurrent-scenario.ts';
+import { runSchedule, SCHEDULES } from '../../../support/features/concurrent/concurrent-schedules.ts';
 import type { Arena } from './arena.ts';
 
 let hasRunSchedules = false;

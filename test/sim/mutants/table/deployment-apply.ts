@@ -4,10 +4,10 @@
  */
 import { inCase, type Mutant } from '../mutant.ts';
 
-const PLANNING_CASES = 'test/support/features/deployment-cases/planning.ts';
-const APPLYING_CASES = 'test/support/features/deployment-cases/applying.ts';
-const SWITCHING_CASES = 'test/support/features/deployment-cases/switching.ts';
-const CONTINUING_CASES = 'test/support/features/deployment-cases/continuing.ts';
+const PLANNING_CASES = 'test/support/features/deploy/deployment-cases/planning.ts';
+const APPLYING_CASES = 'test/support/features/deploy/deployment-cases/applying.ts';
+const SWITCHING_CASES = 'test/support/features/deploy/deployment-cases/switching.ts';
+const CONTINUING_CASES = 'test/support/features/deploy/deployment-cases/continuing.ts';
 const VOLATILE = 'compute-node/features/diff/volatile.ts';
 const MAPPER = 'compute-node/features/deploy/plan/mapper.ts';
 const RULES = 'compute-node/features/deploy/rules/rules.ts';

@@ -2,7 +2,7 @@
 import { inCase, type Edit, type Mutant } from '../mutant.ts';
 import { CALM, edit, mutant } from './global.ts';
 
-const REGION_CASES = 'test/support/features/region-cases/cases.ts';
+const REGION_CASES = 'test/support/features/global/region-cases/cases.ts';
 const THREE = { ...CALM, regions: 3 };
 
 function byCase(name: string, rule: string, title: string, ...edits: Edit[]): Mutant {

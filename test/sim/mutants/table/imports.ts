@@ -2,7 +2,7 @@
 import type { Mutant } from '../mutant.ts';
 
 const CHECK = 'compute-node/features/import/check-database.ts';
-const FILES = 'test/unit/compute-node/engine/worker/import/computed-indexes.test.ts';
+const FILES = 'test/unit/compute-node/features/import/computed-indexes.test.ts';
 const POSITION = 'compute-node/features/embedded-replicas/position.ts';
 const POSITIONS = 'test/unit/compute-node/features/embedded-replicas/position.test.ts';
 

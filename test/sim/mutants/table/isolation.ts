@@ -1,8 +1,8 @@
 /** Mutants of the rules that hold a customer to its own data, permission, limits and share. */
 import type { Mutant } from '../mutant.ts';
 
-const ISOLATION = 'test/integration/tenants/isolation.test.ts';
-const NEXT_CUSTOMER = 'test/integration/tenants/next-customer.test.ts';
+const ISOLATION = 'test/integration/features/tenants/isolation.test.ts';
+const NEXT_CUSTOMER = 'test/integration/features/tenants/next-customer.test.ts';
 const SHARES = 'test/unit/compute-node/server/fair-shares.test.ts';
 
 function mutant(

@@ -2,7 +2,7 @@
 import { inCase, type Mutant } from '../mutant.ts';
 
 const NAME_CASES = 'test/sim/names/cases.ts';
-const TOKEN_CASES = 'test/support/features/token-cases/cases.ts';
+const TOKEN_CASES = 'test/support/features/tenants/token-cases/cases.ts';
 const CLEANUP = 'compute-node/timelines/cleanup.ts';
 const DROPS = 'compute-node/timelines/drops.ts';
 const NAMES = 'compute-node/cluster/io/name-moves.ts';

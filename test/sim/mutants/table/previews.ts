@@ -6,12 +6,12 @@ const DERIVED = 'compute-node/features/mask/derived-data.ts';
 const PLAN = 'compute-node/features/previews/reset-plan.ts';
 const PREVIEWS = 'compute-node/features/previews/previews.ts';
 const REPLACE = 'compute-node/features/previews/replace-volume.ts';
-const MASK_TESTS = 'test/unit/compute-node/engine/mask-database.test.ts';
+const MASK_TESTS = 'test/unit/compute-node/features/mask/database.test.ts';
 const LEFTOVERS = 'compute-node/features/mask/leftovers.ts';
-const LEFTOVER_TESTS = 'test/unit/compute-node/engine/mask-leftovers.test.ts';
+const LEFTOVER_TESTS = 'test/unit/compute-node/features/mask/leftovers.test.ts';
 const LIVE = 'compute-node/engine/database-file/live-pages.ts';
 const LIVE_TESTS = 'test/unit/compute-node/engine/database-file/live-pages.test.ts';
-const RESET_TESTS = 'test/integration/previews.test.ts';
+const RESET_TESTS = 'test/integration/features/previews/previews.test.ts';
 
 export const PREVIEW_MUTANTS: readonly Mutant[] = [
   {

@@ -1,7 +1,7 @@
 /** The rules by which the proxy doubles no write, and no stream goes on without what it has lost. */
 import type { Mutant } from '../mutant.ts';
 
-const FILE = 'test/integration/proxy/repetitions.test.ts';
+const FILE = 'test/integration/features/proxy/repetitions.test.ts';
 const HTTP = 'client/proxy/http-relay.ts';
 const STREAMS = 'client/proxy/socket-streams.ts';
 const SESSION = 'compute-node/session/session-stream.ts';

@@ -3,7 +3,7 @@ import type { Mutant } from '../mutant.ts';
 
 const STATES = 'test/unit/cli/salvage/states.test.ts';
 const NAMES = 'test/unit/cli/salvage/names.test.ts';
-const DIRECTORIES = 'test/integration/salvage.test.ts';
+const DIRECTORIES = 'test/integration/features/salvage/salvage.test.ts';
 
 export const SALVAGE_MUTANTS: readonly Mutant[] = [
   {

@@ -259,7 +259,7 @@ const ROWS: readonly Row[] = [
   [
     'moved-under-new-keys',
     'A replay has the foreign keys of its first run.',
-    { file: 'test/unit/compute-node/engine/worker/concurrent.test.ts', title: 'keeps foreign keys' },
+    { file: 'test/unit/compute-node/features/concurrent/concurrent.test.ts', title: 'keeps foreign keys' },
     `${ENGINE}/worker/handle/sql-handle.ts`,
     'this.#foreignKeys.enforce(this.#db, enforcesForeignKeys);',
     '',

@@ -1,7 +1,7 @@
 /** Mutants of the rules of bound tokens. */
 import { inCase, type Mutant } from '../mutant.ts';
 
-const TOKEN_CASES = 'test/support/features/token-cases/cases.ts';
+const TOKEN_CASES = 'test/support/features/tenants/token-cases/cases.ts';
 
 function mutant(
   name: string,

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
-import { AnalyzedVolume, linesOf } from '../../../support/features/analyzed-volume.ts';
+import { AnalyzedVolume, linesOf } from '../../../support/features/analytics/analyzed-volume.ts';
 
 let volume: AnalyzedVolume;
 beforeAll(async () => {

@@ -1,11 +1,11 @@
 /** After random writes, migrations and a backtrack, a copy equals plain SQLite, however the events were batched. */
 import { expect, test } from 'vitest';
-import { contentsOfSqlite } from '../../../support/features/copy-contents.ts';
-import { MemoryChanges } from '../../../support/features/memory-changes.ts';
-import { MemoryCopy, textRowsOf } from '../../../support/features/memory-copy.ts';
+import { contentsOfSqlite } from '../../../support/features/analytics/copy-contents.ts';
+import { MemoryChanges } from '../../../support/features/changes/memory-changes.ts';
+import { MemoryCopy, textRowsOf } from '../../../support/features/analytics/memory-copy.ts';
 import { scaledRuns } from '../../../support/property-runs.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
-import { ChangingSchemas, EXPECTED_FAILURE } from '../../../support/sqlite/changing-schemas.ts';
+import { ChangingSchemas, EXPECTED_FAILURE } from '../../../support/features/analytics/changing-schemas.ts';
 
 const SEEDS = Array.from(
   { length: Number(process.env.TIDEMARK_COPY_SEEDS ?? scaledRuns(20)) },

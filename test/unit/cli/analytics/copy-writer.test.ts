@@ -1,9 +1,9 @@
 /** The types that a copy chooses, what it says about them, and when its changes become visible. */
 import { expect, it, onTestFinished } from 'vitest';
 import { OutOfStep } from '../../../../cli/analytics/copied-table.ts';
-import { contentsOfCopy, contentsOfSqlite } from '../../../support/features/copy-contents.ts';
-import { MemoryChanges } from '../../../support/features/memory-changes.ts';
-import { MemoryCopy, textRowsOf } from '../../../support/features/memory-copy.ts';
+import { contentsOfCopy, contentsOfSqlite } from '../../../support/features/analytics/copy-contents.ts';
+import { MemoryChanges } from '../../../support/features/changes/memory-changes.ts';
+import { MemoryCopy, textRowsOf } from '../../../support/features/analytics/memory-copy.ts';
 
 async function opened(sql: string, flushChars?: number) {
   const volume = await MemoryChanges.open();

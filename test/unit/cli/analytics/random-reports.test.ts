@@ -1,9 +1,9 @@
 /** `tidemark analyze` answers generated queries as plain SQLite does, or fails with advice. */
 import { expect, it, onTestFinished } from 'vitest';
-import { AnalyzedVolume, linesOf } from '../../../support/features/analyzed-volume.ts';
+import { AnalyzedVolume, linesOf } from '../../../support/features/analytics/analyzed-volume.ts';
 import { scaledRuns } from '../../../support/property-runs.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
-import { RandomReports } from '../../../support/sqlite/random-reports.ts';
+import { RandomReports } from '../../../support/features/analytics/random-reports.ts';
 
 const SEEDS = Array.from({ length: scaledRuns(6) }, (_, index) => index + 1);
 const QUERIES = 50;

@@ -7,7 +7,7 @@ import type { CliContext } from '../../../../cli/terminal/context.ts';
 import type { ComputeNode } from '../../../../compute-node/node.ts';
 import { adminHandler } from '../../../../compute-node/server/admin/handler.ts';
 import { startTestServer } from '../../../support/clients/hrana-server.ts';
-import { memoryBlocks } from '../../../support/features/memory-blocks.ts';
+import { memoryBlocks } from '../../../support/features/tenants/memory-blocks.ts';
 
 const VOLUMES = [{ name: 'tenant' }, { name: 'preview', expiresAtMicros: 1 }];
 

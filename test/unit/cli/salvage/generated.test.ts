@@ -12,8 +12,8 @@ import {
   NODE_IDS,
   SalvageRig,
   type StartedImage,
-} from '../../../support/features/salvage-rig.ts';
-import { type SalvagedStore, salvaged, subsetsOf } from '../../../support/features/salvaged-store.ts';
+} from '../../../support/features/salvage/salvage-rig.ts';
+import { type SalvagedStore, salvaged, subsetsOf } from '../../../support/features/salvage/salvaged-store.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
 import { PLANS, randomWrites } from '../../../support/sqlite/random-writes.ts';
 

@@ -12,8 +12,8 @@ import {
   NODE_IDS,
   SalvageRig,
   startImage,
-} from '../../../support/features/salvage-rig.ts';
-import { type SalvagedStore, salvaged } from '../../../support/features/salvaged-store.ts';
+} from '../../../support/features/salvage/salvage-rig.ts';
+import { type SalvagedStore, salvaged } from '../../../support/features/salvage/salvaged-store.ts';
 
 const [A, B, C, D] = NODE_IDS as [NodeId, NodeId, NodeId, NodeId];
 const PG_0 = toPgIndex(0);

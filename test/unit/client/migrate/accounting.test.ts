@@ -10,7 +10,7 @@ import { TidemarkError } from '../../../../src/base/errors.ts';
 import { openDatabase } from '../../../migrations/scenario.ts';
 import { slipsOf, SOUND_FOLDERS, step, STEP_TABLE, STEPS_QUERY } from '../../../migrations/slips.ts';
 import { UnreliableVolume } from '../../../migrations/unreliable-volume.ts';
-import { type Files, folderWith } from '../../../support/features/migration-folder.ts';
+import { type Files, folderWith } from '../../../support/features/migrate/migration-folder.ts';
 
 async function newVolume() {
   const database = await openDatabase(null);

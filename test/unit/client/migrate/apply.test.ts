@@ -6,7 +6,7 @@ import { readFolder } from '../../../../client/migrate/folder.ts';
 import { isJournalTable } from '../../../../src/base/journal-tables.ts';
 import { openDatabase } from '../../../migrations/scenario.ts';
 import { UnreliableVolume } from '../../../migrations/unreliable-volume.ts';
-import { type Files, folderWith } from '../../../support/features/migration-folder.ts';
+import { type Files, folderWith } from '../../../support/features/migrate/migration-folder.ts';
 
 const TEAMS = `CREATE TABLE team(id INTEGER PRIMARY KEY, title);
   CREATE TABLE member(team REFERENCES team ON DELETE CASCADE);

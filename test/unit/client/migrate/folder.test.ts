@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
 import { findMigration, readFolder } from '../../../../client/migrate/folder.ts';
 import { scriptOf } from '../../../../client/migrate/script.ts';
-import { type Files, folderWith } from '../../../support/features/migration-folder.ts';
+import { type Files, folderWith } from '../../../support/features/migrate/migration-folder.ts';
 
 const empty = (...names: string[]): Files => Object.fromEntries(names.map((name) => [name, '']));
 

@@ -5,9 +5,9 @@ import { migrateOnline, type OnlineOptions } from '../../../../client/migrate/on
 import { TidemarkError } from '../../../../src/base/errors.ts';
 import { ONLINE_MARK } from '../../../../compute-node/features/deploy/plan/old-online-mark.ts';
 import { contentsOf, differences, withoutJournals } from '../../../migrations/contents.ts';
-import { folderWith } from '../../../support/features/migration-folder.ts';
-import { databaseFrom } from '../../../support/features/plain-merge.ts';
-import { PlainOnline, type Stage } from '../../../support/features/plain-online.ts';
+import { folderWith } from '../../../support/features/migrate/migration-folder.ts';
+import { databaseFrom } from '../../../support/features/diff/plain-merge.ts';
+import { PlainOnline, type Stage } from '../../../support/features/migrate/plain-online.ts';
 
 const BASE = `
   CREATE TABLE user (id INTEGER PRIMARY KEY, name TEXT, price, admin DEFAULT 0, shout AS (upper(name)));

@@ -11,7 +11,7 @@ import { ordinaryFolder } from '../../../migrations/ordinary-folders.ts';
 import { openDatabase } from '../../../migrations/scenario.ts';
 import { SOUND_FOLDERS, step, STEP_TABLE, STEPS_QUERY } from '../../../migrations/slips.ts';
 import { UnreliableVolume } from '../../../migrations/unreliable-volume.ts';
-import { type Files, folderWith } from '../../../support/features/migration-folder.ts';
+import { type Files, folderWith } from '../../../support/features/migrate/migration-folder.ts';
 
 type Options = ApplyOptions & FolderOptions;
 

@@ -5,7 +5,7 @@ import { readStorageTime } from '../../../../compute-node/cluster/io/time/storag
 import { nodeTimers } from '../../../../src/adapters/timers.ts';
 import { within } from '../../../../src/adapters/within.ts';
 import { scaledDeadlines } from '../../../../src/base/deadlines.ts';
-import { common } from '../../../support/features/memory-regions.ts';
+import { common } from '../../../support/features/global/memory-regions.ts';
 import { MemoryTransport } from '../../../support/log/writer-memory-transport.ts';
 import { TEST_NODES } from '../../../support/storage/storage-cluster.ts';
 

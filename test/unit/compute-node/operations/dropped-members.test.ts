@@ -5,7 +5,7 @@ import { NO_REGIONS } from '../../../../compute-node/features/global/link/contex
 import { DroppedMembers, droppedParents } from '../../../../compute-node/operations/dropped-members.ts';
 import { PAGE_SIZE_BYTES } from '../../../../src/base/limits.ts';
 import { type NodeId, toPageNumber, toPgIndex } from '../../../../src/log/lsn.ts';
-import { common, computeNode, POLLING } from '../../../support/features/memory-regions.ts';
+import { common, computeNode, POLLING } from '../../../support/features/global/memory-regions.ts';
 import { TEST_NODES } from '../../../support/storage/storage-cluster.ts';
 import { untilTruthy } from '../../../support/until.ts';
 import { MemoryTransport } from '../../../support/log/writer-memory-transport.ts';

@@ -2,7 +2,7 @@
 import { expect, it, onTestFinished } from 'vitest';
 import { openDirectory } from '../../../../compute-node/cluster/io/directory.ts';
 import { NO_REGIONS } from '../../../../compute-node/features/global/link/context.ts';
-import { common, computeNode, POLLING } from '../../../support/features/memory-regions.ts';
+import { common, computeNode, POLLING } from '../../../support/features/global/memory-regions.ts';
 import { TEST_NODES } from '../../../support/storage/storage-cluster.ts';
 import { untilTruthy } from '../../../support/until.ts';
 import { MemoryTransport } from '../../../support/log/writer-memory-transport.ts';

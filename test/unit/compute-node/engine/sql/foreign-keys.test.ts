@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { foreignKeyOf, foreignKeysQuery } from '../../../../../compute-node/engine/sql/foreign-keys.ts';
-import { databaseFrom } from '../../../../support/features/plain-merge.ts';
+import { databaseFrom } from '../../../../support/features/diff/plain-merge.ts';
 
 it.each([
   ['(Y, X) REFERENCES PARENT', { parent: 'Parent', from: ['y', 'x'], to: ['B', 'a'], hasParent: true }],

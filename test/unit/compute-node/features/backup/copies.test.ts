@@ -6,7 +6,7 @@ import { presentHolders } from '../../../../../compute-node/features/backup/rest
 import { readHolders } from '../../../../../compute-node/features/backup/restore/read-holders.ts';
 import { DAY_MS } from '../../../../../src/backup/limits.ts';
 import { TidemarkError } from '../../../../../src/base/errors.ts';
-import { CopyScene, type Site } from '../../../../support/features/copied-cluster.ts';
+import { CopyScene, type Site } from '../../../../support/features/backup/copied-cluster.ts';
 
 const NAMES = ['busy', 'idle', 'erased'];
 const ASKS = { code: 'BAD_REQUEST', nextStep: expect.stringContaining('--from-cluster') };

@@ -3,7 +3,7 @@ import { expect, it, vi } from 'vitest';
 import { pause } from '../../../../../compute-node/cluster/io/pause.ts';
 import { Drops } from '../../../../../compute-node/timelines/drops.ts';
 import { TidemarkError } from '../../../../../src/base/errors.ts';
-import { backedUp } from '../../../../support/features/backed-up-cluster.ts';
+import { backedUp } from '../../../../support/features/backup/backed-up-cluster.ts';
 
 const BEHIND = { code: 'BACKUP_BEHIND', nextStep: expect.stringContaining('--skip-backup') };
 const SOURCE = { name: 'open', pointInTime: null };

@@ -2,7 +2,7 @@
 import { expect, it, vi } from 'vitest';
 import { DAY_MS } from '../../../../../src/backup/limits.ts';
 import { TidemarkError } from '../../../../../src/base/errors.ts';
-import { backedUp } from '../../../../support/features/backed-up-cluster.ts';
+import { backedUp } from '../../../../support/features/backup/backed-up-cluster.ts';
 
 const SOURCE = { name: 'open', pointInTime: null };
 const EXPIRING = { expiresInMs: 7 * DAY_MS };

@@ -4,7 +4,7 @@ import { MAX_ROUNDS } from '../../../../../compute-node/features/backup/upload/p
 import { DAY_MS } from '../../../../../src/backup/limits.ts';
 import { TidemarkError } from '../../../../../src/base/errors.ts';
 import { isSealed } from '../../../../../src/log/run.ts';
-import { backedUp, WEEK_MS } from '../../../../support/features/backed-up-cluster.ts';
+import { backedUp, WEEK_MS } from '../../../../support/features/backup/backed-up-cluster.ts';
 
 async function scene(nodeCount: number) {
   const parts = await backedUp(nodeCount);

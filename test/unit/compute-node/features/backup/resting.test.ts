@@ -4,7 +4,7 @@ import { changeRetention } from '../../../../../compute-node/timelines/pins/pins
 import { DAY_MS } from '../../../../../src/backup/limits.ts';
 import { toLsn } from '../../../../../src/log/lsn.ts';
 import { SNAPSHOT_PIN_PREFIX } from '../../../../../src/timeline/resolve-point-in-time.ts';
-import { backedUp, WEEK_MS } from '../../../../support/features/backed-up-cluster.ts';
+import { backedUp, WEEK_MS } from '../../../../support/features/backup/backed-up-cluster.ts';
 
 it('expires old pieces, then costs at most ten requests a week with three compute nodes', async () => {
   const { cluster, requests, requestsFor, nodes, pass, archive, restored } = await backedUp(3);

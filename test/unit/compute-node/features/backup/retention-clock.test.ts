@@ -12,8 +12,8 @@ import { silentLogger } from '../../../../../src/adapters/logger.ts';
 import { DAY_MS, DEFAULT_BACKUP_LIMITS } from '../../../../../src/backup/limits.ts';
 import { TidemarkError } from '../../../../../src/base/errors.ts';
 import { toLsn, type VolumeId } from '../../../../../src/log/lsn.ts';
-import { firstLineage } from '../../../../support/features/first-lineage.ts';
-import { MemoryObjectStore } from '../../../../support/features/memory-object-store.ts';
+import { firstLineage } from '../../../../support/features/backup/first-lineage.ts';
+import { MemoryObjectStore } from '../../../../support/features/backup/memory-object-store.ts';
 
 const START_MS = Date.UTC(2026, 0, 1);
 

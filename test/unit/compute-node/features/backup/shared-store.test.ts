@@ -14,10 +14,10 @@ import {
 import { MasterKeys, masterKey } from '../../../../../src/adapters/encryption/master-keys.ts';
 import { silentLogger } from '../../../../../src/adapters/logger.ts';
 import { DAY_MS, DEFAULT_BACKUP_LIMITS } from '../../../../../src/backup/limits.ts';
-import { backedUp, WEEK_MS } from '../../../../support/features/backed-up-cluster.ts';
-import { firstLineage } from '../../../../support/features/first-lineage.ts';
-import { MemoryObjectStore } from '../../../../support/features/memory-object-store.ts';
-import { SharedStore } from '../../../../support/features/shared-store.ts';
+import { backedUp, WEEK_MS } from '../../../../support/features/backup/backed-up-cluster.ts';
+import { firstLineage } from '../../../../support/features/backup/first-lineage.ts';
+import { MemoryObjectStore } from '../../../../support/features/backup/memory-object-store.ts';
+import { SharedStore } from '../../../../support/features/backup/shared-store.ts';
 
 const SOURCE = { name: 'open', pointInTime: null };
 

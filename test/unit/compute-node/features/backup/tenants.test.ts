@@ -16,7 +16,7 @@ import { TidemarkError } from '../../../../../src/base/errors.ts';
 import type { VolumeId } from '../../../../../src/log/lsn.ts';
 import type { Tenant } from '../../../../../src/register/tenant.ts';
 import type { PointInTime } from '../../../../../src/timeline/point-in-time.ts';
-import { backedUp, WEEK_MS } from '../../../../support/features/backed-up-cluster.ts';
+import { backedUp, WEEK_MS } from '../../../../support/features/backup/backed-up-cluster.ts';
 import { readHolders } from '../../../../../compute-node/features/backup/restore/read-holders.ts';
 
 const tokens = (generation: number) => ({ tokens: { identity: 'identity', generation } });

@@ -1,6 +1,6 @@
 /** A bucket with versioning keeps a marker for each deleted object, and a listing passes over those in its range. */
 import { expect, it, vi } from 'vitest';
-import { CopyScene } from '../../../../support/features/copied-cluster.ts';
+import { CopyScene } from '../../../../support/features/backup/copied-cluster.ts';
 
 const HOUR_MS = 3_600_000;
 

@@ -1,7 +1,7 @@
 import { beforeEach, expect, test } from 'vitest';
 import type { ChangeFormat } from '../../../../../compute-node/features/changes/format/encoder.ts';
 import { StepWriter } from '../../../../../src/backup/steps.ts';
-import { MemoryChanges } from '../../../../support/features/memory-changes.ts';
+import { MemoryChanges } from '../../../../support/features/changes/memory-changes.ts';
 
 interface Envelope {
   readonly op: string;

@@ -10,13 +10,13 @@ import {
   TidemarkEncoder,
 } from '../../../../../compute-node/features/changes/format/tidemark.ts';
 import { diff } from '../../../../../compute-node/features/diff/diff.ts';
-import { ChangeMirror } from '../../../../support/features/change-mirror.ts';
+import { ChangeMirror } from '../../../../support/features/changes/change-mirror.ts';
 import {
   differingPages,
   type PlainDatabase,
   type Snapshot,
-} from '../../../../support/features/diff-database.ts';
-import { MemoryChanges } from '../../../../support/features/memory-changes.ts';
+} from '../../../../support/features/diff/diff-database.ts';
+import { MemoryChanges } from '../../../../support/features/changes/memory-changes.ts';
 import { scaledRuns } from '../../../../support/property-runs.ts';
 import { PLANS, randomWrites } from '../../../../support/sqlite/random-writes.ts';
 import { SeededRandom } from '../../../../support/seeded-random.ts';

@@ -10,7 +10,7 @@ import { parseLines } from '../../../../../compute-node/features/changes/format/
 import { BtreePage } from '../../../../../compute-node/engine/database-file/btree-page.ts';
 import { enableVectors } from '../../../../../compute-node/features/vectors/extension.ts';
 import { KIB } from '../../../../../src/base/limits.ts';
-import { MemoryChanges } from '../../../../support/features/memory-changes.ts';
+import { MemoryChanges } from '../../../../support/features/changes/memory-changes.ts';
 import { testScratch } from '../../../../support/engine/test-scratch.ts';
 
 let volume: MemoryChanges;

@@ -9,7 +9,7 @@ import { type DiffEvent, diff } from '../../../../../compute-node/features/diff/
 import type { Row } from '../../../../../compute-node/features/diff/side.ts';
 import { ChangesetApplier } from '../../../../../compute-node/engine/worker/handle/apply-changeset.ts';
 import { MemoryFile } from '../../../../../compute-node/engine/worker/vfs/memory-file.ts';
-import { PlainDatabase, Snapshot, differingPages } from '../../../../support/features/diff-database.ts';
+import { PlainDatabase, Snapshot, differingPages } from '../../../../support/features/diff/diff-database.ts';
 import { scaledRuns } from '../../../../support/property-runs.ts';
 import { PLANS, randomWrites } from '../../../../support/sqlite/random-writes.ts';
 import { SeededRandom } from '../../../../support/seeded-random.ts';

@@ -9,7 +9,7 @@ import type { DiffSide, Row } from '../../../../../compute-node/features/diff/si
 import { ChangesetApplier } from '../../../../../compute-node/engine/worker/handle/apply-changeset.ts';
 import { MemoryFile } from '../../../../../compute-node/engine/worker/vfs/memory-file.ts';
 import { memoryAllowance, setMemoryAllowance } from '../../../../../src/adapters/process-memory.ts';
-import { PlainDatabase, differingPages } from '../../../../support/features/diff-database.ts';
+import { PlainDatabase, differingPages } from '../../../../support/features/diff/diff-database.ts';
 
 async function eventsOf(
   before: string,

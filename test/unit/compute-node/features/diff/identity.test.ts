@@ -6,9 +6,9 @@ import {
 } from '../../../../../compute-node/features/diff/identity/declarations.ts';
 import { identifyTables, openQuestion } from '../../../../../compute-node/features/diff/identity/identify.ts';
 import { readSchema } from '../../../../../compute-node/features/diff/schema.ts';
-import { Snapshot } from '../../../../support/features/diff-database.ts';
-import { databaseFrom } from '../../../../support/features/plain-merge.ts';
-import { historyOf } from '../../../../support/features/schema-history.ts';
+import { Snapshot } from '../../../../support/features/diff/diff-database.ts';
+import { databaseFrom } from '../../../../support/features/diff/plain-merge.ts';
+import { historyOf } from '../../../../support/features/diff/schema-history.ts';
 
 const TABLE = 'CREATE TABLE t (id INTEGER PRIMARY KEY, a TEXT, b TEXT)';
 const FILLED = `${TABLE}; INSERT INTO t VALUES (1, 'a1', 'b1'), (2, 'a2', 'b2')`;

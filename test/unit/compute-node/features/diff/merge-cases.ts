@@ -1,6 +1,6 @@
 /** Helpers for tests that merge two scripts' changes to a table `t`. */
 import { expect, onTestFinished } from 'vitest';
-import { Branches, contentsOf } from '../../../../support/features/plain-merge.ts';
+import { Branches, contentsOf } from '../../../../support/features/diff/plain-merge.ts';
 
 export const rebuild = (definition: string, select = '*', options = ''): string =>
   `CREATE TABLE n (${definition}) ${options}; INSERT INTO n SELECT ${select} FROM t; DROP TABLE t;

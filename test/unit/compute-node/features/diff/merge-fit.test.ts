@@ -5,7 +5,7 @@ import { describe, expect, test } from 'vitest';
 import { refuseIncompatibleTables } from '../../../../../compute-node/features/diff/merge/fit.ts';
 import { type TableShape, readSchema } from '../../../../../compute-node/features/diff/schema.ts';
 import type { ComparedTable } from '../../../../../compute-node/features/diff/rows.ts';
-import { PlainDatabase } from '../../../../support/features/diff-database.ts';
+import { PlainDatabase } from '../../../../support/features/diff/diff-database.ts';
 
 const known = new Map<string, Promise<ReadonlyMap<string, TableShape>>>();
 

@@ -1,6 +1,6 @@
 /** A merge does not apply a migration that both sides have run, and loses none of the writes around it. */
 import { describe, expect, it } from 'vitest';
-import { type Branches, contentsOf, databaseFrom } from '../../../../support/features/plain-merge.ts';
+import { type Branches, contentsOf, databaseFrom } from '../../../../support/features/diff/plain-merge.ts';
 import { branchesAsIs, branchesOf, expectRejected, lines, rebuild } from './merge-cases.ts';
 
 const COLUMNS = 'id INTEGER PRIMARY KEY, name TEXT, mail INTEGER';

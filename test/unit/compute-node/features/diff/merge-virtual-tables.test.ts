@@ -1,6 +1,6 @@
 /** Merges keep full-text indexes and R-trees in step with the rows, or refuse. */
 import { describe, expect, it } from 'vitest';
-import type { Branches } from '../../../../support/features/plain-merge.ts';
+import type { Branches } from '../../../../support/features/diff/plain-merge.ts';
 import { branchesAsIs, expectRejected, lines } from './merge-cases.ts';
 
 const TABLE =

@@ -1,6 +1,6 @@
 /** When a merge builds the source's new indexes: before the rows, or after them. */
 import { expect, it, onTestFinished } from 'vitest';
-import { Branches } from '../../../../support/features/plain-merge.ts';
+import { Branches } from '../../../../support/features/diff/plain-merge.ts';
 
 async function branch(base: string, source: string, target: string): Promise<Branches> {
   const branches = await Branches.of({ base, source, target });

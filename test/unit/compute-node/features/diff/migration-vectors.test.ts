@@ -1,6 +1,6 @@
 import { expect, it, onTestFinished } from 'vitest';
 import { enableVectors } from '../../../../../compute-node/features/vectors/extension.ts';
-import { Branches } from '../../../../support/features/plain-merge.ts';
+import { Branches } from '../../../../support/features/diff/plain-merge.ts';
 
 it('merges a new vector index together with the rows that the source has corrected for it', async () => {
   const branches = await Branches.of({

@@ -3,7 +3,7 @@
  * then the migration. The merge sees only each side's commits.
  */
 import { expect, test } from 'vitest';
-import { Branches, contentsOf, databaseFrom } from '../../../../support/features/plain-merge.ts';
+import { Branches, contentsOf, databaseFrom } from '../../../../support/features/diff/plain-merge.ts';
 import { scaledRuns } from '../../../../support/property-runs.ts';
 import { SeededRandom } from '../../../../support/seeded-random.ts';
 

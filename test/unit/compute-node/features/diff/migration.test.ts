@@ -1,6 +1,6 @@
 /** Merges that carry schema changes, case by case. */
 import { describe, expect, it } from 'vitest';
-import { contentsOf } from '../../../../support/features/plain-merge.ts';
+import { contentsOf } from '../../../../support/features/diff/plain-merge.ts';
 import { branchesAsIs, expectRejected, lines, rebuild } from './merge-cases.ts';
 
 const COLUMNS = 'id INTEGER PRIMARY KEY, name TEXT, email TEXT';

@@ -1,6 +1,6 @@
 /** A merge carries no recorded migration, and refuses any other that may have missed the other side's rows. */
 import { describe, expect, it } from 'vitest';
-import { contentsOf, databaseFrom } from '../../../../support/features/plain-merge.ts';
+import { contentsOf, databaseFrom } from '../../../../support/features/diff/plain-merge.ts';
 import { branchesOf, lines, rebuild } from './merge-cases.ts';
 
 const COLUMNS = 'id INTEGER PRIMARY KEY, name TEXT, price INTEGER';

@@ -16,7 +16,7 @@ import { silentLogger } from '../../../../../src/adapters/logger.ts';
 import type { Lsn } from '../../../../../src/log/lsn.ts';
 import { testLimits } from '../../../../support/engine/core-harness.ts';
 import { engineWorkerUrl } from '../../../../support/engine/engine-worker.ts';
-import { folderWith } from '../../../../support/features/migration-folder.ts';
+import { folderWith } from '../../../../support/features/migrate/migration-folder.ts';
 import { MemoryTransport } from '../../../../support/log/writer-memory-transport.ts';
 import { sql } from '../../../../support/processes/in-process-cluster.ts';
 import { TEST_NODES } from '../../../../support/storage/storage-cluster.ts';

@@ -11,8 +11,8 @@ import {
 } from '../../../../../compute-node/features/diff/restore-rows.ts';
 import type { DiffSide, Row } from '../../../../../compute-node/features/diff/side.ts';
 import { NO_LSN } from '../../../../../src/log/lsn.ts';
-import { PlainDatabase, type Snapshot } from '../../../../support/features/diff-database.ts';
-import { historyOf } from '../../../../support/features/schema-history.ts';
+import { PlainDatabase, type Snapshot } from '../../../../support/features/diff/diff-database.ts';
+import { historyOf } from '../../../../support/features/diff/schema-history.ts';
 
 function failing<T>(work: () => T): T {
   try {

@@ -6,7 +6,7 @@ import {
   type Listing,
   MAX_LISTINGS,
 } from '../../../../../compute-node/features/embedded-replicas/client-register.ts';
-import { MemoryRegisters } from '../../../../support/features/memory-replica-source.ts';
+import { MemoryRegisters } from '../../../../support/features/embedded-replicas/memory-replica-source.ts';
 
 const OPEN: Listing = {
   id: 'first',

@@ -13,7 +13,7 @@ import {
   UNOBSERVED,
   viewOf,
   write,
-} from '../../../../support/features/memory-regions.ts';
+} from '../../../../support/features/global/memory-regions.ts';
 
 const MAY_BE_COPY = /this cluster may be a copy/;
 const EXCHANGE = { kind: 'exchange' } as const;

@@ -1,7 +1,7 @@
 /** The rules of three or more regions that the simulator reaches rarely or never. */
 import { afterEach, it } from 'vitest';
-import { closeRegions } from '../../../../support/features/memory-regions.ts';
-import { REGION_CASES } from '../../../../support/features/region-cases/cases.ts';
+import { closeRegions } from '../../../../support/features/global/memory-regions.ts';
+import { REGION_CASES } from '../../../../support/features/global/region-cases/cases.ts';
 
 afterEach(closeRegions);
 

@@ -19,8 +19,8 @@ import {
   UNOBSERVED,
   unusedRegions,
   write,
-} from '../../../../support/features/memory-regions.ts';
-import { setWallClock } from '../../../../support/features/region-cases/steps.ts';
+} from '../../../../support/features/global/memory-regions.ts';
+import { setWallClock } from '../../../../support/features/global/region-cases/steps.ts';
 import { eventually, untilTruthy } from '../../../../support/until.ts';
 import { closeVolume } from '../../../../support/compute/close-volume.ts';
 

@@ -30,8 +30,8 @@ import {
   twoRegions,
   UNOBSERVED,
   write,
-} from '../../../../support/features/memory-regions.ts';
-import { setWallClock } from '../../../../support/features/region-cases/steps.ts';
+} from '../../../../support/features/global/memory-regions.ts';
+import { setWallClock } from '../../../../support/features/global/region-cases/steps.ts';
 import { untilTruthy } from '../../../../support/until.ts';
 import { closeVolume } from '../../../../support/compute/close-volume.ts';
 

@@ -9,7 +9,7 @@ import { resolveSettings } from '../../../../../cli/process/settings.ts';
 import type { ModelProvider, ModelResponse } from '../../../../../compute-node/engine/model-calls.ts';
 import { openModels } from '../../../../../compute-node/features/models/models.ts';
 import type { Logger } from '../../../../../src/adapters/logger.ts';
-import { embeddingOf, ModelEndpoint, respond } from '../../../../support/features/model-endpoint.ts';
+import { embeddingOf, ModelEndpoint, respond } from '../../../../support/features/models/model-endpoint.ts';
 import { until } from '../../../../support/until.ts';
 
 const KEY = 'sk-Zq7/vX9+w2Lk4Hj8Tt';

@@ -2,8 +2,8 @@
 import { afterEach, expect, it, vi } from 'vitest';
 import { NO_REGIONS } from '../../../../../compute-node/features/global/link/context.ts';
 import { Groups } from '../../../../../compute-node/features/tenants/tokens/groups.ts';
-import { closeRegions, common } from '../../../../support/features/memory-regions.ts';
-import { outcomeOf, twoNodes } from '../../../../support/features/token-cases/rig.ts';
+import { closeRegions, common } from '../../../../support/features/global/memory-regions.ts';
+import { outcomeOf, twoNodes } from '../../../../support/features/tenants/token-cases/rig.ts';
 
 afterEach(closeRegions);
 

@@ -1,6 +1,6 @@
 import { afterEach, it } from 'vitest';
-import { closeRegions } from '../../../../support/features/memory-regions.ts';
-import { TOKEN_CASES } from '../../../../support/features/token-cases/cases.ts';
+import { closeRegions } from '../../../../support/features/global/memory-regions.ts';
+import { TOKEN_CASES } from '../../../../support/features/tenants/token-cases/cases.ts';
 
 afterEach(closeRegions);
 

@@ -5,7 +5,7 @@ import { refuseUnknownFields } from '../../../../../compute-node/server/admin/bo
 import { adminHandler } from '../../../../../compute-node/server/admin/handler.ts';
 import { ADMIN_ROUTES } from '../../../../../compute-node/server/admin/routes.ts';
 import { startTestServer, type TestServer } from '../../../../support/clients/hrana-server.ts';
-import { memoryBlocks } from '../../../../support/features/memory-blocks.ts';
+import { memoryBlocks } from '../../../../support/features/tenants/memory-blocks.ts';
 
 let server: TestServer;
 

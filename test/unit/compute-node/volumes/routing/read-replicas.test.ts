@@ -12,7 +12,7 @@ import { TidemarkError } from '../../../../../src/base/errors.ts';
 import { originManifest } from '../../../../../compute-node/cluster/manifests.ts';
 import { NO_EPOCH } from '../../../../../src/log/epoch.ts';
 import { NO_LSN, type VolumeId } from '../../../../../src/log/lsn.ts';
-import { common } from '../../../../support/features/memory-regions.ts';
+import { common } from '../../../../support/features/global/memory-regions.ts';
 import { TEST_NODES } from '../../../../support/storage/storage-cluster.ts';
 import { ManualClock } from '../../../../support/manual-clock.ts';
 

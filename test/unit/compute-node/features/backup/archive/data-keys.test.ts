@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { objectCodec } from '../../../../../../compute-node/features/backup/archive/codec.ts';
 import { DataKeys } from '../../../../../../compute-node/features/backup/archive/data-keys.ts';
 import { newKeyText, parseMasterKeys } from '../../../../../../src/adapters/encryption/master-keys.ts';
-import { MemoryObjectStore } from '../../../../../support/features/memory-object-store.ts';
+import { MemoryObjectStore } from '../../../../../support/features/backup/memory-object-store.ts';
 
 const [OLD, NEW] = [newKeyText(), newKeyText()];
 const CONTENT = Buffer.from('content');

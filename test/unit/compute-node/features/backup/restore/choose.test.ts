@@ -6,7 +6,10 @@ import { chooseState } from '../../../../../../compute-node/features/backup/rest
 import { replay } from '../../../../../../compute-node/features/backup/restore/replay.ts';
 import { StepWriter } from '../../../../../../src/backup/steps.ts';
 import { toLsn, type VolumeId } from '../../../../../../src/log/lsn.ts';
-import { MemoryObjectStore, MemoryPages } from '../../../../../support/features/memory-object-store.ts';
+import {
+  MemoryObjectStore,
+  MemoryPages,
+} from '../../../../../support/features/backup/memory-object-store.ts';
 
 const NOW = 1_000;
 const state = (micros: number) => ({ lsn: toLsn(micros), micros });

@@ -5,7 +5,7 @@ import { seenIn } from '../../../../../../compute-node/features/backup/archive/s
 import { readIndexedVolumes } from '../../../../../../compute-node/features/backup/restore/indexed-volumes.ts';
 import { readLives } from '../../../../../../compute-node/features/backup/restore/read-holders.ts';
 import { TidemarkError } from '../../../../../../src/base/errors.ts';
-import { SharedStore, type StoredVolume } from '../../../../../support/features/shared-store.ts';
+import { SharedStore, type StoredVolume } from '../../../../../support/features/backup/shared-store.ts';
 
 const tokens = (generation: number) => ({ tokens: { identity: 'identity', generation } });
 const ASKS = {

@@ -4,7 +4,7 @@
  */
 import { expect, it } from 'vitest';
 import type { RestoreSelection } from '../../../../../../compute-node/features/backup/restore/choose.ts';
-import { SharedStore, type StoredVolume } from '../../../../../support/features/shared-store.ts';
+import { SharedStore, type StoredVolume } from '../../../../../support/features/backup/shared-store.ts';
 import { SeededRandom } from '../../../../../support/seeded-random.ts';
 
 const NAMES = ['acme', 'globex'];

@@ -8,7 +8,7 @@ import { chooseState } from '../../../../../../compute-node/features/backup/rest
 import type { Assembly } from '../../../../../../compute-node/features/backup/restore/messages.ts';
 import { newScratchKey } from '../../../../../../src/adapters/encryption/scratch-file.ts';
 import { toPageNumber } from '../../../../../../src/log/lsn.ts';
-import { backedUp } from '../../../../../support/features/backed-up-cluster.ts';
+import { backedUp } from '../../../../../support/features/backup/backed-up-cluster.ts';
 
 it('needs --no-check for a volume with a wrong index, but not for a file or a trial', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'tidemark-restores-'));

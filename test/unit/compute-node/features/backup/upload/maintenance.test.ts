@@ -8,8 +8,8 @@ import { mergeLogs } from '../../../../../../compute-node/features/backup/upload
 import type { BackupTenure } from '../../../../../../compute-node/features/backup/upload/repair.ts';
 import { DEFAULT_BACKUP_LIMITS } from '../../../../../../src/backup/limits.ts';
 import { toLsn } from '../../../../../../src/log/lsn.ts';
-import { firstLineage } from '../../../../../support/features/first-lineage.ts';
-import { MemoryObjectStore } from '../../../../../support/features/memory-object-store.ts';
+import { firstLineage } from '../../../../../support/features/backup/first-lineage.ts';
+import { MemoryObjectStore } from '../../../../../support/features/backup/memory-object-store.ts';
 
 const stateAt = (lsn: number) => ({ lsn: toLsn(lsn), micros: lsn });
 

@@ -8,7 +8,7 @@ import type { FollowRules } from '../../../../../../src/register/deployment.ts';
 import { testLimits } from '../../../../../support/engine/core-harness.ts';
 import { engineWorkerUrl } from '../../../../../support/engine/engine-worker.ts';
 import { MemoryVolume } from '../../../../../support/engine/memory-volume.ts';
-import { PlainDeployment } from '../../../../../support/features/plain-deployment.ts';
+import { PlainDeployment } from '../../../../../support/features/deploy/plain-deployment.ts';
 
 const USERS = 'CREATE TABLE users (id INTEGER PRIMARY KEY, email TEXT)';
 

@@ -1,6 +1,6 @@
 /** Foreign keys that only the standby has. */
 import { expect, it } from 'vitest';
-import { PlainDeployment } from '../../../../../support/features/plain-deployment.ts';
+import { PlainDeployment } from '../../../../../support/features/deploy/plain-deployment.ts';
 
 const USERS =
   "CREATE TABLE users (id INTEGER PRIMARY KEY, name); INSERT INTO users VALUES (1, 'ann'), (2, 'bob')";

@@ -1,6 +1,6 @@
 /** Steps of several batches whose rows are in scratch files. Plain SQLite, running the same writes, is the oracle. */
 import { expect, it } from 'vitest';
-import { PlainDeployment, testSpill } from '../../../../../support/features/plain-deployment.ts';
+import { PlainDeployment, testSpill } from '../../../../../support/features/deploy/plain-deployment.ts';
 
 const NUMBERS = 'WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 1100)';
 const USERS = `CREATE TABLE users (id INTEGER PRIMARY KEY, rank UNIQUE);

@@ -1,6 +1,6 @@
 /** Which row is which, as the values in a column that only green has show it. */
 import { expect, it } from 'vitest';
-import { PlainDeployment } from '../../../../../support/features/plain-deployment.ts';
+import { PlainDeployment } from '../../../../../support/features/deploy/plain-deployment.ts';
 
 /** Green has marked each row while it was live, and follows again. */
 async function marked(columns: string, migration = 'SELECT 1'): Promise<PlainDeployment> {

@@ -5,8 +5,8 @@
 import { expect, it } from 'vitest';
 import { PAGE_SIZE_BYTES } from '../../../../../../src/base/limits.ts';
 import { CoreHarness } from '../../../../../support/engine/core-harness.ts';
-import { PlainDeployment } from '../../../../../support/features/plain-deployment.ts';
-import { databaseFrom } from '../../../../../support/features/plain-merge.ts';
+import { PlainDeployment } from '../../../../../support/features/deploy/plain-deployment.ts';
+import { databaseFrom } from '../../../../../support/features/diff/plain-merge.ts';
 import { SeededRandom } from '../../../../../support/seeded-random.ts';
 
 const SEEDS = Number(process.env.TIDEMARK_FATE_SEEDS ?? 2);

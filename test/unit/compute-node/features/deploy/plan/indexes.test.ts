@@ -1,6 +1,6 @@
 /** How full-text indexes follow, and what their check finds. */
 import { expect, it } from 'vitest';
-import { PlainDeployment } from '../../../../../support/features/plain-deployment.ts';
+import { PlainDeployment } from '../../../../../support/features/deploy/plain-deployment.ts';
 
 const PAGES = `CREATE TABLE pages (id INTEGER PRIMARY KEY, title TEXT, hidden INT DEFAULT 0);
   INSERT INTO pages (title) VALUES ('apple'), ('pear')`;

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
 import { withConnection } from '../../../../../../compute-node/features/deploy/plan/sql.ts';
 import { compareWithReplay } from '../../../../../../compute-node/features/deploy/replay/compare.ts';
-import { databaseFrom } from '../../../../../support/features/plain-merge.ts';
-import { PlainVolume } from '../../../../../support/features/plain-volume.ts';
+import { databaseFrom } from '../../../../../support/features/diff/plain-merge.ts';
+import { PlainVolume } from '../../../../../support/features/deploy/plain-volume.ts';
 
 const BASE = `
   CREATE TABLE t (id INTEGER PRIMARY KEY AUTOINCREMENT, a COLLATE NOCASE, token); INSERT INTO t VALUES (1, 'x', random()), (2, 1, random());

@@ -1,7 +1,7 @@
 /** Migrations that write rows: `follow` refuses them, or the result equals the migration run after all writes. */
 import { describe, expect, it } from 'vitest';
 import type { FollowRequest } from '../../../../../../compute-node/features/deploy/api.ts';
-import { PlainDeployment } from '../../../../../support/features/plain-deployment.ts';
+import { PlainDeployment } from '../../../../../support/features/deploy/plain-deployment.ts';
 
 const USERS =
   "CREATE TABLE users (id INTEGER PRIMARY KEY, name, seen); INSERT INTO users VALUES (1, 'ann', 1000)";

@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import type { FollowRequest } from '../../../../../../compute-node/features/deploy/api.ts';
 import type { FollowRules } from '../../../../../../src/register/deployment.ts';
-import { PlainDeployment } from '../../../../../support/features/plain-deployment.ts';
+import { PlainDeployment } from '../../../../../support/features/deploy/plain-deployment.ts';
 
 const USERS = 'CREATE TABLE users (id INTEGER PRIMARY KEY, email TEXT, street TEXT)';
 

@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import type { FollowRequest } from '../../../../../../compute-node/features/deploy/api.ts';
 import { withWrites } from '../../../../../../compute-node/features/deploy/rules/statement-writes.ts';
-import { PlainDeployment } from '../../../../../support/features/plain-deployment.ts';
+import { PlainDeployment } from '../../../../../support/features/deploy/plain-deployment.ts';
 
 const SCHEMA = `CREATE TABLE users (id INTEGER PRIMARY KEY, role TEXT); INSERT INTO users VALUES (1, 'member');
   CREATE TABLE audit (id INTEGER PRIMARY KEY, what); CREATE TABLE other (id INTEGER PRIMARY KEY);

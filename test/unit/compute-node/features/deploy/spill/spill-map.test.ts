@@ -3,7 +3,7 @@ import { forEach } from '../../../../../../compute-node/features/deploy/spill/pa
 import { SpillList } from '../../../../../../compute-node/features/deploy/spill/spill-list.ts';
 import { SpillMap } from '../../../../../../compute-node/features/deploy/spill/spill-map.ts';
 import { SpillPool } from '../../../../../../compute-node/features/deploy/spill/spill-pool.ts';
-import { testSpill } from '../../../../../support/features/plain-deployment.ts';
+import { testSpill } from '../../../../../support/features/deploy/plain-deployment.ts';
 
 it('behaves as a Map while its index splits and leaves the cache, and frees its files', () => {
   const options = testSpill();

@@ -8,7 +8,7 @@ import type { SessionStream } from '../../../../../../compute-node/session/sessi
 import { Sessions } from '../../../../../../compute-node/session/sessions.ts';
 import { TidemarkError } from '../../../../../../src/base/errors.ts';
 import { stepOf } from '../../../../../support/engine/core-harness.ts';
-import { MemoryTenants, memoryBlocks } from '../../../../../support/features/memory-blocks.ts';
+import { MemoryTenants, memoryBlocks } from '../../../../../support/features/tenants/memory-blocks.ts';
 import { MemoryEngine } from '../../../../../support/engine/memory-engine.ts';
 
 const BLOCKED = { code: 'VOLUME_BLOCKED', message: expect.stringContaining('unpaid') };

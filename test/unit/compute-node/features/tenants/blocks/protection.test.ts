@@ -4,7 +4,7 @@ import { TenantRestrictions } from '../../../../../../compute-node/features/tena
 import { Drops } from '../../../../../../compute-node/timelines/drops.ts';
 import { changeRetention } from '../../../../../../compute-node/timelines/pins/pins.ts';
 import { modeOf } from '../../../../../../compute-node/volumes/modes.ts';
-import { closeRegions, twoRegions } from '../../../../../support/features/memory-regions.ts';
+import { closeRegions, twoRegions } from '../../../../../support/features/global/memory-regions.ts';
 
 const PROTECTED = { code: 'VOLUME_PROTECTED' };
 

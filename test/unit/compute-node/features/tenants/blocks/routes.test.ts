@@ -7,7 +7,7 @@ import {
   BLOCKED_ROUTES,
   requireUnblocked,
 } from '../../../../../../compute-node/server/admin/blocked-routes.ts';
-import { MemoryTenants, memoryBlocks } from '../../../../../support/features/memory-blocks.ts';
+import { MemoryTenants, memoryBlocks } from '../../../../../support/features/tenants/memory-blocks.ts';
 
 /** The routes that neither show nor change a volume's data, and those of backups, replication and drops. V is volumes/NAME. */
 const UNAFFECTED = {

@@ -1,6 +1,0 @@
-import { defineConfig } from 'vitest/config';
-
-/** The configuration for `npm run bench:console`, which is not part of the test suite. */
-export default defineConfig({
-  test: { include: ['test/console/*.bench.ts'], testTimeout: 600_000, disableConsoleIntercept: true },
-});
