@@ -16,24 +16,39 @@ const GROUPS: Readonly<Record<string, readonly CommandModule[]>> = {
     { names: ['up'], load: async () => (await import('./commands/up.ts')).addUpCommand },
     { names: ['sql'], load: async () => (await import('./commands/sql.ts')).addSqlCommand },
     { names: ['status'], load: async () => (await import('./commands/status.ts')).addStatusCommand },
-    { names: ['console'], load: async () => (await import('./commands/console.ts')).addConsoleCommand },
+    {
+      names: ['console'],
+      load: async () => (await import('./features/console/console.ts')).addConsoleCommand,
+    },
     { names: ['volumes'], load: async () => (await import('./commands/volumes.ts')).addVolumesCommand },
-    { names: ['import'], load: async () => (await import('./commands/transfer.ts')).addImportCommand },
-    { names: ['export'], load: async () => (await import('./commands/transfer.ts')).addExportCommand },
+    { names: ['import'], load: async () => (await import('./features/import/transfer.ts')).addImportCommand },
+    { names: ['export'], load: async () => (await import('./features/import/transfer.ts')).addExportCommand },
   ],
   'Run in production': [
-    { names: ['init'], load: async () => (await import('./commands/machines/init.ts')).addInitCommand },
-    { names: ['join'], load: async () => (await import('./commands/machines/join.ts')).addJoinCommand },
-    { names: ['serve'], load: async () => (await import('./commands/machines/serve.ts')).addServeCommand },
-    { names: ['proxy'], load: async () => (await import('./commands/machines/proxy.ts')).addProxyCommand },
-    { names: ['invite'], load: async () => (await import('./commands/machines/invite.ts')).addInviteCommand },
+    {
+      names: ['init'],
+      load: async () => (await import('./features/machines/commands/init.ts')).addInitCommand,
+    },
+    {
+      names: ['join'],
+      load: async () => (await import('./features/machines/commands/join.ts')).addJoinCommand,
+    },
+    {
+      names: ['serve'],
+      load: async () => (await import('./features/machines/commands/serve.ts')).addServeCommand,
+    },
+    { names: ['proxy'], load: async () => (await import('./features/proxy/proxy.ts')).addProxyCommand },
+    {
+      names: ['invite'],
+      load: async () => (await import('./features/machines/commands/invite.ts')).addInviteCommand,
+    },
     {
       names: ['restart'],
-      load: async () => (await import('./commands/machines/restart.ts')).addRestartCommand,
+      load: async () => (await import('./features/machines/commands/restart.ts')).addRestartCommand,
     },
     {
       names: ['rotate', 'recovery-kit'],
-      load: async () => (await import('./commands/machines/keys.ts')).addMachineKeyCommands,
+      load: async () => (await import('./features/machines/commands/keys.ts')).addMachineKeyCommands,
     },
   ],
   'Clone and undo': [
@@ -42,29 +57,38 @@ const GROUPS: Readonly<Record<string, readonly CommandModule[]>> = {
       load: async () => (await import('./commands/timelines.ts')).addTimelineCommands,
     },
     { names: ['snapshot'], load: async () => (await import('./commands/snapshot.ts')).addSnapshotCommand },
-    { names: ['log'], load: async () => (await import('./commands/log.ts')).addLogCommand },
-    { names: ['undo'], load: async () => (await import('./commands/undo.ts')).addUndoCommand },
+    { names: ['log'], load: async () => (await import('./features/changes/log.ts')).addLogCommand },
+    { names: ['undo'], load: async () => (await import('./features/diff/undo.ts')).addUndoCommand },
     {
       names: ['restore-rows'],
-      load: async () => (await import('./commands/restore-rows.ts')).addRestoreRowsCommand,
+      load: async () => (await import('./features/diff/restore-rows.ts')).addRestoreRowsCommand,
     },
-    { names: ['diff'], load: async () => (await import('./commands/diff.ts')).addDiffCommand },
-    { names: ['merge'], load: async () => (await import('./commands/merge.ts')).addMergeCommand },
+    { names: ['diff'], load: async () => (await import('./features/diff/diff.ts')).addDiffCommand },
+    { names: ['merge'], load: async () => (await import('./features/diff/merge.ts')).addMergeCommand },
   ],
   'Change the schema': [
-    { names: ['migrate'], load: async () => (await import('./commands/migrate.ts')).addMigrateCommand },
-    { names: ['deploy'], load: async () => (await import('./commands/deploy.ts')).addDeployCommand },
+    {
+      names: ['migrate'],
+      load: async () => (await import('./features/migrate/migrate.ts')).addMigrateCommand,
+    },
+    { names: ['deploy'], load: async () => (await import('./features/deploy/deploy.ts')).addDeployCommand },
   ],
   'Connect other tools': [
-    { names: ['changes'], load: async () => (await import('./commands/changes.ts')).addChangesCommand },
-    { names: ['analyze'], load: async () => (await import('./commands/analyze.ts')).addAnalyzeCommand },
-    { names: ['mcp'], load: async () => (await import('./commands/mcp.ts')).addMcpCommand },
+    {
+      names: ['changes'],
+      load: async () => (await import('./features/changes/changes.ts')).addChangesCommand,
+    },
+    {
+      names: ['analyze'],
+      load: async () => (await import('./features/analytics/analyze.ts')).addAnalyzeCommand,
+    },
+    { names: ['mcp'], load: async () => (await import('./features/mcp/mcp.ts')).addMcpCommand },
   ],
   'Manage customers': [
-    { names: ['usage'], load: async () => (await import('./commands/usage.ts')).addUsageCommand },
+    { names: ['usage'], load: async () => (await import('./features/tenants/usage.ts')).addUsageCommand },
     {
       names: ['block', 'unblock', 'protect', 'unprotect', 'restrictions'],
-      load: async () => (await import('./commands/restrictions.ts')).addRestrictionCommands,
+      load: async () => (await import('./features/tenants/restrictions.ts')).addRestrictionCommands,
     },
   ],
   'Secure a cluster': [
@@ -73,10 +97,16 @@ const GROUPS: Readonly<Record<string, readonly CommandModule[]>> = {
     { names: ['keys'], load: async () => (await import('./commands/keys.ts')).addKeysCommand },
   ],
   'Back up and replicate': [
-    { names: ['backup'], load: async () => (await import('./commands/backup.ts')).addBackupCommand },
-    { names: ['restore'], load: async () => (await import('./commands/restore.ts')).addRestoreCommand },
-    { names: ['salvage'], load: async () => (await import('./commands/salvage.ts')).addSalvageCommand },
-    { names: ['global'], load: async () => (await import('./commands/global.ts')).addGlobalCommand },
+    { names: ['backup'], load: async () => (await import('./features/backup/backup.ts')).addBackupCommand },
+    {
+      names: ['restore'],
+      load: async () => (await import('./features/backup/restore.ts')).addRestoreCommand,
+    },
+    {
+      names: ['salvage'],
+      load: async () => (await import('./features/salvage/command.ts')).addSalvageCommand,
+    },
+    { names: ['global'], load: async () => (await import('./features/global/global.ts')).addGlobalCommand },
   ],
   'Run a cluster': [
     {
@@ -97,7 +127,10 @@ const GROUPS: Readonly<Record<string, readonly CommandModule[]>> = {
   ],
   Diagnose: [
     { names: ['health'], load: async () => (await import('./commands/health.ts')).addHealthCommand },
-    { names: ['insights'], load: async () => (await import('./commands/insights.ts')).addInsightsCommand },
+    {
+      names: ['insights'],
+      load: async () => (await import('./features/insights/insights.ts')).addInsightsCommand,
+    },
     { names: ['kill'], load: async () => (await import('./commands/kill.ts')).addKillCommand },
     { names: ['trace'], load: async () => (await import('./commands/trace.ts')).addTraceCommand },
     { names: ['scrub'], load: async () => (await import('./commands/scrub.ts')).addScrubCommand },

@@ -15,7 +15,7 @@ import { refuseUnknownOptions } from '../src/base/unknown-names.ts';
 import { type Lsn, NO_LSN } from '../src/log/lsn.ts';
 import { toStatement, wellFormed } from './arguments.ts';
 import { beginStep, plainStep, requireStep, resultsOf, transactionSteps } from './batch.ts';
-import { changeEvents } from './changes.ts';
+import { changeEvents } from './features/changes/events.ts';
 import { libsqlError, toClientError } from './convert-errors.ts';
 import { resultSetOf, runBatch } from './run-batch.ts';
 import { clientClosed, leavesNoSessionState, Streams } from './streams.ts';

@@ -5,11 +5,11 @@
 import { nodeTooOld } from '../src/adapters/node-version.js';
 import { LibsqlError } from './errors.ts';
 import type { OpenConfig } from './config.ts';
-import type { MigrateOptions, MigrateResult } from './migrate/api.ts';
+import type { MigrateOptions, MigrateResult } from './features/migrate/api.ts';
 import type { Client } from './types.ts';
 
 export { LibsqlBatchError, LibsqlError } from './errors.ts';
-export type { MigrateOptions, MigrateProgress, MigrateResult, VolumeResult } from './migrate/api.ts';
+export type { MigrateOptions, MigrateProgress, MigrateResult, VolumeResult } from './features/migrate/api.ts';
 export { concurrentTransaction, isConflict, retryOnConflict } from './retry.ts';
 export type { ConcurrentOptions, RetryOptions } from './retry.ts';
 export type { OpenBackup, OpenConfig, OpenModel, OpenTls, StorageNodeAddress } from './config.ts';
@@ -52,7 +52,7 @@ export async function open(config: OpenConfig = {}): Promise<Client> {
  */
 export async function migrate(options: MigrateOptions): Promise<MigrateResult> {
   checkNodeVersion();
-  const { migrateVolumes } = await import('./migrate-volumes.ts');
+  const { migrateVolumes } = await import('./features/migrate/migrate-volumes.ts');
   return migrateVolumes(options);
 }
 

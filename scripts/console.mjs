@@ -10,7 +10,7 @@ import { brotliCompressSync, constants, gzipSync } from 'node:zlib';
 /** The console's sources in this project. A change to any of them triggers a rebuild. */
 export const CONSOLE_SOURCES = [
   'console',
-  'cli/shell/import',
+  'cli/features/import/text',
   'cli/shell/splitter.ts',
   'client/text',
   'compute-node/features/dump',

@@ -16,13 +16,13 @@ import { refuseMistypedVariables } from '../../src/base/variables.ts';
 import { parseNodeList } from '../../src/register/node-list.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { AUTH_SETTINGS } from '../process/auth-settings.ts';
-import { BACKUP_SETTINGS, backupConfigOf } from '../process/backup-settings.ts';
+import { BACKUP_SETTINGS, backupConfigOf } from '../features/backup/backup-settings.ts';
 import { CACHE_SETTINGS, defaultCacheDirectory } from '../process/cache-settings.ts';
 import { EXPOSURE_SETTINGS, refuseOpenCompute } from '../process/exposure-settings.ts';
 import { LOG_SETTINGS, loggerOf } from '../process/log-settings.ts';
-import { MODEL_SETTINGS } from '../process/model-settings.ts';
+import { MODEL_SETTINGS } from '../features/models/model-settings.ts';
 import { PROTECTION_SETTINGS } from '../process/protection-settings.ts';
-import { REGION_SETTINGS } from '../process/region-settings.ts';
+import { REGION_SETTINGS } from '../features/global/region-settings.ts';
 import { REPAIR_SETTINGS } from '../process/repair-settings.ts';
 import { serve } from '../process/serve.ts';
 import {

@@ -3,7 +3,7 @@ import type { Command } from 'commander';
 import type { NodeSummary, OperationProgress } from '../../compute-node/operations/nodes.ts';
 import { AdminClient, type OperationEnd } from '../../client/remote/admin.ts';
 import { requestSwitch } from '../../client/local-cluster/control.ts';
-import { plural } from '../reports/differences-report.ts';
+import { plural } from '../features/diff/differences-report.ts';
 import { switchedText } from '../reports/switch-report.ts';
 import { DATA_OPTION, directoryOf } from './data-option.ts';
 import type { CliContext } from '../terminal/context.ts';

@@ -1,6 +1,6 @@
 /** `tidemark sql` runs the SQL shell interactively, on a script from stdin, or on `-e` arguments. */
 import type { Command } from 'commander';
-import type { SqlClient } from '../../compute-node/features/dump/sql-client.ts';
+import type { SqlClient } from '../../compute-node/sql-client/sql-client.ts';
 import { deferred } from '../../src/base/cleanup.ts';
 import { badRequest, type TidemarkError } from '../../src/base/errors.ts';
 import { HranaSqlClient } from '../../client/remote/hrana-client.ts';
@@ -8,7 +8,7 @@ import type { Target } from '../../client/remote/target.ts';
 import { type CliContext, paced } from '../terminal/context.ts';
 import { EXIT_FAILURE, EXIT_INTERRUPTED } from '../terminal/exit.ts';
 import { defaultHistoryPath, History } from '../shell/history.ts';
-import { unescapeBlanks } from '../shell/import/options.ts';
+import { unescapeBlanks } from '../features/import/text/options.ts';
 import { MODES, type Mode } from '../shell/render/renderer.ts';
 import { Shell } from '../shell/shell.ts';
 import type { Dialect, Settings } from '../shell/state.ts';

@@ -14,10 +14,10 @@ import {
   statusOverview,
 } from '../../client/remote/status-overview.ts';
 import { type CliContext, paced } from '../terminal/context.ts';
-import { backupHeading, backupStatusText } from '../reports/backup-report.ts';
-import { findMachine } from '../machine/this-machine.ts';
+import { backupHeading, backupStatusText } from '../features/backup/backup-report.ts';
+import { findMachine } from '../features/machines/this-machine.ts';
 import { findingsSection } from '../reports/findings-report.ts';
-import { globalText } from '../reports/global-report.ts';
+import { globalText } from '../features/global/global-report.ts';
 import { statementsText } from '../reports/statements-report.ts';
 import { renderStatus } from '../reports/status-report.ts';
 import { isSummary } from '../reports/status-volumes.ts';
@@ -104,7 +104,7 @@ async function showMachines(
   const isPlain = place === undefined && flags.json !== true && !(flags.url ?? context.env.TIDEMARK_URL);
   const own = isPlain ? findMachine(context) : null;
   if (own === null) return;
-  const { OwnAgent } = await import('../machine/tasks/own-agent.ts');
+  const { OwnAgent } = await import('../features/machines/tasks/own-agent.ts');
   const report = await Promise.try(() => new OwnAgent(own).report()).catch(orElse(null));
   const findings = report === null ? [] : printableFields(machineFindings(report));
   for (const line of findingsSection(findings, context.style).slice(1)) context.stdout.write(`${line}\n`);

@@ -14,7 +14,7 @@ import type { CliContext } from '../terminal/context.ts';
 import { isPattern } from '../../client/remote/select-volumes.ts';
 import { locate } from '../../client/remote/locate.ts';
 import { splitAddress } from '../../src/access/volume-domain.ts';
-import { ownClusterTarget } from '../machine/own-target.ts';
+import { ownClusterTarget } from '../features/machines/own-target.ts';
 import { printableJson } from '../terminal/width.ts';
 
 export interface TargetFlags {

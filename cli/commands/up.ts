@@ -19,10 +19,10 @@ import { MAX_STORAGE_NODES, MIN_STORAGE_NODES } from '../../client/local-cluster
 import { type EncryptionSettings, keySourceIn } from '../../src/adapters/encryption/key-source.ts';
 import { ENCRYPTION_SETTINGS, encryptionVariables } from '../process/encryption-settings.ts';
 import { AUTH_SETTINGS, authVariables, checkAuthSettings } from '../process/auth-settings.ts';
-import { BACKUP_SETTINGS } from '../process/backup-settings.ts';
+import { BACKUP_SETTINGS } from '../features/backup/backup-settings.ts';
 import { CACHE_SETTINGS } from '../process/cache-settings.ts';
-import { MODEL_SETTINGS } from '../process/model-settings.ts';
-import { REGION_SETTINGS, regionVariables } from '../process/region-settings.ts';
+import { MODEL_SETTINGS } from '../features/models/model-settings.ts';
+import { REGION_SETTINGS, regionVariables } from '../features/global/region-settings.ts';
 import { REPAIR_SETTINGS, repairVariables } from '../process/repair-settings.ts';
 import { checkRegions } from '../../compute-node/features/global/server/config.ts';
 import { PROTECTION_SETTINGS } from '../process/protection-settings.ts';
@@ -238,7 +238,9 @@ async function up(flags: UpFlags, context: CliContext): Promise<void> {
     );
     const { backupUrl: store } = reporter;
     const first =
-      store === null ? null : await (await import('./backup.ts')).firstBackup(target, store, context);
+      store === null
+        ? null
+        : await (await import('../features/backup/backup.ts')).firstBackup(target, store, context);
     reporter.ready(
       started.urls,
       volumeDomain === '' ? null : servedAt(parseVolumeDomain(volumeDomain), publicUrl || started.url),

@@ -1,6 +1,6 @@
 /** Formats running statements for display. */
 import type { RunningStatement } from '../../compute-node/engine/running-batches.ts';
-import { withShortColumnLists } from '../../compute-node/features/insights/column-lists.ts';
+import { withShortColumnLists } from '../../compute-node/engine/sql/column-lists.ts';
 import type { KilledStatement } from '../../compute-node/server/admin/api.ts';
 import { formatBytes } from '../../src/base/format-bytes.ts';
 import { PAGE_SIZE_BYTES } from '../../src/base/limits.ts';

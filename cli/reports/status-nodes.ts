@@ -9,7 +9,7 @@ import { hungDiskText, runsTwiceText } from '../../src/messages/voting.ts';
 import { formatDuration } from '../terminal/progress.ts';
 import { PLAIN, type Style } from '../terminal/style.ts';
 import { unusedKeyWarning } from './encryption-report.ts';
-import { plainNodesOf } from './protections-report.ts';
+import { plainNodesOf } from '../features/protections/protections-report.ts';
 import { tableText } from './table-text.ts';
 
 export type NodesReport = Pick<ClusterReport, 'nodes' | 'computeNodes'>;

@@ -3,7 +3,7 @@ import type { ClusterReport } from '../../compute-node/server/admin/api.ts';
 import { isNearItemLimit } from '../../src/messages/status.ts';
 import { WRITE_QUORUM } from '../../src/quorum/quorum.ts';
 import type { Style } from '../terminal/style.ts';
-import { plainNodesOf } from './protections-report.ts';
+import { plainNodesOf } from '../features/protections/protections-report.ts';
 
 const MAX_NAMED = 3;
 const LIST = new Intl.ListFormat('en-GB');

@@ -3,8 +3,8 @@ import { KEYWORDS } from '../../compute-node/engine/sql/keywords.ts';
 import { foldName } from '../../compute-node/engine/sql/names.ts';
 import { namesIn } from '../../compute-node/engine/sql/syntax.ts';
 import { tokensOf } from '../../compute-node/engine/sql/tokens.ts';
-import type { SchemaNames } from './import/schema.ts';
-import { quoteName } from '../../compute-node/features/dump/literals.ts';
+import type { SchemaNames } from './schema.ts';
+import { quoteName } from '../../compute-node/sql-client/literals.ts';
 
 export interface DotWords {
   readonly names: readonly string[];

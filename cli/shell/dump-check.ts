@@ -3,7 +3,7 @@
  * bring the rows of an application that never enforced them into a volume that does.
  */
 import { verbOf } from '../../compute-node/engine/sql/words.ts';
-import { query, type SqlClient, StatementError } from '../../compute-node/features/dump/sql-client.ts';
+import { query, type SqlClient, StatementError } from '../../compute-node/sql-client/sql-client.ts';
 import { badRequest } from '../../src/base/errors.ts';
 
 const IS_ENFORCING_AND_EMPTY =

@@ -6,7 +6,7 @@ import { createInterface, type Interface } from 'node:readline';
 import { AdminClient } from '../../client/remote/admin.ts';
 import { complete, type DotWords, volumePlace } from './completion.ts';
 import type { History } from './history.ts';
-import { loadNames, NO_NAMES, type SchemaNames } from './import/schema.ts';
+import { loadNames, NO_NAMES, type SchemaNames } from './schema.ts';
 import type { Shell } from './shell.ts';
 import { SqlSplitter } from './splitter.ts';
 import { printableLine } from '../terminal/width.ts';

@@ -9,7 +9,7 @@ import type { BatchEvent } from '../../compute-node/engine/api.ts';
 import { withLoadOrderAdvice } from '../../compute-node/engine/sql/load-order.ts';
 import { verbOf } from '../../compute-node/engine/sql/words.ts';
 import { badRequest, TidemarkError } from '../../src/base/errors.ts';
-import type { SqlClient } from '../../compute-node/features/dump/sql-client.ts';
+import type { SqlClient } from '../../compute-node/sql-client/sql-client.ts';
 import { AdminClient } from '../../client/remote/admin.ts';
 import type { Target } from '../../client/remote/target.ts';
 import { printable } from '../terminal/width.ts';

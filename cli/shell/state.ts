@@ -1,8 +1,8 @@
 /** The shell's settings and options, and the part of the shell that dot-commands may use. */
-import type { SqlClient } from '../../compute-node/features/dump/sql-client.ts';
+import type { SqlClient } from '../../compute-node/sql-client/sql-client.ts';
 import type { Target } from '../../client/remote/target.ts';
 import type { Style } from '../terminal/style.ts';
-import type { SchemaNames } from './import/schema.ts';
+import type { SchemaNames } from './schema.ts';
 import type { Mode, Write } from './render/renderer.ts';
 
 export interface Settings {

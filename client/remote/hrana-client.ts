@@ -12,7 +12,7 @@ import type {
   SqlClient,
   SqlRunOptions,
   SqlStatement,
-} from '../../compute-node/features/dump/sql-client.ts';
+} from '../../compute-node/sql-client/sql-client.ts';
 import type { BatchEvent, Column, SqlError, SqlValue } from '../../compute-node/engine/api.ts';
 import { MAY_SET, pragmaText, type Setting } from '../../compute-node/session/pragma-settings.ts';
 import { settingsAfter } from '../../compute-node/session/rehearsal.ts';

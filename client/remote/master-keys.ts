@@ -3,7 +3,7 @@ import type { ClusterReport, NodeReport } from '../../compute-node/server/admin/
 import type { MasterKeys } from '../../src/adapters/encryption/master-keys.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import type { AdminClient } from './admin.ts';
-import { BackupClient } from './backups.ts';
+import { BackupClient } from '../features/backup/backups.ts';
 
 /** Resolves when neither a storage node nor the backup needs any of the file's keys but the newest. */
 export async function releaseOldKeys(admin: AdminClient, keys: MasterKeys, file: string): Promise<void> {

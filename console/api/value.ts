@@ -1,5 +1,5 @@
 /** Values in Hrana's encoding. Integers stay strings, because JavaScript would round them beyond 2^53. */
-import { encodeBlob } from '../../cli/shell/import/blobs.ts';
+import { encodeBlob } from '../../cli/features/import/text/blobs.ts';
 import type { HranaValue } from '../../client/remote/hrana-values.ts';
 import type { SqlValue } from '../../compute-node/engine/api.ts';
 

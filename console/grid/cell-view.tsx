@@ -1,5 +1,5 @@
 /** Shows one value in a grid. Values are always rendered as text, never as markup. */
-import { isVectorType } from '../../cli/shell/import/blobs.ts';
+import { isVectorType } from '../../cli/features/import/text/blobs.ts';
 import { bytesText, type Cell, partsOf } from './cell.ts';
 
 /** A column cannot show more characters than this. */

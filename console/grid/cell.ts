@@ -1,5 +1,5 @@
 /** A value as the grid shows it. Long texts are truncated, and blobs show only their size. */
-import { numberText } from '../../cli/shell/import/export-format.ts';
+import { numberText } from '../../cli/features/import/text/export-format.ts';
 import type { Value } from '../api/value.ts';
 
 export type Cell =

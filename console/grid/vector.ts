@@ -1,5 +1,5 @@
 /** Shows the blobs of a vector column as numbers. */
-import { isVectorType } from '../../cli/shell/import/blobs.ts';
+import { isVectorType } from '../../cli/features/import/text/blobs.ts';
 import { SqlFailure } from '../../compute-node/engine/api.ts';
 import { decodeVector } from '../../compute-node/features/vectors/formats.ts';
 import type { Value } from '../api/value.ts';

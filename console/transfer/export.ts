@@ -1,5 +1,5 @@
 /** Saves rows as a file. The download starts only after the last row has arrived. */
-import { type ExportFormat, writerOf } from '../../cli/shell/import/export-format.ts';
+import { type ExportFormat, writerOf } from '../../cli/features/import/text/export-format.ts';
 import { readRows, type Statement } from '../api/sql.ts';
 import { fromHrana } from '../api/value.ts';
 import type { Row } from './formats.ts';

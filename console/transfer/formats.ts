@@ -1,5 +1,5 @@
 /** Writes rows as text for the clipboard. */
-import { type ExportFormat, writerOf } from '../../cli/shell/import/export-format.ts';
+import { type ExportFormat, writerOf } from '../../cli/features/import/text/export-format.ts';
 import { fromHrana, type Value } from '../api/value.ts';
 import { valueSql } from '../screens/data/literal.ts';
 

@@ -1,7 +1,7 @@
 /** Imports a CSV or JSON file into a table, or a SQLite file as a new volume. */
 import { useState } from 'preact/hooks';
-import type { ImportOptions } from '../../cli/shell/import/options.ts';
-import { ImportQuestion } from '../../cli/shell/import/question.ts';
+import type { ImportOptions } from '../../cli/features/import/text/options.ts';
+import { ImportQuestion } from '../../cli/features/import/text/question.ts';
 import { isSameName } from '../../compute-node/engine/sql/names.ts';
 import { notifyCommit } from '../actions/committed.ts';
 import { identify } from '../actions/offers.ts';

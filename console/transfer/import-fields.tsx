@@ -1,5 +1,5 @@
 /** The options of an import. Their labels name the flags of the command line. */
-import type { ImportOptions } from '../../cli/shell/import/options.ts';
+import type { ImportOptions } from '../../cli/features/import/text/options.ts';
 import { COMMON_ENCODINGS } from '../../client/text/text-reader.ts';
 import { Check, Select } from '../design/controls.tsx';
 import type { DatabaseOptions } from './import-database.ts';

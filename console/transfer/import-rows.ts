@@ -2,14 +2,14 @@
  * Imports a CSV or JSON file with the code of the shell's `.import`, so both give the same table. Unlike the
  * shell, the console never commits a file in parts.
  */
-import { layoutNotes, layoutOf } from '../../cli/shell/import/layout.ts';
-import type { ImportOptions } from '../../cli/shell/import/options.ts';
-import { planImport, valuesOf } from '../../cli/shell/import/plan.ts';
-import { readRows } from '../../cli/shell/import/records.ts';
-import { RowError, Stage } from '../../cli/shell/import/stage.ts';
-import { surveyFile } from '../../cli/shell/import/survey.ts';
+import { layoutNotes, layoutOf } from '../../cli/features/import/text/layout.ts';
+import type { ImportOptions } from '../../cli/features/import/text/options.ts';
+import { planImport, valuesOf } from '../../cli/features/import/text/plan.ts';
+import { readRows } from '../../cli/features/import/text/records.ts';
+import { RowError, Stage } from '../../cli/features/import/text/stage.ts';
+import { surveyFile } from '../../cli/features/import/text/survey.ts';
 import { decodePieces, type ReadText } from '../../client/text/text-reader.ts';
-import { generatedColumns, tableColumns } from '../../compute-node/features/dump/tables.ts';
+import { generatedColumns, tableColumns } from '../../compute-node/sql-client/tables.ts';
 import { ApiError } from '../api/request.ts';
 import { ImportSession } from './import-session.ts';
 

@@ -1,5 +1,5 @@
 /** One Hrana stream behind the interface that the shell's import code uses. */
-import type { SqlClient } from '../../compute-node/features/dump/sql-client.ts';
+import type { SqlClient } from '../../compute-node/sql-client/sql-client.ts';
 import type { SqlError } from '../../compute-node/engine/api.ts';
 import { committing } from '../api/request.ts';
 import { type BatchResult, batchRequest, CLOSE, marked, pipeline } from '../api/sql.ts';

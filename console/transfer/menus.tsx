@@ -1,6 +1,6 @@
 /** The Copy and Export menus above a grid. */
 import { useEffect, useRef, useState } from 'preact/hooks';
-import type { ExportFormat } from '../../cli/shell/import/export-format.ts';
+import type { ExportFormat } from '../../cli/features/import/text/export-format.ts';
 import { Button, MenuItem } from '../design/controls.tsx';
 import { Icon } from '../design/icon.tsx';
 import { Popover } from '../design/popover.tsx';

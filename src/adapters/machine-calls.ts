@@ -1,4 +1,4 @@
-/** Calls a machine's agent (cli/machine/agent/agent-server.ts). A call is a POST, and both bodies are JSON. */
+/** Calls a machine's agent (cli/features/machines/agent/agent-server.ts). A call is a POST, and both bodies are JSON. */
 import { once } from 'node:events';
 import type { Agent, IncomingMessage } from 'node:http';
 import { request } from 'node:https';

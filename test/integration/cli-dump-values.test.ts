@@ -1,8 +1,8 @@
 /** Loading a volume's dump reproduces its content, byte for byte. */
 import * as fc from 'fast-check';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { sqlLiteral } from '../../compute-node/features/dump/literals.ts';
-import { query } from '../../compute-node/features/dump/sql-client.ts';
+import { sqlLiteral } from '../../compute-node/sql-client/literals.ts';
+import { query } from '../../compute-node/sql-client/sql-client.ts';
 import { startTestServer, type TestServer } from '../support/clients/hrana-server.ts';
 import { ShellHarness } from '../support/clients/shell-harness.ts';
 

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { PassThrough } from 'node:stream';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { query } from '../../compute-node/features/dump/sql-client.ts';
+import { query } from '../../compute-node/sql-client/sql-client.ts';
 import { History } from '../../cli/shell/history.ts';
 import { runInteractive } from '../../cli/shell/interactive.ts';
 import { SqlSplitter } from '../../cli/shell/splitter.ts';

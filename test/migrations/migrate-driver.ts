@@ -6,8 +6,8 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { applyPending } from '../../client/migrate/apply-pending.ts';
-import { readFolder } from '../../client/migrate/folder.ts';
+import { applyPending } from '../../client/features/migrate/apply-pending.ts';
+import { readFolder } from '../../client/features/migrate/folder.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import type { PlainDatabase } from '../support/features/diff/diff-database.ts';
 import { SeededRandom } from '../support/seeded-random.ts';

@@ -6,9 +6,9 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { applyPending } from '../../client/migrate/apply-pending.ts';
-import { readFolder } from '../../client/migrate/folder.ts';
-import { migrateOnline } from '../../client/migrate/online/online.ts';
+import { applyPending } from '../../client/features/migrate/apply-pending.ts';
+import { readFolder } from '../../client/features/migrate/folder.ts';
+import { migrateOnline } from '../../client/features/migrate/online/online.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { PlainOnline } from '../support/features/migrate/plain-online.ts';
 import { SeededRandom } from '../support/seeded-random.ts';

@@ -1,6 +1,6 @@
 /** A volume in plain SQLite for `tidemark migrate`. Its connections break, and a second command cuts in, when told. */
-import type { SqlConnection } from '../../client/migrate/connection.ts';
-import type { OnEvent, SqlStatement } from '../../compute-node/features/dump/sql-client.ts';
+import type { SqlConnection } from '../../client/remote/connection.ts';
+import type { OnEvent, SqlStatement } from '../../compute-node/sql-client/sql-client.ts';
 import type { BatchEvent } from '../../compute-node/engine/api.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import type { PlainDatabase } from '../support/features/diff/diff-database.ts';

@@ -43,7 +43,8 @@ function declarations() {
   const read = (/** @type {string} */ path) => readFileSync(join(dist, path), 'utf8');
   const logger = read('src/adapters/logger.d.ts').split('export interface LoggerOptions')[0] ?? '';
   const formats =
-    read('client/migrate/formats/api.d.ts').match(/^export type (?:FormatName|Resolution)\b.*$/gm) ?? [];
+    read('client/features/migrate/formats/api.d.ts').match(/^export type (?:FormatName|Resolution)\b.*$/gm) ??
+    [];
   const client = ['types', 'errors', 'config', 'retry', 'migrate/api', 'open'].map((name) =>
     read(`client/${name}.d.ts`),
   );

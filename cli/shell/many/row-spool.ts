@@ -4,7 +4,7 @@ import { type FileHandle, open, unlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { deserialize, serialize } from 'node:v8';
-import type { Rows } from '../../../client/migrate/connection.ts';
+import type { Rows } from '../../../client/remote/connection.ts';
 import { MIB } from '../../../src/base/limits.ts';
 
 /** Most results fit, and each job has one spool. */

@@ -8,7 +8,7 @@
  * 3. At most `jobs` volumes are running or waiting to be printed.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { FailedStatement } from '../../../client/migrate/connection.ts';
+import { FailedStatement } from '../../../client/remote/connection.ts';
 import { HranaSqlClient } from '../../../client/remote/hrana-client.ts';
 import { type Target, withVolume } from '../../../client/remote/target.ts';
 import { mayAnalyze } from '../../../compute-node/engine/sql/text.ts';

@@ -1,7 +1,7 @@
 /** Renders the machine-readable modes and `line` mode, which all write each row as it arrives. */
 import type { Column, SqlValue } from '../../../compute-node/engine/api.ts';
 import { padStart, printable, printableJson } from '../../terminal/width.ts';
-import { realText } from '../../../compute-node/features/dump/literals.ts';
+import { realText } from '../../../compute-node/sql-client/literals.ts';
 import { cellText, rawText } from './values.ts';
 import type { Renderer, RenderOptions, Write } from './renderer.ts';
 

@@ -1,7 +1,7 @@
 /** Formats SQL values for display. */
 import type { SqlValue } from '../../../compute-node/engine/api.ts';
 import { printable } from '../../terminal/width.ts';
-import { hex, realText } from '../../../compute-node/features/dump/literals.ts';
+import { hex, realText } from '../../../compute-node/sql-client/literals.ts';
 
 /** The number of blob bytes that a table cell shows before it is truncated. */
 const SHOWN_BLOB_BYTES = 32;

@@ -1,4 +1,4 @@
-/** The part of the lexer and the definitions that `client/migrate` uses. None of it loads SQLite. */
+/** The part of the lexer and the definitions that `client/features/migrate` uses. None of it loads SQLite. */
 export { type ForeignKey, foreignKeyOf, foreignKeysQuery, hasAction } from './foreign-keys.ts';
 export { foldName, isInternalName, isSameName, quoted } from './names.ts';
 export { StatementEnd, statementsIn } from './script.ts';

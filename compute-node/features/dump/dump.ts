@@ -17,11 +17,11 @@ import { hasKeyword } from '../../engine/sql/syntax.ts';
 import { withSemicolon } from '../../engine/sql/tokens.ts';
 import { shadowOwners, virtualTableOf } from '../../engine/sql/virtual-table-definition.ts';
 import { eachExactRow } from './exact-rows.ts';
-import { quoteName, sqlLiteral } from './literals.ts';
+import { quoteName, sqlLiteral } from '../../sql-client/literals.ts';
 import { mayReferToRowids, rowidName, wouldRenumber } from './rowids.ts';
 import { withSingleQuotes } from './single-quotes.ts';
-import { type DumpSource, query, type SqlClient, StatementError } from './sql-client.ts';
-import { insertableColumns, listTables } from './tables.ts';
+import { type DumpSource, query, type SqlClient, StatementError } from '../../sql-client/sql-client.ts';
+import { insertableColumns, listTables } from '../../sql-client/tables.ts';
 
 type Write = (text: string) => void | Promise<void>;
 

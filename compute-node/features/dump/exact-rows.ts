@@ -4,8 +4,8 @@
  * which blobs were text.
  */
 import { isUtf8 } from 'node:buffer';
-import { type ExactValue, TextBytes } from './literals.ts';
-import { queryEach, type DumpSource } from './sql-client.ts';
+import { type ExactValue, TextBytes } from '../../sql-client/literals.ts';
+import { queryEach, type DumpSource } from '../../sql-client/sql-client.ts';
 
 /** The number of flags in one expression. SQLite limits an expression's depth to 1,000. */
 const MAX_MARKED_TOGETHER = 500;

@@ -4,8 +4,8 @@
  */
 import { foldName } from '../../engine/sql/names.ts';
 import { tokensOf } from '../../engine/sql/tokens.ts';
-import { quoteName } from './literals.ts';
-import { type DumpSource, query } from './sql-client.ts';
+import { quoteName } from '../../sql-client/literals.ts';
+import { type DumpSource, query } from '../../sql-client/sql-client.ts';
 
 const ROWID_NAMES = ['rowid', '_rowid_', 'oid'];
 

@@ -5,7 +5,7 @@
 import { DatabaseSync } from 'node:sqlite';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { TO_SINGLE_QUOTES } from '../../engine/sql/double-quotes.ts';
-import { type DumpSource, query } from './sql-client.ts';
+import { type DumpSource, query } from '../../sql-client/sql-client.ts';
 
 const DEFINITIONS =
   "SELECT type || ' ' || name AS key, sql FROM sqlite_schema WHERE sql NOTNULL ORDER BY rowid";

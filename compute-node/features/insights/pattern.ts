@@ -7,7 +7,7 @@
  */
 import { keywordOf, nestingOf } from '../../engine/sql/syntax.ts';
 import { CLOSING_QUOTES, type Token, tokensOf } from '../../engine/sql/tokens.ts';
-import { withShortColumnLists } from './column-lists.ts';
+import { withShortColumnLists } from '../../engine/sql/column-lists.ts';
 
 /** Only this much of the original text is read, since it may be megabytes long. It is enough for an ORM's list of 400 columns. */
 export const MAX_READ_CHARACTERS = 16_384;

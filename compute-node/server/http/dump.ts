@@ -10,7 +10,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { markInternal } from '../../../src/base/internal-sql.ts';
 import { KIB } from '../../../src/base/limits.ts';
 import { type DumpOptions, explainDumpError, writeDump } from '../../features/dump/dump.ts';
-import { type DumpSource, query, StatementError } from '../../features/dump/sql-client.ts';
+import { type DumpSource, query, StatementError } from '../../sql-client/sql-client.ts';
 import { SqlFailure } from '../../engine/api.ts';
 import type { Consistency } from '../../session/consistency.ts';
 import { SessionError } from '../../session/errors.ts';

@@ -1,5 +1,5 @@
 /** Finds what the typed value of a filter may mean, from its column's type and the values that the column shows. */
-import { NUMERIC_TYPE } from '../../../cli/shell/import/numbers.ts';
+import { NUMERIC_TYPE } from '../../../cli/features/import/text/numbers.ts';
 import type { Cell } from '../../grid/cell.ts';
 import { BLOB, type Filter, isComparison, PERIOD } from './filter-sql.ts';
 import { valueSql } from './literal.ts';

@@ -1,5 +1,5 @@
 /** Formats names and values as SQL, so that the reviewed text is exactly what runs. */
-import { numberText } from '../../../cli/shell/import/export-format.ts';
+import { numberText } from '../../../cli/features/import/text/export-format.ts';
 import { KEYWORDS } from '../../../compute-node/engine/sql/keywords.ts';
 import type { Value } from '../../api/value.ts';
 

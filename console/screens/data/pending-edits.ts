@@ -1,6 +1,6 @@
 /** Keeps pending edits, and the text in the value editor, with the user's other typed text. */
 import { useMemo } from 'preact/hooks';
-import { numberText } from '../../../cli/shell/import/export-format.ts';
+import { numberText } from '../../../cli/features/import/text/export-format.ts';
 import { readTyped, typedEntries, useTyped } from '../../state/typed.ts';
 import type { Edits, Target } from './edits.ts';
 

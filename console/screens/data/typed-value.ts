@@ -1,6 +1,6 @@
 /** Converts what the user types to the value that it means in its column. */
-import { numberText } from '../../../cli/shell/import/export-format.ts';
-import { NUMERIC_TYPE, readNumber } from '../../../cli/shell/import/numbers.ts';
+import { numberText } from '../../../cli/features/import/text/export-format.ts';
+import { NUMERIC_TYPE, readNumber } from '../../../cli/features/import/text/numbers.ts';
 import { integer, text, toHrana, type Value } from '../../api/value.ts';
 import type { Cell } from '../../grid/cell.ts';
 

@@ -1,6 +1,6 @@
 /** Shows one complete value, and edits text and JSON on several lines. */
 import { useLayoutEffect, useRef } from 'preact/hooks';
-import { NUMERIC_TYPE } from '../../../cli/shell/import/numbers.ts';
+import { NUMERIC_TYPE } from '../../../cli/features/import/text/numbers.ts';
 import { text, type Value } from '../../api/value.ts';
 import { Button } from '../../design/controls.tsx';
 import { Dialog } from '../../design/dialog.tsx';

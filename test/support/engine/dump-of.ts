@@ -1,6 +1,6 @@
 /** Runs the shell's `.dump` on an engine core. */
 import { dump } from '../../../compute-node/features/dump/dump.ts';
-import type { SqlClient } from '../../../compute-node/features/dump/sql-client.ts';
+import type { SqlClient } from '../../../compute-node/sql-client/sql-client.ts';
 import { type CoreHarness, stepOf } from './core-harness.ts';
 
 export async function dumpOf(h: CoreHarness, c: ReturnType<CoreHarness['connect']>): Promise<string> {

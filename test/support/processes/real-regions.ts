@@ -1,5 +1,5 @@
 /** Real clusters with two compute nodes each, and a network between them that can be cut. */
-import { LongDistance } from '../../../bench/long-distance.ts';
+import { LongDistance } from '../../../bench/features/global/long-distance.ts';
 import { RealCluster, type RealClusterOptions } from './real-cluster.ts';
 
 export type RegionName = 'us' | 'eu';

@@ -1,6 +1,6 @@
 /** The distant clients of the `writers` suite: their round trips, their retries, and the checks afterwards. */
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { concurrentWay } from '../../../bench/ways/concurrent.ts';
+import { concurrentWay } from '../../../bench/features/concurrent/way.ts';
 import { distantWay, Tally } from '../../../bench/ways/distant.ts';
 import type { SqlClient, SqlRunner } from '../../../bench/ways/way.ts';
 import { sysbench } from '../../../bench/workloads/sysbench.ts';

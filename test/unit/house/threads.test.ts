@@ -42,7 +42,7 @@ it("every thread and every child that runs Node.js is protected from the program
     return text.includes('new Worker(') || (text.includes('execPath') && !text.includes('withoutNodeFlags('));
   });
   // The second only names the command.
-  expect(unprotected).toEqual(['src/adapters/node-flags.ts', 'cli/machine/installed-command.ts']);
+  expect(unprotected).toEqual(['src/adapters/node-flags.ts', 'cli/features/machines/installed-command.ts']);
 });
 
 it('nothing that a worker thread loads has a top-level await, packages included', async () => {

@@ -8,11 +8,11 @@ import { PassThrough, pipeline } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { createClient } from '@libsql/client';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
-import { CopyClient } from '../../../../cli/analytics/copy-client.ts';
-import { DuckSession, textLiteral } from '../../../../cli/analytics/duckdb.ts';
-import { LocalCopy } from '../../../../cli/analytics/local-copy.ts';
+import { CopyClient } from '../../../../cli/features/analytics/copy-client.ts';
+import { DuckSession, textLiteral } from '../../../../cli/features/analytics/duckdb.ts';
+import { LocalCopy } from '../../../../cli/features/analytics/local-copy.ts';
 import { parseTarget } from '../../../../client/remote/target.ts';
-import { query } from '../../../../compute-node/features/dump/sql-client.ts';
+import { query } from '../../../../compute-node/sql-client/sql-client.ts';
 import {
   ChangingSchemas,
   EXPECTED_FAILURE,

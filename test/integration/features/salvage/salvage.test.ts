@@ -18,7 +18,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import Database from 'libsql';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { OpenDisks } from '../../../../cli/salvage/open-disks.ts';
+import { OpenDisks } from '../../../../cli/features/salvage/open-disks.ts';
 import { chooseState } from '../../../../compute-node/features/backup/restore/choose.ts';
 import { profileOfRecovery } from '../../../../compute-node/features/backup/restore/profile.ts';
 import { type Archive, openArchive } from '../../../../compute-node/features/backup/archive/archive.ts';

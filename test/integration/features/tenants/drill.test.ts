@@ -4,7 +4,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import type { VolumeOutcome } from '../../../../cli/recovery/report.ts';
+import type { VolumeOutcome } from '../../../../cli/features/backup/recovery/report.ts';
 import { freePort } from '../../../support/network/free-port.ts';
 import { unpack } from '../../../support/processes/old-release.ts';
 import { HOUR_MS, ShiftedBuild } from '../../../support/releases/build.ts';

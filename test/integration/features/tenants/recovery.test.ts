@@ -5,7 +5,7 @@ import { cpSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import type { VolumeOutcome } from '../../../../cli/recovery/report.ts';
+import type { VolumeOutcome } from '../../../../cli/features/backup/recovery/report.ts';
 import { openArchive } from '../../../../compute-node/features/backup/archive/archive.ts';
 import { readIndexedVolumes } from '../../../../compute-node/features/backup/restore/indexed-volumes.ts';
 import { unpack } from '../../../support/processes/old-release.ts';

@@ -1,7 +1,7 @@
 /** Vectors in the built SQL threads: the compiled kernel, reader threads, and dumps. */
 import { afterEach, expect, it } from 'vitest';
 import { writeDump } from '../../../../compute-node/features/dump/dump.ts';
-import { type DumpSource, query } from '../../../../compute-node/features/dump/sql-client.ts';
+import { type DumpSource, query } from '../../../../compute-node/sql-client/sql-client.ts';
 import type { Engine } from '../../../../compute-node/engine/api.ts';
 import { type TestEngineOptions, openEngine } from '../../../support/engine/open-engine.ts';
 import { stepOf, testLimits } from '../../../support/engine/core-harness.ts';

@@ -3,11 +3,11 @@ import type { Mutant } from '../mutant.ts';
 
 const ANALYSIS = 'compute-node/features/deploy/online/analysis.ts';
 const UNCOMPARED = 'compute-node/features/deploy/online/uncompared.ts';
-const ONLINE = 'client/migrate/online/online.ts';
-const PENDING = 'client/migrate/online/pending.ts';
+const ONLINE = 'client/features/migrate/online/online.ts';
+const PENDING = 'client/features/migrate/online/pending.ts';
 const INPUTS = 'compute-node/features/deploy/check/inputs.ts';
 const UNCOVERED_TESTS = 'test/unit/compute-node/features/deploy/rules/uncovered.test.ts';
-const TESTS = 'test/unit/client/migrate/online.test.ts';
+const TESTS = 'test/unit/client/features/migrate/online.test.ts';
 
 export const ONLINE_MIGRATION_MUTANTS: readonly Mutant[] = [
   {

@@ -2,8 +2,8 @@
 import type { Mutant } from '../mutant.ts';
 
 const FILE = 'test/integration/features/proxy/repetitions.test.ts';
-const HTTP = 'client/proxy/http-relay.ts';
-const STREAMS = 'client/proxy/socket-streams.ts';
+const HTTP = 'client/features/proxy/http-relay.ts';
+const STREAMS = 'client/features/proxy/socket-streams.ts';
 const SESSION = 'compute-node/session/session-stream.ts';
 const REPETITION = 'compute-node/session/repetition.ts';
 
@@ -94,7 +94,7 @@ export const PROXY_MUTANTS: readonly Mutant[] = [
     [SESSION, 'if (hadState) this.#noteLostStream();', ''],
   ),
   mutant('proxy-widens-role', "The next node gets the first hello's max_role.", 'keeps the max_role', [
-    'client/proxy/socket-relay.ts',
+    'client/features/proxy/socket-relay.ts',
     'max_role: earlier.max_role',
     'max_role: null',
   ]),

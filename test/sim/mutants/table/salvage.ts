@@ -1,8 +1,8 @@
 /** Mutants of `tidemark salvage`. */
 import type { Mutant } from '../mutant.ts';
 
-const STATES = 'test/unit/cli/salvage/states.test.ts';
-const NAMES = 'test/unit/cli/salvage/names.test.ts';
+const STATES = 'test/unit/cli/features/salvage/states.test.ts';
+const NAMES = 'test/unit/cli/features/salvage/names.test.ts';
 const DIRECTORIES = 'test/integration/features/salvage/salvage.test.ts';
 
 export const SALVAGE_MUTANTS: readonly Mutant[] = [
@@ -13,7 +13,7 @@ export const SALVAGE_MUTANTS: readonly Mutant[] = [
     hint: { file: STATES, title: 'was taken over too' },
     edits: [
       {
-        file: 'cli/salvage/histories.ts',
+        file: 'cli/features/salvage/histories.ts',
         find: 'return whyNotExtends(copy.manifest, manifest, durable) === null;',
         replace: 'return true;',
       },
@@ -26,7 +26,7 @@ export const SALVAGE_MUTANTS: readonly Mutant[] = [
     hint: { file: STATES, title: 'has only gone on writing' },
     edits: [
       {
-        file: 'cli/salvage/histories.ts',
+        file: 'cli/features/salvage/histories.ts',
         find: 'const durable = copy.isReadable ?',
         replace: 'const durable = false ?',
       },
@@ -39,7 +39,7 @@ export const SALVAGE_MUTANTS: readonly Mutant[] = [
     hint: { file: STATES, title: 'only its register has' },
     edits: [
       {
-        file: 'cli/salvage/histories.ts',
+        file: 'cli/features/salvage/histories.ts',
         find: 'members.every((copy) => continues(accepted, copy))',
         replace: 'true',
       },
@@ -51,7 +51,11 @@ export const SALVAGE_MUTANTS: readonly Mutant[] = [
     arena: 'tests',
     hint: { file: STATES, title: 'only the register has the backtrack' },
     edits: [
-      { file: 'cli/salvage/histories.ts', find: 'isLater ? accepted : installed', replace: 'installed' },
+      {
+        file: 'cli/features/salvage/histories.ts',
+        find: 'isLater ? accepted : installed',
+        replace: 'installed',
+      },
     ],
   },
   {
@@ -60,7 +64,11 @@ export const SALVAGE_MUTANTS: readonly Mutant[] = [
     arena: 'tests',
     hint: { file: STATES, title: 'one disk knows of the takeover' },
     edits: [
-      { file: 'cli/salvage/histories.ts', find: 'compareManifests(b, a)', replace: 'compareManifests(a, b)' },
+      {
+        file: 'cli/features/salvage/histories.ts',
+        find: 'compareManifests(b, a)',
+        replace: 'compareManifests(a, b)',
+      },
     ],
   },
   {
@@ -70,7 +78,7 @@ export const SALVAGE_MUTANTS: readonly Mutant[] = [
     hint: { file: STATES, title: 'has since been sealed' },
     edits: [
       {
-        file: 'cli/salvage/histories.ts',
+        file: 'cli/features/salvage/histories.ts',
         find: 'return run === null || isSealed(run);',
         replace: 'return false;',
       },
@@ -83,7 +91,7 @@ export const SALVAGE_MUTANTS: readonly Mutant[] = [
     hint: { file: STATES, title: 'if one PG lacks a record' },
     edits: [
       {
-        file: 'cli/salvage/page-sources.ts',
+        file: 'cli/features/salvage/page-sources.ts',
         find: 'if (coverage.of(copy) < contentLsn) continue;',
         replace: '',
       },
@@ -96,7 +104,7 @@ export const SALVAGE_MUTANTS: readonly Mutant[] = [
     hint: { file: STATES, title: 'if one PG lacks a record' },
     edits: [
       {
-        file: 'cli/salvage/coverage.ts',
+        file: 'cli/features/salvage/coverage.ts',
         find: 'if (!listed.has(lsn + 1)) break;',
         replace: 'listed.add(lsn + 1);',
       },
@@ -109,7 +117,7 @@ export const SALVAGE_MUTANTS: readonly Mutant[] = [
     hint: { file: STATES, title: 'three older images' },
     edits: [
       {
-        file: 'cli/salvage/coverage.ts',
+        file: 'cli/features/salvage/coverage.ts',
         find: 'config, options.haveStoppedTogether',
         replace: 'config, true',
       },
@@ -122,7 +130,7 @@ export const SALVAGE_MUTANTS: readonly Mutant[] = [
     hint: { file: STATES, title: 'only partly sent' },
     edits: [
       {
-        file: 'cli/salvage/whole-states.ts',
+        file: 'cli/features/salvage/whole-states.ts',
         find: 'await this.#newestCommit(firstLsn - 1, bound);',
         replace: '{ lsn: Math.min(bound, this.#history.durableLsn) as Lsn, micros: 1 };',
       },
@@ -135,7 +143,7 @@ export const SALVAGE_MUTANTS: readonly Mutant[] = [
     hint: { file: STATES, title: 'branch point is in both' },
     edits: [
       {
-        file: 'cli/salvage/page-sources.ts',
+        file: 'cli/features/salvage/page-sources.ts',
         find: 'if (epochs.size <= 1) return having;',
         replace: 'return having;',
       },
@@ -148,7 +156,7 @@ export const SALVAGE_MUTANTS: readonly Mutant[] = [
     hint: { file: STATES, title: 'inside a commit of the other' },
     edits: [
       {
-        file: 'cli/salvage/whole-states.ts',
+        file: 'cli/features/salvage/whole-states.ts',
         find: 'if (point.lsn < floor || point.lsn >= (lastStateOf(run) ?? END)) return state;',
         replace: 'return state;',
       },
@@ -161,7 +169,7 @@ export const SALVAGE_MUTANTS: readonly Mutant[] = [
     hint: { file: STATES, title: 'the empty state' },
     edits: [
       {
-        file: 'cli/salvage/whole-states.ts',
+        file: 'cli/features/salvage/whole-states.ts',
         find: 'return state.pageCount === 0 && (isUnknown || this.#isBehind(state));',
         replace: 'return false;',
       },
@@ -174,7 +182,7 @@ export const SALVAGE_MUTANTS: readonly Mutant[] = [
     hint: { file: STATES, title: 'on every disk fails' },
     edits: [
       {
-        file: 'cli/salvage/volume-copy.ts',
+        file: 'cli/features/salvage/volume-copy.ts',
         find: "if (this.#found.standing === 'living' && !this.#isTemporary)",
         replace: 'if (false)',
       },
@@ -187,7 +195,7 @@ export const SALVAGE_MUTANTS: readonly Mutant[] = [
     hint: { file: STATES, title: 'promises every commit' },
     edits: [
       {
-        file: 'cli/salvage/whole-states.ts',
+        file: 'cli/features/salvage/whole-states.ts',
         find: 'copy.isIntact && this.#coverage.of(copy) >= durableLsn',
         replace: 'copy.isIntact',
       },
@@ -246,9 +254,13 @@ export const SALVAGE_MUTANTS: readonly Mutant[] = [
     name: 'salvage-heeds-a-copys-drop',
     rule: 'A drop counts only within its own history.',
     arena: 'tests',
-    hint: { file: 'test/unit/cli/salvage/states.test.ts', title: 'only the copy has dropped' },
+    hint: { file: 'test/unit/cli/features/salvage/states.test.ts', title: 'only the copy has dropped' },
     edits: [
-      { file: 'cli/salvage/other-histories.ts', find: 'living === null', replace: 'living !== undefined' },
+      {
+        file: 'cli/features/salvage/other-histories.ts',
+        find: 'living === null',
+        replace: 'living !== undefined',
+      },
     ],
   },
   {
@@ -256,28 +268,32 @@ export const SALVAGE_MUTANTS: readonly Mutant[] = [
     rule: "A segment's knowledge of a drop counts.",
     arena: 'tests',
     hint: { file: NAMES, title: 'a dropped segment' },
-    edits: [{ file: 'cli/salvage/names.ts', find: 'traces.isDropped ||', replace: '' }],
+    edits: [{ file: 'cli/features/salvage/names.ts', find: 'traces.isDropped ||', replace: '' }],
   },
   {
     name: 'salvage-revives-a-flagged-volume',
     rule: 'The drop flag in the register counts.',
     arena: 'tests',
     hint: { file: NAMES, title: 'the drop flag' },
-    edits: [{ file: 'cli/salvage/names.ts', find: '?.value.dropped === true', replace: '=== undefined' }],
+    edits: [
+      { file: 'cli/features/salvage/names.ts', find: '?.value.dropped === true', replace: '=== undefined' },
+    ],
   },
   {
     name: 'salvage-revives-a-retired-volume',
     rule: 'A retired record counts as a drop.',
     arena: 'tests',
     hint: { file: NAMES, title: 'a retired record' },
-    edits: [{ file: 'cli/salvage/names.ts', find: 'record?.volume === null ||', replace: '' }],
+    edits: [{ file: 'cli/features/salvage/names.ts', find: 'record?.volume === null ||', replace: '' }],
   },
   {
     name: 'salvage-revives-a-reserved-name',
     rule: 'A name that is reserved for a drop counts as one.',
     arena: 'tests',
     hint: { file: NAMES, title: 'a reserved name' },
-    edits: [{ file: 'cli/salvage/names.ts', find: 'droppedIn(named.value) !== null', replace: 'false' }],
+    edits: [
+      { file: 'cli/features/salvage/names.ts', find: 'droppedIn(named.value) !== null', replace: 'false' },
+    ],
   },
   {
     name: 'salvage-revives-a-freed-name',
@@ -286,7 +302,7 @@ export const SALVAGE_MUTANTS: readonly Mutant[] = [
     hint: { file: NAMES, title: 'a freed name' },
     edits: [
       {
-        file: 'cli/salvage/names.ts',
+        file: 'cli/features/salvage/names.ts',
         find: 'named === undefined ? traces.wasNamed',
         replace: 'named === undefined ? false',
       },
@@ -297,7 +313,7 @@ export const SALVAGE_MUTANTS: readonly Mutant[] = [
     rule: 'A volume that later forgetting rounds no longer know is not living.',
     arena: 'tests',
     hint: { file: NAMES, title: 'three disks have forgotten' },
-    edits: [{ file: 'cli/salvage/names.ts', find: 'round > traces.round', replace: 'false' }],
+    edits: [{ file: 'cli/features/salvage/names.ts', find: 'round > traces.round', replace: 'false' }],
   },
   {
     name: 'salvage-takes-old-tokens',
@@ -305,7 +321,11 @@ export const SALVAGE_MUTANTS: readonly Mutant[] = [
     arena: 'tests',
     hint: { file: NAMES, title: 'newest tokens' },
     edits: [
-      { file: 'cli/salvage/survey.ts', find: 'if (isNewer) this', replace: 'if (known === undefined) this' },
+      {
+        file: 'cli/features/salvage/survey.ts',
+        find: 'if (isNewer) this',
+        replace: 'if (known === undefined) this',
+      },
     ],
   },
   {

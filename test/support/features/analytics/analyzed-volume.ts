@@ -1,8 +1,8 @@
 /** Runs statements both in plain SQLite and, as `tidemark analyze` does, on a copy of that database. */
 import { isUtf8 } from 'node:buffer';
-import { CopyClient } from '../../../../cli/analytics/copy-client.ts';
-import type { DuckSession } from '../../../../cli/analytics/duckdb.ts';
-import type { LocalCopy } from '../../../../cli/analytics/local-copy.ts';
+import { CopyClient } from '../../../../cli/features/analytics/copy-client.ts';
+import type { DuckSession } from '../../../../cli/features/analytics/duckdb.ts';
+import type { LocalCopy } from '../../../../cli/features/analytics/local-copy.ts';
 import type { SqlError, SqlValue } from '../../../../compute-node/engine/api.ts';
 import { MemoryChanges } from '../changes/memory-changes.ts';
 import { MemoryCopy } from './memory-copy.ts';

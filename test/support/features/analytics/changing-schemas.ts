@@ -1,5 +1,5 @@
 /** Random tables with awkward names, every kind of key and values of mixed types, and migrations of them. */
-import { textLiteral } from '../../../../cli/analytics/duckdb.ts';
+import { textLiteral } from '../../../../cli/features/analytics/duckdb.ts';
 import { quoted } from '../../../../compute-node/engine/sql/names.ts';
 import type { SeededRandom } from '../../seeded-random.ts';
 

@@ -6,7 +6,7 @@ import {
   DuckDBUnionValue,
   type DuckDBValue,
 } from '@duckdb/node-api';
-import { textLiteral } from '../../../../cli/analytics/duckdb.ts';
+import { textLiteral } from '../../../../cli/features/analytics/duckdb.ts';
 import { quoted } from '../../../../compute-node/engine/sql/names.ts';
 import type { TextRows } from './changing-schemas.ts';
 

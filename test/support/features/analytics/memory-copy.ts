@@ -1,7 +1,7 @@
 /** A copy in memory that follows a `MemoryChanges` through the lines of its stream. */
-import { type CopyState, EMPTY_STATE } from '../../../../cli/analytics/copy-file.ts';
-import { CopyWriter } from '../../../../cli/analytics/copy-writer.ts';
-import { DuckSession } from '../../../../cli/analytics/duckdb.ts';
+import { type CopyState, EMPTY_STATE } from '../../../../cli/features/analytics/copy-file.ts';
+import { CopyWriter } from '../../../../cli/features/analytics/copy-writer.ts';
+import { DuckSession } from '../../../../cli/features/analytics/duckdb.ts';
 import type { DecoderTask } from '../../../../compute-node/features/changes/decoder/messages.ts';
 import { heartbeatEvent } from '../../../../compute-node/features/changes/format/tidemark.ts';
 import type { Step } from '../../../../src/backup/steps.ts';

@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readFileSync, realpathSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { PORTS } from '../../../../cli/machine/roster.ts';
+import { PORTS } from '../../../../cli/features/machines/roster.ts';
 import { MAX_DEADLINE_FACTOR } from '../../../../src/base/deadlines.ts';
 import { freePortRange } from '../../network/free-port.ts';
 import { MAIN } from '../../processes/real-cluster.ts';

@@ -1,6 +1,6 @@
 /** Serves `tidemark migrate --online` without a cluster, with the real deployment and the real comparison. */
-import type { Connect, SqlConnection } from '../../../../client/migrate/connection.ts';
-import type { DeploymentClient } from '../../../../client/migrate/deployment-client.ts';
+import type { Connect, SqlConnection } from '../../../../client/remote/connection.ts';
+import type { DeploymentClient } from '../../../../client/features/migrate/deployment-client.ts';
 import type {
   Comparison,
   DeploymentStatus,

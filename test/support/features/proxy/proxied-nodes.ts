@@ -5,7 +5,7 @@ import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
-import { type ProxyOptions, type RunningProxy, startProxy } from '../../../../client/proxy/proxy.ts';
+import { type ProxyOptions, type RunningProxy, startProxy } from '../../../../client/features/proxy/proxy.ts';
 import type { NodeStanding } from '../../../../compute-node/server/http/proxy-reports.ts';
 import { REPORT_PATH } from '../../../../src/access/proxy-protocol.ts';
 import type { Logger } from '../../../../src/adapters/logger.ts';

@@ -5,7 +5,7 @@
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { Disk } from '../../../../cli/salvage/disk.ts';
+import type { Disk } from '../../../../cli/features/salvage/disk.ts';
 import { PAGE_SIZE_BYTES } from '../../../../src/base/limits.ts';
 import { type Lsn, type NodeId, toPageNumber } from '../../../../src/log/lsn.ts';
 import { diffPage } from '../../../../src/log/page-diff.ts';

@@ -1,6 +1,10 @@
 /** Runs a salvage into a store in memory, and restores from that store as `tidemark restore` does. */
-import type { Disk } from '../../../../cli/salvage/disk.ts';
-import { type SalvageOptions, type SalvageResult, salvage } from '../../../../cli/salvage/salvage.ts';
+import type { Disk } from '../../../../cli/features/salvage/disk.ts';
+import {
+  type SalvageOptions,
+  type SalvageResult,
+  salvage,
+} from '../../../../cli/features/salvage/salvage.ts';
 import { databasePages } from '../../../../compute-node/engine/database-file/sqlite-header.ts';
 import { Archive } from '../../../../compute-node/features/backup/archive/archive.ts';
 import { chooseState } from '../../../../compute-node/features/backup/restore/choose.ts';

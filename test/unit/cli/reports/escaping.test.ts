@@ -1,6 +1,6 @@
 /** Names and values are shown, and never sent to the terminal as control characters. */
 import { expect, it } from 'vitest';
-import { DiffText, mergeText, restoreText } from '../../../../cli/reports/differences-report.ts';
+import { DiffText, mergeText, restoreText } from '../../../../cli/features/diff/differences-report.ts';
 import { errorText } from '../../../../cli/terminal/exit.ts';
 import { ProgressBar } from '../../../../cli/terminal/progress.ts';
 import { PLAIN } from '../../../../cli/terminal/style.ts';

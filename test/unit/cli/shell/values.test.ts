@@ -2,7 +2,7 @@
 import sqlite3InitModule from '@sqlite.org/sqlite-wasm';
 import * as fc from 'fast-check';
 import { afterAll, describe, expect, it } from 'vitest';
-import { quoteName, realText, sqlLiteral } from '../../../../compute-node/features/dump/literals.ts';
+import { quoteName, realText, sqlLiteral } from '../../../../compute-node/sql-client/literals.ts';
 import { cellText } from '../../../../cli/shell/render/values.ts';
 import { displayWidth, padEnd, printable } from '../../../../cli/terminal/width.ts';
 

@@ -1,7 +1,7 @@
 /** Tests each output mode, and that CSV output reads back unchanged. */
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { CsvParser } from '../../../../../cli/shell/import/csv.ts';
+import { CsvParser } from '../../../../../cli/features/import/text/csv.ts';
 import { createRenderer } from '../../../../../cli/shell/render/create.ts';
 import { MODES, type Mode } from '../../../../../cli/shell/render/renderer.ts';
 import { PLAIN } from '../../../../../cli/terminal/style.ts';

@@ -1,6 +1,6 @@
 /** A cluster from images of production's disks is started with production's backup store. */
 import { describe, expect, it, vi } from 'vitest';
-import { backupHeading } from '../../../../../cli/reports/backup-report.ts';
+import { backupHeading } from '../../../../../cli/features/backup/backup-report.ts';
 import type { Style } from '../../../../../cli/terminal/style.ts';
 import { presentHolders } from '../../../../../compute-node/features/backup/restore/candidates.ts';
 import { readHolders } from '../../../../../compute-node/features/backup/restore/read-holders.ts';

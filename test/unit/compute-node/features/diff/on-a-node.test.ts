@@ -1,10 +1,10 @@
 /** Undo, merges, row restores and change streams on a real compute node, whose storage nodes are in memory. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { undoText } from '../../../../../cli/reports/differences-report.ts';
+import { undoText } from '../../../../../cli/features/diff/differences-report.ts';
 import { PLAIN } from '../../../../../cli/terminal/style.ts';
-import { applyPending } from '../../../../../client/migrate/apply-pending.ts';
-import type { SqlConnection } from '../../../../../client/migrate/connection.ts';
-import { readFolder } from '../../../../../client/migrate/folder.ts';
+import { applyPending } from '../../../../../client/features/migrate/apply-pending.ts';
+import type { SqlConnection } from '../../../../../client/remote/connection.ts';
+import { readFolder } from '../../../../../client/features/migrate/folder.ts';
 import { stepOf } from '../../../../../compute-node/features/diff/engine-side.ts';
 import { type MergeRequest, merge } from '../../../../../compute-node/features/diff/merge/merge.ts';
 import { type UndoRequest, undo } from '../../../../../compute-node/features/diff/merge/undo.ts';

@@ -1,6 +1,6 @@
 /** What an operator of two regions is told, and what the commands refuse. */
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { globalText } from '../../../../../cli/reports/global-report.ts';
+import { globalText } from '../../../../../cli/features/global/global-report.ts';
 import type { Style } from '../../../../../cli/terminal/style.ts';
 import type { GlobalStatus } from '../../../../../compute-node/features/global/api.ts';
 import { NO_REGIONS } from '../../../../../compute-node/features/global/link/context.ts';

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { inspect } from 'node:util';
 import { afterAll, beforeEach, describe, expect, it } from 'vitest';
-import { MODEL_SETTINGS } from '../../../../../cli/process/model-settings.ts';
+import { MODEL_SETTINGS } from '../../../../../cli/features/models/model-settings.ts';
 import { resolveSettings } from '../../../../../cli/process/settings.ts';
 import type { ModelProvider, ModelResponse } from '../../../../../compute-node/engine/model-calls.ts';
 import { openModels } from '../../../../../compute-node/features/models/models.ts';
