@@ -21,7 +21,7 @@ import { splitSettings } from '../compute-node/session/pragma-settings.ts';
 import { Sessions } from '../compute-node/session/sessions.ts';
 import { type MemoryPlan, planMemory } from '../compute-node/memory-plan.ts';
 import { engineLimits, poolLimits, shortLimits } from '../compute-node/server/node-limits.ts';
-import { ENGINE_WORKER_URL } from '../compute-node/server/start.ts';
+import { ENGINE_WORKER_URL } from '../compute-node/main/start.ts';
 import { containerMemoryBytes } from '../src/adapters/container-memory.ts';
 import { setMemoryAllowance } from '../src/adapters/process-memory.ts';
 import { shareMemory } from './local-cluster/memory-shares.ts';
@@ -257,7 +257,7 @@ async function startMember(
   }).catch(undoing(() => listener.close()));
   listener.open(node.linkAcceptor, async (request, response) => {
     // Most programs never get such a request, so they do not load its code.
-    const { servePeerAdmin } = await import('../compute-node/server/peer-admin.ts');
+    const { servePeerAdmin } = await import('../compute-node/main/peer-admin.ts');
     const uptimeMs = Math.round(performance.now());
     await servePeerAdmin(
       node,

@@ -15,8 +15,8 @@ import {
   type VolumeConnectOptions,
   type VolumeSessions,
 } from './session/volume-sessions.ts';
-import { GuardedConnection } from './features/tenants/guarded-connection.ts';
-import { readPurpose } from './features/tenants/purpose.ts';
+import { GuardedConnection } from './rights/guarded-connection.ts';
+import { readPurpose } from './timelines/listing/purpose.ts';
 import type { OpenedPointInTime } from './timelines/api.ts';
 import { TimelineConnection } from './timelines/sql/connection.ts';
 import type { TimelinesOnNode } from './timelines/timelines.ts';

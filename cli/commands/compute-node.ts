@@ -5,7 +5,7 @@ import type { Command } from 'commander';
 import { parseOrigins } from '../../compute-node/server/access/origins.ts';
 import { parseDefaultConsistencies } from '../../compute-node/server/http/consistency.ts';
 import { LABEL_PATTERN, NEARBY } from '../../compute-node/server/http/routes.ts';
-import type { ComputeNodeConfig } from '../../compute-node/server/start.ts';
+import type { ComputeNodeConfig } from '../../compute-node/main/start.ts';
 import { keySourceOf } from '../../src/adapters/encryption/key-source.ts';
 import { governHeapGrowth, limitThreadHeaps, V8_DECIDES } from '../../src/adapters/heap-growth.ts';
 import { COMPUTE_TIERING, optimizeSooner } from '../../src/adapters/tiering.ts';
@@ -341,7 +341,7 @@ export function addComputeNodeCommand(program: Command, context: CliContext): vo
         tls: await openTls(rest, logger),
         logger,
       };
-      const { runComputeNode } = await import('../../compute-node/server/run.ts');
+      const { runComputeNode } = await import('../../compute-node/main/run.ts');
       const doAllEnd = listenForAllEnd(context.env);
       await parentMessage(context.env);
       limitThreadHeaps();

@@ -1,7 +1,7 @@
 /** `tidemark status` shows the cluster as one compute node sees it. */
 import { type Command, Option } from 'commander';
 import { isVolumePattern } from '../../src/access/roles.ts';
-import { machineFindings } from '../../compute-node/monitoring/doctor/machine-findings.ts';
+import { machineFindings } from '../../compute-node/features/machines/findings.ts';
 import { undoing } from '../../src/base/cleanup.ts';
 import { badRequest, isTidemarkError, orElse, TidemarkError } from '../../src/base/errors.ts';
 import { VOLUME_NAME_PATTERN } from '../../src/base/limits.ts';

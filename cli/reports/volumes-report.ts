@@ -1,5 +1,5 @@
 /** Formats the paged list of volumes for display. */
-import type { VolumeSummary } from '../../compute-node/features/tenants/list/volume-list.ts';
+import type { VolumeSummary } from '../../compute-node/timelines/listing/volume-list.ts';
 import { restrictionsText } from '../../src/register/restrictions-text.ts';
 import { formatBytes } from '../../src/base/format-bytes.ts';
 import { formatTime } from '../../src/timeline/point-in-time.ts';

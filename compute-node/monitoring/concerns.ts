@@ -7,7 +7,7 @@ import type { VolumeBackupStatus } from '../features/backup/status.ts';
 import type { ListedDeployment } from '../features/deploy/api.ts';
 import type { GlobalStatus } from '../features/global/api.ts';
 import type { VolumeLogStatus } from '../log/volume-log.ts';
-import type { VolumeSummary } from '../features/tenants/list/volume-list.ts';
+import type { VolumeSummary } from '../timelines/listing/volume-list.ts';
 import type { OpenedVolume } from '../volumes/registry.ts';
 
 /** The most urgent kind comes first. */

@@ -15,7 +15,7 @@ import { listedDeployments } from '../features/deploy/status.ts';
 import type { VolumeDirectory } from '../cluster/io/directory.ts';
 import type { StorageNodeClients } from '../cluster/io/registers.ts';
 import { visitSegments } from '../cluster/io/status/visit-segments.ts';
-import type { VolumeSummary } from '../features/tenants/list/volume-list.ts';
+import type { VolumeSummary } from '../timelines/listing/volume-list.ts';
 import type { CatalogEntry } from '../volumes/catalog.ts';
 import type { OpenVolumes } from '../volumes/open.ts';
 import {

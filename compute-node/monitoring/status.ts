@@ -12,7 +12,7 @@ import type { StorageNodeClients } from '../cluster/io/registers.ts';
 import { statusWithAllSegments } from '../cluster/io/status/all-segments.ts';
 import type { LevelReport } from '../cluster/level-report.ts';
 import type { EngineStatus } from '../engine/api.ts';
-import { DatabaseSizes } from '../features/tenants/usage/sizes.ts';
+import { DatabaseSizes } from '../timelines/listing/sizes.ts';
 import type { ComputeContext } from '../timelines/context.ts';
 import type { VolumeLogStatus } from '../log/volume-log.ts';
 import type { StaleCache } from './stale-cache.ts';

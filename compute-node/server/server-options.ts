@@ -20,8 +20,8 @@ import type { UnnamedRules } from './http/unnamed-volume.ts';
 import type { HasVolume } from './http/volume-target.ts';
 import type { Tls } from '../../src/adapters/tls/tls.ts';
 import type { VolumeDomain } from '../../src/access/volume-domain.ts';
-import type { CopyRights } from '../features/tenants/copy-rights.ts';
-import type { BoundTokens } from '../features/tenants/tokens/bound-tokens.ts';
+import type { CopyRights } from '../rights/copy-rights.ts';
+import type { BoundTokens } from '../rights/tokens/bound-tokens.ts';
 
 export interface HttpServerOptions {
   readonly host: string;

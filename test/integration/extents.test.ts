@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import Database from 'libsql';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { ComputeNode } from '../../compute-node/node.ts';
-import { loadDatabase } from '../../compute-node/server/loading/load-volume.ts';
+import { loadDatabase } from '../../compute-node/features/import/server/load-volume.ts';
 import { silentLogger } from '../../src/adapters/logger.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import type { NodeId } from '../../src/log/lsn.ts';

@@ -2,7 +2,7 @@
 import type { Command } from 'commander';
 import { AdminClient } from '../../../client/remote/admin.ts';
 import { checkVolume } from '../../../client/remote/target.ts';
-import type { VolumeRestrictions } from '../../../compute-node/features/tenants/blocks/restrictions.ts';
+import type { VolumeRestrictions } from '../../../compute-node/features/tenants/restrictions.ts';
 import type { Restrictions } from '../../../src/register/tenant.ts';
 import type { CliContext } from '../../terminal/context.ts';
 import { printableLine } from '../../terminal/width.ts';

@@ -17,7 +17,7 @@ import type { TimelinesOnNode } from '../../timelines/timelines.ts';
 import { readRetention } from '../../cluster/io/volume-registers.ts';
 import { isSameName } from '../../engine/sql/names.ts';
 import { readEntries } from '../diff/identity/stored-schema.ts';
-import { pagesAt } from '../diff/point-pages.ts';
+import { pagesAt } from '../../timelines/changed-pages/point-pages.ts';
 import { ChangeStream } from './change-stream.ts';
 import type { StreamStart } from './decoder/messages.ts';
 import { DecoderThreads } from './decoder-threads.ts';

@@ -11,7 +11,7 @@ import { foldName, isSameName, quoted } from '../../engine/sql/names.ts';
 import type { ResolvedPoint } from '../../timelines/point-in-time-resolver.ts';
 import { Differences } from '../diff/differences.ts';
 import { sqlSide } from '../diff/engine-side.ts';
-import { Lineage } from '../diff/lineage.ts';
+import { Lineage } from '../../timelines/changed-pages/lineage.ts';
 import { type RowChange, textOfRow } from '../diff/rows.ts';
 import { readSchema, type SchemaOnSide, type TableShape } from '../diff/schema.ts';
 import { rowsOf } from '../diff/shared/span-changes.ts';

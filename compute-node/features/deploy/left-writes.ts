@@ -8,7 +8,7 @@ import { isSameName, quoted } from '../../engine/sql/names.ts';
 import { constantDefaultOf } from '../diff/defaults.ts';
 import { Differences } from '../diff/differences.ts';
 import { sqlSide } from '../diff/engine-side.ts';
-import { Lineage } from '../diff/lineage.ts';
+import { Lineage } from '../../timelines/changed-pages/lineage.ts';
 import { isSameValue } from '../diff/rows.ts';
 import { readSchema, type Schema, type TableShape } from '../diff/schema.ts';
 import { type RowDiff, rowsOf } from '../diff/shared/span-changes.ts';

@@ -2,7 +2,7 @@
 import { orElse } from '../../../src/base/errors.ts';
 import { type LiveMember, namingOf } from '../../../src/register/deployment.ts';
 import { readSchemaHistory } from '../diff/identity/history.ts';
-import { Lineage } from '../diff/lineage.ts';
+import { Lineage } from '../../timelines/changed-pages/lineage.ts';
 import type { EngineConnection } from '../../engine/api.ts';
 import type { ResolvedPoint } from '../../timelines/point-in-time-resolver.ts';
 import type { ForeignKeyCheck } from './check/soundness.ts';

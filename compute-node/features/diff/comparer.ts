@@ -3,7 +3,7 @@ import type { ComputeContext } from '../../timelines/context.ts';
 import type { ResolvedPoint } from '../../timelines/point-in-time-resolver.ts';
 import type { DiffEvent, OldNames, Projections } from './diff.ts';
 import type { OpenSide } from './engine-side.ts';
-import type { Lineage } from './lineage.ts';
+import type { Lineage } from '../../timelines/changed-pages/lineage.ts';
 import type { SchemaOnSide, TableShape } from './schema.ts';
 
 export interface ComparedPoint extends SchemaOnSide {

@@ -10,8 +10,8 @@ import type { TimelinesOnNode } from '../../timelines/timelines.ts';
 import type { Comparer, OldNameFinder, TableFollower } from './comparer.ts';
 import { type DiffEvent, type DiffRequest, diff, type Projections } from './diff.ts';
 import { type OpenSide, openEngineSide } from './engine-side.ts';
-import { Lineage } from './lineage.ts';
-import { pagesBetween } from './point-pages.ts';
+import { Lineage } from '../../timelines/changed-pages/lineage.ts';
+import { pagesBetween } from '../../timelines/changed-pages/point-pages.ts';
 import { mustHideRawIndexes, withoutRawIndexes } from './raw-indexes.ts';
 import { type RestoreOutcome, type RestoreRequest, restoreRows } from './restore-rows.ts';
 

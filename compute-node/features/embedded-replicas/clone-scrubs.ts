@@ -21,7 +21,7 @@ import { readCloneOrigin } from '../../timelines/origin.ts';
 import type { ResolvedPoint } from '../../timelines/point-in-time-resolver.ts';
 import { sqlSide } from '../diff/engine-side.ts';
 import { firstRecords, readCells, readRawIndexes } from '../diff/identity/stored-schema.ts';
-import { pagesAt } from '../diff/point-pages.ts';
+import { pagesAt } from '../../timelines/changed-pages/point-pages.ts';
 import { queryOne } from '../diff/side.ts';
 
 /** An entry takes about 200 bytes, and spares a sync a few reads. */

@@ -13,8 +13,8 @@
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import { type PageNumber, toPageNumber } from '../../../src/log/lsn.ts';
 import { readEntries } from '../diff/identity/stored-schema.ts';
-import { pagesBetween } from '../diff/pages-between.ts';
-import { openLog } from '../diff/point-pages.ts';
+import { pagesBetween } from '../../timelines/changed-pages/pages-between.ts';
+import { openLog } from '../../timelines/changed-pages/point-pages.ts';
 import { LivePages } from '../../engine/database-file/live-pages.ts';
 import {
   databasePages,

@@ -6,7 +6,7 @@
 import type { Lsn, PgIndex } from '../../../src/log/lsn.ts';
 import { lastStateOf, type Run } from '../../../src/log/run.ts';
 import { stateAt } from '../../log/read/io/find-commit.ts';
-import { type HistoryContext, pointAt } from '../diff/pages-between.ts';
+import { type HistoryContext, pointAt } from '../../timelines/changed-pages/pages-between.ts';
 import type { ResolvedPoint } from '../../timelines/point-in-time-resolver.ts';
 
 /** Returns the position of a volume's newest state. A commit or a backtrack raises it, and a takeover leaves it. */

@@ -16,7 +16,7 @@ import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import { toLsn } from '../../../src/log/lsn.ts';
 import { SNAPSHOT_PIN_PREFIX } from '../../../src/timeline/resolve-point-in-time.ts';
 import type { NamedVolume } from '../../cluster/io/directory.ts';
-import { Lineage } from '../diff/lineage.ts';
+import { Lineage } from '../../timelines/changed-pages/lineage.ts';
 import { newVolumeId } from '../../timelines/clone.ts';
 import type { ComputeContext } from '../../timelines/context.ts';
 import { keepName } from '../../timelines/despite-reset.ts';

@@ -18,7 +18,7 @@ import { processMemoryBudget } from '../../engine/wasm/memory-budget.ts';
 import type { MaskResult, MaskSetup, ScrubSetup } from '../../engine/worker-messages.ts';
 import { readCloneOrigin } from '../../timelines/origin.ts';
 import type { ResolvedPoint } from '../../timelines/point-in-time-resolver.ts';
-import { pagesAt } from '../diff/point-pages.ts';
+import { pagesAt } from '../../timelines/changed-pages/point-pages.ts';
 import { readRawIndexes } from '../diff/identity/stored-schema.ts';
 import type { PreviewContext } from './replace-volume.ts';
 

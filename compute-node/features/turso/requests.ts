@@ -5,7 +5,7 @@
 import * as v from 'valibot';
 import { VOLUME_NAME_PATTERN } from '../../../src/base/limits.ts';
 import { flag, groupName, MIN_MAX_BYTES, oneOf, text } from '../../server/admin/body.ts';
-import { blockReason } from '../../server/admin/restrictions.ts';
+import { blockReason } from '../tenants/restriction-routes.ts';
 
 const UNSUPPORTED = 'is not supported by Tidemark';
 const onlyFalse = v.nullish(v.literal(false, UNSUPPORTED));

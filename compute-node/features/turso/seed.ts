@@ -6,7 +6,7 @@ import { withRebuilt } from '../backup/restore/rebuild.ts';
 import { originsIn, readAncestry } from '../../timelines/origin.ts';
 import { lookUpAgain } from '../../timelines/same-tenant.ts';
 import type { RouteContext } from '../../server/admin/route.ts';
-import { installRestored } from '../../server/loading/install.ts';
+import { installRestored } from '../backup/server/install.ts';
 
 interface Seed {
   /** VOLUME@WHEN. */

@@ -6,7 +6,7 @@ import type { GenericSchema, InferInput } from 'valibot';
 import type { Streamed } from './route.ts';
 import type { ADMIN_ROUTES } from './routes.ts';
 
-export type { ConflictJson, MergeJson, RestoreJson } from './diff.ts';
+export type { ConflictJson, MergeJson, RestoreJson } from '../../features/diff/server/routes.ts';
 export type { KilledStatement } from './statements.ts';
 export type { ClusterReport, NodeReport, VolumeReport } from './status.ts';
 export type { VolumePage } from './volumes.ts';

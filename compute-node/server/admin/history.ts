@@ -8,7 +8,7 @@ import { RECIPIENT_HEADER } from '../../cluster/io/compute-node-request.ts';
 import type { ComputeNode } from '../../node.ts';
 import type { Commits, Timeline } from '../../timelines/history.ts';
 import type { PointInTimeJson } from '../../timelines/primary-access.ts';
-import { backedUpTimes } from './backup.ts';
+import { backedUpTimes } from '../../features/backup/server/routes.ts';
 import { route } from './route.ts';
 
 export const DEFAULT_COMMITS = 50;

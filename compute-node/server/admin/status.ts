@@ -14,13 +14,13 @@ import type { EngineStatus } from '../../engine/api.ts';
 import type { RunningStatement } from '../../engine/running-batches.ts';
 import type { VolumeLogStatus } from '../../log/volume-log.ts';
 import { type Examination, PROBE_PATTERN } from '../../monitoring/doctor/doctor.ts';
-import { withMachines } from '../../monitoring/doctor/machine-findings.ts';
+import { withMachines } from '../../features/machines/findings.ts';
 import type { LiveStatus } from '../../monitoring/live-status.ts';
 import type { StatusPage } from '../../monitoring/status-page.ts';
 import type { StorageNodeStatus } from '../../monitoring/status.ts';
 import type { TopologyNode } from '../../monitoring/topology.ts';
 import type { HistoryWindow, Timelines } from '../../timelines/api.ts';
-import { backupStatus, backupStatusOf } from './backup.ts';
+import { backupStatus, backupStatusOf } from '../../features/backup/server/routes.ts';
 import { type Identity, route, type RouteContext } from './route.ts';
 import { runningStatements } from './statements.ts';
 

@@ -4,7 +4,7 @@ import { type PageEnd, readChoice, readPageRequest, VOLUME_ORDERS } from '../../
 import type { VolumeId } from '../../../src/log/lsn.ts';
 import { PURPOSES } from '../../../src/register/purpose.ts';
 import type { SqlSettings } from '../../../src/register/settings.ts';
-import type { VolumeSummary } from '../../features/tenants/list/volume-list.ts';
+import type { VolumeSummary } from '../../timelines/listing/volume-list.ts';
 import { createUnlessOwn } from '../../volumes/own-names.ts';
 import { readableVolumes, type TreePage } from '../../timelines/volume-tree.ts';
 import type { CatalogEntry } from '../../volumes/catalog.ts';

@@ -9,7 +9,7 @@ import { JSON_ENCODING } from '../hrana/json-encoding.ts';
 import { PROTOBUF_ENCODING } from '../hrana/protobuf/encoding.ts';
 import { HttpError } from '../hrana/protocol-error.ts';
 import { handleCursor } from './cursor.ts';
-import { handleDump } from './dump.ts';
+import { handleDump } from '../../features/dump/endpoint.ts';
 import { jsonEncodingFor } from './known-clients.ts';
 import { handlePipeline } from './pipeline.ts';
 import { replyText } from '../transport/http-reply.ts';

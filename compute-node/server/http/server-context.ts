@@ -16,8 +16,8 @@ import type { RequestProxy } from '../peers/proxy-request.ts';
 import type { BufferBudget } from '../hrana/buffer-budget.ts';
 import type { HasVolume } from './volume-target.ts';
 import type { Tls } from '../../../src/adapters/tls/tls.ts';
-import type { CopyRights } from '../../features/tenants/copy-rights.ts';
-import type { BoundTokens } from '../../features/tenants/tokens/bound-tokens.ts';
+import type { CopyRights } from '../../rights/copy-rights.ts';
+import type { BoundTokens } from '../../rights/tokens/bound-tokens.ts';
 import type { UnnamedRules } from './unnamed-volume.ts';
 import type { VolumeHosts } from './volume-hosts.ts';
 

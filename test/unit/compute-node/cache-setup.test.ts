@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { historyOf, openDiskCache } from '../../../compute-node/cache-setup.ts';
-import type { HistoryContext } from '../../../compute-node/features/diff/pages-between.ts';
+import type { HistoryContext } from '../../../compute-node/timelines/changed-pages/pages-between.ts';
 import { CacheDirectory } from '../../../compute-node/engine/cache/cache-directory.ts';
 import type { ReplicaStart } from '../../../compute-node/log/replica/io/replica-log.ts';
 import { silentLogger } from '../../../src/adapters/logger.ts';

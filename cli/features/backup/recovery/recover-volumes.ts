@@ -1,6 +1,6 @@
 /**
  * Restores the living volumes of a pattern under their own names. It keeps no state: a name that has the backup's tenant
- * is completely restored (compute-node/server/loading/install.ts), so a repetition skips it.
+ * is completely restored (compute-node/features/backup/server/install.ts), so a repetition skips it.
  */
 import type { BackupClient } from '../../../../client/features/backup/backups.ts';
 import { type Archive, openArchive } from '../../../../compute-node/features/backup/archive/archive.ts';
@@ -14,7 +14,7 @@ import {
 import { profileOfRecovery } from '../../../../compute-node/features/backup/restore/profile.ts';
 import type { RebuildOptions } from '../../../../compute-node/features/backup/restore/rebuild.ts';
 import { SharedRebuilder } from '../../../../compute-node/features/backup/restore/shared-rebuilder.ts';
-import type { NameState } from '../../../../compute-node/server/loading/install.ts';
+import type { NameState } from '../../../../compute-node/features/backup/server/install.ts';
 import { matchesVolume } from '../../../../src/access/roles.ts';
 import { nodeClock } from '../../../../src/adapters/clock.ts';
 import { closing, deferred } from '../../../../src/base/cleanup.ts';

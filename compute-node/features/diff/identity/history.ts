@@ -11,8 +11,8 @@ import { isRetained } from '../../../../src/timeline/retained.ts';
 import { findCommit } from '../../../log/read/io/find-commit.ts';
 import type { ComputeContext } from '../../../timelines/context.ts';
 import type { ResolvedPoint } from '../../../timelines/point-in-time-resolver.ts';
-import type { Lineage } from '../lineage.ts';
-import { pagesAt, pagesBetween } from '../point-pages.ts';
+import type { Lineage } from '../../../timelines/changed-pages/lineage.ts';
+import { pagesAt, pagesBetween } from '../../../timelines/changed-pages/point-pages.ts';
 import { type PastPages, schemaCookie } from './stored-schema.ts';
 
 /** One commit that changed the schema, or several commits if the states between them have expired. */

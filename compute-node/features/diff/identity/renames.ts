@@ -3,7 +3,7 @@ import { deferred } from '../../../../src/base/cleanup.ts';
 import { isSameName } from '../../../engine/sql/names.ts';
 import type { ComparedPoint, Comparer } from '../comparer.ts';
 import type { OldNames } from '../diff.ts';
-import type { Lineage } from '../lineage.ts';
+import type { Lineage } from '../../../timelines/changed-pages/lineage.ts';
 import { readSchema, type TableShape } from '../schema.ts';
 import { NO_DECLARATIONS } from './declarations.ts';
 import { readCommonPoint, readSchemaHistory } from './history.ts';

@@ -9,8 +9,8 @@ import type { ComputeContext } from '../../../timelines/context.ts';
 import { originOf, readCloneOrigin } from '../../../timelines/origin.ts';
 import type { ResolvedPoint } from '../../../timelines/point-in-time-resolver.ts';
 import { readRawIndexes } from '../identity/stored-schema.ts';
-import type { Lineage } from '../lineage.ts';
-import { pagesAt } from '../point-pages.ts';
+import type { Lineage } from '../../../timelines/changed-pages/lineage.ts';
+import { pagesAt } from '../../../timelines/changed-pages/point-pages.ts';
 
 /** Returns the volumes that have had a name with this history. */
 export function namedVolumes(naming: Naming | null): ReadonlySet<VolumeId> {

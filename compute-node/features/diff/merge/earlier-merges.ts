@@ -13,7 +13,7 @@ import { isUndoRecord, type MergeRecord, withoutUndone } from '../../../../src/r
 import type { ComputeContext } from '../../../timelines/context.ts';
 import { samePoint } from '../../../timelines/pins/pins.ts';
 import type { ResolvedPoint } from '../../../timelines/point-in-time-resolver.ts';
-import type { Lineage } from '../lineage.ts';
+import type { Lineage } from '../../../timelines/changed-pages/lineage.ts';
 import { divergenceOf, namedVolumes, noCommonAncestor } from './divergence.ts';
 import { MergedStates, type Path, endsOf, newestOf, sees } from './merged-states.ts';
 

@@ -7,7 +7,7 @@ import {
   readSchemaHistory,
   type SchemaHistory,
 } from '../identity/history.ts';
-import type { Lineage } from '../lineage.ts';
+import type { Lineage } from '../../../timelines/changed-pages/lineage.ts';
 import type { Journals } from '../migration/journals.ts';
 import { type MigrationSteps, migrationMark } from '../migration/migration-commits.ts';
 import { refuseMasked, refuseRevealingMerge } from './divergence.ts';

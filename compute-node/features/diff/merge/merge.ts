@@ -29,7 +29,7 @@ import type { Comparer } from '../comparer.ts';
 import { type OpenSide, sqlSide } from '../engine-side.ts';
 import type { Declarations } from '../identity/declarations.ts';
 import { openQuestion } from '../identity/identify.ts';
-import { Lineage } from '../lineage.ts';
+import { Lineage } from '../../../timelines/changed-pages/lineage.ts';
 import { Conflicts } from '../migration/conflicts.ts';
 import { refuseOrphanedDependents } from '../migration/dependents.ts';
 import { Journals } from '../migration/journals.ts';

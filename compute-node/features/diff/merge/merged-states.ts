@@ -9,7 +9,7 @@ import { type MergeRecord, type MergesValue, withoutUndone } from '../../../../s
 import { commonPoint } from '../../../../src/timeline/ancestry.ts';
 import { isVisible, type VisibleStretch } from '../../../../src/timeline/visibility.ts';
 import type { MergeRegisters } from '../../../cluster/io/merge-registers.ts';
-import type { Lineage } from '../lineage.ts';
+import type { Lineage } from '../../../timelines/changed-pages/lineage.ts';
 
 export type Path = readonly VisibleStretch[];
 

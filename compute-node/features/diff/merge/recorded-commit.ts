@@ -11,7 +11,7 @@ import { type MergeRecord, undoId } from '../../../../src/register/merges.ts';
 import { SqlFailure } from '../../../engine/api.ts';
 import type { ComputeContext } from '../../../timelines/context.ts';
 import type { ResolvedPoint } from '../../../timelines/point-in-time-resolver.ts';
-import type { Lineage } from '../lineage.ts';
+import type { Lineage } from '../../../timelines/changed-pages/lineage.ts';
 import type { MergedPoint } from './earlier-merges.ts';
 import { endsOf } from './merged-states.ts';
 

@@ -3,7 +3,7 @@ import { openingOf, runsAround } from '../../../../src/backup/states.ts';
 import { badRequest, isTidemarkError, type TidemarkError } from '../../../../src/base/errors.ts';
 import type { Lsn } from '../../../../src/log/lsn.ts';
 import type { Comparer } from '../comparer.ts';
-import { Lineage } from '../lineage.ts';
+import { Lineage } from '../../../timelines/changed-pages/lineage.ts';
 import { requireSeenVolume } from '../seen.ts';
 import { type MergeRequest, merge } from './merge.ts';
 import { sees } from './merged-states.ts';

@@ -9,7 +9,7 @@ import type { Comparer, TableFollower } from '../comparer.ts';
 import { type Declarations, declaredColumns } from '../identity/declarations.ts';
 import { readSchemaHistory, type SchemaHistory } from '../identity/history.ts';
 import { identifyTable, openQuestion, withDeclarations } from '../identity/identify.ts';
-import { Lineage } from '../lineage.ts';
+import { Lineage } from '../../../timelines/changed-pages/lineage.ts';
 import { Journals } from './journals.ts';
 import { hasSameRecords, readVersion } from './versions.ts';
 

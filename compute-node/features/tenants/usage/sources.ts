@@ -7,7 +7,7 @@ import type { AdministeredLog, SubmittedSpan } from '../../../log/volume-log.ts'
 import type { ComputeContext } from '../../../timelines/context.ts';
 import type { FoldFacts } from './ledgers.ts';
 import type { UsageMeter } from './meter.ts';
-import type { DatabaseSizes } from './sizes.ts';
+import type { DatabaseSizes } from '../../../timelines/listing/sizes.ts';
 import type { TenantKey } from './steps.ts';
 import { readMedianTime } from '../../../cluster/io/time/storage-times.ts';
 

@@ -7,7 +7,7 @@ import type { ComputeNodes } from '../../../cluster/io/compute-nodes.ts';
 import type { NamedVolume } from '../../../cluster/io/directory.ts';
 import type { EngineConnection } from '../../../engine/api.ts';
 import type { ComputeContext } from '../../../timelines/context.ts';
-import { listWithPurposes, purposeOf } from '../purpose.ts';
+import { listWithPurposes, purposeOf } from '../../../timelines/listing/purpose.ts';
 import { ClusterFlush, type UsageCompleteness } from './cluster-flush.ts';
 import { CountedConnection } from './counted-connection.ts';
 import { INBOXES, inboxOf } from './ledgers.ts';
@@ -24,7 +24,7 @@ import {
   type UsageTotal,
   usageIn,
 } from './report.ts';
-import { DatabaseSizes } from './sizes.ts';
+import { DatabaseSizes } from '../../../timelines/listing/sizes.ts';
 import { identifyTenant, isListed, readFoldFacts, tenantKeyOf, watchSizes } from './sources.ts';
 import { hourOf, keyOf, mergeRows, sizeRow, type UsageRow } from './steps.ts';
 import { UsageStore } from './store.ts';

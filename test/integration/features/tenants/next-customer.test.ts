@@ -4,8 +4,11 @@ import { seenAs } from '../../../../client/remote/admin.ts';
 import type { ImportSource } from '../../../../compute-node/engine/api.ts';
 import { MaskedCopies } from '../../../../compute-node/features/previews/masked-copies.ts';
 import type { ComputeNode } from '../../../../compute-node/node.ts';
-import { installRestored } from '../../../../compute-node/server/loading/install.ts';
-import { loadDatabase, refuseUnlessEmpty } from '../../../../compute-node/server/loading/load-volume.ts';
+import { installRestored } from '../../../../compute-node/features/backup/server/install.ts';
+import {
+  loadDatabase,
+  refuseUnlessEmpty,
+} from '../../../../compute-node/features/import/server/load-volume.ts';
 import { PointInTimeResolver } from '../../../../compute-node/timelines/point-in-time-resolver.ts';
 import { silentLogger } from '../../../../src/adapters/logger.ts';
 import { TidemarkError } from '../../../../src/base/errors.ts';

@@ -1,8 +1,8 @@
 /** Mutants of the blocks of a tenant's reads and writes. */
 import type { Mutant } from '../mutant.ts';
 
-const BLOCKS = 'compute-node/features/tenants/blocks/blocks.ts';
-const GUARD = 'compute-node/features/tenants/guarded-connection.ts';
+const BLOCKS = 'compute-node/rights/blocks.ts';
+const GUARD = 'compute-node/rights/guarded-connection.ts';
 const WRITE_BLOCK = 'compute-node/engine/worker/write-block.ts';
 const BLOCK_TESTS = 'test/unit/compute-node/features/tenants/blocks/blocks.test.ts';
 const ENGINE_TESTS = 'test/unit/compute-node/engine/write-block.test.ts';

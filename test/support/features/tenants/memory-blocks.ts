@@ -1,5 +1,5 @@
 /** Blocks over tenants that a test sets directly. */
-import { Blocks, type KnownTenants } from '../../../../compute-node/features/tenants/blocks/blocks.ts';
+import { Blocks, type KnownTenants } from '../../../../compute-node/rights/blocks.ts';
 import { nodeTimers } from '../../../../src/adapters/timers.ts';
 import type { VolumeId } from '../../../../src/log/lsn.ts';
 import { type Restrictions, type Tenant, tenantOf } from '../../../../src/register/tenant.ts';

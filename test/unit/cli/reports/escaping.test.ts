@@ -5,7 +5,7 @@ import { errorText } from '../../../../cli/terminal/exit.ts';
 import { ProgressBar } from '../../../../cli/terminal/progress.ts';
 import { PLAIN } from '../../../../cli/terminal/style.ts';
 import { printableJson } from '../../../../cli/terminal/width.ts';
-import type { MergeJson, RestoreJson } from '../../../../compute-node/server/admin/diff.ts';
+import type { MergeJson, RestoreJson } from '../../../../compute-node/features/diff/server/routes.ts';
 
 const NAME = 'x\u001b]0;\u0007\u009b\u202e\nforged';
 const number = { name: 'sequence', table: NAME, before: 1, after: 2 };

@@ -1,6 +1,6 @@
 /** What the status says about machines. */
 import { expect, it } from 'vitest';
-import { withMachines } from '../../../../compute-node/monitoring/doctor/machine-findings.ts';
+import { withMachines } from '../../../../compute-node/features/machines/findings.ts';
 import type { MachinesReport } from '../../../../src/messages/machines.ts';
 
 const WELL = { version: '', startId: '', problem: null, keyStamp: '' };

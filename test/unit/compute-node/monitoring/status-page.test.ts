@@ -5,7 +5,7 @@ import type { GlobalStatus } from '../../../../compute-node/features/global/api.
 import { concernsOfLogs } from '../../../../compute-node/monitoring/concerns.ts';
 import { readStatusPage, type StatusSources } from '../../../../compute-node/monitoring/status-page.ts';
 import { joinedPage, ownPage, type TopologyNode } from '../../../../compute-node/monitoring/topology.ts';
-import type { VolumeSummary } from '../../../../compute-node/features/tenants/list/volume-list.ts';
+import type { VolumeSummary } from '../../../../compute-node/timelines/listing/volume-list.ts';
 import type { OpenedVolume } from '../../../../compute-node/volumes/registry.ts';
 import { type PageRequest, readPageRequest } from '../../../../src/access/paging.ts';
 import { TidemarkError } from '../../../../src/base/errors.ts';

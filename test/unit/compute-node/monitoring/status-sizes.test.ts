@@ -1,6 +1,6 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { putU32 } from '../../../../compute-node/engine/database-file/sqlite-header.ts';
-import { DatabaseSizes } from '../../../../compute-node/features/tenants/usage/sizes.ts';
+import { DatabaseSizes } from '../../../../compute-node/timelines/listing/sizes.ts';
 import { volumeStatus, withSizes } from '../../../../compute-node/monitoring/status.ts';
 import type { EngineStatus } from '../../../../compute-node/engine/api.ts';
 import { PAGE_SIZE_BYTES } from '../../../../src/base/limits.ts';

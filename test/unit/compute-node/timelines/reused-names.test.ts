@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import type { ComputeNode } from '../../../../compute-node/node.ts';
-import { refuseUnlessEmpty } from '../../../../compute-node/server/loading/load-volume.ts';
+import { refuseUnlessEmpty } from '../../../../compute-node/features/import/server/load-volume.ts';
 import { withCluster } from '../../../sim/clones/cluster.ts';
 import { NAME_CASES } from '../../../sim/names/cases.ts';
 

@@ -1,7 +1,7 @@
 /** The cases of bound tokens and blocks in a global database. */
 import assert from 'node:assert/strict';
 import * as v from 'valibot';
-import { BoundTokens } from '../../../../../compute-node/features/tenants/tokens/bound-tokens.ts';
+import { BoundTokens } from '../../../../../compute-node/rights/tokens/bound-tokens.ts';
 import { NO_RESTRICTIONS, TENANT_TERM_MS } from '../../../../../src/register/tenant.ts';
 import { REGION_REPLY, REGION_REQUEST } from '../../../../../compute-node/features/global/link/messages.ts';
 import { ReplicatedTenant } from '../../../../../compute-node/features/global/link/tenant.ts';

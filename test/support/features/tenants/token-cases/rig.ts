@@ -2,7 +2,7 @@
 import { setImmediate } from 'node:timers/promises';
 import { openDirectory } from '../../../../../compute-node/cluster/io/directory.ts';
 import { NO_REGIONS } from '../../../../../compute-node/features/global/link/context.ts';
-import { BoundTokens } from '../../../../../compute-node/features/tenants/tokens/bound-tokens.ts';
+import { BoundTokens } from '../../../../../compute-node/rights/tokens/bound-tokens.ts';
 import type { Binding } from '../../../../../src/access/binding.ts';
 import type { TidemarkError } from '../../../../../src/base/errors.ts';
 import { ManualClock } from '../../../manual-clock.ts';

@@ -7,7 +7,7 @@ import {
   valueText,
 } from '../../../../../cli/features/diff/differences-report.ts';
 import { PLAIN } from '../../../../../cli/terminal/style.ts';
-import type { MergeJson, RestoreJson } from '../../../../../compute-node/server/admin/diff.ts';
+import type { MergeJson, RestoreJson } from '../../../../../compute-node/features/diff/server/routes.ts';
 import type { Lsn } from '../../../../../src/log/lsn.ts';
 
 const SEEN = { volume: 'a', lsn: 2, from: { volume: 'b', lsn: 1 }, digest: 'c' };

@@ -11,7 +11,7 @@ import { type UndoRequest, undo } from '../../../../../compute-node/features/dif
 import { tableFollower } from '../../../../../compute-node/features/diff/migration/follow-table.ts';
 import type { RestoreRequest } from '../../../../../compute-node/features/diff/restore-rows.ts';
 import { ComputeNode } from '../../../../../compute-node/node.ts';
-import { DIFF_ROUTES, type MergeJson } from '../../../../../compute-node/server/admin/diff.ts';
+import { DIFF_ROUTES, type MergeJson } from '../../../../../compute-node/features/diff/server/routes.ts';
 import { silentLogger } from '../../../../../src/adapters/logger.ts';
 import type { Lsn } from '../../../../../src/log/lsn.ts';
 import { testLimits } from '../../../../support/engine/core-harness.ts';

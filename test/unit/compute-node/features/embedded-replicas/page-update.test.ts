@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { pointAt } from '../../../../../compute-node/features/diff/pages-between.ts';
+import { pointAt } from '../../../../../compute-node/timelines/changed-pages/pages-between.ts';
 import { pagesToSend } from '../../../../../compute-node/features/embedded-replicas/page-update.ts';
 import { LOCK_BYTE_PAGE } from '../../../../../compute-node/engine/database-file/sqlite-header.ts';
 import type { ResolvedPoint } from '../../../../../compute-node/timelines/point-in-time-resolver.ts';

@@ -1,7 +1,7 @@
 /** A group's token is exchanged only for bindings of its members, and no binding outlasts its reason. */
 import { afterEach, expect, it, vi } from 'vitest';
 import { NO_REGIONS } from '../../../../../compute-node/features/global/link/context.ts';
-import { Groups } from '../../../../../compute-node/features/tenants/tokens/groups.ts';
+import { Groups } from '../../../../../compute-node/rights/tokens/groups.ts';
 import { closeRegions, common } from '../../../../support/features/global/memory-regions.ts';
 import { outcomeOf, twoNodes } from '../../../../support/features/tenants/token-cases/rig.ts';
 

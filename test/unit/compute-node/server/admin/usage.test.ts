@@ -2,8 +2,8 @@
 import { expect, it } from 'vitest';
 import { ANONYMOUS_CLIENT } from '../../../../../compute-node/server/access/caller.ts';
 import type { RouteContext } from '../../../../../compute-node/server/admin/route.ts';
-import { USAGE_ROUTES } from '../../../../../compute-node/server/admin/usage.ts';
-import { CopyRights } from '../../../../../compute-node/features/tenants/copy-rights.ts';
+import { USAGE_ROUTES } from '../../../../../compute-node/features/tenants/usage/routes.ts';
+import { CopyRights } from '../../../../../compute-node/rights/copy-rights.ts';
 import type { UsagePageRequest } from '../../../../../compute-node/features/tenants/usage/usage.ts';
 
 const clock = { nowMs: Date.now };

@@ -1,6 +1,6 @@
 /** The statements that create and drop volumes, on real timelines. */
 import { expect, it } from 'vitest';
-import { readPurpose } from '../../../../../compute-node/features/tenants/purpose.ts';
+import { readPurpose } from '../../../../../compute-node/timelines/listing/purpose.ts';
 import { parseTimelineStatement } from '../../../../../compute-node/timelines/sql/parse.ts';
 import { runTimelineStatement } from '../../../../../compute-node/timelines/sql/results.ts';
 import { EVERYTHING, type Grant } from '../../../../../src/access/roles.ts';

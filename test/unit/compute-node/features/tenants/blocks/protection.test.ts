@@ -1,6 +1,6 @@
 /** Protection against dropping, also when it arrives after the early checks. The storage nodes are real cores. */
 import { afterEach, expect, it } from 'vitest';
-import { TenantRestrictions } from '../../../../../../compute-node/features/tenants/blocks/restrictions.ts';
+import { TenantRestrictions } from '../../../../../../compute-node/features/tenants/restrictions.ts';
 import { Drops } from '../../../../../../compute-node/timelines/drops.ts';
 import { changeRetention } from '../../../../../../compute-node/timelines/pins/pins.ts';
 import { modeOf } from '../../../../../../compute-node/volumes/modes.ts';

@@ -7,7 +7,7 @@ import { VolumeSettingsRegisters } from '../../../../../../compute-node/cluster/
 import {
   type VolumeFilter,
   VolumeList,
-} from '../../../../../../compute-node/features/tenants/list/volume-list.ts';
+} from '../../../../../../compute-node/timelines/listing/volume-list.ts';
 import { readPageRequest, VOLUME_ORDERS } from '../../../../../../src/access/paging.ts';
 import { softCrc32 } from '../../../../../../src/base/crc32.ts';
 import { encodeEnvelope } from '../../../../../../src/base/envelope.ts';

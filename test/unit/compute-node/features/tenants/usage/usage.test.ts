@@ -6,7 +6,7 @@ import {
   type RunOptions,
 } from '../../../../../../compute-node/engine/api.ts';
 import { putU32 } from '../../../../../../compute-node/engine/database-file/sqlite-header.ts';
-import { VolumeList } from '../../../../../../compute-node/features/tenants/list/volume-list.ts';
+import { VolumeList } from '../../../../../../compute-node/timelines/listing/volume-list.ts';
 import { ClusterFlush } from '../../../../../../compute-node/features/tenants/usage/cluster-flush.ts';
 import { FLUSH_AFTER_MS } from '../../../../../../compute-node/features/tenants/usage/meter.ts';
 import { parseRange } from '../../../../../../compute-node/features/tenants/usage/range.ts';
