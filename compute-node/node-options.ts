@@ -10,7 +10,7 @@ import type { TokenFacts } from '../src/access/token-facts.ts';
 import type { CacheFileOptions } from './cache-setup.ts';
 import type { LogLimits } from './cluster/log-budgets.ts';
 import type { EngineLimits } from './engine/api.ts';
-import type { ModelProvider } from './engine/model-calls.ts';
+import type { ModelProvider } from './features/models/calls.ts';
 import type { PoolLimits } from './engine/pool/limits.ts';
 import type { ShortLimits } from './engine/short-path/limits.ts';
 import type { Regions } from './features/global/link/messages.ts';

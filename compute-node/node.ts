@@ -46,7 +46,7 @@ import { Differences } from './features/diff/differences.ts';
 import type { ReplicaSource } from './features/embedded-replicas/api.ts';
 import type { EngineConnection, ImportFile, ImportSource } from './engine/api.ts';
 import type { CacheFiles } from './engine/cache/cache-files.ts';
-import { openImport } from './engine/import-database.ts';
+import { openImport } from './features/import/open-import.ts';
 import type { ShortCounts } from './engine/short-path/short-path.ts';
 import type { PoolStatus } from './engine/pool/thread-pool.ts';
 import type { RunningBatches } from './engine/running-batches.ts';

@@ -11,7 +11,7 @@ import { build } from 'esbuild';
 
 const FOLDER = 'bundle';
 /** The entry modules of a process and of a thread. Each is replaced by a stub that imports its bundle. */
-const ENTRIES = { command: 'cli/program', 'sql-thread': 'compute-node/engine/worker/main' };
+const ENTRIES = { command: 'cli/program', 'sql-thread': 'compute-node/thread-main' };
 
 /** @param {string} dist the compiler's output directory */
 export async function bundle(dist) {

@@ -10,6 +10,7 @@ import {
   chmodSync,
   cpSync,
   existsSync,
+  globSync,
   mkdirSync,
   mkdtempSync,
   readdirSync,
@@ -21,7 +22,7 @@ import {
 } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, join, relative } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { fileURLToPath, pathToFileURL } from 'node:url';
 import { buildConsole, CONSOLE_SOURCES, missingConsolePackage } from './console.mjs';
 import { writeDeclarations } from './declarations.mjs';
 
@@ -36,11 +37,12 @@ const SETTINGS = [
   'package-lock.json',
   'scripts/bundle.mjs',
   'scripts/declarations.mjs',
-  'scripts/kernel.mjs',
 ];
 /** The file in `dist/` that holds the source digests: one line for the commands, one for the console. */
 const STAMP = '.sources';
 const PAGE = 'console';
+/** A feature that needs more than the compiler has a module that exports `build(outDir)`. */
+const FEATURE_STEPS = 'compute-node/features/*/build.mjs';
 
 /**
  * Builds `dist/`. With `ifChanged`, it does nothing if `dist/` was built from the current sources.
@@ -79,10 +81,10 @@ export async function build({ ifChanged }) {
       process.exitCode = 1;
       return;
     }
-    // The imports are lazy because the bundler and the assembler are development dependencies too.
+    // The import is lazy because the bundler is a development dependency too.
     await (await import('./bundle.mjs')).bundle(made);
-    const { compileKernel, KERNEL } = await import('./kernel.mjs');
-    writeFileSync(join(made, `${KERNEL}.wasm`), await compileKernel());
+    for (const step of globSync(FEATURE_STEPS, { cwd: ROOT }))
+      await (await import(pathToFileURL(join(ROOT, step)).href)).build(join(made, dirname(step)));
     cpSync(join(ROOT, 'proto'), join(made, 'proto'), { recursive: true });
     await makePage(join(made, PAGE), { missing, isMade: ifChanged && stamped.split('\n')[1] === page });
     // The command must stay executable, because npm may have linked to it.

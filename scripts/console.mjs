@@ -15,7 +15,7 @@ export const CONSOLE_SOURCES = [
   'client/text',
   'compute-node/features/dump',
   'compute-node/engine/api.ts',
-  'compute-node/engine/model-calls.ts',
+  'compute-node/features/models/calls.ts',
   'compute-node/engine/sql',
   'compute-node/engine/worker/sqlite/sql-errors.ts',
   'compute-node/features/vectors/formats.ts',

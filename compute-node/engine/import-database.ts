@@ -6,20 +6,13 @@
  * The worker holds the writer lock throughout, so no other MTR is interleaved. The pages bypass the worker's
  * cache, so they must all be durable before the worker continues.
  */
-import { open } from 'node:fs/promises';
-import { join } from 'node:path';
-import { newScratchKey, readScratch } from '../../src/adapters/encryption/scratch-file.ts';
-import { readUpTo } from '../../src/adapters/read-file.ts';
-import { badRequest, isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
+import { isTidemarkError } from '../../src/base/errors.ts';
 import { PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
 import { type Lsn, toPageNumber } from '../../src/log/lsn.ts';
 import type { PageChange } from '../../src/log/record.ts';
 import type { VolumeLog } from '../log/volume-log.ts';
 import { obstacleError } from '../log/write-obstacle.ts';
-import type { ImportFile, ImportSource, TransferProgress } from './api.ts';
-import { processMemoryBudget } from './wasm/memory-budget.ts';
-import { applyPatches } from './database-file/patches.ts';
-import { inspectSqliteFile } from './database-file/sqlite-file.ts';
+import type { ImportSource, TransferProgress } from './api.ts';
 import {
   CHANGE_COUNTER_AT,
   LOCK_BYTE_PAGE,
@@ -27,8 +20,6 @@ import {
   u32,
   VALID_FOR_AT,
 } from './database-file/sqlite-header.ts';
-import { makeTempFolder } from './scratch/temp-folder.ts';
-import type { CheckResult, CheckSetup } from './worker-messages.ts';
 
 /**
  * The size of one MTR: 1 MiB, which the streams to storage nodes carry without delaying other writes much.
@@ -51,83 +42,6 @@ const AT = {
  */
 export interface PresentHeader {
   readonly schemaCookie: number;
-}
-
-const EMPTY: ImportSource = {
-  pages: 0,
-  notes: [],
-  read: async () => new Uint8Array(0),
-  close: async () => {},
-};
-
-/** Checks the file and converts a copy if necessary. Changes neither the file nor any volume. */
-export async function openImport(file: ImportFile, workerUrl: URL): Promise<ImportSource> {
-  const { scratch = null } = file;
-  const shape = await inspectSqliteFile(file.path, file.name, scratch);
-  if (shape.sizeBytes === 0) return EMPTY;
-  if (shape.isInWalMode && scratch !== null && !file.choices?.isCheckpointed) throw mayLackCommits(file.name);
-  const folder = shape.isOurFormat ? null : await makeTempFolder('tidemark-convert-', file.tempDirectory);
-  const leave = async (): Promise<void> => {
-    await folder?.remove();
-  };
-  try {
-    const convertTo =
-      folder === null ? null : { path: join(folder.path, 'converted.sqlite'), key: newScratchKey() };
-    const { pages, patches, notes } = await check(file, convertTo, workerUrl);
-    const handle = await openPages(convertTo?.path ?? file.path, (convertTo ?? scratch)?.key ?? null);
-    const storedPages = convertTo === null ? Math.floor(shape.sizeBytes / PAGE_SIZE_BYTES) : pages;
-    return {
-      pages,
-      notes,
-      read: async (firstPage, count) => {
-        // A rebuilt index can end beyond the file, where only patches have pages.
-        const stored = Math.max(0, Math.min(count, storedPages - firstPage + 1));
-        let bytes = await handle.read(firstPage, stored);
-        if (stored < count) bytes = Buffer.concat([bytes], count * PAGE_SIZE_BYTES);
-        applyPatches(patches, bytes, (firstPage - 1) * PAGE_SIZE_BYTES);
-        return bytes;
-      },
-      close: async () => {
-        await handle.close();
-        await leave();
-      },
-    };
-  } catch (error) {
-    await leave();
-    throw error;
-  }
-}
-
-/** An upload has no -wal file beside it, and nothing in the database says whether there was one. */
-function mayLackCommits(name: string): TidemarkError {
-  return badRequest(
-    `${name} is in WAL mode, so its newest commits may be in a -wal file, which was not uploaded`,
-    {
-      nextStep:
-        'Use `tidemark import`, which reads both files. If no program has the database open and there is no -wal file, upload it with checkpointed=true.',
-    },
-  );
-}
-
-/** Opens a file for reading pages. `key` decrypts a scratch file and is null for an ordinary one. */
-export async function openPages(
-  path: string,
-  key: Uint8Array | null,
-): Promise<Pick<ImportSource, 'read' | 'close'>> {
-  const handle = await open(path, 'r');
-  return {
-    read: async (firstPage, count) => {
-      const [offset, length] = [(firstPage - 1) * PAGE_SIZE_BYTES, count * PAGE_SIZE_BYTES];
-      const bytes = await (key === null
-        ? readUpTo(handle, offset, length)
-        : readScratch(handle, key, offset, length));
-      if (bytes.length === length) return bytes;
-      throw new TidemarkError('IO_ERROR', 'the file was truncated during the import', {
-        nextStep: 'Import a copy that no other program writes to.',
-      });
-    },
-    close: () => handle.close(),
-  };
 }
 
 /** Submits all pages to the volume. Returns the last CPL, before which none of the import is visible. */
@@ -198,26 +112,4 @@ export function adoptHeader(page1: Uint8Array, pages: number, present: PresentHe
   putU32(page1, AT.pages, pages);
   const cookie = u32(page1, AT.schemaCookie);
   if (cookie <= present.schemaCookie) putU32(page1, AT.schemaCookie, present.schemaCookie + 1);
-}
-
-async function check(
-  { path, scratch = null, name, choices }: ImportFile,
-  convertTo: CheckSetup['convertTo'],
-  workerUrl: URL,
-): Promise<Extract<CheckResult, { readonly kind: 'fits' }>> {
-  const setup: CheckSetup = {
-    kind: 'check',
-    filePath: path,
-    scratch,
-    convertTo,
-    ...choices,
-  };
-  await using worker = processMemoryBudget.startWorker(workerUrl, setup);
-  const result = await new Promise<CheckResult>((resolve, reject) => {
-    worker.once('message', resolve);
-    worker.on('error', reject);
-    worker.once('exit', () => reject(new Error(`the thread that checks ${name} exited without a result`)));
-  });
-  if (result.kind === 'fits') return result;
-  throw new TidemarkError(result.code, `${name} ${result.why}`, { nextStep: result.nextStep });
 }

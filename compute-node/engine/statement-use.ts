@@ -5,7 +5,7 @@
  */
 import { type BatchEvent, type Column, NO_USE, type SqlError, type ThreadUse } from './api.ts';
 import { EncodedColumns } from './json-values.ts';
-import { mentionsModel } from './model-calls.ts';
+import { mentionsModel } from '../features/models/calls.ts';
 import type { BatchDone, BatchSource } from './worker-messages.ts';
 
 export interface StatementUse extends Omit<ThreadUse, 'unwritableMs'> {

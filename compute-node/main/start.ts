@@ -155,7 +155,7 @@ export interface RunningComputeNode {
 }
 
 /** Where the build puts the engine's worker, beside this module. */
-export const ENGINE_WORKER_URL = new URL('../engine/worker/main.js', import.meta.url);
+export const ENGINE_WORKER_URL = new URL('../thread-main.js', import.meta.url);
 const DEFAULT_AUDIT_LOG_BYTES = 64 * MIB;
 const DEFAULT_REPAIR_AFTER_MS = 600_000;
 /** The part of a shutdown in which clients can finish. The rest is for closing the volumes and the last uploads. */

@@ -4,7 +4,7 @@
  */
 import { performance } from 'node:perf_hooks';
 import type { SqliteModule } from '../wasm/sqlite-module.ts';
-import { InputSource } from '../../features/concurrent/statement-inputs.ts';
+import { InputSource } from '../worker/replay/statement-inputs.ts';
 import { type CoreCallbacks, LibraryBindings } from '../worker/handle/library-bindings.ts';
 import type { SqlHandle } from '../worker/handle/sql-handle.ts';
 import { HeapLimit } from '../worker/sqlite/private-structs.ts';

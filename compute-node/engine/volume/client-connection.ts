@@ -18,7 +18,7 @@ import {
   type Step,
 } from '../api.ts';
 import type { LargeCommitSource } from '../large-commit-source.ts';
-import type { ModelProvider, ModelRequest } from '../model-calls.ts';
+import type { ModelProvider, ModelRequest } from '../../features/models/calls.ts';
 import { interrupted, nothingWritten } from '../outcome.ts';
 import { type FinishedRun, type OutputMessage, BatchRun } from '../batch-run.ts';
 import type { RunningBatch, RunningBatches } from '../running-batches.ts';

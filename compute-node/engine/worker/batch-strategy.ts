@@ -7,7 +7,7 @@
  * statement-execution.ts handles it for each statement.
  */
 import type { Attempts, SqlError, SqlFailure } from '../api.ts';
-import type { PassNeeds, PassSetup } from '../model-calls.ts';
+import type { PassNeeds, PassSetup } from '../../features/models/calls.ts';
 import type { SqlHandle } from './handle/sql-handle.ts';
 import type { ModelPass } from '../../features/models/thread/pass.ts';
 import type { Wait, Wake, Work } from './scheduling/scheduler.ts';

@@ -21,7 +21,7 @@ import type { ClientMemory } from '../client-memory.ts';
 import { isTransactionKeyword, looksLikeRead } from '../sql/text.ts';
 import { PlainStrategy } from './batch-strategy.ts';
 import type { Concurrency } from '../../features/concurrent/concurrency.ts';
-import { restoreConcurrent } from '../../features/concurrent/replay.ts';
+import { restoreConcurrent } from './replay/replay.ts';
 import type { Connection } from './connection.ts';
 import { isLoadingSchema, mayHaveWritten } from './handle/nested-statements.ts';
 import type { SqlHandle } from './handle/sql-handle.ts';

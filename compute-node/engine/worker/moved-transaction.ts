@@ -4,9 +4,9 @@
  * input which does not travel can only lose the transaction.
  */
 import type { MovedStatement, MovedTransaction } from '../worker-messages.ts';
-import { repeatsExactly } from '../../features/concurrent/replay.ts';
-import { StatementInputs } from '../../features/concurrent/statement-inputs.ts';
-import type { Transcript } from '../../features/concurrent/transcript.ts';
+import { repeatsExactly } from './replay/replay.ts';
+import { StatementInputs } from './replay/statement-inputs.ts';
+import type { Transcript } from './replay/transcript.ts';
 import type { Connection } from './connection.ts';
 import type { SqlHandle } from './handle/sql-handle.ts';
 import { stopIfBlocked } from './write-block.ts';

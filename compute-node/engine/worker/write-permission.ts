@@ -6,7 +6,7 @@ import type { Lsn } from '../../../src/log/lsn.ts';
 import { obstacleError, type WriteObstacle } from '../../log/write-obstacle.ts';
 import type { EngineLimits } from '../api.ts';
 import type { Concurrency } from '../../features/concurrent/concurrency.ts';
-import { canReplayDeferred, replayDeferred } from '../../features/concurrent/replay.ts';
+import { canReplayDeferred, replayDeferred } from './replay/replay.ts';
 import type { Connection } from './connection.ts';
 import type { Admission } from './scheduling/admission.ts';
 import type { Wait, Wake, Work } from './scheduling/scheduler.ts';

@@ -95,7 +95,7 @@ export class ChangeStreams {
   constructor(context: ChangeStreamsContext) {
     this.#context = context;
     this.#threads = new DecoderThreads(
-      new URL('../../features/changes/decoder/worker.js', context.workerUrl),
+      new URL('features/changes/decoder/worker.js', context.workerUrl),
       context.scratchLimits,
       context.timers,
     );

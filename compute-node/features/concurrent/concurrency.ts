@@ -5,9 +5,9 @@ import type { SqlHandle } from '../../engine/worker/handle/sql-handle.ts';
 import type { SqliteLibrary } from '../../engine/worker/sqlite/sqlite-library.ts';
 import { Contention } from './contention.ts';
 import { ReservedRowids } from './reserved-rowids.ts';
-import { InputSource, PublicTime } from './statement-inputs.ts';
+import { InputSource, PublicTime } from '../../engine/worker/replay/statement-inputs.ts';
 import { TableScans } from './table-scans.ts';
-import { Transcript, type TranscriptMemory } from './transcript.ts';
+import { Transcript, type TranscriptMemory } from '../../engine/worker/replay/transcript.ts';
 
 /** An idle concurrent transaction blocks no other client, but it keeps memory and a snapshot. */
 export const CONCURRENT_IDLE_MS = 60_000;

@@ -12,7 +12,7 @@
 import { BoundedMap } from '../../../src/base/bounded-map.ts';
 import type { SqlValue, Statement } from '../../engine/api.ts';
 import { MAX_CARRIED_TEXTS, type TimedTexts } from '../../engine/client-memory.ts';
-import type { Transcript } from './transcript.ts';
+import type { Transcript } from '../../engine/worker/replay/transcript.ts';
 
 /** A statement is contended for this long after its last conflict. */
 export const CONTENDED_MS = 30_000;

@@ -5,7 +5,7 @@ import { transactionStatementOf } from '../../engine/sql/transaction-statement.t
 import type { SqlHandle } from '../../engine/worker/handle/sql-handle.ts';
 import type { PreparedStatement } from '../../engine/worker/sqlite/statement.ts';
 import type { Concurrency } from './concurrency.ts';
-import type { Transcript } from './transcript.ts';
+import type { Transcript } from '../../engine/worker/replay/transcript.ts';
 
 /** Returns true if a BEGIN asks for a concurrent transaction, by its own words or by the volume's setting. */
 export function asksForConcurrent(

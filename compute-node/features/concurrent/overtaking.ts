@@ -8,11 +8,11 @@
  * 2. It makes the same changes as on its snapshot. Otherwise a row that looks older would build on a newer one,
  *    or an older value would overwrite a newer one.
  */
-import { isRepeatableError, type RecordedStatement } from './transcript.ts';
+import { isRepeatableError, type RecordedStatement } from '../../engine/worker/replay/transcript.ts';
 import { asSqlFailure } from '../../engine/worker/sqlite/sql-errors.ts';
 import type { SqlHandle } from '../../engine/worker/handle/sql-handle.ts';
 import type { RowChanges } from '../../engine/worker-messages.ts';
-import { isSameChanges } from './row-changes.ts';
+import { isSameChanges } from '../../engine/worker/replay/row-changes.ts';
 import type { TableScans } from './table-scans.ts';
 
 /** What the replay of one statement has found. */

@@ -13,7 +13,7 @@ import { TidemarkError } from '../../../src/base/errors.ts';
 import type { VolumeId } from '../../../src/log/lsn.ts';
 import { KeyedMutex } from '../../cluster/io/keyed-mutex.ts';
 import { SqlFailure, type SqlValue } from '../../engine/api.ts';
-import { cannotScrub, scrubIndex } from '../../engine/scrub-indexes.ts';
+import { cannotScrub, scrubIndex } from '../mask/scrub-indexes.ts';
 import { quoted } from '../../engine/sql/names.ts';
 import type { RawIndex } from '../../engine/sql/raw-indexes.ts';
 import type { ComputeContext } from '../../timelines/context.ts';

@@ -6,10 +6,10 @@
 import { closing } from '../../../src/base/cleanup.ts';
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import { SqlFailure } from '../../engine/api.ts';
-import type { Patches } from '../../engine/database-file/patches.ts';
+import type { Patches } from './patches.ts';
 import { quoted } from '../../engine/sql/names.ts';
 import type { MemoryShare } from '../../engine/wasm/memory-budget.ts';
-import type { CheckResult, CheckSetup } from '../../engine/worker-messages.ts';
+import type { CheckResult, CheckSetup } from './messages.ts';
 import { enableSqlean } from '../sqlean/extension.ts';
 import { PlainDatabase } from '../../engine/worker/sqlite/plain-database.ts';
 import { isOutOfMemory } from '../../engine/worker/sqlite/sql-errors.ts';

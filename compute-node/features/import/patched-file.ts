@@ -7,7 +7,7 @@ import { mayGather, scaledToMemory } from '../../../src/adapters/process-memory.
 import { type ScratchKey, ScratchFile } from '../../../src/adapters/encryption/scratch-file.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { MIB } from '../../../src/base/limits.ts';
-import { applyPatches, type Patches } from '../../engine/database-file/patches.ts';
+import { applyPatches, type Patches } from './patches.ts';
 import type { PlainFile } from '../../engine/worker/vfs/plain-file.ts';
 
 /** The limit on the patches held in memory. */

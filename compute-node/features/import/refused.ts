@@ -1,4 +1,4 @@
-import type { CheckResult } from '../../engine/worker-messages.ts';
+import type { CheckResult } from './messages.ts';
 
 type Refusal = Extract<CheckResult, { readonly kind: 'refused' }>;
 

@@ -1,7 +1,7 @@
 /** Removes the old values that SQLite keeps in live rows of its own after the rows that they came from have changed. */
 import { badRequest } from '../../../src/base/errors.ts';
 import { SqlFailure } from '../../engine/api.ts';
-import { scrubIndex } from '../../engine/scrub-indexes.ts';
+import { scrubIndex } from './scrub-indexes.ts';
 import { quoted } from '../../engine/sql/names.ts';
 import { type RawIndex, rawIndexesOf } from '../../engine/sql/raw-indexes.ts';
 import {

@@ -16,7 +16,7 @@ import { foldName } from '../../engine/sql/names.ts';
 import { statementsIn } from '../../engine/sql/script.ts';
 import { firstWords } from '../../engine/sql/words.ts';
 import type { MemoryShare } from '../../engine/wasm/memory-budget.ts';
-import type { MaskResult, MaskSetup } from '../../engine/worker-messages.ts';
+import type { MaskResult, MaskSetup } from './messages.ts';
 import { authorize, PRAGMA } from '../../engine/worker/handle/policy.ts';
 import { StandIns } from '../import/missing-extensions.ts';
 import { NewFile } from '../import/new-file.ts';

@@ -2,9 +2,9 @@
 import { closing } from '../../../src/base/cleanup.ts';
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import { SqlFailure } from '../../engine/api.ts';
-import { cannotScrub } from '../../engine/scrub-indexes.ts';
+import { cannotScrub } from './scrub-indexes.ts';
 import type { MemoryShare } from '../../engine/wasm/memory-budget.ts';
-import type { MaskResult, ScrubSetup } from '../../engine/worker-messages.ts';
+import type { MaskResult, ScrubSetup } from './messages.ts';
 import { NewFile } from '../import/new-file.ts';
 import { PlainDatabase } from '../../engine/worker/sqlite/plain-database.ts';
 import { VFS_NAME } from '../../engine/worker/vfs/vfs.ts';

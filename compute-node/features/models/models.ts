@@ -16,7 +16,7 @@ import {
   type ModelRequest,
   type ModelResponse,
   type ModelResult,
-} from '../../engine/model-calls.ts';
+} from './calls.ts';
 import { keyOf, loadDeclarations, type ModelDeclaration } from './declarations.ts';
 import { complete, EndpointFailure, embed } from './endpoint.ts';
 

@@ -3,7 +3,7 @@
  * Node.js, and their clock is that of the running statement (concurrent/statement-inputs.ts).
  */
 import type { Pointer, SqliteLibrary } from '../../engine/worker/sqlite/sqlite-library.ts';
-import { VALUE } from '../vectors/sql-values.ts';
+import { VALUE } from '../../engine/worker/sqlite/sql-values.ts';
 
 const OPEN_READWRITE_CREATE = 0x2 | 0x4;
 const ROW = 100;

@@ -6,7 +6,7 @@
  */
 import { KIB } from '../../../src/base/limits.ts';
 import type { Pointer, SqliteLibrary } from '../../engine/worker/sqlite/sqlite-library.ts';
-import { argumentAt, resultValue, VALUE } from '../vectors/sql-values.ts';
+import { argumentAt, resultValue, VALUE } from '../../engine/worker/sqlite/sql-values.ts';
 import type { BuiltIns } from './built-ins.ts';
 
 /** A string is a byte string, and becomes TEXT, as does a ResultBuffer. A number becomes a REAL. */

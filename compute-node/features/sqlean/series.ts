@@ -7,7 +7,7 @@ import {
   TableFunction,
   type TableQuery,
 } from '../../engine/worker/sqlite/table-function.ts';
-import { argumentAt, resultCodeOf, VALUE } from '../vectors/sql-values.ts';
+import { argumentAt, resultCodeOf, VALUE } from '../../engine/worker/sqlite/sql-values.ts';
 
 export const SERIES_NAMES: readonly string[] = ['generate_series', 'stats_seq'];
 

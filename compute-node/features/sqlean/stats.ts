@@ -1,6 +1,6 @@
 /** The aggregates of the module `stats`. Their state is in SQLite's heap, so it counts against the memory budget. */
 import type { Pointer } from '../../engine/worker/sqlite/sqlite-library.ts';
-import { VALUE } from '../vectors/sql-values.ts';
+import { VALUE } from '../../engine/worker/sqlite/sql-values.ts';
 import { type Call, type Definition, FunctionError } from './call.ts';
 
 /** A state has four doubles. They are the count, and either the next two or the last three fields. */

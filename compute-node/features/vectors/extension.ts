@@ -4,7 +4,7 @@ import { conversionTo, distance, extraction, indexExpression } from './functions
 import { INDEX_FUNCTION } from './index-definition.ts';
 import { type Kernel, loadKernel, type SqlFunction } from './kernel.ts';
 import { type Scan, SEARCH_FUNCTIONS, type SearchEnvironment } from './search.ts';
-import { resultError } from './sql-values.ts';
+import { resultError } from '../../engine/worker/sqlite/sql-values.ts';
 import { topKTable } from './top-k-table.ts';
 
 const UTF8 = 1;

@@ -4,7 +4,15 @@ import { encodeVector, TYPE_NUMBERS, type Vector, vectorError, type VectorType }
 import { indexCode } from './index-code.ts';
 import { type Metric, requireShape, shapeInOptions } from './index-definition.ts';
 import type { Kernel, SqlFunction } from './kernel.ts';
-import { argumentAt, blobOf, resultBlob, resultText, textOf, VALUE, vectorOf } from './sql-values.ts';
+import {
+  argumentAt,
+  blobOf,
+  resultBlob,
+  resultText,
+  textOf,
+  VALUE,
+} from '../../engine/worker/sqlite/sql-values.ts';
+import { vectorOf } from './argument.ts';
 import { formatVector } from './text.ts';
 
 /** Returns `vector32()` or its counterpart for another type. */

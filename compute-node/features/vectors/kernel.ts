@@ -44,7 +44,7 @@ function kernelBytes(): Uint8Array {
   const built = new URL('kernel.wasm', import.meta.url);
   if (existsSync(built)) return readFileSync(built);
   const root = dirname(createRequire(import.meta.url).resolve('tidemark/package.json'));
-  return execFileSync(process.execPath, [join(root, 'scripts', 'kernel.mjs')], {
+  return execFileSync(process.execPath, [join(root, 'compute-node/features/vectors/build.mjs')], {
     env: withoutNodeFlags(process.env),
   });
 }

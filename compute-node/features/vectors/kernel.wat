@@ -1,5 +1,5 @@
 ;; The SIMD loops of vector search. The module works in SQLite's memory, and SQLite calls its `sql…` exports
-;; directly as SQL functions, so a scan runs no JavaScript for most rows. scripts/kernel.mjs compiles it.
+;; directly as SQL functions, so a scan runs no JavaScript for most rows. build.mjs compiles it.
 ;;
 ;; Invariants
 ;; 1. A loop reads a value only up to the length that SQLite reported for it. Wide loads stop before the end,

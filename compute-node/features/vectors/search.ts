@@ -14,7 +14,7 @@ import { type Vector, vectorError } from './formats.ts';
 import { quantize } from './index-code.ts';
 import { type IndexDefinition, type Metric, parseVectorIndex, requireShape } from './index-definition.ts';
 import type { Kernel } from './kernel.ts';
-import { NestedFailure } from './sql-values.ts';
+import { NestedFailure } from '../../engine/worker/sqlite/sql-values.ts';
 
 /** The SQL functions of a search. Outside one, they return NULL. */
 export const SEARCH_FUNCTIONS = {

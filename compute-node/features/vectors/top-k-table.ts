@@ -3,7 +3,15 @@ import type { Pointer, SqliteLibrary } from '../../engine/worker/sqlite/sqlite-l
 import { type TableCursor, TableFunction } from '../../engine/worker/sqlite/table-function.ts';
 import { encodeVector, vectorError } from './formats.ts';
 import { Search, type SearchEnvironment, type SearchRequest } from './search.ts';
-import { argumentAt, blobOf, resultCodeOf, resultValue, textOf, VALUE, vectorOf } from './sql-values.ts';
+import {
+  argumentAt,
+  blobOf,
+  resultCodeOf,
+  resultValue,
+  textOf,
+  VALUE,
+} from '../../engine/worker/sqlite/sql-values.ts';
+import { vectorOf } from './argument.ts';
 
 const PARAMETERS = 3;
 const ID_COLUMN = 3;

@@ -2,7 +2,7 @@
  * Runs the user's SQL on one stream, and records what became of each statement. A write is committed by a
  * request of its own, which Stop never aborts. So a write that is stopped or cut off before it has no effect.
  */
-import { mentionsModel } from '../../../compute-node/engine/model-calls.ts';
+import { mentionsModel } from '../../../compute-node/features/models/calls.ts';
 import { isQuery, kindOf, mayCheckIntegrity } from '../../../compute-node/engine/sql/text.ts';
 import { transactionEffect } from '../../../compute-node/engine/sql/transaction-statement.ts';
 import { firstWords, verbOf } from '../../../compute-node/engine/sql/words.ts';

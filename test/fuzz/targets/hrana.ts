@@ -58,7 +58,7 @@ const INPUTS_PER_VOLUME = 2_000;
 /** Uses the worker in the same tree if this file is compiled, and the built one otherwise. */
 const workerUrl = import.meta.url.endsWith('.ts')
   ? engineWorkerUrl
-  : new URL('../../../compute-node/engine/worker/main.js', import.meta.url);
+  : new URL('../../../compute-node/thread-main.js', import.meta.url);
 
 export const hranaHttp: Target = {
   name: 'hrana-http',

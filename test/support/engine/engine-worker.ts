@@ -1,2 +1,2 @@
 /** The built SQL worker. `npm run build` creates it, and `npm test` builds first. */
-export const engineWorkerUrl = new URL('../../../dist/compute-node/engine/worker/main.js', import.meta.url);
+export const engineWorkerUrl = new URL('../../../dist/compute-node/thread-main.js', import.meta.url);

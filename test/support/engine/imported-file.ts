@@ -1,5 +1,5 @@
 /** Opens a database file as an import would leave it in a volume. */
-import { applyPatches, type Patches } from '../../../compute-node/engine/database-file/patches.ts';
+import { applyPatches, type Patches } from '../../../compute-node/features/import/patches.ts';
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import { toPageNumber } from '../../../src/log/lsn.ts';
 import { CoreHarness } from './core-harness.ts';

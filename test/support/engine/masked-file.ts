@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import Database from 'libsql';
 import { expect, onTestFinished } from 'vitest';
-import { openPages } from '../../../compute-node/engine/import-database.ts';
+import { openPages } from '../../../compute-node/engine/database-file/page-file.ts';
 import { maskDatabase } from '../../../compute-node/features/mask/mask-database.ts';
 import { newScratchKey, receiveScratch } from '../../../src/adapters/encryption/scratch-file.ts';
 

@@ -198,7 +198,7 @@ export const MOVE_CASES: Readonly<Record<string, (tenants: Tenants) => Promise<v
 
 /** Runs a case for a mutant, which can change the compiled worker but not the bundled one. */
 export function runCase(run: (tenants: Tenants) => Promise<void>): Promise<void> {
-  const workerUrl = new URL('../../../compute-node/engine/worker/main.js', import.meta.url);
+  const workerUrl = new URL('../../../compute-node/thread-main.js', import.meta.url);
   const tenants = new Tenants(workerUrl, { maxSqlThreads: 1 });
   return run(tenants).finally(() => tenants.close());
 }

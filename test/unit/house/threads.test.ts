@@ -48,10 +48,7 @@ it("every thread and every child that runs Node.js is protected from the program
 it('nothing that a worker thread loads has a top-level await, packages included', async () => {
   const entryPoints = sources.filter((path) => /\bparentPort\b/.test(readFileSync(join(root, path), 'utf8')));
   expect(entryPoints).toEqual(
-    expect.arrayContaining([
-      'compute-node/engine/worker/main.ts',
-      'compute-node/features/backup/restore/worker.ts',
-    ]),
+    expect.arrayContaining(['compute-node/thread-main.ts', 'compute-node/features/backup/restore/worker.ts']),
   );
   expect(await filesWithTopLevelAwait({ entryPoints, bundle: true })).toEqual([]);
 });

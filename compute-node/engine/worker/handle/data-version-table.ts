@@ -4,7 +4,7 @@
  */
 import type { Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
 import { type TableCursor, TableFunction } from '../sqlite/table-function.ts';
-import { resultCodeOf } from '../../../features/vectors/sql-values.ts';
+import { resultCodeOf } from '../sqlite/sql-values.ts';
 
 const instances = new WeakMap<SqliteLibrary, DataVersionTable>();
 

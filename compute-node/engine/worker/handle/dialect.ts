@@ -16,13 +16,13 @@ import {
 } from '../../../features/vectors/libsql-graph.ts';
 import { alterColumn } from './alter-column.ts';
 import type { Authorizer } from './authorizer.ts';
-import { replaceConcurrentKeyword } from '../sqlite/begin-concurrent.ts';
+import { replaceConcurrentKeyword } from '../../../features/concurrent/begin-concurrent.ts';
 import { type ColumnChange, parseColumnChange } from './column-change.ts';
-import { createVectorIndex } from './create-vector-index.ts';
+import { createVectorIndex } from '../../../features/vectors/create-index.ts';
 import { DumpedTables, type DumpReader } from './dumped-tables.ts';
 import { roleFailure } from './policy.ts';
 import type { SchemaEditor } from './schema-editor.ts';
-import { refuseStoredModelCall } from './stored-model-calls.ts';
+import { refuseStoredModelCall } from '../../../features/models/thread/stored-calls.ts';
 
 const FILLS_SAMPLES = /^[\s;]*INSERT INTO "?sqlite_stat[234]"? ?VALUES/i;
 

@@ -5,7 +5,7 @@
 import type { TidemarkError } from '../../../../src/base/errors.ts';
 import { sizeText } from '../../../../src/base/limits.ts';
 import type { SqlFailure, SqlRole } from '../../api.ts';
-import { missingModelsAdvice } from '../../model-calls.ts';
+import { missingModelsAdvice } from '../../../features/models/calls.ts';
 import { missingSqleanAdvice } from '../../../features/sqlean/extension.ts';
 import { CODE_IO, CODE_NO_MEMORY, failure, noMemory } from '../sqlite/sql-errors.ts';
 import type { Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';

@@ -5,7 +5,7 @@
 import type { SqlValue, Statement } from '../../api.ts';
 import { kindOf } from '../../sql/text.ts';
 import { ConnectionFunctions } from './connection-functions.ts';
-import { RegexpFunctions } from './regexp-functions.ts';
+import { RegexpFunctions } from '../../../features/regexp/functions.ts';
 import { failure, noMemory } from './sql-errors.ts';
 import type { Pointer, SqliteLibrary } from './sqlite-library.ts';
 import { PreparedStatement } from './statement.ts';

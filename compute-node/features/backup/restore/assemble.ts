@@ -4,7 +4,7 @@ import { freeSpaceOf, requireFreeSpace } from '../../../../src/adapters/free-spa
 import { closing } from '../../../../src/base/cleanup.ts';
 import { isTidemarkError, TidemarkError } from '../../../../src/base/errors.ts';
 import { sqlSettingsOf } from '../../../../src/register/settings.ts';
-import type { CheckResult, CheckSetup } from '../../../engine/worker-messages.ts';
+import type { CheckResult, CheckSetup } from '../../import/messages.ts';
 import { severalVolumes } from './candidates.ts';
 import { type ChosenState, stateText } from './choose.ts';
 import { labelDamage, olderDamage } from './inspect.ts';

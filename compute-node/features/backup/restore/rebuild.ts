@@ -11,7 +11,7 @@ import { closing } from '../../../../src/base/cleanup.ts';
 import { isTidemarkError, TidemarkError } from '../../../../src/base/errors.ts';
 import { PAGE_SIZE_BYTES } from '../../../../src/base/limits.ts';
 import type { ImportSource } from '../../../engine/api.ts';
-import { openPages } from '../../../engine/import-database.ts';
+import { openPages } from '../../../engine/database-file/page-file.ts';
 import {
   cannotWriteTo,
   makeTempFolder,

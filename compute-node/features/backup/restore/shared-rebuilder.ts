@@ -10,7 +10,7 @@ import { deferred } from '../../../../src/base/cleanup.ts';
 import { MIB } from '../../../../src/base/limits.ts';
 import { KeyedMutex } from '../../../cluster/io/keyed-mutex.ts';
 import type { TempFolder } from '../../../engine/scratch/temp-folder.ts';
-import type { CheckResult, CheckSetup } from '../../../engine/worker-messages.ts';
+import type { CheckResult, CheckSetup } from '../../import/messages.ts';
 import { type DatabaseChecker, loadChecker } from '../../import/check-database.ts';
 import { assemble } from './assemble.ts';
 import type { ChosenState } from './choose.ts';

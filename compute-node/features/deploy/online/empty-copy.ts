@@ -14,7 +14,7 @@ import { foldName } from '../../../engine/sql/names.ts';
 import { isVirtual, shadowOwners } from '../../../engine/sql/virtual-table-definition.ts';
 import { alterColumn } from '../../../engine/worker/handle/alter-column.ts';
 import { parseColumnChange } from '../../../engine/worker/handle/column-change.ts';
-import { createVectorIndex } from '../../../engine/worker/handle/create-vector-index.ts';
+import { createVectorIndex } from '../../vectors/create-index.ts';
 import type { SchemaEditor } from '../../../engine/worker/handle/schema-editor.ts';
 import { enableSqlean } from '../../sqlean/extension.ts';
 import { PlainDatabase } from '../../../engine/worker/sqlite/plain-database.ts';

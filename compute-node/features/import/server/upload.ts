@@ -6,7 +6,7 @@ import { badRequest } from '../../../../src/base/errors.ts';
 import { MIB, PAGE_SIZE_BYTES } from '../../../../src/base/limits.ts';
 import type { ImportSource } from '../../../engine/api.ts';
 import { databasePages } from '../../../engine/database-file/sqlite-header.ts';
-import { openPages } from '../../../engine/import-database.ts';
+import { openPages } from '../../../engine/database-file/page-file.ts';
 import { makeTempFolder } from '../../../engine/scratch/temp-folder.ts';
 
 /** An upload may take as long as its bytes keep coming. */

@@ -9,11 +9,17 @@
  */
 import { sizeText } from '../../../../src/base/limits.ts';
 import { SqlFailure } from '../../../engine/api.ts';
-import type { ModelResult } from '../../../engine/model-calls.ts';
+import type { ModelResult } from '../calls.ts';
 import type { SqlHandle } from '../../../engine/worker/handle/sql-handle.ts';
 import { failure, noMemory } from '../../../engine/worker/sqlite/sql-errors.ts';
 import type { Pointer, SqliteLibrary } from '../../../engine/worker/sqlite/sqlite-library.ts';
-import { argumentAt, resultBlob, resultError, textOf, VALUE } from '../../vectors/sql-values.ts';
+import {
+  argumentAt,
+  resultBlob,
+  resultError,
+  textOf,
+  VALUE,
+} from '../../../engine/worker/sqlite/sql-values.ts';
 import { MAX_INPUT_BYTES, type ModelFunction, type ModelPass } from './pass.ts';
 
 /**

@@ -16,7 +16,7 @@ import {
   type ModelResult,
   type PassNeeds,
   type PassSetup,
-} from '../../../engine/model-calls.ts';
+} from '../calls.ts';
 import { failure } from '../../../engine/worker/sqlite/sql-errors.ts';
 
 export type ModelFunction = 'model_embed' | 'model_complete';

@@ -22,7 +22,7 @@ import {
   mentionsModel,
   type PassNeeds,
   type PassSetup,
-} from '../../../engine/model-calls.ts';
+} from '../calls.ts';
 import { mayEndTransaction, transactionEffect } from '../../../engine/sql/transaction-statement.ts';
 import type { SqlHandle } from '../../../engine/worker/handle/sql-handle.ts';
 import { failure } from '../../../engine/worker/sqlite/sql-errors.ts';

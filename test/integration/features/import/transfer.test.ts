@@ -8,7 +8,7 @@ import { basename, join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { Engine, EngineConnection, TransferProgress } from '../../../../compute-node/engine/api.ts';
 import { openEngine } from '../../../support/engine/open-engine.ts';
-import { openImport } from '../../../../compute-node/engine/import-database.ts';
+import { openImport } from '../../../../compute-node/features/import/open-import.ts';
 import { stepOf, testLimits } from '../../../support/engine/core-harness.ts';
 import { engineWorkerUrl } from '../../../support/engine/engine-worker.ts';
 import { MemoryVolume } from '../../../support/engine/memory-volume.ts';

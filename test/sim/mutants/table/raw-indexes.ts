@@ -3,7 +3,7 @@ import type { Mutant } from '../mutant.ts';
 
 const READS = 'compute-node/engine/worker/sqlite/raw-index-reads.ts';
 const READ_TESTS = 'test/unit/compute-node/engine/raw-index-reads.test.ts';
-const SCRUB = 'compute-node/engine/scrub-indexes.ts';
+const SCRUB = 'compute-node/features/mask/scrub-indexes.ts';
 const SCRUB_TESTS = 'test/unit/compute-node/engine/scrub-indexes.test.ts';
 
 export const RAW_INDEX_MUTANTS: readonly Mutant[] = [

@@ -86,7 +86,7 @@ beforeEach(() => {
     links: { joinRead: () => () => {} },
     clock: nodeClock,
     timers: nodeTimers,
-    workerUrl: new URL('file:///engine/worker/main.js'),
+    workerUrl: new URL('file:///thread-main.js'),
   } as unknown as ChangeStreamsContext);
 });
 

@@ -4,10 +4,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { MemoryBudget, MemoryShare } from '../../../../../compute-node/engine/wasm/memory-budget.ts';
-import { applyPatches } from '../../../../../compute-node/engine/database-file/patches.ts';
+import { applyPatches } from '../../../../../compute-node/features/import/patches.ts';
 import { inspectSqliteFile } from '../../../../../compute-node/engine/database-file/sqlite-file.ts';
 import { checkDatabase } from '../../../../../compute-node/features/import/check-database.ts';
-import type { CheckResult } from '../../../../../compute-node/engine/worker-messages.ts';
+import type { CheckResult } from '../../../../../compute-node/features/import/messages.ts';
 import { decryptSectors, newScratchKey } from '../../../../../src/adapters/encryption/scratch-file.ts';
 import { copyInUse, readDatabase, writeDatabase } from '../../../../support/sqlite/database-files.ts';
 

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
 import { loadChecker } from '../../../../../compute-node/features/import/check-database.ts';
-import type { CheckSetup } from '../../../../../compute-node/engine/worker-messages.ts';
+import type { CheckSetup } from '../../../../../compute-node/features/import/messages.ts';
 import { connectedToFile } from '../../../../support/engine/imported-file.ts';
 import { writeDatabase } from '../../../../support/sqlite/database-files.ts';
 

@@ -6,7 +6,7 @@ import { inspect } from 'node:util';
 import { afterAll, beforeEach, describe, expect, it } from 'vitest';
 import { MODEL_SETTINGS } from '../../../../../cli/features/models/model-settings.ts';
 import { resolveSettings } from '../../../../../cli/process/settings.ts';
-import type { ModelProvider, ModelResponse } from '../../../../../compute-node/engine/model-calls.ts';
+import type { ModelProvider, ModelResponse } from '../../../../../compute-node/features/models/calls.ts';
 import { openModels } from '../../../../../compute-node/features/models/models.ts';
 import type { Logger } from '../../../../../src/adapters/logger.ts';
 import { embeddingOf, ModelEndpoint, respond } from '../../../../support/features/models/model-endpoint.ts';

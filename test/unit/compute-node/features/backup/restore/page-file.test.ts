@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import * as fc from 'fast-check';
 import { afterAll, expect, it } from 'vitest';
 import { PageFile } from '../../../../../../compute-node/features/backup/restore/page-file.ts';
-import { openPages } from '../../../../../../compute-node/engine/import-database.ts';
+import { openPages } from '../../../../../../compute-node/engine/database-file/page-file.ts';
 import { newScratchKey } from '../../../../../../src/adapters/encryption/scratch-file.ts';
 import { PAGE_SIZE_BYTES } from '../../../../../../src/base/limits.ts';
 import { toPageNumber } from '../../../../../../src/log/lsn.ts';

@@ -5,16 +5,16 @@
  * A concurrent transaction records reads and writes, and takes the lock when it exceeds a limit. A deferred
  * transaction records its reads until its first write, and only loses its transcript at a limit.
  */
-import { scaledToMemory } from '../../../src/adapters/process-memory.ts';
-import { MIB, PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
-import type { Lsn } from '../../../src/log/lsn.ts';
-import type { SqlError, SqlFailure, SqlValue, Statement } from '../../engine/api.ts';
-import type { ClientMemory } from '../../engine/client-memory.ts';
-import type { RowChanges, StatementSuccess } from '../../engine/worker-messages.ts';
-import type { SchemaVersion } from '../../engine/worker/handle/schema-versions.ts';
-import type { SqlHandle } from '../../engine/worker/handle/sql-handle.ts';
-import type { VolumeFile } from '../../engine/worker/vfs/volume-file.ts';
-import type { Reservation } from './reserved-rowids.ts';
+import { scaledToMemory } from '../../../../src/adapters/process-memory.ts';
+import { MIB, PAGE_SIZE_BYTES } from '../../../../src/base/limits.ts';
+import type { Lsn } from '../../../../src/log/lsn.ts';
+import type { SqlError, SqlFailure, SqlValue, Statement } from '../../api.ts';
+import type { ClientMemory } from '../../client-memory.ts';
+import type { RowChanges, StatementSuccess } from '../../worker-messages.ts';
+import type { SchemaVersion } from '../handle/schema-versions.ts';
+import type { SqlHandle } from '../handle/sql-handle.ts';
+import type { VolumeFile } from '../vfs/volume-file.ts';
+import type { Reservation } from '../../../features/concurrent/reserved-rowids.ts';
 import type { StatementInputs } from './statement-inputs.ts';
 
 /** These limits bound a transaction's memory, and the time for which its replay holds the writer lock. */

@@ -6,11 +6,11 @@
  * `random()` and `randomblob()` remain SQLite's own functions, and one seed reproduces any amount of output.
  */
 import { randomBytes, randomFillSync } from 'node:crypto';
-import type { RowChanges } from '../../engine/worker-messages.ts';
-import type { SqlHandle } from '../../engine/worker/handle/sql-handle.ts';
-import { noMemory } from '../../engine/worker/sqlite/sql-errors.ts';
-import type { Pointer, SqliteLibrary } from '../../engine/worker/sqlite/sqlite-library.ts';
-import type { PreparedStatement } from '../../engine/worker/sqlite/statement.ts';
+import type { RowChanges } from '../../worker-messages.ts';
+import type { SqlHandle } from '../handle/sql-handle.ts';
+import { noMemory } from '../sqlite/sql-errors.ts';
+import type { Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
+import type { PreparedStatement } from '../sqlite/statement.ts';
 import { ChangeWatcher } from './row-changes.ts';
 
 /** The SQL function that returns the first rowid reserved for the running statement. */

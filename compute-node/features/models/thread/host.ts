@@ -1,15 +1,15 @@
 /** Connects a batch's model passes (models/passes.ts) to its connection, its output and the main thread. */
-import { assert } from '../../../src/base/assert.ts';
-import type { EngineLimits } from '../api.ts';
-import { type ModelRequest, type ModelResponse, mentionsModel } from '../model-calls.ts';
-import type { BatchSource, FromWorker } from '../worker-messages.ts';
-import type { Connection, ReadSource } from './connection.ts';
-import type { SqlHandle } from './handle/sql-handle.ts';
-import { endsLater } from './library-transactions.ts';
-import { ModelPasses } from '../../features/models/thread/passes.ts';
-import type { Output } from './output.ts';
-import type { Wait, Wake, Work } from './scheduling/scheduler.ts';
-import type { TimeSlice } from './time-slice.ts';
+import { assert } from '../../../../src/base/assert.ts';
+import type { EngineLimits } from '../../../engine/api.ts';
+import { type ModelRequest, type ModelResponse, mentionsModel } from '../calls.ts';
+import type { BatchSource, FromWorker } from '../../../engine/worker-messages.ts';
+import type { Connection, ReadSource } from '../../../engine/worker/connection.ts';
+import type { SqlHandle } from '../../../engine/worker/handle/sql-handle.ts';
+import { endsLater } from '../../../engine/worker/library-transactions.ts';
+import { ModelPasses } from './passes.ts';
+import type { Output } from '../../../engine/worker/output.ts';
+import type { Wait, Wake, Work } from '../../../engine/worker/scheduling/scheduler.ts';
+import type { TimeSlice } from '../../../engine/worker/time-slice.ts';
 
 interface ModelEnvironment {
   readonly limits: EngineLimits;

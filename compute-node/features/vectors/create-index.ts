@@ -1,9 +1,9 @@
 /** Runs the CREATE INDEX of a vector index, which needs more than SQLite does for it. */
-import type { SqlValue } from '../../api.ts';
-import { parseVectorIndex } from '../../../features/vectors/index-definition.ts';
-import { completeVectorIndex } from '../../../features/vectors/index-schema.ts';
-import { dropGraph, hasGraph } from '../../../features/vectors/libsql-graph.ts';
-import { inSavepoint, type SchemaEditor } from './schema-editor.ts';
+import type { SqlValue } from '../../engine/api.ts';
+import { parseVectorIndex } from './index-definition.ts';
+import { completeVectorIndex } from './index-schema.ts';
+import { dropGraph, hasGraph } from './libsql-graph.ts';
+import { inSavepoint, type SchemaEditor } from '../../engine/worker/handle/schema-editor.ts';
 
 const SAVEPOINT = '"tidemark: vector index"';
 

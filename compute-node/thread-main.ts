@@ -1,19 +1,21 @@
 /** The SQL worker's entry point. A worker serves volumes (thread-loop.ts), or checks, masks or scrubs one database. */
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
-import { assert } from '../../../src/base/assert.ts';
-import { lowerThreadPriority, ownSystemId } from './thread/thread-priority.ts';
-import { ACTIVITY, type ThreadSetup } from '../thread-messages.ts';
-import { type BudgetSlot, MemoryShare } from '../wasm/memory-budget.ts';
-import { compileSqlite } from '../wasm/sqlite-module.ts';
-import type { CheckSetup, EngineStart, Loaded, MaskSetup, ScrubSetup } from '../worker-messages.ts';
-import { checkDatabase } from '../../features/import/check-database.ts';
-import { maskDatabase } from '../../features/mask/mask-database.ts';
-import { scrubDatabase } from '../../features/mask/scrub-database.ts';
-import { SqliteLibrary } from './sqlite/sqlite-library.ts';
-import { warmUp } from './warm-up.ts';
-import { failThread } from './thread/fail-thread.ts';
-import { HeapRenewal } from './thread/heap-renewal.ts';
-import { ThreadLoop, type ThreadPost } from './thread-loop.ts';
+import { assert } from '../src/base/assert.ts';
+import { lowerThreadPriority, ownSystemId } from './engine/worker/thread/thread-priority.ts';
+import { ACTIVITY, type ThreadSetup } from './engine/thread-messages.ts';
+import { type BudgetSlot, MemoryShare } from './engine/wasm/memory-budget.ts';
+import { compileSqlite } from './engine/wasm/sqlite-module.ts';
+import type { EngineStart, Loaded } from './engine/worker-messages.ts';
+import type { MaskSetup, ScrubSetup } from './features/mask/messages.ts';
+import type { CheckSetup } from './features/import/messages.ts';
+import { checkDatabase } from './features/import/check-database.ts';
+import { maskDatabase } from './features/mask/mask-database.ts';
+import { scrubDatabase } from './features/mask/scrub-database.ts';
+import { SqliteLibrary } from './engine/worker/sqlite/sqlite-library.ts';
+import { warmUp } from './engine/worker/warm-up.ts';
+import { failThread } from './engine/worker/thread/fail-thread.ts';
+import { HeapRenewal } from './engine/worker/thread/heap-renewal.ts';
+import { ThreadLoop, type ThreadPost } from './engine/worker/thread-loop.ts';
 
 /** Loads SQLite before the thread's role is known. */
 async function serveVolumes(

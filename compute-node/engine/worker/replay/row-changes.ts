@@ -5,12 +5,12 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import { crc32 } from 'node:zlib';
-import { deferred } from '../../../src/base/cleanup.ts';
-import { shadowTest, VIRTUAL_TABLES } from '../../engine/sql/virtual-table-definition.ts';
-import type { RowChanges } from '../../engine/worker-messages.ts';
-import type { SqlHandle } from '../../engine/worker/handle/sql-handle.ts';
-import { OPERATION, PreupdateHook } from '../../engine/worker/sqlite/preupdate-hook.ts';
-import type { Pointer, SqliteLibrary } from '../../engine/worker/sqlite/sqlite-library.ts';
+import { deferred } from '../../../../src/base/cleanup.ts';
+import { shadowTest, VIRTUAL_TABLES } from '../../sql/virtual-table-definition.ts';
+import type { RowChanges } from '../../worker-messages.ts';
+import type { SqlHandle } from '../handle/sql-handle.ts';
+import { OPERATION, PreupdateHook } from '../sqlite/preupdate-hook.ts';
+import type { Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
 
 const { insert: INSERT, update: UPDATE } = OPERATION;
 const TYPE_INTEGER = 1;

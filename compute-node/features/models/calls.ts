@@ -2,9 +2,9 @@
  * What the engine knows about the models that SQL can call. Addresses and keys stay behind `ModelProvider`,
  * on the main thread. The SQL threads see only names, inputs and results (features/models/).
  */
-import type { Role } from '../../src/access/roles.ts';
-import { MIB } from '../../src/base/limits.ts';
-import type { SqlError } from './api.ts';
+import type { Role } from '../../../src/access/roles.ts';
+import { MIB } from '../../../src/base/limits.ts';
+import type { SqlError } from '../../engine/api.ts';
 
 /** The limit on the inputs of one statement, and separately on their results. */
 export const MAX_MODEL_BYTES = 64 * MIB;

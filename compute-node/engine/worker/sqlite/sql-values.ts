@@ -1,10 +1,8 @@
 /** Reads the arguments of SQL functions from SQLite's memory, and passes back results and errors. */
-import { isTidemarkError } from '../../../src/base/errors.ts';
-import { SqlFailure } from '../../engine/api.ts';
-import { CODE_ERROR, CODE_NO_MEMORY, rethrowTrap } from '../../engine/worker/sqlite/sql-errors.ts';
-import type { Pointer, SqliteLibrary } from '../../engine/worker/sqlite/sqlite-library.ts';
-import { decodeVector, type Vector, vectorError } from './formats.ts';
-import { parseVector } from './text.ts';
+import { isTidemarkError } from '../../../../src/base/errors.ts';
+import { SqlFailure } from '../../api.ts';
+import { CODE_ERROR, CODE_NO_MEMORY, rethrowTrap } from './sql-errors.ts';
+import type { Pointer, SqliteLibrary } from './sqlite-library.ts';
 
 export const VALUE = { INTEGER: 1, FLOAT: 2, TEXT: 3, BLOB: 4, NULL: 5 } as const;
 const TRANSIENT: Pointer = -1;
@@ -47,19 +45,6 @@ export function blobOf(lib: SqliteLibrary, value: Pointer): Uint8Array {
   const at = lib.c.sqlite3_value_blob(value);
   if (at === 0 && length > 0) throw lib.outOfMemory();
   return lib.bytes(at, length);
-}
-
-/** Decodes a blob, or parses a text as a vector of `textType`. */
-export function vectorOf(
-  lib: SqliteLibrary,
-  value: Pointer,
-  textType: 'float32' | 'float64' = 'float32',
-): Vector {
-  const type = lib.c.sqlite3_value_type(value);
-  if (type === VALUE.BLOB) return decodeVector(blobOf(lib, value));
-  if (type === VALUE.TEXT) return parseVector(textOf(lib, value), textType);
-  const name = Object.keys(VALUE)[type - 1];
-  throw vectorError(`vector: unexpected value type: got ${name}, expected TEXT or BLOB`);
 }
 
 export function resultBlob(lib: SqliteLibrary, context: Pointer, blob: Uint8Array): void {

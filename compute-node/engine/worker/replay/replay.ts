@@ -7,22 +7,22 @@
  * A replay never yields. The volume releases old page versions only between time slices, so the old snapshot
  * is still readable when a replay fails.
  */
-import type { Lsn } from '../../../src/log/lsn.ts';
-import type { Column, SqlError, SqlValue } from '../../engine/api.ts';
-import type { StatementSuccess } from '../../engine/worker-messages.ts';
-import type { SchemaVersion } from '../../engine/worker/handle/schema-versions.ts';
-import type { SqlHandle } from '../../engine/worker/handle/sql-handle.ts';
-import { asSqlFailure, failure } from '../../engine/worker/sqlite/sql-errors.ts';
-import type { PreparedStatement } from '../../engine/worker/sqlite/statement.ts';
-import type { Concurrency } from './concurrency.ts';
+import type { Lsn } from '../../../../src/log/lsn.ts';
+import type { Column, SqlError, SqlValue } from '../../api.ts';
+import type { StatementSuccess } from '../../worker-messages.ts';
+import type { SchemaVersion } from '../handle/schema-versions.ts';
+import type { SqlHandle } from '../handle/sql-handle.ts';
+import { asSqlFailure, failure } from '../sqlite/sql-errors.ts';
+import type { PreparedStatement } from '../sqlite/statement.ts';
+import type { Concurrency } from '../../../features/concurrent/concurrency.ts';
 import {
   hasOvertakenRowid,
   hasSameChanges,
   isOrderIrrelevant,
   overtakenTables,
   type Rerun,
-} from './overtaking.ts';
-import { isBelowNewest } from './reserved-rowids.ts';
+} from '../../../features/concurrent/overtaking.ts';
+import { isBelowNewest } from '../../../features/concurrent/reserved-rowids.ts';
 import { isIdentical } from './row-changes.ts';
 import {
   isRepeatableError,

@@ -1,6 +1,6 @@
 /** Makes `BEGIN CONCURRENT`, which SQLite cannot parse, acceptable to SQLite. */
-import { firstWords } from '../../sql/words.ts';
-import type { Pointer, SqliteLibrary } from './sqlite-library.ts';
+import { firstWords } from '../../engine/sql/words.ts';
+import type { Pointer, SqliteLibrary } from '../../engine/worker/sqlite/sqlite-library.ts';
 
 const SYNTAX_ERROR = /^near "CONCURRENT": syntax error$/i;
 /** This is as long as CONCURRENT, so the offsets in the text stay valid. */

@@ -2,14 +2,14 @@
  * Runs a statement that needs more than SQLite's `step`: one that is recorded in its transaction's
  * transcript, or an INSERT that must avoid the rowids of concurrent transactions.
  */
-import type { SqlValue, Statement } from '../../engine/api.ts';
-import type { RowChanges } from '../../engine/worker-messages.ts';
-import type { SqlHandle } from '../../engine/worker/handle/sql-handle.ts';
-import { asSqlFailure, PAGE_WANTED, TIME_SLICE_EXCEEDED } from '../../engine/worker/sqlite/sql-errors.ts';
-import type { PreparedStatement } from '../../engine/worker/sqlite/statement.ts';
-import type { Concurrency } from './concurrency.ts';
+import type { SqlValue, Statement } from '../../api.ts';
+import type { RowChanges } from '../../worker-messages.ts';
+import type { SqlHandle } from '../handle/sql-handle.ts';
+import { asSqlFailure, PAGE_WANTED, TIME_SLICE_EXCEEDED } from '../sqlite/sql-errors.ts';
+import type { PreparedStatement } from '../sqlite/statement.ts';
+import type { Concurrency } from '../../../features/concurrent/concurrency.ts';
 import { outcomeOf } from './replay.ts';
-import type { Reservation } from './reserved-rowids.ts';
+import type { Reservation } from '../../../features/concurrent/reserved-rowids.ts';
 import { StatementInputs } from './statement-inputs.ts';
 import type { Outcome, TransactionOwner } from './transcript.ts';
 

@@ -4,11 +4,11 @@
  *
  * Invariant: every query of a virtual table returns the same rows afterwards. No content is needed for that.
  */
-import { TidemarkError } from '../../src/base/errors.ts';
-import type { SqlFailure, SqlValue } from './api.ts';
-import { quoted } from './sql/names.ts';
-import type { RawIndex } from './sql/raw-indexes.ts';
-import { skipVarint, smallVarint } from './database-file/btree-page.ts';
+import { TidemarkError } from '../../../src/base/errors.ts';
+import type { SqlFailure, SqlValue } from '../../engine/api.ts';
+import { quoted } from '../../engine/sql/names.ts';
+import type { RawIndex } from '../../engine/sql/raw-indexes.ts';
+import { skipVarint, smallVarint } from '../../engine/database-file/btree-page.ts';
 
 /** Yields statements, and expects the rows of each. */
 export type Scrub = Generator<string, void, readonly (readonly SqlValue[])[]>;

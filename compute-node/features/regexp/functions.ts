@@ -1,10 +1,10 @@
 /** Defines libSQL's `regexp(pattern, text)`, which the REGEXP operator calls, and `regexpi`, which ignores case. */
-import { isTidemarkError } from '../../../../src/base/errors.ts';
-import { KIB } from '../../../../src/base/limits.ts';
-import { isMatch } from '../../../features/regexp/match.ts';
-import { compilePattern, type Instruction, PatternError } from '../../../features/regexp/pattern.ts';
-import { rethrowTrap } from './sql-errors.ts';
-import type { Pointer, SqliteLibrary } from './sqlite-library.ts';
+import { isTidemarkError } from '../../../src/base/errors.ts';
+import { KIB } from '../../../src/base/limits.ts';
+import { isMatch } from './match.ts';
+import { compilePattern, type Instruction, PatternError } from './pattern.ts';
+import { rethrowTrap } from '../../engine/worker/sqlite/sql-errors.ts';
+import type { Pointer, SqliteLibrary } from '../../engine/worker/sqlite/sqlite-library.ts';
 
 /** SQLITE_UTF8, SQLITE_DETERMINISTIC and SQLITE_INNOCUOUS, so that a schema can use the functions. */
 const FLAGS = 0x1 | 0x800 | 0x20_0000;
