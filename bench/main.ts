@@ -12,11 +12,13 @@ import {
 import { EXIT_USAGE, errorText } from '../cli/terminal/exit.ts';
 import { styleFor } from '../cli/terminal/style.ts';
 import { TidemarkError } from '../src/base/errors.ts';
-import { SUITES, suiteNamed } from './registry.ts';
+import { BENCH_FEATURES } from './features/list.ts';
+import { suiteNamed, suitesWith } from './registry.ts';
 import type { SuiteChoices } from './suite.ts';
 
 type Flags = BenchFlags & Partial<Record<keyof SuiteChoices, string>>;
 
+const SUITES = suitesWith(BENCH_FEATURES);
 const CHOICES = ['cases', 'megabytes', 'beside'] as const;
 /** This path is relative to build/bench. */
 const COMMAND_PATH = fileURLToPath(new URL('../../dist/cli/main.js', import.meta.url));
@@ -48,7 +50,7 @@ try {
 process.stdout.write('', () => process.exit());
 
 async function run(names: readonly string[], flags: Flags): Promise<void> {
-  const suites = suiteNames(names, flags).map(suiteNamed);
+  const suites = suiteNames(names, flags).map((name) => suiteNamed(name, SUITES));
   if (suites.length === 0) return program.outputHelp();
   for (const choice of CHOICES) {
     const other = suites.find(({ takes = [] }) => !takes.includes(choice));

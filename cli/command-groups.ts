@@ -1,113 +1,37 @@
 /**
- * The subcommands of `tidemark`. Each is a module in commands/. Only the requested one is loaded, which keeps
- * startup fast when a cluster starts several of these processes at once.
+ * The subcommands of `tidemark`: the modules in commands/, and those of the features. Only the requested one is
+ * loaded, which keeps startup fast when a cluster starts several of these processes at once.
  */
 import type { Command } from 'commander';
+import { placed } from '../src/base/placed.ts';
+import type { CommandFeature, CommandGroup, CommandModule } from './commands/feature.ts';
 import type { CliContext } from './terminal/context.ts';
 
-interface CommandModule {
-  readonly names: readonly string[];
-  readonly load: () => Promise<(program: Command, context: CliContext) => void>;
-}
-
-/** The subcommands by task, in the order in which the help lists them. */
-const GROUPS: Readonly<Record<string, readonly CommandModule[]>> = {
+/** The core's subcommands by task, in the order in which the help lists them. */
+const GROUPS: Readonly<Record<CommandGroup, readonly CommandModule[]>> = {
   'Get started': [
-    { names: ['up'], load: async () => (await import('./commands/up.ts')).addUpCommand },
+    { names: ['up'], hasNoTarget: true, load: async () => (await import('./commands/up.ts')).addUpCommand },
     { names: ['sql'], load: async () => (await import('./commands/sql.ts')).addSqlCommand },
     { names: ['status'], load: async () => (await import('./commands/status.ts')).addStatusCommand },
-    {
-      names: ['console'],
-      load: async () => (await import('./features/console/console.ts')).addConsoleCommand,
-    },
     { names: ['volumes'], load: async () => (await import('./commands/volumes.ts')).addVolumesCommand },
-    { names: ['import'], load: async () => (await import('./features/import/transfer.ts')).addImportCommand },
-    { names: ['export'], load: async () => (await import('./features/import/transfer.ts')).addExportCommand },
   ],
-  'Run in production': [
-    {
-      names: ['init'],
-      load: async () => (await import('./features/machines/commands/init.ts')).addInitCommand,
-    },
-    {
-      names: ['join'],
-      load: async () => (await import('./features/machines/commands/join.ts')).addJoinCommand,
-    },
-    {
-      names: ['serve'],
-      load: async () => (await import('./features/machines/commands/serve.ts')).addServeCommand,
-    },
-    { names: ['proxy'], load: async () => (await import('./features/proxy/proxy.ts')).addProxyCommand },
-    {
-      names: ['invite'],
-      load: async () => (await import('./features/machines/commands/invite.ts')).addInviteCommand,
-    },
-    {
-      names: ['restart'],
-      load: async () => (await import('./features/machines/commands/restart.ts')).addRestartCommand,
-    },
-    {
-      names: ['rotate', 'recovery-kit'],
-      load: async () => (await import('./features/machines/commands/keys.ts')).addMachineKeyCommands,
-    },
-  ],
+  'Run in production': [],
   'Clone and undo': [
     {
       names: ['clone', 'drop', 'backtrack', 'window'],
       load: async () => (await import('./commands/timelines.ts')).addTimelineCommands,
     },
     { names: ['snapshot'], load: async () => (await import('./commands/snapshot.ts')).addSnapshotCommand },
-    { names: ['log'], load: async () => (await import('./features/changes/log.ts')).addLogCommand },
-    { names: ['undo'], load: async () => (await import('./features/diff/undo.ts')).addUndoCommand },
-    {
-      names: ['restore-rows'],
-      load: async () => (await import('./features/diff/restore-rows.ts')).addRestoreRowsCommand,
-    },
-    { names: ['diff'], load: async () => (await import('./features/diff/diff.ts')).addDiffCommand },
-    { names: ['merge'], load: async () => (await import('./features/diff/merge.ts')).addMergeCommand },
   ],
-  'Change the schema': [
-    {
-      names: ['migrate'],
-      load: async () => (await import('./features/migrate/migrate.ts')).addMigrateCommand,
-    },
-    { names: ['deploy'], load: async () => (await import('./features/deploy/deploy.ts')).addDeployCommand },
-  ],
-  'Connect other tools': [
-    {
-      names: ['changes'],
-      load: async () => (await import('./features/changes/changes.ts')).addChangesCommand,
-    },
-    {
-      names: ['analyze'],
-      load: async () => (await import('./features/analytics/analyze.ts')).addAnalyzeCommand,
-    },
-    { names: ['mcp'], load: async () => (await import('./features/mcp/mcp.ts')).addMcpCommand },
-  ],
-  'Manage customers': [
-    { names: ['usage'], load: async () => (await import('./features/tenants/usage.ts')).addUsageCommand },
-    {
-      names: ['block', 'unblock', 'protect', 'unprotect', 'restrictions'],
-      load: async () => (await import('./features/tenants/restrictions.ts')).addRestrictionCommands,
-    },
-  ],
+  'Change the schema': [],
+  'Connect other tools': [],
+  'Manage customers': [],
   'Secure a cluster': [
     { names: ['token'], load: async () => (await import('./commands/token.ts')).addTokenCommand },
     { names: ['certs'], load: async () => (await import('./commands/certs.ts')).addCertsCommand },
     { names: ['keys'], load: async () => (await import('./commands/keys.ts')).addKeysCommand },
   ],
-  'Back up and replicate': [
-    { names: ['backup'], load: async () => (await import('./features/backup/backup.ts')).addBackupCommand },
-    {
-      names: ['restore'],
-      load: async () => (await import('./features/backup/restore.ts')).addRestoreCommand,
-    },
-    {
-      names: ['salvage'],
-      load: async () => (await import('./features/salvage/command.ts')).addSalvageCommand,
-    },
-    { names: ['global'], load: async () => (await import('./features/global/global.ts')).addGlobalCommand },
-  ],
+  'Back up and replicate': [],
   'Run a cluster': [
     {
       names: ['storage-node'],
@@ -115,10 +39,12 @@ const GROUPS: Readonly<Record<string, readonly CommandModule[]>> = {
     },
     {
       names: ['compute-node'],
+      hasNoTarget: true,
       load: async () => (await import('./commands/compute-node.ts')).addComputeNodeCommand,
     },
     {
       names: ['keep-storage'],
+      hasNoTarget: true,
       load: async () => (await import('./commands/keep-storage.ts')).addKeepStorageCommand,
     },
     { names: ['node'], load: async () => (await import('./commands/node.ts')).addNodeCommand },
@@ -127,10 +53,6 @@ const GROUPS: Readonly<Record<string, readonly CommandModule[]>> = {
   ],
   Diagnose: [
     { names: ['health'], load: async () => (await import('./commands/health.ts')).addHealthCommand },
-    {
-      names: ['insights'],
-      load: async () => (await import('./features/insights/insights.ts')).addInsightsCommand,
-    },
     { names: ['kill'], load: async () => (await import('./commands/kill.ts')).addKillCommand },
     { names: ['trace'], load: async () => (await import('./commands/trace.ts')).addTraceCommand },
     { names: ['scrub'], load: async () => (await import('./commands/scrub.ts')).addScrubCommand },
@@ -139,15 +61,39 @@ const GROUPS: Readonly<Record<string, readonly CommandModule[]>> = {
 };
 
 /** Adds the module of the subcommand `word`, or all modules if there is no such subcommand. */
-export async function addCommands(program: Command, context: CliContext, word = ''): Promise<void> {
-  const wanted = Object.values(GROUPS)
-    .flat()
-    .find(({ names }) => names.includes(word));
-  if (wanted !== undefined) return (await wanted.load())(program, context);
-  for (const [task, modules] of Object.entries(GROUPS)) {
+export async function addCommands(
+  program: Command,
+  given: CliContext,
+  features: readonly CommandFeature[],
+  word = '',
+): Promise<void> {
+  const groups = groupsWith(features);
+  const isWanted = ({ names }: CommandModule): boolean => names.includes(word);
+  const wanted = groups.flatMap(({ modules }) => modules).find(isWanted);
+  const extensions = features.flatMap((feature) => feature.extensions ?? []);
+  const context = wanted?.hasNoTarget === true ? given : await withOwnCluster(given, features);
+  const add = async (modules: readonly CommandModule[]): Promise<void> => {
+    for (const { load } of modules) await (await load())(program, context, features);
+  };
+  if (wanted !== undefined) return add([wanted, ...extensions.filter(isWanted)]);
+  for (const { task, modules } of groups) {
     program.commandsGroup(`${task}:`);
-    for (const { load } of modules) (await load())(program, context);
+    await add(modules);
   }
+  await add(extensions);
   // This puts `help` into the last group. It would otherwise get a group of its own.
   program.helpCommand(true);
+}
+
+function groupsWith(features: readonly CommandFeature[]) {
+  const added = features.flatMap(({ commands = [] }) => commands);
+  return Object.entries(GROUPS).map(([task, own]) => {
+    const ofFeatures = added.filter(({ group }) => group === task);
+    return { task, modules: placed(own, ofFeatures, ({ names }) => names) };
+  });
+}
+
+async function withOwnCluster(context: CliContext, features: readonly CommandFeature[]): Promise<CliContext> {
+  const load = features.find(({ ownCluster }) => ownCluster !== undefined)?.ownCluster;
+  return load === undefined ? context : { ...context, ownCluster: await load(context) };
 }

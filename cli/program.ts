@@ -4,6 +4,7 @@ import { Command, CommanderError } from 'commander';
 import { BUILD_VERSION } from '../src/adapters/build-info.ts';
 import { isTidemarkError } from '../src/base/errors.ts';
 import { addCommands } from './command-groups.ts';
+import { COMMAND_FEATURES } from './features/list.ts';
 import type { CliContext } from './terminal/context.ts';
 import { EXIT_FAILURE, EXIT_OK, EXIT_USAGE, errorBody, errorText } from './terminal/exit.ts';
 import { styleFor } from './terminal/style.ts';
@@ -34,7 +35,7 @@ const program = new Command('tidemark')
   .configureOutput({ outputError: (text, write) => write(printable(text)) })
   .exitOverride();
 
-await addCommands(program, context, process.argv[2]);
+await addCommands(program, context, COMMAND_FEATURES, process.argv[2]);
 overrideExits(program);
 
 // A closed pipe (`| head`) is not a failure, but it must not hide one or interrupt important work.

@@ -2,9 +2,6 @@
  * The in-process client, which calls a volume's sessions directly without a wire protocol. Errors, rows and
  * transactions behave as in `@libsql/client`. in-process.ts starts the compute node that it uses.
  */
-import { setMaxListeners } from 'node:events';
-import type { ChangeStreams } from '../compute-node/features/changes/change-streams.ts';
-import type { ChangeEvent } from '../compute-node/features/changes/format/events.ts';
 import type { Statement } from '../compute-node/engine/api.ts';
 import { type Consistency, STRONG } from '../compute-node/session/consistency.ts';
 import { splitSettings } from '../compute-node/session/pragma-settings.ts';
@@ -15,13 +12,11 @@ import { refuseUnknownOptions } from '../src/base/unknown-names.ts';
 import { type Lsn, NO_LSN } from '../src/log/lsn.ts';
 import { toStatement, wellFormed } from './arguments.ts';
 import { beginStep, plainStep, requireStep, resultsOf, transactionSteps } from './batch.ts';
-import { changeEvents } from './features/changes/events.ts';
 import { libsqlError, toClientError } from './convert-errors.ts';
 import { resultSetOf, runBatch } from './run-batch.ts';
 import { clientClosed, leavesNoSessionState, Streams } from './streams.ts';
 import { StreamTransaction } from './transaction.ts';
 import type {
-  ChangesOptions,
   Client,
   InArgs,
   InStatement,
@@ -32,12 +27,14 @@ import type {
   TransactionMode,
   VolumeOptions,
 } from './types.ts';
+import type { ClientFeature, ClientParts } from './feature.ts';
 
 /** The parts of an in-process compute node that its clients use. */
 export interface ClientNode {
   readonly sessions: Sessions;
   readonly resolveVolume: ResolveVolume;
-  readonly changes: Pick<ChangeStreams, 'open'>;
+  /** Returns the compute node itself, for the methods of features. */
+  readonly computeNode: ClientParts['node'];
   createVolume(name: string, options: NewVolumeOptions): Promise<void>;
   /** Closes the node and releases its volumes. */
   close(): Promise<void>;
@@ -52,6 +49,7 @@ export interface ClientSettings {
 
 export interface InProcessOptions {
   readonly settings: ClientSettings;
+  readonly features: readonly ClientFeature[];
   readonly node: Promise<ClientNode>;
   /** Reopens the node. It is null if another client owns the node. */
   readonly reopen: (() => Promise<ClientNode>) | null;
@@ -63,6 +61,7 @@ const FOREIGN_KEYS_ON = plainStep('PRAGMA foreign_keys=on');
 export class InProcessClient implements Client {
   readonly protocol = 'tidemark';
   readonly #settings: ClientSettings;
+  readonly #features: readonly ClientFeature[];
   readonly #reopen: (() => Promise<ClientNode>) | null;
   #node: Promise<ClientNode>;
   #streams: Promise<Streams>;
@@ -70,16 +69,24 @@ export class InProcessClient implements Client {
   #ready: Streams | null = null;
   #isClosed = false;
   #closing: Promise<void> | null = null;
-  /** Ends the change streams when the client is closed. */
+  /** Ends the features' work when the client is closed. */
   #closeSignal = new AbortController();
   /** The highest LSN that any result has depended on. `session` reads must include it. */
   #seenLsn: Lsn = NO_LSN;
 
-  constructor({ settings, node, reopen }: InProcessOptions) {
+  constructor({ settings, features, node, reopen }: InProcessOptions) {
     this.#settings = settings;
+    this.#features = features;
     this.#reopen = reopen;
     this.#node = node;
     this.#streams = this.#openStreams();
+    const parts: ClientParts = {
+      volume: () => splitSettings(settings.volume)[0],
+      node: async () => (await this.#node).computeNode(),
+      closeSignal: () => this.#closeSignal.signal,
+      isClosed: () => this.#isClosed,
+    };
+    for (const feature of features) Object.assign(this, feature.methods?.(parts));
   }
 
   get closed(): boolean {
@@ -211,6 +218,7 @@ export class InProcessClient implements Client {
     const { intMode: ownMode, level, concurrency } = this.#settings;
     return new InProcessClient({
       settings: { volume: name, intMode: intMode ?? ownMode, level: consistency ?? level, concurrency },
+      features: this.#features,
       node: this.#isClosed ? Promise.reject(clientClosed()) : this.#node,
       reopen: null,
     });
@@ -224,29 +232,6 @@ export class InProcessClient implements Client {
     } catch (error) {
       throw toClientError(error);
     }
-  }
-
-  changes(options: ChangesOptions = {}): AsyncIterableIterator<ChangeEvent> {
-    const { from, snapshot, table = [], net, signal } = options;
-    const open = async () => {
-      if (this.#isClosed) throw clientClosed();
-      refuseUnknownOptions('changes()', options, {
-        from: true,
-        snapshot: true,
-        table: true,
-        net: true,
-        signal: true,
-      });
-      return (await this.#node).changes.open(splitSettings(this.#settings.volume)[0], {
-        from,
-        snapshot,
-        tables: [table].flat(),
-        net,
-      });
-    };
-    // Each stream adds a listener, and a compute node allows more streams than Node.js expects listeners.
-    setMaxListeners(0, this.#closeSignal.signal);
-    return changeEvents(open, [this.#closeSignal.signal, ...(signal === undefined ? [] : [signal])]);
   }
 
   [Symbol.asyncDispose](): Promise<void> {

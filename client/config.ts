@@ -1,4 +1,4 @@
-/** The options of `open()`. These types are published, so they import nothing from the engine. */
+/** The options of `open()`. Features add theirs. These types are published, so they import nothing from the engine. */
 import type { Logger } from '../src/adapters/logger.ts';
 import type { VolumeOptions } from './types.ts';
 
@@ -72,15 +72,8 @@ export interface OpenConfig {
    * TIDEMARK_DEADLINE_FACTOR, or 1. It also applies to the storage nodes that this call starts.
    */
   readonly deadlineFactor?: number;
-  /**
-   * Enables continuous backup for the cluster. The default is the cluster's. Any master key comes from the same
-   * variables as the storage nodes' key.
-   */
-  readonly backup?: OpenBackup;
   /** Works like `--override-protection`. The default is TIDEMARK_OVERRIDE_PROTECTION. */
   readonly overrideProtection?: readonly ('tokens' | 'backup' | 'encryption')[];
-  /** The models for `model_embed()` and `model_complete()` by name, or the path of a JSON file with them. */
-  readonly models?: string | Readonly<Record<string, OpenModel>>;
   /** The logger. By default, nothing is logged. */
   readonly logger?: Logger;
 }
@@ -99,44 +92,4 @@ export interface StorageNodeAddress {
   readonly az: string;
   /** The node's address, as host:port. */
   readonly address: string;
-}
-
-/** A model at an endpoint that is compatible with OpenAI's API. */
-export interface OpenModel {
-  /** The base URL of the API, such as `https://api.openai.com/v1`. */
-  readonly url: string;
-  /** The endpoint's name for the model. */
-  readonly model: string;
-  readonly key?: string | undefined;
-  /** An alternative to `key`: a file with the key, which is read again for each statement. */
-  readonly keyFile?: string;
-  /** The length of an embedding model's vectors. A model without it completes text. */
-  readonly dimensions?: number;
-  /** Names and patterns of the volumes that may use the model. Default: all. */
-  readonly volumes?: readonly string[];
-  /** The minimum role of a client. Default `write`. */
-  readonly role?: 'read' | 'write' | 'schema' | 'branch' | 'admin';
-  /** The limit on the distinct inputs of one statement. Default 1,000. */
-  readonly maxInputs?: number;
-  /** How long one statement may wait for the model. Default 60,000. */
-  readonly timeoutMs?: number;
-  /** The number of texts in one request for embeddings. Default 128. */
-  readonly batchSize?: number;
-  /** The limit on simultaneous requests. Default 8. */
-  readonly concurrency?: number;
-  /** Further fields for each request, such as `temperature`. */
-  readonly parameters?: Readonly<Record<string, unknown>>;
-}
-
-export interface OpenBackup {
-  /** The backup location: a directory or `s3://BUCKET/PREFIX`. */
-  readonly url: string;
-  /** How long every point in time stays restorable. Default: the cluster's, at first 35. */
-  readonly days?: number;
-  /** Names and patterns of the volumes to back up. Default: the cluster's, at first all. */
-  readonly volumes?: readonly string[];
-  /** How long commits gather for one upload. Default 500. */
-  readonly intervalMs?: number;
-  /** Time between trial restores; 0 turns them off. Default: a week. */
-  readonly verifyMs?: number;
 }

@@ -31,25 +31,24 @@ import { dialBy } from '../compute-node/server/peers/dial.ts';
 import { BUILD_VERSION } from '../src/adapters/build-info.ts';
 import { awaited, becomeGuest } from '../src/adapters/guest.ts';
 import { silentLogger } from '../src/adapters/logger.ts';
-import { badRequest, TidemarkError } from '../src/base/errors.ts';
+import { badRequest } from '../src/base/errors.ts';
 import { DEFAULT_COMMIT_TIMEOUT_MS, DEFAULT_PG_PAGES, DEFAULT_WINDOW_MS, MIB } from '../src/base/limits.ts';
 import { refuseUnknownOptions } from '../src/base/unknown-names.ts';
 import { refuseMistypedVariables } from '../src/base/variables.ts';
 import { type ProtectionName, parseProtectionNames } from '../src/register/protections.ts';
-import { limitsOf } from '../compute-node/features/backup/config.ts';
 import { type Member, KeptMember } from './kept-member.ts';
 import { formatNodeList, parseNodeList } from '../src/register/node-list.ts';
 import type { ClusterNode } from '../src/register/values.ts';
 import { awaitedClient } from './awaited-client.ts';
 import { type ClientNode, type ClientSettings, InProcessClient } from './client.ts';
-import { uploadBeforeExit } from './features/backup/last-uploads.ts';
-import { flushBeforeExit } from './features/tenants/last-usage.ts';
 import type { OpenConfig, OpenTls, StorageNodeAddress } from './config.ts';
 import type { Client } from './types.ts';
 import { storageTlsVariables } from './local-cluster/tls-variables.ts';
 import { Tls } from '../src/adapters/tls/tls.ts';
 import { parseAllowPlain, plainWarning, type TlsOptions } from '../src/adapters/tls/options.ts';
 import { type Deadlines, scaledDeadlines } from '../src/base/deadlines.ts';
+import type { ClientFeature, NodeStart } from './feature.ts';
+import type { ComputeNodeOptions } from '../compute-node/node-options.ts';
 
 const DEFAULT_DIRECTORY = 'tidemark-data';
 const DEFAULT_VOLUME = 'main';
@@ -58,17 +57,51 @@ const DEFAULT_CONCURRENCY = 256;
 const PAGE_CACHE_BYTES = 256 * MIB;
 /** The path of the built `tidemark` command, which runs the storage nodes. */
 const COMMAND_PATH = fileURLToPath(new URL('../cli/main.js', import.meta.url));
+/** The names of the core's options. */
+const OPTIONS: readonly (keyof OpenConfig)[] = [
+  'nodes',
+  'clusterName',
+  'directory',
+  'storageProcesses',
+  'tls',
+  'volume',
+  'create',
+  'intMode',
+  'concurrency',
+  'consistency',
+  'computeId',
+  'logger',
+  'memoryBytes',
+  'pageCacheBytes',
+  'cacheMemoryBytes',
+  'sqlMemoryBytes',
+  'cacheDir',
+  'cacheDiskBytes',
+  'tempDir',
+  'tempBytes',
+  'maxTransactionBytes',
+  'transactionMemoryBytes',
+  'maxSqlThreads',
+  'threadPerVolume',
+  'shortPath',
+  'statementTimeoutMs',
+  'transactionTimeoutMs',
+  'busyTimeoutMs',
+  'commitTimeoutMs',
+  'deadlineFactor',
+  'overrideProtection',
+];
 
 /**
  * Resolves with a client once the volume is open. Rejects with a LibsqlError such as VOLUME_HELD, NO_QUORUM
  * or IN_USE.
  */
-export function openInProcess(config: OpenConfig): Promise<Client> {
+export function openInProcess(config: OpenConfig, features: readonly ClientFeature[]): Promise<Client> {
   becomeGuest();
-  return awaited(openClient(config));
+  return awaited(openClient(config, features));
 }
 
-async function openClient(config: OpenConfig): Promise<Client> {
+async function openClient(config: OpenConfig, features: readonly ClientFeature[]): Promise<Client> {
   const settings: ClientSettings = {
     volume: config.volume ?? DEFAULT_VOLUME,
     intMode: config.intMode ?? 'number',
@@ -77,14 +110,18 @@ async function openClient(config: OpenConfig): Promise<Client> {
     level: config.consistency ?? 'strong',
   };
   const start = async (isFirst: boolean): Promise<ClientNode> =>
-    startNode(config, splitSettings(settings.volume)[0], isFirst);
-  const client = new InProcessClient({ settings, node: start(true), reopen: () => start(false) });
+    startNode(config, features, splitSettings(settings.volume)[0], isFirst);
+  const client = new InProcessClient({ settings, features, node: start(true), reopen: () => start(false) });
   return awaitedClient(await client.opened().catch(undoing(() => client.close().catch(() => undefined))));
 }
 
-/** Only the first start of a client overrides protections, and `reconnect()` does not do so again. */
-async function startNode(config: OpenConfig, volume: string, isFirst: boolean): Promise<ClientNode> {
-  checkOptionNames(config);
+async function startNode(
+  config: OpenConfig,
+  features: readonly ClientFeature[],
+  volume: string,
+  isFirst: boolean,
+): Promise<ClientNode> {
+  checkOptions(config, features);
   if (config.nodes !== undefined && config.directory !== undefined) {
     throw badRequest('the options nodes and directory are mutually exclusive', {
       nextStep: 'Set nodes to connect to running storage nodes, or directory to run them on this machine.',
@@ -92,14 +129,19 @@ async function startNode(config: OpenConfig, volume: string, isFirst: boolean): 
   }
   checkThreadOptions(config);
   refuseMistypedVariables(process.env);
-  if (config.backup != null) limitsOf({ ...config.backup, keySource: null });
   const { factor } = deadlinesIn(config);
   const tlsOptions = config.tls === undefined ? null : tlsOptionsOf(config.tls);
   const tls = tlsOptions === null ? null : await Tls.open(tlsOptions, config.logger ?? silentLogger);
   let shared: SharedDirectory | null = null;
   try {
     if (config.nodes !== undefined)
-      return await joinCluster(config, volume, { nodes: nodeList(config.nodes), shared, tls, isFirst });
+      return await joinCluster(config, volume, {
+        nodes: nodeList(config.nodes),
+        shared,
+        tls,
+        isFirst,
+        features,
+      });
     shared = await shareDirectory({
       directory: config.directory ?? DEFAULT_DIRECTORY,
       storageProcesses: config.storageProcesses,
@@ -111,7 +153,7 @@ async function startNode(config: OpenConfig, volume: string, isFirst: boolean): 
         TIDEMARK_OVERRIDE_PROTECTION: overriddenIn(config).join(),
       },
     });
-    return await joinCluster(config, volume, { nodes: shared.nodes, shared, tls, isFirst });
+    return await joinCluster(config, volume, { nodes: shared.nodes, shared, tls, isFirst, features });
   } catch (error) {
     tls?.close();
     await shared?.leave();
@@ -119,36 +161,16 @@ async function startNode(config: OpenConfig, volume: string, isFirst: boolean): 
   }
 }
 
-function checkOptionNames(config: OpenConfig): void {
+function checkOptions(config: OpenConfig, features: readonly ClientFeature[]): void {
   if (Object.hasOwn(config, 'encryptionKey')) {
     throw badRequest('open() has no option "encryptionKey"', {
       nextStep: 'Set TIDEMARK_ENCRYPTION_KEY_FILE instead, as docs/operation/encryption.md describes.',
     });
   }
-  refuseUnknownOptions('open()', config, {
-    ...{ nodes: true, clusterName: true, directory: true, storageProcesses: true, tls: true, volume: true },
-    ...{ create: true, intMode: true, concurrency: true, consistency: true, computeId: true, logger: true },
-    ...{
-      memoryBytes: true,
-      pageCacheBytes: true,
-      cacheMemoryBytes: true,
-      sqlMemoryBytes: true,
-      models: true,
-    },
-    ...{ cacheDir: true, cacheDiskBytes: true, tempDir: true, tempBytes: true, maxTransactionBytes: true },
-    ...{ transactionMemoryBytes: true, maxSqlThreads: true, threadPerVolume: true, shortPath: true },
-    ...{ statementTimeoutMs: true, transactionTimeoutMs: true, busyTimeoutMs: true, commitTimeoutMs: true },
-    ...{ deadlineFactor: true, backup: true, overrideProtection: true },
-  });
-  const { tls, backup } = config;
-  refuseUnknownOptions('tls', tls, { cert: true, key: true, clusterCa: true, allowPlain: true });
-  refuseUnknownOptions('backup', backup, {
-    url: true,
-    days: true,
-    volumes: true,
-    intervalMs: true,
-    verifyMs: true,
-  });
+  const names = [...OPTIONS, ...features.flatMap(({ options = [] }) => options)];
+  refuseUnknownOptions<object>('open()', config, Object.fromEntries(names.map((name) => [name, true])));
+  refuseUnknownOptions('tls', config.tls, { cert: true, key: true, clusterCa: true, allowPlain: true });
+  for (const feature of features) feature.check?.(config);
 }
 
 function checkThreadOptions({
@@ -186,6 +208,7 @@ interface JoinOptions {
   readonly shared: SharedDirectory | null;
   readonly tls: Tls | null;
   readonly isFirst: boolean;
+  readonly features: readonly ClientFeature[];
 }
 
 async function joinCluster(config: OpenConfig, volume: string, options: JoinOptions): Promise<ClientNode> {
@@ -198,7 +221,7 @@ async function joinCluster(config: OpenConfig, volume: string, options: JoinOpti
   return {
     sessions,
     resolveVolume: async (name) => (await kept.node()).sessions(name),
-    changes: { open: async (name, options) => (await kept.node()).changes.open(name, options) },
+    computeNode: () => kept.node(),
     createVolume: async (name, options) => void (await (await kept.node()).createVolume(name, options)),
     close: async () => {
       await kept.close();
@@ -216,20 +239,21 @@ interface MemberOptions extends JoinOptions {
 async function startMember(
   config: OpenConfig,
   volume: string,
-  { nodes, shared, tls, isFirst, computeId, isRestart }: MemberOptions,
+  { nodes, shared, tls, isFirst, features, computeId, isRestart }: MemberOptions,
 ): Promise<Member> {
   const keySource = keySourceIn(process.env);
   const overridden = overriddenIn(config);
-  // Most programs declare no models, so they do not load that code.
-  const modelCode =
-    config.models === undefined ? null : await import('../compute-node/features/models/models.ts');
-  const models = await modelCode?.openModels(config.models, config.logger ?? silentLogger);
+  const directory = shared === null ? null : (config.directory ?? DEFAULT_DIRECTORY);
+  const start: NodeStart = { config, keySource, overridden, directory, isFirst, isRestart };
+  const featureOptions: Partial<ComputeNodeOptions> = {};
+  for (const feature of features) Object.assign(featureOptions, await feature.nodeOptions?.(start));
   const listener = await listenForPeers(nodes[0]?.address ?? '', tls);
   const warning = plainWarning(new URL(listener.url).hostname, tls);
   if (warning !== null) config.logger?.log('warn', warning);
   const plan = planFor(config);
   setMemoryAllowance(plan.allowance);
   const node = await ComputeNode.open({
+    ...featureOptions,
     computeId,
     advertiseUrl: listener.url,
     nodes,
@@ -248,9 +272,6 @@ async function startMember(
     logLimits: plan.logLimits,
     pgPages: DEFAULT_PG_PAGES,
     windowMs: DEFAULT_WINDOW_MS,
-    backup: { ...config.backup, keySource },
-    protections: { overridden: isFirst ? overridden : [], isRestart },
-    models,
     // The storage nodes of a shared directory all start together, with this release.
     isLevelRaised: shared !== null,
     logger: config.logger ?? silentLogger,
@@ -267,9 +288,7 @@ async function startMember(
     );
   });
   try {
-    // Another process may have started the directory's storage nodes without the key.
-    const needsEncryption = shared !== null && keySource !== null && !overridden.includes('encryption');
-    if (needsEncryption && (await node.protections.isStoragePlain())) throw notEncrypted(config);
+    for (const feature of features) await feature.checkNode?.(node, start);
     const isMade = volume === DEFAULT_VOLUME || config.create === true;
     if (isMade) await node.ensureVolume(volume);
   } catch (error) {
@@ -277,32 +296,19 @@ async function startMember(
     listener.close();
     throw error;
   }
-  const lastUploads = node.backup === null ? null : uploadBeforeExit(node.backup.volumes);
-  const cancelLastFlush = flushBeforeExit(node.usage);
+  const lastSteps = features.flatMap((feature) => feature.attach?.(node) ?? []);
   const { problem } = node.protections;
   // The application's log may go unread.
   if (problem !== null) process.emitWarning(problem, 'TidemarkWarning');
   return {
     node,
     close: async () => {
-      cancelLastFlush();
-      await lastUploads?.();
+      for (const step of lastSteps) await step();
       await node.leave();
       await node.close();
       listener.close();
     },
   };
-}
-
-function notEncrypted({ directory = DEFAULT_DIRECTORY }: OpenConfig): TidemarkError {
-  return new TidemarkError(
-    'WRONG_KEY',
-    `a master key is set, but ${directory} was created without encryption`,
-    {
-      nextStep:
-        'Stop the processes that use it, and run `tidemark up` there with the key, which says how to convert it.',
-    },
-  );
 }
 
 function cacheFilesOf({ cacheDir, cacheDiskBytes, computeId }: OpenConfig): CacheFileOptions | undefined {

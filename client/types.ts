@@ -4,7 +4,6 @@
  * stand in for the other in code that uses that interface, plus a few methods that only an in-process client
  * can offer. The types are declared here so that users need no other package for them.
  */
-import type { ChangeEvent } from '../compute-node/features/changes/format/events.ts';
 
 /** How SQLite integers are returned. `number` throws a RangeError for those it cannot hold exactly. */
 export type IntMode = 'number' | 'bigint' | 'string';
@@ -64,19 +63,6 @@ export interface NewVolumeOptions {
   readonly foreignKeys?: boolean;
 }
 
-export interface ChangesOptions {
-  /** A cursor, or a point in time such as `-15m`. Without it, the stream starts at its first event. */
-  readonly from?: string | undefined;
-  /** Begins with all rows. It is ignored if `from` is a cursor. */
-  readonly snapshot?: boolean | undefined;
-  /** The tables to stream. The default is all. */
-  readonly table?: string | readonly string[] | undefined;
-  /** Merges the commits that are waiting for the consumer into one. */
-  readonly net?: boolean | undefined;
-  /** Ends the iteration without an error. */
-  readonly signal?: AbortSignal | undefined;
-}
-
 export interface Client {
   /** Runs one statement on its own connection. */
   execute(stmt: InStatement): Promise<ResultSet>;
@@ -103,7 +89,5 @@ export interface Client {
   volume(name: string, options?: VolumeOptions): Client;
   /** Creates an empty volume. It enforces foreign keys unless `foreignKeys` is false. */
   createVolume(name: string, options?: NewVolumeOptions): Promise<void>;
-  /** Streams the volume's changes until the loop is left or the client is closed. The first event is a heartbeat. */
-  changes(options?: ChangesOptions): AsyncIterableIterator<ChangeEvent>;
   [Symbol.asyncDispose](): Promise<void>;
 }

@@ -40,6 +40,7 @@ const SETTINGS = [
 ];
 /** The file in `dist/` that holds the source digests: one line for the commands, one for the console. */
 const STAMP = '.sources';
+/** The console's folder, both in the sources and in `dist/`. The build works without it. */
 const PAGE = 'console';
 /** A feature that needs more than the compiler has a module that exports `build(outDir)`. */
 const FEATURE_STEPS = 'compute-node/features/*/build.mjs';
@@ -49,7 +50,8 @@ const FEATURE_STEPS = 'compute-node/features/*/build.mjs';
  * @param {{ readonly ifChanged: boolean }} options
  */
 export async function build({ ifChanged }) {
-  const missing = missingConsolePackage();
+  const hasConsole = existsSync(join(ROOT, PAGE));
+  const missing = hasConsole ? missingConsolePackage() : null;
   if (missing !== null && process.env.npm_lifecycle_event === 'prepack') {
     process.stderr.write(
       `Tidemark cannot be packed: ${missing}, a development dependency, is not installed.\n  Run \`npm ci --include=dev\`.\n`,
@@ -60,9 +62,9 @@ export async function build({ ifChanged }) {
   // Of `bench`, the compiler takes only what `tidemark bench` imports, and the child processes that CONFIG lists.
   const sources = digestOf([...SETTINGS, ...compiledFolders(), 'bench', 'proto']);
   const page =
-    missing === null
+    hasConsole && missing === null
       ? digestOf(['scripts/console.mjs', 'package-lock.json', ...CONSOLE_SOURCES])
-      : `without ${missing}`;
+      : `without ${missing ?? PAGE}`;
   const stamp = `${sources}\n${page}\n`;
   const stamped = readIfThere(join(DIST, STAMP))?.toString() ?? '';
   if (ifChanged && stamped === stamp) return;
@@ -86,7 +88,8 @@ export async function build({ ifChanged }) {
     for (const step of globSync(FEATURE_STEPS, { cwd: ROOT }))
       await (await import(pathToFileURL(join(ROOT, step)).href)).build(join(made, dirname(step)));
     cpSync(join(ROOT, 'proto'), join(made, 'proto'), { recursive: true });
-    await makePage(join(made, PAGE), { missing, isMade: ifChanged && stamped.split('\n')[1] === page });
+    if (hasConsole)
+      await makePage(join(made, PAGE), { missing, isMade: ifChanged && stamped.split('\n')[1] === page });
     // The command must stay executable, because npm may have linked to it.
     chmodSync(join(made, 'cli', 'main.js'), 0o755);
     writeFileSync(join(made, STAMP), stamp);

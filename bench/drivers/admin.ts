@@ -7,8 +7,6 @@ import { stat } from 'node:fs/promises';
 import type { Agent, IncomingMessage } from 'node:http';
 import { pipeline } from 'node:stream/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { RebuiltState } from '../../compute-node/features/backup/restore/messages.ts';
-import type { BackupStatus } from '../../compute-node/features/backup/status.ts';
 import type { VolumeLogStatus } from '../../compute-node/log/volume-log.ts';
 import type { ComputeNodeStatus } from '../../compute-node/monitoring/status.ts';
 import { type ErrorBody, TidemarkError } from '../../src/base/errors.ts';
@@ -90,24 +88,6 @@ export class AdminDriver {
 
   async exportFile(volume: string, filePath: string): Promise<void> {
     await pipeline(await this.#download(volume), createWriteStream(filePath));
-  }
-
-  /** Resolves when the backup has the volume's newest commit. */
-  async backUp(volume: string): Promise<void> {
-    const path = `/-/volumes/${encodeURIComponent(volume)}/backup`;
-    while (!(await this.json<{ isCurrent: boolean }>('POST', path, {})).isCurrent) {
-      const { volumes } = await this.json<BackupStatus>('GET', '/-/backup');
-      const error = volumes.find(({ error }) => error)?.error;
-      if (error) throw new TidemarkError('UNAVAILABLE', `the backup failed: ${error.message}`);
-    }
-  }
-
-  /** Restores a volume's backup as the new volume `name`. */
-  async restore(volume: string, name: string): Promise<RebuiltState> {
-    const { restored } = await this.last<{ restored?: RebuiltState }>('/-/restores', { volume, name });
-    if (restored === undefined)
-      throw new TidemarkError('UNAVAILABLE', `the restore of ${volume} ended early`);
-    return restored;
   }
 
   close(): void {

@@ -16,13 +16,10 @@ import { refuseMistypedVariables } from '../../src/base/variables.ts';
 import { parseNodeList } from '../../src/register/node-list.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { AUTH_SETTINGS } from '../process/auth-settings.ts';
-import { BACKUP_SETTINGS, backupConfigOf } from '../features/backup/backup-settings.ts';
 import { CACHE_SETTINGS, defaultCacheDirectory } from '../process/cache-settings.ts';
 import { EXPOSURE_SETTINGS, refuseOpenCompute } from '../process/exposure-settings.ts';
 import { LOG_SETTINGS, loggerOf } from '../process/log-settings.ts';
-import { MODEL_SETTINGS } from '../features/models/model-settings.ts';
 import { PROTECTION_SETTINGS } from '../process/protection-settings.ts';
-import { REGION_SETTINGS } from '../features/global/region-settings.ts';
 import { REPAIR_SETTINGS } from '../process/repair-settings.ts';
 import { serve } from '../process/serve.ts';
 import {
@@ -38,6 +35,12 @@ import { HTTPS_SETTINGS, openTls, TLS_SETTINGS } from '../process/tls-settings.t
 import { CLUSTER_NAME_SETTINGS } from '../process/cluster-name-settings.ts';
 import { DEADLINE_SETTINGS } from '../process/deadline-settings.ts';
 import { ADDRESS_SETTINGS } from '../process/address-settings.ts';
+import { ENCRYPTION_SETTINGS } from '../process/encryption-settings.ts';
+import {
+  loadNodeSettings,
+  type NodeSettingsFeature,
+  withFeatureSettings,
+} from '../process/feature-settings.ts';
 
 const DEFAULT_HOST = '127.0.0.1';
 const DEFAULT_PORT = 8080;
@@ -92,35 +95,11 @@ export const SETTINGS = {
   ...HTTPS_SETTINGS,
   ...AUTH_SETTINGS,
   ...EXPOSURE_SETTINGS,
-  auditLog: {
-    key: 'auditLog',
-    placeholder: 'FILE',
-    help: 'write an audit log to this file, one JSON object per line',
-    parse: text(),
-  },
-  auditLogBytes: {
-    key: 'auditLogBytes',
-    placeholder: 'BYTES',
-    help: 'size at which the audit log is rotated; nine old files are kept; default 64MiB',
-    parse: byteCount(),
-  },
-  auditStatements: {
-    key: 'auditStatements',
-    placeholder: 'yes|no',
-    help: 'include the SQL text of statements in the audit log; default no',
-    parse: yesOrNo(),
-  },
   allowOrigin: {
     key: 'allowOrigin',
     placeholder: 'ORIGINS',
     help: 'origins of web pages that may connect without a token: https://app.example.com,… or *; default: pages on this machine',
     parse: parseOrigins,
-  },
-  unsafeReplicaTransactions: {
-    key: 'unsafeReplicaTransactions',
-    placeholder: 'yes|no',
-    help: 'allow transactions of embedded replicas through an HTTP proxy, where a network failure can lose a write or commit part of a transaction; default no',
-    parse: yesOrNo(),
   },
   ...MEMORY_SETTINGS,
   pageCacheBytes: {
@@ -282,41 +261,37 @@ export const SETTINGS = {
     help: 'label of this node; requests to /VOLUME~LABEL/ are served by nodes with that label',
     parse: labelText,
   },
-  balance: {
-    key: 'balance',
-    placeholder: 'yes|no',
-    help: 'move primaries from an overloaded compute node to less busy ones with the same label and this setting; default no',
-    parse: yesOrNo(),
-  },
   autoUpgrade: {
     key: 'autoUpgrade',
     placeholder: 'yes|no',
     help: 'raise the cluster level automatically, as `tidemark upgrade` does; default no',
     parse: yesOrNo(),
   },
-  machineAgent: {
-    key: 'machineAgent',
-    placeholder: 'URL',
-    help: "the agent of the node's machine; only `tidemark serve` sets it",
-    parse: text(),
-  },
   ...REPAIR_SETTINGS,
-  ...REGION_SETTINGS,
-  ...MODEL_SETTINGS,
-  ...BACKUP_SETTINGS,
+  ...ENCRYPTION_SETTINGS,
+  encryptionKeyFile: {
+    ...ENCRYPTION_SETTINGS.encryptionKeyFile,
+    help: 'encrypt backups with the master key in this file; it also lets encrypted cache files survive a restart',
+  },
   ...PROTECTION_SETTINGS,
   ...LOG_SETTINGS,
 } as const;
 
-export function addComputeNodeCommand(program: Command, context: CliContext): void {
+export async function addComputeNodeCommand(
+  program: Command,
+  context: CliContext,
+  features: readonly NodeSettingsFeature[],
+): Promise<void> {
+  const added = await loadNodeSettings(features);
+  const definitions = withFeatureSettings(SETTINGS, added);
   const command = program
     .command('compute-node')
     .description('Run a compute node. Prints one line of JSON when ready, and logs to stderr.');
-  addFlags(command, SETTINGS);
+  addFlags(command, definitions);
   command.action(async (flags: Record<string, unknown>) => {
     refuseMistypedVariables(context.env);
     const { logLevel, logFormat, nodes, computeId, host, port, ...rest } = resolveSettings(
-      SETTINGS,
+      definitions,
       flags,
       context.env,
     );
@@ -331,8 +306,8 @@ export function addComputeNodeCommand(program: Command, context: CliContext): vo
       await refuseOpenCompute(host ?? DEFAULT_HOST, rest);
       const config: ComputeNodeConfig = {
         ...rest,
+        ...Object.assign({}, ...added.map((feature) => feature.configOf?.(rest))),
         computeId: id,
-        backup: backupConfigOf(rest),
         cacheDir: rest.cacheDir ?? defaultCacheDirectory(),
         masterKeySource: () => keySourceOf(rest),
         host: host ?? DEFAULT_HOST,

@@ -6,7 +6,7 @@ import { makeDirectory, sync } from '../../src/adapters/durable-files.ts';
 import { type MasterKeys, newKeyText, parseMasterKeys } from '../../src/adapters/encryption/master-keys.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { AdminClient } from '../../client/remote/admin.ts';
-import { releaseOldKeys } from '../../client/remote/master-keys.ts';
+import { type MasterKeyFeature, releaseOldKeys } from './master-keys.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { writeWhole } from '../text/write-file.ts';
 import { targetCommand, type TargetFlags, targetOf } from './target-options.ts';
@@ -14,7 +14,11 @@ import { targetCommand, type TargetFlags, targetOf } from './target-options.ts';
 /** Only the owner may read or write a key file. */
 const KEY_MODE = 0o600;
 
-export function addKeysCommand(program: Command, context: CliContext): void {
+export function addKeysCommand(
+  program: Command,
+  context: CliContext,
+  features: readonly MasterKeyFeature[],
+): void {
   const keys = program
     .command('keys')
     .description('Create, rotate and retire master keys for encryption at rest.');
@@ -69,7 +73,7 @@ export function addKeysCommand(program: Command, context: CliContext): void {
     .action(async (file: string, flags: TargetFlags) => {
       const { keys: known, text } = await readKeys(file);
       const { id } = known.newest;
-      await releaseOldKeys(new AdminClient(targetOf(flags, context)), known, file);
+      await releaseOldKeys(new AdminClient(targetOf(flags, context)), known, file, features);
       await replace(file, text, `${lineOfNewest(text)}\n`);
       print(
         `${file} now contains only master key ${id}.\n` +

@@ -3,7 +3,6 @@ import type { Command } from 'commander';
 import type { NodeSummary, OperationProgress } from '../../compute-node/operations/nodes.ts';
 import { AdminClient, type OperationEnd } from '../../client/remote/admin.ts';
 import { requestSwitch } from '../../client/local-cluster/control.ts';
-import { plural } from '../features/diff/differences-report.ts';
 import { switchedText } from '../reports/switch-report.ts';
 import { DATA_OPTION, directoryOf } from './data-option.ts';
 import type { CliContext } from '../terminal/context.ts';
@@ -13,6 +12,7 @@ import type { Style } from '../terminal/style.ts';
 import { addTargetOptions, printResult, type TargetFlags, targetOf } from './target-options.ts';
 import { printableFields } from '../terminal/width.ts';
 import { hungDiskText } from '../../src/messages/voting.ts';
+import { plural } from '../text/plural.ts';
 
 interface NodeFlags extends TargetFlags {
   readonly cancel?: boolean;

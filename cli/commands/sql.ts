@@ -8,16 +8,16 @@ import type { Target } from '../../client/remote/target.ts';
 import { type CliContext, paced } from '../terminal/context.ts';
 import { EXIT_FAILURE, EXIT_INTERRUPTED } from '../terminal/exit.ts';
 import { defaultHistoryPath, History } from '../shell/history.ts';
-import { unescapeBlanks } from '../features/import/text/options.ts';
 import { MODES, type Mode } from '../shell/render/renderer.ts';
 import { Shell } from '../shell/shell.ts';
-import type { Dialect, Settings } from '../shell/state.ts';
+import type { Dialect, Settings, ShellFeature } from '../shell/state.ts';
 import { encodingNamed } from '../../client/text/text-reader.ts';
 import { streamScript } from '../../client/text/text-file.ts';
 import { collect } from './repeated-option.ts';
 import { addShellOptions, type ShellFlags } from './shell-options.ts';
 import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
 import { locate, locatePlace, printedUrl } from '../../client/remote/locate.ts';
+import { unescapeBlanks } from '../text/words.ts';
 
 export interface SqlFlags extends TargetFlags, ShellFlags {
   readonly execute: readonly string[];
@@ -34,13 +34,23 @@ const PATTERN = /^[^?]*\*/;
 /** No volume, pattern or URL has a blank or a semicolon after its first word, or begins with a dot. */
 const IS_SQL = /^\s*(?:[a-z]+(?:\s+\S|[;(])|\.[a-z])/i;
 
-type ShellSetup = ShellFlags & { readonly dialect?: Dialect | undefined };
+/** A shell has the commands of a dialect, or else the core's and those of the features. */
+interface ShellKind {
+  readonly dialect?: Dialect;
+  readonly features?: readonly ShellFeature[];
+}
+
+type ShellSetup = ShellFlags & ShellKind;
 
 /** Matches scripts that may write. False positives are possible, such as a keyword inside a string. */
 const MAY_WRITE =
   /\b(?:insert|update|delete|replace\s+into|create|drop|alter|backtrack|vacuum|analyze|reindex)\b|^\s*\.(?:im|r|dump.*>)/im;
 
-export function addSqlCommand(program: Command, context: CliContext): void {
+export function addSqlCommand(
+  program: Command,
+  context: CliContext,
+  features: readonly ShellFeature[],
+): void {
   const command = program
     .command('sql')
     .description('Open a SQL shell on a volume. If stdin is not a terminal, run the SQL from stdin.')
@@ -61,7 +71,7 @@ export function addSqlCommand(program: Command, context: CliContext): void {
       const here = targetOf(flags, context);
       if (place !== undefined && PATTERN.test(place))
         await runOnMany(context, await locate(here), place, flags);
-      else await runShell(context, await locatePlace(place, here), flags);
+      else await runShell(context, await locatePlace(place, here), flags, { features });
     },
   );
 }
@@ -93,9 +103,9 @@ export function runShell(
   context: CliContext,
   target: Target,
   given: SqlFlags,
-  dialect?: Dialect,
+  kind: ShellKind,
 ): Promise<void> {
-  const flags = { ...given, dialect };
+  const flags = { ...given, ...kind };
   if (flags.execute.length > 0) {
     const script = flags.execute.map((text) => (/;\s*$|^\s*\./.test(text) ? `${text}\n` : `${text};\n`));
     return runShellScript(context, target, flags, script, null);
@@ -199,7 +209,7 @@ async function openShell(
   flags: ShellSetup,
   isInteractive: boolean,
 ): Promise<Shell> {
-  const { dialect } = flags;
+  const { dialect, features = [] } = flags;
   const connect =
     dialect?.connect ??
     ((where: Target): Promise<SqlClient> => HranaSqlClient.open(where, { keepsSettings: true }));
@@ -211,6 +221,7 @@ async function openShell(
   const client = await connect(target);
   const shell = new Shell({
     dialect,
+    features,
     client,
     target,
     connect,

@@ -1,9 +1,8 @@
 /** `tidemark status` shows the cluster as one compute node sees it. */
 import { type Command, Option } from 'commander';
 import { isVolumePattern } from '../../src/access/roles.ts';
-import { machineFindings } from '../../compute-node/features/machines/findings.ts';
 import { undoing } from '../../src/base/cleanup.ts';
-import { badRequest, isTidemarkError, orElse, TidemarkError } from '../../src/base/errors.ts';
+import { badRequest, isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { VOLUME_NAME_PATTERN } from '../../src/base/limits.ts';
 import type { ClusterReport } from '../../compute-node/server/admin/api.ts';
 import { AdminClient } from '../../client/remote/admin.ts';
@@ -14,17 +13,14 @@ import {
   statusOverview,
 } from '../../client/remote/status-overview.ts';
 import { type CliContext, paced } from '../terminal/context.ts';
-import { backupHeading, backupStatusText } from '../features/backup/backup-report.ts';
-import { findMachine } from '../features/machines/this-machine.ts';
-import { findingsSection } from '../reports/findings-report.ts';
-import { globalText } from '../features/global/global-report.ts';
 import { statementsText } from '../reports/statements-report.ts';
 import { renderStatus } from '../reports/status-report.ts';
 import { isSummary } from '../reports/status-volumes.ts';
 import { watchStatus } from '../reports/status-watch.ts';
 import { addPageOptions, nextPageText, type PageFlags } from './page-options.ts';
 import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
-import { printableFields, printableJson } from '../terminal/width.ts';
+import { printableJson } from '../terminal/width.ts';
+import { linesAt, loadStatusParts, type StatusFeature, type StatusPart } from '../reports/status-part.ts';
 
 interface StatusFlags extends TargetFlags, PageFlags {
   readonly watch?: boolean;
@@ -32,7 +28,11 @@ interface StatusFlags extends TargetFlags, PageFlags {
   readonly attention?: boolean;
 }
 
-export function addStatusCommand(program: Command, context: CliContext): void {
+export function addStatusCommand(
+  program: Command,
+  context: CliContext,
+  features: readonly StatusFeature[],
+): void {
   addTargetOptions(
     addPageOptions(program.command('status')).description(
       'Show whether the cluster is well, and its nodes, volumes and running statements.',
@@ -69,56 +69,44 @@ export function addStatusCommand(program: Command, context: CliContext): void {
         }
         return watchStatus(new AdminClient(targetOf(flags, context, place)), context);
       }
-      const report = await reportOf(place, flags, context).catch(
-        undoing(() => showMachines(place, flags, context)),
+      const parts = await loadStatusParts(features);
+      const report = await reportOf(place, flags, context, parts).catch(
+        undoing(() => explainOutage(place, flags, context)),
       );
       const { style } = context;
-      const backupText = isSummary(report) ? backupHeading : backupStatusText;
       const more = nextPageText(report, report.volumes.length, isSummary(report) ? '--attention ' : '');
-      const backup = report.backup == null ? '' : `\n${backupText(report.backup, style)}`;
-      const global = (report.computeNodes ?? [])
-        .flatMap((node) => node.global ?? [])
-        .filter(({ name }) => report.volumes.some((volume) => volume.name === name));
-      const regions =
-        global.length === 0
-          ? ''
-          : `\n${style.bold('Regions')}\n${globalText(printableFields(global), style)}`;
+      const appendix = () => linesAt('appendix', parts, report, style).map((line) => `\n${line}`);
       const text =
         flags.json === true
           ? `${printableJson(report, 2)}\n`
-          : renderStatus(report, style) +
+          : renderStatus(report, style, parts) +
             more +
-            regions +
-            backup +
+            appendix().join('') +
             statementsText(report.statements ?? [], style);
       await paced(context.stdout)(text);
     });
 }
 
-/** While no compute node responds, the agent of this machine still knows why. */
-async function showMachines(
+async function explainOutage(
   place: string | undefined,
   flags: StatusFlags,
   context: CliContext,
 ): Promise<void> {
   const isPlain = place === undefined && flags.json !== true && !(flags.url ?? context.env.TIDEMARK_URL);
-  const own = isPlain ? findMachine(context) : null;
-  if (own === null) return;
-  const { OwnAgent } = await import('../features/machines/tasks/own-agent.ts');
-  const report = await Promise.try(() => new OwnAgent(own).report()).catch(orElse(null));
-  const findings = report === null ? [] : printableFields(machineFindings(report));
-  for (const line of findingsSection(findings, context.style).slice(1)) context.stdout.write(`${line}\n`);
+  if (!isPlain) return;
+  for (const line of (await context.ownCluster?.explainOutage()) ?? []) context.stdout.write(`${line}\n`);
 }
 
 async function reportOf(
   place: string | undefined,
   flags: StatusFlags,
   context: CliContext,
+  parts: readonly StatusPart[],
 ): Promise<ClusterReport> {
   const statusAt = async (url?: string, pattern?: string): Promise<ClusterReport> =>
     requestStatus(new AdminClient(targetOf(flags, context, url)), flags, pattern);
   if (place?.includes('*') && isVolumePattern(place))
-    return narrowed(await statusAt(undefined, place), place);
+    return narrowed(await statusAt(undefined, place), place, parts);
   if (place === undefined || place === 'localhost' || !VOLUME_NAME_PATTERN.test(place))
     return statusAt(place);
   // Without a cluster at the default address, the name can only be a host.
@@ -135,7 +123,7 @@ async function reportOf(
       });
     });
   }
-  return narrowed(report, place);
+  return narrowed(report, place, parts);
 }
 
 async function requestStatus(

@@ -14,7 +14,6 @@ import type { CliContext } from '../terminal/context.ts';
 import { isPattern } from '../../client/remote/select-volumes.ts';
 import { locate } from '../../client/remote/locate.ts';
 import { splitAddress } from '../../src/access/volume-domain.ts';
-import { ownClusterTarget } from '../features/machines/own-target.ts';
 import { printableJson } from '../terminal/width.ts';
 
 export interface TargetFlags {
@@ -55,7 +54,7 @@ export function targetOf(flags: TargetFlags, context: CliContext, url?: string):
   const text = url ?? flags.url ?? (context.env.TIDEMARK_URL || undefined);
   const token = flags.authToken ?? context.env.TIDEMARK_AUTH_TOKEN ?? null;
   return (
-    ownClusterTarget(context, text, token || null) ??
+    context.ownCluster?.target(text, token || null) ??
     parseTarget(text ?? new URL(DEFAULT_URL).host, token, ca === null ? undefined : new Agent({ ca }))
   );
 }

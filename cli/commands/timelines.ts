@@ -6,21 +6,12 @@ import type { Command } from 'commander';
 import { checkVolume, DEFAULT_URL, originsOf, type Target } from '../../client/remote/target.ts';
 import { isPattern } from '../../client/remote/select-volumes.ts';
 import { TimelinesClient } from '../../client/remote/timelines.ts';
-import { readScript } from '../../client/text/text-file.ts';
-import type { Preview } from '../../compute-node/features/previews/previews.ts';
-import type { Backtracked, Clone } from '../../compute-node/timelines/api.ts';
-import { badRequest, isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
-import { formatBytes } from '../../src/base/format-bytes.ts';
-import { KIB } from '../../src/base/limits.ts';
-import { formatTime, parsePointInTime, splitPointInTime } from '../../src/timeline/point-in-time.ts';
-import { expiryText, renderWindow } from '../reports/timelines-report.ts';
-import { isConfirmed } from '../terminal/confirm.ts';
+import type { Backtracked } from '../../compute-node/timelines/api.ts';
+import { badRequest, isTidemarkError } from '../../src/base/errors.ts';
+import { formatTime, parsePointInTime } from '../../src/timeline/point-in-time.ts';
 import type { CliContext } from '../terminal/context.ts';
-import { durationMs, lifetimeMs, pointInTimeText } from '../terminal/points-in-time.ts';
-import { ProgressBar } from '../terminal/progress.ts';
+import { durationMs, pointInTimeText } from '../terminal/points-in-time.ts';
 import { shellWord } from '../terminal/shell-word.ts';
-import { printableLine } from '../terminal/width.ts';
-import { collect } from './repeated-option.ts';
 import {
   addContinueOption,
   addVolumesOptions,
@@ -32,7 +23,9 @@ import {
   type VolumesFlags,
 } from './on-volumes.ts';
 import { printResult, targetCommand, type TargetFlags, targetOf } from './target-options.ts';
-import { locate, printedUrl } from '../../client/remote/locate.ts';
+import { locate } from '../../client/remote/locate.ts';
+import { renderWindow } from '../reports/timelines-report.ts';
+import { clone, type CloneFlags } from './clone.ts';
 
 interface BacktrackFlags extends TargetFlags, VolumesFlags {
   readonly to: string;
@@ -46,19 +39,6 @@ interface DropFlags extends TargetFlags, VolumesFlags {
   readonly skipBackup?: boolean;
 }
 
-interface CloneFlags extends TargetFlags {
-  readonly expiresIn?: string;
-  readonly backup?: boolean;
-  readonly reset?: boolean;
-  readonly yes?: boolean;
-  readonly mask?: string;
-  readonly accept?: string[];
-  readonly encoding?: string;
-}
-
-/** The mask is a field of a request whose body may have 64 KiB. */
-const MAX_MASK_BYTES = 60 * KIB;
-
 export function addTimelineCommands(program: Command, context: CliContext): void {
   targetCommand(program, 'clone')
     .description('Create a writable copy of a volume instantly, regardless of its size.')
@@ -69,15 +49,6 @@ export function addTimelineCommands(program: Command, context: CliContext): void
       'drop the clone after this long, such as 2h or 7d, unless it has clones or snapshots',
     )
     .option('--backup', 'back the clone up although it expires')
-    .option('--reset', 'if NEW exists and was made from SOURCE, replace it under the same URL')
-    .option('--yes', 'reset a volume without an expiry, and skip the confirmation prompt')
-    .option('--mask <FILE>', 'make a full copy instead, and run this SQL on it before any client can connect')
-    .option(
-      '--accept <TABLE.COLUMN>',
-      'place that may keep values which the mask has removed; repeatable',
-      collect,
-    )
-    .option('--encoding <NAME>', "encoding of the mask's file, if it is not UTF-8")
     .option('--json', 'print JSON')
     .action((source: string, name: string, flags: CloneFlags) => clone(source, name, flags, context));
 
@@ -189,80 +160,6 @@ async function backtrack(wanted: string, flags: BacktrackFlags, context: CliCont
     context.stdout.write(
       `To undo it for all: tidemark backtrack ${shellWord(wanted)} --to ${shellWord(flags.to)} --undo${urlOption(target)}\n`,
     );
-}
-
-async function clone(source: string, name: string, flags: CloneFlags, context: CliContext): Promise<void> {
-  checkVolume(splitPointInTime(source).name);
-  checkVolume(name);
-  const { reset, accept } = flags;
-  if (accept !== undefined && flags.mask === undefined) throw badRequest('--accept needs --mask');
-  const target = await locate(targetOf(flags, context));
-  const client = new TimelinesClient(target);
-  const expiresInMs = flags.expiresIn === undefined ? undefined : lifetimeMs(flags.expiresIn);
-  const body = { source, name, expiresInMs, backup: flags.backup };
-  const question = `Reset volume ${name} to ${source}? Only a backup can restore its rows and its history.`;
-  const mustAsk = reset === true && flags.yes !== true && (await client.isPermanent(name));
-  if (mustAsk && !(await isConfirmed(context, question))) {
-    context.stdout.write('Nothing was reset.\n');
-    return;
-  }
-  const made: Clone & Partial<Preview> =
-    flags.mask !== undefined
-      ? await maskedClone(
-          client,
-          { ...body, reset, accept, mask: await readMask(flags.mask, flags.encoding ?? null) },
-          context,
-        )
-      : await (reset === true
-          ? client.reset(body)
-          : client.clone(source, name, expiresInMs ?? undefined, 'user', flags.backup));
-  const { from, expiresAtMicros } = made;
-  const [kind, sharing] =
-    flags.mask === undefined
-      ? ['a clone', `shares unchanged data with ${from.name}`]
-      : ['a masked copy', `cannot be merged into ${from.name}`];
-  printResult(
-    context,
-    flags,
-    made,
-    `Volume ${name} ${made.wasReset === true ? 'was reset, and is' : 'is'} ${kind} of ${from.name} at ${pointInTimeText(from.point.lsn, from.committedAtMicros)}.\n` +
-      `Its URL is ${await printedUrl(target, name)}, and it ${sharing}.\n` +
-      (expiresAtMicros === undefined ? '' : `It ${expiryText(expiresAtMicros)}.\n`) +
-      (made.isBackedUp === false
-        ? 'It is not backed up, because it expires and was made without --backup.\n'
-        : ''),
-  );
-  for (const warning of made.warnings ?? []) context.stderr.write(`Warning: ${printableLine(warning)}\n`);
-}
-
-async function readMask(path: string, encoding: string | null): Promise<string> {
-  let sql = '';
-  for await (const text of readScript(path, encoding)) {
-    sql += text;
-    if (Buffer.byteLength(JSON.stringify(sql)) <= MAX_MASK_BYTES) continue;
-    throw new TidemarkError(
-      'TOO_LARGE',
-      `${path} exceeds the ${formatBytes(MAX_MASK_BYTES)} that a mask may have`,
-      {
-        nextStep: 'Compute the replacements in SQL instead of listing them.',
-      },
-    );
-  }
-  return sql;
-}
-
-function maskedClone(
-  client: TimelinesClient,
-  body: Parameters<TimelinesClient['mask']>[0],
-  { stderr }: CliContext,
-): Promise<Preview> {
-  const barOf = (phase: string) => new ProgressBar(stderr, `${phase} ${body.name}`, 'bytes');
-  const bars = { reading: barOf('Copying to'), masking: barOf('Masking'), loading: barOf('Loading') };
-  return client
-    .mask(body, ({ phase, doneBytes, totalBytes }) => bars[phase].update(doneBytes, totalBytes))
-    .finally(() => {
-      for (const bar of Object.values(bars)) bar.clear();
-    });
 }
 
 /** Returns the `--url` option that a printed command needs to reach the same compute node. */

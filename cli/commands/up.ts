@@ -19,12 +19,8 @@ import { MAX_STORAGE_NODES, MIN_STORAGE_NODES } from '../../client/local-cluster
 import { type EncryptionSettings, keySourceIn } from '../../src/adapters/encryption/key-source.ts';
 import { ENCRYPTION_SETTINGS, encryptionVariables } from '../process/encryption-settings.ts';
 import { AUTH_SETTINGS, authVariables, checkAuthSettings } from '../process/auth-settings.ts';
-import { BACKUP_SETTINGS } from '../features/backup/backup-settings.ts';
 import { CACHE_SETTINGS } from '../process/cache-settings.ts';
-import { MODEL_SETTINGS } from '../features/models/model-settings.ts';
-import { REGION_SETTINGS, regionVariables } from '../features/global/region-settings.ts';
 import { REPAIR_SETTINGS, repairVariables } from '../process/repair-settings.ts';
-import { checkRegions } from '../../compute-node/features/global/server/config.ts';
 import { PROTECTION_SETTINGS } from '../process/protection-settings.ts';
 import { addSharedFlags, flagValue, resolveSharedSettings, wholeNumber } from '../process/settings.ts';
 import { ClusterNotices } from '../reports/cluster-notices.ts';
@@ -48,12 +44,28 @@ import {
   urlInDomain,
   type VolumeDomain,
 } from '../../src/access/volume-domain.ts';
+import { withFeatureSettings } from '../process/feature-settings.ts';
+import type { CommandFeature } from './feature.ts';
+import type { Announcement, StartedCluster, UpPart } from './up-part.ts';
 
 const EPHEMERAL_PREFIX = 'tidemark-';
 const DEFAULT_PORT = 8080;
 /** The limit allows one primary and fifteen read replicas. */
 const MAX_COMPUTE_NODES = 16;
 const SHARED_SETTINGS = { ...TLS_SETTINGS, ...HTTPS_SETTINGS };
+/** The settings that `up` passes to its nodes, in the order of the help. */
+const NODE_SETTINGS = {
+  ...PROTECTION_SETTINGS,
+  ...ADDRESS_SETTINGS,
+  ...MEMORY_SETTINGS,
+  ...DEADLINE_SETTINGS,
+  ...ERASURE_SETTINGS,
+  ...REPAIR_SETTINGS,
+  ...CACHE_SETTINGS,
+  ...AUTH_SETTINGS,
+  ...SHARED_SETTINGS,
+  ...EXPOSURE_SETTINGS,
+};
 
 interface UpFlags extends ShellFlags, Omit<EncryptionSettings, 'encryptionKey'> {
   readonly data?: string;
@@ -62,12 +74,16 @@ interface UpFlags extends ShellFlags, Omit<EncryptionSettings, 'encryptionKey'> 
   readonly storageNodes?: string;
   readonly storageProcesses?: string;
   readonly computeNodes?: string;
-  readonly backup?: string;
   readonly ephemeral?: boolean;
   readonly sql?: boolean;
 }
 
-export function addUpCommand(program: Command, context: CliContext): void {
+export async function addUpCommand(
+  program: Command,
+  context: CliContext,
+  features: readonly CommandFeature[],
+): Promise<void> {
+  const parts = await Promise.all(features.flatMap((feature) => feature.up?.() ?? []));
   const command = program
     .command('up')
     .summary('Start a local cluster: six storage nodes in three zones, and a compute node.')
@@ -103,25 +119,18 @@ export function addUpCommand(program: Command, context: CliContext): void {
     .option(
       '--encryption-key-command <CMD>',
       `${ENCRYPTION_SETTINGS.encryptionKeyCommand.help} (TIDEMARK_ENCRYPTION_KEY_COMMAND)`,
-    )
-    .option('--backup <URL>', `${BACKUP_SETTINGS.backup.help} (TIDEMARK_BACKUP)`);
+    );
   for (const option of command.options) if (option.required) option.argParser(flagValue(command));
-  addSharedFlags(command, PROTECTION_SETTINGS);
-  addSharedFlags(command, ADDRESS_SETTINGS);
-  addSharedFlags(command, MEMORY_SETTINGS);
-  addSharedFlags(command, DEADLINE_SETTINGS);
-  addSharedFlags(command, ERASURE_SETTINGS);
-  addSharedFlags(command, REPAIR_SETTINGS);
-  addSharedFlags(command, CACHE_SETTINGS);
-  addSharedFlags(command, AUTH_SETTINGS);
-  addSharedFlags(command, SHARED_SETTINGS);
-  addSharedFlags(command, EXPOSURE_SETTINGS);
-  addSharedFlags(command, MODEL_SETTINGS);
-  addSharedFlags(command, REGION_SETTINGS);
-  addShellOptions(command).action((flags: UpFlags) => up(flags, context));
+  addSharedFlags(command, withFeatureSettings(NODE_SETTINGS, parts));
+  addShellOptions(command).action((flags: UpFlags) => up(flags, context, features, parts));
 }
 
-async function up(flags: UpFlags, context: CliContext): Promise<void> {
+async function up(
+  flags: UpFlags,
+  context: CliContext,
+  features: readonly CommandFeature[],
+  parts: readonly UpPart[],
+): Promise<void> {
   refuseMistypedVariables(context.env);
   const port =
     parsed('--port', flags.port ?? context.env.TIDEMARK_PORT, wholeNumber(0, 65_535)) ?? DEFAULT_PORT;
@@ -136,8 +145,6 @@ async function up(flags: UpFlags, context: CliContext): Promise<void> {
     wholeNumber(1, MAX_STORAGE_NODES),
   );
   const computeNodes = parsed('--compute-nodes', flags.computeNodes, wholeNumber(1, MAX_COMPUTE_NODES));
-  const backupUrl = flags.backup ?? (context.env.TIDEMARK_BACKUP || null);
-  const backup = backupUrl === null ? '' : BACKUP_SETTINGS.backup.parse(backupUrl);
   if (flags.ephemeral === true && flags.data !== undefined) {
     throw badRequest('--ephemeral and --data cannot be used together', {
       nextStep: 'Omit one of them.',
@@ -157,20 +164,17 @@ async function up(flags: UpFlags, context: CliContext): Promise<void> {
   const tlsSettings = resolveSharedSettings(SHARED_SETTINGS, flags, context.env);
   const tls = await openTls(tlsSettings, silentLogger);
   const auth = resolveSharedSettings(AUTH_SETTINGS, flags, context.env);
-  const regions = resolveSharedSettings(REGION_SETTINGS, flags, context.env);
   const { insecure = false } = resolveSharedSettings(EXPOSURE_SETTINGS, flags, context.env);
   await refuseOpenCompute(flags.host, { ...auth, insecure });
-  for (const warning of [
-    plainWarning(flags.host, tls),
-    await checkAuthSettings(auth),
-    checkRegions(regions),
-  ]) {
+  const warn = (warning: string | null): void => {
     if (warning !== null) context.stderr.write(`${context.errorStyle.yellow(`Warning: ${warning}`)}\n`);
+  };
+  for (const warning of [plainWarning(flags.host, tls), await checkAuthSettings(auth)]) warn(warning);
+  const featureVariables: Record<string, string> = {};
+  for (const part of parts) {
+    const settings = resolveSharedSettings(part.definitions ?? {}, flags, context.env);
+    Object.assign(featureVariables, await part.variables?.(settings, warn));
   }
-  const { models = '' } = resolveSharedSettings(MODEL_SETTINGS, flags, context.env);
-  // Report a wrong declaration before any node starts.
-  if (models !== '')
-    await (await import('../../compute-node/features/models/declarations.ts')).loadDeclarations(models);
   if (flags.ephemeral === true) await removeAbandonedFolders(EPHEMERAL_PREFIX);
   const ephemeral = flags.ephemeral === true ? await makeTempFolder(EPHEMERAL_PREFIX) : null;
   const directory = ephemeral !== null ? join(ephemeral.path, 'data') : directoryOf(flags, context);
@@ -201,14 +205,12 @@ async function up(flags: UpFlags, context: CliContext): Promise<void> {
             ...encryptionVariables(flags),
             ...tlsVariables(tlsSettings),
             ...authVariables(auth),
-            ...regionVariables(regions),
+            ...featureVariables,
             ...repairVariables(repairAfter),
-            TIDEMARK_BACKUP: backup,
             TIDEMARK_OVERRIDE_PROTECTION: overrideProtection.join(),
             TIDEMARK_PUBLIC_URL: publicUrl,
             TIDEMARK_VOLUME_DOMAIN: volumeDomain,
             TIDEMARK_DEFAULT_VOLUME: defaultVolume,
-            TIDEMARK_MODELS: models,
             TIDEMARK_INSECURE: String(insecure),
             ...(cacheDir === undefined ? {} : { TIDEMARK_CACHE_DIR: cacheDir }),
             ...(cacheDiskBytes === undefined ? {} : { TIDEMARK_CACHE_DISK_BYTES: String(cacheDiskBytes) }),
@@ -236,29 +238,26 @@ async function up(flags: UpFlags, context: CliContext): Promise<void> {
       auth.authToken ?? null,
       tls === null ? undefined : pinnedAgent(tls),
     );
-    const { backupUrl: store } = reporter;
-    const first =
-      store === null
-        ? null
-        : await (await import('../features/backup/backup.ts')).firstBackup(target, store, context);
+    const running = { url: connectUrl(started.url), target, computeNodes: reporter.computeNodes };
+    const announcements = await Promise.all(parts.map((part) => part.started?.(running, context) ?? {}));
     reporter.ready(
       started.urls,
       volumeDomain === '' ? null : servedAt(parseVolumeDomain(volumeDomain), publicUrl || started.url),
       flags.sql === true,
       tlsSettings.httpsCert === undefined ? tlsSettings.clusterCa : undefined,
-      first?.isFailing === true,
+      announcements,
     );
-    if (first !== null) context.stderr.write(first.text);
     if (flags.sql !== true) {
       await stop.requested;
       return;
     }
     const { runShellInteractive, runShellScript, stdinText } = await import('./sql.ts');
+    const setup = { ...flags, features };
     if (isScript) {
       stop.leavesScriptToInterrupt();
-      await runShellScript(context, target, flags, stdinText(context, flags), null, stop.requested);
+      await runShellScript(context, target, setup, stdinText(context, flags), null, stop.requested);
     } else {
-      await runShellInteractive(context, target, flags, stop.requested);
+      await runShellInteractive(context, target, setup, stop.requested);
     }
   } finally {
     stopControl();
@@ -276,7 +275,7 @@ const READING_INTERVAL_MS = 10_000;
 
 /** Prints the progress and events of `up`. On a terminal, startup progress updates a single line. */
 class Reporter {
-  backupUrl: string | null = null;
+  readonly computeNodes: StartedCluster['computeNodes'][number][] = [];
   readonly #warnings = new Set<string>();
   readonly #output: CliContext['stdout'];
   readonly #context: CliContext;
@@ -317,7 +316,7 @@ class Reporter {
         if (event.ready === event.total) this.#progress('Starting the compute node', false);
         return;
       case 'compute-node-ready':
-        this.backupUrl ??= event.backup ?? null;
+        this.computeNodes.push(event);
         if (event.warning !== undefined) this.#warn(`Warning: ${printable(event.warning)}`);
         return;
       case 'notice':
@@ -372,7 +371,7 @@ class Reporter {
     domain: VolumeDomain | null,
     hasShell: boolean,
     ca: string | undefined,
-    isBackupFailing: boolean,
+    announcements: readonly Announcement[],
   ): void {
     this.#clearLine();
     this.#isStarting = false;
@@ -388,14 +387,17 @@ class Reporter {
       `  ${dim(`const db = createClient({ url: '${urlInDomain(domain, DEFAULT_VOLUME) ?? main}' })`)}\n\n`,
     );
     if (domain !== null) this.#output.write(`  Volumes: ${formatVolumeDomain(domain)}\n`);
-    this.#output.write(`  Console: ${connect}/-/\n\n`);
+    for (const link of announcements.flatMap(({ links = [] }) => links)) this.#output.write(`  ${link}\n`);
+    this.#output.write('\n');
     if (ca !== undefined)
       this.#output.write(`  To trust the certificate in Node.js, set NODE_EXTRA_CA_CERTS=${ca}\n\n`);
     const trust = ca === undefined ? '' : ` --tls-ca ${ca}`;
     const hint = hasShell ? '' : ` Shell: tidemark sql ${main}${trust}. Ctrl-C stops.`;
-    const but = isBackupFailing ? this.#context.style.red(', but the backup is failing') : '';
+    const failures = announcements.flatMap(({ failure }) => failure ?? []);
+    const but = failures.length === 0 ? '' : this.#context.style.red(`, but ${failures.join(' and ')}`);
     this.#output.write(`Ready in ${seconds} s${but}. Logs: ${join(this.#directory, 'logs')}.${hint}\n`);
     this.#disks(true);
+    for (const { text } of announcements) if (text !== undefined) this.#context.stderr.write(text);
   }
 
   /**

@@ -3,7 +3,7 @@ import { type Command, Option } from 'commander';
 import { AdminClient } from '../../client/remote/admin.ts';
 import { locate, printedUrl } from '../../client/remote/locate.ts';
 import { isPattern, selectVolumes } from '../../client/remote/select-volumes.ts';
-import { checkVolume } from '../../client/remote/target.ts';
+import { checkVolume, type Target } from '../../client/remote/target.ts';
 import { TimelinesClient } from '../../client/remote/timelines.ts';
 import { listVolumes } from '../../client/remote/volume-pages.ts';
 import { VOLUME_ORDERS } from '../../src/access/paging.ts';
@@ -12,24 +12,23 @@ import { PURPOSES } from '../../src/register/purpose.ts';
 import type { SettingsChange } from '../../src/register/settings.ts';
 import { byteCount } from '../process/settings.ts';
 import { expiryText, renderVolumes } from '../reports/timelines-report.ts';
-import { volumeListText } from '../reports/volumes-report.ts';
+import { VOLUME_COLUMNS, volumeListText } from '../reports/volumes-report.ts';
 import { type CliContext, paced } from '../terminal/context.ts';
 import { lifetimeMs } from '../terminal/points-in-time.ts';
 import { printableJson } from '../terminal/width.ts';
 import { addPageOptions, nextPageText, type PageFlags } from './page-options.ts';
 import { addTargetOptions, targetCommand, type TargetFlags, targetOf } from './target-options.ts';
 
-interface ListFlags extends TargetFlags, PageFlags {
+export interface ListFlags extends TargetFlags, PageFlags {
   readonly order?: string;
   readonly purpose?: string;
 }
 
-interface SettingsFlags extends TargetFlags {
+export interface SettingsFlags extends TargetFlags {
   readonly foreignKeys?: Switch;
   readonly concurrentTransactions?: Switch;
   readonly maxSize?: string;
   readonly expiresIn?: string;
-  readonly group?: string;
 }
 
 type Switch = 'on' | 'off';
@@ -83,53 +82,71 @@ export function addVolumesCommand(program: Command, context: CliContext): void {
       '--expires-in <DURATION|never>',
       'change when a clone with an expiry is dropped, counted from now',
     )
-    .option(
-      '--group <ORG/GROUP|none>',
-      "put it into a group of Turso's platform API; leaving a group revokes its bound tokens",
-    )
     .option('--json', 'print JSON')
-    .action(async (wanted: string, flags: SettingsFlags, command: Command) => {
-      const change = {
-        foreignKeys: isOn(flags.foreignKeys),
-        concurrentTransactions: isOn(flags.concurrentTransactions),
-        maxBytes: maxBytesOf(flags),
-      };
-      const { expiresIn, group } = flags;
-      const changes = changeTexts(change);
-      if (changes.length === 0 && (expiresIn ?? group) === undefined)
-        command.error(
-          'error: specify --foreign-keys, --concurrent-transactions, --max-size, --group or --expires-in',
-        );
-      if (!isPattern(wanted) || changes.length > 0 || expiresIn !== undefined) checkVolume(wanted);
-      const target = await locate(targetOf(flags, context));
-      const client = new TimelinesClient(target);
-      const [, organization, groupName] = /^(?:(.*)\/)?(.*)$/s.exec(group ?? '') ?? [];
-      const body = { organization, group: groupName === 'none' ? null : (groupName ?? null) };
-      for (const name of await selectVolumes(target, [wanted])) {
-        const lines = [...changes];
-        const assigned =
-          group === undefined
-            ? null
-            : await new AdminClient(target).call('PUT /-/volumes/NAME/group', { names: [name], body });
-        const expiry =
-          expiresIn === undefined ? null : await client.changeExpiry(name, lifetimeMs(expiresIn));
-        const settings = await (lines.length === 0
-          ? client.settings(name)
-          : client.changeSettings(name, change));
-        if (expiry !== null) lines.push(expiryText(expiry.expiresAtMicros));
-        if (assigned !== null)
-          lines.push(body.group === null ? 'is in no group' : `is in the group ${group}`);
-        if (assigned?.areTokensRevoked === true) lines.push('needs new bound tokens');
-        context.stdout.write(
-          flags.json === true
-            ? `${JSON.stringify({ ...settings, ...expiry, ...assigned })}\n`
-            : lines.map((line) => `Volume ${name} ${line}.\n`).join(''),
-        );
-      }
+    .action((wanted: string, flags: SettingsFlags, command: Command) => {
+      if (!hasChange(flags))
+        command.error('error: specify --foreign-keys, --concurrent-transactions, --max-size or --expires-in');
+      return setVolumes(wanted, flags, context);
     });
 }
 
-async function listText(pattern: string | undefined, flags: ListFlags, context: CliContext): Promise<string> {
+export function hasChange({
+  foreignKeys,
+  concurrentTransactions,
+  maxSize,
+  expiresIn,
+}: SettingsFlags): boolean {
+  return (foreignKeys ?? concurrentTransactions ?? maxSize ?? expiresIn) !== undefined;
+}
+
+/** A feature's change to one volume. It returns fields for the JSON, and texts that complete "the volume …". */
+type FurtherChange = (
+  target: Target,
+  name: string,
+) => Promise<{ readonly result: object; readonly texts: readonly string[] }>;
+
+/** Only a `further` change can apply to a pattern. */
+export async function setVolumes(
+  wanted: string,
+  flags: SettingsFlags,
+  context: CliContext,
+  further?: FurtherChange,
+): Promise<void> {
+  const change = {
+    foreignKeys: isOn(flags.foreignKeys),
+    concurrentTransactions: isOn(flags.concurrentTransactions),
+    maxBytes: maxBytesOf(flags),
+  };
+  const { expiresIn } = flags;
+  const changes = changeTexts(change);
+  if (!isPattern(wanted) || hasChange(flags)) checkVolume(wanted);
+  const target = await locate(targetOf(flags, context));
+  const client = new TimelinesClient(target);
+  for (const name of await selectVolumes(target, [wanted])) {
+    const more = await further?.(target, name);
+    const expiry = expiresIn === undefined ? null : await client.changeExpiry(name, lifetimeMs(expiresIn));
+    const settings = await (changes.length === 0
+      ? client.settings(name)
+      : client.changeSettings(name, change));
+    const lines = [
+      ...changes,
+      ...(expiry === null ? [] : [expiryText(expiry.expiresAtMicros)]),
+      ...(more?.texts ?? []),
+    ];
+    context.stdout.write(
+      flags.json === true
+        ? `${JSON.stringify({ ...settings, ...expiry, ...more?.result })}\n`
+        : lines.map((line) => `Volume ${name} ${line}.\n`).join(''),
+    );
+  }
+}
+
+export async function listText(
+  pattern: string | undefined,
+  flags: ListFlags,
+  context: CliContext,
+  columns = VOLUME_COLUMNS,
+): Promise<string> {
   const { order, purpose, limit, after, json } = flags;
   const query = { pattern, order, purpose, limit, after };
   const target = await locate(targetOf(flags, context));
@@ -141,7 +158,7 @@ async function listText(pattern: string | undefined, flags: ListFlags, context: 
   }
   const page = await listVolumes(admin, query);
   if (json === true) return `${printableJson(page, 2)}\n`;
-  return volumeListText(page.volumes, context.style) + nextPageText(page, page.volumes.length);
+  return volumeListText(page.volumes, context.style, columns) + nextPageText(page, page.volumes.length);
 }
 
 /** Each text completes "the volume …". */

@@ -80,7 +80,7 @@ export function variableOf(definition: SettingDefinition<unknown>): string {
   return `TIDEMARK_${definition.key.replace(/[A-Z]/g, (letter) => `_${letter}`).toUpperCase()}`;
 }
 
-type Definitions = Readonly<Record<string, SettingDefinition<unknown>>>;
+export type Definitions = Readonly<Record<string, SettingDefinition<unknown>>>;
 export type Settings<D extends Definitions> = {
   readonly [K in keyof D]?: D[K] extends SettingDefinition<infer T> ? T : never;
 };

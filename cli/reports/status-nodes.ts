@@ -8,8 +8,6 @@ import { isNearItemLimit } from '../../src/messages/status.ts';
 import { hungDiskText, runsTwiceText } from '../../src/messages/voting.ts';
 import { formatDuration } from '../terminal/progress.ts';
 import { PLAIN, type Style } from '../terminal/style.ts';
-import { unusedKeyWarning } from './encryption-report.ts';
-import { plainNodesOf } from '../features/protections/protections-report.ts';
 import { tableText } from './table-text.ts';
 
 export type NodesReport = Pick<ClusterReport, 'nodes' | 'computeNodes'>;
@@ -113,7 +111,7 @@ function stateText(node: NodeReport, style: Style): string {
 }
 
 /** Returns the warnings that are too long for a cell of the table. */
-export function nodeWarnings(report: ClusterReport, style: Style): string {
+export function nodeWarnings(report: ClusterReport, style: Style): readonly string[] {
   const short = new Map(
     report.nodes.flatMap(({ nodeId, status }) =>
       status?.disk != null && isShort(status.disk) ? [[nodeId as NodeId, status.disk] as const] : [],
@@ -122,15 +120,11 @@ export function nodeWarnings(report: ClusterReport, style: Style): string {
   const full = report.nodes
     .filter(({ status }) => status !== null && isNearItemLimit(status))
     .map(({ nodeId }) => nodeId);
-  const unusedKey = unusedKeyWarning(plainNodesOf(report), null);
   return [
     short.size > 0 && style.red(shortageText(short)),
     full.length > 0 &&
       style.yellow(`Near or at the limit of volumes: ${full.join(', ')}. Drop volumes, or add memory.`),
-    unusedKey !== null && style.yellow(unusedKey),
-  ]
-    .map((warning) => (warning === false ? '' : `  ${warning}\n`))
-    .join('');
+  ].filter((warning) => warning !== false);
 }
 
 /** Formats how long ago the last full scrub ended. */

@@ -4,41 +4,39 @@ import type { ClusterReport } from '../../compute-node/server/admin/api.ts';
 import { formatDuration } from '../terminal/progress.ts';
 import type { Style } from '../terminal/style.ts';
 import { printableFields } from '../terminal/width.ts';
-import { machineLines } from '../features/machines/machines-report.ts';
 import { findingsSection, tokenKeysSection } from './findings-report.ts';
-import { protectionLines } from '../features/protections/protections-report.ts';
 import { redundancyColor, redundancySection } from './redundancy-report.ts';
 import { spaceSection } from './space-report.ts';
 import { activityTable, isUp, nodeWarnings, processTable } from './status-nodes.ts';
 import { verdictText } from './status-verdict.ts';
 import { listText, volumesSection } from './status-volumes.ts';
 import { tableText } from './table-text.ts';
+import { linesAt, type StatusPart } from './status-part.ts';
 
-const MAX_MOVES = 20;
 const NODES_LEGEND =
   'lag: log records that the node lacks; uncoalesced: those that it has yet to turn into pages';
 
-export function renderStatus(received: ClusterReport, style: Style): string {
+export function renderStatus(received: ClusterReport, style: Style, parts: readonly StatusPart[]): string {
   const report = printableFields(received);
   const troubled = report.nodes.filter((node) => !node.vacated && !isUp(node)).map(({ nodeId }) => nodeId);
+  const warnings = [...nodeWarnings(report, style), ...linesAt('nodeWarnings', parts, report, style)];
   return [
-    verdictText(report, troubled, style),
+    verdictText(report, troubled, style, parts),
     ...(report.authWarnings ?? []).map((warning) => style.yellow(`Warning: ${warning}`)),
     ...clockWarnings(report, style),
     ...findingsSection(report.findings ?? [], style),
     '',
     style.bold('Storage nodes'),
-    `${activityTable(report, style)}  ${style.dim(NODES_LEGEND)}\n${nodeWarnings(report, style)}`,
-    ...computeNodes(report, style),
+    `${activityTable(report, style)}  ${style.dim(NODES_LEGEND)}\n${warnings.map((line) => `  ${line}\n`).join('')}`,
+    ...computeNodes(report, style, parts),
     redundancySection(report.redundancy, report.url, style),
     ...volumesSection(report, style),
     `${style.bold('cluster')} ${report.clusterId}   ${reachableText(report, style)}${levelText(report, style)}${encryptionText(report, style)}`,
     `${style.bold('compute node')} ${report.computeId}   ${report.url}   version ${report.version}   up ${formatDuration(report.uptimeMs)}`,
-    ...protectionLines(report, style),
-    ...machineLines(report.machines, style),
+    ...linesAt('facts', parts, report, style),
     '',
     ...tokenKeysSection(report.tokenKeys ?? [], Date.now(), style),
-    ...balancingMoves(report, style),
+    ...linesAt('sections', parts, report, style),
     style.bold('Storage processes'),
     processTable(report.nodes, style),
     ...spaceSection(report.nodes, style),
@@ -82,15 +80,20 @@ function encryptionText({ nodes }: ClusterReport, style: Style): string {
 }
 
 /** Returns the table of compute nodes, or nothing if there is only one. */
-function computeNodes({ computeNodes: nodes }: ClusterReport, style: Style): readonly string[] {
+function computeNodes(
+  { computeNodes: nodes }: ClusterReport,
+  style: Style,
+  parts: readonly StatusPart[],
+): readonly string[] {
   if (nodes.length < 2) return [];
   const newest = new Map(
     nodes.flatMap(({ volumes }) =>
       volumes.filter(({ role }) => role === 'holder').map(({ name, vdl }) => [name, vdl] as const),
     ),
   );
+  const columns = parts.flatMap(({ computeColumn }) => computeColumn ?? []);
   const rows = nodes.map((node) => {
-    const { computeId, url, label, volumes, balance, counts } = node;
+    const { computeId, url, label, volumes, counts } = node;
     const held = volumes.filter(({ role }) => role === 'holder').map(({ name }) => name);
     const followed = volumes
       .filter(({ role }) => role === 'follower')
@@ -100,13 +103,15 @@ function computeNodes({ computeNodes: nodes }: ClusterReport, style: Style): rea
       url,
       label ?? '',
       computeStateText(node, style),
-      balance?.load.toFixed(2) ?? '',
+      ...columns.map(({ cell }) => cell(node)),
       listText(held, counts?.holder),
       listText(followed, counts?.follower),
     ];
   });
-  const head = ['compute node', 'address', 'label', 'state', 'load', 'primary of', 'replica of'];
-  return [style.bold('Compute nodes'), tableText(head, rows, new Set([4]), style)];
+  const first = ['compute node', 'address', 'label', 'state'];
+  const head = [...first, ...columns.map((column) => column.head), 'primary of', 'replica of'];
+  const figures = new Set(columns.map((_, i) => first.length + i));
+  return [style.bold('Compute nodes'), tableText(head, rows, figures, style)];
 }
 
 function computeStateText({ reachable, unreachedPeers, withdrawal }: TopologyNode, style: Style): string {
@@ -116,26 +121,6 @@ function computeStateText({ reachable, unreachedPeers, withdrawal }: TopologyNod
     ...(unreachedPeers === undefined ? [] : [`cannot reach ${listText(unreachedPeers)}`]),
   ];
   return problems.length > 0 ? style.yellow(problems.join(', ')) : style.green('up');
-}
-
-/** Returns the table of the latest moves that balanced the load, or nothing if there were none. */
-function balancingMoves({ computeNodes: nodes }: ClusterReport, style: Style): readonly string[] {
-  const moves = nodes.flatMap(({ computeId: from, balance }) =>
-    (balance?.moves ?? []).map((move) => ({ ...move, from })),
-  );
-  const rows = moves
-    .sort((a, b) => b.atMicros - a.atMicros)
-    .slice(0, MAX_MOVES)
-    .map(({ atMicros, volume, from, to, reason }) => [
-      `${formatDuration(Math.max(0, Date.now() - atMicros / 1_000))} ago`,
-      volume,
-      from,
-      to,
-      reason,
-    ]);
-  if (rows.length === 0) return [];
-  const head = ['when', 'volume', 'from', 'to', 'reason'];
-  return [style.bold('Moves that balanced the load'), tableText(head, rows, new Set(), style)];
 }
 
 function lagText(records: number): string {

@@ -3,16 +3,21 @@ import type { ClusterReport } from '../../compute-node/server/admin/api.ts';
 import { isNearItemLimit } from '../../src/messages/status.ts';
 import { WRITE_QUORUM } from '../../src/quorum/quorum.ts';
 import type { Style } from '../terminal/style.ts';
-import { plainNodesOf } from '../features/protections/protections-report.ts';
+import type { StatusPart } from './status-part.ts';
 
 const MAX_NAMED = 3;
 const LIST = new Intl.ListFormat('en-GB');
 
 /** `troubled` are the storage nodes whose state is anything but `up`. */
-export function verdictText(report: ClusterReport, troubled: readonly string[], style: Style): string {
+export function verdictText(
+  report: ClusterReport,
+  troubled: readonly string[],
+  style: Style,
+  parts: readonly StatusPart[],
+): string {
   const outage = outageOf(report);
   if (outage !== null) return style.red(`${outage}.`);
-  const problems = problemsOf(report, troubled);
+  const problems = problemsOf(report, troubled, parts);
   if (problems.length > 0) return style.yellow(`The cluster needs attention: ${problems.join('; ')}.`);
   return style.green('All is well: every node is up, and nothing needs attention.');
 }
@@ -29,30 +34,18 @@ function outageOf({ nodes: all, redundancy, volumes }: ClusterReport): string | 
   return blocked.length === 0 ? null : `Writes to ${named('volume', blocked)} are blocked`;
 }
 
-function problemsOf(report: ClusterReport, troubled: readonly string[]): readonly string[] {
-  const {
-    nodes,
-    redundancy,
-    volumes,
-    computeNodes,
-    backup,
-    attention,
-    authWarnings = [],
-    findings = [],
-  } = report;
+function problemsOf(
+  report: ClusterReport,
+  troubled: readonly string[],
+  parts: readonly StatusPart[],
+): readonly string[] {
+  const { nodes, redundancy, volumes, computeNodes, attention, authWarnings = [], findings = [] } = report;
   const storage = nodes.filter(
     ({ nodeId, status }) => troubled.includes(nodeId) || (status !== null && isNearItemLimit(status)),
-  );
-  const plain = plainNodesOf(report);
-  const unprotected = computeNodes.flatMap(({ computeId, protectionProblem }) =>
-    protectionProblem ? computeId : [],
   );
   const compute = computeNodes.filter(
     ({ reachable, withdrawal, unreachedPeers }) =>
       !reachable || withdrawal !== undefined || unreachedPeers !== undefined,
-  );
-  const failing = (backup?.volumes ?? []).filter(
-    (volume) => volume.state === 'failing' || volume.backup?.verified?.problem != null,
   );
   const hasWrongClock =
     computeNodes.some(({ clocks = [] }) => clocks.some(({ warning }) => warning !== null)) ||
@@ -71,13 +64,7 @@ function problemsOf(report: ClusterReport, troubled: readonly string[]): readonl
       )}`,
     redundancy.state !== 'complete' &&
       (isCounted ? 'some data has fewer than six copies' : 'its copies have not been counted yet'),
-    failing.length > 0 &&
-      `the backup of ${named(
-        'volume',
-        failing.map(({ name }) => name),
-      )} fails`,
-    plain.length > 0 && `the data of ${named('storage node', plain)} is not encrypted`,
-    unprotected.length > 0 && `a protection is missing on ${named('compute node', unprotected)}`,
+    ...parts.flatMap(({ problems }) => problems?.(report) ?? []),
     Object.values(attention?.counts ?? {}).some((count) => count > 0) &&
       '`tidemark status --attention` lists volumes',
     report.isComplete === false && 'its volumes cannot be listed',
@@ -88,7 +75,7 @@ function problemsOf(report: ClusterReport, troubled: readonly string[]): readonl
   ].filter((problem) => problem !== false);
 }
 
-function named(noun: string, names: readonly string[]): string {
+export function named(noun: string, names: readonly string[]): string {
   if (names.length > MAX_NAMED) return `${names.length} ${noun}s`;
   return `${noun}${names.length === 1 ? '' : 's'} ${LIST.format(names)}`;
 }

@@ -11,18 +11,13 @@ import { renderStatus } from '../reports/status-report.ts';
 import { renderVolumes } from '../reports/timelines-report.ts';
 import { displayWidth, padEnd, printable, printableLine } from '../terminal/width.ts';
 import { encodingNamed } from '../../client/text/text-reader.ts';
-import { dump } from '../../compute-node/features/dump/dump.ts';
-import { runImport } from '../features/import/import-command.ts';
-import { IMPORT_USAGE, unescapeBlanks } from '../features/import/text/options.ts';
-import { MODES, type Mode, type Write } from './render/renderer.ts';
+import { MODES, type Mode } from './render/renderer.ts';
 import { listTables } from '../../compute-node/sql-client/tables.ts';
-import type { DotCommand, ShellState } from './state.ts';
-import { fileOf, parseOptions } from '../text/words.ts';
-import { writeWhole } from '../text/write-file.ts';
+import type { DotCommand, ShellFeature, ShellState } from './state.ts';
+import { fileOf, parseOptions, unescapeBlanks } from '../text/words.ts';
 import { locatePlace } from '../../client/remote/locate.ts';
+import { loadStatusParts } from '../reports/status-part.ts';
 
-/** A dump goes to its file in chunks of this size, not row by row. */
-const DUMP_WRITE_CHARS = 64 * 1024;
 const ON_OFF = ['on', 'off'] as const;
 
 export const DOT_COMMANDS: readonly DotCommand[] = [
@@ -50,14 +45,6 @@ export const DOT_COMMANDS: readonly DotCommand[] = [
     },
   },
   {
-    name: '.dump',
-    usage: '.dump [TABLE] [> FILE]',
-    help: 'Write the database, or one table, as SQL',
-    completes: ['TABLE'],
-    maxArgs: 3,
-    run: runDump,
-  },
-  {
     name: '.headers',
     usage: '.headers on|off',
     help: 'Show column names',
@@ -71,17 +58,11 @@ export const DOT_COMMANDS: readonly DotCommand[] = [
     usage: '.help [COMMAND]',
     help: 'Show this help, or that of one command',
     run: (shell, [name]) => {
-      const command = name === undefined ? null : findCommand(name.replace(/^\.?/, '.'), DOT_COMMANDS);
-      return shell.options.write(command === null ? helpText() : `${command.usage}  ${command.help}\n`);
+      const command = name === undefined ? null : findCommand(name.replace(/^\.?/, '.'), shell.commands);
+      return shell.options.write(
+        command === null ? helpText(shell.commands) : `${command.usage}  ${command.help}\n`,
+      );
     },
-  },
-  {
-    name: '.import',
-    usage: IMPORT_USAGE,
-    help: 'Load rows from a CSV, TSV or JSON file; creates the table if needed',
-    completes: ['TABLE'],
-    maxArgs: Number.POSITIVE_INFINITY,
-    run: runImport,
   },
   {
     name: '.indexes',
@@ -189,9 +170,12 @@ export const DOT_COMMANDS: readonly DotCommand[] = [
     completes: ['VOLUME'],
     run: async (shell, [pattern]) => {
       const admin = new AdminClient(shell.target);
-      const report = await (pattern === undefined ? statusOverview(admin) : statusOfMatching(admin, pattern));
+      const parts = await loadStatusParts(shell.options.features);
+      const report = await (pattern === undefined
+        ? statusOverview(admin)
+        : statusOfMatching(admin, pattern, parts));
       const { style, write } = shell.options;
-      await write(renderStatus(report, style) + statementsText(report.statements ?? [], style));
+      await write(renderStatus(report, style, parts) + statementsText(report.statements ?? [], style));
     },
   },
   {
@@ -228,25 +212,10 @@ export const DOT_COMMANDS: readonly DotCommand[] = [
   },
 ];
 
-async function runDump(shell: ShellState, args: readonly string[]): Promise<void> {
-  const at = args.findIndex((word) => word.startsWith('>'));
-  const path = at < 0 ? null : args[at]!.slice(1) || (args[at + 1] ?? '');
-  const [pattern = null, ...others] = at < 0 ? args : args.slice(0, at);
-  const hasWordsAfterFile = at >= 0 && args.length > at + (args[at] === '>' ? 2 : 1);
-  if (path === '' || others.length > 0 || hasWordsAfterFile) throw usage('.dump [TABLE] [> FILE]');
-  if (path === null) return dump(shell.client, shell.writeData, pattern);
-  await writeWhole(path, async (file) => {
-    let pending = '';
-    const write: Write = (text) => {
-      pending += text;
-      if (pending.length < DUMP_WRITE_CHARS) return;
-      const chunk = pending;
-      pending = '';
-      return file.writeFile(chunk);
-    };
-    await dump(shell.client, write, pattern);
-    await file.writeFile(pending);
-  });
+/** Returns the core's commands and those of the features, in alphabetical order. */
+export function dotCommandsWith(features: readonly ShellFeature[]): readonly DotCommand[] {
+  const added = features.flatMap(({ dotCommands = [] }) => dotCommands);
+  return [...DOT_COMMANDS, ...added].sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
 async function runSchema(shell: ShellState, args: readonly string[]): Promise<void> {
@@ -276,9 +245,9 @@ export function commandsText(commands: readonly DotCommand[]): string {
   return lines.join('\n');
 }
 
-function helpText(): string {
+function helpText(commands: readonly DotCommand[]): string {
   const statements = Object.values(STATEMENT_FORMS).map((form) => `  ${form};`);
-  return `${commandsText(DOT_COMMANDS)}\n\nThese statements manage volumes (a point in time is '-15m', a timestamp, 'lsn:N' or a snapshot):\n${statements.join('\n')}\n\nA statement ends with ";" and can span several lines. Ctrl-C discards the input, or cancels the running statement.\n`;
+  return `${commandsText(commands)}\n\nThese statements manage volumes (a point in time is '-15m', a timestamp, 'lsn:N' or a snapshot):\n${statements.join('\n')}\n\nA statement ends with ";" and can span several lines. Ctrl-C discards the input, or cancels the running statement.\n`;
 }
 
 export function findCommand(name: string, commands: readonly DotCommand[]): DotCommand {

@@ -15,7 +15,7 @@ import type { Target } from '../../client/remote/target.ts';
 import { printable } from '../terminal/width.ts';
 import { readScript } from '../../client/text/text-file.ts';
 import { type WatchedBatch, watchWrite } from './write-progress.ts';
-import { DOT_COMMANDS, findCommand, usage } from './dot-commands.ts';
+import { dotCommandsWith, findCommand, usage } from './dot-commands.ts';
 import { checkKeys, isCommit, needsKeyCheck } from './dump-check.ts';
 import { describeError } from './error-place.ts';
 import { createRenderer } from './render/create.ts';
@@ -147,7 +147,7 @@ export class Shell implements ShellState {
   }
 
   get commands(): readonly DotCommand[] {
-    return this.options.dialect?.commands ?? DOT_COMMANDS;
+    return this.options.dialect?.commands ?? dotCommandsWith(this.options.features);
   }
 
   /** The abort signal of the running command. */

@@ -1,6 +1,7 @@
 /** The shell's settings and options, and the part of the shell that dot-commands may use. */
 import type { SqlClient } from '../../compute-node/sql-client/sql-client.ts';
 import type { Target } from '../../client/remote/target.ts';
+import type { StatusFeature } from '../reports/status-part.ts';
 import type { Style } from '../terminal/style.ts';
 import type { SchemaNames } from './schema.ts';
 import type { Mode, Write } from './render/renderer.ts';
@@ -46,6 +47,10 @@ export interface DotCommand {
   run(shell: ShellState, args: readonly string[]): unknown;
 }
 
+export interface ShellFeature extends StatusFeature {
+  readonly dotCommands?: readonly DotCommand[];
+}
+
 /** Makes the shell run another engine's SQL than that of a volume. */
 export interface Dialect {
   /** The words before the volume's URL in the greeting. */
@@ -57,6 +62,7 @@ export interface Dialect {
 }
 
 export interface ShellOptions {
+  readonly features: readonly ShellFeature[];
   readonly dialect?: Dialect | undefined;
   readonly client: SqlClient;
   readonly target: Target;
@@ -85,6 +91,7 @@ export interface ShellState {
   readonly target: Target;
   readonly settings: Settings;
   readonly options: ShellOptions;
+  readonly commands: readonly DotCommand[];
   readonly signal: AbortSignal;
   readonly ask: ((question: string) => Promise<string | null>) | null;
   readonly writeData: Write;

@@ -62,3 +62,7 @@ export function fileOf(words: readonly string[]): string | null {
   const path = words.join(' ');
   return path !== '' && (words.length === 1 || existsSync(path)) ? path : null;
 }
+
+export function unescapeBlanks(text: string): string {
+  return text.replaceAll('\\t', '\t').replaceAll('\\n', '\n');
+}

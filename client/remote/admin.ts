@@ -6,7 +6,6 @@ import { request as httpRequest, type IncomingMessage } from 'node:http';
 import { request as httpsRequest } from 'node:https';
 import { Readable } from 'node:stream';
 import { text as readText } from 'node:stream/consumers';
-import type { ImportChoices } from '../../compute-node/engine/api.ts';
 import type { CommitTrace } from '../../compute-node/log/commit-trace.ts';
 import {
   type AdminRequest,
@@ -26,16 +25,7 @@ import { refusalFromHttp } from './hrana-socket.ts';
 import { agentOf, originFor, type Target } from './target.ts';
 import { CONNECT_TIMEOUT_MS, endedBefore, unanswered, unreachable, whyFailed } from './unreachable.ts';
 
-/** A database to upload to a compute node. */
-export interface SentDatabase {
-  /** The name that error messages use for the database. */
-  readonly path: string;
-  readonly sizeBytes: number;
-  chunks(): Iterable<Uint8Array> | AsyncIterable<Uint8Array>;
-}
-
 type NodeChange = `POST /-/nodes/NAME/${'drain' | 'replace'}`;
-type ImportOutcome = Omit<Extract<LineOf<'PUT /-/volumes/NAME/database'>, { done: true }>, 'done'>;
 export type OperationEnd = Extract<LineOf<NodeChange>, { kind: 'end' }>;
 
 const RESPONSE_TIMEOUT_MS = 15_000;
@@ -82,7 +72,7 @@ export class AdminClient {
   open<R extends AdminRoute>(
     route: R,
     request: AdminRequest<R>,
-    timeoutMs: number,
+    timeoutMs: number | null,
   ): Promise<IncomingMessage> {
     return this.#request(route, request, timeoutMs);
   }
@@ -212,44 +202,19 @@ export class AdminClient {
     };
   }
 
-  /** Uploads a SQLite database file. `onProgress` gets the server's progress once the upload is complete. */
-  importDatabase(
-    volume: string,
-    file: SentDatabase,
-    { tenantId, ...choices }: ImportChoices & { readonly tenantId?: string | null | undefined },
-    onProgress: (doneBytes: number, totalBytes: number | null) => void,
-    onSent: (doneBytes: number) => void = () => undefined,
-  ): Promise<ImportOutcome> {
-    const target = encodeRequest('PUT /-/volumes/NAME/database', {
-      names: [volume],
-      query: {
-        file: file.path,
-        partial: choices.isPartial,
-        'foreign-keys': choices.foreignKeys,
-        sqlean: choices.usesSqlean,
-        'text-indexes': choices.textIndexes,
-        restore: choices.isRestore,
-        ...seenAs(tenantId),
-      },
-    });
-    return this.upload(target, volume, file, onProgress, onSent);
-  }
-
-  /** Sends a database to a route that responds as an import does. */
-  async upload(
+  /** Sends a body of any size to a route that streams one JSON object per line, and yields those. */
+  async *upload(
     { method, path }: { readonly method: string; readonly path: string },
-    volume: string,
-    file: SentDatabase,
-    onProgress: (doneBytes: number, totalBytes: number | null) => void,
-    onSent: (doneBytes: number) => void,
-  ): Promise<ImportOutcome> {
+    {
+      type,
+      sizeBytes,
+      chunks,
+    }: { readonly type: string; readonly sizeBytes: number; readonly chunks: AsyncIterable<Uint8Array> },
+  ): AsyncGenerator<Record<string, unknown>> {
     await this.#choose();
     const response = await new Promise<IncomingMessage>((resolve, reject) => {
-      const request = this.#open(method, path, {
-        'content-type': 'application/vnd.sqlite3',
-        'content-length': String(file.sizeBytes),
-      });
-      const body = Readable.from(counted(file.chunks(), onSent), { objectMode: true, highWaterMark: 1 });
+      const request = this.#open(method, path, { 'content-type': type, 'content-length': String(sizeBytes) });
+      const body = Readable.from(chunks, { objectMode: true, highWaterMark: 1 });
       // The server may reject the request and close the connection before the upload has finished.
       let answered = false;
       request.on('response', (reply) => {
@@ -267,51 +232,7 @@ export class AdminClient {
       body.pipe(request);
     });
     await this.#refuseUnlessOk(response);
-    let outcome: ImportOutcome | null = null;
-    for await (const message of this.#messagesOf(response)) {
-      if (message.done === true) {
-        const notes = Array.isArray(message.notes) ? message.notes.map(String) : [];
-        outcome = { pages: Number(message.pages), lsn: Number(message.lsn), notes };
-      } else
-        onProgress(Number(message.doneBytes), message.totalBytes == null ? null : Number(message.totalBytes));
-    }
-    if (outcome === null) {
-      throw endedBefore(
-        'it reported the result of the import',
-        'OUTCOME_UNKNOWN',
-        `Check the contents of volume ${volume} before you import again.`,
-      );
-    }
-    return outcome;
-  }
-
-  /** Returns the volume as a stream of SQLite file bytes, with its size and LSN if the server sends them. */
-  async exportDatabase(
-    volume: string,
-    isAsIs?: boolean,
-  ): Promise<{
-    readonly body: AsyncIterable<Buffer>;
-    readonly sizeBytes: number | null;
-    readonly lsn: number | null;
-    /** Those of SQLean's functions that the schema calls. */
-    readonly sqleanFunctions: readonly string[];
-  }> {
-    const response = await this.#request(
-      'GET /-/volumes/NAME/database',
-      { names: [volume], query: { 'as-is': isAsIs } },
-      null,
-    );
-    const {
-      'content-length': length,
-      'tidemark-lsn': lsn,
-      'tidemark-sqlean-functions': functions,
-    } = response.headers;
-    return {
-      body: response as AsyncIterable<Buffer>,
-      sizeBytes: length === undefined ? null : Number(length),
-      lsn: lsn === undefined ? null : Number(lsn),
-      sqleanFunctions: functions === undefined ? [] : String(functions).split(','),
-    };
+    yield* this.#messagesOf(response);
   }
 
   /** Yields each JSON line of a streamed response. Throws if a line reports an error. */
@@ -426,25 +347,4 @@ async function* linesOf(response: IncomingMessage): AsyncGenerator<string> {
     for (const line of lines) if (line.trim() !== '') yield line;
   }
   if (rest.trim() !== '') yield rest;
-}
-
-/** Yields `chunks` and reports the running byte count to `onPassed`. */
-async function* counted(
-  chunks: ReturnType<SentDatabase['chunks']>,
-  onPassed: (bytes: number) => void,
-): AsyncGenerator<Uint8Array> {
-  let bytes = 0;
-  for await (const chunk of chunks) {
-    yield chunk;
-    bytes += chunk.length;
-    onPassed(bytes);
-  }
-}
-
-/** Returns the parameters with which an upload requires a name to have this tenant, or to be free for null. */
-export function seenAs(tenantId: string | null | undefined): {
-  readonly new?: true;
-  readonly 'if-tenant'?: string | undefined;
-} {
-  return tenantId === null ? { new: true } : { 'if-tenant': tenantId };
 }

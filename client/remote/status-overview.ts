@@ -10,6 +10,14 @@ export const MAX_SHOWN_VOLUMES = 10;
 const MAX_SHOWN_SEGMENTS = 100;
 export const ATTENTION_QUERY = { attention: true, order: 'urgency', limit: 20 } as const;
 
+export interface Narrowing {
+  /** Returns a feature's fields of the report, without what concerns unwanted volumes. */
+  readonly narrowed?: (
+    report: ClusterReport,
+    isWanted: (volume: string) => boolean,
+  ) => Partial<ClusterReport>;
+}
+
 /** Returns the whole status of a small cluster, and otherwise that of the volumes that most need attention. */
 export async function statusOverview(admin: AdminClient): Promise<ClusterReport> {
   const report = await admin.call('GET /-/status', { query: ATTENTION_QUERY });
@@ -22,22 +30,26 @@ export async function statusOverview(admin: AdminClient): Promise<ClusterReport>
 }
 
 /** Returns the status of the first volumes that match a name or pattern. Rejects with VOLUME_NOT_FOUND if none does. */
-export async function statusOfMatching(admin: AdminClient, pattern: string): Promise<ClusterReport> {
+export async function statusOfMatching(
+  admin: AdminClient,
+  pattern: string,
+  parts: readonly Narrowing[],
+): Promise<ClusterReport> {
   const report = await admin.call('GET /-/status', { query: { pattern, limit: MAX_SHOWN_VOLUMES } });
-  if (report.volumes.length > 0 || report.isComplete === false) return narrowed(report, pattern);
+  if (report.volumes.length > 0 || report.isComplete === false) return narrowed(report, pattern, parts);
   throw new TidemarkError('VOLUME_NOT_FOUND', `no volume matches '${pattern}'`, {
     nextStep: 'List the volumes with .volumes.',
   });
 }
 
 /** Leaves out what concerns other volumes than those that match. */
-export function narrowed(report: ClusterReport, pattern: string): ClusterReport {
-  const { volumes, backup, statements } = report;
-  const isWanted = ({ name }: { readonly name: string }): boolean => matchesVolume(pattern, name);
+export function narrowed(report: ClusterReport, pattern: string, parts: readonly Narrowing[]): ClusterReport {
+  const { volumes, statements } = report;
+  const isWanted = (name: string): boolean => matchesVolume(pattern, name);
   return {
     ...report,
-    volumes: volumes.filter(isWanted),
-    backup: backup == null ? null : { ...backup, volumes: backup.volumes.filter(isWanted) },
-    statements: statements.filter(({ volume }) => matchesVolume(pattern, volume.replace(/[~@].*$/s, ''))),
+    ...Object.assign({}, ...parts.map((part) => part.narrowed?.(report, isWanted))),
+    volumes: volumes.filter(({ name }) => isWanted(name)),
+    statements: statements.filter(({ volume }) => isWanted(volume.replace(/[~@].*$/s, ''))),
   };
 }

@@ -1,6 +1,4 @@
 /** A client for the timeline routes of the admin API: clones, snapshots, backtracks and history windows. */
-import type { MaskProgress } from '../../compute-node/features/previews/masked-copies.ts';
-import type { Preview } from '../../compute-node/features/previews/previews.ts';
 import type { AdminRequest, AdminRoute, BodyOf, ResponseOf } from '../../compute-node/server/admin/api.ts';
 import type {
   Backtracked,
@@ -14,10 +12,9 @@ import type {
 import type { StoredPurpose } from '../../src/register/purpose.ts';
 import { AdminClient } from './admin.ts';
 import type { Target } from './target.ts';
-import { endedBefore } from './unreachable.ts';
 
 /** A change may first have to take over the volume and wait for a quorum. */
-const CHANGE_TIMEOUT_MS = 60_000;
+export const CHANGE_TIMEOUT_MS = 60_000;
 
 export class TimelinesClient {
   readonly #admin: AdminClient;
@@ -39,33 +36,6 @@ export class TimelinesClient {
     backup?: boolean,
   ): Promise<Clone> {
     return this.#change('POST /-/clones', { body: { source, name, expiresInMs, purpose, backup } });
-  }
-
-  /** Returns true if the volume exists and has no expiry. */
-  async isPermanent(name: string): Promise<boolean> {
-    const { volumes } = await this.#admin.call('GET /-/tree', {
-      query: { pattern: name, limit: 1, sizes: false },
-    });
-    return volumes.some((volume) => volume.name === name && volume.expiresAtMicros === undefined);
-  }
-
-  /** Creates a clone or resets it. */
-  reset(body: Omit<BodyOf<'POST /-/clones'>, 'reset'>): Promise<Preview> {
-    return this.#change('POST /-/clones', { body: { ...body, reset: true } });
-  }
-
-  async mask(
-    body: BodyOf<'POST /-/masked-clones'>,
-    onProgress: (progress: MaskProgress) => void,
-  ): Promise<Preview> {
-    for await (const line of this.#admin.lines('POST /-/masked-clones', { body })) {
-      if (line.kind === 'progress') onProgress(line);
-      else {
-        const { kind: _, ...preview } = line;
-        return preview;
-      }
-    }
-    throw endedBefore('the copy was complete', 'OUTCOME_UNKNOWN', 'Run the command again with --reset.');
   }
 
   changeExpiry(

@@ -112,9 +112,20 @@ it('has types that a strict compiler accepts, without those of Node.js or of the
   });
   const own = listed.split('\n').map((path) => relative(join(ROOT, 'dist'), resolve(folder, path)));
   expect(own.filter((path) => !path.startsWith('..')).sort()).toEqual([
-    ...['config', 'errors', 'migrate/api', 'migrate/formats/api', 'open', 'retry', 'types'].map(
-      (name) => `client/${name}.d.ts`,
-    ),
+    ...[
+      'config',
+      'errors',
+      'features/backup/types',
+      'features/changes/types',
+      'features/exports',
+      'features/migrate/api',
+      'features/migrate/formats/api',
+      'features/migrate/migrate',
+      'features/models/types',
+      'open',
+      'retry',
+      'types',
+    ].map((name) => `client/${name}.d.ts`),
     'compute-node/features/changes/format/events.d.ts',
     'src/adapters/logger.d.ts',
   ]);

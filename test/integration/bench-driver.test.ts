@@ -6,7 +6,8 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { contest } from '../../bench/contest.ts';
 import { WsConnection, type WsTarget } from '../../bench/drivers/ws.ts';
-import { SUITES } from '../../bench/registry.ts';
+import { BENCH_FEATURES } from '../../bench/features/list.ts';
+import { suitesWith } from '../../bench/registry.ts';
 import { hasShortfall, outcomeText, summaryLine } from '../../bench/report.ts';
 import { type RunOptions, runSuites } from '../../bench/runner.ts';
 import type { Suite } from '../../bench/suite.ts';
@@ -244,7 +245,7 @@ describe('the harness', () => {
   it('does not run the suites that need their own cluster on the one at --url', async () => {
     const others = ['quorum', 'overload', 'select', 'vectors', 'start', 'micro'];
     const report = await run(
-      SUITES.filter(({ name }) => !others.includes(name)),
+      suitesWith(BENCH_FEATURES).filter(({ name }) => !others.includes(name)),
       { choices: { megabytes: 1 } },
     );
     expect(report.suites.filter(({ failure }) => !failure?.includes('Omit --url'))).toEqual([]);

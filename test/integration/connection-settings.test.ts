@@ -242,14 +242,14 @@ describe.each(['http', 'ws', 'in-process'])('a client with a connection for each
         name,
         connect: () => server.engine.connect({ readonly: false }),
       }),
-      changes: { open: unused },
+      computeNode: unused,
       createVolume: unused,
       close: unused,
     });
     const settings = { volume, intMode: 'number', concurrency: 4, level: 'strong' } as const;
     const client =
       kind === 'in-process'
-        ? new InProcessClient({ settings, node, reopen: null })
+        ? new InProcessClient({ settings, features: [], node, reopen: null })
         : createClient({ url: `${server.url.replace('http', kind)}/${volume}/` });
     onTestFinished(() => client.close());
     return client;

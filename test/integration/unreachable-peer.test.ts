@@ -21,7 +21,7 @@ async function tidemark(command: 'health' | 'status', compute: string): Promise<
   const stdout = { write: (text: string) => written.push(text) };
   const context = { env: {}, stdout, style: new Proxy({}, { get: () => String }) } as unknown as CliContext;
   addHealthCommand(program, context);
-  addStatusCommand(program, context);
+  addStatusCommand(program, context, []);
   return program
     .parseAsync([command, '--url', cluster.url(compute)], { from: 'user' })
     .then(() => written.join(''), String);

@@ -39,19 +39,36 @@ const all = (text, pattern) => [...text.matchAll(pattern)].map((match) => match[
 
 // The package
 
+/** Separates the members that a feature merges into an interface of the core from its other declarations. @param {string} text */
+function splitMerged(text) {
+  const [block = '', members = ''] = /^declare module .*\n.*\n([\s\S]*?) {4}\}\n\}\n/m.exec(text) ?? [];
+  return { members: members.replace(/^ {4}/gm, ''), rest: text.replace(block, '') };
+}
+
+/** Returns the types as users see them: each interface whole, with the members that features add. */
 function declarations() {
   const read = (/** @type {string} */ path) => readFileSync(join(dist, path), 'utf8');
   const logger = read('src/adapters/logger.d.ts').split('export interface LoggerOptions')[0] ?? '';
   const formats =
     read('client/features/migrate/formats/api.d.ts').match(/^export type (?:FormatName|Resolution)\b.*$/gm) ??
     [];
-  const client = ['types', 'errors', 'config', 'retry', 'migrate/api', 'open'].map((name) =>
+  const [changes, models, backup] = ['changes/types', 'models/types', 'backup/types'].map((name) =>
+    splitMerged(read(`client/features/${name}.d.ts`)),
+  );
+  const types = read('client/types.d.ts')
+    .replace('export interface Client {', (next) => changes?.rest + next)
+    .replace('    [Symbol.asyncDispose]', (next) => changes?.members + next);
+  const config = read('client/config.d.ts')
+    .replace('    readonly overrideProtection', (next) => backup?.members + next)
+    .replace('    readonly logger', (next) => models?.members + next);
+  const functions = ['retry', 'features/migrate/api', 'open', 'features/migrate/migrate'].map((name) =>
     read(`client/${name}.d.ts`),
   );
+  const client = [types, read('client/errors.d.ts'), config, models?.rest, backup?.rest, ...functions];
   return [logger, read('compute-node/features/changes/format/events.d.ts'), ...formats, ...client]
     .join('\n')
     .replace(/^(?:import|export(?: type)?) \{[^}]*\}.*\n/gm, '')
-    .replace(/^import .*\n/gm, '')
+    .replace(/^(?:import|export \*) .*\n/gm, '')
     .replace(/^\s*\/\*\*[\s\S]*?\*\/\n/gm, '')
     .replace(/\n{2,}/g, '\n');
 }

@@ -16,6 +16,8 @@ import { Timings } from '../../timings.ts';
 import { wsWay } from '../../ways/ws.ts';
 import { updates } from '../../workloads/update.ts';
 import { workloadContender } from '../../workloads/workload.ts';
+import type { RebuiltState } from '../../../compute-node/features/backup/restore/messages.ts';
+import { TidemarkError } from '../../../src/base/errors.ts';
 
 const VOLUME = 'saved';
 const MEGABYTES = { quick: 250, full: 1_000 };
@@ -38,8 +40,8 @@ export const backup: Suite = {
     const { rows, sizeBytes } = await importTable(context, target, megabytes);
     context.say('Backing up and restoring…');
     const timings = new Timings();
-    await timings.time('first copy', () => admin.backUp(VOLUME));
-    const restored = await timings.time('restore', () => admin.restore(VOLUME, 'restored'));
+    await timings.time('first copy', () => backUp(admin, VOLUME));
+    const restored = await timings.time('restore', () => restore(admin, VOLUME, 'restored'));
     if (restored.sizeBytes !== sizeBytes) throw new Error('the restored volume has another size');
     const rate = sizeBytes / MB / (timings.medianMs('restore') / 1_000);
     const title = `${megabytes} MB, with the backup and all six copies on one disk`;
@@ -71,4 +73,21 @@ async function sampleAges(admin: AdminDriver, untilMs: number): Promise<number[]
     agesMs.push(Date.now() - (newest?.micros ?? 0) / 1_000);
   }
   return agesMs;
+}
+
+/** Resolves when the backup has the volume's newest commit. */
+async function backUp(admin: AdminDriver, volume: string): Promise<void> {
+  const path = `/-/volumes/${encodeURIComponent(volume)}/backup`;
+  while (!(await admin.json<{ isCurrent: boolean }>('POST', path, {})).isCurrent) {
+    const { volumes } = await admin.json<BackupStatus>('GET', '/-/backup');
+    const error = volumes.find(({ error }) => error)?.error;
+    if (error) throw new TidemarkError('UNAVAILABLE', `the backup failed: ${error.message}`);
+  }
+}
+
+/** Restores a volume's backup as the new volume `name`. */
+async function restore(admin: AdminDriver, volume: string, name: string): Promise<RebuiltState> {
+  const { restored } = await admin.last<{ restored?: RebuiltState }>('/-/restores', { volume, name });
+  if (restored === undefined) throw new TidemarkError('UNAVAILABLE', `the restore of ${volume} ended early`);
+  return restored;
 }

@@ -78,7 +78,7 @@ async function analyze(place: string | undefined, flags: AnalyzeFlags, context: 
     if (flags.follow !== true) {
       const open = (): Promise<CopyClient> =>
         untilSignal((signal) => CopyClient.open(copy, isInteractive, signal));
-      return await runShell(context, named, flags, copyDialect(open));
+      return await runShell(context, named, flags, { dialect: copyDialect(open) });
     }
     await untilSignal((signal) => follow(copy, () => runRound(copy, named, flags, context, signal), signal));
   } catch (error) {
@@ -108,12 +108,7 @@ async function runRound(
     hasFailed = true;
     context.setExitCode(code);
   };
-  await runShell(
-    { ...context, setExitCode },
-    target,
-    flags,
-    copyDialect(async () => client),
-  );
+  await runShell({ ...context, setExitCode }, target, flags, { dialect: copyDialect(async () => client) });
   signal.throwIfAborted();
   return !hasFailed;
 }

@@ -2,7 +2,7 @@
 import { createRequire } from 'node:module';
 import type * as DuckDb from '@duckdb/node-api';
 import { TidemarkError } from '../../../src/base/errors.ts';
-import { installAdvice, isInstalled } from '../../optional-package.ts';
+import { installAdvice, isInstalled } from '../../commands/optional-package.ts';
 
 const PACKAGE = '@duckdb/node-api';
 /** Earlier versions cannot change a column's type in a transaction that has deleted rows. */

@@ -8,7 +8,6 @@ import {
   readMasterKeys,
 } from '../../../src/adapters/encryption/key-source.ts';
 import type { MasterKeys } from '../../../src/adapters/encryption/master-keys.ts';
-import { backupAccess } from '../machines/own-keys.ts';
 import type { CliContext } from '../../terminal/context.ts';
 import { ProgressBar } from '../../terminal/progress.ts';
 import { addTargetOptions, type TargetFlags } from '../../commands/target-options.ts';
@@ -32,7 +31,7 @@ export function addBackupOptions(command: Command): Command {
 }
 
 export async function mastersOf(flags: BackupFlags, context: CliContext): Promise<MasterKeys | null> {
-  const ofMachine = backupAccess(context);
+  const ofMachine = context.ownCluster?.storeAccess() ?? null;
   const source = keySourceOf(flags) ?? keySourceIn(context.env) ?? ofMachine;
   return source === null ? null : readMasterKeys(source);
 }

@@ -3,9 +3,9 @@ import type { BackupSettings } from '../../../compute-node/features/backup/confi
 import { isVolumePattern } from '../../../src/access/roles.ts';
 import { parseLocation } from '../../../src/adapters/object-store/location.ts';
 import { badRequest } from '../../../src/base/errors.ts';
-import { keySourceOf } from '../../../src/adapters/encryption/key-source.ts';
-import { ENCRYPTION_SETTINGS } from '../../process/encryption-settings.ts';
+import { type EncryptionSettings, keySourceOf } from '../../../src/adapters/encryption/key-source.ts';
 import { type Settings, wholeNumber } from '../../process/settings.ts';
+import type { FeatureSettings } from '../../process/feature-settings.ts';
 
 const MAX_INTERVAL_MS = 3_600_000;
 
@@ -40,15 +40,16 @@ export const BACKUP_SETTINGS = {
     help: 'interval between trial restores of a changed volume, 0 to disable them; default a week',
     parse: wholeNumber(0),
   },
-  ...ENCRYPTION_SETTINGS,
-  encryptionKeyFile: {
-    ...ENCRYPTION_SETTINGS.encryptionKeyFile,
-    help: 'encrypt backups with the master key in this file; it also lets encrypted cache files survive a restart',
-  },
 } as const;
 
+export const NODE_SETTINGS: FeatureSettings<typeof BACKUP_SETTINGS> = {
+  before: 'encryptionKeyFile',
+  definitions: BACKUP_SETTINGS,
+  configOf: (settings) => ({ backup: backupConfigOf(settings) }),
+};
+
 /** Throws BAD_REQUEST. */
-export function backupConfigOf(settings: Settings<typeof BACKUP_SETTINGS>): BackupSettings {
+function backupConfigOf(settings: Settings<typeof BACKUP_SETTINGS> & EncryptionSettings): BackupSettings {
   return {
     url: settings.backup,
     days: settings.backupDays,

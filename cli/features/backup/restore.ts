@@ -47,6 +47,7 @@ import {
   type VolumeOutcome,
 } from './recovery/report.ts';
 import { EXIT_FAILURE } from '../../terminal/exit.ts';
+import { importDatabase } from '../../../client/features/import/transfer.ts';
 
 interface RestoreFlags extends BackupFlags {
   readonly file?: string;
@@ -191,7 +192,8 @@ async function toVolume(
           nextStep: 'Use a token with the role admin on all volumes, or restore it under another name.',
         });
       }
-      await sender.importDatabase(
+      await importDatabase(
+        sender,
         volume,
         sentBackup(selection.name, source),
         { isRestore: true, foreignKeys, tenantId },

@@ -2,7 +2,7 @@
 import type { LogEntry } from '../../../compute-node/features/changes/log/entries.ts';
 import type { Style } from '../../terminal/style.ts';
 import { printableLine } from '../../terminal/width.ts';
-import { counted } from '../deploy/deploy-report.ts';
+import { counted } from '../../text/plural.ts';
 
 const LSN_WIDTH = 'lsn:123456789'.length;
 

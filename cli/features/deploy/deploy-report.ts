@@ -13,6 +13,7 @@ import { formatTime } from '../../../src/timeline/point-in-time.ts';
 import { formatDuration } from '../../terminal/progress.ts';
 import type { Style } from '../../terminal/style.ts';
 import { tableText } from '../../reports/table-text.ts';
+import { counted } from '../../text/plural.ts';
 
 export function planText(
   { tables, recognized, triggers, warnings, rollback }: FollowPlan,
@@ -121,8 +122,4 @@ export function progressText(progress: Extract<Progress, { kind: 'progress' }>):
   if (progress.step === 'backing-up') return 'Waiting for the backup of green';
   const { table, tablesDone, tables, rows } = progress;
   return `Verifying ${table}, table ${tablesDone + 1} of ${tables}; ${counted(rows, 'row')} so far`;
-}
-
-export function counted(count: number, noun: string): string {
-  return `${count.toLocaleString('en')} ${noun}${count === 1 ? '' : 's'}`;
 }

@@ -1,10 +1,9 @@
 /** `tidemark deploy` migrates a copy of a live volume, keeps it current, and switches clients over to it. */
 import type { Command } from 'commander';
-import type { ApplyOptions, FolderOptions } from '../../../client/features/migrate/api.ts';
 import { AdminClient } from '../../../client/remote/admin.ts';
 import { locate } from '../../../client/remote/locate.ts';
 import { isPattern } from '../../../client/remote/select-volumes.ts';
-import { type Target, withVolume } from '../../../client/remote/target.ts';
+import type { Target } from '../../../client/remote/target.ts';
 import { endedBefore } from '../../../client/remote/unreachable.ts';
 import type { FollowPlan, ListedDeployment, Progress } from '../../../compute-node/features/deploy/api.ts';
 import { matchesVolume } from '../../../src/access/roles.ts';
@@ -18,10 +17,8 @@ import {
   switchedText,
   verificationText,
 } from './deploy-report.ts';
-import { uncomparedLines } from '../migrate/online-report.ts';
 import type { CliContext } from '../../terminal/context.ts';
 import { printableFields, printableJson } from '../../terminal/width.ts';
-import { addFolderOptions } from '../migrate/folder-options.ts';
 import { addFollowOptions, type FollowFlags, followRequestOf } from './follow-options.ts';
 import {
   addVolumesOptions,
@@ -41,8 +38,7 @@ import {
   VOLUME_DEFAULT_HELP,
 } from '../../commands/target-options.ts';
 
-interface DeployFlags extends TargetFlags, VolumesFlags, FollowFlags, FolderOptions, ApplyOptions {
-  readonly migrations?: string;
+export interface DeployFlags extends TargetFlags, VolumesFlags, FollowFlags {
   readonly migration?: string;
   readonly seeded?: readonly string[];
   readonly discardWrites?: boolean;
@@ -51,7 +47,7 @@ interface DeployFlags extends TargetFlags, VolumesFlags, FollowFlags, FolderOpti
 }
 
 /** One volume's part of a command. */
-interface Call {
+export interface Call {
   readonly target: Target;
   readonly admin: AdminClient;
   readonly name: string;
@@ -74,6 +70,13 @@ interface Step {
 const NO_TIMEOUT = 0;
 const NONE = 'has no deployment';
 
+export const VERIFY: Step = {
+  word: 'verify',
+  description: 'Compare every row of both sides, without blocking either.',
+  skip: (one) => (one === undefined ? NONE : null),
+  run: verify,
+};
+
 export function addDeployCommand(program: Command, context: CliContext): void {
   const deploy = program
     .command('deploy')
@@ -85,8 +88,6 @@ export function addDeployCommand(program: Command, context: CliContext): void {
       .action((given: string | undefined, flags: DeployFlags) => runStep(context, step, given, flags));
     return command.option('-y, --yes', 'do not ask for confirmation');
   };
-  const unlessSwitched: Step['skip'] = (one) =>
-    one === undefined ? NONE : one.live === 'green' ? 'has been switched' : null;
 
   add({
     word: 'create',
@@ -117,18 +118,7 @@ export function addDeployCommand(program: Command, context: CliContext): void {
     .option('--json', 'print JSON')
     .action((given: string | undefined, flags: DeployFlags) => showStatus(context, given ?? '*', flags));
 
-  addFolderOptions(
-    add({
-      word: 'verify',
-      description: 'Compare every row of both sides, without blocking either.',
-      skip: (one, flags) =>
-        flags.migrations === undefined && one !== undefined ? null : unlessSwitched(one, flags),
-      run: verify,
-    }).option(
-      '--migrations <FOLDER>',
-      'also run the pending migrations on a clone of blue, and compare green with it',
-    ),
-  );
+  add(VERIFY);
 
   add({
     word: 'switch',
@@ -181,7 +171,7 @@ export function addDeployCommand(program: Command, context: CliContext): void {
   }).option('--force', 'drop green even if it has snapshots, or writes that a rollback has left in it');
 }
 
-async function runStep(
+export async function runStep(
   context: CliContext,
   step: Step,
   given: string | undefined,
@@ -276,26 +266,19 @@ async function follow({ admin, name, flags, style, onActivity }: Call): Promise<
   );
 }
 
-async function verify({ target, admin, name, flags, style, onActivity }: Call): Promise<Outcome> {
-  if (flags.migrations === undefined) {
-    const result = await resultOf(
-      admin.lines('POST /-/deployments/NAME/verify', { names: [name] }),
-      onActivity,
-    );
-    return shown(result, (one) => verificationText(one, style), result.hasPassed);
-  }
-  const { verifyFolder } = await import('../../../client/features/migrate/online/replay.ts');
-  const result = await verifyFolder(withVolume(target, name), flags.migrations, flags, onActivity);
-  const text = (one: typeof result): string =>
-    [
-      `Replayed ${one.migrations.join(', ')} on a clone of ${name}.`,
-      ...uncomparedLines(one.uncompared),
-      verificationText(one, style),
-    ].join('\n');
-  return shown(result, text, result.hasPassed);
+async function verify({ admin, name, style, onActivity }: Call): Promise<Outcome> {
+  const result = await resultOf(
+    admin.lines('POST /-/deployments/NAME/verify', { names: [name] }),
+    onActivity,
+  );
+  return shown(result, (one) => verificationText(one, style), result.hasPassed);
 }
 
-function shown<Result extends object>(
+export function unlessSwitched(one: ListedDeployment | undefined): string | null {
+  return one === undefined ? NONE : one.live === 'green' ? 'has been switched' : null;
+}
+
+export function shown<Result extends object>(
   result: Result,
   text: (result: Result) => string,
   hasPassed = true,

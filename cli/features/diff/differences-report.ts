@@ -10,6 +10,7 @@ import type {
 import type { ConflictJson, MergeJson, RestoreJson } from '../../../compute-node/server/admin/api.ts';
 import type { Style } from '../../terminal/style.ts';
 import { printableLine } from '../../terminal/width.ts';
+import { plural } from '../../text/plural.ts';
 
 const MAX_VALUE_CHARS = 60;
 const CONTEXT_CHARS = 15;
@@ -329,8 +330,4 @@ function cut(text: string): string {
 
 function oneLine(sql: string): string {
   return printableLine(sql.replaceAll(/\s+/g, ' ').trim());
-}
-
-export function plural(count: number, what: string): string {
-  return `${count} ${what}${count === 1 ? '' : 's'}`;
 }

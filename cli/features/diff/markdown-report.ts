@@ -4,7 +4,8 @@
  */
 import type { SummaryEvent } from '../../../client/features/diff/differences.ts';
 import { printable, printableLine } from '../../terminal/width.ts';
-import { numberText, plural } from './differences-report.ts';
+import { numberText } from './differences-report.ts';
+import { plural } from '../../text/plural.ts';
 
 /** The two lists together stay below 65,536 characters, the limit of a comment on GitHub. */
 const MAX_SCHEMA_CHARS = 40_000;

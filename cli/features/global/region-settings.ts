@@ -1,8 +1,14 @@
 /** The settings of global databases. `tidemark up` passes them to its compute nodes. */
-import { parsePeerRegions, parseRegionName } from '../../../compute-node/features/global/server/config.ts';
+import {
+  checkRegions,
+  parsePeerRegions,
+  parseRegionName,
+} from '../../../compute-node/features/global/server/config.ts';
 import { type Settings, text, variableOf } from '../../process/settings.ts';
+import type { FeatureSettings } from '../../process/feature-settings.ts';
+import type { UpPart } from '../../commands/up-part.ts';
 
-export const REGION_SETTINGS = {
+const REGION_SETTINGS = {
   region: {
     key: 'region',
     placeholder: 'NAME',
@@ -30,9 +36,18 @@ export const REGION_SETTINGS = {
   },
 } as const;
 
-export function regionVariables(
-  settings: Settings<typeof REGION_SETTINGS>,
-): Readonly<Record<string, string>> {
+export const NODE_SETTINGS: FeatureSettings = { before: 'encryptionKeyFile', definitions: REGION_SETTINGS };
+
+export const UP_PART: UpPart<typeof REGION_SETTINGS> = {
+  definitions: REGION_SETTINGS,
+  variables: (settings, warn) => {
+    const warning = checkRegions(settings);
+    if (warning !== null) warn(warning);
+    return regionVariables(settings);
+  },
+};
+
+function regionVariables(settings: Settings<typeof REGION_SETTINGS>): Readonly<Record<string, string>> {
   const texts = {
     ...settings,
     peerRegion: settings.peerRegion?.map(({ name, url }) => `${name}=${url}`).join(),

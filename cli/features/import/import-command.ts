@@ -6,9 +6,10 @@ import { badRequest } from '../../../src/base/errors.ts';
 import { ProgressBar } from '../../terminal/progress.ts';
 import type { ShellState } from '../../shell/state.ts';
 import { type ImportResult, importRows } from './text/load.ts';
-import { IMPORT_USAGE, type ImportWords, parseImport } from './text/options.ts';
+import { type ImportWords, parseImport } from './text/options.ts';
 import { type Choice, ImportQuestion } from './text/question.ts';
 import { printable, printableLine } from '../../terminal/width.ts';
+import { IMPORT_USAGE } from './text/usage.ts';
 
 export async function runImport(shell: ShellState, args: readonly string[]): Promise<void> {
   let words = parseImport(args, shell.settings.encoding);

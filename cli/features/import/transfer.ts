@@ -22,6 +22,7 @@ import {
   VOLUME_DEFAULT_HELP,
 } from '../../commands/target-options.ts';
 import { locate } from '../../../client/remote/locate.ts';
+import { exportDatabase, importDatabase } from '../../../client/features/import/transfer.ts';
 
 interface TransferFlags extends TargetFlags {
   readonly force?: boolean;
@@ -67,7 +68,8 @@ export function addImportCommand(program: Command, context: CliContext): void {
       const importing = new ProgressBar(context.stderr, `Importing ${basename(file)}`, 'bytes');
       const startedMs = performance.now();
       try {
-        const outcome = await admin.importDatabase(
+        const outcome = await importDatabase(
+          admin,
           volume,
           database,
           {
@@ -110,9 +112,8 @@ export function addExportCommand(program: Command, context: CliContext): void {
       const path = resolve(file);
       if (flags.force !== true) refuseExisting(path);
       const startedMs = performance.now();
-      const { body, sizeBytes, lsn, sqleanFunctions } = await new AdminClient(
-        await locate(targetOf(flags, context)),
-      ).exportDatabase(volume, flags.asIs);
+      const admin = new AdminClient(await locate(targetOf(flags, context)));
+      const { body, sizeBytes, lsn, sqleanFunctions } = await exportDatabase(admin, volume, flags.asIs);
       const bar = new ProgressBar(context.stderr, `Exporting ${volume}`, 'bytes');
       const bytes = await saveDatabase(path, body, sizeBytes, (done) => bar.update(done, sizeBytes)).finally(
         () => bar.clear(),

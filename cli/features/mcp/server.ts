@@ -3,7 +3,7 @@
 import type { Writable } from 'node:stream';
 import { finished } from 'node:stream/promises';
 import type { CallToolResult, McpServer } from '@modelcontextprotocol/server';
-import { installAdvice, isInstalled } from '../../optional-package.ts';
+import { installAdvice, isInstalled } from '../../commands/optional-package.ts';
 import { StatementError } from '../../../compute-node/sql-client/sql-client.ts';
 import { BUILD_VERSION } from '../../../src/adapters/build-info.ts';
 import { type ErrorBody, isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';

@@ -11,8 +11,9 @@ import { formatDuration } from '../../terminal/progress.ts';
 import { shellWord } from '../../terminal/shell-word.ts';
 import { someNames, VolumeProgress } from '../../terminal/volume-progress.ts';
 import { printable, printableLine } from '../../terminal/width.ts';
-import { DiffText, plural } from '../diff/differences-report.ts';
+import { DiffText } from '../diff/differences-report.ts';
 import { onlineText, rollbackText } from './online-report.ts';
+import { plural } from '../../text/plural.ts';
 
 interface ReportFlags {
   readonly json?: boolean | undefined;

@@ -2,7 +2,7 @@
 import type { OnlineOutcome } from '../../../client/features/migrate/api.ts';
 import { formatDuration } from '../../terminal/progress.ts';
 import { printableLine } from '../../terminal/width.ts';
-import { plural } from '../diff/differences-report.ts';
+import { plural } from '../../text/plural.ts';
 
 /** Continues the line that names the applied migrations. */
 export function onlineText({ pauseMs, verification }: OnlineOutcome): string {

@@ -10,12 +10,13 @@ import type {
 import type { BackupStatus } from '../../../compute-node/features/backup/status.ts';
 import type { PageEnd, PageQuery } from '../../../src/access/paging.ts';
 import { formatPointInTime } from '../../../src/timeline/point-in-time.ts';
-import { type AdminClient, type SentDatabase, seenAs } from '../../remote/admin.ts';
+import type { AdminClient } from '../../remote/admin.ts';
 import type { ImportSource } from '../../../compute-node/engine/api.ts';
 import { encodeRequest, type ResponseOf } from '../../../compute-node/server/admin/api.ts';
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import { sqlSettingsOf } from '../../../src/register/settings.ts';
 import { endedBefore } from '../../remote/unreachable.ts';
+import { type SentDatabase, seenAs, uploadDatabase } from '../import/transfer.ts';
 
 /** Some requests have no timeout, because their duration grows with the amount of data. */
 const NO_TIMEOUT = 0;
@@ -69,7 +70,8 @@ export class BackupClient {
   ): Promise<readonly string[]> {
     const { profile, sizeBytes: total } = rebuilt;
     const query = { volume: JSON.stringify({ ...sqlSettingsOf(rebuilt), profile }), ...seenAs(tenantId) };
-    const { notes } = await this.#admin.upload(
+    const { notes } = await uploadDatabase(
+      this.#admin,
       encodeRequest('PUT /-/restores/NAME', { names: [name], query }),
       name,
       sentBackup(name, source),

@@ -14,6 +14,7 @@ import { TidemarkError } from '../../../src/base/errors.ts';
 import { startTestServer } from './hrana-server.ts';
 import { MemoryEngine } from '../engine/memory-engine.ts';
 import { RealCluster, STORAGE_NODES } from '../processes/real-cluster.ts';
+import { CLIENT_FEATURES } from '../../../client/features/list.ts';
 
 export interface ClientTarget {
   readonly httpUrl: string;
@@ -63,7 +64,7 @@ export function builtPackage(dist = DIST): Promise<typeof import('../../../clien
 export async function clientOverMemory(): Promise<Client> {
   const engines = new Map([['mine', new MemoryEngine()]]);
   const node = (): ClientNode => ({
-    changes: { open: () => Promise.reject(new Error('volumes in memory have no change stream')) },
+    computeNode: () => Promise.reject(new Error('volumes in memory have no compute node')),
     sessions: new Sessions(DEFAULT_SESSION_LIMITS, idleTimers),
     resolveVolume: async (name) => {
       const engine = engines.get(name);
@@ -78,6 +79,7 @@ export async function clientOverMemory(): Promise<Client> {
   const settings = { volume: 'mine', intMode: 'number', concurrency: 256, level: 'strong' } as const;
   const client = new InProcessClient({
     settings,
+    features: CLIENT_FEATURES,
     node: Promise.resolve(node()),
     reopen: async () => node(),
   });

@@ -4,6 +4,7 @@ import { parseTarget } from '../../../client/remote/target.ts';
 import { Shell } from '../../../cli/shell/shell.ts';
 import type { Settings } from '../../../cli/shell/state.ts';
 import { PLAIN } from '../../../cli/terminal/style.ts';
+import { COMMAND_FEATURES } from '../../../cli/features/list.ts';
 
 export class ShellHarness {
   readonly shell: Shell;
@@ -26,6 +27,7 @@ export class ShellHarness {
     isInteractive: boolean,
   ) {
     this.shell = new Shell({
+      features: COMMAND_FEATURES,
       client,
       target: parseTarget(url, null),
       connect: (target) => HranaSqlClient.open(target),

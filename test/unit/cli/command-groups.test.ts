@@ -3,10 +3,11 @@ import { Command } from 'commander';
 import { expect, it } from 'vitest';
 import { addCommands } from '../../../cli/command-groups.ts';
 import type { CliContext } from '../../../cli/terminal/context.ts';
+import { COMMAND_FEATURES } from '../../../cli/features/list.ts';
 
 async function programFor(word: string): Promise<Command> {
   const program = new Command();
-  await addCommands(program, { env: {} } as CliContext, word);
+  await addCommands(program, { env: {} } as CliContext, COMMAND_FEATURES, word);
   return program;
 }
 

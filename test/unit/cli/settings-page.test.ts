@@ -2,7 +2,7 @@
  * Checks that docs/reference/settings.md matches the code. `npx vitest run FILE -u` regenerates the flags and the
  * values of limits. Rows for limits and for options of `open` must be added and removed by hand.
  */
-import { readdirSync, readFileSync } from 'node:fs';
+import { globSync, readdirSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { Command } from 'commander';
 import { expect, it } from 'vitest';
@@ -28,6 +28,9 @@ import {
 } from '../../../src/base/limits.ts';
 import { VARIABLES } from '../../../src/base/variables.ts';
 import { DEFAULT_JOURNAL_BYTES } from '../../../storage-node/adapters/journal.ts';
+import { COMMAND_FEATURES } from '../../../cli/features/list.ts';
+import type { AddCommands } from '../../../cli/commands/feature.ts';
+import { open } from '../../../client/open.ts';
 
 const root = resolve(import.meta.dirname, '../../..');
 const path = join(root, 'docs/reference/settings.md');
@@ -36,13 +39,14 @@ const page = readFileSync(path, 'utf8');
 const CONTEXT = { env: {} } as CliContext;
 const VARIABLE = /TIDEMARK_[A-Z_]+/;
 
-type Add = (program: Command, context: CliContext) => void;
-
-function commandOf(add: Add): Command {
+async function commandOf(add: AddCommands): Promise<Command> {
   const program = new Command();
-  add(program, CONTEXT);
+  await add(program, CONTEXT, COMMAND_FEATURES);
   return program.commands[0] as Command;
 }
+
+const COMPUTE = await commandOf(addComputeNodeCommand);
+const STORAGE = await commandOf(addStorageNodeCommand);
 
 /** Returns the flag, variable and help text of each option that `others` lacks. */
 function rowsOf(command: Command, others?: Command): string[] {
@@ -150,9 +154,9 @@ const firstCell = (row: string): string => /^\| (.*?) \|/.exec(row)?.[1] ?? '';
 
 it('has every flag, its variable and its default', async () => {
   const target = addTargetOptions(new Command());
-  const compute = rowsOf(commandOf(addComputeNodeCommand));
-  const storage = rowsOf(commandOf(addStorageNodeCommand));
-  const up = rowsOf(commandOf(addUpCommand), commandOf(addSqlCommand));
+  const compute = rowsOf(COMPUTE);
+  const storage = rowsOf(STORAGE);
+  const up = rowsOf(await commandOf(addUpCommand), await commandOf(addSqlCommand));
   const tables: Readonly<Record<string, readonly string[]>> = {
     ...grouped(compute),
     '`tidemark storage-node`': storage.filter((row) => !compute.includes(row)),
@@ -191,8 +195,8 @@ it('states the defaults that the code uses', () => {
     pgPages: DEFAULT_PG_PAGES,
     journalBytes: DEFAULT_JOURNAL_BYTES,
   };
-  const reported = [addComputeNodeCommand, addStorageNodeCommand].flatMap((add) =>
-    commandOf(add).options.flatMap((option) => {
+  const reported = [COMPUTE, STORAGE].flatMap(({ options }) =>
+    options.flatMap((option) => {
       const key = option.attributeName();
       const [, figure] = /default (\d+(?:MiB)?)\b/.exec(option.description) ?? [];
       return figure === undefined || defaults[key] === undefined ? [] : [[key, byteCount()(figure)] as const];
@@ -208,12 +212,19 @@ it('has exactly the limits that this test lists', () => {
   expect(tableOf('Limits').map(firstCell)).toEqual(Object.keys(LIMITS));
 });
 
-it('has every option of `open`', () => {
-  const source = readFileSync(join(root, 'client/config.ts'), 'utf8');
-  const [, members = ''] = /export interface OpenConfig \{\n(.*?)\n\}/s.exec(source) ?? [];
-  const names = [...members.matchAll(/^ {2}readonly (\w+)\??:/gm)].map(([, name]) => `\`${name}\``);
+it('has every option of `open`, and `open` knows each', async () => {
+  const sources = globSync(['client/config.ts', 'client/features/*/types.ts'], { cwd: root });
+  const names = sources.flatMap((source) => {
+    const text = readFileSync(join(root, source), 'utf8');
+    const [, members = ''] = /interface OpenConfig \{\n(.*?)\n *\}/s.exec(text) ?? [];
+    return members.match(/(?<=^ *readonly )\w+/gm) ?? [];
+  });
   expect(names.length).toBeGreaterThan(10);
-  expect(tableOf('`open()` in your program').map(firstCell)).toEqual(names);
+  expect(tableOf('`open()` in your program').map(firstCell).sort()).toEqual(
+    names.map((name) => `\`${name}\``).sort(),
+  );
+  const all = Object.fromEntries(names.map((name) => [name, undefined]));
+  await expect(open({ ...all, nodes: [], directory: 'nowhere' })).rejects.toThrow('mutually exclusive');
 });
 
 it('has exactly the variables that src/base/variables.ts lists', () => {

@@ -2,6 +2,8 @@ import { expect, it } from 'vitest';
 import { renderStatus } from '../../../cli/reports/status-report.ts';
 import { PLAIN } from '../../../cli/terminal/style.ts';
 import type { ClusterReport } from '../../../compute-node/server/admin/api.ts';
+import { COMMAND_FEATURES } from '../../../cli/features/list.ts';
+import { loadStatusParts } from '../../../cli/reports/status-part.ts';
 
 const nodes = (down = 0) =>
   [...'abcdef'].map((nodeId, i) => ({
@@ -23,6 +25,7 @@ const REST = {
   redundancy: { ...redundancy(6), state: 'complete' },
   computeNodes: [],
 };
+const parts = await loadStatusParts(COMMAND_FEATURES);
 const blocked = { vdl: 1, epoch: {}, nodes: [], obstacle: { why: 'the disks are full' } };
 
 it.each([
@@ -45,5 +48,5 @@ it.each([
   [{ isComplete: false, authWarnings: ['no keys'] }, /cannot be listed; there is a warning/],
 ])('begins the status with a verdict: %#', (more, verdict) => {
   const report = { uptimeMs: 1, nodes: nodes(), volumes: [], windows: {}, ...REST, ...more };
-  expect(renderStatus(report as unknown as ClusterReport, PLAIN).split('\n')[0]).toMatch(verdict);
+  expect(renderStatus(report as unknown as ClusterReport, PLAIN, parts).split('\n')[0]).toMatch(verdict);
 });

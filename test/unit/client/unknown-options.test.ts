@@ -5,12 +5,14 @@ import { InProcessClient } from '../../../client/client.ts';
 import { VolumeLevel } from '../../../client/level/volume-level.ts';
 import { concurrentTransaction, migrate, open, retryOnConflict } from '../../../client/open.ts';
 import type { TidemarkError } from '../../../src/base/errors.ts';
+import { CLIENT_FEATURES } from '../../../client/features/list.ts';
 
 /** `open()` would refuse this pair too, so a missing check starts no storage node. */
 const NOWHERE = { nodes: [], directory: 'nowhere' };
 const client = () =>
   new InProcessClient({
     settings: { volume: 'main', intMode: 'number', concurrency: 1, level: 'strong' },
+    features: CLIENT_FEATURES,
     node: new Promise(() => {}),
     reopen: null,
   });

@@ -74,7 +74,7 @@ it('names the wrong clocks in the status and the metrics', async () => {
     node.monitor.topology(),
   ]);
   expect(
-    renderStatus({ ...identity, ...status, computeNodes, statements: [] }, PLAIN).match(
+    renderStatus({ ...identity, ...status, computeNodes, statements: [] }, PLAIN, []).match(
       /the clock of .* ahead/g,
     ),
   ).toEqual([

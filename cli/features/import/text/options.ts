@@ -1,7 +1,7 @@
 /** The options of `.import`. The user gives them as flags or by answering a question about the file. */
 import { badRequest } from '../../../../src/base/errors.ts';
 import { encodingNamed } from '../../../../client/text/text-reader.ts';
-import { fileOf, parseOptions } from '../../../text/words.ts';
+import { fileOf, parseOptions, unescapeBlanks } from '../../../text/words.ts';
 
 export type Format = 'csv' | 'json';
 
@@ -39,9 +39,6 @@ export interface ImportOptions {
   /** Whether an unfinished import continues after its loaded rows or loads all rows again. */
   readonly again: 'resume' | 'restart' | null;
 }
-
-export const IMPORT_USAGE =
-  '.import FILE TABLE [--csv|--tsv|--json] [--separator TEXT] [--header|--no-header] [--skip LINES] [--skip-unknown] [--skip-rows KINDS] [--keep-rows KINDS] [--numbers|--no-numbers] [--text COLUMNS] [--null WORDS] [--decimal ,|.] [--blobs COLUMNS|--no-blobs] [--apostrophes remove|keep] [--encoding NAME] [--resume|--restart]';
 
 const KNOWN = {
   csv: 'alone',
@@ -117,10 +114,6 @@ function rowKinds(list: string | undefined): readonly RowKind[] {
       nextStep: `The kinds are ${ROW_KINDS.join(', ')}.`,
     });
   });
-}
-
-export function unescapeBlanks(text: string): string {
-  return text.replaceAll('\\t', '\t').replaceAll('\\n', '\n');
 }
 
 function oneCharacter(text: string): string {

@@ -11,6 +11,7 @@ import { kitText, rotatedText } from './texts.ts';
 import { isConfirmed } from '../../../terminal/confirm.ts';
 import type { CliContext } from '../../../terminal/context.ts';
 import { printable } from '../../../terminal/width.ts';
+import type { MasterKeyFeature } from '../../../commands/master-keys.ts';
 
 interface RotateFlags extends DataFlags {
   readonly keepOld?: boolean;
@@ -21,7 +22,11 @@ const QUESTION =
   "Replace the cluster's keys? Every token of the old key stops working. A machine whose disk was stolen or copied must have been replaced first.";
 const OLD_KITS = 'Earlier kits cannot restore what is backed up from now on.\n';
 
-export function addMachineKeyCommands(program: Command, context: CliContext): void {
+export function addMachineKeyCommands(
+  program: Command,
+  context: CliContext,
+  features: readonly MasterKeyFeature[],
+): void {
   program
     .command('rotate')
     .summary("Replace the cluster's CA, token key and master key, as after the theft of a disk.")
@@ -41,6 +46,7 @@ export function addMachineKeyCommands(program: Command, context: CliContext): vo
       context.finishWithoutReader();
       const report = await rotateKeys(own, {
         keepsOld,
+        features,
         say: (text) => void context.stdout.write(`${printable(text)}\n`),
         onKit: (path) =>
           void context.stdout.write(

@@ -7,8 +7,17 @@ import { PROTECTION_SETTINGS } from '../../../process/protection-settings.ts';
 import { addSharedFlags, flagValue, resolveSharedSettings } from '../../../process/settings.ts';
 import type { CliContext } from '../../../terminal/context.ts';
 import { launch } from './launch.ts';
+import {
+  loadNodeSettings,
+  type NodeSettingsFeature,
+  withFeatureSettings,
+} from '../../../process/feature-settings.ts';
 
-export function addServeCommand(program: Command, context: CliContext): void {
+export function addServeCommand(
+  program: Command,
+  context: CliContext,
+  features: readonly NodeSettingsFeature[],
+): void {
   const command = program
     .command('serve')
     .summary('Run a machine that `init` or `join` has set up.')
@@ -21,19 +30,22 @@ export function addServeCommand(program: Command, context: CliContext): void {
   command.option('--check', 'only check the settings, as a rolling restart does first');
   command.action(async (flags: DataFlags & { readonly check?: boolean }) => {
     const own = requireMachine(flags, context);
-    if (flags.check === true) return checkSettings(own, context);
+    if (flags.check === true) return checkSettings(own, context, features);
     const { overrideProtection } = resolveSharedSettings(PROTECTION_SETTINGS, flags, {});
     return launch(own, context, { overridden: overrideProtection });
   });
 }
 
-async function checkSettings({ directory }: ThisMachine, context: CliContext): Promise<void> {
+async function checkSettings(
+  { directory }: ThisMachine,
+  context: CliContext,
+  features: readonly NodeSettingsFeature[],
+): Promise<void> {
   const env = nodeEnvironment(context.env, readSettings(directory));
-  for (const { SETTINGS } of [
-    await import('../../../commands/compute-node.ts'),
-    await import('../../../commands/storage-node.ts'),
-  ])
-    resolveSharedSettings(SETTINGS, {}, env);
+  const compute = await import('../../../commands/compute-node.ts');
+  const storage = await import('../../../commands/storage-node.ts');
+  resolveSharedSettings(withFeatureSettings(compute.SETTINGS, await loadNodeSettings(features)), {}, env);
+  resolveSharedSettings(storage.SETTINGS, {}, env);
   keySourceIn(env);
   context.stdout.write('The settings are valid.\n');
 }

@@ -7,7 +7,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { AdminClient } from '../../../../client/remote/admin.ts';
-import { releaseOldKeys } from '../../../../client/remote/master-keys.ts';
+import { type MasterKeyFeature, releaseOldKeys } from '../../../commands/master-keys.ts';
 import { keySourceIn, readMasterKeys } from '../../../../src/adapters/encryption/key-source.ts';
 import { TidemarkError } from '../../../../src/base/errors.ts';
 import { type MachinesReport, problemOf } from '../../../../src/messages/machines.ts';
@@ -26,13 +26,14 @@ const SPREAD_MS = 10_000;
 export interface RotationOptions {
   /** True to stop before the old keys are retired. */
   readonly keepsOld: boolean;
+  readonly features: readonly MasterKeyFeature[];
   readonly say: (text: string) => void;
   readonly onKit: (path: string) => void;
 }
 
 export async function rotateKeys(
   found: ThisMachine,
-  { keepsOld, say, onKit }: RotationOptions,
+  { keepsOld, features, say, onKit }: RotationOptions,
 ): Promise<MachinesReport> {
   const { directory } = found;
   const live = (): readonly LiveKeySet[] => liveSets(reread(found).file.cluster.keySets);
@@ -65,7 +66,7 @@ export async function rotateKeys(
   if (keySourceIn(settings) === null) {
     const path = keyPathsOf(directory).masterKeys;
     const admin = new AdminClient(localTarget(found));
-    await releaseOldKeys(admin, await readMasterKeys({ kind: 'file', path }), path);
+    await releaseOldKeys(admin, await readMasterKeys({ kind: 'file', path }), path, features);
   }
   await share(
     agent,

@@ -1,6 +1,6 @@
 /** An operation that waits never reaches the customer who takes its volume's name meanwhile. */
 import { afterAll, afterEach, beforeAll, expect, it, vi } from 'vitest';
-import { seenAs } from '../../../../client/remote/admin.ts';
+import { seenAs } from '../../../../client/features/import/transfer.ts';
 import type { ImportSource } from '../../../../compute-node/engine/api.ts';
 import { MaskedCopies } from '../../../../compute-node/features/previews/masked-copies.ts';
 import type { ComputeNode } from '../../../../compute-node/node.ts';

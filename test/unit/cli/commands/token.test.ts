@@ -10,6 +10,7 @@ import { addTokenCommand } from '../../../../cli/commands/token.ts';
 import type { CliContext } from '../../../../cli/terminal/context.ts';
 import { AdminClient } from '../../../../client/remote/admin.ts';
 import { ed25519 } from '../../../support/clients/token-maker.ts';
+import { extendToken } from '../../../../cli/features/tenants/token.ts';
 
 const BINDING = { name: 'acme', identity: 'i', generation: 3 };
 const folder = mkdtempSync(join(tmpdir(), 'tidemark-token-'));
@@ -21,7 +22,9 @@ afterAll(() => rmSync(folder, { recursive: true }));
 async function create(flags: string): Promise<object> {
   const stdout = new PassThrough();
   const program = new Command().exitOverride();
-  addTokenCommand(program, { env, stdout } as unknown as CliContext);
+  const context = { env, stdout } as unknown as CliContext;
+  addTokenCommand(program, context);
+  extendToken(program, context);
   await program.parseAsync(`token create --expires never ${flags}`.split(' '), { from: 'user' });
   return decodeJwt(String(stdout.read()).trim());
 }

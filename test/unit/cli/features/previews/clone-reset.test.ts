@@ -8,6 +8,7 @@ import type { ComputeNode } from '../../../../../compute-node/node.ts';
 import { adminHandler } from '../../../../../compute-node/server/admin/handler.ts';
 import { startTestServer } from '../../../../support/clients/hrana-server.ts';
 import { memoryBlocks } from '../../../../support/features/tenants/memory-blocks.ts';
+import { extendClone } from '../../../../../cli/features/previews/clone.ts';
 
 const VOLUMES = [{ name: 'tenant' }, { name: 'preview', expiresAtMicros: 1 }];
 
@@ -39,6 +40,7 @@ it.each([
   const context = { stdin, stdout: new PassThrough(), stderr, env: { TIDEMARK_URL: server.url } };
   const program = new Command().exitOverride();
   addTimelineCommands(program, context as unknown as CliContext);
+  extendClone(program, context as unknown as CliContext);
   const run = program.parseAsync(['clone', 'main', '--reset', ...words.split(' ')], { from: 'user' });
   if (isReset || answer !== null) await run;
   else await expect(run).rejects.toMatchObject({ nextStep: 'Add --yes to confirm.' });

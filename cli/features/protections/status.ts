@@ -2,8 +2,32 @@
 import type { ClusterReport } from '../../../compute-node/server/admin/api.ts';
 import { DAY_MS } from '../../../src/backup/limits.ts';
 import type { Style } from '../../terminal/style.ts';
+import { unusedKeyWarning } from '../../reports/encryption-report.ts';
+import type { StatusPart } from '../../reports/status-part.ts';
+import { named } from '../../reports/status-verdict.ts';
 
-export function protectionLines(report: ClusterReport, style: Style): readonly string[] {
+export const STATUS_PART: StatusPart = {
+  problems: problemsOf,
+  lines: { nodeWarnings: plainWarnings, facts: protectionLines },
+};
+
+function problemsOf(report: ClusterReport): readonly string[] {
+  const plain = plainNodesOf(report);
+  const unprotected = report.computeNodes.flatMap(({ computeId, protectionProblem }) =>
+    protectionProblem ? computeId : [],
+  );
+  return [
+    plain.length > 0 && `the data of ${named('storage node', plain)} is not encrypted`,
+    unprotected.length > 0 && `a protection is missing on ${named('compute node', unprotected)}`,
+  ].filter((problem) => problem !== false);
+}
+
+function plainWarnings(report: ClusterReport, style: Style): readonly string[] {
+  const warning = unusedKeyWarning(plainNodesOf(report), null);
+  return warning === null ? [] : [style.yellow(warning)];
+}
+
+function protectionLines(report: ClusterReport, style: Style): readonly string[] {
   const { protections, computeNodes } = report;
   if (protections === undefined) return [];
   const { requiresTokens, isEncrypted } = protections;
@@ -28,7 +52,7 @@ function backupText({ protections, backup }: ClusterReport): string {
 }
 
 /** Returns the storage nodes that store clear text, although they have a master key or the cluster is encrypted. */
-export function plainNodesOf({ nodes, protections }: ClusterReport): readonly string[] {
+function plainNodesOf({ nodes, protections }: ClusterReport): readonly string[] {
   return nodes
     .filter(({ status }) => status?.isKeyUnused || (protections?.isEncrypted && status?.masterKey === ''))
     .map(({ nodeId }) => nodeId);

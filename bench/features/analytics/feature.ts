@@ -1,0 +1,9 @@
+/** The benchmark `analytics`. */
+import type { BenchFeature } from '../../feature.ts';
+import { analytics } from './analytics.ts';
+
+export const ANALYTICS: BenchFeature = {
+  name: 'analytics',
+  needs: [],
+  suites: [{ ...analytics, before: 'key-value' }],
+};

@@ -1,0 +1,9 @@
+/** The benchmark `backup`. */
+import type { BenchFeature } from '../../feature.ts';
+import { backup } from './backup.ts';
+
+export const BACKUP: BenchFeature = {
+  name: 'backup',
+  needs: [],
+  suites: [{ ...backup, before: 'failover' }],
+};

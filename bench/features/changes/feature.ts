@@ -1,0 +1,9 @@
+/** The benchmark `changes`. */
+import type { BenchFeature } from '../../feature.ts';
+import { changes } from './changes.ts';
+
+export const CHANGES: BenchFeature = {
+  name: 'changes',
+  needs: [],
+  suites: [{ ...changes, before: 'key-value' }],
+};

@@ -1,0 +1,9 @@
+/** The benchmark `writers`. */
+import type { BenchFeature } from '../../feature.ts';
+import { writers } from './writers.ts';
+
+export const CONCURRENT: BenchFeature = {
+  name: 'concurrent',
+  needs: [],
+  suites: [{ ...writers, before: 'scan' }],
+};

@@ -1,0 +1,9 @@
+/** The benchmark `deploy`. */
+import type { BenchFeature } from '../../feature.ts';
+import { deploy } from './deploy.ts';
+
+export const DEPLOY: BenchFeature = {
+  name: 'deploy',
+  needs: [],
+  suites: [{ ...deploy, before: 'key-value' }],
+};

@@ -1,0 +1,9 @@
+/** The benchmark `embedded-replicas`. */
+import type { BenchFeature } from '../../feature.ts';
+import { embeddedReplicas } from './embedded-replicas.ts';
+
+export const EMBEDDED_REPLICAS: BenchFeature = {
+  name: 'embedded-replicas',
+  needs: [],
+  suites: [{ ...embeddedReplicas, before: 'key-value' }],
+};

@@ -1,0 +1,9 @@
+/** The benchmark `regions`. */
+import type { BenchFeature } from '../../feature.ts';
+import { regions } from './regions.ts';
+
+export const GLOBAL: BenchFeature = {
+  name: 'global',
+  needs: [],
+  suites: [{ ...regions, before: 'key-value' }],
+};

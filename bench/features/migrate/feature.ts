@@ -1,0 +1,9 @@
+/** The benchmark `migrate`. */
+import type { BenchFeature } from '../../feature.ts';
+import { migrate } from './migrate.ts';
+
+export const MIGRATE: BenchFeature = {
+  name: 'migrate',
+  needs: [],
+  suites: [{ ...migrate, before: 'key-value' }],
+};

@@ -1,0 +1,9 @@
+/** The benchmark `proxy`. */
+import type { BenchFeature } from '../../feature.ts';
+import { proxy } from './proxy.ts';
+
+export const PROXY: BenchFeature = {
+  name: 'proxy',
+  needs: [],
+  suites: [{ ...proxy, before: 'read-replicas' }],
+};

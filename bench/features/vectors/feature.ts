@@ -1,0 +1,9 @@
+/** The benchmark `vectors`. */
+import type { BenchFeature } from '../../feature.ts';
+import { vectors } from './vectors.ts';
+
+export const VECTORS: BenchFeature = {
+  name: 'vectors',
+  needs: [],
+  suites: [{ ...vectors, before: 'key-value' }],
+};

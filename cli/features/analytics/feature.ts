@@ -1,0 +1,14 @@
+/** `tidemark analyze`. */
+import type { CommandFeature } from '../../commands/feature.ts';
+
+export const ANALYTICS: CommandFeature = {
+  name: 'analytics',
+  needs: ['changes'],
+  commands: [
+    {
+      names: ['analyze'],
+      group: 'Connect other tools',
+      load: async () => (await import('./analyze.ts')).addAnalyzeCommand,
+    },
+  ],
+};

@@ -1,0 +1,8 @@
+/** The settings of the audit log. */
+import type { CommandFeature } from '../../commands/feature.ts';
+
+export const AUDIT: CommandFeature = {
+  name: 'audit',
+  needs: [],
+  nodeSettings: async () => (await import('./settings.ts')).NODE_SETTINGS,
+};

@@ -1,0 +1,14 @@
+/** `tidemark deploy`. */
+import type { CommandFeature } from '../../commands/feature.ts';
+
+export const DEPLOY: CommandFeature = {
+  name: 'deploy',
+  needs: ['diff'],
+  commands: [
+    {
+      names: ['deploy'],
+      group: 'Change the schema',
+      load: async () => (await import('./deploy.ts')).addDeployCommand,
+    },
+  ],
+};

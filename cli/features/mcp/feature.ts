@@ -1,0 +1,14 @@
+/** `tidemark mcp`. */
+import type { CommandFeature } from '../../commands/feature.ts';
+
+export const MCP: CommandFeature = {
+  name: 'mcp',
+  needs: ['changes', 'diff', 'insights'],
+  commands: [
+    {
+      names: ['mcp'],
+      group: 'Connect other tools',
+      load: async () => (await import('./mcp.ts')).addMcpCommand,
+    },
+  ],
+};

@@ -1,0 +1,8 @@
+/** The options of `tidemark clone` that reset a clone and mask its data. */
+import type { CommandFeature } from '../../commands/feature.ts';
+
+export const PREVIEWS: CommandFeature = {
+  name: 'previews',
+  needs: [],
+  extensions: [{ names: ['clone'], load: async () => (await import('./clone.ts')).extendClone }],
+};

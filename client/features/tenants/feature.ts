@@ -1,0 +1,9 @@
+/** Stores an application's usage before it exits. */
+import { flushBeforeExit } from './last-usage.ts';
+import type { ClientFeature } from '../../feature.ts';
+
+export const TENANTS: ClientFeature = {
+  name: 'tenants',
+  needs: [],
+  attach: (node) => flushBeforeExit(node.usage),
+};
