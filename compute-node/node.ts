@@ -262,7 +262,7 @@ export class ComputeNode {
       logger,
       settings: directory.settings,
       isClone: async (manifest, mode) => (await readCloneOrigin(directory, manifest, mode)) !== null,
-      models: options.models,
+      external: options.models,
       cacheFileOf: (volume, current, isNeeded) =>
         isNeeded || this.cacheFiles?.hasFileOf(volume)
           ? (this.cacheFiles?.fileFor(volume, historyOf(this.#parts.context, volume, current)) ?? null)

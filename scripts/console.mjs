@@ -24,6 +24,7 @@ export const CONSOLE_SOURCES = [
   'compute-node/server/hrana/exact-json.ts',
   'compute-node/server/hrana/protocol-error.ts',
   'compute-node/session/errors.ts',
+  'compute-node/sql-client',
   'compute-node/timelines/sql/find.ts',
   'src/access/roles.ts',
   'src/access/volume-domain.ts',

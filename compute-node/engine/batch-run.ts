@@ -20,6 +20,7 @@ import type { LargeCommitProgress, LargeCommitSource } from './large-commit-sour
 import { nothingWritten, outcomeUnknown, overloaded } from './outcome.ts';
 import type { BatchUse } from './statement-use.ts';
 import type { FromWorker, BatchDone } from './worker-messages.ts';
+import type { ExternalService } from './external-service.ts';
 
 export type OutputMessage = Extract<FromWorker, { readonly kind: 'output' }>;
 
@@ -76,8 +77,8 @@ export class BatchRun {
   #hasCommitted = false;
   /** The batch's latest large commit. */
   #large: LargeCommitSource | null = null;
-  /** Aborts the model requests that the batch is waiting for. */
-  #modelCall: AbortController | null = null;
+  /** Aborts the call of the external service that the batch is waiting for. */
+  #externalCall: AbortController | null = null;
   #failure: { readonly error: unknown } | null = null;
 
   constructor(options: BatchRunOptions) {
@@ -90,7 +91,7 @@ export class BatchRun {
 
   /** What the batch or its queued output is waiting for, or null. */
   get waitsFor(): 'client' | 'quorum' | 'model' | null {
-    if (this.#modelCall !== null) return 'model';
+    if (this.#externalCall !== null) return 'model';
     if (this.#pieces.length === 0) return null;
     return this.#isBeingTaken ? 'client' : 'quorum';
   }
@@ -124,16 +125,16 @@ export class BatchRun {
     return this.#large !== null && this.#large.cpl > this.#options.volume.vdl ? this.#large.progress : null;
   }
 
-  /** Runs model requests for the batch. Their signal aborts if the batch ends first. */
-  async awaitModels<T>(call: (signal: AbortSignal) => Promise<T>): Promise<T> {
+  /** Calls the external service for the batch. The call is aborted if the batch ends first. */
+  async callExternal(service: ExternalService, request: unknown): Promise<unknown> {
     const { use } = this.#options;
     const sinceMs = use?.nowMs() ?? 0;
-    this.#modelCall = new AbortController();
+    this.#externalCall = new AbortController();
     try {
-      return await call(this.#modelCall.signal);
+      return await service.call(request, this.#externalCall.signal);
     } finally {
-      use?.awaitedModels(sinceMs);
-      this.#modelCall = null;
+      use?.awaitedExternal(service, sinceMs);
+      this.#externalCall = null;
     }
   }
 
@@ -181,7 +182,7 @@ export class BatchRun {
   abandon(error: TidemarkError): void {
     if (this.#isOver) return;
     this.#isOver = true;
-    this.#modelCall?.abort();
+    this.#externalCall?.abort();
     this.#rejectWith(this.#failure?.error ?? error);
   }
 
@@ -255,7 +256,7 @@ export class BatchRun {
   #end(seenLsn: Lsn, done: BatchDone): void {
     if (this.#isOver) return;
     this.#isOver = true;
-    this.#modelCall?.abort();
+    this.#externalCall?.abort();
     this.#options.onDone(done);
     const { isUncommitted } = this;
     if (this.#failure !== null) this.#rejectWith(this.#failure.error);

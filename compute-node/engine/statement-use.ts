@@ -5,8 +5,8 @@
  */
 import { type BatchEvent, type Column, NO_USE, type SqlError, type ThreadUse } from './api.ts';
 import { EncodedColumns } from './json-values.ts';
-import { mentionsModel } from '../features/models/calls.ts';
 import type { BatchDone, BatchSource } from './worker-messages.ts';
+import type { ExternalService } from './external-service.ts';
 
 export interface StatementUse extends Omit<ThreadUse, 'unwritableMs'> {
   /** The SQL as sent, including its literals. */
@@ -64,6 +64,8 @@ export class BatchUse {
   #quorumMs = 0;
   #clientMs = 0;
   #modelMs = 0;
+  /** The service for which the batch has waited that long. */
+  #service: Pick<ExternalService, 'mayCall'> | null = null;
   #redoBytes = 0;
   #done: BatchDone | null = null;
   /** The time of the steps that are already reported. */
@@ -93,7 +95,8 @@ export class BatchUse {
     this.#clientMs += this.nowMs() - sinceMs;
   }
 
-  awaitedModels(sinceMs: number): void {
+  awaitedExternal(service: Pick<ExternalService, 'mayCall'>, sinceMs: number): void {
+    this.#service = service;
     this.#modelMs += this.nowMs() - sinceMs;
   }
 
@@ -162,7 +165,7 @@ export class BatchUse {
     const callers = new Set(
       this.#modelMs === 0
         ? null
-        : this.#steps.filter(({ index }) => mentionsModel(source.steps[index]?.statement.sql ?? '')),
+        : this.#steps.filter(({ index }) => this.#service?.mayCall(source.steps[index]?.statement.sql ?? '')),
     );
     let leftMs = this.nowMs() - this.#startMs - this.#modelMs - this.#reportedMs;
     for (const [i, step] of this.#steps.entries()) {

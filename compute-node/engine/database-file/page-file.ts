@@ -4,13 +4,14 @@ import { readScratch } from '../../../src/adapters/encryption/scratch-file.ts';
 import { readUpTo } from '../../../src/adapters/read-file.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
-import type { ImportSource } from '../api.ts';
+
+export interface OpenPages {
+  read(firstPage: number, count: number): Promise<Uint8Array>;
+  close(): Promise<void>;
+}
 
 /** Opens a file for reading pages. `key` decrypts a scratch file and is null for an ordinary one. */
-export async function openPages(
-  path: string,
-  key: Uint8Array | null,
-): Promise<Pick<ImportSource, 'read' | 'close'>> {
+export async function openPages(path: string, key: Uint8Array | null): Promise<OpenPages> {
   const handle = await open(path, 'r');
   return {
     read: async (firstPage, count) => {

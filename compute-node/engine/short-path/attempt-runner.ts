@@ -20,7 +20,8 @@ import { packChanges } from '../mtr-packing.ts';
 import { outcomeOf } from '../worker/replay/replay.ts';
 import { StatementInputs } from '../worker/replay/statement-inputs.ts';
 import { MaxSize } from '../worker/handle/size-limit.ts';
-import { type HandleEnvironment, type HandleUser, SqlHandle } from '../worker/handle/sql-handle.ts';
+import { SqlHandle } from '../worker/handle/sql-handle.ts';
+import type { HandleEnvironment, HandleUser } from '../worker/handle/handle-types.ts';
 import { Output } from '../worker/output.ts';
 import { isOutOfMemory } from '../worker/sqlite/sql-errors.ts';
 import type { Reader } from '../worker/vfs/page-source.ts';
@@ -137,6 +138,7 @@ export class AttemptRunner implements HandleUser {
     this.#env = {
       ...sqlite.bindings,
       lib: sqlite.lib,
+      features: [],
       thread: 'main',
       cacheKib: sqlite.lib.usedBytes > CROWDED.bytes ? CROWDED.cacheKib : undefined,
       view: this.#view(),

@@ -18,7 +18,6 @@ import {
   type Step,
 } from '../api.ts';
 import type { LargeCommitSource } from '../large-commit-source.ts';
-import type { ModelProvider, ModelRequest } from '../../features/models/calls.ts';
 import { interrupted, nothingWritten } from '../outcome.ts';
 import { type FinishedRun, type OutputMessage, BatchRun } from '../batch-run.ts';
 import type { RunningBatch, RunningBatches } from '../running-batches.ts';
@@ -27,6 +26,7 @@ import { mayReadWriteCounts } from '../sql/text.ts';
 import { BatchUse, type StatementMeter } from '../statement-use.ts';
 import type { BatchSource, ConnectionOptions } from '../worker-messages.ts';
 import { Placement, type PlacementLink } from './placement.ts';
+import type { ExternalService } from '../external-service.ts';
 
 export interface ConnectionLink extends PlacementLink {
   readonly running: RunningBatches;
@@ -219,10 +219,10 @@ export class ClientConnection implements MergeConnection {
     run.accept(message, confirm, credit);
   }
 
-  async onModelRequest(run: number, request: ModelRequest, models: ModelProvider): Promise<void> {
-    const response = await this.#runs.get(run)?.awaitModels((signal) => models.call(request, signal));
+  async onExternalRequest(run: number, request: unknown, service: ExternalService): Promise<void> {
+    const response = await this.#runs.get(run)?.callExternal(service, request);
     if (response !== undefined)
-      this.#link.send({ kind: 'model-response', connection: this.id, run, response });
+      this.#link.send({ kind: 'external-response', connection: this.id, run, response });
   }
 
   /** Fails a batch that no thread has taken. An interrupted one ends as it would have in a thread. */

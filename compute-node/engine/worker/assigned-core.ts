@@ -8,6 +8,7 @@ import { LongReads } from './scheduling/long-reads.ts';
 import type { SqliteLibrary } from './sqlite/sqlite-library.ts';
 import { type CacheView, openCacheView } from './thread/cache-view.ts';
 import { AssignmentHost, type ThreadServices } from './thread/assignment-host.ts';
+import type { ThreadFeature } from './thread-feature.ts';
 
 /**
  * Buffered responses are posted after this long, so that the main thread can process them in parallel. Each
@@ -32,6 +33,7 @@ export class AssignedCore {
   inbox: ToWorker[] = [];
   core: EngineCore | null = null;
   readonly #setup: Pick<AssignmentSetup, 'volume' | 'restoration'>;
+  readonly #features: readonly ThreadFeature[];
   readonly #claim: AssignmentClaim;
   readonly #shared: SharedState;
   /** The counts that this core has added to those of the volume's earlier assignments. */
@@ -40,9 +42,11 @@ export class AssignedCore {
   constructor(
     { assignment, cell, shared, cache, volume, restoration }: AssignmentSetup,
     thread: ThreadServices,
+    features: readonly ThreadFeature[],
   ) {
     this.id = assignment;
     this.#setup = { volume, restoration };
+    this.#features = features;
     this.#claim = new AssignmentClaim(cell);
     this.#shared = new SharedState(shared);
     this.cache = openCacheView(cache, () => thread.takePosts());
@@ -108,6 +112,7 @@ export class AssignedCore {
     const core = new EngineCore(lib, this.host, {
       ...volume,
       restoration,
+      features: this.#features,
       pages: this.cache.pages,
       role,
       ...(role === 'writer' ? { longReads: new LongReads() } : {}),

@@ -1,21 +1,27 @@
 /**
  * The points at which a feature can change how a batch runs. A batch has one strategy from start to end. The plain
  * one runs each statement once. The others repeat statements: after a miss (miss-reruns.ts), or once the results of
- * model calls are known (models/passes.ts).
+ * an external service are known (external-batches.ts).
  *
  * A concurrent transaction is not a strategy, because it can begin and end in the middle of a batch.
  * statement-execution.ts handles it for each statement.
  */
 import type { Attempts, SqlError, SqlFailure } from '../api.ts';
-import type { PassNeeds, PassSetup } from '../../features/models/calls.ts';
 import type { SqlHandle } from './handle/sql-handle.ts';
-import type { ModelPass } from '../../features/models/thread/pass.ts';
 import type { Wait, Wake, Work } from './scheduling/scheduler.ts';
 import type { PreparedStatement } from './sqlite/statement.ts';
 
+/** One run over statements that may lack results of the external service. */
+export interface Pass {
+  /** What a reader thread needs to run a read of the pass. */
+  readonly setup: unknown;
+  /** Takes what that read has lacked, which is null if it was complete. */
+  adopt(needs: unknown): void;
+}
+
 export interface BatchStrategy {
   /** The running pass over statements that may have to run again, or null if there is none. */
-  readonly pass: ModelPass | null;
+  readonly pass: Pass | null;
   /** True if the current statement has run before, and must not be counted again. */
   readonly isRepeating: boolean;
   /** True if the current step must not move to a reader thread. */
@@ -42,9 +48,9 @@ export interface BatchStrategy {
   beforeScriptStatement(sql: string, offset: number, handle: SqlHandle): void;
   afterScriptStatement(): void;
 
-  /** These two are called in a reader thread, around a read that the writer thread has offloaded. */
-  beginOffloaded(setup: PassSetup, handle: SqlHandle): void;
-  endOffloaded(): PassNeeds | null;
+  /** These two are called in a reader thread, around an offloaded read. The second returns what `adopt` takes. */
+  beginOffloaded(setup: unknown, handle: SqlHandle): void;
+  endOffloaded(): unknown;
 }
 
 export class PlainStrategy implements BatchStrategy {

@@ -5,7 +5,7 @@ import type { Lsn } from '../../../src/log/lsn.ts';
 import type { Restoration } from '../thread-messages.ts';
 import type { OffloadedRead, ToWorker } from '../worker-messages.ts';
 import { type BatchEnvironment, BatchExecution } from './batch-execution.ts';
-import { CONCURRENT_IDLE_MS } from '../../features/concurrent/concurrency.ts';
+import { CONCURRENT_IDLE_MS } from './replay/concurrency.ts';
 import { Connection, type ConnectionEnvironment } from './connection.ts';
 import type { HandlePool } from './handle-pool.ts';
 import { beginImport } from './import-lock.ts';
@@ -88,10 +88,10 @@ export class ConnectionTable {
         if (connection.task !== null) this.#core.scheduler.wake(connection.task);
         return;
       }
-      case 'model-response': {
+      case 'external-response': {
         const connection = this.#connections.get(message.connection);
         if (connection?.execution?.run !== message.run) return;
-        connection.execution.modelResponse = message.response;
+        connection.execution.externalResponse = message.response;
         if (connection.task !== null) this.#core.scheduler.wake(connection.task);
         return;
       }
@@ -220,9 +220,9 @@ export class ConnectionTable {
    */
   #startRead(read: OffloadedRead): void {
     this.#core.volume.reportedSchemas.report(read.readPoint, read.schema);
-    // Every role may read, so the client's role matters only for models.
-    const { pass, hasOnlyOwnSql } = read;
-    const kind = { readonly: true, role: 'schema', models: pass?.models, hasOnlyOwnSql } as const;
+    // Every role may read, so the client's role matters only for the external service.
+    const { externalAccess, hasOnlyOwnSql } = read;
+    const kind = { readonly: true, role: 'schema', externalAccess, hasOnlyOwnSql } as const;
     const connection = this.#open(read.connection, read.slot, kind);
     connection.serve(read);
     connection.queue.push({ run: read.run, source: { kind: 'read', read } });

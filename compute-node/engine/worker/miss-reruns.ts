@@ -20,8 +20,6 @@ import type { Attempts, EngineLimits, SqlFailure, Step } from '../api.ts';
 import type { ClientMemory } from '../client-memory.ts';
 import { isTransactionKeyword, looksLikeRead } from '../sql/text.ts';
 import { PlainStrategy } from './batch-strategy.ts';
-import type { Concurrency } from '../../features/concurrent/concurrency.ts';
-import { restoreConcurrent } from './replay/replay.ts';
 import type { Connection } from './connection.ts';
 import { isLoadingSchema, mayHaveWritten } from './handle/nested-statements.ts';
 import type { SqlHandle } from './handle/sql-handle.ts';
@@ -34,6 +32,7 @@ import { type PageRequest, RESPONSE_TIMEOUT_MS } from './vfs/page-request.ts';
 import type { MissPolicy } from './vfs/page-source.ts';
 import { runningMsOf } from './vfs/use-meter.ts';
 import { LOCK } from './vfs/volume-file.ts';
+import type { Replays } from './replay/replays.ts';
 
 const MAX_RERUNS = 32;
 /** Work is counted in page reads, because a busy machine inflates times. This many take about 4 ms. */
@@ -43,7 +42,7 @@ const WORK_PER_PROGRESS_CALL = 4;
 
 export interface RerunEnvironment {
   readonly limits: EngineLimits;
-  readonly concurrency: Concurrency;
+  readonly replays: Replays;
   nowMs(): number;
   wake(connection: Connection): void;
   /** Returns true if the thread has other connections. Without any, blocking is cheaper than a rerun. */
@@ -260,7 +259,7 @@ export class MissReruns extends PlainStrategy implements MissPolicy {
       if (this.#unitCounts !== null) handle.restoreCounts(this.#unitCounts);
     } else if (plan === 'replay') {
       const work = workOf(handle) - (connection.transcript?.statements.length ?? 0) * WORK_PER_STATEMENT;
-      restoreConcurrent(this.#env.concurrency, connection, handle, hadSnapshot);
+      this.#env.replays.concurrency?.restore(connection, handle, hadSnapshot);
       start.discardedWork += workOf(handle) - work;
     } else if (!wasAutocommit && handle.isAutocommit) {
       // A virtual table can turn the interrupt of a query into an error that ends the transaction.

@@ -19,15 +19,15 @@ export function continueTransaction(
   handle: SqlHandle,
   { opening, openedBy, enforcesForeignKeys, statements, holdsWriterLock, ageMs }: MovedTransaction,
 ): void {
-  const { concurrency, writerLock, admission, limits } = env;
+  const { replays, writerLock, admission, limits } = env;
   if (holdsWriterLock && !writerLock.acquire(connection, env.nowMs())) return;
   let isSame = false;
   try {
     handle.beginAgain(opening, enforcesForeignKeys);
-    const transcript = concurrency.beginDeferred(handle, opening);
+    const transcript = replays.begin(handle, opening);
     connection.transcript = transcript;
     for (const statement of statements) record(transcript, statement);
-    isSame = transcript.statements.every((recorded) => repeatsExactly(concurrency, handle, recorded));
+    isSame = transcript.statements.every((recorded) => repeatsExactly(replays, handle, recorded));
   } finally {
     if (!isSame) handle.rollback();
   }

@@ -6,11 +6,11 @@
 import type { FromWorker, OffloadedRead, ReadOutcome } from '../worker-messages.ts';
 import type { Connection, Offload } from './connection.ts';
 import type { LongReads } from './scheduling/long-reads.ts';
-import type { ModelPass } from '../../features/models/thread/pass.ts';
 import type { Wait, Wake } from './scheduling/scheduler.ts';
 import { MAX_WAITING_CACHES } from './handle/growing-cache.ts';
 import type { SqlHandle } from './handle/sql-handle.ts';
 import type { TimeSlice } from './time-slice.ts';
+import type { Pass } from './batch-strategy.ts';
 
 export interface Offloading {
   readonly longReads: LongReads;
@@ -30,7 +30,7 @@ export function* offload(
   handle: SqlHandle,
   timeSlice: TimeSlice,
   read: Pick<OffloadedRead, 'run' | 'step' | 'statement' | 'jsonForm' | 'isLong' | 'earlier'>,
-  pass: ModelPass | null,
+  pass: Pass | null,
 ): Generator<Wait, ReadOutcome, Wake> {
   const { id, slot, transactionDeadlineMs } = connection;
   const { readPoint, schema } = handle.shareReadPoint();
@@ -49,7 +49,7 @@ export function* offload(
       client: handle.memory,
       hasOnlyOwnSql: connection.options.hasOnlyOwnSql,
       timeLeftMs: transactionDeadlineMs === null ? null : transactionDeadlineMs - env.nowMs(),
-      ...(pass === null ? null : { pass: pass.setup }),
+      ...(pass === null ? null : { pass: pass.setup, externalAccess: connection.options.externalAccess }),
     },
   });
   // A cancellation also reaches the reader thread, so always wait for the read to end there first.

@@ -24,6 +24,7 @@ import { failThread } from './thread/fail-thread.ts';
 import type { HeapRenewal } from './thread/heap-renewal.ts';
 import type { ThreadServices } from './thread/assignment-host.ts';
 import { AssignedCore } from './assigned-core.ts';
+import type { ThreadFeature } from './thread-feature.ts';
 
 /** How often the thread looks for resting volumes whose commits have become durable. */
 const TIDY_INTERVAL_MS = 20;
@@ -38,6 +39,7 @@ export class ThreadLoop implements ThreadServices {
   readonly #heap: HeapRenewal;
   readonly #port: MessagePort;
   readonly #setup: ThreadSetup;
+  readonly #features: readonly ThreadFeature[];
   readonly #assignments = new Map<number, AssignedCore>();
   /** The unclaimed assignments that have messages, in the order of their arrival. */
   readonly #waiting = new Set<AssignedCore>();
@@ -64,10 +66,11 @@ export class ThreadLoop implements ThreadServices {
   #deadlineTimer: NodeJS.Timeout | undefined;
   #tidyTimer: NodeJS.Timeout | null = null;
 
-  constructor(heap: HeapRenewal, port: MessagePort, setup: ThreadSetup) {
+  constructor(heap: HeapRenewal, port: MessagePort, setup: ThreadSetup, features: readonly ThreadFeature[]) {
     this.#heap = heap;
     this.#port = port;
     this.#setup = setup;
+    this.#features = features;
   }
 
   onPost(post: ThreadPost): void {
@@ -143,7 +146,8 @@ export class ThreadLoop implements ThreadServices {
 
   #takeDirect(message: DirectMessage): void {
     const assignment = this.#assignments.get(message.assignment);
-    if (message.kind === 'setup') this.#assignments.set(message.assignment, new AssignedCore(message, this));
+    if (message.kind === 'setup')
+      this.#assignments.set(message.assignment, new AssignedCore(message, this, this.#features));
     else if (message.kind === 'chunks') assignment?.cache.apply(message.update);
     else if (assignment !== undefined) {
       assignment.host.pageResponses.push(message.response);

@@ -9,6 +9,7 @@ import type { FromWorker, PageResponse } from '../worker-messages.ts';
 import { EngineCore } from './core.ts';
 import type { SqliteLibrary } from './sqlite/sqlite-library.ts';
 import type { Host } from './vfs/host.ts';
+import type { ThreadFeature } from './thread-feature.ts';
 
 const STATEMENTS = [
   'CREATE TABLE t (id INTEGER PRIMARY KEY, name TEXT UNIQUE, n REAL)',
@@ -39,8 +40,9 @@ const LIMITS: EngineLimits = {
 };
 
 /** Returns the number of commits. */
-export function warmUp(lib: SqliteLibrary): number {
+export function warmUp(lib: SqliteLibrary, features: readonly ThreadFeature[]): number {
   const core = new EngineCore(lib, emptyHost(), {
+    features,
     limits: LIMITS,
     headLsn: NO_LSN,
     databaseName: 'warm-up',

@@ -5,7 +5,6 @@
 import type { Lsn } from '../../../src/log/lsn.ts';
 import { obstacleError, type WriteObstacle } from '../../log/write-obstacle.ts';
 import type { EngineLimits } from '../api.ts';
-import type { Concurrency } from '../../features/concurrent/concurrency.ts';
 import { canReplayDeferred, replayDeferred } from './replay/replay.ts';
 import type { Connection } from './connection.ts';
 import type { Admission } from './scheduling/admission.ts';
@@ -17,12 +16,13 @@ import type { UseMeter } from './vfs/use-meter.ts';
 import { LOCK } from './vfs/volume-file.ts';
 import type { WriterLock } from './scheduling/writer-lock.ts';
 import { stopIfBlocked } from './write-block.ts';
+import type { Replays } from './replay/replays.ts';
 
 export interface WriteEnvironment {
   readonly limits: EngineLimits;
   readonly writerLock: WriterLock<Connection>;
   readonly admission: Admission;
-  readonly concurrency: Concurrency;
+  readonly replays: Replays;
   nowMs(): number;
   /** Resumes the connection's batch if it is waiting. */
   wake(connection: Connection): void;
@@ -67,13 +67,13 @@ export class WritePermission {
       connection.endTranscript();
       return;
     }
-    const { concurrency } = this.#env;
-    if (!canReplayDeferred(concurrency, connection, handle)) this.#refuseStale(handle);
+    const { replays } = this.#env;
+    if (!canReplayDeferred(replays, connection, handle)) this.#refuseStale(handle);
     yield* this.awaitLock(handle);
-    if (isStale(handle) && canReplayDeferred(concurrency, connection, handle)) {
+    if (isStale(handle) && canReplayDeferred(replays, connection, handle)) {
       this.#timeSlice.startClock(false);
       try {
-        replayDeferred(concurrency, connection, handle);
+        replayDeferred(replays, connection, handle);
       } finally {
         this.#timeSlice.stopClock();
       }
@@ -104,7 +104,7 @@ export class WritePermission {
   /** Refuses a write from a stale snapshot. xLock would too, but only after the wait for the writer lock. */
   #refuseStale(handle: SqlHandle): void {
     if (!isStale(handle)) return;
-    this.#env.concurrency.conflicts += 1;
+    this.#env.replays.conflicts += 1;
     throw failure(
       'SQLITE_BUSY',
       'database is locked: another connection has written since this transaction began to read (SQLITE_BUSY_SNAPSHOT)',

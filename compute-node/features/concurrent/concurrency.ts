@@ -1,88 +1,124 @@
-/** The state that the concurrent transactions of one volume share. */
-import type { Lsn } from '../../../src/log/lsn.ts';
-import type { KnownSchemas, SchemaVersion } from '../../engine/worker/handle/schema-versions.ts';
+/** The concurrent transactions of one volume: the state that they share, and the rule for each of the engine's calls. */
+import type { EngineSettings } from '../../../src/register/settings.ts';
+import type { Statement } from '../../engine/api.ts';
+import type { TimedTexts } from '../../engine/client-memory.ts';
 import type { SqlHandle } from '../../engine/worker/handle/sql-handle.ts';
-import type { SqliteLibrary } from '../../engine/worker/sqlite/sqlite-library.ts';
+import type { BatchStatements, Concurrency } from '../../engine/worker/replay/concurrency.ts';
+import type { Replays } from '../../engine/worker/replay/replays.ts';
+import type {
+  Rerun,
+  Reservation,
+  TransactionOwner,
+  Transcript,
+} from '../../engine/worker/replay/transcript.ts';
+import type { Work } from '../../engine/worker/scheduling/scheduler.ts';
+import type { PreparedStatement } from '../../engine/worker/sqlite/statement.ts';
 import { Contention } from './contention.ts';
-import { ReservedRowids } from './reserved-rowids.ts';
-import { InputSource, PublicTime } from '../../engine/worker/replay/statement-inputs.ts';
+import { asksForConcurrent, needsLockForScript } from './lock-rules.ts';
+import { refuseOvertakenScan, restoreConcurrent, resumeConcurrent } from './replay.ts';
+import { isBelowNewest, ReservedRowids } from './reserved-rowids.ts';
+import { defineRowidFunction } from './rowid-function.ts';
+import { runStep, type StepEnvironment, takeLock } from './steps.ts';
 import { TableScans } from './table-scans.ts';
-import { Transcript, type TranscriptMemory } from '../../engine/worker/replay/transcript.ts';
 
-/** An idle concurrent transaction blocks no other client, but it keeps memory and a snapshot. */
-export const CONCURRENT_IDLE_MS = 60_000;
-
-interface Volume {
-  readonly schemas: KnownSchemas;
-  head(): Lsn;
-}
-
-export class Concurrency {
-  readonly rowids: ReservedRowids;
+export class ConcurrentTransactions implements Concurrency, StepEnvironment {
+  readonly replays: Replays;
+  readonly nowMs: () => number;
   readonly contention: Contention;
   readonly scans = new TableScans();
+  readonly #rowids: ReservedRowids;
   /** The volume setting that makes an interactive BEGIN IMMEDIATE concurrent. */
-  isDefault = false;
-  /** The number of replays, and of those that ended in a conflict. */
-  replays = 0;
-  conflicts = 0;
-  readonly #volume: Volume;
-  readonly #memory: TranscriptMemory = { bytes: 0 };
-  readonly #publicTime = new PublicTime();
-  #inputs: InputSource;
+  #isDefault = false;
   #open = 0;
 
-  constructor(lib: SqliteLibrary, volume: Volume, nowMs: () => number) {
+  constructor(replays: Replays, nowMs: () => number) {
+    this.replays = replays;
+    this.nowMs = nowMs;
     this.contention = new Contention(nowMs);
-    this.#volume = volume;
-    this.#inputs = InputSource.of(lib);
-    this.rowids = new ReservedRowids(() => volume.head());
+    this.#rowids = new ReservedRowids(() => replays.volume.head());
   }
 
-  get inputs(): InputSource {
-    return this.#inputs;
-  }
-
-  /** True while a concurrent transaction runs without the writer lock. */
   get isActive(): boolean {
     return this.#open > 0;
   }
 
-  get newestSchema(): SchemaVersion {
-    return this.#volume.schemas.at(this.#volume.head());
+  get contended(): TimedTexts {
+    return this.contention.newest;
   }
 
-  /** Call it before the volume's statements run, because other volumes share the source of inputs. */
-  beginTurn(): void {
-    this.#inputs.publicTime = this.#publicTime;
+  restoreContended(texts: TimedTexts): void {
+    this.contention.restore(texts);
   }
 
-  replaceLibrary(lib: SqliteLibrary): void {
-    this.#inputs = InputSource.of(lib);
+  applySettings({ concurrentTransactions }: EngineSettings): void {
+    this.#isDefault = concurrentTransactions;
   }
 
-  /** Makes the handle's new, empty transaction concurrent. */
-  beginConcurrent(handle: SqlHandle, isWriterLockHeld: boolean): Transcript {
-    const opening = withDeferredKeys(handle, 'BEGIN IMMEDIATE');
-    if (this.#open === 0 && !isWriterLockHeld) this.rowids.reset();
+  isAskedFor(begin: PreparedStatement, isScript: boolean): boolean {
+    return asksForConcurrent(begin, this.#isDefault, isScript);
+  }
+
+  begin(handle: SqlHandle, isWriterLockHeld: boolean): Transcript {
+    const transcript = this.replays.begin(handle, 'BEGIN IMMEDIATE', handle.memory);
+    if (this.#open === 0 && !isWriterLockHeld) this.#rowids.reset();
     this.#open += 1;
-    return new Transcript(opening, handle.memory, handle, this.#memory);
+    return transcript;
   }
 
-  /** Starts to record the deferred transaction that the statement `opening` has begun. */
-  beginDeferred(handle: SqlHandle, opening: string): Transcript {
-    return new Transcript(withDeferredKeys(handle, opening), null, handle, this.#memory);
+  runStep(
+    statements: BatchStatements,
+    index: number,
+    request: Statement,
+    handle: SqlHandle,
+    transcript: Transcript,
+  ): Work {
+    return runStep(this, statements, index, request, handle, transcript);
+  }
+
+  *beforeScript(statements: BatchStatements, sql: string, handle: SqlHandle): Work {
+    if (needsLockForScript(sql, handle)) yield* takeLock(this, statements, handle);
+  }
+
+  takeLock(statements: BatchStatements, handle: SqlHandle): Work {
+    return takeLock(this, statements, handle);
+  }
+
+  refuseOvertakenScan(connection: TransactionOwner, handle: SqlHandle, sql: string): void {
+    refuseOvertakenScan(this, connection, handle, sql);
+  }
+
+  resume(connection: TransactionOwner, handle: SqlHandle): void {
+    resumeConcurrent(this, connection, handle);
+  }
+
+  restore(connection: TransactionOwner, handle: SqlHandle, hadSnapshot: boolean): void {
+    restoreConcurrent(this, connection, handle, hadSnapshot);
+  }
+
+  noteConflict(transcript: Transcript, index: number): void {
+    this.contention.noteConflict(transcript, index);
   }
 
   end(transcript: Transcript): void {
-    transcript.release();
     this.contention.endTurn(transcript);
     if (transcript.isConcurrent) this.#open -= 1;
   }
-}
 
-/** A client can defer foreign keys just before BEGIN, and the rollback before a replay resets that. */
-function withDeferredKeys(handle: SqlHandle, opening: string): string {
-  const isDeferred = handle.hasState && handle.queryNumber('PRAGMA defer_foreign_keys') === 1;
-  return isDeferred ? `PRAGMA defer_foreign_keys = ON; ${opening}` : opening;
+  reserve(handle: SqlHandle, statement: PreparedStatement, request: Statement): Reservation | null {
+    const reservation = this.#rowids.reserve(handle, statement, request);
+    if (reservation !== null) defineRowidFunction(handle);
+    return reservation;
+  }
+
+  giveBack(reservation: Reservation): void {
+    this.#rowids.giveBack(reservation);
+  }
+
+  claim(handle: SqlHandle, statement: PreparedStatement, rerun: Rerun, reservation: Reservation): boolean {
+    if (!this.#rowids.claim(handle, statement, rerun.recorded.request.sql, reservation)) return false;
+    rerun.isBelowNewest = isBelowNewest(handle, reservation);
+    // A transaction that was suspended may continue on a handle that has never reserved a rowid.
+    defineRowidFunction(handle);
+    return true;
+  }
 }

@@ -6,7 +6,7 @@
 import { foldName, quoted } from '../../engine/sql/names.ts';
 import { keywordOf, listAt } from '../../engine/sql/syntax.ts';
 import { type Token, tokensOf } from '../../engine/sql/tokens.ts';
-import { ROWID_FUNCTION } from '../../engine/worker/replay/statement-inputs.ts';
+import { ROWID_FUNCTION } from './rowid-function.ts';
 import { assignsTo, type TableKey } from './table-key.ts';
 
 /** The tokens of one expression. */

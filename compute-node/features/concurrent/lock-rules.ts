@@ -4,18 +4,13 @@ import { kindOf, mayAnalyze } from '../../engine/sql/text.ts';
 import { transactionStatementOf } from '../../engine/sql/transaction-statement.ts';
 import type { SqlHandle } from '../../engine/worker/handle/sql-handle.ts';
 import type { PreparedStatement } from '../../engine/worker/sqlite/statement.ts';
-import type { Concurrency } from './concurrency.ts';
 import type { Transcript } from '../../engine/worker/replay/transcript.ts';
 
 /** Returns true if a BEGIN asks for a concurrent transaction, by its own words or by the volume's setting. */
-export function asksForConcurrent(
-  concurrency: Concurrency,
-  begin: PreparedStatement,
-  isScript: boolean,
-): boolean {
+export function asksForConcurrent(begin: PreparedStatement, isDefault: boolean, isScript: boolean): boolean {
   if (begin.isConcurrentBegin) return true;
   // Merges and restores begin their transactions with scripts, and rely on the lock.
-  return concurrency.isDefault && !isScript && transactionStatementOf(begin.sql).mode === 'immediate';
+  return isDefault && !isScript && transactionStatementOf(begin.sql).mode === 'immediate';
 }
 
 /** Returns true if a concurrent transaction must become an ordinary one before `request` is prepared. */

@@ -8,20 +8,12 @@
  * 2. It makes the same changes as on its snapshot. Otherwise a row that looks older would build on a newer one,
  *    or an older value would overwrite a newer one.
  */
-import { isRepeatableError, type RecordedStatement } from '../../engine/worker/replay/transcript.ts';
+import { isRepeatableError, type Rerun } from '../../engine/worker/replay/transcript.ts';
 import { asSqlFailure } from '../../engine/worker/sqlite/sql-errors.ts';
 import type { SqlHandle } from '../../engine/worker/handle/sql-handle.ts';
 import type { RowChanges } from '../../engine/worker-messages.ts';
-import { isSameChanges } from '../../engine/worker/replay/row-changes.ts';
 import type { TableScans } from './table-scans.ts';
-
-/** What the replay of one statement has found. */
-export interface Rerun {
-  readonly recorded: RecordedStatement;
-  readonly changes: RowChanges;
-  /** True if the statement's table has had a rowid above the reserved ones. */
-  isBelowNewest: boolean;
-}
+import { shadowTest, VIRTUAL_TABLES } from '../../engine/sql/virtual-table-definition.ts';
 
 export function hasOvertakenRowid({ recorded, changes, isBelowNewest }: Rerun): boolean {
   const table = recorded.reservation?.plan.key.table ?? '';
@@ -77,4 +69,27 @@ function holds(check: () => boolean): boolean {
     if (isRepeatableError(asSqlFailure(thrown).error)) return false;
     throw thrown;
   }
+}
+
+/** Returns true if two runs of a statement made the same changes, apart from the rowids of new rows. */
+function isSameChanges(handle: SqlHandle, first: RowChanges, second: RowChanges): boolean {
+  const differing = [...new Set([...first.keys(), ...second.keys()])].filter((table) => {
+    const [a, b] = [first.get(table), second.get(table)];
+    if (a === undefined || b === undefined) return true;
+    if (a.modified !== b.modified || a.inserted.length !== b.inserted.length) return true;
+    return a.inserted.some(
+      (checksum, i) => checksum !== b.inserted[i] && !isChosenBySqlite(handle, table, i),
+    );
+  });
+  if (differing.length === 0) return true;
+  // The layout of a virtual table's storage depends on the order of commits, but its content does not.
+  const isShadow = shadowTest(handle.queryRows(VIRTUAL_TABLES));
+  return differing.every((table) => isShadow(table));
+}
+
+/** Returns true for the alias of the rowid, and for a generated column. */
+function isChosenBySqlite(handle: SqlHandle, table: string, column: number): boolean {
+  const sql = `SELECT 1 FROM pragma_table_xinfo(?1) WHERE cid = ?2 AND (hidden > 0 OR
+    pk > 0 AND NOT EXISTS (SELECT 1 FROM pragma_index_list(?1) WHERE origin = 'pk'))`;
+  return handle.queryCached(sql, [table, BigInt(column)]) !== null;
 }

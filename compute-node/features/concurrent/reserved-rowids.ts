@@ -17,6 +17,7 @@ import type { SqlHandle } from '../../engine/worker/handle/sql-handle.ts';
 import { argumentFor, type PreparedStatement } from '../../engine/worker/sqlite/statement.ts';
 import { parseInsert, type RewrittenInsert, rewriteInsert } from './insert-syntax.ts';
 import { readTableKey, type TableKey } from './table-key.ts';
+import type { Reservation } from '../../engine/worker/replay/transcript.ts';
 
 /** Longer statements are not parsed, because tokenizing them would delay other clients. */
 const MAX_SQL_LENGTH = 256 * KIB;
@@ -29,10 +30,11 @@ interface InsertPlan extends RewrittenInsert {
   readonly key: TableKey;
 }
 
-/** The rowids from `first` on, one for each row of the rewritten statement. */
-export interface Reservation {
-  readonly plan: InsertPlan;
-  readonly first: bigint;
+declare module '../../engine/worker/replay/transcript.ts' {
+  interface Reservation {
+    /** It has one rowid for each row of the plan. */
+    readonly plan: InsertPlan;
+  }
 }
 
 /** One table's counter. */
@@ -99,7 +101,7 @@ export class ReservedRowids {
     if (last > MAX_ROWID) return null;
     if (isPrivate) counter.reserved = last;
     else counter.use(last, sequence, this.#head());
-    return isPrivate || first !== natural ? { plan, first } : null;
+    return isPrivate || first !== natural ? { sql: plan.sql, plan, first } : null;
   }
 
   /** Frees the rowids of a statement that is going to run again, unless later ones have been reserved. */

@@ -8,23 +8,12 @@
 import type { SqlValue } from '../../engine/api.ts';
 import type { RowFates } from '../../engine/database-file/row-fates.ts';
 import { transactionStatementOf } from '../../engine/sql/transaction-statement.ts';
-import type { Pointer, SqliteLibrary } from '../../engine/worker/sqlite/sqlite-library.ts';
 import type { PreparedStatement } from '../../engine/worker/sqlite/statement.ts';
 import { FateLog } from './fate-log.ts';
+import type { FateRecording, HookedHandle } from '../../engine/worker/handle/hooks.ts';
 
-interface Connection {
-  readonly library: SqliteLibrary;
-  readonly database: Pointer;
-  readonly isWriting: boolean;
-  readonly changes: number;
-  queryRows(sql: string): SqlValue[][];
-  queryCached(sql: string): SqlValue;
-  /** Makes SQLite prepare every statement again before it runs. */
-  expireStatements(): void;
-}
-
-export class FateRecorder {
-  readonly #connection: Connection;
+export class FateRecorder implements FateRecording {
+  readonly #connection: HookedHandle;
   readonly #isWanted: () => boolean;
   #log: FateLog | null = null;
   /** The schema cookie for which the log has the tables' keys, or null. */
@@ -38,7 +27,7 @@ export class FateRecorder {
   /** The position at which the running statement began. */
   #start = 0;
 
-  constructor(connection: Connection, isWanted: () => boolean) {
+  constructor(connection: HookedHandle, isWanted: () => boolean) {
     this.#connection = connection;
     this.#isWanted = isWanted;
   }

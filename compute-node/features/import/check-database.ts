@@ -34,6 +34,7 @@ import { openRecovered } from './recovered-file.ts';
 import { damaged, RECOVER, FileRefused, tooLarge } from './refused.ts';
 import { relabelAsUtf8, type Utf16, Utf16Rebuild } from './utf16-database.ts';
 import { rebuildVectorIndexes } from './vector-indexes.ts';
+import { enableRegexp } from '../regexp/functions.ts';
 
 /** VACUUM INTO takes the page size from the PRAGMA and the reserved bytes from the target's name. */
 const CONVERT = `PRAGMA page_size=${PAGE_SIZE_BYTES}; VACUUM INTO 'file:converted?reserve=0'`;
@@ -55,6 +56,7 @@ export async function checkDatabase(
 /** Loads an instance of SQLite that can check many files. */
 export async function loadChecker(share: MemoryShare | null = null): Promise<DatabaseChecker> {
   const lib = await SqliteLibrary.load(null, share);
+  enableRegexp(lib);
   enableVectors(lib);
   enableSqlean(lib);
   const bugs: unknown[] = [];
@@ -241,9 +243,9 @@ class Check {
           wrongResults.push(...(report.staleIndexes ?? []));
           return report.damage ?? 'ok';
         });
-      const failures = this.#lib.sqlean?.failures;
+      const failures = this.#lib.removable?.failures;
       let reason = resultOrError(verify);
-      if (this.#lib.sqlean?.failures !== failures && db.functions.withdraw()) {
+      if (this.#lib.removable?.failures !== failures && db.functions.withdraw()) {
         const refusal = foreignFunction(reason);
         if (!this.#isRestore) throw refusal;
         wrongResults.push(`the schema ${refusal.message}: drop the indexes and columns that call it`);

@@ -31,6 +31,7 @@ import { scrubDerivedData } from './derived-data.ts';
 import { type Finding, findLeftovers, type MaskTrace } from './leftovers.ts';
 import { Renames, UNMASKED, withoutStatistics } from './table-pairs.ts';
 import { TriggerFlows } from './trigger-flows.ts';
+import { enableRegexp } from '../regexp/functions.ts';
 
 /** A larger journal or sort moves to a scratch file. */
 const TEMP_MEMORY_BYTES = 8 * MIB;
@@ -65,6 +66,7 @@ export async function withOwnSqlite(
   work: (lib: SqliteLibrary, vfs: Vfs) => MaskResult,
 ): Promise<MaskResult> {
   const lib = await SqliteLibrary.load(null, share);
+  enableRegexp(lib);
   enableVectors(lib);
   enableSqlean(lib);
   const bugs: unknown[] = [];

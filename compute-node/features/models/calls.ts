@@ -1,10 +1,11 @@
 /**
- * What the engine knows about the models that SQL can call. Addresses and keys stay behind `ModelProvider`,
- * on the main thread. The SQL threads see only names, inputs and results (features/models/).
+ * What the main thread and the SQL threads exchange about models. Addresses and keys stay behind `ModelProvider`,
+ * on the main thread. The SQL threads see only names, inputs and results (passes.ts).
  */
 import type { Role } from '../../../src/access/roles.ts';
 import { MIB } from '../../../src/base/limits.ts';
 import type { SqlError } from '../../engine/api.ts';
+import type { ExternalService } from '../../engine/external-service.ts';
 
 /** The limit on the inputs of one statement, and separately on their results. */
 export const MAX_MODEL_BYTES = 64 * MIB;
@@ -39,7 +40,7 @@ export type ModelResponse =
   | { readonly kind: 'results'; readonly results: readonly ModelResult[] }
   | { readonly kind: 'failed'; readonly error: SqlError };
 
-export interface ModelProvider {
+export interface ModelProvider extends ExternalService {
   /** Lists all declared models for a client with `role` on `volume`, which is NAME or NAME@WHEN. */
   accessFor(volume: string, role: Role): readonly ModelAccess[];
   /** Calls the models. It never rejects. */

@@ -10,6 +10,7 @@ import type { Logger } from '../../../src/adapters/logger.ts';
 import { KIB, sizeText } from '../../../src/base/limits.ts';
 import {
   MAX_MODEL_BYTES,
+  mentionsModel,
   type ModelAccess,
   type ModelInput,
   type ModelProvider,
@@ -58,6 +59,7 @@ export async function openModels(
 }
 
 class Models implements ModelProvider {
+  readonly mayCall = mentionsModel;
   readonly #models: readonly Model[];
   readonly #logger: Logger;
   #waitingStatements = 0;

@@ -4,7 +4,7 @@ import { KIB } from '../../../src/base/limits.ts';
 import { isMatch } from './match.ts';
 import { compilePattern, type Instruction, PatternError } from './pattern.ts';
 import { rethrowTrap } from '../../engine/worker/sqlite/sql-errors.ts';
-import type { Pointer, SqliteLibrary } from '../../engine/worker/sqlite/sqlite-library.ts';
+import type { Extension, Pointer, SqliteLibrary } from '../../engine/worker/sqlite/sqlite-library.ts';
 
 /** SQLITE_UTF8, SQLITE_DETERMINISTIC and SQLITE_INNOCUOUS, so that a schema can use the functions. */
 const FLAGS = 0x1 | 0x800 | 0x20_0000;
@@ -18,9 +18,12 @@ const MAX_CACHED_PATTERNS = 16;
 const STEPS_PER_CHECK = 5_000;
 const INTERRUPTED = new Error('interrupted');
 
-const instances = new WeakMap<SqliteLibrary, RegexpFunctions>();
+/** Makes the functions available to the connections of `lib`. */
+export function enableRegexp(lib: SqliteLibrary): void {
+  lib.extensions.getOrInsertComputed('regexp', () => new RegexpFunctions(lib));
+}
 
-export class RegexpFunctions {
+class RegexpFunctions implements Extension {
   readonly #lib: SqliteLibrary;
   readonly #call: Pointer;
   readonly #destroy: Pointer;
@@ -31,7 +34,7 @@ export class RegexpFunctions {
   /** The steps since the last check. They add up over calls, because many short searches take long too. */
   #steps = 0;
 
-  private constructor(lib: SqliteLibrary) {
+  constructor(lib: SqliteLibrary) {
     this.#lib = lib;
     this.#call = lib.callback('v(pip)', (context: Pointer, _count: number, values: Pointer) => {
       // An exception must not unwind SQLite's stack.
@@ -45,12 +48,7 @@ export class RegexpFunctions {
     this.#destroy = lib.callback('v(p)', (id: number) => Number(this.#definitions.delete(id)));
   }
 
-  static of(lib: SqliteLibrary): RegexpFunctions {
-    return instances.getOrInsertComputed(lib, () => new RegexpFunctions(lib));
-  }
-
-  /** Returns false if memory has run out. `mustStop` is polled during a search, like a progress handler. */
-  addTo(database: Pointer, mustStop: () => boolean = () => false): boolean {
+  addTo(database: Pointer, mustStop: () => boolean): boolean {
     const lib = this.#lib;
     return NAMES.every((name) => {
       const id = ++this.#lastId;

@@ -38,12 +38,12 @@ const MISSING = /(?:no such|unknown) (?:function|table): (?:main\.)?(\w+)(?:\(\)
 
 /** Makes the functions available to the connections of `lib`. */
 export function enableSqlean(lib: SqliteLibrary): void {
-  lib.sqlean ??= new SqleanExtension(lib);
+  lib.removable ??= new SqleanExtension(lib);
 }
 
 /** Returns the next step for SQLite's error message if it reports that one of the functions is missing. */
-export function missingSqleanAdvice(lib: SqliteLibrary, message: string): string | null {
-  if (lib.sqlean === null || !isSqleanName(foldName(MISSING.exec(message)?.[1] ?? ''))) return null;
+export function missingSqleanAdvice(message: string, lib: SqliteLibrary): string | null {
+  if (lib.removable === null || !isSqleanName(foldName(MISSING.exec(message)?.[1] ?? ''))) return null;
   return "SQLean's functions are off while a table or an index calls another function with one of their names. Drop or rewrite that definition.";
 }
 

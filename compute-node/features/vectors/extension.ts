@@ -6,6 +6,7 @@ import { type Kernel, loadKernel, type SqlFunction } from './kernel.ts';
 import { type Scan, SEARCH_FUNCTIONS, type SearchEnvironment } from './search.ts';
 import { resultError } from '../../engine/worker/sqlite/sql-values.ts';
 import { topKTable } from './top-k-table.ts';
+import { verifyVectorColumns } from './index-schema.ts';
 
 const UTF8 = 1;
 const DETERMINISTIC = 0x800;
@@ -35,11 +36,12 @@ interface FunctionTable {
 
 /** Makes vectors available to the connections of `lib`. */
 export function enableVectors(lib: SqliteLibrary): void {
-  lib.extension ??= new VectorExtension(lib);
+  lib.extensions.getOrInsertComputed('vectors', () => new VectorExtension(lib));
 }
 
 class VectorExtension implements Extension, SearchEnvironment {
   readonly lib: SqliteLibrary;
+  readonly verifyTable = verifyVectorColumns;
   scan: Scan | null = null;
   readonly #table: FunctionTable;
   readonly #functions: readonly RegisteredFunction[];

@@ -36,6 +36,8 @@ import type { PageChange } from '../../../src/log/record.ts';
 import type { SqlSettings } from '../../../src/register/settings.ts';
 import { compiledSqlite } from '../sqlite/compiled-sqlite.ts';
 import { MemoryVolume } from './memory-volume.ts';
+import { THREAD_FEATURES } from '../../../compute-node/features/thread-list.ts';
+import type { ThreadFeature } from '../../../compute-node/engine/worker/thread-feature.ts';
 
 export const testLimits: EngineLimits = {
   pageCacheBytes: 16 * MIB,
@@ -127,6 +129,7 @@ export class CoreHarness {
     longReads: LongReads | undefined,
     file: FileBuffers | null,
     isClone: boolean,
+    features: readonly ThreadFeature[],
   ) {
     this.volume = volume;
     this.pages = SharedPages.create(limits.pageCacheBytes, file);
@@ -156,6 +159,7 @@ export class CoreHarness {
     };
     this.#newCore = () =>
       new EngineCore(lib, host, {
+        features,
         restoration: this.#carried.restoration,
         limits,
         headLsn: volume.headLsn,
@@ -200,6 +204,7 @@ export class CoreHarness {
       /** An instance to share with other cores. */
       readonly lib?: SqliteLibrary;
       readonly isClone?: boolean;
+      readonly features?: readonly ThreadFeature[];
     } = {},
   ): Promise<CoreHarness> {
     const limits = { ...testLimits, ...options.limits };
@@ -214,6 +219,7 @@ export class CoreHarness {
       options.longReads,
       options.file ?? null,
       options.isClone === true,
+      options.features ?? THREAD_FEATURES,
     );
   }
 

@@ -16,6 +16,7 @@ import type {
 import type { EngineLimits } from '../../../compute-node/engine/api.ts';
 import { compiledSqlite } from '../sqlite/compiled-sqlite.ts';
 import { type CoreHarness, testLimits } from './core-harness.ts';
+import { THREAD_FEATURES } from '../../../compute-node/features/thread-list.ts';
 
 /** Treats every read as long. */
 export class AllReadsAreLong extends LongReads {
@@ -51,6 +52,7 @@ export class ReaderBeside {
       nextPageResponse: () => this.#responses.shift() ?? null,
     };
     this.#core = new EngineCore(library, host, {
+      features: THREAD_FEATURES,
       limits,
       headLsn: writer.volume.headLsn,
       databaseName: 'test',

@@ -20,6 +20,7 @@ import type {
 import { compiledSqlite } from '../sqlite/compiled-sqlite.ts';
 import { CoreHarness, resultsOf, testLimits } from './core-harness.ts';
 import { SeededRandom } from '../seeded-random.ts';
+import { THREAD_FEATURES } from '../../../compute-node/features/thread-list.ts';
 
 const ROWS = 300;
 /** Output is sent in pieces of 64 KiB, and this padding makes a result span several. */
@@ -61,6 +62,7 @@ export class ReaderScenario {
       nextPageResponse: () => this.#responses.shift() ?? null,
     };
     this.#reader = new EngineCore(library, host, {
+      features: THREAD_FEATURES,
       limits: { ...testLimits, ...LIMITS },
       headLsn: writer.volume.headLsn,
       databaseName: 'test',

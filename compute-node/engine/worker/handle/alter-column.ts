@@ -17,7 +17,6 @@ import { inSavepoint, type SchemaEditor } from './schema-editor.ts';
 import { failure } from '../sqlite/sql-errors.ts';
 import type { SqliteLibrary } from '../sqlite/sqlite-library.ts';
 import { layoutOf, type TableLayout } from '../sqlite/table-layout.ts';
-import { verifyVectorColumns } from '../../../features/vectors/index-schema.ts';
 
 const SAVEPOINT = '"tidemark: alter column"';
 const RELOAD = 'PRAGMA writable_schema=RESET';
@@ -70,7 +69,8 @@ export function alterColumn(lib: SqliteLibrary, editor: SchemaEditor, change: Co
         editor.queryRows(`UPDATE OR ABORT ${entry.schema}.${quoted(entry.name)} SET ${column} = ${column}`);
       }
       writeEntry(lib, editor, entry, sql);
-      verifyVectorColumns((query, args) => editor.queryRows(query, args), entry.schema, entry.name);
+      for (const extension of lib.extensions.values())
+        extension.verifyTable?.((query, args) => editor.queryRows(query, args), entry.schema, entry.name);
       rows.convert();
       if (enforced.checks) rows.verifyChecks();
       if (enforced.foreignKeys) rows.verifyForeignKeys();

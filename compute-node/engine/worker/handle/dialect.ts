@@ -1,60 +1,27 @@
 /**
- * The statements that SQLite cannot prepare or run as written: BEGIN CONCURRENT, ALTER COLUMN, vector indexes, and a
- * dump's entries for virtual tables. When SQLite refuses a statement, each rule may prepare it in another way.
+ * The statements that SQLite cannot prepare or run as written: ALTER COLUMN, a dump's entries for virtual tables, and
+ * those of features. When SQLite refuses a statement, each rule may prepare it in another way.
  */
-import type { SqlFailure, SqlRole, SqlValue } from '../../api.ts';
-import { hasKeyword } from '../../sql/syntax.ts';
-import { SERIES_NAMES } from '../../../features/sqlean/series.ts';
-import type { Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
+import type { SqliteLibrary } from '../sqlite/sqlite-library.ts';
 import type { PreparedStatement } from '../sqlite/statement.ts';
-import { mayCreateVectorIndex } from '../../../features/vectors/index-definition.ts';
-import {
-  createsGraphTable,
-  fillsGraphTable,
-  mayCreateGraphTable,
-  missingGraphTable,
-} from '../../../features/vectors/libsql-graph.ts';
 import { alterColumn } from './alter-column.ts';
 import type { Authorizer } from './authorizer.ts';
-import { replaceConcurrentKeyword } from '../../../features/concurrent/begin-concurrent.ts';
 import { type ColumnChange, parseColumnChange } from './column-change.ts';
-import { createVectorIndex } from '../../../features/vectors/create-index.ts';
 import { DumpedTables, type DumpReader } from './dumped-tables.ts';
 import { roleFailure } from './policy.ts';
-import type { SchemaEditor } from './schema-editor.ts';
-import { refuseStoredModelCall } from '../../../features/models/thread/stored-calls.ts';
+import type { HandleHooks, HookedHandle, Prepared, Refused, RefusedStatement } from './hooks.ts';
 
 const FILLS_SAMPLES = /^[\s;]*INSERT INTO "?sqlite_stat[234]"? ?VALUES/i;
 
-export interface Prepared {
-  /** Null if the text has only blanks and comments. */
-  readonly statement: PreparedStatement | null;
-  /** The start of the text that follows the statement. */
-  readonly tail: Pointer;
-}
-
-/** The first statement of a text, which SQLite has just refused. */
-export interface Refused {
-  /** The text in SQLite's memory, and its length in bytes. */
-  readonly at: Pointer;
-  readonly length: number;
-  /** The text of a single statement, or null for a script, which has memory of its own. */
-  readonly sql: string | null;
-  readonly error: SqlFailure;
-  /** Lets SQLite try the text at `at` again. Throws its error. */
-  prepareAgain(): Prepared;
-  /** Prepares a statement that does nothing. It may overwrite the memory of a single statement. */
-  preparePlaceholder(): PreparedStatement;
-}
-
 /** Returns null unless the statement belongs to the rule's extension. */
-type Rule = (refused: Refused) => Prepared | null;
+type Rule = (refused: RefusedStatement) => Prepared | null;
 
 interface DialectEnvironment {
   readonly lib: SqliteLibrary;
+  readonly features: readonly HandleHooks[];
 }
 
-type Handle = SchemaEditor & DumpReader & { readonly role: SqlRole; keepingCounts<T>(work: () => T): T };
+type Handle = HookedHandle & DumpReader;
 
 export class Dialect {
   readonly dumpedTables: DumpedTables;
@@ -62,10 +29,8 @@ export class Dialect {
   readonly #handle: Handle;
   readonly #authorizer: Authorizer;
   readonly #rules: readonly Rule[] = [
-    (refused) => this.#beginConcurrent(refused),
-    (refused) => this.#skipFillingOfGraph(refused),
+    (refused) => this.#prepareForFeature(refused),
     (refused) => this.#skipSamples(refused),
-    (refused) => this.#skipDropOfSeries(refused),
     (refused) => this.#alterColumn(refused),
     (refused) => this.#writeDumpedEntry(refused),
   ];
@@ -75,8 +40,6 @@ export class Dialect {
   readonly #columnChanges = new WeakMap<PreparedStatement, ColumnChange>();
   /** The text of each schema change. */
   readonly #schemaChanges = new WeakMap<PreparedStatement, string>();
-  readonly #query = (sql: string, args?: readonly SqlValue[]): SqlValue[][] =>
-    this.#handle.queryRows(sql, args);
 
   constructor(env: DialectEnvironment, handle: Handle, authorizer: Authorizer) {
     this.#env = env;
@@ -87,8 +50,15 @@ export class Dialect {
 
   /** Throws SQLite's error if no rule applies. */
   prepareRefused(refused: Refused): Prepared {
+    const { lib } = this.#env;
+    const tail = lib.pointer(lib.out + 4);
+    const statement: RefusedStatement = {
+      ...refused,
+      readText: () => lib.text(refused.at, tail - refused.at),
+      skip: () => ({ statement: this.#placeholderFor(refused), tail }),
+    };
     for (const rule of this.#rules) {
-      const prepared = rule(refused);
+      const prepared = rule(statement);
       if (prepared !== null) return prepared;
     }
     throw refused.error;
@@ -114,10 +84,9 @@ export class Dialect {
     }
     const sql = this.#schemaChanges.get(statement);
     if (sql === undefined || statement.isExplain) return false;
-    if (!this.#authorizer.isBypassed) refuseStoredModelCall(sql);
-    if (mayCreateVectorIndex(sql))
-      return this.#handle.keepingCounts(() => createVectorIndex(this.#handle, sql));
-    return mayCreateGraphTable(sql) && createsGraphTable(this.#query, sql);
+    const { features } = this.#env;
+    if (!this.#authorizer.isBypassed) for (const feature of features) feature.checkSchemaChange?.(sql);
+    return features.some((feature) => feature.runSchemaChange?.(sql, this.#handle) === true);
   }
 
   /** Records that the statement has run to its end. */
@@ -131,48 +100,19 @@ export class Dialect {
     this.dumpedTables.endEntry();
   }
 
-  #beginConcurrent({ at, prepareAgain }: Refused): Prepared | null {
-    if (!replaceConcurrentKeyword(this.#env.lib, this.#handle.database, at)) return null;
-    const prepared = prepareAgain();
-    if (prepared.statement !== null) prepared.statement.isConcurrentBegin = true;
-    return prepared;
-  }
-
-  /** A dump fills the tables of libSQL's graph, which were never created here. */
-  #skipFillingOfGraph(refused: Refused): Prepared | null {
-    const { lib } = this.#env;
-    const table = this.#handle.role === 'schema' ? missingGraphTable(refused.error.message) : null;
-    if (table === null) return null;
-    // SQLite looks for the table only when it has read the whole statement.
-    const tail = lib.pointer(lib.out + 4);
-    if (!fillsGraphTable(this.#query, lib.text(refused.at, tail - refused.at), table)) throw refused.error;
-    const statement = refused.preparePlaceholder();
-    this.#restoreText(refused);
-    return { statement, tail };
+  #prepareForFeature(refused: RefusedStatement): Prepared | null {
+    for (const feature of this.#env.features) {
+      const prepared = feature.prepareRefused?.(refused, this.#handle) ?? null;
+      if (prepared !== null) return prepared;
+    }
+    return null;
   }
 
   /** The dump of a SQLite that keeps samples for its planner fills their table, which ANALYZE does not create here. */
-  #skipSamples(refused: Refused): Prepared | null {
-    const { lib } = this.#env;
+  #skipSamples(refused: RefusedStatement): Prepared | null {
     if (this.#handle.role !== 'schema' || !/^no such table: sqlite_stat[234]$/.test(refused.error.message))
       return null;
-    const tail = lib.pointer(lib.out + 4);
-    if (!FILLS_SAMPLES.test(lib.text(refused.at, tail - refused.at))) return null;
-    const statement = refused.preparePlaceholder();
-    this.#restoreText(refused);
-    return { statement, tail };
-  }
-
-  /** SQLite takes the function for a table that exists, whereas a script means a table or a view of its own. */
-  #skipDropOfSeries(refused: Refused): Prepared | null {
-    const { lib } = this.#env;
-    if (!SERIES_NAMES.some((name) => refused.error.message === `table ${name} may not be dropped`))
-      return null;
-    const tail = lib.pointer(lib.out + 4);
-    if (!hasKeyword(lib.text(refused.at, tail - refused.at), 'EXISTS')) return null;
-    const statement = refused.preparePlaceholder();
-    this.#restoreText(refused);
-    return { statement, tail };
+    return FILLS_SAMPLES.test(refused.readText()) ? refused.skip() : null;
   }
 
   #alterColumn(refused: Refused): Prepared | null {
@@ -180,8 +120,7 @@ export class Dialect {
     const change = parseColumnChange(text);
     if (change === null) return null;
     if (this.#handle.role !== 'schema') throw roleFailure('schema', this.#handle.role);
-    const statement = refused.preparePlaceholder();
-    this.#restoreText(refused);
+    const statement = this.#placeholderFor(refused);
     this.#columnChanges.set(statement, change);
     return { statement, tail: refused.at + Buffer.byteLength(text.slice(0, change.end)) };
   }
@@ -197,6 +136,12 @@ export class Dialect {
       this.dumpedTables.endEntry();
       throw thrown;
     }
+  }
+
+  #placeholderFor(refused: Refused): PreparedStatement {
+    const statement = refused.preparePlaceholder();
+    this.#restoreText(refused);
+    return statement;
   }
 
   #textOf({ at, length, sql }: Refused): string {

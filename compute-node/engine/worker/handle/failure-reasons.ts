@@ -5,12 +5,11 @@
 import type { TidemarkError } from '../../../../src/base/errors.ts';
 import { sizeText } from '../../../../src/base/limits.ts';
 import type { SqlFailure, SqlRole } from '../../api.ts';
-import { missingModelsAdvice } from '../../../features/models/calls.ts';
-import { missingSqleanAdvice } from '../../../features/sqlean/extension.ts';
 import { CODE_IO, CODE_NO_MEMORY, failure, noMemory } from '../sqlite/sql-errors.ts';
 import type { Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
 import type { Vfs } from '../vfs/vfs.ts';
 import { type Denial, roleFailure } from './policy.ts';
+import type { HandleHooks } from './hooks.ts';
 
 const CODE_READONLY = 8;
 const CODE_INTERRUPT = 9;
@@ -21,9 +20,16 @@ const SCHEMA_BY_HAND = /^table sqlite_(?:master|schema) may not be modified$/;
 const INSTEAD_OF_BY_HAND =
   'Change the schema with CREATE, ALTER and DROP. To load a database whose schema was edited directly, use `tidemark import`.';
 
+interface ReasonsEnvironment {
+  readonly lib: SqliteLibrary;
+  readonly vfs: Vfs;
+  readonly features: readonly HandleHooks[];
+}
+
 export class FailureReasons {
   readonly #lib: SqliteLibrary;
   readonly #vfs: Vfs;
+  readonly #features: readonly HandleHooks[];
   /** The error message for refused writes, or null to use SQLite's. */
   readonly #readonlyReason: string | null;
   readonly #maxRowBytes: number;
@@ -34,13 +40,14 @@ export class FailureReasons {
   inFunction: SqlFailure | null = null;
 
   constructor(
-    { lib, vfs }: { readonly lib: SqliteLibrary; readonly vfs: Vfs },
+    { lib, vfs, features }: ReasonsEnvironment,
     readonlyReason: string | null,
     maxRowBytes: number,
     role: SqlRole,
   ) {
     this.#lib = lib;
     this.#vfs = vfs;
+    this.#features = features;
     this.#role = role;
     this.#readonlyReason = readonlyReason;
     this.#maxRowBytes = maxRowBytes;
@@ -81,13 +88,21 @@ export class FailureReasons {
     if (base === CODE_READONLY && this.#role === 'read') return roleFailure('write', this.#role);
     const offset = c.sqlite3_error_offset(database);
     const message = this.#lib.string(c.sqlite3_errmsg(database)) ?? code;
-    const advice = missingSqleanAdvice(this.#lib, message) ?? missingModelsAdvice(message);
+    const advice = this.#adviceFor(message);
     return failure(code, message, {
       ...(advice === null ? {} : { nextStep: advice }),
       ...extendedCode,
       ...(offset >= 0 ? { offset } : {}),
       ...(SCHEMA_BY_HAND.test(message) ? { nextStep: INSTEAD_OF_BY_HAND } : {}),
     });
+  }
+
+  #adviceFor(message: string): string | null {
+    for (const feature of this.#features) {
+      const advice = feature.adviceFor?.(message, this.#lib) ?? null;
+      if (advice !== null) return advice;
+    }
+    return null;
   }
 }
 

@@ -7,7 +7,7 @@ import type { Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
 import type { TempFile } from '../vfs/plain-file.ts';
 import { installVfs, type Vfs } from '../vfs/vfs.ts';
 import { ChangesetApplier } from './apply-changeset.ts';
-import { StatementBudget } from './statement-budget.ts';
+import { StatementBudget } from '../sqlite/statement-budget.ts';
 
 export interface CoreCallbacks {
   onAuthorize(

@@ -8,7 +8,7 @@
 import { assert } from '../../../../src/base/assert.ts';
 import { KIB } from '../../../../src/base/limits.ts';
 import type { PreparedStatement } from '../sqlite/statement.ts';
-import type { StatementBudget, SurplusHolder } from './statement-budget.ts';
+import type { StatementBudget, SurplusHolder } from '../sqlite/statement-budget.ts';
 
 const MAX_RECENT = 48;
 /** The recent statements have no budget, so a longer text is kept only as surplus. */

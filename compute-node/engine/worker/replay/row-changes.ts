@@ -6,7 +6,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import { crc32 } from 'node:zlib';
 import { deferred } from '../../../../src/base/cleanup.ts';
-import { shadowTest, VIRTUAL_TABLES } from '../../sql/virtual-table-definition.ts';
 import type { RowChanges } from '../../worker-messages.ts';
 import type { SqlHandle } from '../handle/sql-handle.ts';
 import { OPERATION, PreupdateHook } from '../sqlite/preupdate-hook.ts';
@@ -92,27 +91,4 @@ export function isIdentical(first: RowChanges, second: RowChanges, affectedRows:
   // SQLite empties a whole table unseen, unless it has compiled the DELETE while a listener was there.
   const hasEmptiedTable = affectedRows > 0 && first.size + second.size === 1;
   return hasEmptiedTable || isDeepStrictEqual(first, second);
-}
-
-/** Returns true if two runs of a statement made the same changes, apart from the rowids of new rows. */
-export function isSameChanges(handle: SqlHandle, first: RowChanges, second: RowChanges): boolean {
-  const differing = [...new Set([...first.keys(), ...second.keys()])].filter((table) => {
-    const [a, b] = [first.get(table), second.get(table)];
-    if (a === undefined || b === undefined) return true;
-    if (a.modified !== b.modified || a.inserted.length !== b.inserted.length) return true;
-    return a.inserted.some(
-      (checksum, i) => checksum !== b.inserted[i] && !isChosenBySqlite(handle, table, i),
-    );
-  });
-  if (differing.length === 0) return true;
-  // The layout of a virtual table's storage depends on the order of commits, but its content does not.
-  const isShadow = shadowTest(handle.queryRows(VIRTUAL_TABLES));
-  return differing.every((table) => isShadow(table));
-}
-
-/** Returns true for the alias of the rowid, and for a generated column. */
-function isChosenBySqlite(handle: SqlHandle, table: string, column: number): boolean {
-  const sql = `SELECT 1 FROM pragma_table_xinfo(?1) WHERE cid = ?2 AND (hidden > 0 OR
-    pk > 0 AND NOT EXISTS (SELECT 1 FROM pragma_index_list(?1) WHERE origin = 'pk'))`;
-  return handle.queryCached(sql, [table, BigInt(column)]) !== null;
 }

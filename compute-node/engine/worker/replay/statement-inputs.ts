@@ -8,20 +8,14 @@
 import { randomBytes, randomFillSync } from 'node:crypto';
 import type { RowChanges } from '../../worker-messages.ts';
 import type { SqlHandle } from '../handle/sql-handle.ts';
-import { noMemory } from '../sqlite/sql-errors.ts';
 import type { Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
 import type { PreparedStatement } from '../sqlite/statement.ts';
 import { ChangeWatcher } from './row-changes.ts';
-
-/** The SQL function that returns the first rowid reserved for the running statement. */
-export const ROWID_FUNCTION = 'tidemark_reserved_rowid';
 
 /** The offsets of two methods in sqlite3_vfs. */
 const RANDOMNESS_AT = 56;
 const CURRENT_TIME_AT = 72;
 const UNIX_EPOCH_JULIAN_MS = 210_866_760_000_000n;
-/** SQLITE_UTF8, SQLITE_DETERMINISTIC and SQLITE_DIRECTONLY. */
-const FUNCTION_FLAGS = 0x1 | 0x800 | 0x80000;
 const COUNTER_BYTES = 4;
 
 /** The inputs of one statement. The time and the seed are chosen when the statement first needs them. */
@@ -44,8 +38,6 @@ export class InputSource {
   /** It belongs to the volume that is running. */
   publicTime = new PublicTime();
   readonly #lib: SqliteLibrary;
-  readonly #rowidFunction: Pointer;
-  readonly #handlesWithFunction = new WeakSet<SqlHandle>();
   #current: StatementInputs | null = null;
   #isPrivate = false;
 
@@ -59,11 +51,6 @@ export class InputSource {
       const timeMs = this.#timeMs();
       if (!this.#isPrivate) this.notePublicTime(timeMs);
       lib.view.setBigInt64(out, BigInt(timeMs) + UNIX_EPOCH_JULIAN_MS, true);
-      return 0;
-    });
-    this.#rowidFunction = lib.callback('v(pip)', (context: Pointer) => {
-      const rowid = this.#current?.firstRowid ?? null;
-      if (rowid !== null) lib.c.sqlite3_result_int64(context, rowid);
       return 0;
     });
     const defaultVfs = lib.c.sqlite3_vfs_find(0);
@@ -80,16 +67,9 @@ export class InputSource {
     this.publicTime.latestMs = Math.max(this.publicTime.latestMs, timeMs);
   }
 
-  /** Defines ROWID_FUNCTION on a handle that lacks it. */
-  defineRowidFunction(handle: SqlHandle): void {
-    if (this.#handlesWithFunction.has(handle)) return;
-    const lib = this.#lib;
-    const call = this.#rowidFunction;
-    const code = lib.withString(ROWID_FUNCTION, (name) =>
-      lib.c.sqlite3_create_function_v2(handle.database, name, 0, FUNCTION_FLAGS, 0, call, 0, 0, 0),
-    );
-    if (code !== 0) throw noMemory(lib);
-    this.#handlesWithFunction.add(handle);
+  /** The first rowid that is reserved for the running statement, or null. */
+  get firstRowid(): bigint | null {
+    return this.#current?.firstRowid ?? null;
   }
 
   /** Steps a statement with the given inputs, and adds the rows that it changes to `changes`. Returns true if a row is available. */

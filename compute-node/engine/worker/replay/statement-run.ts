@@ -7,16 +7,15 @@ import type { RowChanges } from '../../worker-messages.ts';
 import type { SqlHandle } from '../handle/sql-handle.ts';
 import { asSqlFailure, PAGE_WANTED, TIME_SLICE_EXCEEDED } from '../sqlite/sql-errors.ts';
 import type { PreparedStatement } from '../sqlite/statement.ts';
-import type { Concurrency } from '../../../features/concurrent/concurrency.ts';
 import { outcomeOf } from './replay.ts';
-import type { Reservation } from '../../../features/concurrent/reserved-rowids.ts';
 import { StatementInputs } from './statement-inputs.ts';
-import type { Outcome, TransactionOwner } from './transcript.ts';
+import type { Outcome, Reservation, TransactionOwner } from './transcript.ts';
+import type { Replays } from './replays.ts';
 
 export class StatementRun {
   /** The statement to step: the client's own, or its rewritten form with reserved rowids. */
   readonly statement: PreparedStatement;
-  readonly #concurrency: Concurrency;
+  readonly #replays: Replays;
   readonly #connection: TransactionOwner;
   readonly #handle: SqlHandle;
   readonly #request: Statement;
@@ -26,18 +25,18 @@ export class StatementRun {
 
   /** The caller must call `finish`. */
   constructor(
-    concurrency: Concurrency,
+    replays: Replays,
     connection: TransactionOwner,
     handle: SqlHandle,
     prepared: PreparedStatement,
     request: Statement,
   ) {
-    this.#concurrency = concurrency;
+    this.#replays = replays;
     this.#connection = connection;
     this.#handle = handle;
     this.#request = request;
-    const reservation = mayReserve(concurrency, connection, prepared)
-      ? concurrency.rowids.reserve(handle, prepared, request)
+    const reservation = mayReserve(replays, connection, prepared)
+      ? (replays.concurrency?.reserve(handle, prepared, request) ?? null)
       : null;
     const rewritten = reservation === null ? null : this.#prepare(reservation);
     this.statement = rewritten ?? prepared;
@@ -49,13 +48,9 @@ export class StatementRun {
   }
 
   /** Returns false for nearly every statement of a volume without concurrent transactions. */
-  static isNeeded(
-    concurrency: Concurrency,
-    connection: TransactionOwner,
-    prepared: PreparedStatement,
-  ): boolean {
+  static isNeeded(replays: Replays, connection: TransactionOwner, prepared: PreparedStatement): boolean {
     const { transcript } = connection;
-    if (transcript === null) return mayReserve(concurrency, connection, prepared);
+    if (transcript === null) return mayReserve(replays, connection, prepared);
     // BEGIN fails inside a transaction whatever the data is, and the other two end the transaction.
     const { kind } = prepared;
     return kind !== 'begin' && kind !== 'begin-readonly' && kind !== 'commit' && kind !== 'rollback';
@@ -63,7 +58,7 @@ export class StatementRun {
 
   step(): boolean {
     const changes = this.#handle.file.isPrivate ? this.#changes : null;
-    return this.#concurrency.inputs.step(this.#handle, this.statement, this.#inputs, changes);
+    return this.#replays.inputs.step(this.#handle, this.statement, this.#inputs, changes);
   }
 
   /** Throws TIME_SLICE_EXCEEDED if a concurrent transaction has exceeded a limit. */
@@ -92,7 +87,7 @@ export class StatementRun {
     if (thrown === TIME_SLICE_EXCEEDED || thrown === PAGE_WANTED) transcript?.discardStatement();
     else this.#record({ kind: 'error', error: asSqlFailure(thrown).error });
     if (thrown === PAGE_WANTED && this.#reservation !== null)
-      this.#concurrency.rowids.giveBack(this.#reservation);
+      this.#replays.concurrency?.giveBack(this.#reservation);
     if (transcript?.isConcurrent === false) this.#checkLimits();
   }
 
@@ -118,12 +113,11 @@ export class StatementRun {
   }
 
   /** Returns null if the rewritten statement exceeds one of SQLite's limits, such as the length of SQL. */
-  #prepare({ plan }: Reservation): PreparedStatement | null {
+  #prepare({ sql }: Reservation): PreparedStatement | null {
     const handle = this.#handle;
     let statement: PreparedStatement | null = null;
     try {
-      this.#concurrency.inputs.defineRowidFunction(handle);
-      statement = handle.prepare(plan.sql);
+      statement = handle.prepare(sql);
       statement.bind(this.#request);
       return statement;
     } catch (thrown) {
@@ -136,10 +130,11 @@ export class StatementRun {
 }
 
 /** The counters know only the committed schema, so a transaction that has changed it reserves nothing. */
-function mayReserve(
-  concurrency: Concurrency,
-  connection: TransactionOwner,
-  prepared: PreparedStatement,
-): boolean {
-  return concurrency.isActive && prepared.changesRows && !connection.readonly && !connection.hasChangedSchema;
+function mayReserve(replays: Replays, connection: TransactionOwner, prepared: PreparedStatement): boolean {
+  return (
+    replays.concurrency?.isActive === true &&
+    prepared.changesRows &&
+    !connection.readonly &&
+    !connection.hasChangedSchema
+  );
 }

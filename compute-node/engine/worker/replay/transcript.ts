@@ -14,7 +14,6 @@ import type { RowChanges, StatementSuccess } from '../../worker-messages.ts';
 import type { SchemaVersion } from '../handle/schema-versions.ts';
 import type { SqlHandle } from '../handle/sql-handle.ts';
 import type { VolumeFile } from '../vfs/volume-file.ts';
-import type { Reservation } from '../../../features/concurrent/reserved-rowids.ts';
 import type { StatementInputs } from './statement-inputs.ts';
 
 /** These limits bound a transaction's memory, and the time for which its replay holds the writer lock. */
@@ -51,6 +50,12 @@ export function isRepeatableError({ code }: SqlError): boolean {
 
 export type Outcome = StatementSuccess | { readonly kind: 'error'; readonly error: SqlError };
 
+/** The rowids from `first` on, which an INSERT uses by running as `sql` (concurrency.ts). */
+export interface Reservation {
+  readonly sql: string;
+  readonly first: bigint;
+}
+
 export interface RecordedStatement {
   readonly request: Statement;
   readonly inputs: StatementInputs;
@@ -59,6 +64,14 @@ export interface RecordedStatement {
   readonly outcome: Outcome;
   /** The rows that the statement changed on the transaction's snapshot. */
   changes: RowChanges;
+}
+
+/** What the replay of one statement has found. */
+export interface Rerun {
+  readonly recorded: RecordedStatement;
+  readonly changes: RowChanges;
+  /** True if the statement's table has had a rowid above the reserved ones. */
+  isBelowNewest: boolean;
 }
 
 /** The memory that the transcripts of one volume use together. */

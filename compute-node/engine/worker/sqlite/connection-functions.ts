@@ -1,5 +1,5 @@
 /**
- * Tracks whether a connection has SQLean's functions (sqlean/extension.ts).
+ * Tracks whether a connection has the removable functions of its instance of SQLite.
  *
  * An imported schema may call an application's function that has one of their names, but other arguments or
  * properties. SQLite loads such a schema only while the name is unknown, so the functions are then withdrawn.
@@ -25,7 +25,7 @@ export class ConnectionFunctions {
 
   /** Defines the functions if they are absent and available. Returns true if it has done so. */
   define(): boolean {
-    if (this.#state !== 'absent' || this.#lib.sqlean?.addTo(this.#database, this.#mustStop) !== true)
+    if (this.#state !== 'absent' || this.#lib.removable?.addTo(this.#database, this.#mustStop) !== true)
       return false;
     this.#state = 'defined';
     return true;
@@ -38,7 +38,7 @@ export class ConnectionFunctions {
 
   /** Returns true if the functions were defined and are now withdrawn. */
   withdraw(): boolean {
-    if (this.#state !== 'defined' || this.#lib.sqlean?.removeFrom(this.#database) !== true) return false;
+    if (this.#state !== 'defined' || this.#lib.removable?.removeFrom(this.#database) !== true) return false;
     this.#state = 'withdrawn';
     return true;
   }
@@ -60,6 +60,6 @@ export class ConnectionFunctions {
 
   /** Call it after the connection has closed. */
   close(): void {
-    this.#lib.sqlean?.forget(this.#database);
+    this.#lib.removable?.forget(this.#database);
   }
 }

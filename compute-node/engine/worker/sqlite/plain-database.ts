@@ -5,7 +5,6 @@
 import type { SqlValue, Statement } from '../../api.ts';
 import { kindOf } from '../../sql/text.ts';
 import { ConnectionFunctions } from './connection-functions.ts';
-import { RegexpFunctions } from '../../../features/regexp/functions.ts';
 import { failure, noMemory } from './sql-errors.ts';
 import type { Pointer, SqliteLibrary } from './sqlite-library.ts';
 import { PreparedStatement } from './statement.ts';
@@ -39,10 +38,7 @@ export class PlainDatabase {
       database.close();
       throw error;
     }
-    if (
-      !RegexpFunctions.of(lib).addTo(database.pointer) ||
-      lib.extension?.addTo(database.pointer) === false
-    ) {
+    if (!lib.addExtensions(database.pointer)) {
       database.close();
       throw noMemory(lib);
     }

@@ -23,7 +23,7 @@ export function resultCodeOf(thrown: unknown): { readonly code: number; readonly
   rethrowTrap(thrown);
   if (thrown instanceof NestedFailure) return thrown;
   if (isTidemarkError(thrown, 'OVERLOADED')) return { code: CODE_NO_MEMORY, message: thrown.message };
-  if (!(thrown instanceof SqlFailure)) return { code: CODE_INTERNAL, message: `vector: ${String(thrown)}` };
+  if (!(thrown instanceof SqlFailure)) return { code: CODE_INTERNAL, message: String(thrown) };
   const { code, message } = thrown.error;
   return { code: code === 'SQLITE_NOMEM' ? CODE_NO_MEMORY : CODE_ERROR, message };
 }

@@ -11,6 +11,7 @@ import { TidemarkError } from '../../../../src/base/errors.ts';
 import { GIB, MIB, sizeText } from '../../../../src/base/limits.ts';
 import type { MemoryShare } from '../../wasm/memory-budget.ts';
 import { compileSqlite, loaderOptions, type SqliteModule } from '../../wasm/sqlite-module.ts';
+import type { SqlValue } from '../../api.ts';
 
 export type Pointer = number;
 
@@ -161,8 +162,14 @@ export interface SqliteExports {
 
 /** SQL functions and virtual tables that are not part of SQLite. */
 export interface Extension {
-  /** Registers them with a connection. Returns false if memory has run out. */
-  addTo(db: Pointer): boolean;
+  /** Registers them with a connection. Returns false if memory has run out. A long call polls `mustStop`. */
+  addTo(db: Pointer, mustStop: () => boolean): boolean;
+  /** Throws if ALTER COLUMN has given a table a definition that the extension's indexes cannot serve. */
+  verifyTable?(
+    query: (sql: string, args?: readonly SqlValue[]) => SqlValue[][],
+    schema: string,
+    table: string,
+  ): void;
 }
 
 /** `addTo` and `removeFrom` return false if a running statement prevents the change, and throw if memory has run out. */
@@ -198,11 +205,11 @@ export class SqliteLibrary {
   readonly out: Pointer;
   /** The destructor for memory from `allocate` that SQLite takes over. */
   readonly freeFunction: Pointer;
-  /** What every connection of this instance must register. It is set at most once. */
-  extension: Extension | null = null;
-  /** SQLean's functions, or null in an instance that runs without them. */
-  sqlean: RemovableExtension | null = null;
-  /** The part of the heap that surplus statements take (handle/statement-budget.ts). `share` does not count it. */
+  /** What every connection of this instance must register, by the name of its feature. */
+  readonly extensions = new Map<string, Extension>();
+  /** The functions that give way to a schema which has other uses for their names (connection-functions.ts). */
+  removable: RemovableExtension | null = null;
+  /** The part of the heap that surplus statements take (statement-budget.ts). `share` does not count it. */
   surplusBytes = 0;
   readonly #memory: { readonly buffer: ArrayBuffer };
   readonly #codeNames = new Map<number, string>();
@@ -242,6 +249,11 @@ export class SqliteLibrary {
   get usedBytes(): number {
     this.c.sqlite3_status(STATUS_MEMORY_USED, this.out, this.out + 4, 0);
     return this.pointer(this.out);
+  }
+
+  /** Registers `extensions` with a connection. Returns false if memory has run out. */
+  addExtensions(db: Pointer, mustStop: () => boolean = () => false): boolean {
+    return this.extensions.values().every((extension) => extension.addTo(db, mustStop));
   }
 
   /** Returns the error for a failed allocation, which names the limit that was reached. */

@@ -21,6 +21,7 @@ import { PlainDatabase } from '../../../engine/worker/sqlite/plain-database.ts';
 import { type Pointer, SqliteLibrary } from '../../../engine/worker/sqlite/sqlite-library.ts';
 import { enableVectors } from '../../vectors/extension.ts';
 import { mayCreateVectorIndex } from '../../vectors/index-definition.ts';
+import { enableRegexp } from '../../regexp/functions.ts';
 
 /** Selects what `EmptyCopy.open` needs, in an order in which the objects can be created. */
 export const SCHEMA_QUERY = `SELECT name, sql FROM sqlite_schema
@@ -72,6 +73,7 @@ let recorded: Access[] | null = null;
 
 async function load(): Promise<{ readonly lib: SqliteLibrary; readonly authorizer: Pointer }> {
   const lib = await SqliteLibrary.load();
+  enableRegexp(lib);
   enableVectors(lib);
   enableSqlean(lib);
   const authorizer = lib.callback('i(pipppp)', (_: Pointer, action: number, ...texts: Pointer[]) => {

@@ -38,7 +38,7 @@ const engine = await openEngine({
   volume: new MemoryVolume(),
   workerUrl: engineWorkerUrl,
   limits: testLimits,
-  models: await openModels(DECLARED, silentLogger),
+  external: await openModels(DECLARED, silentLogger),
   meter: { isMeasuring: true, took: (use) => measured.push(use) },
 });
 const server = await startTestServer({ engine });

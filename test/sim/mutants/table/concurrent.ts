@@ -2,14 +2,15 @@
 import type { Mutant } from '../mutant.ts';
 
 function mutant(name: string, rule: string, file: string, find: string, replace: string): Mutant {
-  const edits = [{ file: `compute-node/engine/worker/${file}.ts`, find, replace }];
+  const edits = [{ file: `compute-node/${file}.ts`, find, replace }];
   return { name: `concurrent-${name}`, rule, arena: 'concurrent', edits };
 }
 
-const REPLAY = 'concurrent/replay';
-const ROWIDS = 'concurrent/reserved-rowids';
-const OVERTAKING = 'concurrent/overtaking';
-const INPUTS = 'concurrent/statement-inputs';
+const REPLAY = 'engine/worker/replay/replay';
+const OWN_REPLAY = 'features/concurrent/replay';
+const ROWIDS = 'features/concurrent/reserved-rowids';
+const OVERTAKING = 'features/concurrent/overtaking';
+const INPUTS = 'engine/worker/replay/statement-inputs';
 
 export const CONCURRENT_MUTANTS: readonly Mutant[] = [
   mutant(
@@ -22,7 +23,7 @@ export const CONCURRENT_MUTANTS: readonly Mutant[] = [
   mutant(
     'new-schema-changes-other-rows',
     'A replay under another schema must make the same changes.',
-    REPLAY,
+    OWN_REPLAY,
     'hasNewSchema && !hasSameChanges(handle, reruns)',
     'false',
   ),
@@ -43,7 +44,7 @@ export const CONCURRENT_MUTANTS: readonly Mutant[] = [
   mutant(
     'failures-not-replayed',
     'Failed statements are replayed too, because the client learned from them.',
-    'concurrent/transcript',
+    'engine/worker/replay/transcript',
     'this.statements.push({',
     "if (outcome.kind === 'ok') this.statements.push({",
   ),
@@ -99,14 +100,14 @@ export const CONCURRENT_MUTANTS: readonly Mutant[] = [
   mutant(
     'overtaking-forgotten',
     'A transaction that continues after its replay remains overtaken.',
-    REPLAY,
+    OWN_REPLAY,
     'connection.overtakenTables = tables;',
     '',
   ),
   mutant(
     'failure-without-snapshot',
     'A failed statement fixes the snapshot.',
-    'statement-execution',
+    'features/concurrent/steps',
     '.error)) handle.shareReadPoint();',
     '.error));',
   ),
@@ -141,21 +142,21 @@ export const CONCURRENT_MUTANTS: readonly Mutant[] = [
   mutant(
     'script-not-locked',
     'A transaction takes the lock before a script, which is not recorded.',
-    'concurrent/lock-rules',
+    'features/concurrent/lock-rules',
     "handle.isWriting : kind !== 'rollback';",
     'handle.isWriting : false;',
   ),
   mutant(
     'statement-run-twice',
     'A write that exceeds a limit is undone before it runs again under the lock.',
-    'concurrent/statement-run',
+    'engine/worker/replay/statement-run',
     'if (!this.statement.isQuery) this.#handle.rollbackTransaction();',
     '',
   ),
   mutant(
     'batch-not-locked',
     'A batch that contains its own COMMIT takes the lock, and cannot conflict.',
-    'statement-execution',
+    'engine/worker/statement-execution',
     'isInteractive: () => !this.#endsLater(index),',
     'isInteractive: () => true,',
   ),

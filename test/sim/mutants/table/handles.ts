@@ -4,7 +4,7 @@ import type { Mutant } from '../mutant.ts';
 const HANDLE = 'compute-node/engine/worker/handle/sql-handle.ts';
 const POOL = 'compute-node/engine/worker/handle-pool.ts';
 const CONNECTION = 'compute-node/engine/worker/connection.ts';
-const BUDGET = 'compute-node/engine/worker/handle/statement-budget.ts';
+const BUDGET = 'compute-node/engine/worker/sqlite/statement-budget.ts';
 const INPUTS = 'compute-node/engine/worker/sqlite/plan-inputs.ts';
 const HANDLE_TESTS = 'test/unit/compute-node/engine/shared-handles.test.ts';
 const PLAN_TESTS = 'test/unit/compute-node/engine/kept-plans.test.ts';
@@ -95,9 +95,9 @@ export const HANDLE_MUTANTS: readonly Mutant[] = [
     hint: { file: HANDLE_TESTS, title: 'effect of CREATE TEMP' },
     edits: [
       {
-        file: HANDLE,
+        file: 'compute-node/engine/worker/handle/step-guards.ts',
         find: "sqlite_temp_schema') > 0;",
-        replace: "sqlite_temp_schema') < 0; this.#hasChangedSchema = false;",
+        replace: "sqlite_temp_schema') < 0; this.hasChangedSchema = false;",
       },
     ],
   },

@@ -52,7 +52,7 @@ export const MISS_MUTANTS: readonly Mutant[] = [
     [
       'outcome-after-miss-counts',
       'After an interrupting miss, the outcome of the statement is dropped.',
-      'worker/handle/sql-handle',
+      'worker/handle/step-guards',
       'if (interruption != null) throw interruption;',
       'if (interruption != null && rc !== ROW && rc !== DONE) throw interruption;',
     ],

@@ -130,7 +130,7 @@ export const POOL_MUTANTS: readonly Mutant[] = [
     ...inCase(MOVE_CASES, 'PRAGMA settings'),
     edits: [
       {
-        file: 'compute-node/engine/worker/handle/carried-pragmas.ts',
+        file: 'compute-node/engine/worker/sqlite/carried-pragmas.ts',
         find: 'this.#isApplied = false;',
         replace: '',
       },

@@ -28,8 +28,8 @@ export const RAW_INDEX_MUTANTS: readonly Mutant[] = [
     hint: { file: READ_TESTS, title: 'gives its statement to no client' },
     edits: [
       {
-        file: 'compute-node/engine/worker/handle/sql-handle.ts',
-        find: 'this.#authorizer.leavesTrace = true;\n      return false;',
+        file: 'compute-node/engine/worker/handle/hidden-indexes.ts',
+        find: 'authorizer.leavesTrace = true;\n    return false;',
         replace: 'return false;',
       },
     ],

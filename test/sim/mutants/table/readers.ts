@@ -31,8 +31,8 @@ export const READERS: readonly Mutant[] = [
     arena: 'readers',
     edits: [
       {
-        file: 'compute-node/engine/worker/handle/sql-handle.ts',
-        find: 'const point = this.#user?.givenReadPoint ?? own;',
+        file: 'compute-node/engine/worker/handle/read-points.ts',
+        find: 'const point = user?.givenReadPoint ?? own;',
         replace: 'const point = own;',
       },
     ],
@@ -80,8 +80,8 @@ export const READERS: readonly Mutant[] = [
     edits: [
       {
         file: BATCH,
-        find: 'if (this.#output.bytes - heldBack > MAX_HELD_BACK_BYTES) throw TIME_SLICE_EXCEEDED;',
-        replace: 'if (this.#output.isPieceFull) yield* this.#postPiece(handle);',
+        find: 'if (this.output.bytes - heldBack > MAX_HELD_BACK_BYTES) throw TIME_SLICE_EXCEEDED;',
+        replace: 'if (this.output.isPieceFull) yield* this.#postPiece(handle);',
       },
     ],
   },

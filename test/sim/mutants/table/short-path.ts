@@ -245,8 +245,8 @@ const ROWS: readonly Row[] = [
     'A moved transaction goes on only if its results are the same.',
     moved('a result differs'),
     'compute-node/engine/worker/replay/replay.ts',
-    'matches(concurrency, handle, rerun) &&',
-    '(matches(concurrency, handle, rerun) || true) &&',
+    'matches(replays, handle, rerun) &&',
+    '(matches(replays, handle, rerun) || true) &&',
   ],
   [
     'commits-other-changes',

@@ -33,7 +33,7 @@ const CODES: Readonly<Record<number, string>> = { 1: 'SQLITE_ERROR', 19: 'SQLITE
 export async function databaseFrom(bytes: Uint8Array | null, sql: string): Promise<PlainDatabase> {
   const database = await PlainDatabase.open(bytes, lib);
   for (const option of DBCONFIG_DQS) lib.sqlite3.capi.sqlite3_db_config(database.db, option as never, 1, 0);
-  lib.extension?.addTo(database.db);
+  lib.addExtensions(database.db);
   database.run(`PRAGMA foreign_keys = OFF; ${sql}`);
   return database;
 }

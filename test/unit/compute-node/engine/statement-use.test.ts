@@ -30,7 +30,7 @@ it("attributes a batch's wait for models to the statement that calls one", () =>
   const use = new ClockedUse({ isMeasuring: true, took: (one) => void measured.push(one) });
   const steps = ['BEGIN', "SELECT model_embed('m', 'a')", 'COMMIT'].map((sql) => stepOf(sql));
   nowMs += 6_000;
-  use.awaitedModels(0);
+  use.awaitedExternal({ mayCall: (sql) => sql.includes('model_embed') }, 0);
   for (const step of steps.keys()) use.note({ ...NOTHING_DONE, step, durationMs: 2 });
   nowMs += 6;
   use.report({ kind: 'steps', steps });

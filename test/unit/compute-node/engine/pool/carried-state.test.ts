@@ -1,6 +1,6 @@
 /** What follows a volume to its next core. Plain SQLite is the oracle for PRAGMAs. */
 import { beforeAll, expect, it, onTestFinished, vi } from 'vitest';
-import { CARRIED_PRAGMAS } from '../../../../../compute-node/engine/worker/handle/carried-pragmas.ts';
+import { CARRIED_PRAGMAS } from '../../../../../compute-node/engine/worker/sqlite/carried-pragmas.ts';
 import { LongReads } from '../../../../../compute-node/engine/worker/scheduling/long-reads.ts';
 import { CoreHarness } from '../../../../support/engine/core-harness.ts';
 import { openPlainDatabase } from '../../../../support/sqlite/plain-sqlite.ts';

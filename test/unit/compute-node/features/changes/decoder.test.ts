@@ -404,7 +404,7 @@ describe('records', () => {
   test('a vector index is a schema change and adds no rows, although the decoder has no vector functions', () => {
     const { lib, db } = volume.database;
     enableVectors(lib);
-    lib.extension?.addTo(db);
+    lib.addExtensions(db);
     const fill = `INSERT INTO t SELECT vector(json_array(n, 1)) FROM ${series(500)}`;
     volume.commit(`CREATE TABLE t (v F32_BLOB(2)); ${fill}`);
     expect(kinds(changesOf("CREATE INDEX near ON t (libsql_vector_idx(v, 'dims=2'))"))).toEqual([

@@ -1,7 +1,7 @@
 /** Concurrent transactions and the replay of deferred ones, on the engine's core. */
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { SqlValue, Statement } from '../../../../../compute-node/engine/api.ts';
-import { CONCURRENT_IDLE_MS } from '../../../../../compute-node/features/concurrent/concurrency.ts';
+import { CONCURRENT_IDLE_MS } from '../../../../../compute-node/engine/worker/replay/concurrency.ts';
 import { MIB } from '../../../../../src/base/limits.ts';
 import { compareWithPlainSqlite } from '../../../../support/features/concurrent/concurrent-order.ts';
 import { compareWithSerialRun } from '../../../../support/features/concurrent/concurrent-scenario.ts';

@@ -10,7 +10,7 @@ it('merges a new vector index together with the rows that the source has correct
   onTestFinished(() => branches.close());
   const { source, target } = branches;
   enableVectors(source.lib);
-  for (const { lib, db } of [source, target]) lib.extension?.addTo(db);
+  for (const { lib, db } of [source, target]) lib.addExtensions(db);
   source.run(`UPDATE t SET v = vector('[0,1]'); CREATE INDEX near ON t (libsql_vector_idx(v, 'dims=2'))`);
   target.run(`INSERT INTO t VALUES (2, vector('[1,0]'))`);
   expect(await branches.merge('abort', false, { asIs: true })).toMatchObject({ applied: true });

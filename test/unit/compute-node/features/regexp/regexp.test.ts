@@ -8,6 +8,7 @@ import { SqliteLibrary } from '../../../../../compute-node/engine/worker/sqlite/
 import { CoreHarness } from '../../../../support/engine/core-harness.ts';
 import { scaledRuns } from '../../../../support/property-runs.ts';
 import { SeededRandom } from '../../../../support/seeded-random.ts';
+import { enableRegexp } from '../../../../../compute-node/features/regexp/functions.ts';
 
 const ATOMS = String.raw`a a b B é 😀 1 . .* ^ $ \b \d \D \w \W \s \S \n \. \x41 \u00e9 [ab] [^a] [A-Z1] []a] [\]-a] [A-z] [0-Z]`;
 const QUANTIFIERS = ['', '', '', '', '*', '+', '?', '{2}', '{1,2}', '{,2}', '{2,}'];
@@ -35,10 +36,9 @@ function outcomeOf(query: () => unknown): string {
 
 describe('REGEXP', () => {
   it("gives libSQL's results and errors", async () => {
-    const [ours, theirs] = [
-      PlainDatabase.open(await SqliteLibrary.load(), ':memory:'),
-      new Database(':memory:'),
-    ];
+    const lib = await SqliteLibrary.load();
+    enableRegexp(lib);
+    const [ours, theirs] = [PlainDatabase.open(lib, ':memory:'), new Database(':memory:')];
     const compare = (sql: string, args: string[] = []): void => {
       const outcome = outcomeOf(() => ours.query(sql, args));
       if (outcome.startsWith(REFUSAL)) return;

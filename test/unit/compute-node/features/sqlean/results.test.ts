@@ -7,6 +7,7 @@ import { SqliteLibrary } from '../../../../../compute-node/engine/worker/sqlite/
 import { scaledRuns } from '../../../../support/property-runs.ts';
 import { SeededRandom } from '../../../../support/seeded-random.ts';
 import { openSqlean, type SqleanDatabase } from '../../../../support/features/sqlean/sqlean.ts';
+import { enableRegexp } from '../../../../../compute-node/features/regexp/functions.ts';
 
 let ours: PlainDatabase;
 let theirs: SqleanDatabase;
@@ -15,6 +16,7 @@ const random = new SeededRandom(1);
 
 beforeAll(async () => {
   const lib = await SqliteLibrary.load();
+  enableRegexp(lib);
   earlierNames = PlainDatabase.open(lib, ':memory:')
     .query('SELECT name FROM pragma_function_list')
     .map(String);

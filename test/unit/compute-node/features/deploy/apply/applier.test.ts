@@ -24,7 +24,7 @@ async function deployment(
   const { blue } = plain;
   const accessFor = vi.fn(() => []);
   const green = await openEngine({
-    models: { accessFor } as never,
+    external: { accessFor } as never,
     volume: new MemoryVolume(),
     workerUrl: engineWorkerUrl,
     limits,

@@ -7,19 +7,13 @@
  * 2. The functions are DIRECTONLY, so a stored schema cannot call them. Temporary triggers and views bypass
  *    that flag, but a call outside a pass fails, and only clients' statements have passes.
  */
-import { sizeText } from '../../../../src/base/limits.ts';
-import { SqlFailure } from '../../../engine/api.ts';
-import type { ModelResult } from '../calls.ts';
-import type { SqlHandle } from '../../../engine/worker/handle/sql-handle.ts';
-import { failure, noMemory } from '../../../engine/worker/sqlite/sql-errors.ts';
-import type { Pointer, SqliteLibrary } from '../../../engine/worker/sqlite/sqlite-library.ts';
-import {
-  argumentAt,
-  resultBlob,
-  resultError,
-  textOf,
-  VALUE,
-} from '../../../engine/worker/sqlite/sql-values.ts';
+import { sizeText } from '../../../src/base/limits.ts';
+import { SqlFailure } from '../../engine/api.ts';
+import type { ModelResult } from './calls.ts';
+import type { SqlHandle } from '../../engine/worker/handle/sql-handle.ts';
+import { failure, noMemory } from '../../engine/worker/sqlite/sql-errors.ts';
+import type { Pointer, SqliteLibrary } from '../../engine/worker/sqlite/sqlite-library.ts';
+import { argumentAt, resultBlob, resultError, textOf, VALUE } from '../../engine/worker/sqlite/sql-values.ts';
 import { MAX_INPUT_BYTES, type ModelFunction, type ModelPass } from './pass.ts';
 
 /**

@@ -8,7 +8,7 @@
  */
 import { memoryAllowance, scaledToMemory } from '../../../../src/adapters/process-memory.ts';
 import { MIB } from '../../../../src/base/limits.ts';
-import type { SqliteLibrary } from '../sqlite/sqlite-library.ts';
+import type { SqliteLibrary } from './sqlite-library.ts';
 
 /** An ORM's statement takes 3 to 100 KiB. This much fits in a heap that is never replaced (thread/heap-renewal.ts). */
 const MAX_SURPLUS_BYTES = 8 * MIB;

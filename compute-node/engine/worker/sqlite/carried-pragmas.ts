@@ -6,7 +6,7 @@
  * 2. A handle on which one has been set serves no other client.
  */
 import type { PragmaValues } from '../../client-memory.ts';
-import type { Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
+import type { Pointer, SqliteLibrary } from './sqlite-library.ts';
 
 /**
  * Each is one number that SQLite reports, and changes only when it is set. `case_sensitive_like` and `trusted_schema`

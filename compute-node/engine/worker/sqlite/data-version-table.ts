@@ -2,9 +2,9 @@
  * Replaces SQLite's table `pragma_data_version`. SQLite's counter starts again with each connection, so a client would
  * miss a commit after its volume has moved or slept.
  */
-import type { Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
-import { type TableCursor, TableFunction } from '../sqlite/table-function.ts';
-import { resultCodeOf } from '../sqlite/sql-values.ts';
+import type { Pointer, SqliteLibrary } from './sqlite-library.ts';
+import { type TableCursor, TableFunction } from './table-function.ts';
+import { resultCodeOf } from './sql-values.ts';
 
 const instances = new WeakMap<SqliteLibrary, DataVersionTable>();
 

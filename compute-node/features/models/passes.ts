@@ -9,9 +9,9 @@
  * 3. A failure, a timeout or an exceeded limit is raised by the SQL function in one more pass. The statement
  *    then fails like any other, and the rest of the batch follows its conditions.
  */
-import { scaledToMemory } from '../../../../src/adapters/process-memory.ts';
-import { type SqlError, SqlFailure, type Step } from '../../../engine/api.ts';
-import type { ClientMemory } from '../../../engine/client-memory.ts';
+import { scaledToMemory } from '../../../src/adapters/process-memory.ts';
+import { type SqlError, SqlFailure, type Step } from '../../engine/api.ts';
+import type { ClientMemory } from '../../engine/client-memory.ts';
 import {
   MAX_MODEL_BYTES,
   type ModelAccess,
@@ -22,10 +22,10 @@ import {
   mentionsModel,
   type PassNeeds,
   type PassSetup,
-} from '../calls.ts';
-import { mayEndTransaction, transactionEffect } from '../../../engine/sql/transaction-statement.ts';
-import type { SqlHandle } from '../../../engine/worker/handle/sql-handle.ts';
-import { failure } from '../../../engine/worker/sqlite/sql-errors.ts';
+} from './calls.ts';
+import { mayEndTransaction, transactionEffect } from '../../engine/sql/transaction-statement.ts';
+import type { SqlHandle } from '../../engine/worker/handle/sql-handle.ts';
+import { failure } from '../../engine/worker/sqlite/sql-errors.ts';
 import { IN_INTERACTIVE_TRANSACTION, ModelFunctions } from './functions.ts';
 import { ModelPass, resultKey } from './pass.ts';
 

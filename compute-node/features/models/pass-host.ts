@@ -1,31 +1,25 @@
-/** Connects a batch's model passes (models/passes.ts) to its connection, its output and the main thread. */
-import { assert } from '../../../../src/base/assert.ts';
-import type { EngineLimits } from '../../../engine/api.ts';
-import { type ModelRequest, type ModelResponse, mentionsModel } from '../calls.ts';
-import type { BatchSource, FromWorker } from '../../../engine/worker-messages.ts';
-import type { Connection, ReadSource } from '../../../engine/worker/connection.ts';
-import type { SqlHandle } from '../../../engine/worker/handle/sql-handle.ts';
-import { endsLater } from '../../../engine/worker/library-transactions.ts';
+/** Connects a batch's model passes (passes.ts) to its connection, its output and the main thread. */
+import { assert } from '../../../src/base/assert.ts';
+import { mentionsModel, type ModelAccess, type ModelRequest, type ModelResponse } from './calls.ts';
+import type { BatchSource } from '../../engine/worker-messages.ts';
+import type { Connection, ReadSource } from '../../engine/worker/connection.ts';
+import type { SqlHandle } from '../../engine/worker/handle/sql-handle.ts';
+import { endsLater } from '../../engine/worker/library-transactions.ts';
 import { ModelPasses } from './passes.ts';
-import type { Output } from '../../../engine/worker/output.ts';
-import type { Wait, Wake, Work } from '../../../engine/worker/scheduling/scheduler.ts';
-import type { TimeSlice } from '../../../engine/worker/time-slice.ts';
-
-interface ModelEnvironment {
-  readonly limits: EngineLimits;
-  nowMs(): number;
-  post(message: FromWorker): void;
-}
+import type { Output } from '../../engine/worker/output.ts';
+import type { Wait, Wake, Work } from '../../engine/worker/scheduling/scheduler.ts';
+import type { TimeSlice } from '../../engine/worker/time-slice.ts';
+import type { ExternalEnvironment } from '../../engine/worker/external-batches.ts';
 
 /** Returns the passes of a batch, or null if it cannot call a model. */
 export function modelPassesOf(
-  env: ModelEnvironment,
+  env: ExternalEnvironment,
   connection: Connection,
   { run, output }: { readonly run: number; readonly output: Output },
   source: BatchSource | ReadSource,
   timeSlice: TimeSlice,
 ): ModelPasses<Wait, Wake> | null {
-  if (connection.models === null || !mayCallModel(source)) return null;
+  if (!mayCallModel(source)) return null;
   const steps = source.kind === 'steps' ? source.steps : [];
 
   function* rollBack(handle: SqlHandle): Work {
@@ -39,12 +33,12 @@ export function modelPassesOf(
   function* request(asked: ModelRequest): Generator<Wait, ModelResponse, Wake> {
     const { execution } = connection;
     assert(execution !== null, 'a batch that is not running requested model results');
-    execution.modelResponse = null;
+    execution.externalResponse = null;
     let stop = connection.stopReason();
-    if (stop === null) env.post({ kind: 'model-request', connection: connection.id, run, request: asked });
+    if (stop === null) env.post({ kind: 'external-request', connection: connection.id, run, request: asked });
     while (stop === null) {
       yield* timeSlice.waitInAnyCase(null);
-      if (execution.modelResponse !== null) return execution.modelResponse;
+      if (execution.externalResponse !== null) return execution.externalResponse as ModelResponse;
       stop = connection.stopReason();
     }
     return { kind: 'failed', error: stop.error };
@@ -53,7 +47,7 @@ export function modelPassesOf(
   const nowMs = (): number => env.nowMs();
   return new ModelPasses(
     { steps, connection, output, nowMs, endsLater: (step) => endsLater(steps, step), rollBack, request },
-    connection.models,
+    connection.options.externalAccess as readonly ModelAccess[],
   );
 }
 

@@ -6,9 +6,9 @@
  * indexes and JSON functions therefore accept them, and one pass finds all inputs.
  */
 import { randomInt } from 'node:crypto';
-import { scaledToMemory } from '../../../../src/adapters/process-memory.ts';
-import { MIB, sizeText } from '../../../../src/base/limits.ts';
-import { type SqlError, SqlFailure } from '../../../engine/api.ts';
+import { scaledToMemory } from '../../../src/adapters/process-memory.ts';
+import { MIB, sizeText } from '../../../src/base/limits.ts';
+import { type SqlError, SqlFailure } from '../../engine/api.ts';
 import {
   MAX_MODEL_BYTES,
   type ModelAccess,
@@ -16,8 +16,8 @@ import {
   type ModelResult,
   type PassNeeds,
   type PassSetup,
-} from '../calls.ts';
-import { failure } from '../../../engine/worker/sqlite/sql-errors.ts';
+} from './calls.ts';
+import { failure } from '../../engine/worker/sqlite/sql-errors.ts';
 
 export type ModelFunction = 'model_embed' | 'model_complete';
 

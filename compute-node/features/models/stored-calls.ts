@@ -2,11 +2,11 @@
  * Refuses definitions that call a model. SQLite accepts such a trigger, view or default, and then fails every
  * statement that uses it.
  */
-import { mentionsModel } from '../calls.ts';
-import { callsIn } from '../../../engine/sql/calls.ts';
-import { keywordOf } from '../../../engine/sql/syntax.ts';
-import { type Token, tokensOf } from '../../../engine/sql/tokens.ts';
-import { failure } from '../../../engine/worker/sqlite/sql-errors.ts';
+import { mentionsModel } from './calls.ts';
+import { callsIn } from '../../engine/sql/calls.ts';
+import { keywordOf } from '../../engine/sql/syntax.ts';
+import { type Token, tokensOf } from '../../engine/sql/tokens.ts';
+import { failure } from '../../engine/worker/sqlite/sql-errors.ts';
 
 const FUNCTION = /^model_(?:embed|complete)$/i;
 
