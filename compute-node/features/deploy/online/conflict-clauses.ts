@@ -11,7 +11,7 @@ import { hasKeyword, keywordOf, textOf } from '../../../engine/sql/syntax.ts';
 import { tempTrigger } from '../plan/trigger-syntax.ts';
 import type { Constraints } from './constraints.ts';
 import type { EmptyCopy } from './empty-copy.ts';
-import { hasSubquery, type RowStatement, valuesOf } from './row-statements.ts';
+import { hasSubquery, type RowStatement, valuesOf } from '../../../engine/sql/row-statements.ts';
 import type { Write } from './row-writes.ts';
 import { isRowidName, type TracedTable } from './traced-table.ts';
 

@@ -9,7 +9,12 @@ import { virtualTableOf } from '../../../engine/sql/virtual-table-definition.ts'
 import { hasName } from '../plan/sql.ts';
 import { writes } from '../plan/trigger-syntax.ts';
 import type { EmptyCopy } from './empty-copy.ts';
-import { hasSubquery, type RowStatement, rowStatementOf, type SqlTokens } from './row-statements.ts';
+import {
+  hasSubquery,
+  type RowStatement,
+  rowStatementOf,
+  type SqlTokens,
+} from '../../../engine/sql/row-statements.ts';
 import { type InsertedRow, insertedRows } from './row-writes.ts';
 import type { TracedTable } from './traced-table.ts';
 import { fingerprintOf } from './values.ts';

@@ -6,7 +6,7 @@ import { tokensOf } from '../../../engine/sql/tokens.ts';
 import { triggerOf } from '../../../engine/sql/trigger-definition.ts';
 import { virtualTableOf } from '../../../engine/sql/virtual-table-definition.ts';
 import { type Access, type EmptyCopy, idOf } from './empty-copy.ts';
-import type { SqlTokens } from './row-statements.ts';
+import type { SqlTokens } from '../../../engine/sql/row-statements.ts';
 import { inputsOf, type PlacedStatement, type TracedTable } from './traced-table.ts';
 import { columnValue } from './values.ts';
 

@@ -5,7 +5,12 @@ import { definitionOf } from '../../../engine/sql/table-definition.ts';
 import { tokensOf } from '../../../engine/sql/tokens.ts';
 import { hasName } from '../plan/sql.ts';
 import type { Observation } from './observe.ts';
-import { type RowStatement, type SimpleSelect, type SqlTokens, valuesOf } from './row-statements.ts';
+import {
+  type RowStatement,
+  type SimpleSelect,
+  type SqlTokens,
+  valuesOf,
+} from '../../../engine/sql/row-statements.ts';
 import type { TracedColumn, TracedTable, TracedValue } from './traced-table.ts';
 import { dependenciesOf, mentionsIn, NULL_VALUE, plainColumn } from './values.ts';
 

@@ -7,7 +7,12 @@ import { keywordOf } from '../../../engine/sql/syntax.ts';
 import { tokensOf } from '../../../engine/sql/tokens.ts';
 import { hasName } from '../plan/sql.ts';
 import type { Observation } from './observe.ts';
-import { hasSubquery, type RowStatement, type SimpleSelect, type SqlTokens } from './row-statements.ts';
+import {
+  hasSubquery,
+  type RowStatement,
+  type SimpleSelect,
+  type SqlTokens,
+} from '../../../engine/sql/row-statements.ts';
 import type { TracedTable } from './traced-table.ts';
 import { dependenciesOf, mentionsIn, NULL_VALUE } from './values.ts';
 

@@ -23,7 +23,7 @@ import {
   rowStatementOf,
   simpleSelectOf,
   type SqlTokens,
-} from './row-statements.ts';
+} from '../../../engine/sql/row-statements.ts';
 import {
   expressionFor,
   insertedRows,

@@ -7,7 +7,7 @@ import { type TriggerStatement, triggerOf } from '../../../engine/sql/trigger-de
 import { virtualTableOf } from '../../../engine/sql/virtual-table-definition.ts';
 import { firstWords } from '../../../engine/sql/words.ts';
 import type { SchemaDefinition } from './empty-copy.ts';
-import { rowStatementOf } from './row-statements.ts';
+import { rowStatementOf } from '../../../engine/sql/row-statements.ts';
 import type { TracedTable } from './traced-table.ts';
 
 /** `schema` is that after the migrations. */

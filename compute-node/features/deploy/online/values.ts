@@ -4,7 +4,7 @@ import { foldName, isSameName } from '../../../engine/sql/names.ts';
 import { keywordOf, listAt } from '../../../engine/sql/syntax.ts';
 import { definitionOf } from '../../../engine/sql/table-definition.ts';
 import { tokensOf } from '../../../engine/sql/tokens.ts';
-import { clauseAt, type SqlTokens } from './row-statements.ts';
+import { clauseAt, type SqlTokens } from '../../../engine/sql/row-statements.ts';
 import type { TracedColumn, TracedTable, TracedValue } from './traced-table.ts';
 
 export const NULL_VALUE: TracedValue = {

@@ -1,13 +1,6 @@
 /** Reads the statements that write rows. SQLite has accepted them, so this file checks no syntax. */
-import {
-  closingOf,
-  isName,
-  keywordOf,
-  listAt,
-  outsideParentheses,
-  splitAtCommas,
-} from '../../../engine/sql/syntax.ts';
-import type { Token } from '../../../engine/sql/tokens.ts';
+import { closingOf, isName, keywordOf, listAt, outsideParentheses, splitAtCommas } from './syntax.ts';
+import type { Token } from './tokens.ts';
 
 export type SqlTokens = readonly Token[];
 
