@@ -4,10 +4,9 @@
  */
 import { deadlinesOf } from '../../../src/base/deadlines.ts';
 import { Deposed } from '../../../src/base/deposed.ts';
-import { ignoring, isTidemarkError, orElse, TidemarkError } from '../../../src/base/errors.ts';
+import { ignoring, isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import {
   deploymentOf,
-  endsByItself,
   type FollowRules,
   type LiveMember,
   otherSide,
@@ -41,6 +40,7 @@ import type { DeployContext } from './context.ts';
 import { create } from './create.ts';
 import { directWriteProblems } from './direct-writes.ts';
 import { withWritesOf } from './draft-writes.ts';
+import { requireDroppableStandby, requireSameDeployment } from './finish-checks.ts';
 import type { FollowLoop } from './follow-loop.ts';
 import { changeRole, holdStandby, liveOf, standbyNameOf, updateLive } from './members.ts';
 import { AFTER_DIFFERENCES } from './plan/sql.ts';
@@ -53,7 +53,6 @@ import { reserveStandbyName } from './standby-names.ts';
 import { listedDeployments, notFound, notReady, requireSound, statusOf } from './status.ts';
 import { Supervisor } from './supervisor.ts';
 import { completeSwitch, decide } from './switch.ts';
-import { requireUnprotected } from '../../../src/register/tenant.ts';
 
 const PROGRESS_MS = 500;
 /** A switch begins only if the standby lags by less than this, times the deadline factor. */
@@ -288,44 +287,15 @@ export class Deployments {
   }
 
   /** Ends the deployment. The standby is retired if it has been live, and is otherwise dropped. */
-  finish(
-    name: string,
-    { force, label, isSelfEnding, volume, skipBackup }: FinishRequest = {},
-  ): Promise<Finished> {
-    const { directory, timelines } = this.#context;
+  finish(name: string, request: FinishRequest = {}): Promise<Finished> {
     return this.#withLive(name, async ({ live, member }) => {
-      if (label !== undefined && (member.label !== label || member.hasSwitched))
-        throw notReady(
-          `the deployment of '${name}' has another label, or was switched`,
-          'Nothing was changed.',
-        );
-      if (isSelfEnding && !(endsByItself(member) && (volume ?? live.log.volume) === live.log.volume))
-        throw notReady(
-          `the deployment of '${name}' has changed meanwhile`,
-          'Nothing was changed. Run the command again.',
-        );
+      requireSameDeployment(live, member, request);
       const dropped = standbyNameOf(member);
-      const standby = await directory.lookup(dropped);
-      const isNamed = standby?.volume === member.standby;
-      if (isNamed) requireUnprotected(standby);
-      const mode = await directory.settings.readMode(member.standby);
-      if (deploymentOf(mode)?.role === 'draft' && mode.manager !== null)
-        throw modeRefusal(dropped, mode, 'be dropped');
-      const snapshots = force || !isNamed || member.hasSwitched ? [] : await timelines.snapshots(dropped);
-      if (snapshots.length > 0) {
-        const names = snapshots
-          .slice(0, 5)
-          .map((snapshot) => snapshot.name)
-          .join(', ');
-        throw notReady(
-          `finishing drops '${dropped}' with its snapshots: ${names}${snapshots.length > 5 ? ', …' : ''}`,
-          `Clone those that you need (\`tidemark clone ${dropped}@SNAPSHOT NEW\`), then add --force.`,
-        );
-      }
-      if (!force && isNamed && member.hasSwitched && member.side === 'blue')
-        await this.#refuseLeftWrites(member);
+      const loop = (): FollowLoop | null => this.#supervisor.followLoopOf(name);
+      const isNamed = await requireDroppableStandby(this.#context, member, request.force === true, loop);
       // A standby that has never been live has no commits of clients.
-      if (isNamed && member.hasSwitched && !skipBackup) await this.#context.backups?.beforeDrop(dropped);
+      if (isNamed && member.hasSwitched && !request.skipBackup)
+        await this.#context.backups?.beforeDrop(dropped);
       await updateLive(this.#context, live, { phase: 'finishing' });
       await this.#supervisor.settle(name);
       return { name, live: member.side, dropped, keepsHistory: member.hasSwitched };
@@ -460,21 +430,6 @@ export class Deployments {
     throw notReady(
       `the backup of '${green}' is not complete yet`,
       'Retry when `tidemark backup status` shows that it is current.',
-    );
-  }
-
-  async #refuseLeftWrites(member: LiveMember): Promise<void> {
-    const context = this.#context;
-    const loop = this.#supervisor.followLoopOf(member.name);
-    // A step opens the loop's session, which has the plan.
-    await loop?.catchUp(new AbortController().signal).catch(ignoring('DEPLOYMENT_HALTED'));
-    const plan = await loop?.betweenSteps(async (found) => found).catch(orElse(null, 'DEPLOYMENT_HALTED'));
-    const tables = (await context.sql.leftWrites?.(context, member, plan ?? null)) ?? [];
-    if (tables.length === 0) return;
-    const green = standbyNameOf(member);
-    throw notReady(
-      `finishing drops '${green}', which has writes from before the rollback that blue lacks, in ${tables.map((name) => `'${name}'`).join(', ')}`,
-      `Switch again, or keep them in a clone (\`tidemark clone ${green} NEW\`) and add --force.`,
     );
   }
 
