@@ -1,8 +1,7 @@
 /** Computes tab completions for the text before the cursor. It is pure: the caller supplies the schema. */
 import { KEYWORDS } from '../../compute-node/engine/sql/keywords.ts';
 import { foldName } from '../../compute-node/engine/sql/names.ts';
-import { namesIn } from '../../compute-node/engine/sql/syntax.ts';
-import { tokensOf } from '../../compute-node/engine/sql/tokens.ts';
+import { namesOf } from '../../compute-node/engine/sql/syntax.ts';
 import type { SchemaNames } from './schema.ts';
 import { quoteName } from '../../compute-node/sql-client/literals.ts';
 
@@ -102,7 +101,7 @@ function columnsOf(owner: string, text: string, names: SchemaNames): readonly st
 }
 
 function mentionedTables(text: string, names: SchemaNames): readonly string[] {
-  const words = new Set(namesIn(tokensOf(text)).map(foldName));
+  const words = new Set(namesOf(text).map(foldName));
   return names.tables.filter((table) => words.has(foldName(table)));
 }
 

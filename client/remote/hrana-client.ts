@@ -14,7 +14,7 @@ import type {
   SqlStatement,
 } from '../../compute-node/sql-client/sql-client.ts';
 import type { BatchEvent, Column, SqlError, SqlValue } from '../../compute-node/engine/api.ts';
-import { MAY_SET, pragmaText, type Setting } from '../../compute-node/session/pragma-settings.ts';
+import { pragmaText, type Setting } from '../../compute-node/session/pragma-settings.ts';
 import { settingsAfter } from '../../compute-node/session/rehearsal.ts';
 import { messageAlone, TidemarkError } from '../../src/base/errors.ts';
 import { chooseNode } from './choose-node.ts';
@@ -27,6 +27,7 @@ import {
 } from './hrana-socket.ts';
 import { fromHrana, type HranaValue, toHrana } from './hrana-values.ts';
 import type { Target } from './target.ts';
+import { mayHavePragma } from '../../compute-node/engine/sql/prefilters.ts';
 
 /** The number of entries requested per fetch. The server may return fewer, because it also limits bytes. */
 const FETCH_ENTRIES = 1_000;
@@ -104,7 +105,7 @@ export class HranaSqlClient implements SqlClient {
     const socket = await this.#connected();
     this.#isRunning = true;
     const wasAutocommit = this.#autocommit;
-    const maySet = this.#options.keepsSettings === true && statements.some(({ sql }) => MAY_SET.test(sql));
+    const maySet = this.#options.keepsSettings === true && statements.some(({ sql }) => mayHavePragma(sql));
     const succeeded: string[] = [];
     const noting: OnEvent = (event) => {
       if (maySet && event.kind === 'step-end') succeeded.push(statements[event.step]?.sql ?? '');

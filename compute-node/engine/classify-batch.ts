@@ -3,11 +3,8 @@
  * it may commit something. In case of doubt, it may commit.
  */
 import type { Condition, Step } from './api.ts';
-import { isQuery, kindOf, mayReadWriteCounts } from './sql/text.ts';
+import { isQuery, kindOf, mayReadOwnState, mayReadWriteCounts } from './sql/text.ts';
 import { mayEndTransaction, transactionEffect, transactionStatementOf } from './sql/transaction-statement.ts';
-
-/** The results of these tables depend on the connection's history or settings. */
-const OWN_STATE = /\bpragma_|\bsqlite_(?:temp|stmt)/i;
 
 export type BatchText =
   | { readonly kind: 'steps'; readonly steps: readonly Step[] }
@@ -16,7 +13,7 @@ export type BatchText =
 
 /** Returns true if the statement only reads and gives the same result on every connection. */
 export function isPlainRead(sql: string): boolean {
-  return isQuery(sql) && !OWN_STATE.test(sql) && !mayReadWriteCounts(sql);
+  return isQuery(sql) && !mayReadOwnState(sql) && !mayReadWriteCounts(sql);
 }
 
 /**

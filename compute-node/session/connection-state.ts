@@ -10,7 +10,11 @@
  *
  * A rehearsal (rehearsal.ts) says what the call would leave.
  */
+import { isSameName } from '../engine/sql/names.ts';
 import { objectChangeOf } from '../engine/sql/object-change.ts';
+import { usesPragma } from '../engine/sql/pragma-statement.ts';
+import { namesOf } from '../engine/sql/syntax.ts';
+import { INTEGRITY_PRAGMAS } from '../engine/sql/text.ts';
 import { endsTransaction } from '../engine/sql/transaction-statement.ts';
 import { firstWords, verbOf } from '../engine/sql/words.ts';
 import type { OwnQuery } from './own-query.ts';
@@ -105,13 +109,13 @@ function mayUse(flag: Flag, isOn: boolean, verb: string, sql: string): boolean {
     case 'foreign_keys':
       return isOn && (WRITES.test(verb) || verb === 'DROP');
     case 'case_sensitive_like':
-      return verb !== 'PRAGMA' && /\blike\b/i.test(sql);
+      return verb !== 'PRAGMA' && namesOf(sql).some((name) => isSameName(name, 'like'));
     case 'legacy_alter_table':
       return verb === 'ALTER';
     case 'recursive_triggers':
       return WRITES.test(verb);
     case 'ignore_check_constraints':
-      return WRITES.test(verb) || verb === 'ALTER' || /(?:integrity|quick)_check/i.test(sql);
+      return WRITES.test(verb) || verb === 'ALTER' || usesPragma(sql, INTEGRITY_PRAGMAS);
     case 'query_only':
       return HAS_ROWS.test(verb) || /^(?:CREATE|ALTER|DROP|EXPLAIN)$/.test(verb);
     default:

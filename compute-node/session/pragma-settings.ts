@@ -1,5 +1,8 @@
 /** The PRAGMA settings that change which rows later statements read or write, and their form in an address. */
+import { pragmaOf } from '../engine/sql/pragma-statement.ts';
+import { statementsIn } from '../engine/sql/script.ts';
 import { isTrue } from '../engine/sql/text.ts';
+import { withoutExplain } from '../engine/sql/words.ts';
 import { SessionError } from './errors.ts';
 
 /** On a new connection, `foreign_keys` has the volume's value, and the others are off. */
@@ -26,17 +29,15 @@ export type Flag = (typeof FLAGS)[number];
 export type Settings = ReadonlyMap<Setting, boolean>;
 
 export const NO_SETTINGS: Settings = new Map();
-/** A text that does not match this sets nothing, so most texts are never split. */
-export const MAY_SET = /\bpragma\b/i;
 
 export function isSetting(flag: Flag | undefined): flag is Setting {
   return SETTINGS.some((setting) => setting === flag);
 }
 
 /** Returns the settings that the text may make, even if it is malformed. */
-export function settingsNamedIn(sql: string): readonly Setting[] {
-  const words = sql.toLowerCase().match(/\b\w+(?=\W?\s*[-=(/])/g) ?? [];
-  return SETTINGS.filter((setting) => words.some((word) => word === setting));
+export function settingsNamedIn(script: string): readonly Setting[] {
+  const pragmas = Array.from(statementsIn(script), ({ sql }) => pragmaOf(withoutExplain(sql)));
+  return SETTINGS.filter((setting) => pragmas.some((one) => one?.name === setting && one.argument !== null));
 }
 
 /** Takes the settings out of an address such as `main~read~foreign_keys=off@-15m`. Throws BAD_NAME. */

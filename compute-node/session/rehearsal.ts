@@ -7,20 +7,12 @@ import { constants, DatabaseSync } from 'node:sqlite';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { foldName, quoted } from '../engine/sql/names.ts';
 import { type ObjectChange, objectChangeOf } from '../engine/sql/object-change.ts';
-import { namesIn } from '../engine/sql/syntax.ts';
-import { tokensOf } from '../engine/sql/tokens.ts';
+import { mayHavePragma } from '../engine/sql/prefilters.ts';
+import { namesOf } from '../engine/sql/syntax.ts';
 import { transactionEffect } from '../engine/sql/transaction-statement.ts';
 import { firstWords } from '../engine/sql/words.ts';
 import type { OwnQuery } from './own-query.ts';
-import {
-  type Flag,
-  FLAGS,
-  flagQuery,
-  isSetting,
-  MAY_SET,
-  type Setting,
-  type Settings,
-} from './pragma-settings.ts';
+import { type Flag, FLAGS, flagQuery, isSetting, type Setting, type Settings } from './pragma-settings.ts';
 
 /** SQLite's schema changes slow down as they add up, so other clients get a turn after this many. */
 const CHANGES_PER_TURN = 16;
@@ -65,7 +57,7 @@ export class Rehearsal implements Disposable {
   }
 
   /** A table stands in for a view too, and a trigger without a body for a trigger. */
-  async define({ verb, type, schema, name, newName, table }: Omit<ObjectChange, 'query'>): Promise<void> {
+  async define({ verb, type, schema, name, newName, table }: ObjectChange): Promise<void> {
     this.#changes += 1;
     if (this.#changes % CHANGES_PER_TURN === 0) await nextTurn();
     const target = `${schema === null ? '' : `${quoted(schema)}.`}${quoted(name)}`;
@@ -119,7 +111,7 @@ export class Rehearsal implements Disposable {
 /** Returns the settings that the statements make. */
 export function settingsAfter(statements: readonly string[], isAutocommit = true): Settings {
   const settings = new Map<Setting, boolean>();
-  if (!statements.some((sql) => MAY_SET.test(sql))) return settings;
+  if (!statements.some(mayHavePragma)) return settings;
   using rehearsal = new Rehearsal(!isAutocommit);
   for (const sql of statements) {
     const made = rehearsal.run(sql);
@@ -157,7 +149,7 @@ export async function objectsAfter(
     const change = objectChangeOf(sql);
     if (change === null) rehearsal.run(sql);
     else await rehearsal.define(change);
-    for (const name of namesIn(tokensOf(sql))) if (name !== change?.name) used.add(foldName(name));
+    for (const name of namesOf(sql)) if (name !== change?.name) used.add(foldName(name));
   }
   return rehearsal.temporarySchema.map(([name, type, hides]) => ({
     name: String(name),

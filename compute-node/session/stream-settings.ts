@@ -5,7 +5,8 @@
  * 2. If the stream ends with one call or one transaction, its last request must pass the rule in connection-state.ts.
  *    A longer stream is a connection on purpose, unless the client's library closes it unseen.
  */
-import { isTracelessPragma } from '../engine/sql/traceless-pragmas.ts';
+import { mayBeginTransaction, mayHavePragmaOrTemp } from '../engine/sql/prefilters.ts';
+import { leavesState } from '../engine/sql/traceless-pragmas.ts';
 import { DATA_VERB, isOpenAfter, transactionEffect } from '../engine/sql/transaction-statement.ts';
 import { verbOf } from '../engine/sql/words.ts';
 import { type CallState, type Loss, lossesOf, NO_STATE, stateAfter } from './connection-state.ts';
@@ -14,9 +15,6 @@ import { type OwnQuery, settingOn } from './own-query.ts';
 import { isSetting, NO_SETTINGS, type Setting, type Settings, settingsNamedIn } from './pragma-settings.ts';
 import { settingsAfter } from './rehearsal.ts';
 import { type RequestText, statementsOf } from './transaction-effect.ts';
-
-const MAY_LEAVE_STATE = /\b(?:pragma|temp|temporary)\b/i;
-const MAY_BEGIN = /\b(?:begin|savepoint)\b/i;
 
 export interface SettingsClient {
   /**
@@ -95,7 +93,7 @@ export class StreamSettings {
 
   /** SQLite applies many PRAGMAs when it prepares them, even if that fails. */
   notePrepared(sql: string): void {
-    if (DATA_VERB.test(sql) || !MAY_LEAVE_STATE.test(sql) || isTracelessPragma(sql)) return;
+    if (DATA_VERB.test(sql) || !leavesState(sql)) return;
     this.named = [...new Set([...this.named, ...settingsNamedIn(sql)])];
     this.isChanged ||= this.#client.kind !== 'native' || this.named.length > 0;
   }
@@ -194,13 +192,13 @@ export class StreamSettings {
 
 /** Returns false only if the request sets nothing and creates nothing temporary. */
 function mayLeaveState(request: RequestText): boolean {
-  if (typeof request === 'string') return MAY_LEAVE_STATE.test(request);
-  return request.some(({ statement: { sql } }) => !DATA_VERB.test(sql) && MAY_LEAVE_STATE.test(sql));
+  if (typeof request === 'string') return mayHavePragmaOrTemp(request);
+  return request.some(({ statement: { sql } }) => !DATA_VERB.test(sql) && mayHavePragmaOrTemp(sql));
 }
 
 /** Returns false only if the requests, which start outside a transaction, also end outside one. */
 function mayStayOpen(requests: readonly RequestText[]): boolean {
-  if (requests.some((request) => typeof request === 'string' && MAY_BEGIN.test(request))) return true;
+  if (requests.some((request) => typeof request === 'string' && mayBeginTransaction(request))) return true;
   return isOpenAfter(
     requests.flatMap((request) => (typeof request === 'string' ? [] : statementsOf(request))),
   );

@@ -4,11 +4,12 @@
  * backtrack. A request that calls one of them is refused until the stream's own writes have set its value.
  */
 import type { BatchEvent } from '../engine/api.ts';
-import { foldName } from '../engine/sql/names.ts';
 import { objectChangeOf } from '../engine/sql/object-change.ts';
-import { mayReadWriteCounts } from '../engine/sql/text.ts';
+import { mayWriteRows } from '../engine/sql/prefilters.ts';
+import { rowStatementOf } from '../engine/sql/row-statements.ts';
+import { statementsIn, statementTokens } from '../engine/sql/script.ts';
+import { mayReadWriteCounts, writeCountsIn } from '../engine/sql/text.ts';
 import { keywordOf } from '../engine/sql/syntax.ts';
-import { tokensOf } from '../engine/sql/tokens.ts';
 import { verbOf } from '../engine/sql/words.ts';
 import { SessionError } from './errors.ts';
 import { leavesTransactionOpen, type RequestText, statementsOf } from './transaction-effect.ts';
@@ -18,8 +19,8 @@ type Count = (typeof COUNTS)[number];
 
 const FROM_RESULT =
   'take the row ID and the number of changes from the result of the write, or use RETURNING';
-const INSERTS = /\b(?:INSERT|REPLACE)\b/i;
-const WRITES = /\b(?:INSERT|UPDATE|DELETE|REPLACE)\b/i;
+const INSERTS = /^(?:INSERT|REPLACE)$/;
+const WRITES = /^(?:INSERT|UPDATE|DELETE|REPLACE)$/;
 
 export class WriteCounts {
   #hasWritten = false;
@@ -75,18 +76,22 @@ export class WriteCounts {
 
   /** A script reports no events, so its text decides. */
   noteScript(sql: string, hasSucceeded: boolean): void {
-    this.#hasWritten ||= WRITES.test(sql);
     this.#hasRun = true;
-    if (hasSucceeded) this.#noteWrites(sql);
+    for (const statement of mayWriteRows(sql) ? statementsIn(sql) : []) {
+      if (this.#hasWritten && this.#hasInserted) break;
+      const verb = verbOf(statement.sql);
+      this.#hasWritten ||= WRITES.test(verb);
+      if (hasSucceeded) this.#noteWrites(verb);
+    }
     if (!hasSucceeded || this.#lost.size === 0) return;
     for (const statement of statementsOf(sql)) {
       for (const count of countsIn(statement).sets) this.#lost.delete(count);
     }
   }
 
-  #noteWrites(text: string): void {
-    this.#hasInserted ||= INSERTS.test(text);
-    this.#hasChanged ||= WRITES.test(text);
+  #noteWrites(verb: string): void {
+    this.#hasInserted ||= INSERTS.test(verb);
+    this.#hasChanged ||= WRITES.test(verb);
   }
 }
 
@@ -104,7 +109,7 @@ interface CountUse {
 }
 
 function countsIn(sql: string): CountUse {
-  const tokens = tokensOf(sql);
+  const tokens = statementTokens(sql);
   const words = tokens.map(keywordOf);
   const verb = verbOf(sql);
   const [inserts, writes] = [INSERTS.test(verb), WRITES.test(verb)];
@@ -112,10 +117,10 @@ function countsIn(sql: string): CountUse {
   // A definition only stores its calls, and RETURNING sees the statement's own row.
   const isStored = /^(?:CREATE|ALTER|EXPLAIN)$/.test(verb) && !fills;
   const end = inserts && words.includes('RETURNING') ? words.indexOf('RETURNING') : words.length;
-  const called = tokens
-    .filter((_, i) => !isStored && i < end && words[i + 1] === '(' && words[i + 2] === ')')
-    .map(({ text }) => foldName(text));
-  const mayInsertNothing = words.includes('IGNORE') || words.includes('CONFLICT');
+  const called = isStored ? [] : writeCountsIn(tokens.slice(0, end));
+  const rows = inserts ? rowStatementOf(tokens) : null;
+  // REPLACE always inserts, but an ON CONFLICT clause may not.
+  const mayInsertNothing = rows?.conflictAction === 'IGNORE' || rows?.hasUpsert === true;
   const sets: readonly Count[] =
     inserts && !mayInsertNothing ? ['changes', 'last_insert_rowid'] : ['changes'];
   return {

@@ -10,7 +10,7 @@
 import type { TidemarkError } from '../../../src/base/errors.ts';
 import { skipBlank } from '../../../compute-node/engine/sql/api.ts';
 import { hasDownWord, isDownFileOf } from './formats/down-files.ts';
-import { effectsOf } from './formats/effects.ts';
+import { effectsOf, isStatement } from './formats/effects.ts';
 import { optionWith, refusal } from './formats/errors.ts';
 import type { Format, Migration } from './formats/format.ts';
 import { compareNames, isSameVersion, numberOf, wordsOf } from './formats/names.ts';
@@ -64,8 +64,9 @@ export function accountFor(listing: FullListing, format: Format, migrations: rea
     if (own.some((number) => numbers.has(number - 1n))) return true;
     const [first] = effectsOf(listing.file(paths.find((path) => /\.sql$/i.test(path)) ?? '').head);
     return (
-      !/^CREATE\s+TABLE/i.test(first?.sql ?? '') &&
-      migrations.flatMap(({ file }) => effectsOf(file.head)).some(({ table }) => first?.names.has(table))
+      first !== undefined &&
+      !isStatement(first, 'CREATE', 'TABLE') &&
+      migrations.flatMap(({ file }) => effectsOf(file.head)).some(({ table }) => first.names.has(table))
     );
   };
 

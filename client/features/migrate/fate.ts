@@ -1,12 +1,5 @@
 /** Follows a table and its columns through a migration's statements. */
-import {
-  foldName,
-  isSameName,
-  keywordOf,
-  type Token,
-  tokensOf,
-  verbOf,
-} from '../../../compute-node/engine/sql/api.ts';
+import { foldName, isSameName, schemaStatementOf } from '../../../compute-node/engine/sql/api.ts';
 import type { ObservedStatement } from './copied-columns.ts';
 
 export interface Fate {
@@ -27,29 +20,20 @@ export function fateOf(
   const columns = new Map(columnNames.map((name) => [name, name]));
   /** The columns that were read to fill another table. */
   const copied = new Set<string>();
-  const isTable = (token: Token | undefined): boolean =>
-    names.some((name) => isSameName(name, token?.text ?? ''));
+  const isTable = (other: string): boolean => names.some((name) => isSameName(name, other));
   for (const { sql, reads } of statements) {
     for (const read of reads)
       if (names.some((name) => isSameName(name, read.table))) copied.add(foldName(read.column));
-    const verb = verbOf(sql);
-    if (verb !== 'ALTER' && verb !== 'DROP') continue;
-    const tokens = tokensOf(sql);
-    const words = tokens.map(keywordOf);
-    if (verb === 'ALTER') {
-      const [target, action, ...rest] = tokens.slice(words[3] === '.' ? 4 : 2);
-      if (!isTable(target)) continue;
-      const last = rest.at(-1)?.text ?? '';
-      const change = keywordOf(action);
-      if (change === 'RENAME' && rest.length === 2) names = [last];
-      else if (change === 'RENAME' || change === 'DROP') {
-        const subject = change === 'DROP' ? last : (rest.at(-3)?.text ?? '');
-        const [old] = [...columns].find(([, name]) => isSameName(name, subject)) ?? [];
-        if (old !== undefined && change === 'DROP') columns.delete(old);
-        else if (old !== undefined) columns.set(old, last);
-      }
-    } else {
-      if (words[1] !== 'TABLE' || !isTable(tokens.at(-1))) continue;
+    const statement = schemaStatementOf(sql);
+    if (statement?.type !== 'TABLE' || !isTable(statement.name)) continue;
+    const { verb, alteration } = statement;
+    if (alteration?.kind === 'rename-table') names = [alteration.newName];
+    else if (alteration?.kind === 'rename-column' || alteration?.kind === 'drop-column') {
+      const [old] = [...columns].find(([, name]) => isSameName(name, alteration.column)) ?? [];
+      if (old === undefined) continue;
+      if (alteration.kind === 'drop-column') columns.delete(old);
+      else columns.set(old, alteration.newName);
+    } else if (verb === 'DROP') {
       if (copied.size === 0) return { names: [], columns, isRebuilt };
       for (const [old, name] of columns) if (!copied.has(foldName(name))) columns.delete(old);
       names = [...new Set([...names, table])];

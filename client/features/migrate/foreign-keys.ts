@@ -3,15 +3,15 @@
  * lock, so it reads only the tables that the migration can have affected.
  */
 import {
-  type ForeignKey,
   firstWords,
   foldName,
+  type ForeignKey,
   foreignKeyOf,
   foreignKeysQuery,
   keywordOf,
   quoted,
+  schemaStatementOf,
   tokenAt,
-  tokensOf,
   verbOf,
 } from '../../../compute-node/engine/sql/api.ts';
 import { FailedStatement, queryAll, queryOne, type SqlConnection } from '../../remote/connection.ts';
@@ -157,12 +157,12 @@ function mayViolate(sql: string): boolean {
   const verb = verbOf(sql);
   if (verb === 'DROP') return firstWords(sql, 2)[1] === 'TABLE';
   if (verb !== 'ALTER') return /^(?:INSERT|REPLACE|UPDATE|DELETE)$/.test(verb);
-  const words = tokensOf(sql).map(keywordOf);
-  const action = words[words[3] === '.' ? 5 : 3];
+  const alteration = schemaStatementOf(sql)?.alteration;
+  if (alteration?.kind !== 'add-column')
+    return ['rename-table', 'redeclare-column', 'constrain-column'].includes(alteration?.kind ?? '');
   // The rows of a new column without a default are NULL, which refers to nothing.
-  if (action === 'ADD')
-    return words.includes('REFERENCES') && (words.includes('DEFAULT') || words.includes('AS'));
-  return action === 'ALTER' || (action === 'RENAME' && words.at(-3) === 'RENAME');
+  const { references, hasDefault, isGenerated } = alteration.declaration;
+  return references.length > 0 && (hasDefault || isGenerated);
 }
 
 /** Adds every token that could be the name of a table. */

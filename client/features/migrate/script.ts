@@ -8,9 +8,9 @@ import { parse } from 'node:path';
 import {
   firstWords,
   foldName,
-  keywordOf,
+  pragmaOf,
+  schemaStatementOf,
   statementsIn,
-  tokensOf,
   transactionEffect,
 } from '../../../compute-node/engine/sql/api.ts';
 import { FileError, fileRefusal } from './formats/errors.ts';
@@ -68,8 +68,8 @@ function readScript(format: Format, migration: Migration): MigrationScript {
     if (effect === 'begin' || effect === 'commit') {
       beginsWithCommit ??= effect === 'commit';
       openedOnLine = effect === 'begin' ? line : null;
-    } else if (pragma?.name === 'foreign_keys' && pragma.value !== null) {
-      isOn = /^(?:on|yes|true|0*[1-9]\d*)$/.test(pragma.value);
+    } else if (pragma?.name === 'foreign_keys' && pragma.argument !== null) {
+      isOn = /^(?:on|yes|true|\+?0*[1-9]\d*)$/.test(pragma.argument);
       turnsOff ||= !isOn;
     } else if (SETTINGS_BEFORE.test(pragma?.name ?? '')) before.push(statement);
     else if (firstWords(sql, 1)[0] === 'VACUUM') vacuums.push({ statement, at: statements.length });
@@ -125,32 +125,22 @@ function* statementsOf(
   }
 }
 
-/** Reads `PRAGMA [schema.]name [= value]`, in lower case. */
-function pragmaOf(sql: string): { readonly name: string; readonly value: string | null } | null {
-  if (firstWords(sql, 1)[0] !== 'PRAGMA') return null;
-  const tokens = tokensOf(sql);
-  const [name, , value] = tokens.slice(keywordOf(tokens[2]) === '.' ? 3 : 1);
-  return { name: foldName(name?.text ?? ''), value: value === undefined ? null : foldName(value.text) };
-}
-
 /** Returns true if the statements drop a table and give its name to another, or rename a table and then drop it. */
 function mayRebuild(statements: readonly MigrationStatement[]): boolean {
   const dropped = new Set<string>();
   const renamed = new Set<string>();
   for (const { sql } of statements) {
-    const words = firstWords(sql, 2).join(' ');
-    if (!/^(?:DROP|CREATE|ALTER) TABLE$/.test(words)) continue;
-    const tokens = tokensOf(sql);
-    const last = foldName(tokens.at(-1)?.text ?? '');
-    if (words === 'DROP TABLE') {
-      if (renamed.has(last)) return true;
-      dropped.add(last);
-    } else if (words === 'CREATE TABLE') {
-      const end = tokens.findIndex((token) => keywordOf(token) === '(' || keywordOf(token) === 'AS');
-      if (dropped.has(foldName(tokens[end - 1]?.text ?? ''))) return true;
-    } else if (keywordOf(tokens.at(-3)) === 'RENAME' && keywordOf(tokens.at(-2)) === 'TO') {
-      if (dropped.has(last)) return true;
-      renamed.add(last);
+    const statement = schemaStatementOf(sql);
+    if (statement?.type !== 'TABLE') continue;
+    const { verb, alteration } = statement;
+    if (verb === 'CREATE' && firstWords(sql, 2)[1] !== 'TABLE') continue;
+    const name = foldName(alteration?.kind === 'rename-table' ? alteration.newName : statement.name);
+    if (verb === 'DROP') {
+      if (renamed.has(name)) return true;
+      dropped.add(name);
+    } else if (verb === 'CREATE' || alteration?.kind === 'rename-table') {
+      if (dropped.has(name)) return true;
+      if (verb === 'ALTER') renamed.add(name);
     }
   }
   return false;

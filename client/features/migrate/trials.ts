@@ -51,7 +51,7 @@ function lostFrom(a: Contents, b: Contents): readonly string[] {
 /** A view or a full-text index may be unreadable until a later statement replaces it, and then has no values. */
 async function contentsOf(volume: SqlConnection, of: readonly Effect[], add: Checksum): Promise<Contents> {
   const contents: Contents = new Map();
-  const onTables = of.filter(({ sql }) => !/^(?:CREATE|DROP)\s+VIEW\b/i.test(sql));
+  const onTables = of.filter(({ schema }) => schema?.type !== 'VIEW');
   for (const table of new Set(onTables.map((effect) => effect.table))) {
     const found = await queryOne(volume, { sql: 'SELECT name, pk FROM pragma_table_info(?)', args: [table] });
     const columns = found.map(([name]) => quoted(String(name)));

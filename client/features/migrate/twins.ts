@@ -3,12 +3,25 @@ import { relative } from 'node:path';
 import type { TidemarkError } from '../../../src/base/errors.ts';
 import type { MigrationFolder } from './folder.ts';
 import { hasDownWord, isNamedAsDownOf } from './formats/down-files.ts';
-import { destroys, type Effect, effectsOf, reverses, undoes, writesRows } from './formats/effects.ts';
+import {
+  addsRows,
+  copiesColumns,
+  destroys,
+  type Effect,
+  effectsOf,
+  isRepeatable,
+  isStatement,
+  reverses,
+  setsConstant,
+  undoes,
+  writesRows,
+} from './formats/effects.ts';
 import { optionWith, refusal, toRunAnyway } from './formats/errors.ts';
 import type { Migration } from './formats/format.ts';
 import { isSameVersion, mayMeanDown, numberOf, subjectOf } from './formats/names.ts';
 import { endOfUpPart } from './formats/plain.ts';
 import { scriptOf } from './script.ts';
+import { hasKeyword } from '../../../compute-node/engine/sql/api.ts';
 
 export interface Twin {
   readonly migration: Migration;
@@ -24,12 +37,7 @@ const RENAMING = 'If no volume has them yet, give the one that must run second a
 /** Matches what file managers, editors, merge tools and people add to the name of a copy. */
 const COPY_SUFFIX =
   /^(?:[ ~(].*|[-_.]+(?:(?:copy|kopie|copie|copia|bak|backup|old|orig|original|base|local|remote)[-_\d]*|sync-conflict.*|sql))$/i;
-/** A statement of these shapes adds nothing when it runs again. The last one is a command to a full-text index. */
-const REPEATABLE = /^INSERT\s+(?:OR\s+IGNORE\b|INTO\s+([^\s(]+)\s*\(\s*\1\s*[,)])/i;
-const SETS_CONSTANT = /^UPDATE\s+\S+\s+SET\s+[^\s=]+\s*=\s*(?:\d+|'[^']*'|NULL|TRUE|FALSE)\s*(?:WHERE\b|$)/i;
-const ADDS_ROWS = /^INSERT\s+INTO\b(?!.*\b(?:SELECT|CONFLICT)\b)/is;
 const SECTION_END = /--> statement-breakpoint|--\s*\+goose\s+StatementEnd.*/gi;
-const COPIES_COLUMNS = /\bSELECT\s+(?:\*|[\w\s,"`]+)\sFROM\s+\S+\s*$/i;
 
 /** The journal is read before each migration, but the folder's twins stay the same. */
 const twins = new WeakMap<Migration, readonly Twin[]>();
@@ -65,8 +73,7 @@ function findTwins({ path, format, migrations }: MigrationFolder, migration: Mig
   const title = /[a-z]{2}.*/i.exec(name)?.[0] ?? name;
   const mayUndo = !format.hasIndex && subject.some(mayMeanDown);
   const addsRowsAgain = (one: Effect): boolean =>
-    ADDS_ROWS.test(one.sql) &&
-    !REPEATABLE.test(one.sql) &&
+    addsRows(one) &&
     !migrations.flatMap(upEffectsOf).some((later) => destroys(later) && later.table === one.table);
   const relationTo = (other: Migration): Twin['relation'] | null => {
     const sharesVersion = !format.hasIndex && isSameVersion(other.name, name);
@@ -93,7 +100,7 @@ function findTwins({ path, format, migrations }: MigrationFolder, migration: Mig
     if (!sharesVersion || own().length === 0) return null;
     const theirs = upEffectsOf(other);
     if (own().every((one) => theirs.some(({ sql }) => sql.trim() === one.sql.trim()))) return 'repeat';
-    const isSelective = own().every(({ sql }) => /\bWHERE\b/i.test(sql));
+    const isSelective = own().every(({ sql }) => hasKeyword(sql, 'WHERE'));
     if (undoesAll() && (mayUndo || (!isSelective && reverses(own(), theirs)))) return 'down';
     const [changes, isChanged] = [rewrites(own(), theirs), rewrites(theirs, own())];
     if ((suffix !== '' || sharesSubject()) && changes && (isChanged || undoesAll())) return 'repeat';
@@ -143,15 +150,14 @@ export function upEffectsOf(migration: Migration): readonly Effect[] {
 
 /** Folders rightly repeat files that define a view, rebuild a table unchanged, or empty a cache. */
 function mayHarmTwice(effects: readonly Effect[], hasSameSubject: boolean): boolean {
-  const dropped = effects.filter(({ sql }) => /^DROP\s+TABLE/i.test(sql));
+  const dropped = effects.filter((one) => isStatement(one, 'DROP', 'TABLE'));
   const copies = effects.filter(
-    ({ verb, sql, names }) =>
-      verb === 'INSERT' && COPIES_COLUMNS.test(sql) && dropped.some(({ target }) => names.has(target)),
+    (one) => copiesColumns(one) && dropped.some(({ target }) => one.names.has(target)),
   );
   return effects.some((effect) => {
     if (dropped.includes(effect))
       return hasSameSubject && !copies.some(({ names }) => names.has(effect.target));
-    if (effect.verb === 'DELETE' || SETS_CONSTANT.test(effect.sql)) return hasSameSubject;
-    return writesRows(effect) && !copies.includes(effect) && !REPEATABLE.test(effect.sql);
+    if (effect.verb === 'DELETE' || setsConstant(effect)) return hasSameSubject;
+    return writesRows(effect) && !copies.includes(effect) && !isRepeatable(effect);
   });
 }

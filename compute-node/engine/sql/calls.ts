@@ -6,7 +6,7 @@
  */
 import { foldName } from './names.ts';
 import { closingOf, isName, keywordOf } from './syntax.ts';
-import type { Token } from './tokens.ts';
+import { type Token, tokensOf } from './tokens.ts';
 
 /** The lower-case names, by the index of their tokens. Keywords such as `IN` are among them. */
 export interface SqlCalls {
@@ -22,6 +22,11 @@ const DEFINITION = /^(?:CREATE|ALTER) (?:TEMP |TEMPORARY |UNIQUE )?(TABLE|VIEW|I
 /** These keywords are reserved, so no name is mistaken for one. */
 const BEFORE_EXPRESSIONS = /^(?:SELECT|VALUES|WHERE|GROUP|HAVING|ORDER|LIMIT|SET|RETURNING)$/;
 const BEFORE_TABLE = /^(?:FROM|JOIN|,|\()$/;
+
+/** `sql` is one statement or one expression. */
+export function callsOf(sql: string): SqlCalls {
+  return callsIn(tokensOf(sql));
+}
 
 /** `tokens` are one statement or one expression. */
 export function callsIn(tokens: readonly Token[]): SqlCalls {

@@ -1,12 +1,28 @@
-/** Reads the statements that write rows. SQLite has accepted them, so this file checks no syntax. */
+/** Reads the statements that write rows. It checks no syntax, which is left to SQLite. */
+import { isSameName } from './names.ts';
+import { statementTokens } from './script.ts';
 import { closingOf, isName, keywordOf, listAt, outsideParentheses, splitAtCommas } from './syntax.ts';
+import { TokenReader } from './token-reader.ts';
 import type { Token } from './tokens.ts';
+import { VERBS_AFTER_WITH } from './words.ts';
 
 export type SqlTokens = readonly Token[];
 
-export interface RowStatement {
+/** A statement up to the table that it writes. */
+export interface WriteHead {
+  /** REPLACE is an INSERT whose `conflictAction` is REPLACE. */
   readonly verb: 'INSERT' | 'UPDATE' | 'DELETE';
+  /** The word after OR, or null. */
+  readonly conflictAction: string | null;
+  readonly hasWith: boolean;
+  /** Null if the table's name has no schema. */
+  readonly schema: string | null;
   readonly table: string;
+  /** The index of the token after the table's name and its alias. */
+  readonly next: number;
+}
+
+export interface RowStatement extends WriteHead {
   /** The columns that an INSERT lists, or null for all. */
   readonly columns: readonly string[] | null;
   /** The query of an INSERT, without its ON CONFLICT clauses. */
@@ -17,6 +33,8 @@ export interface RowStatement {
   readonly isRowByRow: boolean;
   /** True if it skips, replaces or updates a row where a constraint would fail. */
   readonly resolvesConflicts: boolean;
+  /** True for an INSERT with an ON CONFLICT clause. */
+  readonly hasUpsert: boolean;
 }
 
 /** `SELECT results FROM table WHERE where`. */
@@ -28,7 +46,6 @@ export interface SimpleSelect {
   readonly where: SqlTokens;
 }
 
-const VERBS = ['INSERT', 'REPLACE', 'UPDATE', 'DELETE'];
 const NOT_SIMPLE = ['JOIN', 'GROUP', 'HAVING', 'WINDOW', 'OVER', 'LIMIT', 'UNION', 'INTERSECT', 'EXCEPT'];
 
 /** Returns the index of the first of the keywords outside parentheses, or the number of tokens. */
@@ -42,20 +59,41 @@ export function clauseAt(tokens: SqlTokens, ...keywords: readonly string[]): num
 }
 
 /** Returns null for any other kind of statement. */
-export function rowStatementOf(all: SqlTokens): RowStatement | null {
-  const first = keywordOf(all[0]);
-  const start = first === 'WITH' ? clauseAt(all, ...VERBS, 'SELECT') : 0;
-  const word = keywordOf(all[start]);
-  if (!VERBS.includes(word)) return null;
-  const tokens = all.slice(start, clauseAt(all, 'RETURNING'));
-  const conflict = keywordOf(tokens[1]) === 'OR' ? keywordOf(tokens[2]) : null;
-  let at = (word === 'UPDATE' ? 1 : 2) + (conflict === null ? 0 : 2);
-  if (keywordOf(tokens[at + 1]) === '.') at += 2;
-  const table = tokens[at]?.text ?? '';
-  const rest = tokens.slice(at + (keywordOf(tokens[at + 1]) === 'AS' ? 3 : 1));
-  const resolvesConflicts = word === 'REPLACE' || conflict === 'IGNORE' || conflict === 'REPLACE';
-  const empty = { table, resolvesConflicts, columns: null, query: [], assignments: [], where: [] };
-  if (word === 'INSERT' || word === 'REPLACE') {
+export function writeHeadOf(tokens: SqlTokens): WriteHead | null {
+  const reader = new TokenReader(tokens);
+  const hasWith = reader.take('WITH');
+  // A common table may be named `replace`, so the verb is the one that follows a parenthesis.
+  if (hasWith) reader.until(() => reader.peek(-1) === ')' && VERBS_AFTER_WITH.has(reader.peek()));
+  const word = reader.takeOneOf('INSERT', 'REPLACE', 'UPDATE', 'DELETE');
+  if (word === null) return null;
+  const action = reader.take('OR')
+    ? reader.takeOneOf('ROLLBACK', 'ABORT', 'FAIL', 'IGNORE', 'REPLACE')
+    : null;
+  reader.takeOneOf('INTO', 'FROM');
+  const { schema, name: table } = reader.qualifiedName() ?? { schema: null, name: '' };
+  if (reader.take('AS')) reader.name();
+  const place = { hasWith, schema, table, next: reader.at };
+  if (word === 'REPLACE') return { verb: 'INSERT', conflictAction: word, ...place };
+  return { verb: word, conflictAction: action, ...place };
+}
+
+/** Returns null for any other kind of statement. */
+export function rowStatementOf(tokens: SqlTokens): RowStatement | null {
+  const head = writeHeadOf(tokens);
+  if (head === null) return null;
+  const { verb, conflictAction, hasWith, next } = head;
+  const rest = tokens.slice(next, clauseAt(tokens, 'RETURNING'));
+  const resolvesConflicts = conflictAction === 'IGNORE' || conflictAction === 'REPLACE';
+  const empty = {
+    ...head,
+    resolvesConflicts,
+    hasUpsert: false,
+    columns: null,
+    query: [],
+    assignments: [],
+    where: [],
+  };
+  if (verb === 'INSERT') {
     const list = keywordOf(rest[0]) === '(' ? listAt(rest, 0) : null;
     const body = rest.slice(list?.next ?? 0);
     const upsert = body.findIndex(
@@ -66,23 +104,24 @@ export function rowStatementOf(all: SqlTokens): RowStatement | null {
     const query = upsert < 0 ? body : body.slice(0, upsert);
     return {
       ...empty,
-      verb: 'INSERT',
       columns,
       query,
-      isRowByRow: start === 0,
+      isRowByRow: !hasWith,
       resolvesConflicts: resolvesConflicts || upsert >= 0,
+      hasUpsert: upsert >= 0,
     };
   }
   const whereAt = clauseAt(rest, 'WHERE');
   const where = rest.slice(whereAt + 1);
-  const isRowByRow = start === 0 && clauseAt(rest, 'FROM', 'LIMIT') === rest.length;
-  if (word === 'DELETE') return { ...empty, verb: 'DELETE', where, isRowByRow };
+  const isRowByRow = !hasWith && clauseAt(rest, 'FROM', 'LIMIT') === rest.length;
+  if (verb === 'DELETE') return { ...empty, where, isRowByRow };
   const assignments = splitAtCommas(rest.slice(clauseAt(rest, 'SET') + 1, clauseAt(rest, 'FROM', 'WHERE')));
-  return {
-    ...{ ...empty, verb: 'UPDATE', where },
-    assignments: assignments.flatMap(assignmentsIn),
-    isRowByRow,
-  };
+  return { ...empty, where, assignments: assignments.flatMap(assignmentsIn), isRowByRow };
+}
+
+/** Reads the first statement of a text. */
+export function rowStatementIn(sql: string): RowStatement | null {
+  return rowStatementOf(statementTokens(sql));
 }
 
 /** Reads `a = 1` or `(a, b) = (1, 2)`. */
@@ -104,11 +143,15 @@ export function hasSubquery(tokens: SqlTokens): boolean {
   });
 }
 
-/** Returns the query of a CREATE TABLE … AS statement, or null for any other statement. */
-export function createdFrom(tokens: SqlTokens): SqlTokens | null {
-  const at = clauseAt(tokens, 'AS');
-  const isTable = keywordOf(tokens[0]) === 'CREATE' && tokens.slice(1, 3).map(keywordOf).includes('TABLE');
-  return isTable && at < tokens.length ? tokens.slice(at + 1) : null;
+/** Returns true if the tokens call a window function. A column may be named `over`. */
+export function hasWindow(tokens: SqlTokens): boolean {
+  return tokens.some((token, at) => keywordOf(token) === 'OVER' && keywordOf(tokens[at - 1]) === ')');
+}
+
+/** Returns the command that an INSERT gives FTS5 in the column that has the table's name, or null if it gives none. */
+export function indexCommandOf({ verb, table, columns, query }: RowStatement): string | null {
+  if (verb !== 'INSERT' || columns?.[0] === undefined || !isSameName(columns[0], table)) return null;
+  return query[keywordOf(query[0]) === 'VALUES' ? 2 : 1]?.text ?? '';
 }
 
 /** Returns null unless the query reads one table, row by row. It ignores ORDER BY, which decides only rowids. */

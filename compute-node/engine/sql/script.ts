@@ -54,3 +54,12 @@ export function* statementsIn(script: string): Generator<ScriptStatement> {
     yield { sql: script.slice(at, token.at), at, end: token.end };
   }
 }
+
+/** Returns the tokens of the first statement, without the semicolon that ends it. The rest of the text is not read. */
+export function statementTokens(sql: string): readonly Token[] {
+  const tokens: Token[] = [];
+  const end = new StatementEnd();
+  for (let token = firstToken(sql); token.kind !== 'end' && !end.isAt(token); token = tokenAt(sql, token.end))
+    tokens.push(token);
+  return tokens;
+}

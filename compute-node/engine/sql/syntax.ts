@@ -11,9 +11,13 @@ export function keywordOf(token: Token | undefined): string {
   return token?.kind === 'symbol' ? token.text : '';
 }
 
-/** Returns true if `sql` has the keyword, which is in upper case, outside quotes and comments. */
-export function hasKeyword(sql: string, keyword: string): boolean {
-  return tokensOf(sql).some((token) => keywordOf(token) === keyword);
+/** Keywords that SQLite never accepts as a name. A search for any other, such as WITHOUT, would also find a column. */
+export type ReservedWord =
+  'AS' | 'CHECK' | 'NOT' | 'ORDER' | 'RETURNING' | 'SELECT' | 'SET' | 'UPDATE' | 'WHEN' | 'WHERE';
+
+/** Returns true if `sql` has one of the keywords outside quotes and comments. */
+export function hasKeyword(sql: string, ...keywords: readonly ReservedWord[]): boolean {
+  return tokensOf(sql).some((token) => keywords.includes(keywordOf(token) as ReservedWord));
 }
 
 /** Returns true if the token can stand where the grammar requires a name. */
@@ -31,6 +35,23 @@ export function namesIn(tokens: readonly Token[]): readonly string[] {
     (keywordOf(tokens[at - 3]) === 'UPDATE' && keywordOf(tokens[at - 2]) === 'OR');
   return tokens
     .filter((token, at) => isName(token) && (token.kind !== 'string' || isInPlaceOfName(at)))
+    .map(({ text }) => text);
+}
+
+/** The same, for a text. */
+export function namesOf(sql: string): readonly string[] {
+  return namesIn(tokensOf(sql));
+}
+
+/** Returns the text of every token. Unlike `namesOf`, it misses no string that SQLite takes for a name. */
+export function textsOf(sql: string): readonly string[] {
+  return tokensOf(sql).map(({ text }) => text);
+}
+
+/** Returns the strings, numbers and blobs of `sql`. A string comes without its quotes. */
+export function literalsOf(sql: string): readonly string[] {
+  return tokensOf(sql)
+    .filter(({ kind }) => kind === 'string' || kind === 'number' || kind === 'blob')
     .map(({ text }) => text);
 }
 

@@ -1,30 +1,65 @@
-/** Reads a CREATE TABLE statement as sqlite_schema stores it. */
+/**
+ * Reads a CREATE TABLE statement as sqlite_schema stores it. It is for what no PRAGMA reports, and for definitions
+ * that no connection has loaded. Ask `pragma_table_xinfo` for types and defaults.
+ */
 import { TidemarkError } from '../../../src/base/errors.ts';
-import { closingOf, isName, keywordOf, listAt, namesIn, outsideParentheses, textOf } from './syntax.ts';
-import { type Token, tokensOf } from './tokens.ts';
+import { statementTokens } from './script.ts';
+import { isName, keywordOf, namesIn, splitAtCommas, textOf } from './syntax.ts';
+import { TokenReader } from './token-reader.ts';
+import { type Token, tokenAt, tokensOf } from './tokens.ts';
 
-export interface ColumnDefinition {
+/** The constraints of one column, or of a whole table with its columns. */
+export interface Constraints {
+  readonly checks: readonly Expression[];
+  readonly references: readonly Reference[];
+  /** The action of each ON CONFLICT clause, such as REPLACE. */
+  readonly conflictActions: readonly string[];
+  /** The number of columns that the PRIMARY KEY lists, or 0 without one. */
+  readonly keyLength: number;
+  readonly isAutoincrement: boolean;
+}
+
+export interface Expression {
+  readonly sql: string;
+  readonly tokens: readonly Token[];
+  /** Every text in it that may be a name. */
+  readonly names: readonly string[];
+}
+
+/** The parent of a foreign key. */
+export interface Reference {
+  readonly table: string;
+  /** Empty if the key names none. */
+  readonly columns: readonly string[];
+}
+
+export interface ColumnDefinition extends Constraints {
   readonly name: string;
   /** The name as it is written, with its quotes. */
   readonly spelling: string;
   readonly sql: string;
   /** The tokens of the declaration, beginning with the name. */
   readonly tokens: readonly Token[];
+  readonly hasDefault: boolean;
+  /** The name after COLLATE, or null. */
+  readonly collation: string | null;
   readonly isGenerated: boolean;
+  /** Null unless the column is generated. */
+  readonly generatedAs: Expression | null;
+  /** True for a generated column that is STORED. */
+  readonly isStored: boolean;
 }
 
-export interface TableDefinition {
+export interface TableDefinition extends Constraints {
   /** All columns, including generated ones. */
   readonly columns: readonly ColumnDefinition[];
   /** The text after the columns: the table constraints, the closing parenthesis and options such as STRICT. */
   readonly rest: string;
+  readonly hasRowid: boolean;
+  readonly isStrict: boolean;
 }
 
-export interface CheckConstraint {
-  readonly expression: string;
-  /** Every text in the expression that may be a name. */
-  readonly names: readonly string[];
-}
+type Clauses = Omit<ColumnDefinition, 'name' | 'spelling' | 'sql' | 'tokens'>;
 
 const TABLE_CONSTRAINTS: ReadonlySet<string> = new Set([
   'CONSTRAINT',
@@ -36,24 +71,80 @@ const TABLE_CONSTRAINTS: ReadonlySet<string> = new Set([
 const CONSTANT_WORD = /^(?:NULL|TRUE|FALSE|CURRENT_(?:DATE|TIME|TIMESTAMP))$/;
 
 export function definitionOf(createTable: string): TableDefinition {
-  const all = tokensOf(createTable);
-  const open = all.findIndex((token) => keywordOf(token) === '(');
-  if (open < 0) return { columns: [], rest: '' };
-  const { items, next } = listAt(all, open);
-  const columns: ColumnDefinition[] = [];
-  for (const tokens of items) {
-    const [first] = tokens;
-    if (first === undefined) continue;
-    if (TABLE_CONSTRAINTS.has(keywordOf(first))) return { columns, rest: createTable.slice(first.at) };
-    columns.push({
-      name: first.text,
-      spelling: textOf(createTable, [first]),
-      sql: textOf(createTable, tokens),
-      tokens,
-      isGenerated: outsideParentheses(tokens).some((token) => keywordOf(token) === 'AS'),
-    });
+  const tokens = statementTokens(createTable);
+  const reader = new TokenReader(tokens);
+  reader.until(() => reader.peek() === '(');
+  const list = reader.group();
+  const closing = list === null ? undefined : tokens[reader.at - 1];
+  const items = splitAtCommas(list ?? []);
+  const options = reader.rest().map(keywordOf);
+  const found = items.findIndex(([first]) => TABLE_CONSTRAINTS.has(keywordOf(first)));
+  const columnCount = found < 0 ? items.length : found;
+  const columns = items.slice(0, columnCount).flatMap((item) => columnOf(createTable, item) ?? []);
+  const ofTable = items.slice(columnCount).flat();
+  const all = [...columns, clausesOf(createTable, ofTable)];
+  return {
+    columns,
+    rest: createTable.slice((ofTable[0] ?? closing)?.at ?? createTable.length),
+    hasRowid: !options.includes('WITHOUT'),
+    isStrict: options.includes('STRICT'),
+    checks: all.flatMap(({ checks }) => checks),
+    references: all.flatMap(({ references }) => references),
+    conflictActions: all.flatMap(({ conflictActions }) => conflictActions),
+    keyLength: Math.max(...all.map(({ keyLength }) => keyLength)),
+    isAutoincrement: all.some(({ isAutoincrement }) => isAutoincrement),
+  };
+}
+
+/** Reads a column's declaration, whose `tokens` are in `sql`. Returns null unless it begins with a name. */
+export function columnOf(sql: string, tokens: readonly Token[]): ColumnDefinition | null {
+  const [name, ...clauses] = tokens;
+  if (!isName(name)) return null;
+  const texts = { name: name.text, spelling: textOf(sql, [name]), sql: textOf(sql, tokens) };
+  return { ...texts, tokens, ...clausesOf(sql, clauses) };
+}
+
+/** Reads a declaration that stands alone. */
+export function declarationOf(sql: string): ColumnDefinition | null {
+  return columnOf(sql, tokensOf(sql));
+}
+
+/** Every clause begins with a reserved word, so no type and no name is mistaken for one. */
+function clausesOf(sql: string, tokens: readonly Token[]): Clauses {
+  const reader = new TokenReader(tokens);
+  const expression = (): Expression => {
+    const inside = reader.group() ?? [];
+    return { sql: textOf(sql, inside), tokens: inside, names: namesIn(inside) };
+  };
+  const checks: Expression[] = [];
+  const references: Reference[] = [];
+  const conflictActions: string[] = [];
+  let generatedAs: Expression | null = null;
+  let collation: string | null = null;
+  let keyLength = 0;
+  let hasDefault = false;
+  let isStored = false;
+  while (!reader.isAtEnd) {
+    if (reader.take('CHECK')) checks.push(expression());
+    else if (reader.take('REFERENCES'))
+      references.push({ table: reader.name() ?? '', columns: reader.names() ?? [] });
+    else if (reader.take('ON', 'CONFLICT')) conflictActions.push(reader.peek());
+    else if (reader.take('PRIMARY', 'KEY')) keyLength = reader.names()?.length ?? 1;
+    else if (reader.take('COLLATE')) collation = reader.name();
+    else if (reader.take('DEFAULT')) hasDefault = true;
+    else if (reader.take('AS')) {
+      generatedAs = expression();
+      isStored = reader.take('STORED');
+    }
+    // SET DEFAULT is the action of a foreign key.
+    else if (!reader.take('SET', 'DEFAULT')) reader.skip();
   }
-  return { columns, rest: createTable.slice(all[next - 1]?.at ?? createTable.length) };
+  return {
+    ...{ checks, references, conflictActions, keyLength, hasDefault, collation, generatedAs, isStored },
+    isGenerated: generatedAs !== null,
+    // A table's PRIMARY KEY has this word inside its parentheses.
+    isAutoincrement: tokens.some((token) => keywordOf(token) === 'AUTOINCREMENT'),
+  };
 }
 
 /**
@@ -78,41 +169,13 @@ export function replaceColumn(createTable: string, index: number, declaration: s
 
 /** Returns the expression of the generated column at `index`. */
 export function generatedBy(createTable: string, index: number): string {
-  const tokens = definitionOf(createTable).columns[index]?.tokens ?? [];
-  const outside = outsideParentheses(tokens);
-  const open = tokens.findIndex((token) => keywordOf(token) === 'AS' && outside.includes(token)) + 1;
-  return textOf(createTable, tokens.slice(open + 1, closingOf(tokens, open)));
+  return definitionOf(createTable).columns[index]?.generatedAs?.sql ?? '';
 }
 
-/** Returns the number of columns in the key of a WITHOUT ROWID table, or 0 for a table with rowids. */
-export function clusteredKeyLength(createTable: string): number {
-  const outside = outsideParentheses(tokensOf(createTable)).map(keywordOf);
-  if (!outside.includes('WITHOUT', 3)) return 0;
-  const rest = tokensOf(definitionOf(createTable).rest);
-  const primary = rest.findIndex((token) => keywordOf(token) === 'PRIMARY');
-  return primary < 0 ? 1 : listAt(rest, primary + 2).items.length;
-}
-
-/** Returns the CHECK constraints in a CREATE TABLE statement or in a column's declaration. */
-export function checksOf(sql: string): readonly CheckConstraint[] {
-  const tokens = tokensOf(sql);
-  return tokens.flatMap((token, at) => {
-    if (keywordOf(token) !== 'CHECK') return [];
-    const inside = tokens.slice(at + 2, closingOf(tokens, at + 1));
-    return [{ expression: textOf(sql, inside), names: namesIn(inside) }];
-  });
-}
-
-/** Returns the parent table of each foreign key, with the parent's columns if the key names them. */
-export function referencesOf(
-  createTable: string,
-): readonly { readonly table: string; readonly columns: readonly string[] }[] {
-  const tokens = tokensOf(createTable);
-  return tokens.flatMap((token, at) => {
-    if (keywordOf(token) !== 'REFERENCES') return [];
-    const items = keywordOf(tokens[at + 2]) === '(' ? listAt(tokens, at + 2).items : [];
-    return [{ table: tokens[at + 1]?.text ?? '', columns: items.map(([name]) => name?.text ?? '') }];
-  });
+/** Returns the statement that creates the same table in the temporary schema. */
+export function asTemporary(createTable: string): string {
+  const table = tokenAt(createTable, tokenAt(createTable, 0).end);
+  return keywordOf(table) === 'TABLE' ? `CREATE TEMP ${createTable.slice(table.at)}` : createTable;
 }
 
 /**
@@ -122,4 +185,13 @@ export function referencesOf(
 export function defaultText(defaultSql: string): string | null {
   const [token, next] = tokensOf(defaultSql);
   return isName(token) && next === undefined && !CONSTANT_WORD.test(keywordOf(token)) ? token.text : null;
+}
+
+/**
+ * Formats a DEFAULT for a declaration. SQLite reports it without parentheses, which a bare word must not have
+ * and anything longer needs.
+ */
+export function asDefault(expression: string): string {
+  const tokens = tokensOf(expression);
+  return tokens.length === 1 ? textOf(expression, tokens) : `(${expression}\n)`;
 }

@@ -1,7 +1,9 @@
 /** Classifies statements by their first words. */
-import { isSameName } from './names.ts';
-import { keywordOf, namesIn } from './syntax.ts';
-import { tokensOf } from './tokens.ts';
+import { foldName } from './names.ts';
+import { pragmaOf, usesPragma } from './pragma-statement.ts';
+import { statementsIn } from './script.ts';
+import { keywordOf, textsOf } from './syntax.ts';
+import { type Token, tokensOf } from './tokens.ts';
 import { transactionStatementOf } from './transaction-statement.ts';
 import { firstWords, verbOf } from './words.ts';
 
@@ -23,12 +25,31 @@ export function changesExistingRows(sql: string): boolean {
   return verb === 'UPDATE' || verb === 'DELETE';
 }
 
-/** The name of such a function may be quoted, and a comment may precede its parenthesis. */
-const COUNT_CALL = /\b(?:last_insert_rowid|changes|total_changes)["`\]]?\s*(?:\(|--|\/\*)/i;
+const WRITE_COUNTS: readonly string[] = ['last_insert_rowid', 'changes', 'total_changes'];
+/** Every call matches this: the name may be quoted, and a comment may precede its parenthesis. */
+const MAY_CALL_COUNT = /\b(?:last_insert_rowid|changes|total_changes)["`\]]?\s*(?:\(|--|\/\*)/i;
+/** These functions take no arguments, which SQLite also lets a call write as `(*)` or `(ALL)`. */
+const NO_ARGUMENTS: readonly string[] = [')', '*', 'ALL', 'DISTINCT'];
 
-/** Returns false only if `sql` calls none of last_insert_rowid(), changes() and total_changes(). */
+/** Returns true if `sql` calls last_insert_rowid(), changes() or total_changes(). */
 export function mayReadWriteCounts(sql: string): boolean {
-  return COUNT_CALL.test(sql);
+  return MAY_CALL_COUNT.test(sql) && writeCountsIn(tokensOf(sql)).length > 0;
+}
+
+/** Returns those of the three functions that the tokens call. A table may be named `changes` too. */
+export function writeCountsIn(tokens: readonly Token[]): readonly string[] {
+  return tokens
+    .filter((_, at) => keywordOf(tokens[at + 1]) === '(' && NO_ARGUMENTS.includes(keywordOf(tokens[at + 2])))
+    .map(({ text }) => foldName(text))
+    .filter((name) => WRITE_COUNTS.includes(name));
+}
+
+/** The results of these tables depend on the connection's history or settings. */
+const OWN_STATE = /\bpragma_|\bsqlite_(?:temp|stmt)/i;
+
+/** Returns true if `sql` may name such a table. SQLite accepts a string there too. */
+export function mayReadOwnState(sql: string): boolean {
+  return OWN_STATE.test(sql) && textsOf(sql).some((text) => text.search(OWN_STATE) === 0);
 }
 
 /** Reads the argument of a PRAGMA that takes a boolean. SQLite reads every other value as false. */
@@ -36,27 +57,20 @@ export function isTrue(argument: string): boolean {
   return /^(?:on|yes|true|0*[1-9].*|0x0*[1-9a-f].*)$/i.test(argument);
 }
 
-/** Returns true for `PRAGMA [schema.]name` without an argument. */
+/** Returns true if the text is only `PRAGMA [schema.]name`, without an argument. `name` is in lower case. */
 export function isPragmaQuery(sql: string, name: string): boolean {
-  const tokens = tokensOf(sql).filter(({ kind }) => kind !== 'semicolon');
-  const length = keywordOf(tokens[2]) === '.' ? 4 : 2;
-  return (
-    tokens.length === length &&
-    keywordOf(tokens[0]) === 'PRAGMA' &&
-    isSameName(tokens.at(-1)?.text ?? '', name)
-  );
+  const pragma = pragmaOf(sql);
+  return pragma?.name === name && pragma.argument === null && [...statementsIn(sql)].length === 1;
 }
 
 /** Returns true for `PRAGMA optimize` and for a use of its table. SQLite decides only as they run whether they write. */
 export function mayAnalyze(sql: string): boolean {
-  if (!/optimize/i.test(sql)) return false;
-  const tokens = tokensOf(sql).filter(({ kind }) => kind !== 'semicolon');
-  if (keywordOf(tokens[0]) !== 'PRAGMA')
-    return namesIn(tokens).some((name) => isSameName(name, 'pragma_optimize'));
-  return isSameName(tokens[keywordOf(tokens[2]) === '.' ? 3 : 1]?.text ?? '', 'optimize');
+  return /optimize/i.test(sql) && usesPragma(sql, ['optimize']);
 }
 
-/** Returns true for `PRAGMA integrity_check`, `quick_check` and their tables, and for a few other texts. */
+export const INTEGRITY_PRAGMAS: readonly string[] = ['integrity_check', 'quick_check'];
+
+/** Returns true for those PRAGMAs and their tables, and for a few other texts. Use it only where that does no harm. */
 export function mayCheckIntegrity(sql: string): boolean {
   return /_check/i.test(sql) && /pragma/i.test(sql);
 }

@@ -1,4 +1,11 @@
-/** Recognizes the PRAGMAs after which a connection is as good as a new one. */
+/** Recognizes the statements after which a connection is as good as a new one. */
+import { isSameName } from './names.ts';
+import { pragmaOf } from './pragma-statement.ts';
+import { mayHavePragmaOrTemp } from './prefilters.ts';
+import { isTemporary, schemaStatementOf } from './schema-statement.ts';
+import { statementsIn } from './script.ts';
+import { namesOf } from './syntax.ts';
+import { verbOf, withoutExplain } from './words.ts';
 
 /** The PRAGMAs that leave no state in the connection, even with an argument. */
 export const TRACELESS_PRAGMAS: ReadonlySet<string> = new Set([
@@ -19,10 +26,23 @@ export const TRACELESS_PRAGMAS: ReadonlySet<string> = new Set([
   'wal_checkpoint',
 ]);
 
-const ONE_PRAGMA = /^pragma\s+(?:main\.)?(\w+)\s*([=(][^;]*)?;?$/i;
-
 /** Returns true if the text is one PRAGMA that leaves no state. In case of doubt, it returns false. */
 export function isTracelessPragma(sql: string): boolean {
-  const [, name, argument] = ONE_PRAGMA.exec(sql.trim()) ?? [];
-  return name !== undefined && (argument === undefined || TRACELESS_PRAGMAS.has(name.toLowerCase()));
+  const pragma = pragmaOf(sql);
+  if (pragma === null || (pragma.schema ?? 'main') !== 'main') return false;
+  const [, another] = statementsIn(sql);
+  return another === undefined && (pragma.argument === null || TRACELESS_PRAGMAS.has(pragma.name));
+}
+
+/** Returns true if a statement of the script may change a setting or create something temporary, even if it fails. */
+export function leavesState(script: string): boolean {
+  if (!mayHavePragmaOrTemp(script)) return false;
+  return statementsIn(script).some(({ sql }) => {
+    // SQLite applies many PRAGMAs while it parses them, so EXPLAIN does not prevent that.
+    if (pragmaOf(withoutExplain(sql)) !== null) return !isTracelessPragma(sql);
+    const statement = schemaStatementOf(sql);
+    if (statement !== null) return isTemporary(statement);
+    // ANALYZE creates a table of statistics in the schema that it names.
+    return verbOf(sql) === 'ANALYZE' && namesOf(sql).some((name) => isSameName(name, 'temp'));
+  });
 }

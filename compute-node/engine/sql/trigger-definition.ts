@@ -1,12 +1,21 @@
-/** Reads a CREATE TRIGGER statement as sqlite_schema stores it: CREATE TRIGGER, an unqualified name, and the rest. */
-import { keywordOf, outsideParentheses, textOf } from './syntax.ts';
-import { type Token, tokensOf } from './tokens.ts';
+/** Reads a CREATE TRIGGER statement. */
+import { foldName, isSameName } from './names.ts';
+import { writeHeadOf } from './row-statements.ts';
+import { readHead } from './schema-statement.ts';
+import { statementTokens } from './script.ts';
+import { keywordOf, splitAtCommas, textOf } from './syntax.ts';
+import { type QualifiedName, TokenReader } from './token-reader.ts';
+import type { Token } from './tokens.ts';
 
 export interface TriggerDefinition {
   /** An INSTEAD OF trigger counts as BEFORE. */
   readonly timing: 'BEFORE' | 'AFTER';
   /** INSERT, UPDATE or DELETE. */
   readonly event: string;
+  /** The columns after `UPDATE OF`, or null if any change fires the trigger. */
+  readonly columns: readonly string[] | null;
+  /** Its table or view. */
+  readonly on: QualifiedName;
   /** The text between the event and the body: `OF` columns, the table, and the condition. */
   readonly scope: string;
   /** The tokens of the `WHEN` clause. */
@@ -21,42 +30,55 @@ export interface TriggerStatement {
   readonly written: string | null;
 }
 
-/** The index of the token after the trigger's name, which may itself be `after`. */
-const AFTER_NAME = 3;
-const EVENT = /^(?:INSERT|UPDATE|DELETE)$/;
 const STATEMENT_START = /^(?:INSERT|REPLACE|UPDATE|DELETE|SELECT|WITH|VALUES)$/;
 
 export function triggerOf(sql: string): TriggerDefinition {
-  const tokens = tokensOf(sql);
-  const eventAt = tokens.findIndex((token) => EVENT.test(keywordOf(token)));
+  const tokens = statementTokens(sql);
+  const reader = new TokenReader(tokens);
+  readHead(reader);
+  const timing = reader.takeOneOf('BEFORE', 'AFTER') ?? 'BEFORE';
+  reader.take('INSTEAD', 'OF');
+  const event = reader.takeOneOf('INSERT', 'UPDATE', 'DELETE') ?? '';
+  const scopeAt = reader.at;
+  const listed = reader.take('OF') ? splitAtCommas(reader.until(() => reader.peek() === 'ON')) : null;
+  reader.take('ON');
+  const on = reader.qualifiedName() ?? { schema: null, name: '' };
+  reader.take('FOR', 'EACH', 'ROW');
+  reader.take('WHEN');
   // A column may be named `begin`, so the body starts at the BEGIN that a statement's first word follows.
-  const begin = outsideParentheses(tokens).find(
-    (token, at, outside) =>
-      at > eventAt && keywordOf(token) === 'BEGIN' && STATEMENT_START.test(keywordOf(outside[at + 1])),
-  );
-  const beginAt = tokens.indexOf(begin as Token);
-  const scope = tokens.slice(eventAt + 1, beginAt);
-  const whenAt = scope.findIndex((token) => keywordOf(token) === 'WHEN');
-  const statements: TriggerStatement[] = [];
-  for (let from = beginAt + 1, at = from; at < tokens.length; at += 1) {
-    if (tokens[at]?.kind !== 'semicolon') continue;
-    const own = tokens.slice(from, at);
-    statements.push({ sql: textOf(sql, own), tokens: own, written: writtenBy(own) });
-    from = at + 1;
-  }
-  return {
-    timing: keywordOf(tokens[AFTER_NAME]) === 'AFTER' ? 'AFTER' : 'BEFORE',
-    event: keywordOf(tokens[eventAt]),
-    scope: textOf(sql, scope),
-    condition: whenAt < 0 ? [] : scope.slice(whenAt + 1),
-    statements,
-  };
+  const condition = reader.until(() => reader.peek() === 'BEGIN' && STATEMENT_START.test(reader.peek(1)));
+  const scope = textOf(sql, tokens.slice(scopeAt, reader.at));
+  reader.take('BEGIN');
+  const columns = listed?.map(([name]) => name?.text ?? '') ?? null;
+  return { timing, event, columns, on, scope, condition, statements: bodyOf(sql, reader.rest()) };
 }
 
-function writtenBy(tokens: readonly Token[]): string | null {
-  const [verb, next] = tokens.slice(0, 2).map(keywordOf);
-  if (verb !== 'INSERT' && verb !== 'REPLACE' && verb !== 'UPDATE' && verb !== 'DELETE') return null;
-  const at = (verb === 'UPDATE' ? 1 : 2) + (next === 'OR' ? 2 : 0);
-  // A temporary trigger may qualify the name with a schema.
-  return tokens[keywordOf(tokens[at + 1]) === '.' ? at + 2 : at]?.text ?? null;
+/** Returns the action of each RAISE among the tokens: IGNORE, ROLLBACK, ABORT or FAIL. */
+export function raisesIn(tokens: readonly Token[]): readonly string[] {
+  return tokens.flatMap((token, at) =>
+    keywordOf(token) === 'RAISE' && keywordOf(tokens[at + 1]) === '(' ? keywordOf(tokens[at + 2]) : [],
+  );
+}
+
+/** Returns the lower-case names of the columns that the trigger reads from NEW. */
+export function columnsOfNew(trigger: TriggerDefinition): readonly string[] {
+  return tokensIn(trigger).flatMap(({ text }, at, tokens) =>
+    keywordOf(tokens[at - 1]) === '.' && isSameName(tokens[at - 2]?.text ?? '', 'new') ? foldName(text) : [],
+  );
+}
+
+/** Returns the tokens of the condition and of all statements. */
+export function tokensIn({ condition, statements }: TriggerDefinition): readonly Token[] {
+  return [...condition, ...statements.flatMap(({ tokens }) => tokens)];
+}
+
+function bodyOf(sql: string, body: readonly Token[]): readonly TriggerStatement[] {
+  const statements: TriggerStatement[] = [];
+  for (let from = 0, at = 0; at < body.length; at += 1) {
+    if (body[at]?.kind !== 'semicolon') continue;
+    const tokens = body.slice(from, at);
+    statements.push({ sql: textOf(sql, tokens), tokens, written: writeHeadOf(tokens)?.table ?? null });
+    from = at + 1;
+  }
+  return statements;
 }

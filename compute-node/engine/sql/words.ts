@@ -2,7 +2,7 @@
 import { keywordOf, nestingOf } from './syntax.ts';
 import { type Token, tokenAt } from './tokens.ts';
 
-const VERBS_AFTER_WITH: ReadonlySet<string> = new Set([
+export const VERBS_AFTER_WITH: ReadonlySet<string> = new Set([
   'SELECT',
   'VALUES',
   'INSERT',
@@ -39,6 +39,15 @@ export function verbOf(sql: string): string {
     if (nesting < 0 && depth === 0 && VERBS_AFTER_WITH.has(keywordOf(token))) return keywordOf(token);
   }
   return 'WITH';
+}
+
+/** Returns the statement that EXPLAIN or EXPLAIN QUERY PLAN is about, or else `sql` itself. */
+export function withoutExplain(sql: string): string {
+  let token = firstToken(sql);
+  if (keywordOf(token) !== 'EXPLAIN') return sql;
+  do token = tokenAt(sql, token.end);
+  while (keywordOf(token) === 'QUERY' || keywordOf(token) === 'PLAN');
+  return sql.slice(token.at);
 }
 
 /** Returns true if `sql` has only whitespace, comments and semicolons. Any Unicode space may end it. */

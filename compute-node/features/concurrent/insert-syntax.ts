@@ -4,10 +4,12 @@
  * The rewritten statement has the same parameters in the same order.
  */
 import { foldName, quoted } from '../../engine/sql/names.ts';
+import { writeHeadOf } from '../../engine/sql/row-statements.ts';
+import { statementTokens } from '../../engine/sql/script.ts';
 import { keywordOf, listAt } from '../../engine/sql/syntax.ts';
-import { type Token, tokensOf } from '../../engine/sql/tokens.ts';
+import type { Token } from '../../engine/sql/tokens.ts';
 import { ROWID_FUNCTION } from './rowid-function.ts';
-import { assignsTo, type TableKey } from './table-key.ts';
+import type { TableKey } from './table-key.ts';
 
 /** The tokens of one expression. */
 type Expression = readonly Token[];
@@ -39,15 +41,11 @@ interface Edit {
 
 /** Returns null for any other statement, and for a table outside the main database. */
 export function parseInsert(sql: string): Insert | null {
-  const tokens = tokensOf(sql).filter(({ kind }) => kind !== 'semicolon');
-  if (keywordOf(tokens[0]) !== 'INSERT' && keywordOf(tokens[0]) !== 'REPLACE') return null;
-  let at = keywordOf(tokens[1]) === 'OR' ? 4 : 2;
-  if (keywordOf(tokens[at + 1]) === '.') {
-    if (foldName(tokens[at]?.text ?? '') !== 'main') return null;
-    at += 2;
-  }
-  const table = tokens[at]?.text ?? '';
-  at += keywordOf(tokens[at + 1]) === 'AS' ? 3 : 1;
+  const tokens = statementTokens(sql);
+  const head = writeHeadOf(tokens);
+  if (head?.verb !== 'INSERT' || head.hasWith || foldName(head.schema ?? 'main') !== 'main') return null;
+  const { table } = head;
+  let at = head.next;
 
   let columns: string[] | null = null;
   if (keywordOf(tokens[at]) === '(') {
@@ -109,6 +107,16 @@ export function rewriteInsert(insert: Insert, key: TableKey, parameterCount: num
     edits.push({ at: value.at, end: value.end, text: `coalesce(${value.text}, ${rowidOf(i)})` });
   }
   return { sql: edited(sql, edits), rowCount: rows.length, keyParameters };
+}
+
+/** Returns true if the tokens may contain a SET clause that assigns to one of `columns`. */
+function assignsTo(tokens: readonly Token[], columns: readonly string[]): boolean {
+  const set = tokens.findIndex((token) => keywordOf(token) === 'SET');
+  if (set < 0) return false;
+  return tokens.some((token, i) => {
+    if (i <= set || !columns.includes(foldName(token.text))) return false;
+    return i === set + 1 || tokens[i - 1]?.text === ',' || tokens[i - 1]?.text === '(';
+  });
 }
 
 function rowidOf(row: number): string {

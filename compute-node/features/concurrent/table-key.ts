@@ -1,8 +1,9 @@
 /** Reads from the schema how a table's rowid is named and assigned, and whether rowids can be reserved. */
-import { foldName, isInternalName } from '../../engine/sql/names.ts';
-import { hasKeyword, keywordOf } from '../../engine/sql/syntax.ts';
-import { type Token, tokensOf } from '../../engine/sql/tokens.ts';
-import { triggerOf } from '../../engine/sql/trigger-definition.ts';
+import { foldName, isInternalName, isSameName } from '../../engine/sql/names.ts';
+import { type RowStatement, rowStatementOf } from '../../engine/sql/row-statements.ts';
+import { textsOf } from '../../engine/sql/syntax.ts';
+import { definitionOf } from '../../engine/sql/table-definition.ts';
+import { columnsOfNew, triggerOf } from '../../engine/sql/trigger-definition.ts';
 import type { SqlHandle } from '../../engine/worker/handle/sql-handle.ts';
 
 const ROWID_NAMES = ['rowid', '_rowid_', 'oid'];
@@ -50,7 +51,7 @@ export function readTableKey(handle: SqlHandle, name: string): TableKey | null {
     name: keyName,
     names: [...aliases.map(foldName), ...unshadowed],
     columns: columns.filter(({ isGenerated }) => !isGenerated).map((column) => column.name),
-    isAutoincrement: hasKeyword(String(sql), 'AUTOINCREMENT'),
+    isAutoincrement: definitionOf(String(sql)).isAutoincrement,
   };
   const generated = columns.filter(({ isGenerated }) => isGenerated).map((column) => foldName(column.name));
   const isVisible = isReadBeforeInsert(handle, table, [...key.names, ...generated]);
@@ -64,42 +65,28 @@ function isReadBeforeInsert(handle: SqlHandle, table: string, columns: readonly 
     [table],
   );
   return triggers.some(([sql]) => {
-    const { event, timing } = triggerOf(String(sql));
-    if (event !== 'INSERT' || timing === 'AFTER') return false;
-    const names = tokensOf(String(sql)).map(({ text }) => foldName(text));
-    return names.some(
-      (name, i) => name === 'new' && names[i + 1] === '.' && columns.includes(names[i + 2] ?? ''),
-    );
+    const trigger = triggerOf(String(sql));
+    if (trigger.event !== 'INSERT' || trigger.timing === 'AFTER') return false;
+    return columnsOfNew(trigger).some((name) => columns.includes(name));
   });
 }
 
 /** Follows the table's triggers, and those of the tables that they name. */
 function canTriggerTakeRowid(handle: SqlHandle, key: TableKey): boolean {
-  const own = foldName(key.table);
   const triggers = handle.queryRows("SELECT tbl_name, sql FROM main.sqlite_schema WHERE type = 'trigger'");
-  const reached = new Set([own]);
+  const reached = new Set([foldName(key.table)]);
   for (const table of reached) {
     for (const [owner, sql] of triggers) {
       if (foldName(String(owner)) !== table) continue;
-      const tokens = tokensOf(String(sql));
-      const names = tokens.map(({ text }) => foldName(text));
-      for (const [i, name] of names.entries()) {
-        reached.add(name);
-        if (name !== own) continue;
-        if (keywordOf(tokens[i - 1]) === 'INTO') return true;
-        if (keywordOf(tokens[i + 1]) === 'SET' && assignsTo(tokens.slice(i), key.names)) return true;
-      }
+      const writes = triggerOf(String(sql)).statements.flatMap(({ tokens }) => rowStatementOf(tokens) ?? []);
+      if (writes.some((write) => canTakeRowid(write, key))) return true;
+      for (const name of textsOf(String(sql))) reached.add(foldName(name));
     }
   }
   return false;
 }
 
-/** Returns true if the tokens may contain a SET clause that assigns to one of `columns`. */
-export function assignsTo(tokens: readonly Token[], columns: readonly string[]): boolean {
-  const set = tokens.findIndex((token) => keywordOf(token) === 'SET');
-  if (set < 0) return false;
-  return tokens.some((token, i) => {
-    if (i <= set || !columns.includes(foldName(token.text))) return false;
-    return i === set + 1 || tokens[i - 1]?.text === ',' || tokens[i - 1]?.text === '(';
-  });
+function canTakeRowid({ verb, table, assignments }: RowStatement, key: TableKey): boolean {
+  if (!isSameName(table, key.table)) return false;
+  return verb === 'INSERT' || assignments.some(({ column }) => key.names.includes(foldName(column)));
 }

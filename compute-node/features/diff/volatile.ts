@@ -24,7 +24,15 @@ export function isVolatile(tokens: readonly Token[]): boolean {
   return isRandom(tokens) || readsClock(tokens);
 }
 
-export function isRandom(tokens: readonly Token[]): boolean {
+export function isVolatileSql(expression: string): boolean {
+  return isVolatile(tokensOf(expression));
+}
+
+export function isRandomSql(expression: string): boolean {
+  return isRandom(tokensOf(expression));
+}
+
+function isRandom(tokens: readonly Token[]): boolean {
   return [...callsIn(tokens).functions.values()].some((name) => RANDOM_FUNCTIONS.includes(name));
 }
 

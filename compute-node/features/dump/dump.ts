@@ -13,7 +13,7 @@ import { markInternal } from '../../../src/base/internal-sql.ts';
 import { MAX_SQL_BYTES } from '../../../src/base/limits.ts';
 import { STATEMENT_TIMEOUT } from '../../engine/api.ts';
 import { isInternalName } from '../../engine/sql/names.ts';
-import { hasKeyword } from '../../engine/sql/syntax.ts';
+import { definitionOf } from '../../engine/sql/table-definition.ts';
 import { withSemicolon } from '../../engine/sql/tokens.ts';
 import { shadowOwners, virtualTableOf } from '../../engine/sql/virtual-table-definition.ts';
 import { eachExactRow } from './exact-rows.ts';
@@ -270,7 +270,7 @@ class Dumper {
  */
 function canBeLoaded(name: string, tables: readonly { readonly sql: string }[]): boolean {
   // This table remains after the last table with AUTOINCREMENT is dropped.
-  if (name === 'sqlite_sequence') return tables.some(({ sql }) => hasKeyword(sql, 'AUTOINCREMENT'));
+  if (name === 'sqlite_sequence') return tables.some(({ sql }) => definitionOf(sql).isAutoincrement);
   return name === 'sqlite_stat1' || !isInternalName(name);
 }
 

@@ -3,7 +3,7 @@
  * KEY from 1, so whatever has stored their rowids would refer to other rows afterwards.
  */
 import { foldName } from '../../engine/sql/names.ts';
-import { tokensOf } from '../../engine/sql/tokens.ts';
+import { textsOf } from '../../engine/sql/syntax.ts';
 import { quoteName } from '../../sql-client/literals.ts';
 import { type DumpSource, query } from '../../sql-client/sql-client.ts';
 
@@ -19,7 +19,7 @@ export async function mayReferToRowids(source: DumpSource): Promise<boolean> {
     "SELECT type, sql FROM sqlite_schema WHERE type IN ('trigger', 'view') OR (type = 'table' AND rootpage = 0)",
   );
   const namesRowid = (sql: string): boolean =>
-    tokensOf(sql).some(({ text }) => [...ROWID_NAMES, 'last_insert_rowid'].includes(foldName(text)));
+    textsOf(sql).some((text) => [...ROWID_NAMES, 'last_insert_rowid'].includes(foldName(text)));
   return objects.some(([type, sql]) => type === 'table' || namesRowid(String(sql)));
 }
 

@@ -5,11 +5,10 @@
  * Invariant: an index is left out only if the file format alone defines its entries, or if only Tidemark writes them.
  */
 import { SqlFailure } from '../../engine/api.ts';
+import { indexDefinitionOf } from '../../engine/sql/index-definition.ts';
 import { quoted } from '../../engine/sql/names.ts';
-import { keywordOf, textOf } from '../../engine/sql/syntax.ts';
-import { tokensOf } from '../../engine/sql/tokens.ts';
 import type { PlainDatabase } from '../../engine/worker/sqlite/plain-database.ts';
-import { mayCreateVectorIndex } from '../vectors/index-definition.ts';
+import { createsVectorIndex } from '../vectors/index-definition.ts';
 
 /** The defaults count because a row that is older than its column has no value for it, and SQLite parses the default instead. */
 const COMPUTED = String.raw`
@@ -43,7 +42,7 @@ export function computedIndexes(db: PlainDatabase): readonly ComputedIndex[] {
       sql: String(sql),
       tableSql: String(tableSql),
     }))
-    .filter(({ sql }) => !mayCreateVectorIndex(sql));
+    .filter(({ sql }) => !createsVectorIndex(sql));
 }
 
 /** Returns the index that a line of the check names, if another way of computing it can explain the fault. */
@@ -54,10 +53,9 @@ export function differingIndex(fault: string, indexes: readonly ComputedIndex[])
 
 /** Returns true if a partial index has more entries than rows that meet its condition. SQLite's check does not count them. */
 export function hasSurplus(db: PlainDatabase, { name, table, sql }: ComputedIndex): boolean {
-  const tokens = tokensOf(sql);
-  const where = tokens.findIndex((token) => keywordOf(token) === 'WHERE');
-  if (where < 0) return false;
-  const rows = `SELECT count(*) FROM ${quoted(table)} NOT INDEXED WHERE ${textOf(sql, tokens.slice(where + 1))}`;
+  const where = indexDefinitionOf(sql)?.where ?? null;
+  if (where === null) return false;
+  const rows = `SELECT count(*) FROM ${quoted(table)} NOT INDEXED WHERE ${where}`;
   try {
     return (
       db.query(`SELECT ncell > (${rows}) FROM temp.dbstat('main', 1) WHERE name = ?1`, [name])[0]?.[0] === 1n

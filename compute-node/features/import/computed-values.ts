@@ -3,7 +3,6 @@
  */
 import { type ImportChoices, SqlFailure } from '../../engine/api.ts';
 import { foldName, quoted } from '../../engine/sql/names.ts';
-import { namesIn } from '../../engine/sql/syntax.ts';
 import { definitionOf, generatedBy } from '../../engine/sql/table-definition.ts';
 import { VIRTUAL_TABLES, virtualTableOf } from '../../engine/sql/virtual-table-definition.ts';
 import type { PlainDatabase } from '../../engine/worker/sqlite/plain-database.ts';
@@ -84,9 +83,7 @@ export function* recomputeStoredColumns(lib: SqliteLibrary, db: PlainDatabase): 
 /** SQLite updates a stored column's indexes only if the statement assigns one of the column's inputs. */
 function assignmentsOf(createTable: string): string {
   const { columns } = definitionOf(createTable);
-  const named = columns.flatMap(({ isGenerated, tokens }) =>
-    isGenerated ? namesIn(tokens).map(foldName) : [],
-  );
+  const named = columns.flatMap(({ generatedAs }) => generatedAs?.names ?? []).map(foldName);
   const plain = columns.filter(({ isGenerated }) => !isGenerated);
   const inputs = plain.filter(({ name }) => named.includes(foldName(name)));
   return (inputs.length > 0 ? inputs : plain).map(({ spelling }) => `${spelling} = ${spelling}`).join(', ');

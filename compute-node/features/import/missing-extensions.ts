@@ -6,9 +6,10 @@
  * A missing part is detected by preparing a statement that needs it.
  */
 import { SqlFailure } from '../../engine/api.ts';
-import { foldName, quoted } from '../../engine/sql/names.ts';
-import { namesIn } from '../../engine/sql/syntax.ts';
-import { tokensOf } from '../../engine/sql/tokens.ts';
+import { foldName, isSameName, quoted } from '../../engine/sql/names.ts';
+import { namesOf } from '../../engine/sql/syntax.ts';
+import { definitionOf } from '../../engine/sql/table-definition.ts';
+import { VIRTUAL_TABLES, virtualTableOf } from '../../engine/sql/virtual-table-definition.ts';
 import { argumentCountsOf } from '../sqlean/catalog.ts';
 import type { PlainDatabase } from '../../engine/worker/sqlite/plain-database.ts';
 import type { Pointer, SqliteLibrary } from '../../engine/worker/sqlite/sqlite-library.ts';
@@ -22,14 +23,14 @@ const DETERMINISTIC = 0x800;
 const INNOCUOUS = 0x200000;
 
 /**
- * The FTS3 and FTS4 shadow tables that hold only the index, with the start of their columns as the module writes them.
+ * The FTS3 and FTS4 shadow tables that hold only the index, with their columns as the module writes them.
  * Not every index has the last two, so an application's table may have such a name. The text is in `_content`.
  */
 const FTS4_INDEX_TABLES = {
-  segments: '(',
-  segdir: '(',
-  docsize: '(docid INTEGER PRIMARY KEY, size BLOB)',
-  stat: '(id INTEGER PRIMARY KEY, value BLOB)',
+  segments: null,
+  segdir: null,
+  docsize: 'docid INTEGER PRIMARY KEY, size BLOB',
+  stat: 'id INTEGER PRIMARY KEY, value BLOB',
 };
 
 export interface MissingModule {
@@ -52,10 +53,8 @@ export function missingModules(db: PlainDatabase): readonly MissingModule[] {
 
 /** Returns the full-text tables with an application-defined tokenizer. They can be read and dropped. */
 export function missingTokenizers(db: PlainDatabase): readonly MissingModule[] {
-  const tables = db.query(
-    "SELECT name FROM sqlite_schema WHERE type = 'table' AND rootpage = 0 AND sql LIKE '%using%fts5%' ORDER BY rowid",
-  );
-  return tables.flatMap(([name]) => {
+  return db.query(`${VIRTUAL_TABLES} ORDER BY rowid`).flatMap(([name, sql]) => {
+    if (virtualTableOf(String(sql)).module !== 'fts5') return [];
     const table = String(name);
     // SQLite looks up the tokenizer only when a search starts.
     const because = missingExtensionError(
@@ -81,11 +80,13 @@ export function omitVirtualTables(db: PlainDatabase, modules: readonly MissingMo
   for (const { table, because } of modules) {
     if (!/module: fts[34]$/.test(because)) continue;
     for (const [suffix, columns] of Object.entries(FTS4_INDEX_TABLES)) {
-      const shadows = db.query(
-        "SELECT name FROM sqlite_schema WHERE type = 'table' AND name = ?1 COLLATE NOCASE AND instr(sql, ?2)",
-        [`${table}_${suffix}`, columns],
+      const found = db.query(
+        "SELECT name, sql FROM sqlite_schema WHERE type = 'table' AND name = ?1 COLLATE NOCASE",
+        [`${table}_${suffix}`],
       );
-      for (const [name] of shadows) db.execute(`DROP TABLE ${quoted(String(name))}`);
+      for (const [name, sql] of found)
+        if (columns === null || hasOnlyColumns(String(sql), columns))
+          db.execute(`DROP TABLE ${quoted(String(name))}`);
     }
     const text = `${table}_content`;
     const hasText = db.query('SELECT 1 FROM sqlite_schema WHERE name = ?1', [text]).length > 0;
@@ -97,12 +98,17 @@ export function omitVirtualTables(db: PlainDatabase, modules: readonly MissingMo
   );
   for (const [name, table, sql] of triggers) {
     // A trigger that writes to the removed table would make every write to its own table fail.
-    const words = new Set(namesIn(tokensOf(String(sql))).map(foldName));
+    const words = new Set(namesOf(String(sql)).map(foldName));
     if (!gone.some((lost) => words.has(lost))) continue;
     db.execute(`DROP TRIGGER ${quoted(String(name))}`);
     notes.push(`trigger ${name} of table ${table} was skipped with it`);
   }
   return notes;
+}
+
+function hasOnlyColumns(createTable: string, declarations: string): boolean {
+  const { columns, rest } = definitionOf(createTable);
+  return rest === ')' && columns.map(({ sql }) => sql).join(', ') === declarations;
 }
 
 /**
@@ -147,11 +153,11 @@ function tableNote(db: PlainDatabase, table: string): string | null {
     missingExtensionError(db, `DELETE FROM ${name}`) ??
     missingExtensionError(db, `UPDATE ${name} SET ${quoted(String(column))} = NULL`);
   if (unwritten !== null) {
+    const missing = ABSENT.exec(unwritten)?.[3] ?? '';
     const [trigger] =
-      db.query(
-        "SELECT name FROM sqlite_schema WHERE type = 'trigger' AND tbl_name = ?1 AND instr(lower(sql), lower(?2))",
-        [table, ABSENT.exec(unwritten)?.[3] ?? ''],
-      )[0] ?? [];
+      db
+        .query("SELECT name, sql FROM sqlite_schema WHERE type = 'trigger' AND tbl_name = ?1", [table])
+        .find(([, sql]) => namesOf(String(sql)).some((used) => isSameName(used, missing))) ?? [];
     const by = trigger === undefined ? '' : ` (trigger ${trigger})`;
     return `table ${table} can be read, but some writes to it will fail: ${unwritten}${by}`;
   }

@@ -5,6 +5,7 @@
  * original schema creates in the new file. Indexes are rebuilt, because UTF-8 text sorts differently.
  */
 import type { SqlValue } from '../../engine/api.ts';
+import { isUniqueIndex } from '../../engine/sql/index-definition.ts';
 import { quoted } from '../../engine/sql/names.ts';
 import { putU32, u32 } from '../../engine/database-file/sqlite-header.ts';
 import type { StandIns } from './missing-extensions.ts';
@@ -120,7 +121,7 @@ export class Utf16Rebuild {
   #index({ name, table }: Entry, sql: string): void {
     const before = this.#standIns.calls;
     this.#make(sql);
-    if (this.#standIns.calls === before || /^create\s+unique/i.test(sql)) return;
+    if (this.#standIns.calls === before || isUniqueIndex(sql)) return;
     this.#standIns.calls = before;
     this.#db.execute(`DROP INDEX ${quoted(name)}`);
     this.#notes.push(

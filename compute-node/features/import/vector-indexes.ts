@@ -7,7 +7,7 @@ import { MIB, PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import { SqlFailure } from '../../engine/api.ts';
 import { quoted } from '../../engine/sql/names.ts';
 import type { PlainDatabase } from '../../engine/worker/sqlite/plain-database.ts';
-import { mayCreateVectorIndex, parseVectorIndex } from '../vectors/index-definition.ts';
+import { createsVectorIndex, parseVectorIndex } from '../vectors/index-definition.ts';
 import { completeVectorIndex } from '../vectors/index-schema.ts';
 import { dropGraph } from '../vectors/libsql-graph.ts';
 
@@ -25,7 +25,7 @@ export function rebuildVectorIndexes(db: PlainDatabase): readonly string[] {
   );
   for (const [name, table, sql] of indexes.map((row) => row.map(String) as [string, string, string])) {
     // An index that Tidemark built has a graph if an earlier release loaded it from a dump.
-    if (mayCreateVectorIndex(sql)) dropGraph((query, args) => db.query(query, args), name);
+    if (createsVectorIndex(sql)) dropGraph((query, args) => db.query(query, args), name);
     if (!isFromLibsql(sql)) continue;
     db.execute(`DROP INDEX ${quoted(name)}`);
     const skip = (why: string): number => notes.push(`index ${name} of table ${table} was skipped: ${why}`);
@@ -50,7 +50,7 @@ export function rebuildVectorIndexes(db: PlainDatabase): readonly string[] {
 
 function isFromLibsql(sql: string): boolean {
   try {
-    return mayCreateVectorIndex(sql) && parseVectorIndex(sql)?.shape === null;
+    return parseVectorIndex(sql)?.shape === null;
   } catch (error) {
     // Tidemark would not have created an index that it cannot parse.
     if (error instanceof SqlFailure) return true;

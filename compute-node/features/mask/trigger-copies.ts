@@ -8,9 +8,9 @@ import { isPresent, type SourceColumn, timeOf } from './removed-values.ts';
 import { type PairedCell, type PairedColumn, type PairedTable, readCells } from './table-pairs.ts';
 import { type ColumnUses, NEW_ROWS, type TriggerFlow, type TriggerFlows } from './trigger-flows.ts';
 import { HashFilter, hashOf, searchForm } from './value-search.ts';
+import { literalsOf } from '../../engine/sql/syntax.ts';
 
 const WORD = /[a-z\d\x80-\xff]+/g;
-const CONSTANT = /'[^']*'|\b\d+\b/g;
 const JSON_WORDS = 'null true false';
 const SMALL_KEY = /^\d{1,7}$/;
 
@@ -105,8 +105,8 @@ export class TriggerCopies {
     const replacements = target.columns
       .filter((column) => writers.some(({ writes }) => lastUse(writes, target, column) >= 0))
       .map((column) => statements.get(lastUse(assigned, target, column)) ?? '');
-    for (const sql of [String(defaults), ...replacements, ...writers.map((flow) => flow.sql)])
-      add({ value: `${JSON_WORDS} ${sql.match(CONSTANT) ?? ''}` });
+    for (const sql of [...defaults.map(String), ...replacements, ...writers.map((flow) => flow.sql)])
+      add({ value: `${JSON_WORDS} ${literalsOf(sql)}` });
     const masked = new Set([...this.#suspects.values()].flat().map(({ column }) => column));
     for (const table of this.#before) {
       const isWritten = (column: PairedColumn): boolean =>

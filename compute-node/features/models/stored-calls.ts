@@ -3,9 +3,8 @@
  * statement that uses it.
  */
 import { mentionsModel } from './calls.ts';
-import { callsIn } from '../../engine/sql/calls.ts';
-import { keywordOf } from '../../engine/sql/syntax.ts';
-import { type Token, tokensOf } from '../../engine/sql/tokens.ts';
+import { callsOf } from '../../engine/sql/calls.ts';
+import { isTemporary, schemaStatementOf } from '../../engine/sql/schema-statement.ts';
 import { failure } from '../../engine/worker/sqlite/sql-errors.ts';
 
 const FUNCTION = /^model_(?:embed|complete)$/i;
@@ -13,10 +12,12 @@ const FUNCTION = /^model_(?:embed|complete)$/i;
 /** Throws if the schema change would store a call. A temporary object affects only its own connection. */
 export function refuseStoredModelCall(sql: string): void {
   if (!mentionsModel(sql)) return;
-  const tokens = tokensOf(sql).filter(({ kind }) => kind !== 'semicolon');
-  const kind = keywordOf(tokens[1]).toLowerCase();
-  if (!['trigger', 'view', 'table'].includes(kind) || (kind === 'table' && isFromQuery(tokens))) return;
-  for (const name of callsIn(tokens).functions.values()) {
+  const statement = schemaStatementOf(sql);
+  if (statement === null || statement.type === 'INDEX' || isTemporary(statement)) return;
+  // `CREATE TABLE … AS SELECT` stores only the query's results.
+  if (statement.type === 'TABLE' && statement.query !== null) return;
+  const kind = statement.type.toLowerCase();
+  for (const name of callsOf(sql).functions.values()) {
     if (!FUNCTION.test(name)) continue;
     throw failure(
       'SQLITE_ERROR',
@@ -26,10 +27,4 @@ export function refuseStoredModelCall(sql: string): void {
       },
     );
   }
-}
-
-/** `CREATE TABLE … AS SELECT` stores only the query's results. */
-function isFromQuery(tokens: readonly Token[]): boolean {
-  const words = tokens.map(keywordOf);
-  return words[0] === 'CREATE' && words.find((word) => word === 'AS' || word === '(') !== '(';
 }

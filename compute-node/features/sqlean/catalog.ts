@@ -1,6 +1,5 @@
 /** Lists SQLean's functions, and finds those that a schema calls. */
-import { callsIn } from '../../engine/sql/calls.ts';
-import { tokensOf } from '../../engine/sql/tokens.ts';
+import { callsOf } from '../../engine/sql/calls.ts';
 import type { Definition } from './call.ts';
 import { CRYPTO } from './crypto.ts';
 import { DISTANCES } from './distances.ts';
@@ -39,7 +38,7 @@ export function argumentCountsOf(name: string): readonly number[] {
 /** Returns the sorted names of the functions that these definitions call. */
 export function sqleanCallsIn(definitions: readonly string[]): readonly string[] {
   const called = definitions.flatMap((sql) => {
-    const { functions, tables } = callsIn(tokensOf(sql));
+    const { functions, tables } = callsOf(sql);
     return [
       ...[...functions.values()].filter((name) => FUNCTION_NAMES.has(name)),
       ...[...tables.values()].filter((name) => TABLE_NAMES.has(name)),

@@ -1,7 +1,7 @@
 /** The statements about vector indexes and libSQL's graphs that SQLite cannot prepare or run as written. */
 import type { HookedHandle, Prepared, RefusedStatement } from '../../engine/worker/handle/hooks.ts';
 import { createVectorIndex } from './create-index.ts';
-import { mayCreateVectorIndex } from './index-definition.ts';
+import { createsVectorIndex } from './index-definition.ts';
 import {
   createsGraphTable,
   fillsGraphTable,
@@ -19,6 +19,6 @@ export function skipFillingOfGraph(refused: RefusedStatement, handle: HookedHand
 
 /** Creates a vector index, or skips a table of libSQL's graph. Returns false for any other change. */
 export function runVectorChange(sql: string, handle: HookedHandle): boolean {
-  if (mayCreateVectorIndex(sql)) return handle.keepingCounts(() => createVectorIndex(handle, sql));
+  if (createsVectorIndex(sql)) return handle.keepingCounts(() => createVectorIndex(handle, sql));
   return mayCreateGraphTable(sql) && createsGraphTable(handle.queryRows.bind(handle), sql);
 }

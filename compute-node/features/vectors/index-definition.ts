@@ -3,13 +3,15 @@
  * expression index. Its function cannot see the column's declared type, so Tidemark adds the options `dims`
  * and, unless the type is float32, `elements`. An index without `dims` was written by libSQL and is empty.
  */
+import { indexDefinitionOf } from '../../engine/sql/index-definition.ts';
 import { isSameName } from '../../engine/sql/names.ts';
 import { closingOf, keywordOf } from '../../engine/sql/syntax.ts';
-import { type Token, tokensOf } from '../../engine/sql/tokens.ts';
+import type { Token } from '../../engine/sql/tokens.ts';
 import { firstWords } from '../../engine/sql/words.ts';
 import { TYPE_NUMBERS, type Vector, VECTOR_TYPES, vectorError, type VectorType } from './formats.ts';
 
 export const INDEX_FUNCTION = 'libsql_vector_idx';
+/** Spares other statements the lexer. */
 const MENTION = new RegExp(INDEX_FUNCTION, 'i');
 
 export type Metric = 'cosine' | 'l2';
@@ -39,10 +41,14 @@ export interface IndexDefinition {
   readonly where: string | null;
 }
 
-/** A quick test that is true for every statement that creates a vector index. */
-export function mayCreateVectorIndex(sql: string): boolean {
-  const [first, second] = firstWords(sql, 2);
-  return first === 'CREATE' && (second === 'INDEX' || second === 'UNIQUE') && MENTION.test(sql);
+/** Returns true if the statement creates an index whose key calls the function, in a valid way or not. */
+export function createsVectorIndex(sql: string): boolean {
+  if (firstWords(sql, 1)[0] !== 'CREATE' || !MENTION.test(sql)) return false;
+  return indexDefinitionOf(sql)?.keys.some((key) => key.some((_, at) => isCallAt(key, at))) === true;
+}
+
+function isCallAt(key: readonly Token[], at: number): boolean {
+  return isSameName(key[at]?.text ?? '', INDEX_FUNCTION) && keywordOf(key[at + 1]) === '(';
 }
 
 /**
@@ -50,17 +56,14 @@ export function mayCreateVectorIndex(sql: string): boolean {
  * and throws if it uses the function in another way than libSQL allows.
  */
 export function parseVectorIndex(sql: string): IndexDefinition | null {
-  const tokens = tokensOf(sql).filter(({ kind }) => kind !== 'semicolon');
-  const open = tokens.findIndex((token) => keywordOf(token) === '(');
-  const close = closingOf(tokens, open);
-  const key = tokens.slice(open + 1, close);
-  const isCall = (at: number): boolean =>
-    isSameName(key[at]?.text ?? '', INDEX_FUNCTION) && keywordOf(key[at + 1]) === '(';
-  if (!key.some((_, at) => isCall(at))) return null;
+  const index = createsVectorIndex(sql) ? indexDefinitionOf(sql) : null;
+  if (index === null) return null;
+  const { schema, name, table, isUnique, where } = index;
+  const [key = [], ...otherKeys] = index.keys;
   const callEnd = closingOf(key, 1);
   const after = key.slice(callEnd + 1).map(({ text }) => text.toUpperCase());
   if (after[0] === 'COLLATE') throw vectorError('vector index: collation in expression is forbidden');
-  if (!isCall(0) || !['', 'ASC', 'DESC'].includes(after.join(' ')))
+  if (!isCallAt(key, 0) || otherKeys.length > 0 || !['', 'ASC', 'DESC'].includes(after.join(' ')))
     throw vectorError(
       `vector index: must contain exactly one column wrapped into the ${INDEX_FUNCTION} function`,
     );
@@ -71,21 +74,15 @@ export function parseVectorIndex(sql: string): IndexDefinition | null {
   if (!rest.every((token, at) => (at % 2 === 0 ? keywordOf(token) === ',' : isString(token))))
     throw vectorError('vector index: all arguments after first must be strings');
   const options = rest.filter(isString).map(({ text }) => text);
-  const textAt = (at: number): string => tokens[at]?.text ?? '';
   const optionsEnd = (key[callEnd] as Token).at;
-  const condition = tokens[close + 2];
   return {
-    schema: keywordOf(tokens[open - 4]) === '.' ? textAt(open - 5) : null,
-    name: textAt(open - 3),
-    table: textAt(open - 1),
+    ...{ schema, name, table, isUnique, where },
     column: column.text,
-    isUnique: keywordOf(tokens[1]) === 'UNIQUE',
     options,
     metric: optionValue(options, 'metric') === 'l2' ? 'l2' : 'cosine',
     shape: shapeInOptions(options),
     expression: sql.slice(key[0]?.at, optionsEnd + 1),
     optionsEnd,
-    where: condition === undefined ? null : sql.slice(condition.at, tokens.at(-1)?.end),
   };
 }
 

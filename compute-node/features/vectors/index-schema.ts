@@ -63,8 +63,8 @@ export function completeVectorIndex(sql: string, query: Query): string | null {
 /** Throws if a column of the table no longer has the type that its vector index was built for. */
 export function verifyVectorColumns(query: Query, schema: string, table: string): void {
   const indexes = query(
-    `SELECT sql FROM ${quoted(schema)}.sqlite_schema WHERE type = 'index' AND tbl_name = ?1 AND instr(lower(sql), ?2)`,
-    [table, INDEX_FUNCTION],
+    `SELECT sql FROM ${quoted(schema)}.sqlite_schema WHERE type = 'index' AND tbl_name = ?1`,
+    [table],
   );
   for (const [sql] of indexes) {
     const index = parseVectorIndex(String(sql));

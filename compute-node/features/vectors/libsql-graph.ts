@@ -6,9 +6,13 @@
  * statements for those that come after it are skipped.
  */
 import type { SqlValue } from '../../engine/api.ts';
+import { indexDefinitionOf } from '../../engine/sql/index-definition.ts';
 import { quoted } from '../../engine/sql/names.ts';
-import { tokensOf } from '../../engine/sql/tokens.ts';
-import { INDEX_FUNCTION } from './index-definition.ts';
+import { rowStatementIn } from '../../engine/sql/row-statements.ts';
+import { schemaStatementOf } from '../../engine/sql/schema-statement.ts';
+import { definitionOf } from '../../engine/sql/table-definition.ts';
+import { firstWords } from '../../engine/sql/words.ts';
+import { createsVectorIndex } from './index-definition.ts';
 
 type Query = (sql: string, args?: readonly SqlValue[]) => SqlValue[][];
 
@@ -38,11 +42,11 @@ export function mayCreateGraphTable(sql: string): boolean {
 
 /** Returns true if the statement creates a table of the graph of an existing vector index. */
 export function createsGraphTable(query: Query, sql: string): boolean {
-  const words = tokensOf(sql).map(({ text }) => text);
-  const open = words.indexOf('(');
-  const table = words[open - 1] ?? '';
-  if (!/^CREATE TABLE$/i.test(words.slice(0, 2).join(' ')) || !isGraphName(query, table)) return false;
-  const hasColumn = (name: string): boolean => words.includes(name, open);
+  const { name: table = '', query: source } = schemaStatementOf(sql) ?? {};
+  if (firstWords(sql, 2).join(' ') !== 'CREATE TABLE' || source !== null || !isGraphName(query, table))
+    return false;
+  const hasColumn = (name: string): boolean =>
+    definitionOf(sql).columns.some((column) => column.name === name);
   return table === METADATA_TABLE || (hasColumn('index_key') && hasColumn('data'));
 }
 
@@ -53,13 +57,11 @@ export function missingGraphTable(message: string): string | null {
 
 /** Returns true if the statement fills or indexes `table` as a dump does, and the table was a graph's. */
 export function fillsGraphTable(query: Query, sql: string, table: string): boolean {
-  const words = tokensOf(sql).map(({ text }) => text);
-  const [first = '', second = '', third] = words;
-  const opening = `${first} ${second}`.toUpperCase();
+  const opening = firstWords(sql, 2).join(' ');
   const isFilling =
     opening === 'INSERT INTO'
-      ? third === table
-      : opening === 'CREATE INDEX' && words.includes(`${table}_idx`);
+      ? rowStatementIn(sql)?.table === table
+      : opening === 'CREATE INDEX' && indexDefinitionOf(sql)?.name === `${table}_idx`;
   return isFilling && isGraphName(query, table);
 }
 
@@ -73,9 +75,10 @@ function hasMetadata(query: Query): boolean {
 
 function isGraphName(query: Query, table: string): boolean {
   if (!table.endsWith(SUFFIX)) return false;
-  const indexes = query(
-    "SELECT 1 FROM sqlite_schema WHERE type = 'index' AND instr(lower(sql), ?1) AND ?2 IN (name || ?3, ?4)",
-    [INDEX_FUNCTION, table, SUFFIX, METADATA_TABLE],
-  );
-  return indexes.length > 0;
+  const indexes = query("SELECT sql FROM sqlite_schema WHERE type = 'index' AND ?1 IN (name || ?2, ?3)", [
+    table,
+    SUFFIX,
+    METADATA_TABLE,
+  ]);
+  return indexes.some(([sql]) => createsVectorIndex(String(sql)));
 }

@@ -3,7 +3,8 @@
  * request of its own, which Stop never aborts. So a write that is stopped or cut off before it has no effect.
  */
 import { mentionsModel } from '../../../compute-node/features/models/calls.ts';
-import { isQuery, kindOf, mayCheckIntegrity } from '../../../compute-node/engine/sql/text.ts';
+import { pragmaOf } from '../../../compute-node/engine/sql/pragma-statement.ts';
+import { INTEGRITY_PRAGMAS, isQuery, kindOf } from '../../../compute-node/engine/sql/text.ts';
 import { transactionEffect } from '../../../compute-node/engine/sql/transaction-statement.ts';
 import { firstWords, verbOf } from '../../../compute-node/engine/sql/words.ts';
 import { timelineStatementKind } from '../../../compute-node/timelines/sql/find.ts';
@@ -39,9 +40,7 @@ export interface Outcome {
 }
 
 export const onlyReads = (sql: string): boolean =>
-  isQuery(sql) ||
-  verbOf(sql) === 'EXPLAIN' ||
-  (verbOf(sql) === 'PRAGMA' && mayCheckIntegrity(sql) && !sql.includes('='));
+  isQuery(sql) || verbOf(sql) === 'EXPLAIN' || INTEGRITY_PRAGMAS.includes(pragmaOf(sql)?.name ?? '');
 
 /** Never rejects. No transaction in `pieces` may stay open. */
 export async function run(

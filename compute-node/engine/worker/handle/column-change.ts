@@ -3,9 +3,8 @@
  * declaration replaces the old one in the table's CREATE statement. alter-column.ts decides which changes are
  * allowed.
  */
+import { schemaStatementOf } from '../../sql/schema-statement.ts';
 import { statementsIn } from '../../sql/script.ts';
-import { isName, keywordOf, textOf } from '../../sql/syntax.ts';
-import { tokensOf } from '../../sql/tokens.ts';
 import { firstWords } from '../../sql/words.ts';
 
 export interface ColumnChange {
@@ -23,37 +22,16 @@ export interface ColumnChange {
 /** Parses the first statement of `text`. Returns null if it is not an ALTER COLUMN. */
 export function parseColumnChange(text: string): ColumnChange | null {
   if (firstWords(text, 1)[0] !== 'ALTER') return null;
-  const [statement] = statementsIn(text);
-  if (statement === undefined) return null;
-  const tokens = tokensOf(statement.sql);
-  let next = 0;
-  const word = (wanted: string): boolean => {
-    if (keywordOf(tokens[next]) !== wanted) return false;
-    next += 1;
-    return true;
-  };
-  const name = (): string | null => {
-    const token = tokens[next];
-    if (!isName(token)) return null;
-    next += 1;
-    return token.text;
-  };
-  if (!word('ALTER') || !word('TABLE')) return null;
-  const first = name();
-  const isQualified = word('.');
-  const table = isQualified ? name() : first;
-  if (!word('ALTER') || !word('COLUMN')) return null;
-  const column = name();
-  if (!word('TO')) return null;
-  const declaration = textOf(statement.sql, tokens.slice(next));
-  const declared = name();
-  if (table === null || column === null || declared === null) return null;
+  const statement = schemaStatementOf(text);
+  if (statement?.type !== 'TABLE' || statement.alteration?.kind !== 'redeclare-column') return null;
+  const { column, declaration } = statement.alteration;
+  const [first] = statementsIn(text);
   return {
-    schema: isQualified ? first : null,
-    table,
+    schema: statement.schema,
+    table: statement.name,
     column,
-    declared,
-    declaration,
-    end: statement.end,
+    declared: declaration.name,
+    declaration: declaration.sql,
+    end: first?.end ?? text.length,
   };
 }

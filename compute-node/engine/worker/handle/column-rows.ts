@@ -11,7 +11,7 @@
  */
 import { SqlFailure, type SqlValue } from '../../api.ts';
 import { foldName, isSameName, quoted } from '../../sql/names.ts';
-import { checksOf } from '../../sql/table-definition.ts';
+import { declarationOf, definitionOf } from '../../sql/table-definition.ts';
 import { failure } from '../sqlite/sql-errors.ts';
 import type { Affinity, TableLayout } from '../sqlite/table-layout.ts';
 
@@ -120,11 +120,11 @@ export class ColumnRows {
   verifyChecks(): void {
     const { table, column, sql, declaration, after } = this.#altered;
     const affected = new Set([column, ...after.generatedColumns].map(foldName));
-    const checks = [
-      ...checksOf(declaration),
-      ...checksOf(sql).filter(({ names }) => names.some((name) => affected.has(foldName(name)))),
-    ];
-    for (const expression of new Set(checks.map((check) => check.expression))) {
+    const own = declarationOf(declaration)?.checks ?? [];
+    const others = definitionOf(sql).checks.filter(({ names }) =>
+      names.some((name) => affected.has(foldName(name))),
+    );
+    for (const expression of new Set([...own, ...others].map((check) => check.sql))) {
       const row = this.#findRow(table, `WHERE NOT (${expression})`);
       if (row !== null) throw this.#refusal(row, `CHECK constraint failed: ${expression}`, 'CHECK');
     }

@@ -10,8 +10,7 @@ import { type ColumnChange, parseColumnChange } from './column-change.ts';
 import { DumpedTables, type DumpReader } from './dumped-tables.ts';
 import { roleFailure } from './policy.ts';
 import type { HandleHooks, HookedHandle, Prepared, Refused, RefusedStatement } from './hooks.ts';
-
-const FILLS_SAMPLES = /^[\s;]*INSERT INTO "?sqlite_stat[234]"? ?VALUES/i;
+import { fillsSamples } from '../../sql/dump-statements.ts';
 
 /** Returns null unless the statement belongs to the rule's extension. */
 type Rule = (refused: RefusedStatement) => Prepared | null;
@@ -112,7 +111,7 @@ export class Dialect {
   #skipSamples(refused: RefusedStatement): Prepared | null {
     if (this.#handle.role !== 'schema' || !/^no such table: sqlite_stat[234]$/.test(refused.error.message))
       return null;
-    return FILLS_SAMPLES.test(refused.readText()) ? refused.skip() : null;
+    return fillsSamples(refused.readText()) ? refused.skip() : null;
   }
 
   #alterColumn(refused: Refused): Prepared | null {

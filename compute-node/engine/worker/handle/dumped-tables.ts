@@ -12,13 +12,9 @@ import { PlainDatabase } from '../sqlite/plain-database.ts';
 import { failure } from '../sqlite/sql-errors.ts';
 import type { Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
 import type { PragmaResult } from '../sqlite/pragmas.ts';
+import { virtualTableEntryOf } from '../../sql/dump-statements.ts';
+import { firstWords } from '../../sql/words.ts';
 
-const TEXT = "'((?:[^']|'')*)'";
-const ENTRY = new RegExp(
-  String.raw`^[\s;]*INSERT\s+INTO\s+sqlite_(?:schema|master)\s*\(\s*type\s*,\s*name\s*,\s*tbl_name\s*,\s*rootpage\s*,\s*sql\s*\)` +
-    String.raw`\s*VALUES\s*\(\s*'table'\s*,\s*${TEXT}\s*,\s*${TEXT}\s*,\s*0\s*,\s*${TEXT}\s*\)\s*(?:;|$)`,
-  'i',
-);
 /** A name that no user's object is likely to have. */
 const UPDATES = '"tidemark: the schema has changed"';
 
@@ -61,9 +57,9 @@ export class DumpedTables {
    * which can then be prepared until `endEntry`. Throws if the table could not be created here.
    */
   beginEntry(sql: string): boolean {
-    const [, name, table, definition] = (this.#isOn ? ENTRY.exec(sql) : null) ?? [];
-    if (name === undefined || definition === undefined || table !== name) return false;
-    this.#requireCreatable(unquoted(name), unquoted(definition));
+    const entry = this.#isOn ? virtualTableEntryOf(sql) : null;
+    if (entry === null) return false;
+    this.#requireCreatable(entry.name, entry.sql);
     this.#setWritable(true);
     return true;
   }
@@ -95,7 +91,7 @@ export class DumpedTables {
     let why = 'the statement does not create a virtual table of that name';
     try {
       // The trial has no authorizer, and a PRAGMA could change the instance of SQLite that other volumes use.
-      if (definition.startsWith('CREATE VIRTUAL TABLE ')) trial.query(definition);
+      if (firstWords(definition, 3).join(' ') === 'CREATE VIRTUAL TABLE') trial.query(definition);
       const made = trial.query(
         "SELECT sql FROM sqlite_schema WHERE type = 'table' AND rootpage = 0 AND name = ?1",
         [name],
@@ -112,8 +108,4 @@ export class DumpedTables {
         'Remove it and its shadow tables from the dump, or create it with another module; FTS5 and R-trees are supported.',
     });
   }
-}
-
-function unquoted(text: string): string {
-  return text.replaceAll("''", "'");
 }

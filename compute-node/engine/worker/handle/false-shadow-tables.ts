@@ -7,7 +7,7 @@
  * Invariant: a statement runs outside defensive mode only if it cannot write a real shadow table or raw pages.
  */
 import type { SqlFailure } from '../../api.ts';
-import { tokensOf } from '../../sql/tokens.ts';
+import { textsOf } from '../../sql/syntax.ts';
 import { triggerOf } from '../../sql/trigger-definition.ts';
 import { shadowOwners } from '../../sql/virtual-table-definition.ts';
 import { CODE_ERROR } from '../sqlite/sql-errors.ts';
@@ -71,7 +71,7 @@ export class FalseShadowTables {
     // SQLite checks the table that an INSERT, UPDATE or DELETE names before those that its triggers write.
     const targets = [
       ...refusal.slice(1),
-      ...(statement.kind === 'schema' ? tokensOf(statement.sql).map(({ text }) => text) : []),
+      ...(statement.kind === 'schema' ? textsOf(statement.sql) : []),
       ...definitions
         .filter(({ type }) => type === 'trigger')
         .flatMap(({ sql }) => triggerOf(sql).statements.map(({ written }) => written)),

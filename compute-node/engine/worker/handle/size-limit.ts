@@ -12,9 +12,7 @@ import { TidemarkError } from '../../../../src/base/errors.ts';
 import { formatBytes } from '../../../../src/base/format-bytes.ts';
 import { PAGE_SIZE_BYTES } from '../../../../src/base/limits.ts';
 import type { SizeAtLimit } from '../../../../src/register/settings.ts';
-import { isSameName } from '../../sql/names.ts';
-import { keywordOf, listAt } from '../../sql/syntax.ts';
-import { tokensOf } from '../../sql/tokens.ts';
+import { indexCommandOf, rowStatementIn } from '../../sql/row-statements.ts';
 import { verbOf } from '../../sql/words.ts';
 import type { PreparedStatement } from '../sqlite/statement.ts';
 
@@ -119,9 +117,6 @@ function isDeletion(sql: string): boolean {
 
 /** Recognizes `INSERT INTO search (search, …) VALUES ('delete', …)`, also with a SELECT. */
 function isShrinkingCommand(sql: string): boolean {
-  const tokens = tokensOf(sql.slice(0, MAX_COMMAND_CHARS));
-  const open = tokens.findIndex((token) => keywordOf(token) === '(');
-  if (open < 0 || !isSameName(tokens[open - 1]?.text ?? '', tokens[open + 1]?.text ?? '')) return false;
-  const { next } = listAt(tokens, open);
-  return SHRINKING_COMMAND.test(tokens[next + (keywordOf(tokens[next]) === 'VALUES' ? 2 : 1)]?.text ?? '');
+  const insert = rowStatementIn(sql.slice(0, MAX_COMMAND_CHARS));
+  return insert !== null && SHRINKING_COMMAND.test(indexCommandOf(insert) ?? '');
 }

@@ -2,8 +2,8 @@
  * Makes a connection's temporary database shrink when rows or tables are deleted, so that its space returns to the
  * scratch quota while the connection stays open.
  */
-import { foldName, quoted } from '../../sql/names.ts';
-import { tokensOf } from '../../sql/tokens.ts';
+import { quoted } from '../../sql/names.ts';
+import { pragmaOf } from '../../sql/pragma-statement.ts';
 import type { PreparedStatement } from '../sqlite/statement.ts';
 import type { Authorizer } from './authorizer.ts';
 
@@ -59,7 +59,9 @@ export class TempDatabase {
   /** Call it when a PRAGMA has run. The mode belongs to the database, so any client's VACUUM applies it. */
   afterPragma(pragma: PreparedStatement): void {
     const mode = this.#authorizer.requestedAutoVacuum;
-    if (mode !== null && /^pragma (?:main \. )?auto_vacuum [=(]/.test(wordsOf(pragma).join(' ')))
+    if (mode === null) return;
+    const { schema, name, argument } = pragmaOf(pragma.sql) ?? {};
+    if (name === 'auto_vacuum' && argument !== null && (schema ?? 'main') === 'main')
       this.#notes.autoVacuum = mode;
   }
 }
@@ -67,12 +69,6 @@ export class TempDatabase {
 /** Returns true if the PRAGMA stores a value in the temporary database, which no other connection has. */
 export function writesTempHeader(pragma: PreparedStatement): boolean {
   if (pragma.isReadonly) return false;
-  const [, schema, , name] = wordsOf(pragma);
+  const { schema, name } = pragmaOf(pragma.sql) ?? {};
   return schema === 'temp' && (name === 'user_version' || name === 'application_id');
-}
-
-function wordsOf({ sql }: PreparedStatement): readonly string[] {
-  return tokensOf(sql)
-    .filter(({ kind }) => kind !== 'semicolon')
-    .map(({ text }) => foldName(text));
 }

@@ -1,9 +1,7 @@
 /** Derives from a CREATE TABLE statement the layout of rows and indexes, and the properties of one column. */
 import type { SqlValue } from '../../api.ts';
 import { quoted } from '../../sql/names.ts';
-import { textOf } from '../../sql/syntax.ts';
-import { defaultText } from '../../sql/table-definition.ts';
-import { tokensOf } from '../../sql/tokens.ts';
+import { asDefault, defaultText } from '../../sql/table-definition.ts';
 import { PlainDatabase } from './plain-database.ts';
 import type { SqliteLibrary } from './sqlite-library.ts';
 
@@ -98,15 +96,6 @@ export function layoutOf(lib: SqliteLibrary, table: string, sql: string, index: 
   } finally {
     trial.close();
   }
-}
-
-/**
- * Formats a DEFAULT for a declaration. SQLite reports it without parentheses, which a bare word must not have
- * and anything longer needs.
- */
-export function asDefault(expression: string): string {
-  const tokens = tokensOf(expression);
-  return tokens.length === 1 ? textOf(expression, tokens) : `(${expression}\n)`;
 }
 
 /** After DEFAULT, a bare word or a quoted name is a string; in a statement it would name a column. */

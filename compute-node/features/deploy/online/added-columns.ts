@@ -1,7 +1,6 @@
 /** Later rows get an added column's default by an INSERT. This file finds where ADD COLUMN would treat them otherwise. */
 import { SqlFailure } from '../../../engine/api.ts';
-import { hasKeyword } from '../../../engine/sql/syntax.ts';
-import { tokensOf } from '../../../engine/sql/tokens.ts';
+import { asDefault, definitionOf } from '../../../engine/sql/table-definition.ts';
 import type { EmptyCopy } from './empty-copy.ts';
 import type { TracedTable } from './traced-table.ts';
 
@@ -10,19 +9,18 @@ const [VIRTUAL, STORED] = [2n, 3n];
 const SAMPLE = 'temp._tidemark_sample';
 const NEEDS_EMPTY_TABLE = 'adds a column that SQLite adds only to an empty table';
 
-/** `sql` has added the table's last column. Returns why it is unproven, to continue "the statement …", or null. */
-export function objectionToColumn(copy: EmptyCopy, table: TracedTable, sql: string): string | null {
+/** A statement has added the table's last column. Returns why it is unproven, to continue "the statement …", or null. */
+export function objectionToColumn(copy: EmptyCopy, table: TracedTable): string | null {
   const [[value, isNotNull, kind] = []] = copy.queryRows(LAST_COLUMN, [table.name, table.schema]);
   if (kind === VIRTUAL) return null;
   if (kind === STORED) return NEEDS_EMPTY_TABLE;
   if (/^NULL$/i.test(String(value))) return isNotNull === 1n ? NEEDS_EMPTY_TABLE : null;
-  if (copy.hasForeignKeys && hasKeyword(sql, 'REFERENCES')) return NEEDS_EMPTY_TABLE;
+  const refersToParent = definitionOf(table.sql).columns.at(-1)?.references.length !== 0;
+  if (copy.hasForeignKeys && refersToParent) return NEEDS_EMPTY_TABLE;
   const type = table.columns.at(-1)?.affinity.replace('none', '');
-  // A name counts as a text only outside parentheses.
-  const expression = tokensOf(String(value)).length === 1 ? value : `(${value}\n)`;
   copy.execute(`CREATE TABLE ${SAMPLE} AS SELECT 1 AS old`);
   try {
-    copy.execute(`ALTER TABLE ${SAMPLE} ADD added ${type} DEFAULT ${expression}`);
+    copy.execute(`ALTER TABLE ${SAMPLE} ADD added ${type} DEFAULT ${asDefault(String(value))}`);
     copy.execute(`INSERT INTO ${SAMPLE} DEFAULT VALUES`);
     const values = copy.queryRows(`SELECT DISTINCT quote(added) FROM ${SAMPLE}`);
     return values.length === 1

@@ -8,9 +8,8 @@ import {
   foreignKeysQuery,
   hasAction,
 } from '../../../engine/sql/foreign-keys.ts';
+import { indexDefinitionOf } from '../../../engine/sql/index-definition.ts';
 import { isSameName } from '../../../engine/sql/names.ts';
-import { keywordOf } from '../../../engine/sql/syntax.ts';
-import { tokensOf } from '../../../engine/sql/tokens.ts';
 import type { EmptyCopy } from './empty-copy.ts';
 import { inputsOf, type PlacedStatement, type TracedTable, type Unproven } from './traced-table.ts';
 import { columnValue, fingerprintOf, NULL_VALUE } from './values.ts';
@@ -118,8 +117,8 @@ export class Constraints {
         const key = `${isUnique ? 'UNIQUE' : 'INDEX'} ${parts.map(([, collation], at) => `${ids[at]} ${collation}`).sort()}`;
         if (!isPartial && !ids.includes('')) return isUnique && !ids.includes(NULL_VALUE.id) ? [key] : [];
         const definition = `SELECT sql FROM ${schema}.sqlite_schema WHERE type = 'index' AND name = ?`;
-        const tokens = tokensOf(String(this.#copy.queryRows(definition, [index])));
-        return [key + fingerprintOf(table, tokens.slice(tokens.map(keywordOf).indexOf('(')))];
+        const contents = indexDefinitionOf(String(this.#copy.queryRows(definition, [index])))?.contents;
+        return [key + fingerprintOf(table, contents ?? [])];
       });
     return [
       ...columns.flatMap(({ isRowid, value }) => (isRowid ? `UNIQUE ${value.id} BINARY` : [])),

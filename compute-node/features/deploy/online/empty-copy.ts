@@ -20,7 +20,7 @@ import { enableSqlean } from '../../sqlean/extension.ts';
 import { PlainDatabase } from '../../../engine/worker/sqlite/plain-database.ts';
 import { type Pointer, SqliteLibrary } from '../../../engine/worker/sqlite/sqlite-library.ts';
 import { enableVectors } from '../../vectors/extension.ts';
-import { mayCreateVectorIndex } from '../../vectors/index-definition.ts';
+import { createsVectorIndex } from '../../vectors/index-definition.ts';
 import { enableRegexp } from '../../regexp/functions.ts';
 
 /** Selects what `EmptyCopy.open` needs, in an order in which the objects can be created. */
@@ -166,7 +166,7 @@ export class EmptyCopy implements SchemaEditor, Pick<Engine, 'connect'> {
   change(sql: string): void {
     const columnChange = parseColumnChange(sql);
     if (columnChange !== null) alterColumn(this.#lib, this, columnChange);
-    else if (!(mayCreateVectorIndex(sql) && createVectorIndex(this, sql))) this.execute(sql);
+    else if (!(createsVectorIndex(sql) && createVectorIndex(this, sql))) this.execute(sql);
   }
 
   /** Only prepares the statement, because it may need rows to succeed. */

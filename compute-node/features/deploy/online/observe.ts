@@ -1,12 +1,17 @@
 /** Asks SQLite's authorizer and EXPLAIN what a statement would read, write and call, without running it. */
 import { isVolatile, RANDOM_FUNCTIONS } from '../../diff/volatile.ts';
 import { callsIn } from '../../../engine/sql/calls.ts';
-import { hasKeyword } from '../../../engine/sql/syntax.ts';
 import { tokensOf } from '../../../engine/sql/tokens.ts';
-import { triggerOf } from '../../../engine/sql/trigger-definition.ts';
+import {
+  raisesIn,
+  tokensIn,
+  type TriggerDefinition,
+  triggerOf,
+} from '../../../engine/sql/trigger-definition.ts';
 import { virtualTableOf } from '../../../engine/sql/virtual-table-definition.ts';
 import { type Access, type EmptyCopy, idOf } from './empty-copy.ts';
-import type { SqlTokens } from '../../../engine/sql/row-statements.ts';
+import { hasWindow, type SqlTokens } from '../../../engine/sql/row-statements.ts';
+import { definitionOf } from '../../../engine/sql/table-definition.ts';
 import { inputsOf, type PlacedStatement, type TracedTable } from './traced-table.ts';
 import { columnValue } from './values.ts';
 
@@ -112,16 +117,11 @@ export class StatementObserver {
     return {
       ...{ statement, tokens, scanned, read, writes, hiddenInput: hidden?.reason ?? null },
       inputs,
-      trigger:
-        triggers.find(
-          ([, , sql = '']) =>
-            hasKeyword(sql, 'RAISE') || !triggerOf(sql).statements.every(({ written }) => isIndex(written)),
-        )?.[1] ?? null,
+      trigger: triggers.find(([, , sql = '']) => !onlyWrites(triggerOf(sql), isIndex))?.[1] ?? null,
       readsView: definitions.some(
         ([type, name = '']) => type === 'view' && names.includes(name.toLowerCase()),
       ),
-      aggregates:
-        hasKeyword(statement.sql, 'OVER') || own.some(({ opcode }) => /^(?:Agg|Count$)/.test(opcode)),
+      aggregates: hasWindow(tokens) || own.some(({ opcode }) => /^(?:Agg|Count$)/.test(opcode)),
       mayFail:
         program.some(({ opcode }) => FALLIBLE_OPCODES.test(opcode)) ||
         texts.some((text) => [...callsIn(text).functions.values()].some((name) => !SAFE_CALLS.test(name))),
@@ -157,8 +157,14 @@ export class StatementObserver {
   }
 
   #counted(): readonly string[] {
-    return inputsOf([...this.#tables.values()].filter(({ sql }) => hasKeyword(sql, 'AUTOINCREMENT')));
+    return inputsOf([...this.#tables.values()].filter(({ sql }) => definitionOf(sql).isAutoincrement));
   }
+}
+
+function onlyWrites(trigger: TriggerDefinition, isAllowed: (table: string | null) => boolean): boolean {
+  return (
+    raisesIn(tokensIn(trigger)).length === 0 && trigger.statements.every(({ written }) => isAllowed(written))
+  );
 }
 
 function showsOtherTables({ isVirtual, sql }: TracedTable): boolean {

@@ -7,7 +7,7 @@ import { badRequest } from '../../../../src/base/errors.ts';
 import { isJournalTable } from '../../../../src/base/journal-tables.ts';
 import type { OnlineRules, Recipe, UnprovenStatement } from '../../../../src/register/deployment.ts';
 import { foldName, isSameName } from '../../../engine/sql/names.ts';
-import { hasKeyword } from '../../../engine/sql/syntax.ts';
+import { definitionOf } from '../../../engine/sql/table-definition.ts';
 import type { FollowRequest } from '../api.ts';
 import { parseMap } from '../plan/maps.ts';
 import { hasName, mapOption } from '../plan/sql.ts';
@@ -249,7 +249,7 @@ export class RequestBuilder {
 /** Returns true if the migration may have added values to a foreign key, in new rows or as a new column's default. */
 function addsReferences({ sql, hasAddedRows, columns }: TracedTable): boolean {
   const hasDefaults = columns.some(({ value }) => value.origin === null && value.id !== NULL_VALUE.id);
-  return (hasAddedRows || hasDefaults) && hasKeyword(sql, 'REFERENCES');
+  return (hasAddedRows || hasDefaults) && definitionOf(sql).references.length > 0;
 }
 
 function placeOf({ file, line }: PlacedStatement): string {

@@ -4,7 +4,6 @@
  */
 import { isSameName } from '../../../engine/sql/names.ts';
 import { keywordOf } from '../../../engine/sql/syntax.ts';
-import { tokensOf } from '../../../engine/sql/tokens.ts';
 import { hasName } from '../plan/sql.ts';
 import type { Observation } from './observe.ts';
 import {
@@ -13,6 +12,7 @@ import {
   type SimpleSelect,
   type SqlTokens,
 } from '../../../engine/sql/row-statements.ts';
+import { definitionOf } from '../../../engine/sql/table-definition.ts';
 import type { TracedTable } from './traced-table.ts';
 import { dependenciesOf, mentionsIn, NULL_VALUE } from './values.ts';
 
@@ -75,8 +75,9 @@ function objectionToReads(
 /** With such a clause, the other rows decide what happens to a row. */
 export function objectionToConflicts(table: TracedTable, rows: RowStatement): Objection {
   if (rows.resolvesConflicts) return 'has a conflict clause';
-  const words = tokensOf(table.sql).map(keywordOf).join(' ');
-  return rows.verb !== 'DELETE' && /\bON CONFLICT (?:IGNORE|REPLACE)\b/.test(words)
+  const { conflictActions } = definitionOf(table.sql);
+  return rows.verb !== 'DELETE' &&
+    conflictActions.some((action) => action === 'IGNORE' || action === 'REPLACE')
     ? `writes to '${table.name}', whose definition has a conflict clause`
     : null;
 }

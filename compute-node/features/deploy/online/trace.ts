@@ -5,11 +5,12 @@
  * Invariant: a statement whose outcome depends on blue's rows either is a stage of a table that remains, or is listed
  * in `unproven`.
  */
+import { indexDefinitionOf } from '../../../engine/sql/index-definition.ts';
 import { isSameName, quoted } from '../../../engine/sql/names.ts';
+import { pragmaOf } from '../../../engine/sql/pragma-statement.ts';
 import { hasKeyword, keywordOf, textOf } from '../../../engine/sql/syntax.ts';
 import { definitionOf } from '../../../engine/sql/table-definition.ts';
 import { tokensOf } from '../../../engine/sql/tokens.ts';
-import { parseColumnChange } from '../../../engine/worker/handle/column-change.ts';
 import { affinityOf } from '../../../engine/worker/sqlite/table-layout.ts';
 import { hasName } from '../plan/sql.ts';
 import { objectionToColumn } from './added-columns.ts';
@@ -18,12 +19,13 @@ import { type EmptyCopy, idOf, type EmptyTable } from './empty-copy.ts';
 import { fillOf } from './index-fills.ts';
 import { StatementObserver } from './observe.ts';
 import {
-  createdFrom,
   type RowStatement,
   rowStatementOf,
   simpleSelectOf,
   type SqlTokens,
 } from '../../../engine/sql/row-statements.ts';
+import { type Alteration, schemaStatementOf } from '../../../engine/sql/schema-statement.ts';
+import { statementTokens } from '../../../engine/sql/script.ts';
 import {
   expressionFor,
   insertedRows,
@@ -88,7 +90,7 @@ export class Trace {
         column.storedAs = name;
       }
       table.keepsRowids =
-        !hasKeyword(table.sql, 'WITHOUT') &&
+        definitionOf(table.sql).hasRowid &&
         !table.columns.some(({ name, isRowid }) => isRowid || isRowidName(name));
       this.blue.set(
         table.name,
@@ -108,15 +110,14 @@ export class Trace {
 
   /** Throws SqlFailure if SQLite rejects the statement. */
   add(statement: PlacedStatement): void {
-    const all = tokensOf(statement.sql);
-    const tokens = all.slice(0, all.findLastIndex(({ kind }) => kind !== 'semicolon') + 1);
+    const tokens = statementTokens(statement.sql);
     const verb = keywordOf(tokens[0]);
-    const pragma = verb === 'PRAGMA' ? (tokens[keywordOf(tokens[2]) === '.' ? 3 : 1]?.text ?? '') : '';
+    const pragma = pragmaOf(statement.sql)?.name ?? '';
     // Each file begins with this setting, and the previous one has ended with a check of the foreign keys.
     if (pragma === 'foreign_keys' && this.#last !== null)
       this.#constraints.noteReferences(this.tables, this.#last);
     if (rowStatementOf(tokens) !== null) this.#writeRows(statement, textOf(statement.sql, tokens));
-    else if (['CREATE', 'DROP', 'ALTER'].includes(verb)) this.#changeSchema(statement, tokens);
+    else if (['CREATE', 'DROP', 'ALTER'].includes(verb)) this.#changeSchema(statement);
     else if (TRACED_PRAGMAS.test(pragma)) this.#copy.execute(statement.sql);
     else if (verb === 'VACUUM') this.#vacuum();
     else if (['SELECT', 'WITH', 'VALUES'].includes(verb)) {
@@ -176,7 +177,7 @@ export class Trace {
   #readColumns(table: TracedTable, { name, sql }: EmptyTable): void {
     const old = table.columns;
     const rows = this.#copy.queryRows(COLUMNS, [name, table.schema]);
-    const isStrict = hasKeyword(sql.slice(sql.lastIndexOf(')')), 'STRICT');
+    const { isStrict } = definitionOf(sql);
     table.columns = rows.map(([column, type, defaultSql, isNotNull, isKey, isRowid], at) => {
       const affinity = String(affinityOf(String(type), isStrict));
       const unset = defaultValue(String(defaultSql ?? 'NULL'), affinity);
@@ -193,13 +194,11 @@ export class Trace {
     table.sql = sql;
   }
 
-  #changeSchema(statement: PlacedStatement, tokens: SqlTokens): void {
+  #changeSchema(statement: PlacedStatement): void {
     this.#last = statement;
-    const words = tokens.map(keywordOf);
-    const query = createdFrom(tokens);
+    const { verb, type, query = null, alteration } = schemaStatementOf(statement.sql) ?? {};
     // With foreign keys on, DROP TABLE deletes the rows first.
-    const dropping =
-      words[0] === 'DROP' && words[1] === 'TABLE' ? this.#observe(statement, statement.sql) : null;
+    const dropping = verb === 'DROP' && type === 'TABLE' ? this.#observe(statement, statement.sql) : null;
     this.#copy.change(statement.sql);
     const stored = new Map(this.#copy.tables().map((table) => [table.id, table]));
     const added = [...stored.values()].find(({ id }) => !this.#tables.has(id));
@@ -210,10 +209,7 @@ export class Trace {
       this.#tables.set(added.id, table);
       table.writtenBy ??= statement;
       if (query !== null)
-        this.#writeRows(
-          statement,
-          `INSERT INTO ${table.schema}.${quoted(table.name)} ${textOf(statement.sql, query)}`,
-        );
+        this.#writeRows(statement, `INSERT INTO ${table.schema}.${quoted(table.name)} ${query}`);
     } else if (dropping !== null) {
       const effects = dropping.writes.filter(({ target }) => target !== gone);
       const written = effects.map(({ target }) => target);
@@ -229,33 +225,40 @@ export class Trace {
     }
     for (const [id, table] of this.#tables) {
       const now = stored.get(id) as EmptyTable;
-      if (now.sql !== table.sql) this.#alter(statement, words[words[3] === '.' ? 5 : 3] ?? '', table, now);
+      if (now.sql !== table.sql) this.#alter(statement, alteration?.kind, table, now);
     }
-    if (words[0] !== 'CREATE' || !words.slice(1, 3).includes('INDEX')) return;
+    const index = indexDefinitionOf(statement.sql);
+    if (index === null) return;
     for (const table of this.#tables.values())
-      if (isSameName(table.name, tokens[words.indexOf('ON') + 1]?.text ?? ''))
-        this.#constraints.note(table, statement);
+      if (isSameName(table.name, index.table)) this.#constraints.note(table, statement);
   }
 
-  #alter(statement: PlacedStatement, action: string, table: TracedTable, now: EmptyTable): void {
+  #alter(
+    statement: PlacedStatement,
+    kind: Alteration['kind'] | undefined,
+    table: TracedTable,
+    now: EmptyTable,
+  ): void {
     const isFollowed = table.source !== null && !table.isVirtual;
-    const isColumnChange = parseColumnChange(statement.sql) !== null;
+    const isColumnChange = kind === 'redeclare-column';
+    const isRename = kind === 'rename-table' || kind === 'rename-column';
+    const isAddition = kind === 'add-column' || kind === 'add-constraint';
     // The change may remove a default or a constraint that the migration itself has applied to the rows.
     if (isFollowed && isColumnChange && table.columns.some(({ storedAs }) => storedAs === null))
       table.append(table.stageFor());
-    if (action !== 'ADD' && action !== 'RENAME') table.needsStages ||= table.stages.length > 0;
+    if (!isAddition && !isRename) table.needsStages ||= table.stages.length > 0;
     const addsColumn =
       isFollowed && definitionOf(now.sql).columns.length > definitionOf(table.sql).columns.length;
     const old = table.columns;
     this.#readColumns(table, now);
     if (!isFollowed) return;
-    const objection = addsColumn ? objectionToColumn(this.#copy, table, statement.sql) : null;
+    const objection = addsColumn ? objectionToColumn(this.#copy, table) : null;
     if (objection !== null) this.markUnproven(statement, objection, [table]);
     if (isColumnChange && table.columns.some(({ affinity }, at) => affinity !== old[at]?.affinity))
       this.markUnproven(statement, 'changes the type of a column without converting its values', [table]);
     const isCheck = isColumnChange
-      ? hasKeyword(statement.sql, 'CHECK') || hasKeyword(statement.sql, 'NOT')
-      : action !== 'RENAME' && ['CHECK', 'AS', 'SET'].some((word) => hasKeyword(statement.sql, word));
+      ? hasKeyword(statement.sql, 'CHECK', 'NOT')
+      : !isRename && hasKeyword(statement.sql, 'CHECK', 'AS', 'SET');
     if (!isCheck) return;
     table.append(table.stageFor());
     this.#noteCheck(statement, table);
@@ -321,8 +324,8 @@ export class Trace {
     const keys = this.#constraints.keysOf(table).join();
     const mayAct =
       rows.verb === 'DELETE' ||
-      (rows.resolvesConflicts && keywordOf(tokensOf(statement.sql)[2]) !== 'IGNORE') ||
-      hasKeyword(table.sql, 'CONFLICT') ||
+      (rows.resolvesConflicts && rows.conflictAction !== 'IGNORE') ||
+      definitionOf(table.sql).conflictActions.length > 0 ||
       rows.assignments.some(({ column }) => keys.includes(table.target(column)?.value.id ?? ''));
     const children = mayAct ? this.#constraints.childrenOf(table, this.tables) : [];
     if (children.length > 0)
@@ -389,7 +392,9 @@ export class Trace {
     traceAddedRows(write, table, inserted, from);
     // The new rows may be converted versions of the table's own.
     const mayReplace =
-      rows.resolvesConflicts || table.filters.length > 0 || hasKeyword(table.sql, 'CONFLICT');
+      rows.resolvesConflicts ||
+      table.filters.length > 0 ||
+      definitionOf(table.sql).conflictActions.length > 0;
     if (table.source !== null && mayReplace)
       for (const column of table.columns) traceUnknownValues(write, column);
     return objection;

@@ -1,10 +1,10 @@
 /** Finds out on which columns and random numbers an expression may depend. Only SQLite ever evaluates it. */
 import { isVolatile } from '../../diff/volatile.ts';
 import { foldName, isSameName } from '../../../engine/sql/names.ts';
-import { keywordOf, listAt } from '../../../engine/sql/syntax.ts';
+import { keywordOf } from '../../../engine/sql/syntax.ts';
 import { definitionOf } from '../../../engine/sql/table-definition.ts';
 import { tokensOf } from '../../../engine/sql/tokens.ts';
-import { clauseAt, type SqlTokens } from '../../../engine/sql/row-statements.ts';
+import type { SqlTokens } from '../../../engine/sql/row-statements.ts';
 import type { TracedColumn, TracedTable, TracedValue } from './traced-table.ts';
 
 export const NULL_VALUE: TracedValue = {
@@ -43,9 +43,9 @@ export function columnValue(table: TracedTable, name: string): TracedValue | und
   const known = table.target(name);
   if (known !== undefined || table.isVirtual) return known?.value;
   if (table.isHiddenRowid(name)) return { ...NULL_VALUE, id: `rowid of ${table.source}`, reads: ['rowid'] };
-  const generated = definitionOf(table.sql).columns.find((column) => isSameName(column.name, name))?.tokens;
-  if (generated === undefined) return undefined;
-  const [expression = []] = listAt(generated, clauseAt(generated, 'AS') + 1).items;
+  const column = definitionOf(table.sql).columns.find((one) => isSameName(one.name, name));
+  if (column === undefined) return undefined;
+  const expression = column.generatedAs?.tokens ?? [];
   // Its own name can occur only as a function, a type or a keyword.
   const tokens = expression.filter(({ text }) => !isSameName(text, name));
   return { ...dependenciesOf(table, tokens), id: fingerprintOf(table, tokens) };

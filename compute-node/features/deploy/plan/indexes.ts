@@ -7,8 +7,9 @@
  */
 import type { Schema, SchemaObject } from '../../diff/schema.ts';
 import { foldName, isSameName, quoted } from '../../../engine/sql/names.ts';
-import { isName, keywordOf, listAt, namesIn } from '../../../engine/sql/syntax.ts';
+import { isName, keywordOf, listAt, namesIn, namesOf } from '../../../engine/sql/syntax.ts';
 import { type Token, tokensOf } from '../../../engine/sql/tokens.ts';
+import { tokensIn } from '../../../engine/sql/trigger-definition.ts';
 import { virtualTableOf } from '../../../engine/sql/virtual-table-definition.ts';
 import { columnNames, findTable, virtualTables } from './inspect.ts';
 import { cannotFollow, hasName, ownOption } from './sql.ts';
@@ -134,13 +135,9 @@ export function namesReadBy(
   // The loop also visits the names that it adds to the set, so it follows nested views.
   for (const name of names) {
     const view = schema.objects.find((object) => object.type === 'view' && isSameName(object.name, name));
-    for (const more of namesIn(tokensOf(view?.sql ?? ''))) names.add(foldName(more));
+    for (const more of namesOf(view?.sql ?? '')) names.add(foldName(more));
   }
   return names;
-}
-
-function tokensIn({ condition, statements }: Trigger): readonly Token[] {
-  return [...condition, ...statements.flatMap(({ tokens }) => tokens)];
 }
 
 /** Returns true if the same writes give the index the same entries on both sides. */

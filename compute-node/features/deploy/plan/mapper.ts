@@ -11,6 +11,7 @@ import type { TableShape } from '../../diff/schema.ts';
 import type { Row } from '../../diff/side.ts';
 import { type Engine, type EngineConnection, SqlFailure } from '../../../engine/api.ts';
 import { quoted } from '../../../engine/sql/names.ts';
+import { asTemporary } from '../../../engine/sql/table-definition.ts';
 import { InvalidMap } from './maps.ts';
 import { runRecipe } from './recipe-runner.ts';
 import { pick, placeholders } from './sql.ts';
@@ -55,7 +56,7 @@ export class Mapper {
     const refusal = (reason: string): Error => new InvalidMap(table, reason);
     try {
       if (!this.#tables.has(source.name)) {
-        const create = source.sql.replace(/^CREATE\s+TABLE/i, 'CREATE TEMP TABLE');
+        const create = asTemporary(source.sql);
         await this.#run('PRAGMA foreign_keys = OFF', 'PRAGMA ignore_check_constraints = ON', create);
         this.#tables.add(source.name);
       }

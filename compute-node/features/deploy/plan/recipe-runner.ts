@@ -12,6 +12,7 @@ import type { TableShape } from '../../diff/schema.ts';
 import type { Query, Row } from '../../diff/side.ts';
 import type { EngineConnection } from '../../../engine/api.ts';
 import { quoted } from '../../../engine/sql/names.ts';
+import { asTemporary } from '../../../engine/sql/table-definition.ts';
 import { columnNames } from './inspect.ts';
 import type { ParsedMap } from './maps.ts';
 import { pick, placeholders, runAll } from './sql.ts';
@@ -85,7 +86,7 @@ async function runStage(
   const query = (text: string): Query => ({ sql: text, args: [] });
   const tables = into === undefined ? [table] : [table, into];
   const names = tables.map(({ name }) => `temp.${quoted(name)}`);
-  const setup = tables.map(({ definition }) => definition.replace(/^CREATE TABLE/, 'CREATE TEMP TABLE'));
+  const setup = tables.map(({ definition }) => asTemporary(definition));
   // Before an insert, SQLite shows a rowid that it has yet to choose as -1.
   if (into?.needsKey)
     setup.push(

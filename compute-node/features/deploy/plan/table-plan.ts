@@ -3,13 +3,12 @@ import type { Side } from '../../../../src/register/deployment.ts';
 import type { TableColumn, TableShape } from '../../diff/schema.ts';
 import type { Row } from '../../diff/side.ts';
 import { isSameName, quoted } from '../../../engine/sql/names.ts';
-import { hasKeyword } from '../../../engine/sql/syntax.ts';
-import { tokensOf } from '../../../engine/sql/tokens.ts';
+import { definitionOf } from '../../../engine/sql/table-definition.ts';
 import { columnNames } from './inspect.ts';
 import { hiddenRowid, type Mapper } from './mapper.ts';
 import { InvalidMap, type ParsedMap } from './maps.ts';
 import { cannotFollow, hasName, keyText, mapOption, OR_MIGRATE, pick, shownName } from './sql.ts';
-import { isVolatile } from '../../diff/volatile.ts';
+import { isVolatileSql } from '../../diff/volatile.ts';
 
 /** Where a column of the target gets its value. */
 export interface Origin {
@@ -132,7 +131,7 @@ export async function planTable(request: TableRequest): Promise<FollowedTable> {
           ? []
           : [mapped.length],
     ownRowid: copiedRowid === null ? targetRowid : null,
-    hasCounter: hasKeyword(target.sql, 'AUTOINCREMENT'),
+    hasCounter: definitionOf(target.sql).isAutoincrement,
   };
 }
 
@@ -149,7 +148,7 @@ export function defaultedColumns({ target, unmapped, volatile }: FollowedTable):
 }
 
 export function hasVolatileDefault({ defaultSql }: TableColumn): boolean {
-  return isVolatile(tokensOf(defaultSql ?? ''));
+  return isVolatileSql(defaultSql ?? '');
 }
 
 /** Names a row by its key, or else by its values. */

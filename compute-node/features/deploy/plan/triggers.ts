@@ -7,7 +7,7 @@
 import type { Schema } from '../../diff/schema.ts';
 import { isSameName } from '../../../engine/sql/names.ts';
 import { keywordOf, namesIn } from '../../../engine/sql/syntax.ts';
-import type { TriggerStatement } from '../../../engine/sql/trigger-definition.ts';
+import { raisesIn, tokensIn, type TriggerStatement } from '../../../engine/sql/trigger-definition.ts';
 import { contentTriggers, type PlannedIndex } from './indexes.ts';
 import { findTable } from './inspect.ts';
 import { cannotFollow, hasName, ownOption } from './sql.ts';
@@ -40,7 +40,7 @@ export function planTriggers({ source, target, tables, indexes }: TriggerRequest
     const statements = trigger.statements.filter((statement) => {
       if (statement.written !== null) return writesIndex(statement, 'triggers');
       // RAISE(IGNORE) skips the rest of an AFTER trigger, but skips the row in a BEFORE trigger.
-      const isSkip = statement.tokens.some((token) => keywordOf(token) === 'IGNORE');
+      const isSkip = raisesIn(statement.tokens).includes('IGNORE');
       return isSkip ? trigger.timing === 'AFTER' : isNewCheck;
     });
     return statements.length === 0 ? [] : [{ ...trigger, statements }];
@@ -90,9 +90,7 @@ function inOrder(tables: readonly FollowedTable[], triggers: readonly Trigger[])
     seen.add(table);
     const read = triggers
       .filter((trigger) => trigger.event === 'INSERT' && isSameName(trigger.table, table.target.name))
-      .flatMap(({ condition, statements }) =>
-        namesIn([...condition, ...statements.flatMap(({ tokens }) => tokens)]),
-      );
+      .flatMap((trigger) => namesIn(tokensIn(trigger)));
     for (const other of read.length === 0 ? [] : tables) if (hasName(read, other.target.name)) visit(other);
     ordered.push(table);
   };

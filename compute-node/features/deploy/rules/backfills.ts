@@ -6,11 +6,10 @@ import { stored } from '../../diff/defaults.ts';
 import type { TableColumn, TableShape } from '../../diff/schema.ts';
 import type { EngineConnection } from '../../../engine/api.ts';
 import { quoted } from '../../../engine/sql/names.ts';
-import { tokensOf } from '../../../engine/sql/tokens.ts';
 import { affinityOf } from '../../../engine/worker/sqlite/table-layout.ts';
 import { cannotFollow, mapOption, runAll, shownName } from '../plan/sql.ts';
 import { defaultedColumns, type FollowedTable, hasVolatileDefault } from '../plan/table-plan.ts';
-import { atTime, isRandom } from '../../diff/volatile.ts';
+import { atTime, isRandomSql } from '../../diff/volatile.ts';
 
 /** The default is evaluated this often, at times that are spread over the migration. */
 const SAMPLES = 256;
@@ -42,7 +41,7 @@ async function isBackfilled(
   startMicros: number,
 ): Promise<boolean> {
   const value = `${quoted(column.name)} COLLATE BINARY`;
-  const isRandomDefault = isRandom(tokensOf(column.defaultSql ?? ''));
+  const isRandomDefault = isRandomSql(column.defaultSql ?? '');
   const isUnlike = `
     SELECT sum(typeof(${value}) NOT IN (SELECT typeof(v) FROM _tidemark_samples) AND
                (SELECT count(DISTINCT typeof(v)) = 1 FROM _tidemark_samples)

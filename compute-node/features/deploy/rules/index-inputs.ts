@@ -5,8 +5,6 @@
 import { TidemarkError } from '../../../../src/base/errors.ts';
 import type { TableShape } from '../../diff/schema.ts';
 import { foldName, isSameName } from '../../../engine/sql/names.ts';
-import { keywordOf, namesIn } from '../../../engine/sql/syntax.ts';
-import { tokensOf } from '../../../engine/sql/tokens.ts';
 import { fillersOf, hasSameFillers, namesReadBy } from '../plan/indexes.ts';
 import { columnNames, type SideSchema } from '../plan/inspect.ts';
 import type { ApplyPlan } from '../plan/plan.ts';
@@ -77,10 +75,8 @@ function missedChange(green: SideSchema, fillers: readonly Trigger[], table: Tab
   return inserts.length === 0 && isChild ? 'a row is inserted' : null;
 }
 
-function firesFor({ scope }: Trigger, column: string): boolean {
-  const tokens = tokensOf(scope);
-  const on = tokens.findIndex((token) => keywordOf(token) === 'ON');
-  return on === 0 || hasName(namesIn(tokens.slice(1, on)), column);
+function firesFor({ columns }: Trigger, column: string): boolean {
+  return columns === null || hasName(columns, column);
 }
 
 function refersTo({ foreignKeys }: SideSchema, child: string, parent: string): boolean {

@@ -1,17 +1,11 @@
 /** Reads from a statement's text which rows it can write, for the record that green keeps (draft-writes.ts). */
 import type { DraftWrite } from '../../../../src/register/deployment.ts';
 import { foldName } from '../../../engine/sql/names.ts';
-import { objectChangeOf } from '../../../engine/sql/object-change.ts';
-import { statementsIn } from '../../../engine/sql/script.ts';
-import {
-  isName,
-  keywordOf,
-  listAt,
-  namesIn,
-  outsideParentheses,
-  splitAtCommas,
-} from '../../../engine/sql/syntax.ts';
-import { type Token, tokensOf } from '../../../engine/sql/tokens.ts';
+import { rowStatementOf } from '../../../engine/sql/row-statements.ts';
+import { schemaStatementOf } from '../../../engine/sql/schema-statement.ts';
+import { statementsIn, statementTokens } from '../../../engine/sql/script.ts';
+import { isName, keywordOf, listAt, namesIn, splitAtCommas } from '../../../engine/sql/syntax.ts';
+import type { Token } from '../../../engine/sql/tokens.ts';
 import { type TriggerDefinition, triggerOf } from '../../../engine/sql/trigger-definition.ts';
 import { verbOf } from '../../../engine/sql/words.ts';
 
@@ -58,61 +52,45 @@ function nameOf(token: Token | undefined): string {
 function writeOf(sql: string): DraftWrite | null {
   const verb = verbOf(sql);
   if (!/^(?:INSERT|REPLACE|UPDATE|DELETE|CREATE|ALTER)$/.test(verb)) return null;
-  const tokens = tokensOf(sql);
+  const tokens = statementTokens(sql);
   const names = [...new Set(namesIn(tokens).map(foldName))];
-  if (verb === 'CREATE' || verb === 'ALTER') return schemaWriteOf(sql, tokens, names);
-  const outside = outsideParentheses(tokens);
-  const words = outside.map(keywordOf);
-  const start = words.indexOf(verb);
-  let at = start + (verb === 'UPDATE' ? 1 : 2) + (words[start + 1] === 'OR' ? 2 : 0);
-  if (words[at + 1] === '.') at += 2;
-  const table = nameOf(outside[at]);
-  if (verb === 'DELETE') return { kind: 'delete', table, names };
-  const rest = tokens.slice(tokens.indexOf(outside[at] as Token) + 1);
-  if (verb === 'UPDATE') return { kind: 'update', table, names, columns: assignedIn(rest) };
-  const hasClause = verb === 'REPLACE' || words[start + 1] === 'OR' || words.includes('CONFLICT');
-  const source = start === 0 && !hasClause ? copiedBy(rest) : null;
+  const rows = rowStatementOf(tokens);
+  if (rows === null) return schemaWriteOf(sql, names);
+  const table = foldName(rows.table);
+  if (rows.verb === 'DELETE') return { kind: 'delete', table, names };
+  if (rows.verb === 'UPDATE')
+    return { kind: 'update', table, names, columns: rows.assignments.map(({ column }) => foldName(column)) };
+  const rest = tokens.slice(rows.next);
+  const hasClause = rows.conflictAction !== null || rows.resolvesConflicts;
+  const source = rows.hasWith || hasClause ? null : copiedBy(rest);
   if (source !== null) return { kind: 'copy', table, names, ...source };
-  return {
-    kind: rest.some((token) => keywordOf(token) === 'FROM') || start > 0 ? 'insert' : 'seed',
-    table,
-    names,
-  };
+  const readsRows = rows.hasWith || rest.some((token) => keywordOf(token) === 'FROM');
+  return { kind: readsRows ? 'insert' : 'seed', table, names };
 }
 
 /** A view or a trigger writes nothing yet, but may carry a later statement to other tables. */
-function schemaWriteOf(sql: string, tokens: readonly Token[], names: readonly string[]): DraftWrite | null {
-  const change = objectChangeOf(sql);
-  if (change === null) {
-    const words = tokens.map(keywordOf);
-    const at = words.indexOf('RENAME');
-    if (words[0] !== 'ALTER' || at < 0 || words.at(-2) !== 'TO') return null;
-    const columns = [nameOf(tokens.at(-3)), nameOf(tokens.at(-1))];
-    return { kind: 'rename', table: nameOf(tokens[at - 1]), names: [], columns };
+function schemaWriteOf(sql: string, names: readonly string[]): DraftWrite | null {
+  const statement = schemaStatementOf(sql);
+  if (statement === null) return null;
+  const { type, query, alteration } = statement;
+  const table = foldName(statement.name);
+  if (alteration?.kind === 'rename-column')
+    return {
+      kind: 'rename',
+      table,
+      names: [],
+      columns: [alteration.column, alteration.newName].map(foldName),
+    };
+  if (alteration?.kind === 'rename-table')
+    return { kind: 'rename', table, names: [], other: foldName(alteration.newName) };
+  if (type === 'VIEW') return { kind: 'view', table, names };
+  if (type === 'TRIGGER') {
+    const trigger = triggerOf(sql);
+    return triggerWrite(trigger.on.name, trigger, names);
   }
-  const table = foldName(change.name);
-  if (change.newName !== null) return { kind: 'rename', table, names: [], other: foldName(change.newName) };
-  if (change.type === 'VIEW') return { kind: 'view', table, names };
-  if (change.type === 'TRIGGER') {
-    const on = tokens.findIndex((token) => keywordOf(token) === 'ON');
-    return triggerWrite(
-      nameOf(tokens[on + (keywordOf(tokens[on + 2]) === '.' ? 3 : 1)]),
-      triggerOf(sql),
-      names,
-    );
-  }
-  if (change.query === null) return null;
-  const source = copiedBy(tokensOf(change.query));
+  if (query === null) return null;
+  const source = copiedBy(statementTokens(query));
   return source === null ? { kind: 'insert', table, names } : { kind: 'copy', table, names, ...source };
-}
-
-/** Returns the columns that an UPDATE sets. `tokens` follow the table's name. */
-function assignedIn(tokens: readonly Token[]): readonly string[] {
-  const items = splitAtCommas(tokens.slice(tokens.findIndex((token) => keywordOf(token) === 'SET') + 1));
-  return items.flatMap((item) => {
-    const equals = item.findIndex((token) => keywordOf(token) === '=');
-    return equals < 0 ? [] : item.slice(0, equals).filter(isName).map(nameOf);
-  });
 }
 
 /** Recognizes `[(a, b)] SELECT a, c FROM TABLE` and `SELECT * FROM TABLE`, which keep every row and value. */

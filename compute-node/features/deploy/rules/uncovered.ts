@@ -4,8 +4,7 @@
  */
 import type { DraftWrite, UnprovenStatement } from '../../../../src/register/deployment.ts';
 import { foldName, isSameName } from '../../../engine/sql/names.ts';
-import { namesIn } from '../../../engine/sql/syntax.ts';
-import { tokensOf } from '../../../engine/sql/tokens.ts';
+import { namesOf } from '../../../engine/sql/syntax.ts';
 import { columnNames, findTable, ownerOf, userTables, virtualTables } from '../plan/inspect.ts';
 import type { ApplyPlan } from '../plan/plan.ts';
 import { hasName } from '../plan/sql.ts';
@@ -152,7 +151,7 @@ function reachedFrom(
   // The loop also visits what it adds.
   for (const name of reached) {
     for (const { table, sql } of definitions)
-      if (isSameName(table, name)) for (const one of namesIn(tokensOf(sql))) reached.add(foldName(one));
+      if (isSameName(table, name)) for (const one of namesOf(sql)) reached.add(foldName(one));
     for (const { kind, table, other, names: read } of record) {
       if (kind === 'rename' && other === name) reached.add(table);
       if (table === name) for (const one of read) reached.add(one);

@@ -8,8 +8,7 @@
  * Without a proof, a column that has its old name is taken to be the same, and all other readings stay open.
  */
 import { foldName } from '../../../engine/sql/names.ts';
-import { clusteredKeyLength } from '../../../engine/sql/table-definition.ts';
-import { tokensOf } from '../../../engine/sql/tokens.ts';
+import { definitionOf } from '../../../engine/sql/table-definition.ts';
 import { shadowOwners } from '../../../engine/sql/virtual-table-definition.ts';
 import { isSameValue } from '../rows.ts';
 import type { Row } from '../side.ts';
@@ -212,15 +211,14 @@ function fewestFor(before: SchemaEntry, after: SchemaEntry): number {
  * do not prove that: adding a column and then dropping one that holds only that column's default changes no byte.
  */
 function unmovedColumns(records: readonly Row[], createTable: string): number {
-  const words = tokensOf(createTable).flatMap(({ kind, text }) => (kind === 'word' ? [foldName(text)] : []));
+  const { columns, hasRowid, keyLength } = definitionOf(createTable);
+  const hasDefault = columns.some((column) => column.hasDefault);
   const width = Math.max(...records.map(({ length }) => length));
   const last = [...Array(width).keys()].findLast((field) => {
     const [first = null, ...others] = records.flatMap((record) => record.slice(field, field + 1));
-    return (
-      others.some((value) => !isSameValue(value, first)) || (first !== null && !words.includes('default'))
-    );
+    return others.some((value) => !isSameValue(value, first)) || (first !== null && !hasDefault);
   });
   // Stored generated columns take up fields, and so does the key of a WITHOUT ROWID table, which comes first.
-  const keyFields = clusteredKeyLength(createTable);
-  return Math.max(0, (last ?? -1) + 1 - keyFields - words.filter((word) => word === 'stored').length);
+  const keyFields = hasRowid ? 0 : keyLength;
+  return Math.max(0, (last ?? -1) + 1 - keyFields - columns.filter(({ isStored }) => isStored).length);
 }

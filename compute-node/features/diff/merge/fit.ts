@@ -4,8 +4,7 @@
  * is therefore rejected in advance.
  */
 import { TidemarkError } from '../../../../src/base/errors.ts';
-import { keywordOf } from '../../../engine/sql/syntax.ts';
-import { tokensOf } from '../../../engine/sql/tokens.ts';
+import { definitionOf } from '../../../engine/sql/table-definition.ts';
 import type { ComparedTable } from '../rows.ts';
 import type { TableShape } from '../schema.ts';
 
@@ -51,13 +50,7 @@ export function refuseIncompatibleTables(
  * and IGNORE silently lose a row when a changeset conflicts with it.
  */
 function conflictClause(sql: string): string | null {
-  const words = tokensOf(sql).map(keywordOf);
-  for (const [index, word] of words.entries()) {
-    const response = words[index + 2];
-    if (word === 'ON' && words[index + 1] === 'CONFLICT' && response !== undefined && response !== 'ABORT')
-      return response;
-  }
-  return null;
+  return definitionOf(sql).conflictActions.find((action) => action !== 'ABORT') ?? null;
 }
 
 function incompatibleSchema(message: string): TidemarkError {

@@ -199,7 +199,7 @@ export class VirtualTables {
 }
 
 function isConditionalInsert({ sql }: SchemaObject): boolean {
-  return triggerOf(sql).event === 'INSERT' && (hasKeyword(sql, 'WHEN') || hasKeyword(sql, 'WHERE'));
+  return triggerOf(sql).event === 'INSERT' && hasKeyword(sql, 'WHEN', 'WHERE');
 }
 
 function conflict({ name }: SchemaObject, problem: string): TidemarkError {

@@ -5,7 +5,7 @@
 import { TidemarkError } from '../../../../src/base/errors.ts';
 import { SqlFailure } from '../../../engine/api.ts';
 import { isSameName, quoted } from '../../../engine/sql/names.ts';
-import { referencesOf } from '../../../engine/sql/table-definition.ts';
+import { definitionOf } from '../../../engine/sql/table-definition.ts';
 import { triggerOf } from '../../../engine/sql/trigger-definition.ts';
 import { type Schema, type SchemaObject, schemaChanges } from '../schema.ts';
 import { type DiffSide, queryOne } from '../side.ts';
@@ -129,7 +129,7 @@ async function statementUsing(side: DiffSide, { type, table, sql }: SchemaObject
 
 /** Returns the columns of `parent` that a table's foreign keys name, or null if none refers to it. */
 function referencedColumns(createTable: string, parent: string): readonly string[] | null {
-  const keys = referencesOf(createTable).filter(({ table }) => isSameName(table, parent));
+  const keys = definitionOf(createTable).references.filter(({ table }) => isSameName(table, parent));
   return keys.length === 0 ? null : keys.flatMap(({ columns }) => columns);
 }
 

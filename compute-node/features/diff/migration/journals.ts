@@ -4,7 +4,7 @@
  */
 import { isJournalTable, isWrittenByMigrate } from '../../../../src/base/journal-tables.ts';
 import { foldName, quoted } from '../../../engine/sql/names.ts';
-import { hasKeyword } from '../../../engine/sql/syntax.ts';
+import { definitionOf } from '../../../engine/sql/table-definition.ts';
 import { noSuchTable } from '../missing-table.ts';
 import { textOfRow } from '../rows.ts';
 import type { Schema, SchemaOnSide, TableShape } from '../schema.ts';
@@ -81,7 +81,9 @@ export function namingColumns({ columns }: TableShape): readonly string[] {
 }
 
 function standaloneTables({ tables }: Schema): readonly TableShape[] {
-  return [...tables.values()].filter(({ isShadow, sql }) => !isShadow && !hasKeyword(sql, 'REFERENCES'));
+  return [...tables.values()].filter(
+    ({ isShadow, sql }) => !isShadow && definitionOf(sql).references.length === 0,
+  );
 }
 
 function isUsualColumn(words: string): boolean {

@@ -4,10 +4,10 @@
  */
 import { TidemarkError } from '../../../../src/base/errors.ts';
 import { SqlFailure } from '../../../engine/api.ts';
+import { isUniqueIndex } from '../../../engine/sql/index-definition.ts';
 import { isSameName, quoted } from '../../../engine/sql/names.ts';
-import { hasKeyword } from '../../../engine/sql/syntax.ts';
 import { definitionOf } from '../../../engine/sql/table-definition.ts';
-import { mayCreateVectorIndex, parseVectorIndex } from '../../vectors/index-definition.ts';
+import { createsVectorIndex } from '../../vectors/index-definition.ts';
 import { isSameSql } from '../definitions.ts';
 import { type NumberChange, raiseCounter } from '../numbers.ts';
 import type { SchemaObject } from '../schema.ts';
@@ -69,7 +69,7 @@ export class Migrator {
     for (const index of await this.#missing('index')) {
       if (this.#loose.some(({ name }) => isSameName(name, index.table))) continue;
       // A vector index waits for the rows, because the source may have corrected invalid vectors.
-      if (mayCreateVectorIndex(index.sql) && parseVectorIndex(index.sql) !== null) continue;
+      if (createsVectorIndex(index.sql)) continue;
       await this.#run(index.sql).catch((error: unknown) => {
         if (!isConstraintFailure(error)) throw error;
       });
@@ -133,7 +133,7 @@ export class Migrator {
       const sql = findObject({ objects: this.#wanted }, object)?.sql ?? '';
       if (object.type === 'index' ? isSameSql(sql, object.sql) : sql === object.sql) continue;
       await this.#run(`DROP ${object.type} IF EXISTS ${quoted(object.name)}`);
-      if (object.type === 'index' && hasKeyword(object.sql, 'UNIQUE')) this.changed.add(object.table);
+      if (object.type === 'index' && isUniqueIndex(object.sql)) this.changed.add(object.table);
     }
   }
 
@@ -175,12 +175,12 @@ export class Migrator {
     }
     if (!isDone) await this.#run('ROLLBACK TO alter_in_place');
     await this.#run('RELEASE alter_in_place');
-    if (additions.some(({ sql }) => hasKeyword(sql, 'REFERENCES'))) this.changed.add(name);
+    if (additions.some(({ references }) => references.length > 0)) this.changed.add(name);
     return isDone;
   }
 
   async #restoreCounter({ name, merged }: TablePlan, numbers: readonly NumberChange[]): Promise<void> {
-    if (!hasKeyword(merged.sql, 'AUTOINCREMENT')) return;
+    if (!definitionOf(merged.sql).isAutoincrement) return;
     const own = this.#counters.find(([table]) => table === name)?.[1];
     // A rebuild counts the highest key too, even if an UPDATE assigned it.
     const [[highest] = []] = await queryOne(

@@ -18,6 +18,10 @@ import type { Step } from '../../../engine/api.ts';
 import { outcomeUnknown } from '../../../engine/outcome.ts';
 import { reportError, SessionError } from '../../../session/errors.ts';
 import { LostTransaction } from '../../../session/lost-transaction.ts';
+import { isOneStatement } from '../../../session/transaction-effect.ts';
+import { pragmaOf } from '../../../engine/sql/pragma-statement.ts';
+import { isTrue } from '../../../engine/sql/text.ts';
+import { leavesState } from '../../../engine/sql/traceless-pragmas.ts';
 import { endsTransaction, transactionEffect } from '../../../engine/sql/transaction-statement.ts';
 import { isReadOnly } from '../../../server/access/require.ts';
 import type { BufferAccount } from '../../../server/hrana/buffer-budget.ts';
@@ -38,9 +42,6 @@ import {
 import { type LocalClient, routeRequest } from './routing.ts';
 import { runSteps } from './run-steps.ts';
 import { screenStatement } from './screen-statement.ts';
-
-const SETS_FOREIGN_KEYS = /^\s*PRAGMA\s+foreign_keys\s*=\s*(?:(on|true|yes|1)|off|false|no|0)[\s;]*$/i;
-const MAY_SET_STATE = /\b(?:PRAGMA|TEMP|TEMPORARY)\b/i;
 
 const CONNECTION_LOST =
   'the transaction has lost its connection, and was rolled back unless an earlier COMMIT had ended it';
@@ -195,15 +196,20 @@ async function keepsState(
   hasFailed: boolean,
 ): Promise<boolean> {
   const texts = steps.map(({ statement }) => statement.sql);
-  connection.mayHaveOtherState ||= texts.some(
-    (sql) => MAY_SET_STATE.test(sql) && !SETS_FOREIGN_KEYS.test(sql),
-  );
+  connection.mayHaveOtherState ||= texts.some((sql) => leavesState(sql) && foreignKeysSetBy(sql) === null);
   const hadState = listing?.hasState === true;
   if (connection.isInTransaction || !connection.stream.isOpen) return hadState;
   if (connection.stream.hasNothingToLose) return false;
-  const setting = SETS_FOREIGN_KEYS.exec(texts.length === 1 ? (texts[0] ?? '') : '');
+  const setting = foreignKeysSetBy(texts.length === 1 ? (texts[0] ?? '') : '');
   if (setting === null || hasFailed || connection.mayHaveOtherState) return true;
-  return (setting[1] !== undefined) !== (await source.enforcesForeignKeys(name).catch(() => null));
+  return setting !== (await source.enforcesForeignKeys(name).catch(() => null));
+}
+
+/** Returns the value if the text is only `PRAGMA foreign_keys = …` with a plain one, otherwise null. */
+function foreignKeysSetBy(sql: string): boolean | null {
+  const { name, argument } = pragmaOf(sql) ?? {};
+  if (name !== 'foreign_keys' || !isOneStatement(sql)) return null;
+  return /^(?:on|true|yes|1|off|false|no|0)$/.test(argument ?? '') ? isTrue(argument ?? '') : null;
 }
 
 /** Makes the listing match the connection (invariant 1). Returns true if the client may still be listed. */

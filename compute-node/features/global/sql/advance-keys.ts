@@ -12,14 +12,12 @@ import type { Engine } from '../../../engine/api.ts';
 import { MAX_REGIONS } from '../link/limits.ts';
 import { slotsOf } from '../link/roster.ts';
 import type { GlobalState } from '../link/state.ts';
+import { definitionOf } from '../../../engine/sql/table-definition.ts';
 
-/**
- * Adds the counters of tables that never had a row. The LIKE may also match a table without AUTOINCREMENT, whose
- * counter SQLite ignores.
- */
-const ADD_MISSING = `INSERT INTO sqlite_sequence (name, seq)
-  SELECT name, 0 FROM sqlite_schema
-  WHERE type = 'table' AND sql LIKE '%autoincrement%' AND name NOT IN (SELECT name FROM sqlite_sequence WHERE name IS NOT NULL)`;
+/** A table that never had a row has no counter yet. */
+const WITHOUT_COUNTER = `SELECT name, sql FROM sqlite_schema
+  WHERE type = 'table' AND rootpage > 0 AND name NOT IN (SELECT name FROM sqlite_sequence WHERE name IS NOT NULL)`;
+const ADD_COUNTER = 'INSERT INTO sqlite_sequence (name, seq) VALUES (?1, 0)';
 const ADVANCE = 'UPDATE sqlite_sequence SET seq = seq + ?1 WHERE seq <= 9223372036854775807 - 2 * ?1';
 /** Moves on to the next key that leaves the remainder ?2 when it is divided by ?1. */
 const ALIGN = `UPDATE sqlite_sequence SET seq = seq + (?1 + ?2 - seq % ?1) % ?1
@@ -34,9 +32,13 @@ export async function advanceKeys(engine: Engine, state: Promoted): Promise<void
     { sql: "SELECT 1 FROM sqlite_schema WHERE name = 'sqlite_sequence'", args: [] },
   ]);
   if (found?.length === 0) return;
-  await runQueries(connection, [
+  const [, tables = []] = await runQueries(connection, [
     { sql: 'BEGIN IMMEDIATE', args: [] },
-    { sql: ADD_MISSING, args: [] },
+    { sql: WITHOUT_COUNTER, args: [] },
+  ]);
+  const missing = tables.filter(([, sql]) => definitionOf(String(sql)).isAutoincrement).map(([name]) => name);
+  await runQueries(connection, [
+    ...missing.map((name = null) => ({ sql: ADD_COUNTER, args: [name] })),
     ...updatesFor(state),
     { sql: 'COMMIT', args: [] },
   ]);

@@ -273,6 +273,11 @@ export const SCHEDULES: Readonly<Record<string, string>> = {
     a: BEGIN CONCURRENT
     a: INSERT OR REPLACE INTO p (who) VALUES ('a'), ('a')
     a: SELECT who FROM p => a; copy; a; copy`,
+  'a trigger that moves a row under an alias gets no reserved rowid': `
+    c: CREATE TRIGGER moves AFTER INSERT ON p WHEN new.who = 'a' BEGIN UPDATE p AS x SET id = id + 1; END
+    a: BEGIN CONCURRENT
+    a: INSERT OR REPLACE INTO p (who) VALUES ('a'), ('b')
+    a: SELECT who FROM p => a; b`,
   'tables of every shape accept concurrent inserts': `
     c: CREATE TABLE odd ("a""b" TEXT PRIMARY KEY, rowid, g AS (rowid + 1))
     c: CREATE TABLE keyed (k PRIMARY KEY) WITHOUT ROWID

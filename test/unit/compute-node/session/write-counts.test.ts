@@ -70,3 +70,14 @@ describe('write counts on a connection that has not written', () => {
     expect(() => new WriteCounts().check(sql)).not.toThrow();
   });
 });
+
+it('takes no word in a comment or a definition of a script for a write', () => {
+  const counts = new WriteCounts();
+  counts.noteScript('-- insert later\nCREATE TABLE t (a REFERENCES p ON DELETE CASCADE)', true);
+  expect(() => counts.check('SELECT last_insert_rowid()')).toThrow('no write on this connection');
+  expect(() => counts.check('SELECT changes()')).toThrow('no write on this connection');
+});
+
+it('knows that an INSERT into a column named conflict sets the rowid', () => {
+  afterFailover().check('INSERT INTO t (conflict, ignore) VALUES (1, 2); SELECT last_insert_rowid()');
+});

@@ -2,12 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { foldName, isSameName, quoted } from '../../../../../compute-node/engine/sql/names.ts';
 import { statementsIn } from '../../../../../compute-node/engine/sql/script.ts';
-import {
-  clusteredKeyLength,
-  definitionOf,
-  referencesOf,
-  verifyColumnNames,
-} from '../../../../../compute-node/engine/sql/table-definition.ts';
+import { definitionOf, verifyColumnNames } from '../../../../../compute-node/engine/sql/table-definition.ts';
 import { isPragmaQuery, mayReadWriteCounts } from '../../../../../compute-node/engine/sql/text.ts';
 import { tokensOf } from '../../../../../compute-node/engine/sql/tokens.ts';
 import { triggerOf } from '../../../../../compute-node/engine/sql/trigger-definition.ts';
@@ -157,10 +152,8 @@ describe('a table definition', () => {
       expect(definitionOf(sql).columns.map((column) => [column.name, column.isGenerated])).toEqual(
         columns.map(([column, hidden]) => [column, hidden !== 0n]),
       );
-      expect(clusteredKeyLength(sql)).toBe(
-        option === '' ? 0 : columns.filter(([, , pk]) => pk !== 0n).length,
-      );
-      expect(referencesOf(sql).map((one) => [one.table, ...one.columns])).toEqual(
+      expect(definitionOf(sql).keyLength).toBe(columns.filter(([, , pk]) => pk !== 0n).length);
+      expect(definitionOf(sql).references.map((one) => [one.table, ...one.columns])).toEqual(
         db.query('SELECT "table", "to" FROM pragma_foreign_key_list(?)', [table.name]),
       );
     });

@@ -115,6 +115,12 @@ describe('the key gap of a promotion', () => {
     expect(await rowsOf(insert('t'))).toEqual([9223372036854775801n]);
   });
 
+  it('adds no counter for a table that only has the word in a comment', async () => {
+    await rowsOf(create('counted'), 'CREATE TABLE plain (id INTEGER PRIMARY KEY /* no AUTOINCREMENT */)');
+    await advanceKeys(engine, PROMOTED);
+    expect(await rowsOf('SELECT name FROM sqlite_sequence')).toEqual(['counted']);
+  });
+
   it('changes nothing in a database without counters', async () => {
     await advanceKeys(engine, PROMOTED);
     expect(engine.lsn).toBe(0);

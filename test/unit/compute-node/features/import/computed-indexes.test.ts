@@ -44,6 +44,7 @@ describe('an index that differs', () => {
   it.each([
     ['the text of a REAL', `${TABLE}; CREATE UNIQUE INDEX i ON t (x || '')`, ''],
     ['JSON', `${TABLE}; CREATE INDEX i ON t (json_array(x))`, ''],
+    ['a comment about vectors', `${TABLE}; CREATE INDEX i ON t (x || '' /* libsql_vector_idx(x) */)`, ''],
     ['a condition', `${TABLE}; CREATE INDEX i ON t (s) WHERE length(x) > 17`, ''],
     ['a condition with too many rows', `${TABLE}; CREATE INDEX i ON t (s) WHERE length(x) < 17`, ''],
     ['a virtual column', 'CREATE TABLE t (x REAL, s, v TEXT AS (x)); CREATE INDEX i ON t (v)', ''],

@@ -193,3 +193,11 @@ it('ignores the case of ASCII letters in names, and of no others, as SQLite does
     ['2|other'],
   ]);
 });
+
+it("runs a new trigger's check that reads a column named ignore", async () => {
+  const { step } = await deployment(
+    'CREATE TABLE rules (id INTEGER PRIMARY KEY, ignore)',
+    "CREATE TRIGGER checked BEFORE INSERT ON rules BEGIN SELECT RAISE(ABORT, 'not allowed') WHERE new.ignore; END",
+  );
+  await expect(step('INSERT INTO rules VALUES (1, 1)')).rejects.toThrow('not allowed');
+});
