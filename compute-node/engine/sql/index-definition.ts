@@ -5,7 +5,7 @@ import { splitAtCommas, textOf } from './syntax.ts';
 import { TokenReader } from './token-reader.ts';
 import type { Token } from './tokens.ts';
 
-export interface IndexDefinition {
+export interface IndexStatement {
   /** Null if the name has no schema. */
   readonly schema: string | null;
   readonly name: string;
@@ -20,7 +20,7 @@ export interface IndexDefinition {
 }
 
 /** Returns null for any other statement, and for the empty text of a constraint's index. */
-export function indexDefinitionOf(sql: string): IndexDefinition | null {
+export function indexDefinitionOf(sql: string): IndexStatement | null {
   const tokens = statementTokens(sql);
   const reader = new TokenReader(tokens);
   const head = readHead(reader);

@@ -9,7 +9,7 @@ import { TokenReader } from './token-reader.ts';
 import { type Token, tokenAt, tokensOf } from './tokens.ts';
 
 /** The constraints of one column, or of a whole table with its columns. */
-export interface Constraints {
+export interface DeclaredConstraints {
   readonly checks: readonly Expression[];
   readonly references: readonly Reference[];
   /** The action of each ON CONFLICT clause, such as REPLACE. */
@@ -33,7 +33,7 @@ export interface Reference {
   readonly columns: readonly string[];
 }
 
-export interface ColumnDefinition extends Constraints {
+export interface ColumnDefinition extends DeclaredConstraints {
   readonly name: string;
   /** The name as it is written, with its quotes. */
   readonly spelling: string;
@@ -50,7 +50,7 @@ export interface ColumnDefinition extends Constraints {
   readonly isStored: boolean;
 }
 
-export interface TableDefinition extends Constraints {
+export interface TableDefinition extends DeclaredConstraints {
   /** All columns, including generated ones. */
   readonly columns: readonly ColumnDefinition[];
   /** The text after the columns: the table constraints, the closing parenthesis and options such as STRICT. */
