@@ -10,6 +10,7 @@ import { randomBytes } from 'node:crypto';
 import { hostname } from 'node:os';
 import { resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { NODE_FEATURES } from '../compute-node/features/node-list.ts';
 import { undoing } from '../src/base/cleanup.ts';
 import { type SharedDirectory, shareDirectory } from './local-cluster/share-directory.ts';
 import { keySourceIn } from '../src/adapters/encryption/key-source.ts';
@@ -252,30 +253,33 @@ async function startMember(
   if (warning !== null) config.logger?.log('warn', warning);
   const plan = planFor(config);
   setMemoryAllowance(plan.allowance);
-  const node = await ComputeNode.open({
-    ...featureOptions,
-    computeId,
-    advertiseUrl: listener.url,
-    nodes,
-    clusterName:
-      shared === null ? (config.clusterName ?? process.env.TIDEMARK_CLUSTER_NAME) : shared.clusterName,
-    tls,
-    dialBy,
-    workerUrl: ENGINE_WORKER_URL,
-    engineLimits: engineLimits(config, plan),
-    poolLimits: poolLimits(plan),
-    shortLimits: shortLimits(config, plan),
-    cacheFiles: cacheFilesOf(config),
-    commitTimeoutMs: config.commitTimeoutMs ?? DEFAULT_COMMIT_TIMEOUT_MS,
-    deadlines: deadlinesIn(config),
-    maxOpenVolumes: plan.maxOpenVolumes,
-    logLimits: plan.logLimits,
-    pgPages: DEFAULT_PG_PAGES,
-    windowMs: DEFAULT_WINDOW_MS,
-    // The storage nodes of a shared directory all start together, with this release.
-    isLevelRaised: shared !== null,
-    logger: config.logger ?? silentLogger,
-  }).catch(undoing(() => listener.close()));
+  const node = await ComputeNode.open(
+    {
+      ...featureOptions,
+      computeId,
+      advertiseUrl: listener.url,
+      nodes,
+      clusterName:
+        shared === null ? (config.clusterName ?? process.env.TIDEMARK_CLUSTER_NAME) : shared.clusterName,
+      tls,
+      dialBy,
+      workerUrl: ENGINE_WORKER_URL,
+      engineLimits: engineLimits(config, plan),
+      poolLimits: poolLimits(plan),
+      shortLimits: shortLimits(config, plan),
+      cacheFiles: cacheFilesOf(config),
+      commitTimeoutMs: config.commitTimeoutMs ?? DEFAULT_COMMIT_TIMEOUT_MS,
+      deadlines: deadlinesIn(config),
+      maxOpenVolumes: plan.maxOpenVolumes,
+      logLimits: plan.logLimits,
+      pgPages: DEFAULT_PG_PAGES,
+      windowMs: DEFAULT_WINDOW_MS,
+      // The storage nodes of a shared directory all start together, with this release.
+      isLevelRaised: shared !== null,
+      logger: config.logger ?? silentLogger,
+    },
+    NODE_FEATURES,
+  ).catch(undoing(() => listener.close()));
   listener.open(node.linkAcceptor, async (request, response) => {
     // Most programs never get such a request, so they do not load its code.
     const { servePeerAdmin } = await import('../compute-node/main/peer-admin.ts');
@@ -297,7 +301,7 @@ async function startMember(
     throw error;
   }
   const lastSteps = features.flatMap((feature) => feature.attach?.(node) ?? []);
-  const { problem } = node.protections;
+  const { problem } = node;
   // The application's log may go unread.
   if (problem !== null) process.emitWarning(problem, 'TidemarkWarning');
   return {

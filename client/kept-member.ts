@@ -44,7 +44,7 @@ export class KeptMember {
   #use(starting: Promise<Member>): Promise<Member> {
     this.#current = starting;
     starting.then(
-      (member) => member.node.protections.outdated.then(() => this.#restart(member)),
+      (member) => member.node.outdated.then(() => this.#restart(member)),
       () => {
         if (!this.#isClosed) this.#current = null;
       },

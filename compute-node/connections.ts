@@ -25,7 +25,7 @@ import { type Locator, localLocator, RoutedConnection } from './volumes/routing/
 const NEVER_HAD_POINT: CodeSet = new Set(['IN_FUTURE', 'BEFORE_CREATION', 'CUT']);
 
 export async function sessionsOf(
-  { context, catalog, locator, timelines, tokens, copies, blocks, usage }: NodeParts,
+  { context, catalog, locator, timelines, tokens, copies, blocks, runningFeatures }: NodeParts,
   text: string,
   { isNearby, grants, tokenGrants = grants, client }: VolumeConnectOptions = EMBEDDED_CONNECT_OPTIONS,
 ): Promise<VolumeSessions> {
@@ -57,7 +57,8 @@ export async function sessionsOf(
         role: lowerRole(role, access.role) ?? 'read',
         tenant: tenant ?? access.tenant,
       };
-      return usage.counted(name, await RoutedConnection.open(to, context.clock, name, options));
+      const routed = await RoutedConnection.open(to, context.clock, name, options);
+      return runningFeatures.usage?.counted(name, routed) ?? routed;
     };
     const statements = { timelines, catalog: volumes, blocks, volume: name, pointInTime: at, grants, tenant };
     return new GuardedConnection(

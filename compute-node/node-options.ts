@@ -4,20 +4,32 @@ import type { Tls } from '../src/adapters/tls/tls.ts';
 import type { ProcessLevel } from '../src/level/process-level.ts';
 import type { StorageNodeClient } from '../src/messages/transport.ts';
 import type { ClusterNode } from '../src/register/values.ts';
-import type { BackupSettings } from './features/backup/config.ts';
-import type { ProtectionSettings } from './features/protections/cluster-protections.ts';
 import type { TokenFacts } from '../src/access/token-facts.ts';
 import type { CacheFileOptions } from './cache-setup.ts';
+import type { ComputeNodes } from './cluster/io/compute-nodes.ts';
+import type { NodeEnvironment } from './cluster/io/environment.ts';
 import type { LogLimits } from './cluster/log-budgets.ts';
 import type { EngineLimits } from './engine/api.ts';
-import type { ModelProvider } from './features/models/calls.ts';
+import type { ExternalService } from './engine/external-service.ts';
 import type { PoolLimits } from './engine/pool/limits.ts';
 import type { ShortLimits } from './engine/short-path/limits.ts';
-import type { Regions } from './features/global/link/messages.ts';
+import type { SharedStore } from './monitoring/doctor/own-facts.ts';
 import type { Dial } from './peers/links.ts';
 import type { Deadlines } from '../src/base/deadlines.ts';
+import type { BackupHooks, ComputeContext } from './timelines/context.ts';
 
-export interface ComputeNodeOptions {
+/** Each feature adds its options, with `declare module`. */
+// biome-ignore lint/suspicious/noEmptyInterface: the features fill it
+export interface FeatureOptions {}
+
+/** What a service that keeps copies of volumes is started with. */
+export interface BackupHost
+  extends Pick<ComputeContext, 'directory' | 'primaries' | 'clients' | 'volumes' | 'links'>,
+    NodeEnvironment {
+  readonly computeNodes: ComputeNodes;
+}
+
+export interface ComputeNodeOptions extends FeatureOptions {
   /** Shorter waits for tests. */
   readonly tuning?: { readonly forgetAfterMs: number };
   /**
@@ -46,8 +58,6 @@ export interface ComputeNodeOptions {
   ) => Dial;
   /** An optional label for the node's purpose. Clients can request a node by its label. */
   readonly label?: string;
-  /** Gives primaries to less busy compute nodes that have this option too, and takes theirs. */
-  readonly isBalanced?: boolean;
   /** The built engine worker. */
   readonly workerUrl: URL;
   readonly engineLimits: EngineLimits;
@@ -68,8 +78,6 @@ export interface ComputeNodeOptions {
   readonly idleCloseMs?: number;
   /** A storage node that has been unreachable for this long is replaced. If it is absent or null, no repair starts by itself. */
   readonly repairAfterMs?: number | null | undefined;
-  /** Statements that take at least this long are logged. By default none are. */
-  readonly slowStatementMs?: number;
   /** The protection group size in pages, and the history window, of the volumes that this node creates. */
   readonly pgPages: number;
   readonly windowMs: number;
@@ -78,15 +86,13 @@ export interface ComputeNodeOptions {
    * use the data after that.
    */
   readonly isLevelRaised?: boolean;
-  readonly backup?: BackupSettings;
-  readonly protections?: ProtectionSettings;
+  /** It runs before timelines exist, so the service is the first to hear of a volume that opens. */
+  readonly startBackups?: ((node: BackupHost) => BackupHooks) | undefined;
+  /** The store of that service, which all compute nodes must share. */
+  readonly backupStore?: SharedStore;
   /** Describes the node's token settings. Absent if it checks no tokens. */
   readonly tokenFacts?: ((clusterSecret: string) => Promise<TokenFacts>) | undefined;
-  /** The models that SQL can call. Absent if none is declared. */
-  readonly models?: ModelProvider | undefined;
-  /** The URL of the agent of the node's machine, if `tidemark serve` has started it. */
-  readonly machineAgent?: string | undefined;
-  /** Reaches the other regions of global databases. Absent if there are none. */
-  readonly regions?: Regions;
+  /** The service that clients' statements can call. Absent if there is none. */
+  readonly external?: ExternalService | undefined;
   readonly logger: Logger;
 }

@@ -1,6 +1,6 @@
 /**
  * A compute node without its protocol server: the connections to the storage nodes, the volume directory,
- * heartbeats, and the open volumes. `server/start.ts` puts the protocol server in front of it. An application
+ * heartbeats, and the open volumes. `main/start.ts` puts the protocol server in front of it. An application
  * that embeds Tidemark uses it directly.
  *
  * This file gives the assembly (assembly.ts) the real clock, network and SQL engine, adds the parts that only a
@@ -8,57 +8,37 @@
  */
 
 import { EVERY_VOLUME, type Role } from '../src/access/roles.ts';
-import { nodeClock } from '../src/adapters/clock.ts';
-import { nodeCrc32 } from '../src/adapters/crc32.ts';
-import { GrpcStorageNodeClient } from '../src/adapters/grpc/client.ts';
 import { nodeRandom } from '../src/adapters/random.ts';
-import { nodeTimers } from '../src/adapters/timers.ts';
 import { PeerAgents } from '../src/adapters/tls/agents.ts';
 import { DEFAULT_DEADLINES, type Deadlines } from '../src/base/deadlines.ts';
 import type { TidemarkError } from '../src/base/errors.ts';
-import { ProcessLevel } from '../src/level/process-level.ts';
 import type { NodeId } from '../src/log/lsn.ts';
-import type { StorageNodeClient } from '../src/messages/transport.ts';
 import type { Purpose } from '../src/register/purpose.ts';
-import type { ClusterNode, ComputeNodeEntry } from '../src/register/values.ts';
+import type { ComputeNodeEntry } from '../src/register/values.ts';
 import { assembleNode, type NodeParts } from './assembly.ts';
-import type { NodeEnvironment } from './cluster/io/environment.ts';
-import type { Backups } from './features/backup/backups.ts';
-import type { BackupDestination } from './features/backup/destination.ts';
-import { balancedNode } from './features/balance/balanced-node.ts';
-import { Balancer } from './features/balance/balancer.ts';
-import type { MoveRequest } from './features/balance/plan.ts';
 import type { BulkLoader } from './bulk-load/bulk-loader.ts';
-import { type DiskCache, historyOf, openDiskCache } from './cache-setup.ts';
-import type { ChangeStreams } from './features/changes/change-streams.ts';
+import { historyOf } from './cache-setup.ts';
 import { newIncarnation } from './cluster/incarnation.ts';
 import type { ClusterLevel } from './cluster/io/cluster-level.ts';
 import { cachedClusterSecret } from './cluster/io/cluster-secret.ts';
 import type { Credentials, NodeRequest } from './cluster/io/compute-node-request.ts';
-import { isOfTenant, type Tenant, tenantOf } from '../src/register/tenant.ts';
-import { openDirectory, type VolumeDirectory } from './cluster/io/directory.ts';
+import { type Tenant, tenantOf } from '../src/register/tenant.ts';
+import { type VolumeDirectory } from './cluster/io/directory.ts';
 import { NodeClients } from '../src/adapters/node-clients.ts';
-import { withCurrentVotes } from './cluster/io/votes/current-votes.ts';
-import { type LogBudgets, withBacklog } from './cluster/log-budgets.ts';
-import { MetadataNodes } from './cluster/metadata-nodes.ts';
-import type { Deployments } from './features/deploy/deployments.ts';
-import { Differences } from './features/diff/differences.ts';
-import type { ReplicaSource } from './features/embedded-replicas/api.ts';
-import type { EngineConnection, ImportFile, ImportSource } from './engine/api.ts';
+import { type LogBudgets } from './cluster/log-budgets.ts';
+import type { EngineConnection } from './engine/api.ts';
 import type { CacheFiles } from './engine/cache/cache-files.ts';
-import { openImport } from './features/import/open-import.ts';
 import type { ShortCounts } from './engine/short-path/short-path.ts';
 import type { PoolStatus } from './engine/pool/thread-pool.ts';
 import type { RunningBatches } from './engine/running-batches.ts';
 import { ScratchSpace } from './engine/scratch/scratch-space.ts';
-import { prepareTempDirectory } from './engine/scratch/temp-directory.ts';
 import { mainThreadSlot } from './engine/wasm/memory-budget.ts';
-import type { GlobalDatabases } from './features/global/global-databases.ts';
-import { Insights } from './features/insights/insights.ts';
-import { slowLog } from './features/insights/slow-log.ts';
+import { joinAsComputeNode, type NodeFoundation } from './join-cluster.ts';
 import { Doctor } from './monitoring/doctor/doctor.ts';
 import { Monitor } from './monitoring/monitor.ts';
-import { MachineLink } from './features/machines/machine-link.ts';
+import type { FeatureParts, NodeFeature, UsageHooks } from './node-feature.ts';
+import { providedBy } from './running-features.ts';
+import type { VolumeListener } from './timelines/context.ts';
 import type { PartitionWatch } from './volumes/partitions/partition-watch.ts';
 import type { ComputeNodeOptions } from './node-options.ts';
 import { httpMembers } from './operations/members-access.ts';
@@ -69,11 +49,8 @@ import type { MembersAccess } from './operations/segment-mover.ts';
 import type { LinkAcceptor } from './peers/link-acceptor.ts';
 import { PeerUnreachable } from './peers/links.ts';
 import { peerHeaders } from './peers/peer-key.ts';
-import { ClusterProtections } from './features/protections/cluster-protections.ts';
-import type { Previews } from './features/previews/previews.ts';
 import { VolumeList } from './timelines/listing/volume-list.ts';
 import { readPurpose } from './timelines/listing/purpose.ts';
-import type { NodeUsage } from './features/tenants/usage/usage.ts';
 import { PageEraser } from './timelines/forget/page-eraser.ts';
 import { readCloneOrigin } from './timelines/origin.ts';
 import { httpPrimaryAccess } from './timelines/primary-access.ts';
@@ -87,7 +64,6 @@ import type { MovedVolume } from './volumes/routing/planned-failovers.ts';
 import { sessionsOf } from './connections.ts';
 import type { VolumeConnectOptions, VolumeSessions } from './session/volume-sessions.ts';
 import type { Blocks } from './rights/blocks.ts';
-import type { TenantRestrictions } from './features/tenants/restrictions.ts';
 import type { CopyRights } from './rights/copy-rights.ts';
 import type { BoundTokens } from './rights/tokens/bound-tokens.ts';
 import { ClusterClock } from './cluster/io/time/cluster-clock.ts';
@@ -114,8 +90,6 @@ export class ComputeNode {
   readonly #credentials: Credentials;
   /** Lists, adds, empties and replaces storage nodes. */
   readonly operations: NodeOperations;
-  /** Statistics on the statements that run on this node. */
-  readonly insights: Insights;
   /** Reports the status, the live status and the topology. */
   readonly monitor: Monitor;
   /** Compares this node with the other compute nodes. */
@@ -123,119 +97,29 @@ export class ComputeNode {
   /** A server starts it, and stops it before it closes this node. */
   readonly partitions: PartitionWatch;
   readonly volumeList: VolumeList;
-  readonly machines: MachineLink;
-  readonly usage: NodeUsage;
   /** The long-running operations that were started on this node. */
   readonly runningOperations: RunningOperations;
   readonly timelines: TimelinesOnNode;
-  readonly balancer: Balancer;
   readonly modes: VolumeModes;
   readonly blocks: Blocks;
-  readonly restrictions: TenantRestrictions;
   /** Bulk-loads new volumes from pages, for imports and restores. */
   readonly bulkLoader: BulkLoader;
-  /** Runs diffs and merges, and restores rows. */
-  readonly differences: Differences;
-  /** Resets clones, and makes masked copies. */
-  readonly previews: Previews;
-  readonly changes: ChangeStreams;
-  readonly deployments: Deployments;
-  readonly global: GlobalDatabases;
   readonly tokens: BoundTokens;
   readonly copies: CopyRights;
-  /** Serves libSQL's embedded replicas. */
-  readonly replicaSource: ReplicaSource;
-  /** The node's owner must act when it is `outdated`. */
-  readonly protections: ClusterProtections;
-  /** The backup state, or null if backups are disabled. */
-  readonly backup: { readonly destination: BackupDestination; readonly volumes: Backups } | null;
+  readonly features: Readonly<FeatureParts>;
+  /** Resolves with an error if the node must stop serving, or with null if it must start again. Its owner must do so. */
+  readonly outdated: Promise<TidemarkError | null>;
 
   /**
    * Connects to the storage nodes and joins their cluster, creating it on first use. Rejects with NO_QUORUM
-   * or WRONG_CLUSTER, and as `ClusterProtections.settle` does.
+   * or WRONG_CLUSTER, and as a feature's `prepare` does.
    */
-  static async open(options: ComputeNodeOptions): Promise<ComputeNode> {
-    await prepareTempDirectory(options.engineLimits.tempDirectory, options.logger);
-    const level = new ProcessLevel({
-      who: `compute node ${options.computeId}`,
-      clusterName: options.clusterName,
-      warn: (message) => options.logger.log('warn', message),
-    });
-    const connect = (node: ClusterNode) =>
-      options.connect?.(node, level) ??
-      new GrpcStorageNodeClient(node, level, options.tls, options.deadlines);
-    const metadata = new MetadataNodes(options.nodes);
-    const timers = { ...nodeTimers, deadlines: options.deadlines ?? DEFAULT_DEADLINES };
-    const nodes = new NodeClients(withCurrentVotes(connect, { ...options, timers }), options.nodes, {
-      timers,
-      logger: options.logger,
-      who: level.who,
-    });
-    const clock = new ClusterClock({
-      ...options,
-      machine: nodeClock,
-      clients: nodes.clients,
-      voters: metadata,
-      timers,
-    });
-    const environment = {
-      clock,
-      timers,
-      random: nodeRandom,
-      crc32: nodeCrc32,
-      logger: options.logger,
-    };
-    metadata.onNodes((found) => nodes.learn(found));
-    let directory: VolumeDirectory | null = null;
-    let protections: ClusterProtections | null = null;
-    try {
-      directory = await openDirectory({
-        ...environment,
-        clients: nodes.clients,
-        nodes: options.nodes,
-        metadata,
-        settings: { defaultPgPages: options.pgPages },
-        level,
-        isLevelRaised: options.isLevelRaised === true,
-      });
-      nodes.learn(directory.cluster);
-      await clock.confirm();
-      protections = await ClusterProtections.settle({
-        ...options,
-        ...options.protections,
-        directory,
-        clients: nodes.clients,
-        tempDirectory: options.engineLimits.tempDirectory,
-        timers,
-      });
-      await directory.level.recordLowest();
-      const self = { ...options, memoryBytes: options.engineLimits.cacheMemoryBytes };
-      const diskCache =
-        options.cacheFiles === undefined
-          ? null
-          : await openDiskCache(options.cacheFiles, self, { clients: nodes.clients, directory });
-      return new ComputeNode(options, nodes, directory, connect, protections, diskCache, environment);
-    } catch (error) {
-      await protections?.close();
-      protections?.destination?.close();
-      directory?.close();
-      clock.close();
-      nodes.close();
-      throw error;
-    }
+  static async open(options: ComputeNodeOptions, features: readonly NodeFeature[]): Promise<ComputeNode> {
+    return new ComputeNode(await joinAsComputeNode(options, features), features);
   }
 
-  private constructor(
-    options: ComputeNodeOptions,
-    nodes: NodeClients,
-    directory: VolumeDirectory,
-    connect: (node: ClusterNode) => StorageNodeClient,
-    protections: ClusterProtections,
-    diskCache: DiskCache | null,
-    environment: NodeEnvironment & { readonly clock: ClusterClock },
-  ) {
-    const { destination } = protections;
-    this.protections = protections;
+  private constructor(joined: NodeFoundation, features: readonly NodeFeature[]) {
+    const { options, nodes, directory, connect, diskCache, environment, prepared } = joined;
     this.clock = environment.clock;
     this.#options = options;
     this.#nodes = nodes;
@@ -245,16 +129,8 @@ export class ComputeNode {
     const computeId = newIncarnation(options.computeId, nodeRandom);
     this.incarnation = computeId;
     this.runningOperations = new RunningOperations(this.clock, computeId);
-    const { slowStatementMs } = options;
-    this.insights = new Insights({
-      nowMs: () => this.clock.nowMs(),
-      ...(slowStatementMs === undefined ? {} : { slow: slowLog(slowStatementMs, logger) }),
-    });
-    directory.listing.names.onChange((name, named, before) => {
-      if (before !== null && !isOfTenant(named, tenantOf(before).id)) this.insights.forget(name);
-    });
     this.#engines = new SqlEngines({
-      meterOf: (volume) => this.insights.meterOf(volume),
+      meterOf: (volume) => providedBy(this.#parts.runningFeatures.all, 'meterOf')?.(volume),
       workerUrl: options.workerUrl,
       limits: options.engineLimits,
       poolLimits: options.poolLimits,
@@ -262,7 +138,7 @@ export class ComputeNode {
       logger,
       settings: directory.settings,
       isClone: async (manifest, mode) => (await readCloneOrigin(directory, manifest, mode)) !== null,
-      external: options.models,
+      external: options.external,
       cacheFileOf: (volume, current, isNeeded) =>
         isNeeded || this.cacheFiles?.hasFileOf(volume)
           ? (this.cacheFiles?.fileFor(volume, historyOf(this.#parts.context, volume, current)) ?? null)
@@ -280,7 +156,7 @@ export class ComputeNode {
     this.scratchFiles = new ScratchSpace(options.engineLimits, mainThreadSlot);
     const parts = assembleNode({
       incarnation: computeId,
-      settings: destination === null ? options : { ...options, logLimits: withBacklog(options.logLimits) },
+      settings: options,
       environment,
       directory,
       transports: {
@@ -289,7 +165,7 @@ export class ComputeNode {
         dial,
         primaries: httpPrimaryAccess(this.#credentials),
         remoteMembers: (primary, volume) => httpMembers(primary, volume, this.#credentials),
-        regions: options.regions,
+        credentials: this.#credentials,
       },
       sql: {
         engines: this.#engines,
@@ -298,56 +174,35 @@ export class ComputeNode {
         workerUrl: options.workerUrl,
         forgetCached: (isDropped) => void diskCache?.forget(isDropped),
       },
-      onArrival: (name, cause) => this.balancer.onArrival(name, cause),
+      features,
+      prepared,
       tuning: options.tuning ?? {},
-      startBackups: destination
-        ? (node) => destination.start({ ...node, clusterName: options.clusterName })
-        : undefined,
     });
-    const { context, backups } = parts;
+    const { context, runningFeatures } = parts;
     this.#parts = parts;
     this.operations = parts.operations;
     this.modes = parts.modes;
     this.blocks = parts.blocks;
-    this.restrictions = parts.restrictions;
-    this.usage = parts.usage;
-    this.previews = parts.previews;
-    this.replicaSource = parts.replicaSource;
     this.timelines = parts.timelines;
     this.bulkLoader = parts.bulkLoader;
-    this.changes = parts.changes;
-    this.deployments = parts.deployments;
-    this.global = parts.global;
     this.tokens = parts.tokens;
     this.copies = parts.copies;
-    this.backup = destination === null || backups === undefined ? null : { destination, volumes: backups };
+    this.features = parts.features;
+    this.outdated = Promise.race(runningFeatures.all.flatMap(({ outdated }) => outdated ?? []));
     const serve: LinkAcceptor['serve'] = (channel) => parts.servedLinks.serve(channel);
     this.linkAcceptor = { incarnation: computeId, secret, serve, logger };
-    this.balancer = new Balancer({
-      ...environment,
-      incarnation: computeId,
-      label: options.label ?? null,
-      isEnabled: options.isBalanced === true,
-      maxOpenVolumes: options.maxOpenVolumes,
-      node: balancedNode(parts, this.#credentials),
-    });
     this.partitions = this.#parts.partitions;
-    this.machines = new MachineLink(options.machineAgent, options.tls ?? null);
     this.monitor = new Monitor({
-      isOnMachine: options.machineAgent !== undefined,
       ...parts,
       self: { computeId: options.computeId, url: options.advertiseUrl, label: options.label ?? null },
       directory,
       clients: nodes.clients,
       credentials: this.#credentials,
       deadlines: this.deadlines,
-      balancer: this.balancer,
       clock: this.clock,
       clusterName: options.clusterName,
       metricsVolumes: options.metricsVolumes,
-      globalVolumes: () => this.global.held,
-      globalVolume: (name) => this.global.heldStatus(name),
-      protections,
+      reporters: runningFeatures.all,
     });
     const { tokenFacts } = options;
     this.doctor = new Doctor({
@@ -355,14 +210,13 @@ export class ComputeNode {
       computeId: options.computeId,
       tokenFacts: tokenFacts && (async () => tokenFacts(await secret())),
       tls,
-      destination,
+      backupStore: options.backupStore ?? null,
       credentials: this.#credentials,
       deadlines: this.deadlines,
       clock: this.clock,
     });
-    this.volumeList = new VolumeList(directory, (wanted) => this.usage.summaries(wanted));
+    this.volumeList = new VolumeList(directory, runningFeatures.usage?.summaries);
     this.#eraser = new PageEraser(context, parts.timelines.scheduler);
-    this.differences = new Differences(context, this.timelines);
   }
 
   /** Gives access to the volume's membership at its primary. Opens the volume here if it has no primary. */
@@ -391,13 +245,28 @@ export class ComputeNode {
     return (await this.sessions(name, { isNearby, grants: [{ volumes: EVERY_VOLUME, role }] })).connect();
   }
 
-  /**
-   * Checks a database file and converts it to Tidemark's format for an import. The caller closes the result.
-   * Rejects with NOT_A_DATABASE, CORRUPT or UNSUPPORTED.
-   */
-  openImport(file: ImportFile): Promise<ImportSource> {
-    const { tempDirectory } = this;
-    return openImport({ ...file, tempDirectory }, this.#options.workerUrl);
+  /** The built entry of SQL threads, from which features also start threads for their jobs. */
+  get workerUrl(): URL {
+    return this.#options.workerUrl;
+  }
+
+  /** Says what the operator must do, although the node can serve. */
+  get problem(): string | null {
+    return providedBy(this.#parts.runningFeatures.all, 'problem')?.() ?? null;
+  }
+
+  /** Undefined if nothing counts usage. */
+  get usage(): UsageHooks | undefined {
+    return this.#parts.runningFeatures.usage;
+  }
+
+  get listeners(): readonly VolumeListener[] {
+    return this.#parts.context.listeners;
+  }
+
+  /** The URL of the store to which the node uploads, if any. */
+  get backupUrl(): string | undefined {
+    return this.#options.backupStore?.settings.url;
   }
 
   get tempDirectory(): string {
@@ -561,41 +430,30 @@ export class ComputeNode {
     return this.#parts.failovers.move(name, to);
   }
 
-  /** Responds to another node's balancer. If it returns true, a thread is ready for the volume. */
-  async considerMove(request: MoveRequest): Promise<boolean> {
-    if (!this.balancer.consider(request)) return false;
-    await this.#parts.volumes.whenReady();
-    return true;
+  whenThreadReady(): Promise<void> {
+    return this.#parts.volumes.whenReady();
   }
 
   /** Moves the open volumes to other compute nodes, if there are any. Call it before `close`. */
   leave(): Promise<void> {
-    this.balancer.stop();
     return this.#parts.leave();
   }
 
   /** Waits a bounded time for submitted commits to become durable, releases the leases, and disconnects. */
   async close(): Promise<void> {
+    const { runningFeatures, context } = this.#parts;
     this.#parts.healer?.stop();
-    const isUsageStored = this.usage.stop();
     this.#eraser.stop();
-    this.balancer.stop();
-    this.global.stop();
-    await this.deployments.close();
-    await this.changes.close();
-    await Promise.all([this.previews.close(), this.bulkLoader.close()]);
+    await Promise.all([runningFeatures.onClosing(), runningFeatures.stop()]);
+    await this.bulkLoader.close();
     await Promise.all([this.timelines.close(), this.#parts.computeNodes.leave()]);
-    await this.backup?.volumes.stop(LAST_UPLOADS_MS);
+    await context.backups?.stop(LAST_UPLOADS_MS);
     await this.#parts.volumes.close();
-    await this.backup?.volumes.finish(LAST_UPLOADS_MS);
-    await this.protections.close();
-    this.backup?.destination.close();
+    await context.backups?.finish(LAST_UPLOADS_MS);
     this.tokens.close();
-    this.global.close();
     this.#parts.servedLinks.close();
     await this.#parts.peers.close();
-    // Batches may have ended since the first flush. If that one found no quorum, a second would only delay the exit.
-    if (await isUsageStored) await this.usage.flushBeforeExit();
+    await runningFeatures.close();
     this.#credentials.agents.close();
     await Promise.all([this.#engines.close(), this.cacheFiles?.close()]);
     this.#parts.links.close();

@@ -1,11 +1,11 @@
 /** `tidemark compute-node` runs one compute node in this process. */
 import { hostname } from 'node:os';
+import type { ComputeNodeConfig } from '../../compute-node/server/config.ts';
 import { MEMORY_SETTINGS } from '../process/memory-settings.ts';
 import type { Command } from 'commander';
 import { parseOrigins } from '../../compute-node/server/access/origins.ts';
 import { parseDefaultConsistencies } from '../../compute-node/server/http/consistency.ts';
 import { LABEL_PATTERN, NEARBY } from '../../compute-node/server/http/routes.ts';
-import type { ComputeNodeConfig } from '../../compute-node/main/start.ts';
 import { keySourceOf } from '../../src/adapters/encryption/key-source.ts';
 import { governHeapGrowth, limitThreadHeaps, V8_DECIDES } from '../../src/adapters/heap-growth.ts';
 import { COMPUTE_TIERING, optimizeSooner } from '../../src/adapters/tiering.ts';

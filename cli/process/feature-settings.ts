@@ -1,5 +1,5 @@
 /** The settings that a feature adds to a compute node. Each value becomes the node's option of the same name. */
-import type { ComputeNodeConfig } from '../../compute-node/main/start.ts';
+import type { ComputeNodeConfig } from '../../compute-node/server/config.ts';
 import type { EncryptionSettings } from '../../src/adapters/encryption/key-source.ts';
 import { type Placed, placed } from '../../src/base/placed.ts';
 import type { Definitions, Settings } from './settings.ts';

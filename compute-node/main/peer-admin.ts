@@ -11,6 +11,7 @@ import { adminHandler } from '../server/admin/handler.ts';
 import type { Identity } from '../server/admin/route.ts';
 import { authenticatePeer } from '../server/peers/authenticate.ts';
 import { replyError } from '../server/transport/http-reply.ts';
+import { ROUTE_TABLE } from './route-table.ts';
 
 export async function servePeerAdmin(
   node: ComputeNode,
@@ -21,7 +22,7 @@ export async function servePeerAdmin(
   const { incarnation, secret, logger } = node.linkAcceptor;
   try {
     const client = authenticatePeer({ incarnation, secret: await secret() }, request, response);
-    await adminHandler(node, identity)(request, response, null, client);
+    await adminHandler(ROUTE_TABLE, node, identity)(request, response, null, client);
   } catch (error) {
     if (!isExpected(error) && !response.destroyed)
       noteRequestBug(logger, error, `${request.method} ${request.url}`);

@@ -1,6 +1,7 @@
 /** Keeps a compute node in line with its cluster's protections, by starting it again or stopping it when they change. */
 import { isTidemarkError } from '../../src/base/errors.ts';
-import { type ComputeNodeConfig, type RunningComputeNode, startComputeNode } from './start.ts';
+import type { ComputeNodeConfig } from '../server/config.ts';
+import { type RunningComputeNode, startComputeNode } from './start.ts';
 
 export interface KeptComputeNode {
   readonly url: string;
@@ -34,7 +35,7 @@ export async function runComputeNode(config: ComputeNodeConfig): Promise<KeptCom
 
   const follow = async (): Promise<void> => {
     for (let running = await current; running !== null; running = await current) {
-      const refusal = await running.node.protections.outdated;
+      const refusal = await running.node.outdated;
       if (isClosing) return;
       current =
         refusal === null
@@ -45,8 +46,8 @@ export async function runComputeNode(config: ComputeNodeConfig): Promise<KeptCom
 
   return {
     url: first.url,
-    backupUrl: first.node.backup?.destination.settings.url,
-    problem: first.node.protections.problem ?? undefined,
+    backupUrl: first.node.backupUrl,
+    problem: first.node.problem ?? undefined,
     failed: new Promise((resolve) => void follow().catch(resolve)),
     close: async (how) => {
       isClosing = true;

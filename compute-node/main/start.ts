@@ -4,33 +4,22 @@ import { resolve } from 'node:path';
 import { containerMemoryBytes } from '../../src/adapters/container-memory.ts';
 import { setMemoryAllowance } from '../../src/adapters/process-memory.ts';
 import { BUILD_VERSION } from '../../src/adapters/build-info.ts';
-import type { KeySource as MasterKeySource } from '../../src/adapters/encryption/key-source.ts';
-import type { Logger } from '../../src/adapters/logger.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import {
   CLOSE_PROCESS_TIMEOUT_MS,
   DEFAULT_COMMIT_TIMEOUT_MS,
   DEFAULT_PG_PAGES,
   DEFAULT_WINDOW_MS,
-  MIB,
 } from '../../src/base/limits.ts';
-import type { ProtectionName } from '../../src/register/protections.ts';
-import type { ClusterNode } from '../../src/register/values.ts';
-import { AuditLog } from '../features/audit/audit-log.ts';
-import {
-  type ExpectedClaims,
-  requireAudience,
-  requireKeysForClaims,
-} from '../server/access/expected-claims.ts';
+import { NODE_FEATURES } from '../features/node-list.ts';
+import { requireAudience, requireKeysForClaims } from '../server/access/expected-claims.ts';
 import { isKeySet, KeySource } from '../server/access/key-source.ts';
 import { Tokens } from '../server/access/tokens.ts';
 import { adminHandler } from '../server/admin/handler.ts';
-import type { BackupSettings } from '../features/backup/config.ts';
-import { memoryWarning, planMemory } from '../memory-plan.ts';
-import type { DefaultConsistencies } from '../server/http/consistency.ts';
+import { type MemorySettings, memoryWarning, planMemory } from '../memory-plan.ts';
+import { type ComputeNodeConfig, isSet } from '../server/config.ts';
 import { startHttpServer } from '../server/http-server.ts';
 import {
-  type EngineSettings,
   engineLimits,
   hranaLimits,
   poolLimits,
@@ -39,23 +28,19 @@ import {
   socketLimit,
 } from '../server/node-limits.ts';
 import { DEFAULT_VOLUME } from '../server/http/routes.ts';
-import { readAnyCall } from '../features/turso/call.ts';
 import { metricsText } from '../server/metrics.ts';
+import type { FeatureServer } from '../server/served-feature.ts';
 import { Ineligible } from '../volumes/eligibility.ts';
 import { ComputeNode } from '../node.ts';
 import type { PartitionWatch } from '../volumes/partitions/partition-watch.ts';
 import { awaitStorage } from '../server/await-storage.ts';
 import { readBudgets } from '../server/budget-readings.ts';
 import { idleTimers } from '../session/idle-timers.ts';
-import { openModels } from '../features/models/models.ts';
 import { Sessions } from '../session/sessions.ts';
 import { PeerServer } from '../server/peer-server.ts';
 import { ADVERTISE_ADVICE, AdvertisedUrlCheck, localUrlWarning } from '../server/peers/advertised-url.ts';
 import { dialBy } from '../server/peers/dial.ts';
-import { checkRegions, type RegionsConfig } from '../features/global/server/config.ts';
-import { HttpRegions } from '../features/global/server/http-regions.ts';
 import { refuseSocket } from '../server/transport/http-reply.ts';
-import type { Tls } from '../../src/adapters/tls/tls.ts';
 import { isLoopback, plainWarning } from '../../src/adapters/tls/options.ts';
 import { parseHostPort } from '../../src/register/node-list.ts';
 import { MAX_DEADLINE_FACTOR, scaledDeadlines } from '../../src/base/deadlines.ts';
@@ -66,84 +51,7 @@ import { OwnSigningKey } from '../server/access/own-signing-key.ts';
 import { tokenFactsOf } from '../server/access/token-facts.ts';
 import { TokenWatch } from '../monitoring/doctor/token-watch.ts';
 import { TokenIssuer } from '../server/access/token-issuer.ts';
-
-export interface ComputeNodeConfig extends EngineSettings, ExpectedClaims, RegionsConfig {
-  readonly computeId: string;
-  readonly host: string;
-  /** 0 picks any free port. */
-  readonly port: number;
-  /**
-   * The default is the listening address, or localhost if the node listens on all interfaces. Other machines
-   * cannot reach the latter.
-   */
-  readonly advertiseUrl?: string;
-  /** The URL of the proxy or load balancer through which clients connect. */
-  readonly publicUrl?: string;
-  /** Gives each volume a host name: `db.example.com`, or `https://{volume}-myorg.example.com`. */
-  readonly volumeDomain?: string;
-  /** The volume of requests that name none. */
-  readonly defaultVolume?: string;
-  /** Without `defaultVolume`, gives such requests to `main` while that is the only volume. */
-  readonly mainWhileAlone?: boolean;
-  readonly nodes: readonly ClusterNode[];
-  /** Connections are unencrypted if this is absent. */
-  readonly tls?: Tls | null;
-  /** The administrator's token. If this or `authKeys` is set, clients must present it or a signed token. */
-  readonly authToken?: string;
-  /** The file or URL with the public keys that verify signed tokens. */
-  readonly authKeys?: string;
-  /** The file with the private key that signs the tokens which this node issues. It makes tokens required too. */
-  readonly tokenSigningKey?: string;
-  /** The path of the audit log. Auditing is disabled if this is absent. */
-  readonly auditLog?: string;
-  readonly auditLogBytes?: number;
-  /** Includes the text of statements in the audit log. */
-  readonly auditStatements?: boolean;
-  /** The origins whose web pages may use the volumes if no token is required. `*` allows all. */
-  readonly allowOrigin?: readonly string[];
-  /** Lets embedded replicas keep transactions open through an HTTP proxy. */
-  readonly unsafeReplicaTransactions?: boolean;
-  /** The memory from which the budgets are derived. The default is that of the container or the machine. */
-  readonly memoryBytes?: number;
-  /** The place and the budget of the cache files. There are none if `cacheDir` is absent. */
-  readonly cacheDir?: string | undefined;
-  readonly cacheDiskBytes?: number;
-  /** Returns the source of the master keys, with which encrypted cache files survive a restart. */
-  readonly masterKeySource?: () => MasterKeySource | null;
-  readonly pgPages?: number;
-  readonly windowMs?: number;
-  /** Lengthens the deadlines for other processes. The default is 1. */
-  readonly deadlineFactor?: number;
-  /** See ComputeNodeOptions. */
-  readonly clusterName?: string;
-  /** Statements that take at least this long are logged. If it is absent or 0, none are. */
-  readonly slowStatementMs?: number;
-  /** See ComputeNodeOptions. */
-  readonly label?: string;
-  readonly metricsVolumes?: number;
-  /** See `isBalanced` in ComputeNodeOptions. */
-  readonly balance?: boolean;
-  /** The consistency level of reads whose clients specify none. */
-  readonly defaultConsistency?: DefaultConsistencies;
-  /** See PoolLimits. */
-  readonly idleSleepMs?: number;
-  /** An idle volume is closed after this time. If this is absent or 0, it only sleeps. */
-  readonly idleCloseMs?: number;
-  /** See `repairAfterMs` in ComputeNodeOptions. The default is 10 minutes, and null turns repairs off. */
-  readonly repairAfter?: number | null;
-  /** See `isLevelRaised` in ComputeNodeOptions. */
-  readonly autoUpgrade?: boolean;
-  readonly backup?: BackupSettings;
-  /** See `overridden` in ProtectionSettings. */
-  readonly overrideProtection?: readonly ProtectionName[];
-  /** See ProtectionSettings. */
-  readonly isRestart?: boolean;
-  /** The declarations of the models that SQL can call: the path of a JSON file, or JSON text. */
-  readonly models?: string;
-  /** See ComputeNodeOptions. */
-  readonly machineAgent?: string;
-  readonly logger: Logger;
-}
+import { ROUTE_TABLE } from './route-table.ts';
 
 export interface RunningComputeNode {
   readonly url: string;
@@ -156,7 +64,6 @@ export interface RunningComputeNode {
 
 /** Where the build puts the engine's worker, beside this module. */
 export const ENGINE_WORKER_URL = new URL('../thread-main.js', import.meta.url);
-const DEFAULT_AUDIT_LOG_BYTES = 64 * MIB;
 const DEFAULT_REPAIR_AFTER_MS = 600_000;
 /** The part of a shutdown in which clients can finish. The rest is for closing the volumes and the last uploads. */
 const CLIENTS_FINISH_MS = 0.7 * CLOSE_PROCESS_TIMEOUT_MS;
@@ -172,32 +79,37 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
   warnIfPlain(config);
   requireKeysForClaims(config);
   if (isSet(config.authKeys) && (await isKeySet(config.authKeys))) requireAudience(config);
-  const backup = config.backup?.url === undefined ? undefined : config.backup;
-  const plan = planMemory(config.memoryBytes ?? containerMemoryBytes(), { ...config, backup });
+  let node: ComputeNode | null = null;
+  const opened = (): ComputeNode => {
+    if (node === null) throw starting();
+    return node;
+  };
+  await using closeUnlessStarted = new AsyncDisposableStack();
+  const features: FeatureServer[] = [];
+  for (const feature of NODE_FEATURES) {
+    const served = await feature.serve?.({ config, table: ROUTE_TABLE, node: opened });
+    if (served === undefined) continue;
+    features.push(served);
+    closeUnlessStarted.defer(() => served.close?.());
+  }
+  const memorySettings: MemorySettings = Object.assign({}, config, ...features.map(({ memory }) => memory));
+  const plan = planMemory(config.memoryBytes ?? containerMemoryBytes(), memorySettings);
   setMemoryAllowance(plan.allowance);
   const shortage = memoryWarning(plan);
   if (shortage !== null) logger.log('warn', shortage);
-  const models = await openModels(config.models, logger);
-  const regionWarning = checkRegions(config);
-  if (regionWarning !== null) logger.log('warn', regionWarning);
-  const regions = new HttpRegions(config, tls, logger);
   const startedMs = performance.now();
-  let node: ComputeNode | null = null;
   let partitions: PartitionWatch | null = null;
   let tokenWatch: TokenWatch | null = null;
   let isReady = false;
   let isStopping = false;
   let waitsFor = 'opening its volumes';
-  const opened = (): ComputeNode => {
-    if (node === null) throw starting();
-    return node;
-  };
   const peerServer = new PeerServer();
   const urlCheck = new AdvertisedUrlCheck();
   const signingKey = isSet(config.tokenSigningKey) ? await OwnSigningKey.open(config.tokenSigningKey) : null;
   const nowMs = (): number => node?.clock.nowMs() ?? Date.now();
   const tokenIssuer = signingKey && new TokenIssuer(signingKey, config, nowMs);
   const keySource = isSet(config.authKeys) ? await KeySource.open(config.authKeys, logger) : null;
+  closeUnlessStarted.defer(() => keySource?.close());
   const tokens =
     keySource === null && signingKey === null
       ? null
@@ -206,14 +118,6 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
   const checksTokens = tokens !== null || isSet(config.authToken);
   for (const warning of tokens?.warnings ?? []) logger.log('warn', warning);
   const sessions = new Sessions(sessionLimits(plan), idleTimers);
-  const audit = isSet(config.auditLog)
-    ? await AuditLog.open({
-        path: config.auditLog,
-        maxFileBytes: config.auditLogBytes ?? DEFAULT_AUDIT_LOG_BYTES,
-        hasTexts: config.auditStatements === true,
-        logger,
-      })
-    : null;
   // Bind the port first, so that a second process on the same port cannot take over the first one's volumes.
   const server = await startHttpServer({
     host: config.host,
@@ -227,9 +131,10 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
       isMainAlone: async () =>
         config.mainWhileAlone === true && (await opened().isOnlyVolume(DEFAULT_VOLUME)),
     },
-    replicaSource: () => opened().replicaSource,
+    plugins: features,
     admin: (request, response, proxy, client) =>
       adminHandler(
+        ROUTE_TABLE,
         opened(),
         {
           computeId: config.computeId,
@@ -240,7 +145,6 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
           tokenIssuer,
         },
         server.volumeDomain,
-        readAnyCall,
         publicUrl,
       )(request, response, proxy, client),
     member: async () => {
@@ -256,11 +160,11 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
         : peerServer.accept(node.linkAcceptor, request, socket, head),
     boundTokens: () => opened().tokens,
     copies: () => opened().copies,
-    globalDatabases: () => opened().global,
     metrics: async () => {
       const { monitor } = opened();
       const redundancy = await monitor.cache.get('redundancy', () => monitor.redundancy());
       return metricsText(
+        NODE_FEATURES,
         opened(),
         { streams: sessions.count, webSockets: server.webSockets },
         tls,
@@ -291,12 +195,10 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
         .join(', and ') || undefined,
     version: `tidemark ${BUILD_VERSION}`,
     auth: checksTokens ? { token: isSet(config.authToken) ? config.authToken : null, tokens } : null,
-    audit,
     advertiseUrl: config.advertiseUrl ?? null,
     publicUrl,
     volumeDomain,
     allowedOrigins: config.allowOrigin ?? [],
-    unsafeReplicaTransactions: config.unsafeReplicaTransactions ?? false,
     limits: {
       ...hranaLimits(plan),
       maxSockets: config.maxSockets ?? socketLimit(plan),
@@ -306,60 +208,47 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
   });
   const advertiseUrl = config.advertiseUrl ?? server.url;
   const open = async (): Promise<ComputeNode> => {
-    const made = await ComputeNode.open({
-      computeId: config.computeId,
-      advertiseUrl,
-      nodes: config.nodes,
-      tls,
-      dialBy,
-      workerUrl: ENGINE_WORKER_URL,
-      engineLimits: engineLimits(config, plan),
-      // An operator who has set --idle-close-ms expects warm caches until then.
-      poolLimits: {
-        ...poolLimits(plan),
-        ...(config.idleSleepMs === undefined ? {} : { idleSleepMs: config.idleSleepMs }),
-        keepsLargeCaches: config.idleCloseMs !== undefined,
+    const made = await ComputeNode.open(
+      {
+        computeId: config.computeId,
+        advertiseUrl,
+        nodes: config.nodes,
+        tls,
+        dialBy,
+        workerUrl: ENGINE_WORKER_URL,
+        engineLimits: engineLimits(config, plan),
+        // An operator who has set --idle-close-ms expects warm caches until then.
+        poolLimits: {
+          ...poolLimits(plan),
+          ...(config.idleSleepMs === undefined ? {} : { idleSleepMs: config.idleSleepMs }),
+          keepsLargeCaches: config.idleCloseMs !== undefined,
+        },
+        shortLimits: shortLimits(config, plan),
+        cacheFiles: isSet(config.cacheDir)
+          ? {
+              directory: resolve(config.cacheDir),
+              diskBytes: config.cacheDiskBytes,
+              keySource: config.masterKeySource,
+            }
+          : undefined,
+        commitTimeoutMs: config.commitTimeoutMs ?? DEFAULT_COMMIT_TIMEOUT_MS,
+        deadlines: scaledDeadlines(config.deadlineFactor),
+        clusterName: config.clusterName,
+        maxOpenVolumes: plan.maxOpenVolumes,
+        logLimits: plan.logLimits,
+        metricsVolumes: config.metricsVolumes,
+        pgPages: config.pgPages ?? DEFAULT_PG_PAGES,
+        windowMs: config.windowMs ?? DEFAULT_WINDOW_MS,
+        ...(config.label === undefined ? {} : { label: config.label }),
+        ...(config.idleCloseMs ? { idleCloseMs: config.idleCloseMs } : {}),
+        repairAfterMs: config.repairAfter === undefined ? DEFAULT_REPAIR_AFTER_MS : config.repairAfter,
+        tokenFacts: checksTokens ? (secret) => tokenFactsOf(config, tokens, signingKey, secret) : undefined,
+        isLevelRaised: config.autoUpgrade === true,
+        logger,
+        ...Object.assign({}, ...features.map(({ nodeOptions }) => nodeOptions)),
       },
-      shortLimits: shortLimits(config, plan),
-      cacheFiles: isSet(config.cacheDir)
-        ? {
-            directory: resolve(config.cacheDir),
-            diskBytes: config.cacheDiskBytes,
-            keySource: config.masterKeySource,
-          }
-        : undefined,
-      commitTimeoutMs: config.commitTimeoutMs ?? DEFAULT_COMMIT_TIMEOUT_MS,
-      deadlines: scaledDeadlines(config.deadlineFactor),
-      clusterName: config.clusterName,
-      maxOpenVolumes: plan.maxOpenVolumes,
-      logLimits: plan.logLimits,
-      metricsVolumes: config.metricsVolumes,
-      pgPages: config.pgPages ?? DEFAULT_PG_PAGES,
-      windowMs: config.windowMs ?? DEFAULT_WINDOW_MS,
-      ...(config.label === undefined ? {} : { label: config.label }),
-      ...(config.idleCloseMs ? { idleCloseMs: config.idleCloseMs } : {}),
-      ...(config.slowStatementMs ? { slowStatementMs: config.slowStatementMs } : {}),
-      repairAfterMs: config.repairAfter === undefined ? DEFAULT_REPAIR_AFTER_MS : config.repairAfter,
-      backup: config.backup,
-      protections: {
-        tokens: !checksTokens
-          ? null
-          : {
-              areSigned: tokens !== null,
-              audience: config.authAudience ?? '',
-              issuer: config.authIssuer ?? '',
-            },
-        overridden: config.overrideProtection,
-        isRestart: config.isRestart === true,
-      },
-      tokenFacts: checksTokens ? (secret) => tokenFactsOf(config, tokens, signingKey, secret) : undefined,
-      models,
-      regions,
-      machineAgent: config.machineAgent,
-      isBalanced: config.balance === true,
-      isLevelRaised: config.autoUpgrade === true,
-      logger,
-    });
+      NODE_FEATURES,
+    );
     node = made;
     try {
       await made.ensureVolume(DEFAULT_VOLUME);
@@ -393,14 +282,13 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
     if (checksTokens)
       tokenWatch = new TokenWatch(ready.doctor, !config.overrideProtection?.includes('tokens'), logger);
     isReady = true;
-    void ready.global.resume();
+    for (const feature of features) feature.onReady?.();
     void warnOfUrl(config, advertiseUrl, urlCheck);
   } catch (error) {
     await server.close();
-    keySource?.close();
-    await audit?.close();
     throw error;
   }
+  const resources = closeUnlessStarted.move();
   return {
     url: server.url,
     port: server.port,
@@ -421,8 +309,7 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
       }
       await server.close(waitsForClients ? leftMs() : 0);
       await ready.close();
-      keySource?.close();
-      await audit?.close();
+      await resources.disposeAsync();
     },
   };
 }
@@ -446,11 +333,6 @@ function warnIfPlain({ host, nodes, tls = null, logger }: ComputeNodeConfig): vo
       'without --cluster-ca, TLS is for clients only: traffic to storage nodes is unencrypted',
     );
   }
-}
-
-/** An environment variable may be set but empty. */
-function isSet(value: string | undefined): value is string {
-  return value !== undefined && value !== '';
 }
 
 function starting(): TidemarkError {

@@ -3,9 +3,6 @@ import { formatBytes } from '../../src/base/format-bytes.ts';
 import type { SegmentStatus } from '../../src/messages/status.ts';
 import { blockText } from '../../src/register/restrictions-text.ts';
 import { stampLeadMicros } from '../../src/timeline/clock-skew.ts';
-import type { VolumeBackupStatus } from '../features/backup/status.ts';
-import type { ListedDeployment } from '../features/deploy/api.ts';
-import type { GlobalStatus } from '../features/global/api.ts';
 import type { VolumeLogStatus } from '../log/volume-log.ts';
 import type { VolumeSummary } from '../timelines/listing/volume-list.ts';
 import type { OpenedVolume } from '../volumes/registry.ts';
@@ -28,7 +25,6 @@ export interface Concern {
   readonly text: string;
 }
 
-const HALTED = 'its deployment has halted: ';
 const NEARLY_FULL_SHARE = 0.9;
 /** Backups and secondary regions normally lag by seconds. */
 const BEHIND_MS = 60_000;
@@ -60,20 +56,6 @@ export function listedConcerns(volume: VolumeSummary): Concern[] {
   return concerns;
 }
 
-export function deploymentConcerns({ name, stage, nextStep }: ListedDeployment): Concern[] {
-  return nextStep === null
-    ? []
-    : [{ name, kind: 'unfinished', text: `its deployment is ${stage}. ${nextStep}` }];
-}
-
-export function haltConcern({ name, message }: { readonly name: string; readonly message: string }): Concern {
-  return { name, kind: 'unhealthy', text: HALTED + message };
-}
-
-export function isHalt({ text }: Concern): boolean {
-  return text.startsWith(HALTED);
-}
-
 /** `segment` is unhealthy. */
 export function segmentConcern(
   name: string,
@@ -84,25 +66,7 @@ export function segmentConcern(
   return { name, kind: 'unhealthy', text: `its segment of PG ${pg} on ${nodeId} ${state}` };
 }
 
-export function backupConcerns({ name, state, lagMs, error, backup }: VolumeBackupStatus): Concern[] {
-  if (error !== null) return [{ name, kind: 'failing', text: `its backup is failing: ${error.message}` }];
-  const problem = backup?.verified?.problem;
-  if (problem != null) return [{ name, kind: 'failing', text: `its trial restore failed: ${problem}` }];
-  if (state === 'waiting') return [{ name, kind: 'behind', text: 'its backup is waiting' }];
-  return lagConcerns(name, 'its backup', lagMs ?? 0);
-}
-
-export function regionConcerns(status: GlobalStatus): Concern[] {
-  const { name } = status;
-  return status.secondaries.flatMap(({ region, state, isBlocked, lagMs }): Concern[] => {
-    if (isBlocked) return [{ name, kind: 'failing', text: `the --max-lag of region ${region} stops writes` }];
-    if (state === 'stale' || state === 'disconnected')
-      return [{ name, kind: 'unhealthy', text: `region ${region} is ${state}` }];
-    return lagConcerns(name, `region ${region}`, lagMs);
-  });
-}
-
-function lagConcerns(name: string, subject: string, lagMs: number): Concern[] {
+export function lagConcerns(name: string, subject: string, lagMs: number): Concern[] {
   if (lagMs < BEHIND_MS) return [];
   return [{ name, kind: 'behind', text: `${subject} is ${Math.round(lagMs / 1_000)} s behind` }];
 }

@@ -11,7 +11,6 @@ import { isVacated, type NodeLists } from '../../src/register/node-states.ts';
 import { callComputeNode, type Credentials } from '../cluster/io/compute-node-request.ts';
 import type { ComputeNodes } from '../cluster/io/compute-nodes.ts';
 import type { VolumeDirectory } from '../cluster/io/directory.ts';
-import type { GlobalStatus } from '../features/global/api.ts';
 import type { VolumeLog } from '../log/volume-log.ts';
 import type { WriteObstacle } from '../log/write-obstacle.ts';
 import type { Peer } from '../peers/messages.ts';
@@ -65,7 +64,8 @@ interface LiveStatusSources {
   readonly held: VolumeLog | null;
   /** The volume's log if this node is a read replica, otherwise null. */
   readonly replicaLog: VolumeLog | null;
-  readonly global: GlobalStatus | undefined;
+  /** What stops writes apart from the log. */
+  readonly otherObstacle: LiveStatus['obstacle'];
 }
 
 export function ownLiveStatus(volume: string, sources: LiveStatusSources): LiveStatus {
@@ -100,23 +100,11 @@ export function ownLiveStatus(volume: string, sources: LiveStatusSources): LiveS
     readLease: hasReadLease,
     obstacle: obstacle
       ? { code: obstacle.code, why: obstacle.why, nextStep: obstacle.nextStep }
-      : regionObstacle(sources.global),
+      : sources.otherObstacle,
     nodes: nodes.map(({ nodeId, az, connected, lagRecords, ackLatencyMs }) => {
       return { nodeId, az, connected, lagRecords, ackLatencyMs };
     }),
   };
-}
-
-/** A secondary region forwards its writes, and learns of a stop only from its own lag. */
-function regionObstacle(global: GlobalStatus | undefined): LiveStatus['obstacle'] {
-  const late = global?.secondaries.find(
-    ({ isBlocked, isMaxLagEnforced, state, lagMs, maxLagMs }) =>
-      isBlocked ||
-      (global.role === 'secondary' && isMaxLagEnforced && (state === 'stale' || lagMs > (maxLagMs ?? lagMs))),
-  );
-  if (late === undefined) return null;
-  const why = `region '${late.region}' is unreachable or further behind than its --max-lag`;
-  return { code: 'UNAVAILABLE', why, nextStep: 'Restore that region, or detach it with --force.' };
 }
 
 export function withDisks(

@@ -2,13 +2,11 @@
 import { EVERY_VOLUME } from '../../src/access/roles.ts';
 import { nodeClock } from '../../src/adapters/clock.ts';
 import { nodeTimers } from '../../src/adapters/timers.ts';
-import type { Balancer } from '../features/balance/balancer.ts';
 import type { Credentials } from '../cluster/io/compute-node-request.ts';
 import type { ComputeNodes } from '../cluster/io/compute-nodes.ts';
 import type { VolumeDirectory } from '../cluster/io/directory.ts';
 import type { StorageNodeClients } from '../cluster/io/registers.ts';
 import type { StorageLinks } from '../cluster/io/storage-links.ts';
-import type { GlobalStatus } from '../features/global/api.ts';
 import type { ComputeContext } from '../timelines/context.ts';
 import type { OpenVolumes } from '../volumes/open.ts';
 import type { PartitionWatch } from '../volumes/partitions/partition-watch.ts';
@@ -18,16 +16,22 @@ import type { RedundancyReport } from '../../src/quorum/redundancy.ts';
 import { presentNodes } from '../../src/register/node-states.ts';
 import { readTotals, type SurveyContext, surveyCluster } from '../operations/cluster-survey.ts';
 import type { Healer } from '../operations/healer.ts';
-import { concernsOfLogs, haltConcern } from './concerns.ts';
+import { concernsOfLogs } from './concerns.ts';
 import { StorageLags } from './lag.ts';
 import { isMissing, ownLiveStatus, type LiveStatus, liveStatusOfPrimary, withDisks } from './live-status.ts';
 import { RedundancyWatch } from './redundancy/redundancy-watch.ts';
 import { StaleCache } from './stale-cache.ts';
+import {
+  type FeatureStatus,
+  fieldsOf,
+  narrowingBy,
+  type StatusReporter,
+  volumesReports,
+} from './status-reporter.ts';
 import { type ComputeNodeStatus, queryTotals, readStatus, withSizes } from './status.ts';
 import { readStatusPage, type StatusPage, type StatusPageOptions } from './status-page.ts';
 import { type OwnTopology, ownPage, readTopology, type Topology, type TopologyRequest } from './topology.ts';
 import { VolumeSeries } from './volume-series.ts';
-import type { Deployments } from '../features/deploy/deployments.ts';
 import type { Deadlines } from '../../src/base/deadlines.ts';
 import type { ClusterClock } from '../cluster/io/time/cluster-clock.ts';
 
@@ -45,16 +49,11 @@ interface MonitorOptions {
   readonly credentials: Credentials;
   readonly deadlines: Deadlines;
   readonly clock: ClusterClock;
-  readonly balancer: Pick<Balancer, 'status'>;
   readonly surveying: SurveyContext;
   readonly healer: Healer | null;
   readonly clusterName: string | undefined;
-  readonly isOnMachine?: boolean;
   readonly metricsVolumes: number | undefined;
-  readonly deployments: Pick<Deployments, 'halts'>;
-  readonly globalVolumes: () => readonly GlobalStatus[];
-  readonly globalVolume: (name: string) => GlobalStatus | undefined;
-  readonly protections: { readonly problem: string | null };
+  readonly reporters: readonly StatusReporter[];
 }
 
 interface WithRedundancy {
@@ -82,7 +81,7 @@ export class Monitor {
       ...surveying,
       healer,
       clusterName,
-      isOnMachine: options.isOnMachine === true,
+      isOnMachine: options.reporters.some(({ isOnMachine }) => isOnMachine),
       survey: (responding) =>
         surveyCluster({
           ...surveying,
@@ -91,9 +90,13 @@ export class Monitor {
     });
   }
 
-  async status(): Promise<ComputeNodeStatus & WithRedundancy> {
-    const { directory, clients, volumes } = this.#options;
-    return this.#completed(await readStatus(directory, clients, volumes.opened(), this.cache));
+  async status(): Promise<ComputeNodeStatus & WithRedundancy & FeatureStatus> {
+    const { directory, clients, volumes, reporters } = this.#options;
+    const [status, reports] = await Promise.all([
+      readStatus(directory, clients, volumes.opened(), this.cache).then((read) => this.#completed(read)),
+      volumesReports(reporters, null, null),
+    ]);
+    return { ...status, ...fieldsOf(reports, () => true) };
   }
 
   /** Reports on the nodes only. It neither lists nor surveys the volumes, so it can be polled. */
@@ -148,7 +151,8 @@ export class Monitor {
       isConnected: (node) => links.isConnected(node),
       held: volumes.stateOf(name).volume?.log ?? null,
       replicaLog: replicas.logs().find((log) => log.name === name) ?? null,
-      global: this.#options.globalVolume(name),
+      otherObstacle:
+        this.#options.reporters.map((reporter) => reporter.writeObstacle?.(name)).find(Boolean) ?? null,
     });
     const { hungDisks } = this.#options.partitions;
     if (own || local.role === 'holder') return withDisks(local, hungDisks, links.heartbeats.shortages);
@@ -171,7 +175,7 @@ export class Monitor {
   }
 
   ownTopology({ page, hasConcerns }: TopologyRequest): OwnTopology {
-    const { self, volumes, replicas, balancer, clock, partitions, protections } = this.#options;
+    const { self, volumes, replicas, clock, partitions, reporters } = this.#options;
     const opened = volumes.opened();
     const asPrimary = opened.map(({ name, log }) => ({ name, role: 'holder' as const, vdl: log.vdl }));
     const asReplica = replicas.logs().map(({ name, vdl }) => ({
@@ -179,25 +183,23 @@ export class Monitor {
       role: 'follower' as const,
       vdl,
     }));
-    const global = this.#options.globalVolumes();
-    const own = {
+    const ofFeatures = reporters.flatMap((reporter) => reporter.ownTopology?.() ?? []);
+    const own: OwnTopology = {
       ...self,
       volumes: [...asPrimary, ...asReplica],
-      balance: balancer.status,
       lags: this.#lags.measure(opened.map(({ log }) => log)),
       ...this.#unreached(),
       ...(partitions.withdrawal !== null && { withdrawal: partitions.withdrawal }),
-      ...(protections.problem !== null && { protectionProblem: protections.problem }),
       clocks: clock.offsets,
-      ...(global.length === 0 ? {} : { global }),
+      ...Object.assign({}, ...ofFeatures.map(({ concerns: _, ...fields }) => fields)),
       ...(hasConcerns && {
         concerns: [
           ...concernsOfLogs(opened, clock.now().wallMicros),
-          ...this.#options.deployments.halts.map(haltConcern),
+          ...ofFeatures.flatMap(({ concerns = [] }) => concerns),
         ],
       }),
     };
-    return page == null ? own : ownPage(own, page);
+    return page == null ? own : ownPage(own, page, narrowingBy(reporters));
   }
 
   topology(request: TopologyRequest = {}): Promise<Topology> {
@@ -208,6 +210,7 @@ export class Monitor {
       this.#options.credentials,
       this.#options.deadlines,
       request,
+      narrowingBy(this.#options.reporters),
     );
   }
 }

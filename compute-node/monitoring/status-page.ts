@@ -10,8 +10,6 @@ import type { Timers } from '../../src/env/env.ts';
 import { isUnhealthy, totalsOf } from '../../src/messages/segment-totals.ts';
 import { SEGMENTS_PER_STATUS, type SegmentStatus } from '../../src/messages/status.ts';
 import { WRITE_QUORUM } from '../../src/quorum/quorum.ts';
-import type { BackupStatus } from '../features/backup/status.ts';
-import { listedDeployments } from '../features/deploy/status.ts';
 import type { VolumeDirectory } from '../cluster/io/directory.ts';
 import type { StorageNodeClients } from '../cluster/io/registers.ts';
 import { visitSegments } from '../cluster/io/status/visit-segments.ts';
@@ -19,16 +17,20 @@ import type { VolumeSummary } from '../timelines/listing/volume-list.ts';
 import type { CatalogEntry } from '../volumes/catalog.ts';
 import type { OpenVolumes } from '../volumes/open.ts';
 import {
-  backupConcerns,
   type Concern,
   type ConcernKind,
   concernsByName,
-  deploymentConcerns,
   listedConcerns,
-  regionConcerns,
   segmentConcern,
   urgencyOf,
 } from './concerns.ts';
+import {
+  type FeatureStatus,
+  fieldsOf,
+  narrowingBy,
+  type StatusReporter,
+  volumesReports,
+} from './status-reporter.ts';
 import {
   type ComputeNodeStatus,
   queryTotals,
@@ -50,9 +52,8 @@ export interface Attention {
   readonly concerns: readonly Concern[];
 }
 
-export interface StatusPage extends ComputeNodeStatus, PageEnd {
+export interface StatusPage extends ComputeNodeStatus, PageEnd, FeatureStatus {
   readonly computeNodes: readonly TopologyNode[];
-  readonly backup: BackupStatus | null;
   readonly attention?: Attention;
 }
 
@@ -61,10 +62,6 @@ export interface StatusPageOptions {
   /** If true, only the volumes that need attention are listed, and the order may be `urgency`. */
   readonly isAttention: boolean;
   readonly describeAll: () => Promise<readonly VolumeSummary[]>;
-  /** Returns the backup status of the volumes, which are those of `page` if there is one. */
-  readonly backupsOf:
-    | ((volumes: readonly CatalogEntry[], page: PageRequest | null) => Promise<BackupStatus>)
-    | null;
 }
 
 export interface StatusSources {
@@ -73,14 +70,15 @@ export interface StatusSources {
   readonly volumes: Pick<OpenVolumes, 'opened' | 'stateOf'>;
   readonly topology: (request: TopologyRequest) => Promise<Topology>;
   readonly timers: Timers;
+  readonly reporters: readonly StatusReporter[];
 }
 
 export async function readStatusPage(
   sources: StatusSources,
   options: StatusPageOptions,
 ): Promise<StatusPage> {
-  const { directory, clients, volumes, timers } = sources;
-  const { request, isAttention, backupsOf } = options;
+  const { directory, clients, volumes, timers, reporters } = sources;
+  const { request, isAttention } = options;
   const asking = queryTotals(directory.cluster, clients, isAttention ? SEGMENTS_PER_STATUS : 0);
   const hasQuorum = asking.then(
     (all) =>
@@ -97,23 +95,20 @@ export async function readStatusPage(
   const all = (listed ?? volumes.opened().map(({ name, log }) => ({ name, volume: log.volume }))).filter(
     ({ name }) => matchesVolume(request.pattern, name),
   );
-  const backupOfAll = isAttention ? await backupsOf?.(all, null) : undefined;
+  const reportsOfAll = isAttention ? await volumesReports(reporters, all, null) : null;
   const { entries, ...end } = isAttention
     ? pageByConcerns(all, request, [
-        ...topology.nodes.flatMap(({ concerns = [], global = [] }) => [
-          ...concerns,
-          ...global.flatMap(regionConcerns),
-        ]),
+        ...topology.nodes.flatMap(({ concerns = [] }) => concerns),
         ...(described ?? []).flatMap(listedConcerns),
-        ...listedDeployments(directory, all).flatMap(deploymentConcerns),
-        ...(backupOfAll?.volumes ?? []).flatMap(backupConcerns),
+        ...reporters.flatMap((reporter) => reporter.concerns?.(all, topology.nodes) ?? []),
+        ...(reportsOfAll ?? []).flatMap(({ concerns }) => concerns),
         ...segmentConcerns(all, nodes),
       ])
     : pageOf(all, request);
   const names = new Set(entries.map(({ name }) => name));
   const ids = entries.map(({ volume }) => volume);
-  const [backup, nodesOfPage] = await Promise.all([
-    backupOfAll ?? backupsOf?.(entries, request) ?? null,
+  const [reports, nodesOfPage] = await Promise.all([
+    reportsOfAll ?? volumesReports(reporters, entries, request),
     Promise.all(nodes.map((node) => withSegmentsOf(clients, node, ids))),
   ]);
   return {
@@ -121,8 +116,10 @@ export async function readStatusPage(
     level: directory.level.reportBy(new Map(nodes.map(({ nodeId, status }) => [nodeId, status]))),
     nodes: nodesOfPage,
     volumes: entries.map(({ name }) => volumeStatus(name, volumes.stateOf(name).volume ?? undefined)),
-    computeNodes: topology.nodes.map(({ concerns: _, ...node }) => narrowedTo(node, names, request.pattern)),
-    backup: backup && { ...backup, volumes: backup.volumes.filter(({ name }) => names.has(name)) },
+    computeNodes: topology.nodes.map(({ concerns: _, ...node }) =>
+      narrowedTo(node, names, request.pattern, narrowingBy(reporters)),
+    ),
+    ...fieldsOf(reports, (name) => names.has(name)),
     isComplete: listed !== null,
     ...end,
   };

@@ -5,11 +5,9 @@ import { nodeTimers } from '../../src/adapters/timers.ts';
 import { within } from '../../src/adapters/within.ts';
 import { isTidemarkError, orElse } from '../../src/base/errors.ts';
 import type { Lsn } from '../../src/log/lsn.ts';
-import type { BalanceStatus } from '../features/balance/balancer.ts';
 import { callComputeNode, type Credentials } from '../cluster/io/compute-node-request.ts';
 import { nameOfIncarnation } from '../cluster/incarnation.ts';
 import type { ComputeNodes } from '../cluster/io/compute-nodes.ts';
-import type { GlobalStatus } from '../features/global/api.ts';
 import type { ComputeNodeEntry } from '../../src/register/values.ts';
 import type { Deadlines } from '../../src/base/deadlines.ts';
 import type { Peer } from '../peers/messages.ts';
@@ -26,15 +24,13 @@ interface VolumeAtNode {
   readonly vdl: Lsn;
 }
 
-/** What a compute node reports about itself. */
+/** What a compute node reports about itself. Features add their fields, with `declare module`. */
 export interface OwnTopology {
   readonly computeId: string;
   readonly url: string;
   readonly label: string | null;
   readonly volumes: readonly VolumeAtNode[];
-  /** Absent for a node that does not respond. */
-  readonly balance?: BalanceStatus;
-  /** The node's own clock and those of the storage nodes. Absent in the same case. */
+  /** The node's own clock and those of the storage nodes. Absent for a node that does not respond. */
   readonly clocks?: readonly ClockOffset[];
   /** The storage nodes that lag behind its volumes (lag.ts). Absent in the same case, and from the previous release. */
   readonly lags?: readonly NodeLag[];
@@ -42,10 +38,6 @@ export interface OwnTopology {
   readonly unreachedPeers?: readonly string[];
   /** Why the node has left its clients to another, if it has. */
   readonly withdrawal?: string;
-  /** What the operator must do, if the node does not give the cluster a protection that it has recorded. */
-  readonly protectionProblem?: string;
-  /** The global volumes whose primary is this node. Absent if there are none. */
-  readonly global?: readonly GlobalStatus[];
   /** In a page: the number of the node's volumes that match the pattern, by role. */
   readonly counts?: Readonly<Record<VolumeAtNode['role'], number>>;
   /** In the page of a single node: the cursor of its next one. */
@@ -53,6 +45,9 @@ export interface OwnTopology {
   /** On request: the concerns that only the primary of a volume knows. */
   readonly concerns?: readonly Concern[];
 }
+
+/** Returns the features' fields that list volumes, with only the named ones. */
+export type NarrowFeatures = (node: OwnTopology, names: ReadonlySet<string>) => Partial<OwnTopology>;
 
 export interface TopologyRequest {
   readonly page?: PageRequest | null;
@@ -77,6 +72,7 @@ export async function readTopology(
   credentials: Credentials,
   { factor }: Deadlines,
   { page, hasConcerns }: TopologyRequest,
+  narrow: NarrowFeatures,
 ): Promise<Topology> {
   const query = new URLSearchParams({
     own: 'true',
@@ -108,7 +104,7 @@ export async function readTopology(
     const isRunning = running.some(({ computeId }) => computeId === listed[i - 1]?.incarnation);
     return node.reachable || !isReplaced(node, isRunning, all);
   });
-  return page == null ? { nodes } : joinedPage(nodes, page);
+  return page == null ? { nodes } : joinedPage(nodes, page, narrow);
 }
 
 /** Two running processes may have one id, but not one URL. */
@@ -119,16 +115,20 @@ function isReplaced(silent: TopologyNode, isRunning: boolean, all: readonly Topo
   );
 }
 
-export function ownPage(own: OwnTopology, page: PageRequest): OwnTopology {
+export function ownPage(own: OwnTopology, page: PageRequest, narrow: NarrowFeatures): OwnTopology {
   const { names, next } = pageOfNames(namesOf(own), page);
-  return { ...narrowedTo(own, new Set(names), page.pattern), next };
+  return { ...narrowedTo(own, new Set(names), page.pattern, narrow), next };
 }
 
 /** Joins the nodes' own pages. */
-export function joinedPage(all: readonly TopologyNode[], page: PageRequest): Topology {
+export function joinedPage(
+  all: readonly TopologyNode[],
+  page: PageRequest,
+  narrow: NarrowFeatures,
+): Topology {
   const { names, next } = pageOfNames(all.flatMap(namesOf), page);
   const hasMore = next !== null || all.some((node) => node.next != null);
-  const nodes = all.map(({ next: _, ...node }) => narrowedTo(node, new Set(names), page.pattern));
+  const nodes = all.map(({ next: _, ...node }) => narrowedTo(node, new Set(names), page.pattern, narrow));
   const total = nodes.reduce((sum, { counts }) => sum + counts.holder + counts.follower, 0);
   return { nodes, next: hasMore ? (names.at(-1) ?? null) : null, total };
 }
@@ -138,14 +138,15 @@ export function narrowedTo<Node extends OwnTopology>(
   node: Node,
   names: ReadonlySet<string>,
   pattern: string,
+  narrow: NarrowFeatures,
 ): Node & Required<Pick<OwnTopology, 'counts'>> {
-  const { volumes, global } = node;
+  const { volumes } = node;
   const count = (role: VolumeAtNode['role']): number =>
     volumes.filter((volume) => volume.role === role && matchesVolume(pattern, volume.name)).length;
   return {
     ...node,
     volumes: volumes.filter(({ name }) => names.has(name)),
-    ...(global && { global: global.filter(({ name }) => names.has(name)) }),
+    ...narrow(node, names),
     counts: node.counts ?? { holder: count('holder'), follower: count('follower') },
   };
 }

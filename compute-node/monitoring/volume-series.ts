@@ -7,12 +7,13 @@
  * 2. A counter of the others grows by what volumes do while they are not listed, so it never falls.
  */
 import type { Clock } from '../../src/env/env.ts';
-import { OTHER_VOLUMES } from '../features/insights/insights.ts';
 import { ReplicaLog } from '../log/replica/io/replica-log.ts';
 import type { VolumeLogStatus } from '../log/volume-log.ts';
 import type { OpenVolumes } from '../volumes/open.ts';
 import type { OpenedPast } from '../volumes/registry.ts';
 
+/** The name under which the volumes without a series of their own are summed. */
+export const OTHER_VOLUMES = '(others)';
 const DEFAULT_LIMIT = 64;
 /** Beyond the limit, this share of it is listed. The choice changes over time, and each change adds series. */
 const LISTED_SHARE = 1 / 4;

@@ -51,7 +51,7 @@ export function readBudgets(
       }),
       of('commits', hardening),
       of('lagging-log', lagging),
-      ...(node.backup === null ? [] : [of('backup-backlog', backlog)]),
+      ...(node.backupUrl === undefined ? [] : [of('backup-backlog', backlog)]),
       of('scratch-files', node.scratchFiles),
     ],
     counts: [

@@ -1,17 +1,21 @@
 /** The compute node's Prometheus metrics. All but the report of the redundancy are read from memory. */
 import { requestBugCount } from '../../src/adapters/request-bugs.ts';
-import { counter, gauge, histogram, prometheusText, type Sample } from '../../src/base/prometheus.ts';
+import { counter, gauge, type Metric, prometheusText, type Sample } from '../../src/base/prometheus.ts';
 import type { RedundancyReport } from '../../src/quorum/redundancy.ts';
-import type { VolumeBackup } from '../features/backup/upload/volume-backup.ts';
 import { nameOfIncarnation } from '../cluster/incarnation.ts';
-import type { GlobalStatus } from '../features/global/api.ts';
 import type { ComputeNode } from '../node.ts';
 import type { PartitionWatch } from '../volumes/partitions/partition-watch.ts';
-import { highest, type Summed } from '../monitoring/volume-series.ts';
+import { highest, type ListedVolumes, type Summed } from '../monitoring/volume-series.ts';
 import type { Tls } from '../../src/adapters/tls/tls.ts';
 import type { BudgetReading, BudgetReadings } from './budget-readings.ts';
 
+export interface FeatureMetrics {
+  /** `listed` has the volumes that get their own series. */
+  metrics?(node: ComputeNode, listed: ListedVolumes): readonly Metric[];
+}
+
 export function metricsText(
+  features: readonly FeatureMetrics[],
   node: ComputeNode,
   sessions: { readonly streams: number; readonly webSockets: number },
   tls: Tls | null,
@@ -20,8 +24,8 @@ export function metricsText(
   budgets: BudgetReadings | null = null,
 ): string {
   const { series } = node.monitor;
-  const { primaries: volumes, readings } = series.read();
-  const measured = node.insights.cumulative(new Set(readings.map(({ volume }) => volume)), series.limit);
+  const listed = series.read();
+  const { primaries: volumes, readings } = listed;
   const perVolume = (pick: (volume: (typeof volumes)[number]) => number): readonly Sample[] =>
     volumes.map((volume) => [{ volume: volume.volume }, pick(volume)]);
   const summed = (field: Summed): readonly Sample[] =>
@@ -37,23 +41,6 @@ export function metricsText(
         return value === null
           ? []
           : [[{ volume, node: storageNode.nodeId, az: storageNode.az }, value] as const];
-      }),
-    );
-  const perStatement = (pick: (volume: (typeof measured)[number]) => number): readonly Sample[] =>
-    measured.map((volume) => [{ volume: volume.name }, pick(volume)]);
-  const backups = new Set([
-    ...volumes.flatMap(({ volume }) => node.backup?.volumes.of(volume) ?? []),
-    ...highest(node.backup?.volumes.lagging ?? [], series.limit, ({ lagMs }) => lagMs),
-  ]);
-  const perBackup = (pick: (backup: VolumeBackup) => number): readonly Sample[] =>
-    [...backups].map((backup) => [{ volume: backup.log.name }, pick(backup)]);
-  const globals = highest(node.global.held, series.limit, urgencyOf);
-  const perGlobal = (pick: (status: GlobalStatus) => number): readonly Sample[] =>
-    globals.flatMap((status) =>
-      status.secondaries.map((secondary): Sample => {
-        const { name, region, otherRegion } = status;
-        const other = secondary.region === region ? otherRegion : secondary.region;
-        return [{ volume: name, region, other_region: other }, pick({ ...status, ...secondary })];
       }),
     );
   const copies = redundancy?.volumes;
@@ -185,16 +172,6 @@ export function metricsText(
       partitions === null ? [] : [[{}, partitions.withdrawal === null ? 0 : 1]],
     ),
     gauge(
-      'load',
-      'Time that SQL threads work per second, smoothed over a few seconds.',
-      node.balancer.status.load,
-    ),
-    counter(
-      'balancing_moves_total',
-      'Volumes given to other compute nodes to balance the load.',
-      node.balancer.status.moved,
-    ),
-    gauge(
       'pin_space_used_ratio',
       'Used share of the space for the pins of snapshots and clones, from 0.1 on. At 1, new ones are refused.',
       highest(node.timelines.pinSpace.uses, series.limit, ({ ratio }) => ratio).map(({ name, ratio }) => [
@@ -292,23 +269,6 @@ export function metricsText(
       node.appendsSent,
     ),
     counter('statements_total', 'Statements executed.', summed('statements')),
-    histogram(
-      'statement_seconds',
-      'Statement latency, from submission to SQLite until the client has the result.',
-      measured.map(({ name, ever }) => [{ volume: name }, ever.durations]),
-    ),
-    counter(
-      'statement_failures_total',
-      'Statements that failed.',
-      perStatement(({ ever }) => ever.failures),
-    ),
-    counter(
-      'statement_wait_seconds_total',
-      'Time spent in statements, by wait state: cpu, storage, lock, quorum, client or model.',
-      measured.flatMap(({ name, ever }) =>
-        Object.entries(ever.waitSeconds).map(([state, spent]) => [{ volume: name, state }, spent] as const),
-      ),
-    ),
     gauge('connections', 'Open SQL engine connections.', summed('connections')),
     gauge('page_cache_bytes', 'Size of the cached pages.', summed('bytes')),
     counter(
@@ -363,49 +323,12 @@ export function metricsText(
       perNode((n) => seconds(n.readLatencyMs)),
     ),
     gauge(
-      'global_primary',
-      '1 if this is the primary region of a global volume, 0 if it is a secondary region.',
-      perGlobal(({ role }) => (role === 'primary' ? 1 : 0)),
-    ),
-    gauge(
-      'global_lag_seconds',
-      'Age of the oldest commit that a secondary region may lack: other_region, or this region if other_region is the primary region.',
-      perGlobal(({ lagMs }) => lagMs / 1000),
-    ),
-    gauge(
-      'global_replicating',
-      '0 while the regions have no contact, are changing roles, or the copy does not follow.',
-      perGlobal(({ state }) => (state === 'replicating' || state === 'copying' ? 1 : 0)),
-    ),
-    gauge(
-      'global_blocked',
-      '1 while the --max-lag of other_region stops writes in the primary region.',
-      perGlobal(({ isBlocked }) => (isBlocked ? 1 : 0)),
-    ),
-    gauge(
       'unforgotten_volumes',
       'Dropped volumes whose tombstones wait for their hour to pass, or for a storage node.',
       node.unforgottenVolumes,
     ),
-    gauge(
-      'backup_lag_seconds',
-      'Age of the oldest commit that cannot be restored from the backup yet.',
-      perBackup(({ lagMs }) => lagMs / 1000),
-    ),
-    gauge(
-      'backup_failing_volumes',
-      'Volumes whose backup is failing or whose last trial restore failed.',
-      node.backup === null ? [] : [[{}, node.backup.volumes.failingCount]],
-    ),
+    ...features.flatMap((feature) => feature.metrics?.(node, listed) ?? []),
   ]);
-}
-
-/** Ranks a global volume by its lag, and above all others if it is blocked or does not replicate. */
-function urgencyOf(status: GlobalStatus): number {
-  const lagsMs = status.secondaries.map(({ state, isBlocked, lagMs }) =>
-    isBlocked || state !== 'replicating' ? Number.MAX_SAFE_INTEGER : lagMs,
-  );
-  return Math.max(0, ...lagsMs);
 }
 
 function seconds(milliseconds: number | null): number | null {

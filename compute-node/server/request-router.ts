@@ -1,4 +1,4 @@
-/** Authenticates an HTTP request, and gives it to a page of the server, the console, the admin API or a volume. */
+/** Authenticates an HTTP request, and gives it to a page of the server, a plugin, the admin API or a volume. */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { roleForPath, ROUTES } from '../../src/access/needs.ts';
 import {
@@ -11,13 +11,11 @@ import { holderOf } from '../../src/base/fair-shares.ts';
 import { reportError, SessionError } from '../session/errors.ts';
 import { ANONYMOUS_CLIENT, type Caller } from './access/caller.ts';
 import { requireCluster, mayRead } from './access/require.ts';
-import { type Requested, recordRequest } from '../features/audit/audited-requests.ts';
-import type { ReplicaEndpoints } from '../features/embedded-replicas/server/endpoints.ts';
-import { setErrorStatus } from '../features/embedded-replicas/server/grpc-web.ts';
-import { Console } from '../features/console/console.ts';
 import type { ProxyToPrimary } from './admin/at-primary.ts';
 import { encodeError, encodeRefusal } from './hrana/encode-result.ts';
 import { handleVolumeRequest, noSuchEndpoint } from './http/endpoints.ts';
+import type { Requested } from './http/request-observer.ts';
+import type { ServerPlugin } from './server-plugin.ts';
 import { replyError, replyJson, replyPreflight, replyText } from './transport/http-reply.ts';
 import { allowAnyOrigin } from './transport/http-response.ts';
 import { authenticatePeer } from './peers/authenticate.ts';
@@ -28,7 +26,6 @@ import { DEFAULT_VOLUME, isReplicaPath, parseRoute, type Route, type ServerPage 
 import { noteIfBug, type ServerContext } from './http/server-context.ts';
 import { declaredVolume, onlyVolume } from './http/unnamed-volume.ts';
 import { needsVolumeInTarget, targetWithVolume } from './http/volume-target.ts';
-import { encodeTursoError, isTursoRequest } from '../features/turso/call.ts';
 import { transportRefusal } from './transport/require-tls.ts';
 import {
   DOMAIN_HEADER,
@@ -56,22 +53,16 @@ export class RequestRouter {
   readonly #server: ServerState;
   readonly #options: HttpServerOptions;
   readonly #context: ServerContext;
-  readonly #replicas: ReplicaEndpoints;
-  readonly #console = new Console();
+  readonly #plugins: readonly ServerPlugin[];
 
-  constructor(
-    server: ServerState,
-    options: HttpServerOptions,
-    context: ServerContext,
-    replicas: ReplicaEndpoints,
-  ) {
+  constructor(server: ServerState, options: HttpServerOptions, context: ServerContext) {
     this.#server = server;
     this.#options = options;
     this.#context = context;
-    this.#replicas = replicas;
+    this.#plugins = options.plugins ?? [];
   }
 
-  /** Sends the response or the error, and records the request in the audit log. */
+  /** Sends the response or the error, and tells the observer. */
   async respond(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const requested: Requested = { client: null, isAdmin: false, volume: null, outcome: 'ok' };
     try {
@@ -79,11 +70,11 @@ export class RequestRouter {
     } catch (error) {
       requested.outcome = reportError(error).code;
       if (!isHangUp(response, error)) noteIfBug(this.#context, error, `${request.method} ${request.url}`);
-      setErrorStatus(request, response, error);
-      replyError(response, error, errorEncoderFor(request));
+      const encoders = this.#plugins.flatMap((plugin) => plugin.onError?.(request, response, error) ?? []);
+      replyError(response, error, encoders[0] ?? errorEncoderFor(request));
     }
-    const { audit } = this.#context;
-    if (audit !== null) await recordRequest(audit, request, requested);
+    const { observer } = this.#context;
+    if (observer !== undefined) await observer.onRequest(request, requested);
   }
 
   async #handle(request: IncomingMessage, response: ServerResponse, requested: Requested): Promise<void> {
@@ -119,7 +110,7 @@ export class RequestRouter {
     if (refusal !== null) throw refusal;
     if (route.kind === 'page') return this.#page(route.page, hostVolume, request, response);
     const destination = route.kind === 'admin' ? { volume: null, path: '' } : route;
-    if (this.#console.answer(request, response, destination)) return;
+    for (const plugin of this.#plugins) if (plugin.answerPublic?.(request, response, destination)) return;
     if (this.#server.isClosing) throw refuseAsStopping(response);
     if (request.method === 'POST' && request.url.split('?')[0] === REPORT_PATH)
       return this.#server.proxies.respond(request, response);
@@ -169,8 +160,10 @@ export class RequestRouter {
     const primary =
       isFromProxy && place === null && mayRead(caller, holder) ? this.#context.primaryOf(volume) : null;
     if (primary !== null) response.setHeader(PRIMARY_HEADER, encodeURIComponent(primary));
-    if (request.method === 'POST' && isReplicaPath(route.path))
-      return this.#replicas.handle(call, route.path, request, response);
+    for (const plugin of this.#plugins) {
+      const serving = plugin.serveVolume?.(this.#context, call, route.path, request, response);
+      if (serving != null) return serving;
+    }
     return handleVolumeRequest(this.#context, call, route.path, request, response);
   }
 
@@ -268,7 +261,6 @@ function volumeOfAdminPath({ url = '' }: IncomingMessage): string {
 }
 
 function errorEncoderFor(request: IncomingMessage): typeof encodeError {
-  if (isTursoRequest(request)) return encodeTursoError;
   // In the admin API, `error` is the object that ends a stream of lines.
   return request.url?.startsWith('/-/') ? encodeError : encodeRefusal;
 }

@@ -4,16 +4,14 @@ import type { Socket } from 'node:net';
 import type { Sessions } from '../session/sessions.ts';
 import type { ResolveVolume } from '../session/volume-sessions.ts';
 import type { AccessClient } from './access/caller.ts';
-import type { AuditLog } from '../features/audit/audit-log.ts';
 import type { Tokens } from './access/tokens.ts';
 import type { DefaultConsistencies } from './http/consistency.ts';
-import type { ReplicaSource } from '../features/embedded-replicas/api.ts';
 import type { ProxyToPrimary } from './admin/at-primary.ts';
+import type { ServerPlugin } from './server-plugin.ts';
 import type { HranaLimits } from './transport/limits.ts';
 import type { Logger } from '../../src/adapters/logger.ts';
 import type { ClusterMember } from './peers/member.ts';
 import type { Watch } from './peers/proxy-request.ts';
-import type { GlobalDatabases } from '../features/global/global-databases.ts';
 import type { FindLabelled } from './http/server-context.ts';
 import type { NodeStanding } from './http/proxy-reports.ts';
 import type { UnnamedRules } from './http/unnamed-volume.ts';
@@ -35,10 +33,7 @@ export interface HttpServerOptions {
   readonly hasVolume?: HasVolume;
   /** By default, `main` counts as the only volume. */
   readonly unnamed?: UnnamedRules;
-  /** Without it, embedded replicas are refused. */
-  readonly replicaSource?: () => ReplicaSource;
-  /** Lets embedded replicas keep transactions open through an HTTP proxy. */
-  readonly unsafeReplicaTransactions?: boolean;
+  readonly plugins?: readonly ServerPlugin[];
   /** Handles requests under `/-/`. Null disables the admin API. */
   readonly admin:
     | ((
@@ -58,8 +53,6 @@ export interface HttpServerOptions {
   readonly findLabelled?: FindLabelled;
   /** Accepts links from other compute nodes. Without it, none are accepted. */
   readonly acceptPeer?: (request: IncomingMessage, socket: Socket, head: Buffer) => void | Promise<void>;
-  /** Without it, other regions cannot forward SQL. */
-  readonly globalDatabases?: () => GlobalDatabases;
   /** Returns the metrics in Prometheus's text format. */
   readonly metrics: () => string | Promise<string>;
   readonly ready: () => { readonly ready: boolean; readonly reason: string | null };
@@ -76,8 +69,6 @@ export interface HttpServerOptions {
   readonly boundTokens?: () => BoundTokens;
   /** A server without a cluster has no copies. */
   readonly copies?: () => CopyRights;
-  /** Auditing is disabled if this is absent. */
-  readonly audit?: AuditLog | null;
   /** The URL at which others reach this server, if it differs from the listening address. */
   readonly advertiseUrl: string | null;
   /** The URL of the proxy or load balancer through which clients connect, without a last slash. */

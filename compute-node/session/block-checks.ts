@@ -1,4 +1,4 @@
-/** What the parts that serve clients need to obey an operator's blocks. tenants/blocks/ implements it. */
+/** What the parts that serve clients need to obey an operator's blocks. rights/blocks.ts implements it. */
 import type { TidemarkError } from '../../src/base/errors.ts';
 import type { EngineConnection } from '../engine/api.ts';
 

@@ -163,3 +163,12 @@ export interface Timelines {
   setWindow(name: string, windowMs: number): Promise<HistoryWindow>;
   volumes(): Promise<readonly VolumeNode[]>;
 }
+
+export interface Preview extends Clone {
+  /** The LSN of the volume's first point in time. A diff from there shows what has changed in it since. */
+  readonly startLsn: Lsn;
+  /** True if the volume has replaced another. */
+  readonly wasReset: boolean;
+  /** Sentences about emptied indexes, the copies of an unmasked predecessor, and a maximum size that stays. */
+  readonly warnings: readonly string[];
+}

@@ -26,18 +26,26 @@ export interface VolumeListener {
   onGone?(isDropped: (volume: VolumeId) => boolean): void;
 }
 
-/** The steps of a drop that wait for the backup service. None of them takes long. */
+/** What a drop and a shutdown need from a service that keeps copies of volumes. */
 export interface BackupHooks {
+  /** A volume was created, or its snapshots or settings have changed. */
+  onChanged(name: string): void;
   /** Returns true if the volume gets no backup because it was made to expire. */
   isLeftOut?(named: NamedVolume): Promise<boolean>;
   /** Returns true once the volume's backup has all its commits, or false if it does not get there. */
   catchUpAnywhere(name: string): Promise<boolean>;
+  /** Repeats `catchUpAnywhere` until `signal` aborts or the backup fails. No other step takes long. */
+  catchUpPatiently(name: string, signal: AbortSignal): Promise<boolean>;
   /** Rejects with BACKUP_BEHIND unless the backup gets all the volume's commits. No other step rejects. */
   beforeDrop(name: string): Promise<void>;
   /** `backupName` is given for the standby of a deployment. */
   afterDrop(name: string, backupName?: string): Promise<void>;
   /** Deletes the backup of a dropped volume that was never written to. */
   discardEmpty?(name: string, volume: VolumeId): Promise<void>;
+  /** Ends the work that would open volumes. */
+  stop(timeoutMs: number): Promise<void>;
+  /** Waits for the last uploads, after the volumes are closed. */
+  finish(timeoutMs: number): Promise<void>;
 }
 
 export interface ComputeContext extends Runtime {

@@ -2,6 +2,7 @@
 import type { BackupStatus } from '../../compute-node/features/backup/status.ts';
 import type { LogEntry } from '../../compute-node/features/changes/log/entries.ts';
 import type { DiffEventJson } from '../../compute-node/features/diff/json.ts';
+import type { MergeJson, RestoreJson } from '../../compute-node/features/diff/server/routes.ts';
 import type { InsightsReport, StatementReport } from '../../compute-node/features/insights/report.ts';
 import type { LiveStatusReport as LiveStatus } from '../../compute-node/server/admin/status.ts';
 import type { Topology, TopologyNode } from '../../compute-node/monitoring/topology.ts';
@@ -15,9 +16,7 @@ import {
   type ClusterReport,
   encodeRequest,
   type LineOf,
-  type MergeJson,
   type ResponseOf,
-  type RestoreJson,
   type VolumePage,
 } from '../../compute-node/server/admin/api.ts';
 import type { Backtracked, HistoryWindow, Snapshot, VolumeNode } from '../../compute-node/timelines/api.ts';

@@ -135,9 +135,9 @@ it('finishes a drop that was interrupted, and refuses to extend it meanwhile', a
 
 it('frees the name of a clone that has been through a deployment', async () => {
   await clone('parent', 'deployed', HOUR_MS);
-  await node.deployments.create('deployed');
+  await node.features.deploy.create('deployed');
   await sweepLater();
-  await node.deployments.finish('deployed');
+  await node.features.deploy.finish('deployed');
   await sweepLater();
   expect(await exists('deployed')).toBe(false);
 });

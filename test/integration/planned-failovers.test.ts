@@ -113,7 +113,7 @@ it('goes on serving a connection and its state if the next primary refuses', asy
   await openAtFirst('refused');
   const connection = await first.connect('refused');
   await runOn(connection, 'CREATE TEMP TABLE own(x)');
-  vi.spyOn(second.balancer, 'onArrival').mockImplementationOnce(() => {
+  vi.spyOn(second.features.balance, 'onArrival').mockImplementationOnce(() => {
     throw new TidemarkError('UNAVAILABLE', 'this compute node is stopping');
   });
   await expect(first.failOver('refused', 'c2')).rejects.toThrow(/stopping/);
@@ -165,7 +165,7 @@ it('balances a volume under a connection, which also continues if the next prima
   await openAtFirst('balanced');
   const connection = await first.connect('balanced');
   await runOn(connection, 'CREATE TABLE t(x)');
-  const arrivals = vi.spyOn(second.balancer, 'onArrival').mockImplementationOnce(() => {
+  const arrivals = vi.spyOn(second.features.balance, 'onArrival').mockImplementationOnce(() => {
     throw new TidemarkError('UNAVAILABLE', 'this compute node is stopping');
   });
   await expect(moveUnnoticed('balanced')).rejects.toThrow(/stopping/);

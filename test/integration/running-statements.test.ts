@@ -6,6 +6,7 @@ import { connect, type Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { Engine } from '../../compute-node/engine/api.ts';
+import { ROUTE_TABLE } from '../../compute-node/main/route-table.ts';
 import { openEngine } from '../support/engine/open-engine.ts';
 import type { RunningStatement } from '../../compute-node/engine/running-batches.ts';
 import { adminHandler } from '../../compute-node/server/admin/handler.ts';
@@ -32,7 +33,7 @@ beforeEach(async () => {
     requestFromOthers: () => Promise.resolve([]),
   } as unknown as ComputeNode;
   const identity = { computeId: 'c1', version: '0', url: '', uptimeMs: 0 };
-  server = await startTestServer({ engine, admin: adminHandler(node, identity) });
+  server = await startTestServer({ engine, admin: adminHandler(ROUTE_TABLE, node, identity) });
 });
 
 afterEach(async () => {

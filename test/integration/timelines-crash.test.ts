@@ -118,7 +118,7 @@ describe('a compute node that dies', () => {
 it("shows a name's next volume neither the rows nor the statements of an interrupted drop's", async () => {
   await node.createVolume('acme');
   await sql(node, 'acme', "create table secret as select 'first customer'");
-  const measured = () => node.insights.volumes().map(({ name }) => name);
+  const measured = () => node.features.insights.volumes().map(({ name }) => name);
   await expect.poll(measured).toContain('acme');
   await heir.directory.names.drop((await heir.directory.lookup('acme'))!);
   await node.createVolume('acme');

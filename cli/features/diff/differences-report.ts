@@ -7,7 +7,11 @@ import type {
   RowJson,
   ValueJson,
 } from '../../../compute-node/features/diff/json.ts';
-import type { ConflictJson, MergeJson, RestoreJson } from '../../../compute-node/server/admin/api.ts';
+import type {
+  ConflictJson,
+  MergeJson,
+  RestoreJson,
+} from '../../../compute-node/features/diff/server/routes.ts';
 import type { Style } from '../../terminal/style.ts';
 import { printableLine } from '../../terminal/width.ts';
 import { plural } from '../../text/plural.ts';

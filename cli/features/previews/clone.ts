@@ -2,7 +2,7 @@
 import type { Command } from 'commander';
 import { PreviewsClient } from '../../../client/features/previews/previews.ts';
 import { readScript } from '../../../client/text/text-file.ts';
-import type { Preview } from '../../../compute-node/features/previews/previews.ts';
+import type { Preview } from '../../../compute-node/timelines/api.ts';
 import { badRequest, TidemarkError } from '../../../src/base/errors.ts';
 import { formatBytes } from '../../../src/base/format-bytes.ts';
 import { KIB } from '../../../src/base/limits.ts';

@@ -19,5 +19,5 @@ export const BACKUP: ClientFeature = {
     if (backup != null) limitsOf({ ...backup, keySource: null });
   },
   nodeOptions: ({ config, keySource }) => ({ backup: { ...config.backup, keySource } }),
-  attach: ({ backup }) => (backup === null ? () => {} : uploadBeforeExit(backup.volumes)),
+  attach: ({ features: { backup } }) => (backup === null ? () => {} : uploadBeforeExit(backup.volumes)),
 };

@@ -28,7 +28,7 @@ function changes(client: ClientParts, options: ChangesOptions): AsyncIterableIte
       net: true,
       signal: true,
     });
-    return (await client.node()).changes.open(client.volume(), {
+    return (await client.node()).features.changes.open(client.volume(), {
       from,
       snapshot,
       tables: [table].flat(),

@@ -1,7 +1,8 @@
 /** A client for the diff, merge, undo and restore-rows routes of the admin API. */
 
 import type { DiffEventJson } from '../../../compute-node/features/diff/json.ts';
-import type { BodyOf, LineOf, MergeJson, RestoreJson } from '../../../compute-node/server/admin/api.ts';
+import type { MergeJson, RestoreJson } from '../../../compute-node/features/diff/server/routes.ts';
+import type { BodyOf, LineOf } from '../../../compute-node/server/admin/api.ts';
 import { AdminClient } from '../../remote/admin.ts';
 import type { Target } from '../../remote/target.ts';
 import { endedBefore } from '../../remote/unreachable.ts';

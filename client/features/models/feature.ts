@@ -10,6 +10,6 @@ export const MODELS: ClientFeature = {
     // Most programs declare no models, so they do not load that code.
     if (models === undefined) return {};
     const { openModels } = await import('../../../compute-node/features/models/models.ts');
-    return { models: await openModels(models, logger ?? silentLogger) };
+    return { external: await openModels(models, logger ?? silentLogger) };
   },
 };

@@ -1,7 +1,7 @@
 /** A client for the admin routes that reset clones and make masked copies. */
 import type { MaskProgress } from '../../../compute-node/features/previews/masked-copies.ts';
-import type { Preview } from '../../../compute-node/features/previews/previews.ts';
 import type { BodyOf } from '../../../compute-node/server/admin/api.ts';
+import type { Preview } from '../../../compute-node/timelines/api.ts';
 import { AdminClient } from '../../remote/admin.ts';
 import type { Target } from '../../remote/target.ts';
 import { CHANGE_TIMEOUT_MS } from '../../remote/timelines.ts';

@@ -12,7 +12,7 @@ export const PROTECTIONS: ClientFeature = {
   checkNode: async (node, { directory, keySource, overridden }) => {
     // Another process may have started the directory's storage nodes without the key.
     const needsEncryption = directory !== null && keySource !== null && !overridden.includes('encryption');
-    if (needsEncryption && (await node.protections.isStoragePlain())) throw notEncrypted(directory);
+    if (needsEncryption && (await node.features.protections.isStoragePlain())) throw notEncrypted(directory);
   },
 };
 

@@ -5,5 +5,5 @@ import type { ClientFeature } from '../../feature.ts';
 export const TENANTS: ClientFeature = {
   name: 'tenants',
   needs: [],
-  attach: (node) => flushBeforeExit(node.usage),
+  attach: (node) => flushBeforeExit(node.features.tenants.usage),
 };

@@ -7,20 +7,7 @@ import { type FileHandle, open, rename } from 'node:fs/promises';
 import { goneIs } from '../../../src/adapters/file-errors.ts';
 import type { Logger } from '../../../src/adapters/logger.ts';
 import { MIB } from '../../../src/base/limits.ts';
-
-export interface Act {
-  /** The client's name from its token, or null if it was not authenticated. */
-  readonly client: string | null;
-  /** The client's address. */
-  readonly from: string | null;
-  readonly volumes: readonly string[];
-  /** The action, such as `INSERT` or `POST /-/clones`. */
-  readonly act: string;
-  /** `ok`, or the error code. */
-  readonly outcome: string;
-  /** The statement's text, if `hasTexts` is set. */
-  readonly sql?: string;
-}
+import type { Act } from '../../server/http/request-observer.ts';
 
 export interface AuditLogOptions {
   readonly path: string;

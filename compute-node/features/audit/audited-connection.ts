@@ -11,13 +11,14 @@ import type {
 import { SqlFailure } from '../../engine/api.ts';
 import { statementsIn } from '../../engine/sql/script.ts';
 import { firstWords, verbOf } from '../../engine/sql/words.ts';
+import type { Act } from '../../server/http/request-observer.ts';
 import { reportError } from '../../session/errors.ts';
 import type { ResolveVolume } from '../../session/volume-sessions.ts';
 import { splitScript, timelineStatementKind } from '../../timelines/sql/find.ts';
 import { parseTimelineStatement } from '../../timelines/sql/parse.ts';
 import { neededRoles } from '../../timelines/sql/results.ts';
 import { WrappedConnection } from '../../volumes/wrapped-engine.ts';
-import type { Act, AuditLog } from './audit-log.ts';
+import type { AuditLog } from './audit-log.ts';
 
 /** After these keywords, the audit record also names the type of object. */
 const WITH_OBJECT = new Set(['CREATE', 'DROP', 'ALTER', 'SHOW']);

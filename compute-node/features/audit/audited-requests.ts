@@ -4,35 +4,32 @@
  */
 import type { IncomingMessage } from 'node:http';
 import { isTidemarkError } from '../../../src/base/errors.ts';
+import type { RouteTable } from '../../server/admin/route-table.ts';
+import type { Requested, RequestObserver } from '../../server/http/request-observer.ts';
 import type { AuditLog } from './audit-log.ts';
-import type { Caller } from '../../server/access/caller.ts';
 import { fieldOf } from '../../server/admin/body.ts';
 import type { AdminCall } from '../../server/admin/call.ts';
 import { cachedJson } from '../../server/admin/http.ts';
 import { HttpError } from '../../server/hrana/protocol-error.ts';
-import { readAnyCall } from '../turso/call.ts';
-
-/** What is known about a request so far. */
-export interface Requested {
-  /** The client, or null if it was not authenticated. */
-  client: Caller | null;
-  isAdmin: boolean;
-  /** The volume of an SQL request. */
-  volume: string | null;
-  /** `ok`, or the error code. */
-  outcome: string;
-}
 
 const REFUSALS: ReadonlySet<string> = new Set(['UNAUTHORIZED', 'FORBIDDEN']);
 
-export async function recordRequest(
+export function auditObserver(audit: AuditLog, table: RouteTable): RequestObserver {
+  return {
+    onRequest: (request, requested) => recordRequest(audit, table, request, requested),
+    onAct: (act) => audit.record(act),
+  };
+}
+
+async function recordRequest(
   audit: AuditLog,
+  table: RouteTable,
   request: IncomingMessage,
   { client, isAdmin, volume, outcome }: Requested,
 ): Promise<void> {
   // The node that proxied the request audits it.
   if (client?.isProxied === true) return;
-  const call = isAdmin ? tryReadCall(request) : null;
+  const call = isAdmin ? tryReadCall(table, request) : null;
   // A GET usually only inspects the cluster, and some are polled every second.
   const isAct = call !== null && (call.declaration.audit ?? request.method !== 'GET');
   if (!isAct && !REFUSALS.has(outcome)) return;
@@ -45,9 +42,9 @@ export async function recordRequest(
   });
 }
 
-function tryReadCall(request: IncomingMessage): AdminCall | null {
+function tryReadCall(table: RouteTable, request: IncomingMessage): AdminCall | null {
   try {
-    return readAnyCall(request);
+    return table.readCall(request);
   } catch (error) {
     if (isTidemarkError(error) || error instanceof HttpError) return null;
     throw error;

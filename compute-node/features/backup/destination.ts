@@ -6,15 +6,17 @@ import type { Logger } from '../../../src/adapters/logger.ts';
 import { openObjectStore } from '../../../src/adapters/object-store/open.ts';
 import { type FileWatch, watchFiles } from '../../../src/adapters/watched-files.ts';
 import type { BackupLimits } from '../../../src/backup/limits.ts';
+import { assert } from '../../../src/base/assert.ts';
 import type { TidemarkError } from '../../../src/base/errors.ts';
 import type { ObjectStore } from '../../../src/env/object-store.ts';
+import { withBacklog } from '../../cluster/log-budgets.ts';
+import type { ComputeNodeOptions } from '../../node-options.ts';
 import { type Archive, archiveIn } from './archive/archive.ts';
 import { DataKeys } from './archive/data-keys.ts';
 import type { ArchivePlace } from './archive/volume-archive.ts';
 import { AwaitedStore } from './awaited-store.ts';
 import { Backups, type BackupsOptions } from './backups.ts';
 import { type BackupConfig, limitsOf } from './config.ts';
-import type { OwnLineage } from './lineage/own-lineage.ts';
 import { unlessStorageEncrypts } from './plaintext-check.ts';
 import type { RestoreSelection } from './restore/choose.ts';
 import { type RebuildOptions, tryRebuild } from './restore/rebuild.ts';
@@ -33,7 +35,7 @@ export class BackupDestination {
   readonly #tempDirectory: string;
   readonly #watch: FileWatch | null = null;
   readonly #closed = new AbortController();
-  #lineage: OwnLineage | null = null;
+  #backups: Backups | null = null;
   /** Trial restores run one at a time, because each needs disk space for a whole database. */
   #trials: Promise<unknown> = Promise.resolve();
   #seeds: Promise<unknown> = Promise.resolve();
@@ -82,7 +84,7 @@ export class BackupDestination {
 
   get settings(): Omit<BackupStatus, 'volumes'> {
     const masterKey = this.#keys.masters?.newest.id ?? null;
-    const otherLineages = this.#lineage?.others ?? [];
+    const otherLineages = this.#backups?.lineage.others ?? [];
     return {
       url: this.archive.store.url,
       keepMs: this.#limits.keepMs,
@@ -97,6 +99,21 @@ export class BackupDestination {
     return this.#awaited?.problem ?? null;
   }
 
+  get backups(): Backups {
+    assert(this.#backups !== null, 'a node starts its backups before its features');
+    return this.#backups;
+  }
+
+  /** Returns the options with which a compute node uploads to this destination. */
+  nodeOptions({ logLimits, clusterName }: ComputeNodeOptions): Partial<ComputeNodeOptions> {
+    return {
+      logLimits: withBacklog(logLimits),
+      startBackups: (node) => this.start({ ...node, clusterName }),
+      backupStore: this,
+      backupDestination: this,
+    };
+  }
+
   start(node: Omit<BackupsOptions, 'archive' | 'limits' | 'tryRestore' | 'isIncluded'>): Backups {
     const { volumes: patterns = ['*'] } = this.#config;
     const backups = new Backups({
@@ -109,7 +126,7 @@ export class BackupDestination {
           (pattern) => matchesVolume(pattern, name) || matchesVolume(pattern, withoutKeeperSuffix(name)),
         ),
     });
-    this.#lineage = backups.lineage;
+    this.#backups = backups;
     return backups;
   }
 
@@ -118,7 +135,7 @@ export class BackupDestination {
     signal: AbortSignal = this.#closed.signal,
   ): Promise<RebuildOptions> {
     // A cluster whose backup waits can still restore, but none of the store's lineages is known to be its own.
-    const isKnown = await this.#lineage?.confirm().then(
+    const isKnown = await this.#backups?.lineage.confirm().then(
       () => true,
       () => false,
     );
@@ -152,7 +169,7 @@ export class BackupDestination {
   /** Rejects with IN_USE while the backup needs one of the `old` master keys. */
   async retireKeys(newest: string, old: readonly string[], nowMicros: number): Promise<void> {
     await this.#readKeys();
-    await this.#lineage?.look();
+    await this.#backups?.lineage.look();
     const retired = old.filter((id) => id !== newest);
     await refuseKeysOfOthers(this.archive, this.#clusterId, retired, nowMicros);
     await this.#keys.retire(newest, old);
@@ -165,7 +182,7 @@ export class BackupDestination {
   }
 
   get #clusterId(): string {
-    return this.#lineage?.id ?? '';
+    return this.#backups?.lineage.id ?? '';
   }
 
   async #readKeys(): Promise<void> {

@@ -1,4 +1,4 @@
-/** The admin routes with which compute nodes balance their load (compute-node/features/balance). */
+/** The admin routes with which compute nodes balance their load. */
 import * as v from 'valibot';
 import { text } from '../../server/admin/body.ts';
 import { route } from '../../server/admin/route.ts';
@@ -10,13 +10,18 @@ export const LOAD_ROUTES = {
   'GET /-/load': route({
     what: 'returns the load of this compute node',
     need: { cluster: 'read' },
-    handle: ({ node }) => node.balancer.own,
+    handle: ({ node }) => node.features.balance.own,
   }),
   'POST /-/load': route({
     what: 'asks it to take a volume, for balancing',
     need: { cluster: 'admin' },
     body: v.object({ name: text, load, label: v.nullable(text), fromLoad: load, meanLoad: load }),
     audit: false,
-    handle: async ({ node, body }) => ({ isAccepted: await node.considerMove(body) }),
+    handle: async ({ node, body }) => {
+      const isAccepted = node.features.balance.consider(body);
+      // The response promises that a thread is ready for the volume.
+      if (isAccepted) await node.whenThreadReady();
+      return { isAccepted };
+    },
   }),
 };

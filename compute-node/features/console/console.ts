@@ -3,19 +3,18 @@
  * unaffected.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { RequestDestination, ServerPlugin } from '../../server/server-plugin.ts';
 import { readStaticFiles, type StaticFiles, sendStaticFile } from './static-files.ts';
 
-/** A request's target. `volume` is null under `/-/`; otherwise `path` is what follows the volume's name. */
-interface Destination {
-  readonly volume: string | null;
-  readonly path: string;
-}
-
-export class Console {
+export class Console implements ServerPlugin {
   #files: StaticFiles | null = null;
 
   /** Handles the request, or returns false if it is not for the console. */
-  answer(request: IncomingMessage, response: ServerResponse, { volume, path }: Destination): boolean {
+  answerPublic(
+    request: IncomingMessage,
+    response: ServerResponse,
+    { volume, path }: RequestDestination,
+  ): boolean {
     if (request.method !== 'GET') return false;
     if (volume === null) return this.#sendFile(request, response);
     if (path !== '' || !isBrowser(request)) return false;

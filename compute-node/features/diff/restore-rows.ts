@@ -10,8 +10,9 @@ import { MIB } from '../../../src/base/limits.ts';
 import type { Lsn, VolumeId } from '../../../src/log/lsn.ts';
 import { splitPointInTime } from '../../../src/timeline/point-in-time.ts';
 import { type EngineConnection, SqlFailure } from '../../engine/api.ts';
+import { type Row, runQueries } from '../../engine/volume/queries.ts';
 import type { Comparer, PresentTable, TableFollower } from './comparer.ts';
-import { runQueries, sqlSide } from './engine-side.ts';
+import { sqlSide } from './engine-side.ts';
 import { noSuchTable } from './missing-table.ts';
 import type { NewId } from './new-ids.ts';
 import { parseSelects, type RestoreSelect, selectOf } from './restore-select.ts';
@@ -26,7 +27,7 @@ import {
 import { confirmSeen, type Expected, resolveSeen, type SeenOutcome } from './seen.ts';
 import { readSchema, type Schema, type TableShape } from './schema.ts';
 import { isInternalName, isSameName, quoted } from '../../engine/sql/names.ts';
-import { type DiffSide, queryOne, type Row } from './side.ts';
+import { type DiffSide, queryOne } from './side.ts';
 import { stoppedBy } from './stopped-connection.ts';
 
 export interface RestoreRequest extends RestoreChoices {

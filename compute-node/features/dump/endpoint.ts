@@ -9,6 +9,8 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { markInternal } from '../../../src/base/internal-sql.ts';
 import { KIB } from '../../../src/base/limits.ts';
+import { runEndpoint } from '../../server/http/endpoints.ts';
+import type { ServerPlugin } from '../../server/server-plugin.ts';
 import { type DumpOptions, explainDumpError, writeDump } from './dump.ts';
 import { type DumpSource, query, StatementError } from '../../sql-client/sql-client.ts';
 import { SqlFailure } from '../../engine/api.ts';
@@ -27,7 +29,12 @@ const CHUNK_CHARS = 64 * KIB;
 /** Well below the 60 seconds that proxies wait for a response to begin. */
 const MAX_MEASURING_MS = 30_000;
 
-export async function handleDump(
+export const serveDump: ServerPlugin['serveVolume'] = (context, call, path, request, response) =>
+  request.method === 'GET' && path === 'dump'
+    ? runEndpoint(handleDump, context, call, path, request, response)
+    : null;
+
+async function handleDump(
   context: ServerContext,
   call: VolumeCall,
   request: IncomingMessage,

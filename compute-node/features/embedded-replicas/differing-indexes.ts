@@ -7,7 +7,7 @@ import { type Engine, SqlFailure } from '../../engine/api.ts';
 import { BtreePage } from '../../engine/database-file/btree-page.ts';
 import type { IndexedReals, IndexedValue } from '../../engine/sql/indexed-reals.ts';
 import { quoted } from '../../engine/sql/names.ts';
-import { tryQueries } from '../diff/engine-side.ts';
+import { tryQueries } from '../../engine/volume/queries.ts';
 import type { Page } from './api.ts';
 
 /** A gRPC message is cut after 300 characters. */

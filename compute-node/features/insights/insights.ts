@@ -11,6 +11,7 @@
 import { isMarkedInternal } from '../../../src/base/internal-sql.ts';
 import { foldName } from '../../engine/sql/names.ts';
 import type { StatementMeter, StatementUse } from '../../engine/statement-use.ts';
+import { OTHER_VOLUMES } from '../../monitoring/volume-series.ts';
 import { fingerprintOf } from './fingerprint.ts';
 import { patternOf } from './pattern.ts';
 import { cpuMsOf, Totals } from './totals.ts';
@@ -28,7 +29,6 @@ const FIRST_VOLUMES = 100;
 const HEAVY_MS = 1_000;
 
 export const OTHERS = '(other statements)';
-export const OTHER_VOLUMES = '(others)';
 export const NOT_UNDERSTOOD = '(statements with an error in their SQL)';
 
 /** A volume's load in one ten-second interval: statement time by category, commits and page reads. */

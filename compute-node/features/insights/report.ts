@@ -1,5 +1,6 @@
 /** The insights for a time range, both as compute nodes exchange them and as merged into a report. */
-import { type Insights, MINUTE_MS, OTHER_VOLUMES, SLOT_MS, type Slot } from './insights.ts';
+import { OTHER_VOLUMES } from '../../monitoring/volume-series.ts';
+import { type Insights, MINUTE_MS, SLOT_MS, type Slot } from './insights.ts';
 import { SUMMED, type Sums, Totals, type TotalsJson } from './totals.ts';
 
 export interface InsightsSpan {

@@ -21,6 +21,7 @@ export const INSIGHT_ROUTES = {
   'GET /-/insights': route({
     what: 'returns statement metrics, without values',
     need: { query: { volume: 'read' } },
+    present: true,
     handle: ({ node, client, search }) => {
       if (client.binding === undefined) return readInsights(node, search);
       throw new SessionError(
@@ -33,7 +34,7 @@ export const INSIGHT_ROUTES = {
 };
 
 async function readInsights(
-  node: Pick<ComputeNode, 'clock' | 'deadlines' | 'insights' | 'requestFromOthers'>,
+  node: Pick<ComputeNode, 'clock' | 'deadlines' | 'features' | 'requestFromOthers'>,
   search: URLSearchParams,
 ): Promise<InsightsReport | InsightsJson> {
   const nowMs = node.clock.nowMs();
@@ -41,7 +42,7 @@ async function readInsights(
   const fromMs = timeIn(search, 'from') ?? toMs - DEFAULT_MS;
   const volume = search.get('volume') || null;
   const stretch: InsightsSpan = { volume, fromMs, toMs };
-  const own = insightsToJson(node.insights, stretch);
+  const own = insightsToJson(node.features.insights, stretch);
   if (search.get('own') === 'true') return own;
   const query = new URLSearchParams({
     own: 'true',

@@ -3,7 +3,7 @@
  * which no client can reach and which the sweep (timelines/sweep.ts) removes after a crash. It gets the name last.
  */
 import { isTidemarkError } from '../../../src/base/errors.ts';
-import type { Lsn, VolumeId } from '../../../src/log/lsn.ts';
+import type { VolumeId } from '../../../src/log/lsn.ts';
 import { BULK_LOADED_LSN } from '../../../src/register/bulk-loaded.ts';
 import { DEFAULT_MODE } from '../../../src/register/mode.ts';
 import { sqlSettingsOf } from '../../../src/register/settings.ts';
@@ -12,7 +12,7 @@ import { checkVolumeName, type NamedVolume, volumeExists } from '../../cluster/i
 import { KeyedMutex } from '../../cluster/io/keyed-mutex.ts';
 import { creationTimedOut } from '../../cluster/io/volume-records.ts';
 import { readRetention } from '../../cluster/io/volume-registers.ts';
-import type { Clone } from '../../timelines/api.ts';
+import type { Preview } from '../../timelines/api.ts';
 import { type CloneSource, namesLsn, refuseCycle } from '../../timelines/clone.ts';
 import { despiteReset } from '../../timelines/despite-reset.ts';
 import { type KeptSnapshot, modeWithOrigin, originOf } from '../../timelines/origin.ts';
@@ -36,15 +36,6 @@ import { requireUnprotected } from '../../../src/register/tenant.ts';
 
 const EARLIER_VOLUME_WARNING =
   'the volume that had this name was not masked, so its clones and backups still have the original values';
-
-export interface Preview extends Clone {
-  /** The LSN of the volume's first point in time. A diff from there shows what has changed in it since. */
-  readonly startLsn: Lsn;
-  /** True if the volume has replaced another. */
-  readonly wasReset: boolean;
-  /** Sentences about emptied indexes, the copies of an unmasked predecessor, and a maximum size that stays. */
-  readonly warnings: readonly string[];
-}
 
 interface PreviewTarget {
   readonly name: string;

@@ -22,12 +22,13 @@ export const RESTRICTION_ROUTES = {
   'GET /-/volumes/NAME/restrictions': route({
     what: 'returns the [blocks and the protection](../operation/suspension.md) of the volume',
     need: { volume: 'read' },
-    handle: ({ node, name }) => node.restrictions.read(name),
+    present: true,
+    handle: ({ node, name }) => node.features.tenants.restrictions.read(name),
   }),
   'PUT /-/volumes/NAME/restrictions': route({
     what: 'changes the blocks and the protection of the volume',
     need: { volume: 'admin' },
     body: v.object(FIELDS),
-    handle: ({ node, name, body }) => node.restrictions.change(name, body),
+    handle: ({ node, name, body }) => node.features.tenants.restrictions.change(name, body),
   }),
 };

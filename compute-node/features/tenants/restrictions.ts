@@ -1,7 +1,7 @@
 /** Reads and changes a tenant's blocks and its protection against dropping. */
 import { type Restrictions, TENANT_TERM_MS, type Tenant, tenantOf } from '../../../src/register/tenant.ts';
 import { pause } from '../../cluster/io/pause.ts';
-import { changeSharedTenant } from '../global/tenant/change.ts';
+import type { TenantAuthority } from '../../rights/tenant-authority.ts';
 import { interruptExpiry } from '../../timelines/clone-expiry.ts';
 import type { ComputeContext } from '../../timelines/context.ts';
 
@@ -11,8 +11,10 @@ export interface VolumeRestrictions extends Restrictions {
 
 export class TenantRestrictions {
   readonly #context: ComputeContext;
+  readonly #authority: TenantAuthority;
 
-  constructor(context: ComputeContext) {
+  constructor(context: ComputeContext, authority: TenantAuthority) {
+    this.#authority = authority;
     this.#context = context;
   }
 
@@ -29,7 +31,7 @@ export class TenantRestrictions {
     if (!concernsBlocks && change.deleteProtection === undefined) return this.read(name);
     const apply = (old: Tenant): Tenant => ({ ...old, ...changed(old, change) });
     const tenant = await (concernsBlocks
-      ? changeSharedTenant(directory, name, 'change its blocks', apply)
+      ? this.#authority.change(name, 'change its blocks', apply)
       : directory.tenants.change(name, apply));
     if (change.deleteProtection === true) await interruptExpiry(this.#context, await volumes.lookup(name));
     const restrictions = { name, ...changed(tenant, {}) };

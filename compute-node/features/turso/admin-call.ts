@@ -8,7 +8,6 @@ import {
 import { requireUnblocked } from '../../server/admin/blocked-routes.ts';
 import { admitCall } from '../../server/admin/handler.ts';
 import type { RouteContext, RouteDeclaration } from '../../server/admin/route.ts';
-import { ADMIN_ROUTES } from '../../server/admin/routes.ts';
 import type { JsonObject } from '../../server/hrana/json-read.ts';
 import { queryOf } from '../../server/transport/request-target.ts';
 
@@ -18,11 +17,11 @@ export async function callAdmin<R extends AdminRoute>(
   route: R,
   request: Omit<AdminRequest<R>, 'names'> = {},
 ): Promise<ResponseOf<R>> {
-  const declaration: RouteDeclaration = ADMIN_ROUTES[route];
+  const declaration = outer.routes.get(route) as RouteDeclaration;
   const search = queryOf(encodeRequest(route, request).path);
   const json = (request.body ?? {}) as JsonObject;
   const { body } = await admitCall(declaration, { ...outer, search }, async () => json);
   const context = { ...outer, search, body, isOwn: false };
-  await requireUnblocked(route, context);
+  await requireUnblocked(declaration, context);
   return (await declaration.handle(context)) as ResponseOf<R>;
 }

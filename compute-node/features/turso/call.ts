@@ -2,7 +2,7 @@
 import type { IncomingMessage } from 'node:http';
 import { MAX_ORGANIZATION_CHARS } from '../../../src/register/tenant.ts';
 import type { ErrorReport } from '../../session/errors.ts';
-import { type AdminCall, decodedSegment, readCall } from '../../server/admin/call.ts';
+import { type AdminCall, decodedSegment } from '../../server/admin/call.ts';
 import { errorBody } from '../../server/hrana/encode-result.ts';
 import { HttpError } from '../../server/hrana/protocol-error.ts';
 import { normalizeTarget, queryOf } from '../../server/transport/request-target.ts';
@@ -14,9 +14,9 @@ export function isTursoRequest({ url = '/' }: IncomingMessage): boolean {
   return url.startsWith('/-/turso/');
 }
 
-/** Like `readCall`, but also knows the platform API. Throws UNSUPPORTED for the rest of that API. */
-export function readAnyCall(request: IncomingMessage): AdminCall {
-  if (!isTursoRequest(request)) return readCall(request);
+/** Returns null for a request to another API. Throws UNSUPPORTED for the calls that Tidemark lacks. */
+export function readTursoCall(request: IncomingMessage): AdminCall | null {
+  if (!isTursoRequest(request)) return null;
   const target = normalizeTarget(request.url ?? '/');
   const pathname = target.replace(/\?.*$/s, '');
   const [, organization = '', collection, name, rest] = PATH.exec(pathname) ?? [];
@@ -29,7 +29,7 @@ export function readAnyCall(request: IncomingMessage): AdminCall {
       name: decodedSegment(name ?? ''),
       part: organization,
       search: queryOf(target),
-      checksOwnQuery: true,
+      isOfOtherApi: true,
     };
   // Status 404 would tell the client that a database is missing.
   throw new HttpError(

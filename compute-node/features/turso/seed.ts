@@ -25,7 +25,8 @@ export async function seedFromBackup(
   refusal: unknown,
 ): Promise<{ readonly volume: string }> {
   if (!isTidemarkError(refusal) || !['GONE', 'BEFORE_CREATION'].includes(refusal.code)) throw refusal;
-  const { backup, directory } = node;
+  const { directory } = node;
+  const { backup } = node.features;
   const refused = (nextStep: string): TidemarkError =>
     new TidemarkError(refusal.code, refusal.message, {
       nextStep: `${refusal.nextStep ?? ''} ${nextStep}`.trim(),

@@ -13,7 +13,6 @@ import { ignoring, orElse } from '../../../src/base/errors.ts';
 import type { Clock } from '../../../src/env/env.ts';
 import { callComputeNode, type Credentials } from '../../cluster/io/compute-node-request.ts';
 import type { ComputeNodes } from '../../cluster/io/compute-nodes.ts';
-import type { BackupDestination } from '../../features/backup/destination.ts';
 import type { Peer } from '../../peers/messages.ts';
 import type { PartitionWatch } from '../../volumes/partitions/partition-watch.ts';
 import type { TopologyNode } from '../topology.ts';
@@ -21,7 +20,15 @@ import { findingsOf } from './compare.ts';
 import type { TokenFacts } from '../../../src/access/token-facts.ts';
 import type { StatusFinding, ComputeFacts } from './findings.ts';
 import { having } from './groups.ts';
-import { backupFactsOf, failureOf, probeKey, STORE_TIMEOUT_MS, tlsFactsOf, tryStore } from './own-facts.ts';
+import {
+  backupFactsOf,
+  failureOf,
+  probeKey,
+  type SharedStore,
+  STORE_TIMEOUT_MS,
+  tlsFactsOf,
+  tryStore,
+} from './own-facts.ts';
 import { type ClusterTokenKey, tokenKeysOf } from './token-findings.ts';
 
 const REQUEST_TIMEOUT_MS = 1_000;
@@ -34,7 +41,7 @@ interface DoctorOptions {
   readonly computeId: string;
   readonly tokenFacts: (() => Promise<TokenFacts>) | undefined;
   readonly tls: Tls | null;
-  readonly destination: BackupDestination | null;
+  readonly backupStore: SharedStore | null;
   readonly computeNodes: Pick<ComputeNodes, 'others'>;
   readonly partitions: Pick<PartitionWatch, 'running' | 'outage'>;
   readonly credentials: Credentials;
@@ -58,7 +65,7 @@ export class Doctor {
 
   /** `probe` names an object to look for in the backup store. */
   async ownFacts(probe: string | null = null): Promise<ComputeFacts> {
-    const { computeId, tokenFacts, tls, destination, partitions, deadlines } = this.#options;
+    const { computeId, tokenFacts, tls, backupStore, partitions, deadlines } = this.#options;
     // The first fingerprints need the cluster's secret, and the status must also work without a quorum.
     const tokens = tokenFacts?.().catch(orElse(null)) ?? Promise.resolve(null);
     return {
@@ -67,7 +74,7 @@ export class Doctor {
       isServing: partitions.outage === null,
       tokens: await within(nodeTimers, REQUEST_TIMEOUT_MS * deadlines.factor, tokens, null),
       tls: tls && tlsFactsOf(tls),
-      backup: destination && (await backupFactsOf(destination, probe, deadlines)),
+      backup: backupStore && (await backupFactsOf(backupStore, probe, deadlines)),
     };
   }
 
@@ -104,15 +111,15 @@ export class Doctor {
   }
 
   #needsProof(peers: readonly Peer[]): boolean {
-    const { destination, clock } = this.#options;
-    if (destination === null || destination.absence !== null) return false;
+    const { backupStore, clock } = this.#options;
+    if (backupStore === null || backupStore.absence !== null) return false;
     const isCurrent = clock.now().monotonicMs < this.#proof.untilMs;
     return peers.some(({ computeId }) => !isCurrent || !this.#proof.peers.has(computeId));
   }
 
   async #probe(peers: readonly Peer[]): Promise<readonly ComputeFacts[]> {
-    const { destination, clock, deadlines } = this.#options;
-    const { store } = (destination as BackupDestination).archive;
+    const { backupStore, clock, deadlines } = this.#options;
+    const { store } = (backupStore as SharedStore).archive;
     const probe = nodeRandom.id(PROBE_CHARS);
     const writing = store.put(probeKey(probe), Buffer.from(probe));
     const written = await tryStore(writing, deadlines);

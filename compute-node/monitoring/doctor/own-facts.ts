@@ -5,8 +5,16 @@ import type { Tls } from '../../../src/adapters/tls/tls.ts';
 import { within } from '../../../src/adapters/within.ts';
 import type { Deadlines } from '../../../src/base/deadlines.ts';
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
-import type { BackupDestination } from '../../features/backup/destination.ts';
+import type { ObjectStore } from '../../../src/env/object-store.ts';
 import type { BackupFacts, TlsFacts } from './findings.ts';
+
+/** The store of the backups, which every compute node must see alike. */
+export interface SharedStore {
+  readonly settings: Pick<BackupFacts, 'url' | 'masterKey'>;
+  readonly archive: { readonly store: ObjectStore };
+  /** Why the node has not found the backup in a store that had one, or null. */
+  readonly absence: TidemarkError | null;
+}
 
 /** The status waits this long for a call to the store. */
 export const STORE_TIMEOUT_MS = 2_000;
@@ -29,14 +37,14 @@ export function tlsFactsOf({ certificates: { pem, firstToExpire } }: Tls): TlsFa
 
 /** `probe` names an object that another node has written to its own store, or is null. */
 export async function backupFactsOf(
-  destination: BackupDestination,
+  backupStore: SharedStore,
   probe: string | null,
   deadlines: Deadlines,
 ): Promise<BackupFacts> {
-  const { url, masterKey } = destination.settings;
-  const { store } = destination.archive;
+  const { url, masterKey } = backupStore.settings;
+  const { store } = backupStore.archive;
   const found = probe === null ? null : await tryStore(store.get(probeKey(probe)), deadlines);
-  const error = found instanceof TidemarkError ? found : destination.absence;
+  const error = found instanceof TidemarkError ? found : backupStore.absence;
   return {
     url,
     masterKey,

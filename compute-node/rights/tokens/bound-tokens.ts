@@ -5,7 +5,6 @@ import { CLOCK_RATE_ERROR } from '../../../src/base/limits.ts';
 import type { VolumeId } from '../../../src/log/lsn.ts';
 import { TENANT_TERM_MS, TOKEN_IDENTITY_CHARS, withNextGeneration } from '../../../src/register/tenant.ts';
 import { pause } from '../../cluster/io/pause.ts';
-import { changeSharedTenant } from '../../features/global/tenant/change.ts';
 import { Groups } from './groups.ts';
 import { TokenChecks, type TokenContext } from './token-checks.ts';
 import { TokenWatches, type WatchKind } from './token-watches.ts';
@@ -25,9 +24,9 @@ export class BoundTokens {
 
   /** Returns the binding for a new token. Rejects with VOLUME_NOT_FOUND or WRONG_MODE. */
   async bind(name: string): Promise<Binding> {
-    const { directory, random } = this.#context;
+    const { random } = this.#context;
     const first = { identity: random.id(TOKEN_IDENTITY_CHARS), generation: 0 };
-    const { tokens } = await changeSharedTenant(directory, name, 'get bound tokens', (tenant) =>
+    const { tokens } = await this.#context.authority.change(name, 'get bound tokens', (tenant) =>
       tenant.tokens === null ? { ...tenant, tokens: first } : null,
     );
     assert(tokens !== null, 'a tenant has a token identity before its first token');
@@ -36,8 +35,8 @@ export class BoundTokens {
 
   /** Resolves once no compute node accepts the volume's earlier bound tokens. Rejects like `bind`. */
   async revoke(name: string): Promise<void> {
-    const { directory, timers } = this.#context;
-    await changeSharedTenant(directory, name, 'have its tokens revoked', withNextGeneration);
+    const { timers } = this.#context;
+    await this.#context.authority.change(name, 'have its tokens revoked', withNextGeneration);
     await pause(timers, TENANT_TERM_MS * (1 + 2 * CLOCK_RATE_ERROR));
   }
 

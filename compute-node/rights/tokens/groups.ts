@@ -20,7 +20,6 @@ import {
 } from '../../../src/register/tenant.ts';
 import { drain } from '../../cluster/io/listing/refreshing.ts';
 import { pause } from '../../cluster/io/pause.ts';
-import { changeSharedTenant } from '../../features/global/tenant/change.ts';
 import type { TokenContext } from './token-checks.ts';
 
 const REVOCATION_MS = TENANT_TERM_MS * (1 + 2 * CLOCK_RATE_ERROR);
@@ -39,7 +38,7 @@ export class Groups {
     const { directory, timers } = this.#context;
     directory.level.requireNewFormats('a group');
     let hasLeft = false;
-    await changeSharedTenant(directory, name, 'change its group', (tenant) => {
+    await this.#context.authority.change(name, 'change its group', (tenant) => {
       const organization = newOrganization ?? tenant.organization;
       if (group !== null && organization === undefined)
         throw badRequest(`volume '${name}' is in no organization`, {
@@ -95,10 +94,12 @@ export class Groups {
       isMember(tenant, group) ? withNextGeneration(tenant) : null;
     const withTokens = members.filter(({ tenant }) => tenant?.tokens != null).map(({ name }) => name);
     await drain(timers, new Set(withTokens), async (name) => {
-      await changeSharedTenant(directory, name, 'have its tokens revoked', revoke).catch((error: unknown) => {
-        if (isTidemarkError(error, 'WRONG_MODE')) elsewhere.push(name);
-        else if (!isTidemarkError(error, 'VOLUME_NOT_FOUND')) throw error;
-      });
+      await this.#context.authority
+        .change(name, 'have its tokens revoked', revoke)
+        .catch((error: unknown) => {
+          if (isTidemarkError(error, 'WRONG_MODE')) elsewhere.push(name);
+          else if (!isTidemarkError(error, 'VOLUME_NOT_FOUND')) throw error;
+        });
     });
     await pause(timers, REVOCATION_MS);
     if (elsewhere.length === 0) return;

@@ -11,10 +11,11 @@ import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import { DEFAULT_COMMIT_TIMEOUT_MS } from '../../../src/base/limits.ts';
 import type { VolumeId } from '../../../src/log/lsn.ts';
 import { TENANT_TERM_MS, type Tenant, tokenRevoked } from '../../../src/register/tenant.ts';
-import type { GlobalContext } from '../../features/global/link/context.ts';
-import { readTokensInForce, type TokensInForce } from '../../features/global/tenant/tokens-in-force.ts';
 import { longestElapsedMs } from '../../cluster/clock-readings.ts';
+import type { VolumeDirectory } from '../../cluster/io/directory.ts';
+import type { NodeEnvironment } from '../../cluster/io/environment.ts';
 import { retryUntilDeadline } from '../../cluster/io/retry.ts';
+import type { TenantAuthority, TokensInForce } from '../tenant-authority.ts';
 
 /** A token lease is renewed this often, which leaves half a second for the round trip to the primary region. */
 const RENEW_MS = 250;
@@ -27,7 +28,10 @@ const MAX_OWN_READS = 4;
 /** A check waits through a pause of storage for as long as a commit does. */
 const REFRESH_RETRIES = { timeoutMs: DEFAULT_COMMIT_TIMEOUT_MS, pauseMs: 100, shouldRetry: isTidemarkError };
 
-export type TokenContext = Pick<GlobalContext, 'directory' | 'regions' | 'clock' | 'timers' | 'random'>;
+export interface TokenContext extends Pick<NodeEnvironment, 'clock' | 'timers' | 'random'> {
+  readonly directory: VolumeDirectory;
+  readonly authority: TenantAuthority;
+}
 
 /** What the primary region of a global volume last reported. */
 interface TokenLease {
@@ -120,7 +124,7 @@ export class TokenChecks {
     const inForce =
       binding !== null && admitsLocally(stored, binding)
         ? { ...stored, isGlobal: false }
-        : named && (await readTokensInForce(this.#context, named));
+        : named && (await this.#context.authority.tokensInForce(named));
     // Another lookup may have found the next tenant meanwhile, and no watch would hear of that again.
     if (stored !== null && this.#context.directory.tenants.known(name)?.id !== stored.id) return null;
     if (inForce?.isGlobal === true && !this.#isClosed) this.#extendLease(name, inForce, askedAt);

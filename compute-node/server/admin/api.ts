@@ -4,14 +4,17 @@
  */
 import type { GenericSchema, InferInput } from 'valibot';
 import type { Streamed } from './route.ts';
-import type { ADMIN_ROUTES } from './routes.ts';
+import type { CORE_ROUTES } from './routes.ts';
 
-export type { ConflictJson, MergeJson, RestoreJson } from '../../features/diff/server/routes.ts';
 export type { KilledStatement } from './statements.ts';
 export type { ClusterReport, NodeReport, VolumeReport } from './status.ts';
 export type { VolumePage } from './volumes.ts';
 
-type Routes = typeof ADMIN_ROUTES;
+/** Each feature adds the type of its routes, with `declare module`. */
+// biome-ignore lint/suspicious/noEmptyInterface: the features fill it
+export interface FeatureRoutes {}
+
+type Routes = typeof CORE_ROUTES & FeatureRoutes;
 type ResultOf<R extends AdminRoute> = Awaited<ReturnType<Routes[R]['handle']>>;
 type InputOf<Schema> = Schema extends GenericSchema ? InferInput<Schema> : never;
 

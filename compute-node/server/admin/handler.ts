@@ -1,5 +1,5 @@
 /**
- * Serves the routes of routes.ts: checks the client's roles, validates the body, runs the handler and proxies
+ * Serves the routes of a table: checks the client's roles, validates the body, runs the handler and proxies
  * the request where the route says so. An error is `{code, message, nextStep}`, with the status from
  * error-codes.ts.
  */
@@ -15,8 +15,8 @@ import { hasBody } from '../transport/http-reply.ts';
 import { requireCopyRights, requireRoles } from './access.ts';
 import { atPrimary, type ProxyToPrimary } from './at-primary.ts';
 import { parseBody, refuseUnknownFields } from './body.ts';
-import { readCall } from './call.ts';
 import { readJson, sendJson } from './http.ts';
+import type { RouteTable } from './route-table.ts';
 import { type Identity, type RouteContext, type RouteDeclaration, Streamed } from './route.ts';
 import { urlInDomain, type VolumeDomain } from '../../../src/access/volume-domain.ts';
 import { requireHistoryFor, whilePermitted } from './blocked-routes.ts';
@@ -33,19 +33,19 @@ type AdminHandler = (
 
 /** Returns the handler of the admin API. The server turns its exceptions into error responses. */
 export function adminHandler(
+  table: RouteTable,
   node: ComputeNode,
   identity: Identity,
   volumeDomain: VolumeDomain | null = null,
-  callOf: typeof readCall = readCall,
   publicUrl: string | null = null,
 ): AdminHandler {
   const volumeUrl = (name: string): string =>
     urlInDomain(volumeDomain, name) ?? `${publicUrl ?? identity.url.replace(/\/$/, '')}/${encodeURI(name)}/`;
   return async (request, response, proxy = null, client = ANONYMOUS_CLIENT) => {
     requireRecipient(request, node.incarnation);
-    const { route, declaration, name, part, search, checksOwnQuery } = callOf(request);
+    const { route, declaration, name, part, search, isOfOtherApi } = table.readCall(request);
     const isChange = request.method !== 'GET';
-    if (!checksOwnQuery && (isChange || declaration.query !== undefined))
+    if (!isOfOtherApi && (isChange || declaration.query !== undefined))
       refuseUnknown(search.keys(), declaration.query ?? [], `${route} has no parameter`);
     // A route without fields must not ignore a "dryRun" either.
     const hasStrayBody = isChange && declaration.body === undefined && hasBody(request);
@@ -54,7 +54,7 @@ export function adminHandler(
       { node, client, name, part, search },
       () => readJson(request, hasStrayBody || declaration.isBodyOptional),
     );
-    requireHistoryFor(client, { route, declaration, search });
+    requireHistoryFor(client, { declaration, search, isOfOtherApi });
     const isOwn = search.get('own') === 'true';
     const handle = async (signal: AbortSignal): Promise<void> => {
       const result = await declaration.handle({
@@ -62,6 +62,7 @@ export function adminHandler(
         identity,
         volumeUrl,
         client,
+        routes: table.routes,
         name,
         part,
         search,
@@ -73,8 +74,8 @@ export function adminHandler(
       if (result instanceof Streamed) await result.send(response, signal);
       else sendJson(response, declaration.status ?? 200, result);
     };
-    const attempt = (): Promise<void> => whilePermitted(route, { node, client, name, body }, handle);
-    const isRead = !isChange || route === 'POST /-/diff';
+    const attempt = (): Promise<void> => whilePermitted(declaration, { node, client, name, body }, handle);
+    const isRead = !isChange || declaration.isRead;
     const respond = (): Promise<void> =>
       attempt().catch((error: unknown) => {
         if (!isRead || response.headersSent || !hasCodeIn(error, RESET_UNDER_READ)) throw error;

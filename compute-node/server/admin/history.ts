@@ -8,7 +8,6 @@ import { RECIPIENT_HEADER } from '../../cluster/io/compute-node-request.ts';
 import type { ComputeNode } from '../../node.ts';
 import type { Commits, Timeline } from '../../timelines/history.ts';
 import type { PointInTimeJson } from '../../timelines/primary-access.ts';
-import { backedUpTimes } from '../../features/backup/server/routes.ts';
 import { route } from './route.ts';
 
 export const DEFAULT_COMMITS = 50;
@@ -18,6 +17,7 @@ export const HISTORY_ROUTES = {
   'GET /-/volumes/NAME/moment': route({
     what: 'resolves a point in time to a read point',
     need: { volume: 'read' },
+    present: { unless: 'at' },
     handle: ({ node, name, search, request }) => readPointInTime(node, name, search, request),
   }),
   'GET /-/volumes/NAME/timeline': route({
@@ -26,11 +26,7 @@ export const HISTORY_ROUTES = {
     handle: async ({ node, name, client }): Promise<Timeline> => {
       const timeline = await node.timelines.timeline(name);
       const isReadable = await node.copies.readable(client.grants);
-      return {
-        ...timeline,
-        clones: timeline.clones.filter((clone) => isReadable(clone.name)),
-        backups: await backedUpTimes(node, name),
-      };
+      return { ...timeline, clones: timeline.clones.filter((clone) => isReadable(clone.name)), backups: [] };
     },
   }),
   'GET /-/volumes/NAME/commits': route({

@@ -83,19 +83,6 @@ export const NODE_ROUTES = {
       );
     },
   }),
-  'GET /-/machines': route({
-    what: 'lists the machines of `tidemark init` and `join`',
-    need: { cluster: 'read' },
-    handle: ({ node }) => node.machines.report(),
-  }),
-  'POST /-/machines/NAME/restart': route({
-    what: 'restarts a machine, if all others are well',
-    need: { cluster: 'admin' },
-    handle: async ({ node, name }) => {
-      await node.machines.restart(name);
-      return { machine: name };
-    },
-  }),
   'GET /-/volumes/NAME/members': route({
     what: 'lists the storage nodes that store the volume',
     need: { cluster: 'read' },

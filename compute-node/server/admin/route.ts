@@ -4,6 +4,7 @@ import type { GenericSchema, InferOutput } from 'valibot';
 import type { Need } from '../../../src/access/needs.ts';
 import type { Tenant } from '../../../src/register/tenant.ts';
 import type { ComputeNode } from '../../node.ts';
+import type { DataAccess } from '../../session/block-checks.ts';
 import type { AccessClient } from '../access/caller.ts';
 import type { TokenIssuer } from '../access/token-issuer.ts';
 import { sendLines } from './http.ts';
@@ -27,6 +28,8 @@ export interface RouteContext<Body = unknown> {
   /** Returns the URL for a volume's clients: its host name if it has one, or else a path on this node. */
   readonly volumeUrl: (name: string) => string;
   readonly client: AccessClient;
+  /** All admin routes of this node, by their keys. */
+  readonly routes: ReadonlyMap<string, RouteDeclaration>;
   /** The first NAME in the path, or empty if there is none. */
   readonly name: string;
   /** The second NAME in the path, or the organization in Turso's platform API. */
@@ -62,6 +65,18 @@ export interface RouteDeclaration<Body extends BodyKind = BodyKind, Result = unk
    * and the handler runs again if the volume moves before the response has begun.
    */
   readonly forward?: 'primary';
+  /**
+   * Maps the NAME in the path, or a field of the body, to what happens to that volume's data, so that a block refuses or
+   * stops the route. Only `admin` may `export` despite a block. A test requires every other route to be listed as unaffected.
+   */
+  readonly accesses?: Readonly<Record<string, DataAccess | 'export'>>;
+  /**
+   * A route refuses a token without the right to the past, unless it shows only the present, or does so as long as this
+   * parameter is missing. The role check finds each VOLUME@WHEN.
+   */
+  readonly present?: true | { readonly unless: string };
+  /** True if the route changes nothing although it is no GET, so that it may run again. */
+  readonly isRead?: true;
   /** Whether the audit log records the request. The default is true except for GET. Refusals are always recorded. */
   readonly audit?: boolean;
   /** The status of a JSON response. The default is 200. */

@@ -5,22 +5,18 @@ import { nodeTimers } from '../../../src/adapters/timers.ts';
 import { within } from '../../../src/adapters/within.ts';
 import { badRequest } from '../../../src/base/errors.ts';
 import type { Timers } from '../../../src/env/env.ts';
-import type { MachinesReport } from '../../../src/messages/machines.ts';
 import type { RedundancyReport } from '../../../src/quorum/redundancy.ts';
-import type { Protections, RecordedBackup } from '../../../src/register/protections.ts';
-import type { BackupStatus } from '../../features/backup/status.ts';
 import type { LevelReport } from '../../cluster/level-report.ts';
 import type { EngineStatus } from '../../engine/api.ts';
 import type { RunningStatement } from '../../engine/running-batches.ts';
 import type { VolumeLogStatus } from '../../log/volume-log.ts';
 import { type Examination, PROBE_PATTERN } from '../../monitoring/doctor/doctor.ts';
-import { withMachines } from '../../features/machines/findings.ts';
 import type { LiveStatus } from '../../monitoring/live-status.ts';
 import type { StatusPage } from '../../monitoring/status-page.ts';
+import type { FeatureStatus } from '../../monitoring/status-reporter.ts';
 import type { StorageNodeStatus } from '../../monitoring/status.ts';
 import type { TopologyNode } from '../../monitoring/topology.ts';
 import type { HistoryWindow, Timelines } from '../../timelines/api.ts';
-import { backupStatus, backupStatusOf } from '../../features/backup/server/routes.ts';
 import { type Identity, route, type RouteContext } from './route.ts';
 import { runningStatements } from './statements.ts';
 
@@ -41,14 +37,10 @@ export const STATUS_ROUTES = {
       const isAttention = readChoice(context.search, 'attention', ['true']) !== null;
       const orders = isAttention ? ['name', 'urgency'] : ['name'];
       const request = readPageRequest(context.search, { orders, filters: ['attention'] });
-      const [report, machines] = await Promise.all([
-        request === null ? clusterReport(context) : clusterPage(context, request, isAttention),
-        context.node.machines.recent(),
-      ]);
-      const examined = { ...report, ...(await context.node.doctor.examine(report.computeNodes)) };
-      if (machines === null) return examined;
-      const store = report.protections?.backup?.url;
-      return { ...examined, machines, findings: withMachines(examined.findings, machines, store) };
+      const report = await (request === null
+        ? clusterReport(context)
+        : clusterPage(context, request, isAttention));
+      return { ...report, ...(await context.node.doctor.examine(report.computeNodes)) };
     },
   }),
   'GET /-/fingerprints': route({
@@ -74,6 +66,7 @@ export const STATUS_ROUTES = {
   'GET /-/pulse': route({
     what: 'returns live status, including the durable LSN',
     need: { query: { volume: 'read' } },
+    present: true,
     handle: async ({ node, search, isOwn }): Promise<LiveStatusReport> => {
       const volume = search.get('volume') ?? '';
       if (volume === '') throw badRequest('specify the volume: /-/pulse?volume=NAME');
@@ -117,25 +110,16 @@ export interface VolumeReport {
   readonly engine: EngineStatus | null;
 }
 
-export interface ProtectionsReport {
-  readonly requiresTokens: boolean;
-  readonly backup: Pick<RecordedBackup, 'url' | 'keepMs' | 'volumes'> | null;
-  readonly isEncrypted: boolean;
-}
-
-function protectionsReport({ tokens, backup, isEncrypted }: Protections): ProtectionsReport {
-  const shown = backup && { url: backup.url, keepMs: backup.keepMs, volumes: backup.volumes };
-  return { requiresTokens: tokens !== null, backup: shown, isEncrypted };
-}
-
 /** The fields that only a page of the status has. */
 type PageFields = Partial<Pick<StatusPage, 'next' | 'total' | 'isComplete' | 'attention'>>;
 
 /** The examination is absent if the compute node runs the previous release. */
-export interface ClusterReport extends Omit<Identity, 'tokenIssuer'>, PageFields, Partial<Examination> {
+export interface ClusterReport
+  extends Omit<Identity, 'tokenIssuer'>,
+    PageFields,
+    Partial<Examination>,
+    FeatureStatus {
   readonly clusterId: string;
-  /** Present if the compute node runs on a machine of `tidemark init` or `join`. */
-  readonly machines?: MachinesReport;
   /** The cluster's compatibility level. */
   readonly level: LevelReport;
   readonly nodes: readonly NodeReport[];
@@ -144,10 +128,6 @@ export interface ClusterReport extends Omit<Identity, 'tokenIssuer'>, PageFields
   /** The history windows of the compute node's most recently used volumes, where they could be read. */
   readonly windows: Readonly<Record<string, HistoryWindow>>;
   readonly computeNodes: readonly TopologyNode[];
-  /** What the cluster has recorded. Absent if the compute node runs the previous release. */
-  readonly protections?: ProtectionsReport;
-  /** The backup status, or null or absent if backups are off. */
-  readonly backup?: BackupStatus | null;
   /** The running statements, oldest first. */
   readonly statements: readonly RunningStatement[];
 }
@@ -155,19 +135,16 @@ export interface ClusterReport extends Omit<Identity, 'tokenIssuer'>, PageFields
 async function clusterReport({ node, identity }: RouteContext): Promise<ClusterReport> {
   const { tokenIssuer: _, ...shown } = identity;
   const names = node.recentlyUsed(MAX_WINDOWS);
-  const [status, windows, { nodes: computeNodes }, backup] = await Promise.all([
+  const [status, windows, { nodes: computeNodes }] = await Promise.all([
     node.monitor.status(),
     node.monitor.cache.get('windows', () => windowsOf(node.timelines, names, nodeTimers)),
     node.monitor.cache.get('compute nodes', () => node.monitor.topology()),
-    node.backup === null ? null : backupStatus(node),
   ]);
   return {
     ...shown,
     ...status,
     computeNodes,
     windows,
-    protections: protectionsReport(node.protections.record),
-    backup,
     statements: runningStatements(node.running),
   };
 }
@@ -181,13 +158,11 @@ async function clusterPage(
     request,
     isAttention,
     describeAll: () => node.volumeList.all(),
-    backupsOf: node.backup && ((volumes, page) => backupStatusOf(node, volumes, page)),
   });
   const open = isAttention ? [] : status.volumes.filter(({ open }) => open).map(({ name }) => name);
   const windows = await windowsOf(node.timelines, open.slice(0, MAX_WINDOWS), nodeTimers);
   const { tokenIssuer: _, ...shown } = identity;
-  const protections = protectionsReport(node.protections.record);
-  return { ...shown, ...status, windows, protections, statements: runningStatements(node.running) };
+  return { ...shown, ...status, windows, statements: runningStatements(node.running) };
 }
 
 /**

@@ -3,18 +3,14 @@
  * users write them (src/timeline/point-in-time.ts), and `source` is VOLUME or VOLUME@WHEN.
  */
 import * as v from 'valibot';
-import { badRequest } from '../../../src/base/errors.ts';
+import { badRequest, TidemarkError } from '../../../src/base/errors.ts';
 import { STORED_PURPOSES } from '../../../src/register/purpose.ts';
 import { parsePointInTime, splitPointInTime } from '../../../src/timeline/point-in-time.ts';
-import type { MaskObserver, MaskProgress } from '../../features/previews/masked-copies.ts';
-import type { Preview } from '../../features/previews/previews.ts';
-import type { PreviewChoices } from '../../features/previews/reset-plan.ts';
-import type { ResolvedPointInTime, Clone } from '../../timelines/api.ts';
+import type { Clone, Preview, ResolvedPointInTime } from '../../timelines/api.ts';
 import { LIFETIME_MS } from '../../timelines/clone-expiry.ts';
 import { createUnlessOwn } from '../../volumes/own-names.ts';
 import { requireVolume } from '../access/require.ts';
-import { count, flag, maxSize, offByDefault, oneOf, text, texts } from './body.ts';
-import { withProgress } from './progress-lines.ts';
+import { count, flag, maxSize, offByDefault, oneOf, text } from './body.ts';
 import { type RouteContext, route } from './route.ts';
 
 const LIFETIME = 'must be a whole number of milliseconds, between one second and ten years';
@@ -25,7 +21,7 @@ const lifetime = v.pipe(
   v.maxValue(LIFETIME_MS.max, LIFETIME),
 );
 
-const CLONE = {
+export const CLONE = {
   source: text,
   name: text,
   reset: offByDefault,
@@ -33,27 +29,27 @@ const CLONE = {
   backup: v.optional(flag),
 };
 
+const CLONE_REQUEST = v.object({
+  ...CLONE,
+  maxBytes: maxSize,
+  purpose: v.nullish(oneOf(STORED_PURPOSES)),
+  mask: v.optional(v.never('belongs in a request to POST /-/masked-clones')),
+});
+
 export const TIMELINE_ROUTES = {
   'POST /-/clones': route({
     what: 'creates a clone, or [resets](../guides/previews.md#roles) one; `maxBytes` requires `admin`',
     need: { body: { source: 'read', name: 'branch' } },
-    body: v.object({
-      ...CLONE,
-      maxBytes: maxSize,
-      purpose: v.nullish(oneOf(STORED_PURPOSES)),
-      mask: v.optional(v.never('belongs in a request to POST /-/masked-clones')),
-    }),
+    // A reset checks the volume that it replaces itself.
+    accesses: { source: 'read' },
+    body: CLONE_REQUEST,
     status: 201,
     forward: 'primary',
     handle: async (context): Promise<Preview> => {
       const { source, name, reset, purpose, maxBytes, backup } = context.body;
       const expiresInMs = context.body.expiresInMs ?? undefined;
-      if ((purpose ?? 'user') !== 'user' && (reset || backup || expiresInMs === undefined))
-        throw badRequest(
-          `a clone with the purpose "${purpose}" needs "expiresInMs", and cannot have "reset" or "backup"`,
-        );
-      if (maxBytes !== undefined) requireVolume(context.client, 'admin', name);
-      if (reset) return makePreview(context);
+      checkCloneRequest(context);
+      if (reset) throw new TidemarkError('UNSUPPORTED', 'this compute node cannot reset a clone');
       const choices = {
         expiresInMs,
         maxBytes,
@@ -68,26 +64,6 @@ export const TIMELINE_ROUTES = {
       return { ...clone, from, startLsn: from.point.lsn, wasReset: false, warnings: [] };
     },
   }),
-  // A mask has its own route, so that a misspelled field cannot clone the original values.
-  'POST /-/masked-clones': route({
-    what: 'creates a masked copy, or [resets](../guides/previews.md#roles) one',
-    need: { body: { source: 'read', name: 'branch' } },
-    body: v.object({ ...CLONE, mask: text, accept: texts }),
-    forward: 'primary',
-    handle: (context) =>
-      withProgress<MaskProgress, Preview>(
-        {
-          operations: context.node.runningOperations,
-          kind: 'mask',
-          target: context.body.name,
-          amountOf: ({ phase, doneBytes, totalBytes }) =>
-            totalBytes === null
-              ? null
-              : { done: doneBytes + (phase === 'reading' ? 0 : totalBytes), total: 2 * totalBytes },
-        },
-        (watch) => makePreview(context, watch),
-      ),
-  }),
   'PUT /-/volumes/NAME/expiry': route({
     what: 'changes or removes the expiry of a clone',
     need: { volume: 'admin' },
@@ -100,12 +76,14 @@ export const TIMELINE_ROUTES = {
   'GET /-/volumes/NAME/snapshots': route({
     what: 'lists snapshots',
     need: { volume: 'read' },
+    present: true,
     forward: 'primary',
     handle: async ({ node, name }) => ({ snapshots: await node.timelines.snapshots(name) }),
   }),
   'POST /-/volumes/NAME/snapshots': route({
     what: 'creates a snapshot',
     need: { volume: 'branch' },
+    accesses: { NAME: 'read' },
     body: v.object({ name: text, at: v.optional(text) }),
     status: 201,
     handle: ({ node, name, body }) =>
@@ -118,12 +96,14 @@ export const TIMELINE_ROUTES = {
   'DELETE /-/volumes/NAME/snapshots/NAME': route({
     what: 'drops a snapshot',
     need: { volume: 'branch' },
+    accesses: { NAME: 'write' },
     forward: 'primary',
     handle: ({ node, name, part }) => node.timelines.dropSnapshot(name, part),
   }),
   'POST /-/volumes/NAME/backtrack': route({
     what: 'backtracks the volume',
     need: { volume: 'branch' },
+    accesses: { NAME: 'write' },
     body: v.object({
       to: text,
       force: offByDefault,
@@ -144,6 +124,7 @@ export const TIMELINE_ROUTES = {
   'GET /-/volumes/NAME/window': route({
     what: 'returns the history window',
     need: { volume: 'read' },
+    present: true,
     forward: 'primary',
     handle: ({ node, name }) => node.timelines.window(name),
   }),
@@ -155,27 +136,22 @@ export const TIMELINE_ROUTES = {
   }),
 };
 
-async function makePreview(
-  {
-    node,
-    client,
-    body,
-  }: RouteContext<Omit<PreviewChoices, 'requireAdmin'> & Record<'source' | 'name', string>>,
-  watch?: MaskObserver,
-): Promise<Preview> {
-  const { source, name, ...choices } = body;
-  const requireAdmin = (): void => requireVolume(client, 'admin', name);
-  const preview = await node.previews.make(
-    splitPointInTime(source),
-    name,
-    { ...choices, requireAdmin },
-    watch,
-  );
-  return { ...preview, from: pointInTimeBody(preview.from) };
+/** Throws BAD_REQUEST or FORBIDDEN. */
+export function checkCloneRequest({ client, body }: RouteContext<v.InferOutput<typeof CLONE_REQUEST>>): void {
+  const { name, reset, purpose, maxBytes, backup, expiresInMs } = body;
+  if ((purpose ?? 'user') !== 'user' && (reset || backup || expiresInMs == null))
+    throw badRequest(
+      `a clone with the purpose "${purpose}" needs "expiresInMs", and cannot have "reset" or "backup"`,
+    );
+  if (maxBytes !== undefined) requireVolume(client, 'admin', name);
 }
 
 /** Copies only the public fields, so that clients cannot come to depend on internal ones. */
-function pointInTimeBody({ name, point, committedAtMicros }: ResolvedPointInTime): ResolvedPointInTime {
+export function pointInTimeBody({
+  name,
+  point,
+  committedAtMicros,
+}: ResolvedPointInTime): ResolvedPointInTime {
   const { volume, run, lsn } = point;
   return { name, point: { volume, run, lsn }, committedAtMicros };
 }

@@ -1,11 +1,10 @@
-/** The admin routes that issue and revoke tokens. They require `admin`, which no bound token has. */
+/** The admin route that issues tokens. It requires `admin`, which no bound token has. */
 import * as v from 'valibot';
-import { BOUND_ROLES } from '../../../src/access/binding.ts';
 import { EVERY_VOLUME, METRICS_ROLE, ROLES } from '../../../src/access/roles.ts';
 import { badRequest } from '../../../src/base/errors.ts';
-import { boundClaimsOf, claimsOf, METRICS_CLAIMS } from '../access/claims.ts';
+import { claimsOf, METRICS_CLAIMS } from '../access/claims.ts';
 import type { TokenIssuer } from '../access/token-issuer.ts';
-import { groupName, offByDefault, oneOf, organizationName, text } from './body.ts';
+import { oneOf, text } from './body.ts';
 import { type Identity, route } from './route.ts';
 
 const MAX_LIFETIME_MS = 100 * 366 * 86_400_000;
@@ -13,7 +12,7 @@ const LIFETIME = 'must be a whole number of milliseconds from 1 second to 100 ye
 /** A token must fit into an HTTP header. */
 const MAX_SUBJECT_CHARS = 256;
 
-const REQUEST = {
+export const TOKEN_REQUEST = {
   expiresInMs: v.nullish(
     v.pipe(
       v.number(LIFETIME),
@@ -27,52 +26,16 @@ const REQUEST = {
   ),
 };
 /** A misspelt field must not give a token that lasts longer or covers more volumes than intended. */
-const UNKNOWN = 'is unknown; the fields are "role", "expiresInMs", "subject" and, for one volume, "history"';
+export const UNKNOWN_TOKEN_FIELD =
+  'is unknown; the fields are "role", "expiresInMs", "subject" and, for one volume, "history"';
 
 export const TOKEN_ROUTES = {
-  'POST /-/volumes/NAME/tokens': route({
-    what: 'issues a [bound token](../operation/access.md#tokens-that-can-be-revoked)',
-    need: { volume: 'admin' },
-    body: v.strictObject(
-      { role: v.nullish(oneOf(BOUND_ROLES), 'read'), history: offByDefault, ...REQUEST },
-      UNKNOWN,
-    ),
-    handle: async ({ node, identity, client, name, body }) =>
-      issuerOf(identity).issue(
-        client,
-        boundClaimsOf(await node.tokens.bind(name), body.role, body.history),
-        body,
-      ),
-  }),
-  'POST /-/volumes/NAME/binding': route({
-    what: 'returns what the holder of a key signs to make a bound token',
-    need: { volume: 'admin' },
-    handle: ({ node, name }) => node.tokens.bind(name),
-  }),
-  'PUT /-/volumes/NAME/group': route({
-    what: 'puts the volume into a [group](turso-api.md#groups)',
-    need: { volume: 'admin' },
-    body: v.object({ group: v.nullable(groupName), organization: v.optional(organizationName) }),
-    handle: async ({ node, name, body: { group, organization } }) => ({
-      name,
-      group,
-      areTokensRevoked: await node.tokens.groups.assign(name, group, organization),
-    }),
-  }),
-  'DELETE /-/volumes/NAME/tokens': route({
-    what: 'revokes all bound tokens of the volume',
-    need: { volume: 'admin' },
-    handle: async ({ node, name }) => {
-      await node.tokens.revoke(name);
-      return { name };
-    },
-  }),
   'POST /-/tokens': route({
     what: 'issues a token for all volumes, which cannot be revoked',
     need: { cluster: 'admin' },
     body: v.strictObject(
-      { role: v.nullish(oneOf([...ROLES, METRICS_ROLE] as const), 'read'), ...REQUEST },
-      UNKNOWN,
+      { role: v.nullish(oneOf([...ROLES, METRICS_ROLE] as const), 'read'), ...TOKEN_REQUEST },
+      UNKNOWN_TOKEN_FIELD,
     ),
     handle: ({ identity, client, body: { role, ...request } }) => {
       const rights = role === METRICS_ROLE ? METRICS_CLAIMS : claimsOf([{ volumes: EVERY_VOLUME, role }]);

@@ -84,12 +84,14 @@ export const VOLUME_ROUTES = {
   'GET /-/volumes/NAME/settings': route({
     what: 'returns the volume settings',
     need: { volume: 'read' },
+    present: true,
     forward: 'primary',
     handle: ({ node, name }) => node.timelines.settings(name),
   }),
   'PUT /-/volumes/NAME/settings': route({
     what: 'changes the volume settings; the maximum size requires `admin`',
     need: { volume: 'schema' },
+    present: true,
     body: v.object(SETTINGS),
     handle: async ({ node, client, name, body }) => {
       if (body.maxBytes !== undefined) {
@@ -103,6 +105,7 @@ export const VOLUME_ROUTES = {
   'POST /-/volumes/NAME/settings': route({
     what: 'reloads the volume settings',
     need: { volume: 'schema' },
+    present: true,
     handle: async ({ node, name }) => {
       await node.timelines.followSettings(name);
       return {};
@@ -111,6 +114,7 @@ export const VOLUME_ROUTES = {
   'POST /-/volumes/NAME/close': route({
     what: 'closes the volume if it was just opened and is unused',
     need: { volume: 'read' },
+    present: true,
     body: v.object({ openedWithinMs: count }),
     forward: 'primary',
     audit: false,

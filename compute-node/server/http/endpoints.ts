@@ -9,7 +9,6 @@ import { JSON_ENCODING } from '../hrana/json-encoding.ts';
 import { PROTOBUF_ENCODING } from '../hrana/protobuf/encoding.ts';
 import { HttpError } from '../hrana/protocol-error.ts';
 import { handleCursor } from './cursor.ts';
-import { handleDump } from '../../features/dump/endpoint.ts';
 import { jsonEncodingFor } from './known-clients.ts';
 import { handlePipeline } from './pipeline.ts';
 import { replyText } from '../transport/http-reply.ts';
@@ -19,7 +18,7 @@ import type { ServerContext } from './server-context.ts';
 import { handleTrace } from './trace.ts';
 import type { VolumeCall } from './volume-call.ts';
 
-type Endpoint = (
+export type VolumeEndpoint = (
   context: ServerContext,
   call: VolumeCall,
   request: IncomingMessage,
@@ -29,7 +28,7 @@ type Endpoint = (
 const IN_JSON_3 = { version: 3, encoding: JSON_ENCODING } as const;
 const IN_PROTOBUF = { version: 3, encoding: PROTOBUF_ENCODING } as const;
 
-const POST: Readonly<Record<Exclude<VolumePath<'POST'>, ReplicaPath>, Endpoint>> = {
+const POST: Readonly<Record<Exclude<VolumePath<'POST'>, ReplicaPath>, VolumeEndpoint>> = {
   '': handleLegacy,
   jdbc: (...call) => handleLegacy(...call, true),
   trace: handleTrace,
@@ -43,9 +42,8 @@ const POST: Readonly<Record<Exclude<VolumePath<'POST'>, ReplicaPath>, Endpoint>>
   'v3-protobuf/cursor': (context, ...rest) => handleCursor(context, PROTOBUF_ENCODING, ...rest),
 };
 
-const GET: Readonly<Record<VolumePath<'GET'>, Endpoint>> = {
+const GET: Readonly<Partial<Record<VolumePath<'GET'>, VolumeEndpoint>>> = {
   '': greet,
-  dump: handleDump,
   health: (_context, _call, _request, response) => replyText(response, 200, 'ok\n'),
   version: releasePage,
   'jdbc/version': releasePage,
@@ -100,7 +98,7 @@ function mayGoOn(path: string): boolean {
   return path.endsWith('/pipeline') || path.endsWith('/cursor');
 }
 
-export async function handleVolumeRequest(
+export function handleVolumeRequest(
   context: ServerContext,
   call: VolumeCall,
   path: string,
@@ -110,15 +108,27 @@ export async function handleVolumeRequest(
   const method = request.method ?? 'GET';
   const table = method === 'POST' ? POST : method === 'GET' ? GET : null;
   if (table !== null && Object.hasOwn(table, path)) {
-    const endpoint = (table as Readonly<Record<string, Endpoint>>)[path] as Endpoint;
-    const role = roleForPath(method, path);
-    if (role !== null) requireVolume(call.caller, role, call.volume);
-    const isWhole = role !== null && !mayGoOn(path);
-    if (isWhole && (await passToLabel(context, call, null, request, response))) return;
-    return endpoint(context, call, request, response);
+    const endpoint = (table as Readonly<Record<string, VolumeEndpoint>>)[path] as VolumeEndpoint;
+    return runEndpoint(endpoint, context, call, path, request, response);
   }
   if (method === 'GET' && path === 'info') refuseWithoutRole(context, call);
   throw noSuchEndpoint(method, path);
+}
+
+/** Checks the client's role, and runs the endpoint here or on a compute node with the label that the URL names. */
+export async function runEndpoint(
+  endpoint: VolumeEndpoint,
+  context: ServerContext,
+  call: VolumeCall,
+  path: string,
+  request: IncomingMessage,
+  response: ServerResponse,
+): Promise<void> {
+  const role = roleForPath(request.method ?? 'GET', path);
+  if (role !== null) requireVolume(call.caller, role, call.volume);
+  const isWhole = role !== null && !mayGoOn(path);
+  if (isWhole && (await passToLabel(context, call, null, request, response))) return;
+  return endpoint(context, call, request, response);
 }
 
 /**
@@ -136,7 +146,7 @@ function refuseWithoutRole({ auth }: ServerContext, { volume, caller }: VolumeCa
 
 export function noSuchEndpoint(method: string, path: string): HttpError {
   const allowed = [
-    Object.hasOwn(GET, path) ? 'GET, HEAD' : '',
+    Object.hasOwn(GET, path) || roleForPath('GET', path) !== null ? 'GET, HEAD' : '',
     Object.hasOwn(POST, path) || isReplicaPath(path) ? 'POST' : '',
   ];
   const allow = allowed.filter((methods) => methods !== '').join(', ');

@@ -3,10 +3,10 @@ import { noteRequestBug } from '../../../src/adapters/request-bugs.ts';
 import { isExpected } from '../../session/errors.ts';
 import type { Sessions } from '../../session/sessions.ts';
 import type { ResolveVolume } from '../../session/volume-sessions.ts';
-import type { AuditLog } from '../../features/audit/audit-log.ts';
 import type { Auth } from '../access/auth.ts';
 import type { ClientSockets } from '../transport/client-sockets.ts';
 import type { DefaultConsistencies } from './consistency.ts';
+import type { RequestObserver } from './request-observer.ts';
 import type { HttpStreams } from './streams.ts';
 import type { HranaLimits } from '../transport/limits.ts';
 import type { Logger } from '../../../src/adapters/logger.ts';
@@ -53,11 +53,9 @@ export interface ServerContext {
   readonly boundTokens: () => BoundTokens;
   /** Throws likewise. Null without a cluster. */
   readonly copies: (() => CopyRights) | null;
-  /** Null if auditing is disabled. */
-  readonly audit: AuditLog | null;
+  readonly observer: RequestObserver | undefined;
   readonly origins: Origins;
   readonly defaultConsistency: DefaultConsistencies;
-  readonly allowsUnsafeReplicaTransactions: boolean;
   readonly limits: HranaLimits;
   /** The budget for buffered results, and the one for requests. */
   readonly budget: BufferBudget;

@@ -312,7 +312,7 @@ export class WsConnection<T extends Part> {
     if (this.#status === 'closed') return;
     noteIfBug(this.#context, error, 'a hello');
     const report = reportError(error);
-    this.#context.audit?.record({
+    this.#context.observer?.onAct({
       client: null,
       from: this.#options.from,
       volumes: [this.#options.volume],

@@ -22,7 +22,6 @@ import { noteIfBug, type ServerContext } from '../http/server-context.ts';
 import { type HranaVersion, parseSubprotocol, WEB_SOCKET_PROTOCOLS } from '../hrana/version.ts';
 import { needsVolumeInTarget, targetWithVolume } from '../http/volume-target.ts';
 import { WsConnection } from './connection.ts';
-import { recordRequest } from '../../features/audit/audited-requests.ts';
 
 /** WebSocket close code: a message is too big. */
 const TOO_BIG = 1009;
@@ -96,12 +95,10 @@ export class WsServer {
   }
 
   refuse(request: IncomingMessage, socket: Duplex, error: unknown): void {
-    const { audit } = this.#context;
     const requested = { client: null, isAdmin: false, volume: null, outcome: reportError(error).code };
-    if (audit !== null)
-      recordRequest(audit, request, requested).catch((bug: unknown) =>
-        noteIfBug(this.#context, bug, 'an audit record'),
-      );
+    this.#context.observer
+      ?.onRequest(request, requested)
+      .catch((bug: unknown) => noteIfBug(this.#context, bug, 'an audit record'));
     refuseSocket(socket, error);
   }
 

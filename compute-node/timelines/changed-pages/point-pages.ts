@@ -7,7 +7,11 @@ import type { ComputeContext } from '../context.ts';
 import type { ResolvedPoint } from '../point-in-time-resolver.ts';
 import { readManifest } from '../../cluster/io/volume-registers.ts';
 import type { Lineage } from './lineage.ts';
-import type { DiffSide } from '../../features/diff/side.ts';
+
+export interface PointPages {
+  /** Returns the pages in the requested order, with null for a page that was never written. */
+  readPages(pages: readonly number[]): Promise<readonly (Uint8Array | null)[]>;
+}
 
 /** The log does not hold back the GC horizon, so a read rejects with GONE once the point has expired. */
 export function openLog(
@@ -19,7 +23,7 @@ export function openLog(
   return new PastLog({ name, point, manifest, requiredScls, links, clock, timers, readMembers, onClosed });
 }
 
-export function pagesAt(context: ComputeContext, point: ResolvedPoint): Pick<DiffSide, 'readPages'> {
+export function pagesAt(context: ComputeContext, point: ResolvedPoint): PointPages {
   return {
     readPages: async (pages) => {
       const log = openLog(context, point);

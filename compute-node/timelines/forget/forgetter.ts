@@ -37,7 +37,7 @@ const CONCURRENCY = 8;
 /** A record learns of a move of the registers last, so interrupted moves leave it behind. */
 const UNRECORDED_MOVES = 2;
 
-/** What is known of the registers of embedded replicas (embedded-replicas/client-register.ts). */
+/** What is known of the registers that list a name's embedded replicas. */
 export interface ReplicaRegisters {
   readonly keysOf: (name: string) => readonly string[];
   readonly empty: Uint8Array;
@@ -52,7 +52,7 @@ interface Waiting {
 
 export class Forgetter {
   readonly #context: ComputeContext;
-  readonly #replicas: ReplicaRegisters;
+  readonly #replicas: ReplicaRegisters | undefined;
   readonly #graceMs: number;
   readonly #members: MetadataNodes;
   readonly #rounds: Rounds;
@@ -61,7 +61,7 @@ export class Forgetter {
   /** True if this node or another may have left a round unfinished. */
   #isUnsettled = false;
 
-  constructor(context: ComputeContext, replicas: ReplicaRegisters, graceMs = GRACE_MS) {
+  constructor(context: ComputeContext, replicas: ReplicaRegisters | undefined, graceMs = GRACE_MS) {
     const { metadata, records, listing } = context.directory;
     this.#context = context;
     this.#replicas = replicas;
@@ -177,6 +177,7 @@ export class Forgetter {
       isRecord(key) ? decodeName(value).volume === null : isFree(decodeName(value)),
     );
     if (own === null) return [];
+    if (this.#replicas === undefined) return [own];
     const found: (Tombstone | null)[] = [own];
     const { keysOf, empty, abandonedAfterMs } = this.#replicas;
     const isAbandoned = this.#nowMs - (this.#waiting.get(key)?.sinceMs ?? this.#nowMs) >= abandonedAfterMs;

@@ -14,8 +14,12 @@ import { PastLog } from '../../log/read/io/past-log.ts';
 import type { AdministeredLog } from '../../log/volume-log.ts';
 import type { ComputeContext } from '../context.ts';
 import { survey } from '../history-expiry/survey.ts';
-import type { MeasuredSize } from '../../features/tenants/usage/steps.ts';
 import { withinDeadline } from '../../cluster/io/pause.ts';
+
+export interface MeasuredSize {
+  readonly pages: number;
+  readonly lsn: number;
+}
 
 /** Most clones come from a few templates. */
 const MAX_CACHED_POINTS = 64;

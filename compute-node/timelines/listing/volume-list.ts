@@ -7,8 +7,17 @@ import type { VolumeId } from '../../../src/log/lsn.ts';
 import type { Purpose } from '../../../src/register/purpose.ts';
 import { type Restrictions, type Tenant, tenantOf } from '../../../src/register/tenant.ts';
 import type { NamedVolume, VolumeDirectory } from '../../cluster/io/directory.ts';
-import type { UsageSummary } from '../../features/tenants/usage/report.ts';
 import { listWithPurposes, purposeOf } from './purpose.ts';
+
+/** The counts are those of the current UTC month. */
+export interface UsageSummary {
+  readonly rowsRead: number;
+  readonly rowsWritten: number;
+  readonly statements: number;
+  /** The size of the database, or null if none has been recorded. */
+  readonly storageBytes: number | null;
+  readonly lastUsedAtMs: number | null;
+}
 
 export interface VolumeSummary extends Restrictions, UsageSummary, Pick<Tenant, 'organization' | 'group'> {
   readonly name: string;
@@ -28,7 +37,15 @@ export interface VolumeFilter {
 
 type Directory = Pick<VolumeDirectory, 'listing' | 'settings'>;
 type UsageOf = (named: NamedVolume) => UsageSummary;
-type Summaries = (wanted?: readonly NamedVolume[]) => Promise<UsageOf>;
+export type UsageSummaries = (wanted?: readonly NamedVolume[]) => Promise<UsageOf>;
+
+const NOT_COUNTED: UsageSummary = {
+  rowsRead: 0,
+  rowsWritten: 0,
+  statements: 0,
+  storageBytes: null,
+  lastUsedAtMs: null,
+};
 
 const RANKS: Readonly<Record<VolumeOrder, (usage: UsageSummary) => number | null>> = {
   name: () => null,
@@ -39,9 +56,9 @@ const RANKS: Readonly<Record<VolumeOrder, (usage: UsageSummary) => number | null
 
 export class VolumeList {
   readonly #directory: Directory;
-  readonly #summaries: Summaries;
+  readonly #summaries: UsageSummaries;
 
-  constructor(directory: Directory, summaries: Summaries) {
+  constructor(directory: Directory, summaries: UsageSummaries = async () => () => NOT_COUNTED) {
     this.#directory = directory;
     this.#summaries = summaries;
   }

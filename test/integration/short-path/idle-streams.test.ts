@@ -207,10 +207,10 @@ it("ends with its token's lifetime", async () => {
 });
 
 it('obeys a block', async () => {
-  await node.restrictions.change(name, { blockWrites: true });
+  await node.features.tenants.restrictions.change(name, { blockWrites: true });
   expect([await execute(INSERT), await execute(COUNT)]).toEqual(['VOLUME_BLOCKED', '0']);
   await untilReused();
-  await node.restrictions.change(name, { blockReads: true });
+  await node.features.tenants.restrictions.change(name, { blockReads: true });
   expect(await execute(COUNT)).toBe('VOLUME_BLOCKED');
 });
 

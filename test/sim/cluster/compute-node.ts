@@ -10,6 +10,7 @@ import { decodeRetention, encodeRetention } from '../../../src/register/codec.ts
 import type { ClusterNode, RetentionValue } from '../../../src/register/values.ts';
 import { assembleNode, type NodeParts } from '../../../compute-node/assembly.ts';
 import { Backups } from '../../../compute-node/features/backup/backups.ts';
+import { NO_CREDENTIALS, SIMULATED_FEATURES } from '../../support/compute/simulated-features.ts';
 import type { BackupChecks } from '../checks/backups.ts';
 import { newIncarnation } from '../../../compute-node/cluster/incarnation.ts';
 import {
@@ -333,7 +334,7 @@ export class SimComputeNode implements LinkAcceptor {
   }
 
   async global(): Promise<GlobalDatabases> {
-    return (await this.parts()).global;
+    return (await this.parts()).features.global;
   }
 
   async lookup(name: string): Promise<NamedVolume | null> {
@@ -418,7 +419,19 @@ export class SimComputeNode implements LinkAcceptor {
     await (confirming ?? this.#confirm(clock));
     const parts = assembleNode({
       incarnation: this.#incarnation,
-      settings: { ...shape, advertiseUrl: URL_PREFIX + computeId, commitTimeoutMs: COMMIT_TIMEOUT_MS },
+      settings: {
+        ...shape,
+        advertiseUrl: URL_PREFIX + computeId,
+        commitTimeoutMs: COMMIT_TIMEOUT_MS,
+        regions: this.#options.regionsOf?.(this),
+        deploySql: this.deploySql,
+        startBackups:
+          backups === null
+            ? undefined
+            : (node) =>
+                new Backups({ ...node, ...backups.contextOf(self, clients, clock), isIncluded: () => true }),
+      },
+      features: SIMULATED_FEATURES,
       environment,
       directory,
       transports: {
@@ -427,7 +440,7 @@ export class SimComputeNode implements LinkAcceptor {
         dial: (peer) => this.#dial(peer),
         primaries: this.#otherNodes(),
         remoteMembers: (primary, name) => this.#membersAt(primary, name),
-        regions: this.#options.regionsOf?.(this),
+        credentials: NO_CREDENTIALS,
       },
       sql: {
         engines: this.#modelEngines(directory),
@@ -435,13 +448,7 @@ export class SimComputeNode implements LinkAcceptor {
         // Two images exceed this, and most deltas do not.
         transactionMemoryBytes: shape.largeCommits > 0 ? 5_000 : Number.POSITIVE_INFINITY,
         workerUrl: NO_WORKER,
-        deployments: this.deploySql,
       },
-      startBackups:
-        backups === null
-          ? undefined
-          : (node) =>
-              new Backups({ ...node, ...backups.contextOf(self, clients, clock), isIncluded: () => true }),
       tuning: {
         volumes: { takeOver: (options) => this.#takeOver(options) },
         timelines: {
@@ -453,7 +460,7 @@ export class SimComputeNode implements LinkAcceptor {
       },
     });
     this.serve = (channel) => parts.servedLinks.serve(channel);
-    this.backups = parts.backups ?? null;
+    this.backups = (parts.context.backups as Backups | undefined) ?? null;
     if (shape.forgetAfterMs !== undefined)
       parts.timelines.scheduler.every({
         intervalMs: 1_000,
@@ -461,7 +468,7 @@ export class SimComputeNode implements LinkAcceptor {
         work: async () => void (await parts.context.directory.listing.unmatched()),
       });
     this.onJoined(parts);
-    void parts.global.resume();
+    void parts.features.global.resume();
     world.note(computeId, () => 'has joined the cluster');
     return parts;
   }
@@ -529,7 +536,9 @@ export class SimComputeNode implements LinkAcceptor {
       flushBackup: (primary, name) =>
         request(primary, async () => (await this.#computeAt(primary.url).backups?.catchUp(name)) === true),
       flushUsage: (node, name) =>
-        request(node, async () => (await this.#computeAt(node.url).parts()).usage.flush(name)),
+        request(node, async () =>
+          (await this.#computeAt(node.url).parts()).features.tenants.usage.flush(name),
+        ),
       followSettings: (primary, name) => request(primary, (timelines) => timelines.followSettings(name)),
     };
   }

@@ -95,7 +95,7 @@ export class Operator implements SidesWatcher {
 
   /** Returns false if the command failed. */
   command(what: string, act: (deployments: Deployments) => Promise<unknown>): Promise<boolean> {
-    return this.#send(what, ({ deployments }) => act(deployments));
+    return this.#send(what, ({ features }) => act(features.deploy));
   }
 
   async #repeat(pauseMs: number, act: () => Promise<unknown>): Promise<void> {

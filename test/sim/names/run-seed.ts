@@ -140,11 +140,11 @@ class NameRun {
         return isDropped && this.#holders.onDropReturned(volume);
       }
       case 'reset':
-        return this.#send(command, ({ previews }) =>
+        return this.#send(command, ({ features: { previews } }) =>
           previews.make(TEMPLATE, VOLUME, { reset: true, requireAdmin: () => {} }),
         );
       case 'deploy':
-        return this.#send(command, ({ deployments }) => deployments.create(VOLUME));
+        return this.#send(command, ({ features: { deploy: deployments } }) => deployments.create(VOLUME));
       case 'close':
         return this.#send(command, ({ volumes }) => volumes.closeVisited(VOLUME, CHAOS_MS));
       case 'failover':
@@ -154,8 +154,9 @@ class NameRun {
 
   #advanceDeployment(): Promise<unknown> {
     const { rules, verification, hasSwitched } = this.#holders.member ?? {};
-    if (hasSwitched !== false) return this.#send('finish', ({ deployments }) => deployments.finish(VOLUME));
-    return this.#send('switch', async ({ deployments }) => {
+    if (hasSwitched !== false)
+      return this.#send('finish', ({ features: { deploy: deployments } }) => deployments.finish(VOLUME));
+    return this.#send('switch', async ({ features: { deploy: deployments } }) => {
       if (rules === null) await deployments.follow(VOLUME, { maps: {}, mapsBack: {}, own: [] }, UNOBSERVED);
       if (verification === null) await deployments.verify(VOLUME, UNOBSERVED);
       await deployments.switch(VOLUME, UNOBSERVED);

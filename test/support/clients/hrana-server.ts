@@ -1,6 +1,12 @@
 /** A Hrana server over in-memory engines for tests, with raw HTTP and WebSocket clients. */
+import { auditPlugin } from '../../../compute-node/features/audit/feature.ts';
+import { Console } from '../../../compute-node/features/console/console.ts';
 import { WebSocket } from 'ws';
 import type { Engine, EngineConnection } from '../../../compute-node/engine/api.ts';
+import { serveDump } from '../../../compute-node/features/dump/endpoint.ts';
+import type { ReplicaSource } from '../../../compute-node/features/embedded-replicas/api.ts';
+import { ReplicaEndpoints } from '../../../compute-node/features/embedded-replicas/server/endpoints.ts';
+import { ROUTE_TABLE } from '../../../compute-node/main/route-table.ts';
 import { type HttpServer, startHttpServer } from '../../../compute-node/server/http-server.ts';
 import type { NodeStanding } from '../../../compute-node/server/http/proxy-reports.ts';
 import type { HttpServerOptions } from '../../../compute-node/server/server-options.ts';
@@ -8,6 +14,7 @@ import type { AuditLog } from '../../../compute-node/features/audit/audit-log.ts
 import type { Tokens } from '../../../compute-node/server/access/tokens.ts';
 import { DEFAULT_HRANA_LIMITS, type HranaLimits } from '../../../compute-node/server/transport/limits.ts';
 import type { ClusterMember } from '../../../compute-node/server/peers/member.ts';
+import { SessionError } from '../../../compute-node/session/errors.ts';
 import { DEFAULT_SESSION_LIMITS, type SessionLimits } from '../../../compute-node/session/limits.ts';
 import { idleTimers, type IdleTimers } from '../../../compute-node/session/idle-timers.ts';
 import { Sessions } from '../../../compute-node/session/sessions.ts';
@@ -36,7 +43,7 @@ export interface TestServerOptions {
   /** Replaces the whole lookup of volumes. */
   readonly resolveVolume?: HttpServerOptions['resolveVolume'];
   readonly hasVolume?: HttpServerOptions['hasVolume'];
-  readonly replicaSource?: HttpServerOptions['replicaSource'];
+  readonly replicaSource?: () => ReplicaSource;
   readonly unsafeReplicaTransactions?: boolean;
   readonly sessionLimits?: Partial<SessionLimits>;
   readonly hranaLimits?: Partial<HranaLimits>;
@@ -105,8 +112,15 @@ export async function startTestServer(options: TestServerOptions = {}): Promise<
       return { name, connect: () => TimelineConnection.open(connect, context) };
     },
     hasVolume: options.hasVolume ?? (async (name) => engines.has(name)),
-    ...(options.replicaSource === undefined ? {} : { replicaSource: options.replicaSource }),
-    unsafeReplicaTransactions: options.unsafeReplicaTransactions ?? false,
+    plugins: [
+      ...(options.audit === undefined ? [] : [auditPlugin(options.audit, ROUTE_TABLE)]),
+      new Console(),
+      { serveVolume: serveDump },
+      new ReplicaEndpoints(
+        options.replicaSource ?? noReplicaSource,
+        options.unsafeReplicaTransactions ?? false,
+      ),
+    ],
     admin: options.admin ?? null,
     ...(options.boundTokens === undefined ? {} : { boundTokens: options.boundTokens }),
     ...(options.watchMember === undefined ? {} : { watchMember: options.watchMember }),
@@ -124,7 +138,6 @@ export async function startTestServer(options: TestServerOptions = {}): Promise<
       options.token === undefined && options.tokens === undefined
         ? null
         : { token: options.token ?? null, tokens: options.tokens ?? null },
-    audit: options.audit ?? null,
     advertiseUrl: options.advertiseUrl ?? null,
     publicUrl: options.publicUrl ?? null,
     volumeDomain: options.volumeDomain === undefined ? null : parseVolumeDomain(options.volumeDomain),
@@ -246,4 +259,8 @@ export async function settled(read: () => number, pauseMs = 150): Promise<number
     await new Promise((resolve) => setTimeout(resolve, pauseMs));
     if (read() === before) return before;
   }
+}
+
+function noReplicaSource(): never {
+  throw new SessionError('UNSUPPORTED', 'this server does not serve embedded replicas');
 }

@@ -3,13 +3,9 @@
  * the time: virtual (test/sim/clones/cluster.ts), skipping (skipping-cluster.ts) or real (../features/memory-regions.ts).
  */
 import { tmpdir } from 'node:os';
-import {
-  type AssemblyOptions,
-  assembleNode,
-  type NodeParts,
-  type NodeTransports,
-} from '../../../compute-node/assembly.ts';
+import { type AssemblyOptions, assembleNode, type NodeParts } from '../../../compute-node/assembly.ts';
 import { openDirectory } from '../../../compute-node/cluster/io/directory.ts';
+import type { AssemblySettings, NodeTransports } from '../../../compute-node/core-parts.ts';
 import { NodeClients } from '../../../src/adapters/node-clients.ts';
 import type { Engine } from '../../../compute-node/engine/api.ts';
 import { ScratchSpace } from '../../../compute-node/engine/scratch/scratch-space.ts';
@@ -18,10 +14,12 @@ import { TidemarkError } from '../../../src/base/errors.ts';
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import { type Lsn, toPageNumber } from '../../../src/log/lsn.ts';
 import { TEST_NODES } from '../storage/storage-cluster.ts';
+import { NO_CREDENTIALS, SIMULATED_FEATURES } from './simulated-features.ts';
 
 interface LeanOptions
-  extends Pick<AssemblyOptions, 'environment' | 'startBackups' | 'tuning'>,
-    Pick<NodeTransports, 'connect' | 'regions'> {
+  extends Pick<AssemblyOptions, 'environment' | 'tuning'>,
+    Pick<AssemblySettings, 'startBackups' | 'regions'>,
+    Pick<NodeTransports, 'connect'> {
   readonly settings: Omit<AssemblyOptions['settings'], 'commitTimeoutMs'> & {
     readonly commitTimeoutMs?: number;
   };
@@ -40,17 +38,18 @@ export async function startLeanNode(options: LeanOptions): Promise<NodeParts> {
 export function leanNode(
   options: LeanOptions & Pick<AssemblyOptions, 'directory' | 'incarnation'>,
 ): NodeParts {
-  const { connect, regions, openEngine = openWithoutSql } = options;
+  const { connect, regions, startBackups, openEngine = openWithoutSql } = options;
   return assembleNode({
     ...options,
-    settings: { commitTimeoutMs: 4_000, ...options.settings },
+    settings: { commitTimeoutMs: 4_000, regions, startBackups, ...options.settings },
+    features: SIMULATED_FEATURES,
     transports: {
       nodes: new NodeClients(connect, options.directory.cluster.nodes, {
         ...options.environment,
         who: 'a lean node',
       }),
       connect,
-      regions,
+      credentials: NO_CREDENTIALS,
       dial: () => Promise.reject(new TidemarkError('UNAVAILABLE', 'a lean node has no peers')),
       remoteMembers: unused,
       primaries: {

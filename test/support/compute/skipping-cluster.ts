@@ -3,8 +3,10 @@
  * a skip runs once, so weeks take seconds.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import type { AssemblyOptions, NodeParts } from '../../../compute-node/assembly.ts';
+import type { NodeParts } from '../../../compute-node/assembly.ts';
 import { Agenda } from '../../../compute-node/cluster/io/listing/agenda.ts';
+import type { Backups } from '../../../compute-node/features/backup/backups.ts';
+import type { BackupHost } from '../../../compute-node/node-options.ts';
 import { nodeCrc32 } from '../../../src/adapters/crc32.ts';
 import { type Logger, silentLogger } from '../../../src/adapters/logger.ts';
 import type { Clock, Timers } from '../../../src/env/env.ts';
@@ -19,6 +21,7 @@ export const HOUR_MS = 3_600_000;
 const STEP_MS = 50;
 
 export interface SkippingNode extends NodeParts {
+  readonly backups: Backups | undefined;
   kill(): void;
   /** Fills one page with `byte`. */
   write(name: string, byte: number): Promise<Lsn>;
@@ -72,7 +75,7 @@ export class SkippingCluster {
     }
   }
 
-  async startNode(url: string, startBackups?: AssemblyOptions['startBackups']): Promise<SkippingNode> {
+  async startNode(url: string, startBackups?: (node: BackupHost) => Backups): Promise<SkippingNode> {
     let isAlive = true;
     const startedAtMs = this.storage.nowMs;
     const uptimeMs = (): number => this.storage.nowMs - startedAtMs;
@@ -96,6 +99,7 @@ export class SkippingCluster {
     );
     return {
       ...parts,
+      backups: parts.context.backups as Backups | undefined,
       kill: () => {
         isAlive = false;
       },

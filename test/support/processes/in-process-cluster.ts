@@ -8,6 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { openDirectory, type VolumeDirectory } from '../../../compute-node/cluster/io/directory.ts';
 import type { SqlValue } from '../../../compute-node/engine/api.ts';
+import { NODE_FEATURES } from '../../../compute-node/features/node-list.ts';
 import { ComputeNode } from '../../../compute-node/node.ts';
 import type { ComputeNodeOptions } from '../../../compute-node/node-options.ts';
 import { type CloneSource, cloneVolume } from '../../../compute-node/timelines/clone.ts';
@@ -104,21 +105,24 @@ export class InProcessCluster {
     ownLogger = logger,
     options: Partial<ComputeNodeOptions> = {},
   ): Promise<ComputeNode> {
-    const node = await ComputeNode.open({
-      computeId,
-      advertiseUrl: `http://127.0.0.1:1/${computeId}`,
-      nodes: this.nodes,
-      workerUrl: engineWorkerUrl,
-      engineLimits: { ...testLimits, pageCacheBytes: 4 * MIB },
-      shortLimits: process.env.TIDEMARK_TEST_SHORT_PATH === '1' ? EAGER : {},
-      commitTimeoutMs: 10_000,
-      deadlines,
-      maxOpenVolumes: 24,
-      pgPages: this.#pgPages,
-      windowMs: 3_600_000,
-      logger: ownLogger,
-      ...options,
-    });
+    const node = await ComputeNode.open(
+      {
+        computeId,
+        advertiseUrl: `http://127.0.0.1:1/${computeId}`,
+        nodes: this.nodes,
+        workerUrl: engineWorkerUrl,
+        engineLimits: { ...testLimits, pageCacheBytes: 4 * MIB },
+        shortLimits: process.env.TIDEMARK_TEST_SHORT_PATH === '1' ? EAGER : {},
+        commitTimeoutMs: 10_000,
+        deadlines,
+        maxOpenVolumes: 24,
+        pgPages: this.#pgPages,
+        windowMs: 3_600_000,
+        logger: ownLogger,
+        ...options,
+      },
+      NODE_FEATURES,
+    );
     this.#compute.add(node);
     return node;
   }

@@ -6,6 +6,7 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import { renderStatus } from '../../../cli/reports/status-report.ts';
 import { PLAIN } from '../../../cli/terminal/style.ts';
 import { chooseState } from '../../../compute-node/features/backup/restore/choose.ts';
+import { NODE_FEATURES } from '../../../compute-node/features/node-list.ts';
 import { ComputeNode } from '../../../compute-node/node.ts';
 import { metricsText } from '../../../compute-node/server/metrics.ts';
 import { silentLogger } from '../../../src/adapters/logger.ts';
@@ -37,21 +38,24 @@ function connect({ nodeId }: ClusterNode): StorageNodeClient {
 
 beforeAll(async () => {
   folder = await mkdtemp(join(tmpdir(), 'tidemark-clock-'));
-  node = await ComputeNode.open({
-    computeId: 'c1',
-    advertiseUrl: 'http://127.0.0.1:1',
-    nodes: TEST_NODES,
-    connect,
-    workerUrl: engineWorkerUrl,
-    engineLimits: testLimits,
-    commitTimeoutMs: 30_000,
-    deadlines: scaledDeadlines(4),
-    maxOpenVolumes: 8,
-    pgPages: 16,
-    windowMs: DAY_MS,
-    backup: { url: folder, keySource: null, verifyMs: 0 },
-    logger: silentLogger,
-  });
+  node = await ComputeNode.open(
+    {
+      computeId: 'c1',
+      advertiseUrl: 'http://127.0.0.1:1',
+      nodes: TEST_NODES,
+      connect,
+      workerUrl: engineWorkerUrl,
+      engineLimits: testLimits,
+      commitTimeoutMs: 30_000,
+      deadlines: scaledDeadlines(4),
+      maxOpenVolumes: 8,
+      pgPages: 16,
+      windowMs: DAY_MS,
+      backup: { url: folder, keySource: null, verifyMs: 0 },
+      logger: silentLogger,
+    },
+    NODE_FEATURES,
+  );
 });
 
 afterAll(async () => {
@@ -81,7 +85,7 @@ it('names the wrong clocks in the status and the metrics', async () => {
     'the clock of compute node c1 is 365.0 days ahead',
     'the clock of storage node az1-a is 400.0 days ahead',
   ]);
-  const metrics = metricsText(node, { streams: 0, webSockets: 0 }, null, null);
+  const metrics = metricsText(NODE_FEATURES, node, { streams: 0, webSockets: 0 }, null, null);
   expect(metrics).toMatch(/^tidemark_clock_offset_seconds\{kind="compute",node="c1"\} 3153\d{4}\b/m);
 });
 
@@ -92,25 +96,25 @@ it('brings a volume and its backup back from the future with an empty deployment
   await node.clock.measure();
   await node.createVolume(name);
   await sql(node, name, 'CREATE TABLE t AS SELECT 1 AS x');
-  await node.backup?.volumes.catchUp(name);
+  await node.features.backup?.volumes.catchUp(name);
   storageDays = -365;
   await node.clock.measure();
   await expect(node.timelines.resolve(name, now())).rejects.toMatchObject({ code: 'CLOCK_SKEW' });
 
   const watch = { onProgress: () => {}, signal: new AbortController().signal };
-  await node.deployments.create(name);
+  await node.features.deploy.create(name);
   await sql(node, name, 'INSERT INTO t VALUES (2)');
-  await node.deployments.follow(name, { maps: {}, mapsBack: {}, own: [] }, watch);
-  await node.deployments.verify(name, watch);
-  await node.deployments.switch(name, watch);
+  await node.features.deploy.follow(name, { maps: {}, mapsBack: {}, own: [] }, watch);
+  await node.features.deploy.verify(name, watch);
+  await node.features.deploy.switch(name, watch);
   await sql(node, name, 'INSERT INTO t VALUES (3)');
   expect(await sql(node, name, 'SELECT sum(x) FROM t')).toEqual([[6n]]);
   const [pointInTime, { vdl }] = [now(), (await node.volume(name)).log];
   await sql(node, name, 'DELETE FROM t');
   expect((await node.timelines.resolve(name, pointInTime)).point.lsn).toBe(vdl);
 
-  await node.backup?.volumes.catchUp(name);
-  const { archive } = node.backup!.destination;
+  await node.features.backup?.volumes.catchUp(name);
+  const { archive } = node.features.backup!.destination;
   const { survey } = await chooseState(archive, { name, pointInTime, id: null }, now().micros);
   expect(survey.archive.place.volume).toBe((await node.volume(name)).log.volume);
 });

@@ -175,7 +175,7 @@ async function adoptOrigin(
     return ['the target has a history of its own, so no reset links it to a former source or clone'];
   const adoptedAtMicros = node.clock.now().wallMicros;
   await node.modes.update(opened, { features: { ...features, origin: { ...origin, adoptedAtMicros } } });
-  node.backup?.volumes.onChanged(name);
+  node.features.backup?.volumes.onChanged(name);
   return [];
 }
 
@@ -198,6 +198,7 @@ async function adoptTenant(
   if (named.tenant?.id !== tenant.id)
     return ['the id, bound tokens, blocks and protection are not restored, because the target has its own'];
   // The tenant of the empty volume was no customer, and so is not listed as a dropped one.
-  if (tenantOf(loaded).id !== tenant.id) node.usage.mark(loaded, PURPOSE_MARKS.auxiliary);
+  if (tenantOf(loaded).id !== tenant.id)
+    for (const listener of node.listeners) listener.onMarked?.(loaded, PURPOSE_MARKS.auxiliary);
   return [];
 }

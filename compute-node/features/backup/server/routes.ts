@@ -6,25 +6,23 @@ import {
   type PageRequest,
   pageOf,
   pageOfNames,
-  queryOfPage,
   readPageRequest,
 } from '../../../../src/access/paging.ts';
-import { nodeTimers } from '../../../../src/adapters/timers.ts';
-import { within } from '../../../../src/adapters/within.ts';
 import { badRequest, TidemarkError } from '../../../../src/base/errors.ts';
 import { MAX_WINDOW_MS } from '../../../../src/base/limits.ts';
 import { MAX_BLOCK_REASON_CHARS } from '../../../../src/register/tenant.ts';
 import { parsePointInTime } from '../../../../src/timeline/point-in-time.ts';
 import { checkVolumeName } from '../../../cluster/io/directory.ts';
+import { disconnectOf } from '../../import/server/transfer-progress.ts';
+import type { AdminFeature } from '../../../server/admin/route-table.ts';
+import { reportProgress } from '../../import/server/transfer-progress.ts';
 import { readAhead } from '../archive/read-ahead.ts';
 import { type BackupSummary, listEntryOf } from '../archive/summary.ts';
+import type { BackupService } from '../cluster-status.ts';
 import type { RestoreSelection } from '../restore/choose.ts';
 import type { RebuiltState, RestoreProgress } from '../restore/messages.ts';
 import { withRebuilt } from '../restore/rebuild.ts';
-import { type BackupStatus, statusOfOpen, type VolumeBackupStatus } from '../status.ts';
 import type { ComputeNode } from '../../../node.ts';
-import type { Timeline } from '../../../timelines/history.ts';
-import type { CatalogEntry } from '../../../volumes/catalog.ts';
 import type { JsonObject } from '../../../server/hrana/json-read.ts';
 import { installRestored, type RestoredVolume, readNameState } from './install.ts';
 import { refuseUnlessEmpty } from '../../import/server/load-volume.ts';
@@ -38,10 +36,8 @@ import {
   parseBody,
   text,
 } from '../../../server/admin/body.ts';
-import { closingOf, reportProgress } from '../../import/server/routes.ts';
 import { type RouteContext, route, Streamed } from '../../../server/admin/route.ts';
 
-const REQUEST_TIMEOUT_MS = 1_500;
 /** A survey is a series of small requests. The S3 client has 50 sockets, and uploads need some of them. */
 const SURVEYS_IN_FLIGHT = 32;
 
@@ -93,10 +89,11 @@ export const BACKUP_ROUTES = {
     need: { cluster: 'read' },
     handle: async ({ node, isOwn, search }) => {
       const request = readPageRequest(search);
-      if (isOwn) return ownBackups(node, request);
-      if (request === null) return withEarlier(node, await backupStatus(node));
+      if (isOwn) return node.features.backup?.status.own(request) ?? { volumes: [] };
+      const { status } = backupOf(node);
+      if (request === null) return status.withEarlier(await status.ofAll());
       const { entries, ...end } = pageOf(await node.volumes(), request);
-      return { ...(await withEarlier(node, await backupStatusOf(node, entries, request))), ...end };
+      return { ...(await status.withEarlier(await status.of(entries, request))), ...end };
     },
   }),
   // The list includes the backups of dropped volumes and of other clusters.
@@ -120,6 +117,7 @@ export const BACKUP_ROUTES = {
   'POST /-/restores': route({
     what: 'restores a backup as a new volume',
     need: { cluster: 'admin' },
+    accesses: { name: 'write' },
     body: RESTORE,
     forward: 'primary',
     precondition: ({ node }) => backupOf(node),
@@ -138,6 +136,7 @@ export const BACKUP_ROUTES = {
   'PUT /-/restores/NAME': route({
     what: 'stores a volume that the command has read from a backup',
     need: { cluster: 'admin' },
+    accesses: { NAME: 'write' },
     body: 'raw',
     query: ['volume', 'new', 'if-tenant'],
     forward: 'primary',
@@ -158,6 +157,13 @@ export const BACKUP_ROUTES = {
   }),
 };
 
+export const BACKED_UP_TIMELINE: AdminFeature['extendedRoutes'] = {
+  'GET /-/volumes/NAME/timeline': async ({ node, name }, next) => ({
+    ...(await next()),
+    backups: (await node.features.backup?.status.backedUpTimes(name)) ?? [],
+  }),
+};
+
 /** A page has the backups of `limit` names, and reads only those from the store. */
 async function listBackups(
   node: ComputeNode,
@@ -170,73 +176,6 @@ async function listBackups(
   for await (const surveys of readAhead(names, (name) => archive.survey(name), SURVEYS_IN_FLIGHT))
     backups.push(...surveys.map(listEntryOf));
   return { backups, ...end };
-}
-
-/** Returns the backup status of this node's own volumes, which other compute nodes request. */
-function ownBackups(
-  { backup }: ComputeNode,
-  page: PageRequest | null,
-): { readonly volumes: readonly VolumeBackupStatus[] } {
-  const all = (backup?.volumes.held ?? []).map((held) => ({ name: held.log.name, held }));
-  return { volumes: (page === null ? all : pageOf(all, page).entries).map(({ held }) => statusOfOpen(held)) };
-}
-
-async function backupsElsewhere(
-  node: ComputeNode,
-  page: PageRequest | null,
-): Promise<readonly VolumeBackupStatus[]> {
-  const path = `/-/backup?${new URLSearchParams({ own: 'true', ...(page && queryOfPage(page)) })}`;
-  const responses = await node
-    .requestFromOthers({ path, body: null, timeoutMs: REQUEST_TIMEOUT_MS })
-    .catch(() => []);
-  return responses.flatMap((response) =>
-    response.status === 'fulfilled' ? (response.value as ReturnType<typeof ownBackups>).volumes : [],
-  );
-}
-
-/** Collects the status from all compute nodes' memory, without reading the store. Rejects with NO_BACKUP. */
-export async function backupStatus(node: ComputeNode): Promise<BackupStatus> {
-  const backup = backupOf(node);
-  const [listed, elsewhere] = await Promise.all([
-    node.monitor.cache.get('backed-up volumes', () => node.volumes().catch(() => null)),
-    node.monitor.cache.get('backups', () => backupsElsewhere(node, null)),
-  ]);
-  return joinedStatus(backup, listed, [...elsewhere, ...ownBackups(node, null).volumes]);
-}
-
-/** Like `backupStatus`, for the `listed` volumes. If they are those of a page, the nodes report only that page. */
-export async function backupStatusOf(
-  node: ComputeNode,
-  listed: readonly CatalogEntry[],
-  page: PageRequest | null,
-): Promise<BackupStatus> {
-  // Without a quorum, the search for the other nodes takes longer than a status may.
-  const elsewhere = await within(nodeTimers, 2 * REQUEST_TIMEOUT_MS, backupsElsewhere(node, page), []);
-  return joinedStatus(backupOf(node), listed, [...elsewhere, ...ownBackups(node, page).volumes]);
-}
-
-async function withEarlier(node: ComputeNode, status: BackupStatus): Promise<BackupStatus> {
-  return { ...status, volumes: await backupOf(node).volumes.withEarlierRanges(status.volumes) };
-}
-
-function joinedStatus(
-  { destination, volumes }: NonNullable<ComputeNode['backup']>,
-  listed: readonly CatalogEntry[] | null,
-  open: readonly VolumeBackupStatus[],
-): BackupStatus {
-  const held = new Map(open.map((status) => [status.name, status]));
-  const all = listed?.map((named) => held.get(named.name) ?? volumes.statusOfClosed(named));
-  return { ...destination.settings, volumes: all ?? [...held.values()] };
-}
-
-export async function backedUpTimes(node: ComputeNode, name: string): Promise<Timeline['backups']> {
-  if (node.backup === null) return [];
-  const request = { limit: 1, after: null, pattern: name, order: 'name' };
-  const { entries } = pageOf(await node.volumes(), request);
-  const [status] = (await withEarlier(node, await backupStatusOf(node, entries, request))).volumes;
-  return (
-    status?.backup?.restorable.map(({ from, to }) => ({ fromMicros: from.micros, toMicros: to.micros })) ?? []
-  );
 }
 
 /** Restores from this node's store. Rejects with VOLUME_HELD if the target's primary is another node. */
@@ -256,7 +195,7 @@ async function restoreBackup(
   checkVolumeName(options.name);
   const isCurrent = await volumes.catchUpToRestore(options.name);
   const behind = isCurrent ? [] : [`the backup of ${options.name} is behind: see \`tidemark backup status\``];
-  const signal = closingOf(response);
+  const signal = disconnectOf(response);
   await reportProgress(node.runningOperations.begin('restore', name), response, async (notify) => {
     const onProgress = (progress: RestoreProgress): void => notify(progress, progress.done, progress.total);
     const restored: RebuiltState = await withRebuilt(
@@ -289,7 +228,7 @@ async function receiveRestored(
   const restored = parseBody(RESTORED, jsonOf(search.get('volume'))) as RestoredVolume;
   const existing = await refuseUnlessEmpty(node, name, search);
   await withUpload(request, node.tempDirectory, async (source) => {
-    const target = { name, existing, signal: closingOf(response) };
+    const target = { name, existing, signal: disconnectOf(response) };
     await reportProgress(node.runningOperations.begin('restore', name), response, async (notify) => ({
       notes: await installRestored(node, target, restored, source, (progress) =>
         notify(progress, progress.doneBytes, progress.totalBytes),
@@ -306,11 +245,10 @@ function jsonOf(parameter: string | null): JsonObject {
   }
 }
 
-function backupOf({ backup, protections }: ComputeNode): NonNullable<ComputeNode['backup']> {
+function backupOf({ features: { backup }, problem }: ComputeNode): BackupService {
   if (backup !== null) return backup;
   throw new TidemarkError('NO_BACKUP', 'backups are not enabled on this compute node', {
     nextStep:
-      protections.problem ??
-      'Start a compute node, or `tidemark up`, with --backup DIRECTORY or --backup s3://BUCKET.',
+      problem ?? 'Start a compute node, or `tidemark up`, with --backup DIRECTORY or --backup s3://BUCKET.',
   });
 }

@@ -10,7 +10,17 @@ export const LOG_ROUTES = {
   'GET /-/volumes/NAME/log': route({
     what: 'lists commits with what each one changed',
     need: { volume: 'read' },
-    handle: ({ node: { timelines, changes, modes, clock }, name, request }) => {
+    accesses: { NAME: 'read' },
+    handle: ({
+      node: {
+        timelines,
+        features: { changes },
+        modes,
+        clock,
+      },
+      name,
+      request,
+    }) => {
       // The route's own `search` keeps only the first value of a parameter.
       const query = logRequestOf(new URLSearchParams((request.url ?? '').replace(/^[^?]*/, '')));
       return jsonLines(async function* (isAbandoned) {

@@ -25,10 +25,17 @@ export const CHANGE_ROUTES = {
   'GET /-/volumes/NAME/changes': route({
     what: 'streams row and schema changes',
     need: { volume: 'read' },
+    present: { unless: 'from' },
+    accesses: { NAME: 'read' },
     handle: ({ node, name, search, request, client }) => {
       const options = { ...optionsOf(search, request.url ?? ''), subject: client.subject };
       return new Streamed<ChangeEvent>(async (response) =>
-        sendChanges(await node.changes.open(name, options), response, client.expiresAtMs, node.clock),
+        sendChanges(
+          await node.features.changes.open(name, options),
+          response,
+          client.expiresAtMs,
+          node.clock,
+        ),
       );
     },
   }),

@@ -9,11 +9,11 @@
 import { undoing } from '../../../../src/base/cleanup.ts';
 import type { Lsn } from '../../../../src/log/lsn.ts';
 import { CURSOR_TABLE, type VolumeState } from '../../../../src/register/deployment.ts';
+import { type Row, runQueries } from '../../../engine/volume/queries.ts';
 import type { ReplayRow } from '../../changes/format/replay.ts';
-import { runQueries, sqlSide } from '../../diff/engine-side.ts';
+import { sqlSide } from '../../diff/engine-side.ts';
 import { raiseCounter } from '../../diff/numbers.ts';
 import { textOfRow } from '../../diff/rows.ts';
-import type { Row } from '../../diff/side.ts';
 import { type EngineConnection, SqlFailure } from '../../../engine/api.ts';
 import { columnNames } from '../plan/inspect.ts';
 import type { Mapper } from '../plan/mapper.ts';

@@ -3,8 +3,7 @@
  * turn, and could then not keep up with scattered writes to a table that exceeds the page cache. Loading is only
  * a hint, so a statement that fails is ignored.
  */
-import { resultsOfSteps } from '../../diff/engine-side.ts';
-import type { Query } from '../../diff/side.ts';
+import { type Query, resultsOfSteps } from '../../../engine/volume/queries.ts';
 import type { EngineConnection, Step } from '../../../engine/api.ts';
 
 /** The first group is small, because it only finds out whether the rows are cached. */

@@ -3,10 +3,16 @@
  * row violates a constraint, or the row to change is missing, the deployment halts with an error that names the
  * row.
  */
-import { type QueryResult, resultsOfSteps, sqlSide, stepOf } from '../../diff/engine-side.ts';
+import {
+  type Query,
+  type QueryResult,
+  resultsOfSteps,
+  type Row,
+  stepOf,
+} from '../../../engine/volume/queries.ts';
+import { sqlSide } from '../../diff/engine-side.ts';
 import { raiseCounter } from '../../diff/numbers.ts';
 import { isSameValue } from '../../diff/rows.ts';
-import type { Query, Row } from '../../diff/side.ts';
 import { type EngineConnection, SqlFailure } from '../../../engine/api.ts';
 import { quoted } from '../../../engine/sql/names.ts';
 import { affinityOf } from '../../../engine/worker/sqlite/table-layout.ts';

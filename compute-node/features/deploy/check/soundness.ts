@@ -3,8 +3,7 @@
  * freezes the live volume. The applier then keeps them valid (apply/foreign-keys.ts, plan/indexes.ts), except for
  * the indexes that `needsFinalCheck` selects.
  */
-import { runQueries } from '../../diff/engine-side.ts';
-import type { Row } from '../../diff/side.ts';
+import { type Row, runQueries } from '../../../engine/volume/queries.ts';
 import { type EngineConnection, SqlFailure } from '../../../engine/api.ts';
 import { isSameName, quoted } from '../../../engine/sql/names.ts';
 import type { PlannedIndex } from '../plan/indexes.ts';

@@ -4,10 +4,10 @@
  * is applied, as on insert.
  */
 import { createHash } from 'node:crypto';
+import { type Query, type Row, runQueries, stepOf } from '../../../engine/volume/queries.ts';
 import { defaultOf, stored } from '../../diff/defaults.ts';
-import { runQueries, sqlSide, stepOf } from '../../diff/engine-side.ts';
+import { sqlSide } from '../../diff/engine-side.ts';
 import { textOfRow } from '../../diff/rows.ts';
-import type { Query, Row } from '../../diff/side.ts';
 import { type BatchEvent, type EngineConnection, SqlFailure } from '../../../engine/api.ts';
 import { quoted } from '../../../engine/sql/names.ts';
 import { affinityOf } from '../../../engine/worker/sqlite/table-layout.ts';

@@ -4,11 +4,10 @@
  * columns as on the source itself.
  */
 import type { Recipe } from '../../../../src/register/deployment.ts';
+import { type Row, runQueries } from '../../../engine/volume/queries.ts';
 import type { ReplayRow } from '../../changes/format/replay.ts';
-import { runQueries } from '../../diff/engine-side.ts';
 import { textOfRow } from '../../diff/rows.ts';
 import type { TableShape } from '../../diff/schema.ts';
-import type { Row } from '../../diff/side.ts';
 import { type Engine, type EngineConnection, SqlFailure } from '../../../engine/api.ts';
 import { quoted } from '../../../engine/sql/names.ts';
 import { asTemporary } from '../../../engine/sql/table-definition.ts';

@@ -5,11 +5,10 @@
  * Invariant: the tables hold one of blue's rows at a time, so a row's result never depends on the step in which it arrives.
  */
 import type { Recipe, RecipeStage } from '../../../../src/register/deployment.ts';
+import { type Query, type Row, runQueries } from '../../../engine/volume/queries.ts';
 import type { ReplayRow } from '../../changes/format/replay.ts';
-import { runQueries } from '../../diff/engine-side.ts';
 import { isSameValue } from '../../diff/rows.ts';
 import type { TableShape } from '../../diff/schema.ts';
-import type { Query, Row } from '../../diff/side.ts';
 import type { EngineConnection } from '../../../engine/api.ts';
 import { quoted } from '../../../engine/sql/names.ts';
 import { asTemporary } from '../../../engine/sql/table-definition.ts';

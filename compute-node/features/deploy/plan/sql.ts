@@ -1,8 +1,7 @@
 /** Helps to read and write the SQL of a deployment, and describes rows in its messages. */
 import { closing } from '../../../../src/base/cleanup.ts';
 import { TidemarkError } from '../../../../src/base/errors.ts';
-import { runQueries } from '../../diff/engine-side.ts';
-import type { Row } from '../../diff/side.ts';
+import { type Row, runQueries } from '../../../engine/volume/queries.ts';
 import type { Engine, EngineConnection, SqlValue } from '../../../engine/api.ts';
 import { isSameName, quoted } from '../../../engine/sql/names.ts';
 

@@ -3,9 +3,8 @@
  * up the rows' hashes in buckets. Only if a bucket differs does a second pass collect its rows, to name one.
  */
 import { hash as digest } from 'node:crypto';
-import { stepOf } from '../../diff/engine-side.ts';
+import { type Row, stepOf } from '../../../engine/volume/queries.ts';
 import { textOfRow } from '../../diff/rows.ts';
-import type { Row } from '../../diff/side.ts';
 import { type BatchEvent, type EngineConnection, SqlFailure } from '../../../engine/api.ts';
 import { valueText } from '../plan/sql.ts';
 

@@ -2,13 +2,13 @@
 import * as v from 'valibot';
 import { type OnlineRules, STANDBY_SUFFIXES } from '../../../../src/register/deployment.ts';
 import type { Progress } from '../api.ts';
-import { isHalt } from '../../../monitoring/concerns.ts';
 import type { ComputeNode } from '../../../node.ts';
 import type { OperationKind } from '../../../operations/running-operations.ts';
 import { mayRead, requireVolume } from '../../../server/access/require.ts';
 import { offByDefault, text, texts } from '../../../server/admin/body.ts';
 import { type OperationListing, withProgress } from '../../../server/admin/progress-lines.ts';
 import { route } from '../../../server/admin/route.ts';
+import { isHalt } from '../concerns.ts';
 
 const maps = v.nullish(v.record(text, text, 'must be an object with a SELECT statement for each table'), {});
 const label = v.optional(v.pipe(text, v.maxLength(200, 'must have at most 200 characters')));
@@ -61,7 +61,7 @@ export const DEPLOYMENT_ROUTES = {
     need: { anyToken: true },
     handle: async ({ node, client }) => {
       const [all, { nodes }] = await Promise.all([
-        node.deployments.list(),
+        node.features.deploy.list(),
         node.monitor.topology({ hasConcerns: true }),
       ]);
       const halted = new Set(
@@ -74,6 +74,7 @@ export const DEPLOYMENT_ROUTES = {
   'POST /-/deployments/NAME': route({
     ...COMMON,
     what: 'begins a deployment',
+    accesses: { NAME: 'write' },
     status: 201,
     body: v.object({
       label,
@@ -81,16 +82,17 @@ export const DEPLOYMENT_ROUTES = {
       migration: v.optional(v.pipe(text, v.maxLength(300))),
     }),
     isBodyOptional: true,
-    handle: ({ node, name, body }) => node.deployments.create(name, body),
+    handle: ({ node, name, body }) => node.features.deploy.create(name, body),
   }),
   'GET /-/deployments/NAME': route({
     ...COMMON,
     what: 'returns the state of a deployment',
-    handle: ({ node, name }) => node.deployments.status(name),
+    handle: ({ node, name }) => node.features.deploy.status(name),
   }),
   'POST /-/deployments/NAME/follow': route({
     ...COMMON,
     what: 'makes green follow blue',
+    accesses: { NAME: 'read' },
     body: v.object({
       maps,
       mapsBack: maps,
@@ -102,23 +104,25 @@ export const DEPLOYMENT_ROUTES = {
     }),
     handle: ({ node, name, body }) =>
       withProgress(listing(node, 'deploy-follow', name), (watch) =>
-        node.deployments.follow(name, body, watch),
+        node.features.deploy.follow(name, body, watch),
       ),
   }),
   'POST /-/deployments/NAME/replay': route({
     ...COMMON,
     what: 'clones blue for a verification by replay; requires the role on the clone too',
+    accesses: { NAME: 'read' },
     body: v.object({ clone: text }),
     handle: ({ node, client, name, body }) => {
       requireVolume(client, 'admin', body.clone);
       return withProgress(listing(node, 'deploy-verify', name), (watch) =>
-        node.deployments.beginReplay(name, body.clone, watch),
+        node.features.deploy.beginReplay(name, body.clone, watch),
       );
     },
   }),
   'POST /-/deployments/NAME/verify': route({
     ...COMMON,
     what: 'compares the two sides',
+    accesses: { NAME: 'read' },
     isBodyOptional: true,
     body: v.object({
       replay: v.nullish(
@@ -131,29 +135,31 @@ export const DEPLOYMENT_ROUTES = {
     }),
     handle: ({ node, name, body }) =>
       withProgress(listing(node, 'deploy-verify', name), (watch) =>
-        node.deployments.verify(name, watch, body.replay),
+        node.features.deploy.verify(name, watch, body.replay),
       ),
   }),
   'POST /-/deployments/NAME/switch': route({
     ...COMMON,
     what: 'gives the name to green',
+    accesses: { NAME: 'write' },
     handle: ({ node, name }) =>
-      withProgress(listing(node, 'deploy-switch', name), (watch) => node.deployments.switch(name, watch)),
+      withProgress(listing(node, 'deploy-switch', name), (watch) => node.features.deploy.switch(name, watch)),
   }),
   'POST /-/deployments/NAME/rollback': route({
     ...COMMON,
     what: 'gives the name back to blue',
+    accesses: { NAME: 'write' },
     body: v.object({ discardWrites: offByDefault }),
     handle: ({ node, name, body }) =>
       withProgress(listing(node, 'deploy-rollback', name), (watch) =>
-        node.deployments.rollback(name, body.discardWrites, watch),
+        node.features.deploy.rollback(name, body.discardWrites, watch),
       ),
   }),
   'POST /-/deployments/NAME/finish': route({
     ...COMMON,
     what: 'ends a deployment and removes the other side',
     body: v.object({ force: offByDefault, label, isSelfEnding: offByDefault }),
-    handle: ({ node, name, body }) => node.deployments.finish(name, body),
+    handle: ({ node, name, body }) => node.features.deploy.finish(name, body),
   }),
 };
 

@@ -50,6 +50,9 @@ export const DIFF_ROUTES = {
   'POST /-/diff': route({
     what: 'compares two points in time',
     need: { body: { from: 'read', to: 'read' } },
+    isRead: true,
+    present: true,
+    accesses: { from: 'read', to: 'read' },
     body: v.object({
       from: text,
       to: text,
@@ -64,15 +67,16 @@ export const DIFF_ROUTES = {
     }) =>
       format === 'json'
         ? jsonLines((isAbandoned) =>
-            eventsToJson(node.differences.until(signal), { from, to, table }, rowsPerTable, isAbandoned),
+            eventsToJson(node.features.diff.until(signal), { from, to, table }, rowsPerTable, isAbandoned),
           )
         : new Streamed((response) =>
-            sendChangeset(node.differences.until(signal), { from, to, table }, response),
+            sendChangeset(node.features.diff.until(signal), { from, to, table }, response),
           ),
   }),
   'POST /-/merge': route({
     what: 'merges changes into a volume',
     need: { body: { from: 'read', into: 'branch' }, optional: { base: 'read' } },
+    accesses: { from: 'read', base: 'read', into: 'write' },
     body: v.object({
       from: text,
       into: text,
@@ -88,6 +92,7 @@ export const DIFF_ROUTES = {
   'POST /-/undo': route({
     what: 'reverts a commit',
     need: { body: { volume: 'branch' } },
+    accesses: { volume: 'write' },
     body: v.object({
       volume: text,
       lsn: count,
@@ -101,6 +106,7 @@ export const DIFF_ROUTES = {
   'POST /-/restore-rows': route({
     what: 'restores rows from a point in time',
     need: { body: { from: 'write' } },
+    accesses: { from: 'write' },
     body: v.object({
       from: text,
       select: text,
@@ -113,11 +119,11 @@ export const DIFF_ROUTES = {
     forward: 'primary',
     handle: async ({ node, client: { tenant, binding }, body, signal }): Promise<RestoreJson> => {
       const beforeCommit = async (): Promise<unknown> => binding && node.tokens.check(binding);
-      const differences = node.differences.until(signal);
+      const differences = node.features.diff.until(signal);
       const follow = tableFollower(differences, splitPointInTime(body.from).name, body);
       const outcome = await differences.restoreRows({ ...body, tenant, signal, beforeCommit }, follow);
       const rowsWritten = outcome.applied ? outcome.inserted + outcome.overwritten + outcome.deleted : 0;
-      node.usage.countRows(splitPointInTime(body.from).name, outcome.found, rowsWritten);
+      node.usage?.countRows(splitPointInTime(body.from).name, outcome.found, rowsWritten);
       const newIds = outcome.newIds?.map(newIdToJson);
       return { ...outcome, ...tableToJson(outcome), tables: outcome.tables?.map(tableToJson), newIds };
     },
@@ -193,12 +199,19 @@ async function sendChangeset(
 
 async function mergeInto(
   volume: string,
-  { node: { differences, usage }, client, signal }: Pick<RouteContext, 'node' | 'client' | 'signal'>,
+  {
+    node: {
+      features: { diff: differences },
+      usage,
+    },
+    client,
+    signal,
+  }: Pick<RouteContext, 'node' | 'client' | 'signal'>,
   run: (differences: Differences) => Promise<MergeOutcome>,
 ): Promise<MergeJson> {
   const outcome = await differences.context.volumes.keepOpen(volume, () => run(differences.until(signal)));
   const rows = outcome.tables.reduce((sum, one) => sum + one.inserts + one.updates + one.deletes, 0);
-  usage.countRows(volume, rows, outcome.applied ? rows : 0);
+  usage?.countRows(volume, rows, outcome.applied ? rows : 0);
   return {
     ...outcome,
     // Two clones have their base in a third volume, which the client may have no role on.

@@ -21,7 +21,7 @@ export function mayWrite({ caller, name }: ReplicaCall): boolean {
 
 /** Returns true if the steps begin a transaction that must end with the request. A read-only one need not. */
 export function mustEndTransaction(call: ReplicaCall, steps: readonly Step[]): boolean {
-  if (call.socketId !== null || call.context.allowsUnsafeReplicaTransactions) return false;
+  if (call.socketId !== null || call.allowsUnsafeTransactions) return false;
   return mayWrite(call) && steps.some(({ statement }) => kindOf(statement.sql) === 'begin');
 }
 

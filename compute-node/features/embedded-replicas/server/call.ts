@@ -15,6 +15,8 @@ export const LISTING = 'listing';
 export interface ReplicaCall {
   readonly context: ServerContext;
   readonly source: ReplicaSource;
+  /** The value of `--unsafe-replica-transactions`. */
+  readonly allowsUnsafeTransactions: boolean;
   readonly caller: Caller;
   /** The volume's name, without a point in time. */
   readonly name: string;

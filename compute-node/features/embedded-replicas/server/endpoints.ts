@@ -3,35 +3,57 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { ROUTES } from '../../../../src/access/needs.ts';
 import { KIB } from '../../../../src/base/limits.ts';
 import { splitPointInTime } from '../../../../src/timeline/point-in-time.ts';
+import type { ServerPlugin } from '../../../server/server-plugin.ts';
 import type { ReplicaSource } from '../api.ts';
 import { SessionError } from '../../../session/errors.ts';
 import { requireVolume } from '../../../server/access/require.ts';
 import { readBody } from '../../../server/hrana/http-body.ts';
-import type { ReplicaPath } from '../../../server/http/routes.ts';
+import { isReplicaPath, type ReplicaPath } from '../../../server/http/routes.ts';
 import type { ServerContext } from '../../../server/http/server-context.ts';
 import type { VolumeCall } from '../../../server/http/volume-call.ts';
 import type { ReplicaCall } from './call.ts';
 import { ClientConnections } from './client-connections.ts';
 import { socketIdOf } from './client-socket.ts';
-import { readMessage } from './grpc-web.ts';
+import { readMessage, setErrorStatus } from './grpc-web.ts';
 import { handleDescribe, handleExecute } from './statements.ts';
 import { handleFrames, handleHello } from './sync.ts';
 
 /** A request for pages holds one number. */
 const MAX_SYNC_REQUEST_BYTES = 4 * KIB;
 
-export class ReplicaEndpoints {
-  readonly #context: ServerContext;
+export class ReplicaEndpoints implements ServerPlugin {
   readonly #source: () => ReplicaSource;
+  readonly #allowsUnsafeTransactions: boolean;
   #connections: ClientConnections | null = null;
 
   /** `source` throws UNAVAILABLE while the compute node is starting. */
-  constructor(context: ServerContext, source: () => ReplicaSource = noSource) {
-    this.#context = context;
+  constructor(source: () => ReplicaSource, allowsUnsafeTransactions: boolean) {
     this.#source = source;
+    this.#allowsUnsafeTransactions = allowsUnsafeTransactions;
   }
 
-  async handle(
+  serveVolume(
+    context: ServerContext,
+    call: VolumeCall,
+    path: string,
+    request: IncomingMessage,
+    response: ServerResponse,
+  ): Promise<void> | null {
+    return request.method === 'POST' && isReplicaPath(path)
+      ? this.#handle(context, call, path, request, response)
+      : null;
+  }
+
+  onError(request: IncomingMessage, response: ServerResponse, error: unknown): undefined {
+    setErrorStatus(request, response, error);
+  }
+
+  async closeConnections(): Promise<void> {
+    await this.#connections?.close();
+  }
+
+  async #handle(
+    context: ServerContext,
     { volume, caller, settings }: VolumeCall,
     path: ReplicaPath,
     request: IncomingMessage,
@@ -45,7 +67,6 @@ export class ReplicaEndpoints {
         'remove them from syncUrl',
       );
     }
-    const context = this.#context;
     const source = this.#source();
     const maxBytes = path.startsWith('proxy.') ? context.limits.maxRequestBytes : MAX_SYNC_REQUEST_BYTES;
     const startedMs = performance.now();
@@ -55,6 +76,7 @@ export class ReplicaEndpoints {
     const call: ReplicaCall = {
       context,
       source,
+      allowsUnsafeTransactions: this.#allowsUnsafeTransactions,
       caller,
       name,
       hasPointInTime: pointInTime !== null,
@@ -84,12 +106,4 @@ export class ReplicaEndpoints {
         return path satisfies never;
     }
   }
-
-  async close(): Promise<void> {
-    await this.#connections?.close();
-  }
-}
-
-function noSource(): never {
-  throw new SessionError('UNSUPPORTED', 'this server does not serve embedded replicas');
 }

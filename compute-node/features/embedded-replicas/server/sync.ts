@@ -48,7 +48,7 @@ export async function handleFrames(call: ReplicaCall, form: keyof typeof FRAME_H
   if (form === 'batch' && update.pageCount > MAX_BATCH_PAGES)
     return replyPrecondition(response, 'NEED_SNAPSHOT');
   const { name: client, from } = call.caller;
-  context.audit?.record({
+  context.observer?.onAct({
     client,
     from,
     volumes: [name],

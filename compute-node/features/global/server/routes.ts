@@ -30,16 +30,17 @@ export const GLOBAL_ROUTES = {
     what: 'lists the volumes that are replicated between regions',
     handle: async ({ node, client, search }) => {
       const request = readPageRequest(search);
-      const all = (await node.global.names()).filter((name) => mayRead(client, name));
+      const all = (await node.features.global.names()).filter((name) => mayRead(client, name));
       const { names, ...end } = request === null ? { names: all } : pageOfNames(all, request);
-      return { region: node.global.region, volumes: names, ...end };
+      return { region: node.features.global.region, volumes: names, ...end };
     },
   }),
   'GET /-/global/NAME': route({
     need: { volume: 'read' },
     forward: 'primary',
     what: 'returns the role and the lag of a global volume',
-    handle: ({ node, name }) => node.global.status(name),
+    present: true,
+    handle: ({ node, name }) => node.features.global.status(name),
   }),
   'POST /-/global/NAME': route({
     // The copy is made with the cluster's own token for the other region.
@@ -48,7 +49,9 @@ export const GLOBAL_ROUTES = {
     what: 'adds a secondary region',
     body: v.object({ to: text, maxLagMs }),
     handle: ({ node, name, body }) =>
-      withProgress(listing(node, 'global-add', name), (observer) => node.global.add(name, body, observer)),
+      withProgress(listing(node, 'global-add', name), (observer) =>
+        node.features.global.add(name, body, observer),
+      ),
   }),
   'POST /-/global/NAME/verify': route({
     ...AT_PRIMARY,
@@ -57,14 +60,14 @@ export const GLOBAL_ROUTES = {
     isBodyOptional: true,
     handle: ({ node, name, body }) =>
       withProgress(listing(node, 'global-verify', name), (observer) =>
-        node.global.verify(name, observer, body.region),
+        node.features.global.verify(name, observer, body.region),
       ),
   }),
   'POST /-/global/NAME/switchover': route({
     ...AT_PRIMARY,
     what: 'moves the primary role to another region',
     body: v.object({ to: text }),
-    handle: ({ node, name, body }) => node.global.switchover(name, body.to),
+    handle: ({ node, name, body }) => node.features.global.switchover(name, body.to),
   }),
   'POST /-/global/NAME/promote': route({
     ...AT_PRIMARY,
@@ -74,13 +77,13 @@ export const GLOBAL_ROUTES = {
       force: offByDefault,
       keyGap: v.nullish(count, DEFAULT_KEY_GAP),
     }),
-    handle: ({ node, name, body }) => node.global.promote(name, body),
+    handle: ({ node, name, body }) => node.features.global.promote(name, body),
   }),
   'POST /-/global/NAME/detach': route({
     ...AT_PRIMARY,
     what: 'ends the replication to a region',
     body: v.object({ force: offByDefault, region }),
-    handle: ({ node, name, body }) => node.global.detach(name, body.force, body.region),
+    handle: ({ node, name, body }) => node.features.global.detach(name, body.force, body.region),
   }),
   'POST /-/global/NAME/link': route({
     ...AT_PRIMARY,
@@ -90,7 +93,7 @@ export const GLOBAL_ROUTES = {
     // The other region may run a later release, so fields that this one lacks are not refused.
     body: v.pipe(v.unknown(), REGION_REQUEST),
     handle: async ({ node, name, body }) => {
-      const frame = encodeFrame(await node.global.respond(name, body));
+      const frame = encodeFrame(await node.features.global.respond(name, body));
       return new Streamed(async (response) => {
         response.writeHead(200, { 'content-type': FRAMES_TYPE, 'content-length': frame.length }).end(frame);
       });
@@ -107,7 +110,7 @@ export const GLOBAL_ROUTES = {
       const onClose = (): void => gone.abort();
       request.socket.once('close', onClose);
       const frames = readFrames(request.iterator({ destroyOnReturn: false }), COPY_FRAME);
-      await node.global
+      await node.features.global
         .receiveCopy(name, frames, gone.signal)
         .finally(() => request.socket.off('close', onClose));
       return { name };

@@ -7,6 +7,7 @@ import type { Socket } from 'node:net';
 import { WebSocketServer } from 'ws';
 import { ROUTES } from '../../../../src/access/needs.ts';
 import { TidemarkError } from '../../../../src/base/errors.ts';
+import type { SocketUpgrade } from '../../../server/server-plugin.ts';
 import type { GlobalDatabases } from '../global-databases.ts';
 import type { FromPrimary, ToPrimary } from '../../../peers/messages.ts';
 import { checkPeer, claimsToBePeer } from '../../../peers/peer-key.ts';
@@ -35,20 +36,15 @@ export function regionSqlVolume(target: string): string | null {
 /** Rejects if the socket must be refused. */
 export async function acceptRegionSql(
   context: ServerContext,
-  globalDatabases: (() => GlobalDatabases) | undefined,
+  globalDatabases: () => GlobalDatabases,
   name: string,
-  {
-    request,
-    socket,
-    head,
-  }: { readonly request: IncomingMessage; readonly socket: Socket; readonly head: Buffer },
+  { request, socket, head }: SocketUpgrade,
 ): Promise<void> {
   const { secret, incarnation } = await context.member();
   const isProxied = claimsToBePeer(request.headers);
   if (isProxied) checkPeer(request.headers, secret, incarnation);
   else await authorize(context, name, request, socket);
-  const databases = globalDatabases?.();
-  if (databases === undefined) throw new TidemarkError('UNSUPPORTED', 'this server has no global databases');
+  const databases = globalDatabases();
   const query = queryOf(request.url ?? '');
   const linkId = query.get('pair') ?? '';
   const primary = await databases.findSqlServer(name, linkId, query.get('sender') ?? '');

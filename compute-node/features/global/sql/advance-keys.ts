@@ -7,8 +7,8 @@
  * of a block of this region.
  */
 import { closing } from '../../../../src/base/cleanup.ts';
-import { runQueries } from '../../diff/engine-side.ts';
 import type { Engine } from '../../../engine/api.ts';
+import { runQueries } from '../../../engine/volume/queries.ts';
 import { MAX_REGIONS } from '../link/limits.ts';
 import { slotsOf } from '../link/roster.ts';
 import type { GlobalState } from '../link/state.ts';

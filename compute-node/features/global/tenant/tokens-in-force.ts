@@ -3,9 +3,9 @@
  * any other may have missed a revocation. Every compute node asks and responds by itself, from the registers.
  */
 import { TidemarkError } from '../../../../src/base/errors.ts';
-import type { VolumeId } from '../../../../src/log/lsn.ts';
 import { type Tenant, tenantOf } from '../../../../src/register/tenant.ts';
 import type { NamedVolume } from '../../../cluster/io/directory.ts';
+import { ownAuthority, storedTokens, type TokensInForce } from '../../../rights/tenant-authority.ts';
 import type { GlobalContext } from '../link/context.ts';
 import { MAX_REGIONS } from '../link/limits.ts';
 import type { TokenReport } from '../link/messages.ts';
@@ -18,22 +18,14 @@ const CALL_TIMEOUT_MS = 5_000;
 
 type Context = Pick<GlobalContext, 'directory' | 'regions'>;
 
-export interface TokensInForce {
-  /** The tenant's id in this region. */
-  readonly id: VolumeId;
-  readonly tokens: Tenant['tokens'];
-  /** True if this region's cache of tenants may not show the next revocation. */
-  readonly isGlobal: boolean;
-}
-
 /** The result includes every revocation before the call. Rejects if a region that must be asked does not respond. */
 export async function readTokensInForce(context: Context, named: NamedVolume): Promise<TokensInForce> {
   const { directory, regions } = context;
   const { id } = tenantOf(named);
   const state = globalStateOf(await directory.settings.readMode(named.volume));
-  const tokens = await storedTokens(context, named);
-  if (state === null) return { id, tokens, isGlobal: tokens?.isGlobal === true };
-  let report = reportOf(state, tokens);
+  if (state === null) return ownAuthority(directory).tokensInForce(named);
+  // The tokens are read after the mode, because a region updates them before it becomes writable.
+  let report = reportOf(state, await storedTokens(context, named));
   for (let asked = 0; asked < MAX_REGIONS && report.phase !== 'promoting'; asked += 1) {
     if (isWritable(report.phase)) return { id, tokens: report.tokens, isGlobal: true };
     const copy = report.offeredTo ?? report.primary;
@@ -62,12 +54,6 @@ export async function reportTokens(
   const state = named && globalStateOf(await context.directory.settings.readMode(named.volume));
   if (named === null || state?.pair !== pair || state.copy !== copy) return null;
   return reportOf(state, await storedTokens(context, named));
-}
-
-/** Call it after reading the mode: a region updates its tokens before it becomes writable. */
-async function storedTokens({ directory }: Context, named: NamedVolume): Promise<Tenant['tokens']> {
-  const tenant = await directory.tenants.read(named.name);
-  return tenant?.id === tenantOf(named).id ? tenant.tokens : null;
 }
 
 function reportOf({ phase, number, primary, offeredTo }: GlobalState, tokens: Tenant['tokens']): TokenReport {

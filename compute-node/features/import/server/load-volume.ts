@@ -6,8 +6,8 @@ import { bulkLoadDatabase } from '../../../bulk-load/load-database.ts';
 import type { VolumeId } from '../../../../src/log/lsn.ts';
 import { isOfTenant } from '../../../../src/register/tenant.ts';
 import { checkVolumeName, type NamedVolume, volumeExists } from '../../../cluster/io/directory.ts';
-import { runQueries } from '../../diff/engine-side.ts';
 import type { ImportSource, TransferProgress } from '../../../engine/api.ts';
+import { runQueries } from '../../../engine/volume/queries.ts';
 import type { ComputeNode } from '../../../node.ts';
 import { droppedWhileWaiting, lookUpAgain } from '../../../timelines/same-tenant.ts';
 
@@ -52,7 +52,7 @@ export async function loadDatabase(
   if (signal.aborted) abort();
   try {
     const filled = await bulkLoadDatabase(bulkLoad, source, onProgress);
-    node.backup?.volumes.onChanged(name);
+    for (const listener of node.listeners) listener.onChanged?.(name);
     return filled;
   } catch (error) {
     await bulkLoad.abort();

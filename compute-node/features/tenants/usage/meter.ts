@@ -5,9 +5,10 @@ import type { Random, Timer } from '../../../../src/env/env.ts';
 import type { VolumeId } from '../../../../src/log/lsn.ts';
 import type { Runtime } from '../../../cluster/io/environment.ts';
 import { addCounts, type RowCounts } from '../../../engine/api.ts';
+import type { MeasuredSize } from '../../../timelines/listing/sizes.ts';
 import { INBOXES, inboxOf } from './ledgers.ts';
 import { UsageOutbox } from './outbox.ts';
-import { hourOf, type MeasuredSize, sizeRow, type TenantKey } from './steps.ts';
+import { hourOf, sizeRow, type TenantKey } from './steps.ts';
 import type { UsageStore } from './store.ts';
 import { withinDeadline } from '../../../cluster/io/pause.ts';
 

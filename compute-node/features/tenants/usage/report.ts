@@ -1,16 +1,10 @@
 /** Adds up a tenant's steps over a range. A step belongs to the range in which it begins, so adjacent ranges add up. */
 import { PAGE_SIZE_BYTES } from '../../../../src/base/limits.ts';
 import { addCounts, NO_COUNTS, type RowCounts } from '../../../engine/api.ts';
+import type { MeasuredSize } from '../../../timelines/listing/sizes.ts';
+import type { UsageSummary } from '../../../timelines/listing/volume-list.ts';
 import type { UsageRange } from './range.ts';
-import {
-  endOf,
-  HOUR_MS,
-  type MeasuredSize,
-  newerSize,
-  type TenantKey,
-  type UsageRow,
-  type UsageStep,
-} from './steps.ts';
+import { endOf, HOUR_MS, newerSize, type TenantKey, type UsageRow, type UsageStep } from './steps.ts';
 
 export interface UsageTotal extends RowCounts {
   /** The size of the database at the end of the period, or null if none had been recorded by then. */
@@ -29,11 +23,6 @@ export interface TenantUsage extends UsagePeriod {
   readonly tenantId: string;
   readonly isDropped: boolean;
   readonly total: UsageTotal;
-}
-
-/** The counts are those of the current UTC month. */
-export interface UsageSummary extends UsageTotal {
-  readonly lastUsedAtMs: number | null;
 }
 
 export function periodOf({ fromHour, toHour }: UsageRange): UsagePeriod {

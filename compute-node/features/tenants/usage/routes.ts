@@ -19,6 +19,7 @@ export const USAGE_ROUTES = {
   'GET /-/volumes/NAME/usage': route({
     what: 'returns its usage',
     need: { volume: 'read', mayBeFree: true },
+    present: true,
     handle: async ({ node, client, name, search }) => {
       const tenantId = search.get('tenant') as VolumeId | null;
       if (tenantId !== null) {
@@ -26,7 +27,7 @@ export const USAGE_ROUTES = {
         else requireCluster(client, 'admin');
       }
       const range = rangeIn(search, ['tenant'], node.clock.nowMs());
-      return requireComplete(search, await node.usage.report(name, range, tenantId));
+      return requireComplete(search, await node.features.tenants.usage.report(name, range, tenantId));
     },
   }),
   'GET /-/usage': route({
@@ -35,7 +36,7 @@ export const USAGE_ROUTES = {
     handle: async ({ node, client: { grants, binding }, search }) => {
       const { pattern = EVERY_VOLUME, after, limit = DEFAULT_PAGE_ENTRIES } = readPageRequest(search) ?? {};
       const isReadable = await node.copies.readable(grants);
-      const page = await node.usage.page({
+      const page = await node.features.tenants.usage.page({
         range: rangeIn(search, ['pattern', 'limit', 'after', 'all'], node.clock.nowMs()),
         isWanted: (name) => matchesVolume(pattern, name) && isReadable(name),
         includesDropped: binding === undefined,
@@ -57,7 +58,9 @@ export const USAGE_ROUTES = {
     need: { cluster: 'admin' },
     body: v.object({ volume: v.nullish(text) }),
     audit: false,
-    handle: async ({ node, body }) => ({ isFlushed: await node.usage.flush(body.volume ?? null) }),
+    handle: async ({ node, body }) => ({
+      isFlushed: await node.features.tenants.usage.flush(body.volume ?? null),
+    }),
   }),
 };
 

@@ -4,16 +4,12 @@
  */
 import type { VolumeId } from '../../../../src/log/lsn.ts';
 import { addCounts, NO_COUNTS, type RowCounts } from '../../../engine/api.ts';
+import type { MeasuredSize } from '../../../timelines/listing/sizes.ts';
 
 export const HOUR_MS = 3_600_000;
 export const DAY_HOURS = 24;
 
 /** A tenant's LSNs rise across backtracks, resets and switches, so they order its sizes without a clock. */
-export interface MeasuredSize {
-  readonly pages: number;
-  readonly lsn: number;
-}
-
 export interface UsageStep extends RowCounts {
   readonly hour: number;
   readonly hours: number;

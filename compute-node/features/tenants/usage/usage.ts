@@ -8,6 +8,7 @@ import type { NamedVolume } from '../../../cluster/io/directory.ts';
 import type { EngineConnection } from '../../../engine/api.ts';
 import type { ComputeContext } from '../../../timelines/context.ts';
 import { listWithPurposes, purposeOf } from '../../../timelines/listing/purpose.ts';
+import type { UsageSummary } from '../../../timelines/listing/volume-list.ts';
 import { ClusterFlush, type UsageCompleteness } from './cluster-flush.ts';
 import { CountedConnection } from './counted-connection.ts';
 import { INBOXES, inboxOf } from './ledgers.ts';
@@ -20,7 +21,6 @@ import {
   summaryOf,
   type TenantUsage,
   type UsagePeriod,
-  type UsageSummary,
   type UsageTotal,
   usageIn,
 } from './report.ts';

@@ -94,27 +94,27 @@ it('loses no write when its compute node dies at any register write of a switch,
   expect(await problems('kills')).toEqual([]);
   const kills = { blue: 0, green: 0 };
   for (const left = new Set(['blue', 'green']); left.size > 0;) {
-    const { live } = await node.deployments.status('kills');
+    const { live } = await node.features.deploy.status('kills');
     if (!left.has(live)) await move(live);
     else if (!(await isKilled(++kills[live], () => move(live)))) left.delete(live);
-    const { standby } = await node.deployments.status('kills');
+    const { standby } = await node.features.deploy.status('kills');
     await until(async () => (await rows(standby, 'SELECT count(*) FROM users'))[0] === `${written}`);
     expect(await namesOf('kills')).toEqual(['kills', standby]);
   }
   expect(Math.min(kills.blue, kills.green)).toBeGreaterThan(10);
   expect(await problems('kills')).toEqual([]);
-  for (let writes = 1; await isKilled(writes, () => node.deployments.finish('kills')); writes += 1) {
-    await node.deployments.create('kills');
+  for (let writes = 1; await isKilled(writes, () => node.features.deploy.finish('kills')); writes += 1) {
+    await node.features.deploy.create('kills');
     expect(await namesOf('kills')).toEqual(['kills', 'kills-green']);
   }
   expect(await namesOf('kills')).toEqual(['kills']);
   const withHistory = await undropped('kills');
   expect(withHistory).toHaveLength(2);
-  for (let writes = 1; await isKilled(writes, () => node.deployments.create('kills')); writes += 1) {
+  for (let writes = 1; await isKilled(writes, () => node.features.deploy.create('kills')); writes += 1) {
     // Only the last write leaves a deployment. Otherwise the next primary has dropped what existed of green.
-    if (await node.deployments.status('kills').catch(() => null)) {
+    if (await node.features.deploy.status('kills').catch(() => null)) {
       expect(await namesOf('kills')).toEqual(['kills', 'kills-green']);
-      await node.deployments.finish('kills');
+      await node.features.deploy.finish('kills');
     }
     expect(await undropped('kills')).toEqual(withHistory);
   }

@@ -20,7 +20,7 @@ afterEach(() => vi.restoreAllMocks());
 afterAll(() => cluster?.destroy());
 
 const merged = (from: string, into: string, options: Partial<MergeRequest> = {}) =>
-  merge(node.differences, { from, into, base: null, policy: 'abort', dryRun: false, ...options });
+  merge(node.features.diff, { from, into, base: null, policy: 'abort', dryRun: false, ...options });
 const add = (volume: string, key: string) => sql(node, volume, `INSERT INTO t (k) VALUES ('${key}')`);
 const remove = (volume: string, key: string) => sql(node, volume, `DELETE FROM t WHERE k = '${key}'`);
 const keys = async (volume: string) => (await sql(node, volume, 'SELECT k FROM t ORDER BY k')).flat();
@@ -184,7 +184,7 @@ describe('a second merge', () => {
     const [main, dev] = await pair();
     await merged(dev, main);
     const { volume } = (await node.timelines.resolve(main, null)).point;
-    const { merges } = node.differences.context.directory;
+    const { merges } = node.features.diff.context.directory;
     const [record] = (await merges.read(volume)).records;
     const other = { ...record!, mergeId: 'other', source: { ...record!.source, volume: 'other' as never } };
     await merges.write(volume, 'other', Array(MAX_MERGE_RECORDS).fill(other));

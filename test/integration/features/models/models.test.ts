@@ -365,7 +365,7 @@ describe('callers', () => {
       const node = await cluster.openCompute(computeId, silentLogger, {
         advertiseUrl: listener.url,
         dialBy,
-        models: await openModels(declared, silentLogger),
+        external: await openModels(declared, silentLogger),
       });
       listener.open(node.linkAcceptor, async () => {});
       onTestFinished(() => listener.close());

@@ -11,6 +11,7 @@ import { NameMoves } from '../../../../compute-node/cluster/io/name-moves.ts';
 import { readRetention } from '../../../../compute-node/cluster/io/volume-registers.ts';
 import { VolumeSettingsRegisters } from '../../../../compute-node/cluster/io/volume-settings.ts';
 import { merge } from '../../../../compute-node/features/diff/merge/merge.ts';
+import { ROUTE_TABLE } from '../../../../compute-node/main/route-table.ts';
 import type { ComputeNode } from '../../../../compute-node/node.ts';
 import type { PreviewChoices } from '../../../../compute-node/features/previews/reset-plan.ts';
 import { adminHandler } from '../../../../compute-node/server/admin/handler.ts';
@@ -64,7 +65,7 @@ async function create(name: string) {
 }
 
 const reset = (source: string, name: string, choices: Partial<PreviewChoices> = {}, watch = UNWATCHED) =>
-  node.previews.make(
+  node.features.previews.make(
     splitPointInTime(source),
     name,
     { reset: true, requireAdmin: () => {}, ...choices },
@@ -107,14 +108,14 @@ it('replaces only a volume that was made from the source, through resets and dep
     await expect(reset(source, name)).rejects.toMatchObject(refused);
 
   for (const name of ['shop', 'feature']) {
-    await node.deployments.create(name);
+    await node.features.deploy.create(name);
     await expect(reset(name, `${name}-green`)).rejects.toThrow('green side');
     if (name === 'feature')
       await expect(reset('staging', name)).rejects.toMatchObject({ code: 'WRONG_MODE' });
-    await node.deployments.follow(name, { maps: {}, mapsBack: {}, own: [] }, UNWATCHED);
-    await node.deployments.verify(name, UNWATCHED);
-    await node.deployments.switch(name, UNWATCHED);
-    await node.deployments.finish(name);
+    await node.features.deploy.follow(name, { maps: {}, mapsBack: {}, own: [] }, UNWATCHED);
+    await node.features.deploy.verify(name, UNWATCHED);
+    await node.features.deploy.switch(name, UNWATCHED);
+    await node.features.deploy.finish(name);
   }
   await write('shop', 'newer');
   await reset('shop', 'staging');
@@ -214,7 +215,7 @@ it('gives way to a change of the snapshots or the expiry, before and after its a
 });
 
 it('repeats a request whose volume is reset under it', async () => {
-  const handle = adminHandler(node, { computeId: 'c1', version: '', url: '', uptimeMs: 0 });
+  const handle = adminHandler(ROUTE_TABLE, node, { computeId: 'c1', version: '', url: '', uptimeMs: 0 });
   const server = createServer((request, response) => {
     handle(request, response).catch(({ message }) => response.end(message));
   });
@@ -247,7 +248,7 @@ it('repeats a request whose volume is reset under it', async () => {
 
 it('does not replace a volume whose deployment begins meanwhile', async () => {
   await reset('main', 'deployed');
-  before(VolumeSettingsRegisters.prototype, 'swapMode', () => node.deployments.create('deployed'));
+  before(VolumeSettingsRegisters.prototype, 'swapMode', () => node.features.deploy.create('deployed'));
   await expect(reset('main', 'deployed')).rejects.toMatchObject({ code: 'WRONG_MODE' });
 });
 
@@ -404,7 +405,7 @@ it('never lets original values into a masked volume, or its masks out', async ()
   await clone('fake', 'fake-child');
   await write('fake-child', 'tested');
   const merging = (from: string, into: string, base: string | null) =>
-    merge(node.differences, { from, into, base, policy: 'theirs', dryRun: false });
+    merge(node.features.diff, { from, into, base, policy: 'theirs', dryRun: false });
   for (const [from, into, base] of [
     ['fake', 'real', null],
     ['fake', 'real', 'real'],

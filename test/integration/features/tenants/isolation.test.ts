@@ -3,10 +3,10 @@ import { once } from 'node:events';
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterAll, afterEach, beforeAll, expect, it, vi } from 'vitest';
+import { ROUTE_TABLE } from '../../../../compute-node/main/route-table.ts';
 import type { ComputeNode } from '../../../../compute-node/node.ts';
 import { type AccessClient, ANONYMOUS_CLIENT } from '../../../../compute-node/server/access/caller.ts';
 import { adminHandler } from '../../../../compute-node/server/admin/handler.ts';
-import { readAnyCall } from '../../../../compute-node/features/turso/call.ts';
 import { silentLogger } from '../../../../src/adapters/logger.ts';
 import { testLimits } from '../../../support/engine/core-harness.ts';
 import { InProcessCluster, runOn, sql } from '../../../support/processes/in-process-cluster.ts';
@@ -25,10 +25,10 @@ beforeAll(async () => {
   node = await cluster.openCompute('c1', silentLogger, { engineLimits });
   const tokenIssuer = { issue: async () => ({ token: 'issued' }) } as never;
   const handle = adminHandler(
+    ROUTE_TABLE,
     node,
     { computeId: 'c1', version: '', url: '', uptimeMs: 0, tokenIssuer },
     null,
-    readAnyCall,
   );
   server = createServer((request, response) => {
     handle(request, response, null, clients[Number(request.headers.client)]).catch(({ code }) =>
@@ -73,7 +73,7 @@ const block = (name: string) => send(`PUT /-/volumes/${name}/restrictions`, { bl
 
 it("hands out none of Tidemark's own volumes", async () => {
   await customer('acme');
-  await node.deployments.create('acme');
+  await node.features.deploy.create('acme');
   await send('POST /-/clones', {
     source: 'acme',
     name: 'trial',

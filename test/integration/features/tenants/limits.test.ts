@@ -20,7 +20,8 @@ beforeAll(async () => {
 afterAll(() => cluster?.destroy());
 
 const PRODUCTION = splitPointInTime('production');
-const reset = (name: string) => node.previews.make(PRODUCTION, name, { reset: true, requireAdmin: () => {} });
+const reset = (name: string) =>
+  node.features.previews.make(PRODUCTION, name, { reset: true, requireAdmin: () => {} });
 const close = (name: string) => node.closeHere(name, new TidemarkError('UNAVAILABLE', 'the test closed it'));
 const limitsOf = async (name: string) => [
   (await node.timelines.settings(name)).maxBytes,

@@ -43,7 +43,7 @@ afterEach(() => vi.restoreAllMocks());
 const drop = (name: string) => node.timelines.drop(name, { force: true });
 const tables = (name: string) => sql(node, name, 'SELECT name FROM sqlite_schema');
 const reset = (from: string, name: string, mask?: string) =>
-  node.previews.make(splitPointInTime(from), name, { reset: true, mask, requireAdmin: () => {} });
+  node.features.previews.make(splitPointInTime(from), name, { reset: true, mask, requireAdmin: () => {} });
 
 async function signUp(name: string) {
   await node.timelines.clone(splitPointInTime('template'), name);

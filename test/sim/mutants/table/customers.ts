@@ -66,7 +66,7 @@ export const CUSTOMER_MUTANTS: readonly Mutant[] = [
     'A route that is not listed needs the right to the past.',
     ROUTES,
     'serves log',
-    'parameter === undefined',
+    'present === undefined',
     'false',
   ),
   mutant(
@@ -74,7 +74,7 @@ export const CUSTOMER_MUTANTS: readonly Mutant[] = [
     'A stream from the past needs the right.',
     ROUTES,
     'serves changes',
-    'search.has(parameter)',
+    'search.has(present.unless)',
     'false',
   ),
   mutant(

@@ -43,7 +43,7 @@ export const ISOLATION_MUTANTS: readonly Mutant[] = [
     'import-opens-next-volume',
     'An import writes only to the volume that it has looked up.',
     [NEXT_CUSTOMER, 'changes hands'],
-    ['server/loading/load-volume.ts', 'log.volume !== named.volume', 'false'],
+    ['features/import/server/load-volume.ts', 'log.volume !== named.volume', 'false'],
   ),
   mutant(
     'mask-replaces-next-customer',

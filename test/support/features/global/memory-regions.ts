@@ -45,7 +45,7 @@ export function computeNode(
   computeId: string,
   regions: Regions,
 ) {
-  const { volumes, global, links, timelines, usage, computeNodes } = leanNode({
+  const { volumes, features, links, timelines, computeNodes } = leanNode({
     incarnation: computeId,
     settings: {
       advertiseUrl: 'http://here',
@@ -64,6 +64,8 @@ export function computeNode(
       return new MemoryEngine();
     },
   });
+  const { global } = features;
+  const { usage } = features.tenants;
   // Tests decide when the cache of tenants is refreshed.
   links.heartbeats.observer = null;
   const close = async (): Promise<void> => {

@@ -9,6 +9,7 @@ import { addTimelineCommands } from '../../../../cli/commands/timelines.ts';
 import { addVolumesCommand } from '../../../../cli/commands/volumes.ts';
 import type { CliContext } from '../../../../cli/terminal/context.ts';
 import { PLAIN } from '../../../../cli/terminal/style.ts';
+import { ROUTE_TABLE } from '../../../../compute-node/main/route-table.ts';
 import type { ComputeNode } from '../../../../compute-node/node.ts';
 import { adminHandler } from '../../../../compute-node/server/admin/handler.ts';
 import { replyError } from '../../../../compute-node/server/transport/http-reply.ts';
@@ -24,6 +25,7 @@ beforeEach(async () => {
   const identity = { computeId: 'c1', version: '0', url: '', uptimeMs: 0 };
   const volumeList = { page: async () => ({ volumes: [], next: null, total: 0 }) };
   const admin = adminHandler(
+    ROUTE_TABLE,
     {
       volumeList,
       timelines,

@@ -14,7 +14,7 @@ async function urlsAt(cluster: SkippingCluster, { computeNodes }: SkippingNode):
 
 async function ownerAt(
   cluster: SkippingCluster,
-  { replicaSource }: SkippingNode,
+  { features: { embeddedReplicas: replicaSource } }: SkippingNode,
 ): Promise<string | undefined> {
   return (await cluster.finish(replicaSource.clients.find('main', 'client'))).listing?.owner?.url;
 }
@@ -23,7 +23,7 @@ async function running(): Promise<SkippingCluster> {
   const cluster = new SkippingCluster();
   const node = await cluster.startNode(URL);
   await node.write('main', 1);
-  const owner = { incarnation: node.global.context.incarnation, url: URL };
+  const owner = { incarnation: node.features.global.context.incarnation, url: URL };
   const listing = {
     id: 'id',
     owner,
@@ -32,7 +32,7 @@ async function running(): Promise<SkippingCluster> {
     isInTransaction: true,
     hasState: false,
   };
-  await cluster.finish(node.replicaSource.clients.replace('main', 'client', null, listing));
+  await cluster.finish(node.features.embeddedReplicas.clients.replace('main', 'client', null, listing));
   await cluster.pass(2_000, 1_000);
   return cluster;
 }

@@ -1,7 +1,7 @@
 /** Statements of an unusual shape get a result or an error, and the engine goes on. */
 import { expect, it } from 'vitest';
+import { runQueries } from '../../../../compute-node/engine/volume/queries.ts';
 import { openEngine } from '../../../support/engine/open-engine.ts';
-import { runQueries } from '../../../../compute-node/features/diff/engine-side.ts';
 import { CoreHarness, testLimits } from '../../../support/engine/core-harness.ts';
 import { engineWorkerUrl } from '../../../support/engine/engine-worker.ts';
 import { MemoryVolume } from '../../../support/engine/memory-volume.ts';

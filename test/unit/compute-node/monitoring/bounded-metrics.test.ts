@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
 import { Insights } from '../../../../compute-node/features/insights/insights.ts';
+import { NODE_FEATURES } from '../../../../compute-node/features/node-list.ts';
 import { VolumeSeries } from '../../../../compute-node/monitoring/volume-series.ts';
 import type { ComputeNode } from '../../../../compute-node/node.ts';
 import { metricsText } from '../../../../compute-node/server/metrics.ts';
@@ -46,7 +47,7 @@ async function seriesWith(count: number): Promise<readonly string[]> {
     },
   };
   const node = new Proxy(parts, { get: (_, part) => parts[part] ?? {} }) as unknown as ComputeNode;
-  return metricsText(node, { streams: 0, webSockets: 0 }, null, null).split('\n');
+  return metricsText(NODE_FEATURES, node, { streams: 0, webSockets: 0 }, null, null).split('\n');
 }
 
 it('has as many series with 500 volumes as with 50, and keeps those of the worst', async () => {

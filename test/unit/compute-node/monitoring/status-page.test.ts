@@ -1,9 +1,12 @@
 /** Pages of the status and the topology, from a synthetic listing. */
 import { expect, it } from 'vitest';
+import { backupReport } from '../../../../compute-node/features/backup/cluster-status.ts';
 import { statusOfClosed } from '../../../../compute-node/features/backup/status.ts';
 import type { GlobalStatus } from '../../../../compute-node/features/global/api.ts';
+import { regionsReporter } from '../../../../compute-node/features/global/reporter.ts';
 import { concernsOfLogs } from '../../../../compute-node/monitoring/concerns.ts';
 import { readStatusPage, type StatusSources } from '../../../../compute-node/monitoring/status-page.ts';
+import { narrowingBy } from '../../../../compute-node/monitoring/status-reporter.ts';
 import { joinedPage, ownPage, type TopologyNode } from '../../../../compute-node/monitoring/topology.ts';
 import type { VolumeSummary } from '../../../../compute-node/timelines/listing/volume-list.ts';
 import type { OpenedVolume } from '../../../../compute-node/volumes/registry.ts';
@@ -62,6 +65,12 @@ async function statusOf(query: string, { isAttention = true, isDown = false } = 
       { name: 'v6', secondaries: [{ region: 'eu', state: 'disconnected' }] } as unknown as GlobalStatus,
     ],
   };
+  const volumes = [
+    { ...statusOfClosed('v4', 'complete'), lagMs: 60_000 },
+    { ...statusOfClosed('v8', 'complete'), lagMs: 59_000 },
+    statusOfClosed('v5', 'failing', null, new TidemarkError('UNAVAILABLE', 'no store')),
+  ];
+  const backups = { url: '', keepMs: 0, clusterId: 'c', masterKey: null, volumes };
   const sources = {
     directory: {
       cluster: { nodes },
@@ -73,22 +82,16 @@ async function statusOf(query: string, { isAttention = true, isDown = false } = 
     clients: { get: () => ({ call }) },
     volumes: { opened: () => [{ name: 'v7', log: { volume: 'id7' } }], stateOf: () => ({ volume: null }) },
     topology: async () => ({ nodes: [elsewhere] }),
+    reporters: [regionsReporter({} as never), { volumesReport: async () => backupReport(backups) }],
     deadlines: { factor: 1 },
     timers: { after: () => ({ cancel() {} }) },
   } as unknown as StatusSources;
-  const volumes = [
-    { ...statusOfClosed('v4', 'complete'), lagMs: 60_000 },
-    { ...statusOfClosed('v8', 'complete'), lagMs: 59_000 },
-    statusOfClosed('v5', 'failing', null, new TidemarkError('UNAVAILABLE', 'no store')),
-  ];
-  const backupsOf = async () => ({ url: '', keepMs: 0, clusterId: 'c', masterKey: null, volumes });
   return {
     calls,
     ...(await readStatusPage(sources, {
       request: requestOf(query),
       isAttention,
       describeAll: list,
-      backupsOf,
     })),
   };
 }
@@ -130,9 +133,9 @@ it('joins the pages of compute nodes, of which one sends all its volumes', () =>
     const request = requestOf(`limit=2&after=${after}`);
     const own = [nodeWith('gfea'), nodeWith('ac', 'follower')].map((node) => ({
       ...node,
-      ...ownPage(node, request),
+      ...ownPage(node, request, narrowingBy([])),
     }));
-    const { nodes, next, total } = joinedPage([...own, nodeWith('dcb')], request);
+    const { nodes, next, total } = joinedPage([...own, nodeWith('dcb')], request, narrowingBy([]));
     expect(total).toBe(9);
     pages.push(nodes.map(({ volumes }) => volumes.map(({ name }) => name).join('')).join());
     after = next;

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { stepOf } from '../../../../compute-node/features/diff/engine-side.ts';
+import { stepOf } from '../../../../compute-node/engine/volume/queries.ts';
 import { NOTHING_OPEN, type ToPrimary } from '../../../../compute-node/peers/messages.ts';
 import { RemoteConnection } from '../../../../compute-node/peers/remote-connection.ts';
 import { TidemarkError } from '../../../../src/base/errors.ts';

@@ -9,7 +9,11 @@ const MINUTE_MS = 60_000;
 
 it.each<[string, (node: SkippingNode) => Promise<unknown>, number | undefined]>([
   ['a clone', (node) => node.timelines.clone(MAIN, 'new'), 7],
-  ['a preview', (node) => node.previews.make(MAIN, 'new', { reset: true, requireAdmin: () => {} }), 7],
+  [
+    'a preview',
+    (node) => node.features.previews.make(MAIN, 'new', { reset: true, requireAdmin: () => {} }),
+    7,
+  ],
   ['an empty volume', (node) => node.catalog.create('new'), undefined],
 ])('resolves the times before the first use of %s', async (_, create, byte) => {
   const cluster = new SkippingCluster();

@@ -15,7 +15,7 @@ async function written(count: number) {
     await node.close(`t${index}`);
   }
   // Storing the sizes is a part of the writes.
-  await cluster.finish(node.usage.flush(null));
+  await cluster.finish(node.features.tenants.usage.flush(null));
   const { clusterId } = node.context.directory.cluster;
   const segments = () =>
     cluster.storage.nodeIds.flatMap((id) => cluster.storage.ask(id, 'status', { clusterId }).segments);

@@ -95,7 +95,7 @@ export async function moveToOther(name: string): Promise<void> {
 }
 
 export function moveFrom(live: Side, name: string): Promise<unknown> {
-  const { deployments } = node;
+  const deployments = node.features.deploy;
   return live === 'blue' ? deployments.switch(name, WATCH) : deployments.rollback(name, false, WATCH);
 }
 
@@ -126,19 +126,23 @@ export async function rows(name: string, sql: string): Promise<string[]> {
 export async function create(name: string, schema: string, migration: string): Promise<void> {
   await node.createVolume(name);
   await run(name, schema);
-  await node.deployments.create(name);
+  await node.features.deploy.create(name);
   await run(`${name}-green`, migration);
 }
 
 export async function follow(name: string, request: Partial<FollowRequest> = {}) {
   const lines: Progress[] = [];
   const watch = { ...WATCH, onProgress: (line: Progress) => void lines.push(line) };
-  const status = await node.deployments.follow(name, { maps: {}, mapsBack: {}, own: [], ...request }, watch);
+  const status = await node.features.deploy.follow(
+    name,
+    { maps: {}, mapsBack: {}, own: [], ...request },
+    watch,
+  );
   return { ...status, plan: lines.find((line) => line.kind === 'plan')?.plan };
 }
 
 export async function problems(name: string): Promise<string[]> {
-  return (await node.deployments.verify(name, WATCH)).problems.map(
+  return (await node.features.deploy.verify(name, WATCH)).problems.map(
     ({ table, message }) => `${table}: ${message}`,
   );
 }

@@ -40,7 +40,7 @@ import {
 
 /** Switches or rolls back, unless the side is live already. */
 async function makeLive(side: Side): Promise<void> {
-  const { live } = await node.deployments.status('app');
+  const { live } = await node.features.deploy.status('app');
   if (live === side) return;
   await moveFrom(live, 'app');
   // The new follow loop begins by taking the standby over, which would end a request that the test makes there.
@@ -69,22 +69,22 @@ export function oneDeploymentSuite(): void {
 
   it('gives up a switch for a backup, a taken name, an open transaction or a halt, and harms no client', async () => {
     vi.spyOn(Backups.prototype, 'catchUpPatiently').mockResolvedValueOnce(false);
-    await expect(node.deployments.switch('app', WATCH)).rejects.toThrow(
+    await expect(node.features.deploy.switch('app', WATCH)).rejects.toThrow(
       /backup of 'app-green' is not complete/,
     );
     await node.createVolume('app-old');
-    await expect(node.deployments.switch('app', WATCH)).rejects.toMatchObject({ code: 'VOLUME_EXISTS' });
+    await expect(node.features.deploy.switch('app', WATCH)).rejects.toMatchObject({ code: 'VOLUME_EXISTS' });
     await node.timelines.drop('app-old');
     const connection = await node.connect('app');
     for (const sql of ['BEGIN', "INSERT INTO users VALUES (1, 'a'), (2, 'a')"]) await runOn(connection, sql);
-    await expect(node.deployments.switch('app', WATCH)).rejects.toMatchObject({ code: 'IN_USE' });
+    await expect(node.features.deploy.switch('app', WATCH)).rejects.toMatchObject({ code: 'IN_USE' });
     await expect(node.createVolume('app-old')).rejects.toThrow(/reserved by a deployment/);
     // The transaction commits during the drain, so its row is found only after the freeze.
     const { engine } = await node.volume('app');
     const tryDrain = engine.tryDrain.bind(engine);
     engine.tryDrain = async (timeoutMs) =>
       (await Promise.all([tryDrain(timeoutMs * 30), runOn(connection, 'COMMIT')]))[0];
-    await expect(node.deployments.switch('app', WATCH)).rejects.toThrow(/id = 2|did not apply/);
+    await expect(node.features.deploy.switch('app', WATCH)).rejects.toThrow(/id = 2|did not apply/);
     await runOn(connection, 'DELETE FROM users WHERE id = 2');
     await connection.close();
     expect(await problems('app')).toEqual([]);
@@ -97,7 +97,7 @@ export function oneDeploymentSuite(): void {
     const causes: string[] = [];
     const readUntil = async (cause: string): Promise<void> => {
       const start = mirror.cursor === undefined ? { snapshot: true } : { from: mirror.cursor };
-      for await (const chunk of await node.changes.open('app', start)) {
+      for await (const chunk of await node.features.changes.open('app', start)) {
         for (const event of parseLines<ChangeEvent>(chunk)) {
           mirror.apply(event);
           if (event.kind !== 'commit') continue;
@@ -121,7 +121,7 @@ export function oneDeploymentSuite(): void {
     await makeLive('blue');
     const mirrorUsers = async (): Promise<readonly string[]> => {
       const mirror = new ChangeMirror();
-      for await (const chunk of await other.changes.open('app', { snapshot: true })) {
+      for await (const chunk of await other.features.changes.open('app', { snapshot: true })) {
         for (const event of parseLines<ChangeEvent>(chunk)) mirror.apply(event);
         if (mirror.tableNames.includes('versions') && mirror.rowsOf('users').length > 0) break;
       }
@@ -248,7 +248,7 @@ export function oneDeploymentSuite(): void {
       await run('app', 'DELETE FROM users WHERE id = 1');
     };
     const idsAfterMerge = async (from: string): Promise<readonly string[]> => {
-      await merge(node.differences, {
+      await merge(node.features.diff, {
         from,
         into: 'app',
         base: null,
@@ -264,7 +264,7 @@ export function oneDeploymentSuite(): void {
     expect(await idsAfterMerge('of-green')).toEqual(['2']);
     await branch('of-blue', 3);
     await makeLive('green');
-    await node.deployments.finish('app');
+    await node.features.deploy.finish('app');
     // The earlier merge went into blue, and green has its rows without its commit.
     await expect(idsAfterMerge('of-green')).rejects.toThrow(/before the switch of a deployment/);
     expect(await idsAfterMerge('of-blue')).toEqual(['2', '3']);

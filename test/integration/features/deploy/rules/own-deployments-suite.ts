@@ -107,8 +107,8 @@ export function ownDeploymentsSuite(): void {
     await run(name, write);
     await moveFrom('green', name);
     if (table !== 'nothing')
-      await expect(node.deployments.finish(name)).rejects.toThrow(new RegExp(`lacks, in '${table}'$`));
-    await node.deployments.finish(name, { force: table !== 'nothing' });
+      await expect(node.features.deploy.finish(name)).rejects.toThrow(new RegExp(`lacks, in '${table}'$`));
+    await node.features.deploy.finish(name, { force: table !== 'nothing' });
     expect(await namesOf(name)).toEqual([name]);
   });
 
@@ -120,7 +120,7 @@ export function ownDeploymentsSuite(): void {
     });
     const expiry = async () =>
       (await node.timelines.volumes()).find(({ name }) => name === 'preview')?.expiresAtMicros;
-    await node.deployments.create('preview');
+    await node.features.deploy.create('preview');
     await follow('preview');
     const extended = await node.timelines.changeExpiry('preview', 7_200_000);
     await switchOver('preview');
@@ -137,18 +137,18 @@ export function ownDeploymentsSuite(): void {
     await node.createVolume('managed');
     const manager = { role: 'is replicated to another region', nextStep: 'Detach it.' };
     await node.modes.update(await node.volume('managed'), { manager, features: { global: {} } });
-    await expect(node.deployments.create('managed')).rejects.toThrow(/because it is replicated/);
+    await expect(node.features.deploy.create('managed')).rejects.toThrow(/because it is replicated/);
     expect(await namesOf('managed')).toEqual(['managed']);
   });
 
   it('either begins or loses to a drop that has already checked the mode, and leaks no volume', async () => {
     await node.createVolume('raced');
-    beforeNext(NameMoves.prototype, 'drop', () => node.deployments.create('raced'));
+    beforeNext(NameMoves.prototype, 'drop', () => node.features.deploy.create('raced'));
     await expect(other.timelines.drop('raced', { force: true })).rejects.toMatchObject({
       code: 'WRONG_MODE',
     });
     expect(await namesOf('raced')).toEqual(['raced', 'raced-green']);
-    await node.deployments.finish('raced');
+    await node.features.deploy.finish('raced');
 
     const { directory } = sweeper;
     const named = (await directory.lookup('raced')) as NamedVolume;
@@ -156,7 +156,7 @@ export function ownDeploymentsSuite(): void {
       expect(await directory.names.drop(named)).toBe(true);
       await other.timelines.giveUp(named);
     });
-    await expect(node.deployments.create('raced')).rejects.toMatchObject({ code: 'VOLUME_DROPPED' });
+    await expect(node.features.deploy.create('raced')).rejects.toMatchObject({ code: 'VOLUME_DROPPED' });
     expect(await undropped('raced')).toEqual([]);
   });
 
@@ -165,10 +165,12 @@ export function ownDeploymentsSuite(): void {
     const { clone } = TimelinesOnNode.prototype;
     vi.spyOn(node.timelines, 'clone').mockImplementationOnce(async (...args) => {
       await moveToOther('slow');
-      await expect(other.deployments.status('slow')).rejects.toMatchObject({ code: 'DEPLOYMENT_NOT_FOUND' });
+      await expect(other.features.deploy.status('slow')).rejects.toMatchObject({
+        code: 'DEPLOYMENT_NOT_FOUND',
+      });
       return clone.apply(other.timelines, args);
     });
-    await expect(node.deployments.create('slow')).rejects.toMatchObject({ code: 'DEPOSED' });
+    await expect(node.features.deploy.create('slow')).rejects.toMatchObject({ code: 'DEPOSED' });
     expect(await undropped('slow')).toEqual(['slow']);
   });
 
@@ -187,9 +189,9 @@ export function ownDeploymentsSuite(): void {
     await migration.close();
     await run('early-green', 'ALTER TABLE people RENAME TO users');
     const wrongMode = { code: 'WRONG_MODE' };
-    await expect(node.deployments.create('early')).rejects.toMatchObject(wrongMode);
+    await expect(node.features.deploy.create('early')).rejects.toMatchObject(wrongMode);
     await expect(node.timelines.drop('early', { force: true })).rejects.toMatchObject(wrongMode);
-    await node.deployments.finish('early');
+    await node.features.deploy.finish('early');
     expect(await namesOf('early')).toEqual(['early']);
     await node.timelines.drop('early', { force: true });
   });
@@ -264,7 +266,7 @@ export function ownDeploymentsSuite(): void {
     await follow('halt');
     await run('halt', "INSERT INTO users VALUES (2, 'b'), (3, 'a')");
     await expect(problems('halt')).rejects.toThrow(/table 'users' with id = 3 .*UNIQUE constraint failed/);
-    expect(await node.deployments.status('halt')).toMatchObject({ state: 'halted' });
+    expect(await node.features.deploy.status('halt')).toMatchObject({ state: 'halted' });
     expect(await rows('halt-green', 'SELECT id FROM users')).toEqual(['1']);
     await node.closeHere('halt', new TidemarkError('DEPOSED', 'moved'));
     await run('halt', "UPDATE users SET email = 'c' WHERE id = 3");
@@ -291,14 +293,18 @@ export function ownDeploymentsSuite(): void {
     expect((await follow('lossy')).rollback?.reason).toMatch(/green lacks column 'email'/);
     await switchOver('lossy');
     await run('lossy', 'INSERT INTO users VALUES (2)');
-    await expect(node.deployments.rollback('lossy', false, WATCH)).rejects.toThrow(/would lose writes/);
-    expect(await node.deployments.rollback('lossy', true, WATCH)).toMatchObject({ hasDiscardedWrites: true });
+    await expect(node.features.deploy.rollback('lossy', false, WATCH)).rejects.toThrow(/would lose writes/);
+    expect(await node.features.deploy.rollback('lossy', true, WATCH)).toMatchObject({
+      hasDiscardedWrites: true,
+    });
     await run('lossy-green', 'INSERT INTO users VALUES (3)');
     expect([
       await rows('lossy', 'SELECT email FROM users'),
       await rows('lossy-green', 'SELECT id FROM users'),
     ]).toEqual([['a'], ['1', '2', '3']]);
-    await expect(node.deployments.status('lossy')).rejects.toMatchObject({ code: 'DEPLOYMENT_NOT_FOUND' });
+    await expect(node.features.deploy.status('lossy')).rejects.toMatchObject({
+      code: 'DEPLOYMENT_NOT_FOUND',
+    });
     await node.createVolume('lossy-old');
   });
 
@@ -306,7 +312,7 @@ export function ownDeploymentsSuite(): void {
     const deployed = async (): Promise<void> => {
       await follow('aged');
       await switchOver('aged');
-      await node.deployments.finish('aged');
+      await node.features.deploy.finish('aged');
     };
     const afterSweeps = async (): Promise<number> => {
       for (let sweep = 0; sweep < 2; sweep += 1) await node.timelines.sweep();
@@ -315,7 +321,7 @@ export function ownDeploymentsSuite(): void {
     await create('aged', USERS, 'SELECT 1');
     await node.timelines.createSnapshot('aged', 'first', null);
     await deployed();
-    await node.deployments.create('aged');
+    await node.features.deploy.create('aged');
     await deployed();
     expect(await afterSweeps()).toBe(3);
     await node.timelines.setWindow('aged', 0);
@@ -349,7 +355,7 @@ export function ownDeploymentsSuite(): void {
       await node.timelines.clone({ name, pointInTime: null }, 'copy');
       await node.timelines.drop('copy');
     }
-    await node.deployments.finish('past');
+    await node.features.deploy.finish('past');
     // A cleanup that began before the switch still knows green by its old name.
     await node.timelines.giveUp(stale as NonNullable<typeof stale>);
     await sweeper.sweep();
@@ -359,7 +365,7 @@ export function ownDeploymentsSuite(): void {
       ['1|aaaaa|'],
     ]);
     await expectPast();
-    await node.deployments.create('past');
+    await node.features.deploy.create('past');
     await follow('past');
     await switchOver('past');
   });
@@ -387,7 +393,7 @@ export function ownDeploymentsSuite(): void {
       `UPDATE users SET email = NULL WHERE id = 2; UPDATE users SET email = 'b' WHERE id = 3;
        UPDATE users SET email = 'c' WHERE id = 2`,
     );
-    await merge(node.differences, {
+    await merge(node.features.diff, {
       from: 'swapped',
       into: 'fates',
       base: null,

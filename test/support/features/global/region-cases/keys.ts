@@ -1,6 +1,6 @@
 /** The keys that SQLite issues in regions that were promoted without contact. */
 import assert from 'node:assert/strict';
-import { runQueries } from '../../../../../compute-node/features/diff/engine-side.ts';
+import { runQueries } from '../../../../../compute-node/engine/volume/queries.ts';
 import {
   type Copy,
   firstRoster,

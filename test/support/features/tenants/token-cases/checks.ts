@@ -1,6 +1,7 @@
 /** The cases of bound tokens within one cluster. */
 import assert from 'node:assert/strict';
 import type { EngineConnection } from '../../../../../compute-node/engine/api.ts';
+import { EXPORT_ROUTES } from '../../../../../compute-node/features/export/routes.ts';
 import { PeerLink } from '../../../../../compute-node/peers/link.ts';
 import { ServedLinks } from '../../../../../compute-node/peers/served-links.ts';
 import { GuardedConnection } from '../../../../../compute-node/rights/guarded-connection.ts';
@@ -10,7 +11,6 @@ import { TidemarkError } from '../../../../../src/base/errors.ts';
 import { TENANT_TERM_MS } from '../../../../../src/register/tenant.ts';
 import { SettingsOfVolumes } from '../../../../../compute-node/timelines/settings.ts';
 import { restoreRows } from '../../../../../compute-node/features/diff/restore-rows.ts';
-import { FILE_ROUTES } from '../../../../../compute-node/features/import/server/routes.ts';
 import { MemoryEngine } from '../../../engine/memory-engine.ts';
 import { closeLater, common } from '../../global/memory-regions.ts';
 import { type Cases, when } from '../../global/region-cases/steps.ts';
@@ -280,7 +280,7 @@ export const CHECKS: Cases = {
     const tenant = await recreate();
     const node = { volume: there.volumes.getFor.bind(there.volumes) };
     const request = { node, name: 'main', search: new URLSearchParams(), client: { tenant } };
-    const response = await FILE_ROUTES['GET /-/volumes/NAME/database'].handle(request as never);
+    const response = await EXPORT_ROUTES['GET /-/volumes/NAME/database'].handle(request as never);
     assert.equal(await outcomeOf(() => response.send({ destroyed: true } as never)), 'DEPOSED');
     assert.equal((await there.volumes.get('main')).log.volume, tenant);
   },

@@ -1,6 +1,7 @@
 /** The cases of bound tokens and blocks in a global database. */
 import assert from 'node:assert/strict';
 import * as v from 'valibot';
+import { regionsAuthority } from '../../../../../compute-node/features/global/tenant/authority.ts';
 import { BoundTokens } from '../../../../../compute-node/rights/tokens/bound-tokens.ts';
 import { NO_RESTRICTIONS, TENANT_TERM_MS } from '../../../../../src/register/tenant.ts';
 import { REGION_REPLY, REGION_REQUEST } from '../../../../../compute-node/features/global/link/messages.ts';
@@ -24,7 +25,12 @@ async function sharedToken() {
   const time = manualTime();
   const start = (region: Region) => ({
     ...region,
-    tokens: new BoundTokens({ ...region.context, clock: time.clock, timers: time.timers }),
+    tokens: new BoundTokens({
+      ...region.context,
+      authority: regionsAuthority(region.context),
+      clock: time.clock,
+      timers: time.timers,
+    }),
   });
   const regions = { us: start(us), eu: start(eu) };
   const binding = await regions.us.tokens.bind('main');
@@ -137,7 +143,12 @@ export const REGIONS: Cases = {
     for (const added of [['eu'], ['eu', 'ap']] as const) {
       const { us, eu } = await regionsOf(['us', 'eu', 'ap'], [...added]);
       const { clock, timers } = manualTime();
-      const tokens = new BoundTokens({ ...us.context, clock, timers });
+      const tokens = new BoundTokens({
+        ...us.context,
+        authority: regionsAuthority(us.context),
+        clock,
+        timers,
+      });
       const binding = await tokens.bind('main');
       await freeze(us, eu);
       await us.global.detach('main', true, 'eu');

@@ -2,6 +2,7 @@
 import { setImmediate } from 'node:timers/promises';
 import { openDirectory } from '../../../../../compute-node/cluster/io/directory.ts';
 import { NO_REGIONS } from '../../../../../compute-node/features/global/link/context.ts';
+import { regionsAuthority } from '../../../../../compute-node/features/global/tenant/authority.ts';
 import { BoundTokens } from '../../../../../compute-node/rights/tokens/bound-tokens.ts';
 import type { Binding } from '../../../../../src/access/binding.ts';
 import type { TidemarkError } from '../../../../../src/base/errors.ts';
@@ -55,7 +56,11 @@ export async function twoNodes() {
       settings,
     });
     const node = computeNode(transport, directory, computeId, NO_REGIONS);
-    return { ...node, directory, tokens: new BoundTokens({ ...node.context, clock, timers }) };
+    return {
+      ...node,
+      directory,
+      tokens: new BoundTokens({ ...node.context, authority: regionsAuthority(node.context), clock, timers }),
+    };
   };
   const [here, there] = [await start('here'), await start('there')];
   closeLater(async () => {

@@ -4,6 +4,7 @@ import { Command } from 'commander';
 import { expect, it, onTestFinished } from 'vitest';
 import { addTimelineCommands } from '../../../../../cli/commands/timelines.ts';
 import type { CliContext } from '../../../../../cli/terminal/context.ts';
+import { ROUTE_TABLE } from '../../../../../compute-node/main/route-table.ts';
 import type { ComputeNode } from '../../../../../compute-node/node.ts';
 import { adminHandler } from '../../../../../compute-node/server/admin/handler.ts';
 import { startTestServer } from '../../../../support/clients/hrana-server.ts';
@@ -33,7 +34,9 @@ it.each([
     blocks: memoryBlocks(),
   };
   const identity = { computeId: 'c1', version: '0', url: '', uptimeMs: 0 };
-  const server = await startTestServer({ admin: adminHandler(node as unknown as ComputeNode, identity) });
+  const server = await startTestServer({
+    admin: adminHandler(ROUTE_TABLE, node as unknown as ComputeNode, identity),
+  });
   onTestFinished(() => server.close());
   const stdin = Object.assign(new PassThrough(), { isTTY: answer !== null });
   const stderr = new PassThrough().once('data', () => stdin.write(`${answer}\n`));

@@ -1,9 +1,9 @@
 /** The memory budget of the process, over real SQL threads and volumes in memory. */
 import { afterEach, expect, it } from 'vitest';
 import { type Engine, type EngineConnection, SqlFailure } from '../../../../../compute-node/engine/api.ts';
+import { runQueries } from '../../../../../compute-node/engine/volume/queries.ts';
 import { openEngine } from '../../../../support/engine/open-engine.ts';
 import { processMemoryBudget } from '../../../../../compute-node/engine/wasm/memory-budget.ts';
-import { runQueries } from '../../../../../compute-node/features/diff/engine-side.ts';
 import { MIB } from '../../../../../src/base/limits.ts';
 import { CoreHarness, testLimits } from '../../../../support/engine/core-harness.ts';
 import { engineWorkerUrl } from '../../../../support/engine/engine-worker.ts';

@@ -4,11 +4,8 @@ import { join } from 'node:path';
 import { once } from 'node:events';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { WebSocket } from 'ws';
-import {
-  type Act,
-  AuditLog,
-  type AuditLogOptions,
-} from '../../../../../compute-node/features/audit/audit-log.ts';
+import { AuditLog, type AuditLogOptions } from '../../../../../compute-node/features/audit/audit-log.ts';
+import type { Act } from '../../../../../compute-node/server/http/request-observer.ts';
 import { silentLogger } from '../../../../../src/adapters/logger.ts';
 import {
   postJson,

@@ -58,7 +58,7 @@ it('lets a reset and an expiry wait for the store too', async () => {
   );
   const reconnect = cutStore();
   for (const name of ['open-preview', 'open-expiring']) await node.write(name, 8);
-  const reset = node.previews.make(SOURCE, 'open-preview', { reset: true, requireAdmin: () => {} });
+  const reset = node.features.previews.make(SOURCE, 'open-preview', { reset: true, requireAdmin: () => {} });
   await expect(cluster.finish(reset)).rejects.toMatchObject(BEHIND);
   expect(await cluster.finish(directory.lookup('open-preview'))).toMatchObject({ volume });
 

@@ -17,7 +17,7 @@ async function scene() {
       cluster.finish(node.timelines.clone({ name: source, pointInTime: null }, name, choices)),
     reset: async (name: string, choices: object) => {
       const made = await cluster.finish(
-        node.previews.make(SOURCE, name, { reset: true, requireAdmin: () => {}, ...choices }),
+        node.features.previews.make(SOURCE, name, { reset: true, requireAdmin: () => {}, ...choices }),
       );
       // A real engine reads the mode when it opens, and the next reset compares it.
       (await cluster.finish(node.volumes.get(name))).mode = await cluster.finish(
@@ -81,7 +81,7 @@ it.each(['open', 'closed'])('is backed up from when a user keeps it (%s)', async
   }
   await pass(60_000);
   await cluster.finish(node.timelines.changeExpiry(names[0], null));
-  await cluster.finish(node.restrictions.change(names[1], { deleteProtection: true }));
+  await cluster.finish(node.features.tenants.restrictions.change(names[1], { deleteProtection: true }));
   await cluster.finish(node.timelines.createSnapshot(names[2], 'kept', null));
   if (state === 'closed') await node.close(names[2]);
   await pass(120_000);

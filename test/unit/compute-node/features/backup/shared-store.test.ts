@@ -73,7 +73,9 @@ it.each([false, true])('backs up a keeper whose snapshot the store lacks (restar
   await cluster.finish(node.timelines.clone(SOURCE, 'open-acme'));
   await node.write('open-acme', 8);
   await cluster.finish(node.timelines.createSnapshot('open-acme', 'audit', null));
-  await cluster.finish(node.previews.make(SOURCE, 'open-acme', { reset: true, requireAdmin: () => {} }));
+  await cluster.finish(
+    node.features.previews.make(SOURCE, 'open-acme', { reset: true, requireAdmin: () => {} }),
+  );
   await pass(60_000);
   expect(await archive.names()).toEqual(['closed', 'open', 'open-acme']);
   if (restarts) await stop(0);

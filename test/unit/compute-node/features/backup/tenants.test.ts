@@ -36,7 +36,7 @@ async function scene(nodeCount = 1) {
     change: (name: string, fields: Partial<Tenant>) =>
       cluster.finish(nodes.at(-1)!.context.directory.tenants.change(name, (old) => ({ ...old, ...fields }))),
     reset: (name: string) =>
-      cluster.finish(node.previews.make(SOURCE, name, { reset: true, requireAdmin: () => {} })),
+      cluster.finish(node.features.previews.make(SOURCE, name, { reset: true, requireAdmin: () => {} })),
     recovered: async (name: string, pointInTime: PointInTime | null = null) => {
       const { survey, holders } = await choose(name, pointInTime);
       return profileOfRecovery(survey, holders).profile.tenant;

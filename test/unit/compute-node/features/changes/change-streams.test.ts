@@ -12,6 +12,7 @@ import {
   DecoderThreads,
 } from '../../../../../compute-node/features/changes/decoder-threads.ts';
 import { formatCursor } from '../../../../../compute-node/features/changes/format/cursor.ts';
+import { ROUTE_TABLE } from '../../../../../compute-node/main/route-table.ts';
 import type { ComputeNode } from '../../../../../compute-node/node.ts';
 import { ANONYMOUS_CLIENT } from '../../../../../compute-node/server/access/caller.ts';
 import { adminHandler } from '../../../../../compute-node/server/admin/handler.ts';
@@ -153,7 +154,12 @@ test('one token gets at most half of the streams, and the volume with the most l
 test('the route ends a stream with an error line when its token expires', async () => {
   const identity = { computeId: 'c1', version: '0', url: '', uptimeMs: 0 };
   const admin = adminHandler(
-    { changes: streams, clock: { nowMs: () => Date.now() }, blocks: memoryBlocks() } as ComputeNode,
+    ROUTE_TABLE,
+    {
+      features: { changes: streams },
+      clock: { nowMs: () => Date.now() },
+      blocks: memoryBlocks(),
+    } as ComputeNode,
     identity,
   );
   const server = createServer((request, response) => {

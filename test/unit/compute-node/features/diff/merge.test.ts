@@ -2,20 +2,16 @@
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import type { ConflictPolicy, Engine } from '../../../../../compute-node/engine/api.ts';
 import { decodeExactText, encodeExactText } from '../../../../../compute-node/engine/exact-text.ts';
+import { type Row, runQueries } from '../../../../../compute-node/engine/volume/queries.ts';
 import { type DiffEvent, diff, type Projections } from '../../../../../compute-node/features/diff/diff.ts';
 import type { Differences } from '../../../../../compute-node/features/diff/differences.ts';
-import {
-  type OpenSide,
-  openEngineSide,
-  runQueries,
-} from '../../../../../compute-node/features/diff/engine-side.ts';
+import { type OpenSide, openEngineSide } from '../../../../../compute-node/features/diff/engine-side.ts';
 import { diffEventToJson } from '../../../../../compute-node/features/diff/json.ts';
 import type { readMergeHistory } from '../../../../../compute-node/features/diff/merge/history.ts';
 import { merge } from '../../../../../compute-node/features/diff/merge/merge.ts';
 import type { MergeOutcome } from '../../../../../compute-node/features/diff/merge/outcome.ts';
 import { tableFollower } from '../../../../../compute-node/features/diff/migration/follow-table.ts';
 import { restoreRows } from '../../../../../compute-node/features/diff/restore-rows.ts';
-import type { Row } from '../../../../../compute-node/features/diff/side.ts';
 import { testLimits } from '../../../../support/engine/core-harness.ts';
 import { engineWorkerUrl } from '../../../../support/engine/engine-worker.ts';
 import { MemoryVolume } from '../../../../support/engine/memory-volume.ts';

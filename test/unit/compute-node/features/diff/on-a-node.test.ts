@@ -5,11 +5,12 @@ import { PLAIN } from '../../../../../cli/terminal/style.ts';
 import { applyPending } from '../../../../../client/features/migrate/apply-pending.ts';
 import type { SqlConnection } from '../../../../../client/remote/connection.ts';
 import { readFolder } from '../../../../../client/features/migrate/folder.ts';
-import { stepOf } from '../../../../../compute-node/features/diff/engine-side.ts';
+import { stepOf } from '../../../../../compute-node/engine/volume/queries.ts';
 import { type MergeRequest, merge } from '../../../../../compute-node/features/diff/merge/merge.ts';
 import { type UndoRequest, undo } from '../../../../../compute-node/features/diff/merge/undo.ts';
 import { tableFollower } from '../../../../../compute-node/features/diff/migration/follow-table.ts';
 import type { RestoreRequest } from '../../../../../compute-node/features/diff/restore-rows.ts';
+import { NODE_FEATURES } from '../../../../../compute-node/features/node-list.ts';
 import { ComputeNode } from '../../../../../compute-node/node.ts';
 import { DIFF_ROUTES, type MergeJson } from '../../../../../compute-node/features/diff/server/routes.ts';
 import { silentLogger } from '../../../../../src/adapters/logger.ts';
@@ -29,12 +30,15 @@ let count = 0;
 
 beforeAll(async () => {
   const { clients } = new MemoryTransport(TEST_NODES);
-  node = await ComputeNode.open({
-    ...{ computeId: 'here', advertiseUrl: 'http://here', nodes: TEST_NODES, logger: silentLogger },
-    ...{ workerUrl: engineWorkerUrl, engineLimits: testLimits, commitTimeoutMs: 60_000 },
-    ...{ maxOpenVolumes: 128, pgPages: 100, windowMs: 3_600_000 },
-    connect: ({ nodeId }) => clients.get(nodeId)!,
-  });
+  node = await ComputeNode.open(
+    {
+      ...{ computeId: 'here', advertiseUrl: 'http://here', nodes: TEST_NODES, logger: silentLogger },
+      ...{ workerUrl: engineWorkerUrl, engineLimits: testLimits, commitTimeoutMs: 60_000 },
+      ...{ maxOpenVolumes: 128, pgPages: 100, windowMs: 3_600_000 },
+      connect: ({ nodeId }) => clients.get(nodeId)!,
+    },
+    NODE_FEATURES,
+  );
 });
 afterAll(() => node.close());
 
@@ -63,9 +67,9 @@ const migration = (statements: string, name = 'one'): string =>
 const rows = async (volume: string, table = 't'): Promise<string> =>
   (await sql(node, volume, `SELECT * FROM ${table} ORDER BY 1`)).map((row) => row.join('')).join(' ');
 const undone = (volume: string, lsn: number | null, options: Partial<UndoRequest> = {}) =>
-  undo(node.differences, { volume, lsn: lsn!, ...DEFAULTS, ...options });
+  undo(node.features.diff, { volume, lsn: lsn!, ...DEFAULTS, ...options });
 const merged = (from: string, into: string, options: Partial<MergeRequest> = {}) =>
-  merge(node.differences, { from, into, base: null, ...DEFAULTS, ...options });
+  merge(node.features.diff, { from, into, base: null, ...DEFAULTS, ...options });
 
 describe('an undo', () => {
   it('reverts one commit or a range, keeps the later ones, and can be undone', async () => {
@@ -259,17 +263,17 @@ it('restores a row into a renamed column of a renamed table', async () => {
   const main = await create();
   await node.timelines.createSnapshot(main, 'earlier', null);
   await run(main, 'DELETE FROM t WHERE id = 1; ALTER TABLE t RENAME v TO w; ALTER TABLE t RENAME TO u');
-  await node.differences.restoreRows(
+  await node.features.diff.restoreRows(
     { from: `${main}@earlier`, select: "SELECT * FROM t WHERE v = 'a'", overwrite: false, dryRun: false },
-    tableFollower(node.differences, main, { renames: [], drops: [] }),
+    tableFollower(node.features.diff, main, { renames: [], drops: [] }),
   );
   expect(await rows(main, 'u')).toBe('1a 2b');
 });
 
 const restored = (from: string, select: string, options: Partial<RestoreRequest> = {}) =>
-  node.differences.restoreRows(
+  node.features.diff.restoreRows(
     { from, select, overwrite: false, dryRun: false, ...options },
-    tableFollower(node.differences, from.replace(/@.*/, ''), { renames: [], drops: [] }),
+    tableFollower(node.features.diff, from.replace(/@.*/, ''), { renames: [], drops: [] }),
   );
 const OUTDATED = { code: 'PREVIEW_OUTDATED' };
 
@@ -499,6 +503,8 @@ it('resumes a change stream only for tables that exist at its cursor or now', as
   const main = await create();
   const from = `lsn:${await run(main, 'CREATE TABLE dropped (a)')}`;
   await run(main, 'DROP TABLE dropped; CREATE TABLE later (a)');
-  await expect(node.changes.open(main, { from, tables: ['t', 'typo'] })).rejects.toThrow("no table 'typo'");
-  await (await node.changes.open(main, { from, tables: ['dropped', 'LATER'] })).close();
+  await expect(node.features.changes.open(main, { from, tables: ['t', 'typo'] })).rejects.toThrow(
+    "no table 'typo'",
+  );
+  await (await node.features.changes.open(main, { from, tables: ['dropped', 'LATER'] })).close();
 });

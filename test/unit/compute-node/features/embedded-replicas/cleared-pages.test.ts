@@ -13,10 +13,10 @@ it('sends zeros for deleted rows, and sends their pages again when the same byte
     h.ok(h.connect(), ...statements);
     for (const { mtr } of h.volume.mtrs.slice(earlier))
       await cluster.finish(log.whenDurable(log.submit(mtr).cpl));
-    return (await cluster.finish(node.replicaSource.currentState('main'))).position;
+    return (await cluster.finish(node.features.embeddedReplicas.currentState('main'))).position;
   };
   const receive = async (replica: Buffer[], since: number | null): Promise<Buffer> => {
-    const update = await (await node.replicaSource.currentState('main')).updateFrom(since);
+    const update = await (await node.features.embeddedReplicas.currentState('main')).updateFrom(since);
     const pages = [];
     for await (const chunk of update.read()) pages.push(...chunk);
     update.close();

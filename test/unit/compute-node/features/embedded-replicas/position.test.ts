@@ -4,6 +4,7 @@ import {
   pointOfPosition,
   positionOf,
 } from '../../../../../compute-node/features/embedded-replicas/position.ts';
+import { NODE_FEATURES } from '../../../../../compute-node/features/node-list.ts';
 import { ComputeNode } from '../../../../../compute-node/node.ts';
 import { silentLogger } from '../../../../../src/adapters/logger.ts';
 import { testLimits } from '../../../../support/engine/core-harness.ts';
@@ -13,14 +14,17 @@ import { TEST_NODES } from '../../../../support/storage/storage-cluster.ts';
 
 it('knows no position of another history that has used the same LSNs', async () => {
   const { clients } = new MemoryTransport(TEST_NODES);
-  const node = await ComputeNode.open({
-    ...{ computeId: 'here', advertiseUrl: 'http://here', nodes: TEST_NODES, logger: silentLogger },
-    ...{ workerUrl: engineWorkerUrl, engineLimits: testLimits, commitTimeoutMs: 60_000 },
-    ...{ maxOpenVolumes: 8, pgPages: 100, windowMs: 3_600_000 },
-    connect: ({ nodeId }) => clients.get(nodeId)!,
-  });
+  const node = await ComputeNode.open(
+    {
+      ...{ computeId: 'here', advertiseUrl: 'http://here', nodes: TEST_NODES, logger: silentLogger },
+      ...{ workerUrl: engineWorkerUrl, engineLimits: testLimits, commitTimeoutMs: 60_000 },
+      ...{ maxOpenVolumes: 8, pgPages: 100, windowMs: 3_600_000 },
+      connect: ({ nodeId }) => clients.get(nodeId)!,
+    },
+    NODE_FEATURES,
+  );
   onTestFinished(() => node.close());
-  const { differences } = node;
+  const differences = node.features.diff;
   const { context } = differences;
   const stateAfter = async (volume: string, script: string) => {
     const connection = await (await context.volumes.get(volume)).engine.connect({ readonly: false });

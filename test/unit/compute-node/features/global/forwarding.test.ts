@@ -1,7 +1,7 @@
 /** The engine of a secondary region, with SQLite in memory as the primary region. */
 import { setImmediate as turn } from 'node:timers/promises';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { runQueries, stepOf } from '../../../../../compute-node/features/diff/engine-side.ts';
+import { runQueries, stepOf } from '../../../../../compute-node/engine/volume/queries.ts';
 import type {
   BatchEvent,
   EngineConnection,

@@ -2,7 +2,7 @@
 import { setImmediate as turn } from 'node:timers/promises';
 import { afterEach, describe, expect, it } from 'vitest';
 import type { BatchEvent, RunOptions } from '../../../../../compute-node/engine/api.ts';
-import { stepOf } from '../../../../../compute-node/features/diff/engine-side.ts';
+import { stepOf } from '../../../../../compute-node/engine/volume/queries.ts';
 import { PrimaryGate } from '../../../../../compute-node/features/global/gate.ts';
 import { LagMeter } from '../../../../../compute-node/features/global/link/lag-meter.ts';
 import type { RegionLink } from '../../../../../compute-node/features/global/link/link.ts';

@@ -1,7 +1,7 @@
 /** The SQL that a primary region serves to the other region, and runs after its promotion. */
 import { setImmediate as turn } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { runQueries } from '../../../../../compute-node/features/diff/engine-side.ts';
+import { runQueries } from '../../../../../compute-node/engine/volume/queries.ts';
 import type { GlobalContext } from '../../../../../compute-node/features/global/link/context.ts';
 import { firstIdOf, firstRoster } from '../../../../../compute-node/features/global/link/roster.ts';
 import { advanceKeys } from '../../../../../compute-node/features/global/sql/advance-keys.ts';

@@ -1,6 +1,6 @@
 /** A group's token is exchanged only for bindings of its members, and no binding outlasts its reason. */
 import { afterEach, expect, it, vi } from 'vitest';
-import { NO_REGIONS } from '../../../../../compute-node/features/global/link/context.ts';
+import { ownAuthority } from '../../../../../compute-node/rights/tenant-authority.ts';
 import { Groups } from '../../../../../compute-node/rights/tokens/groups.ts';
 import { closeRegions, common } from '../../../../support/features/global/memory-regions.ts';
 import { outcomeOf, twoNodes } from '../../../../support/features/tenants/token-cases/rig.ts';
@@ -13,7 +13,7 @@ async function start() {
   const { here } = await twoNodes();
   const { directory, tokens } = here;
   const timers = { ...common.timers, after: (_ms: number, run: () => void) => common.timers.after(0, run) };
-  const groups = new Groups({ ...common, directory, timers, regions: NO_REGIONS }, (name) =>
+  const groups = new Groups({ ...common, directory, timers, authority: ownAuthority(directory) }, (name) =>
     tokens.bind(name),
   );
   await directory.createVolume('trial', { tenant: STAGING });

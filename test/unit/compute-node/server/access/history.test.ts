@@ -1,10 +1,10 @@
 /** A bound token reads the past only if it was created with that right. */
 import type { IncomingMessage } from 'node:http';
 import { expect, it } from 'vitest';
+import { ROUTE_TABLE } from '../../../../../compute-node/main/route-table.ts';
 import { ANONYMOUS_CLIENT } from '../../../../../compute-node/server/access/caller.ts';
 import { boundClaimsOf, boundRightsOf } from '../../../../../compute-node/server/access/claims.ts';
 import { requireVolume } from '../../../../../compute-node/server/access/require.ts';
-import { readCall } from '../../../../../compute-node/server/admin/call.ts';
 import { requireHistoryFor } from '../../../../../compute-node/server/admin/blocked-routes.ts';
 
 const [PRESENT, PAST] = [false, true].map((history) => {
@@ -26,7 +26,7 @@ it.each([
   ['moment?at=-1h', false],
   ['log', false],
 ])('serves %s without the right: %s', (path, isServed) => {
-  const call = readCall({ method: 'GET', url: `/-/volumes/acme/${path}` } as IncomingMessage);
+  const call = ROUTE_TABLE.readCall({ method: 'GET', url: `/-/volumes/acme/${path}` } as IncomingMessage);
   requireHistoryFor(PAST!, call);
   if (isServed) requireHistoryFor(PRESENT!, call);
   else expect(() => requireHistoryFor(PRESENT!, call)).toThrow('only the present');

@@ -1,9 +1,9 @@
 import type { IncomingMessage } from 'node:http';
 import { expect, it } from 'vitest';
-import { readCall } from '../../../../../compute-node/server/admin/call.ts';
+import { ROUTE_TABLE } from '../../../../../compute-node/main/route-table.ts';
 import { ADMIN_DECLARATIONS } from '../../../../support/clients/routes.ts';
 
-const callOf = (method: string, url: string) => readCall({ method, url } as IncomingMessage);
+const callOf = (method: string, url: string) => ROUTE_TABLE.readCall({ method, url } as IncomingMessage);
 
 it.each([
   ['GET', '/-/status', 'GET /-/status', '', ''],

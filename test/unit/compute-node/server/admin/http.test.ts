@@ -2,6 +2,7 @@ import type { IncomingMessage } from 'node:http';
 import { connect } from 'node:net';
 import { PassThrough } from 'node:stream';
 import { expect, it } from 'vitest';
+import { ROUTE_TABLE } from '../../../../../compute-node/main/route-table.ts';
 import { adminHandler } from '../../../../../compute-node/server/admin/handler.ts';
 import { readJson } from '../../../../../compute-node/server/admin/http.ts';
 import type { ImportFile } from '../../../../../compute-node/engine/api.ts';
@@ -34,7 +35,7 @@ it('decodes a character that arrives in two chunks', async () => {
 
 it('reports that a body is too large once the client has sent all of it', async () => {
   const server = await startTestServer({
-    admin: adminHandler({ timelines: {}, blocks: memoryBlocks() } as ComputeNode, identity),
+    admin: adminHandler(ROUTE_TABLE, { timelines: {}, blocks: memoryBlocks() } as ComputeNode, identity),
   });
   const socket = connect(server.server.port, '127.0.0.1');
   const body = Buffer.alloc(20_000_000, ' ');
@@ -76,6 +77,7 @@ it('lets an upload take as long as its bytes keep coming, and no other request',
     volume: async () => ({ log: created, engine: { importDatabase: async () => ({ pages: 1, lsn: 1 }) } }),
   };
   const admin = adminHandler(
+    ROUTE_TABLE,
     { timelines: {}, blocks: memoryBlocks(), ...node } as unknown as ComputeNode,
     identity,
   );
@@ -113,7 +115,11 @@ it("creates no volume for a refused file, and uses the sender's name for the fil
     },
   };
   const server = await startTestServer({
-    admin: adminHandler(Object.assign(node, { blocks: memoryBlocks() }) as unknown as ComputeNode, identity),
+    admin: adminHandler(
+      ROUTE_TABLE,
+      Object.assign(node, { blocks: memoryBlocks() }) as unknown as ComputeNode,
+      identity,
+    ),
   });
   const response = await fetch(`${server.url}/-/volumes/new/database?file=my%20phone.db`, {
     method: 'PUT',

@@ -1,4 +1,5 @@
 import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
+import { ROUTE_TABLE } from '../../../../../compute-node/main/route-table.ts';
 import type { ComputeNode } from '../../../../../compute-node/node.ts';
 import { RunningOperations } from '../../../../../compute-node/operations/running-operations.ts';
 import { adminHandler } from '../../../../../compute-node/server/admin/handler.ts';
@@ -23,7 +24,11 @@ let server: Awaited<ReturnType<typeof startTestServer>>;
 beforeAll(async () => {
   const identity = { computeId: 'c1', version: '0', url: '', uptimeMs: 0 };
   server = await startTestServer({
-    admin: adminHandler(Object.assign(node, { blocks: memoryBlocks() }) as unknown as ComputeNode, identity),
+    admin: adminHandler(
+      ROUTE_TABLE,
+      Object.assign(node, { blocks: memoryBlocks() }) as unknown as ComputeNode,
+      identity,
+    ),
   });
 });
 beforeEach(() => {

@@ -4,8 +4,8 @@ import type { GenericSchema } from 'valibot';
 import { expect, it } from 'vitest';
 import { type AdminRoute, encodeRequest } from '../../../../../compute-node/server/admin/api.ts';
 import { parseBody } from '../../../../../compute-node/server/admin/body.ts';
-import { ADMIN_ROUTES } from '../../../../../compute-node/server/admin/routes.ts';
 import type { JsonObject } from '../../../../../compute-node/server/hrana/json-read.ts';
+import { ADMIN_ROUTES } from '../../../../support/clients/routes.ts';
 
 const folder = resolve(import.meta.dirname, '../../../../../compute-node/server/admin');
 const source = (file: string): string => readFileSync(join(folder, file), 'utf8');

@@ -1,10 +1,12 @@
 /** A request that changes something is refused if it has a field or a parameter that its route does not know. */
 import { afterAll, beforeAll, expect, it } from 'vitest';
+import { GLOBAL_ROUTES } from '../../../../../compute-node/features/global/server/routes.ts';
+import { ROUTE_TABLE } from '../../../../../compute-node/main/route-table.ts';
 import type { ComputeNode } from '../../../../../compute-node/node.ts';
 import { refuseUnknownFields } from '../../../../../compute-node/server/admin/body.ts';
 import { adminHandler } from '../../../../../compute-node/server/admin/handler.ts';
-import { ADMIN_ROUTES } from '../../../../../compute-node/server/admin/routes.ts';
 import { startTestServer, type TestServer } from '../../../../support/clients/hrana-server.ts';
+import { ADMIN_ROUTES } from '../../../../support/clients/routes.ts';
 import { memoryBlocks } from '../../../../support/features/tenants/memory-blocks.ts';
 
 let server: TestServer;
@@ -18,7 +20,9 @@ beforeAll(async () => {
     level: { raise: () => ({ level: 1 }) },
   };
   const identity = { computeId: 'c1', version: '0', url: '', uptimeMs: 0 };
-  server = await startTestServer({ admin: adminHandler(node as unknown as ComputeNode, identity) });
+  server = await startTestServer({
+    admin: adminHandler(ROUTE_TABLE, node as unknown as ComputeNode, identity),
+  });
 });
 
 afterAll(() => server.close());
@@ -62,5 +66,5 @@ it('takes a missing body for one without fields, but not a malformed one', async
 });
 
 it('lets another region send the fields of a later release', () => {
-  expect(() => refuseUnknownFields(ADMIN_ROUTES[LINK].body!, { later: 1 })).not.toThrow();
+  expect(() => refuseUnknownFields(GLOBAL_ROUTES[LINK].body!, { later: 1 })).not.toThrow();
 });

@@ -1,8 +1,8 @@
 /** The applier on a real SQL thread, with changes that the decoder reads from blue's pages. */
 import { expect, it, onTestFinished, vi } from 'vitest';
+import { runQueries } from '../../../../../../compute-node/engine/volume/queries.ts';
 import type { FollowRequest } from '../../../../../../compute-node/features/deploy/api.ts';
 import { Session, withWideningReach } from '../../../../../../compute-node/features/deploy/session.ts';
-import { runQueries } from '../../../../../../compute-node/features/diff/engine-side.ts';
 import { openEngine } from '../../../../../support/engine/open-engine.ts';
 import type { FollowRules } from '../../../../../../src/register/deployment.ts';
 import { testLimits } from '../../../../../support/engine/core-harness.ts';

@@ -1,6 +1,7 @@
 /** Protection against dropping, also when it arrives after the early checks. The storage nodes are real cores. */
 import { afterEach, expect, it } from 'vitest';
 import { TenantRestrictions } from '../../../../../../compute-node/features/tenants/restrictions.ts';
+import { ownAuthority } from '../../../../../../compute-node/rights/tenant-authority.ts';
 import { Drops } from '../../../../../../compute-node/timelines/drops.ts';
 import { changeRetention } from '../../../../../../compute-node/timelines/pins/pins.ts';
 import { modeOf } from '../../../../../../compute-node/volumes/modes.ts';
@@ -15,7 +16,7 @@ async function setUp() {
   const { context, directory } = eu;
   const named = await context.volumes.lookup('main');
   const protect = (deleteProtection = true) =>
-    new TenantRestrictions(context).change('main', { deleteProtection });
+    new TenantRestrictions(context, ownAuthority(context.directory)).change('main', { deleteProtection });
   const exists = async () => (await directory.lookup('main'))?.volume === named.volume;
   const setExpiry = () =>
     changeRetention(directory.registers, named, (value) => ({ ...value, expiresAtMicros: 1 }));

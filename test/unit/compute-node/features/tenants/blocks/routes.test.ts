@@ -1,12 +1,10 @@
 /** What blocks mean to the admin routes, and which changes of restrictions are accepted. */
 import { expect, it } from 'vitest';
+import { RESTRICTION_ROUTES } from '../../../../../../compute-node/features/tenants/restriction-routes.ts';
 import { parseBody } from '../../../../../../compute-node/server/admin/body.ts';
 import type { RouteContext } from '../../../../../../compute-node/server/admin/route.ts';
-import { ADMIN_ROUTES } from '../../../../../../compute-node/server/admin/routes.ts';
-import {
-  BLOCKED_ROUTES,
-  requireUnblocked,
-} from '../../../../../../compute-node/server/admin/blocked-routes.ts';
+import { requireUnblocked } from '../../../../../../compute-node/server/admin/blocked-routes.ts';
+import { ADMIN_ROUTES } from '../../../../../support/clients/routes.ts';
 import { MemoryTenants, memoryBlocks } from '../../../../../support/features/tenants/memory-blocks.ts';
 
 /** The routes that neither show nor change a volume's data, and those of backups, replication and drops. V is volumes/NAME. */
@@ -22,22 +20,24 @@ const UNAFFECTED = {
   DELETE: 'compute-nodes/NAME nodes/NAME V V/tokens',
 };
 
-it('has every route either in BLOCKED_ROUTES or in the list of unaffected ones', () => {
+it('has every route either declare its accesses, or in the list of unaffected ones', () => {
   const unaffected = Object.entries(UNAFFECTED).flatMap(([method, paths]) =>
     paths.split(/\s+/).map((path) => `${method} /-/${path.replace('V', 'volumes/NAME')}`),
   );
   expect(
-    Object.keys(ADMIN_ROUTES).filter((route) => route in BLOCKED_ROUTES === unaffected.includes(route)),
+    Object.entries(ADMIN_ROUTES)
+      .filter(([route, { accesses }]) => (accesses !== undefined) === unaffected.includes(route))
+      .map(([route]) => route),
   ).toEqual([]);
 });
 
 it('names only fields that the routes have', () => {
-  for (const [route, { body }] of Object.entries(ADMIN_ROUTES)) {
+  for (const [route, { body, accesses = {} }] of Object.entries(ADMIN_ROUTES)) {
     const fields = [
       ...route.split('/'),
       ...Object.keys((body as { entries?: object } | undefined)?.entries ?? {}),
     ];
-    expect(fields, route).toEqual(expect.arrayContaining(Object.keys(BLOCKED_ROUTES[route] ?? {})));
+    expect(fields, route).toEqual(expect.arrayContaining(Object.keys(accesses)));
   }
 });
 
@@ -50,7 +50,7 @@ it('lets only an administrator export a blocked volume', async () => {
       client: { grants: [{ volumes: 'acme', role }] },
       name: 'acme@-1s',
     };
-    return requireUnblocked('GET /-/volumes/NAME/database', context as unknown as RouteContext);
+    return requireUnblocked(ADMIN_ROUTES['GET /-/volumes/NAME/database'], context as unknown as RouteContext);
   };
   await exportAs('admin');
   await expect(exportAs('branch')).rejects.toMatchObject({ code: 'VOLUME_BLOCKED' });
@@ -63,6 +63,6 @@ it.each([
     blockReason,
   })),
 ])('refuses the bad change %#, and names its field', (json) => {
-  const { body } = ADMIN_ROUTES['PUT /-/volumes/NAME/restrictions'];
+  const { body } = RESTRICTION_ROUTES['PUT /-/volumes/NAME/restrictions'];
   expect(() => parseBody(body!, json as never)).toThrow(`"${Object.keys(json)[0]}"`);
 });

@@ -32,7 +32,7 @@ describe('on a cluster', () => {
     node = await cluster.startNode('http://one');
     // Until then, the list of compute nodes may still name the killed one.
     await cluster.finish(node.computeNodes.enter());
-    usage = node.usage;
+    usage = node.features.tenants.usage;
   }
 
   async function resize(name: string, pages: number): Promise<Lsn> {

@@ -1,0 +1,56 @@
+/** Checks that a feature can be removed: only the lists, and the features that declare it, import it. */
+import { basename, dirname, join } from 'node:path';
+import { expect, it } from 'vitest';
+import { NODE_FEATURES } from '../../../compute-node/features/node-list.ts';
+import { FEATURE_ROOTS, featureOf, readFeatureFolders } from '../../ci/features.ts';
+import { circlesOf, files, isIn } from '../../support/source-files.ts';
+
+const folders = readFeatureFolders();
+const isList = (path: string): boolean => FEATURE_ROOTS.includes(dirname(path));
+/** The modules with which a process, a thread or a library starts. They pass the lists down. */
+const ENTRY = /^compute-node\/(?:main\/|thread-main\.ts$)/;
+
+/** Also finds the imports that are loaded late, and the interfaces that a file adds to. */
+function targetsOf({ path, lines, imports }: (typeof files)[number]): string[] {
+  const late = [...lines.join('\n').matchAll(/(?:\bimport\(\s*|^declare module )'(\.[^']+)'/gm)];
+  return [
+    ...imports.map(({ target }) => target),
+    ...late.map(([, specifier]) => join(dirname(path), specifier!)),
+  ];
+}
+
+it('gives every feature an entry, which a list imports', () => {
+  const listed = new Set(files.filter(({ path }) => isList(path)).flatMap(targetsOf));
+  expect(folders.length).toBeGreaterThan(20);
+  expect(
+    folders.filter(({ needs, folder }) => needs === null || !listed.has(`${folder}/feature.ts`)),
+  ).toEqual([]);
+});
+
+it('lets only the lists, and the features that declare it, import a feature', () => {
+  const broken = files.flatMap((file) => {
+    const own = folders.find(({ folder }) => isIn(file.path, folder));
+    const mayImport = (target: string): boolean => {
+      const feature = featureOf(target);
+      if (isList(target)) return ENTRY.test(file.path);
+      if (feature === null) return own === undefined || !ENTRY.test(target);
+      if (isList(file.path)) return basename(target).endsWith('feature.ts');
+      return own !== undefined && (feature === own.name || own.needs?.includes(feature) === true);
+    };
+    return targetsOf(file).flatMap((target) => (mayImport(target) ? [] : `${file.path} imports ${target}`));
+  });
+  expect(broken).toEqual([]);
+});
+
+it('has needs that exist, and that form no cycle', () => {
+  const byName = Map.groupBy(folders, ({ name }) => name);
+  const graph = new Map([...byName].map(([name, own]) => [name, own.flatMap(({ needs }) => needs ?? [])]));
+  expect([...graph.values()].flat().filter((name) => !graph.has(name))).toEqual([]);
+  expect(circlesOf(graph)).toEqual([]);
+});
+
+it("starts each of a node's features after those that it needs", () => {
+  const names = NODE_FEATURES.map(({ name }) => name);
+  const early = NODE_FEATURES.filter(({ needs }, at) => needs.some((name) => names.indexOf(name) > at));
+  expect(early.map(({ name }) => name)).toEqual([]);
+});
