@@ -11,7 +11,7 @@ import { type Token, tokenAt, tokensOf } from './tokens.ts';
 /** The constraints of one column, or of a whole table with its columns. */
 export interface DeclaredConstraints {
   readonly checks: readonly Expression[];
-  readonly references: readonly Reference[];
+  readonly references: readonly ParentKey[];
   /** The action of each ON CONFLICT clause, such as REPLACE. */
   readonly conflictActions: readonly string[];
   /** The number of columns that the PRIMARY KEY lists, or 0 without one. */
@@ -27,7 +27,7 @@ export interface Expression {
 }
 
 /** The parent of a foreign key. */
-export interface Reference {
+export interface ParentKey {
   readonly table: string;
   /** Empty if the key names none. */
   readonly columns: readonly string[];
@@ -117,7 +117,7 @@ function clausesOf(sql: string, tokens: readonly Token[]): Clauses {
     return { sql: textOf(sql, inside), tokens: inside, names: namesIn(inside) };
   };
   const checks: Expression[] = [];
-  const references: Reference[] = [];
+  const references: ParentKey[] = [];
   const conflictActions: string[] = [];
   let generatedAs: Expression | null = null;
   let collation: string | null = null;

@@ -33,7 +33,11 @@ const NO_ARGUMENTS: readonly string[] = [')', '*', 'ALL', 'DISTINCT'];
 
 /** Returns true if `sql` calls last_insert_rowid(), changes() or total_changes(). */
 export function mayReadWriteCounts(sql: string): boolean {
-  return MAY_CALL_COUNT.test(sql) && writeCountsIn(tokensOf(sql)).length > 0;
+  if (!MAY_CALL_COUNT.test(sql)) return false;
+  // A script may be a whole dump, so only one statement's tokens are kept at a time.
+  return statementsIn(sql).some(
+    (one) => MAY_CALL_COUNT.test(one.sql) && writeCountsIn(tokensOf(one.sql)).length > 0,
+  );
 }
 
 /** Returns those of the three functions that the tokens call. A table may be named `changes` too. */

@@ -10,7 +10,7 @@ it('refuses a dump whose length takes too long to compute, and serves it over HT
   let lateMs = 0;
   // Only the dump's own clock jumps.
   const clock = vi.spyOn(performance, 'now').mockImplementation(() => {
-    if (!new Error().stack?.includes('server/http/dump.ts')) return now();
+    if (!new Error().stack?.includes('features/dump/endpoint.ts')) return now();
     lateMs += 60_000;
     return now() + lateMs;
   });
