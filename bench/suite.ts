@@ -1,6 +1,6 @@
 /**
  * The interface between the harness and a suite: a name, and a function that returns tables, charts and
- * targets. Each suite is one file under suites/. It starts resources only through its context, so that they
+ * targets. Each suite is one file under suites/ or features/. It starts resources only through its context, so that they
  * are stopped when it ends.
  */
 import type { ClusterNode } from '../src/register/values.ts';

@@ -1,25 +1,25 @@
 /** The features that have benchmarks. Suites with the same place are listed in this order. */
 import type { BenchFeature } from '../feature.ts';
-import { ANALYTICS } from './analytics/feature.ts';
-import { BACKUP } from './backup/feature.ts';
-import { CHANGES } from './changes/feature.ts';
-import { CONCURRENT } from './concurrent/feature.ts';
-import { DEPLOY } from './deploy/feature.ts';
-import { EMBEDDED_REPLICAS } from './embedded-replicas/feature.ts';
-import { GLOBAL } from './global/feature.ts';
-import { MIGRATE } from './migrate/feature.ts';
-import { PROXY } from './proxy/feature.ts';
-import { VECTORS } from './vectors/feature.ts';
+import { analyticsFeature } from './analytics/feature.ts';
+import { backupFeature } from './backup/feature.ts';
+import { changesFeature } from './changes/feature.ts';
+import { concurrentFeature } from './concurrent/feature.ts';
+import { deployFeature } from './deploy/feature.ts';
+import { embeddedReplicasFeature } from './embedded-replicas/feature.ts';
+import { globalFeature } from './global/feature.ts';
+import { migrateFeature } from './migrate/feature.ts';
+import { proxyFeature } from './proxy/feature.ts';
+import { vectorsFeature } from './vectors/feature.ts';
 
 export const BENCH_FEATURES: readonly BenchFeature[] = [
-  CONCURRENT,
-  BACKUP,
-  PROXY,
-  GLOBAL,
-  CHANGES,
-  MIGRATE,
-  DEPLOY,
-  EMBEDDED_REPLICAS,
-  VECTORS,
-  ANALYTICS,
+  concurrentFeature,
+  backupFeature,
+  proxyFeature,
+  globalFeature,
+  changesFeature,
+  migrateFeature,
+  deployFeature,
+  embeddedReplicasFeature,
+  vectorsFeature,
+  analyticsFeature,
 ];

@@ -3,6 +3,8 @@ import { type FileHandle, open, realpath, rename, rm, stat } from 'node:fs/promi
 import { basename, dirname, join } from 'node:path';
 import { sync } from '../../src/adapters/durable-files.ts';
 import { deferred } from '../../src/base/cleanup.ts';
+import { existsSync } from 'node:fs';
+import { TidemarkError } from '../../src/base/errors.ts';
 
 /**
  * `fill` writes to a temporary file, which `install` moves to `path` once it is complete and on disk. A link at
@@ -41,4 +43,12 @@ async function installFile(temporary: string, path: string): Promise<void> {
 async function withFile<T>(opening: Promise<FileHandle>, use: (file: FileHandle) => Promise<T>): Promise<T> {
   await using file = await opening;
   return await use(file);
+}
+
+export function refuseExisting(path: string): void {
+  if (existsSync(path)) {
+    throw new TidemarkError('IO_ERROR', `${path} already exists`, {
+      nextStep: 'Add --force to overwrite it.',
+    });
+  }
 }

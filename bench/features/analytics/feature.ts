@@ -2,7 +2,7 @@
 import type { BenchFeature } from '../../feature.ts';
 import { analytics } from './analytics.ts';
 
-export const ANALYTICS: BenchFeature = {
+export const analyticsFeature: BenchFeature = {
   name: 'analytics',
   needs: [],
   suites: [{ ...analytics, before: 'key-value' }],

@@ -2,7 +2,7 @@
 import type { BenchFeature } from '../../feature.ts';
 import { backup } from './backup.ts';
 
-export const BACKUP: BenchFeature = {
+export const backupFeature: BenchFeature = {
   name: 'backup',
   needs: [],
   suites: [{ ...backup, before: 'failover' }],

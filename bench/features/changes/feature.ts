@@ -2,7 +2,7 @@
 import type { BenchFeature } from '../../feature.ts';
 import { changes } from './changes.ts';
 
-export const CHANGES: BenchFeature = {
+export const changesFeature: BenchFeature = {
   name: 'changes',
   needs: [],
   suites: [{ ...changes, before: 'key-value' }],

@@ -2,7 +2,7 @@
 import type { BenchFeature } from '../../feature.ts';
 import { writers } from './writers.ts';
 
-export const CONCURRENT: BenchFeature = {
+export const concurrentFeature: BenchFeature = {
   name: 'concurrent',
   needs: [],
   suites: [{ ...writers, before: 'scan' }],

@@ -2,7 +2,7 @@
 import type { BenchFeature } from '../../feature.ts';
 import { deploy } from './deploy.ts';
 
-export const DEPLOY: BenchFeature = {
+export const deployFeature: BenchFeature = {
   name: 'deploy',
   needs: [],
   suites: [{ ...deploy, before: 'key-value' }],

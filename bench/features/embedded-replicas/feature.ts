@@ -2,7 +2,7 @@
 import type { BenchFeature } from '../../feature.ts';
 import { embeddedReplicas } from './embedded-replicas.ts';
 
-export const EMBEDDED_REPLICAS: BenchFeature = {
+export const embeddedReplicasFeature: BenchFeature = {
   name: 'embedded-replicas',
   needs: [],
   suites: [{ ...embeddedReplicas, before: 'key-value' }],

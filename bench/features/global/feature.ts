@@ -2,7 +2,7 @@
 import type { BenchFeature } from '../../feature.ts';
 import { regions } from './regions.ts';
 
-export const GLOBAL: BenchFeature = {
+export const globalFeature: BenchFeature = {
   name: 'global',
   needs: [],
   suites: [{ ...regions, before: 'key-value' }],

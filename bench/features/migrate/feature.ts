@@ -2,7 +2,7 @@
 import type { BenchFeature } from '../../feature.ts';
 import { migrate } from './migrate.ts';
 
-export const MIGRATE: BenchFeature = {
+export const migrateFeature: BenchFeature = {
   name: 'migrate',
   needs: [],
   suites: [{ ...migrate, before: 'key-value' }],

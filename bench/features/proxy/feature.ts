@@ -2,7 +2,7 @@
 import type { BenchFeature } from '../../feature.ts';
 import { proxy } from './proxy.ts';
 
-export const PROXY: BenchFeature = {
+export const proxyFeature: BenchFeature = {
   name: 'proxy',
   needs: [],
   suites: [{ ...proxy, before: 'read-replicas' }],

@@ -2,7 +2,7 @@
 import type { BenchFeature } from '../../feature.ts';
 import { vectors } from './vectors.ts';
 
-export const VECTORS: BenchFeature = {
+export const vectorsFeature: BenchFeature = {
   name: 'vectors',
   needs: [],
   suites: [{ ...vectors, before: 'key-value' }],

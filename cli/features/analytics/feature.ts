@@ -1,7 +1,7 @@
 /** `tidemark analyze`. */
 import type { CommandFeature } from '../../commands/feature.ts';
 
-export const ANALYTICS: CommandFeature = {
+export const analyticsFeature: CommandFeature = {
   name: 'analytics',
   needs: ['changes'],
   commands: [

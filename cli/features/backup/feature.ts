@@ -1,7 +1,7 @@
 /** `tidemark backup` and `restore`, the settings of backups, and their part of the status. */
 import type { CommandFeature } from '../../commands/feature.ts';
 
-export const BACKUP: CommandFeature = {
+export const backupFeature: CommandFeature = {
   name: 'backup',
   needs: ['import'],
   commands: [

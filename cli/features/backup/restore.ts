@@ -36,7 +36,7 @@ import {
   withProgress,
 } from './backup-options.ts';
 import { targetOf } from '../../commands/target-options.ts';
-import { refuseExisting } from '../import/transfer.ts';
+import { refuseExisting } from '../../text/write-file.ts';
 import { locate } from '../../../client/remote/locate.ts';
 import { isVolumePattern } from '../../../src/access/roles.ts';
 import {

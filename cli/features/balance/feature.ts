@@ -1,7 +1,7 @@
 /** The setting that balances the load, and the load and moves in the status. */
 import type { CommandFeature } from '../../commands/feature.ts';
 
-export const BALANCE: CommandFeature = {
+export const balanceFeature: CommandFeature = {
   name: 'balance',
   needs: [],
   nodeSettings: async () => (await import('./settings.ts')).NODE_SETTINGS,

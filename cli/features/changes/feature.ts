@@ -1,7 +1,7 @@
 /** `tidemark log` and `tidemark changes`. */
 import type { CommandFeature } from '../../commands/feature.ts';
 
-export const CHANGES: CommandFeature = {
+export const changesFeature: CommandFeature = {
   name: 'changes',
   needs: [],
   commands: [

@@ -1,7 +1,7 @@
 /** `tidemark console`, and the address of the console that `up` prints. */
 import type { CommandFeature } from '../../commands/feature.ts';
 
-export const CONSOLE: CommandFeature = {
+export const consoleFeature: CommandFeature = {
   name: 'console',
   needs: [],
   commands: [

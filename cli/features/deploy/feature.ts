@@ -1,7 +1,7 @@
 /** `tidemark deploy`. */
 import type { CommandFeature } from '../../commands/feature.ts';
 
-export const DEPLOY: CommandFeature = {
+export const deployFeature: CommandFeature = {
   name: 'deploy',
   needs: ['diff'],
   commands: [

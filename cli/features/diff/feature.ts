@@ -1,7 +1,7 @@
 /** The commands that compare points in time, and apply their differences. */
 import type { CommandFeature } from '../../commands/feature.ts';
 
-export const DIFF: CommandFeature = {
+export const diffFeature: CommandFeature = {
   name: 'diff',
   needs: [],
   commands: [

@@ -1,7 +1,7 @@
 /** The shell's `.dump`. */
 import type { CommandFeature } from '../../commands/feature.ts';
 
-export const DUMP: CommandFeature = {
+export const dumpFeature: CommandFeature = {
   name: 'dump',
   needs: [],
   dotCommands: [

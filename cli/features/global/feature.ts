@@ -1,7 +1,7 @@
 /** `tidemark global`, the settings of regions, and the regions in the status. */
 import type { CommandFeature } from '../../commands/feature.ts';
 
-export const GLOBAL: CommandFeature = {
+export const globalFeature: CommandFeature = {
   name: 'global',
   needs: [],
   commands: [

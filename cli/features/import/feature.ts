@@ -1,20 +1,15 @@
-/** `tidemark import` and `export` for SQLite files, and the shell's `.import` for CSV and JSON. */
+/** `tidemark import` for SQLite files, and the shell's `.import` for CSV and JSON. */
 import type { CommandFeature } from '../../commands/feature.ts';
 import { IMPORT_USAGE } from './text/usage.ts';
 
-export const IMPORT: CommandFeature = {
+export const importFeature: CommandFeature = {
   name: 'import',
   needs: [],
   commands: [
     {
       names: ['import'],
       group: 'Get started',
-      load: async () => (await import('./transfer.ts')).addImportCommand,
-    },
-    {
-      names: ['export'],
-      group: 'Get started',
-      load: async () => (await import('./transfer.ts')).addExportCommand,
+      load: async () => (await import('./import.ts')).addImportCommand,
     },
   ],
   dotCommands: [

@@ -1,7 +1,7 @@
 /** `tidemark insights`. */
 import type { CommandFeature } from '../../commands/feature.ts';
 
-export const INSIGHTS: CommandFeature = {
+export const insightsFeature: CommandFeature = {
   name: 'insights',
   needs: [],
   commands: [

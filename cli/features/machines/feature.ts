@@ -1,7 +1,7 @@
 /** The commands that set up and run a cluster's machines, and the defaults of other commands there. */
 import type { CommandFeature } from '../../commands/feature.ts';
 
-export const MACHINES: CommandFeature = {
+export const machinesFeature: CommandFeature = {
   name: 'machines',
   needs: ['backup'],
   commands: [

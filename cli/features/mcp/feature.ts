@@ -1,7 +1,7 @@
 /** `tidemark mcp`. */
 import type { CommandFeature } from '../../commands/feature.ts';
 
-export const MCP: CommandFeature = {
+export const mcpFeature: CommandFeature = {
   name: 'mcp',
   needs: ['changes', 'diff', 'insights'],
   commands: [

@@ -1,7 +1,7 @@
 /** `tidemark migrate`, and the replay of its folders in `tidemark deploy verify`. */
 import type { CommandFeature } from '../../commands/feature.ts';
 
-export const MIGRATE: CommandFeature = {
+export const migrateFeature: CommandFeature = {
   name: 'migrate',
   needs: ['deploy', 'diff'],
   commands: [

@@ -1,7 +1,7 @@
 /** The setting that declares the models for SQL. */
 import type { CommandFeature } from '../../commands/feature.ts';
 
-export const MODELS: CommandFeature = {
+export const modelsFeature: CommandFeature = {
   name: 'models',
   needs: [],
   nodeSettings: async () => (await import('./model-settings.ts')).NODE_SETTINGS,

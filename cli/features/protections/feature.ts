@@ -1,7 +1,7 @@
 /** A cluster's protections in the status, and their check before a master key is retired. */
 import type { CommandFeature } from '../../commands/feature.ts';
 
-export const PROTECTIONS: CommandFeature = {
+export const protectionsFeature: CommandFeature = {
   name: 'protections',
   needs: ['backup'],
   status: async () => (await import('./status.ts')).STATUS_PART,

@@ -1,7 +1,7 @@
 /** `tidemark proxy`. */
 import type { CommandFeature } from '../../commands/feature.ts';
 
-export const PROXY: CommandFeature = {
+export const proxyFeature: CommandFeature = {
   name: 'proxy',
   needs: [],
   commands: [

@@ -1,7 +1,7 @@
 /** `tidemark salvage`. */
 import type { CommandFeature } from '../../commands/feature.ts';
 
-export const SALVAGE: CommandFeature = {
+export const salvageFeature: CommandFeature = {
   name: 'salvage',
   needs: ['backup'],
   commands: [

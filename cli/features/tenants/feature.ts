@@ -1,7 +1,7 @@
 /** The commands for customers' volumes: usage, restrictions and bound tokens. */
 import type { CommandFeature } from '../../commands/feature.ts';
 
-export const TENANTS: CommandFeature = {
+export const tenantsFeature: CommandFeature = {
   name: 'tenants',
   needs: [],
   commands: [

@@ -4,7 +4,7 @@ import { refuseUnknownOptions } from '../../../src/base/unknown-names.ts';
 import { uploadBeforeExit } from './last-uploads.ts';
 import type { ClientFeature } from '../../feature.ts';
 
-export const BACKUP: ClientFeature = {
+export const backupFeature: ClientFeature = {
   name: 'backup',
   needs: ['import'],
   options: ['backup'],

@@ -11,7 +11,7 @@ declare module '../../client.ts' {
   interface InProcessClient extends Pick<Client, 'changes'> {}
 }
 
-export const CHANGES: ClientFeature = {
+export const changesFeature: ClientFeature = {
   name: 'changes',
   needs: [],
   methods: (client) => ({ changes: (options = {}) => changes(client, options) }),

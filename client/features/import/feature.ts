@@ -1,7 +1,7 @@
-/** The calls of the routes that import and export SQLite files. It adds nothing to `open()`. */
+/** The upload of SQLite files. It adds nothing to `open()`. */
 import type { ClientFeature } from '../../feature.ts';
 
-export const IMPORT: ClientFeature = {
+export const importFeature: ClientFeature = {
   name: 'import',
   needs: [],
 };

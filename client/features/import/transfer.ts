@@ -1,4 +1,4 @@
-/** Calls the admin routes that copy whole SQLite database files into and out of volumes. */
+/** Uploads whole SQLite database files into volumes. */
 import type { ImportChoices } from '../../../compute-node/engine/api.ts';
 import { encodeRequest, type LineOf } from '../../../compute-node/server/admin/api.ts';
 import type { AdminClient } from '../../remote/admin.ts';
@@ -68,36 +68,6 @@ export async function uploadDatabase(
     );
   }
   return outcome;
-}
-
-/** Returns the volume as a stream of SQLite file bytes, with its size and LSN if the server sends them. */
-export async function exportDatabase(
-  admin: AdminClient,
-  volume: string,
-  isAsIs?: boolean,
-): Promise<{
-  readonly body: AsyncIterable<Buffer>;
-  readonly sizeBytes: number | null;
-  readonly lsn: number | null;
-  /** Those of SQLean's functions that the schema calls. */
-  readonly sqleanFunctions: readonly string[];
-}> {
-  const response = await admin.open(
-    'GET /-/volumes/NAME/database',
-    { names: [volume], query: { 'as-is': isAsIs } },
-    null,
-  );
-  const {
-    'content-length': length,
-    'tidemark-lsn': lsn,
-    'tidemark-sqlean-functions': functions,
-  } = response.headers;
-  return {
-    body: response as AsyncIterable<Buffer>,
-    sizeBytes: length === undefined ? null : Number(length),
-    lsn: lsn === undefined ? null : Number(lsn),
-    sqleanFunctions: functions === undefined ? [] : String(functions).split(','),
-  };
 }
 
 /** Yields `chunks` and reports the running byte count to `onPassed`. */

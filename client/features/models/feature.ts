@@ -2,7 +2,7 @@
 import { silentLogger } from '../../../src/adapters/logger.ts';
 import type { ClientFeature } from '../../feature.ts';
 
-export const MODELS: ClientFeature = {
+export const modelsFeature: ClientFeature = {
   name: 'models',
   needs: [],
   options: ['models'],

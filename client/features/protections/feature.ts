@@ -2,7 +2,7 @@
 import { TidemarkError } from '../../../src/base/errors.ts';
 import type { ClientFeature } from '../../feature.ts';
 
-export const PROTECTIONS: ClientFeature = {
+export const protectionsFeature: ClientFeature = {
   name: 'protections',
   needs: [],
   // Only the first start of a client overrides protections, and `reconnect()` does not do so again.

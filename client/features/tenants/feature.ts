@@ -2,7 +2,7 @@
 import { flushBeforeExit } from './last-usage.ts';
 import type { ClientFeature } from '../../feature.ts';
 
-export const TENANTS: ClientFeature = {
+export const tenantsFeature: ClientFeature = {
   name: 'tenants',
   needs: [],
   attach: (node) => flushBeforeExit(node.features.tenants.usage),

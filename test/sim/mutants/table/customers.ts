@@ -5,6 +5,7 @@ const GROUPS = ['compute-node/rights/tokens/groups.ts', 'compute-node/features/t
 const PAST = ['compute-node/server/access/require.ts', 'compute-node/server/access/history'];
 const ROUTES = ['compute-node/server/admin/blocked-routes.ts', 'compute-node/server/access/history'];
 const COMMAND = ['cli/commands/token.ts', 'cli/commands/token'];
+const BINDING = ['cli/features/tenants/token.ts', 'cli/commands/token'];
 const BILL = ['compute-node/features/tenants/usage/routes.ts', 'compute-node/server/admin/usage'];
 const ROWS = ['compute-node/engine/wasm/sqlite-module.ts', 'compute-node/engine/rows-read'];
 
@@ -80,7 +81,7 @@ export const CUSTOMER_MUTANTS: readonly Mutant[] = [
   mutant(
     'token-unbound',
     'A token for one volume is bound.',
-    COMMAND,
+    BINDING,
     'signs',
     'flags.unbound === true',
     'true',
