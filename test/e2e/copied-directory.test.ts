@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import type { Client } from '../../client/open.ts';
-import { builtPackage } from '../support/clients/client-target.ts';
+import { builtPackage } from '../support/clients/built-package.ts';
 
 const tags = async (db: Client) =>
   (await db.execute('SELECT tag FROM note ORDER BY 1')).rows.map(({ tag }) => tag);

@@ -10,7 +10,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished } 
 import { LocalCluster } from '../../client/local-cluster/cluster.ts';
 import type { Client, OpenConfig } from '../../client/open.ts';
 import { clusterNameOf } from '../../src/adapters/cluster-names.ts';
-import { builtPackage } from '../support/clients/client-target.ts';
+import { builtPackage } from '../support/clients/built-package.ts';
 import { eventually } from '../support/until.ts';
 
 const ROOT = resolve(import.meta.dirname, '../..');

@@ -6,7 +6,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { LocalCluster, type LocalClusterEvent } from '../../client/local-cluster/cluster.ts';
 import { requestSwitch, serveControl } from '../../client/local-cluster/control.ts';
 import { GrpcStorageNodeClient } from '../../src/adapters/grpc/client.ts';
-import { builtPackage } from '../support/clients/client-target.ts';
+import { builtPackage } from '../support/clients/built-package.ts';
 import { MAIN } from '../support/processes/real-cluster.ts';
 import { until } from '../support/until.ts';
 

@@ -3,7 +3,7 @@ import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { promisify } from 'node:util';
 import { expect, it, onTestFinished } from 'vitest';
-import { builtPackage } from '../support/clients/client-target.ts';
+import { builtPackage } from '../support/clients/built-package.ts';
 import { MAIN } from '../support/processes/real-cluster.ts';
 import { untilTruthy } from '../support/until.ts';
 

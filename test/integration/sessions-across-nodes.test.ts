@@ -15,7 +15,7 @@ import { AdminClient } from '../../client/remote/admin.ts';
 import { parseTarget } from '../../client/remote/target.ts';
 import { peerHeaders } from '../../compute-node/peers/peer-key.ts';
 import type { Topology } from '../../compute-node/monitoring/topology.ts';
-import { builtPackage } from '../support/clients/client-target.ts';
+import { builtPackage } from '../support/clients/built-package.ts';
 import { postJson } from '../support/clients/hrana-server.ts';
 import { MAIN, RealCluster, STORAGE_NODES } from '../support/processes/real-cluster.ts';
 import {

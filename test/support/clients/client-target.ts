@@ -3,14 +3,13 @@
  * with TIDEMARK_CLIENTS_OVER=memory the protocol server over an in-memory engine. The second shows within a
  * second whether a failure comes from the protocol or from the cluster.
  */
-import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { type ClientNode, InProcessClient } from '../../../client/client.ts';
 import type { Client } from '../../../client/types.ts';
 import { DEFAULT_SESSION_LIMITS } from '../../../compute-node/session/limits.ts';
 import { idleTimers } from '../../../compute-node/session/idle-timers.ts';
 import { Sessions } from '../../../compute-node/session/sessions.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
+import { builtPackage } from './built-package.ts';
 import { startTestServer } from './hrana-server.ts';
 import { MemoryEngine } from '../engine/memory-engine.ts';
 import { RealCluster, STORAGE_NODES } from '../processes/real-cluster.ts';
@@ -51,13 +50,6 @@ export async function startClientTarget(): Promise<ClientTarget> {
     },
     close: () => cluster.destroy(),
   };
-}
-
-const DIST = fileURLToPath(new URL('../../../dist', import.meta.url));
-
-/** Imports the built package, as users do. `npm run build` creates it, and `npm test` builds first. */
-export function builtPackage(dist = DIST): Promise<typeof import('../../../client/open.ts')> {
-  return import(join(dist, 'client/open.js'));
 }
 
 /** Creates a client over in-memory engines, one for each volume that is created. */

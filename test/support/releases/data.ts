@@ -9,7 +9,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import type { Client } from '../../../client/types.ts';
-import { builtPackage } from '../clients/client-target.ts';
+import { builtPackage } from '../clients/built-package.ts';
 import { unpack } from '../processes/old-release.ts';
 import type { ShiftedBuild } from './build.ts';
 import { type Age, fixturesOf } from './list.ts';

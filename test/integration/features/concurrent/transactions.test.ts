@@ -5,7 +5,7 @@ import { sql } from 'drizzle-orm';
 import { drizzle } from 'drizzle-orm/libsql';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { concurrentTransaction, isConflict, retryOnConflict } from '../../../../client/retry.ts';
-import { builtPackage } from '../../../support/clients/client-target.ts';
+import { builtPackage } from '../../../support/clients/built-package.ts';
 import { postJson } from '../../../support/clients/hrana-server.ts';
 import { RealCluster, STORAGE_NODES } from '../../../support/processes/real-cluster.ts';
 import { eventually } from '../../../support/until.ts';

@@ -8,7 +8,7 @@ import { promisify } from 'node:util';
 import { createClient } from '@libsql/client';
 import { afterEach, beforeEach, expect, it, onTestFinished } from 'vitest';
 import type { ClusterReport } from '../../../../compute-node/server/admin/api.ts';
-import { builtPackage } from '../../../support/clients/client-target.ts';
+import { builtPackage } from '../../../support/clients/built-package.ts';
 import {
   MAIN,
   RealCluster,
