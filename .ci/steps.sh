@@ -95,7 +95,7 @@ report() {
   echo '=== steps: CPU seconds, and duration'
   cat "$TIDEMARK_TEST_REPORT/steps.tsv"
   echo '=== the ten slowest files: seconds, and CPU seconds with child processes'
-  LC_ALL=C sort -rn "$TIDEMARK_TEST_REPORT/files.tsv" | sed -n 1,10p
+  LC_ALL=C sort -rn "$TIDEMARK_TEST_REPORT/files.tsv" | cut -f 1-3 | sed -n 1,10p
   cat "$TIDEMARK_TEST_REPORT/plan.txt"
   if ((${#failures[@]} == 0)); then
     echo "=== passed in $(duration $SECONDS)"

@@ -2,14 +2,22 @@
 import type { Cost, Costs } from './costs.ts';
 import type { Job } from './jobs.ts';
 
-/** The recorded CPU seconds that two slow cores get through in 35 minutes. */
-export const BUDGET_S = 3_800;
-export const PARTS = 8;
+/** How long a run may take on two cores, by what has changed. */
+export const BUDGET_MINUTES = { feature: 15, widelyUsedFeature: 22, core: 40, all: 62 } as const;
+export const PARTS = 32;
+/** Parts are added up to this estimate, which leaves a margin to the smallest budget. */
+const FILLED_MINUTES = 13;
+/** The recorded CPU seconds that two cores get through in a minute. The rest is idle, or Vitest's own. */
+const CPU_S_PER_MINUTE = 105;
 /** Unchanged jobs of this cost show how fast a machine is. */
-const CALIBRATION_S = 100;
+const CALIBRATION_S = 50;
 
 export function costOf(jobs: readonly Job[]): number {
   return jobs.reduce((sum, { costS }) => sum + costS, 0);
+}
+
+export function minutesOf(jobs: readonly Job[]): number {
+  return costOf(jobs) / CPU_S_PER_MINUTE;
 }
 
 /** `jobs` must begin with the most expensive. A changed file keeps its place, so that a fix reorders no part. */
@@ -20,10 +28,19 @@ export function partsOf(jobs: readonly Job[]): Job[][] {
   return parts;
 }
 
-/** Returns the jobs of the run with this part, which is counted from 1. */
-export function runOf(jobs: readonly Job[], part: number): Job[] {
-  const own = new Set(partsOf(jobs)[part - 1]);
-  return jobs.filter((job) => job.isInEveryRun || job.isChanged || own.has(job));
+/**
+ * Returns the jobs of a run: those of every run, the selected ones and this part, which is counted from 1. The
+ * following parts fill the time that a small change leaves.
+ */
+export function runOf(jobs: readonly Job[], selected: readonly Job[], part: number): Job[] {
+  const parts = partsOf(jobs);
+  let run = new Set([...jobs.filter(({ isInEveryRun }) => isInEveryRun), ...selected]);
+  for (const [index, next] of [...parts.slice(part - 1), ...parts.slice(0, part - 1)].entries()) {
+    const longer = run.union(new Set(next));
+    if (index > 0 && minutesOf([...longer]) > FILLED_MINUTES) break;
+    run = longer;
+  }
+  return jobs.filter((job) => run.has(job));
 }
 
 /**

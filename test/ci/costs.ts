@@ -5,6 +5,8 @@ import { join } from 'node:path';
 
 export const ROOT = join(import.meta.dirname, '../..');
 export const COSTS_FILE = join(ROOT, 'test/costs.tsv');
+/** Marks an error outside any test in a report's list of failures. */
+export const UNHANDLED = 'unhandled error';
 const HEADER =
   '# Written by test/ci/main.ts: file or step, CPU seconds in `npm test`, CPU seconds in full, fingerprint.';
 

@@ -1,7 +1,8 @@
 /** A Vitest reporter that appends each file's times and failures to the lists with which .ci/run ends. */
-import { appendFileSync, mkdirSync } from 'node:fs';
+import { appendFileSync, mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Reporter, SerializedError, TestModule } from 'vitest/node';
+import { fingerprintOf, UNHANDLED } from '../../ci/costs.ts';
 
 /** The error of a failed command has the command in its first line, and the cause after that. */
 const MESSAGE_LINES = 12;
@@ -20,7 +21,8 @@ export class FileReport implements Reporter {
     const { duration, collectDuration } = module.diagnostic();
     const { cpuMs } = module.meta() as { cpuMs?: number };
     const cpu = cpuMs === undefined || !module.ok() ? '-' : seconds(cpuMs);
-    this.#append('files.tsv', `${seconds(duration + collectDuration)}\t${cpu}\t${file}`);
+    const fingerprint = fingerprintOf(readFileSync(module.moduleId, 'utf8'));
+    this.#append('files.tsv', `${seconds(duration + collectDuration)}\t${cpu}\t${file}\t${fingerprint}`);
     for (const suite of [module, ...module.children.allSuites()])
       for (const error of suite.errors()) this.#fail(file, error);
     for (const test of module.children.allTests('failed'))
@@ -28,7 +30,7 @@ export class FileReport implements Reporter {
   }
 
   onTestRunEnd(_modules: unknown, unhandled: readonly SerializedError[]): void {
-    for (const error of unhandled) this.#fail('unhandled error', error);
+    for (const error of unhandled) this.#fail(UNHANDLED, error);
   }
 
   #fail(what: string, error: SerializedError | undefined): void {
