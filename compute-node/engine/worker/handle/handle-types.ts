@@ -4,7 +4,7 @@ import type { SqlFailure, SqlRole } from '../../api.ts';
 import type { ConnectionOptions } from '../../worker-messages.ts';
 import type { OverlayLimits } from '../vfs/overlay.ts';
 import type { VolumeView } from '../vfs/volume-file.ts';
-import type { ChangesetApplier } from './apply-changeset.ts';
+import type { ChangesetApplier } from '../../../features/changesets/apply-changeset.ts';
 import type { ChangeCounts } from '../sqlite/private-structs.ts';
 import type { HandleThread } from './open-connection.ts';
 import type { KnownSchemas } from './schema-versions.ts';

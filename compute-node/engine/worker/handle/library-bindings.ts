@@ -6,7 +6,7 @@ import { ChangeCounts, PlanMasks, QuotedStringsSwitch } from '../sqlite/private-
 import type { Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
 import type { TempFile } from '../vfs/plain-file.ts';
 import { installVfs, type Vfs } from '../vfs/vfs.ts';
-import { ChangesetApplier } from './apply-changeset.ts';
+import { ChangesetApplier } from '../../../features/changesets/apply-changeset.ts';
 import { StatementBudget } from '../sqlite/statement-budget.ts';
 
 export interface CoreCallbacks {

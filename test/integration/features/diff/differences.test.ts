@@ -6,7 +6,7 @@ import { type Client, createClient } from '@libsql/client';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { PlainDatabase } from '../../../support/features/diff/diff-database.ts';
 import { RealCluster } from '../../../support/processes/real-cluster.ts';
-import { ChangesetApplier } from '../../../../compute-node/engine/worker/handle/apply-changeset.ts';
+import { ChangesetApplier } from '../../../../compute-node/features/changesets/apply-changeset.ts';
 import { MemoryFile } from '../../../../compute-node/engine/worker/vfs/memory-file.ts';
 
 const NUMBERS = 'with recursive n(value) as (select 1 union all select value + 1 from n where value < 2000)';

@@ -15,7 +15,7 @@ import {
   SqlFailure,
   type Step,
 } from '../../../../compute-node/engine/api.ts';
-import { ChangesetApplier } from '../../../../compute-node/engine/worker/handle/apply-changeset.ts';
+import { ChangesetApplier } from '../../../../compute-node/features/changesets/apply-changeset.ts';
 import { setDefensive } from '../../../../compute-node/engine/worker/handle/open-connection.ts';
 import { SqliteLibrary } from '../../../../compute-node/engine/worker/sqlite/sqlite-library.ts';
 import { enableVectors } from '../../../../compute-node/features/vectors/extension.ts';

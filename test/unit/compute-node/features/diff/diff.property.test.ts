@@ -7,7 +7,7 @@ import { ChangesetWriter } from '../../../../../compute-node/features/diff/chang
 import { MAX_HELD_BYTES } from '../../../../../compute-node/features/diff/changed-keys.ts';
 import { type DiffEvent, diff } from '../../../../../compute-node/features/diff/diff.ts';
 import type { Row } from '../../../../../compute-node/features/diff/side.ts';
-import { ChangesetApplier } from '../../../../../compute-node/engine/worker/handle/apply-changeset.ts';
+import { ChangesetApplier } from '../../../../../compute-node/features/changesets/apply-changeset.ts';
 import { MemoryFile } from '../../../../../compute-node/engine/worker/vfs/memory-file.ts';
 import { PlainDatabase, Snapshot, differingPages } from '../../../../support/features/diff/diff-database.ts';
 import { scaledRuns } from '../../../../support/property-runs.ts';

@@ -6,7 +6,7 @@ import { ChangesetWriter, changesetOf } from '../../../../../compute-node/featur
 import { type DiffEvent, diff } from '../../../../../compute-node/features/diff/diff.ts';
 import { diffEventToJson } from '../../../../../compute-node/features/diff/json.ts';
 import type { DiffSide, Row } from '../../../../../compute-node/features/diff/side.ts';
-import { ChangesetApplier } from '../../../../../compute-node/engine/worker/handle/apply-changeset.ts';
+import { ChangesetApplier } from '../../../../../compute-node/features/changesets/apply-changeset.ts';
 import { MemoryFile } from '../../../../../compute-node/engine/worker/vfs/memory-file.ts';
 import { memoryAllowance, setMemoryAllowance } from '../../../../../src/adapters/process-memory.ts';
 import { PlainDatabase, differingPages } from '../../../../support/features/diff/diff-database.ts';

@@ -1,10 +1,10 @@
 /** Collects the parts of a connection's large changesets in scratch files, until they are applied. */
-import type { ChangesetPart } from '../api.ts';
-import { ByteFile } from '../scratch/byte-file.ts';
-import type { ScratchSpace } from '../scratch/scratch-space.ts';
-import { failure } from './sqlite/sql-errors.ts';
-import { MemoryFile } from './vfs/memory-file.ts';
-import type { PlainFile } from './vfs/plain-file.ts';
+import type { ChangesetPart } from '../../engine/api.ts';
+import { ByteFile } from '../../engine/scratch/byte-file.ts';
+import type { ScratchSpace } from '../../engine/scratch/scratch-space.ts';
+import { failure } from '../../engine/worker/sqlite/sql-errors.ts';
+import { MemoryFile } from '../../engine/worker/vfs/memory-file.ts';
+import type { PlainFile } from '../../engine/worker/vfs/plain-file.ts';
 
 export class StagedChangesets {
   readonly #space: ScratchSpace;

@@ -5,12 +5,12 @@
  * Deleting a missing row and inserting an identical row are no conflicts. Updating a row that already has the new
  * values is one, unless the changeset marks that update as indirect.
  */
-import { TidemarkError } from '../../../../src/base/errors.ts';
-import type { ChangesetConflict, ChangesetOutcome, ConflictPolicy, SqlValue } from '../../api.ts';
-import { decodeExactText } from '../../exact-text.ts';
-import { CODE_IO } from '../sqlite/sql-errors.ts';
-import type { Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
-import type { PlainFile } from '../vfs/plain-file.ts';
+import { TidemarkError } from '../../../src/base/errors.ts';
+import type { ChangesetConflict, ChangesetOutcome, ConflictPolicy, SqlValue } from '../../engine/api.ts';
+import { decodeExactText } from '../../engine/exact-text.ts';
+import { CODE_IO } from '../../engine/worker/sqlite/sql-errors.ts';
+import type { Pointer, SqliteLibrary } from '../../engine/worker/sqlite/sqlite-library.ts';
+import type { PlainFile } from '../../engine/worker/vfs/plain-file.ts';
 
 const CONFLICT = { data: 1, notFound: 2, conflict: 3, constraint: 4, foreignKey: 5 } as const;
 const RESPONSE = { omit: 0, replace: 1 } as const;
