@@ -1,5 +1,6 @@
 /** The features of the SQL threads. Their order does not matter. */
 import type { ThreadFeature } from '../engine/worker/thread-feature.ts';
+import { changesets } from './changesets/feature.ts';
 import { concurrent } from './concurrent/feature.ts';
 import { fates } from './fates/feature.ts';
 import { importThread } from './import/thread-feature.ts';
@@ -10,6 +11,7 @@ import { sqlean } from './sqlean/feature.ts';
 import { vectors } from './vectors/feature.ts';
 
 export const THREAD_FEATURES: readonly ThreadFeature[] = [
+  changesets,
   concurrent,
   fates,
   importThread,

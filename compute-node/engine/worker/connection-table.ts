@@ -269,7 +269,7 @@ export class ConnectionTable {
 
   #forget(connection: Connection): void {
     this.#giveHandleBack(connection);
-    connection.changesets.close();
+    connection.changesets?.close();
     this.#core.rests.forget(connection);
     this.#connections.delete(connection.id);
   }

@@ -9,6 +9,8 @@ import type { HandleHooks } from './handle/hooks.ts';
 import type { Concurrency } from './replay/concurrency.ts';
 import type { Replays } from './replay/replays.ts';
 import type { SqliteLibrary } from './sqlite/sqlite-library.ts';
+import type { Changesets } from './changesets.ts';
+import type { ScratchSpace } from '../scratch/scratch-space.ts';
 
 /** The work of a thread that is started for it alone. It takes the thread's start data, and returns its only message. */
 export type Job = (setup: never, share: MemoryShare) => Promise<unknown>;
@@ -20,6 +22,8 @@ export interface ThreadFeature extends Feature, HandleHooks {
   readonly jobs?: Readonly<Record<string, Job>>;
   /** Lets one volume's transactions write without the writer lock. Only one feature may have it. */
   newConcurrency?(replays: Replays, nowMs: () => number): Concurrency;
+  /** Called at a connection's first changeset. Only one feature may have it. */
+  newChangesets?(scratch: ScratchSpace): Changesets;
   /** Runs the batches that call the external service (external-service.ts). Only one feature may have it. */
   readonly externalBatches?: ExternalBatches;
 }

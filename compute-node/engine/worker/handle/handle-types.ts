@@ -4,7 +4,6 @@ import type { SqlFailure, SqlRole } from '../../api.ts';
 import type { ConnectionOptions } from '../../worker-messages.ts';
 import type { OverlayLimits } from '../vfs/overlay.ts';
 import type { VolumeView } from '../vfs/volume-file.ts';
-import type { ChangesetApplier } from '../../../features/changesets/apply-changeset.ts';
 import type { ChangeCounts } from '../sqlite/private-structs.ts';
 import type { HandleThread } from './open-connection.ts';
 import type { KnownSchemas } from './schema-versions.ts';
@@ -23,7 +22,6 @@ export interface HandleEnvironment extends PreparerEnvironment {
   readonly schemas: KnownSchemas;
   readonly readonlyReason: string | null;
   readonly isClone: boolean;
-  readonly changesets: ChangesetApplier;
   readonly changeCounts: ChangeCounts;
   readonly statementBudget: StatementBudget;
   /** Returns the volume's default, for clients that have not set `PRAGMA foreign_keys`. */

@@ -6,7 +6,6 @@ import { ChangeCounts, PlanMasks, QuotedStringsSwitch } from '../sqlite/private-
 import type { Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
 import type { TempFile } from '../vfs/plain-file.ts';
 import { installVfs, type Vfs } from '../vfs/vfs.ts';
-import { ChangesetApplier } from '../../../features/changesets/apply-changeset.ts';
 import { StatementBudget } from '../sqlite/statement-budget.ts';
 
 export interface CoreCallbacks {
@@ -31,7 +30,6 @@ export class LibraryBindings {
   readonly vfs: Vfs;
   readonly authorizerCallback: Pointer;
   readonly progressCallback: Pointer;
-  readonly changesets: ChangesetApplier;
   readonly changeCounts: ChangeCounts;
   readonly planMasks: PlanMasks;
   readonly quotedStrings: QuotedStringsSwitch;
@@ -51,7 +49,6 @@ export class LibraryBindings {
         this.current.onAuthorize(id, action, a, b, schema, through),
     );
     this.progressCallback = lib.callback('i(p)', (id: number) => this.current.onProgress(id));
-    this.changesets = new ChangesetApplier(lib);
     this.changeCounts = new ChangeCounts(lib);
     this.planMasks = new PlanMasks(lib);
     this.quotedStrings = new QuotedStringsSwitch(lib);

@@ -2,12 +2,11 @@
  * Steps a handle's statements, with every rule that applies before, around and after SQLite's own step. Each rule has
  * a file of its own. This one has their order.
  */
-import type { ChangesetOutcome, ConflictPolicy, SqlFailure } from '../../api.ts';
+import type { SqlFailure } from '../../api.ts';
 import type { RowFates } from '../../database-file/row-fates.ts';
 import type { QuotedText } from './quoted-text.ts';
-import { explainChangesetFailure, failure } from '../sqlite/sql-errors.ts';
+import { failure } from '../sqlite/sql-errors.ts';
 import type { PreparedStatement } from '../sqlite/statement.ts';
-import type { PlainFile } from '../vfs/plain-file.ts';
 import type { VolumeFile } from '../vfs/volume-file.ts';
 import type { Authorizer } from './authorizer.ts';
 import type { Dialect } from './dialect.ts';
@@ -85,15 +84,14 @@ export class StepGuards {
     this.#parts.authorizer.isVacuuming = on;
   }
 
-  /** Applies a changeset in the open transaction, with the rules for a statement that changes rows. */
-  applyChangeset(changeset: PlainFile, policy: ConflictPolicy): ChangesetOutcome {
+  /** Runs `change` with the rules for a statement that changes rows. Its `code` is SQLite's. */
+  changeRows<T extends { readonly code: number }>(change: () => T): T {
     this.#fates?.beforeRowChanges();
     this.#parts.reasons.clear();
     this.sizeLimit.noteOtherWrite();
-    const applied = this.#env.changesets.apply(this.#handle.database, changeset, policy);
-    if (applied.code === 0) return applied;
-    this.#fates?.undoRowChanges();
-    throw explainChangesetFailure(this.#handle.lastError());
+    const outcome = change();
+    if (outcome.code !== 0) this.#fates?.undoRowChanges();
+    return outcome;
   }
 
   /** Returns what the commit must carry, or null. Without a recording it says 'unknown', because null means that every row has kept its key. */

@@ -71,15 +71,6 @@ export function rethrowTrap(thrown: unknown): void {
   if (thrown instanceof WebAssembly.RuntimeError) throw thrown;
 }
 
-/** If an expression fails while a changeset is applied, SQLite replaces its message with a generic one. */
-export function explainChangesetFailure(failed: SqlFailure): SqlFailure {
-  if (failed.error.message !== 'SQL logic error') return failed;
-  return failure(
-    failed.error.code,
-    'an index, a CHECK constraint or a generated column cannot be computed for a changed row, for example because its vector has another length or its JSON is malformed',
-  );
-}
-
 export function isOutOfMemory(error: unknown): boolean {
   return error instanceof SqlFailure
     ? error.error.code === 'SQLITE_NOMEM'
