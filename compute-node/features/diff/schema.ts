@@ -2,7 +2,6 @@
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { hasEscapedBytes } from '../../engine/exact-text.ts';
 import { type ForeignKey, foreignKeyOf, foreignKeysQuery } from '../../engine/sql/foreign-keys.ts';
-import type { SchemaText } from '../../engine/sql/indexed-reals.ts';
 import { foldName, quoted } from '../../engine/sql/names.ts';
 import { verifyColumnNames } from '../../engine/sql/table-definition.ts';
 import { shadowOwners } from '../../engine/sql/virtual-table-definition.ts';
@@ -51,7 +50,12 @@ interface IndexShape {
   readonly columns: readonly KeyColumn[];
 }
 
-export type SchemaObject = SchemaText;
+export interface SchemaObject {
+  readonly type: string;
+  readonly name: string;
+  readonly table: string;
+  readonly sql: string;
+}
 
 export interface Schema {
   readonly tables: ReadonlyMap<string, TableShape>;

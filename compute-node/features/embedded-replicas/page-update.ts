@@ -7,7 +7,7 @@
  *    beyond the earlier size. The last matters because a page can return unchanged after a truncation.
  * 2. If the earlier state is unknown or no longer retained, the update has all pages.
  * 3. There is no update to a state whose schema a replica cannot parse (client-syntax.ts), or with an index that it
- *    would compute differently (differing-indexes.ts).
+ *    may compute differently (libsql/unproven-indexes.ts).
  * 4. The pages have no unused bytes, and an update has each page in which other bytes are in use than before (live-pages.ts).
  */
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
@@ -22,7 +22,12 @@ import {
   SCHEMA_COOKIE_AT,
   u32,
 } from '../../engine/database-file/sqlite-header.ts';
-import { type IndexedReals, indexedRealsOf } from '../../engine/sql/indexed-reals.ts';
+import {
+  type IndexChecks,
+  type IndexSearch,
+  type SearchScope,
+  searchIndexes,
+} from './libsql/unproven-indexes.ts';
 import { sqleanCallsIn } from '../sqlean/catalog.ts';
 import type { PastLog } from '../../log/read/io/past-log.ts';
 import type { ComputeContext } from '../../timelines/context.ts';
@@ -30,8 +35,8 @@ import type { ResolvedPoint } from '../../timelines/point-in-time-resolver.ts';
 import type { TimelinesOnNode } from '../../timelines/timelines.ts';
 import type { Page, PageUpdate } from './api.ts';
 import { refusalOf } from './client-syntax.ts';
-import { findDifferingIndex, type RowidRange, rowsOnPages } from './differing-indexes.ts';
 import { pointOfPosition } from './position.ts';
+import { rowsOnPages } from './rows-on-pages.ts';
 
 export const PAGES_PER_READ = 64;
 /** How long each read protects the state from garbage collection. A client may stall for half of that. */
@@ -41,13 +46,14 @@ const MAX_CHECKED_SCHEMAS = 1_000;
 const NEEDS_SQLEAN =
   "an embedded replica receives a schema that calls SQLean's functions; its local reads that need them fail unless it loads that extension";
 
-/** Above this many changed pages, whole tables are searched for differing indexes. */
+/** Above this many changed pages, whole tables are searched for unproven indexes. */
 const MAX_SEARCHED_PAGES = 256;
 
 interface CheckedSchema {
   /** Null if replicas can read the schema. */
   readonly refusal: TidemarkError | null;
-  readonly indexes: readonly IndexedReals[];
+  /** The first search under this schema sets it. */
+  indexes?: IndexChecks;
 }
 
 export type CheckedSchemas = Map<string, CheckedSchema>;
@@ -93,12 +99,14 @@ export async function openPageUpdate(
     const earlier = await earlierState(context, current, position, live);
     const size = sizeOf(first);
     const { count, pages } = pagesToSend(earlier, size);
-    const indexes = first === null ? [] : (await checkSchema(context, checked, current, first, read)).indexes;
-    if (first !== null && indexes.length > 0) {
-      // The replica's other rows have passed this search under the same schema.
-      const isSmall = earlier.schemaKey === schemaKeyOf(current, first) && count <= MAX_SEARCHED_PAGES;
-      const rows = isSmall ? rowsOnPages(await read([...pages()]), size) : null;
-      await checkIndexes(context, timelines, current, indexes, rows);
+    if (first !== null) {
+      const schema = await checkSchema(context, checked, current, first, read);
+      await checkIndexes(schema, async (checks) => {
+        // The replica's other rows have passed this search under the same schema.
+        const isSmall = earlier.schemaKey === schemaKeyOf(current, first) && count <= MAX_SEARCHED_PAGES;
+        const rows = isSmall ? rowsOnPages(await read([...pages()]), size) : null;
+        return searchAt(context, timelines, current, { checks, rows });
+      });
     }
     async function* readLive(): AsyncGenerator<readonly Page[]> {
       // The previous release would not send a cleared page again when it returns to use with its stored bytes.
@@ -131,7 +139,7 @@ async function checkSchema(
     const readPages = async (pages: readonly number[]): Promise<(Uint8Array | null)[]> =>
       (await read(pages.map(toPageNumber))).map(({ data }) => (data.length === 0 ? null : data));
     const entries = await readEntries({ readPages });
-    schema = { refusal: await refusalOf(entries), indexes: indexedRealsOf(entries) };
+    schema = { refusal: await refusalOf(entries) };
     // The protocol has no warnings, and a replica may never read what needs a function.
     const functions = sqleanCallsIn(entries.map(({ sql }) => sql));
     if (functions.length > 0)
@@ -143,24 +151,36 @@ async function checkSchema(
   return schema;
 }
 
-/** The engine of an open volume has the rows in its cache, although it may be some commits ahead. */
+/** Applies invariant 3. It searches only if the schema is new, or if its indexes depend on the rows. */
 async function checkIndexes(
+  schema: CheckedSchema,
+  search: (checks: IndexChecks | undefined) => Promise<IndexSearch>,
+): Promise<void> {
+  const known = schema.indexes;
+  const { checks, unproven } =
+    known?.rowChecks.length === 0 ? { checks: known, unproven: known.refusal } : await search(known);
+  schema.indexes = checks;
+  if (unproven === null) return;
+  throw new TidemarkError('UNSUPPORTED', unproven, {
+    nextStep: 'Drop it, or index a STORED column with that value instead, then sync again.',
+  });
+}
+
+/** The engine of an open volume has the rows in its cache, but its result counts only if no commit has followed. */
+async function searchAt(
   { volumes }: ComputeContext,
   timelines: Pick<TimelinesOnNode, 'openPoint'>,
   current: ResolvedPoint,
-  indexes: readonly IndexedReals[],
-  rows: readonly RowidRange[] | null,
-): Promise<void> {
-  const open = await volumes.current(current.name, current.point.volume);
-  const { engine, release } = open
-    ? { engine: open.engine, release: () => {} }
-    : await timelines.openPoint(current);
-  const difference = await findDifferingIndex(engine, indexes, rows).finally(release);
-  if (difference !== null) {
-    throw new TidemarkError('UNSUPPORTED', difference, {
-      nextStep: 'Drop it, or round() that value in it, then sync again.',
-    });
+  scope: SearchScope,
+): Promise<IndexSearch> {
+  const { volume, lsn } = current.point;
+  const open = await volumes.current(current.name, volume);
+  if (open?.log.vdl === lsn) {
+    const search = await searchIndexes(open.engine, 'read', scope);
+    if (open.log.vdl === lsn) return search;
   }
+  const { engine, release } = await timelines.openPoint(current);
+  return searchIndexes(engine, 'read', scope).finally(release);
 }
 
 /** Applies invariant 1. The lock-byte page is left out, because SQLite never writes it. */

@@ -6,17 +6,16 @@ import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import type { Lsn, VolumeId } from '../../../src/log/lsn.ts';
 import { splitPointInTime } from '../../../src/timeline/point-in-time.ts';
 import type { Engine } from '../../engine/api.ts';
-import { indexedRealsOf, type SchemaText } from '../../engine/sql/indexed-reals.ts';
 import { tryQueries } from '../../engine/volume/queries.ts';
 import type { ComputeNode } from '../../node.ts';
 import { drained, flagParameter } from '../../server/admin/http.ts';
 import { route, type RouteContext, Streamed } from '../../server/admin/route.ts';
 import { readCloneOrigin } from '../../timelines/origin.ts';
-import { findDifferingIndex } from '../embedded-replicas/differing-indexes.ts';
+import { refuseUnprovenExport } from '../embedded-replicas/libsql/unproven-indexes.ts';
 import { sqleanCallsIn } from '../sqlean/catalog.ts';
 
 export const EXPORT_ROUTES = {
-  // NAME may be VOLUME@WHEN. `?as-is=true` accepts indexes that libSQL computes differently.
+  // NAME may be VOLUME@WHEN. `?as-is=true` accepts indexes that libSQL may compute differently.
   'GET /-/volumes/NAME/database': route({
     what: 'exports the volume as a SQLite file',
     need: { volume: 'read' },
@@ -57,10 +56,9 @@ async function exportDatabase(
   for await (const chunk of chunks) {
     // Waiting for this before the export has taken its read point would make `lsn` too old.
     if (!response.headersSent) {
-      const schema = await schemaOf(engine);
-      if (!isAsIs) await refuseDifferingIndex(engine, schema);
+      if (!isAsIs) await refuseUnprovenExport(engine);
       // A program that opens the file may need them.
-      functions = sqleanCallsIn(schema.map(({ sql }) => sql));
+      functions = sqleanCallsIn(await definitionsOf(engine));
     }
     signal.throwIfAborted();
     if (response.destroyed)
@@ -72,27 +70,12 @@ async function exportDatabase(
   response.end();
 }
 
-async function refuseDifferingIndex(engine: Engine, schema: readonly SchemaText[]): Promise<void> {
-  const difference = await findDifferingIndex(engine, indexedRealsOf(schema));
-  if (difference === null) return;
-  throw new TidemarkError('UNSUPPORTED', difference, {
-    nextStep:
-      'Export with --as-is (over HTTP, as-is=true), and run REINDEX in libSQL or an older SQLite before it uses the file. Tidemark imports such a file as it is.',
-  });
-}
-
-async function schemaOf(engine: Engine): Promise<readonly SchemaText[]> {
+async function definitionsOf(engine: Engine): Promise<readonly string[]> {
   await using connection = closing(await engine.connect({ readonly: true, isInternal: true }));
-  const sql =
-    'SELECT CAST(type AS BLOB), CAST(name AS BLOB), CAST(tbl_name AS BLOB), CAST(sql AS BLOB) FROM sqlite_schema WHERE sql IS NOT NULL';
+  const sql = 'SELECT CAST(sql AS BLOB) FROM sqlite_schema WHERE sql IS NOT NULL';
   // A schema that SQLite cannot read gives no rows, and is still exported.
   const [result] = await tryQueries(connection, [{ sql, args: [] }], 'strong');
-  return (result?.rows ?? []).map((row) => {
-    const [type = '', name = '', table = '', sql = ''] = row.map((bytes) =>
-      Buffer.from(bytes as Uint8Array).toString(),
-    );
-    return { type, name, table, sql };
-  });
+  return (result?.rows ?? []).map(([bytes]) => Buffer.from(bytes as Uint8Array).toString());
 }
 
 interface ExportSource {

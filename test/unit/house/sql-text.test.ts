@@ -45,6 +45,7 @@ const MAY_LEX: Readonly<Record<string, readonly string[]>> = {
     'migrate/foreign-keys.ts',
     'migrate/formats/effects.ts',
     'embedded-replicas/client-syntax.ts',
+    'embedded-replicas/libsql/expression.ts',
   ],
   'compares two texts token by token': [
     'diff/definitions.ts',

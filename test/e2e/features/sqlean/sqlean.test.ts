@@ -74,7 +74,8 @@ it('is merged, and read at a point in time', async () => {
 });
 
 it('is exported with a note, and imported without one', async () => {
-  const { stderr } = await tidemark('export', 'main', 'export.db');
+  await expect(tidemark('export', 'main', 'export.db')).rejects.toThrow(/index hashed .*crypto_blake3/);
+  const { stderr } = await tidemark('export', 'main', 'export.db', '--as-is');
   expect(stderr).toContain('the schema calls crypto_blake3(), soundex(), text_lower(), uuid4()');
   await expect(tidemark('import', 'export.db', 'copy')).rejects.toThrow('--sqlean');
   expect((await tidemark('import', 'export.db', 'copy', '--sqlean')).stderr).not.toContain('Note');
@@ -83,6 +84,7 @@ it('is exported with a note, and imported without one', async () => {
 });
 
 it('reaches an embedded replica, which lacks the functions only in its own reads', async () => {
+  await run('main', 'DROP INDEX hashed', 'schema');
   const child = startReplicaProcess();
   onTestFinished(() => child.stop());
   const config = {
@@ -97,5 +99,5 @@ it('reaches an embedded replica, which lacks the functions only in its own reads
   await expect(replica.call('execute', 'SELECT text_lower(name) FROM person')).rejects.toThrow(
     'no such function: text_lower',
   );
-  await expect.poll(() => cluster.log('compute-1')).toMatch(/embedded replica .*SQLean.*crypto_blake3/);
+  await expect.poll(() => cluster.log('compute-1')).toMatch(/embedded replica .*SQLean.*soundex/);
 });

@@ -209,12 +209,12 @@ describe('an embedded replica', () => {
       'CREATE TABLE m (id INTEGER PRIMARY KEY, doc)',
       "CREATE INDEX shown ON m (lower(doc ->> 'v'))",
       `INSERT INTO m SELECT i * 10, json_object('v', i + 0.5, 'pad', hex(substr(b, 1, 500))) FROM filler`,
-      `INSERT INTO m VALUES (1000, ${padded('0.500000000000000000')})`,
+      `INSERT INTO m VALUES (1000, ${padded('0.500000')})`,
     );
     const replica = await open('reals');
     for (const [id, doc] of [
-      [105, "json_object('v', json('0.333333333333333314'))"],
-      [1000, padded('0.333333333333333314')],
+      [105, "json_object('v', json('0.333333'))"],
+      [1000, padded('0.333333')],
     ]) {
       await run('reals', [
         `INSERT INTO m VALUES (${id}, ${doc}) ON CONFLICT DO UPDATE SET doc = excluded.doc`,

@@ -5,8 +5,49 @@ const CHECK = 'compute-node/features/import/check-database.ts';
 const FILES = 'test/unit/compute-node/features/import/computed-indexes.test.ts';
 const POSITION = 'compute-node/features/embedded-replicas/position.ts';
 const POSITIONS = 'test/unit/compute-node/features/embedded-replicas/position.test.ts';
+const LIBSQL = 'compute-node/features/embedded-replicas/libsql';
+const UNPROVEN = 'test/unit/compute-node/features/embedded-replicas/libsql/unproven-indexes.test.ts';
 
 export const IMPORTS: readonly Mutant[] = [
+  {
+    name: 'unlisted-function-goes-to-libsql',
+    rule: 'An index goes to libSQL only if all its functions and operators are in the allow-list.',
+    arena: 'tests',
+    hint: { file: UNPROVEN, title: 'printf' },
+    edits: [
+      {
+        file: `${LIBSQL}/doubts.ts`,
+        find: 'ALLOW_LIST.get(name);',
+        replace: "ALLOW_LIST.get(name) ?? ALLOW_LIST.get('IN');",
+      },
+    ],
+  },
+  {
+    name: 'unproven-row-goes-to-libsql',
+    rule: 'An index goes to libSQL only if the operands in all its rows are in their domains.',
+    arena: 'tests',
+    hint: { file: UNPROVEN, title: 'is refused from the first row' },
+    edits: [
+      {
+        file: `${LIBSQL}/unproven-indexes.ts`,
+        find: 'if (doubt !== null) rowChecks',
+        replace: "if (doubt === '') rowChecks",
+      },
+    ],
+  },
+  {
+    name: 'export-trusts-stored-columns',
+    rule: 'In an export, an indexed STORED column needs the proof too, because an UPDATE computes it again.',
+    arena: 'tests',
+    hint: { file: UNPROVEN, title: 'which an export may not have' },
+    edits: [
+      {
+        file: `${LIBSQL}/indexed-tables.ts`,
+        find: " || (hidden === STORED && use === 'write')",
+        replace: '',
+      },
+    ],
+  },
   {
     name: 'alter-column-changes-values',
     rule: 'ALTER COLUMN refuses a conversion that does not read back as it was.',
