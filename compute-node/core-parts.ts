@@ -17,7 +17,7 @@ import type { Dial, PeerLinks } from './peers/links.ts';
 import type { ServedLinks } from './peers/served-links.ts';
 import type { Blocks } from './rights/blocks.ts';
 import type { CopyRights } from './rights/copy-rights.ts';
-import type { TenantAuthority } from './rights/tenant-authority.ts';
+import type { TenantAuthority } from './rights/tokens/tenant-authority.ts';
 import type { ComputeContext, VolumeListener } from './timelines/context.ts';
 import type { Forgetter } from './timelines/forget/forgetter.ts';
 import type { PrimaryAccess } from './timelines/primary-access.ts';

@@ -14,7 +14,7 @@ import type { StatementMeter } from './engine/statement-use.ts';
 import type { StatusReporter } from './monitoring/status-reporter.ts';
 import type { ComputeNodeOptions } from './node-options.ts';
 import type { FailoverCause } from './peers/messages.ts';
-import type { TenantAuthority } from './rights/tenant-authority.ts';
+import type { TenantAuthority } from './rights/tokens/tenant-authority.ts';
 import type { VolumeListener } from './timelines/context.ts';
 import type { ReplicaRegisters } from './timelines/forget/forgetter.ts';
 import type { UsageSummaries } from './timelines/listing/volume-list.ts';

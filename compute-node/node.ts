@@ -245,11 +245,6 @@ export class ComputeNode {
     return (await this.sessions(name, { isNearby, grants: [{ volumes: EVERY_VOLUME, role }] })).connect();
   }
 
-  /** The built entry of SQL threads, from which features also start threads for their jobs. */
-  get workerUrl(): URL {
-    return this.#options.workerUrl;
-  }
-
   /** Says what the operator must do, although the node can serve. */
   get problem(): string | null {
     return providedBy(this.#parts.runningFeatures.all, 'problem')?.() ?? null;

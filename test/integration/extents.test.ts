@@ -6,7 +6,6 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import Database from 'libsql';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { openImport } from '../../compute-node/features/import/open-import.ts';
 import type { ComputeNode } from '../../compute-node/node.ts';
 import { loadDatabase } from '../../compute-node/features/import/server/load-volume.ts';
 import { silentLogger } from '../../src/adapters/logger.ts';
@@ -62,10 +61,7 @@ afterAll(async () => {
 });
 
 it('stores an import compressed, in files', async () => {
-  const source = await openImport(
-    { path, name: 'plain.sqlite', tempDirectory: node.tempDirectory },
-    node.workerUrl,
-  );
+  const source = await node.features.import.open({ path, name: 'plain.sqlite' });
   const into = { name: 'big', existing: null, foreignKeys: undefined, signal: new AbortController().signal };
   await loadDatabase(node, into, source, () => undefined).finally(() => source.close());
   expect(Math.min(...sizes())).toBeGreaterThan(statSync(path).size / 8);

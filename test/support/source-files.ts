@@ -62,3 +62,7 @@ export function circlesOf(graph: ReadonlyMap<string, Iterable<string>>): string[
   for (const place of graph.keys()) visit(place, []);
   return circles;
 }
+
+/** The modules with which a process, a thread or the library starts. They pass the lists of features down. */
+export const ENTRY =
+  /^(?:compute-node\/(?:main\/[^/]+|thread-main)|cli\/(?:main|program)|client\/(?:open|in-process)|bench\/main)\.ts$/;

@@ -20,7 +20,7 @@ declare module '../../server/config.ts' {
 
 export const embeddedReplicasFeature: ServedFeature = {
   name: 'embedded-replicas',
-  needs: ['diff', 'sqlean', 'vectors'],
+  needs: ['diff', 'mask', 'sqlean', 'vectors'],
   replicaRegisters: REPLICA_REGISTERS,
   serve: ({ config, node }) =>
     new ReplicaEndpoints(() => node().features.embeddedReplicas, config.unsafeReplicaTransactions === true),

@@ -1,6 +1,20 @@
 /** Imports of SQLite files. */
+import type { ImportFile, ImportSource } from '../../engine/api.ts';
 import type { ServedFeature } from '../../server/served-feature.ts';
+import { openImport } from './open-import.ts';
 import { IMPORT_ROUTES } from './server/routes.ts';
+
+declare module '../../node-feature.ts' {
+  interface FeatureParts {
+    import: {
+      /**
+       * Checks a database file and converts it to Tidemark's format. The caller closes the result. Rejects with
+       * NOT_A_DATABASE, CORRUPT or UNSUPPORTED.
+       */
+      open(file: ImportFile): Promise<ImportSource>;
+    };
+  }
+}
 
 declare module '../../server/admin/api.ts' {
   interface FeatureRoutes extends Readonly<typeof IMPORT_ROUTES> {}
@@ -8,6 +22,11 @@ declare module '../../server/admin/api.ts' {
 
 export const importFeature: ServedFeature = {
   name: 'import',
-  needs: ['sqlean', 'vectors'],
+  needs: ['regexp', 'sqlean', 'vectors'],
   routes: IMPORT_ROUTES,
+  start({ sql: { scratch, workerUrl }, features }) {
+    const { tempDirectory } = scratch.limits;
+    features.import = { open: (file) => openImport({ ...file, tempDirectory }, workerUrl) };
+    return {};
+  },
 };

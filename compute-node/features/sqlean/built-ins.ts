@@ -1,6 +1,6 @@
 /**
  * Calls SQLite's own functions, through a private connection. Their results then do not depend on the version of
- * Node.js, and their clock is that of the running statement (concurrent/statement-inputs.ts).
+ * Node.js, and their clock is that of the running statement (replay/statement-inputs.ts).
  */
 import type { Pointer, SqliteLibrary } from '../../engine/worker/sqlite/sqlite-library.ts';
 import { VALUE } from '../../engine/worker/sqlite/sql-values.ts';

@@ -1,6 +1,6 @@
 /**
  * The module `uuid`, after RFC 9562. Random bits and the time come from SQLite, so a replayed statement gets the same
- * values again (concurrent/statement-inputs.ts).
+ * values again (replay/statement-inputs.ts).
  */
 import { VALUE } from '../../engine/worker/sqlite/sql-values.ts';
 import { type Call, type Definition, NULL_RESULT, scalar } from './call.ts';

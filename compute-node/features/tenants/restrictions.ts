@@ -1,7 +1,7 @@
 /** Reads and changes a tenant's blocks and its protection against dropping. */
 import { type Restrictions, TENANT_TERM_MS, type Tenant, tenantOf } from '../../../src/register/tenant.ts';
 import { pause } from '../../cluster/io/pause.ts';
-import type { TenantAuthority } from '../../rights/tenant-authority.ts';
+import type { TenantAuthority } from '../../rights/tokens/tenant-authority.ts';
 import { interruptExpiry } from '../../timelines/clone-expiry.ts';
 import type { ComputeContext } from '../../timelines/context.ts';
 

@@ -15,7 +15,7 @@ import { longestElapsedMs } from '../../cluster/clock-readings.ts';
 import type { VolumeDirectory } from '../../cluster/io/directory.ts';
 import type { NodeEnvironment } from '../../cluster/io/environment.ts';
 import { retryUntilDeadline } from '../../cluster/io/retry.ts';
-import type { TenantAuthority, TokensInForce } from '../tenant-authority.ts';
+import type { TenantAuthority, TokensInForce } from './tenant-authority.ts';
 
 /** A token lease is renewed this often, which leaves half a second for the round trip to the primary region. */
 const RENEW_MS = 250;

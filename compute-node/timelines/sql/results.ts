@@ -38,7 +38,7 @@ export interface StatementContext {
   readonly pointInTime: PointInTime | null;
   /** The client's roles, and the volumes that they apply to. */
   readonly grants: readonly Grant[];
-  /** What the client may do with Tidemark's own copies of volumes (features/tenants/copy-rights.ts). */
+  /** What the client may do with Tidemark's own copies of volumes (rights/copy-rights.ts). */
   readonly copies?: {
     require(name: string, needed: Role, mayBeFree: boolean): Promise<unknown>;
     readable(): Promise<(name: string) => boolean>;

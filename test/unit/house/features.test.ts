@@ -3,12 +3,10 @@ import { basename, dirname, join } from 'node:path';
 import { expect, it } from 'vitest';
 import { NODE_FEATURES } from '../../../compute-node/features/node-list.ts';
 import { FEATURE_ROOTS, featureOf, readFeatureFolders } from '../../ci/features.ts';
-import { circlesOf, files, isIn } from '../../support/source-files.ts';
+import { circlesOf, ENTRY, files, isIn } from '../../support/source-files.ts';
 
 const folders = readFeatureFolders();
 const isList = (path: string): boolean => FEATURE_ROOTS.includes(dirname(path));
-/** The modules with which a process, a thread or a library starts. They pass the lists down. */
-const ENTRY = /^compute-node\/(?:main\/|thread-main\.ts$)/;
 
 /** Also finds the imports that are loaded late, and the interfaces that a file adds to. */
 function targetsOf({ path, lines, imports }: (typeof files)[number]): string[] {
@@ -34,7 +32,8 @@ it('lets only the lists, and the features that declare it, import a feature', ()
       const feature = featureOf(target);
       if (isList(target)) return ENTRY.test(file.path);
       if (feature === null) return own === undefined || !ENTRY.test(target);
-      if (isList(file.path)) return basename(target).endsWith('feature.ts');
+      if (isList(file.path))
+        return basename(target).endsWith('feature.ts') || basename(file.path) === 'exports.ts';
       return own !== undefined && (feature === own.name || own.needs?.includes(feature) === true);
     };
     return targetsOf(file).flatMap((target) => (mayImport(target) ? [] : `${file.path} imports ${target}`));

@@ -1,5 +1,5 @@
 /** Leaves the tokens and blocks of a global volume to its primary region. */
-import type { TenantAuthority } from '../../../rights/tenant-authority.ts';
+import type { TenantAuthority } from '../../../rights/tokens/tenant-authority.ts';
 import type { GlobalContext } from '../link/context.ts';
 import { changeSharedTenant } from './change.ts';
 import { readTokensInForce } from './tokens-in-force.ts';

@@ -5,7 +5,7 @@
 import { TidemarkError } from '../../../../src/base/errors.ts';
 import { type Tenant, tenantOf } from '../../../../src/register/tenant.ts';
 import type { NamedVolume } from '../../../cluster/io/directory.ts';
-import { ownAuthority, storedTokens, type TokensInForce } from '../../../rights/tenant-authority.ts';
+import { ownAuthority, storedTokens, type TokensInForce } from '../../../rights/tokens/tenant-authority.ts';
 import type { GlobalContext } from '../link/context.ts';
 import { MAX_REGIONS } from '../link/limits.ts';
 import type { TokenReport } from '../link/messages.ts';

@@ -9,7 +9,6 @@ import { badRequest, isTidemarkError } from '../../../../src/base/errors.ts';
 import type { ImportChoices, TransferProgress } from '../../../engine/api.ts';
 import { makeTempFolder } from '../../../engine/scratch/temp-folder.ts';
 import type { ComputeNode } from '../../../node.ts';
-import { openImport } from '../open-import.ts';
 import { loadDatabase, refuseUnlessEmpty } from './load-volume.ts';
 import { disconnectOf, reportProgress } from './transfer-progress.ts';
 import { MAX_SILENCE_MS } from './upload.ts';
@@ -85,7 +84,8 @@ async function importDatabase(
     const report = (progress: TransferProgress): void =>
       notify(progress, progress.doneBytes, progress.totalBytes);
     const checking = setInterval(report, CHECK_REPORT_MS, { doneBytes: 0, totalBytes: scratch.sizeBytes });
-    const source = await openImport({ ...file, tempDirectory: node.tempDirectory }, node.workerUrl)
+    const source = await node.features.import
+      .open(file)
       .catch(blameUpload)
       .finally(() => clearInterval(checking));
     const { pages, lsn } = await loadDatabase(node, into, source, report).finally(() => source.close());

@@ -30,20 +30,22 @@ async function seriesWith(count: number): Promise<readonly string[]> {
     appendsSent: 0,
     unforgottenVolumes: 0,
     monitor: { series },
-    insights: new Insights({ nowMs: () => 0 } as ConstructorParameters<typeof Insights>[0]),
     clock: { offsets: [] },
-    balancer: { status: {} },
     timelines: { pinSpace: { uses: names.map((name, i) => ({ name, ratio: i / count })) } },
-    backup: { volumes: { lagging, of: (name: string) => lagging[names.indexOf(name)] } },
-    global: {
-      held: names.map((name, lagMs) => ({
-        name,
-        lagMs,
-        region: 'eu',
-        otherRegion: 'us',
-        state: 'replicating',
-        secondaries: [{ region: 'eu', state: 'replicating', lagMs }],
-      })),
+    features: {
+      insights: new Insights({ nowMs: () => 0 } as ConstructorParameters<typeof Insights>[0]),
+      balance: { status: {} },
+      backup: { volumes: { lagging, of: (name: string) => lagging[names.indexOf(name)] } },
+      global: {
+        held: names.map((name, lagMs) => ({
+          name,
+          lagMs,
+          region: 'eu',
+          otherRegion: 'us',
+          state: 'replicating',
+          secondaries: [{ region: 'eu', state: 'replicating', lagMs }],
+        })),
+      },
     },
   };
   const node = new Proxy(parts, { get: (_, part) => parts[part] ?? {} }) as unknown as ComputeNode;

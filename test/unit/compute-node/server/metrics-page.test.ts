@@ -2,14 +2,18 @@
  * Checks that docs/reference/metrics.md lists every metric of compute and storage nodes; `npx vitest run FILE -u`
  * regenerates it. The files in docs/prometheus may use only metrics that exist.
  */
-import { readFileSync } from 'node:fs';
+import { globSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { expect, it } from 'vitest';
 
 const root = resolve(import.meta.dirname, '../../../..');
 const read = (path: string): string => readFileSync(join(root, path), 'utf8');
 
-const SOURCES = ['compute-node/server/metrics.ts', 'storage-node/metrics.ts'];
+/** The files of each table. */
+const SOURCES = [
+  ['compute-node/server/metrics.ts', ...globSync('compute-node/features/*/metrics.ts', { cwd: root }).sort()],
+  ['storage-node/metrics.ts'],
+];
 const DEFINED = /\b(gauge|counter|histogram)\(\s*'(\w+)',\s*'([^']+)'/g;
 const TABLE = /\| name \| kind \| description \|\n(?:\|.*\n)+/g;
 
@@ -19,8 +23,8 @@ interface Figure {
   readonly help: string;
 }
 
-function figuresOf(source: string): readonly Figure[] {
-  return [...read(source).matchAll(DEFINED)].map(([, kind = '', name = '', help = '']) => {
+function figuresOf(source: readonly string[]): readonly Figure[] {
+  return [...source.map(read).join('').matchAll(DEFINED)].map(([, kind = '', name = '', help = '']) => {
     return { kind, name: `tidemark_${name}`, help };
   });
 }

@@ -29,7 +29,7 @@ it.each([
   };
   const node = {
     timelines: { volumePage: async () => ({ volumes: VOLUMES }) },
-    previews: { make },
+    features: { previews: { make } },
     copies: { readable: async () => () => true },
     blocks: memoryBlocks(),
   };

@@ -70,9 +70,13 @@ it('lets an upload take as long as its bytes keep coming, and no other request',
       named = created;
       return created;
     },
-    openImport: async ({ scratch }: ImportFile) => {
-      received.push(scratch?.sizeBytes ?? 0);
-      return { pages: 0, notes: [], close: async () => {} };
+    features: {
+      import: {
+        open: async ({ scratch }: ImportFile) => {
+          received.push(scratch?.sizeBytes ?? 0);
+          return { pages: 0, notes: [], close: async () => {} };
+        },
+      },
     },
     volume: async () => ({ log: created, engine: { importDatabase: async () => ({ pages: 1, lsn: 1 }) } }),
   };
@@ -110,8 +114,12 @@ it("creates no volume for a refused file, and uses the sender's name for the fil
     runningOperations: new RunningOperations(nodeClock, 'test'),
     directory: { lookup: async () => null },
     createVolume: async (name: string) => void made.push(name),
-    openImport: async ({ name }: ImportFile) => {
-      throw new TidemarkError('UNSUPPORTED', `${name} cannot be used here`);
+    features: {
+      import: {
+        open: async ({ name }: ImportFile) => {
+          throw new TidemarkError('UNSUPPORTED', `${name} cannot be used here`);
+        },
+      },
     },
   };
   const server = await startTestServer({

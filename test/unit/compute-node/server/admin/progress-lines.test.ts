@@ -16,8 +16,10 @@ let work: (watch: Watch) => Promise<object>;
 const command = (...args: unknown[]): Promise<object> => work(args.findLast((arg) => arg !== null) as Watch);
 const node = {
   runningOperations: new RunningOperations(nodeClock, 'test'),
-  deployments: { follow: command, verify: command, switch: command, rollback: command },
-  global: { add: command, verify: command },
+  features: {
+    deploy: { follow: command, verify: command, switch: command, rollback: command },
+    global: { add: command, verify: command },
+  },
 };
 let server: Awaited<ReturnType<typeof startTestServer>>;
 

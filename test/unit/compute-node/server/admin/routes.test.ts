@@ -7,7 +7,7 @@ import { parseBody } from '../../../../../compute-node/server/admin/body.ts';
 import type { JsonObject } from '../../../../../compute-node/server/hrana/json-read.ts';
 import { ADMIN_ROUTES } from '../../../../support/clients/routes.ts';
 
-const folder = resolve(import.meta.dirname, '../../../../../compute-node/server/admin');
+const folder = resolve(import.meta.dirname, '../../../../../compute-node');
 const source = (file: string): string => readFileSync(join(folder, file), 'utf8');
 const parse = (route: AdminRoute, json: JsonObject): unknown =>
   parseBody(ADMIN_ROUTES[route].body as GenericSchema, json);
@@ -15,7 +15,7 @@ const parse = (route: AdminRoute, json: JsonObject): unknown =>
 it('has each declared route exactly once, so that none replaces the roles of another', () => {
   const declared = readdirSync(folder, { recursive: true, encoding: 'utf8' })
     .filter((file) => file.endsWith('.ts'))
-    .flatMap((file) => [...source(file).matchAll(/'([^']+)': route\b/g)].map(([, route]) => route));
+    .flatMap((file) => [...source(file).matchAll(/'(\w+ \/-\/[^']*)': route\b/g)].map(([, route]) => route));
   expect(declared.sort()).toEqual(Object.keys(ADMIN_ROUTES).sort());
 });
 
@@ -54,5 +54,5 @@ it("encodes a client's request", () => {
 });
 
 it('gives clients their types without loading server code', () => {
-  expect(source('api.ts')).not.toMatch(/^import (?!type )|^export [{*]/m);
+  expect(source('server/admin/api.ts')).not.toMatch(/^import (?!type )|^export [{*]/m);
 });

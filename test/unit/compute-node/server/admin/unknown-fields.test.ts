@@ -14,7 +14,7 @@ let server: TestServer;
 beforeAll(async () => {
   // A handler that ran would fail on this node, with another error.
   const node = {
-    backup: {},
+    features: { backup: {} },
     members: () => {},
     blocks: memoryBlocks(),
     level: { raise: () => ({ level: 1 }) },

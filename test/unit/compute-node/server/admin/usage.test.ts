@@ -27,7 +27,7 @@ it.each([
     const client = { ...ANONYMOUS_CLIENT, grants: [{ volumes, role }], binding };
     const search = new URLSearchParams('partial=true');
     const context = {
-      node: { usage, clock, copies },
+      node: { features: { tenants: { usage } }, clock, copies },
       client,
       name: 'acme',
       search,
@@ -49,7 +49,7 @@ it.each(['GET /-/usage', 'GET /-/volumes/NAME/usage'] as const)(
   async (route) => {
     const search = new URLSearchParams('form=2027-01-01');
     const context = {
-      node: { usage, clock, copies },
+      node: { features: { tenants: { usage } }, clock, copies },
       client: ANONYMOUS_CLIENT,
       search,
     } as unknown as RouteContext;
@@ -68,7 +68,7 @@ it.each([
   const ask = (text: string, differences: object) => {
     const report = () => ({ isComplete: true, omittedTenants: 0, ...differences });
     return USAGE_ROUTES[route].handle({
-      node: { usage: { report, page: report }, clock, copies },
+      node: { features: { tenants: { usage: { report, page: report } } }, clock, copies },
       client: { grants: [{ volumes: 'ac*', role: 'read' }] },
       search: new URLSearchParams(text),
     } as unknown as RouteContext);

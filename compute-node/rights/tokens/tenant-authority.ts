@@ -1,8 +1,8 @@
 /** Says where a tenant's tokens and blocks are decided. A cluster decides alone, unless a feature shares them with others. */
-import type { VolumeId } from '../../src/log/lsn.ts';
-import { type Tenant, tenantOf } from '../../src/register/tenant.ts';
-import type { NamedVolume } from '../../src/register/values.ts';
-import type { VolumeDirectory } from '../cluster/io/directory.ts';
+import type { VolumeId } from '../../../src/log/lsn.ts';
+import { type Tenant, tenantOf } from '../../../src/register/tenant.ts';
+import type { NamedVolume } from '../../../src/register/values.ts';
+import type { VolumeDirectory } from '../../cluster/io/directory.ts';
 
 export interface TokensInForce {
   /** The tenant's id in this region. */
