@@ -23,7 +23,8 @@ const SOURCE = /^(?:bench|cli|client|compute-node|console|proto|src|storage-node
 const DOCUMENT = /^docs\/|^[^/]+\.md$/;
 /** A test file has its fingerprint beside its cost. */
 const NO_INPUT = /^test\/(?:.*\.test\.ts|costs\.tsv|passed\.tsv)$/;
-const SHARED_BY_TESTS = /^test\/(?:ci|fixtures|support\/vitest)\/|^test\/[^/]+$/;
+const SHARED_BY_TESTS =
+  /^test\/(?:ci|fixtures|support\/vitest)\/|^test\/[^/]+$|^test\/.*\/package[\w-]*\.json$/;
 /** The console's page and its unit tests are outside the folders of features. */
 const CONSOLE = /^(?:test\/unit\/)?console\//;
 

@@ -95,6 +95,7 @@ describe('a change', () => {
     'new-folder/a.ts',
     'test/ci/jobs.ts',
     'test/fixtures/old/data',
+    'test/pictures/package-lock.json',
     'test/support/vitest/setup.ts',
     'test/unused/data.txt',
   ])('of %s selects everything', (path) => {
