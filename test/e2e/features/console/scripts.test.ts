@@ -320,7 +320,7 @@ describe.skipIf(isSkipped)('a script in the console', () => {
 });
 
 it.skipIf(isSkipped)('the console says what a script had committed when its primary was killed', async () => {
-  const cluster = await RealCluster.start();
+  const cluster = await RealCluster.start({ separate: [] });
   const sql = async (node: string, text: string) =>
     (await postJson(`${cluster.url(node)}/main/`, { statements: [text] })).body;
   try {
