@@ -3,7 +3,7 @@ import type { Cost, Costs } from './costs.ts';
 import type { Job } from './jobs.ts';
 
 /** How long a run may take on two cores, by what has changed. */
-export const BUDGET_MINUTES = { feature: 15, widelyUsedFeature: 22, core: 40, all: 62 } as const;
+export const BUDGET_MINUTES = { feature: 15, widelyUsedFeature: 25, core: 40, all: 62 } as const;
 export const PARTS = 32;
 /** Parts are added up to this estimate, which leaves a margin to the smallest budget. */
 const FILLED_MINUTES = 13;
