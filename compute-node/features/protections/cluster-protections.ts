@@ -4,32 +4,30 @@
  * change it.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { parseLocation } from '../../../src/adapters/object-store/location.ts';
 import { within } from '../../../src/adapters/within.ts';
 import { deadlinesOf } from '../../../src/base/deadlines.ts';
 import { isTidemarkError, type TidemarkError } from '../../../src/base/errors.ts';
 import type { Timer } from '../../../src/env/env.ts';
-import { NO_VOLUME } from '../../../src/messages/status.ts';
-import { WRITE_QUORUM } from '../../../src/quorum/quorum.ts';
 import {
-  decodeProtections,
-  encodeProtections,
-  type Home,
-  PROTECTIONS_KEY,
   type ProtectionName,
   type Protections,
   type RecordedBackup,
 } from '../../../src/register/protections.ts';
-import type { ClusterNode } from '../../../src/register/values.ts';
-import type { VolumeDirectory } from '../../cluster/io/directory.ts';
-import type { StorageNodeClients } from '../../cluster/io/registers.ts';
-import { readStatuses } from '../../cluster/io/status/read-statuses.ts';
 import { isStoragePlain } from '../../cluster/io/status/storage-encryption.ts';
-import { limitsOf } from '../backup/config.ts';
 import type { BackupDestination } from '../backup/destination.ts';
-import { homeOf, kinshipOf } from './home.ts';
-import { lookInto, openRecordedStore, refuseToLockOthersOut, type StoreOptions } from './recorded-store.ts';
-import { type Decision, decide, noMasterKey, type OwnSettings, TO_END_BACKUP, tokensOf } from './rules.ts';
+import { ProtectionNotes } from './notes.ts';
+import { ownSettingsOf, type ProtectionsOptions } from './own-settings.ts';
+import { changeRecord, readRecord, replaceRecord } from './record.ts';
+import { destinationOf } from './recorded-store.ts';
+import {
+  copyText,
+  decide,
+  type Decision,
+  follow,
+  isSameBackup,
+  type OwnSettings,
+  tokensOf,
+} from './rules.ts';
 
 /** A running node follows a change of the record within this time. */
 const REVIEW_MS = 2_000;
@@ -37,23 +35,6 @@ const REVIEW_MS = 2_000;
 const REVIEWS_PER_SURVEY = 30;
 /** How long a closing node waits to record that its store is in use. */
 const LAST_NOTE_MS = 2_000;
-
-export interface ProtectionSettings {
-  /** Null if the node checks no tokens, and absent if it serves no clients. */
-  readonly tokens?: OwnSettings['tokens'];
-  /** The protections for which this node's settings replace the record, even if they are weaker. */
-  readonly overridden?: readonly ProtectionName[] | undefined;
-  /** True if the node starts again because the record has changed. The record then prevails over its settings. */
-  readonly isRestart?: boolean;
-}
-
-export interface ProtectionsOptions extends ProtectionSettings, StoreOptions {
-  readonly directory: VolumeDirectory;
-  readonly clients: StorageNodeClients;
-  /** The storage nodes that the operator has listed. */
-  readonly nodes: readonly ClusterNode[];
-  readonly clusterName?: string | undefined;
-}
 
 export class ClusterProtections {
   /** Null if the node makes no backups. The node closes it. */
@@ -73,7 +54,7 @@ export class ClusterProtections {
   #reviews = 0;
   #timer: Timer | null = null;
   #isClosed = false;
-  #notingUse: Promise<void> | null = null;
+  readonly #notes: ProtectionNotes;
 
   /** Rejects with BAD_REQUEST, WRONG_KEY or IO_ERROR if the node lacks a protection, and with NO_QUORUM. */
   static async settle(options: ProtectionsOptions): Promise<ClusterProtections> {
@@ -105,6 +86,14 @@ export class ClusterProtections {
     this.destination = destination;
     this.#backup = decision.backup;
     this.#record = decision.record;
+    this.#notes = new ProtectionNotes({
+      clients: options.clients,
+      destination,
+      backupUrl: decision.backup?.url,
+      record: () => this.#record,
+      change: (change) => this.#change(change),
+      inBackground: (work) => this.#inBackground(work),
+    });
     this.#problem = this.#isRecorded ? copyText(decision) : UNRECORDED;
     if (this.#problem !== null) options.logger.log('warn', this.#problem);
     if (options.overridden?.length && !options.isRestart) {
@@ -134,9 +123,8 @@ export class ClusterProtections {
   async close(): Promise<void> {
     this.#isClosed = true;
     this.#timer?.cancel();
-    const noting = Promise.resolve(this.#notingUse).then(() => this.#noteUse());
     const { timers } = this.#options;
-    await within(timers, LAST_NOTE_MS * deadlinesOf(timers).factor, noting, undefined);
+    await within(timers, LAST_NOTE_MS * deadlinesOf(timers).factor, this.#notes.noteLastUse(), undefined);
   }
 
   get #isRecorded(): boolean {
@@ -169,9 +157,9 @@ export class ClusterProtections {
       this.#problem = problem;
       this.#followed = recorded;
     }
-    if (isSurvey) void this.#inBackground(this.#noteEncryption());
-    void this.#noteUse();
-    await this.#noteAddresses(own.home);
+    if (isSurvey) void this.#inBackground(this.#notes.noteEncryption());
+    void this.#notes.noteUse();
+    await this.#notes.noteAddresses(own.home);
   }
 
   /** An override that is not recorded yet holds only against the protection that the start found. */
@@ -209,50 +197,9 @@ export class ClusterProtections {
     return copyText(decision);
   }
 
-  async #noteEncryption(): Promise<void> {
-    if (this.#record.isEncrypted) return;
-    const { clients } = this.#options;
-    const request = { clusterId: '', onlyVolume: NO_VOLUME };
-    const heard = [...(await readStatuses(clients, [...clients.keys()], request)).values()];
-    if (heard.length >= WRITE_QUORUM && heard.every(({ masterKey }) => masterKey))
-      await this.#change((record) => ({ ...record, isEncrypted: true }));
-  }
-
-  /** Reviews do not wait for this, because a store may hang. */
-  #noteUse(): Promise<void> {
-    const note = async (): Promise<void> => {
-      if (this.destination === null || this.#record.backup?.isUsed !== false) return;
-      if ((await lookInto(this.destination)) === 'objects') await this.#changeBackup({ isUsed: true });
-    };
-    this.#notingUse ??= this.#inBackground(note()).finally(() => {
-      this.#notingUse = null;
-    });
-    return this.#notingUse;
-  }
-
-  /** The cluster stays at home while its storage nodes are replaced one after another. */
-  async #noteAddresses({ addresses }: Home): Promise<void> {
-    const home = this.#record.backup?.home;
-    if (home !== undefined && this.#backup !== null && !isDeepStrictEqual(home.addresses, addresses))
-      await this.#changeBackup({ home: { ...home, addresses } });
-  }
-
-  #changeBackup(fields: Partial<RecordedBackup>): Promise<void> {
-    return this.#change(({ backup, ...rest }) => ({
-      ...rest,
-      backup: backup !== null && backup.url === this.#backup?.url ? { ...backup, ...fields } : backup,
-    }));
-  }
-
   async #change(change: (record: Protections) => Protections): Promise<void> {
     if (!this.#isRecorded) return;
-    const { registers, metadata } = this.#options.directory;
-    const { content } = await registers.change(PROTECTIONS_KEY, metadata, (bytes) => {
-      const current = decodeProtections(bytes);
-      const next = change(current);
-      return isDeepStrictEqual(next, current) ? null : encodeProtections(next);
-    });
-    this.#record = decodeProtections(content.value);
+    this.#record = await changeRecord(this.#options.directory, change);
   }
 
   /** The next review repeats whatever has failed. */
@@ -266,75 +213,6 @@ export class ClusterProtections {
 
 const UNRECORDED =
   "the storage nodes have not recorded this compute node's protections yet. Check that they have room.";
-
-function ownSettingsOf(options: ProtectionsOptions): OwnSettings {
-  const { tokens, backup, overridden = [], directory, nodes, clusterName = '' } = options;
-  const { url, days, volumes, keySource = null } = backup ?? {};
-  const { keepMs } = limitsOf({ ...backup, url: url ?? '', keySource });
-  const all = directory.cluster.nodes;
-  const listed = all.filter(({ nodeId }) => nodes.some((node) => node.nodeId === nodeId));
-  return {
-    tokens,
-    backup: {
-      url: url === undefined ? undefined : parseLocation(url).url,
-      keepMs: days === undefined ? undefined : Math.min(Math.round(keepMs), Number.MAX_SAFE_INTEGER),
-      volumes,
-    },
-    hasMasterKey: keySource !== null,
-    overridden,
-    home: homeOf(clusterName, all),
-    kinshipTo: (recorded) => kinshipOf(homeOf(clusterName, listed), recorded),
-  };
-}
-
-/** Decides as for a node that has no settings for the backup, and leaves the record as it is. */
-function follow(record: Protections, own: OwnSettings): Decision {
-  const tokens = own.tokens === null ? null : undefined;
-  return { record, backup: decide(record, { ...own, tokens, backup: {}, overridden: [] }).backup };
-}
-
-async function destinationOf(
-  { backup }: Decision,
-  options: ProtectionsOptions,
-): Promise<BackupDestination | null> {
-  if (backup === null) return null;
-  if (!backup.isEncrypted && !(await isStoragePlain(options.clients))) throw noMasterKey();
-  const destination = await openRecordedStore(backup, options);
-  if (!options.overridden?.includes('backup'))
-    await refuseToLockOthersOut(destination, options.directory.cluster.clusterId, options.timers);
-  return destination;
-}
-
-async function readRecord({ registers, metadata }: VolumeDirectory): Promise<Protections> {
-  return decodeProtections((await registers.read(PROTECTIONS_KEY, metadata)).value);
-}
-
-async function replaceRecord(
-  { registers, metadata }: VolumeDirectory,
-  before: Protections,
-  after: Protections,
-): Promise<'recorded' | 'changed meanwhile' | 'failed'> {
-  if (isDeepStrictEqual(before, after)) return 'recorded';
-  try {
-    const { content } = await registers.change(PROTECTIONS_KEY, metadata, (bytes) =>
-      isDeepStrictEqual(decodeProtections(bytes), before) ? encodeProtections(after) : null,
-    );
-    return isDeepStrictEqual(decodeProtections(content.value), after) ? 'recorded' : 'changed meanwhile';
-  } catch (error) {
-    if (!isTidemarkError(error)) throw error;
-    return 'failed';
-  }
-}
-
-function isSameBackup(a: RecordedBackup | null, b: RecordedBackup | null): boolean {
-  return a?.url === b?.url && a?.keepMs === b?.keepMs && isDeepStrictEqual(a?.volumes, b?.volumes);
-}
-
-function copyText({ record, backup }: Decision): string | null {
-  if (record.backup === null || backup !== null) return null;
-  const { url } = record.backup;
-  return `this cluster has no backup, because it is a copy of the one that backs up to ${url}. Give it another --backup, or ${TO_END_BACKUP}. If it replaces that cluster, start once with --override-protection backup --backup ${url}.`;
-}
 
 function errorOf(check: () => unknown): TidemarkError | null {
   try {

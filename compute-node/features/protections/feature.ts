@@ -1,7 +1,8 @@
 /** Holds every compute node to the tokens, the backup and the encryption that its cluster has recorded. */
 import { type ComputeNodeConfig, isSet } from '../../server/config.ts';
 import type { ServedFeature } from '../../server/served-feature.ts';
-import { ClusterProtections, type ProtectionSettings } from './cluster-protections.ts';
+import { ClusterProtections } from './cluster-protections.ts';
+import type { ProtectionSettings } from './own-settings.ts';
 import { type ProtectionsReport, protectionsReport } from './report.ts';
 import type { OwnTokens } from './rules.ts';
 

@@ -1,29 +1,35 @@
-/** Opens the store that the cluster has recorded, unless this process has the wrong key for it. */
-import type { Logger } from '../../../src/adapters/logger.ts';
 import { within } from '../../../src/adapters/within.ts';
 import { DAY_MS } from '../../../src/backup/limits.ts';
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import type { Timers } from '../../../src/env/env.ts';
 import type { RecordedBackup } from '../../../src/register/protections.ts';
+import { isStoragePlain } from '../../cluster/io/status/storage-encryption.ts';
 import { hasBackups } from '../backup/awaited-store.ts';
-import type { BackupSettings } from '../backup/config.ts';
 import type { BackupDestination } from '../backup/destination.ts';
+import type { ProtectionsOptions, StoreOptions } from './own-settings.ts';
+import { type Decision, noMasterKey } from './rules.ts';
 
 /** A store that does not respond delays a start by this long. */
 const LOOK_TIMEOUT_MS = 5_000;
 
-export interface StoreOptions {
-  readonly backup?: BackupSettings | undefined;
-  readonly tempDirectory: string;
-  readonly timers: Timers;
-  readonly logger: Logger;
+/** Returns null if the node makes no backups. Rejects with WRONG_KEY or IN_USE. */
+export async function destinationOf(
+  { backup }: Decision,
+  options: ProtectionsOptions,
+): Promise<BackupDestination | null> {
+  if (backup === null) return null;
+  if (!backup.isEncrypted && !(await isStoragePlain(options.clients))) throw noMasterKey();
+  const destination = await openRecordedStore(backup, options);
+  if (!options.overridden?.includes('backup'))
+    await refuseToLockOthersOut(destination, options.directory.cluster.clusterId, options.timers);
+  return destination;
 }
 
 /**
  * Rejects with WRONG_KEY if the store has another master key. A store that is unusable or not mounted is only logged:
  * the node serves SQL, and its backup fails until the store is back (awaited-store.ts).
  */
-export async function openRecordedStore(
+async function openRecordedStore(
   { url, keepMs, volumes, isUsed }: RecordedBackup,
   { backup: own, tempDirectory, timers, logger }: StoreOptions,
 ): Promise<BackupDestination> {
@@ -42,7 +48,7 @@ export async function openRecordedStore(
 }
 
 /** Closes the destination and rejects with IN_USE if its master key would stop another cluster's uploads. */
-export async function refuseToLockOthersOut(
+async function refuseToLockOthersOut(
   destination: BackupDestination,
   clusterId: string,
   timers: Timers,

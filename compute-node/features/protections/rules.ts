@@ -6,6 +6,7 @@
  * 2. A node that lacks a recorded protection takes it from the record, or does not start.
  * 3. A cluster that may be a copy uses the recorded store only if the operator says so.
  */
+import { isDeepStrictEqual } from 'node:util';
 import { matchesVolume } from '../../../src/access/roles.ts';
 import { DAY_MS, DEFAULT_BACKUP_LIMITS } from '../../../src/backup/limits.ts';
 import { badRequest, TidemarkError } from '../../../src/base/errors.ts';
@@ -77,6 +78,23 @@ export function tokensOf(recorded: RequiredTokens | null, own: OwnSettings['toke
     );
   }
   return { audience: own.audience, issuer: own.issuer };
+}
+
+/** Decides as for a node that has no settings for the backup, and leaves the record as it is. */
+export function follow(record: Protections, own: OwnSettings): Decision {
+  const tokens = own.tokens === null ? null : undefined;
+  return { record, backup: decide(record, { ...own, tokens, backup: {}, overridden: [] }).backup };
+}
+
+export function isSameBackup(a: RecordedBackup | null, b: RecordedBackup | null): boolean {
+  return a?.url === b?.url && a?.keepMs === b?.keepMs && isDeepStrictEqual(a?.volumes, b?.volumes);
+}
+
+/** Says what the operator of a copy must do, or returns null. */
+export function copyText({ record, backup }: Decision): string | null {
+  if (record.backup === null || backup !== null) return null;
+  const { url } = record.backup;
+  return `this cluster has no backup, because it is a copy of the one that backs up to ${url}. Give it another --backup, or ${TO_END_BACKUP}. If it replaces that cluster, start once with --override-protection backup --backup ${url}.`;
 }
 
 export function noMasterKey(): TidemarkError {

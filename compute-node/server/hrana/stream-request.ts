@@ -3,8 +3,9 @@
 import { assertNever } from '../../../src/base/assert.ts';
 import { type Lsn, NO_LSN } from '../../../src/log/lsn.ts';
 import type { Statement, Step } from '../../engine/api.ts';
+import type { BatchRequest } from '../../session/batch-request.ts';
 import type { Consistency } from '../../session/consistency.ts';
-import type { BatchRequest, SessionStream } from '../../session/session-stream.ts';
+import type { SessionStream } from '../../session/session-stream.ts';
 import type { RequestText } from '../../session/transaction-effect.ts';
 import type { BufferAccount } from './buffer-budget.ts';
 import { failureOf, ResultCollector } from './collect-result.ts';
