@@ -1,9 +1,7 @@
 /** A start whose override the storage nodes had no room to record tries again in the background. */
 import { expect, it, vi } from 'vitest';
-import {
-  ClusterProtections,
-  type ProtectionsOptions,
-} from '../../../../../compute-node/features/protections/cluster-protections.ts';
+import { ClusterProtections } from '../../../../../compute-node/features/protections/cluster-protections.ts';
+import type { ProtectionsOptions } from '../../../../../compute-node/features/protections/own-settings.ts';
 import { silentLogger } from '../../../../../src/adapters/logger.ts';
 import { TidemarkError } from '../../../../../src/base/errors.ts';
 import {
