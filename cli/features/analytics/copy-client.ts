@@ -7,6 +7,7 @@ import {
   removeAbandonedFolders,
   type TempFolder,
 } from '../../../compute-node/engine/scratch/temp-folder.ts';
+import { tokensOf } from '../../../compute-node/engine/sql/tokens.ts';
 import { firstWords } from '../../../compute-node/engine/sql/words.ts';
 import type { OnEvent, SqlClient, SqlStatement } from '../../../compute-node/sql-client/sql-client.ts';
 import { deferred } from '../../../src/base/cleanup.ts';
@@ -257,8 +258,11 @@ function requireHarmless(type: StatementType, sql: string, path: string): void {
       'UNSUPPORTED',
       'ATTACH and DETACH are not supported, because the copy is read-only',
     );
-  const target =
-    type === COPY ? /.*\bTO\s*'((?:[^']|'')*)'/is.exec(sql)?.[1]?.replaceAll("''", "'") : undefined;
-  if (target !== undefined && existsSync(target) && realpathSync(target) === realpathSync(path))
-    throw badRequest(`${target} is the copy, which is read-only`, { nextStep: 'Choose another file.' });
+  if (type !== COPY) return;
+  // DuckDB takes a file's name in either kind of quotes, and no COPY has a use for the copy's own file.
+  const target = tokensOf(sql).find(
+    ({ text }) => existsSync(text) && realpathSync(text) === realpathSync(path),
+  );
+  if (target !== undefined)
+    throw badRequest(`${target.text} is the copy, which is read-only`, { nextStep: 'Choose another file.' });
 }

@@ -22,6 +22,7 @@ const MAY_LEX: Readonly<Record<string, readonly string[]>> = {
     'deploy/plan/maps.ts',
     'diff/restore-select.ts',
     'analytics/check-statement.ts',
+    'analytics/copy-client.ts',
   ],
   'splits, completes or rewrites text': [
     'shell/splitter.ts',
@@ -82,7 +83,6 @@ const MAY_SEARCH: Readonly<Record<string, readonly string[]>> = {
     'import/vector-indexes.ts',
   ],
   "reads what is not SQLite's SQL: DuckDB's, a flag, a comment, any file, or a NUL": [
-    'analytics/copy-client.ts',
     'analytics/counterexamples.ts',
     'deploy/follow-options.ts',
     'migrate/formats/markers.ts',

@@ -229,6 +229,7 @@ it('prints exact values, keeps its default copy private, and refuses to change i
     'create table u (a int)',
     "attach ':memory:' as x",
     `copy t to ${textLiteral(path)}`,
+    `copy t to /* to 'other.csv' */ "${path}"`,
     'use memory; detach copy',
   ];
   const refused = await analyze(
