@@ -2,6 +2,6 @@
 export interface Feature {
   /** The name of its folder. */
   readonly name: string;
-  /** The other features whose files it imports. The house's tests and CI read this list. */
+  /** The other features whose files it imports, or without which it cannot work. The house's tests and CI read this list. */
   readonly needs: readonly string[];
 }

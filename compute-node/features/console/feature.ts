@@ -4,6 +4,18 @@ import { Console } from './console.ts';
 
 export const consoleFeature: ServedFeature = {
   name: 'console',
-  needs: [],
+  needs: [
+    'backup',
+    'changes',
+    'deploy',
+    'diff',
+    'export',
+    'global',
+    'import',
+    'insights',
+    'models',
+    'previews',
+    'vectors',
+  ],
   serve: () => new Console(),
 };

@@ -26,7 +26,7 @@ declare module '../../server/admin/api.ts' {
 
 export const deployFeature: ServedFeature = {
   name: 'deploy',
-  needs: ['changes', 'diff', 'regexp', 'sqlean', 'vectors'],
+  needs: ['changes', 'diff', 'fates', 'regexp', 'sqlean', 'vectors'],
   routes: DEPLOYMENT_ROUTES,
   start({ context, settings, sql, modes, timelines, features }) {
     const { backups, directory } = context;

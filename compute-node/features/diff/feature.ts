@@ -15,7 +15,7 @@ declare module '../../server/admin/api.ts' {
 
 export const diffFeature: ServedFeature = {
   name: 'diff',
-  needs: ['sqlean', 'vectors'],
+  needs: ['changesets', 'sqlean', 'vectors'],
   routes: DIFF_ROUTES,
   start({ context, timelines, features }) {
     features.diff = new Differences(context, timelines);

@@ -11,7 +11,7 @@ declare module '../../server/config.ts' {
 
 export const modelsFeature: ServedFeature = {
   name: 'models',
-  needs: ['vectors'],
+  needs: [],
   serve: async ({ config }) => ({
     nodeOptions: { external: await openModels(config.models, config.logger) },
   }),

@@ -1,9 +1,11 @@
 /** Checks that a feature can be removed: only the lists, and the features that declare it, import it. */
+import { readFileSync } from 'node:fs';
+import { ROOT } from '../../ci/costs.ts';
 import { basename, dirname, join } from 'node:path';
 import { expect, it } from 'vitest';
 import { NODE_FEATURES } from '../../../compute-node/features/node-list.ts';
 import { FEATURE_ROOTS, featureOf, readFeatureFolders } from '../../ci/features.ts';
-import { circlesOf, ENTRY, files, isIn } from '../../support/source-files.ts';
+import { circlesOf, ENTRY, files, filesWithConsole, isIn } from '../../support/source-files.ts';
 
 const folders = readFeatureFolders();
 const isList = (path: string): boolean => FEATURE_ROOTS.includes(dirname(path));
@@ -26,8 +28,10 @@ it('gives every feature an entry, which a list imports', () => {
 });
 
 it('lets only the lists, and the features that declare it, import a feature', () => {
-  const broken = files.flatMap((file) => {
-    const own = folders.find(({ folder }) => isIn(file.path, folder));
+  const broken = filesWithConsole.flatMap((file) => {
+    // The pages of the console are built apart from the folder that serves them.
+    const path = file.path.replace(/^console\//, 'compute-node/features/console/');
+    const own = folders.find(({ folder }) => isIn(path, folder));
     const mayImport = (target: string): boolean => {
       const feature = featureOf(target);
       if (isList(target)) return ENTRY.test(file.path);
@@ -52,4 +56,12 @@ it("starts each of a node's features after those that it needs", () => {
   const names = NODE_FEATURES.map(({ name }) => name);
   const early = NODE_FEATURES.filter(({ needs }, at) => needs.some((name) => names.indexOf(name) > at));
   expect(early.map(({ name }) => name)).toEqual([]);
+});
+
+it('lists every feature in docs/ARCHITECTURE.md', () => {
+  const page = readFileSync(join(ROOT, 'docs/ARCHITECTURE.md'), 'utf8');
+  const rows = page.slice(page.indexOf('## Features')).matchAll(/^\| `([\w-]+)` \|/gm);
+  expect([...rows].map(([, name]) => name).sort()).toEqual(
+    [...new Set(folders.map(({ name }) => name))].sort(),
+  );
 });

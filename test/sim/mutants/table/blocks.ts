@@ -4,7 +4,7 @@ import type { Mutant } from '../mutant.ts';
 const BLOCKS = 'compute-node/rights/blocks.ts';
 const GUARD = 'compute-node/rights/guarded-connection.ts';
 const WRITE_BLOCK = 'compute-node/engine/worker/write-block.ts';
-const BLOCK_TESTS = 'test/unit/compute-node/features/tenants/blocks/blocks.test.ts';
+const BLOCK_TESTS = 'test/unit/compute-node/rights/blocks.test.ts';
 const ENGINE_TESTS = 'test/unit/compute-node/engine/write-block.test.ts';
 
 export const BLOCK_MUTANTS: readonly Mutant[] = [

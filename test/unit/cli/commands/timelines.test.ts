@@ -14,7 +14,7 @@ import type { ComputeNode } from '../../../../compute-node/node.ts';
 import { adminHandler } from '../../../../compute-node/server/admin/handler.ts';
 import { replyError } from '../../../../compute-node/server/transport/http-reply.ts';
 import { MemoryTimelines } from '../../../support/compute/memory-timelines.ts';
-import { memoryBlocks } from '../../../support/features/tenants/memory-blocks.ts';
+import { memoryBlocks } from '../../../support/compute/memory-blocks.ts';
 
 let timelines: MemoryTimelines;
 let server: Server;

@@ -8,7 +8,7 @@ import { ROUTE_TABLE } from '../../../../../compute-node/main/route-table.ts';
 import type { ComputeNode } from '../../../../../compute-node/node.ts';
 import { adminHandler } from '../../../../../compute-node/server/admin/handler.ts';
 import { startTestServer } from '../../../../support/clients/hrana-server.ts';
-import { memoryBlocks } from '../../../../support/features/tenants/memory-blocks.ts';
+import { memoryBlocks } from '../../../../support/compute/memory-blocks.ts';
 import { extendClone } from '../../../../../cli/features/previews/clone.ts';
 
 const VOLUMES = [{ name: 'tenant' }, { name: 'preview', expiresAtMicros: 1 }];

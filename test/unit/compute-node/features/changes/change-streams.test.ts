@@ -25,7 +25,7 @@ import { encodeRetention } from '../../../../../src/register/codec.ts';
 import type { PointInTime } from '../../../../../src/timeline/point-in-time.ts';
 import { StorageCluster, TEST_CLUSTER } from '../../../../support/storage/storage-cluster.ts';
 import { TEST_LAL, TestVolume } from '../../../../support/storage/storage-volume.ts';
-import { memoryBlocks } from '../../../../support/features/tenants/memory-blocks.ts';
+import { memoryBlocks } from '../../../../support/compute/memory-blocks.ts';
 
 let streams: ChangeStreams;
 let floor: number;

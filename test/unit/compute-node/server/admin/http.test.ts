@@ -15,7 +15,7 @@ import { RunningOperations } from '../../../../../compute-node/operations/runnin
 import { nodeClock } from '../../../../../src/adapters/clock.ts';
 import { startTestServer } from '../../../../support/clients/hrana-server.ts';
 import { PeerAgents } from '../../../../../src/adapters/tls/agents.ts';
-import { memoryBlocks } from '../../../../support/features/tenants/memory-blocks.ts';
+import { memoryBlocks } from '../../../../support/compute/memory-blocks.ts';
 
 const requestOf = (): PassThrough & IncomingMessage =>
   Object.assign(new PassThrough(), { headers: {} }) as unknown as PassThrough & IncomingMessage;

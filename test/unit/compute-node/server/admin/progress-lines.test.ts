@@ -6,7 +6,7 @@ import { adminHandler } from '../../../../../compute-node/server/admin/handler.t
 import { nodeClock } from '../../../../../src/adapters/clock.ts';
 import { TidemarkError } from '../../../../../src/base/errors.ts';
 import { startTestServer } from '../../../../support/clients/hrana-server.ts';
-import { memoryBlocks } from '../../../../support/features/tenants/memory-blocks.ts';
+import { memoryBlocks } from '../../../../support/compute/memory-blocks.ts';
 
 interface Watch {
   onProgress(progress: object): void;

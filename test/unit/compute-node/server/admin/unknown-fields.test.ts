@@ -7,7 +7,7 @@ import { refuseUnknownFields } from '../../../../../compute-node/server/admin/bo
 import { adminHandler } from '../../../../../compute-node/server/admin/handler.ts';
 import { startTestServer, type TestServer } from '../../../../support/clients/hrana-server.ts';
 import { ADMIN_ROUTES } from '../../../../support/clients/routes.ts';
-import { memoryBlocks } from '../../../../support/features/tenants/memory-blocks.ts';
+import { memoryBlocks } from '../../../../support/compute/memory-blocks.ts';
 
 let server: TestServer;
 

@@ -1,9 +1,9 @@
 /** A group's token is exchanged only for bindings of its members, and no binding outlasts its reason. */
 import { afterEach, expect, it, vi } from 'vitest';
-import { ownAuthority } from '../../../../../compute-node/rights/tokens/tenant-authority.ts';
-import { Groups } from '../../../../../compute-node/rights/tokens/groups.ts';
-import { closeRegions, common } from '../../../../support/features/global/memory-regions.ts';
-import { outcomeOf, twoNodes } from '../../../../support/features/tenants/token-cases/rig.ts';
+import { ownAuthority } from '../../../../compute-node/rights/tokens/tenant-authority.ts';
+import { Groups } from '../../../../compute-node/rights/tokens/groups.ts';
+import { closeRegions, common } from '../../../support/features/global/memory-regions.ts';
+import { outcomeOf, twoNodes } from '../../../support/features/tenants/token-cases/rig.ts';
 
 afterEach(closeRegions);
 

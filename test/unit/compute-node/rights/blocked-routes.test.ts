@@ -1,11 +1,11 @@
 /** What blocks mean to the admin routes, and which changes of restrictions are accepted. */
 import { expect, it } from 'vitest';
-import { RESTRICTION_ROUTES } from '../../../../../../compute-node/features/tenants/restriction-routes.ts';
-import { parseBody } from '../../../../../../compute-node/server/admin/body.ts';
-import type { RouteContext } from '../../../../../../compute-node/server/admin/route.ts';
-import { requireUnblocked } from '../../../../../../compute-node/server/admin/blocked-routes.ts';
-import { ADMIN_ROUTES } from '../../../../../support/clients/routes.ts';
-import { MemoryTenants, memoryBlocks } from '../../../../../support/features/tenants/memory-blocks.ts';
+import { RESTRICTION_ROUTES } from '../../../../compute-node/features/tenants/restriction-routes.ts';
+import { parseBody } from '../../../../compute-node/server/admin/body.ts';
+import type { RouteContext } from '../../../../compute-node/server/admin/route.ts';
+import { requireUnblocked } from '../../../../compute-node/server/admin/blocked-routes.ts';
+import { ADMIN_ROUTES } from '../../../support/clients/routes.ts';
+import { MemoryTenants, memoryBlocks } from '../../../support/compute/memory-blocks.ts';
 
 /** The routes that neither show nor change a volume's data, and those of backups, replication and drops. V is volumes/NAME. */
 const UNAFFECTED = {

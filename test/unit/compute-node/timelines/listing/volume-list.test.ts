@@ -1,21 +1,18 @@
 /** The paged list and the purposes, over storage nodes that consist of their registers. */
 import { expect, it } from 'vitest';
-import { SkewedPeriodRegisters } from '../../../../../../compute-node/cluster/io/skewed-periods.ts';
-import { VolumeListing } from '../../../../../../compute-node/cluster/io/volume-listing.ts';
-import { VolumeRecords } from '../../../../../../compute-node/cluster/io/volume-records.ts';
-import { VolumeSettingsRegisters } from '../../../../../../compute-node/cluster/io/volume-settings.ts';
-import {
-  type VolumeFilter,
-  VolumeList,
-} from '../../../../../../compute-node/timelines/listing/volume-list.ts';
-import { readPageRequest, VOLUME_ORDERS } from '../../../../../../src/access/paging.ts';
-import { softCrc32 } from '../../../../../../src/base/crc32.ts';
-import { encodeEnvelope } from '../../../../../../src/base/envelope.ts';
-import { NO_LSN, type VolumeId } from '../../../../../../src/log/lsn.ts';
-import { encodeRetention, encodeSettings } from '../../../../../../src/register/codec.ts';
-import { DEFAULT_MODE } from '../../../../../../src/register/mode.ts';
-import type { SettingsValue } from '../../../../../../src/register/values.ts';
-import { AcceptorCluster, NINE } from '../../../../../support/storage/acceptor-cluster.ts';
+import { SkewedPeriodRegisters } from '../../../../../compute-node/cluster/io/skewed-periods.ts';
+import { VolumeListing } from '../../../../../compute-node/cluster/io/volume-listing.ts';
+import { VolumeRecords } from '../../../../../compute-node/cluster/io/volume-records.ts';
+import { VolumeSettingsRegisters } from '../../../../../compute-node/cluster/io/volume-settings.ts';
+import { type VolumeFilter, VolumeList } from '../../../../../compute-node/timelines/listing/volume-list.ts';
+import { readPageRequest, VOLUME_ORDERS } from '../../../../../src/access/paging.ts';
+import { softCrc32 } from '../../../../../src/base/crc32.ts';
+import { encodeEnvelope } from '../../../../../src/base/envelope.ts';
+import { NO_LSN, type VolumeId } from '../../../../../src/log/lsn.ts';
+import { encodeRetention, encodeSettings } from '../../../../../src/register/codec.ts';
+import { DEFAULT_MODE } from '../../../../../src/register/mode.ts';
+import type { SettingsValue } from '../../../../../src/register/values.ts';
+import { AcceptorCluster, NINE } from '../../../../support/storage/acceptor-cluster.ts';
 
 function setUp() {
   const cluster = new AcceptorCluster();

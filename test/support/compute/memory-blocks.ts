@@ -1,8 +1,8 @@
 /** Blocks over tenants that a test sets directly. */
-import { Blocks, type KnownTenants } from '../../../../compute-node/rights/blocks.ts';
-import { nodeTimers } from '../../../../src/adapters/timers.ts';
-import type { VolumeId } from '../../../../src/log/lsn.ts';
-import { type Restrictions, type Tenant, tenantOf } from '../../../../src/register/tenant.ts';
+import { Blocks, type KnownTenants } from '../../../compute-node/rights/blocks.ts';
+import { nodeTimers } from '../../../src/adapters/timers.ts';
+import type { VolumeId } from '../../../src/log/lsn.ts';
+import { type Restrictions, type Tenant, tenantOf } from '../../../src/register/tenant.ts';
 
 export class MemoryTenants implements KnownTenants {
   readonly #tenants = new Map<string, Tenant>();

@@ -1,11 +1,11 @@
 /** Protection against dropping, also when it arrives after the early checks. The storage nodes are real cores. */
 import { afterEach, expect, it } from 'vitest';
-import { TenantRestrictions } from '../../../../../../compute-node/features/tenants/restrictions.ts';
-import { ownAuthority } from '../../../../../../compute-node/rights/tokens/tenant-authority.ts';
-import { Drops } from '../../../../../../compute-node/timelines/drops.ts';
-import { changeRetention } from '../../../../../../compute-node/timelines/pins/pins.ts';
-import { modeOf } from '../../../../../../compute-node/volumes/modes.ts';
-import { closeRegions, twoRegions } from '../../../../../support/features/global/memory-regions.ts';
+import { TenantRestrictions } from '../../../../../compute-node/features/tenants/restrictions.ts';
+import { ownAuthority } from '../../../../../compute-node/rights/tokens/tenant-authority.ts';
+import { Drops } from '../../../../../compute-node/timelines/drops.ts';
+import { changeRetention } from '../../../../../compute-node/timelines/pins/pins.ts';
+import { modeOf } from '../../../../../compute-node/volumes/modes.ts';
+import { closeRegions, twoRegions } from '../../../../support/features/global/memory-regions.ts';
 
 const PROTECTED = { code: 'VOLUME_PROTECTED' };
 

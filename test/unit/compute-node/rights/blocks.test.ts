@@ -1,15 +1,15 @@
 /** Blocks of reads, as a client's stream meets them. */
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import type { BatchEvent } from '../../../../../../compute-node/engine/api.ts';
-import { type Consistency, STRONG } from '../../../../../../compute-node/session/consistency.ts';
-import { idleTimers } from '../../../../../../compute-node/session/idle-timers.ts';
-import { DEFAULT_SESSION_LIMITS } from '../../../../../../compute-node/session/limits.ts';
-import type { SessionStream } from '../../../../../../compute-node/session/session-stream.ts';
-import { Sessions } from '../../../../../../compute-node/session/sessions.ts';
-import { TidemarkError } from '../../../../../../src/base/errors.ts';
-import { stepOf } from '../../../../../support/engine/core-harness.ts';
-import { MemoryTenants, memoryBlocks } from '../../../../../support/features/tenants/memory-blocks.ts';
-import { MemoryEngine } from '../../../../../support/engine/memory-engine.ts';
+import type { BatchEvent } from '../../../../compute-node/engine/api.ts';
+import { type Consistency, STRONG } from '../../../../compute-node/session/consistency.ts';
+import { idleTimers } from '../../../../compute-node/session/idle-timers.ts';
+import { DEFAULT_SESSION_LIMITS } from '../../../../compute-node/session/limits.ts';
+import type { SessionStream } from '../../../../compute-node/session/session-stream.ts';
+import { Sessions } from '../../../../compute-node/session/sessions.ts';
+import { TidemarkError } from '../../../../src/base/errors.ts';
+import { stepOf } from '../../../support/engine/core-harness.ts';
+import { MemoryTenants, memoryBlocks } from '../../../support/compute/memory-blocks.ts';
+import { MemoryEngine } from '../../../support/engine/memory-engine.ts';
 
 const BLOCKED = { code: 'VOLUME_BLOCKED', message: expect.stringContaining('unpaid') };
 let tenants: MemoryTenants;

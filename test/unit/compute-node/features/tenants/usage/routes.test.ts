@@ -1,10 +1,10 @@
 /** Who may see which tenants' usage. */
 import { expect, it } from 'vitest';
-import { ANONYMOUS_CLIENT } from '../../../../../compute-node/server/access/caller.ts';
-import type { RouteContext } from '../../../../../compute-node/server/admin/route.ts';
-import { USAGE_ROUTES } from '../../../../../compute-node/features/tenants/usage/routes.ts';
-import { CopyRights } from '../../../../../compute-node/rights/copy-rights.ts';
-import type { UsagePageRequest } from '../../../../../compute-node/features/tenants/usage/usage.ts';
+import { ANONYMOUS_CLIENT } from '../../../../../../compute-node/server/access/caller.ts';
+import type { RouteContext } from '../../../../../../compute-node/server/admin/route.ts';
+import { USAGE_ROUTES } from '../../../../../../compute-node/features/tenants/usage/routes.ts';
+import { CopyRights } from '../../../../../../compute-node/rights/copy-rights.ts';
+import type { UsagePageRequest } from '../../../../../../compute-node/features/tenants/usage/usage.ts';
 
 const clock = { nowMs: Date.now };
 const copies = new CopyRights({ listing: { names: { list: async () => [] } } } as never);
