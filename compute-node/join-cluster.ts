@@ -31,10 +31,12 @@ export interface NodeFoundation {
   readonly prepared: PreparedFeatures;
 }
 
-export async function joinAsComputeNode(
+/** Closes what it has opened if a step fails, `build` included. */
+export async function joinAsComputeNode<Node>(
   options: ComputeNodeOptions,
   features: readonly NodeFeature[],
-): Promise<NodeFoundation> {
+  build: (foundation: NodeFoundation) => Node,
+): Promise<Node> {
   await prepareTempDirectory(options.engineLimits.tempDirectory, options.logger);
   const level = new ProcessLevel({
     who: `compute node ${options.computeId}`,
@@ -93,7 +95,7 @@ export async function joinAsComputeNode(
       options.cacheFiles === undefined
         ? null
         : await openDiskCache(options.cacheFiles, self, { clients: nodes.clients, directory });
-    return { options: settled, nodes, connect, directory, environment, diskCache, prepared };
+    return build({ options: settled, nodes, connect, directory, environment, diskCache, prepared });
   } catch (error) {
     await new RunningFeatures(prepared.running).close();
     directory?.close();

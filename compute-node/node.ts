@@ -114,8 +114,8 @@ export class ComputeNode {
    * Connects to the storage nodes and joins their cluster, creating it on first use. Rejects with NO_QUORUM
    * or WRONG_CLUSTER, and as a feature's `prepare` does.
    */
-  static async open(options: ComputeNodeOptions, features: readonly NodeFeature[]): Promise<ComputeNode> {
-    return new ComputeNode(await joinAsComputeNode(options, features), features);
+  static open(options: ComputeNodeOptions, features: readonly NodeFeature[]): Promise<ComputeNode> {
+    return joinAsComputeNode(options, features, (foundation) => new ComputeNode(foundation, features));
   }
 
   private constructor(joined: NodeFoundation, features: readonly NodeFeature[]) {
@@ -439,8 +439,10 @@ export class ComputeNode {
     const { runningFeatures, context } = this.#parts;
     this.#parts.healer?.stop();
     this.#eraser.stop();
-    await Promise.all([runningFeatures.onClosing(), runningFeatures.stop()]);
-    await this.bulkLoader.close();
+    await Promise.all([
+      runningFeatures.onClosing(),
+      runningFeatures.stop().then(() => this.bulkLoader.close()),
+    ]);
     await Promise.all([this.timelines.close(), this.#parts.computeNodes.leave()]);
     await context.backups?.stop(LAST_UPLOADS_MS);
     await this.#parts.volumes.close();

@@ -48,6 +48,6 @@ export class RunningFeatures {
   }
 
   async close(): Promise<void> {
-    for (const feature of this.#all.toReversed()) await feature.close?.();
+    await Promise.all(this.#all.map((feature) => feature.close?.()));
   }
 }

@@ -59,7 +59,9 @@ export class RequestRouter {
     this.#server = server;
     this.#options = options;
     this.#context = context;
-    this.#plugins = options.plugins ?? [];
+    this.#plugins = (options.plugins ?? []).filter(
+      ({ answerPublic, serveVolume, onError }) => answerPublic ?? serveVolume ?? onError,
+    );
   }
 
   /** Sends the response or the error, and tells the observer. */
