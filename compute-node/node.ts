@@ -23,9 +23,9 @@ import type { ClusterLevel } from './cluster/io/cluster-level.ts';
 import { cachedClusterSecret } from './cluster/io/cluster-secret.ts';
 import type { Credentials, NodeRequest } from './cluster/io/compute-node-request.ts';
 import { type Tenant, tenantOf } from '../src/register/tenant.ts';
-import { type VolumeDirectory } from './cluster/io/directory.ts';
-import { NodeClients } from '../src/adapters/node-clients.ts';
-import { type LogBudgets } from './cluster/log-budgets.ts';
+import type { VolumeDirectory } from './cluster/io/directory.ts';
+import type { NodeClients } from '../src/adapters/node-clients.ts';
+import type { LogBudgets } from './cluster/log-budgets.ts';
 import type { EngineConnection } from './engine/api.ts';
 import type { CacheFiles } from './engine/cache/cache-files.ts';
 import type { ShortCounts } from './engine/short-path/short-path.ts';
@@ -66,7 +66,7 @@ import type { VolumeConnectOptions, VolumeSessions } from './session/volume-sess
 import type { Blocks } from './rights/blocks.ts';
 import type { CopyRights } from './rights/copy-rights.ts';
 import type { BoundTokens } from './rights/tokens/bound-tokens.ts';
-import { ClusterClock } from './cluster/io/time/cluster-clock.ts';
+import type { ClusterClock } from './cluster/io/time/cluster-clock.ts';
 
 /** The idle timeout of HTTP connections to other compute nodes. It is far shorter than the server's. */
 const IDLE_CONNECTION_MS = 4_000;

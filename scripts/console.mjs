@@ -14,7 +14,6 @@ export const CONSOLE_SOURCES = [
   'cli/shell/splitter.ts',
   'cli/text/words.ts',
   'client/text',
-  'compute-node/sql-client',
   'compute-node/engine/api.ts',
   'compute-node/features/models/calls.ts',
   'compute-node/engine/sql',

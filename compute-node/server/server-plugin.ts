@@ -2,7 +2,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import type { ResolveVolume } from '../session/volume-sessions.ts';
-import { encodeError } from './hrana/encode-result.ts';
+import type { encodeError } from './hrana/encode-result.ts';
 import type { RequestObserver } from './http/request-observer.ts';
 import type { ServerContext } from './http/server-context.ts';
 import type { VolumeCall } from './http/volume-call.ts';

@@ -6,7 +6,7 @@ import { TidemarkError } from '../../../src/base/errors.ts';
 import type { Lsn } from '../../../src/log/lsn.ts';
 import { toPageNumber } from '../../../src/log/lsn.ts';
 import type { PageVersion } from '../../../src/messages/pages.ts';
-import { type Engine, type EngineConnection } from '../../engine/api.ts';
+import type { Engine, EngineConnection } from '../../engine/api.ts';
 import { runQueries } from '../../engine/volume/queries.ts';
 import type { DiffSide } from './side.ts';
 import { stoppedBy } from './stopped-connection.ts';

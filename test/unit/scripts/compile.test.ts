@@ -45,7 +45,7 @@ it('replaces changed files, leaves unchanged ones alone, and removes obsolete on
 });
 
 it('makes `npm pack` fail in a checkout that cannot be built', () => {
-  for (const path of ['package.json', 'scripts', 'src/adapters/node-version.js'])
+  for (const path of ['package.json', 'scripts', 'console/index.html', 'src/adapters/node-version.js'])
     cpSync(join(import.meta.dirname, '../../..', path), join(folder, path), { recursive: true });
   const env = { ...process.env, NODE_PATH: '', npm_config_update_notifier: 'false' };
   const { status, stderr } = spawnSync('npm', ['pack', '--dry-run'], { cwd: folder, env, encoding: 'utf8' });

@@ -4,7 +4,7 @@ import type { BatchEvent, Step } from '../../../engine/api.ts';
 import { STRONG } from '../../../session/consistency.ts';
 import { reportError } from '../../../session/errors.ts';
 import { ROLLBACK } from '../../../session/idle-transaction.ts';
-import { type SessionStream } from '../../../session/session-stream.ts';
+import type { SessionStream } from '../../../session/session-stream.ts';
 import { endsTransaction } from '../../../engine/sql/transaction-statement.ts';
 import { failureOf, ResultCollector } from '../../../server/hrana/collect-result.ts';
 import type { BufferAccount } from '../../../server/hrana/buffer-budget.ts';

@@ -2,12 +2,16 @@
 import { expect, it, vi } from 'vitest';
 import { SkippingCluster } from '../../../../support/compute/skipping-cluster.ts';
 import { CoreHarness } from '../../../../support/engine/core-harness.ts';
+import { MemoryEngine } from '../../../../support/engine/memory-engine.ts';
 
 it('sends zeros for deleted rows, and sends their pages again when the same bytes return', async () => {
   const [h, cluster] = [await CoreHarness.create(), new SkippingCluster()];
   const node = await cluster.startNode('n');
   await cluster.finish(node.catalog.ensure('main'));
-  const { log } = await cluster.finish(node.volumes.get('main'));
+  const { log, engine } = await cluster.finish(node.volumes.get('main'));
+  // A sync asks SQL for the indexes. This node runs none, and the volume has no index either.
+  const withoutIndexes = new MemoryEngine();
+  engine.connect = (options) => withoutIndexes.connect(options);
   const commit = async (...statements: string[]): Promise<number> => {
     const earlier = h.volume.mtrs.length;
     h.ok(h.connect(), ...statements);
