@@ -9,6 +9,7 @@ import { type Client, createClient } from '@libsql/client';
 import type { JWTPayload } from 'jose';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { WebSocket } from 'ws';
+import { regionSqlPlugin } from '../../compute-node/features/global/server/sql-socket.ts';
 import { ROUTE_TABLE } from '../../compute-node/main/route-table.ts';
 import type { ComputeNode } from '../../compute-node/node.ts';
 import { METRICS_CLAIMS } from '../../compute-node/server/access/claims.ts';
@@ -48,6 +49,7 @@ beforeAll(async () => {
     resolveVolume: (name, how) => node.sessions(name, how),
     hasVolume: (name) => node.hasVolume(name),
     admin: adminHandler(ROUTE_TABLE, node, identity),
+    plugins: [regionSqlPlugin(() => node.features.global)],
     member: { incarnation: node.incarnation, secret: 'of the cluster' },
     acceptPeer: (request, socket, head) => void peers.accept(node.linkAcceptor, request, socket, head),
   });

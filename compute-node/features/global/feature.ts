@@ -8,7 +8,7 @@ import { regionsReporter } from './reporter.ts';
 import { checkRegions, type RegionsConfig } from './server/config.ts';
 import { HttpRegions } from './server/http-regions.ts';
 import { GLOBAL_ROUTES } from './server/routes.ts';
-import { acceptRegionSql, regionSqlVolume } from './server/sql-socket.ts';
+import { regionSqlPlugin } from './server/sql-socket.ts';
 import { regionsAuthority } from './tenant/authority.ts';
 
 declare module '../../node-feature.ts' {
@@ -51,10 +51,7 @@ export const globalFeature: ServedFeature = {
     return {
       nodeOptions: { regions: new HttpRegions(config, config.tls ?? null, config.logger) },
       onReady: () => void databases().resume(),
-      upgrade(context, upgrade) {
-        const name = regionSqlVolume(upgrade.request.url ?? '/');
-        return name === null ? null : acceptRegionSql(context, databases, name, upgrade).then(() => name);
-      },
+      ...regionSqlPlugin(databases),
     };
   },
   tenantAuthority: (directory, { regions = NO_REGIONS }) => regionsAuthority({ directory, regions }),

@@ -57,6 +57,7 @@ export interface TestServerOptions {
   readonly tokens?: Tokens;
   readonly boundTokens?: HttpServerOptions['boundTokens'];
   readonly audit?: AuditLog;
+  readonly plugins?: HttpServerOptions['plugins'];
   readonly admin?: HttpServerOptions['admin'];
   readonly ready?: HttpServerOptions['ready'];
   readonly warning?: () => string;
@@ -113,6 +114,7 @@ export async function startTestServer(options: TestServerOptions = {}): Promise<
     },
     hasVolume: options.hasVolume ?? (async (name) => engines.has(name)),
     plugins: [
+      ...(options.plugins ?? []),
       ...(options.audit === undefined ? [] : [auditPlugin(options.audit, ROUTE_TABLE)]),
       new Console(),
       { serveVolume: serveDump },

@@ -7,7 +7,7 @@ import type { Socket } from 'node:net';
 import { WebSocketServer } from 'ws';
 import { ROUTES } from '../../../../src/access/needs.ts';
 import { TidemarkError } from '../../../../src/base/errors.ts';
-import type { SocketUpgrade } from '../../../server/server-plugin.ts';
+import type { ServerPlugin, SocketUpgrade } from '../../../server/server-plugin.ts';
 import type { GlobalDatabases } from '../global-databases.ts';
 import type { FromPrimary, ToPrimary } from '../../../peers/messages.ts';
 import { checkPeer, claimsToBePeer } from '../../../peers/peer-key.ts';
@@ -28,13 +28,19 @@ const server = new WebSocketServer({
   clientTracking: false,
 });
 
-/** Returns the volume whose link for SQL the target names, or null for any other target. */
-export function regionSqlVolume(target: string): string | null {
-  return SQL_PATH.exec(target)?.[1] ?? null;
+export function regionSqlPlugin(globalDatabases: () => GlobalDatabases): ServerPlugin {
+  return {
+    upgrade(context, upgrade) {
+      const name = SQL_PATH.exec(upgrade.request.url ?? '/')?.[1];
+      return name === undefined
+        ? null
+        : acceptRegionSql(context, globalDatabases, name, upgrade).then(() => name);
+    },
+  };
 }
 
 /** Rejects if the socket must be refused. */
-export async function acceptRegionSql(
+async function acceptRegionSql(
   context: ServerContext,
   globalDatabases: () => GlobalDatabases,
   name: string,
