@@ -35,7 +35,8 @@ const program = new Command('tidemark')
   .configureOutput({ outputError: (text, write) => write(printable(text)) })
   .exitOverride();
 
-await addCommands(program, context, COMMAND_FEATURES, process.argv[2]);
+const [, , word] = process.argv;
+if (word !== '--version') await addCommands(program, context, COMMAND_FEATURES, word);
 overrideExits(program);
 
 // A closed pipe (`| head`) is not a failure, but it must not hide one or interrupt important work.

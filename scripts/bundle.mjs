@@ -44,29 +44,45 @@ export async function rebundle(dist) {
       sourcemap: true,
       sourcesContent: false,
       logLevel: 'warning',
-      plugins: [ownUrls(outdir)],
+      plugins: [rewriting((source, path) => withOwnUrl(withoutFacades(source), path, outdir))],
     }),
   );
   await Promise.all(builds);
 }
 
 /**
- * Rewrites `import.meta.url` to each module's original location, from which it locates other files.
- * @param {string} outdir
+ * @param {(source: string, path: string) => string} rewrite
  * @returns {import('esbuild').Plugin}
  */
-function ownUrls(outdir) {
+function rewriting(rewrite) {
   return {
-    name: 'own-urls',
+    name: 'rewriting',
     setup: ({ onLoad }) =>
-      onLoad({ filter: /\.js$/ }, ({ path }) => {
-        const own = `new URL('${urlPath(outdir, path)}', import.meta.url).href`;
-        const source = readFileSync(path, 'utf8');
-        if (/import\.meta\.(?!url)/.test(source))
-          throw new Error(`${path}: only import.meta.url can be bundled`);
-        return { contents: source.replaceAll('import.meta.url', own) };
-      }),
+      onLoad({ filter: /\.js$/ }, ({ path }) => ({ contents: rewrite(readFileSync(path, 'utf8'), path) })),
   };
+}
+
+/**
+ * Rewrites `import.meta.url` to the module's original location, from which it locates other files.
+ * @param {string} source
+ * @param {string} path
+ * @param {string} outdir
+ */
+function withOwnUrl(source, path, outdir) {
+  if (/import\.meta\.(?!url)/.test(source)) throw new Error(`${path}: only import.meta.url can be bundled`);
+  return source.replaceAll('import.meta.url', `new URL('${urlPath(outdir, path)}', import.meta.url).href`);
+}
+
+/**
+ * Takes only the named exports from the modules of Node.js. An `import` evaluates all their lazy exports, so that of
+ * `node:http` loads the whole implementation of `fetch`, which took a sixth of a short command's time.
+ * @param {string} source
+ */
+function withoutFacades(source) {
+  return source.replace(
+    /^import (\{[^}]*\}) from ('node:[\w/]+');$/gm,
+    (_, names, id) => `const ${names.replaceAll(' as ', ': ')} = process.getBuiltinModule(${id});`,
+  );
 }
 
 /**

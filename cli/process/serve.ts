@@ -2,6 +2,7 @@
  * The lifecycle of a long-running process: it starts, reports that it is ready, waits for a signal and
  * closes. If it has an IPC channel, a disconnect counts as a signal, so it never outlives its parent.
  */
+import { flushCompileCache } from 'node:module';
 import { forceExit } from '../../src/adapters/forced-exit.ts';
 import type { Logger } from '../../src/adapters/logger.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
@@ -61,6 +62,8 @@ export async function serve(
   isServing = true;
   await writeOut(formatReadyLine(served.ready));
   logger.log('info', 'ready', served.ready);
+  // With NODE_COMPILE_CACHE, Node.js would write the cache only at an orderly exit, but a restart after a crash needs it most.
+  flushCompileCache();
   void served.failed?.then((error) => {
     logger.log('error', 'cannot go on serving', { error });
     forceExit(EXIT_FAILURE);

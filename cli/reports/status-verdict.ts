@@ -6,7 +6,6 @@ import type { Style } from '../terminal/style.ts';
 import type { StatusPart } from './status-part.ts';
 
 const MAX_NAMED = 3;
-const LIST = new Intl.ListFormat('en-GB');
 
 /** `troubled` are the storage nodes whose state is anything but `up`. */
 export function verdictText(
@@ -77,5 +76,5 @@ function problemsOf(
 
 export function named(noun: string, names: readonly string[]): string {
   if (names.length > MAX_NAMED) return `${names.length} ${noun}s`;
-  return `${noun}${names.length === 1 ? '' : 's'} ${LIST.format(names)}`;
+  return `${noun}${names.length === 1 ? '' : 's'} ${new Intl.ListFormat('en-GB').format(names)}`;
 }

@@ -3,12 +3,11 @@ import type { Switched } from '../../client/local-cluster/node-switch.ts';
 import { WRITE_QUORUM } from '../../src/quorum/quorum.ts';
 
 const COPIES_PER_ZONE = 2;
-const LIST = new Intl.ListFormat('en-GB');
 
 export function switchedText({ action, name, changed, zones, stopped }: Switched): string {
   const done =
     changed.length > 0
-      ? `${action === 'stop' ? 'Stopped' : 'Started'} ${LIST.format(changed)}.`
+      ? `${action === 'stop' ? 'Stopped' : 'Started'} ${new Intl.ListFormat('en-GB').format(changed)}.`
       : `${name} is already ${action === 'stop' ? 'stopped' : 'running'}.`;
   const nodes = zones.flat();
   const down = nodes.filter((node) => stopped.includes(node));

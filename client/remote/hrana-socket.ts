@@ -2,7 +2,7 @@
  * A WebSocket that speaks Hrana 3 and matches responses to numbered requests. It handles messages, not SQL. A
  * closed socket cannot be reopened; the caller must open a new one.
  */
-import { type RawData, WebSocket } from 'ws';
+import type { RawData, WebSocket } from 'ws';
 import type { Role } from '../../src/access/roles.ts';
 import { deferred } from '../../src/base/cleanup.ts';
 import {
@@ -74,6 +74,8 @@ export class HranaSocket {
 
   /** With `maxRole`, rejects unless the compute node limits the connection to that role on its volume. */
   static async open(target: Target, { maxRole, signal }: SocketOptions = {}): Promise<HranaSocket> {
+    // Most commands and the storage nodes use only HTTP, and start sooner without this package.
+    const { WebSocket } = await import('ws');
     signal?.throwIfAborted();
     const path = target.mayBeOfHost === true ? '/' : `/${encodeURIComponent(target.volume)}`;
     const origin =

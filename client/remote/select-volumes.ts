@@ -5,7 +5,6 @@ import { AdminClient } from './admin.ts';
 import { checkVolume, type Target } from './target.ts';
 import { listVolumes } from './volume-pages.ts';
 
-const IN_NUMERIC_ORDER = new Intl.Collator('en', { numeric: true }).compare;
 
 export function isPattern(text: string): boolean {
   return text.includes('*');
@@ -39,5 +38,5 @@ export async function matchingVolumes(
     .flatMap(({ volumes }) => volumes)
     .map(({ name }) => name)
     .filter((name) => patterns.some((pattern) => matchesVolume(pattern, name)))
-    .sort(IN_NUMERIC_ORDER);
+    .sort(new Intl.Collator('en', { numeric: true }).compare);
 }

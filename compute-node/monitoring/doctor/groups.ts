@@ -1,7 +1,6 @@
 /** Groups compute nodes by what they report, and names them in findings. */
 import type { StatusFinding, FindingKind, ComputeFacts } from './findings.ts';
 
-const LIST = new Intl.ListFormat('en-GB');
 
 type Named = Pick<ComputeFacts, 'computeId'>;
 type Part = 'tokens' | 'tls' | 'backup';
@@ -28,5 +27,5 @@ export function disagreement<Node extends Named>(
 }
 
 function namesText(nodes: readonly Named[]): string {
-  return LIST.format(nodes.map(({ computeId }) => computeId).sort());
+  return new Intl.ListFormat('en-GB').format(nodes.map(({ computeId }) => computeId).sort());
 }
