@@ -5,7 +5,8 @@ import { delimiter } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeEach, expect, it, onTestFinished } from 'vitest';
 import { startEngineServer } from '../support/clients/engine-server.ts';
-import { postJson, startTestServer } from '../support/clients/hrana-server.ts';
+import { startTestServer } from '../support/clients/hrana-server.ts';
+import { postJson } from '../support/clients/raw-clients.ts';
 import { startBalancer } from '../support/network/balancer.ts';
 
 const PAGE = readFileSync(new URL('../../docs/guides/languages.md', import.meta.url), 'utf8');

@@ -23,7 +23,8 @@ import {
   type TimelineEntry,
 } from '../../src/access/needs.ts';
 import { covers, type Grant, ROLES, type Role } from '../../src/access/roles.ts';
-import { postJson, RawWs, startTestServer, type TestServer } from '../support/clients/hrana-server.ts';
+import { startTestServer, type TestServer } from '../support/clients/hrana-server.ts';
+import { postJson, RawWs } from '../support/clients/raw-clients.ts';
 import { InProcessCluster } from '../support/processes/in-process-cluster.ts';
 import { ALL_ROUTES } from '../support/clients/routes.ts';
 import { ed25519, inSeconds, pemOf, sign, TokenMaker } from '../support/clients/token-maker.ts';

@@ -8,7 +8,7 @@ import { promisify } from 'node:util';
 import { createClient } from '@libsql/client';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { RunningStatement } from '../../compute-node/engine/running-batches.ts';
-import { postJson, RawWs } from '../support/clients/hrana-server.ts';
+import { postJson, RawWs } from '../support/clients/raw-clients.ts';
 import { type BalancedNodes, startBalancedNodes } from '../support/processes/balanced-nodes.ts';
 import { MAIN } from '../support/processes/real-cluster.ts';
 import { untilTruthy } from '../support/until.ts';

@@ -9,7 +9,7 @@ import { integer, sqliteTable } from 'drizzle-orm/sqlite-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type BalancedNodes, startBalancedNodes } from '../support/processes/balanced-nodes.ts';
 import { execute } from '../support/clients/hrana-requests.ts';
-import { postJson } from '../support/clients/hrana-server.ts';
+import { postJson } from '../support/clients/raw-clients.ts';
 
 const NODES = ['compute-1', 'compute-2', 'compute-3'];
 const ACCOUNTS = 8;

@@ -10,12 +10,11 @@ import { memoryAllowance, setMemoryAllowance } from '../../src/adapters/process-
 import { KIB, MIB } from '../../src/base/limits.ts';
 import {
   NO_IDLE_TIMEOUT,
-  postJson,
-  RawWs,
   settled,
   startTestServer,
   type TestServerOptions,
 } from '../support/clients/hrana-server.ts';
+import { postJson, RawWs } from '../support/clients/raw-clients.ts';
 
 const AMPLE = memoryAllowance();
 const INSERT = {

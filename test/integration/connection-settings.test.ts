@@ -12,7 +12,8 @@ import { HranaSqlClient } from '../../client/remote/hrana-client.ts';
 import { parseTarget } from '../../client/remote/target.ts';
 import { startBalancer } from '../support/network/balancer.ts';
 import { startEngineServer } from '../support/clients/engine-server.ts';
-import { postJson, startTestServer } from '../support/clients/hrana-server.ts';
+import { startTestServer } from '../support/clients/hrana-server.ts';
+import { postJson } from '../support/clients/raw-clients.ts';
 import { type RemoteObject, startReplicaProcess } from '../support/clients/replica-process.ts';
 
 const server = await startEngineServer();

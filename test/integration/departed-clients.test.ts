@@ -5,12 +5,8 @@ import { afterAll, afterEach, beforeEach, expect, it, onTestFinished, vi } from 
 import { STOP_TIMEOUT_MS } from '../../compute-node/engine/batch-run.ts';
 import { ClientConnection } from '../../compute-node/engine/volume/client-connection.ts';
 import { startEngineServer } from '../support/clients/engine-server.ts';
-import {
-  NO_IDLE_TIMEOUT,
-  RawWs,
-  startTestServer,
-  type TestServerOptions,
-} from '../support/clients/hrana-server.ts';
+import { NO_IDLE_TIMEOUT, startTestServer, type TestServerOptions } from '../support/clients/hrana-server.ts';
+import { RawWs } from '../support/clients/raw-clients.ts';
 
 const direct = await startEngineServer({ sessionLimits: NO_IDLE_TIMEOUT });
 const { engine } = direct;

@@ -5,11 +5,11 @@ import { DEFAULT_HRANA_LIMITS } from '../../compute-node/server/transport/limits
 import { execute, integer, pipelinesTo } from '../support/clients/hrana-requests.ts';
 import {
   NO_IDLE_TIMEOUT,
-  postJson,
   settled,
   startTestServer,
   type TestServer,
 } from '../support/clients/hrana-server.ts';
+import { postJson } from '../support/clients/raw-clients.ts';
 import { ManualTimers } from '../support/manual-timers.ts';
 
 let test: TestServer;

@@ -1,7 +1,8 @@
 /** Tests the requests and responses of Hrana pipelines over HTTP, valid and invalid. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { execute, integer, text, pipelinesTo } from '../support/clients/hrana-requests.ts';
-import { postJson, startTestServer, type TestServer } from '../support/clients/hrana-server.ts';
+import { startTestServer, type TestServer } from '../support/clients/hrana-server.ts';
+import { postJson } from '../support/clients/raw-clients.ts';
 import { ManualTimers } from '../support/manual-timers.ts';
 
 let test: TestServer;

@@ -10,14 +10,12 @@ import { type Balancer, startBalancer } from '../support/network/balancer.ts';
 import { execute, integer } from '../support/clients/hrana-requests.ts';
 import {
   NO_IDLE_TIMEOUT,
-  type JsonResponse,
-  postJson,
-  RawWs,
   settled,
   startTestServer,
   type TestServer,
   type TestServerOptions,
 } from '../support/clients/hrana-server.ts';
+import { type JsonResponse, postJson, RawWs } from '../support/clients/raw-clients.ts';
 import { MemoryEngine } from '../support/engine/memory-engine.ts';
 
 const SECRET = 'of the cluster';

@@ -4,7 +4,8 @@
  */
 import { type Client, createClient, LibsqlError } from '@libsql/client';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { postJson, startTestServer, type TestServer } from '../support/clients/hrana-server.ts';
+import { startTestServer, type TestServer } from '../support/clients/hrana-server.ts';
+import { postJson } from '../support/clients/raw-clients.ts';
 import { MemoryTimelines } from '../support/compute/memory-timelines.ts';
 import { ShellHarness } from '../support/clients/shell-harness.ts';
 

@@ -1,7 +1,8 @@
 /** Tests Hrana version 1 over HTTP, and the legacy interface that preceded it. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { integer, pipelinesTo } from '../support/clients/hrana-requests.ts';
-import { postJson, startTestServer, type TestServer } from '../support/clients/hrana-server.ts';
+import { startTestServer, type TestServer } from '../support/clients/hrana-server.ts';
+import { postJson } from '../support/clients/raw-clients.ts';
 
 let test: TestServer;
 let url: string;

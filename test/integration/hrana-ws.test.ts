@@ -6,11 +6,11 @@ import { WebSocket } from 'ws';
 import { TidemarkError } from '../../src/base/errors.ts';
 import {
   NO_IDLE_TIMEOUT,
-  RawWs,
   settled,
   startTestServer,
   type TestServer,
 } from '../support/clients/hrana-server.ts';
+import { RawWs } from '../support/clients/raw-clients.ts';
 import { ManualTimers } from '../support/manual-timers.ts';
 
 let test: TestServer;

@@ -3,12 +3,8 @@ import { connect, type Socket } from 'node:net';
 import { brotliCompressSync, deflateRawSync, deflateSync, gzipSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { execute, integer, pipelinesTo } from '../support/clients/hrana-requests.ts';
-import {
-  NO_IDLE_TIMEOUT,
-  postJson,
-  startTestServer,
-  type TestServer,
-} from '../support/clients/hrana-server.ts';
+import { NO_IDLE_TIMEOUT, startTestServer, type TestServer } from '../support/clients/hrana-server.ts';
+import { postJson } from '../support/clients/raw-clients.ts';
 
 let test: TestServer;
 let url: string;

@@ -6,7 +6,8 @@ import { JSON_ENCODING } from '../../compute-node/server/hrana/json-encoding.ts'
 import { requestBugCount } from '../../src/adapters/request-bugs.ts';
 import { toLsn } from '../../src/log/lsn.ts';
 import { execute } from '../support/clients/hrana-requests.ts';
-import { postJson, RawWs, startTestServer, type TestServer } from '../support/clients/hrana-server.ts';
+import { startTestServer, type TestServer } from '../support/clients/hrana-server.ts';
+import { postJson, RawWs } from '../support/clients/raw-clients.ts';
 import { MemoryEngine } from '../support/engine/memory-engine.ts';
 import { rawRequest } from '../support/clients/raw-http.ts';
 

@@ -2,7 +2,8 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { DEFAULT_HRANA_LIMITS } from '../../compute-node/server/transport/limits.ts';
 import { execute } from '../support/clients/hrana-requests.ts';
-import { postJson, startTestServer, type TestServer } from '../support/clients/hrana-server.ts';
+import { startTestServer, type TestServer } from '../support/clients/hrana-server.ts';
+import { postJson } from '../support/clients/raw-clients.ts';
 
 let test: TestServer;
 let url: string;

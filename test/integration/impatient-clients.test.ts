@@ -5,7 +5,7 @@ import { promisify } from 'node:util';
 import { createClient } from '@libsql/client';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import type { RunningStatement } from '../../compute-node/engine/running-batches.ts';
-import { postJson, RawWs } from '../support/clients/hrana-server.ts';
+import { postJson, RawWs } from '../support/clients/raw-clients.ts';
 import { RealCluster } from '../support/processes/real-cluster.ts';
 
 const [PRIMARY, FORWARDER] = ['compute-1', 'compute-2'] as const;

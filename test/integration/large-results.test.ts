@@ -1,7 +1,8 @@
 /** Results of a megabyte or more are complete and identical through every interface. */
 import { createClient } from '@libsql/client';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { postJson, RawWs, startTestServer, type TestServer } from '../support/clients/hrana-server.ts';
+import { startTestServer, type TestServer } from '../support/clients/hrana-server.ts';
+import { postJson, RawWs } from '../support/clients/raw-clients.ts';
 
 const COUNT = 30_000;
 const SQL = `WITH RECURSIVE g(i) AS (SELECT 1 UNION ALL SELECT i+1 FROM g WHERE i < ${COUNT}) SELECT i, 'a "name" é€😀 ' || i FROM g`;

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { inParallel } from '../../bench/many-volumes.ts';
 import { KIB, MIB } from '../../src/base/limits.ts';
-import { postJson, RawWs } from '../support/clients/hrana-server.ts';
+import { postJson, RawWs } from '../support/clients/raw-clients.ts';
 import { MemoryCap } from '../support/processes/memory-cap.ts';
 import { RealCluster } from '../support/processes/real-cluster.ts';
 

@@ -3,7 +3,8 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import { TidemarkError } from '../../src/base/errors.ts';
 import { startEngineServer } from '../support/clients/engine-server.ts';
 import { execute, integer } from '../support/clients/hrana-requests.ts';
-import { postJson, RawWs, startTestServer, type TestServerOptions } from '../support/clients/hrana-server.ts';
+import { startTestServer, type TestServerOptions } from '../support/clients/hrana-server.ts';
+import { postJson, RawWs } from '../support/clients/raw-clients.ts';
 import { freePort } from '../support/network/free-port.ts';
 
 const DRIVER = 'DBeaver LibSQL JDBC driver 1.1.4';

@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { freePort } from '../support/network/free-port.ts';
-import { postJson } from '../support/clients/hrana-server.ts';
+import { postJson } from '../support/clients/raw-clients.ts';
 import { RealCluster } from '../support/processes/real-cluster.ts';
 
 const RULES = join(import.meta.dirname, '../../docs/prometheus');

@@ -13,7 +13,8 @@ import { adminHandler } from '../../compute-node/server/admin/handler.ts';
 import type { ComputeNode } from '../../compute-node/node.ts';
 import { stepOf, testLimits } from '../support/engine/core-harness.ts';
 import { engineWorkerUrl } from '../support/engine/engine-worker.ts';
-import { postJson, RawWs, startTestServer, type TestServer } from '../support/clients/hrana-server.ts';
+import { startTestServer, type TestServer } from '../support/clients/hrana-server.ts';
+import { postJson, RawWs } from '../support/clients/raw-clients.ts';
 import { MemoryVolume } from '../support/engine/memory-volume.ts';
 
 const COUNTED = 'WITH RECURSIVE g(i) AS (SELECT 1 UNION ALL SELECT i+1 FROM g) SELECT max(i) FROM g';

@@ -16,7 +16,7 @@ import { parseTarget } from '../../client/remote/target.ts';
 import { peerHeaders } from '../../compute-node/peers/peer-key.ts';
 import type { Topology } from '../../compute-node/monitoring/topology.ts';
 import { builtPackage } from '../support/clients/built-package.ts';
-import { postJson } from '../support/clients/hrana-server.ts';
+import { postJson } from '../support/clients/raw-clients.ts';
 import { MAIN, RealCluster, STORAGE_NODES } from '../support/processes/real-cluster.ts';
 import {
   PRAGMA_SCHEMA,

@@ -4,7 +4,7 @@
  */
 import { createClient } from '@libsql/client';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { postJson } from '../support/clients/hrana-server.ts';
+import { postJson } from '../support/clients/raw-clients.ts';
 import { RealCluster } from '../support/processes/real-cluster.ts';
 import { eventually } from '../support/until.ts';
 

@@ -1,5 +1,5 @@
 /** Builds Hrana requests as JSON, and sends pipelines of them over HTTP. */
-import { type JsonResponse, postJson } from './hrana-server.ts';
+import { type JsonResponse, postJson } from './raw-clients.ts';
 
 export const execute = (sql: string, args: unknown[] = []) => ({ type: 'execute', stmt: { sql, args } });
 export const integer = (value: number) => ({ type: 'integer', value: `${value}` });

@@ -1,6 +1,6 @@
 /** The screens say only what they know: missing, unreadable and out of date differ from empty and from healthy. */
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
-import { postJson } from '../../../support/clients/hrana-server.ts';
+import { postJson } from '../../../support/clients/raw-clients.ts';
 import { RealCluster } from '../../../support/processes/real-cluster.ts';
 import { button, closeBrowser, find, isSkipped, openConsole, type TestPage } from './browser.ts';
 

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import type { Page, Route } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import type { Topology } from '../../../../compute-node/monitoring/topology.ts';
-import { postJson } from '../../../support/clients/hrana-server.ts';
+import { postJson } from '../../../support/clients/raw-clients.ts';
 import { isNginxInstalled, startNginx } from '../../../support/network/nginx.ts';
 import { RealCluster } from '../../../support/processes/real-cluster.ts';
 import { untilTruthy } from '../../../support/until.ts';

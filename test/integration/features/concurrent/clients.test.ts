@@ -11,7 +11,8 @@ import { AuditLog } from '../../../../compute-node/features/audit/audit-log.ts';
 import { silentLogger } from '../../../../src/adapters/logger.ts';
 import { testLimits } from '../../../support/engine/core-harness.ts';
 import { engineWorkerUrl } from '../../../support/engine/engine-worker.ts';
-import { RawWs, startTestServer } from '../../../support/clients/hrana-server.ts';
+import { startTestServer } from '../../../support/clients/hrana-server.ts';
+import { RawWs } from '../../../support/clients/raw-clients.ts';
 import { MemoryVolume } from '../../../support/engine/memory-volume.ts';
 
 interface Database {

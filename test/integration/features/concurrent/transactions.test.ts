@@ -6,7 +6,7 @@ import { drizzle } from 'drizzle-orm/libsql';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { concurrentTransaction, isConflict, retryOnConflict } from '../../../../client/retry.ts';
 import { builtPackage } from '../../../support/clients/built-package.ts';
-import { postJson } from '../../../support/clients/hrana-server.ts';
+import { postJson } from '../../../support/clients/raw-clients.ts';
 import { RealCluster, STORAGE_NODES } from '../../../support/processes/real-cluster.ts';
 import { eventually } from '../../../support/until.ts';
 

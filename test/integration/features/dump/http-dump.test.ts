@@ -4,7 +4,7 @@ import { connect } from 'node:net';
 import { createClient } from '@libsql/client';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { WebSocket } from 'ws';
-import { postJson } from '../../../support/clients/hrana-server.ts';
+import { postJson } from '../../../support/clients/raw-clients.ts';
 import { rawRequest } from '../../../support/clients/raw-http.ts';
 import { RealCluster, SHARED_PROCESS } from '../../../support/processes/real-cluster.ts';
 

@@ -9,7 +9,8 @@ import {
   type FaultyNetwork,
   startFaultyNetwork,
 } from '../../../support/features/embedded-replicas/faulty-network.ts';
-import { postJson, startTestServer, type TestServer } from '../../../support/clients/hrana-server.ts';
+import { startTestServer, type TestServer } from '../../../support/clients/hrana-server.ts';
+import { postJson } from '../../../support/clients/raw-clients.ts';
 import { ManualTimers } from '../../../support/manual-timers.ts';
 import { MemoryEngine } from '../../../support/engine/memory-engine.ts';
 import {

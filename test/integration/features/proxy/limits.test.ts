@@ -9,7 +9,8 @@ import { StoredTexts } from '../../../../client/features/proxy/stored-texts.ts';
 import type { Tokens } from '../../../../compute-node/server/access/tokens.ts';
 import { SessionStream } from '../../../../compute-node/session/session-stream.ts';
 import { PROXY_HEADER, type ProxyMessage, REPORT_PATH } from '../../../../src/access/proxy-protocol.ts';
-import { postJson, RawWs, settled, type TestServerOptions } from '../../../support/clients/hrana-server.ts';
+import { settled, type TestServerOptions } from '../../../support/clients/hrana-server.ts';
+import { postJson, RawWs } from '../../../support/clients/raw-clients.ts';
 import { startReportingServer, startTestProxy } from '../../../support/features/proxy/proxied-nodes.ts';
 import { until } from '../../../support/until.ts';
 

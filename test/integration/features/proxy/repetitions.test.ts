@@ -5,12 +5,8 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished }
 import { REPEATED_HEADER } from '../../../../src/access/proxy-protocol.ts';
 import { type EngineServer, startEngineServer } from '../../../support/clients/engine-server.ts';
 import { execute, pipelinesTo } from '../../../support/clients/hrana-requests.ts';
-import {
-  NO_IDLE_TIMEOUT,
-  postJson,
-  RawWs,
-  type TestServerOptions,
-} from '../../../support/clients/hrana-server.ts';
+import { NO_IDLE_TIMEOUT, type TestServerOptions } from '../../../support/clients/hrana-server.ts';
+import { postJson, RawWs } from '../../../support/clients/raw-clients.ts';
 import { startProxiedNodes } from '../../../support/features/proxy/proxied-nodes.ts';
 import { until } from '../../../support/until.ts';
 

@@ -5,7 +5,7 @@ import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createClient } from '@libsql/client';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { postJson } from '../../../support/clients/hrana-server.ts';
+import { postJson } from '../../../support/clients/raw-clients.ts';
 import {
   canResolveNatively,
   LOCALHOST_NAMES,

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { execute } from '../../../support/clients/hrana-requests.ts';
-import { type JsonResponse, postJson } from '../../../support/clients/hrana-server.ts';
+import { type JsonResponse, postJson } from '../../../support/clients/raw-clients.ts';
 import { ed25519 } from '../../../support/clients/token-maker.ts';
 import { RealCluster } from '../../../support/processes/real-cluster.ts';
 

@@ -11,7 +11,7 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import { WebSocket } from 'ws';
 import { claimsOf } from '../../../../compute-node/server/access/claims.ts';
 import type { Role } from '../../../../src/access/roles.ts';
-import { RawWs } from '../../../support/clients/hrana-server.ts';
+import { RawWs } from '../../../support/clients/raw-clients.ts';
 import { MAIN, RealCluster } from '../../../support/processes/real-cluster.ts';
 import { ed25519, inSeconds, sign } from '../../../support/clients/token-maker.ts';
 import { eventually } from '../../../support/until.ts';

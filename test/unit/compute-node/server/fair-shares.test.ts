@@ -6,11 +6,10 @@ import { STRONG } from '../../../../compute-node/session/consistency.ts';
 import { MIB } from '../../../../src/base/limits.ts';
 import {
   NO_IDLE_TIMEOUT,
-  postJson,
-  RawWs,
   startTestServer,
   type TestServerOptions,
 } from '../../../support/clients/hrana-server.ts';
+import { postJson, RawWs } from '../../../support/clients/raw-clients.ts';
 
 async function start(options: TestServerOptions = { sessionLimits: { ...NO_IDLE_TIMEOUT, maxStreams: 4 } }) {
   const server = await startTestServer({ volumes: ['greedy', 'quiet'], ...options });

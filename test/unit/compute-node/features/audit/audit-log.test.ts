@@ -7,12 +7,8 @@ import { WebSocket } from 'ws';
 import { AuditLog, type AuditLogOptions } from '../../../../../compute-node/features/audit/audit-log.ts';
 import type { Act } from '../../../../../compute-node/server/http/request-observer.ts';
 import { silentLogger } from '../../../../../src/adapters/logger.ts';
-import {
-  postJson,
-  RawWs,
-  startTestServer,
-  type TestServer,
-} from '../../../../support/clients/hrana-server.ts';
+import { startTestServer, type TestServer } from '../../../../support/clients/hrana-server.ts';
+import { postJson, RawWs } from '../../../../support/clients/raw-clients.ts';
 import { TokenMaker } from '../../../../support/clients/token-maker.ts';
 import { sendJson, sendLines } from '../../../../../compute-node/server/admin/http.ts';
 import { CLIENT_ADDRESS, peerHeaders } from '../../../../../compute-node/peers/peer-key.ts';

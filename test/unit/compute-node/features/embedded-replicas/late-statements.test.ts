@@ -2,7 +2,8 @@
 import { Agent, request } from 'node:http';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { DEFAULT_HRANA_LIMITS } from '../../../../../compute-node/server/transport/limits.ts';
-import { postJson, startTestServer, type TestServer } from '../../../../support/clients/hrana-server.ts';
+import { startTestServer, type TestServer } from '../../../../support/clients/hrana-server.ts';
+import { postJson } from '../../../../support/clients/raw-clients.ts';
 import { ManualTimers } from '../../../../support/manual-timers.ts';
 import { MemoryEngine } from '../../../../support/engine/memory-engine.ts';
 import {

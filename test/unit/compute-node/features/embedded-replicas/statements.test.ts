@@ -9,7 +9,8 @@ import {
 import { SYNC_WITHIN_MS } from '../../../../../compute-node/features/embedded-replicas/server/begin-receipts.ts';
 import { DEFAULT_SESSION_LIMITS } from '../../../../../compute-node/session/limits.ts';
 import { TidemarkError } from '../../../../../src/base/errors.ts';
-import { postJson, startTestServer, type TestServer } from '../../../../support/clients/hrana-server.ts';
+import { startTestServer, type TestServer } from '../../../../support/clients/hrana-server.ts';
+import { postJson } from '../../../../support/clients/raw-clients.ts';
 import { ManualTimers } from '../../../../support/manual-timers.ts';
 import { MemoryEngine } from '../../../../support/engine/memory-engine.ts';
 import {
