@@ -5,7 +5,6 @@ import { AdminClient } from './admin.ts';
 import { checkVolume, type Target } from './target.ts';
 import { listVolumes } from './volume-pages.ts';
 
-
 export function isPattern(text: string): boolean {
   return text.includes('*');
 }

@@ -1,7 +1,6 @@
 /** Groups compute nodes by what they report, and names them in findings. */
 import type { StatusFinding, FindingKind, ComputeFacts } from './findings.ts';
 
-
 type Named = Pick<ComputeFacts, 'computeId'>;
 type Part = 'tokens' | 'tls' | 'backup';
 export type With<P extends Part> = ComputeFacts & { readonly [K in P]: NonNullable<ComputeFacts[K]> };
