@@ -11,6 +11,8 @@ import { untilTruthy } from '../support/until.ts';
 const run = promisify(execFile);
 const MAIN = join(import.meta.dirname, '../../dist/cli/main.js');
 const PG_PAGES = 64;
+/** Without a pause, the load would take every core for as long as the commands run. */
+const PAUSE_MS = 20;
 let cluster: RealCluster | null = null;
 
 afterEach(async () => {
@@ -35,7 +37,6 @@ async function start(...separate: StorageNodeName[]): Promise<RealCluster> {
 class Load {
   acknowledged: number[] = [];
   readonly unknown: number[] = [];
-  slowestMs = 0;
   #isStopping = false;
   readonly #running: Promise<void>;
 
@@ -46,14 +47,13 @@ class Load {
   async #run(url: string): Promise<void> {
     let db = createClient({ url });
     for (let id = 0; !this.#isStopping; id += 1) {
-      const startedMs = performance.now();
       try {
         await db.execute({
           sql: 'INSERT INTO entry(id, text) VALUES (?, ?)',
           args: [id, `entry ${id} `.repeat(40)],
         });
         this.acknowledged.push(id);
-        this.slowestMs = Math.max(this.slowestMs, performance.now() - startedMs);
+        await sleep(PAUSE_MS);
       } catch {
         this.unknown.push(id);
         await sleep(50);
@@ -133,7 +133,10 @@ describe('the storage nodes of a cluster', () => {
     await add(own, 'az1-c');
     // New protection groups may include both the old node and the new one. Those segments move to the zone's
     // third node.
-    await load.until(200);
+    await createClient({ url: own.url() }).execute(
+      `CREATE TABLE filler AS SELECT zeroblob(${PG_PAGES} * 4096)`,
+    );
+    await load.until(50);
     await own.signal('az1-a', 'SIGKILL');
     await load.until(20);
     const replaced = await node(own, 'replace', 'az1-a', 'az1-c');

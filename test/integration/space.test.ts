@@ -83,8 +83,9 @@ it('frees the history of a closed volume, and that of a snapshot once it is drop
 it('shrinks to twice the live data and 32 MiB after backtracks, without a further commit', SLOW, async () => {
   const stored = await filled('undone');
   await node.timelines.createSnapshot('undone', 'clean', null);
-  for (let i = 0; i < 22; i += 1) {
-    await sql(node, 'undone', 'UPDATE big SET b = randomblob(2000000)');
+  // Each backtrack undoes several updates, because the first one after it reads past all the undone history.
+  for (const updates of [1, 7, 7, 7]) {
+    for (let i = 0; i < updates; i += 1) await sql(node, 'undone', 'UPDATE big SET b = randomblob(2000000)');
     await node.timelines.backtrack('undone', { kind: 'snapshot', name: 'clean' });
   }
   const usedMib = async (): Promise<number> => {
