@@ -210,7 +210,7 @@ describe('the compute node lost', () => {
 });
 
 describe('everything lost at once', () => {
-  it('comes back from a kill of all seven with every acknowledged row and nothing in part', async () => {
+  it('comes back from a kill of all seven with every acknowledged row, nothing in part and no suspect node', async () => {
     const real = await start();
     const load = new Load(real.url());
     for (let round = 0; round < 2; round += 1) {
@@ -221,6 +221,8 @@ describe('everything lost at once', () => {
     await load.reach(load.acknowledged.size + 10);
     await load.stop();
     await expectWhole(real.url(), load);
+    for (const node of STORAGE_NODES)
+      expect(await real.log(node)).not.toContain('may have lost promised or acknowledged state');
   });
 });
 

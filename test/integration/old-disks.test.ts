@@ -102,17 +102,3 @@ it('two old directory copies at once, and a lost one, are detected and repaired 
   await insert(1);
   expect(await countRows()).toBe(61);
 });
-
-it('six nodes that are killed and started together suspect no node, and continue', async () => {
-  real = await RealCluster.start();
-  const db = createClient({ url: real.url() });
-  await db.execute('CREATE TABLE entry(id INTEGER PRIMARY KEY, text TEXT)');
-  db.close();
-  for (let round = 1; round <= 2; round += 1) {
-    await insert(10);
-    await real.killAll();
-    await real.startAll();
-    expect(await countRows()).toBe(10 * round);
-  }
-  for (const node of STORAGE_NODES) expect(await suspicionsOf(node)).toBe(0);
-});
