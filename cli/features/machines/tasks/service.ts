@@ -52,7 +52,8 @@ export async function requireServiceable(directory: string, context: Context): P
     });
   });
   try {
-    await run(node, [script, '--version'], asNobody);
+    // The help loads every command.
+    await run(node, [script, '--help'], asNobody);
   } catch (cause) {
     throw badRequest(`the service's user could not run ${node} with ${script}`, {
       cause,
