@@ -10,8 +10,8 @@ import { judgeMutants } from './mutants/judge.ts';
 import { inCase, type Mutant } from './mutants/mutant.ts';
 import { MUTANTS } from './mutants/table.ts';
 
-/** Two processes share this time. */
-const SAMPLE_S = 80;
+/** Two processes share this time. A release runs the whole table. */
+const SAMPLE_S = 30;
 const root = join(import.meta.dirname, '../..');
 const compiled = join(root, 'build/test');
 

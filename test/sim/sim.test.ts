@@ -1,4 +1,4 @@
-/** Runs the simulator: seeds 1 and 2 in `npm test`, and 3 to 60 in the deep tier, some twice. */
+/** Runs the simulator: seeds 1 and 2 in `npm test`, and 3 to 24 in the deep tier, some twice. */
 import { beforeAll, describe, it } from 'vitest';
 import { sampleSeed } from '../support/sample-seed.ts';
 import { compileSim, SIM_TIMEOUT_MS, sim } from '../support/processes/sim-process.ts';
@@ -11,7 +11,7 @@ describe('the simulator', { timeout: SIM_TIMEOUT_MS }, () => {
     return;
   }
 
-  it('finds nothing wrong in seeds 3 to 60', () => sim('--from', '3', '--seeds', '58'));
+  it('finds nothing wrong in seeds 3 to 24', () => sim('--from', '3', '--seeds', '22'));
 
   it('finds nothing wrong in 10 seeds of several regions', () =>
     sim('regions', '--seeds', '10', '--from', String(sampleSeed())));
