@@ -1,6 +1,7 @@
 /**
  * Checks that the table matches the source: every `find` text occurs exactly once, and the result compiles.
  */
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { compileMutant } from './compile.ts';
@@ -19,6 +20,13 @@ describe('the table of mutants', () => {
       expect(rule.length, name).toBeGreaterThan(20);
       expect(edits.length, name).toBeGreaterThan(0);
     }
+  });
+
+  it('names only tests that exist', () => {
+    const tests = MUTANTS.flatMap(({ arena, hint }) =>
+      arena === 'tests' ? (hint as { file: string }).file : [],
+    );
+    expect(tests.filter((file) => !existsSync(join(root, file)))).toEqual([]);
   });
 
   it.each(MUTANTS.map((mutant) => [mutant.name, mutant] as const))(

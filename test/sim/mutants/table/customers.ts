@@ -1,12 +1,12 @@
 /** Mutants of the rules that keep a customer to their own present, and a bill complete. */
 import type { Mutant } from '../mutant.ts';
 
-const GROUPS = ['compute-node/rights/tokens/groups.ts', 'compute-node/features/tenants/groups'];
+const GROUPS = ['compute-node/rights/tokens/groups.ts', 'compute-node/rights/groups'];
 const PAST = ['compute-node/server/access/require.ts', 'compute-node/server/access/history'];
 const ROUTES = ['compute-node/server/admin/blocked-routes.ts', 'compute-node/server/access/history'];
 const COMMAND = ['cli/commands/token.ts', 'cli/commands/token'];
 const BINDING = ['cli/features/tenants/token.ts', 'cli/commands/token'];
-const BILL = ['compute-node/features/tenants/usage/routes.ts', 'compute-node/server/admin/usage'];
+const BILL = ['compute-node/features/tenants/usage/routes.ts', 'compute-node/features/tenants/usage/routes'];
 const ROWS = ['compute-node/engine/wasm/sqlite-module.ts', 'compute-node/engine/rows-read'];
 
 function mutant(
