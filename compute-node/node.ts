@@ -67,6 +67,7 @@ import type { Blocks } from './rights/blocks.ts';
 import type { CopyRights } from './rights/copy-rights.ts';
 import type { BoundTokens } from './rights/tokens/bound-tokens.ts';
 import type { ClusterClock } from './cluster/io/time/cluster-clock.ts';
+import { sqliteAtLevel } from './engine/wasm/sqlite-builds.ts';
 
 /** The idle timeout of HTTP connections to other compute nodes. It is far shorter than the server's. */
 const IDLE_CONNECTION_MS = 4_000;
@@ -132,6 +133,7 @@ export class ComputeNode {
     this.#engines = new SqlEngines({
       meterOf: (volume) => providedBy(this.#parts.runningFeatures.all, 'meterOf')?.(volume),
       workerUrl: options.workerUrl,
+      sqliteVersion: () => sqliteAtLevel(directory.level.inForce),
       limits: options.engineLimits,
       poolLimits: options.poolLimits,
       shortLimits: options.shortLimits,

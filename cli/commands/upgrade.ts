@@ -9,6 +9,8 @@ import { isConfirmed } from '../terminal/confirm.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { targetCommand, type TargetFlags, targetOf } from './target-options.ts';
 import { printableFields } from '../terminal/width.ts';
+import { convertOpenVolumes } from './upgrade-volumes.ts';
+import { NEWEST_SQLITE_LEVEL } from '../../src/level/levels.ts';
 
 interface UpgradeFlags extends TargetFlags {
   readonly yes?: boolean;
@@ -22,7 +24,8 @@ export function addUpgradeCommand(program: Command, context: CliContext): void {
     .option('--yes', 'skip the confirmation prompt')
     .option('--json', 'print JSON')
     .action(async (flags: UpgradeFlags) => {
-      const client = new AdminClient(targetOf(flags, context));
+      const target = targetOf(flags, context);
+      const client = new AdminClient(target);
       const before = await client.level();
       // Otherwise the obstacle could vanish before the next request, and the level would rise unconfirmed.
       requireUnblocked(before);
@@ -35,6 +38,9 @@ export function addUpgradeCommand(program: Command, context: CliContext): void {
       context.stdout.write(
         flags.json === true ? `${JSON.stringify(after)}\n` : endText(before, printableFields(after)),
       );
+      if (after.level < NEWEST_SQLITE_LEVEL) return;
+      const progress = flags.json === true ? context.stderr : context.stdout;
+      await convertOpenVolumes(client, target, (line) => progress.write(`${line}\n`));
     });
 }
 

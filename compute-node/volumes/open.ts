@@ -34,6 +34,7 @@ import {
   VolumeRegistry,
 } from './registry.ts';
 import type { SlotState, Transition } from './transitions.ts';
+import { SqliteSwitch } from './sqlite-switch.ts';
 
 export interface OpenVolumesOptions extends VolumeOpenerOptions {
   /** The limit on open volumes and points in time together. */
@@ -62,6 +63,7 @@ export class OpenVolumes {
   readonly #opener: VolumeOpener;
   readonly #registry: VolumeRegistry;
   readonly #idleTimers: Timer[];
+  readonly #sqliteSwitch: SqliteSwitch | undefined;
   readonly #openedAtMs = new WeakMap<VolumeLog, number>();
 
   constructor(options: OpenVolumesOptions) {
@@ -86,6 +88,12 @@ export class OpenVolumes {
     });
     options.engines.watchUse?.((log) => this.#registry.noteUse(log));
     options.engines.reportPressure?.(new Evictions(this.#registry, logger));
+    const { switched } = options.engines;
+    if (switched !== undefined) {
+      const sqliteSwitch = new SqliteSwitch({ engines: switched, registry: this.#registry, timers, logger });
+      options.directory.level.onRisen(() => sqliteSwitch.start());
+      this.#sqliteSwitch = sqliteSwitch;
+    }
     this.#idleTimers = [
       timers.every(IDLE_POINTS_IN_TIME_INTERVAL_MS, () =>
         this.#registry.closeIdlePointsInTime(isSleepingReplica),
@@ -395,6 +403,7 @@ export class OpenVolumes {
    */
   async close(): Promise<void> {
     for (const timer of this.#idleTimers) timer.cancel();
+    this.#sqliteSwitch?.close();
     this.#opener.stop();
     await this.#registry.close();
   }

@@ -12,5 +12,7 @@
 export const OLDEST_PEER_LEVEL: number = 11;
 /** The level of the formats that this release adds. */
 export const NEW_FORMATS_LEVEL: number = 12;
+/** The level from which compute nodes run the newest SQLite (compute-node/engine/wasm/sqlite-builds.ts). */
+export const NEWEST_SQLITE_LEVEL: number = 13;
 /** The highest level that this build supports. */
-export const HIGHEST_LEVEL: number = 12;
+export const HIGHEST_LEVEL: number = 13;

@@ -56,6 +56,11 @@ export class ClusterLevel {
     return this.#options.level.hasNewFormats;
   }
 
+  /** Returns an unsubscribe function. */
+  onRisen(listener: () => void): () => void {
+    return this.#options.level.onRisen(listener);
+  }
+
   requireNewFormats(what: string): void {
     this.#options.level.requireNewFormats(what);
   }

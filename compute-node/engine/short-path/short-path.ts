@@ -13,6 +13,8 @@ import { compiledSqlite } from '../pool/engine-workers.ts';
 import type { AttemptedVolume, AttemptRunner, MainSqlite } from './attempt-runner.ts';
 import { DECLINES, DEFAULT_SHORT_LIMITS, type Decline, type ShortLimits } from './limits.ts';
 import type { HeldPages } from './short-pages.ts';
+import { NEWEST_SQLITE } from '../wasm/sqlite-builds.ts';
+import type { SqliteVersion } from '../database-file/sqlite-stamp.ts';
 
 /** A volume that has been idle for this long gives its place to the next one that needs any. */
 const IDLE_MS = 60_000;
@@ -36,6 +38,7 @@ export class ShortPath {
   readonly counts = Object.fromEntries(['taken', ...DECLINES].map((name) => [name, 0])) as ShortCounts;
   readonly held: HeldPages = { count: 0 };
   readonly #logger: Logger;
+  readonly #version: SqliteVersion;
   /** The first is the next to be examined when memory is needed. */
   readonly #guests = new Set<Guest>();
   #loaded: { readonly sqlite: MainSqlite; readonly AttemptRunner: typeof AttemptRunner } | null = null;
@@ -46,7 +49,8 @@ export class ShortPath {
   #latest: Guest | null = null;
   #sharedUntilMs = 0;
 
-  constructor(limits: Partial<ShortLimits>, logger: Logger) {
+  constructor(limits: Partial<ShortLimits>, logger: Logger, version = NEWEST_SQLITE) {
+    this.#version = version;
     this.limits = { ...DEFAULT_SHORT_LIMITS, ...limits };
     this.#logger = logger;
   }
@@ -68,7 +72,7 @@ export class ShortPath {
 
   /** Loads SQLite, once a SQL thread has compiled it. It never rejects. */
   load(): Promise<void> {
-    const module = compiledSqlite();
+    const module = compiledSqlite(this.#version);
     if (module === null) return Promise.resolve();
     this.#loading ??= import('./attempt-runner.ts')
       .then(async ({ AttemptRunner, MainSqlite }) => {

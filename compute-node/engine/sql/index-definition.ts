@@ -4,6 +4,7 @@ import { statementTokens } from './script.ts';
 import { splitAtCommas, textOf } from './syntax.ts';
 import { TokenReader } from './token-reader.ts';
 import type { Token } from './tokens.ts';
+import { quoted } from './names.ts';
 
 export interface IndexStatement {
   /** Null if the name has no schema. */
@@ -36,4 +37,15 @@ export function indexDefinitionOf(sql: string): IndexStatement | null {
 
 export function isUniqueIndex(sql: string): boolean {
   return indexDefinitionOf(sql)?.isUnique === true;
+}
+
+/** It stays in a definition, where the owner of the volume finds it. */
+export const WAS_UNIQUE = '/* was UNIQUE, until another version of SQLite computed equal keys */';
+
+/** Returns the stored definition of an index without its UNIQUE. */
+export function asOrdinaryIndex(sql: string): string {
+  const tokens = statementTokens(sql);
+  const reader = new TokenReader(tokens);
+  const name = quoted(readHead(reader)?.name ?? '');
+  return `CREATE INDEX ${name} ${WAS_UNIQUE} ${sql.slice(tokens[reader.at]?.at)}`;
 }

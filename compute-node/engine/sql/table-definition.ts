@@ -7,6 +7,8 @@ import { statementTokens } from './script.ts';
 import { isName, keywordOf, namesIn, splitAtCommas, textOf } from './syntax.ts';
 import { TokenReader } from './token-reader.ts';
 import { type Token, tokenAt, tokensOf } from './tokens.ts';
+import { foldName } from './names.ts';
+import { WAS_UNIQUE } from './index-definition.ts';
 
 /** The constraints of one column, or of a whole table with its columns. */
 export interface DeclaredConstraints {
@@ -165,6 +167,31 @@ export function verifyColumnNames(table: string, createTable: string, names: rea
 export function replaceColumn(createTable: string, index: number, declaration: string): string {
   const tokens = definitionOf(createTable).columns[index]?.tokens ?? [];
   return `${createTable.slice(0, tokens[0]?.at)}${declaration}${createTable.slice(tokens.at(-1)?.end)}`;
+}
+
+/** Replaces each UNIQUE constraint on exactly these columns, whose names are folded, by a CHECK that always holds. */
+export function withoutUniqueOn(createTable: string, columns: readonly string[]): string {
+  const table = new TokenReader(statementTokens(createTable));
+  table.until(() => table.peek() === '(');
+  const spans: (readonly [number, number])[] = [];
+  for (const item of splitAtCommas(table.group() ?? [])) {
+    const reader = new TokenReader(item);
+    while (!reader.isAtEnd) {
+      const first = item[reader.at] as Token;
+      if (!reader.take('UNIQUE')) {
+        reader.skip();
+        continue;
+      }
+      const names = reader.names() ?? [item[0]?.text ?? ''];
+      if (reader.take('ON', 'CONFLICT')) reader.skip();
+      if (JSON.stringify(names.map(foldName)) === JSON.stringify(columns))
+        spans.push([first.at, (item[reader.at - 1] as Token).end]);
+    }
+  }
+  return spans.reduceRight(
+    (sql, [at, end]) => `${sql.slice(0, at)}CHECK (1) ${WAS_UNIQUE}${sql.slice(end)}`,
+    createTable,
+  );
 }
 
 /** Returns the expression of the generated column at `index`. */

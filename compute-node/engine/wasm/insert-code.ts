@@ -1,4 +1,5 @@
 /** Inserts instructions into a function of SQLite's WebAssembly. */
+import { assert } from '../../../src/base/assert.ts';
 
 export interface Insertion {
   /** The instructions on both sides of the place, in hexadecimal. */
@@ -16,10 +17,13 @@ interface Size {
   readonly end: number;
 }
 
-/** Returns any other build of SQLite unchanged. */
+/** Throws unless the build has exactly one such place. */
 export function insertCode(wasm: Buffer, { after, before, code }: Insertion): Buffer {
   const found = wasm.indexOf(after + before, 0, 'hex');
-  if (found < 0) return wasm;
+  assert(
+    found >= 0 && wasm.indexOf(after + before, found + 1, 'hex') < 0,
+    `a patch does not fit this build of SQLite: it has no single place ${after} ${before}`,
+  );
   const at = found + after.length / 2;
   // A section has an id and a size. The code section has a count, and then each function after its size.
   let section = sizeAt(wasm, HEADER_BYTES + 1);
@@ -40,7 +44,7 @@ function sizeAt(wasm: Buffer, at: number): Size {
   }
 }
 
-/** In this build, both new sizes fit into the bytes of the old ones. */
 function overwrite(wasm: Buffer, { at, end }: Size, value: number): void {
+  assert(value < 2 ** (7 * (end - at)), 'a patched function of SQLite needs more bytes for its size');
   for (let i = at; i < end; i += 1) wasm[i] = ((value >> (7 * (i - at))) & 0x7f) | (i + 1 < end ? 0x80 : 0);
 }

@@ -1,6 +1,5 @@
 /**
- * Corrects SQLite 3.54.1 as it is loaded. Delete this file with the move to 3.55, which does not have the fault.
- * docs/internals/sql-engine.md says what prevents that move.
+ * Corrects SQLite 3.54.1 as it is loaded. Later versions do not have the fault.
  *
  * The planner takes an index `WHERE state = 0` to cover the column `state`. In a branch of an OR, the program still
  * reads that column from the table, and a check in `sqlite3WhereEnd` reports "internal query planner error". The program

@@ -1,7 +1,7 @@
 /**
  * Makes SQLite count the rows that it finds by a key or in a virtual table, for which it has no counters. The places are
- * in `sqlite3VdbeExec` of the pinned build, where local 0 is the statement, local 5 is the instruction and local 1 is free.
- * rows-read.test.ts fails for another build.
+ * in `sqlite3VdbeExec` of each build, where local 0 is the statement, local 5 is the instruction and local 1 is free.
+ * rows-read.test.ts checks the counts.
  */
 import type { Insertion } from './insert-code.ts';
 
@@ -27,21 +27,33 @@ function update(base: readonly number[], offset: readonly number[], change: read
   return [...base, ...base, LOAD, 2, ...offset, ...change, STORE, 2, ...offset];
 }
 
-export const ROW_COUNTERS: readonly Insertion[] = [
-  // SeekRowid has found its row. NotExists shares the code, but returns to rows that were counted already.
-  {
-    after: '3602b0020c310b',
-    before: '20032802b002450d2c0c30',
-    code: update(STATEMENT, LOOKUPS, [...OPCODE, CONST, SEEK_ROWID, EQ, ADD]),
-  },
-  // SeekGE or one of its kind has found an entry.
-  { after: '0d250b', before: '20054114410020061b6a2105', code: update(STATEMENT, LOOKUPS, INCREMENT) },
-  // IdxGT or one of its kind ends a range, whose next entry is no row of it. IdxLE also serves ORDER BY with LIMIT.
-  {
-    after: '4101711b41004a',
-    before: '0d4c0c4f',
-    code: [TEE, 1, ...update(STATEMENT, STEPS, [GET, 1, ...OPCODE, CONST, IDX_LE, NE, AND, SUB])],
-  },
-  // VNext leaves a row.
-  { after: '2d00020d7a', before: '20032001280224', code: update([CONST, 0], VIRTUAL_ROWS, INCREMENT) },
-];
+/** The branches next to two of the places, in hexadecimal. Their depths change with every build. */
+interface Branches {
+  readonly afterRangeTest: string;
+  readonly beforeVirtualNext: string;
+}
+
+export function rowCounters({ afterRangeTest, beforeVirtualNext }: Branches): readonly Insertion[] {
+  return [
+    // SeekRowid has found its row. NotExists shares the code, but returns to rows that were counted already.
+    {
+      after: '3602b0020c310b',
+      before: '20032802b002450d2c0c30',
+      code: update(STATEMENT, LOOKUPS, [...OPCODE, CONST, SEEK_ROWID, EQ, ADD]),
+    },
+    // SeekGE or one of its kind has found an entry.
+    { after: '0d250b', before: '20054114410020061b6a2105', code: update(STATEMENT, LOOKUPS, INCREMENT) },
+    // IdxGT or one of its kind ends a range, whose next entry is no row of it. IdxLE also serves ORDER BY with LIMIT.
+    {
+      after: '4101711b41004a',
+      before: afterRangeTest,
+      code: [TEE, 1, ...update(STATEMENT, STEPS, [GET, 1, ...OPCODE, CONST, IDX_LE, NE, AND, SUB])],
+    },
+    // VNext leaves a row.
+    {
+      after: `2d0002${beforeVirtualNext}`,
+      before: '20032001280224',
+      code: update([CONST, 0], VIRTUAL_ROWS, INCREMENT),
+    },
+  ];
+}

@@ -3,24 +3,28 @@
  * others. V8 keeps machine code with the module, so code that was optimized in one thread is fast in all.
  */
 import { readFile } from 'node:fs/promises';
-import { createRequire } from 'node:module';
+import type { SqliteVersion } from '../database-file/sqlite-stamp.ts';
 import { insertCode } from './insert-code.ts';
-import { PLANNER_FIX } from './planner-fix.ts';
-import { ROW_COUNTERS } from './row-counters.ts';
+import { buildOf, NEWEST_SQLITE, wasmPathOf } from './sqlite-builds.ts';
 
 declare const isModule: unique symbol;
-/** A compiled module, which can be passed to other threads. */
-export type SqliteModule = object & { readonly [isModule]: true };
+type Compiled = object & { readonly [isModule]: true };
+
+/** A compiled build, which can be passed to other threads. */
+export interface SqliteModule {
+  readonly version: SqliteVersion;
+  readonly compiled: Compiled;
+}
 
 /** The part of the WebAssembly API used here. Node.js provides it, but its type definitions do not. */
 declare const WebAssembly: {
-  readonly compile: (bytes: Uint8Array) => Promise<SqliteModule>;
-  readonly Instance: new (module: SqliteModule, imports: object) => { readonly exports: EarlyExports };
+  readonly compile: (bytes: Uint8Array) => Promise<Compiled>;
+  readonly Instance: new (module: Compiled, imports: object) => { readonly exports: EarlyExports };
 };
 
-export async function compileSqlite(): Promise<SqliteModule> {
-  const path = createRequire(import.meta.url).resolve('@sqlite.org/sqlite-wasm/sqlite3.wasm');
-  return WebAssembly.compile([PLANNER_FIX, ...ROW_COUNTERS].reduce<Buffer>(insertCode, await readFile(path)));
+export async function compileSqlite(version: SqliteVersion = NEWEST_SQLITE): Promise<SqliteModule> {
+  const wasm = buildOf(version).patches.reduce<Buffer>(insertCode, await readFile(wasmPathOf(version)));
+  return { version, compiled: await WebAssembly.compile(wasm) };
 }
 
 const WASM_PAGE_BYTES = 65_536;
@@ -35,14 +39,14 @@ interface SqliteImports {
 }
 
 /**
- * Returns options that make the package's loader use `module` instead of compiling its own. `mayGrowTo` is
+ * Returns options that make the package's loader use the module instead of compiling its own. `mayGrowTo` is
  * called before the heap grows; if it returns false, SQLite's allocation fails.
  */
-export function loaderOptions(module: SqliteModule, mayGrowTo: (bytes: number) => boolean): object {
+export function loaderOptions({ compiled }: SqliteModule, mayGrowTo: (bytes: number) => boolean): object {
   return {
     instantiateWasm: (
       imports: SqliteImports,
-      onDone: (instance: object, module: SqliteModule) => void,
+      onDone: (instance: object, module: Compiled) => void,
     ): object => {
       const { memory } = imports.env;
       const grow = memory.grow.bind(memory);
@@ -52,9 +56,9 @@ export function loaderOptions(module: SqliteModule, mayGrowTo: (bytes: number) =
           throw new RangeError('the memory budget is exceeded');
         return grow(pages);
       };
-      const instance = new WebAssembly.Instance(module, imports);
+      const instance = new WebAssembly.Instance(compiled, imports);
       allocatePagesSingly(instance.exports);
-      onDone(instance, module);
+      onDone(instance, compiled);
       return {};
     },
   };

@@ -9,9 +9,7 @@
 import { tryOr } from '../../../src/base/errors.ts';
 import { toPageNumber } from '../../../src/log/lsn.ts';
 import { databasePages } from '../database-file/sqlite-header.ts';
-import { ReadAhead } from './vfs/read-ahead.ts';
 import type { VolumeState } from './volume-state.ts';
-import { newPageCounters } from './vfs/use-meter.ts';
 
 /** The caller holds the writer lock. Returns false if the pages cannot be erased now. */
 export function erasePages(volume: VolumeState, pages: readonly number[]): boolean {
@@ -33,12 +31,5 @@ export function erasePages(volume: VolumeState, pages: readonly number[]): boole
 
 /** Returns the page count of the newest state, or null if page 1 cannot be read. */
 function newestSize(volume: VolumeState): number | null {
-  const reader = {
-    readAhead: new ReadAhead(0),
-    knownSizePages: 0,
-    isInterrupted: () => false,
-    noteVersion: () => {},
-    taken: newPageCounters(),
-  };
-  return tryOr(() => databasePages(volume.source.read(1, volume.head(), reader)), null);
+  return tryOr(() => databasePages(volume.newestFirstPage()), null);
 }

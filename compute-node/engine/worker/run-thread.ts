@@ -12,6 +12,7 @@ import { failThread } from './thread/fail-thread.ts';
 import { HeapRenewal } from './thread/heap-renewal.ts';
 import { ThreadLoop, type ThreadPost } from './thread-loop.ts';
 import type { ThreadFeature } from './thread-feature.ts';
+import { verifyStructs } from './conversion/verify-structs.ts';
 
 type StartData = { readonly kind: string; readonly memory: BudgetSlot };
 
@@ -32,8 +33,9 @@ async function serveVolumes(
   share: MemoryShare,
   features: readonly ThreadFeature[],
 ): Promise<void> {
-  const module = sqlite ?? (await compileSqlite());
+  const module = typeof sqlite === 'number' ? await compileSqlite(sqlite) : sqlite;
   const heap = new HeapRenewal(module, share, await SqliteLibrary.load(module, share));
+  if (module !== sqlite) verifyStructs(heap.library);
   if (isSpare) warmUp(heap.library, features);
   loaded.postMessage({ sqlite: module } satisfies Loaded);
   loaded.close();

@@ -1,6 +1,6 @@
 /**
- * Obtains what a statement that may write needs before SQLite starts it: a writable volume and the writer
- * lock. SQLite's own locks never wait.
+ * Obtains what a statement that may write needs before SQLite starts it: a writable volume, the writer
+ * lock, and values that the running SQLite has computed. SQLite's own locks never wait.
  */
 import type { Lsn } from '../../../src/log/lsn.ts';
 import { obstacleError, type WriteObstacle } from '../../log/write-obstacle.ts';
@@ -17,12 +17,14 @@ import { LOCK } from './vfs/volume-file.ts';
 import type { WriterLock } from './scheduling/writer-lock.ts';
 import { stopIfBlocked } from './write-block.ts';
 import type { Replays } from './replay/replays.ts';
+import type { VolumeConversion } from './conversion/volume-conversion.ts';
 
 export interface WriteEnvironment {
   readonly limits: EngineLimits;
   readonly writerLock: WriterLock<Connection>;
   readonly admission: Admission;
   readonly replays: Replays;
+  readonly conversion: VolumeConversion;
   nowMs(): number;
   /** Resumes the connection's batch if it is waiting. */
   wake(connection: Connection): void;
@@ -90,6 +92,11 @@ export class WritePermission {
     yield* this.#awaitWritable(handle);
     stopIfBlocked(this.#connection);
     if (this.#connection.blockedBy !== null) throw this.#connection.blockedBy;
+    if (!this.#env.conversion.isDue()) return;
+    yield* this.#timeSlice.untilFree();
+    yield* this.#awaitWritable(handle);
+    this.#env.conversion.run(this.#connection);
+    yield* this.awaitLock(handle);
   }
 
   /** Waits for the batch's turn during an overload. */

@@ -9,7 +9,7 @@ import type { TableColumn, TableShape } from './schema.ts';
 import { type DiffSide, queryOne } from './side.ts';
 import { isVolatile } from './volatile.ts';
 
-/** In a TEXT column, existing rows get such a default as it is written: 1.50 is '1.50'. */
+/** In a TEXT column, SQLite 3.54 gives existing rows such a default as it is written: 1.50 is '1.50'. */
 const REAL_LITERAL = /^\+?(-?(?=\d*[.e])[\d.]+(?:e[+-]?\d+)?)$/i;
 /** The results of these functions depend on the connection's earlier writes. */
 const WRITE_COUNTS: readonly string[] = ['changes', 'total_changes', 'last_insert_rowid'];
@@ -34,9 +34,11 @@ export async function defaultOf(
   if (defaultSql === null) return null;
   // SQLite applies no affinity to TRUE and FALSE in existing rows.
   const affinity = /^(?:true|false)$/i.test(defaultSql) ? 'none' : affinityOf(declaredType, isStrict);
-  const text = textOfDefault(defaultSql, affinity);
+  const spelled = affinity === 'text' ? spellingOfReal(defaultSql) : null;
+  const text = spelled ?? defaultText(defaultSql);
   // An expression may end in a comment.
-  const value = text === null ? `(${defaultSql}\n)` : '?1';
+  let value = text === null ? `(${defaultSql}\n)` : '?1';
+  if (spelled !== null) value = `iif(sqlite_version() GLOB '3.54.*', ?1, (${defaultSql}\n))`;
   const [row] = await queryOne(side, `SELECT ${stored(value, affinity)}`, text === null ? [] : [text]);
   return row?.[0] ?? null;
 }
@@ -50,13 +52,12 @@ export function hasVolatileDefault({ defaultSql }: TableColumn): boolean {
   );
 }
 
-/** Returns the text that existing rows get from a default, or null if the default must be evaluated. */
-function textOfDefault(defaultSql: string, affinity: Affinity): string | null {
+/** Returns null unless the default is a real number. */
+function spellingOfReal(defaultSql: string): string | null {
   const number = tokensOf(defaultSql)
     .map(({ kind, text }) => (kind === 'number' ? text.replaceAll('_', '') : kind === 'symbol' ? text : '?'))
     .join('');
-  const real = affinity === 'text' ? REAL_LITERAL.exec(number)?.[1] : undefined;
-  return real ?? defaultText(defaultSql);
+  return REAL_LITERAL.exec(number)?.[1] ?? null;
 }
 
 /** Returns SQL that converts a value as a column's affinity does (sqlite.org/datatype3.html, section 3). */

@@ -10,7 +10,14 @@ import type { OpenedVolume } from '../../volumes/registry.ts';
 import type { AddRequest, PageObserver } from './api.ts';
 import { requireRoom } from './capacity.ts';
 import { nameTaken, sendCopy } from './first-copy.ts';
-import { type GlobalContext, notReady, requireUpgraded, unknownRegion, wallMsOf } from './link/context.ts';
+import {
+  type GlobalContext,
+  notReady,
+  requireSameSqlite,
+  requireUpgraded,
+  unknownRegion,
+  wallMsOf,
+} from './link/context.ts';
 import { MAX_REGIONS, STEP_TIMEOUT_MS } from './link/limits.ts';
 import type { RegionLink } from './link/link.ts';
 import { globalStateOf, modeWith } from './link/mode.ts';
@@ -128,7 +135,7 @@ async function admit(link: RegionLink, { to, maxLagMs }: AddRequest): Promise<Co
 
 /** Frees the volume's name in the region `to`. */
 async function prepare(
-  { regions, incarnation }: GlobalContext,
+  { regions, incarnation, directory }: GlobalContext,
   name: string,
   to: string,
   others: readonly string[],
@@ -137,6 +144,7 @@ async function prepare(
   const request = { to, view: null, question, sender: incarnation };
   const { hasVolume, level } = await regions.call(name, request, STEP_TIMEOUT_MS);
   requireUpgraded(to, level);
+  requireSameSqlite(to, level, directory.level.inForce);
   if (hasVolume) throw nameTaken(name, to);
 }
 

@@ -35,6 +35,9 @@ import { damaged, RECOVER, FileRefused, tooLarge } from './refused.ts';
 import { relabelAsUtf8, type Utf16, Utf16Rebuild } from './utf16-database.ts';
 import { rebuildVectorIndexes } from './vector-indexes.ts';
 import { enableRegexp } from '../regexp/functions.ts';
+import { firstSqliteFor, needsPreviousSqlite } from './checking-sqlite.ts';
+import { NEWEST_SQLITE, PREVIOUS_SQLITE } from '../../engine/wasm/sqlite-builds.ts';
+import type { SqliteVersion } from '../../engine/database-file/sqlite-stamp.ts';
 
 /** VACUUM INTO takes the page size from the PRAGMA and the reserved bytes from the target's name. */
 const CONVERT = `PRAGMA page_size=${PAGE_SIZE_BYTES}; VACUUM INTO 'file:converted?reserve=0'`;
@@ -44,18 +47,36 @@ const UNREAD_ENTRY = /^malformed database schema \((.*)\) - (.*(?:syntax error|u
 
 const NEEDS_ITS_OWN = 'the conversion requires custom functions or collations that are not available';
 
-export type DatabaseChecker = (setup: CheckSetup) => CheckResult;
+export type DatabaseChecker = (setup: CheckSetup) => Promise<CheckResult>;
 
-export async function checkDatabase(
-  setup: CheckSetup,
-  share: MemoryShare | null = null,
-): Promise<CheckResult> {
-  return (await loadChecker(share))(setup);
+/** Ends a check that the previous build of SQLite must repeat. */
+class NeedsPreviousSqlite extends Error {}
+
+export function checkDatabase(setup: CheckSetup, share: MemoryShare | null = null): Promise<CheckResult> {
+  return newChecker(share)(setup);
 }
 
-/** Loads an instance of SQLite that can check many files. */
-export async function loadChecker(share: MemoryShare | null = null): Promise<DatabaseChecker> {
-  const lib = await SqliteLibrary.load(null, share);
+/** Returns a function that can check many files. It keeps the instances of SQLite that it has needed. */
+export function newChecker(share: MemoryShare | null = null): DatabaseChecker {
+  const loaded = new Map<SqliteVersion, ReturnType<typeof loadChecker>>();
+  const checkerOf = (version: SqliteVersion): ReturnType<typeof loadChecker> =>
+    loaded.getOrInsertComputed(version, () => loadChecker(version, share));
+  return async (setup) => {
+    try {
+      return (await checkerOf(firstSqliteFor(setup)))(setup);
+    } catch (error) {
+      if (!(error instanceof NeedsPreviousSqlite)) throw error;
+      return (await checkerOf(PREVIOUS_SQLITE))(setup);
+    }
+  };
+}
+
+/** Loads one build of SQLite. */
+export async function loadChecker(
+  version = NEWEST_SQLITE,
+  share: MemoryShare | null = null,
+): Promise<(setup: CheckSetup) => CheckResult> {
+  const lib = await SqliteLibrary.load(version, share);
   enableRegexp(lib);
   enableVectors(lib);
   enableSqlean(lib);
@@ -97,6 +118,8 @@ class Check {
     using rebuilt = utf16 && convertTo && closing(new NewFile(convertTo.path, convertTo.key));
     const reported = rebuilt === null || utf16 === null ? [] : this.#rebuild(file, utf16, rebuilt);
     using db = closing(this.#open(rebuilt ?? file));
+    if (!this.#isRestore && rebuilt === null && needsPreviousSqlite(this.#lib, db, file))
+      throw new NeedsPreviousSqlite();
     this.#refuseUnread(db);
     if (!this.#isRestore && this.#setup.usesSqlean !== true) refuseSqleanNames(db);
     const notes = [
@@ -120,7 +143,15 @@ class Check {
       ? this.#convert(db, standIns, convertTo)
       : Number(db.query('PRAGMA page_count')[0]?.[0]);
     const patches = convertTo === null ? { byOffset: file.byOffset } : NO_PATCHES;
-    return { kind: 'fits', pages, patches, notes: [...new Set(notes)], rowWarnings, wrongResults };
+    return {
+      kind: 'fits',
+      sqlite: this.#lib.version,
+      pages,
+      patches,
+      notes: [...new Set(notes)],
+      rowWarnings,
+      wrongResults,
+    };
   }
 
   #settled(path: string): PatchedFile {

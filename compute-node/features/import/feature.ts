@@ -3,6 +3,7 @@ import type { ImportFile, ImportSource } from '../../engine/api.ts';
 import type { ServedFeature } from '../../server/served-feature.ts';
 import { openImport } from './open-import.ts';
 import { IMPORT_ROUTES } from './server/routes.ts';
+import { sqliteAtLevel } from '../../engine/wasm/sqlite-builds.ts';
 
 declare module '../../node-feature.ts' {
   interface FeatureParts {
@@ -24,9 +25,12 @@ export const importFeature: ServedFeature = {
   name: 'import',
   needs: ['regexp', 'sqlean', 'vectors'],
   routes: IMPORT_ROUTES,
-  start({ sql: { scratch, workerUrl }, features }) {
+  start({ sql: { scratch, workerUrl }, features, context }) {
     const { tempDirectory } = scratch.limits;
-    features.import = { open: (file) => openImport({ ...file, tempDirectory }, workerUrl) };
+    features.import = {
+      open: (file) =>
+        openImport({ ...file, tempDirectory }, workerUrl, sqliteAtLevel(context.directory.level.inForce)),
+    };
     return {};
   },
 };

@@ -3,6 +3,7 @@ import type { ScratchKey } from '../../../src/adapters/encryption/scratch-file.t
 import type { ErrorCode } from '../../../src/base/errors.ts';
 import type { ImportChoices } from '../../engine/api.ts';
 import type { Patches } from './patches.ts';
+import type { SqliteVersion } from '../../engine/database-file/sqlite-stamp.ts';
 
 /**
  * The start data of a worker that checks a database file before an import and converts it if necessary. The
@@ -15,6 +16,8 @@ export interface CheckSetup extends ImportChoices {
   readonly scratch: ScratchKey | null;
   /** The scratch file for the converted database, or null if no conversion is needed. */
   readonly convertTo: { readonly path: string; readonly key: Uint8Array } | null;
+  /** The SQLite that the cluster runs, which is the newest if absent. */
+  readonly sqlite?: SqliteVersion | undefined;
   /** If true, all indexes are verified against their tables, and none is rebuilt. */
   readonly isThorough?: boolean;
   /** The total size of the indexes that may be rebuilt. By default, it follows from the memory. */
@@ -25,6 +28,8 @@ export interface CheckSetup extends ImportChoices {
 export type CheckResult =
   | {
       readonly kind: 'fits';
+      /** The SQLite with which the stored values agree. */
+      readonly sqlite: SqliteVersion;
       readonly pages: number;
       /** The changes to overlay on the file's pages. */
       readonly patches: Patches;

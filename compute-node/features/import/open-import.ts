@@ -10,6 +10,7 @@ import { inspectSqliteFile } from '../../engine/database-file/sqlite-file.ts';
 import { makeTempFolder } from '../../engine/scratch/temp-folder.ts';
 import type { CheckResult, CheckSetup } from './messages.ts';
 import { openPages } from '../../engine/database-file/page-file.ts';
+import { putStamp, type SqliteVersion } from '../../engine/database-file/sqlite-stamp.ts';
 
 const EMPTY: ImportSource = {
   pages: 0,
@@ -19,7 +20,11 @@ const EMPTY: ImportSource = {
 };
 
 /** Checks the file and converts a copy if necessary. Changes neither the file nor any volume. */
-export async function openImport(file: ImportFile, workerUrl: URL): Promise<ImportSource> {
+export async function openImport(
+  file: ImportFile,
+  workerUrl: URL,
+  running?: SqliteVersion,
+): Promise<ImportSource> {
   const { scratch = null } = file;
   const shape = await inspectSqliteFile(file.path, file.name, scratch);
   if (shape.sizeBytes === 0) return EMPTY;
@@ -31,7 +36,7 @@ export async function openImport(file: ImportFile, workerUrl: URL): Promise<Impo
   try {
     const convertTo =
       folder === null ? null : { path: join(folder.path, 'converted.sqlite'), key: newScratchKey() };
-    const { pages, patches, notes } = await check(file, convertTo, workerUrl);
+    const { pages, patches, notes, sqlite } = await check(file, convertTo, workerUrl, running);
     const handle = await openPages(convertTo?.path ?? file.path, (convertTo ?? scratch)?.key ?? null);
     const storedPages = convertTo === null ? Math.floor(shape.sizeBytes / PAGE_SIZE_BYTES) : pages;
     return {
@@ -43,6 +48,7 @@ export async function openImport(file: ImportFile, workerUrl: URL): Promise<Impo
         let bytes = await handle.read(firstPage, stored);
         if (stored < count) bytes = Buffer.concat([bytes], count * PAGE_SIZE_BYTES);
         applyPatches(patches, bytes, (firstPage - 1) * PAGE_SIZE_BYTES);
+        if (firstPage === 1) putStamp(bytes, sqlite);
         return bytes;
       },
       close: async () => {
@@ -71,6 +77,7 @@ async function check(
   { path, scratch = null, name, choices }: ImportFile,
   convertTo: CheckSetup['convertTo'],
   workerUrl: URL,
+  sqlite: SqliteVersion | undefined,
 ): Promise<Extract<CheckResult, { readonly kind: 'fits' }>> {
   const setup: CheckSetup = {
     kind: 'check',
@@ -78,6 +85,7 @@ async function check(
     scratch,
     convertTo,
     ...choices,
+    sqlite,
   };
   await using worker = processMemoryBudget.startWorker(workerUrl, setup);
   const result = await new Promise<CheckResult>((resolve, reject) => {

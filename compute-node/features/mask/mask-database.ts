@@ -32,6 +32,8 @@ import { type Finding, findLeftovers, type MaskTrace } from './leftovers.ts';
 import { Renames, UNMASKED, withoutStatistics } from './table-pairs.ts';
 import { TriggerFlows } from './trigger-flows.ts';
 import { enableRegexp } from '../regexp/functions.ts';
+import { putStamp, type SqliteVersion } from '../../engine/database-file/sqlite-stamp.ts';
+import { sqliteOfState } from '../import/checking-sqlite.ts';
 
 /** A larger journal or sort moves to a scratch file. */
 const TEMP_MEMORY_BYTES = 8 * MIB;
@@ -59,13 +61,13 @@ export function maskDatabase(
   return withOwnSqlite(setup, share, (lib, vfs) => new Masking(lib, vfs, setup).run(removedValuesBytes));
 }
 
-/** Loads an instance of SQLite for `work`, and turns its TidemarkError into a result. */
+/** Loads the SQLite that has computed the copy for `work`, and turns its TidemarkError into a result. */
 export async function withOwnSqlite(
-  setup: Pick<MaskSetup, 'scratchLimits'>,
+  setup: Pick<MaskSetup, 'original' | 'scratchLimits'>,
   share: MemoryShare | null,
   work: (lib: SqliteLibrary, vfs: Vfs) => MaskResult,
 ): Promise<MaskResult> {
-  const lib = await SqliteLibrary.load(null, share);
+  const lib = await SqliteLibrary.load(sqliteOfCopy(setup.original), share);
   enableRegexp(lib);
   enableVectors(lib);
   enableSqlean(lib);
@@ -88,6 +90,19 @@ export async function withOwnSqlite(
       nextStep: error.nextStep ?? UNCHANGED,
     };
   }
+}
+
+function sqliteOfCopy({ path, key, sizeBytes }: MaskSetup['original']): SqliteVersion {
+  using file = closing(new NewFile(path, key, sizeBytes));
+  return sqliteOfState(file);
+}
+
+/** A rewritten file has a new header. */
+function stamp(file: NewFile, version: SqliteVersion): void {
+  const first = new Uint8Array(PAGE_SIZE_BYTES);
+  if (!file.read(first, 0)) return;
+  putStamp(first, version);
+  file.write(first, 0);
 }
 
 function leftovers(findings: readonly Finding[]): TidemarkError {
@@ -148,6 +163,7 @@ class Masking {
       this.#rewrite(db, target);
       return warnings;
     });
+    stamp(target, this.#lib.version);
     return { kind: 'masked', pages: target.sizeBytes / PAGE_SIZE_BYTES, warnings };
   }
 

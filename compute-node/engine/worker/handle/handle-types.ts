@@ -28,6 +28,12 @@ export interface HandleEnvironment extends PreparerEnvironment {
   enforcesForeignKeys(): boolean;
   /** Returns true while commits must carry the fates of their rows. */
   recordsFates(): boolean;
+  /** Absent in the main thread, which converts nothing. */
+  readonly conversion?: {
+    /** True if the newest state needs no conversion, or is being converted. */
+    readonly mayWrite: boolean;
+    noteWanted(): void;
+  };
   readonly notes: VolumeNotes;
   readonly maxSize: MaxSize;
   readonly overlay: OverlayLimits;

@@ -24,7 +24,7 @@ import {
   UNKNOWN_PRAGMA,
 } from '../sqlite/pragmas.ts';
 import type { QuotedText } from './quoted-text.ts';
-import { failure } from '../sqlite/sql-errors.ts';
+import { CODE_ERROR, failure } from '../sqlite/sql-errors.ts';
 import type { Pointer } from '../sqlite/sqlite-library.ts';
 import { PreparedStatement } from '../sqlite/statement.ts';
 import { LOCK, type VolumeFile } from '../vfs/volume-file.ts';
@@ -39,6 +39,7 @@ import type { PreparedStatements } from './prepared-statements.ts';
 import type { SchemaEditor } from './schema-editor.ts';
 import type { CachedSchema } from './schema-versions.ts';
 import type { StrictNames, StrictNamesEnvironment } from '../sqlite/strict-names.ts';
+import type { ForeignReads } from '../conversion/foreign-reads.ts';
 
 const PREPARE_PERSISTENT = 1;
 const CODE_CORRUPT = 11;
@@ -65,6 +66,7 @@ interface OwningHandle extends SchemaEditor {
   readonly seenLsn: Lsn;
   readonly hasWriteTransaction: boolean;
   readonly functions: ConnectionFunctions | null;
+  readonly foreignReads: ForeignReads | null;
   nextReadPoint(): Lsn;
   dataVersion(): number;
   queryNumber(sql: string, args?: readonly SqlValue[]): number;
@@ -245,6 +247,8 @@ export class StatementPreparer {
     let code = compile();
     if (code === CODE_CORRUPT && this.#handle.functions?.withdrawAfter(this.#handle.lastError()))
       code = compile();
+    if (code === CODE_ERROR && this.#handle.foreignReads?.isHiding)
+      code = this.#handle.foreignReads.compileAsWrite(compile);
     if (code === 0) return this.#takePrepared(at, sql);
     return this.#parts.dialect.prepareRefused({
       at,

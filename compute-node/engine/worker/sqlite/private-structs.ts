@@ -1,11 +1,13 @@
 /**
- * All code that touches SQLite's private structs. Check this file when SQLite is upgraded. Where it can, it locates a
- * field by searching for distinctive values, so that another layout fails an assertion instead of giving wrong values.
+ * The code that touches SQLite's private structs, apart from those of a schema (conversion/schema-structs.ts).
+ * Where it can, it locates a field by searching for distinctive values. `verifyStatementStructs` tries the fixed offsets.
+ * So another layout fails an assertion instead of giving wrong values.
  */
 import { assert } from '../../../../src/base/assert.ts';
 import { MIB } from '../../../../src/base/limits.ts';
 import type { Changes } from '../../client-memory.ts';
 import type { Pointer, SqliteLibrary } from './sqlite-library.ts';
+import { buildOf } from '../../wasm/sqlite-builds.ts';
 
 const OPEN_READWRITE_CREATE = 0x6;
 /** Upper bounds on the sizes of the structs. */
@@ -303,8 +305,8 @@ export function parameterNamesOf(lib: SqliteLibrary, statement: Pointer): (strin
   return names;
 }
 
-/** Offsets in SQLite's structs `sqlite3` and `Parse`. */
-const PARSER = { at: 268, prepareFlags: 22, text: 256 };
+/** Offsets in SQLite's struct `Parse`. */
+const PARSER = { prepareFlags: 22, text: 256 };
 /** SQLITE_PREPARE_PERSISTENT, and SQLITE_PREPARE_NO_VTAB, which virtual tables add to it. */
 const PREPARE = { persistent: 1, noVirtualTables: 4 };
 
@@ -317,12 +319,47 @@ export function compiledStatementOf(
   lib: SqliteLibrary,
   database: Pointer,
 ): { readonly sql: string; readonly isOfEngine: boolean } {
-  const parser = lib.pointer(database + PARSER.at);
+  const parser = lib.pointer(database + buildOf(lib.version).parserAt);
   const flags = lib.view.getUint8(parser + PARSER.prepareFlags);
   return {
     sql: lib.string(lib.pointer(parser + PARSER.text)) ?? '',
     isOfEngine: (flags & (PREPARE.persistent | PREPARE.noVirtualTables)) === PREPARE.persistent,
   };
+}
+
+/** Fails unless the fixed offsets and opcodes of this file fit the build. */
+export function verifyStatementStructs(lib: SqliteLibrary): void {
+  const { c } = lib;
+  const database = openProbe(lib);
+  const fits = (isRight: boolean): void =>
+    assert(isRight, 'could not locate the parts of a statement in this build of SQLite');
+  let compiled = { sql: '', isOfEngine: false };
+  const authorizer = lib.callback('i(piippp)', () => {
+    compiled = compiledStatementOf(lib, database);
+    return 0;
+  });
+  const run = (sql: string, inspect: (statement: Pointer) => boolean): void => {
+    lib.withString(sql, (at) => c.sqlite3_prepare_v3(database, at, -1, PREPARE.persistent, lib.out, 0));
+    const statement = lib.pointer(lib.out);
+    fits(inspect(statement));
+    c.sqlite3_finalize(statement);
+  };
+  const countsOf = (statement: Pointer): RegisterCounts => {
+    const counts = new RegisterCounts(lib, statement, true);
+    counts.clear();
+    c.sqlite3_step(statement);
+    return counts;
+  };
+  run('CREATE TABLE t AS VALUES (1), (2), (3)', (at) => countsOf(at).rowsStored === 3);
+  run('SELECT count(*) FROM t', (at) => countsOf(at).rowsCounted === 3);
+  c.sqlite3_set_authorizer(database, authorizer, 0);
+  run('SELECT :a, ?, @b', (at) => parameterNamesOf(lib, at).join() === ':a,,@b');
+  fits(compiled.isOfEngine && compiled.sql === 'SELECT :a, ?, @b');
+  const flags = PREPARE.persistent | PREPARE.noVirtualTables;
+  lib.withString('SELECT 1', (at) => c.sqlite3_prepare_v3(database, at, -1, flags, lib.out, 0));
+  c.sqlite3_finalize(lib.pointer(lib.out));
+  fits(!compiled.isOfEngine);
+  c.sqlite3_close_v2(database);
 }
 
 /** Opens an empty database in memory. The caller must close it. */

@@ -5,13 +5,15 @@
  * Pointers are numbers, 64-bit integers are bigints, and text is UTF-8. Any call may grow the memory, so
  * `heap` must be read again after each one.
  */
-import init, { type Sqlite3Static } from '@sqlite.org/sqlite-wasm';
+import type { Sqlite3Static } from '@sqlite.org/sqlite-wasm';
 import { assert } from '../../../../src/base/assert.ts';
 import { TidemarkError } from '../../../../src/base/errors.ts';
 import { GIB, MIB, sizeText } from '../../../../src/base/limits.ts';
 import type { MemoryShare } from '../../wasm/memory-budget.ts';
 import { compileSqlite, loaderOptions, type SqliteModule } from '../../wasm/sqlite-module.ts';
 import type { SqlValue } from '../../api.ts';
+import { buildOf, NEWEST_SQLITE } from '../../wasm/sqlite-builds.ts';
+import type { SqliteVersion } from '../../database-file/sqlite-stamp.ts';
 
 export type Pointer = number;
 
@@ -197,6 +199,7 @@ export const MAX_HEAP_BYTES = 1.75 * GIB;
 
 export class SqliteLibrary {
   readonly sqlite3: Sqlite3Static;
+  readonly version: SqliteVersion;
   readonly c: SqliteExports;
   /** The thread's share of the process's memory budget, or null if this instance is not counted. */
   readonly share: MemoryShare | null;
@@ -220,6 +223,7 @@ export class SqliteLibrary {
   private constructor(sqlite3: Sqlite3Static, share: MemoryShare | null) {
     this.share = share;
     this.sqlite3 = sqlite3;
+    this.version = sqlite3.version.libVersionNumber;
     this.c = sqlite3.wasm.exports as SqliteExports;
     const stack = this.c.malloc(STACK_BYTES);
     assert(stack !== 0, "could not allocate SQLite's stack");
@@ -233,15 +237,18 @@ export class SqliteLibrary {
     this.freeFunction = sqlite3.capi.SQLITE_WASM_DEALLOC as unknown as Pointer;
   }
 
-  /** Creates a SQLite instance. `module` is an already compiled module, or null to compile one. */
+  /** Creates a SQLite instance. `build` is an already compiled module, or the version to compile. */
   static async load(
-    module: SqliteModule | null = null,
+    build: SqliteModule | SqliteVersion = NEWEST_SQLITE,
     share: MemoryShare | null = null,
   ): Promise<SqliteLibrary> {
-    const load = init as (options: object) => Promise<Sqlite3Static>;
+    const module = typeof build === 'number' ? await compileSqlite(build) : build;
+    const loader = await buildOf(module.version).importLoader();
+    const load = loader.default as (options: object) => Promise<Sqlite3Static>;
     let lib: SqliteLibrary | null = null;
     const mayGrowTo = (bytes: number): boolean => share?.growHeapTo(bytes - (lib?.surplusBytes ?? 0)) ?? true;
-    lib = new SqliteLibrary(await load(loaderOptions(module ?? (await compileSqlite()), mayGrowTo)), share);
+    lib = new SqliteLibrary(await load(loaderOptions(module, mayGrowTo)), share);
+    assert(lib.version === module.version, 'the installed package has another version of SQLite');
     return lib;
   }
 

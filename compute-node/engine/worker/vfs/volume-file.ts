@@ -18,6 +18,7 @@
  * 4. Page 1 (bytes 28–31) gives the database's size at a read point. Reads beyond it are short reads.
  * 5. Changes to page 1's change counter are not logged as data; see change-counter.ts.
  * 6. The lock-byte page (262145) has no records: SQLite never uses it, and it reads as zeros.
+ * 7. Every commit has the stamp of the SQLite that made it, and builds on another stamp only if its owner allows that.
  */
 import { assert } from '../../../../src/base/assert.ts';
 import { TidemarkError } from '../../../../src/base/errors.ts';
@@ -41,6 +42,13 @@ import { type PageCache, ZERO_PAGE } from './page-cache.ts';
 import type { MissPolicy, PageSource, Reader } from './page-source.ts';
 import { ReadAhead } from './read-ahead.ts';
 import { newPageCounters } from './use-meter.ts';
+import {
+  type ForeignSchema,
+  isForeign,
+  putStamp,
+  type SqliteVersion,
+  stampOf,
+} from '../../database-file/sqlite-stamp.ts';
 
 export const LOCK = { none: 0, shared: 1, reserved: 2, pending: 3, exclusive: 4 } as const;
 
@@ -71,6 +79,10 @@ export interface VolumeFileOwner {
   readonly changesStatistics?: boolean;
   /** True if the connection's schema is known to have no text in double quotes (handle/quoted-text.ts). */
   readonly hasNoQuotedText?: boolean;
+  /** The SQLite that runs the connection. Without one, the file ignores stamps. */
+  readonly sqliteVersion?: SqliteVersion;
+  /** Returns true if the connection may write to the state that it reads, although another SQLite has computed it. */
+  mayWriteForeign?(): boolean;
   /** Returns the read point for the next xLock(SHARED). */
   nextReadPoint(): Lsn;
   holdsWriterLock(): boolean;
@@ -109,6 +121,8 @@ export class VolumeFile implements Reader {
   /** Set while a client's statement runs that a miss may interrupt. */
   missPolicy: MissPolicy | null = null;
   knownSizePages = 0;
+  /** The last schema that this file has read under the stamp of another SQLite, or null. */
+  foreign: ForeignSchema | null = null;
   /** Counts the transaction's writes of pages that it had already written. The connection may reset it. */
   rewrites = 0;
   readonly taken = newPageCounters();
@@ -175,6 +189,7 @@ export class VolumeFile implements Reader {
     if (level >= LOCK.reserved && this.#lock < LOCK.reserved && !this.isPrivate) {
       if (!this.#owner.holdsWriterLock()) return 'busy';
       if (!this.isNewest) return 'stale';
+      if (this.#isForeign && this.#owner.mayWriteForeign?.() !== true) return 'busy';
     }
     this.#lock = Math.max(this.#lock, level);
     return 'ok';
@@ -233,7 +248,8 @@ export class VolumeFile implements Reader {
     );
     const page = offset / PAGE_SIZE_BYTES + 1;
     const ownSize = Math.max(this.#ownSizePages ?? this.sizePages(), page);
-    if (page !== LOCK_BYTE_PAGE) this.#putOverlay(page, page === 1 ? this.#marked(bytes) : bytes);
+    if (page !== LOCK_BYTE_PAGE)
+      this.#putOverlay(page, page === 1 ? this.#stamped(this.#marked(bytes)) : bytes);
     this.#ownSizePages = ownSize;
   }
 
@@ -258,7 +274,7 @@ export class VolumeFile implements Reader {
     if (this.#ownSizePages !== null) return this.#ownSizePages;
     if (this.#baseSizePages === null) {
       const first = this.#view.source.read(1, this.#readPoint, this);
-      this.#header.set(first.subarray(0, HEADER_BYTES));
+      this.#readHeader(first);
       this.#baseSizePages = databasePages(first);
       this.knownSizePages = this.#baseSizePages;
     }
@@ -277,7 +293,7 @@ export class VolumeFile implements Reader {
     const first = this.#overlay.get(1) ?? this.#view.cache.peek(1, this.#readPoint);
     assert(first !== null, 'a commit requires page 1');
     const newSize = databasePages(first);
-    this.#header.set(first.subarray(0, HEADER_BYTES));
+    this.#readHeader(first);
     const writtenCounter = this.#overlay.has(1) ? changeCounterOf(first) : 0;
     const before = this.#view.cache.peek(1, this.#readPoint);
     // If the old page 1 was evicted, assume a change: an extra schema reload is harmless.
@@ -343,6 +359,26 @@ export class VolumeFile implements Reader {
     const changesSchema = u32(first, SCHEMA_COOKIE_AT) !== u32(this.#header, SCHEMA_COOKIE_AT);
     const isStrict = this.hasStrictNames || (changesSchema && this.#owner.hasNoQuotedText === true);
     return isStrict ? first.with(STRICT_NAMES_AT, 1) : first;
+  }
+
+  #stamped(first: Uint8Array): Uint8Array {
+    const version = this.#owner.sqliteVersion;
+    if (version === undefined || stampOf(first) === version) return first;
+    const stamped = new Uint8Array(first);
+    putStamp(stamped, version);
+    return stamped;
+  }
+
+  get #isForeign(): boolean {
+    const version = this.#owner.sqliteVersion;
+    return version !== undefined && isForeign(this.#header, version);
+  }
+
+  #readHeader(first: Uint8Array): void {
+    this.#header.set(first.subarray(0, HEADER_BYTES));
+    const cookie = u32(first, SCHEMA_COOKIE_AT);
+    if (this.#isForeign) this.foreign = { cookie, stamp: stampOf(first) };
+    else if (this.foreign?.cookie === cookie) this.foreign = null;
   }
 
   #takeReadPoint(): void {

@@ -11,7 +11,7 @@ import { MIB } from '../../../../src/base/limits.ts';
 import { KeyedMutex } from '../../../cluster/io/keyed-mutex.ts';
 import type { TempFolder } from '../../../engine/scratch/temp-folder.ts';
 import type { CheckResult, CheckSetup } from '../../import/messages.ts';
-import { type DatabaseChecker, loadChecker } from '../../import/check-database.ts';
+import { type DatabaseChecker, newChecker } from '../../import/check-database.ts';
 import { assemble } from './assemble.ts';
 import type { ChosenState } from './choose.ts';
 import {
@@ -32,7 +32,7 @@ const CHECKS_PER_INSTANCE = 500;
 export class SharedRebuilder {
   readonly #threads = new KeyedMutex();
   #folder: Promise<TempFolder> | null = null;
-  #checker: Promise<DatabaseChecker> | null = null;
+  #checker: DatabaseChecker | null = null;
   #checks = 0;
   #largeCount = 0;
 
@@ -63,8 +63,8 @@ export class SharedRebuilder {
   }
 
   async #check(setup: CheckSetup): Promise<CheckResult> {
-    this.#checker ??= loadChecker();
-    const result = (await this.#checker)(setup);
+    this.#checker ??= newChecker();
+    const result = await this.#checker(setup);
     this.#checks += 1;
     if (result.kind !== 'fits' || this.#checks % CHECKS_PER_INSTANCE === 0) this.#checker = null;
     return result;

@@ -6,7 +6,7 @@ import { PAGE_SIZE_BYTES } from '../../../../src/base/limits.ts';
 import type { KeyColumn } from '../../../engine/database-file/record.ts';
 import type { SchemaObject } from '../../diff/schema.ts';
 import type { Tree } from '../../diff/trees.ts';
-import { SqlFailure, type SqlValue } from '../../../engine/api.ts';
+import type { SqlValue } from '../../../engine/api.ts';
 import { isInternalName } from '../../../engine/sql/names.ts';
 import { asDefault } from '../../../engine/sql/table-definition.ts';
 import { shadowOwners } from '../../../engine/sql/virtual-table-definition.ts';
@@ -17,6 +17,9 @@ import type { PlainFile } from '../../../engine/worker/vfs/plain-file.ts';
 import { installVfs, type Vfs, VFS_NAME } from '../../../engine/worker/vfs/vfs.ts';
 import type { StreamedColumn, StreamedTable } from '../format/encoder.ts';
 import { pageCount, type StatePages } from './pages.ts';
+import { type SqliteVersion, stampOf } from '../../../engine/database-file/sqlite-stamp.ts';
+import { addedColumnValue } from '../../../engine/wasm/added-columns.ts';
+import { hasBuild, NEWEST_SQLITE } from '../../../engine/wasm/sqlite-builds.ts';
 
 export interface StoredColumn extends StreamedColumn {
   /** The position of the column's value in a record, or ROWID_SLOT. */
@@ -37,6 +40,8 @@ export interface StoredTable extends StreamedTable {
 }
 
 export interface Catalog {
+  /** The SQLite that has computed the state. Absent if that is empty. */
+  readonly sqlite?: SqliteVersion;
   /** The objects that users have created, in the order of `sqlite_schema`. */
   readonly objects: readonly SchemaObject[];
   /** All tables that have a b-tree, including SQLite's own. */
@@ -81,6 +86,8 @@ export class CatalogReader {
   #failure: unknown = null;
   /** The results of `#initialValue` during one read. Most tables have the same few defaults. */
   readonly #initialValues = new Map<string, SqlValue>();
+  /** The stamp of the state that is being read. */
+  #sqlite: SqliteVersion = NEWEST_SQLITE;
 
   constructor(lib: SqliteLibrary) {
     this.#lib = lib;
@@ -90,11 +97,13 @@ export class CatalogReader {
   /** Tables and indexes whose definition is the same as in `previous` are not inspected again. */
   read(pages: StatePages, previous: Catalog): Catalog {
     if (pageCount(pages) === 0) return EMPTY_CATALOG;
+    const stamp = stampOf(pages.read(1));
+    this.#sqlite = hasBuild(stamp) ? stamp : NEWEST_SQLITE;
     this.#failure = null;
     this.#vfs.expectPlain(this.#fileOf(pages));
     const db = PlainDatabase.open(this.#lib, 'file:state?immutable=1', VFS_NAME);
     try {
-      const catalog = this.#inspect(db, previous);
+      const catalog = this.#inspect(db, previous.sqlite === this.#sqlite ? previous : EMPTY_CATALOG);
       if (this.#failure !== null) throw this.#failure;
       return catalog;
     } catch (error) {
@@ -140,7 +149,7 @@ export class CatalogReader {
       });
       trees.push(tree);
     }
-    return { objects, tables, trees, indexes };
+    return { sqlite: this.#sqlite, objects, tables, trees, indexes };
   }
 
   #layoutOf(
@@ -176,7 +185,7 @@ export class CatalogReader {
         slot,
         isReal: affinity === 'real',
         isUntyped: affinity === 'none',
-        initial: this.#initialValue(initial, affinity),
+        initial: this.#initialValue(db, initial, affinity),
       };
     });
     const tree: Tree = isWithoutRowid
@@ -185,26 +194,16 @@ export class CatalogReader {
     return { columns, key: key.map((column) => ordinary.indexOf(column)), tree };
   }
 
-  /** Finds what SQLite reads from a record that lacks the column, by adding such a column to a trial table. */
-  #initialValue(defaultSql: string, affinity: Affinity): SqlValue {
+  /** Finds what the SQLite that has computed the state reads from a record that lacks the column. */
+  #initialValue(db: PlainDatabase, defaultSql: string, affinity: Affinity): SqlValue {
     if (defaultSql === '') return null;
-    const column = `${AFFINITY_TYPES[affinity]} DEFAULT ${asDefault(defaultSql)}`;
-    return this.#initialValues.getOrInsertComputed(column, () => this.#tryColumn(column));
-  }
-
-  #tryColumn(definition: string): SqlValue {
-    const trial = PlainDatabase.open(this.#lib, ':memory:');
-    try {
-      trial.execute('CREATE TABLE t (a); INSERT INTO t VALUES (0)');
-      trial.execute(`ALTER TABLE t ADD COLUMN b ${definition}`);
-      return trial.query('SELECT b FROM t')[0]?.[0] ?? null;
-    } catch (error) {
-      // A column whose default is not constant cannot be added to existing rows.
-      if (error instanceof SqlFailure) return null;
-      throw error;
-    } finally {
-      trial.close();
-    }
+    const value = addedColumnValue(
+      this.#sqlite,
+      `${AFFINITY_TYPES[affinity]} DEFAULT ${asDefault(defaultSql)}`,
+    );
+    // A column whose default is not constant cannot be added to existing rows.
+    if (value === null) return null;
+    return this.#initialValues.getOrInsertComputed(value, () => db.query(`SELECT ${value}`)[0]?.[0] ?? null);
   }
 
   #fileOf(pages: StatePages): PlainFile {

@@ -1,6 +1,6 @@
 /** The dependencies that the parts of a global database share. */
 import { badRequest, TidemarkError } from '../../../../src/base/errors.ts';
-import { OLDEST_PEER_LEVEL } from '../../../../src/level/levels.ts';
+import { NEWEST_SQLITE_LEVEL, OLDEST_PEER_LEVEL } from '../../../../src/level/levels.ts';
 import type { BulkLoader } from '../../../bulk-load/bulk-loader.ts';
 import type { NamedVolume } from '../../../cluster/io/directory.ts';
 import type { ScratchSpace } from '../../../engine/scratch/scratch-space.ts';
@@ -57,6 +57,19 @@ export function requireAddresses({ peers }: Regions, regions: readonly string[])
 /** Throws UNSUPPORTED if a region's cluster is at a level that this release no longer runs beside. */
 export function requireUpgraded(region: string, level: number | undefined): void {
   if (level === undefined || level < OLDEST_PEER_LEVEL) throw notUpgraded(region);
+}
+
+/**
+ * Throws UNSUPPORTED unless the region may get pages from a cluster at `ownLevel`. Below the level of the newest SQLite, it
+ * may run the previous release, which would use and change their indexes with its own SQLite.
+ */
+export function requireSameSqlite(region: string, level: number | undefined, ownLevel: number): void {
+  if (ownLevel < NEWEST_SQLITE_LEVEL || (level ?? 0) >= NEWEST_SQLITE_LEVEL) return;
+  throw new TidemarkError(
+    'UNSUPPORTED',
+    `region '${region}' is below level ${NEWEST_SQLITE_LEVEL}, so it runs an older SQLite than the primary region`,
+    { nextStep: 'Start all its processes with this release, and run `tidemark upgrade` there.' },
+  );
 }
 
 export function notUpgraded(region: string): TidemarkError {

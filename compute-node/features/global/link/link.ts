@@ -17,7 +17,7 @@ import { type ModeChangeOptions, modeOf } from '../../../volumes/modes.ts';
 import type { OpenedVolume } from '../../../volumes/registry.ts';
 import { globalLsnOf, type Position } from './anchors.ts';
 import { Contact } from './contact.ts';
-import { type GlobalContext, requireUpgraded } from './context.ts';
+import { type GlobalContext, requireSameSqlite, requireUpgraded } from './context.ts';
 import { dataAt, lastPosition, lastReceived } from './global-lsns.ts';
 import { headState } from './history.ts';
 import { FILLERS, MAX_REASON_CHARS, type Question, type RegionReply, type View } from './messages.ts';
@@ -216,6 +216,8 @@ export class RegionLink extends Tasks {
     const { state } = this;
     if (view?.pair !== state.pair || !this.#counts(view)) return null;
     requireUpgraded(regionOf(view.copy), view.level);
+    if (isSource(state.phase) && !isSource(view.phase))
+      requireSameSqlite(regionOf(view.copy), view.level, this.context.directory.level.inForce);
     const contact = this.contact(view.copy);
     if (contact.view !== null && outranks(contact.view, view)) return view;
     if (outranks(view, this.successor ?? state) && outranks(view, contact.view ?? state)) this.retryNow();

@@ -7,7 +7,7 @@ const ROUTES = ['compute-node/server/admin/blocked-routes.ts', 'compute-node/ser
 const COMMAND = ['cli/commands/token.ts', 'cli/commands/token'];
 const BINDING = ['cli/features/tenants/token.ts', 'cli/commands/token'];
 const BILL = ['compute-node/features/tenants/usage/routes.ts', 'compute-node/features/tenants/usage/routes'];
-const ROWS = ['compute-node/engine/wasm/sqlite-module.ts', 'compute-node/engine/rows-read'];
+const ROWS = ['compute-node/engine/wasm/sqlite-builds.ts', 'compute-node/engine/rows-read'];
 
 function mutant(
   name: string,
@@ -115,7 +115,7 @@ export const CUSTOMER_MUTANTS: readonly Mutant[] = [
     'Lookups and virtual tables count as read.',
     ROWS,
     'each time',
-    ', ...ROW_COUNTERS',
-    '',
+    "rowCounters({ afterRangeTest: '0d500c53', beforeVirtualNext: '0d8001' })",
+    '[]',
   ),
 ];

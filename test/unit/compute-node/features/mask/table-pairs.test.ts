@@ -32,7 +32,7 @@ it.each([
 });
 
 it('names a table that it cannot read, and searches the others', async () => {
-  const db = PlainDatabase.open(await SqliteLibrary.load(null, null), ':memory:');
+  const db = PlainDatabase.open(await SqliteLibrary.load(), ':memory:');
   onTestFinished(() => db.close());
   db.execute(`ATTACH ':memory:' AS ${UNMASKED}; CREATE TABLE ${UNMASKED}.users AS SELECT 'ann@mail.test' AS email;
     CREATE TABLE own(k COLLATE NOCASE PRIMARY KEY) WITHOUT ROWID; CREATE TABLE other AS SELECT * FROM users;
