@@ -20,15 +20,19 @@ const TRANSIENT = new Set(['SQLITE_BUSY', 'DEPOSED', 'OVERLOADED', 'UNAVAILABLE'
 /** The conversion leaves this comment in the definitions that it has had to change. */
 const CHANGED = "SELECT type, name FROM sqlite_schema WHERE instr(sql, '/* was UNIQUE, until ')";
 
-/** Writes a line for each volume. Idle volumes are left alone. */
-export async function convertOpenVolumes(
-  admin: AdminClient,
+/** Ask before the level rises, because each volume is then closed for a moment. */
+export async function openVolumes(admin: AdminClient): Promise<readonly string[]> {
+  const topology = await admin.call('GET /-/topology');
+  const open = ('nodes' in topology ? topology.nodes : [topology]).flatMap(({ volumes }) => volumes);
+  return [...new Set(open.filter(({ role }) => role === 'holder').map(({ name }) => name))].sort();
+}
+
+/** Writes a line for each volume. */
+export async function convertVolumes(
+  names: readonly string[],
   target: Target,
   write: (line: string) => void,
 ): Promise<void> {
-  const topology = await admin.call('GET /-/topology');
-  const open = ('nodes' in topology ? topology.nodes : [topology]).flatMap(({ volumes }) => volumes);
-  const names = [...new Set(open.filter(({ role }) => role === 'holder').map(({ name }) => name))].sort();
   for (const [at, volume] of names.entries())
     write(printable(`[${at + 1}/${names.length}] ${volume}: ${await outcomeOf({ ...target, volume })}`));
 }

@@ -9,7 +9,7 @@ import { isConfirmed } from '../terminal/confirm.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { targetCommand, type TargetFlags, targetOf } from './target-options.ts';
 import { printableFields } from '../terminal/width.ts';
-import { convertOpenVolumes } from './upgrade-volumes.ts';
+import { convertVolumes, openVolumes } from './upgrade-volumes.ts';
 import { NEWEST_SQLITE_LEVEL } from '../../src/level/levels.ts';
 
 interface UpgradeFlags extends TargetFlags {
@@ -34,13 +34,14 @@ export function addUpgradeCommand(program: Command, context: CliContext): void {
         context.stdout.write(`The cluster stays at level ${before.level}.\n`);
         return;
       }
+      const volumes = await openVolumes(client);
       const after = before.level === before.highest ? before : await client.raiseLevel();
       context.stdout.write(
         flags.json === true ? `${JSON.stringify(after)}\n` : endText(before, printableFields(after)),
       );
       if (after.level < NEWEST_SQLITE_LEVEL) return;
       const progress = flags.json === true ? context.stderr : context.stdout;
-      await convertOpenVolumes(client, target, (line) => progress.write(`${line}\n`));
+      await convertVolumes(volumes, target, (line) => progress.write(`${line}\n`));
     });
 }
 

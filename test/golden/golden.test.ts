@@ -35,6 +35,7 @@ import { LEVEL_7_CASES } from './value-file-cases.ts';
 import { TRAIN_CASES } from './train-cases.ts';
 import { USAGE_CASES } from './usage-cases.ts';
 import { FORGETTING_CASES } from './forgetting-cases.ts';
+import { STAMP_CASES } from './stamp-cases.ts';
 
 interface Level {
   readonly folder: string;
@@ -106,6 +107,7 @@ const LEVELS: readonly Level[] = [
     cases: GROUP_CASES,
     frozen: '96dec146caf98318aa590602fe61e5ec592a8131e23d32bca00a8e5c81d6d67a',
   },
+  { folder: 'v13', cases: STAMP_CASES, frozen: null },
   {
     folder: 'any-level',
     cases: PROTECTION_CASES,

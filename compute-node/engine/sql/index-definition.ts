@@ -5,6 +5,7 @@ import { splitAtCommas, textOf } from './syntax.ts';
 import { TokenReader } from './token-reader.ts';
 import type { Token } from './tokens.ts';
 import { quoted } from './names.ts';
+import { WAS_UNIQUE } from './table-definition.ts';
 
 export interface IndexStatement {
   /** Null if the name has no schema. */
@@ -38,9 +39,6 @@ export function indexDefinitionOf(sql: string): IndexStatement | null {
 export function isUniqueIndex(sql: string): boolean {
   return indexDefinitionOf(sql)?.isUnique === true;
 }
-
-/** It stays in a definition, where the owner of the volume finds it. */
-export const WAS_UNIQUE = '/* was UNIQUE, until another version of SQLite computed equal keys */';
 
 /** Returns the stored definition of an index without its UNIQUE. */
 export function asOrdinaryIndex(sql: string): string {

@@ -8,7 +8,6 @@ import { isName, keywordOf, namesIn, splitAtCommas, textOf } from './syntax.ts';
 import { TokenReader } from './token-reader.ts';
 import { type Token, tokenAt, tokensOf } from './tokens.ts';
 import { foldName } from './names.ts';
-import { WAS_UNIQUE } from './index-definition.ts';
 
 /** The constraints of one column, or of a whole table with its columns. */
 export interface DeclaredConstraints {
@@ -168,6 +167,9 @@ export function replaceColumn(createTable: string, index: number, declaration: s
   const tokens = definitionOf(createTable).columns[index]?.tokens ?? [];
   return `${createTable.slice(0, tokens[0]?.at)}${declaration}${createTable.slice(tokens.at(-1)?.end)}`;
 }
+
+/** It stays in a definition, where the owner of the volume finds it. */
+export const WAS_UNIQUE = '/* was UNIQUE, until another version of SQLite computed equal keys */';
 
 /** Replaces each UNIQUE constraint on exactly these columns, whose names are folded, by a CHECK that always holds. */
 export function withoutUniqueOn(createTable: string, columns: readonly string[]): string {

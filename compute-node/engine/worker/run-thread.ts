@@ -12,7 +12,7 @@ import { failThread } from './thread/fail-thread.ts';
 import { HeapRenewal } from './thread/heap-renewal.ts';
 import { ThreadLoop, type ThreadPost } from './thread-loop.ts';
 import type { ThreadFeature } from './thread-feature.ts';
-import { verifyStructs } from './conversion/verify-structs.ts';
+import { verifyStructs } from './stamps/verify-structs.ts';
 
 type StartData = { readonly kind: string; readonly memory: BudgetSlot };
 

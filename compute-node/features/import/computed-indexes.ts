@@ -21,6 +21,7 @@ const COMPUTED = String.raw`
    GROUP BY t.name, l.name`;
 const OF_ENTRY =
   /^(?:(?:row \d+ (?:missing|values differ) from|non-unique entry in) index (.*)|index (.*) stores an imprecise .*)$/s;
+const OF_SIZE = /^wrong # of entries in index (.*)$/s;
 
 export interface ComputedIndex {
   readonly name: string;
@@ -48,10 +49,14 @@ export function computedIndexes(db: PlainDatabase): readonly ComputedIndex[] {
 /** Returns the index that a line of the check names, if another way of computing it can explain the fault. */
 export function differingIndex(fault: string, indexes: readonly ComputedIndex[]): ComputedIndex | undefined {
   const [, missing, imprecise] = OF_ENTRY.exec(fault) ?? [];
+  const [, miscounted] = OF_SIZE.exec(fault) ?? [];
+  // Only a condition can give an index another number of entries.
+  if (miscounted !== undefined)
+    return indexes.find(({ name, sql }) => name === miscounted && indexDefinitionOf(sql)?.where != null);
   return indexes.find(({ name }) => name === (missing ?? imprecise));
 }
 
-/** Returns true if a partial index has more entries than rows that meet its condition. SQLite's check does not count them. */
+/** Returns true if a partial index has more entries than rows that meet its condition. SQLite 3.54 does not count them. */
 export function hasSurplus(db: PlainDatabase, { name, table, sql }: ComputedIndex): boolean {
   const where = indexDefinitionOf(sql)?.where ?? null;
   if (where === null) return false;

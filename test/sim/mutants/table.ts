@@ -59,6 +59,7 @@ import { TIMELINE_MUTANTS } from './table/timelines.ts';
 import { WRITE_PATH } from './table/write-path.ts';
 import { CUSTOMER_MUTANTS } from './table/customers.ts';
 import { TOKEN_MUTANTS } from './table/tokens.ts';
+import { SQLITE_VERSION_MUTANTS } from './table/sqlite-versions.ts';
 
 export const MUTANTS: readonly Mutant[] = [
   ...WRITE_PATH,
@@ -118,6 +119,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...ONLINE_MIGRATION_MUTANTS,
   ...TOKEN_MUTANTS,
   ...CUSTOMER_MUTANTS,
+  ...SQLITE_VERSION_MUTANTS,
   ...GLOBAL_MUTANTS,
   ...MANY_REGION_MUTANTS,
 ];

@@ -78,6 +78,7 @@ const MAY_SEARCH: Readonly<Record<string, readonly string[]>> = {
   ],
   'matches, from its first character, the exact text that a known program writes': [
     'sqlite/raw-index-reads.ts',
+    'commands/upgrade-volumes.ts',
     'http/rust-transactions.ts',
     'deploy/server/routes.ts',
     'import/vector-indexes.ts',

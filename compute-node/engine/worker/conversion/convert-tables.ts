@@ -10,8 +10,8 @@ import { SqlFailure } from '../../api.ts';
 import { asOrdinaryIndex } from '../../sql/index-definition.ts';
 import { quoted } from '../../sql/names.ts';
 import type { SqlHandle } from '../handle/sql-handle.ts';
-import type { ComputedTable } from './computed-parts.ts';
-import type { ParsedSchema } from './schema-structs.ts';
+import type { ComputedTable } from '../stamps/computed-parts.ts';
+import type { ParsedSchema } from '../stamps/schema-structs.ts';
 import { numberOf, removeUniqueConstraint } from './unique-constraints.ts';
 
 /** The errors that rows or definitions cause. Any other one ends the conversion. */

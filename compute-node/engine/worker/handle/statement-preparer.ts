@@ -39,7 +39,7 @@ import type { PreparedStatements } from './prepared-statements.ts';
 import type { SchemaEditor } from './schema-editor.ts';
 import type { CachedSchema } from './schema-versions.ts';
 import type { StrictNames, StrictNamesEnvironment } from '../sqlite/strict-names.ts';
-import type { ForeignReads } from '../conversion/foreign-reads.ts';
+import type { ForeignReads } from '../stamps/foreign-reads.ts';
 
 const PREPARE_PERSISTENT = 1;
 const CODE_CORRUPT = 11;

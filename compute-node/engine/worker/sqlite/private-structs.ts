@@ -1,5 +1,5 @@
 /**
- * The code that touches SQLite's private structs, apart from those of a schema (conversion/schema-structs.ts).
+ * The code that touches SQLite's private structs, apart from those of a schema (stamps/schema-structs.ts).
  * Where it can, it locates a field by searching for distinctive values. `verifyStatementStructs` tries the fixed offsets.
  * So another layout fails an assertion instead of giving wrong values.
  */

@@ -18,7 +18,7 @@ import { installVfs, type Vfs, VFS_NAME } from '../../../engine/worker/vfs/vfs.t
 import type { StreamedColumn, StreamedTable } from '../format/encoder.ts';
 import { pageCount, type StatePages } from './pages.ts';
 import { type SqliteVersion, stampOf } from '../../../engine/database-file/sqlite-stamp.ts';
-import { addedColumnValue } from '../../../engine/wasm/added-columns.ts';
+import { addedColumnValue } from '../../../engine/worker/stamps/added-columns.ts';
 import { hasBuild, NEWEST_SQLITE } from '../../../engine/wasm/sqlite-builds.ts';
 
 export interface StoredColumn extends StreamedColumn {

@@ -125,7 +125,7 @@ describe('a cached statement', () => {
 
   it('runs on the build whose planner plan-inputs.ts describes', () => {
     expect(plain.query("SELECT sqlite_version(), sqlite_compileoption_used('ENABLE_STAT4')")).toEqual([
-      ['3.54.1', 0n],
+      ['3.55.0', 0n],
     ]);
   });
 });

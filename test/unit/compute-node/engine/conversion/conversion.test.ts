@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest';
 import { stampOf } from '../../../../../compute-node/engine/database-file/sqlite-stamp.ts';
 import { NEWEST_SQLITE, PREVIOUS_SQLITE } from '../../../../../compute-node/engine/wasm/sqlite-builds.ts';
 import { insertCode } from '../../../../../compute-node/engine/wasm/insert-code.ts';
-import { verifyStructs } from '../../../../../compute-node/engine/worker/conversion/verify-structs.ts';
+import { verifyStructs } from '../../../../../compute-node/engine/worker/stamps/verify-structs.ts';
 import { SqliteLibrary } from '../../../../../compute-node/engine/worker/sqlite/sqlite-library.ts';
 import type { EngineLimits } from '../../../../../compute-node/engine/api.ts';
 import { toPageNumber } from '../../../../../src/log/lsn.ts';

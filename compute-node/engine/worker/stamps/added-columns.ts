@@ -6,11 +6,11 @@
  * bare instance, which has no access to the system and serves only a database in memory.
  */
 import { readFileSync } from 'node:fs';
-import { assert } from '../../../src/base/assert.ts';
-import { BoundedMap } from '../../../src/base/bounded-map.ts';
-import type { SqliteVersion } from '../database-file/sqlite-stamp.ts';
-import type { SqliteExports } from '../worker/sqlite/sqlite-library.ts';
-import { wasmPathOf } from './sqlite-builds.ts';
+import { assert } from '../../../../src/base/assert.ts';
+import { BoundedMap } from '../../../../src/base/bounded-map.ts';
+import type { SqliteVersion } from '../../database-file/sqlite-stamp.ts';
+import type { SqliteExports } from '../sqlite/sqlite-library.ts';
+import { wasmPathOf } from '../../wasm/sqlite-builds.ts';
 
 interface Memory {
   readonly buffer: ArrayBuffer;

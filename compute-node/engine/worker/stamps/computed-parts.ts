@@ -5,7 +5,7 @@
 import type { SqliteVersion } from '../../database-file/sqlite-stamp.ts';
 import { foldName } from '../../sql/names.ts';
 import { asDefault } from '../../sql/table-definition.ts';
-import { addedColumnValue } from '../../wasm/added-columns.ts';
+import { addedColumnValue } from './added-columns.ts';
 import { hasBuild } from '../../wasm/sqlite-builds.ts';
 import type { Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
 import type { ParsedColumn, ParsedIndex, ParsedSchema, ParsedTable } from './schema-structs.ts';
