@@ -159,10 +159,10 @@ class Masking {
       });
       const found = withoutStatistics(db, () => findLeftovers(db, trace, accepted, removedValuesBytes));
       if (found.length > 0) throw leftovers(found);
-      db.execute(`DETACH ${UNMASKED}`);
-      this.#rewrite(db, target);
       return warnings;
     });
+    // The search has rolled back a change of the schema, after which SQLite 3.55 can fail to open a VACUUM's target.
+    this.#connected(file, (db) => this.#rewrite(db, target));
     stamp(target, this.#lib.version);
     return { kind: 'masked', pages: target.sizeBytes / PAGE_SIZE_BYTES, warnings };
   }

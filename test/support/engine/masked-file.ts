@@ -1,5 +1,6 @@
 /** Masks a database that libSQL's SQLite has written, and runs the same mask in that SQLite. */
-import { createReadStream, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { Readable } from 'node:stream';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import Database from 'libsql';
@@ -7,6 +8,8 @@ import { expect, onTestFinished } from 'vitest';
 import { openPages } from '../../../compute-node/engine/database-file/page-file.ts';
 import { maskDatabase } from '../../../compute-node/features/mask/mask-database.ts';
 import { newScratchKey, receiveScratch } from '../../../src/adapters/encryption/scratch-file.ts';
+import { putStamp } from '../../../compute-node/engine/database-file/sqlite-stamp.ts';
+import { NEWEST_SQLITE } from '../../../compute-node/engine/wasm/sqlite-builds.ts';
 
 export const numbers = (count: number) =>
   `WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < ${count})`;
@@ -30,7 +33,10 @@ export async function mask(
   const scratchLimits = { tempDirectory: folder, tempBytes: null };
   const attempt = async () => {
     for (const end of ['in', 'out']) rmSync(`${path}.${end}`, { force: true });
-    const original = { path: `${path}.in`, ...(await receiveScratch(createReadStream(path), `${path}.in`)) };
+    // A volume's copy has a stamp, which chooses the SQLite that masks it.
+    const bytes = readFileSync(path);
+    if (bytes.length > 0) putStamp(bytes, NEWEST_SQLITE);
+    const original = { path: `${path}.in`, ...(await receiveScratch(Readable.from([bytes]), `${path}.in`)) };
     const setup = {
       kind: 'mask',
       original,

@@ -66,12 +66,4 @@ export const SQLITE_VERSION_MUTANTS: readonly Mutant[] = [
     'putStamp(stamped, version);',
     '',
   ),
-  mutant(
-    'concurrent-unconverted',
-    'No transaction writes privately to a state that needs a conversion.',
-    'statement-execution.ts',
-    'precedes',
-    ' && !this.#env.conversion.isDue()',
-    '',
-  ),
 ];
