@@ -1,7 +1,7 @@
 /** A cluster from images of one region's disks is started with that region's addresses of the others. */
 import { afterEach, expect, it, vi } from 'vitest';
 import { linkIdOf } from '../../../../../compute-node/features/global/sql/link-id.ts';
-import { OLDEST_PEER_LEVEL } from '../../../../../src/level/levels.ts';
+import { NEWEST_SQLITE_LEVEL, OLDEST_PEER_LEVEL } from '../../../../../src/level/levels.ts';
 import {
   closeRegions,
   cut,
@@ -103,6 +103,19 @@ it('refuses a region that names no sender or is below the oldest level, and says
   await expect(exchange(eu, us, null)).rejects.toMatchObject(refusal);
   await expect(dial(eu, us, '')).rejects.toMatchObject(refusal);
   const level = vi.spyOn(eu.directory.level, 'inForce', 'get').mockReturnValue(OLDEST_PEER_LEVEL - 1);
+  await expect(exchange(eu, us)).rejects.toMatchObject(refusal);
+  await us.directory.createVolume('test', {});
+  await expect(us.global.add('test', { to: 'eu', maxLagMs: null }, UNOBSERVED)).rejects.toMatchObject(
+    refusal,
+  );
+  level.mockRestore();
+  await expectUndisturbed();
+});
+
+it('sends nothing to a region that may run an older SQLite', async () => {
+  const { us, eu, expectUndisturbed } = await copyOf('eu');
+  const refusal = { code: 'UNSUPPORTED', message: expect.stringContaining('older SQLite') };
+  const level = vi.spyOn(eu.directory.level, 'inForce', 'get').mockReturnValue(NEWEST_SQLITE_LEVEL - 1);
   await expect(exchange(eu, us)).rejects.toMatchObject(refusal);
   await us.directory.createVolume('test', {});
   await expect(us.global.add('test', { to: 'eu', maxLagMs: null }, UNOBSERVED)).rejects.toMatchObject(

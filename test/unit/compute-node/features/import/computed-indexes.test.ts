@@ -3,7 +3,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
-import { loadChecker } from '../../../../../compute-node/features/import/check-database.ts';
+import { checkDatabase, loadChecker } from '../../../../../compute-node/features/import/check-database.ts';
 import type { CheckSetup } from '../../../../../compute-node/features/import/messages.ts';
 import { connectedToFile } from '../../../../support/engine/imported-file.ts';
 import { writeDatabase } from '../../../../support/sqlite/database-files.ts';
@@ -225,3 +225,16 @@ it.each(["(x || '')", '(s) WHERE length(x) < 17'])(
     });
   },
 );
+
+it("keeps the values of an older SQLite's rows that lack a column", async () => {
+  const path = fileOf(
+    'CREATE TABLE t (a); INSERT INTO t VALUES (1); ALTER TABLE t ADD COLUMN d TEXT DEFAULT 0.00; CREATE INDEX i ON t (d)',
+  );
+  const setup = { kind: 'check', filePath: path, scratch: null, convertTo: null, isPartial: false } as const;
+  const result = await checkDatabase(setup);
+  if (result.kind !== 'fits') throw new Error(result.why);
+  const { h, a } = await connectedToFile(readFileSync(path), result);
+  h.ok(a, 'INSERT INTO t VALUES (2, NULL)');
+  expect(h.rows(a, 'SELECT d FROM t NOT INDEXED')).toEqual([['0.00'], [null]]);
+  expect(h.rows(a, 'PRAGMA integrity_check')).toEqual([['ok']]);
+});
