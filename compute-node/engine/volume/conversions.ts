@@ -1,21 +1,26 @@
 /** The main thread's part in the conversion of a volume to the running SQLite (worker/conversion/). */
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { Logger } from '../../../src/adapters/logger.ts';
 import { closing } from '../../../src/base/cleanup.ts';
 import type { Engine } from '../api.ts';
 import type { ConversionReport } from '../worker-messages.ts';
-import { runQueries } from './queries.ts';
+import { type QueryResult, tryQueries } from './queries.ts';
 
 /** Taking the writer lock converts a volume. The answer to a PRAGMA waits until that is durable. */
 const CONVERTING_STATEMENTS: readonly string[] = ['BEGIN IMMEDIATE', 'PRAGMA schema_version', 'ROLLBACK'];
+
+/** The busy timeout may be 0. */
+const RETRY_MS = 100;
 
 export async function convertVolume(engine: Pick<Engine, 'connect'>): Promise<void> {
   await using connection = closing(
     await engine.connect({ readonly: false, isInternal: true, obeysBlock: true }),
   );
-  await runQueries(
-    connection,
-    CONVERTING_STATEMENTS.map((sql) => ({ sql, args: [] })),
-  );
+  const statements = CONVERTING_STATEMENTS.map((sql) => ({ sql, args: [] }));
+  // A client may hold the lock for a conversion that it will not see to its end.
+  const isBusy = async (): Promise<boolean> =>
+    (await tryQueries(connection, statements, 'strong'))[0]?.error?.code === 'SQLITE_BUSY';
+  while (await isBusy()) await sleep(RETRY_MS, undefined, { ref: false });
 }
 
 export function logConversion(

@@ -8,11 +8,7 @@ import { within } from '../../../src/adapters/within.ts';
 import { deadlinesOf } from '../../../src/base/deadlines.ts';
 import { isTidemarkError, type TidemarkError } from '../../../src/base/errors.ts';
 import type { Timer } from '../../../src/env/env.ts';
-import type {
-  ProtectionName,
-  Protections,
-  RecordedBackup,
-} from '../../../src/register/protections.ts';
+import type { ProtectionName, Protections, RecordedBackup } from '../../../src/register/protections.ts';
 import { isStoragePlain } from '../../cluster/io/status/storage-encryption.ts';
 import type { BackupDestination } from '../backup/destination.ts';
 import { ProtectionNotes } from './notes.ts';

@@ -1,21 +1,11 @@
-/**
- * Makes the stored values of some tables agree with the running SQLite. The caller has begun a transaction on a
- * connection without triggers, foreign keys and CHECKs, whose schema has the edits of foreign-reads.ts.
- *
- * Invariants
- * 1. No row is deleted, and no ordinary column changes its value.
- * 2. Afterwards every index agrees with its table. One that cannot is made non-unique or dropped, and is named.
- */
-import { SqlFailure } from '../../api.ts';
 import { asOrdinaryIndex } from '../../sql/index-definition.ts';
 import { quoted } from '../../sql/names.ts';
 import type { SqlHandle } from '../handle/sql-handle.ts';
 import type { ComputedTable } from '../stamps/computed-parts.ts';
-import type { ParsedSchema } from '../stamps/schema-structs.ts';
+import type { ParsedSchema, ParsedTable } from '../stamps/schema-structs.ts';
+import { rewriteRows } from './rewrite-rows.ts';
+import { failureOf } from './row-failures.ts';
 import { numberOf, removeUniqueConstraint } from './unique-constraints.ts';
-
-/** The errors that rows or definitions cause. Any other one ends the conversion. */
-const ABOUT_ROWS = new Set(['SQLITE_ERROR', 'SQLITE_CONSTRAINT', 'SQLITE_MISMATCH', 'SQLITE_TOOBIG']);
 
 /** Returns what the operator must know. */
 export function convertTables(
@@ -27,45 +17,23 @@ export function convertTables(
   const rebuilt: string[] = [];
   for (const computed of tables) {
     const { table } = computed;
-    const failed = rewriteRows(handle, schema, computed);
-    if (failed !== null)
-      problems.push(`the rows of table ${table.name} cannot be written any more: ${failed.message}`);
-    rebuilt.push(...(failed === null ? computed.indexes : table.indexes).map(({ name }) => name));
+    const problem = rewriteRows(handle, schema, computed);
+    if (problem !== null) problems.push(problem);
+    rebuilt.push(...(problem === null ? computed.indexes : table.indexes).map(({ name }) => name));
   }
   // The new cookie ends the edits of the schema, here and in every other connection.
   const [[cookie] = []] = handle.queryRows('PRAGMA main.schema_version');
   handle.execute(`PRAGMA main.schema_version = ${Number(cookie) + 1}; PRAGMA writable_schema = RESET`);
-  // The removal of a constraint renames the indexes of the later ones.
-  rebuilt.sort((a, b) => numberOf(b) - numberOf(a));
-  for (const name of rebuilt) problems.push(...rebuild(handle, name));
+  for (const name of rebuilt.sort(byLastConstraint)) problems.push(...rebuild(handle, name));
   handle.execute('PRAGMA ignore_check_constraints = OFF');
   for (const { table } of tables) if (table.hasChecks) problems.push(...brokenRules(handle, table.name));
+  for (const { table } of tables) problems.push(...brokenReferences(handle, table));
   return problems;
 }
 
-/**
- * Stores the defaults that rows lack. It also computes stored columns again if they may be indexed, because any later
- * UPDATE would do that without telling their indexes.
- */
-function rewriteRows(
-  handle: SqlHandle,
-  schema: ParsedSchema,
-  { table, defaults, indexes }: ComputedTable,
-): SqlFailure | null {
-  const isEveryRow = indexes.length > 0 && table.columns.some(({ generated }) => generated === 'stored');
-  if (!isEveryRow && defaults.length === 0) return null;
-  const ordinary = table.columns.filter(({ generated }) => generated === null);
-  const column = quoted(
-    defaults[0]?.column ?? (ordinary.find(({ isKey }) => !isKey) ?? ordinary[0])?.name ?? '',
-  );
-  const mayLack = defaults.map(({ column, value }) => `${quoted(column)} IS ${value}`).join(' OR ');
-  // An UPDATE writes all columns of a row.
-  const update = `UPDATE OR ABORT main.${quoted(table.name)} NOT INDEXED SET ${column} = ${column}`;
-  let failed: SqlFailure | null = null;
-  schema.withoutIndexes(table, indexes, () => {
-    failed = failureOf(() => handle.queryRows(isEveryRow ? update : `${update} WHERE ${mayLack}`));
-  });
-  return failed;
+/** The removal of a constraint renames the indexes of the later ones, so those come first. */
+function byLastConstraint(a: string, b: string): number {
+  return numberOf(b) - numberOf(a);
 }
 
 function rebuild(handle: SqlHandle, name: string): string[] {
@@ -80,8 +48,12 @@ function rebuild(handle: SqlHandle, name: string): string[] {
   );
   if (typeof sql !== 'string') {
     const renamed = removeUniqueConstraint(handle, String(table), name);
-    const removed = `table ${table} has lost a UNIQUE constraint (${failed.message}), whose index is now ${renamed}`;
-    return [removed, ...rebuild(handle, renamed)];
+    const removed = `table ${table} has lost a UNIQUE constraint (${failed.message}), whose index is now ${renamed.join(' and ')}`;
+    // The indexes of the other constraints may have other names now.
+    const all = handle
+      .queryRows("SELECT name FROM pragma_index_list(?1, 'main')", [table ?? null])
+      .map(([name]) => String(name));
+    return [removed, ...all.sort(byLastConstraint).flatMap((name) => rebuild(handle, name))];
   }
   handle.execute(`DROP INDEX ${index}`);
   if (failureOf(() => handle.queryRows(asOrdinaryIndex(sql))) === null)
@@ -99,12 +71,25 @@ function brokenRules(handle: SqlHandle, table: string): string[] {
   return [...lines].filter((line) => line !== 'ok').map((line) => `some rows break a constraint: ${line}`);
 }
 
-function failureOf(work: () => unknown): SqlFailure | null {
-  try {
-    work();
-    return null;
-  } catch (error) {
-    if (error instanceof SqlFailure && ABOUT_ROWS.has(error.error.code)) return error;
-    throw error;
-  }
+/** Checks the foreign keys with a generated column of this table at either end. */
+function brokenReferences(handle: SqlHandle, { name, columns }: ParsedTable): string[] {
+  const generated = columns.flatMap((column) => (column.generated === null ? [] : column.name));
+  if (generated.length === 0) return [];
+  const children = handle.queryRows(
+    `SELECT DISTINCT t.name FROM main.sqlite_schema t, pragma_foreign_key_list(t.name, 'main') f, json_each(?2) g
+     WHERE t.type = 'table' AND (t.name = ?1 AND f."from" = g.value COLLATE NOCASE
+       OR f."table" = ?1 COLLATE NOCASE AND f."to" = g.value COLLATE NOCASE)`,
+    [name, JSON.stringify(generated)],
+  );
+  return children.flatMap(([child = null]) => {
+    let orphans: unknown = 0n;
+    const failed = failureOf(() => {
+      orphans = handle.queryRows("SELECT count(*) FROM pragma_foreign_key_check(?1, 'main')", [
+        child,
+      ])[0]?.[0];
+    });
+    if (failed !== null)
+      return `table ${child} cannot be written until its parent's key is unique again: ${failed.message}`;
+    return orphans === 0n ? [] : `${orphans} of the foreign keys in table ${child} refer to no row`;
+  });
 }

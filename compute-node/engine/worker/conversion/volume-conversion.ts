@@ -68,6 +68,8 @@ export class VolumeConversion {
       );
     } catch (thrown) {
       this.#isWanted = false;
+      // Clients that give up sooner than it takes would each begin it again.
+      if (writer.isClosing) this.noteWanted();
       const { error } = asSqlFailure(thrown);
       const message = `the volume must be converted to this version of SQLite, which failed: ${error.message}`;
       throw new SqlFailure({ ...error, message });

@@ -45,7 +45,7 @@ export const SQLITE_VERSION_MUTANTS: readonly Mutant[] = [
   mutant(
     'stored-columns-stale',
     'A conversion computes indexed stored columns again.',
-    'conversion/convert-tables.ts',
+    'conversion/rewrite-rows.ts',
     GENERATED,
     "generated === 'stored'",
     'generated === undefined',

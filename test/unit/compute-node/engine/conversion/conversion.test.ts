@@ -250,6 +250,14 @@ describe('the conversion', () => {
       /t_s_was_unique/,
     ],
     [
+      'two UNIQUEs on one column, whose new name is taken',
+      [
+        "CREATE TABLE t (id, x TEXT, v AS (date(x, 'auto')), w AS (x || v), UNIQUE (v), UNIQUE (w), UNIQUE (v COLLATE NOCASE), UNIQUE (id))",
+        'CREATE TABLE t_v_was_unique (a)',
+      ],
+      /t_v_was_unique_ and t_v_was_unique__/,
+    ],
+    [
       'an index whose key now fails',
       ['CREATE TABLE t (id, x TEXT)', "CREATE INDEX f ON t (json_array_insert('[1]', '$', x))"],
       /index f of table t was dropped.*CREATE INDEX f/,
@@ -268,6 +276,41 @@ describe('the conversion', () => {
     if (what !== 'a CHECK') expect(db.rows('PRAGMA integrity_check')).toEqual([['ok']]);
     db.ok("UPDATE t SET x = '2000-01-0' || id", 'DELETE FROM t WHERE id = 1');
     expect(db.rows('PRAGMA integrity_check')).toEqual([['ok']]);
+  });
+
+  it.each(['', 'WITHOUT ROWID'])(
+    'converts the other rows of a table %s if one cannot be written',
+    async (kind) => {
+      const volume = await writtenBy(
+        previous,
+        `CREATE TABLE t (id INTEGER PRIMARY KEY, x, note, n AS (log(2, x)) STORED NOT NULL, s AS (round(x)) STORED) ${kind}`,
+        'CREATE INDEX by_s ON t (s)',
+        "INSERT INTO t (id, x) VALUES (1, '8 kg'), (2, 0.49999999999999994)",
+        'ALTER TABLE t ADD COLUMN d TEXT DEFAULT 0.00',
+      );
+      using db = await open(newest, volume);
+      db.ok('UPDATE t SET note = 1 WHERE id = 2');
+      expect(db.problems()).toEqual([expect.stringMatching(/^1 of the rows of table t .*NOT NULL/)]);
+      expect(db.rows('SELECT id, d FROM t INDEXED BY by_s WHERE s = 0')).toEqual([[2n, '0.00']]);
+      db.ok('UPDATE t SET x = 8 WHERE id = 1');
+      expect(db.rows('PRAGMA integrity_check')).toEqual([['ok']]);
+    },
+  );
+
+  it.each([
+    ["('2023-02-31')", /1 of the foreign keys in table child refer to no row/],
+    ["('2023-02-31'), ('2023-03-03')", /table child cannot be written until.*mismatch/],
+  ])('names a foreign key that refers to a generated column of %s', async (rows, problem) => {
+    const volume = await writtenBy(
+      previous,
+      "CREATE TABLE t (x, v AS (date(x, 'auto')) UNIQUE)",
+      'CREATE TABLE child (v REFERENCES T (V))',
+      `INSERT INTO t VALUES ${rows}`,
+      "INSERT INTO child VALUES ('2023-02-31')",
+    );
+    using db = await open(newest, volume);
+    db.ok('BEGIN IMMEDIATE', 'COMMIT');
+    expect(db.problems().at(-1)).toMatch(problem);
   });
 
   it('leaves full-text indexes and R-trees sound', async () => {
