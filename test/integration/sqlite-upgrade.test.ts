@@ -4,7 +4,7 @@
  */
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtemp, rm } from 'node:fs/promises';
+import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { get } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -12,6 +12,8 @@ import { createInterface } from 'node:readline';
 import { promisify } from 'node:util';
 import { createClient } from '@libsql/client';
 import { afterAll, beforeAll, expect, it } from 'vitest';
+import { putStamp } from '../../compute-node/engine/database-file/sqlite-stamp.ts';
+import { NEWEST_SQLITE } from '../../compute-node/engine/wasm/sqlite-builds.ts';
 import { NEWEST_SQLITE_LEVEL } from '../../src/level/levels.ts';
 import { buildChanged, releaseAt } from '../support/processes/changed-build.ts';
 import { MAIN, RealCluster } from '../support/processes/real-cluster.ts';
@@ -70,6 +72,16 @@ it('keeps the previous SQLite until `tidemark upgrade`, which converts the open 
   await cluster.startAll();
   await cluster.startCompute('compute-2');
   expect(await rows('days', 'SELECT sqlite_version()')).toEqual([['3.54.1']]);
+
+  const newer = join(folder, 'newer.db');
+  await tidemark('export', 'idle', newer, '--as-is');
+  const bytes = await readFile(newer);
+  putStamp(bytes, NEWEST_SQLITE);
+  const restored = await fetch(`${cluster.url()}/-/volumes/newer/database?restore=true`, {
+    method: 'PUT',
+    body: bytes,
+  });
+  expect(await restored.text()).toContain('Run `tidemark upgrade` first');
 
   const said = await tidemark('upgrade', '--yes');
   expect(said).toMatch(/\] days: runs SQLite 3\.55\.0; index by_day has lost a UNIQUE/);

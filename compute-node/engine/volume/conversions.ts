@@ -4,7 +4,7 @@ import type { Logger } from '../../../src/adapters/logger.ts';
 import { closing } from '../../../src/base/cleanup.ts';
 import type { Engine } from '../api.ts';
 import type { ConversionReport } from '../worker-messages.ts';
-import { type QueryResult, tryQueries } from './queries.ts';
+import { tryQueries } from './queries.ts';
 
 /** Taking the writer lock converts a volume. The answer to a PRAGMA waits until that is durable. */
 const CONVERTING_STATEMENTS: readonly string[] = ['BEGIN IMMEDIATE', 'PRAGMA schema_version', 'ROLLBACK'];

@@ -7,7 +7,9 @@ import type { VolumeId } from '../../../../src/log/lsn.ts';
 import { isOfTenant } from '../../../../src/register/tenant.ts';
 import { checkVolumeName, type NamedVolume, volumeExists } from '../../../cluster/io/directory.ts';
 import type { ImportSource, TransferProgress } from '../../../engine/api.ts';
+import { stampOf, versionText } from '../../../engine/database-file/sqlite-stamp.ts';
 import { runQueries } from '../../../engine/volume/queries.ts';
+import { sqliteAtLevel } from '../../../engine/wasm/sqlite-builds.ts';
 import type { ComputeNode } from '../../../node.ts';
 import { droppedWhileWaiting, lookUpAgain } from '../../../timelines/same-tenant.ts';
 
@@ -39,6 +41,7 @@ export async function loadDatabase(
   onProgress: (progress: TransferProgress) => void,
 ): Promise<Loaded> {
   const { name, existing, foreignKeys, first, signal } = into;
+  await refuseNewerSqlite(node, source);
   if (existing !== null) return loadThroughLog(node, existing, into, source, onProgress);
   if (source.pages === 0) {
     const created = await requireNamed(node, name, (await node.createVolume(name)).volume);
@@ -60,6 +63,20 @@ export async function loadDatabase(
   } finally {
     signal.removeEventListener('abort', abort);
   }
+}
+
+/** Below its level, the previous release may take the volume over. It ignores stamps, and would corrupt the indexes. */
+async function refuseNewerSqlite({ directory }: ComputeNode, source: ImportSource): Promise<void> {
+  if (source.pages === 0) return;
+  const stamp = stampOf(await source.read(1, 1));
+  if (stamp <= sqliteAtLevel(directory.level.inForce)) return;
+  throw new TidemarkError(
+    'UNSUPPORTED',
+    `the database comes from a cluster that runs SQLite ${versionText(stamp)}, which this one does not run yet`,
+    {
+      nextStep: 'Run `tidemark upgrade` first.',
+    },
+  );
 }
 
 async function loadThroughLog(
